@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/direct"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -146,7 +147,7 @@ type boundedFile struct {
 func (f *boundedFile) ReadAt(p []byte, off int64) (int, error) {
 	own, _ := f.disk.buffers.Get().(*[]byte)
 	if own == nil || len(*own) < len(p) {
-		b := make([]byte, len(p))
+		b := direct.Alloc(len(p)) // the file may be read past the page cache
 		own = &b
 	}
 	type filled struct {

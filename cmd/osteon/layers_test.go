@@ -51,8 +51,9 @@ var rooms = map[string]int{
 
 	"dicomsvc/codec/codectest": 0,
 
-	"erasure/place": 0,
-	"erasure/plant": 0,
+	"erasure/direct": 0,
+	"erasure/place":  0,
+	"erasure/plant":  0,
 }
 
 // gates names, for each engine, the only packages that may import it.

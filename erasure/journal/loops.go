@@ -98,7 +98,11 @@ func (j *Journal) sync(round []turn) error {
 		if !r.syncs || plant.Is(plant.AckBeforeFsync) {
 			continue
 		}
-		if err := r.tail.file.SyncData(); err != nil {
+		sync := r.tail.file.SyncData
+		if r.ends { // nothing may follow the end frame, not even the zeros of its block
+			sync = r.tail.file.Sync
+		}
+		if err := sync(); err != nil {
 			return fmt.Errorf("sync segment %d: %w", r.tail.number, err)
 		}
 	}

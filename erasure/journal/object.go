@@ -6,6 +6,8 @@ import (
 	"io"
 	"sort"
 	"sync"
+
+	"osteon/erasure/direct"
 )
 
 // Object is an open object. Its segments stay on the disk until Close. It is safe for concurrent use;
@@ -20,8 +22,10 @@ type Object struct {
 
 	// mu is held over the read of a chunk, so that small reads of one chunk decrypt it once.
 	mu     sync.Mutex
-	buf    *buffer
-	cached int64 // chunk whose plaintext is in buf, behind the room for a header; -1: none
+	buf    *[]byte
+	ahead  []byte // in buf: the frames of the chunks from next on, as they were read
+	next   int64
+	plain  []byte // in buf: the chunk before next; nil: none
 	closed bool
 }
 
@@ -37,7 +41,7 @@ func (j *Journal) OpenObject(key Key) (*Object, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Object{j: j, key: key, entry: e, object: object, extents: r.extents, cached: -1}
+	o := &Object{j: j, key: key, entry: e, object: object, extents: r.extents}
 	var n int64
 	for _, x := range r.extents {
 		o.before = append(o.before, n)
@@ -115,19 +119,20 @@ func (j *Journal) addRangePinsLocked(e entry, by int) {
 
 // readRecordAt reads the commit frame at a place. Most fit in the first read.
 func (j *Journal) readRecordAt(s *segment, offset uint32) (record, uint64, error) {
-	b := make([]byte, peekBytes)
-	n, err := j.readSome(s, b, int64(offset))
+	b, err := j.read(s, make([]byte, peekBytes), offset, peekBytes)
 	if err != nil {
-		return record{}, 0, fmt.Errorf("read commit record in segment %d at %d: %w", s.number, offset, err)
+		return record{}, 0, err
 	}
-	h, ok := decodeFrame(b[:n], s.number)
+	h, ok := decodeFrame(b, s.number)
 	if !ok || h.kind != frameCommit {
 		return record{}, 0, corruptAt(s, offset)
 	}
-	if h.size() > int64(n) {
-		b = make([]byte, h.size()) // the header's checksum and lengthMax vouch for it
-		if err := j.readAt(s, b, int64(offset)); err != nil {
-			return record{}, 0, readError(err, s, offset)
+	if n := int(h.size()); n > len(b) { // the header's checksum and lengthMax vouch for it
+		if b, err = j.read(s, direct.Alloc(n+direct.Slack), offset, n); err != nil {
+			return record{}, 0, err
+		}
+		if len(b) < n {
+			return record{}, 0, corruptAt(s, offset)
 		}
 	}
 	plain, err := openFrame(b, h, s.aead, s.number)
@@ -143,14 +148,6 @@ func (j *Journal) readRecordAt(s *segment, offset uint32) (record, uint64, error
 
 func corruptAt(s *segment, offset uint32) error {
 	return fmt.Errorf("segment %d at %d: %w", s.number, offset, ErrCorrupt)
-}
-
-// readError tells missing bytes, which are damage, from a disk that does not answer.
-func readError(err error, s *segment, offset uint32) error {
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return corruptAt(s, offset)
-	}
-	return fmt.Errorf("read segment %d at %d: %w", s.number, offset, err)
 }
 
 // Size returns the object's size in bytes.
@@ -181,7 +178,7 @@ func (o *Object) ReadAt(p []byte, off int64) (int, error) {
 func (o *Object) copyChunk(p []byte, at int64) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	plain, err := o.chunkLocked(at / chunkBytes)
+	plain, err := o.chunkLocked(at/chunkBytes, at+int64(len(p)))
 	if err != nil {
 		return 0, err
 	}
@@ -213,73 +210,110 @@ func (o *Object) CopyRange(dst io.Writer, off, n int64) (int64, error) {
 func (o *Object) writeChunk(dst io.Writer, i, skip, n int64) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	plain, err := o.chunkLocked(i)
+	plain, err := o.chunkLocked(i, i*chunkBytes+skip+n)
 	if err != nil {
 		return 0, err
 	}
 	if n >= int64(len(plain))-skip { // to its end: nobody comes back for more of it
-		o.cached = -1 // a Writer must not change its argument, but one that does harms only itself
+		o.plain = nil // a Writer must not change its argument, but one that does harms only itself
 	}
 	plain = plain[skip:]
 	return dst.Write(plain[:min(n, int64(len(plain)))])
 }
 
-// chunkLocked returns the plaintext of chunk i, which is valid until the next call.
-func (o *Object) chunkLocked(i int64) ([]byte, error) {
+// chunkLocked returns the plaintext of chunk i, which is valid until the next call. The caller means to read on up to offset until.
+func (o *Object) chunkLocked(i, until int64) ([]byte, error) {
 	if o.closed {
 		return nil, ErrClosed
 	}
-	length := chunkLength(o.Size(), i)
-	if o.cached == i {
-		return o.buf.b[frameHeadBytes : frameHeadBytes+length], nil
+	if i == o.next-1 && o.plain != nil {
+		return o.plain, nil
 	}
-	if o.buf == nil {
-		o.buf = o.j.buffers.Get().(*buffer)
-	}
-	o.cached = -1
-	plain, err := o.j.readChunk(o.buf.b[:length+frameOverhead], o.locate(i), o.object, uint32(i))
+	plain, err := o.openChunk(i, until)
 	if errors.Is(err, ErrCorrupt) {
 		o.j.markCorrupt(o.key, o.entry)
 	}
 	if err != nil {
+		o.ahead = nil
+	}
+	o.plain, o.next = plain, i+1
+	return plain, err
+}
+
+// openChunk decrypts chunk i. Unless it was read ahead it is read, and with it those up to offset until that follow it in its segment.
+func (o *Object) openChunk(i, until int64) ([]byte, error) {
+	at := o.locate(i)
+	s, err := o.j.segmentOf(at)
+	if err != nil {
 		return nil, err
 	}
-	o.cached = i
-	return plain, nil
+	if i != o.next || len(o.ahead) == 0 {
+		chunks := min(int64(at.chunks), chunksOf(until)-i, runChunks)
+		n := int(chunks-1)*fullChunk + chunkLength(o.Size(), i+chunks-1) + frameOverhead
+		if o.buf == nil || len(*o.buf) < n+direct.Slack {
+			o.dropBuffer()
+			o.buf = o.j.readBuffer(n)
+		}
+		if o.ahead, err = o.j.read(s, *o.buf, at.offset, n); err != nil {
+			return nil, err
+		}
+	}
+	length := chunkLength(o.Size(), i)
+	plain, err := s.openChunk(o.ahead, at.offset, o.object, uint32(i), length)
+	if err == nil {
+		o.ahead = o.ahead[length+frameOverhead:]
+	}
+	return plain, err
 }
 
-// locate returns the one-chunk extent of chunk i.
+// locate returns the extent from chunk i on.
 func (o *Object) locate(i int64) extent {
 	n := sort.Search(len(o.before), func(n int) bool { return o.before[n] > i }) - 1
-	e := o.extents[n]
-	return extent{segment: e.segment, offset: e.offset + uint32(i-o.before[n])*fullChunk, chunks: 1}
+	e, skip := o.extents[n], uint32(i-o.before[n])
+	return extent{segment: e.segment, offset: e.offset + skip*fullChunk, chunks: e.chunks - skip}
 }
 
-// readChunk reads and decrypts the chunk frame at a place into b, which is as long as the frame must
-// be. It fails with ErrCorrupt if the frame is not the one wanted.
-func (j *Journal) readChunk(b []byte, at extent, object uint64, sequence uint32) ([]byte, error) {
+// segmentOf returns the segment of an extent. It fails with ErrClosed or ErrCorrupt.
+func (j *Journal) segmentOf(at extent) (*segment, error) {
 	j.mu.Lock()
-	s := j.segments[at.segment]
-	closed := j.closed
-	j.mu.Unlock()
-	if closed {
+	defer j.mu.Unlock()
+	if j.closed {
 		return nil, ErrClosed
 	}
-	if s == nil {
-		return nil, fmt.Errorf("segment %d is gone: %w", at.segment, ErrCorrupt)
+	if s := j.segments[at.segment]; s != nil {
+		return s, nil
 	}
-	if err := j.readAt(s, b, int64(at.offset)); err != nil {
-		return nil, readError(err, s, at.offset)
-	}
+	return nil, fmt.Errorf("segment %d is gone: %w", at.segment, ErrCorrupt)
+}
+
+// openChunk decrypts in place the chunk frame with which b, read at offset, begins. It fails with ErrCorrupt if that is not the one wanted.
+func (s *segment) openChunk(b []byte, offset uint32, object uint64, sequence uint32, length int) ([]byte, error) {
 	h, ok := decodeFrame(b, s.number)
-	if !ok || h.kind != frameChunk || h.object != object || h.sequence != sequence || h.size() != int64(len(b)) {
-		return nil, corruptAt(s, at.offset)
+	if !ok || h.kind != frameChunk || h.object != object || h.sequence != sequence || int(h.length) != length || h.size() > int64(len(b)) {
+		return nil, corruptAt(s, offset)
 	}
 	plain, err := openFrame(b, h, s.aead, s.number)
 	if err != nil {
-		return nil, corruptAt(s, at.offset)
+		return nil, corruptAt(s, offset)
 	}
 	return plain, nil
+}
+
+// readBuffer returns memory for a read of n bytes, at most runChunks frames. It goes back to j.reads by the number of frames that it holds.
+func (j *Journal) readBuffer(n int) *[]byte {
+	frames := (n + fullChunk - 1) / fullChunk
+	if b, ok := j.reads[frames-1].Get().(*[]byte); ok {
+		return b
+	}
+	b := direct.Alloc(frames*fullChunk + direct.Slack)
+	return &b
+}
+
+func (o *Object) dropBuffer() {
+	if o.buf != nil {
+		o.j.reads[len(*o.buf)/fullChunk-1].Put(o.buf)
+	}
+	o.buf, o.ahead, o.plain = nil, nil, nil
 }
 
 // Close lets the object's segments go. It may be called more than once.
@@ -290,10 +324,7 @@ func (o *Object) Close() error {
 		return nil
 	}
 	o.closed = true
-	if o.buf != nil {
-		o.j.buffers.Put(o.buf)
-		o.buf = nil
-	}
+	o.dropBuffer()
 	o.j.mu.Lock()
 	defer o.j.mu.Unlock()
 	o.j.unpinLocked(o.extents)

@@ -380,9 +380,12 @@ func (r *replay) intact(c *candidate) (bool, error) {
 }
 
 func (r *replay) chunkGood(at extent, object uint64, sequence uint32, length int) (bool, error) {
-	buf := r.j.buffers.Get().(*buffer)
-	defer r.j.buffers.Put(buf)
-	_, err := r.j.readChunk(buf.b[:length+frameOverhead], at, object, sequence)
+	s, buf := r.j.segments[at.segment], r.j.readBuffer(fullChunk)
+	defer r.j.reads[0].Put(buf)
+	b, err := r.j.read(s, *buf, at.offset, length+frameOverhead)
+	if err == nil {
+		_, err = s.openChunk(b, at.offset, object, sequence, length)
+	}
 	if errors.Is(err, ErrCorrupt) {
 		return false, nil
 	}

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"strconv"
 	"strings"
 	"sync"
 
+	"osteon/erasure/direct"
 	"osteon/erasure/plant"
 	"osteon/raft/vault"
 
@@ -46,8 +46,8 @@ type segment struct {
 	// fileMu is held for reading over reads, so that closing waits for them, and held over the opening,
 	// for which only readers of this segment wait.
 	fileMu sync.RWMutex
-	file   vfs.File // for reading; opened when first needed
-	gone   bool     // closed for good
+	file   *direct.Reader // for reading; opened when first needed
+	gone   bool           // closed for good
 }
 
 func (j *Journal) segmentPath(number uint64) string {
@@ -64,30 +64,21 @@ func parseSegmentName(name string) (uint64, bool) {
 	return number, err == nil
 }
 
-// readAt reads exactly len(b) bytes of the segment, or fails with io.ErrUnexpectedEOF.
-func (j *Journal) readAt(s *segment, b []byte, offset int64) error {
-	n, err := j.readSome(s, b, offset)
-	if err == nil && n < len(b) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
-}
-
-// readSome reads up to len(b) bytes of the segment; fewer only at its end.
-func (j *Journal) readSome(s *segment, b []byte, offset int64) (int, error) {
+// read returns n bytes of the segment, fewer only at its end, in buf: see direct.Reader.Range.
+func (j *Journal) read(s *segment, buf []byte, offset uint32, n int) ([]byte, error) {
 	if err := j.openForRead(s); err != nil {
-		return 0, err
+		return nil, fmt.Errorf("open segment %d: %w", s.number, err)
 	}
 	s.fileMu.RLock()
 	defer s.fileMu.RUnlock()
 	if s.file == nil {
-		return 0, ErrClosed
+		return nil, ErrClosed
 	}
-	n, err := s.file.ReadAt(b, offset)
-	if errors.Is(err, io.EOF) {
-		err = nil
+	b, err := s.file.Range(buf, int64(offset), n)
+	if err != nil {
+		return nil, fmt.Errorf("read segment %d at %d: %w", s.number, offset, err)
 	}
-	return n, err
+	return b, nil
 }
 
 func (j *Journal) openForRead(s *segment) error {
@@ -102,7 +93,7 @@ func (j *Journal) openForRead(s *segment) error {
 	if s.file != nil || s.gone {
 		return nil
 	}
-	f, err := j.cfg.FS.Open(j.segmentPath(s.number))
+	f, err := direct.Open(j.cfg.FS, j.segmentPath(s.number))
 	if err == nil {
 		s.file = f
 	}
@@ -133,6 +124,7 @@ func (j *Journal) createSegment(number uint64) (*tail, error) {
 	if err != nil {
 		return nil, err
 	}
+	f = direct.Appender(f)
 	_, err = f.WriteAt(j.encodeSegmentHead(number, wrapped), 0)
 	if err == nil {
 		err = f.Sync()

@@ -106,10 +106,10 @@ func (j *Journal) provenLocked(t *tail) uint32 {
 	return t.durable
 }
 
-// preallocate makes room for size bytes behind the end, and for more as long as the segment is not
+// preallocate makes room for size bytes and an end frame behind the end, and for more as long as the segment is not
 // full, or fails with ErrFull. File systems that cannot preallocate are left to fail in the write.
 func (t *tail) preallocate(size, full int64) error {
-	need := int64(t.end) + size
+	need := int64(t.end) + size + frameOverhead + frameEndBytes
 	if need <= int64(t.preallocated) {
 		return nil
 	}

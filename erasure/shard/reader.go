@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/direct"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 )
@@ -22,7 +23,6 @@ type Reader struct {
 	seed      seed
 	at        location
 	file      Source
-	scratch   sync.Pool
 }
 
 // Source has the bytes of a shard file.
@@ -69,7 +69,7 @@ func openAny(fs vfs.FS, dir string, encode place.EncodeID, index int) (*Reader, 
 }
 
 func openAt(fs vfs.FS, at location) (*Reader, error) {
-	file, err := fs.Open(at.path)
+	file, err := direct.Open(fs, at.path)
 	if absent(err) {
 		return nil, fmt.Errorf("open shard %v: %w", at, ErrNotFound)
 	}
@@ -186,14 +186,22 @@ func (r *Reader) blocks(off, n int64, use func(block int64, payload, sum []byte)
 	}
 	blockBytes, body := int64(r.h.BlockBytes), r.h.Shape().BodyBytes()
 	first, last := off/blockBytes, (off+n-1)/blockBytes
-	perRead := max(int64(verifyBytes)/(blockBytes+sumBytes), 1)
-	buf := r.get(min(last-first+1, perRead) * (blockBytes + sumBytes))
-	defer r.scratch.Put(buf)
+	perRead := verifyBytes / (blockBytes + sumBytes)
+	pool := &scratch[0]
+	if min(last-first+1, perRead)*(blockBytes+sumBytes) > shortReadBytes {
+		pool = &scratch[1]
+	}
+	buf := pool.Get().(*[]byte)
+	defer pool.Put(buf)
 	for ; first <= last; first += perRead {
 		count := min(last-first+1, perRead)
 		payload := min(count*blockBytes, body-first*blockBytes)
-		chunk := (*buf)[:payload+count*sumBytes]
-		if _, err := r.file.ReadAt(chunk, headerBytes+first*(blockBytes+sumBytes)); err != nil {
+		want := int(payload + count*sumBytes)
+		chunk, err := direct.Range(r.file, *buf, headerBytes+first*(blockBytes+sumBytes), want)
+		if err == nil && len(chunk) < want {
+			err = io.EOF
+		}
+		if err != nil {
 			return fmt.Errorf("read shard %v block %d: %w", r.at, first, err)
 		}
 		if raw != nil {
@@ -212,13 +220,14 @@ func (r *Reader) blocks(off, n int64, use func(block int64, payload, sum []byte)
 	return nil
 }
 
-// get returns a pooled buffer of at least n bytes.
-func (r *Reader) get(n int64) *[]byte {
-	if buf, ok := r.scratch.Get().(*[]byte); ok && int64(len(*buf)) >= n {
-		return buf
+// scratch has the memory of short reads and of all others, for all Readers: most live for one image.
+var scratch = [2]sync.Pool{{New: newScratch(shortReadBytes)}, {New: newScratch(verifyBytes)}}
+
+func newScratch(n int) func() any {
+	return func() any {
+		b := direct.Alloc(n + direct.Slack)
+		return &b
 	}
-	buf := make([]byte, n)
-	return &buf
 }
 
 // Verify reads the whole file again, checks everything and returns its root. It stops at the first
@@ -268,7 +277,7 @@ func (r *Reader) scan(ctx context.Context, do scan) error {
 		use = func(_ int64, _, sum []byte) { do.sums(sum) }
 	}
 	body := r.h.Shape().BodyBytes()
-	step := max(verifyBytes/int64(r.h.BlockBytes), 1) * int64(r.h.BlockBytes)
+	step := verifyBytes / int64(r.h.BlockBytes+sumBytes) * int64(r.h.BlockBytes) // one read
 	if do.bad != nil {
 		step = int64(r.h.BlockBytes)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/direct"
 	"osteon/erasure/plant"
 )
 
@@ -65,7 +66,7 @@ func begin(fs vfs.FS, at location, build *Builder) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create shard %v: %w", at, err)
 	}
-	w := &Writer{fs: fs, at: at, file: file, build: build}
+	w := &Writer{fs: fs, at: at, file: direct.Appender(file), build: build}
 	if err := w.write(build.header()); err != nil {
 		w.Abort()
 		return nil, err
