@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"slices"
 	"time"
 
@@ -38,6 +39,7 @@ type Append struct {
 	order    []place.Node    // whom to ask, best first
 	own      *ownCopy
 	partner  *partner
+	packer   packer
 	degraded Degraded
 	sum      uint32
 	size     int64
@@ -47,6 +49,7 @@ type Append struct {
 // node's journal and to a partner's at once. The caller ends it with Commit or Abort.
 func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 	a := &Append{store: s, ctx: ctx, order: s.partners(study), own: s.beginOwn(), degraded: s.cfg.Ack.Degraded}
+	a.packer.send = a.send
 	if len(a.order) > 0 {
 		a.partner = s.startPartner(ctx, a.order[0])
 	}
@@ -56,15 +59,16 @@ func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 // Write appends p to both copies. Only a failure of this node's own journal is an error: a partner that
 // fails or stalls is replaced at Commit.
 func (a *Append) Write(p []byte) (int, error) {
+	a.sum = crc32.Update(a.sum, castagnoli, p)
+	a.size += int64(len(p))
+	return a.packer.Write(p)
+}
+
+func (a *Append) send(p *parcel) error {
 	if a.partner != nil {
 		a.partner.write(p)
 	}
-	a.sum = crc32.Update(a.sum, castagnoli, p)
-	a.size += int64(len(p))
-	if err := a.own.write(p); err != nil {
-		return 0, err
-	}
-	return len(p), nil
+	return a.own.write(p)
 }
 
 // WhenDegraded sets what becomes of this instance when no other site answers in time; empty: what the store was
@@ -77,6 +81,7 @@ func (a *Append) WhenDegraded(d Degraded) {
 
 // Abort forgets the instance at both holders. After Commit it does nothing.
 func (a *Append) Abort() {
+	a.packer.drop()
 	a.own.abort()
 	if a.partner != nil {
 		a.partner.abort()
@@ -90,6 +95,9 @@ func (a *Append) Abort() {
 // never acknowledged, and Config.Held is told of it.
 func (a *Append) Commit(ctx context.Context, key journal.Key, note []byte) (Acked, error) {
 	began := a.store.cfg.Now()
+	if err := a.packer.flush(); err != nil {
+		return Acked{}, fmt.Errorf("commit to own journal: %w", err)
+	}
 	first := a.partner
 	a.partner = nil
 	if first != nil {
@@ -294,19 +302,11 @@ func (r *replication) copy(node place.Node) error {
 	}
 	defer object.Close()
 	p := r.store.startPartner(r.ctx, node)
-	if _, err := object.WriteTo(partnerWriter{p}); err != nil {
-		p.abandon()
+	if err := p.copy(object, io.Discard); err != nil {
 		return err
 	}
 	p.commit(r.key, r.size, r.sum, r.note)
 	return p.wait()
-}
-
-type partnerWriter struct{ p *partner }
-
-func (w partnerWriter) Write(b []byte) (int, error) {
-	w.p.write(b)
-	return len(b), nil
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

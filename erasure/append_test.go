@@ -548,7 +548,9 @@ func TestHolderRefusesAlteredObject(t *testing.T) {
 	} {
 		data, key, note := testObject(10_000)
 		p := m.nodes[0].startPartner(context.Background(), m.nodes[1].node)
-		p.write(data)
+		whole := newParcel()
+		whole.data = append(whole.data, data...)
+		p.write(whole)
 		size, sum := alter(int64(len(data)), crc32.Checksum(data, castagnoli))
 		p.commit(key, size, sum, note)
 		if err := p.wait(); err == nil {

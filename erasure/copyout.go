@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -40,8 +39,7 @@ func (s *Store) copyTo(ctx context.Context, node place.Node, key journal.Key, no
 	}
 	defer object.Close()
 	p, sum := s.startPartner(ctx, node), crc32.New(castagnoli)
-	if _, err := object.WriteTo(io.MultiWriter(sum, partnerWriter{p})); err != nil {
-		p.abandon()
+	if err := p.copy(object, sum); err != nil {
 		return err
 	}
 	p.commit(key, object.Size(), sum.Sum32(), note)

@@ -28,6 +28,7 @@ var errProtocol = errors.New("append stream: malformed frame")
 func (s *Store) serveAppend(ctx context.Context, st link.Stream) {
 	defer st.Close()
 	in := &holding{store: s, stream: st, r: bufio.NewReaderSize(st, frameHeadBuffer)}
+	in.packer.send = in.write
 	defer in.forget()
 	if version, err := in.r.ReadByte(); err != nil || version != appendVersion {
 		return
@@ -47,6 +48,7 @@ type holding struct {
 	store  *Store
 	stream link.Stream
 	r      *bufio.Reader
+	packer packer
 	writer *journal.Writer // nil between objects
 	failed error           // the journal refused this object; the sender hears it at commit
 	sum    uint32
@@ -54,6 +56,7 @@ type holding struct {
 }
 
 func (h *holding) forget() {
+	h.packer.drop()
 	if h.writer != nil {
 		h.writer.Abort()
 	}
@@ -91,16 +94,27 @@ func (h *holding) data(length int) error {
 		h.writer = h.store.journal.Begin()
 		h.failed = h.store.Ready() // the bytes of a refused object are read and thrown away
 	}
-	chunk := h.store.chunks.get()[:length]
-	defer func() { h.store.chunks.put(chunk) }()
-	if _, err := io.ReadFull(h.r, chunk); err != nil {
-		return fmt.Errorf("read object from peer: %w", err)
+	for length > 0 {
+		room := h.packer.room()
+		n, err := io.ReadFull(h.r, room[:min(len(room), length)])
+		if err != nil {
+			return fmt.Errorf("read object from peer: %w", err)
+		}
+		h.store.cfg.Arrived(n)
+		h.sum = crc32.Update(h.sum, castagnoli, room[:n])
+		h.size += int64(n)
+		length -= n
+		if err := h.packer.filled(n); err != nil {
+			return err
+		}
 	}
-	h.store.cfg.Arrived(length)
-	h.sum = crc32.Update(h.sum, castagnoli, chunk)
-	h.size += int64(length)
+	return nil
+}
+
+// write gives a parcel to the journal.
+func (h *holding) write(p *parcel) error {
 	if h.failed == nil {
-		_, h.failed = h.writer.Write(chunk)
+		_, h.failed = h.writer.Write(p.data)
 	}
 	return nil
 }
@@ -117,6 +131,9 @@ func (h *holding) commit(ctx context.Context, length int) error {
 	if h.writer == nil { // an empty object is an object too
 		h.writer = h.store.journal.Begin()
 		h.failed = h.store.Ready()
+	}
+	if err := h.packer.flush(); err != nil {
+		return err
 	}
 	status, text := byte(answerDurable), ""
 	switch {

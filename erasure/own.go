@@ -12,64 +12,37 @@ import (
 
 // ownCopy is an object on its way into this node's own journal. A goroutine of its own writes to the disk,
 // so that a disk that stalls never holds a sender for longer than localCommitMax; an object of less than
-// one chunk starts it at Commit. The methods belong to one goroutine.
+// one parcel starts it at Commit. The methods belong to one goroutine.
 type ownCopy struct {
-	store   *Store
-	writer  *journal.Writer // of run, once there is a queue
-	pending []byte          // the chunk being filled
-	queue   chan ownOrder   // nil: run was not started
-	state   atomic.Int32    // ownRunning and so on
-	result  chan error      // what became of it, unless it was given up
-	broken  chan struct{}   // closed by run when the journal refused a write
-	err     error           // valid once broken is closed
-	over    bool            // committed, aborted or given up
-	slow    bool            // given up because of the disk; valid in state ownGivenUp
+	store  *Store
+	writer *journal.Writer // of run, once there is a queue
+	queue  chan ownOrder   // nil: run was not started
+	state  atomic.Int32    // ownRunning and so on
+	result chan error      // what became of it, unless it was given up
+	broken chan struct{}   // closed by run when the journal refused a write
+	err    error           // valid once broken is closed
+	over   bool            // committed, aborted or given up
+	slow   bool            // given up because of the disk; valid in state ownGivenUp
 }
 
-// ownOrder is a chunk, or the commit when data is nil.
+// ownOrder is a parcel, or the commit when that is nil.
 type ownOrder struct {
-	data []byte // from the store's chunk pool
-	ctx  context.Context
-	key  journal.Key
-	note []byte
+	parcel *parcel
+	ctx    context.Context
+	key    journal.Key
+	note   []byte
 }
 
 const (
-	ownRunning  int32 = iota
-	ownEnded          // its result is or will be in the channel
-	ownGivenUp        // nobody waits for it any more
-	ownQueueLen = partnerQueueChunks
+	ownRunning int32 = iota
+	ownEnded         // its result is or will be in the channel
+	ownGivenUp       // nobody waits for it any more
 )
 
 func (s *Store) beginOwn() *ownCopy { return &ownCopy{store: s, writer: s.journal.Begin()} }
 
-// write takes all of p. It fails with the journal's error or ErrStalled.
-func (o *ownCopy) write(p []byte) error {
-	for len(p) > 0 {
-		if o.pending == nil {
-			o.pending = o.store.chunks.get()
-		}
-		n := min(partnerChunkBytes-len(o.pending), len(p))
-		o.pending = append(o.pending, p[:n]...)
-		p = p[n:]
-		if len(o.pending) < partnerChunkBytes {
-			return nil
-		}
-		if err := o.flush(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (o *ownCopy) flush() error {
-	if len(o.pending) == 0 {
-		return nil
-	}
-	data := o.pending
-	o.pending = nil
-	return o.send(ownOrder{data: data})
-}
+// write takes a share of p. It fails with the journal's error or ErrStalled.
+func (o *ownCopy) write(p *parcel) error { return o.send(ownOrder{parcel: p.share()}) }
 
 // send hands an order to run, which it starts when need be.
 func (o *ownCopy) send(order ownOrder) error {
@@ -80,7 +53,7 @@ func (o *ownCopy) send(order ownOrder) error {
 		if !o.store.enter() {
 			return journal.ErrClosed
 		}
-		o.queue, o.result, o.broken = make(chan ownOrder, ownQueueLen), make(chan error, 1), make(chan struct{})
+		o.queue, o.result, o.broken = make(chan ownOrder, parcelsQueuedMax), make(chan error, 1), make(chan struct{})
 		go o.run() // ends when the queue is closed and the journal has answered; Store.Close waits for it
 	}
 	select {
@@ -107,9 +80,6 @@ func (o *ownCopy) send(order ownOrder) error {
 // commit makes the object durable. When it gives up, because the disk stalls or ctx ends, the object may
 // become durable all the same: Config.Held is told then.
 func (o *ownCopy) commit(ctx context.Context, key journal.Key, note []byte) error {
-	if err := o.flush(); err != nil {
-		return err
-	}
 	if err := o.send(ownOrder{ctx: context.WithoutCancel(ctx), key: key, note: note}); err != nil {
 		return err
 	}
@@ -135,10 +105,6 @@ func (o *ownCopy) abort() {
 	case o.queue == nil:
 		o.over = true
 		o.writer.Abort()
-		if o.pending != nil {
-			o.store.chunks.put(o.pending)
-			o.pending = nil
-		}
 	default:
 		o.over = true
 		close(o.queue)
@@ -193,16 +159,16 @@ func (o *ownCopy) work() (committed *ownOrder, err error) {
 		switch {
 		case !more:
 			return committed, err
-		case order.data == nil && err == nil:
+		case order.parcel == nil && err == nil:
 			err = o.writer.Commit(order.ctx, order.key, order.note)
 			committed = &order
 		case err == nil:
-			if _, werr := o.writer.Write(order.data); werr != nil {
+			if _, werr := o.writer.Write(order.parcel.data); werr != nil {
 				err = o.refuse(werr)
 			}
 		}
-		if order.data != nil {
-			o.store.chunks.put(order.data)
+		if order.parcel != nil {
+			order.parcel.release()
 		}
 	}
 }

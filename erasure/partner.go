@@ -50,20 +50,20 @@ type partner struct {
 	dead   chan struct{} // closed when run ended
 	err    error         // valid once dead is closed
 
-	pending []byte // of the caller's goroutine: the chunk being filled
-	failed  bool   // of the caller's goroutine: stalled or ended, takes no more
+	failed bool // of the caller's goroutine: stalled or ended, takes no more
 }
 
 type partnerMessage struct {
-	op   byte
-	data []byte // from the store's chunk pool when op is opData
+	op     byte
+	data   []byte
+	parcel *parcel // that has data, when op is opData
 }
 
 func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &partner{
 		node: node, store: s, cancel: cancel,
-		queue: make(chan partnerMessage, partnerQueueChunks),
+		queue: make(chan partnerMessage, parcelsQueuedMax),
 		dead:  make(chan struct{}),
 	}
 	if !s.enter() {
@@ -83,27 +83,20 @@ func (s *Store) startPartner(ctx context.Context, node place.Node) *partner {
 	return p
 }
 
-// write queues a copy of b; a partner that does not keep up is given up.
-func (p *partner) write(b []byte) {
-	for len(b) > 0 && !p.failed {
-		if p.pending == nil {
-			p.pending = p.store.chunks.get()
-		}
-		n := min(partnerChunkBytes-len(p.pending), len(b))
-		p.pending = append(p.pending, b[:n]...)
-		b = b[n:]
-		if len(p.pending) == partnerChunkBytes {
-			p.flush()
-		}
-	}
+// write queues a share of what; a partner that does not keep up is given up.
+func (p *partner) write(what *parcel) {
+	p.send(partnerMessage{op: opData, data: what.data, parcel: what.share()})
 }
 
-func (p *partner) flush() {
-	if len(p.pending) == 0 {
-		return
+// copy queues an object of this node's journal, which it writes to also, too. After an error the partner is given up.
+func (p *partner) copy(object *journal.Object, also io.Writer) error {
+	to := &packer{send: func(what *parcel) error { p.write(what); return nil }}
+	defer to.drop()
+	if _, err := object.WriteTo(io.MultiWriter(also, to)); err != nil {
+		p.abandon()
+		return err
 	}
-	p.send(partnerMessage{op: opData, data: p.pending})
-	p.pending = nil
+	return to.flush()
 }
 
 func (p *partner) send(m partnerMessage) {
@@ -131,7 +124,6 @@ func (p *partner) send(m partnerMessage) {
 }
 
 func (p *partner) commit(key journal.Key, size int64, sum uint32, note []byte) {
-	p.flush()
 	payload := make([]byte, 0, commitFixed+len(note))
 	payload = append(payload, key[:]...)
 	payload = binary.LittleEndian.AppendUint64(payload, uint64(size))
@@ -203,10 +195,9 @@ func (p *partner) transfer(ctx context.Context, st link.Stream, first partnerMes
 		return false, fmt.Errorf("%w: %w", errUnsent, err)
 	}
 	for m := first; ; {
-		if m.op == opData {
-			p.store.chunks.put(m.data)
-		}
 		switch m.op {
+		case opData:
+			m.parcel.release()
 		case opAbort:
 			return true, nil
 		case opCommit:
@@ -223,15 +214,25 @@ func (p *partner) transfer(ctx context.Context, st link.Stream, first partnerMes
 	}
 }
 
-// forward writes one frame. The deadline is for the answer too, when it is a commit.
+// forward writes the frames of a message. The deadline is for the answer too, when it is a commit.
 func (p *partner) forward(st link.Stream, m partnerMessage) error {
 	if err := st.SetDeadline(p.store.cfg.Now().Add(appendIdle)); err != nil {
 		return err
 	}
-	var head [5]byte
-	head[0] = m.op
-	binary.LittleEndian.PutUint32(head[1:], uint32(len(m.data)))
-	return link.WriteParts(st, head[:], m.data)
+	for m.op == opData && len(m.data) > partnerChunkBytes {
+		if err := writeFrame(st, opData, m.data[:partnerChunkBytes]); err != nil {
+			return err
+		}
+		m.data = m.data[partnerChunkBytes:]
+	}
+	return writeFrame(st, m.op, m.data)
+}
+
+// writeFrame writes a frame of an append stream or a shard write stream.
+func writeFrame(st link.Stream, op byte, payload []byte) error {
+	head := [5]byte{op}
+	binary.LittleEndian.PutUint32(head[1:], uint32(len(payload)))
+	return link.WriteParts(st, head[:], payload)
 }
 
 // readAnswer reads a holder's answer to opCommit; after an answer the stream is between objects.

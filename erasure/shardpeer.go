@@ -156,10 +156,7 @@ func (r *remoteSink) frame(op byte, payload []byte) error {
 	if err := r.stream.SetWriteDeadline(r.store.cfg.Now().Add(appendIdle)); err != nil {
 		return err
 	}
-	var head [5]byte
-	head[0] = op
-	binary.LittleEndian.PutUint32(head[1:], uint32(len(payload)))
-	return link.WriteParts(r.stream, head[:], payload)
+	return writeFrame(r.stream, op, payload)
 }
 
 func (r *remoteSink) WriteCell(_ context.Context, cell []byte) error {

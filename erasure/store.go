@@ -113,7 +113,6 @@ type JournalLimits struct {
 type Store struct {
 	cfg     Config
 	journal *journal.Journal
-	chunks  chunkPool
 	streams streamPool
 	codec   Codec
 	paces   paces
@@ -340,18 +339,4 @@ func (s *Store) alone() bool {
 		}
 	}
 	return true
-}
-
-// chunkPool recycles buffers of partnerChunkBytes.
-type chunkPool struct{ pool sync.Pool }
-
-func (c *chunkPool) get() []byte {
-	if b, ok := c.pool.Get().(*[partnerChunkBytes]byte); ok {
-		return b[:0]
-	}
-	return new([partnerChunkBytes]byte)[:0]
-}
-
-func (c *chunkPool) put(b []byte) {
-	c.pool.Put((*[partnerChunkBytes]byte)(b[:partnerChunkBytes]))
 }

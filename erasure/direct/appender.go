@@ -8,8 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-var stages = sync.Pool{New: func() any { return (*[stageBytes]byte)(Alloc(stageBytes)) }}
-
 // Appender returns a file that gathers what is written to the empty file f and gives it to the disk in whole blocks; f itself where that cannot be done.
 // Closing it closes f. It is safe for concurrent use, and differs from f in this:
 //
@@ -29,9 +27,9 @@ type appender struct {
 	vfs.File
 
 	mu      sync.Mutex
-	changed *sync.Cond        // end grew, a write ended, or err was set
-	stage   *[stageBytes]byte // the bytes from base to end
-	base    int64             // a multiple of Align
+	changed *sync.Cond // end grew, a write ended, or err was set
+	stage   *Buffer    // the bytes from base to end
+	base    int64      // a multiple of Align
 	end     int64
 	written int64 // every byte below has been given to the disk
 	writing bool  // one write at a time: the next may have the last block of this one again
@@ -40,7 +38,7 @@ type appender struct {
 }
 
 func newAppender(f vfs.File) *appender {
-	a := &appender{File: f, stage: stages.Get().(*[stageBytes]byte)}
+	a := &appender{File: f, stage: Borrow(stageBytes)}
 	a.changed = sync.NewCond(&a.mu)
 	return a
 }
@@ -69,7 +67,7 @@ func (a *appender) appendLocked(p []byte) (n int, err error) {
 	for n < len(p) && a.err == nil {
 		switch {
 		case a.end-a.base < stageBytes:
-			k := copy(a.stage[a.end-a.base:], p[n:])
+			k := copy(a.stage.B[a.end-a.base:stageBytes], p[n:])
 			a.end += int64(k)
 			n += k
 		case a.writing:
@@ -86,8 +84,8 @@ func (a *appender) appendLocked(p []byte) (n int, err error) {
 func (a *appender) writeLocked() {
 	full, base, end := a.stage, a.base, a.end
 	n := int(end - base)
-	a.stage, a.base, a.writing = stages.Get().(*[stageBytes]byte), down(end), true
-	copy(a.stage[:], full[down(n):n])
+	a.stage, a.base, a.writing = Borrow(stageBytes), down(end), true
+	copy(a.stage.B, full.B[down(n):n])
 	first := !a.direct
 	a.direct = true
 	a.mu.Unlock()
@@ -95,9 +93,9 @@ func (a *appender) writeLocked() {
 	if first {
 		bypass(a.File)
 	}
-	clear(full[n:up(n)])
-	_, err := a.File.WriteAt(full[:up(n)], base)
-	stages.Put(full)
+	clear(full.B[n:up(n)])
+	_, err := a.File.WriteAt(full.B[:up(n)], base)
+	full.Return()
 
 	a.mu.Lock()
 	a.writing, a.written = false, end
@@ -139,7 +137,7 @@ func (a *appender) Sync() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.err == nil && !a.direct && a.end < leastBytes {
-		_, err := a.File.WriteAt(a.stage[a.written:a.end], a.written)
+		_, err := a.File.WriteAt(a.stage.B[a.written:a.end], a.written)
 		a.written = a.end
 		a.failLocked(err)
 	}
@@ -169,7 +167,7 @@ func (a *appender) Close() error {
 		a.changed.Wait()
 	}
 	if a.stage != nil {
-		stages.Put(a.stage)
+		a.stage.Return()
 		a.stage = nil
 	}
 	a.failLocked(fs.ErrClosed)

@@ -6,7 +6,9 @@
 //	f = direct.Appender(f) // a new file, written from its beginning to its end
 //
 //	r, err := direct.Open(fs, name)
-//	b, err := r.Range(direct.Alloc(n+direct.Slack), off, n)
+//	buf := direct.Borrow(n + direct.Slack)
+//	defer buf.Return()
+//	b, err := r.Range(buf.B, off, n)
 //
 // Both work on the files of the file system seam, so that whatever wraps these sees every call. They leave the cache only on ext4 and XFS under Linux,
 // whose direct I/O is known to keep room that was reserved and to agree with reads through the cache; everywhere else, in memory too, they do
@@ -25,22 +27,22 @@ const (
 	// of writes save more than the pages cost.
 	leastBytes = 64 << 10
 	// stageBytes is what an appender gathers for one write: beyond it a transfer gets no cheaper.
-	stageBytes = 2 << 20
+	stageBytes = BufferBytesMax
 )
 
 // Alloc returns n bytes that begin at a multiple of Align.
 func Alloc(n int) []byte {
 	b := make([]byte, n)
-	if past(b) == 0 { // as Go gives all that are large
+	if past(b, Align) == 0 { // as Go gives all that are large
 		return b
 	}
 	b = make([]byte, n+Align)
-	at := (Align - past(b)) % Align
+	at := (Align - past(b, Align)) % Align
 	return b[at : at+n : at+n]
 }
 
-// past returns how far b begins behind a multiple of Align.
-func past(b []byte) int { return int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) % Align) }
+// past returns how far b begins behind a multiple of n.
+func past(b []byte, n uintptr) int { return int(uintptr(unsafe.Pointer(unsafe.SliceData(b))) % n) }
 
 func down[T int | int64](n T) T { return n &^ (Align - 1) }
 func up[T int | int64](n T) T   { return down(n + Align - 1) }

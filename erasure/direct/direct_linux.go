@@ -34,3 +34,14 @@ func same(a, b vfs.File) bool {
 	var x, y unix.Stat_t
 	return unix.Fstat(int(a.Fd()), &x) == nil && unix.Fstat(int(b.Fd()), &y) == nil && x.Dev == y.Dev && x.Ino == y.Ino
 }
+
+// hugePage returns hugeBytes outside of Go's heap, for good, in one page where the kernel has such; nil when there is no memory.
+func hugePage() []byte {
+	b, err := unix.Mmap(-1, 0, 2*hugeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // what is not touched takes none
+	if err != nil {
+		return nil
+	}
+	b = b[(hugeBytes-past(b, hugeBytes))%hugeBytes:][:hugeBytes:hugeBytes]
+	_ = unix.Madvise(b, unix.MADV_HUGEPAGE) // a hint
+	return b
+}

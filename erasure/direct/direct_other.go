@@ -12,3 +12,4 @@ func suits(vfs.File) bool            { return false }
 func bypass(vfs.File)                {}
 func truncate(vfs.File, int64) error { return errors.ErrUnsupported }
 func same(a, b vfs.File) bool        { return false }
+func hugePage() []byte               { return nil }

@@ -25,8 +25,8 @@ func (s *strict) WriteAt(p []byte, off int64) (int, error) {
 	if s.fail != nil {
 		return 0, s.fail
 	}
-	if off+int64(len(p)) >= leastBytes && (off%Align != 0 || len(p)%Align != 0 || past(p) != 0) {
-		s.t.Errorf("write of %d bytes at %d from %d behind a block's beginning", len(p), off, past(p))
+	if off+int64(len(p)) >= leastBytes && (off%Align != 0 || len(p)%Align != 0 || past(p, Align) != 0) {
+		s.t.Errorf("write of %d bytes at %d from %d behind a block's beginning", len(p), off, past(p, Align))
 	}
 	return s.File.WriteAt(p, off)
 }

@@ -27,7 +27,7 @@ func Open(fs vfs.FS, name string) (*Reader, error) {
 	return &Reader{File: f, fs: fs, name: name}, nil
 }
 
-// Range returns the n bytes at off, fewer only at the end of the file, somewhere in buf. That is from Alloc and has Slack more than n bytes.
+// Range returns the n bytes at off, fewer only at the end of the file, somewhere in buf. That is from Borrow or Alloc and has Slack more than n bytes.
 func (r *Reader) Range(buf []byte, off int64, n int) ([]byte, error) {
 	if n >= leastBytes {
 		r.once.Do(r.openBare)

@@ -105,10 +105,14 @@ func (h *frame) nonce() (n [nonceBytes]byte) {
 // sealFrame makes a frame of b, which holds room for the header, h.length bytes of plaintext, and room
 // for the tag.
 func sealFrame(b []byte, h frame, aead cipher.AEAD, segment uint64) {
+	sealFrameOf(b, b[frameHeadBytes:frameHeadBytes+int(h.length)], h, aead, segment)
+}
+
+// sealFrameOf is sealFrame for a plaintext that may be elsewhere.
+func sealFrameOf(b, plain []byte, h frame, aead cipher.AEAD, segment uint64) {
 	h.encode(b, segment)
 	nonce, extra := h.nonce(), aad(b, segment)
-	plain := b[frameHeadBytes : frameHeadBytes+int(h.length)]
-	aead.Seal(plain[:0], nonce[:], plain, extra[:])
+	aead.Seal(b[frameHeadBytes:frameHeadBytes], nonce[:], plain, extra[:])
 }
 
 var errFrame = errors.New("frame fails authentication")

@@ -87,8 +87,7 @@ type Journal struct {
 	incarnation uint64 // differs at every Open
 	lock        io.Closer
 	loops       sync.WaitGroup
-	buffers     sync.Pool            // of *buffer
-	reads       [runChunks]sync.Pool // see readBuffer
+	buffers     sync.Pool // of *buffer
 
 	// mu is held over Preallocate, the one I/O that must come before a place is given away.
 	mu       sync.Mutex

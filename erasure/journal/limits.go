@@ -4,6 +4,8 @@ const (
 	// chunkBytes is the plaintext of a full chunk frame: long enough that seal, system call and header
 	// vanish beside the copying, short enough that a hundred writers fit in memory.
 	chunkBytes = 256 << 10
+	// ChunkBytes is the size in which Writer.Write takes bytes without a copy.
+	ChunkBytes = chunkBytes
 	// runChunks is how many chunks are read at once: a slice of a CT or MR is one transfer of the disk.
 	runChunks = 4
 	// NoteBytesMax bounds the note of a commit: what the catalog needs to index an instance.

@@ -22,7 +22,7 @@ type Object struct {
 
 	// mu is held over the read of a chunk, so that small reads of one chunk decrypt it once.
 	mu     sync.Mutex
-	buf    *[]byte
+	buf    *direct.Buffer
 	ahead  []byte // in buf: the frames of the chunks from next on, as they were read
 	next   int64
 	plain  []byte // in buf: the chunk before next; nil: none
@@ -216,6 +216,9 @@ func (o *Object) writeChunk(dst io.Writer, i, skip, n int64) (int, error) {
 	}
 	if n >= int64(len(plain))-skip { // to its end: nobody comes back for more of it
 		o.plain = nil // a Writer must not change its argument, but one that does harms only itself
+		if len(o.ahead) == 0 {
+			defer o.dropBuffer()
+		}
 	}
 	plain = plain[skip:]
 	return dst.Write(plain[:min(n, int64(len(plain)))])
@@ -250,11 +253,11 @@ func (o *Object) openChunk(i, until int64) ([]byte, error) {
 	if i != o.next || len(o.ahead) == 0 {
 		chunks := min(int64(at.chunks), chunksOf(until)-i, runChunks)
 		n := int(chunks-1)*fullChunk + chunkLength(o.Size(), i+chunks-1) + frameOverhead
-		if o.buf == nil || len(*o.buf) < n+direct.Slack {
+		if o.buf == nil || len(o.buf.B) < n+direct.Slack {
 			o.dropBuffer()
-			o.buf = o.j.readBuffer(n)
+			o.buf = direct.Borrow(n + direct.Slack)
 		}
-		if o.ahead, err = o.j.read(s, *o.buf, at.offset, n); err != nil {
+		if o.ahead, err = o.j.read(s, o.buf.B, at.offset, n); err != nil {
 			return nil, err
 		}
 	}
@@ -299,19 +302,9 @@ func (s *segment) openChunk(b []byte, offset uint32, object uint64, sequence uin
 	return plain, nil
 }
 
-// readBuffer returns memory for a read of n bytes, at most runChunks frames. It goes back to j.reads by the number of frames that it holds.
-func (j *Journal) readBuffer(n int) *[]byte {
-	frames := (n + fullChunk - 1) / fullChunk
-	if b, ok := j.reads[frames-1].Get().(*[]byte); ok {
-		return b
-	}
-	b := direct.Alloc(frames*fullChunk + direct.Slack)
-	return &b
-}
-
 func (o *Object) dropBuffer() {
 	if o.buf != nil {
-		o.j.reads[len(*o.buf)/fullChunk-1].Put(o.buf)
+		o.buf.Return()
 	}
 	o.buf, o.ahead, o.plain = nil, nil, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/direct"
 	"osteon/erasure/plant"
 )
 
@@ -380,9 +381,9 @@ func (r *replay) intact(c *candidate) (bool, error) {
 }
 
 func (r *replay) chunkGood(at extent, object uint64, sequence uint32, length int) (bool, error) {
-	s, buf := r.j.segments[at.segment], r.j.readBuffer(fullChunk)
-	defer r.j.reads[0].Put(buf)
-	b, err := r.j.read(s, *buf, at.offset, length+frameOverhead)
+	s, buf := r.j.segments[at.segment], direct.Borrow(fullChunk+direct.Slack)
+	defer buf.Return()
+	b, err := r.j.read(s, buf.B, at.offset, length+frameOverhead)
 	if err == nil {
 		_, err = s.openChunk(b, at.offset, object, sequence, length)
 	}

@@ -45,7 +45,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 	taken := 0
 	for taken < len(p) {
 		if w.err == nil && w.filled == chunkBytes {
-			w.err = w.flush()
+			w.err = w.flush(w.take())
 		}
 		if w.err != nil {
 			return taken, w.err
@@ -53,16 +53,28 @@ func (w *Writer) Write(p []byte) (int, error) {
 		if w.buf == nil {
 			w.buf = w.j.buffers.Get().(*buffer)
 		}
-		n := copy(w.buf.b[frameHeadBytes+w.filled:frameHeadBytes+chunkBytes], p[taken:])
-		w.filled += n
+		n := chunkBytes
+		if w.filled > 0 || len(p)-taken < n {
+			n = copy(w.buf.b[frameHeadBytes+w.filled:frameHeadBytes+chunkBytes], p[taken:])
+			w.filled += n
+		} else if w.err = w.flush(p[taken:][:n]); w.err != nil {
+			return taken, w.err
+		}
 		w.size += int64(n)
 		taken += n
 	}
 	return taken, nil
 }
 
-// flush writes the full buffer as a chunk.
-func (w *Writer) flush() error {
+// take empties the buffer and returns the plaintext that is in it.
+func (w *Writer) take() []byte {
+	plain := w.buf.b[frameHeadBytes:][:w.filled]
+	w.filled = 0
+	return plain
+}
+
+// flush writes a full chunk.
+func (w *Writer) flush(plain []byte) error {
 	if len(w.extents) == extentsMax || w.chunks == math.MaxUint32 {
 		return fmt.Errorf("object of %d bytes in %d pieces: %w", w.size, len(w.extents), ErrTooLarge)
 	}
@@ -75,7 +87,7 @@ func (w *Writer) flush() error {
 	if err != nil {
 		return err
 	}
-	return w.j.write(w.sealChunk(s), s)
+	return w.j.write(w.sealChunk(s, plain), s)
 }
 
 // placeChunkLocked notes where the next chunk goes, and pins its segment.
@@ -87,11 +99,10 @@ func (w *Writer) placeChunkLocked(s spot) {
 	w.chunks++
 }
 
-// sealChunk makes the placed chunk's frame in the buffer and empties it.
-func (w *Writer) sealChunk(s spot) []byte {
-	b := w.buf.b[:w.filled+frameOverhead]
-	sealFrame(b, s.frame(frameChunk, w.object, w.chunks-1, uint32(w.filled)), s.tail.aead, s.tail.number)
-	w.filled = 0
+// sealChunk makes the placed chunk's frame in the buffer.
+func (w *Writer) sealChunk(s spot, plain []byte) []byte {
+	b := w.buf.b[:len(plain)+frameOverhead]
+	sealFrameOf(b, plain, s.frame(frameChunk, w.object, w.chunks-1, uint32(len(plain))), s.tail.aead, s.tail.number)
 	return b
 }
 
@@ -153,7 +164,7 @@ func (w *Writer) place(key Key, note []byte) (*commit, error) {
 
 	var frames []byte
 	if chunk.tail != nil {
-		frames = w.sealChunk(chunk) // a place that was given away must be written, whatever came after
+		frames = w.sealChunk(chunk, w.take()) // a place that was given away must be written, whatever came after
 	}
 	switch {
 	case err != nil && chunk.tail == nil:

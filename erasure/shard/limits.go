@@ -23,6 +23,4 @@ const (
 	syncEveryBytes = 16 << 20
 	// verifyBytes is how much of a file Verify and ReadAt take from the disk in one call.
 	verifyBytes = 1 << 20
-	// shortReadBytes holds a usual cell with its checksums.
-	shortReadBytes = 260 << 10
 )

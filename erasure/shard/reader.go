@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -187,17 +186,13 @@ func (r *Reader) blocks(off, n int64, use func(block int64, payload, sum []byte)
 	blockBytes, body := int64(r.h.BlockBytes), r.h.Shape().BodyBytes()
 	first, last := off/blockBytes, (off+n-1)/blockBytes
 	perRead := verifyBytes / (blockBytes + sumBytes)
-	pool := &scratch[0]
-	if min(last-first+1, perRead)*(blockBytes+sumBytes) > shortReadBytes {
-		pool = &scratch[1]
-	}
-	buf := pool.Get().(*[]byte)
-	defer pool.Put(buf)
+	buf := direct.Borrow(int(min(last-first+1, perRead)*(blockBytes+sumBytes)) + direct.Slack)
+	defer buf.Return()
 	for ; first <= last; first += perRead {
 		count := min(last-first+1, perRead)
 		payload := min(count*blockBytes, body-first*blockBytes)
 		want := int(payload + count*sumBytes)
-		chunk, err := direct.Range(r.file, *buf, headerBytes+first*(blockBytes+sumBytes), want)
+		chunk, err := direct.Range(r.file, buf.B, headerBytes+first*(blockBytes+sumBytes), want)
 		if err == nil && len(chunk) < want {
 			err = io.EOF
 		}
@@ -218,16 +213,6 @@ func (r *Reader) blocks(off, n int64, use func(block int64, payload, sum []byte)
 		}
 	}
 	return nil
-}
-
-// scratch has the memory of short reads and of all others, for all Readers: most live for one image.
-var scratch = [2]sync.Pool{{New: newScratch(shortReadBytes)}, {New: newScratch(verifyBytes)}}
-
-func newScratch(n int) func() any {
-	return func() any {
-		b := direct.Alloc(n + direct.Slack)
-		return &b
-	}
 }
 
 // Verify reads the whole file again, checks everything and returns its root. It stops at the first
