@@ -199,7 +199,7 @@ func (r *received) take(uid string, data io.Reader) error {
 	if r.verify {
 		w = hash
 	}
-	n, err := io.Copy(w, data)
+	n, err := pour(w, data)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.moved.instances++
@@ -349,7 +349,7 @@ func (v View) look(ctx context.Context, target Target, client *http.Client, in *
 	if verify && v.check != nil {
 		return v.check(in, response)
 	}
-	if size, err = io.Copy(io.Discard, response.Body); err == nil && size == 0 {
+	if size, err = pour(io.Discard, response.Body); err == nil && size == 0 {
 		err = errors.New("GET answered nothing")
 	}
 	return size, err

@@ -229,7 +229,8 @@ func (in *Instance) WriteTo(w io.Writer) (written int64, err error) {
 	}
 	n, err := w.Write(in.head)
 	written = int64(n)
-	buf := make([]byte, blockBytes)
+	buf := transfers.Get().(*[transferBytes]byte)
+	defer transfers.Put(buf)
 	dice := rand.New(rand.NewPCG(in.source.Seed, in.number))
 	for left := in.source.Profile.PixelBytes(); left > 0 && err == nil; left -= blockBytes {
 		draw := dice.Uint64()

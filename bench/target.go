@@ -3,8 +3,10 @@ package bench
 import (
 	"cmp"
 	"context"
+	"io"
 	"net"
 	"net/http"
+	"sync"
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -44,7 +46,20 @@ func (t Target) requestor(contexts []dul.ProposedContext, roles ...dul.Role) dul
 
 // client returns an HTTP client with as many connections as there are workers.
 func (t Target) client(workers int) *http.Client {
-	return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: workers, MaxConnsPerHost: workers, DisableCompression: true}}
+	return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: workers, MaxConnsPerHost: workers, DisableCompression: true,
+		ReadBufferSize: transferBytes, WriteBufferSize: transferBytes}}
+}
+
+// transferBytes is what the client reads and writes at once. With the 4 and 8 KiB of Go's library its system calls would be what is measured.
+const transferBytes = 256 << 10
+
+var transfers = sync.Pool{New: func() any { return new([transferBytes]byte) }}
+
+// pour is io.Copy in pieces of transferBytes.
+func pour(w io.Writer, r io.Reader) (int64, error) {
+	buf := transfers.Get().(*[transferBytes]byte)
+	defer transfers.Put(buf)
+	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{r}, buf[:])
 }
 
 func (t Target) authorize(r *http.Request) {
