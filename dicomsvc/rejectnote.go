@@ -52,6 +52,9 @@ func noteReason(in *catalog.Instance) catalog.Reason {
 	return catalog.ReasonOf(title.Items[0].String(dicom.CodeValue))
 }
 
+// ConcernsOthers reports whether an object of a SOP class may change what becomes of others, so that it counts which is stored first.
+func ConcernsOthers(class string) bool { return class == keyObjectSelection }
+
 // enforceNote has the ring apply what a rejection note says, before the note itself is offered: whoever sees the note
 // sees its effect. It may be repeated. Other instances cost nothing.
 func (a *Archive) enforceNote(ctx context.Context, item *catalog.AddItem) error {

@@ -32,6 +32,7 @@ type fakeArchive struct {
 
 	ready     error
 	put       func(n int) error // before the n-th object, from 0, is stored
+	syncing   func(uid string)  // when an object has been read to its end
 	lost      string            // UID of an instance that cannot be opened
 	cut       int64             // WriteTo and Section of every object end here with ErrCorrupt; 0: never
 	search    func(n int) error // before the n-th match
@@ -122,6 +123,9 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 	}
 	if err := scanner.Rest(); err != nil {
 		return result, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+	}
+	if a.syncing != nil {
+		a.syncing(facts.SOPInstanceUID)
 	}
 	result.Size, result.Digest = int64(data.Len()), sha256.Sum256(data.Bytes())
 	a.mu.Lock()

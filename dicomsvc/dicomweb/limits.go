@@ -14,8 +14,8 @@ const (
 	preambleBytesMax = 64 << 10
 	// boundaryBytesMax is above the 70 characters of RFC 2046 §5.1.1: Orthanc sends 73.
 	boundaryBytesMax = 256
-	// readBufferBytes is the buffer of the multipart reader: big enough for one system call per 64 KiB.
-	readBufferBytes = 64 << 10
+	// readBufferBytes is the buffer of the multipart reader: big enough for one system call per 128 KiB.
+	readBufferBytes = 128 << 10
 	// paddingBytesMax bounds the white space that may follow a boundary on its line.
 	paddingBytesMax = 64
 
@@ -28,6 +28,10 @@ const (
 	// the tables and overlays of many. assembliesMax bounds how many requests do so at once.
 	heldBytesMax  = 64 << 20
 	assembliesMax = 8
+	// overlapMax is how many objects of one store request are under way at once: enough to fill the time of a round trip between sites.
+	// overlappingMax bounds those of all requests, since each holds its buffers; beyond it a request waits for each of its objects.
+	overlapMax     = 8
+	overlappingMax = 64
 	// jpegHeadBytes is how far into a JPEG image its frame header is looked for: behind 64 KiB of Exif, in photos.
 	jpegHeadBytes = 128 << 10
 

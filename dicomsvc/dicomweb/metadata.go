@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"net/http"
@@ -51,13 +52,15 @@ func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
 // metadataTag names the state of what r selects: every version in it, and the root that its URIs have.
 func (s *Server) metadataTag(r *request, docs documents) (string, *problem) {
 	hash := sha256.New()
-	n := 0
+	n, line := 0, make([]byte, 0, 256)
 	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
 		if err != nil {
 			return "", failure(err)
 		}
 		n++
-		fmt.Fprintf(hash, "%s %x\n", in.SOPInstanceUID, in.Revision())
+		revision := in.Revision()
+		line = hex.AppendEncode(append(append(line[:0], in.SOPInstanceUID...), ' '), revision[:])
+		hash.Write(append(line, '\n'))
 	}
 	if n == 0 {
 		return "", notFound()
@@ -76,12 +79,13 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 		return err
 	}
 	var body []byte
+	var set dicom.Dataset
 	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
 		if err != nil {
 			return err
 		}
 		uri := bulkNames(r.root, found.Instance)
-		if body, err = appendDocument(body[:0], docs, describedSet(found), uri); err != nil {
+		if body, err = appendDocument(body[:0], docs, describedSet(&set, found), uri); err != nil {
 			return err
 		}
 		if err := docs.document(w, body); err != nil {
@@ -91,12 +95,11 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 	return docs.end(w)
 }
 
-// describedSet is the data set that is sent for one instance: its own, with the transfer syntax in which
+// describedSet makes out the data set that is sent for one instance: its own, with the transfer syntax in which
 // it is stored (PS3.18 §10.4.3.3.2), and the character set in which it is sent.
-func describedSet(found *dicomsvc.Described) *dicom.Dataset {
+func describedSet(out *dicom.Dataset, found *dicomsvc.Described) *dicom.Dataset {
 	set := found.Header
-	out := &dicom.Dataset{Elements: make([]dicom.Element, 0, len(set.Elements)+2)}
-	out.Elements = append(out.Elements, set.Elements...)
+	*out = dicom.Dataset{Elements: append(out.Elements[:0], set.Elements...)}
 	if set.Get(dicom.AvailableTransferSyntaxUID) == nil {
 		out.SetStrings(dicom.AvailableTransferSyntaxUID, found.Instance.TransferSyntaxUID)
 	}

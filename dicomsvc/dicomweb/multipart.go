@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 )
 
@@ -28,7 +29,8 @@ type partReader struct {
 	lo, hi int
 	err    error // of source; sticky
 
-	delimiter []byte // line end, two hyphens, boundary
+	delimiter []byte     // line end, two hyphens, boundary
+	shift     [256]uint8 // see index
 	parts     int
 	inPart    bool
 	closed    bool
@@ -40,11 +42,35 @@ func newPartReader(body io.Reader, boundary string) (*partReader, error) {
 	if boundary == "" || len(boundary) > boundaryBytesMax {
 		return nil, fmt.Errorf("%w: the boundary must have 1 to %d characters", errMultipart, boundaryBytesMax)
 	}
-	p := &partReader{source: body, buf: make([]byte, readBufferBytes), delimiter: []byte("\n--" + boundary)}
+	p := &partReader{source: body, buf: make([]byte, readBufferBytes)}
+	p.delimit([]byte("\n--" + boundary))
 	// A line end in front of the stream makes the first boundary look like all the others.
 	p.buf[0] = '\n'
 	p.hi = 1
 	return p, nil
+}
+
+// delimit sets what ends a part.
+func (r *partReader) delimit(delimiter []byte) {
+	r.delimiter = delimiter
+	for i := range r.shift {
+		r.shift[i] = uint8(min(len(delimiter), math.MaxUint8))
+	}
+	for i, c := range delimiter[:len(delimiter)-1] {
+		r.shift[c] = uint8(min(len(delimiter)-1-i, math.MaxUint8))
+	}
+}
+
+// index is bytes.Index of the delimiter, by Horspool's method: the byte under its end tells how far on it can be at the earliest. bytes.Index looks for the
+// first byte, and a line end is the high byte of every sixteenth sample of a CT slice: it takes longer then than hashing does.
+func (r *partReader) index(b []byte) int {
+	last := len(r.delimiter) - 1
+	for i := last; i < len(b); i += int(r.shift[b[i]]) {
+		if b[i] == r.delimiter[last] && bytes.Equal(b[i-last:i+1], r.delimiter) {
+			return i - last
+		}
+	}
+	return -1
 }
 
 // part is one part: its header fields, names in lower case, and its body.
@@ -148,7 +174,7 @@ func (r *partReader) body(max int) (n int, atBoundary bool, err error) {
 		window := r.buf[r.lo:min(r.hi, r.lo+max+len(r.delimiter)+paddingBytesMax+len("\r\n\r\n"))]
 		from := 0
 		for {
-			i := bytes.Index(window[from:], r.delimiter)
+			i := r.index(window[from:])
 			if i < 0 {
 				break
 			}
@@ -270,7 +296,7 @@ func (r *partReader) boundaryLine(first bool) (last bool, err error) {
 		return false, err
 	}
 	if first && bytes.HasSuffix(line, []byte("\r\n")) {
-		r.delimiter = append([]byte{'\r'}, r.delimiter...)
+		r.delimit(append([]byte{'\r'}, r.delimiter...))
 	}
 	return false, nil
 }

@@ -13,6 +13,12 @@ import (
 
 // What is refused here or fails is noted for this node's admin, without anything of the request but its kind.
 
+// relayed is a panic and its place, which may be another goroutine than the request's.
+type relayed struct {
+	value any
+	stack string
+}
+
 // guard, deferred, keeps a panic in a handler from more than its request. It is counted and logged by its place
 // alone: its text may hold a piece of an object.
 func (s *Server) guard(w *pacedWriter, r *http.Request) {
@@ -24,7 +30,11 @@ func (s *Server) guard(w *pacedWriter, r *http.Request) {
 		panic(v)
 	}
 	s.panics.Add(1)
-	s.log.Error("panic: the request is given up", "kind", fmt.Sprintf("%T", v), "stack", refusal.Stack())
+	p, ok := v.(*relayed)
+	if !ok {
+		p = &relayed{v, refusal.Stack()}
+	}
+	s.log.Error("panic: the request is given up", "kind", fmt.Sprintf("%T", p.value), "stack", p.stack)
 	bad := newProblem(http.StatusInternalServerError, "a fault in this program", remedyFor(http.StatusInternalServerError))
 	s.noteProblem(r, target{}, bad)
 	if w.status != 0 {

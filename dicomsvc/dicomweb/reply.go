@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -26,6 +27,9 @@ func (p *reply) Write(b []byte) (int, error) {
 		if err := p.flush(); err != nil {
 			return 0, err
 		}
+	}
+	if len(b) > cap(p.buf)-len(p.buf) { // append would get there in many small steps
+		p.buf = slices.Grow(p.buf, max(len(b), min(4*len(p.buf), holdBytes-len(p.buf))))
 	}
 	p.buf = append(p.buf, b...)
 	return len(b), nil

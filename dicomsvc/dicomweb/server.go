@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
@@ -139,6 +141,8 @@ type Server struct {
 	buffers sync.Pool // of *[]byte, copyBytes long
 	// assembling holds a token for each request that holds bulk data in memory.
 	assembling chan struct{}
+	// overlapping counts the objects behind which their request is read on.
+	overlapping *semaphore.Weighted
 	// painters holds a token for every frame being rendered.
 	painters chan struct{}
 	// listening holds a token for every subscriber that is connected.
@@ -166,6 +170,7 @@ func newServer(cfg Config, a archive) *Server {
 	}
 	return &Server{
 		cfg: cfg, archive: a, log: log, draining: make(chan struct{}), painters: make(chan struct{}, paintersMax), listening: make(chan struct{}, listenersMax), assembling: make(chan struct{}, assembliesMax),
+		overlapping: semaphore.NewWeighted(overlappingMax),
 		zippers: sync.Pool{New: func() any {
 			z, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
 			return z

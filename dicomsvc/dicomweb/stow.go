@@ -146,7 +146,7 @@ func bodyFault(err error) string {
 // storeOne stores a body that is one object.
 func (s *Server) storeOne(r *request) *stored {
 	body := &sawError{r: r.Body}
-	o, err := s.put(r, body)
+	o, err := s.put(r, openObject(body))
 	result := &stored{outcomes: []outcome{o}}
 	if body.err != nil {
 		result.outcomes, result.broken = nil, body.err
@@ -156,44 +156,27 @@ func (s *Server) storeOne(r *request) *stored {
 	return result
 }
 
-// storeParts stores the parts one by one. It gives up when nothing was stored yet and the archive cannot
-// store now, so that a sender hears it without sending the rest.
+// storeParts stores the parts in their order, each while those before it are being made safe. It gives up when nothing was stored yet and the archive
+// cannot store now, so that a sender hears it without sending the rest.
 func (s *Server) storeParts(r *request, parts *partReader) *stored {
-	result := &stored{}
-	some := false
-	for {
+	b := &batch{server: s, request: r}
+	defer b.settle(0)
+	for b.broken == nil && b.refused == nil {
 		p, err := parts.next()
 		switch {
 		case err == io.EOF:
-			return result
+			return &b.stored
 		case errors.Is(err, errPartHeader):
-			result.add(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
-			continue
+			b.skip(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
 		case err != nil:
-			result.broken = err
-			return result
-		}
-		if !isObject(p.header) {
-			result.add(unknown(dicomsvc.StatusNotSupported, http.StatusUnsupportedMediaType))
-			continue
-		}
-		body := &sawError{r: p}
-		o, err := s.put(r, body)
-		if body.err != nil {
-			// The rest of this part and all behind it are lost; it was not stored.
-			result.broken = body.err
-			if o.instanceUID != "" {
-				result.add(o)
-			}
-			return result
-		}
-		result.add(o)
-		some = some || !o.failed
-		if exhausted(err) && !some {
-			result.refused = err
-			return result
+			b.broken = err
+		case !isObject(p.header):
+			b.skip(unknown(dicomsvc.StatusNotSupported, http.StatusUnsupportedMediaType))
+		default:
+			b.take(p)
 		}
 	}
+	return &b.stored
 }
 
 func (r *stored) add(o outcome) { r.outcomes = append(r.outcomes, o) }
@@ -232,17 +215,29 @@ func encoded(header map[string]string) bool {
 	return header["content-encoding"] != ""
 }
 
-// put streams one Part 10 object into the archive. The preamble and the file meta information end here
-// (PS3.10 §7.5: a preamble may hold a program), the data set goes on as it came.
-func (s *Server) put(r *request, body io.Reader) (outcome, error) {
-	meta, syntax, data, err := dicom.ReadPart10(body)
-	if err != nil {
-		err = fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+// part10 is a Part 10 object of which the preamble and the file meta information were read. They end here (PS3.10 §7.5: a preamble may hold a program).
+type part10 struct {
+	meta   *dicom.Dataset
+	syntax string
+	data   io.Reader
+	err    error // why there is no data set
+}
+
+func openObject(body io.Reader) (o part10) {
+	o.meta, o.syntax, o.data, o.err = dicom.ReadPart10(body)
+	return o
+}
+
+// put streams the data set of an object into the archive as it came.
+func (s *Server) put(r *request, o part10) (outcome, error) {
+	meta := o.meta
+	if o.err != nil {
+		err := fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, o.err)
 		s.noteObject(r, err)
 		return failed(dicomsvc.PutResult{}, meta, err), err
 	}
 	result, err := s.archive.Put(r.Context(), dicomsvc.PutRequest{
-		Principal: r.who, StudyInstanceUID: r.study, TransferSyntaxUID: syntax, Body: data,
+		Principal: r.who, StudyInstanceUID: r.study, TransferSyntaxUID: o.syntax, Body: o.data,
 		ClaimedUID: meta.String(dicom.MediaStorageSOPInstanceUID), Issuer: s.cfg.Issuer,
 	})
 	if err != nil {

@@ -1,0 +1,110 @@
+package dicomweb
+
+import (
+	"io"
+	"slices"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/refusal"
+)
+
+// batch is a store request of many objects. An object is read to its end before the next is, but nobody waits for its syncs and its second site meanwhile:
+// else each would cost the sender a round trip between sites. It belongs to the request's goroutine.
+type batch struct {
+	stored
+	server  *Server
+	request *request
+	flying  []*flight // oldest first
+	some    bool      // an object was stored
+}
+
+// flight is one object of a batch on its way into the archive. All but uid and the channels is good once done is closed.
+type flight struct {
+	uid      string        // as its file meta information has it
+	read     chan struct{} // closed at the end of its part, which is not touched any more then
+	done     chan struct{}
+	part     sawError
+	ended    bool
+	outcome  outcome
+	err      error
+	panicked *relayed
+}
+
+// Read reads the part.
+func (f *flight) Read(p []byte) (int, error) {
+	if f.ended {
+		return 0, io.EOF
+	}
+	n, err := f.part.Read(p)
+	if f.ended = err == io.EOF; f.ended {
+		close(f.read)
+	}
+	return n, err
+}
+
+// take stores the object of a part, and returns when the next part may be read.
+func (b *batch) take(p *part) {
+	f := &flight{read: make(chan struct{}), done: make(chan struct{}), part: sawError{r: p}}
+	o := openObject(f)
+	alone := o.err != nil
+	if !alone {
+		f.uid = o.meta.String(dicom.MediaStorageSOPInstanceUID)
+		alone = f.uid == "" || dicomsvc.ConcernsOthers(o.meta.String(dicom.MediaStorageSOPClassUID))
+	}
+	b.settle(overlapMax - 1)
+	if alone || slices.ContainsFunc(b.flying, func(other *flight) bool { return other.uid == f.uid }) {
+		b.settle(0) // of two under one UID the first is served
+	}
+	b.flying = append(b.flying, f)
+	overlaps := b.some && !alone && b.server.overlapping.TryAcquire(1)
+	go func() { // ends with the request's context at the latest; settle waits for it
+		defer close(f.done)
+		defer func() {
+			if v := recover(); v != nil {
+				f.panicked = &relayed{v, refusal.Stack()}
+			}
+		}()
+		if overlaps {
+			defer b.server.overlapping.Release(1)
+		}
+		f.outcome, f.err = b.server.put(b.request, o)
+	}()
+	if overlaps {
+		select {
+		case <-f.read:
+			return
+		case <-f.done:
+		}
+	}
+	b.settle(0)
+}
+
+// skip notes a part that holds no object.
+func (b *batch) skip(o outcome) {
+	b.settle(0)
+	b.add(o)
+}
+
+// settle waits for the oldest objects, and notes what became of them, until no more than left are under way.
+func (b *batch) settle(left int) {
+	for len(b.flying) > left {
+		f := b.flying[0]
+		b.flying = b.flying[1:]
+		<-f.done
+		if f.panicked != nil {
+			b.settle(0)
+			panic(f.panicked) // in the request's goroutine, where it ends the request and nothing else
+		}
+		if f.part.err == nil || f.outcome.instanceUID != "" {
+			b.add(f.outcome)
+		}
+		b.some = b.some || !f.outcome.failed
+		switch {
+		case f.part.err != nil: // the rest of this part and all behind it are lost; it was not stored
+			b.broken = f.part.err
+		case exhausted(f.err) && !b.some:
+			b.refused = f.err
+		}
+	}
+}
