@@ -48,9 +48,9 @@ func (c *contentSum) stop() {
 
 // resent returns the version that is served under a SOP Instance UID, or will be once it is sent again; nil when there is none. What comes now may be the
 // same in another encoding.
-func (a *Archive) resent(ctx context.Context, uid string) *catalog.Located {
-	list, err := a.catalog.Locate(ctx, uid)
-	if err != nil { // commit looks again, and tells what is wrong
+func (a *Archive) resent(ctx context.Context, known *lookup) *catalog.Located {
+	list, err := known.now(ctx)
+	if len(list) == 0 || err != nil { // commit looks again, and tells what is wrong
 		return nil
 	}
 	if l := &list[0]; l.Served || len(list) == 1 && l.EndsRejection(a.cfg.Now()) {
@@ -90,7 +90,7 @@ func (a *Archive) repeats(ctx context.Context, stored *catalog.Located, sent *co
 		a.cfg.Log.Warn("stored version not compared with what came under its UID, both are kept", "version", stored.Instance.Version, "err", err)
 		return false
 	}
-	now := a.resent(ctx, stored.Instance.SOPInstanceUID)
+	now := a.resent(ctx, &lookup{catalog: a.catalog, uid: stored.Instance.SOPInstanceUID})
 	if kept != digest || now == nil || now.Instance.Version != stored.Instance.Version {
 		return false
 	}

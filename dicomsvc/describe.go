@@ -84,7 +84,8 @@ func (d description) dataset() (*dicom.Dataset, error) {
 
 // headerOf scans the beginning of a data set: everything before the pixel data, and their element.
 func headerOf(r io.Reader, syntax string) (*dicom.Dataset, error) {
-	scanner := dicom.NewScanner(r, syntax, dicom.Limits{})
+	scanner := takeScanner(r, syntax)
+	defer returnScanner(scanner)
 	header, err := scanner.Header()
 	if err != nil {
 		return nil, fmt.Errorf("read stored header: %w", err)

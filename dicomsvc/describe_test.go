@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
+	"osteon/erasure/direct"
 )
 
 // Many callers who ask for the headers of sealed series at once all get them.
@@ -91,7 +92,7 @@ func TestHeadersLeavePixelsAlone(t *testing.T) {
 	const (
 		slices, sliceBytes = 600, 20_000
 		long, longBytes    = 8, 3_000_000
-		chunk              = 256<<10 + 9<<10 // of a journal, with what leads to it
+		chunk              = 256<<10 + 9<<10 + direct.Slack // in whole blocks of the disk
 	)
 	var senders sync.WaitGroup
 	for first := range 8 {

@@ -159,7 +159,7 @@ const (
 	// fetchBytesMax is the largest object that is read and checked whole before it is sent, aheadMax how many are made ready while
 	// another is sent.
 	fetchBytesMax = 1 << 20
-	aheadMax      = 2
+	aheadMax      = 4
 	// sealShare, sealFloor and sealBurst pace sealing while senders send: it may take one byte for every eight
 	// that arrive, from senders or as second copies, and 8 MiB/s besides, so that a thin line that never rests does
 	// not keep everything unsealed; what was not used is kept for one stripe. In a ring of three nodes, where every byte
@@ -177,7 +177,7 @@ const (
 	// sealBehindMax is the backlog of due studies at which sealing no longer yields: what is sealed in some 20 s.
 	sealBehindMax = 5 << 30
 	// sealAtOnceMax is how many studies are sealed at once when more than sealAloneMax waits.
-	sealAtOnceMax = 2
+	sealAtOnceMax = 4
 	sealAloneMax  = 256 << 20
 	// staleEncode is when another node may abort an encode whose sealer is gone.
 	staleEncode = 2 * time.Minute

@@ -127,7 +127,7 @@ func (a *Archive) journalAgain(ctx context.Context, l catalog.Located, from eras
 	if err != nil {
 		return item, fmt.Errorf("read header: %w", err)
 	}
-	if _, err := io.Copy(io.Discard, readerOnly{in}); err != nil {
+	if _, err := io.Copy(io.Discard, in); err != nil {
 		return item, err
 	}
 	result := PutResult{Size: o.Size()}

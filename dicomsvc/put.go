@@ -118,9 +118,8 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	}
 	in := &intake{source: req.Body, hash: sha256.New(), early: a.intakes.buffer(), arrived: &a.pace.arrived}
 	defer func() { a.intakes.putBuffer(in.early) }()
-	scanner := a.intakes.scanner()
-	defer a.intakes.putScanner(scanner)
-	scanner.Reset(in, req.TransferSyntaxUID, dicom.Limits{})
+	scanner := takeScanner(in, req.TransferSyntaxUID)
+	defer returnScanner(scanner)
 	header, err := scanner.Header()
 	if err != nil {
 		return result, in.explain(err)
@@ -144,7 +143,8 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	in.to = a.store.Begin(ctx, []byte(facts.StudyInstanceUID))
 	in.to.WhenDegraded(degraded[sender.Degraded])
 	defer in.to.Abort()
-	stored := a.resent(ctx, facts.SOPInstanceUID)
+	known := &lookup{catalog: a.catalog, uid: facts.SOPInstanceUID}
+	stored := a.resent(ctx, known)
 	if stored != nil {
 		in.content = newContentSum(req.TransferSyntaxUID)
 		defer in.content.stop()
@@ -179,7 +179,7 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	if sender.Ack != catalog.AckDefault {
 		catalogued = sender.Ack == catalog.AckCatalogued
 	}
-	return a.commit(ctx, in.to, item, result, catalogued)
+	return a.commit(ctx, in.to, known, item, result, catalogued)
 }
 
 // agree holds the data set against what the request says it is (behaviour 21: never store under one of
@@ -233,8 +233,8 @@ func (a *Archive) newItem(req PutRequest, facts dicom.Facts, result PutResult, p
 
 // commit makes the object durable, remembers its catalog entry as pending and tells what became of it; where the
 // acknowledgement means that too, it waits for the catalog.
-func (a *Archive) commit(ctx context.Context, to *erasure.Append, item catalog.AddItem, result PutResult, catalogued bool) (PutResult, error) {
-	before, err := a.locateAgain(ctx, &item.Instance)
+func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup, item catalog.AddItem, result PutResult, catalogued bool) (PutResult, error) {
+	before, err := a.locateAgain(ctx, known, &item.Instance)
 	if err != nil && !isNotFound(err) {
 		return result, fmt.Errorf("%w: look the instance up: %w", ErrResources, err)
 	}
@@ -256,7 +256,7 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, item catalog.A
 	applied, prior := a.pending.add(item, a.cfg.Now())
 	result.Spooled = acked.Spooled
 	a.awaitNote(ctx, &item.Instance, applied)
-	result.Outcome, result.Comment = a.judge(ctx, item.Instance, before, prior)
+	result.Outcome, result.Comment = a.judge(ctx, known, item.Instance, before, prior)
 	a.count(result)
 	if catalogued {
 		return result, a.awaitApplied(ctx, applied)
@@ -264,14 +264,32 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, item catalog.A
 	return result, nil
 }
 
+// lookup is what the catalog has under the SOP Instance UID of an arrival. A store wants to know that three times, and mostly nothing is applied between.
+type lookup struct {
+	catalog *catalog.Catalog
+	uid     string
+	at      catalog.Moment
+	list    []catalog.Located
+	err     error
+}
+
+// now is Locate; the caller must not change the list.
+func (l *lookup) now(ctx context.Context) ([]catalog.Located, error) {
+	if !l.catalog.Still(l.at) || l.err != nil && !isNotFound(l.err) {
+		l.at = l.catalog.Now()
+		l.list, l.err = located(l.catalog.Locate(ctx, l.uid))
+	}
+	return l.list, l.err
+}
+
 // locateAgain returns what the catalog has under the SOP Instance UID of an arrival. One that was here before may have been deleted or rejected since: the ring
 // is asked then.
-func (a *Archive) locateAgain(ctx context.Context, in *catalog.Instance) ([]catalog.Located, error) {
-	list, err := located(a.catalog.Locate(ctx, in.SOPInstanceUID))
+func (a *Archive) locateAgain(ctx context.Context, known *lookup, in *catalog.Instance) ([]catalog.Located, error) {
+	list, err := known.now(ctx)
 	if find(list, in.Version) == nil && !a.pending.has(in.Version) || a.fresh(ctx) != nil { // without a quorum what is known here has to do
 		return list, err
 	}
-	return located(a.catalog.Locate(ctx, in.SOPInstanceUID))
+	return known.now(ctx)
 }
 
 // awaitApplied returns once the catalog here has an instance (ack: catalogued, design P1).
@@ -304,14 +322,14 @@ func (a *Archive) count(result PutResult) {
 // Instance UID: before is the applied catalog as it was before the commit, prior the versions that waited
 // here when it began to wait. The catalog is asked once more, after that: so of two versions that arrive at
 // once, one sees the other.
-func (a *Archive) judge(ctx context.Context, in catalog.Instance, before []catalog.Located, prior []catalog.VersionID) (Outcome, string) {
+func (a *Archive) judge(ctx context.Context, known *lookup, in catalog.Instance, before []catalog.Located, prior []catalog.VersionID) (Outcome, string) {
 	const (
 		identical = "identical instance already stored"
 		further   = "other content stored under this UID; kept for QC"
 		limbo     = "instance was erased before; kept aside for QC"
 		rejected  = "instance was rejected before; kept out of sight"
 	)
-	now, err := located(a.catalog.Locate(ctx, in.SOPInstanceUID))
+	now, err := known.now(ctx)
 	if err != nil && !isNotFound(err) {
 		a.cfg.Log.Warn("stored instance not compared with the catalog", "version", in.Version, "err", err)
 		now = before
@@ -376,21 +394,23 @@ func storeError(err error) error {
 	}
 }
 
-// intakes recycles what every Put needs.
-type intakes struct{ scanners, buffers sync.Pool }
+var scanners = sync.Pool{New: func() any { return new(dicom.Scanner) }}
 
-func (p *intakes) scanner() *dicom.Scanner {
-	if s, ok := p.scanners.Get().(*dicom.Scanner); ok {
-		return s
-	}
-	return new(dicom.Scanner)
+// takeScanner is dicom.NewScanner with the memory of an earlier one. The caller returns it.
+func takeScanner(r io.Reader, syntax string) *dicom.Scanner {
+	s := scanners.Get().(*dicom.Scanner)
+	s.Reset(r, syntax, dicom.Limits{})
+	return s
 }
 
-// putScanner takes a scanner back, without what it read from.
-func (p *intakes) putScanner(s *dicom.Scanner) {
+// returnScanner takes a scanner back, without what it read from.
+func returnScanner(s *dicom.Scanner) {
 	s.Reset(strings.NewReader(""), dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	p.scanners.Put(s)
+	scanners.Put(s)
 }
+
+// intakes recycles the memory in which headers wait.
+type intakes struct{ buffers sync.Pool }
 
 func (p *intakes) buffer() *bytes.Buffer {
 	if b, ok := p.buffers.Get().(*bytes.Buffer); ok {
@@ -437,7 +457,7 @@ func (in *intake) Read(p []byte) (int, error) {
 func (in *intake) keep(p []byte) error {
 	in.size += int64(len(p))
 	in.arrived.Add(int64(len(p)))
-	in.hash.Write(p)
+	defer in.hash.Write(p) // last: the journals go to work meanwhile
 	if in.to == nil {
 		if in.early.Len()+len(p) > headerSpillMax {
 			in.putErr = fmt.Errorf("%w: more than %d bytes before the study is known", ErrLimit, headerSpillMax)

@@ -364,12 +364,6 @@ const (
 	headerStep = 64 << 10
 )
 
-// reset makes r read all of o in pieces of step, with the memory it has.
-func (r *ranged) reset(o *Object, step int64) {
-	r.buf.Reset()
-	*r = ranged{o: o, n: o.instance.Size, step: step, buf: r.buf}
-}
-
 func (r *ranged) Read(p []byte) (int, error) {
 	if r.buf.Len() == 0 {
 		step := r.step

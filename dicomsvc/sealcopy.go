@@ -1,33 +1,32 @@
 package dicomsvc
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
+	"iter"
+	"math"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/plant"
 )
 
-// sealStep is what the sealer takes of an object at once: a chunk of the journal, so that each is decrypted
-// once and is still in the processor's cache when it is hashed and encrypted for the pack.
-const sealStep = 256 << 10
-
 // copier copies one object after the other into a pack with the same memory.
 type copier struct {
 	pace    func(n int) error // waits until n more bytes may be taken
 	scanner dicom.Scanner
-	from    ranged
 	pass    sealCopy
 }
 
 // copyDescribed copies a whole object to w, proves its digest, and describes it on the way. An object
 // that cannot be described is copied all the same: its bytes are what was acknowledged.
 func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
-	c.from.reset(o, sealStep)
 	pass, scanner := &c.pass, &c.scanner
-	*pass = sealCopy{from: &c.from, to: w, pace: c.pace, hash: sha256.New(), kept: pass.kept[:0]}
+	*pass = sealCopy{to: w, pace: c.pace, hash: sha256.New(), kept: pass.kept[:0]}
+	defer pass.begin(o)()
 	scanner.Reset(pass, o.instance.TransferSyntaxUID, dicom.Limits{})
 	_, scanErr := scanner.Header()
 	at := scanner.Offset()
@@ -35,7 +34,7 @@ func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
 	if scanErr == nil {
 		scanErr = scanner.Rest()
 	}
-	if _, err := io.Copy(io.Discard, readerOnly{pass}); err != nil {
+	if _, err := pass.Skip(math.MaxInt64); err != io.EOF {
 		return nil, err
 	}
 	var digest [sha256.Size]byte
@@ -62,37 +61,85 @@ func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
 	return blob, nil
 }
 
-type readerOnly struct{ io.Reader }
-
-// sealCopy passes an object through: what is read of it goes to the pack and the hash, and its beginning
-// is kept until the header has been scanned.
+// sealCopy passes an object through, in the pieces in which its source has it: each goes to the pack and the hash, and is then there to be read or skipped. The
+// beginning is kept until the header has been scanned.
 type sealCopy struct {
-	from *ranged
 	to   io.Writer
 	pace func(n int) error
-	hash interface {
-		io.Writer
-		Sum([]byte) []byte
-	}
+	hash hash.Hash
+
+	next  func() ([]byte, bool)
+	piece []byte // what is not read yet; it is the source's
+	err   error  // why there is no further piece
 	kept  []byte
 	until int64 // how much to keep; 0 while that is not known
 	size  int64
 }
 
-func (c *sealCopy) Read(p []byte) (int, error) {
-	n, err := c.from.Read(p)
-	if n > 0 {
-		c.hash.Write(p[:n])
-		c.size += int64(n)
-		if c.until == 0 || int64(len(c.kept)) < c.until {
-			c.kept = append(c.kept, p[:n]...)
-		}
-		if _, werr := c.to.Write(p[:n]); werr != nil {
-			return 0, werr
-		}
-		if perr := c.pace(n); perr != nil {
-			return 0, perr
+// errEnough ends a read of which nothing more is wanted.
+var errEnough = errors.New("nothing more is wanted")
+
+// begin makes o the source, until the function that it returns is called.
+func (c *sealCopy) begin(o *Object) (end func()) {
+	c.next, end = iter.Pull(func(yield func([]byte) bool) {
+		err := o.from.CopyRange(o.ctx, writerFunc(func(p []byte) error {
+			if err := c.pass(p); err != nil || yield(p) {
+				return err
+			}
+			return errEnough
+		}), 0, o.instance.Size)
+		c.err = cmp.Or(readError(err), io.EOF)
+	})
+	return end
+}
+
+func (c *sealCopy) pass(p []byte) error {
+	c.hash.Write(p)
+	c.size += int64(len(p))
+	if _, err := c.to.Write(p); err != nil {
+		return err
+	}
+	return c.pace(len(p))
+}
+
+// take returns up to n bytes, none when err says why.
+func (c *sealCopy) take(n int64) (b []byte, err error) {
+	for more := true; len(c.piece) == 0; {
+		if c.piece, more = c.next(); !more {
+			return nil, c.err
 		}
 	}
-	return n, err
+	n = min(n, int64(len(c.piece)))
+	b, c.piece = c.piece[:n], c.piece[n:]
+	if c.until == 0 {
+		c.kept = append(c.kept, b...)
+	} else if lacking := c.until - int64(len(c.kept)); lacking > 0 {
+		c.kept = append(c.kept, b[:min(n, lacking)]...)
+	}
+	return b, nil
+}
+
+func (c *sealCopy) Read(p []byte) (int, error) {
+	b, err := c.take(int64(len(p)))
+	return copy(p, b), err
+}
+
+// Skip is that of a dicom.Skipper.
+func (c *sealCopy) Skip(n int64) (done int64, err error) {
+	for done < n && err == nil {
+		var b []byte
+		b, err = c.take(n - done)
+		done += int64(len(b))
+	}
+	return done, err
+}
+
+// writerFunc is a writer that takes all or fails.
+type writerFunc func([]byte) error
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	if err := f(p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }

@@ -145,17 +145,19 @@ func (d *Dataset) Strings(tag Tag) []string {
 	return d.values(e)
 }
 
-func (d *Dataset) values(e *Element) []string {
+func (d *Dataset) values(e *Element) []string { return d.appendValues(nil, e) }
+
+func (d *Dataset) appendValues(list []string, e *Element) []string {
 	s, vr := d.text(e), e.effectiveVR()
 	if s == "" {
-		return nil
+		return list
 	}
 	if vr.single() {
-		return []string{trimValue(s, vr)}
+		return append(list, trimValue(s, vr))
 	}
-	list := strings.Split(s, "\\")
-	for i := range list {
-		list[i] = trimValue(list[i], vr)
+	list = slices.Grow(list, 1+strings.Count(s, "\\"))
+	for v := range strings.SplitSeq(s, "\\") {
+		list = append(list, trimValue(v, vr))
 	}
 	return list
 }

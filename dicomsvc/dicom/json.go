@@ -150,7 +150,8 @@ func (w *jsonWriter) numbers(el *Element, vr VR) {
 
 // strings writes the values of a string VR: null for an empty one among several, nothing when all are (PS3.18 F.2.5).
 func (w *jsonWriter) strings(d *Dataset, el *Element, vr VR) {
-	values := d.values(el)
+	var few [8]string
+	values := d.appendValues(few[:0], el)
 	if el.Tag == SpecificCharacterSet {
 		values = []string{utf8Term} // that of the JSON itself
 	}

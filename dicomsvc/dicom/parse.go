@@ -453,7 +453,7 @@ func (p *parser) newElements(from []Element) []Element {
 		return nil
 	}
 	if n > 32 {
-		return slices.Clone(from)
+		return append(make([]Element, 0, n+2), from...) // readers of a header add the pixel data and the character set
 	}
 	if n > len(p.cells) {
 		p.cells = make([]Element, min(max(32, p.elements/4), 1024))

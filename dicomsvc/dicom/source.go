@@ -4,6 +4,12 @@ import (
 	"io"
 )
 
+// Skipper is a reader that can pass over bytes without giving them, which a Scanner does with bulk data.
+type Skipper interface {
+	// Skip passes over n bytes; over fewer only with the error that Read would return then.
+	Skip(n int64) (int64, error)
+}
+
 // source is a window over the stream: bytes r to w of buf lie ahead, and the first of them is at offset off of the stream. When r is nil
 // the window is the whole stream.
 type source struct {
@@ -83,6 +89,11 @@ func (s *source) skip(n int64) (missing int64) {
 	if s.in == nil {
 		s.err = io.EOF
 		return n
+	}
+	if in, ok := s.in.(Skipper); ok && s.err == nil {
+		skipped, err := in.Skip(n)
+		s.off, s.err = s.off+skipped, err
+		return n - skipped
 	}
 	if n > bulkWindowBytes/2 && len(s.buf) < bulkWindowBytes {
 		s.buf = make([]byte, bulkWindowBytes)

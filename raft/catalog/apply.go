@@ -111,6 +111,8 @@ func (c *Catalog) commit(db *database, s *state, last ring.Entry) error {
 	if err := s.write(batch); err != nil {
 		return err
 	}
+	c.writes.Add(1)
+	defer c.writes.Add(1)
 	if err := guarded(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
 		return fmt.Errorf("commit to the catalog: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -46,6 +47,7 @@ type Catalog struct {
 	cache  *pebble.Cache
 	tables *tableCodec
 	uids   uidKeys
+	writes atomic.Uint64 // counts beginnings and ends of changes: odd within one
 
 	mu         sync.Mutex
 	db         *database // nil: closed
@@ -162,6 +164,15 @@ func (c *Catalog) Applied() uint64 {
 	defer c.mu.Unlock()
 	return c.applied
 }
+
+// Moment stands for a time in which the catalog does not change. The zero value is none.
+type Moment struct{ writes uint64 }
+
+// Now returns the present Moment.
+func (c *Catalog) Now() Moment { return Moment{c.writes.Load() + 1} }
+
+// Still reports whether a read would give what it gave at any time since Now returned m.
+func (c *Catalog) Still(m Moment) bool { return m.writes%2 == 1 && m == c.Now() }
 
 // Fault returns why the catalog has stopped applying: ErrUnknownCommand, or damage or a disk error
 // found by Apply; nil while all is well.

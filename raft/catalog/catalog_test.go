@@ -886,3 +886,25 @@ func TestConcurrentReads(t *testing.T) {
 		}
 	}
 }
+
+func TestMomentEndsWithEveryChange(t *testing.T) {
+	c := openTest(t)
+	if c.Still(Moment{}) {
+		t.Error("the zero Moment lasts")
+	}
+	if err := c.Checkpoint("copy"); err != nil {
+		t.Fatal(err)
+	}
+	for _, change := range []func() error{
+		func() error { apply(t, c, at(0), items(t, ct(1, 1, 1))); return nil },
+		func() error { return c.Restore("copy") },
+	} {
+		m := c.Now()
+		if !c.Still(m) {
+			t.Error("a Moment ended without a change")
+		}
+		if err := change(); err != nil || c.Still(m) {
+			t.Errorf("a Moment outlasted a change: %v", err)
+		}
+	}
+}

@@ -58,7 +58,9 @@ func (c *Catalog) Restore(dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.db
+	c.writes.Add(1)
 	c.db, c.generation, c.applied, c.fault = db, generation, applied, nil
+	c.writes.Add(1)
 	c.advance()
 	if old == nil {
 		return ErrClosed
