@@ -98,13 +98,17 @@ func wan(o Options) []Step {
 func scale(o Options) []Step {
 	most := cmp.Or(o.Instances, 10_000)
 	var steps []Step
+	var smallest string
 	for n := min(10_000, most); ; n = min(10*n, most) {
 		name := fmt.Sprintf("%d instances", n)
+		smallest = cmp.Or(smallest, name)
 		steps = append(steps,
 			Step{Name: name, Work: []Work{filling(n)}, Until: []Condition{sealed}},
+			Step{Name: name, Work: []Work{storing(1)}, Against: smallest, Until: []Condition{sealed}},
 			Step{Name: name, Do: []Event{weigh(name)}})
 		for _, search := range []string{"patient-id", "name-prefix", "date-range", "page"} {
-			steps = append(steps, Step{Name: name, Work: []Work{searching(Find, search)}}, Step{Name: name, Work: []Work{searching(FindWeb, search)}})
+			steps = append(steps, Step{Name: name, Work: []Work{searching(Find, search)}, Against: smallest},
+				Step{Name: name, Work: []Work{searching(FindWeb, search)}, Against: smallest})
 		}
 		if n == most {
 			return append(steps, Step{Name: name + ", a node joins", Do: []Event{join("b1", "b")}, Until: []Condition{whole}})
@@ -143,7 +147,7 @@ func filling(n int) Work {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.held, p.total = stored{held.source, n}, int64(n)
+		p.held, p.total = stored{held.source, n}, p.total+result.Instances
 		return result, nil
 	}
 }

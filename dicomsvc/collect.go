@@ -83,6 +83,7 @@ func (a *Archive) release(ctx context.Context) error {
 // releaseSealed marks the records of sealed versions that this node holds as evictable, apart from those
 // that still add to what their pack survives.
 func (a *Archive) releaseSealed(ctx context.Context, versions []catalog.VersionID) error {
+	a.unsealed.forget(versions)
 	replaced := map[place.PackID]bool{}
 	held := slices.DeleteFunc(versions, func(v catalog.VersionID) bool {
 		_, held := a.store.Journal().Stat(journal.Key(v))

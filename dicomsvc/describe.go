@@ -42,7 +42,7 @@ type description struct {
 }
 
 func appendDescription(header []byte, inflated bool, frames *dicom.FrameTable) ([]byte, error) {
-	out := []byte{descriptionVersion, 0}
+	out := append(make([]byte, 0, len(header)+descriptionOverhead), descriptionVersion, 0) // with room for the table of a native image
 	if inflated {
 		out[1] = 1
 	}

@@ -17,7 +17,7 @@ type unsealedHeaders struct {
 	mu sync.Mutex
 
 	of    map[catalog.VersionID][]byte
-	order []catalog.VersionID // oldest first
+	order []catalog.VersionID // oldest first, forgotten ones too
 	bytes int
 }
 
@@ -53,10 +53,24 @@ func (u *unsealedHeaders) keep(in *catalog.Instance, beginning []byte, frames *d
 	}
 	u.of[in.Version] = d
 	u.order = append(u.order, in.Version)
-	u.bytes += len(d) + descriptionOverhead
+	u.bytes += cap(d) + descriptionOverhead
 	for u.bytes > unsealedHeadersBytes {
-		u.bytes -= len(u.of[u.order[0]]) + descriptionOverhead
+		u.bytes -= cap(u.of[u.order[0]]) + descriptionOverhead
 		delete(u.of, u.order[0])
+		u.order = u.order[1:]
+	}
+}
+
+// forget drops the descriptions of versions that were sealed: their manifests have them.
+func (u *unsealedHeaders) forget(versions []catalog.VersionID) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, v := range versions {
+		u.bytes -= cap(u.of[v])
+		delete(u.of, v)
+	}
+	for len(u.order) > 0 && u.of[u.order[0]] == nil {
+		u.bytes -= descriptionOverhead
 		u.order = u.order[1:]
 	}
 }

@@ -46,9 +46,10 @@ func Encode(batch Batch) ([]byte, error) {
 	if len(body) > maxBodyBytes || len(w.refs) > maxBlobs {
 		return nil, invalid("Batch", "larger than 16 MiB")
 	}
-	entry := make([]byte, 3, batchOverhead+s2.MaxEncodedLen(len(body)))
+	packed := s2.Encode(nil, body)
+	entry := make([]byte, 3, batchOverhead+len(packed)) // no more: the log keeps its last entries in memory, and counts their lengths
 	entry[0], entry[1], entry[2] = batchMagic0, batchMagic1, batchVersion
-	entry = append(entry, s2.Encode(nil, body)...)
+	entry = append(entry, packed...)
 	if len(entry)+4 > maxEntryBytes {
 		return nil, invalid("Batch", "larger than 1 MiB compressed")
 	}

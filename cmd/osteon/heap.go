@@ -1,0 +1,49 @@
+package main
+
+import (
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+)
+
+const (
+	// garbageBytes is how much garbage a node lets lie. Go would let as much lie as is in use, and so double what the caches take; but these hold
+	// few pointers and cost the collector next to nothing.
+	garbageBytes = 48 << 20
+	// garbagePercentMin keeps the collector's work in proportion when much is in use.
+	garbagePercentMin = 30
+)
+
+// garbagePercent is GOGC for so many bytes in use.
+func garbagePercent(live uint64) int {
+	percent := 100 * garbageBytes / max(live, garbageBytes)
+	return max(int(percent)/10*10, garbagePercentMin) // in steps: each change stops the world
+}
+
+// paceCollector sets GOGC by what is in use until stop is called, unless the environment sets it.
+func paceCollector() (stop func()) {
+	if os.Getenv("GOGC") != "" {
+		return func() {}
+	}
+	end := make(chan struct{})
+	var pacing sync.WaitGroup
+	pacing.Go(func() { // stop ends it
+		live, set := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}, 100
+		for tick := time.Tick(time.Second); ; {
+			select {
+			case <-end:
+				debug.SetGCPercent(100)
+				return
+			case <-tick:
+			}
+			metrics.Read(live)
+			if want := garbagePercent(live[0].Value.Uint64()); want != set {
+				debug.SetGCPercent(want)
+				set = want
+			}
+		}
+	})
+	return func() { close(end); pacing.Wait() }
+}
