@@ -172,9 +172,13 @@ type packCopy struct {
 }
 
 func (a *Archive) openPacked(ctx context.Context, l catalog.Located) (*packCopy, error) {
-	pack, err := a.openPack(ctx, l.Pack)
+	ref, err := a.findPack(ctx, l.Pack)
 	if err != nil {
 		return nil, err
+	}
+	pack, err := a.store.OpenShared(ctx, ref)
+	if err != nil {
+		return nil, readError(err)
 	}
 	return &packCopy{packed: packed{pack, l.Entry.Offset}, archive: a, located: l}, nil
 }
@@ -448,11 +452,7 @@ func readError(err error) error {
 
 // openPack opens a sealed pack for reading.
 func (a *Archive) openPack(ctx context.Context, id place.PackID) (*erasure.SealedPack, error) {
-	p, err := a.catalog.Pack(ctx, id)
-	if err != nil {
-		return nil, fmt.Errorf("look up pack %s: %w", id, err)
-	}
-	ref, err := a.packRef(p)
+	ref, err := a.findPack(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -461,6 +461,14 @@ func (a *Archive) openPack(ctx context.Context, id place.PackID) (*erasure.Seale
 		return nil, readError(err)
 	}
 	return pack, nil
+}
+
+func (a *Archive) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {
+	p, err := a.catalog.Pack(ctx, id)
+	if err != nil {
+		return erasure.PackRef{}, fmt.Errorf("look up pack %s: %w", id, err)
+	}
+	return a.packRef(p)
 }
 
 // PackKey returns the key of a pack's only section. The error is that of the vault.

@@ -24,7 +24,7 @@ func (r *PackReader) ReadCell(ctx context.Context, dst []byte, i int, stripe int
 	if n == 0 || n > len(dst) || i < 0 || i >= r.shape.Geometry.N() {
 		return 0, fmt.Errorf("read cell of shard %d, stripe %d into %d bytes: %w", i, stripe, len(dst), ErrRange)
 	}
-	f := &fetch{r: r, stripe: stripe, each: n, pieces: []*piece{{cell: i, to: n, dst: dst[:n]}}}
+	f := &fetch{r: r, stripe: stripe, pieces: []*piece{{cell: i, to: n, dst: dst[:n]}}}
 	if err := f.run(ctx); err != nil {
 		return 0, fmt.Errorf("read cell of shard %d: %w", i, err)
 	}

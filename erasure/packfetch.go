@@ -14,14 +14,14 @@ import (
 // shyReads is for how many reads a source that had to be hedged is not asked first.
 const shyReads = 32
 
-// segment is a stretch of the stream inside one stripe.
+// segment is a stretch of the stream that is fetched at once: inside one stripe, or a few cells of a pack of copies.
 type segment struct {
 	bytes []byte
 	whole *[]byte // the pooled memory that bytes is part of
 	err   error
 }
 
-// fetchSegment reads stream bytes [from, to), which lie in one stripe, without the shards in avoid. The
+// fetchSegment reads stream bytes [from, to), which lie in one segment, without the shards in avoid. The
 // caller releases the result.
 func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []int) segment {
 	cell, block := int64(r.shape.CellBytes), int64(r.shape.BlockBytes)
@@ -31,6 +31,9 @@ func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []i
 	if each == 0 {
 		return segment{err: ErrRange}
 	}
+	if r.shape.Geometry.K == 1 { // the rest of the shard is as good as one cell
+		each = r.shape.BodyBytes() - stripe*cell
+	}
 	from, to = from-stripe*stripeBytes, to-stripe*stripeBytes
 	// Widen to whole blocks inside the first and last cell.
 	lo := from - (from%each)%block
@@ -38,7 +41,7 @@ func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []i
 	hi := to - end + min((end+block-1)/block*block, each)
 
 	whole := r.slabs.get(int(hi - lo))
-	f := &fetch{r: r, stripe: stripe, each: int(each), avoid: avoid}
+	f := &fetch{r: r, stripe: stripe, avoid: avoid}
 	for at := lo; at < hi; {
 		stop := min((at/each+1)*each, hi)
 		f.pieces = append(f.pieces, &piece{
@@ -96,7 +99,6 @@ type read struct {
 type fetch struct {
 	r      *PackReader
 	stripe int64
-	each   int // length of the stripe's cells
 	avoid  []int
 	pieces []*piece
 
@@ -126,7 +128,7 @@ func (f *fetch) run(ctx context.Context) error {
 	for _, p := range f.pieces {
 		for at := p.from; at < p.to; at += block {
 			stop := min(at+block, p.to)
-			row := &fetch{r: f.r, stripe: f.stripe, each: f.each, avoid: f.avoid,
+			row := &fetch{r: f.r, stripe: f.stripe, avoid: f.avoid,
 				pieces: []*piece{{cell: p.cell, from: at, to: stop, dst: p.dst[at-p.from : stop-p.from]}}}
 			if err := row.attempt(ctx); err != nil {
 				return err

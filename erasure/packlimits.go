@@ -21,6 +21,12 @@ const (
 	packBytesMax = 1 << 46
 	// windowStripes is how many stripes a sequential read fetches ahead while one is written out.
 	windowStripes = 2
+	// emitChunks is how many chunks a reader is given at once at most: each time may cost it a system call.
+	emitChunks = 6
+	// copyCells is how many cells of a pack of copies are fetched at once, since they follow each other in every shard: a CT slice is one read.
+	copyCells = 3
+	// sharedFor is how long an open pack takes further readers. Then they get another, which knows of nodes that came and shards that were mended.
+	sharedFor = 2 * time.Second
 	// hedgeLeast and hedgeUsual bound when a slow source gets a second read beside it: never
 	// before hedgeLeast, and after hedgeUsual where nothing has been measured.
 	hedgeLeast = 10 * time.Millisecond

@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -239,27 +240,42 @@ func (r *PackReader) streamRegion(ctx context.Context, g region, off, n int64, e
 	to := min(g.cipher+(last+1)*sealedBytes, g.cipher+g.cipherBytes())
 
 	chunk := first
-	plain := make([]byte, 0, min(chunkBytes, g.bytes))
+	carry := int(min(sealedBytes, to-from))
+	scratch := r.slabs.get(carry + int(min(emitChunks*chunkBytes, to-from)))
+	defer r.slabs.put(scratch)
+	plain := (*scratch)[carry:carry] // of the chunks before chunk that were not emitted yet
+	skip, left := off%chunkBytes, n
+	flush := func() error {
+		b := plain[min(skip, int64(len(plain))):]
+		b = b[:min(left, int64(len(b)))]
+		if len(b) == 0 {
+			return nil
+		}
+		plain, skip, left = plain[:0], 0, left-int64(len(b))
+		return emit(b)
+	}
 	open := func(sealed []byte) error {
-		final := chunk == g.chunks()-1
-		at := g.cipher + chunk*sealedBytes
-		var err error
-		plain, err = s.open(plain[:0], sealed, g.chunk+chunk, final)
+		try := func(b []byte) ([]byte, error) { return s.open(plain, b, g.chunk+chunk, chunk == g.chunks()-1) }
+		more, err := try(sealed)
 		if err != nil {
-			plain, err = r.doubt(ctx, at, at+int64(len(sealed)), func(b []byte) ([]byte, error) {
-				return s.open(plain[:0], b, g.chunk+chunk, final)
-			})
+			at := g.cipher + chunk*sealedBytes
+			more, err = r.doubt(ctx, at, at+int64(len(sealed)), try)
 		}
 		if err != nil {
+			return cmp.Or(flush(), err)
+		}
+		if plain, chunk = more, chunk+1; len(plain) < emitChunks*chunkBytes {
+			return nil
+		}
+		return flush()
+	}
+	cut := chunker{size: sealedBytes, left: to - from, carry: (*scratch)[:0:carry]}
+	return r.segments(ctx, from, to, func(b []byte) error {
+		if err := cut.feed(b, open); err != nil {
 			return err
 		}
-		start := max(off-chunk*chunkBytes, 0)
-		stop := min(off+n-chunk*chunkBytes, int64(len(plain)))
-		chunk++
-		return emit(plain[start:stop])
-	}
-	cut := chunker{size: sealedBytes, left: to - from}
-	return r.segments(ctx, from, to, func(b []byte) error { return cut.feed(b, open) })
+		return flush()
+	})
 }
 
 // chunker cuts a stream of cipher bytes, which arrives in pieces, into sealed chunks.
@@ -295,11 +311,20 @@ func (c *chunker) feed(b []byte, open func([]byte) error) error {
 	return nil
 }
 
-// segments fetches stream bytes [from, to) stripe by stripe, windowStripes ahead, and hands them on in
+// segmentEnd returns where the segment ends that begins at from, if to is not before.
+func (r *PackReader) segmentEnd(from, to int64) int64 {
+	cell := int64(r.shape.CellBytes)
+	if r.shape.Geometry.K == 1 {
+		return min(from-from%int64(r.shape.BlockBytes)+copyCells*cell, to)
+	}
+	stripeBytes := int64(r.shape.Geometry.K) * cell
+	return min((from/stripeBytes+1)*stripeBytes, to)
+}
+
+// segments fetches stream bytes [from, to) segment by segment, windowStripes ahead, and hands them on in
 // order.
 func (r *PackReader) segments(ctx context.Context, from, to int64, use func([]byte) error) error {
-	stripeBytes := int64(r.shape.Geometry.K) * int64(r.shape.CellBytes)
-	if (to-1)/stripeBytes == from/stripeBytes {
+	if r.segmentEnd(from, to) == to {
 		seg := r.fetchSegment(ctx, from, to, nil)
 		defer r.release(seg)
 		if seg.err != nil {
@@ -314,7 +339,7 @@ func (r *PackReader) segments(ctx context.Context, from, to int64, use func([]by
 	var ahead []chan segment
 	for from < to || len(ahead) > 0 {
 		for from < to && len(ahead) <= windowStripes {
-			next := min((from/stripeBytes+1)*stripeBytes, to)
+			next := r.segmentEnd(from, to)
 			ch := make(chan segment, 1)
 			a, b := from, next
 			// Ends with its reads or with ctx, which ends with this function; never blocks on ch.
@@ -356,8 +381,7 @@ func (r *PackReader) doubt(ctx context.Context, from, to int64, open func([]byte
 		}
 		var sealed []byte
 		for at := from; at < to; {
-			stripeBytes := int64(r.shape.Geometry.K) * int64(r.shape.CellBytes)
-			next := min((at/stripeBytes+1)*stripeBytes, to)
+			next := r.segmentEnd(at, to)
 			seg := r.fetchSegment(ctx, at, next, avoid)
 			sealed = append(sealed, seg.bytes...)
 			r.release(seg)

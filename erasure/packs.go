@@ -32,6 +32,7 @@ type SealedPack struct {
 	reader  *PackReader
 	sources []io.Closer
 	size    int64
+	leave   func() error // not nil: the reader is a shared one, see OpenShared
 }
 
 // OpenSealed opens a pack through the shards of its placement: those here first, then those of this
@@ -126,6 +127,9 @@ func (p *SealedPack) SeriesHeaders(ctx context.Context, s ManifestSeries, yield 
 
 // Close ends the reads and closes the shards.
 func (p *SealedPack) Close() error {
+	if p.leave != nil {
+		return p.leave()
+	}
 	var errs []error
 	if p.reader != nil {
 		errs = append(errs, p.reader.Close())

@@ -48,7 +48,7 @@ const (
 	// shardReadMax bounds one read request; readers split longer ranges.
 	shardReadMax = 8 << 20
 	// shardStreamsMax bounds the idle read streams of one source.
-	shardStreamsMax = 4
+	shardStreamsMax = 8
 )
 
 // shardAddress names one shard and the placement generation it is wanted for.
@@ -458,7 +458,6 @@ type shardServing struct {
 	stream link.Stream
 	at     shardAddress
 	reader *heldShard
-	buffer []byte
 }
 
 func (v *shardServing) close() {
@@ -491,29 +490,25 @@ func (v *shardServing) next() error {
 		}
 		v.reader, v.at = r, at
 	}
-	if cap(v.buffer) < 1+length+4 {
-		v.buffer = make([]byte, 1+length+4)
-	}
-	out := v.buffer[:1+length+4]
-	if err := v.reader.ReadShard(context.Background(), out[1:1+length], off); err != nil {
+	slab := v.store.codec.slabs.get(length + 4)
+	defer v.store.codec.slabs.put(slab)
+	payload := (*slab)[:length]
+	if err := v.reader.ReadShard(context.Background(), payload, off); err != nil {
 		v.store.cfg.Log.Error("shard cannot be read", "pack", at.pack, "shard", at.index, "err", err)
 		v.store.noteDamage(at, err)
 		v.close()
 		return v.answer(shardStatus(err))
 	}
-	out[0] = shardOK
-	binary.LittleEndian.PutUint32(out[1+length:], checksum(out[1:1+length]))
-	return v.write(out)
+	return v.write(shardOK, binary.LittleEndian.AppendUint32(payload, checksum(payload)))
 }
 
-func (v *shardServing) answer(status byte) error { return v.write([]byte{status}) }
+func (v *shardServing) answer(status byte) error { return v.write(status, nil) }
 
-func (v *shardServing) write(b []byte) error {
+func (v *shardServing) write(status byte, b []byte) error {
 	if err := v.stream.SetWriteDeadline(v.store.cfg.Now().Add(appendIdle)); err != nil {
 		return err
 	}
-	_, err := v.stream.Write(b)
-	return err
+	return link.WriteParts(v.stream, []byte{status}, b)
 }
 
 // shardStatus and shardError turn errors into statuses and back.

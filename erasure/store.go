@@ -116,6 +116,7 @@ type Store struct {
 	streams streamPool
 	codec   Codec
 	paces   paces
+	shared  sharedPacks
 	stalled atomic.Int32            // own copies that were given up and have not ended
 	disks   atomic.Pointer[[]*disk] // the first one first; changed under mu
 	traffic traffic
@@ -176,6 +177,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{
 		cfg: cfg, journal: j,
 		streams:  streamPool{idle: map[place.NodeID][]link.Stream{}},
+		shared:   sharedPacks{open: map[sharedKey]*sharedPack{}},
 		suspects: map[place.NodeID]time.Time{},
 		slow:     map[place.NodeID]lateness{},
 		making:   map[shardAddress]bool{},

@@ -52,6 +52,9 @@ func (a *appender) Write(p []byte) (int, error) {
 
 // WriteAt is that of an io.WriterAt.
 func (a *appender) WriteAt(p []byte, off int64) (int, error) {
+	if len(p) == 0 { // has no turn
+		return 0, nil
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for a.end < off && a.err == nil {

@@ -233,8 +233,11 @@ func (l *Link) restLine(c *conn) {
 	p.idle = append(p.idle, c)
 	p.freeLine()
 	rest := lineIdleTime
-	if len(p.idle) > linesIdleMax || c.line.worn() {
+	switch {
+	case c.line.worn():
 		rest = 0
+	case len(p.idle) > linesIdleMax:
+		rest = lineSpareTime
 	}
 	c.resting = time.AfterFunc(rest, func() { l.retireLine(c) })
 }

@@ -57,6 +57,7 @@ const (
 	lineDialsMax     = 4                      // attempts at once to dial a line to one peer; the handshakes of more would slow each other down
 	linesIdleMax     = 16                     // lines to one peer that rest between two streams
 	lineIdleTime     = 30 * time.Second       // after which a resting line is closed
+	lineSpareTime    = time.Second            // the same beyond linesIdleMax: a burst of reads wants them again at once, and a handshake costs more than a read
 	lineSoon         = 5 * time.Millisecond   // last frames that the network does not take at once are sent in the background
 	lineCloseTime    = 2 * time.Second        // for the rest of a closed stream to go out and the peer's to end
 	linePatience     = 500 * time.Millisecond // wait for a new line before QUIC is taken: three round trips of the slowest WAN
