@@ -6,25 +6,28 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/erasure/direct"
 )
 
 // bare is the least that an archive can do, so that a report says what the machine allows: data sets go to the end of one file as they
-// come, a sync covers all that waits for it, and C-GET sends them back. Nothing is checked, encrypted or indexed on disk, and no second copy made.
+// come, past the page cache, a sync covers all that waits for it, and C-GET sends them back. Nothing is checked, encrypted or indexed on disk, and no second copy made.
 type bare struct {
 	dimse.Unsupported
-	file *os.File
+	file vfs.File
+	back *direct.Reader // the same file
 
 	mu   sync.Mutex
 	end  int64
@@ -49,16 +52,22 @@ var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 
 // ServeBare serves an archive that does the least, over a file in dir, until ctx ends.
 func ServeBare(ctx context.Context, dir, address string) error {
-	file, err := os.OpenFile(filepath.Join(dir, "bare"), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	name := filepath.Join(dir, "bare")
+	file, err := vfs.Default.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
+	b := &bare{file: direct.Appender(file), held: map[string][]bareInstance{}}
+	defer b.file.Close() // what counts was synced
+	if b.back, err = direct.Open(vfs.Default, name); err != nil {
+		return err
+	}
+	defer b.back.Close()
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		return errors.Join(err, file.Close())
+		return err
 	}
-	b := &bare{file: file, held: map[string][]bareInstance{}}
-	return errors.Join(dimse.Serve(ctx, l, dimse.ServerConfig{Handler: b, Grace: releaseWait}), file.Close())
+	return dimse.Serve(ctx, l, dimse.ServerConfig{Handler: b, Grace: releaseWait})
 }
 
 // StartBare runs ServeBare in a process of its own, the program binary, over a directory.
@@ -134,23 +143,23 @@ func (b *bare) sync() error {
 		return nil
 	}
 	covered := b.tickets.Load()
-	if err := unix.Fdatasync(int(b.file.Fd())); err != nil {
+	if err := b.file.SyncData(); err != nil {
 		return err
 	}
 	b.synced = covered
 	return nil
 }
 
-func (b *bare) Get(_ context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
+func (b *bare) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
 	b.mu.Lock()
-	held := b.held[r.Identifier.String(dicom.StudyInstanceUID)]
+	held := slices.Clone(b.held[r.Identifier.String(dicom.StudyInstanceUID)])
 	b.mu.Unlock()
 	series, counters := r.Identifier.String(dicom.SeriesInstanceUID), new(dimse.Counters)
-	for _, in := range held {
-		if series != "" && !strings.HasPrefix(in.uid, series+".") {
-			continue
-		}
-		if status, err := g.Store(dimse.StoreArgs{SOPClass: in.class, SOPInstance: in.uid, Syntax: in.syntax, From: bareData{b.file, in.pieces}}); err != nil || status != dimse.StatusSuccess {
+	held = slices.DeleteFunc(held, func(in bareInstance) bool { return series != "" && !strings.HasPrefix(in.uid, series+".") })
+	for d := range dicomsvc.Ahead(ctx, slices.Values(held), b.fetch, (*bareData).drop) {
+		status, err := g.Store(dimse.StoreArgs{SOPClass: d.class, SOPInstance: d.uid, Syntax: d.syntax, From: d})
+		d.drop()
+		if err != nil || status != dimse.StatusSuccess {
 			return dimse.Result{Status: dimse.StatusSubOperations, Counters: counters}
 		}
 		counters.Completed++
@@ -158,22 +167,36 @@ func (b *bare) Get(_ context.Context, r *dimse.GetRequest, g *dimse.Getter) dims
 	return dimse.Result{Counters: counters}
 }
 
-// bareData is a data set in the file.
+// bareData is a data set on its way out, of which one piece is in memory.
 type bareData struct {
-	file   *os.File
-	pieces []piece
+	bareInstance
+	from  *direct.Reader
+	buf   *direct.Buffer
+	piece []byte
+	err   error
 }
 
-func (d bareData) WriteTo(w io.Writer) (sent int64, err error) {
-	buf := pieces.Get().(*[pieceBytes]byte)
-	defer pieces.Put(buf)
-	for _, p := range d.pieces {
-		if _, err := d.file.ReadAt(buf[:p.n], p.off); err != nil {
-			return sent, err
+// fetch reads the first piece of a data set, which of most is all.
+func (b *bare) fetch(_ context.Context, in bareInstance) *bareData {
+	d := &bareData{bareInstance: in, from: b.back, buf: direct.Borrow(pieceBytes + direct.Slack)}
+	d.read(in.pieces[0])
+	return d
+}
+
+func (d *bareData) read(p piece) { d.piece, d.err = d.from.Range(d.buf.B, p.off, int(p.n)) }
+
+func (d *bareData) drop() { d.buf.Return() }
+
+func (d *bareData) WriteTo(w io.Writer) (sent int64, err error) {
+	for i, p := range d.pieces {
+		if i > 0 {
+			d.read(p)
 		}
-		n, err := w.Write(buf[:p.n])
-		sent += int64(n)
-		if err != nil {
+		if d.err != nil {
+			return sent, d.err
+		}
+		n, err := w.Write(d.piece)
+		if sent += int64(n); err != nil {
 			return sent, err
 		}
 	}

@@ -243,7 +243,7 @@ func TestSuiteGoesOnWithoutWhatFails(t *testing.T) {
 	if err := suite.Run(t.Context(), report); err != nil {
 		t.Fatal(err)
 	}
-	if len(report.Rows) != 3 || len(report.Notes) != 3 { // three loads of stores; a query and two retrievals
-		t.Errorf("%d rows, notes %q; want 3 each", len(report.Rows), report.Notes)
+	if len(report.Rows) != 4 || len(report.Notes) != 3 { // four loads of stores; a query and two retrievals
+		t.Errorf("%d rows, notes %q; want 4 and 3", len(report.Rows), report.Notes)
 	}
 }

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -24,6 +23,8 @@ type Archive struct {
 	Differs string
 	// Drained reports whether the archive has no work left of what it acknowledged; nil: it has none.
 	Drained func(ctx context.Context) (bool, error)
+	// Stranger returns the archive as the client of a node sees it that holds none of its images; nil: it has no such node.
+	Stranger func(ctx context.Context) (Target, error)
 
 	processes []*exec.Cmd
 	exited    []chan struct{}
@@ -157,12 +158,8 @@ func StartOrthanc(ctx context.Context, dir string, receiver *Receiver) (*Archive
 	if plugin := orthancWeb(); plugin != "" {
 		config["Plugins"] = []string{plugin}
 	}
-	raw, err := json.Marshal(config)
-	if err != nil {
-		return nil, err
-	}
 	file := filepath.Join(dir, "orthanc.json")
-	if err := os.WriteFile(file, raw, 0o600); err != nil {
+	if err := writeJSON(file, config); err != nil {
 		return nil, err
 	}
 	a := &Archive{Differs: "one copy on one disk, not encrypted; each file is fsynced, SQLite's journal by its default"}

@@ -51,6 +51,7 @@ var Measured = []Measurement{
 // MeasuredIn takes the rates of Osteon from a report of `osteon bench peers`: the dearest C-STORE load of each ring.
 func MeasuredIn(r *Report) (list []Measurement, err error) {
 	by := map[int]Measurement{}
+	stores := "" // of the profile that was asked for, which comes first
 	for _, row := range r.Rows {
 		sites := 1
 		if row.Target != "osteon, one node" {
@@ -58,7 +59,11 @@ func MeasuredIn(r *Report) (list []Measurement, err error) {
 				continue
 			}
 		}
-		if !strings.HasPrefix(row.Scenario, "C-STORE ") || row.CPUPerGB == 0 || row.Errors > 0 {
+		work, _, _ := strings.Cut(row.Scenario, ",")
+		if stores == "" && strings.HasPrefix(work, "C-STORE ") {
+			stores = work
+		}
+		if work != stores || row.CPUPerGB == 0 || row.Errors > 0 {
 			continue
 		}
 		m := by[sites]

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"io"
 	"mime"
-	"mime/multipart"
 	"net/http"
 	"slices"
 	"sync"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 )
@@ -159,18 +159,11 @@ func eachPart(response *http.Response, take func(io.Reader) error) error {
 	if err != nil {
 		return fmt.Errorf("read Content-Type: %w", err)
 	}
-	for parts := multipart.NewReader(response.Body, params["boundary"]); ; {
-		part, err := parts.NextRawPart()
-		if err == io.EOF {
-			return nil
-		}
-		if err == nil {
-			err = take(part)
-		}
-		if err != nil {
-			return err
-		}
+	if err := dicomweb.EachPart(response.Body, params["boundary"], take); err != nil {
+		return err
 	}
+	_, err = pour(io.Discard, response.Body) // to its end, or the connection is not used again
+	return err
 }
 
 // received counts, and compares, what came back of one unit. An archive may send it over several associations at once.

@@ -28,6 +28,8 @@ type RingConfig struct {
 	Quiet, Grace time.Duration
 	// Receiver is a destination of C-MOVE that the nodes know; nil: none.
 	Receiver *Receiver
+	// Survive is what its packs are to survive; "": the most that it can.
+	Survive string
 	// Settings stand in the nodes' configuration files.
 	Settings map[string]any
 	// WAN lies between the nodes; nil: they talk directly. Then a site has one node.
@@ -109,6 +111,9 @@ func StartRing(ctx context.Context, cfg RingConfig) (*Ring, error) {
 	})
 	r.Target = r.target(r.nodes[0])
 	r.Drained = r.drained
+	if cfg.Sites > 1 {
+		r.Stranger = r.stranger
+	}
 	return r, nil
 }
 
@@ -129,6 +134,9 @@ func (r *Ring) flags() []string {
 	}
 	flags := []string{"dev", "--json", "--dir", r.cfg.Dir, "--sites", fmt.Sprint(r.cfg.Sites), "--nodes", fmt.Sprint(r.cfg.Nodes),
 		"--seal-quiet", quiet.String(), "--repair-grace", grace.String()}
+	if r.cfg.Survive != "" {
+		flags = append(flags, "--survive", r.cfg.Survive)
+	}
 	if to := r.cfg.Receiver; to != nil {
 		flags = append(flags, "--ae", to.Title+"="+to.Address)
 	}
@@ -156,11 +164,7 @@ func (r *Ring) configure() error {
 				}
 				settings["link"] = map[string]string{"listen": listen, "advertise": advertise}
 			}
-			raw, err := json.Marshal(settings)
-			if err != nil {
-				return err
-			}
-			if err := os.WriteFile(filepath.Join(r.cfg.Dir, fmt.Sprintf("%c%d.yaml", 'a'+s, i+1)), raw, 0o600); err != nil {
+			if err := writeJSON(filepath.Join(r.cfg.Dir, fmt.Sprintf("%c%d.yaml", 'a'+s, i+1)), settings); err != nil {
 				return err
 			}
 		}
@@ -317,7 +321,7 @@ func (r *Ring) whole(ctx context.Context) bool {
 
 // join enrols a new node at a site and starts it; it does not wait until it serves. Such a node runs until the ring is closed: start does
 // not bring it back.
-func (r *Ring) join(ctx context.Context, id, site string) error {
+func (r *Ring) join(ctx context.Context, id, site string, more ...string) error {
 	ports, err := freePorts(3)
 	if err != nil {
 		return err
@@ -331,6 +335,7 @@ func (r *Ring) join(ctx context.Context, id, site string) error {
 		return err
 	}
 	flags := []string{"--dir", n.Dir, "--dimse", at(0), "--http", at(1), "--link", at(2)}
+	flags = append(flags, more...)
 	if out, err := exec.CommandContext(ctx, r.cfg.Binary, append([]string{"join", token.Token, "--name", id, "--site", site}, flags...)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("join %s: %w: %s", id, err, bytes.TrimSpace(out))
 	}
@@ -343,6 +348,46 @@ func (r *Ring) join(ctx context.Context, id, site string) error {
 	defer r.mu.Unlock()
 	r.nodes = append(r.nodes, n)
 	return nil
+}
+
+// AtStranger ends the name of a Target that Archive.Stranger returns.
+const AtStranger = ", at a node without images"
+
+// stranger has a node join the last site that takes no images and keeps no hot copies, unless it is there.
+func (r *Ring) stranger(ctx context.Context) (Target, error) {
+	site := string(rune('a' + r.cfg.Sites - 1))
+	id := fmt.Sprint(site, r.cfg.Nodes+1)
+	if up := r.up(); up[len(up)-1].ID != id {
+		settings := map[string]any{"journal": map[string]any{"hot_bytes": 1}}
+		if to := r.cfg.Receiver; to != nil {
+			settings["aes"] = []any{map[string]any{"title": to.Title, "address": to.Address}}
+		}
+		file := filepath.Join(r.cfg.Dir, id+".yaml")
+		if err := writeJSON(file, settings); err != nil {
+			return Target{}, err
+		}
+		if err := r.join(ctx, id, site, "--config", file); err != nil {
+			return Target{}, err
+		}
+		if err := r.run(ctx, nil, "node", "cordon", id); err != nil {
+			return Target{}, err
+		}
+		if err := await(ctx, ringWait, "a node that joined", func() bool { return r.whole(ctx) }); err != nil {
+			return Target{}, err
+		}
+	}
+	up := r.up()
+	t := r.target(&up[len(up)-1])
+	t.Name += AtStranger
+	return t, nil
+}
+
+func writeJSON(file string, v any) error {
+	raw, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, raw, 0o600)
 }
 
 // run gives a command of the binary to a node that runs and decodes what it prints as JSON; into may be nil.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -19,6 +20,8 @@ type Suite struct {
 	Rounds int
 	// Associations are the numbers of senders, each a load of its own. Default 1 and 4.
 	Associations []int
+	// Catalog is how many small instances every archive is given at the end, before it is queried once more; 0: that is left out.
+	Catalog int
 	// Receiver is where archives send what they are asked for by C-MOVE; nil: C-MOVE is left out.
 	Receiver *Receiver
 	// Drain is how long an archive may take to finish its work after a store load. Default 30 s.
@@ -53,11 +56,18 @@ func (s Suite) Run(ctx context.Context, report *Report) error {
 			report.Notes = append(report.Notes, a.Name+": "+a.Differs)
 		}
 	}
+	turns := make([]*turn, len(s.Archives)) // the last of each
 	for round := range max(s.Rounds, 1) {
-		for _, a := range s.Archives {
-			if err := s.round(ctx, report, a, round); err != nil {
+		for i, a := range s.Archives {
+			turns[i] = &turn{Suite: s, a: a, report: report, seed: uint64(1000 * (round + 1))}
+			if err := turns[i].round(ctx); err != nil {
 				return err
 			}
+		}
+	}
+	for _, t := range turns {
+		if err := t.last(ctx); err != nil {
+			return err
 		}
 	}
 	if len(report.Rows) == 0 {
@@ -76,17 +86,101 @@ type turn struct {
 }
 
 // round does everything once at one archive.
-func (s Suite) round(ctx context.Context, report *Report, a *Archive, round int) error {
-	t := &turn{Suite: s, a: a, report: report, seed: uint64(1000 * (round + 1))}
+func (t *turn) round(ctx context.Context) error {
 	if err := t.stores(ctx); err != nil {
 		return err
 	}
 	if t.held.count == 0 {
-		t.note(fmt.Sprintf("%s: every store load had errors, so it was asked for nothing", a.Name))
+		t.note(fmt.Sprintf("%s: every store load had errors, so it was asked for nothing", t.a.Name))
 		return nil
 	}
-	return t.reads(ctx)
+	if err := t.reads(ctx, t.a.Target); err != nil {
+		return err
+	}
+	if err := t.longSeries(ctx); err != nil || t.a.Serial {
+		return err
+	}
+	return t.store(ctx, NewSource(Profiles["small"], t.nextSeed()), func(source *Source) (*Result, error) {
+		return Store(ctx, t.a.Target, source, 0, Load{Workers: smallSenders, Duration: t.Duration})
+	})
 }
+
+// last does what changes an archive, so that another round would measure something else.
+func (t *turn) last(ctx context.Context) error {
+	if t.held.count == 0 {
+		return nil
+	}
+	if t.a.Stranger != nil {
+		at, err := t.a.Stranger(ctx)
+		if err == nil {
+			err = t.reads(ctx, at)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if t.Catalog == 0 || t.a.Web == "" {
+		return nil
+	}
+	source := NewSource(Profiles["small"], t.nextSeed())
+	if ok, err := t.fill(ctx, source, t.Catalog); !ok {
+		return err
+	}
+	for _, find := range []func(context.Context, Target, *Source, int, Search, Load) (*Result, error){Find, FindWeb} {
+		result, err := find(ctx, t.a.Target, source, t.Catalog, Searches[0], t.asking())
+		if err := t.add(result.with(fmt.Sprintf("%d instances more", t.Catalog)), err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// longSeries asks for the metadata of a series as long as those of a modern CT.
+func (t *turn) longSeries(ctx context.Context) error {
+	if t.a.Web == "" || t.held.source.files != nil {
+		return nil
+	}
+	p := t.held.source.Profile
+	if p.Instances, p.Series = longSeries, 1; p.PixelBytes() > sliceBytesMax {
+		return nil
+	}
+	source := NewSource(p, t.nextSeed())
+	if ok, err := t.fill(ctx, source, longSeries); !ok {
+		return err
+	}
+	view := Views[slices.IndexFunc(Views, func(v View) bool { return v.Name == "series-metadata" })]
+	result, err := Look(ctx, t.a.Target, source, longSeries, view, false, t.asking())
+	return t.add(result.with(fmt.Sprintf("%d instances", longSeries)), err)
+}
+
+// fill stores so many instances without measuring that, and reports whether the archive has them all.
+func (t *turn) fill(ctx context.Context, source *Source, count int) (bool, error) {
+	result, err := Store(ctx, t.a.Target, source, 0, Load{Workers: 4, Count: count})
+	if result != nil && result.Errors > 0 {
+		t.note(fmt.Sprintf("%s did not take %d of %d instances: %s", t.a.Name, result.Errors, count, result.FirstError))
+		return false, nil
+	}
+	if err == nil {
+		_, err = t.a.AwaitDrained(ctx, t.Drain)
+	}
+	return err == nil, err
+}
+
+// with tells in the name of a result what was special about it; nil stays nil.
+func (r *Result) with(what string) *Result {
+	if r != nil {
+		r.Scenario += ", " + what
+	}
+	return r
+}
+
+func (t *turn) nextSeed() uint64 {
+	t.seed++
+	return t.seed
+}
+
+// asking is the load of queries and retrievals.
+func (t *turn) asking() Load { return Load{Workers: 1, Duration: t.Duration / 2} }
 
 func (t *turn) note(what string) {
 	t.Say("%s", what)
@@ -101,15 +195,14 @@ func (t *turn) add(result *Result, err error) error {
 	if err != nil {
 		return err
 	}
-	t.Say("%s: %s, %d at once: %.1f/s, %.1f MB/s, p99 %.1f ms, %d errors", t.a.Name, result.Scenario, max(result.Load.Workers, 1), result.PerSecond(),
+	t.Say("%s: %s, %d at once: %.1f/s, %.1f MB/s, p99 %.1f ms, %d errors", result.Target, result.Scenario, max(result.Load.Workers, 1), result.PerSecond(),
 		result.MBPerSecond(), float64(result.Latency.ValueAtPercentile(99))/1000, result.Errors)
 	return t.report.Add(result)
 }
 
 // store does one store load and waits until the archive has finished what it puts off: what that costs belongs to the load.
-func (t *turn) store(ctx context.Context, send func(*Source) (*Result, error)) error {
-	t.seed++
-	source, usage := t.Source(t.seed), t.a.watch(ctx)
+func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*Result, error)) error {
+	usage := t.a.watch(ctx)
 	result, err := send(source)
 	if err != nil {
 		usage.used(ctx) // ends it
@@ -125,14 +218,21 @@ func (t *turn) store(ctx context.Context, send func(*Source) (*Result, error)) e
 		result.Drained = drained
 		t.Say("%s: finished its work %.1f s after the load", t.a.Name, drained.Seconds())
 	}
-	if result.Errors == 0 && int(result.Instances) > t.held.count {
+	if result.Errors == 0 && int(result.Instances) > t.held.count && (t.held.source == nil || source.Profile == t.held.source.Profile) {
 		t.held = stored{source, int(result.Instances)}
 	}
 	return t.add(result, nil)
 }
 
-// windowOffered is the asynchronous operations window that the suite proposes.
-const windowOffered = 8
+const (
+	// windowOffered is the asynchronous operations window that the suite proposes.
+	windowOffered = 8
+	// smallSenders is how many associations send small objects.
+	smallSenders = 8
+	// longSeries is how many instances a long series has, each of sliceBytesMax at most.
+	longSeries    = 600
+	sliceBytesMax = 1 << 20
+)
 
 func (t *turn) stores(ctx context.Context) error {
 	loads := []Load{}
@@ -145,22 +245,21 @@ func (t *turn) stores(ctx context.Context) error {
 		loads = append(loads, Load{Workers: 1, Window: windowOffered, Duration: t.Duration})
 	}
 	for _, load := range loads {
-		if err := t.store(ctx, func(source *Source) (*Result, error) { return Store(ctx, t.a.Target, source, 0, load) }); err != nil {
+		if err := t.store(ctx, t.Source(t.nextSeed()), func(source *Source) (*Result, error) { return Store(ctx, t.a.Target, source, 0, load) }); err != nil {
 			return err
 		}
 	}
 	if t.a.Web == "" {
 		return nil
 	}
-	return t.store(ctx, func(source *Source) (*Result, error) {
+	return t.store(ctx, t.Source(t.nextSeed()), func(source *Source) (*Result, error) {
 		return StoreWeb(ctx, t.a.Target, source, 0, 50, Load{Workers: 1, Duration: t.Duration})
 	})
 }
 
 // reads asks for what the archive holds.
-func (t *turn) reads(ctx context.Context) error {
-	load := Load{Workers: 1, Duration: t.Duration / 2}
-	source, count, at := t.held.source, t.held.count, t.a.Target
+func (t *turn) reads(ctx context.Context, at Target) error {
+	source, count, load := t.held.source, t.held.count, t.asking()
 	work := []func() (*Result, error){
 		func() (*Result, error) { return Find(ctx, at, source, count, Searches[0], load) },
 		func() (*Result, error) { return Get(ctx, at, source, count, Wanted{}, load) },

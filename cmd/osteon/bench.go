@@ -286,6 +286,8 @@ type benchPeersCmd struct {
 	Duration time.Duration `short:"d" help:"How long each load lasts." default:"10s"`
 	Rounds   int           `help:"How often everything is done, in alternation." default:"1"`
 	Sites    []int         `help:"Rings of Osteon to measure, by their number of sites." default:"1,3"`
+	Survive  string        `help:"What the packs of rings of several sites are to survive; default: the most that they can, which is three copies with three sites." enum:",site,site+node,two-sites" default:""`
+	Catalog  int           `help:"At the end give each archive N small instances more and query it again." placeholder:"N"`
 	Only     bool          `help:"Measure Osteon alone."`
 	Out      string        `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
 }
@@ -307,9 +309,13 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	defer receiver.Close()
 
 	report := bench.NewReport(benchArgs())
-	suite := bench.Suite{Source: sources, Duration: c.Duration, Rounds: c.Rounds, Receiver: receiver, Say: sayTo(g.stderr)}
+	suite := bench.Suite{Source: sources, Duration: c.Duration, Rounds: c.Rounds, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
 	for _, sites := range c.Sites {
-		r, err := bench.StartRing(ctx, bench.RingConfig{Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("osteon%d", sites)), Sites: sites, Receiver: receiver})
+		cfg := bench.RingConfig{Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("osteon%d", sites)), Sites: sites, Receiver: receiver}
+		if sites > 1 {
+			cfg.Survive = c.Survive
+		}
+		r, err := bench.StartRing(ctx, cfg)
 		if err != nil {
 			return err
 		}
@@ -384,21 +390,24 @@ func sayTo(w io.Writer) func(format string, args ...any) {
 	return func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 }
 
-// ratios compares every other target of a report with its last.
+// ratios compares every other target of a report with its last archive.
 func ratios(w io.Writer, report *bench.Report) error {
 	by := map[string][]bench.Row{}
 	var names []string
+	var peer string
 	for _, row := range report.Rows {
 		if _, ok := by[row.Target]; !ok {
 			names = append(names, row.Target)
+			if !strings.HasSuffix(row.Target, bench.AtStranger) {
+				peer = row.Target
+			}
 		}
 		by[row.Target] = append(by[row.Target], row)
 	}
-	if len(names) < 2 {
-		return nil
-	}
-	peer := names[len(names)-1]
-	for _, name := range names[:len(names)-1] {
+	for _, name := range names {
+		if name == peer {
+			continue
+		}
 		fmt.Fprintln(w)
 		if err := bench.WriteRatios(w, name, peer, bench.Compare(by[name], by[peer])); err != nil {
 			return err

@@ -48,7 +48,7 @@ func TestBench(t *testing.T) {
 	}
 
 	file := filepath.Join(t.TempDir(), "peers.json")
-	osteon("peers", "--profile", "small", "--sites", "1", "-d", "200ms", "-o", file)
+	osteon("peers", "--profile", "small", "--sites", "1", "-d", "200ms", "--catalog", "40", "-o", file)
 	report, err := readReport(file)
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestBench(t *testing.T) {
 			t.Errorf("%s, %s: %d done, %d errors: %s", row.Target, row.Scenario, row.Operations, row.Errors, row.FirstError)
 		}
 	}
-	if rows["osteon, one node"] < 15 || rows["bare"] < 5 {
+	if rows["osteon, one node"] < 19 || rows["bare"] < 6 {
 		t.Errorf("rows of each archive: %v", rows)
 	}
 	if out := osteon("plan", "--studies-per-year", "100000", "--rates", file); !strings.Contains(out, "This assumes that") {

@@ -50,6 +50,22 @@ func newPartReader(body io.Reader, boundary string) (*partReader, error) {
 	return p, nil
 }
 
+// EachPart gives the body of one part after the other to take, until that fails. It is for clients that must not be slower than the server:
+// mime/multipart takes longer over an image than a node does to send it.
+func EachPart(body io.Reader, boundary string, take func(io.Reader) error) error {
+	parts, err := newPartReader(body, boundary)
+	for err == nil {
+		var p *part
+		if p, err = parts.next(); err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			err = take(p)
+		}
+	}
+	return err
+}
+
 // delimit sets what ends a part.
 func (r *partReader) delimit(delimiter []byte) {
 	r.delimiter = delimiter
