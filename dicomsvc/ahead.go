@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"sync/atomic"
 )
 
 // wholes has the memory of fetched objects, a *bytes.Buffer each.
@@ -30,12 +31,20 @@ func (o *Object) Fetch() error {
 	return nil
 }
 
+// aheads counts the loops over Ahead, which share the memory of the process.
+var aheads atomic.Int32
+
 // Ahead yields what ready returns for each of items, in their order. While one is used the next are made ready, each in a goroutine of its own.
 // What is not yielded any more goes to drop. All that Ahead began has ended when the loop over it has. ctx ends the loop early.
 func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.Context, I) O, drop func(O)) iter.Seq[O] {
 	return func(yield func(O) bool) {
 		ctx, stop := context.WithCancel(ctx)
-		waiting := make(chan chan O, aheadMax-1)
+		depth := aheadMax
+		if aheads.Add(1) > aheadsMax {
+			depth = aheadCrowded
+		}
+		defer aheads.Add(-1)
+		waiting := make(chan chan O, depth-1)
 		go func() { // ends with items or with ctx; the loop waits for it
 			defer close(waiting)
 			for item := range items {

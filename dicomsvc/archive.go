@@ -165,7 +165,7 @@ type Archive struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
 
-	sealing   chan struct{} // full while a study is encoded: one at a time
+	sealing   chan struct{} // has a token for each study that is being encoded
 	encoding  encoding
 	pace      sealPace
 	patrol    patrol

@@ -160,6 +160,9 @@ const (
 	// another is sent.
 	fetchBytesMax = 1 << 20
 	aheadMax      = 4
+	// aheadCrowded are made ready instead for readers beyond the first aheadsMax: so many keep disks and processors busy anyway.
+	aheadCrowded = 2
+	aheadsMax    = 8
 	// sealShare, sealFloor and sealBurst pace sealing while senders send: it may take one byte for every eight
 	// that arrive, from senders or as second copies, and 8 MiB/s besides, so that a thin line that never rests does
 	// not keep everything unsealed; what was not used is kept for one stripe. In a ring of three nodes, where every byte

@@ -38,9 +38,17 @@ type appender struct {
 }
 
 func newAppender(f vfs.File) *appender {
-	a := &appender{File: f, stage: Borrow(stageBytes)}
+	a := &appender{File: f, stage: borrowStage()}
 	a.changed = sync.NewCond(&a.mu)
 	return a
+}
+
+// borrowStage returns memory to gather writes in, a multiple of Align: little of it when many files are written at once.
+func borrowStage() *Buffer {
+	if b := borrowHuge(); b != nil {
+		return b
+	}
+	return Borrow(crowdedStageBytes)
 }
 
 // Write is that of an io.Writer, for a file that has one writer.
@@ -69,8 +77,8 @@ func (a *appender) WriteAt(p []byte, off int64) (int, error) {
 func (a *appender) appendLocked(p []byte) (n int, err error) {
 	for n < len(p) && a.err == nil {
 		switch {
-		case a.end-a.base < stageBytes:
-			k := copy(a.stage.B[a.end-a.base:stageBytes], p[n:])
+		case a.end-a.base < int64(len(a.stage.B)):
+			k := copy(a.stage.B[a.end-a.base:], p[n:])
 			a.end += int64(k)
 			n += k
 		case a.writing:
@@ -87,7 +95,7 @@ func (a *appender) appendLocked(p []byte) (n int, err error) {
 func (a *appender) writeLocked() {
 	full, base, end := a.stage, a.base, a.end
 	n := int(end - base)
-	a.stage, a.base, a.writing = Borrow(stageBytes), down(end), true
+	a.stage, a.base, a.writing = borrowStage(), down(end), true
 	copy(a.stage.B, full.B[down(n):n])
 	first := !a.direct
 	a.direct = true

@@ -11,9 +11,6 @@ type Buffer struct {
 	pool *sync.Pool // nil: it is one of the huge ones
 }
 
-// BufferBytesMax is the most that Borrow gives.
-const BufferBytesMax = hugeBytes
-
 const (
 	// hugeBytes is a huge page. The kernel pins it in one step and the disk gets it as one segment, which halves the time of a transfer.
 	hugeBytes = 2 << 20
@@ -33,9 +30,9 @@ var (
 	pools [bits.UintSize]sync.Pool
 )
 
-// Borrow returns at least n bytes, at most BufferBytesMax, with whatever was in them. The caller returns them.
+// Borrow returns at least n bytes, a multiple of Align, with whatever was in them. The caller returns them.
 func Borrow(n int) *Buffer {
-	if n >= hugeFrom {
+	if n >= hugeFrom && n <= hugeBytes {
 		if b := borrowHuge(); b != nil {
 			return b
 		}

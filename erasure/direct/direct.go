@@ -26,8 +26,8 @@ const (
 	// leastBytes is the shortest read, and the shortest file, that goes past the cache: for less the kernel's read-ahead and its merging
 	// of writes save more than the pages cost.
 	leastBytes = 64 << 10
-	// stageBytes is what an appender gathers for one write: beyond it a transfer gets no cheaper.
-	stageBytes = BufferBytesMax
+	// crowdedStageBytes is what an appender gathers for one write when it gets no huge page.
+	crowdedStageBytes = 256 << 10
 )
 
 // Alloc returns n bytes that begin at a multiple of Align.

@@ -60,7 +60,7 @@ func content(t *testing.T, name string) []byte {
 }
 
 func TestSyncedFileIsWhatWasWritten(t *testing.T) {
-	for _, size := range []int{0, 1, 512, Align, leastBytes - 1, leastBytes, leastBytes + 1, stageBytes - 1, stageBytes, stageBytes + 1, 2*stageBytes + 77} {
+	for _, size := range []int{0, 1, 512, Align, leastBytes - 1, leastBytes, leastBytes + 1, hugeBytes - 1, hugeBytes, hugeBytes + 1, 2*hugeBytes + 77} {
 		a, _, name := create(t)
 		want := noise(size)
 		_, first := a.Write(want[:size/3])
@@ -183,5 +183,25 @@ func TestReaderStaysWithItsFile(t *testing.T) {
 	defer r.Close()
 	if got, err := r.Range(Alloc(leastBytes+Slack), 0, leastBytes); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %d bytes that are not those of the file that was opened, %v", len(got), err)
+	}
+}
+
+// More files are written at once than there are huge pages, and none of them has another's memory.
+func TestManyFilesAtOnce(t *testing.T) {
+	const each = 2*crowdedStageBytes + 99_999
+	all := noise(each + 2*hugeMax)
+	files := map[string]*appender{}
+	var names []string
+	for i := range 2 * hugeMax {
+		a, _, name := create(t)
+		if _, err := a.Write(all[i:][:each]); err != nil {
+			t.Fatal(err)
+		}
+		files[name], names = a, append(names, name)
+	}
+	for i, name := range names {
+		if err := files[name].Sync(); err != nil || !bytes.Equal(content(t, name), all[i:][:each]) {
+			t.Errorf("file %d is not what was written: %v", i, err)
+		}
 	}
 }
