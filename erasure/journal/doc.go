@@ -38,7 +38,8 @@
 // A frame is sealed with AES-256-GCM under the segment's key; the nonce is the counter of the frame in
 // its segment; the additional data are the segment number and the frame's header. The header's own
 // checksum lets a reader find the next frame behind damage. "durable" is the length of the segment
-// that was known to be synced when the frame was placed.
+// that was known to be synced when the frame was placed. Where a segment is written past the page cache
+// (package direct), zeros follow its last frame to the end of the block until it gets its end frame.
 //
 // # Damage
 //

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	mathrand "math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -527,4 +528,27 @@ func writeRaw(t testing.TB, fs vfs.FS, path string, b []byte) {
 	must(t, err)
 	_, err = f.Write(bytes.Clone(b))
 	must(t, errors.Join(err, f.Sync(), f.Close()))
+}
+
+// On a real disk segments are written in whole blocks. What a process leaves that is killed at any time has all that it acknowledged, and the zeros that
+// fill its last block are no damage.
+func TestKilledOnARealDisk(t *testing.T) {
+	cfg := newConfig(t, vfs.Default, t.TempDir())
+	cfg.SegmentBytes = 1 << 20
+	j := open(t, cfg)
+	for n := range 3 * len(sizes) {
+		put(t, j, n, sizes[n%len(sizes)])
+		left := cfg
+		left.Dir = t.TempDir()
+		must(t, os.CopyFS(left.Dir, os.DirFS(cfg.Dir)))
+		next := open(t, left)
+		for old := range n + 1 {
+			expect(t, next, old, sizes[old%len(sizes)])
+		}
+		if s := next.Stats(); s.DamagedBytes > 0 || s.DamagedFiles+s.CutShort+s.Corrupt > 0 {
+			t.Fatalf("killed behind object %d: %+v", n, s)
+		}
+		must(t, next.Close())
+		must(t, os.RemoveAll(left.Dir))
+	}
 }
