@@ -598,3 +598,46 @@ func FuzzRecord(f *testing.F) {
 		}
 	})
 }
+
+// A file system makes no room while a write to the file hangs. Whoever asks the journal something meanwhile, or reads, is answered.
+func TestStalledPreallocationHoldsUpWritersAlone(t *testing.T) {
+	mem := vfs.NewMem()
+	cfg := newConfig(t, mem, "/j")
+	cfg.SegmentBytes = 4 * preallocateBytes
+	var stall atomic.Bool
+	stalled, goOn := make(chan struct{}), make(chan struct{})
+	cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFilePreallocate && stall.CompareAndSwap(true, false) {
+			close(stalled)
+			<-goOn
+		}
+		return nil
+	}))
+	j := open(t, cfg)
+	first := put(t, j, 0, 1000)
+	stall.Store(true)
+	written := make(chan error, 2)
+	for n := range 2 {
+		go func() {
+			key, b, note := content(1+n, preallocateBytes)
+			written <- tryPut(j, key, b, note)
+		}()
+	}
+	<-stalled
+	answered := make(chan error, 1)
+	go func() {
+		j.Begin().Abort()
+		_, err := get(j, first)
+		answered <- errors.Join(err, j.Fenced())
+	}()
+	select {
+	case err := <-answered:
+		must(t, err)
+	case <-time.After(10 * time.Second):
+		t.Error("the journal answers nobody while room is being made")
+	}
+	close(goOn)
+	must(t, errors.Join(<-written, <-written))
+	expect(t, j, 1, preallocateBytes)
+	expect(t, j, 2, preallocateBytes)
+}

@@ -89,11 +89,10 @@ type Journal struct {
 	loops       sync.WaitGroup
 	buffers     sync.Pool // of *buffer
 
-	// mu is held over Preallocate, the one I/O that must come before a place is given away.
 	mu       sync.Mutex
 	due      *sync.Cond // the sync loop waits: there may be something to sync
 	wanted   *sync.Cond // the making loop waits: a spare segment may be wanted
-	changed  *sync.Cond // writers and Close wait: a segment was made, writes ended, or all failed
+	changed  *sync.Cond // writers and Close wait: a segment or room was made, writes ended, or all failed
 	index    index
 	segments map[uint64]*segment // all that have bytes on disk and are not damaged as a whole
 	tails    []*tail             // being written, oldest first; the last is the active one

@@ -19,9 +19,10 @@ type tail struct {
 	durable      uint32 // every byte below is synced
 	preallocated uint32 // every byte below has its room on the disk
 	counter      uint32 // frames placed
-	writes       int    // calls of WriteAt under way
+	writes       int    // calls of WriteAt and Preallocate under way
 	spans        []span // places given away from written on, in order
 	last         ref    // the newest commit record
+	growing      bool   // room is being made
 	sealed       bool   // takes no more frames
 	torn         bool   // a write found the disk full; the places from written on are lost
 	ended        bool   // has its end frame
@@ -73,15 +74,20 @@ func (j *Journal) reserveLocked(size int64) (spot, error) {
 		}
 		t := j.active()
 		full := int64(t.end)+size > j.cfg.SegmentBytes && t.end > headBytes
-		if !full && !t.sealed {
-			if err := t.preallocate(size, j.cfg.SegmentBytes); err != nil {
-				j.stats.Refused++
-				return spot{}, err
-			}
+		need := int64(t.end) + size + frameOverhead + frameEndBytes // the end frame must find room too
+		var err error
+		switch {
+		case full || t.sealed:
+			err = j.rotateLocked(t)
+		case need <= int64(t.preallocated):
 			j.wantSpareEarlyLocked(t)
 			return j.giveLocked(t, size), nil
+		case t.growing:
+			j.changed.Wait()
+		default:
+			err = j.preallocateLocked(t, need)
 		}
-		if err := j.rotateLocked(t); err != nil {
+		if err != nil {
 			return spot{}, err
 		}
 	}
@@ -106,21 +112,26 @@ func (j *Journal) provenLocked(t *tail) uint32 {
 	return t.durable
 }
 
-// preallocate makes room for size bytes and an end frame behind the end, and for more as long as the segment is not
-// full, or fails with ErrFull. File systems that cannot preallocate are left to fail in the write.
-func (t *tail) preallocate(size, full int64) error {
-	need := int64(t.end) + size + frameOverhead + frameEndBytes
-	if need <= int64(t.preallocated) {
-		return nil
-	}
+// preallocateLocked makes room up to the offset need, and for more as long as the segment is not full, or fails with ErrFull. File systems that
+// cannot preallocate are left to fail in the write. It lets go of mu meanwhile: the file system waits for writes under way, which may hang.
+func (j *Journal) preallocateLocked(t *tail, need int64) error {
 	from := int64(max(t.preallocated, t.end))
-	length := max(min(preallocateBytes, full-from), need-from)
+	length := max(min(preallocateBytes, j.cfg.SegmentBytes-from), need-from)
+	t.growing = true
+	t.writes++
+	j.mu.Unlock()
 	err := t.file.Preallocate(from, length)
 	if isFull(err) && length > need-from {
 		length = need - from
 		err = t.file.Preallocate(from, length)
 	}
+	j.mu.Lock()
+	t.growing = false
+	t.writes--
+	j.due.Signal()
+	j.changed.Broadcast()
 	if isFull(err) {
+		j.stats.Refused++
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	t.preallocated = uint32(from + length)
