@@ -620,6 +620,36 @@ func TestOpenJournalledGoesOn(t *testing.T) {
 	}
 }
 
+// Of two copies that are damaged in different places an object is read whole.
+func TestOpenJournalledGoesBack(t *testing.T) {
+	m := openStores(t, "ab", testAck)
+	data, key, note := testObject(8 * journal.ChunkBytes)
+	acked, err := m.put([]byte("study"), data, key, note)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, chunk := range []int64{1, 5} {
+		cfg := m.nodes[i].cfg
+		f, err := cfg.FS.OpenReadWrite(cfg.FS.PathJoin(cfg.Dir, "journal", "0000000000000001.seg"), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteAt([]byte("rotten"), chunk*journal.ChunkBytes+5000)
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o, err := m.nodes[0].OpenJournalled(t.Context(), key, int64(len(data)), acked.Holders)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer o.Close()
+	var got bytes.Buffer
+	if err := o.CopyRange(t.Context(), &got, 0, o.Size()); err != nil || !bytes.Equal(got.Bytes(), data) {
+		t.Errorf("read %d of %d bytes: %v", got.Len(), len(data), err)
+	}
+}
+
 // A read does not wait for a holder that does not answer while another may.
 func TestOpenJournalledLeavesSilentHolder(t *testing.T) {
 	for _, f := range []fault{silent, mute} {

@@ -84,6 +84,18 @@ func (o *held) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
 	if off < 0 || n < 0 || off > o.size || n > o.size-off {
 		return fmt.Errorf("read %d bytes at %d of an object of %d: %w", n, off, o.size, io.ErrUnexpectedEOF)
 	}
+	for { // a copy that failed in one place may be good where the next one fails
+		out := &counting{w: w}
+		err := o.copyFromEach(ctx, out, off, n)
+		if err == nil || out.n == 0 || out.err != nil || ctx.Err() != nil {
+			return err
+		}
+		off, n = off+out.n, n-out.n
+	}
+}
+
+// copyFromEach reads from one copy after the other, each from where the one before failed.
+func (o *held) copyFromEach(ctx context.Context, w io.Writer, off, n int64) error {
 	var causes []error
 	if o.local != nil {
 		out := &counting{w: w}
