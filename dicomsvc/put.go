@@ -64,6 +64,8 @@ type PutRequest struct {
 	// ClaimedUID is the SOP Instance UID that something beside the data set names, file meta information for
 	// instance; it is not held against the data set. Empty: SOPInstanceUID.
 	ClaimedUID string
+	// Identified, if not nil, is told the data set's own UIDs once they are read. Nothing is stored before it returns.
+	Identified func(class, instance string)
 }
 
 // PutResult is what Put acknowledged.
@@ -138,6 +140,9 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	result.StudyInstanceUID, result.SeriesInstanceUID = facts.StudyInstanceUID, facts.SeriesInstanceUID
 	if err := agree(req, facts); err != nil {
 		return result, err
+	}
+	if req.Identified != nil {
+		req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
 	}
 	pixelOffset := scanner.Offset()
 	in.to = a.store.Begin(ctx, []byte(facts.StudyInstanceUID))

@@ -112,6 +112,9 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 	if req.StudyInstanceUID != "" && req.StudyInstanceUID != facts.StudyInstanceUID {
 		return result, fmt.Errorf("%w: Study Instance UID differs", dicomsvc.ErrMismatch)
 	}
+	if req.Identified != nil {
+		req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
+	}
 	a.mu.Lock()
 	n := a.puts
 	a.puts++

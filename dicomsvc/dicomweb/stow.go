@@ -146,7 +146,7 @@ func bodyFault(err error) string {
 // storeOne stores a body that is one object.
 func (s *Server) storeOne(r *request) *stored {
 	body := &sawError{r: r.Body}
-	o, err := s.put(r, openObject(body))
+	o, err := s.put(r, body, nil)
 	result := &stored{outcomes: []outcome{o}}
 	if body.err != nil {
 		result.outcomes, result.broken = nil, body.err
@@ -215,30 +215,18 @@ func encoded(header map[string]string) bool {
 	return header["content-encoding"] != ""
 }
 
-// part10 is a Part 10 object of which the preamble and the file meta information were read. They end here (PS3.10 §7.5: a preamble may hold a program).
-type part10 struct {
-	meta   *dicom.Dataset
-	syntax string
-	data   io.Reader
-	err    error // why there is no data set
-}
-
-func openObject(body io.Reader) (o part10) {
-	o.meta, o.syntax, o.data, o.err = dicom.ReadPart10(body)
-	return o
-}
-
-// put streams the data set of an object into the archive as it came.
-func (s *Server) put(r *request, o part10) (outcome, error) {
-	meta := o.meta
-	if o.err != nil {
-		err := fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, o.err)
+// put streams one Part 10 object into the archive. The preamble and the file meta information end here
+// (PS3.10 §7.5: a preamble may hold a program), the data set goes on as it came. identified is that of a dicomsvc.PutRequest.
+func (s *Server) put(r *request, body io.Reader, identified func(class, instance string)) (outcome, error) {
+	meta, syntax, data, err := dicom.ReadPart10(body)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
 		s.noteObject(r, err)
 		return failed(dicomsvc.PutResult{}, meta, err), err
 	}
 	result, err := s.archive.Put(r.Context(), dicomsvc.PutRequest{
-		Principal: r.who, StudyInstanceUID: r.study, TransferSyntaxUID: o.syntax, Body: o.data,
-		ClaimedUID: meta.String(dicom.MediaStorageSOPInstanceUID), Issuer: s.cfg.Issuer,
+		Principal: r.who, StudyInstanceUID: r.study, TransferSyntaxUID: syntax, Body: data,
+		ClaimedUID: meta.String(dicom.MediaStorageSOPInstanceUID), Issuer: s.cfg.Issuer, Identified: identified,
 	})
 	if err != nil {
 		s.noteObject(r, err)

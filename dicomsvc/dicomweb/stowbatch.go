@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"osteon/dicomsvc"
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/refusal"
 )
 
@@ -19,16 +18,18 @@ type batch struct {
 	some    bool      // an object was stored
 }
 
-// flight is one object of a batch on its way into the archive. All but uid and the channels is good once done is closed.
+// flight is one object of a batch on its way into the archive. What became of it is good once done is closed.
 type flight struct {
-	uid      string        // as its file meta information has it
-	read     chan struct{} // closed at the end of its part, which is not touched any more then
-	done     chan struct{}
-	part     sawError
-	ended    bool
-	outcome  outcome
-	err      error
-	panicked *relayed
+	before     []*flight     // under way when it began
+	known      chan struct{} // closed when class and uid are set; never for an object that has none
+	class, uid string
+	read       chan struct{} // closed at the end of its part, which is not touched any more then
+	done       chan struct{}
+	part       sawError
+	ended      bool
+	outcome    outcome
+	err        error
+	panicked   *relayed
 }
 
 // Read reads the part.
@@ -43,21 +44,27 @@ func (f *flight) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// identified waits for the objects before f with which the order counts: of two under one UID the first is served, and a rejection note is about others.
+func (f *flight) identified(class, uid string) {
+	f.class, f.uid = class, uid
+	close(f.known)
+	for _, other := range f.before {
+		select {
+		case <-other.known:
+			if other.uid == uid || dicomsvc.ConcernsOthers(other.class) || dicomsvc.ConcernsOthers(class) {
+				<-other.done
+			}
+		case <-other.done:
+		}
+	}
+}
+
 // take stores the object of a part, and returns when the next part may be read.
 func (b *batch) take(p *part) {
-	f := &flight{read: make(chan struct{}), done: make(chan struct{}), part: sawError{r: p}}
-	o := openObject(f)
-	alone := o.err != nil
-	if !alone {
-		f.uid = o.meta.String(dicom.MediaStorageSOPInstanceUID)
-		alone = f.uid == "" || dicomsvc.ConcernsOthers(o.meta.String(dicom.MediaStorageSOPClassUID))
-	}
 	b.settle(overlapMax - 1)
-	if alone || slices.ContainsFunc(b.flying, func(other *flight) bool { return other.uid == f.uid }) {
-		b.settle(0) // of two under one UID the first is served
-	}
+	f := &flight{before: slices.Clone(b.flying), known: make(chan struct{}), read: make(chan struct{}), done: make(chan struct{}), part: sawError{r: p}}
 	b.flying = append(b.flying, f)
-	overlaps := b.some && !alone && b.server.overlapping.TryAcquire(1)
+	overlaps := b.some && b.server.overlapping.TryAcquire(1)
 	go func() { // ends with the request's context at the latest; settle waits for it
 		defer close(f.done)
 		defer func() {
@@ -68,7 +75,7 @@ func (b *batch) take(p *part) {
 		if overlaps {
 			defer b.server.overlapping.Release(1)
 		}
-		f.outcome, f.err = b.server.put(b.request, o)
+		f.outcome, f.err = b.server.put(b.request, f, f.identified)
 	}()
 	if overlaps {
 		select {
@@ -92,6 +99,7 @@ func (b *batch) settle(left int) {
 		f := b.flying[0]
 		b.flying = b.flying[1:]
 		<-f.done
+		f.before = nil // or it would keep the whole request in memory
 		if f.panicked != nil {
 			b.settle(0)
 			panic(f.panicked) // in the request's goroutine, where it ends the request and nothing else

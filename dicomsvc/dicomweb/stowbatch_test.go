@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
@@ -16,13 +17,14 @@ const (
 	classKeyObject = "1.2.840.10008.5.1.4.1.1.88.59"
 )
 
+// smallFile has file meta information that is not about it, as careless anonymizers leave it.
 func smallFile(t *testing.T, class, uid string) []byte {
 	t.Helper()
 	var d dicom.Dataset
 	for tag, value := range map[dicom.Tag]string{dicom.SOPClassUID: class, dicom.SOPInstanceUID: uid, dicom.StudyInstanceUID: "1.2", dicom.SeriesInstanceUID: "1.2.3"} {
 		d.SetStrings(tag, value)
 	}
-	file, err := d.Encode(dicom.AppendMeta(nil, class, uid, dicom.ExplicitVRLittleEndian, "2.25.1", "", ""), dicom.ExplicitVRLittleEndian)
+	file, err := d.Encode(dicom.AppendMeta(nil, classImage, fmt.Sprint("1.9.", rand.Uint32()), dicom.ExplicitVRLittleEndian, "2.25.1", "", ""), dicom.ExplicitVRLittleEndian)
 	if err != nil {
 		t.Fatal(err)
 	}
