@@ -161,7 +161,7 @@ func (t *turn) fill(ctx context.Context, source *Source, count int) (bool, error
 		return false, nil
 	}
 	if err == nil {
-		_, err = t.a.AwaitDrained(ctx, t.Drain)
+		_, err = t.a.AwaitDrained(ctx, fillDrainMax)
 	}
 	return err == nil, err
 }
@@ -227,6 +227,8 @@ func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*R
 const (
 	// windowOffered is the asynchronous operations window that the suite proposes.
 	windowOffered = 8
+	// fillDrainMax is how long an archive may take over what it was filled with: thousands of small studies are as many seals.
+	fillDrainMax = 30 * time.Minute
 	// smallSenders is how many associations send small objects.
 	smallSenders = 8
 	// longSeries is how many instances a long series has, each of sliceBytesMax at most.
