@@ -111,7 +111,8 @@ aes:
 	for _, client := range open[:2] {
 		client.Close()
 	}
-	if client, err := callFrom(ctx, n, "", "CT1", "OSTEON", []dul.ProposedContext{{ID: 1, AbstractSyntax: "1.2.840.10008.5.1.1.9", TransferSyntaxes: []string{in.syntax}}}); err == nil {
+	// Another title: the node may still count the two associations that have just ended.
+	if client, err := callFrom(ctx, n, "", "OTHER", "OSTEON", []dul.ProposedContext{{ID: 1, AbstractSyntax: "1.2.840.10008.5.1.1.9", TransferSyntaxes: []string{in.syntax}}}); err == nil {
 		client.Release(ctx) // no context was accepted; it may be ended all the same
 		client.Close()
 	}
