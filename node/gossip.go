@@ -189,6 +189,7 @@ func OpenGossip(cfg GossipConfig) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	g.list = list
+	g.net.listen()
 	g.wg.Go(g.deliver)  // all three end with g.ctx
 	g.wg.Go(g.maintain) //
 	g.wg.Go(g.listen)   //

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	stdflag "flag"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -224,6 +226,68 @@ func TestGossipNoticesDeathAndReturn(t *testing.T) {
 	})
 	t.Logf("all noticed the return after %v", took)
 	r.wait("events delivered", func() bool { return rest[0].count(GossipDown) == 1 && rest[0].count(GossipUp) == 5 })
+}
+
+// aliveMessage is memberlist's word that a node lives, in msgpack.
+func aliveMessage(t *testing.T, info GossipInfo, incarnation uint32) []byte {
+	const alive = 4
+	meta, err := info.encode()
+	fatal(t, err)
+	raw := func(b []byte, texts ...string) []byte {
+		for _, s := range texts {
+			b = append(binary.BigEndian.AppendUint16(append(b, 0xda), uint16(len(s))), s...)
+		}
+		return b
+	}
+	b := raw([]byte{alive, 0x86}, "Node", info.Node.String(), "Addr", string(info.Node[:]), "Meta", string(meta), "Vsn", "\x01\x05\x02\x00\x00\x00")
+	b = binary.BigEndian.AppendUint16(append(raw(b, "Port"), 0xcd), gossipPort)
+	return binary.BigEndian.AppendUint32(append(raw(b, "Incarnation"), 0xce), incarnation)
+}
+
+// slowLog takes a millisecond for each line, and counts those that contain a word.
+type slowLog struct {
+	word  string
+	lines atomic.Int64
+}
+
+func (l *slowLog) Write(p []byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	if bytes.Contains(p, []byte(l.word)) {
+		l.lines.Add(1)
+	}
+	return len(p), nil
+}
+
+// The others still speak of a node that starts again. memberlist enters itself as dead if it hears of itself in the moment in which it is made,
+// forgets the dead, and panics at the next announcement.
+func TestGossipThatHearsOfItsFormerLifeAtItsStart(t *testing.T) {
+	r := newGossipRing(t)
+	nodes := r.ring(2)
+	other, restarts := nodes[0], nodes[1]
+	fatal(t, other.Close())
+	fatal(t, restarts.Close())
+	self := GossipInfo{Node: restarts.id.Node, Site: "north"}
+	var talk sync.WaitGroup
+	defer talk.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	talk.Go(func() {
+		for incarnation := uint32(10); ctx.Err() == nil; incarnation += 10 {
+			_ = other.link.SendDatagram(self.Node, aliveMessage(t, self, incarnation))
+			time.Sleep(50 * time.Microsecond)
+		}
+	})
+	for start := range 100 {
+		refuted := &slowLog{word: "Refuting an alive message"}
+		g, err := OpenGossip(GossipConfig{Link: restarts.link, Self: self, Log: slog.New(slog.NewTextHandler(refuted, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+		fatal(t, err)
+		r.wait("the former life is heard of", func() bool { return refuted.lines.Load() > 0 })
+		alive := g.list.NumMembers()
+		fatal(t, g.Close())
+		if alive != 1 {
+			t.Fatalf("at start %d the node takes itself for dead", start)
+		}
+	}
 }
 
 func TestGossipLeaveAndUpdate(t *testing.T) {

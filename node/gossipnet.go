@@ -32,6 +32,13 @@ var _ memberlist.NodeAwareTransport = (*gossipNet)(nil)
 func newGossipNet(l *link.Link) *gossipNet {
 	t := &gossipNet{link: l, packets: make(chan *memberlist.Packet, gossipPackets), streams: make(chan net.Conn), done: make(chan struct{})}
 	t.close = sync.OnceFunc(func() { close(t.done) })
+	return t
+}
+
+// listen begins to take packets and streams from the link. memberlist must know itself by then: it listens before it does, and what it hears of this
+// node's former life in between makes it take itself for dead.
+func (t *gossipNet) listen() {
+	l := t.link
 	l.HandleDatagram(func(from link.Peer, b []byte) {
 		if !gossipPacketFits(b) {
 			return
@@ -50,7 +57,6 @@ func newGossipNet(l *link.Link) *gossipNet {
 			link.Abort(s)
 		}
 	})
-	return t
 }
 
 func (t *gossipNet) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
