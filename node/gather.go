@@ -4,18 +4,33 @@ import (
 	"context"
 	"encoding/json"
 	"sync"
+	"time"
 
+	"osteon/erasure/place"
 	"osteon/node/link"
 )
 
+const (
+	// silenceLooks times silenceLook, and two round trips, without a packet from a node that was asked something: it is silent. Its transport acknowledges a
+	// question long before, whatever the answer waits for. A stall of this process costs one look only.
+	silenceLook  = 50 * time.Millisecond
+	silenceLooks = 4
+	// silenceKept is how long a node that stays silent is not asked again: gossip has called it down by then.
+	silenceKept = 3 * time.Second
+)
+
 // gather waits until the catalog here has what the nodes that are up had acknowledged of a study at the call, of any where study is empty. What they do not
-// answer before ctx ends is left out.
+// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a silent node is given up at once.
 func (n *Node) gather(ctx context.Context, study string) {
 	if _, led := n.ring.Leader(); !led { // without a leader nothing is applied
 		return
 	}
+	rests := func() bool {
+		s, err := n.cat.Study(ctx, study)
+		return err == nil && s.Unsealed == 0
+	}
 	var last uint64
-	n.askLive(ctx, peerRequest{Applied: &study}, func(answer []byte) {
+	n.askLive(ctx, peerRequest{Applied: &study}, rests, func(answer []byte) {
 		var index uint64
 		if json.Unmarshal(answer, &index) == nil {
 			last = max(last, index)
@@ -25,8 +40,8 @@ func (n *Node) gather(ctx context.Context, study string) {
 }
 
 // askLive asks all other nodes that are up and hold data at once, and hands take one answer after the other. Who does not answer before ctx ends, or is of
-// an older release that does not know the question, is left out.
-func (n *Node) askLive(ctx context.Context, question peerRequest, take func(answer []byte)) {
+// an older release that does not know the question, is left out; so is who is silent, if hurried says so then. hurried may be nil.
+func (n *Node) askLive(ctx context.Context, question peerRequest, hurried func() bool, take func(answer []byte)) {
 	request, err := json.Marshal(question)
 	if err != nil {
 		return
@@ -38,7 +53,7 @@ func (n *Node) askLive(ctx context.Context, question peerRequest, take func(answ
 			continue
 		}
 		asked.Go(func() { // ends with ctx at the latest
-			answer, err := n.link.Call(ctx, m.ID, link.KindAdmin, request)
+			answer, err := n.askUnlessSilent(ctx, m.ID, request, hurried)
 			if err != nil {
 				return
 			}
@@ -48,6 +63,66 @@ func (n *Node) askLive(ctx context.Context, question peerRequest, take func(answ
 		})
 	}
 	asked.Wait()
+}
+
+// askUnlessSilent is a call that ends with context.Canceled when the node is silent and hurried says so.
+func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request []byte, hurried func() bool) ([]byte, error) {
+	packets := n.link.PacketsReceived(node)
+	if hurried == nil || packets == 0 { // no connection yet, of which silence could be told
+		return n.link.Call(ctx, node, link.KindAdmin, request)
+	}
+	if n.silent.still(node, packets, n.env.Now()) && hurried() {
+		return nil, context.Canceled
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	watching.Go(func() {
+		rtt, _ := n.link.RTT(node)
+		looks := 0
+		for range ticks(ctx, silenceLook+2*rtt/silenceLooks) {
+			if looks++; n.link.PacketsReceived(node) != packets {
+				return
+			} else if looks == silenceLooks {
+				n.silent.note(node, packets, n.env.Now())
+				if hurried() {
+					giveUp()
+				}
+				return
+			}
+		}
+	})
+	return n.link.Call(ctx, node, link.KindAdmin, request)
+}
+
+// silences remembers nodes that were found silent. The zero value works; safe for concurrent use.
+type silences struct {
+	mu sync.Mutex
+
+	of map[place.NodeID]silence
+}
+
+type silence struct {
+	packets uint64 // received from the node until then
+	found   time.Time
+}
+
+func (s *silences) note(node place.NodeID, packets uint64, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.of == nil {
+		s.of = map[place.NodeID]silence{}
+	}
+	s.of[node] = silence{packets, now}
+}
+
+// still reports whether a node was found silent a moment ago, and no packet of it has come since.
+func (s *silences) still(node place.NodeID, packets uint64, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	was, known := s.of[node]
+	return known && was.packets == packets && now.Sub(was.found).Abs() < silenceKept
 }
 
 func (c *core) answerRepair() ([]byte, error) {

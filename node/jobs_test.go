@@ -76,7 +76,7 @@ func TestOthersTellTheirRepair(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
 	told := 0
-	a.askLive(ctx, peerRequest{Repair: true}, func(answer []byte) {
+	a.askLive(ctx, peerRequest{Repair: true}, nil, func(answer []byte) {
 		var s dicomsvc.RepairStatus
 		if err := json.Unmarshal(answer, &s); err != nil {
 			t.Errorf("%.60q: %v", answer, err)

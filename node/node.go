@@ -93,6 +93,7 @@ type Node struct {
 	beginning     sync.Mutex  // held over BeginKeyEpoch
 	escrowing     sync.Mutex  // held over writeEscrow, which two loops call
 	lag           lag
+	silent        silences
 	tending       chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
 	disksChanged  chan struct{}                        // cap 1: tendDisks has something to do
 	diskRooms     atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last

@@ -49,7 +49,7 @@ func (n *Node) ringRepair(ctx context.Context) dicomsvc.RepairStatus {
 	}
 	ctx, cancel := context.WithTimeout(ctx, quorumPatience)
 	defer cancel()
-	n.askLive(ctx, peerRequest{Repair: true}, func(answer []byte) {
+	n.askLive(ctx, peerRequest{Repair: true}, nil, func(answer []byte) {
 		var other dicomsvc.RepairStatus
 		if json.Unmarshal(answer, &other) == nil {
 			s.Unmendable += other.Unmendable

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/journal"
@@ -71,6 +73,51 @@ func TestReadGoesOnInThePack(t *testing.T) {
 		}
 		if err := opened.Close(); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// Gossip takes two seconds to call a node down. Reads of sealed studies do not wait for that.
+func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := New(t, Config{Seed: 1})
+		defer ring.Close()
+		ring.Found("a1", "a")
+		ring.Join("b1", "b")
+		ring.Join("c1", "c")
+		ring.AwaitReady()
+		load := NewWorkload(ring, 1, false)
+		o := load.fresh()
+		ring.Await("stored", func() bool { return load.put(ring.Node("a1"), o) })
+		if err := load.Settle(true); err != nil {
+			t.Fatal(err)
+		}
+		reader := ring.Leader()
+		read := func() time.Duration {
+			began, found := time.Now(), 0
+			for _, err := range reader.Node().Archive().Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{o.study}}) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				found++
+			}
+			if found != 1 {
+				t.Fatalf("%d instances, want 1", found)
+			}
+			return time.Since(began)
+		}
+		read()
+		others := slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == reader })
+		others[0].Kill()
+		if took := read(); took > 400*time.Millisecond {
+			t.Errorf("the first read took %v", took)
+		}
+		var further time.Duration
+		for range 5 {
+			further += read()
+		}
+		if further > 400*time.Millisecond { // the node's last packets may have come during the first
+			t.Errorf("five further reads took %v", further)
 		}
 	})
 }
