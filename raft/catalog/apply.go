@@ -113,6 +113,9 @@ func (c *Catalog) commit(db *database, s *state, last ring.Entry) error {
 	}
 	c.writes.Add(1)
 	defer c.writes.Add(1)
+	if err := c.unshare(); err != nil {
+		return err
+	}
 	if err := guarded(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
 		return fmt.Errorf("commit to the catalog: %w", err)
 	}

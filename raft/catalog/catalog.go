@@ -43,14 +43,16 @@ type Proposer interface {
 // Checkpoint are called by the ring, one at a time. Its Reader sees the applied state.
 type Catalog struct {
 	*Reader
-	cfg    Config
-	cache  *pebble.Cache
-	tables *tableCodec
-	uids   uidKeys
-	writes atomic.Uint64 // counts beginnings and ends of changes: odd within one
+	cfg     Config
+	cache   *pebble.Cache
+	tables  *tableCodec
+	decoded tableCache
+	uids    uidKeys
+	writes  atomic.Uint64 // counts beginnings and ends of changes: odd within one
 
 	mu         sync.Mutex
-	db         *database // nil: closed
+	db         *database       // nil: closed
+	shared     *sharedSnapshot // nil: nobody has read since the last change
 	marker     *atomicfs.Marker
 	generation uint64
 	applied    uint64
@@ -115,7 +117,8 @@ func Open(cfg Config) (*Catalog, error) {
 func (c *Catalog) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var errs []error
+	errs := []error{c.shared.close()}
+	c.shared = nil
 	if c.db != nil {
 		errs = append(errs, c.db.release())
 		c.db = nil

@@ -57,15 +57,15 @@ func (c *Catalog) Restore(dir string) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.db
+	old, shared := c.db, c.shared
 	c.writes.Add(1)
-	c.db, c.generation, c.applied, c.fault = db, generation, applied, nil
+	c.db, c.shared, c.generation, c.applied, c.fault = db, nil, generation, applied, nil
 	c.writes.Add(1)
 	c.advance()
 	if old == nil {
 		return ErrClosed
 	}
-	return old.retire()
+	return firstError(shared.close(), old.retire())
 }
 
 // adopt copies a checkpoint to another directory and opens it there.

@@ -24,6 +24,7 @@ type sealedIndex struct {
 	get    func(key []byte) ([]byte, error)
 	keys   uidKeys
 	tables *tableCodec
+	shared *tableCache // nil for one who changes tables
 	packs  map[uint32]*packRow
 	loaded map[hashPlace]*instanceTable
 }
@@ -134,7 +135,7 @@ func (x *sealedIndex) table(seq, first uint32) (*instanceTable, error) {
 	if row == nil {
 		return nil, fmt.Errorf("%w catalog: no instance table where a pack has one", ErrMalformed)
 	}
-	t, err := x.tables.decode(row)
+	t, err := x.decode(row)
 	if err != nil {
 		return nil, err
 	}
@@ -143,4 +144,11 @@ func (x *sealedIndex) table(seq, first uint32) (*instanceTable, error) {
 	}
 	x.loaded[at] = t
 	return t, nil
+}
+
+func (x *sealedIndex) decode(row []byte) (*instanceTable, error) {
+	if x.shared == nil {
+		return x.tables.decode(row)
+	}
+	return x.shared.decode(x.tables, row)
 }

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sort"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -28,20 +27,6 @@ type fixedState struct {
 	over overlay
 }
 
-// sharedSnapshot closes with the last reader that uses it.
-type sharedSnapshot struct {
-	db       *database
-	snapshot *pebble.Snapshot
-	users    atomic.Int32
-}
-
-func (s *sharedSnapshot) close() error {
-	if s.users.Add(-1) > 0 {
-		return nil
-	}
-	return firstError(s.snapshot.Close(), s.db.release())
-}
-
 // overlay is a set of changes over a snapshot. It is not changed after it is made.
 type overlay struct {
 	writes   map[string][]byte // nil: deleted
@@ -57,11 +42,11 @@ type overlay struct {
 // nothing. The caller closes it, soon: it holds a snapshot. Its error wraps ErrInvalid for items
 // that could not be added.
 func (c *Catalog) With(pending []AddItem) (*Reader, error) {
-	db, err := c.use()
+	shared, err := c.present()
 	if err != nil {
 		return nil, err
 	}
-	shared := &sharedSnapshot{db: db, snapshot: db.NewSnapshot()}
+	defer shared.close() // the reader has a use of its own
 	return c.fix(shared, &overlay{}, pending)
 }
 
@@ -162,7 +147,7 @@ func (r *Reader) Close() error {
 // view is one consistent state for the time of one call; it belongs to one goroutine.
 type view struct {
 	ctx      context.Context
-	snapshot *pebble.Snapshot
+	shared   *sharedSnapshot
 	over     *overlay
 	sealed   *sealedIndex
 	stats    *Stats
@@ -181,19 +166,16 @@ func (r *Reader) view(ctx context.Context) (*view, error) {
 	}
 	v := &view{ctx: ctx, over: &overlay{}, stats: &Stats{}, close: func() {}, quality: r.quality}
 	if r.fixed != nil {
-		v.snapshot, v.over = r.fixed.snapshot, &r.fixed.over
+		v.shared, v.over = r.fixed.sharedSnapshot, &r.fixed.over
 	} else {
-		db, err := r.catalog.use()
+		shared, err := r.catalog.present()
 		if err != nil {
 			return nil, err
 		}
-		v.snapshot = db.NewSnapshot()
-		v.close = func() {
-			v.snapshot.Close()
-			db.release()
-		}
+		v.shared, v.close = shared, func() { shared.close() }
 	}
 	v.sealed = newSealedIndex(v.get, r.catalog.uids, r.catalog.tables)
+	v.sealed.shared = &r.catalog.decoded
 	return v, nil
 }
 
@@ -202,7 +184,7 @@ func (v *view) get(key []byte) ([]byte, error) {
 	if value, changed := v.over.writes[string(key)]; changed {
 		return value, nil
 	}
-	return readKey(v.snapshot, key)
+	return v.shared.get(key)
 }
 
 // examine counts a row and looks at the context now and then.
@@ -227,7 +209,7 @@ type cursor struct {
 
 // scan returns a cursor over [lower, upper), before the first key or behind the last.
 func (v *view) scan(lower, upper []byte, reverse bool) (*cursor, error) {
-	iter, err := v.snapshot.NewIterWithContext(v.ctx, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	iter, err := v.shared.snapshot.NewIterWithContext(v.ctx, &pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, fmt.Errorf("scan the catalog: %w", err)
 	}
