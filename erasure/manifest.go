@@ -90,7 +90,7 @@ type ManifestBuilder struct {
 	m      Manifest
 	series map[string]*seriesBuilder
 	order  []*seriesBuilder
-	packer *zstd.Encoder
+	codec  *Codec
 	frames int
 }
 
@@ -105,15 +105,28 @@ type seriesBuilder struct {
 }
 
 // NewManifestBuilder returns an empty builder for the study.
-func NewManifestBuilder(studyInstanceUID string) (*ManifestBuilder, error) {
-	packer, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithWindowSize(headerGroupBytes))
-	if err != nil {
-		return nil, fmt.Errorf("build manifest: %w", err)
+func NewManifestBuilder(studyInstanceUID string) *ManifestBuilder {
+	return new(Codec).manifestBuilder(studyInstanceUID)
+}
+
+// NewManifestBuilder is the function of that name with the memory of earlier packs.
+func (w *PackWriter) NewManifestBuilder(studyInstanceUID string) *ManifestBuilder {
+	return w.e.spec.Codec.manifestBuilder(studyInstanceUID)
+}
+
+func (c *Codec) manifestBuilder(studyInstanceUID string) *ManifestBuilder {
+	return &ManifestBuilder{m: Manifest{StudyInstanceUID: studyInstanceUID}, series: make(map[string]*seriesBuilder), codec: c}
+}
+
+// appendCompressed appends raw to dst as one frame of zstd.
+func (c *Codec) appendCompressed(dst, raw []byte) []byte {
+	z, ok := c.compressors.Get().(*zstd.Encoder)
+	if !ok {
+		z, _ = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault), // fails for wrong options alone
+			zstd.WithWindowSize(headerGroupBytes), zstd.WithLowerEncoderMem(true))
 	}
-	return &ManifestBuilder{
-		m:      Manifest{StudyInstanceUID: studyInstanceUID},
-		series: make(map[string]*seriesBuilder), packer: packer,
-	}, nil
+	defer c.compressors.Put(z)
+	return z.EncodeAll(raw, dst)
 }
 
 // Add appends an instance, with the raw bytes of its data set up to the pixel data, of which it keeps
@@ -153,7 +166,7 @@ func (b *ManifestBuilder) flush(s *seriesBuilder) {
 		return
 	}
 	start := len(s.packed)
-	s.packed = b.packer.EncodeAll(s.raw, s.packed)
+	s.packed = b.codec.appendCompressed(s.packed, s.raw)
 	s.packed = appendSum(s.packed, s.packed[start:])
 	s.groups = append(s.groups, HeaderGroup{Offset: int64(start), Bytes: int64(len(s.packed) - start), Instances: s.count})
 	s.raw, s.count = s.raw[:0], 0
@@ -174,7 +187,7 @@ func (b *ManifestBuilder) Bytes() ([]byte, error) {
 	if len(raw) > manifestIndexMax {
 		return nil, fmt.Errorf("manifest index of %d bytes: want at most %d: %w", len(raw), manifestIndexMax, ErrManifest)
 	}
-	index := b.packer.EncodeAll(raw, nil)
+	index := b.codec.appendCompressed(nil, raw)
 	index = appendSum(index, index)
 	out := appendHead(make([]byte, 0, manifestHeadBytes+len(index)+int(headersAt)), int64(len(index)), headersAt)
 	out = append(out, index...)

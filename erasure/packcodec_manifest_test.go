@@ -46,10 +46,7 @@ func sliceInstances(n, series, headerBytes int) ([]ManifestInstance, [][]byte) {
 
 func buildManifest(t testing.TB, ins []ManifestInstance, headers [][]byte) []byte {
 	t.Helper()
-	b, err := NewManifestBuilder("1.2.826.0.1.3680043.8.498")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := NewManifestBuilder("1.2.826.0.1.3680043.8.498")
 	for i := range ins {
 		if n, err := b.Add(ins[i], headers[i]); err != nil || n != i {
 			t.Fatalf("instance %d: %d %v", i, n, err)
@@ -119,10 +116,7 @@ func TestManifestInPack(t *testing.T) {
 }
 
 func TestManifestLimits(t *testing.T) {
-	b, err := NewManifestBuilder("1.2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := NewManifestBuilder("1.2")
 	for name, in := range map[string]ManifestInstance{
 		"long UID":      {SOPInstanceUID: string(make([]byte, 300))},
 		"negative size": {Size: -1},

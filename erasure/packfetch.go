@@ -49,6 +49,9 @@ func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []i
 		})
 		at = stop
 	}
+	if len(f.pieces) == 1 {
+		f.whole = whole
+	}
 	if err := f.run(ctx); err != nil {
 		r.slabs.put(whole)
 		return segment{err: err}
@@ -101,6 +104,7 @@ type fetch struct {
 	stripe int64
 	avoid  []int
 	pieces []*piece
+	whole  *[]byte // the pooled memory of the only piece, which a read of just that may take the place of; may be nil
 
 	fresh   bool // reads were started since the timer was set
 	results chan *read
@@ -256,6 +260,12 @@ func (f *fetch) take(ctx context.Context, rd *read) {
 		return
 	}
 	f.r.down[rd.shard].Store(false)
+	if p := f.pieces[0]; f.whole != nil && f.serves(rd.shard, p.cell) && rd.span == (span{p.from, p.to}) {
+		*f.whole, *rd.buf = *rd.buf, *f.whole
+		f.r.slabs.put(rd.buf)
+		p.done = true
+		return
+	}
 	f.keep(rd)
 	for _, p := range f.pieces {
 		if !p.done && f.serves(rd.shard, p.cell) && rd.covers(span{p.from, p.to}) {

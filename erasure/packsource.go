@@ -28,10 +28,13 @@ type PackWriter struct {
 	streamBytes int64
 }
 
-func newPackWriter(ctx context.Context, e *encoder) *PackWriter {
+// packWriterBytes is the memory that a PackWriter is given.
+const packWriterBytes = 2*chunkBytes + tagBytes
+
+func newPackWriter(ctx context.Context, e *encoder, room []byte) *PackWriter {
 	return &PackWriter{
 		ctx: ctx, e: e, id: packID{e.spec.Ring, e.spec.Pack, e.spec.Encode},
-		plain: make([]byte, 0, chunkBytes), spare: make([]byte, 0, chunkBytes+tagBytes),
+		plain: room[:0:chunkBytes], spare: room[chunkBytes:chunkBytes],
 	}
 }
 

@@ -18,9 +18,10 @@ import (
 // Codec keeps the coders and stripe memory that encodes and reads share. The zero value works; one for
 // each node is enough. Safe for concurrent use.
 type Codec struct {
-	mu      sync.Mutex
-	coders  map[place.Geometry]*stripe.Coder
-	buffers map[bufferShape]*stripe.Buffers
+	compressors sync.Pool // of *zstd.Encoder, each of which takes megabytes: far more than a small study
+	mu          sync.Mutex
+	coders      map[place.Geometry]*stripe.Coder
+	buffers     map[bufferShape]*stripe.Buffers
 
 	slabs slabs // has its own locks
 }
@@ -208,7 +209,9 @@ func (e *encoder) run(ctx context.Context, src func(w *PackWriter) error) (*Pack
 		e.free <- nil // made when first needed: a tiny pack uses one
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	w := newPackWriter(ctx, e)
+	room := e.spec.Codec.slabs.get(packWriterBytes)
+	defer e.spec.Codec.slabs.put(room)
+	w := newPackWriter(ctx, e, *room)
 	// Each goroutine ends when the one before it closes its channel or when ctx ends; Wait is below.
 	g.Go(func() error {
 		defer close(e.filled)

@@ -240,7 +240,8 @@ func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Ro
 			sink.Abort()
 		}
 	}()
-	cell := make([]byte, 0, min(h.CellBytes, shard.CellBytesMax))
+	room := s.codec.slabs.get(min(h.CellBytes, shard.CellBytesMax))
+	defer s.codec.slabs.put(room)
 	for {
 		var frame [5]byte
 		if _, err := io.ReadFull(r, frame[:]); err != nil {
@@ -248,8 +249,8 @@ func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Ro
 		}
 		length := int(binary.LittleEndian.Uint32(frame[1:]))
 		switch {
-		case frame[0] == opCell && length <= cap(cell):
-			cell = cell[:length]
+		case frame[0] == opCell && length <= len(*room):
+			cell := (*room)[:length]
 			if _, err := io.ReadFull(r, cell); err != nil {
 				return root, fmt.Errorf("read shard: %w", err)
 			}

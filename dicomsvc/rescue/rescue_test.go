@@ -106,10 +106,7 @@ func (b *bones) seal(study string, versions ...version) PackEntry {
 		sinks = append(sinks, sink)
 	}
 	_, err := erasure.Encode(b.t.Context(), spec, func(w *erasure.PackWriter) error {
-		m, err := erasure.NewManifestBuilder(study)
-		if err != nil {
-			return err
-		}
+		m := erasure.NewManifestBuilder(study)
 		for _, v := range versions {
 			at, digest := w.Offset(), sha256.Sum256(v.data)
 			if v.altered {

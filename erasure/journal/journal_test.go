@@ -469,6 +469,23 @@ func TestNoPlaintext(t *testing.T) {
 	}
 }
 
+// Tiny objects end a segment long before it is full: else the index has hundreds of thousands that cannot be evicted.
+func TestTinyObjectsCanBeEvicted(t *testing.T) {
+	cfg := newConfig(t, vfs.NewMem(), "/j")
+	cfg.SegmentBytes = 0
+	j := open(t, cfg)
+	const objects = segmentFramesMax // of two frames each
+	for n := range objects {
+		j.Release(put(t, j, n, 10))
+	}
+	put(t, j, objects, 10) // its commit follows the end of the segments before
+	must(t, j.EvictTo(Keep{Bytes: 1 << 30, Objects: 1}))
+	if left := j.Stats().Objects; left > objects/2+1 {
+		t.Errorf("%d of %d objects are left", left, objects)
+	}
+	expect(t, j, objects, 10)
+}
+
 func TestFlatMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes 128 MB")

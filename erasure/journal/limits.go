@@ -25,6 +25,9 @@ const (
 	// wide, and one frame may be added to a segment just below its size.
 	segmentBytesMin = 8 << 10
 	segmentBytesMax = 1 << 30
+	// segmentFramesMax ends a segment of tiny objects early. Hot copies go by whole segments and never from the active one, whose objects therefore add
+	// to those that the index in memory is meant to have at most.
+	segmentFramesMax = 1 << 15
 	// hotBytesDefault is what is kept of segments whose objects are all released.
 	hotBytesDefault = 2 << 30
 	// dirtyBytesMax is how much may be written beyond the last sync before one is made without being

@@ -187,7 +187,7 @@ type spare struct {
 // wantSpareEarlyLocked asks for a spare when the active segment is half full, unless the last attempt
 // failed: then only need makes another.
 func (j *Journal) wantSpareEarlyLocked(t *tail) {
-	if int64(t.end) > j.cfg.SegmentBytes/2 && j.spare.err == nil {
+	if (int64(t.end) > j.cfg.SegmentBytes/2 || t.counter > segmentFramesMax/2) && j.spare.err == nil {
 		j.wantSpareLocked()
 	}
 }

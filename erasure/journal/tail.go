@@ -73,7 +73,7 @@ func (j *Journal) reserveLocked(size int64) (spot, error) {
 			return spot{}, err
 		}
 		t := j.active()
-		full := int64(t.end)+size > j.cfg.SegmentBytes && t.end > headBytes
+		full := int64(t.end)+size > j.cfg.SegmentBytes && t.end > headBytes || t.counter >= segmentFramesMax
 		need := int64(t.end) + size + frameOverhead + frameEndBytes // the end frame must find room too
 		var err error
 		switch {

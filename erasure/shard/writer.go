@@ -20,6 +20,7 @@ type Writer struct {
 	fs      vfs.FS
 	at      location
 	file    vfs.File
+	gathers bool // file makes long writes of short ones
 	build   *Builder
 	written int64
 	synced  int64
@@ -67,6 +68,7 @@ func begin(fs vfs.FS, at location, build *Builder) (*Writer, error) {
 		return nil, fmt.Errorf("create shard %v: %w", at, err)
 	}
 	w := &Writer{fs: fs, at: at, file: direct.Appender(file), build: build}
+	w.gathers = w.file != file
 	if err := w.write(build.header()); err != nil {
 		w.Abort()
 		return nil, err
@@ -80,10 +82,23 @@ func (w *Writer) WriteCell(cell []byte) error {
 	if err := w.usable(); err != nil {
 		return err
 	}
+	if err := w.writeCell(cell); err != nil && w.err == nil {
+		w.err = fmt.Errorf("write shard %v: %w", w.at, err)
+	}
+	return w.err
+}
+
+func (w *Writer) writeCell(cell []byte) error {
+	if w.gathers {
+		return w.build.cell(cell, func(part []byte) {
+			if w.err == nil {
+				_ = w.write(part) // it sets err
+			}
+		})
+	}
 	out, err := w.build.Cell(cell)
 	if err != nil {
-		w.err = fmt.Errorf("write shard %v: %w", w.at, err)
-		return w.err
+		return err
 	}
 	return w.write(out)
 }
