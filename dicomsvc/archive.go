@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"osteon/dicomsvc/dimse"
 	"osteon/erasure"
 	"osteon/erasure/place"
@@ -165,7 +167,7 @@ type Archive struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
 
-	sealing   chan struct{} // has a token for each study that is being encoded
+	sealing   *semaphore.Weighted // of sealSeats, for the studies that are being encoded
 	encoding  encoding
 	pace      sealPace
 	patrol    patrol
@@ -225,7 +227,7 @@ func Open(cfg Config) (*Archive, error) {
 	if cfg.Audit == nil {
 		cfg.Audit = cfg.Log
 	}
-	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: make(chan struct{}, sealAtOnceMax)}
+	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
 	a.pace.now = cfg.Now
 	a.pending.init()
 	a.messages.init()

@@ -73,9 +73,9 @@ const (
 	earlyKeptMax = 256 << 10
 	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.
 	manifestCacheBytes = 32 << 20
-	// unsealedHeadersBytes bounds the headers kept of instances that are not sealed: those of some 4000 CT slices. Of one that is longer than
+	// unsealedHeadersBytes bounds the headers kept of instances that are not sealed: those of some 2000 CT slices. Of one that is longer than
 	// unsealedHeaderMax none is kept. headersAtOnce is how many are read at a time.
-	unsealedHeadersBytes = 16 << 20
+	unsealedHeadersBytes = 8 << 20
 	unsealedHeaderMax    = 256 << 10
 	headersAtOnce        = 32
 	// headerGroupsAtOnce is how many groups of headers, of some 1 MiB each, are read at a time from a series that exceeds it.
@@ -182,6 +182,13 @@ const (
 	// sealAtOnceMax is how many studies are sealed at once when more than sealAloneMax waits.
 	sealAtOnceMax = 4
 	sealAloneMax  = 256 << 20
+	// sealSeats is how many are if none has more than sealSmallBytes: these mostly wait for syncs and for the ring, which serve many at once.
+	sealSeats      = 12
+	sealSmallBytes = 1 << 20
+	// sealPackCost and sealVersionCost are what a pack and a version in it take besides their bytes, as the bytes that take as long. Paces and backlogs
+	// count them.
+	sealPackCost    = 1 << 20
+	sealVersionCost = 32 << 10
 	// staleEncode is when another node may abort an encode whose sealer is gone.
 	staleEncode = 2 * time.Minute
 	// repairTick is how often the nodes are looked at, and how often all packs are gone through at most while shards wait for repair; that takes one

@@ -89,6 +89,7 @@ type sealing struct {
 	avoid   map[place.NodeID]bool      // did not take their shard
 	shun    map[place.DiskID]bool      // disks of this node that did not take theirs
 	anew    *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
+	small   bool                       // no more than sealSmallBytes were due
 	whole   bool                       // the last attempt took every journalled version that there was
 }
 
@@ -118,17 +119,26 @@ func (e *unreadableError) Unwrap() error { return e.err }
 // sealStudy turns up to one pack's worth of a study's journalled versions into a pack and returns how many:
 // none when none can be read. A version that no holder can give and a node that takes no shard keep nothing
 // else from being sealed: they are left out, and the rest is tried again.
-func (a *Archive) sealStudy(ctx context.Context, study string) (int, error) {
-	return a.encodeStudy(ctx, &sealing{study: study})
+func (a *Archive) sealStudy(ctx context.Context, d catalog.StudyDue) (int, error) {
+	return a.encodeStudy(ctx, &sealing{study: d.Study, small: isSmall(d)})
+}
+
+func isSmall(d catalog.StudyDue) bool { return d.UnsealedBytes <= sealSmallBytes }
+
+// seatsOf returns how many of sealSeats an encode takes.
+func seatsOf(small bool) int64 {
+	if small {
+		return 1
+	}
+	return sealSeats / sealAtOnceMax
 }
 
 func (a *Archive) encodeStudy(ctx context.Context, s *sealing) (int, error) {
-	select {
-	case a.sealing <- struct{}{}:
-		defer func() { <-a.sealing }()
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	seats := seatsOf(s.small)
+	if err := a.sealing.Acquire(ctx, seats); err != nil {
+		return 0, err
 	}
+	defer a.sealing.Release(seats)
 	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	s.archive, s.skip, s.avoid = a, map[catalog.VersionID]bool{}, map[place.NodeID]bool{}
@@ -169,6 +179,9 @@ func (t *attempt) seal(ctx context.Context) error {
 		collect = t.collectAnew
 	}
 	if err := collect(ctx); err != nil || len(t.versions) == 0 {
+		return err
+	}
+	if err := a.pace.wait(ctx, sealPackCost); err != nil {
 		return err
 	}
 	began := a.cfg.Now()
@@ -362,10 +375,7 @@ func (t *attempt) begin(ctx context.Context) error {
 
 // write streams every version into the pack, checked against its digest, and then the manifest.
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
-	manifest, err := erasure.NewManifestBuilder(t.study)
-	if err != nil {
-		return err
-	}
+	manifest := w.NewManifestBuilder(t.study)
 	c := copier{pace: func(n int) error { return t.archive.pace.wait(ctx, int64(n)) }}
 	for _, v := range t.versions {
 		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
@@ -381,6 +391,9 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 }
 
 func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *copier, v catalog.Located) error {
+	if err := c.pace(sealVersionCost); err != nil {
+		return err
+	}
 	in := v.Instance
 	o, err := t.archive.open(ctx, newInstance(v))
 	if err != nil {

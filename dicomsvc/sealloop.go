@@ -11,7 +11,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// sealLoop seals the studies that are due and whose first live node is this one: one at a time, sealAtOnceMax while more than
+// sealLoop seals the studies that are due and whose first live node is this one: one at a time, as many as have seats while more than
 // sealAloneMax waits, since an encode spends part of its time in waiting for disks. Every sealTick it looks anew at what is due, also while it seals.
 func (a *Archive) sealLoop(ctx context.Context) {
 	tick := time.NewTicker(sealTick)
@@ -33,9 +33,9 @@ func (a *Archive) sealLoop(ctx context.Context) {
 			if !ok {
 				break
 			}
-			s.running[d.Study] = true
+			s.begin(d)
 			seals.Go(func() {
-				sealed, err := a.sealStudy(ctx, d.Study)
+				sealed, err := a.sealStudy(ctx, d)
 				select {
 				case s.ended <- sealEnd{d, sealed, err}:
 				case <-ctx.Done():
@@ -51,8 +51,9 @@ type sealer struct {
 	retries map[string]sealRetry
 	watch   sealWatch
 	due     []catalog.StudyDue // and not yet begun since the last look
-	backlog int64              // bytes that this node had to seal at the last look
+	backlog int64              // cost of what this node had to seal at the last look
 	running map[string]bool    // studies
+	seats   int64              // that these take
 	ended   chan sealEnd
 }
 
@@ -88,7 +89,7 @@ func (s *sealer) look(ctx context.Context) {
 
 // mayStart reports whether another study may be sealed beside those that are.
 func (s *sealer) mayStart() bool {
-	return len(s.running) == 0 || len(s.running) < sealAtOnceMax && s.backlog > sealAloneMax
+	return len(s.running) == 0 || s.seats < sealSeats && s.backlog > sealAloneMax
 }
 
 // next takes the next study that this node is to seal now.
@@ -105,10 +106,17 @@ func (s *sealer) next() (catalog.StudyDue, bool) {
 	return catalog.StudyDue{}, false
 }
 
+// begin notes that a study is being sealed.
+func (s *sealer) begin(d catalog.StudyDue) {
+	s.running[d.Study] = true
+	s.seats += seatsOf(isSmall(d))
+}
+
 // settle notes how an attempt ended.
 func (s *sealer) settle(ctx context.Context, e sealEnd) {
 	a, study := s.archive, e.due.Study
 	delete(s.running, study)
+	s.seats -= seatsOf(isSmall(e.due))
 	switch {
 	case e.sealed > 0 && e.err == nil, errors.Is(e.err, catalog.ErrRaced), ctx.Err() != nil:
 		delete(s.retries, study)
@@ -127,10 +135,10 @@ type sealWatch map[string]sealSeen
 type sealSeen struct {
 	last           time.Time // ring time of the version that was added last
 	first, changed time.Time // by this node's clock
-	bytes, fresh   int64     // unsealed, and how many of them are new since the look before
+	cost, fresh    int64     // of what is unsealed, and how much of it is new since the look before
 }
 
-// fresh returns how many bytes came to the ring between the last two looks.
+// fresh returns the cost of what came to the ring between the last two looks.
 func (w sealWatch) fresh() (total int64) {
 	for _, seen := range w {
 		total += seen.fresh
@@ -151,7 +159,7 @@ func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg SealPolic
 		if !known || !seen.last.Equal(d.Last) {
 			seen.last, seen.changed = d.Last, now
 		}
-		seen.fresh, seen.bytes = max(0, d.UnsealedBytes-seen.bytes), d.UnsealedBytes
+		seen.fresh, seen.cost = max(0, costOf(d)-seen.cost), costOf(d)
 		w[d.Study] = seen
 		rests := max(now.Sub(d.Last), now.Sub(seen.changed))
 		age := max(now.Sub(d.First), now.Sub(seen.first))
@@ -164,11 +172,16 @@ func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg SealPolic
 	return due
 }
 
-// backlog is how many bytes of what is due this node has to seal.
+// costOf returns how much work it is to seal a study, in bytes of images.
+func costOf(d catalog.StudyDue) int64 {
+	return sealPackCost + int64(d.Unsealed)*sealVersionCost + d.UnsealedBytes
+}
+
+// backlog is the cost of what is due and this node has to seal.
 func (a *Archive) backlog(due []catalog.StudyDue) (total int64) {
 	for _, d := range due {
 		if a.sealsHere(d.Study) {
-			total += d.UnsealedBytes
+			total += costOf(d)
 		}
 	}
 	return total

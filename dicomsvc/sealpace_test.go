@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"osteon/raft/catalog"
 )
 
 // While senders send, sealing leaves them most of the machine; without them, or when it is urgent or too
@@ -68,4 +70,27 @@ func TestSealingThatWaitsEnds(t *testing.T) {
 			t.Errorf("wait says %v", err)
 		}
 	})
+}
+
+// A thousand reports are few bytes and much work: they are sealed side by side, as large studies are, and more of them.
+func TestSmallStudiesAreSealedSideBySide(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		study   catalog.StudyDue
+		waiting int64
+		want    int
+	}{
+		{"a few reports", catalog.StudyDue{Unsealed: 1, UnsealedBytes: 10 << 10}, 20, 1},
+		{"a thousand reports", catalog.StudyDue{Unsealed: 1, UnsealedBytes: 10 << 10}, 1000, sealSeats},
+		{"ten CT studies", catalog.StudyDue{Unsealed: 200, UnsealedBytes: 100 << 20}, 10, sealAtOnceMax},
+	} {
+		s := sealer{running: map[string]bool{}, backlog: tc.waiting * costOf(tc.study)}
+		for s.mayStart() {
+			tc.study.Study += "1"
+			s.begin(tc.study)
+		}
+		if len(s.running) != tc.want {
+			t.Errorf("%s: %d at once, want %d", tc.name, len(s.running), tc.want)
+		}
+	}
 }
