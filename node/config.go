@@ -14,6 +14,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/link"
+	"osteon/raft/catalog"
 )
 
 // Config is everything that an admin may set of one node. The zero value works once Dir is set: every
@@ -30,6 +31,7 @@ type Config struct {
 	Commit  CommitConfig  `yaml:"commit" json:"commit"`
 	Repair  RepairConfig  `yaml:"repair" json:"repair"`
 	Journal JournalConfig `yaml:"journal" json:"journal"`
+	Catalog CatalogConfig `yaml:"catalog" json:"catalog"`
 	Search  SearchConfig  `yaml:"search" json:"search"`
 	Log     LogConfig     `yaml:"log" json:"log"`
 	Codec   CodecConfig   `yaml:"codec" json:"codec"`
@@ -169,6 +171,13 @@ type JournalConfig struct {
 	HotInstances int `yaml:"hot_instances" json:"hot_instances"`
 	// HotAge is when it goes although there is room: so long after it was stored here or read. Default 2160h, 90 days.
 	HotAge Duration `yaml:"hot_age" json:"hot_age"`
+}
+
+// CatalogConfig sizes what the catalog keeps in memory.
+type CatalogConfig struct {
+	// CacheBytes is how much of its files is kept decrypted. A catalog takes some 100 bytes an instance; a hundredth of that keeps stores and queries fast.
+	// Default 48 MiB, at least 32 MiB.
+	CacheBytes int64 `yaml:"cache_bytes" json:"cache_bytes"`
 }
 
 // LogConfig is where and what the node logs.
@@ -395,6 +404,9 @@ func (c *Config) Validate() error {
 		if s.n < 0 {
 			fault(s.setting, "%d is negative", s.n)
 		}
+	}
+	if n := c.Catalog.CacheBytes; n != 0 && n < catalog.CacheBytesMin {
+		fault("catalog.cache_bytes", "%d is less than %d, of which writes take up to a half", n, catalog.CacheBytesMin)
 	}
 	if _, err := c.Search.names(); err != nil {
 		fault("search.names", "%v", err)

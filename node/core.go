@@ -189,7 +189,7 @@ func (c *core) openVault() error {
 
 func (c *core) catalogConfig() catalog.Config {
 	return catalog.Config{
-		FS: c.vault.FS(), Dir: c.path("catalog"), MAC: c.vault.MAC, Log: c.env.Log, Now: c.env.Now, Edition: c.edition,
+		FS: c.vault.FS(), Dir: c.path("catalog"), MAC: c.vault.MAC, Log: c.env.Log, Now: c.env.Now, Edition: c.edition, CacheBytes: c.cfg.Catalog.CacheBytes,
 		Damaged: func(err error) { c.foundBroken("catalog", err) },
 		Failed:  c.diskFailed,
 	}

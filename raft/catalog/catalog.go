@@ -30,7 +30,7 @@ type Config struct {
 	Damaged func(error)
 	// Failed, when set, is told of an error of the disk after which the database writes nothing more. It must not block.
 	Failed     func(error)
-	CacheBytes int64 // of Pebble's block cache and write buffers; 0 is 64 MiB, less than 20 MiB leaves no cache
+	CacheBytes int64 // of Pebble's block cache and write buffers; 0 is 48 MiB, less than 20 MiB leaves no cache
 }
 
 // Proposer is the ring: Propose returns after the entry was applied somewhere, with its index and

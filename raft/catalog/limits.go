@@ -117,11 +117,15 @@ const (
 	// maxDetailBytes bounds the sentence in a result.
 	maxDetailBytes = 256
 
+	// blockBytes is what Pebble reads, decrypts and decompresses for one key: every store asks for hashes that lie anywhere in the catalog.
+	blockBytes = 4 << 10
 	// memTableBytes is the size of Pebble's write buffer, of which up to memTables wait to be flushed;
 	// Pebble takes them out of the block cache, so the cache has to be larger than all of them.
 	memTableBytes     = 4 << 20
 	memTables         = 4
-	defaultCacheBytes = 64 << 20
+	defaultCacheBytes = 48 << 20
+	// CacheBytesMin is the least Config.CacheBytes that leaves a cache worth the name.
+	CacheBytesMin = 2 * memTables * memTableBytes
 	// checkEvery is the number of rows between looks at the context.
 	checkEvery = 64
 )

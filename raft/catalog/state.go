@@ -76,14 +76,13 @@ func (s *state) get(key []byte) ([]byte, error) {
 	return v, nil
 }
 
-// find reads base through one iterator for each table. Unlike Get, an iterator may ask the bloom
-// filters of the lowest level, which hold most of a large catalog, and it stays in its file: new
-// UIDs, the common case, cost no block.
+// find reads base through one iterator for each table, which stays in its files. It does not ask the bloom filters of the lowest level:
+// from some ten million instances on they outgrow the cache, and each is a hundred times a block.
 func (s *state) find(key []byte) ([]byte, error) {
 	iter := s.lookup[table(key[1])]
 	if iter == nil {
 		var err error
-		if iter, err = s.base.NewIter(&pebble.IterOptions{UseL6Filters: true}); err != nil {
+		if iter, err = s.base.NewIter(nil); err != nil {
 			return nil, fmt.Errorf("read the catalog: %w", err)
 		}
 		s.lookup[table(key[1])] = iter

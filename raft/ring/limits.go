@@ -35,7 +35,7 @@ const (
 const (
 	// tailBytesMax is how much of the log's end is kept in memory, so that entries just written are not
 	// read back and authenticated again to be applied and sent to followers.
-	tailBytesMax   = 16 << 20
+	tailBytesMax   = 8 << 20
 	tailEntriesMax = 4096
 
 	// stallSteps is in how many steps the time of a write is counted.
@@ -87,7 +87,7 @@ const (
 	snapshotCheckStandard   = 10 * time.Second
 
 	// memTableBytes is how much of the log Pebble keeps in memory before it writes a table.
-	memTableBytes = 8 << 20
+	memTableBytes = 4 << 20
 	// blockCacheBytes is small: the tail is cached above, and old entries are read in order.
 	blockCacheBytes = 4 << 20
 )
