@@ -136,6 +136,7 @@ func (c serveCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errConfig, err)
 	}
+	spareThread()
 	defer paceCollector()()
 	return node.Run(ctx, cfg, node.Env{Log: log})
 }

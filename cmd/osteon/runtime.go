@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -14,7 +15,17 @@ const (
 	garbageBytes = 48 << 20
 	// garbagePercentMin keeps the collector's work in proportion when much is in use.
 	garbagePercentMin = 30
+	// fewCores is up to how many cores a node runs one thread more than it has.
+	fewCores = 4
 )
+
+// spareThread raises GOMAXPROCS by one on a small machine, unless the environment sets it. A thread that waits for the disk keeps its place for a while, and
+// with direct I/O one nearly always does: of two cores a quarter would idle.
+func spareThread() {
+	if n := runtime.GOMAXPROCS(0); n <= fewCores && os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(n + 1)
+	}
+}
 
 // garbagePercent is GOGC for so many bytes in use.
 func garbagePercent(live uint64) int {
