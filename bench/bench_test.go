@@ -183,7 +183,7 @@ func TestReport(t *testing.T) {
 		if n == 3 {
 			return done{}, errors.New(`<script>alert("x")</script>`)
 		}
-		return done{1, 1000}, nil
+		return done{instances: 1, bytes: 1000}, nil
 	}
 	result, err := run(t.Context(), Target{Name: "a<b"}, "work", Load{Count: 10}, row)
 	if err != nil {

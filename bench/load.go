@@ -46,6 +46,7 @@ type Result struct {
 	Elapsed  time.Duration
 	// Operations that succeeded, what they held, and the bytes of data sets that they moved.
 	Operations, Instances, Bytes int64
+	Matches                      int64 // of the queries among them
 	Errors                       int64
 	FirstError                   string
 	// Latency of the operations that succeeded, in microseconds.
@@ -63,7 +64,7 @@ type Result struct {
 }
 
 // done is what one operation moved.
-type done struct{ instances, bytes int64 }
+type done struct{ instances, bytes, matches int64 }
 
 // operation does one thing; worker and n count from 0, n over all workers. With a window each association has as many workers.
 type operation func(ctx context.Context, worker, n int) (done, error)
@@ -86,6 +87,7 @@ func (r *recorder) add(d done, latency time.Duration, err error) {
 	}
 	r.result.Operations++
 	r.result.Instances += d.instances
+	r.result.Matches += d.matches
 	r.result.Bytes += d.bytes
 	r.result.Latency.RecordValue(min(latency.Microseconds(), latencyMax)) // within its range
 	second := int(time.Since(r.start) / time.Second)

@@ -83,7 +83,7 @@ func Find(ctx context.Context, target Target, source *Source, stored int, s Sear
 				break
 			}
 		}
-		return done{}, s.judge(found)
+		return done{matches: int64(matches)}, s.judge(found)
 	})
 }
 
@@ -124,7 +124,7 @@ func FindWeb(ctx context.Context, target Target, source *Source, stored int, s S
 				return done{}, fmt.Errorf("read matches: %w", err)
 			}
 		}
-		return done{}, s.judge(slices.ContainsFunc(matches, func(m map[string]struct{ Value []any }) bool {
+		return done{matches: int64(len(matches))}, s.judge(slices.ContainsFunc(matches, func(m map[string]struct{ Value []any }) bool {
 			uid := m["0020000D"].Value
 			return len(uid) == 1 && uid[0] == in.StudyInstanceUID
 		}))

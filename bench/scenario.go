@@ -96,7 +96,7 @@ type play struct {
 	ring     *Ring
 	wan      *WAN
 	profile  Profile
-	rates    map[[2]string]float64 // by step and work
+	results  map[[2]string]*Result // by step and work
 
 	client string    // ID of the node that clients call
 	struck time.Time // since when conditions are awaited
@@ -120,7 +120,7 @@ func (s Scenario) Play(ctx context.Context, o Options, report *Report) (err erro
 	}
 	cfg := RingConfig{Binary: o.Binary, Dir: filepath.Join(o.Dir, s.Name), Sites: cmp.Or(o.Sites, s.Sites), Nodes: cmp.Or(o.Nodes, s.Nodes),
 		Quiet: s.Quiet, Grace: s.Grace, Settings: s.Settings}
-	p := &play{Options: o, scenario: s, report: report, profile: profile, rates: map[[2]string]float64{}}
+	p := &play{Options: o, scenario: s, report: report, profile: profile, results: map[[2]string]*Result{}}
 	if s.Remote {
 		p.wan = NewWAN(Path{})
 		defer p.wan.Close()
@@ -220,12 +220,18 @@ func (p *play) happen(ctx context.Context, events []Event) error {
 func (p *play) judge(s Step, result *Result) error {
 	work := result.Scenario
 	result.Beside = len(s.Work) > 1
-	p.rates[[2]string{s.Name, work}] = result.PerSecond()
+	p.results[[2]string{s.Name, work}] = result
 	result.Scenario = p.scenario.Name + ", " + s.Name + ": " + work
 	p.Say("%s: %.1f/s, %.1f MB/s, p99 %.1f ms, longest %.0f ms, %d errors", result.Scenario, result.PerSecond(), result.MBPerSecond(),
 		float64(result.Latency.ValueAtPercentile(99))/1000, float64(result.Latency.Max())/1000, result.Errors)
-	if base := p.rates[[2]string{s.Against, work}]; base > 0 && s.Against != s.Name {
-		p.find(s.Name, work+", share of the rate while "+s.Against, result.PerSecond()/base, "")
+	if base := p.results[[2]string{s.Against, work}]; base != nil && base.PerSecond() > 0 && s.Against != s.Name {
+		p.find(s.Name, work+", share of the rate while "+s.Against, result.PerSecond()/base.PerSecond(), "")
+		if base.Matches > 0 && result.Matches > 0 { // a larger catalog has more to answer with
+			each := func(r *Result) float64 { return float64(r.Matches) / float64(r.Operations) }
+			if more := each(result) / each(base); more > 1.1 {
+				p.find(s.Name, work+", matches a query against those while "+s.Against, more, "")
+			}
+		}
 	}
 	return p.report.Add(result)
 }

@@ -133,7 +133,7 @@ func (in *Instance) stored(status uint16, comment string) (done, error) {
 	if status != dimse.StatusSuccess && status>>12 != 0xB {
 		return done{}, in.source.refusal("C-STORE", status, comment)
 	}
-	return done{1, in.Size()}, nil
+	return done{instances: 1, bytes: in.Size()}, nil
 }
 
 // storeWindowed is Store with several operations under way on each association.
