@@ -5,8 +5,11 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -245,5 +248,27 @@ func TestSuiteGoesOnWithoutWhatFails(t *testing.T) {
 	}
 	if len(report.Rows) != 4 || len(report.Notes) != 3 { // four loads of stores; a query and two retrievals
 		t.Errorf("%d rows, notes %q; want 4 and 3", len(report.Rows), report.Notes)
+	}
+}
+
+// Only what was asked for is measured, and an archive that stays behind with its work is named.
+func TestSuiteDoesTheLoadsNamed(t *testing.T) {
+	behind := 1
+	a := &Archive{Target: startSink(t, &sink{}), Drained: func(context.Context) (bool, error) { behind--; return behind < 0, nil }}
+	suite := Suite{Archives: []*Archive{a}, Loads: []string{"store", "small"}, Associations: []int{2}, Duration: 2 * time.Nanosecond, Drain: time.Nanosecond,
+		Source: func(seed uint64) *Source { return NewSource(Profiles["tiny"], seed) }}
+	report := NewReport(nil)
+	if err := suite.Run(t.Context(), report); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, row := range report.Rows {
+		got = append(got, fmt.Sprint(row.Scenario, " ", row.Workers))
+	}
+	if want := []string{"C-STORE tiny 2", "C-STORE small 8"}; !slices.Equal(got, want) {
+		t.Errorf("measured %q, want %q", got, want)
+	}
+	if len(report.Notes) == 0 || !strings.Contains(report.Notes[0], "cannot keep this rate") {
+		t.Errorf("notes %q", report.Notes)
 	}
 }

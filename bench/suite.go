@@ -18,17 +18,22 @@ type Suite struct {
 	Duration time.Duration
 	// Rounds is how often everything is done. Default 1.
 	Rounds int
+	// Loads names what is done, all if it is empty: "store" (C-STORE over each number of associations), "window", "stow", "reads" (all queries and
+	// retrievals, of what one of these three has stored) and "small".
+	Loads []string
 	// Associations are the numbers of senders, each a load of its own. Default 1 and 4.
 	Associations []int
 	// Catalog is how many small instances every archive is given at the end, before it is queried once more; 0: that is left out.
 	Catalog int
 	// Receiver is where archives send what they are asked for by C-MOVE; nil: C-MOVE is left out.
 	Receiver *Receiver
-	// Drain is how long an archive may take to finish its work after a store load. Default 30 s.
+	// Drain is how long an archive may take to finish its work after a store load; the report notes who took longer. Default 30 s.
 	Drain time.Duration
 	// Say, if not nil, is told what begins and what came out.
 	Say func(format string, args ...any)
 }
+
+func (s Suite) does(load string) bool { return len(s.Loads) == 0 || slices.Contains(s.Loads, load) }
 
 // stored is what one archive holds of one source.
 type stored struct {
@@ -90,15 +95,20 @@ func (t *turn) round(ctx context.Context) error {
 	if err := t.stores(ctx); err != nil {
 		return err
 	}
-	if t.held.count == 0 {
-		t.note(fmt.Sprintf("%s: every store load had errors, so it was asked for nothing", t.a.Name))
+	if t.does("reads") {
+		if t.held.count == 0 {
+			t.note(fmt.Sprintf("%s: no store load was without errors, so it was asked for nothing", t.a.Name))
+			return nil
+		}
+		if err := t.reads(ctx, t.a.Target); err != nil {
+			return err
+		}
+		if err := t.longSeries(ctx); err != nil {
+			return err
+		}
+	}
+	if t.a.Serial || !t.does("small") {
 		return nil
-	}
-	if err := t.reads(ctx, t.a.Target); err != nil {
-		return err
-	}
-	if err := t.longSeries(ctx); err != nil || t.a.Serial {
-		return err
 	}
 	return t.store(ctx, NewSource(Profiles["small"], t.nextSeed()), func(source *Source) (*Result, error) {
 		return Store(ctx, t.a.Target, source, 0, Load{Workers: smallSenders, Duration: t.Duration})
@@ -110,7 +120,7 @@ func (t *turn) last(ctx context.Context) error {
 	if t.held.count == 0 {
 		return nil
 	}
-	if t.a.Stranger != nil {
+	if t.a.Stranger != nil && t.does("reads") {
 		at, err := t.a.Stranger(ctx)
 		if err == nil {
 			err = t.reads(ctx, at)
@@ -161,7 +171,7 @@ func (t *turn) fill(ctx context.Context, source *Source, count int) (bool, error
 		return false, nil
 	}
 	if err == nil {
-		_, err = t.a.AwaitDrained(ctx, fillDrainMax)
+		_, err = t.a.AwaitDrained(ctx, drainMax)
 	}
 	return err == nil, err
 }
@@ -208,7 +218,7 @@ func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*R
 		usage.used(ctx) // ends it
 		return t.add(result, err)
 	}
-	drained, err := t.a.AwaitDrained(ctx, t.Drain)
+	drained, err := t.a.AwaitDrained(ctx, drainMax)
 	processes, links := usage.used(ctx)
 	if err != nil {
 		return err
@@ -217,6 +227,9 @@ func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*R
 	if t.a.Drained != nil {
 		result.Drained = drained
 		t.Say("%s: finished its work %.1f s after the load", t.a.Name, drained.Seconds())
+	}
+	if drained > t.Drain {
+		t.note(fmt.Sprintf("%s: %s, %d at once: finished its work only %.0f s after the load, so it cannot keep this rate", t.a.Name, result.Scenario, max(result.Load.Workers, 1), drained.Seconds()))
 	}
 	if result.Errors == 0 && int(result.Instances) > t.held.count && (t.held.source == nil || source.Profile == t.held.source.Profile) {
 		t.held = stored{source, int(result.Instances)}
@@ -227,8 +240,8 @@ func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*R
 const (
 	// windowOffered is the asynchronous operations window that the suite proposes.
 	windowOffered = 8
-	// fillDrainMax is how long an archive may take over what it was filled with: thousands of small studies are as many seals.
-	fillDrainMax = 30 * time.Minute
+	// drainMax is how long an archive is waited for to finish its work.
+	drainMax = 30 * time.Minute
 	// smallSenders is how many associations send small objects.
 	smallSenders = 8
 	// longSeries is how many instances a long series has, each of sliceBytesMax at most.
@@ -239,11 +252,11 @@ const (
 func (t *turn) stores(ctx context.Context) error {
 	loads := []Load{}
 	for _, n := range t.Associations {
-		if n == 1 || !t.a.Serial {
+		if t.does("store") && (n == 1 || !t.a.Serial) {
 			loads = append(loads, Load{Workers: n, Duration: t.Duration})
 		}
 	}
-	if !t.a.Serial {
+	if t.does("window") && !t.a.Serial {
 		loads = append(loads, Load{Workers: 1, Window: windowOffered, Duration: t.Duration})
 	}
 	for _, load := range loads {
@@ -251,7 +264,7 @@ func (t *turn) stores(ctx context.Context) error {
 			return err
 		}
 	}
-	if t.a.Web == "" {
+	if t.a.Web == "" || !t.does("stow") {
 		return nil
 	}
 	return t.store(ctx, t.Source(t.nextSeed()), func(source *Source) (*Result, error) {

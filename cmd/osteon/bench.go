@@ -283,16 +283,22 @@ func (c *benchViewCmd) Run(ctx context.Context, g *Globals) error {
 // benchPeersCmd runs the same work at archives that it starts itself.
 type benchPeersCmd struct {
 	benchData
-	Duration time.Duration `short:"d" help:"How long each load lasts." default:"10s"`
-	Rounds   int           `help:"How often everything is done, in alternation." default:"1"`
-	Sites    []int         `help:"Rings of Osteon to measure, by their number of sites." default:"1,3"`
-	Survive  string        `help:"What the packs of rings of several sites are to survive; default: the most that they can, which is three copies with three sites." enum:",site,site+node,two-sites" default:""`
-	Catalog  int           `help:"At the end give each archive N small instances more and query it again." placeholder:"N"`
-	Only     bool          `help:"Measure Osteon alone."`
-	Out      string        `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
+	Duration     time.Duration `short:"d" help:"How long each load lasts." default:"10s"`
+	Rounds       int           `help:"How often everything is done, in alternation." default:"1"`
+	Sites        []int         `help:"Rings of Osteon to measure, by their number of sites." default:"1,3"`
+	Survive      string        `help:"What the packs of rings of several sites are to survive; default: the most that they can, which is three copies with three sites." enum:",site,site+node,two-sites" default:""`
+	Loads        []string      `help:"What to measure, of ${enum}." enum:"store,window,stow,reads,small" default:"store,window,stow,reads,small"`
+	Associations []int         `help:"Over how many associations the load store sends; each number is a load." default:"1,4"`
+	Peers        []string      `help:"Whom to measure beside Osteon, of ${enum}." enum:"bare,dcmqrscp,orthanc" default:"bare,dcmqrscp,orthanc"`
+	Catalog      int           `help:"At the end give each archive N small instances more and query it again." placeholder:"N"`
+	Only         bool          `help:"Measure Osteon alone."`
+	Out          string        `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
 }
 
 func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
+	if slices.ContainsFunc(c.Associations, func(n int) bool { return n < 1 }) {
+		return fmt.Errorf("%w: --associations wants numbers from 1 on", errUsage)
+	}
 	sources, err := c.sources(ctx, g)
 	if err != nil {
 		return err
@@ -309,7 +315,7 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	defer receiver.Close()
 
 	report := bench.NewReport(benchArgs())
-	suite := bench.Suite{Source: sources, Duration: c.Duration, Rounds: c.Rounds, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
+	suite := bench.Suite{Source: sources, Duration: c.Duration, Rounds: c.Rounds, Loads: c.Loads, Associations: c.Associations, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
 	for _, sites := range c.Sites {
 		cfg := bench.RingConfig{Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("osteon%d", sites)), Sites: sites, Receiver: receiver}
 		if sites > 1 {
@@ -358,6 +364,9 @@ func (c *benchPeersCmd) peers(ctx context.Context, binary, dir string, receiver 
 		name  string
 		start func(context.Context, string, *bench.Receiver) (*bench.Archive, error)
 	}{{"bare", bare}, {"dcmqrscp", bench.StartDCMQRSCP}, {"orthanc", bench.StartOrthanc}} { // ratios are to the last
+		if !slices.Contains(c.Peers, peer.name) {
+			continue
+		}
 		dir := filepath.Join(dir, peer.name)
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return started, err
