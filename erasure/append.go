@@ -39,7 +39,7 @@ type Append struct {
 	order    []place.Node    // whom to ask, best first
 	own      *ownCopy
 	partner  *partner
-	packer   packer
+	parcels  parcelWriter
 	degraded Degraded
 	sum      uint32
 	size     int64
@@ -49,7 +49,7 @@ type Append struct {
 // node's journal and to a partner's at once. The caller ends it with Commit or Abort.
 func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 	a := &Append{store: s, ctx: ctx, order: s.partners(study), own: s.beginOwn(), degraded: s.cfg.Ack.Degraded}
-	a.packer.send = a.send
+	a.parcels.send = a.send
 	if len(a.order) > 0 {
 		a.partner = s.startPartner(ctx, a.order[0])
 	}
@@ -61,7 +61,7 @@ func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 func (a *Append) Write(p []byte) (int, error) {
 	a.sum = crc32.Update(a.sum, castagnoli, p)
 	a.size += int64(len(p))
-	return a.packer.Write(p)
+	return a.parcels.Write(p)
 }
 
 func (a *Append) send(p *parcel) error {
@@ -81,7 +81,7 @@ func (a *Append) WhenDegraded(d Degraded) {
 
 // Abort forgets the instance at both holders. After Commit it does nothing.
 func (a *Append) Abort() {
-	a.packer.drop()
+	a.parcels.drop()
 	a.own.abort()
 	if a.partner != nil {
 		a.partner.abort()
@@ -95,7 +95,7 @@ func (a *Append) Abort() {
 // never acknowledged, and Config.Held is told of it.
 func (a *Append) Commit(ctx context.Context, key journal.Key, note []byte) (Acked, error) {
 	began := a.store.cfg.Now()
-	if err := a.packer.flush(); err != nil {
+	if err := a.parcels.flush(); err != nil {
 		return Acked{}, fmt.Errorf("commit to own journal: %w", err)
 	}
 	first := a.partner

@@ -28,7 +28,7 @@ var errProtocol = errors.New("append stream: malformed frame")
 func (s *Store) serveAppend(ctx context.Context, st link.Stream) {
 	defer st.Close()
 	in := &holding{store: s, stream: st, r: bufio.NewReaderSize(st, frameHeadBuffer)}
-	in.packer.send = in.write
+	in.parcels.send = in.write
 	defer in.forget()
 	if version, err := in.r.ReadByte(); err != nil || version != appendVersion {
 		return
@@ -45,18 +45,18 @@ func (s *Store) serveAppend(ctx context.Context, st link.Stream) {
 
 // holding is one append stream at the holder.
 type holding struct {
-	store  *Store
-	stream link.Stream
-	r      *bufio.Reader
-	packer packer
-	writer *journal.Writer // nil between objects
-	failed error           // the journal refused this object; the sender hears it at commit
-	sum    uint32
-	size   int64
+	store   *Store
+	stream  link.Stream
+	r       *bufio.Reader
+	parcels parcelWriter
+	writer  *journal.Writer // nil between objects
+	failed  error           // the journal refused this object; the sender hears it at commit
+	sum     uint32
+	size    int64
 }
 
 func (h *holding) forget() {
-	h.packer.drop()
+	h.parcels.drop()
 	if h.writer != nil {
 		h.writer.Abort()
 	}
@@ -95,7 +95,7 @@ func (h *holding) data(length int) error {
 		h.failed = h.store.Ready() // the bytes of a refused object are read and thrown away
 	}
 	for length > 0 {
-		room := h.packer.room()
+		room := h.parcels.room()
 		n, err := io.ReadFull(h.r, room[:min(len(room), length)])
 		if err != nil {
 			return fmt.Errorf("read object from peer: %w", err)
@@ -104,7 +104,7 @@ func (h *holding) data(length int) error {
 		h.sum = crc32.Update(h.sum, castagnoli, room[:n])
 		h.size += int64(n)
 		length -= n
-		if err := h.packer.filled(n); err != nil {
+		if err := h.parcels.filled(n); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func (h *holding) commit(ctx context.Context, length int) error {
 		h.writer = h.store.journal.Begin()
 		h.failed = h.store.Ready()
 	}
-	if err := h.packer.flush(); err != nil {
+	if err := h.parcels.flush(); err != nil {
 		return err
 	}
 	status, text := byte(answerDurable), ""

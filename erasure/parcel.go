@@ -34,14 +34,14 @@ func (p *parcel) release() {
 	}
 }
 
-// packer cuts what is written to it into parcels.
-type packer struct {
+// parcelWriter cuts what is written to it into parcels.
+type parcelWriter struct {
 	send func(*parcel) error // shares what it keeps
 	open *parcel
 }
 
 // Write takes all of b, or fails with the error of send.
-func (k *packer) Write(b []byte) (int, error) {
+func (k *parcelWriter) Write(b []byte) (int, error) {
 	for done := 0; done < len(b); {
 		room := k.room()
 		n := copy(room, b[done:])
@@ -54,14 +54,14 @@ func (k *packer) Write(b []byte) (int, error) {
 }
 
 // room returns where the next bytes go; filled says how many came.
-func (k *packer) room() []byte {
+func (k *parcelWriter) room() []byte {
 	if k.open == nil {
 		k.open = newParcel()
 	}
 	return k.open.data[len(k.open.data):parcelBytes]
 }
 
-func (k *packer) filled(n int) error {
+func (k *parcelWriter) filled(n int) error {
 	if k.open.data = k.open.data[:len(k.open.data)+n]; len(k.open.data) < parcelBytes {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (k *packer) filled(n int) error {
 }
 
 // flush sends a parcel that is not full.
-func (k *packer) flush() error {
+func (k *parcelWriter) flush() error {
 	if k.open == nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (k *packer) flush() error {
 }
 
 // drop forgets what was not sent.
-func (k *packer) drop() {
+func (k *parcelWriter) drop() {
 	if k.open != nil {
 		k.open.release()
 		k.open = nil

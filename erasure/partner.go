@@ -90,7 +90,7 @@ func (p *partner) write(what *parcel) {
 
 // copy queues an object of this node's journal, which it writes to also, too. After an error the partner is given up.
 func (p *partner) copy(object *journal.Object, also io.Writer) error {
-	to := &packer{send: func(what *parcel) error { p.write(what); return nil }}
+	to := &parcelWriter{send: func(what *parcel) error { p.write(what); return nil }}
 	defer to.drop()
 	if _, err := object.WriteTo(io.MultiWriter(also, to)); err != nil {
 		p.abandon()
