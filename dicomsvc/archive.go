@@ -107,7 +107,8 @@ type Config struct {
 	CatchUp func(context.Context) error
 	// Gather returns once the catalog here has applied what other nodes had acknowledged of a study at the call, of any where study is empty, or when ctx
 	// ends. nil: there are no others.
-	Gather func(ctx context.Context, study string)
+	// A hurried caller only reads: it may do without a node that has fallen silent.
+	Gather func(ctx context.Context, study string, hurried bool)
 	// Policy decides who may do what. The zero value allows everything to everybody.
 	Policy Policy
 	// Directory tells what is recorded of AEs.

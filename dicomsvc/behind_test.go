@@ -188,7 +188,7 @@ func newGathering(t *testing.T) (c *cluster, slow *atomic.Pointer[member]) {
 		patient(cfg, e)
 		m := e.Mesh.(*member)
 		cfg.Catalog.SetProposer(waiting{proposer{m}, slow})
-		cfg.Gather = func(ctx context.Context, study string) {
+		cfg.Gather = func(ctx context.Context, study string, _ bool) {
 			if from := slow.Swap(nil); from != nil {
 				from.archive.Applied(ctx, study)
 			}

@@ -6,20 +6,22 @@ import (
 )
 
 // gather waits until the catalog here shows what other nodes have acknowledged of a study, of any where study is empty: clients store at one node and
-// read at the next. It reports whether there may be more to see than before. Nodes that hang hold it up for gatherMax.
+// read at the next. It reports whether there may be more to see than before. Nodes that hang hold it up for gatherMax at most. It is for reads; see informed.
 func (a *Archive) gather(ctx context.Context, p Principal, study string) bool {
-	return p.Kind != PrincipalSystem && p.Kind != PrincipalNode && a.gatherAll(ctx, study)
+	return isClient(p) && a.gatherAll(ctx, study, true)
 }
 
-// gatherAll is gather, whoever asks.
-func (a *Archive) gatherAll(ctx context.Context, study string) bool {
+func isClient(p Principal) bool { return p.Kind != PrincipalSystem && p.Kind != PrincipalNode }
+
+// gatherAll is gather, whoever asks; hurried is that of Config.Gather.
+func (a *Archive) gatherAll(ctx context.Context, study string, hurried bool) bool {
 	if a.cfg.Gather == nil {
 		return false
 	}
 	before := a.catalog.Applied()
 	ctx, cancel := context.WithTimeout(ctx, gatherMax)
 	defer cancel()
-	a.cfg.Gather(ctx, study)
+	a.cfg.Gather(ctx, study, hurried)
 	return a.catalog.Applied() != before
 }
 
@@ -46,8 +48,8 @@ func (a *Archive) informed(ctx context.Context, p Principal, study string) error
 	if err := a.abreast(waiting); err != nil {
 		return undecided(err)
 	}
-	if study != "" {
-		a.gather(ctx, p, study)
+	if study != "" && isClient(p) {
+		a.gatherAll(ctx, study, false)
 	}
 	return nil
 }

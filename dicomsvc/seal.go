@@ -25,7 +25,7 @@ func (a *Archive) sealsHere(study string) bool { return a.runsHere(study, place.
 // when there is no such study, ErrUnavailable when a version cannot be read from any holder now, or is safer in
 // the journals than in a pack on the nodes that are up; all others are sealed then.
 func (a *Archive) SealNow(ctx context.Context, study string) error {
-	a.gatherAll(ctx, study)
+	a.gatherAll(ctx, study, false)
 	if _, err := a.Study(ctx, study); err != nil {
 		return err
 	}

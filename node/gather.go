@@ -20,14 +20,17 @@ const (
 )
 
 // gather waits until the catalog here has what the nodes that are up had acknowledged of a study at the call, of any where study is empty. What they do not
-// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a silent node is given up at once.
-func (n *Node) gather(ctx context.Context, study string) {
+// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a hurried caller gives a silent node up.
+func (n *Node) gather(ctx context.Context, study string, hurried bool) {
 	if _, led := n.ring.Leader(); !led { // without a leader nothing is applied
 		return
 	}
-	rests := func() bool {
-		s, err := n.cat.Study(ctx, study)
-		return err == nil && s.Unsealed == 0
+	var rests func() bool
+	if hurried {
+		rests = func() bool {
+			s, err := n.cat.Study(ctx, study)
+			return err == nil && s.Unsealed == 0
+		}
 	}
 	var last uint64
 	n.askLive(ctx, peerRequest{Applied: &study}, rests, func(answer []byte) {
@@ -67,10 +70,11 @@ func (n *Node) askLive(ctx context.Context, question peerRequest, hurried func()
 
 // askUnlessSilent is a call that ends with context.Canceled when the node is silent and hurried says so.
 func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request []byte, hurried func() bool) ([]byte, error) {
-	packets := n.link.PacketsReceived(node)
-	if hurried == nil || packets == 0 { // no connection yet, of which silence could be told
+	rtt, connected := n.link.RTT(node)
+	if hurried == nil || !connected { // a dial takes its time
 		return n.link.Call(ctx, node, link.KindAdmin, request)
 	}
+	packets := n.link.PacketsReceived(node)
 	if n.silent.still(node, packets, n.env.Now()) && hurried() {
 		return nil, context.Canceled
 	}
@@ -79,7 +83,6 @@ func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request [
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	watching.Go(func() {
-		rtt, _ := n.link.RTT(node)
 		looks := 0
 		for range ticks(ctx, silenceLook+2*rtt/silenceLooks) {
 			if looks++; n.link.PacketsReceived(node) != packets {

@@ -169,7 +169,7 @@ func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, er
 	soon, cancel := context.WithTimeout(ctx, quorumPatience)
 	defer cancel()
 	n.archive.Applied(soon, "")
-	n.gather(soon, "")
+	n.gather(soon, "", false)
 	uids, err := n.cat.StudiesOfPatient(ctx, parsePatient(patient), catalog.MaxErasedStudies)
 	switch {
 	case err != nil:

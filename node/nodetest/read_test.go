@@ -122,6 +122,34 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 	})
 }
 
+// What decides about a study waits for a node that is silent for a moment: it may have acknowledged more of it.
+func TestDecisionsWaitForASilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := New(t, Config{Seed: 1})
+		defer ring.Close()
+		ring.Found("a1", "a")
+		ring.Join("b1", "b")
+		ring.Join("c1", "c")
+		ring.AwaitReady()
+		load := NewWorkload(ring, 1, false)
+		o := load.fresh()
+		ring.Await("stored", func() bool { return load.put(ring.Node("a1"), o) })
+		if err := load.Settle(true); err != nil {
+			t.Fatal(err)
+		}
+		leader := ring.Leader()
+		slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == leader })[0].Kill()
+		time.Sleep(100 * time.Millisecond) // its last packets arrive
+		began := time.Now()
+		if err := leader.Node().Archive().SealNow(t.Context(), o.study); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took < 500*time.Millisecond {
+			t.Errorf("the node was given up after %v", took)
+		}
+	})
+}
+
 // A node reads from others that were all started again a moment ago, over connections that it takes for alive.
 func TestReadFromNodesJustStarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
