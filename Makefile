@@ -133,7 +133,7 @@ bench: build ## give Osteon, and Orthanc and DCMTK where they are installed, the
 	./$(BINARY) bench peers -d $(or $(TIME),5s) -o build/bench.json
 
 .PHONY: bench-full
-bench-full: build ## the same for 60 s a load, three rounds, then every scenario with a catalog of INSTANCES (10000000): half a day
+bench-full: build ## the same for 60 s a load, three rounds, then every scenario with a catalog of INSTANCES (10000000): most of a day
 	./$(BINARY) bench peers -d 60s --rounds 3 --catalog 100000 -o build/bench-full.json
 	./$(BINARY) bench scenario --all -d 60s --instances $(or $(INSTANCES),10000000) -o build/scenarios.json
 

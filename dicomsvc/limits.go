@@ -185,8 +185,8 @@ const (
 	// sealSeats is how many are if none has more than sealSmallBytes: these mostly wait for syncs and for the ring, which serve many at once.
 	sealSeats      = 12
 	sealSmallBytes = 1 << 20
-	// sealPackCost and sealVersionCost are what a pack and a version in it take besides their bytes, as the bytes that take as long. Paces and backlogs
-	// count them.
+	// sealPackCost and sealVersionCost are what a pack and a version in it take besides their bytes, as the bytes that take as long. All paces, rates and backlogs
+	// of sealing count them.
 	sealPackCost    = 1 << 20
 	sealVersionCost = 32 << 10
 	// staleEncode is when another node may abort an encode whose sealer is gone.

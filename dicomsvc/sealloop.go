@@ -1,6 +1,7 @@
 package dicomsvc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -148,8 +149,9 @@ func (w sealWatch) fresh() (total int64) {
 
 // due returns the studies that rest for cfg.Quiet, are older than cfg.Old, or as large as cfg.Bytes, and forgets the ones that
 // are not listed any more. A study that a commitment request waits for, as wanted says, is due at once when nothing comes to it.
+// These come first, then the oldest.
 func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg SealPolicy, wanted func(study string, now time.Time) bool) (due []catalog.StudyDue) {
-	listed := map[string]bool{}
+	listed, asked := map[string]bool{}, map[string]bool{}
 	for _, d := range unsealed {
 		listed[d.Study] = true
 		seen, known := w[d.Study]
@@ -163,12 +165,19 @@ func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg SealPolic
 		w[d.Study] = seen
 		rests := max(now.Sub(d.Last), now.Sub(seen.changed))
 		age := max(now.Sub(d.First), now.Sub(seen.first))
-		soon := (rests >= commitmentRest || age >= commitmentRestMax) && wanted(d.Study, now)
-		if soon || rests >= cfg.Quiet || age >= cfg.Old || d.UnsealedBytes >= cfg.Bytes {
+		asked[d.Study] = (rests >= commitmentRest || age >= commitmentRestMax) && wanted(d.Study, now)
+		if asked[d.Study] || rests >= cfg.Quiet || age >= cfg.Old || d.UnsealedBytes >= cfg.Bytes {
 			due = append(due, d)
 		}
 	}
 	maps.DeleteFunc(w, func(study string, _ sealSeen) bool { return !listed[study] })
+	later := func(d catalog.StudyDue) int {
+		if asked[d.Study] {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(due, func(a, b catalog.StudyDue) int { return cmp.Or(later(a)-later(b), a.First.Compare(b.First)) })
 	return due
 }
 

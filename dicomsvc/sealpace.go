@@ -25,7 +25,7 @@ type sealPace struct {
 	seen   int64     // of arrived
 	last   time.Time // when arrived was seen to grow
 	asked  time.Time // when credit was last added to
-	credit int64     // bytes that may be sealed
+	credit int64     // bytes that may be sealed; below 0: that were sealed ahead
 }
 
 // wait returns once n more bytes may be sealed, or ctx ends.
@@ -43,10 +43,14 @@ func (p *sealPace) granted(n int64) bool {
 	defer p.mu.Unlock()
 	p.earn()
 	rest := p.asked.Sub(p.last) >= sealIdle && !p.busy.Load()
-	if p.credit < n && p.urgent.Load() == 0 && !p.behind.Load() && !rest {
+	switch {
+	case p.urgent.Load() > 0 || p.behind.Load() || rest:
+		p.credit = max(0, p.credit-n)
+	case p.credit > 0: // into debt, or who asks for much would wait as long as another asks for little
+		p.credit -= n
+	default:
 		return false
 	}
-	p.credit = max(0, p.credit-n)
 	return true
 }
 

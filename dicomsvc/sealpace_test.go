@@ -3,6 +3,7 @@ package dicomsvc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,7 @@ func TestSealingThatWaitsEnds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		p.arrived.Add(1)
+		p.granted(1 << 30)
 		if err := p.wait(ctx, 1<<30); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("wait says %v", err)
 		}
@@ -93,4 +95,43 @@ func TestSmallStudiesAreSealedSideBySide(t *testing.T) {
 			t.Errorf("%s: %d at once, want %d", tc.name, len(s.running), tc.want)
 		}
 	}
+}
+
+// Under a load that lasts there is always a backlog, and no study may stay at its end.
+func TestWhoWaitsLongestIsSealedFirst(t *testing.T) {
+	now := time.Now()
+	var unsealed []catalog.StudyDue
+	for i, age := range []time.Duration{2, 3, 1, 9} { // in the order of UIDs, as the catalog lists them
+		at := now.Add(-age * time.Hour)
+		unsealed = append(unsealed, catalog.StudyDue{Study: fmt.Sprint(i), First: at, Last: at})
+	}
+	committed := func(study string, _ time.Time) bool { return study == "2" }
+	order := ""
+	for _, d := range (sealWatch{}).due(unsealed, now, SealPolicy{Quiet: time.Minute, Old: time.Hour, Bytes: 1 << 30}, committed) {
+		order += d.Study
+	}
+	if order != "2310" {
+		t.Errorf("sealed in the order %s, want 2310: what a commitment waits for, then the oldest", order)
+	}
+}
+
+// Who asks for much at a time is not overtaken for ever by one who asks for little.
+func TestSealersShareThePace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &sealPace{now: time.Now}
+		p.busy.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		var little sync.WaitGroup
+		defer little.Wait()
+		defer cancel()
+		little.Go(func() {
+			for p.wait(ctx, 32<<10) == nil {
+				time.Sleep(time.Millisecond)
+			}
+		})
+		time.Sleep(time.Second)
+		if err := p.wait(ctx, sealPackCost); err != nil {
+			t.Error(err)
+		}
+	})
 }

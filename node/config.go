@@ -162,7 +162,7 @@ type RepairConfig struct {
 
 // JournalConfig sizes the journal.
 type JournalConfig struct {
-	// SegmentBytes is the size of one segment file. Default 256 MiB.
+	// SegmentBytes is the size of one segment file, unless it has some 16,000 objects before. Default 256 MiB.
 	SegmentBytes int64 `yaml:"segment_bytes" json:"segment_bytes"`
 	// HotBytes is how much is kept of what is sealed, to be read here without other nodes. Default: a fifth of the disk. Less is kept where less than a tenth
 	// of the disk is free.

@@ -54,7 +54,7 @@ type Config struct {
 	Log       *slog.Logger // nil: silent
 	Now       func() time.Time
 
-	SegmentBytes int64 // size at which a segment is full; 0: 256 MiB; 8 KiB to 1 GiB
+	SegmentBytes int64 // size at which a segment is full, if its frames have not made it so before; 0: 256 MiB; 8 KiB to 1 GiB
 	HotBytes     int64 // what Evict leaves of segments that are fully released; 0: 2 GiB
 }
 

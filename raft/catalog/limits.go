@@ -93,7 +93,7 @@ const (
 	tableEntries = 512
 	// tablesKept is the number of decoded instance tables that one read or one Apply keeps.
 	tablesKept = 16
-	// tablesShared and tableVersionsKept bound the decoded tables that all reads share: some 4 MiB.
+	// tablesShared and tableVersionsKept bound the decoded tables that all reads share: some 4 MiB of usual images.
 	tablesShared      = 64
 	tableVersionsKept = 8192
 	// studiesJudged is the number of studies whose rejections one read keeps.
