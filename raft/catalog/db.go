@@ -37,7 +37,7 @@ type database struct {
 func pebbleOptions(cfg Config, cache *pebble.Cache) *pebble.Options {
 	o := &pebble.Options{
 		FS: cfg.FS, Cache: cache, FormatMajorVersion: pebble.FormatWALSyncChunks,
-		MemTableSize: memTableBytes, MemTableStopWritesThreshold: memTables, L0CompactionThreshold: 4,
+		MemTableSize: memTableBytes, MemTableStopWritesThreshold: memTables, L0CompactionThreshold: 8, LBaseMaxBytes: baseLevelBytes,
 		CompactionConcurrencyRange: func() (int, int) { return 1, 2 },
 		WALBytesPerSync:            512 << 10,
 		Logger:                     pebbleLog{cfg},

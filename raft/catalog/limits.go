@@ -119,6 +119,8 @@ const (
 
 	// blockBytes is what Pebble reads, decrypts and decompresses for one key: every store asks for hashes that lie anywhere in the catalog.
 	blockBytes = 4 << 10
+	// baseLevelBytes is the size of the level that write buffers are merged into. They have hashes from all over, so each time all of it is written.
+	baseLevelBytes = 16 << 20
 	// memTableBytes is the size of Pebble's write buffer, of which up to memTables wait to be flushed;
 	// Pebble takes them out of the block cache, so the cache has to be larger than all of them.
 	memTableBytes     = 4 << 20
