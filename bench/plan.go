@@ -44,8 +44,8 @@ type Measurement struct {
 
 // Measured are the rates that ship with this program.
 var Measured = []Measurement{
-	{Sites: 1, CPUPerGB: 7.0, MBPerAssociation: 229, From: "make speed TIME=20s on 2 cores with AVX-512, 2026-11-22"},
-	{Sites: 3, CPUPerGB: 18.8, MBPerAssociation: 95, From: "make speed TIME=20s on 2 cores with AVX-512, 2026-11-22"},
+	{Sites: 1, CPUPerGB: 5.3, MBPerAssociation: 150, From: "osteon bench peers -d 60s on 2 cores with AVX-512, 2026-12-25"},
+	{Sites: 3, CPUPerGB: 16.5, MBPerAssociation: 66, From: "osteon bench peers -d 60s on 2 cores with AVX-512, 2026-12-25"},
 }
 
 // MeasuredIn takes the rates of Osteon from a report of `osteon bench peers`: the dearest C-STORE load of each ring.
