@@ -179,6 +179,8 @@ const (
 	sealBusyBytes = 16 << 20
 	// sealBehindMax is the backlog of due studies at which sealing no longer yields: what is sealed in some 20 s.
 	sealBehindMax = 5 << 30
+	// sealBehindVersions does the same for tiny objects, which take memory while they wait, and rows that every catalog writes to its files only to delete them.
+	sealBehindVersions = 20_000
 	// sealAtOnceMax is how many studies are sealed at once when more than sealAloneMax waits.
 	sealAtOnceMax = 4
 	sealAloneMax  = 256 << 20

@@ -83,8 +83,9 @@ func (s *sealer) look(ctx context.Context) {
 	maps.DeleteFunc(s.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
 		return !slices.ContainsFunc(s.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
-	s.backlog = a.backlog(s.due)
-	a.pace.behind.Store(s.backlog > sealBehindMax)
+	var versions int64
+	s.backlog, versions = a.backlog(s.due)
+	a.pace.behind.Store(s.backlog > sealBehindMax || versions > sealBehindVersions)
 	a.pace.busy.Store(s.watch.fresh() > sealBusyBytes)
 }
 
@@ -186,14 +187,14 @@ func costOf(d catalog.StudyDue) int64 {
 	return sealPackCost + int64(d.Unsealed)*sealVersionCost + d.UnsealedBytes
 }
 
-// backlog is the cost of what is due and this node has to seal.
-func (a *Archive) backlog(due []catalog.StudyDue) (total int64) {
+// backlog is the cost and the number of versions of what is due and this node has to seal.
+func (a *Archive) backlog(due []catalog.StudyDue) (cost, versions int64) {
 	for _, d := range due {
 		if a.sealsHere(d.Study) {
-			total += costOf(d)
+			cost, versions = cost+costOf(d), versions+int64(d.Unsealed)
 		}
 	}
-	return total
+	return cost, versions
 }
 
 // sealRetry says when a study that could not be sealed is tried again.

@@ -10,14 +10,14 @@ import (
 // sealPace leaves the machine to senders while there are any, here or at the nodes that this one keeps second copies for: sealing costs
 // as much as storing and can be done later. While bytes arrive, sealing gets one for every sealShare of them and sealFloor a second, whatever is
 // more than nothing; it runs at full speed when no sender has sent for sealIdle, here or, in bulk, anywhere in the ring, when somebody waits for a seal
-// and when more than sealBehindMax waits. So a node under a steady load keeps a bounded backlog and makes it
+// and when more than sealBehindMax or sealBehindVersions wait. So a node under a steady load keeps a bounded backlog and makes it
 // up in the first pause.
 //
 // It is safe for concurrent use.
 type sealPace struct {
 	arrived atomic.Int64 // bytes that senders have sent, and other nodes for this one's journal
 	urgent  atomic.Int32 // callers that wait for a seal
-	behind  atomic.Bool  // more than sealBehindMax waits
+	behind  atomic.Bool  // more than these wait
 	busy    atomic.Bool  // more than sealBusyBytes a look reach the ring
 
 	now    func() time.Time
