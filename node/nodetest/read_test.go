@@ -109,6 +109,7 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 		read()
 		others := slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == reader })
 		others[0].Kill()
+		time.Sleep(100 * time.Millisecond) // its last packets arrive: one that came after the question would be a sign of life
 		if took := read(); took > 400*time.Millisecond {
 			t.Errorf("the first read took %v", took)
 		}
@@ -116,7 +117,7 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 		for range 5 {
 			further += read()
 		}
-		if further > 400*time.Millisecond { // the node's last packets may have come during the first
+		if further > 400*time.Millisecond {
 			t.Errorf("five further reads took %v", further)
 		}
 	})
