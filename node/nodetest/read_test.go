@@ -77,25 +77,29 @@ func TestReadGoesOnInThePack(t *testing.T) {
 	})
 }
 
-// Gossip takes two seconds to call a node down. Reads of sealed studies do not wait for that.
-func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1})
-		defer ring.Close()
-		ring.Found("a1", "a")
-		ring.Join("b1", "b")
-		ring.Join("c1", "c")
-		ring.AwaitReady()
+// justDied runs a test at the leader of three sites with a sealed study, a moment after another node was killed: gossip still takes it for alive.
+func justDied(t *testing.T, test func(t *testing.T, leader *dicomsvc.Archive, study string)) {
+	threeSites(t, func(t *testing.T, s *stored) {
+		ring := s.ring
 		load := NewWorkload(ring, 1, false)
 		o := load.fresh()
-		ring.Await("stored", func() bool { return load.put(ring.Node("a1"), o) })
+		ring.Await("stored", func() bool { return load.put(s.a, o) })
 		if err := load.Settle(true); err != nil {
 			t.Fatal(err)
 		}
-		reader := ring.Leader()
+		leader := ring.Leader()
+		slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == leader })[0].Kill()
+		time.Sleep(100 * time.Millisecond) // its last packets arrive: one that came after a question would be a sign of life
+		test(t, leader.Node().Archive(), o.study)
+	})
+}
+
+// Gossip takes two seconds to call a node down. Reads of sealed studies do not wait for that.
+func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
+	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		read := func() time.Duration {
 			began, found := time.Now(), 0
-			for _, err := range reader.Node().Archive().Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{o.study}}) {
+			for _, err := range leader.Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -106,10 +110,6 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 			}
 			return time.Since(began)
 		}
-		read()
-		others := slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == reader })
-		others[0].Kill()
-		time.Sleep(100 * time.Millisecond) // its last packets arrive: one that came after the question would be a sign of life
 		if took := read(); took > 400*time.Millisecond {
 			t.Errorf("the first read took %v", took)
 		}
@@ -125,24 +125,9 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 
 // What decides about a study waits for a node that is silent for a moment: it may have acknowledged more of it.
 func TestDecisionsWaitForASilentNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1})
-		defer ring.Close()
-		ring.Found("a1", "a")
-		ring.Join("b1", "b")
-		ring.Join("c1", "c")
-		ring.AwaitReady()
-		load := NewWorkload(ring, 1, false)
-		o := load.fresh()
-		ring.Await("stored", func() bool { return load.put(ring.Node("a1"), o) })
-		if err := load.Settle(true); err != nil {
-			t.Fatal(err)
-		}
-		leader := ring.Leader()
-		slices.DeleteFunc(ring.Nodes(), func(n *Node) bool { return n == leader })[0].Kill()
-		time.Sleep(100 * time.Millisecond) // its last packets arrive
+	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		began := time.Now()
-		if err := leader.Node().Archive().SealNow(t.Context(), o.study); err != nil {
+		if err := leader.SealNow(t.Context(), study); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < 500*time.Millisecond {
