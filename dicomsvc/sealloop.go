@@ -17,7 +17,7 @@ import (
 func (a *Archive) sealLoop(ctx context.Context) {
 	tick := time.NewTicker(sealTick)
 	defer tick.Stop()
-	s := sealer{archive: a, retries: map[string]sealRetry{}, watch: sealWatch{}, running: map[string]bool{}, ended: make(chan sealEnd)}
+	s := sealer{archive: a, retries: map[string]sealRetry{}, watch: sealWatch{}, running: map[string]int64{}, ended: make(chan sealEnd)}
 	var seals sync.WaitGroup
 	defer seals.Wait()
 	for {
@@ -53,8 +53,7 @@ type sealer struct {
 	watch   sealWatch
 	due     []catalog.StudyDue // and not yet begun since the last look
 	backlog int64              // cost of what this node had to seal at the last look
-	running map[string]bool    // studies
-	seats   int64              // that these take
+	running map[string]int64   // seats, by study
 	ended   chan sealEnd
 }
 
@@ -91,7 +90,11 @@ func (s *sealer) look(ctx context.Context) {
 
 // mayStart reports whether another study may be sealed beside those that are.
 func (s *sealer) mayStart() bool {
-	return len(s.running) == 0 || s.seats < sealSeats && s.backlog > sealAloneMax
+	var taken int64
+	for _, seats := range s.running {
+		taken += seats
+	}
+	return taken == 0 || taken < sealSeats && s.backlog > sealAloneMax
 }
 
 // next takes the next study that this node is to seal now.
@@ -100,7 +103,7 @@ func (s *sealer) next() (catalog.StudyDue, bool) {
 	for len(s.due) > 0 {
 		d := s.due[0]
 		s.due = s.due[1:]
-		if s.running[d.Study] || now.Before(s.retries[d.Study].at) || !a.sealsHere(d.Study) && !a.commitments.wants(d.Study, now) {
+		if s.running[d.Study] > 0 || now.Before(s.retries[d.Study].at) || !a.sealsHere(d.Study) && !a.commitments.wants(d.Study, now) {
 			continue
 		}
 		return d, true
@@ -109,16 +112,12 @@ func (s *sealer) next() (catalog.StudyDue, bool) {
 }
 
 // begin notes that a study is being sealed.
-func (s *sealer) begin(d catalog.StudyDue) {
-	s.running[d.Study] = true
-	s.seats += seatsOf(isSmall(d))
-}
+func (s *sealer) begin(d catalog.StudyDue) { s.running[d.Study] = seatsOf(isSmall(d)) }
 
 // settle notes how an attempt ended.
 func (s *sealer) settle(ctx context.Context, e sealEnd) {
 	a, study := s.archive, e.due.Study
 	delete(s.running, study)
-	s.seats -= seatsOf(isSmall(e.due))
 	switch {
 	case e.sealed > 0 && e.err == nil, errors.Is(e.err, catalog.ErrRaced), ctx.Err() != nil:
 		delete(s.retries, study)

@@ -86,7 +86,7 @@ func TestSmallStudiesAreSealedSideBySide(t *testing.T) {
 		{"a thousand reports", catalog.StudyDue{Unsealed: 1, UnsealedBytes: 10 << 10}, 1000, sealSeats},
 		{"ten CT studies", catalog.StudyDue{Unsealed: 200, UnsealedBytes: 100 << 20}, 10, sealAtOnceMax},
 	} {
-		s := sealer{running: map[string]bool{}, backlog: tc.waiting * costOf(tc.study)}
+		s := sealer{running: map[string]int64{}, backlog: tc.waiting * costOf(tc.study)}
 		for s.mayStart() {
 			tc.study.Study += "1"
 			s.begin(tc.study)
