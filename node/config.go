@@ -175,7 +175,7 @@ type JournalConfig struct {
 
 // CatalogConfig sizes what the catalog keeps in memory.
 type CatalogConfig struct {
-	// CacheBytes is how much of its files is kept decrypted. A catalog takes some 100 bytes an instance; a hundredth of that keeps stores and queries fast.
+	// CacheBytes is how much of its files is kept decrypted. A catalog takes some 100 bytes an instance, and stores slow down once it is many times this size.
 	// Default 48 MiB, at least 32 MiB.
 	CacheBytes int64 `yaml:"cache_bytes" json:"cache_bytes"`
 }

@@ -453,7 +453,9 @@ func (r *devRing) start(ctx context.Context, n *devNode) error {
 	cmd := exec.Command(r.binary, "serve", "--config", n.configPath())
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OSTEON_") }) // meant for this process
-	if len(r.Nodes) > 1 {                                                                                     // one uses the cores that another leaves idle: see spareThread
+
+	// One node uses the cores that another leaves idle: see spareThread.
+	if len(r.Nodes) > 1 {
 		cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", runtime.GOMAXPROCS(0)))
 	}
 	// A process group of its own keeps Ctrl-C to this process, which then stops its children in order;
