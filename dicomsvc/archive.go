@@ -294,7 +294,7 @@ func (a *Archive) Close() error {
 	if a.stop != nil {
 		a.awaitCopy()
 	}
-	a.overlay.drop()
+	a.overlay.close()
 	return a.store.Close()
 }
 

@@ -356,3 +356,22 @@ func TestReadsAndStoresWithoutQuorum(t *testing.T) {
 		t.Errorf("found %d studies after a restart without the entry applied, want 1", n)
 	}
 }
+
+// Other nodes ask until the link closes, which is after the archive. What such a read leaves behind must not keep the catalog open:
+// a node that begins anew in the same process would find it locked.
+func TestReadAfterCloseLetsTheCatalogClose(t *testing.T) {
+	s := newSolo(t)
+	s.quorum.down = true
+	s.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
+	if err := s.archive.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if n := s.count(dicomsvc.LevelStudy); n != 1 {
+		t.Errorf("found %d studies, want 1", n)
+	}
+	s.archive = nil
+	if err := s.cat.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s.open()
+}

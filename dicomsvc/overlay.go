@@ -13,6 +13,7 @@ type overlayCache struct {
 	mu sync.Mutex
 
 	current *overlay
+	closed  bool // keeps none: nobody would drop it, and the catalog does not close before its last reader
 }
 
 // overlay is a shared reader; the last user closes it.
@@ -41,6 +42,9 @@ func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
 	}
 	o := c.current
 	o.users++
+	if c.closed {
+		c.replace(nil)
+	}
 	return o.reader, func() { c.leave(o) }, nil
 }
 
@@ -108,9 +112,10 @@ func (c *overlayCache) leave(o *overlay) {
 	c.unuse(o)
 }
 
-func (c *overlayCache) drop() {
+func (c *overlayCache) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.closed = true
 	c.replace(nil)
 }
 

@@ -40,6 +40,7 @@ type Disk struct {
 	tree  *tree
 	usage vfs.DiskUsage
 	watch func(op Op, name string) error
+	locks map[*fileLock]struct{} // of all mounts, ended ones too
 }
 
 // NewDisk returns an empty disk of 1 TiB.
@@ -96,6 +97,17 @@ func (d *Disk) SetFree(free, total uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.usage = vfs.DiskUsage{TotalBytes: total, AvailBytes: free, UsedBytes: total - free}
+}
+
+// Locked returns the names of the files that processes have locked and not let go, ended ones too.
+func (d *Disk) Locked() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var names []string
+	for l := range d.locks {
+		names = append(names, l.name)
+	}
+	return names
 }
 
 // Watch has f called before every change with the name of the file; an error of f is the operation's. f may end the

@@ -204,7 +204,14 @@ func (m *mount) Lock(name string) (io.Closer, error) {
 		m.unlock(name)
 		return nil, err
 	}
-	return &fileLock{File: f, mount: m, name: name}, nil
+	l := &fileLock{File: f, mount: m, name: name}
+	m.disk.mu.Lock()
+	defer m.disk.mu.Unlock()
+	if m.disk.locks == nil {
+		m.disk.locks = map[*fileLock]struct{}{}
+	}
+	m.disk.locks[l] = struct{}{}
+	return l, nil
 }
 
 func (m *mount) unlock(name string) {
@@ -222,6 +229,9 @@ type fileLock struct {
 // Close unlocks.
 func (l *fileLock) Close() error {
 	l.mount.unlock(l.name)
+	l.mount.disk.mu.Lock()
+	delete(l.mount.disk.locks, l)
+	l.mount.disk.mu.Unlock()
 	return l.File.Close()
 }
 

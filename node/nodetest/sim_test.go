@@ -167,8 +167,8 @@ func newSimulation(t *testing.T, opt options, sometimes func(string)) *simulatio
 }
 
 func (s *simulation) run() {
-	defer s.ring.Close()
 	defer s.explain()
+	defer s.close()
 	s.ring.Logf("options %s", s.opt)
 	s.build()
 	ctx, cancel := context.WithTimeout(context.Background(), s.opt.phase)
@@ -220,6 +220,16 @@ func (s *simulation) build() {
 		}
 	}
 	s.ring.AwaitReady()
+}
+
+// close ends the ring and names the databases that stay open: the bubble would only say that goroutines are left.
+func (s *simulation) close() {
+	s.ring.Close()
+	for _, n := range s.ring.Nodes() {
+		for _, name := range n.Disk.Locked() {
+			s.t.Errorf("%s has ended, and %s is still locked", n.Name, name)
+		}
+	}
 }
 
 // explain reports what is wrong, and where the whole story is.
