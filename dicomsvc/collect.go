@@ -134,7 +134,16 @@ func (w *weakPacks) has(id place.PackID) bool {
 	return known
 }
 
-// still notes that a pack was found weak with what is applied.
+// doubt has a pack looked at again, if it is one of them, although nothing is applied.
+func (w *weakPacks) doubt(id place.PackID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, known := w.of[id]; known {
+		w.of[id] = 0
+	}
+}
+
+// still notes that a pack counts as weak with what is applied.
 func (w *weakPacks) still(id place.PackID, applied uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -162,33 +171,35 @@ func (w *weakPacks) some(applied uint64) (list []place.PackID) {
 	return list
 }
 
-// releaseMended releases what was kept for weak packs that are not weak any more, since shards of them moved to other sites.
+// releaseMended releases what was kept for weak packs that are not weak any more, since shards of them were mended or moved to other sites.
 func (a *Archive) releaseMended(ctx context.Context) error {
 	applied := a.catalog.Applied()
 	for _, id := range a.weak.some(applied) {
-		free, err := a.replaces(ctx, id)
-		if isNotFound(err) { // sealed anew or deleted
-			a.weak.drop(id)
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if !free {
-			a.weak.still(id, applied)
-			continue
-		}
-		versions, err := a.versionsOf(ctx, id)
-		if err != nil {
-			return err
-		}
-		a.weak.drop(id)
-		if err := a.releaseSealed(ctx, versions); err != nil {
+		a.weak.still(id, applied) // first, so that a doubt that comes meanwhile stays
+		if err := a.releaseIfMended(ctx, id); err != nil {
 			a.weak.add(id)
+			a.weak.doubt(id)
 			return err
 		}
 	}
 	return nil
+}
+
+func (a *Archive) releaseIfMended(ctx context.Context, id place.PackID) error {
+	free, err := a.replaces(ctx, id)
+	if isNotFound(err) { // sealed anew or deleted
+		a.weak.drop(id)
+		return nil
+	}
+	if err != nil || !free {
+		return err
+	}
+	versions, err := a.versionsOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	a.weak.drop(id)
+	return a.releaseSealed(ctx, versions)
 }
 
 // versionsOf lists what a pack has.

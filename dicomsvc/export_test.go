@@ -53,3 +53,6 @@ func (a *Archive) PartsAt(ae, study string) (int, error) {
 	has, err := a.delivered(&Delivery{AE: ae, Study: study}, true)
 	return len(separated(has.Parts)), err
 }
+
+// WeakPacksToLookAt counts the weak packs that were not looked at with what is applied.
+func (a *Archive) WeakPacksToLookAt() int { return len(a.weak.some(a.catalog.Applied())) }

@@ -314,7 +314,7 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 		defer p.mu.Unlock()
 		delete(p.busy, key)
 		if err == nil {
-			delete(p.damaged, key)
+			p.unlist(key)
 		}
 	}()
 	ref, err := a.packRef(pack)
@@ -447,9 +447,15 @@ func (p *patrol) mendDue(ctx context.Context) {
 			continue
 		}
 		p.mu.Lock()
-		delete(p.damaged, key)
+		p.unlist(key)
 		p.mu.Unlock()
 	}
+}
+
+// unlist notes that a shard needs no mending, so that hot copies may go that were kept for its sake; mu is held.
+func (p *patrol) unlist(key shardOf) {
+	delete(p.damaged, key)
+	p.archive.weak.doubt(key.pack)
 }
 
 func (p *patrol) due() (keys []shardOf) {

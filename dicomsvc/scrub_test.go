@@ -338,6 +338,31 @@ func TestDamageWaitsForTheOthers(t *testing.T) {
 	s.mended("the others are back")
 }
 
+// Hot copies that were kept for a pack that could not be mended may go once it is, although nothing is applied meanwhile.
+func TestHotCopiesGoOnceTheirPackIsMended(t *testing.T) {
+	t.Parallel()
+	s := newScrubbed(t, []string{"a", "b", "c"}, 0, 0, withoutRepair)
+	m := s.nodes[0]
+	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 200_000, "P1"))
+	s.settled()
+	if err := m.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+		t.Fatal(err)
+	}
+	hot := func() bool { return m.archive.Hot().Instances > 0 }
+	eventually(t, "the copy is hot", hot)
+	s.separate(m, true)
+	for _, a := range s.shards() {
+		if a.m == m {
+			s.rot(a, shardHead+100)
+		}
+	}
+	m.archive.ScrubNow()
+	eventually(t, "the copy is kept", func() bool { return !hot() && m.archive.WeakPacksToLookAt() == 0 })
+	s.separate(m, false)
+	s.mended("the others are back")
+	eventually(t, "the copy may go", hot)
+}
+
 // Shards that the ring does not know go into quarantine, those that it knows again come out, and what stays unknown is deleted when its
 // time is over.
 func TestUnknownShardsAreQuarantined(t *testing.T) {
