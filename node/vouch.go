@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,6 +145,20 @@ func (c *core) others() []place.NodeID {
 		}
 	}
 	return out
+}
+
+// askable lists who can vouch: the others, and nodes that have told of themselves although this one has never heard of them. These joined while it was
+// away and may have all votes by now; the catalog here learns of them only after they have vouched.
+func (c *core) askable() []place.NodeID {
+	nodes := c.others()
+	c.standing.mu.Lock()
+	defer c.standing.mu.Unlock()
+	for id := range c.standing.known {
+		if id != c.id.Node && !slices.Contains(nodes, id) && !c.topo.removed(id) {
+			nodes = append(nodes, id)
+		}
+	}
+	return nodes
 }
 
 func (c *core) rememberedPeers() []peerAddress {
@@ -345,7 +360,7 @@ func (c *core) secondProcess(ctx context.Context, nodes []place.NodeID, s sighti
 // one who vouched has a longer log, the voters that it names will do: of those that this node knew before it was away one may have
 // gone for ever.
 func (c *core) mayVote() {
-	others := c.others()
+	others := c.askable()
 	st := &c.standing
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -419,7 +434,7 @@ func (n *Node) standingLoop(ctx context.Context) error {
 			return nil
 		case <-time.After(pause):
 		}
-		others := n.others()
+		others := n.askable()
 		ask := n.unasked(others)
 		if n.env.Now().Sub(told) >= tellEvery {
 			ask, told = others, n.env.Now()

@@ -203,6 +203,28 @@ func TestF21WholeRingRestarts(t *testing.T) {
 	})
 }
 
+// A node was away while votes went to nodes that it has never heard of, and those that it knows are gone. It has the new ones vouch
+// for its directory: its catalog cannot name them before they have.
+func TestNodeReturnsAmongStrangers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := New(t, Config{Seed: 1})
+		defer ring.Close()
+		s := &stored{t: t, ring: ring, a: ring.Found("a1", "a"), b: ring.Join("b1", "b")}
+		ring.AwaitReady()
+		s.store()
+		s.b.Kill()
+		s.c = ring.Join("c1", "c")
+		ring.Join("d1", "d")
+		ring.Join("e1", "e")
+		s.awaitVotes(4)
+		s.a.Kill()
+		s.b.Start()
+		ring.AwaitReady()
+		s.store()
+		s.complete()
+	})
+}
+
 // F35: of two machines with one node's directory exactly one goes on, whichever was there first, and the other says why it ends.
 func TestF35ClonedNode(t *testing.T) {
 	for _, c := range []struct {
