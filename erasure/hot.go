@@ -11,7 +11,7 @@ const (
 	// instance is taken, so that they never cost a store.
 	hotPercent     = 20
 	hotFreePercent = 2 * freeReservePercent
-	// hotInstancesDefault bounds the index in memory, some 100 bytes each, and the time of a start.
+	// hotInstancesDefault bounds the index in memory, some 80 bytes each, and the time of a start.
 	hotInstancesDefault = 200_000
 	hotAgeDefault       = 90 * 24 * time.Hour
 	// hotBytesUnknown is for a disk that does not tell its size.

@@ -167,7 +167,7 @@ type JournalConfig struct {
 	// HotBytes is how much is kept of what is sealed, to be read here without other nodes. Default: a fifth of the disk. Less is kept where less than a tenth
 	// of the disk is free.
 	HotBytes int64 `yaml:"hot_bytes" json:"hot_bytes"`
-	// HotInstances bounds it too: each takes some 100 bytes of memory. Default 200000.
+	// HotInstances bounds it too: each takes some 80 bytes of memory. Default 200000.
 	HotInstances int `yaml:"hot_instances" json:"hot_instances"`
 	// HotAge is when it goes although there is room: so long after it was stored here or read. Default 2160h, 90 days.
 	HotAge Duration `yaml:"hot_age" json:"hot_age"`

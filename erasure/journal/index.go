@@ -31,20 +31,20 @@ func (e *entry) sameRecord(o entry) bool { return e.segment == o.segment && e.of
 
 // index finds objects. Journal.mu guards it.
 type index struct {
-	entries  map[Key]entry
+	entries  entries
 	corrupt  map[Key]struct{} // entries that are stateCorrupt, and keys whose record is lost
 	visible  int
 	released int
 }
 
 func (x *index) init() {
-	x.entries, x.corrupt = map[Key]entry{}, map[Key]struct{}{}
+	x.entries, x.corrupt = newEntries(), map[Key]struct{}{}
 }
 
 // insertLocked makes an object visible, or corrupt, in place of what its key named before.
 func (j *Journal) insertLocked(key Key, e entry) {
 	j.removeLocked(key)
-	j.index.entries[key] = e
+	j.index.entries.set(key, e)
 	j.countLocked(e, 1)
 	j.useLocked(e, e.at)
 	if e.state == stateCorrupt {
@@ -53,9 +53,9 @@ func (j *Journal) insertLocked(key Key, e entry) {
 }
 
 func (j *Journal) removeLocked(key Key) {
-	if e, ok := j.index.entries[key]; ok {
+	if e, ok := j.index.entries.get(key); ok {
 		j.countLocked(e, -1)
-		delete(j.index.entries, key)
+		j.index.entries.remove(key)
 	}
 	delete(j.index.corrupt, key)
 }
@@ -92,7 +92,7 @@ func (j *Journal) useLocked(e entry, at int64) {
 func (j *Journal) Touch(key Key) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	if !ok || e.state == stateCorrupt {
 		return false
 	}
@@ -134,7 +134,7 @@ func (e *entry) info(key Key) Info {
 func (j *Journal) Stat(key Key) (Info, bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	if !ok || e.state == stateCorrupt {
 		return Info{}, false
 	}
@@ -144,19 +144,11 @@ func (j *Journal) Stat(key Key) (Info, bool) {
 // Keys yields the visible objects in the order of their commits, as they were when it was called. It
 // may be used as an iterator, and beside anything else.
 func (j *Journal) Keys(yield func(Info) bool) {
-	type item struct {
-		key Key
-		entry
-	}
 	j.mu.Lock()
-	items := make([]item, 0, len(j.index.entries))
-	for k, e := range j.index.entries {
-		if e.state != stateCorrupt {
-			items = append(items, item{k, e})
-		}
-	}
+	items := slices.Clone(j.index.entries.rows)
 	j.mu.Unlock()
-	slices.SortFunc(items, func(a, b item) int {
+	items = slices.DeleteFunc(items, func(r row) bool { return r.state == stateCorrupt })
+	slices.SortFunc(items, func(a, b row) int {
 		return cmp.Or(cmp.Compare(a.segment, b.segment), cmp.Compare(a.offset, b.offset))
 	})
 	for i := range items {
@@ -177,13 +169,13 @@ func (j *Journal) Retain(key Key) { j.turn(key, stateReleased, stateLive) }
 func (j *Journal) turn(key Key, from, to state) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	if !ok || e.state != from {
 		return
 	}
 	j.countLocked(e, -1)
 	e.state = to
-	j.index.entries[key] = e
+	j.index.entries.set(key, e)
 	j.countLocked(e, 1)
 }
 
@@ -201,7 +193,7 @@ func (j *Journal) Drop(key Key) {
 func (j *Journal) DropSeen(key Key, seen Info) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	if ok && e.state != stateCorrupt && (uint64(e.segment) != seen.Segment || e.offset != seen.offset) {
 		return false
 	}
@@ -213,7 +205,7 @@ func (j *Journal) DropSeen(key Key, seen Info) bool {
 func (j *Journal) markCorrupt(key Key, seen entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	if !ok || !e.sameRecord(seen) || e.state == stateCorrupt {
 		return
 	}
@@ -303,7 +295,7 @@ func (j *Journal) forgetLocked(victims []*segment) {
 		delete(j.segments, s.number)
 		delete(j.broken, s.number)
 	}
-	for k, e := range j.index.entries {
+	for k, e := range j.index.entries.all {
 		if e.state == stateReleased && slices.ContainsFunc(victims, func(s *segment) bool {
 			return uint64(e.first) <= s.number && s.number <= uint64(e.segment)
 		}) {

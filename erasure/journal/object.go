@@ -50,7 +50,7 @@ func (j *Journal) OpenObject(key Key) (*Object, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.unpinRangeLocked(e)
-	if now, ok := j.index.entries[key]; !ok || !now.sameRecord(e) {
+	if now, ok := j.index.entries.get(key); !ok || !now.sameRecord(e) {
 		return nil, ErrNotFound // dropped or replaced since
 	}
 	j.pinLocked(o.extents)
@@ -73,7 +73,7 @@ func (j *Journal) Note(key Key) ([]byte, error) {
 // readRecord reads an object's commit record and leaves its segments pinned if it succeeds.
 func (j *Journal) readRecord(key Key) (record, uint64, entry, error) {
 	j.mu.Lock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	_, corrupt := j.index.corrupt[key]
 	if j.closed {
 		j.mu.Unlock()

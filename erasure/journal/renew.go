@@ -132,7 +132,7 @@ func (j *Journal) oldLocked(before uint32) (old []*segment) {
 func (j *Journal) isOld(key Key, before uint32) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	e, ok := j.index.entries[key]
+	e, ok := j.index.entries.get(key)
 	for n := uint64(e.first); ok && n <= uint64(e.segment); n++ {
 		if s := j.segments[n]; s != nil && s.epoch < before {
 			return true
@@ -169,6 +169,6 @@ func (j *Journal) copyAgain(ctx context.Context, key Key) error {
 // standsLocked reports whether a commit still says what the journal should have: one that copies an object does so while the object is needed
 // and nothing else has taken its place.
 func (j *Journal) standsLocked(c *commit) bool {
-	e, ok := j.index.entries[c.key]
+	e, ok := j.index.entries.get(c.key)
 	return c.renews == nil || ok && e.state == stateLive && e.sameRecord(*c.renews)
 }

@@ -68,7 +68,7 @@ func (j *Journal) replay() (uint64, error) {
 	}
 	r.closeBefore(nil)
 	for key := range r.lost {
-		if _, ok := j.index.entries[key]; !ok {
+		if _, ok := j.index.entries.get(key); !ok {
 			j.index.corrupt[key] = struct{}{}
 		}
 	}
@@ -350,7 +350,7 @@ func (r *replay) take(c *candidate) error {
 		return err
 	}
 	if !whole {
-		if old, ok := r.j.index.entries[c.key]; ok && old.state != stateCorrupt {
+		if old, ok := r.j.index.entries.get(c.key); ok && old.state != stateCorrupt {
 			return nil
 		}
 		e.state = stateCorrupt

@@ -126,6 +126,7 @@ func (w *Writer) Commit(ctx context.Context, key Key, note []byte) error {
 		return err
 	}
 	c, err := w.place(key, note)
+	w.putBuffer() // many may wait for one sync
 	if err != nil {
 		return err
 	}
@@ -232,12 +233,16 @@ func (w *Writer) Abort() {
 		return
 	}
 	w.done = true
-	if w.buf != nil {
-		w.j.buffers.Put(w.buf)
-		w.buf = nil
-	}
+	w.putBuffer()
 	w.j.mu.Lock()
 	defer w.j.mu.Unlock()
 	w.j.unpinLocked(w.extents)
 	w.extents = nil
+}
+
+func (w *Writer) putBuffer() {
+	if w.buf != nil {
+		w.j.buffers.Put(w.buf)
+		w.buf = nil
+	}
 }
