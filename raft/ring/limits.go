@@ -81,7 +81,7 @@ const (
 	diskStallStandard       = 5 * time.Second
 	appendEntriesStandard   = 256
 	snapshotEntriesStandard = 200_000
-	snapshotBytesStandard   = 1 << 30
+	snapshotBytesStandard   = 16 << 20 // some 100,000 instances, which a new node applies in ten seconds; a snapshot hashes only new tables
 	trailingEntriesStandard = 100_000
 	trailingBytesStandard   = 512 << 20
 	snapshotCheckStandard   = 10 * time.Second

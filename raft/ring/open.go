@@ -359,9 +359,10 @@ func (r *Ring) snapshot(ctx context.Context, prepare func() error) error {
 	}
 }
 
-// trim sets how many entries the next snapshot leaves, by the mean size of those since the last.
+// trim sets how many entries the next snapshot leaves, by the mean size of those since the last. It never leaves all: the library gives a new
+// node the snapshot only when the first entry is gone.
 func (r *Ring) trim() error {
-	keep := r.cfg.TrailingEntries
+	keep := min(r.cfg.TrailingEntries, r.LastIndex()/2+1)
 	if g := r.store.growth(); g.entries > 0 && g.bytes/g.entries > 0 {
 		keep = min(keep, r.cfg.TrailingBytes/(g.bytes/g.entries))
 	}

@@ -121,9 +121,9 @@ type Config struct {
 	DiskStall time.Duration
 	// AppendEntries is how many entries are written, sent and applied at once, 1 to 1024; 0 means 256.
 	AppendEntries int
-	// A snapshot is taken after SnapshotEntries (0: 200,000) or SnapshotBytes (0: 1 GiB) of log, looked at every
+	// A snapshot is taken after SnapshotEntries (0: 200,000) or SnapshotBytes (0: 16 MiB) of log, looked at every
 	// SnapshotCheck (0: 10 s). It leaves TrailingEntries (0: 100,000), but not much more than TrailingBytes
-	// (0: 512 MiB), for followers that are a little behind.
+	// (0: 512 MiB) and at most half of all entries so far, for followers that are a little behind.
 	SnapshotEntries, SnapshotBytes, TrailingEntries, TrailingBytes uint64
 	SnapshotCheck                                                  time.Duration
 }

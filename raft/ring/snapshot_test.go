@@ -38,6 +38,25 @@ func fill(t *testing.T, p *peer, n int) {
 	}
 }
 
+// A new node copies the state of a ring that has taken much, also of one that is young and has all of its log: to apply a million instances again
+// takes two minutes, to copy them seconds.
+func TestNewNodeIsNotGivenALongLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := form(t, 1, nil)[0]
+		for i := range 80 {
+			propose(t, first, fmt.Sprint(i, strings.Repeat("x", 300<<10)))
+		}
+		time.Sleep(2 * snapshotCheckStandard)
+		late := newPeer(first.mesh, 2, nil)
+		late.mustOpen(t)
+		defer closeAll(t, []*peer{first, late})
+		join(t, first, late)
+		if late.fsm.restores != 1 || !slices.Equal(late.fsm.list(), first.fsm.list()) {
+			t.Errorf("%d of %d commands after %d snapshots, want all after one", len(late.fsm.list()), len(first.fsm.list()), late.fsm.restores)
+		}
+	})
+}
+
 // TestInstall: a new node, and one that was away for long, get a snapshot and the log after it.
 func TestInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
