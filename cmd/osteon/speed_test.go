@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -210,6 +211,7 @@ func storescuSender(t *testing.T, n *testNode, count int) func() int64 {
 		}
 		args = append(args, path)
 	}
+	syscall.Sync() // or the gigabytes of these files go to the ring's disk while it is measured
 	return func() int64 {
 		dcmtkRun(t, nil, "storescu", args...)
 		return int64(count)
