@@ -238,6 +238,7 @@ type ledger struct {
 	restores int
 	before   func() // called before a restore takes effect
 	applying func() // called before entries are applied
+	saving   func() // called before a checkpoint is written
 }
 
 func openLedger(t testing.TB, fs vfs.FS, dir string) *ledger {
@@ -303,6 +304,9 @@ func (l *ledger) state() []byte {
 }
 
 func (l *ledger) Checkpoint(dir string) error {
+	if l.saving != nil {
+		l.saving()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := writeAtomic(l.fs, l.fs.PathJoin(l.dir, "STATE"), l.state()); err != nil {

@@ -47,7 +47,7 @@ func Open(cfg Config, fsm FSM) (*Ring, error) {
 func newRing(cfg Config, fsm FSM) *Ring {
 	r := &Ring{
 		cfg: cfg, log: cfg.Log, self: serverID(cfg.Self, cfg.Incarnation), fsm: fsm,
-		layer: newStreamLayer(cfg), slots: make(chan struct{}, forwardsMax),
+		layer: newStreamLayer(cfg), slots: make(chan struct{}, forwardsMax), taking: make(chan struct{}, 1),
 		changed: make(chan struct{}), closed: make(chan struct{}), failed: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -334,12 +334,21 @@ func (r *Ring) Purge(ctx context.Context) error {
 }
 
 func (r *Ring) snapshot(ctx context.Context, prepare func() error) error {
+	select {
+	case r.taking <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-r.failed:
+		return r.Err()
+	}
 	if err := r.begin(); err != nil {
+		<-r.taking
 		return err
 	}
 	done := make(chan error, 1)
 	go func() { // ends with the snapshot; r.work waits for it
 		defer r.work.Done()
+		defer func() { <-r.taking }()
 		err := prepare()
 		if err == nil {
 			err = r.outcome(r.raft.Snapshot())

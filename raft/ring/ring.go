@@ -152,6 +152,7 @@ type Ring struct {
 	snaps  *snapStore
 	reads  verifier
 	slots  chan struct{} // one for each forwarded request under way
+	taking chan struct{} // cap 1: full while a snapshot is taken; how much log it leaves is one setting of the library
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // goroutines of this ring

@@ -57,6 +57,32 @@ func TestNewNodeIsNotGivenALongLog(t *testing.T) {
 	})
 }
 
+// A snapshot that falls due while the log is purged must not have entries stay: they hold what was erased.
+func TestPurgeBesideASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := form(t, 1, nil)[0]
+		defer p.close(t)
+		for i := range 50 {
+			propose(t, p, fmt.Sprint("erased ", i))
+		}
+		p.fsm.saving = func() { time.Sleep(time.Second) }
+		other := make(chan error)
+		go func() {
+			time.Sleep(time.Second / 2)
+			other <- p.ring.Snapshot(t.Context())
+		}()
+		if err := p.ring.Purge(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if first, last := p.ring.store.bounds(); first != last {
+			t.Errorf("entries %d to %d are left, want one", first, last)
+		}
+		if err := <-other; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // TestInstall: a new node, and one that was away for long, get a snapshot and the log after it.
 func TestInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
