@@ -7,11 +7,14 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/place"
@@ -884,6 +887,43 @@ func TestConcurrentReads(t *testing.T) {
 		if err := <-errs; err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// A node that stops does not wait for ever for a snapshot that is being restored. Neither database stays open then.
+func TestCloseDuringRestore(t *testing.T) {
+	var c *Catalog
+	var closing sync.Once
+	mem := vfs.NewMem()
+	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) (err error) {
+		if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, databaseName(2)) {
+			closing.Do(func() { err = c.Close() })
+		}
+		return err
+	}))
+	c, err := Open(testConfig(fs, "catalog"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustOK(t, apply(t, c, at(0), items(t, ct(1, 1, 1))))
+	if err := c.Checkpoint("copy"); err != nil {
+		t.Fatal(err)
+	}
+	mustOK(t, apply(t, c, at(1), items(t, ct(2, 1, 1))))
+	hash := stateHash(t, c)
+	if err := c.Restore("copy"); !errors.Is(err, ErrClosed) {
+		t.Errorf("restore: %v, want ErrClosed", err)
+	}
+	again, err := Open(testConfig(mem, "catalog"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer again.Close()
+	if stateHash(t, again) != hash {
+		t.Error("a restore that failed changed the state")
+	}
+	if err := again.Restore("copy"); err != nil { // into the directory that the first one had locked
+		t.Error(err)
 	}
 }
 

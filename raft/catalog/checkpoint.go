@@ -39,32 +39,32 @@ func (c *Catalog) Checkpoint(dir string) error {
 // over the old state. On an error the old state stays.
 func (c *Catalog) Restore(dir string) error {
 	c.mu.Lock()
-	generation, cache, closed := c.generation+1, c.cache, c.db == nil
-	c.mu.Unlock()
-	if closed {
+	generation, cache := c.generation+1, c.cache
+	if c.db == nil {
+		c.mu.Unlock()
 		return ErrClosed
 	}
-	name := databaseName(generation)
-	to := c.cfg.FS.PathJoin(c.cfg.Dir, name)
+	cache.Ref() // Close may come meanwhile
+	c.mu.Unlock()
+	defer cache.Unref()
+	to := c.cfg.FS.PathJoin(c.cfg.Dir, databaseName(generation))
 	db, applied, err := c.adopt(dir, to, cache)
-	if err == nil {
-		if err = c.marker.Move(name); err != nil {
-			err = firstError(err, db.Close())
-		}
-	}
 	if err != nil {
 		return fmt.Errorf("restore the catalog: %w", firstError(err, c.cfg.FS.RemoveAll(to)))
 	}
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	defer c.mu.Unlock() // held over the marker's fsync: Close closes the marker
+	if err = ErrClosed; c.db != nil {
+		err = c.marker.Move(databaseName(generation))
+	}
+	if err != nil {
+		return fmt.Errorf("restore the catalog: %w", firstError(err, db.retire()))
+	}
 	old, shared := c.db, c.shared
 	c.writes.Add(1)
 	c.db, c.shared, c.generation, c.applied, c.fault = db, nil, generation, applied, nil
 	c.writes.Add(1)
 	c.advance()
-	if old == nil {
-		return ErrClosed
-	}
 	return firstError(shared.close(), old.retire())
 }
 
