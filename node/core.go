@@ -114,7 +114,7 @@ func openCore(cfg Config, env Env, join joinHandler) (*core, error) {
 func openCoreWith(cfg Config, env Env, join joinHandler, last func(*core) error) (c *core, err error) {
 	c = &core{cfg: cfg, env: env, broken: make(chan error, 1)}
 	c.standing.vouched, c.standing.known = map[place.NodeID]bool{}, map[place.NodeID]memory{}
-	c.standing.dirty = map[place.NodeID]bool{}
+	c.standing.dirty, c.standing.callers = map[place.NodeID]bool{}, map[place.NodeID]string{}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.closeInTime())

@@ -132,6 +132,11 @@ func (c *core) startOver(cause error) error {
 func (c *core) keepPeers() error {
 	known := c.rememberedPeers()
 	peers := slices.Clone(known)
+	for id, address := range c.standing.takeCallers() {
+		if !slices.ContainsFunc(peers, func(p peerAddress) bool { return p.Node == id }) {
+			peers = append(peers, peerAddress{Node: id, Address: address})
+		}
+	}
 	for _, n := range c.topo.nodes() {
 		at := slices.IndexFunc(peers, func(p peerAddress) bool { return p.Node == n.ID })
 		switch {
@@ -154,7 +159,7 @@ func (c *core) keepPeers() error {
 type peerRequest struct {
 	// Sighting is what the sender tells of itself; the answer is what was known of it.
 	Sighting *sighting `json:"sighting,omitempty"`
-	// Return asks to record this incarnation of the sender, its certificate and its address.
+	// Return asks to record this incarnation of the sender, its certificate and its address. A sighting comes with the address too.
 	Return      uint64 `json:"return,omitempty"`
 	Address     string `json:"address,omitempty"`
 	Certificate []byte `json:"certificate,omitempty"`
@@ -178,6 +183,7 @@ func (c *core) answerPeer(ctx context.Context, from link.Peer, request []byte) (
 	err := json.Unmarshal(request, &req)
 	switch {
 	case err == nil && req.Sighting != nil:
+		c.noteCaller(from.Node, req.Address)
 		return c.sighted(from.Node, *req.Sighting)
 	case err == nil && req.Keys:
 		return c.vault.EpochBundle(), nil // over the link, to a member

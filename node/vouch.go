@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +43,8 @@ const (
 	// so that of two that started at the same time, each refused by some, one remains.
 	fenceFirst  = 2 * time.Second
 	fenceSpread = 6 * time.Second
+	// addressBytesMax holds the longest host name with a port.
+	addressBytesMax = 253 + len(":65535")
 )
 
 // standing is what the others have said of this node, and what they have told this node of themselves.
@@ -59,6 +61,7 @@ type standing struct {
 	highest uint64                // incarnation of this node that was heard of
 	dirty   map[place.NodeID]bool // memories not yet on disk
 	known   map[place.NodeID]memory
+	callers map[place.NodeID]string // see noteCaller
 }
 
 // sighted answers what was known of a node, and remembers what it tells.
@@ -147,18 +150,27 @@ func (c *core) others() []place.NodeID {
 	return out
 }
 
-// askable lists who can vouch: the others, and nodes that have told of themselves although this one has never heard of them. These joined while it was
-// away and may have all votes by now; the catalog here learns of them only after they have vouched.
-func (c *core) askable() []place.NodeID {
-	nodes := c.others()
+// noteCaller notes where a node is that tells of itself while this one waits to be vouched for, so that keepPeers makes it one of the others. It may have joined
+// while this node was away, and have a vote by now: the catalog here learns of such nodes only after they have vouched.
+func (c *core) noteCaller(from place.NodeID, address string) {
+	if r := c.standing.ring.Load(); r == nil || r.Released() || from == c.id.Node {
+		return
+	}
+	if _, _, err := net.SplitHostPort(address); err != nil || len(address) > addressBytesMax { // an older release tells none
+		return
+	}
 	c.standing.mu.Lock()
 	defer c.standing.mu.Unlock()
-	for id := range c.standing.known {
-		if id != c.id.Node && !slices.Contains(nodes, id) && !c.topo.removed(id) {
-			nodes = append(nodes, id)
-		}
-	}
-	return nodes
+	c.standing.callers[from] = address
+}
+
+// takeCallers returns what noteCaller has noted since the last time.
+func (st *standing) takeCallers() map[place.NodeID]string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	callers := st.callers
+	st.callers = map[place.NodeID]string{}
+	return callers
 }
 
 func (c *core) rememberedPeers() []peerAddress {
@@ -184,7 +196,7 @@ type answered struct {
 // tell asks nodes what they know of this one, all at once, and yields the answers as they come, until ctx ends. end returns
 // where the log is now, asked after each answer: what it acknowledged meanwhile must not be held against it.
 func (c *core) tell(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End, done func(vouched int) bool) error {
-	request, err := json.Marshal(peerRequest{Sighting: &s})
+	request, err := json.Marshal(peerRequest{Sighting: &s, Address: c.cfg.Link.Advertise})
 	if err != nil {
 		return err
 	}
@@ -360,7 +372,7 @@ func (c *core) secondProcess(ctx context.Context, nodes []place.NodeID, s sighti
 // one who vouched has a longer log, the voters that it names will do: of those that this node knew before it was away one may have
 // gone for ever.
 func (c *core) mayVote() {
-	others := c.askable()
+	others := c.others()
 	st := &c.standing
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -368,13 +380,17 @@ func (c *core) mayVote() {
 		return
 	}
 	voters, end := c.ring.Voters()
-	enough := st.majority(c.id.Node, voters)
-	if len(voters) == 0 { // a node that has not been told of the others' votes yet
-		enough = len(st.vouched)+1 > (len(others)+1)/2
-	}
-	if enough || longer(st.told, end) && st.majority(c.id.Node, st.voters) {
+	if st.enough(c.id.Node, len(others), voters, end) {
 		c.ring.Release()
 	}
+}
+
+// enough reports whether those who have vouched will do for a node that knows of so many others, and whose log names these voters and ends there. mu is held.
+func (st *standing) enough(self place.NodeID, others int, voters []place.NodeID, end ring.End) bool {
+	if len(voters) == 0 && len(st.voters) == 0 { // nobody has told it of the votes yet
+		return len(st.vouched)+1 > (others+1)/2
+	}
+	return st.majority(self, voters) || longer(st.told, end) && st.majority(self, st.voters)
 }
 
 // majority reports whether most of the voters have vouched, or are this node. mu is held.
@@ -434,7 +450,7 @@ func (n *Node) standingLoop(ctx context.Context) error {
 			return nil
 		case <-time.After(pause):
 		}
-		others := n.askable()
+		others := n.others()
 		ask := n.unasked(others)
 		if n.env.Now().Sub(told) >= tellEvery {
 			ask, told = others, n.env.Now()

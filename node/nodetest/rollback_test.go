@@ -204,25 +204,42 @@ func TestF21WholeRingRestarts(t *testing.T) {
 }
 
 // A node was away while votes went to nodes that it has never heard of, and those that it knows are gone. It has the new ones vouch
-// for its directory: its catalog cannot name them before they have.
+// for its directory, or find it out: its catalog cannot name them before they have.
 func TestNodeReturnsAmongStrangers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1})
-		defer ring.Close()
-		s := &stored{t: t, ring: ring, a: ring.Found("a1", "a"), b: ring.Join("b1", "b")}
-		ring.AwaitReady()
-		s.store()
-		s.b.Kill()
-		s.c = ring.Join("c1", "c")
-		ring.Join("d1", "d")
-		ring.Join("e1", "e")
-		s.awaitVotes(4)
-		s.a.Kill()
+	for name, fromCopy := range map[string]bool{"as it left": false, "from a copy": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { returnAmongStrangers(t, fromCopy) })
+		})
+	}
+}
+
+func returnAmongStrangers(t *testing.T, fromCopy bool) {
+	ring := New(t, Config{Seed: 1})
+	defer ring.Close()
+	s := &stored{t: t, ring: ring, a: ring.Found("a1", "a"), b: ring.Join("b1", "b")}
+	ring.AwaitReady()
+	s.store()
+	s.b.Kill()
+	old := s.b.Disk.Copy()
+	s.c = ring.Join("c1", "c")
+	ring.Join("d1", "d")
+	ring.Join("e1", "e")
+	s.awaitVotes(4)
+	if fromCopy {
 		s.b.Start()
-		ring.AwaitReady()
-		s.store()
-		s.complete()
-	})
+		s.awaitVotes(5)
+		time.Sleep(20 * time.Second) // all have heard of this start
+		s.b.Kill()
+		s.b.Disk.Restore(old)
+	}
+	s.a.Kill()
+	s.b.Start()
+	ring.Await("b1 is ready", func() bool { n := s.b.Node(); return n != nil && n.Ready() == nil })
+	if ring.Logged(saysAnew) != fromCopy {
+		t.Errorf("began anew: %t", !fromCopy)
+	}
+	s.store()
+	s.complete()
 }
 
 // F35: of two machines with one node's directory exactly one goes on, whichever was there first, and the other says why it ends.
