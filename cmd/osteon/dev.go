@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -190,6 +191,9 @@ func (r *devRing) config(id, dir string) (node.Config, error) {
 	cfg.Dir = dir
 	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
 		if *listen != "" {
+			if at, err := netip.ParseAddrPort(*listen); err == nil {
+				_, _ = claimPort(int(at.Port())) // of an earlier run, or claimed already; if it is another's, the node says so
+			}
 			continue
 		}
 		port, err := holdPort()
@@ -247,21 +251,19 @@ const (
 func holdPort() (*heldPort, error) {
 	for range 1000 {
 		number := heldPortFirst + rand.IntN(heldPortCount)
+		claim, err := claimPort(number) // first: to try a port takes it from its node for a moment
+		if err != nil {
+			continue
+		}
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", number))
-		if err != nil {
-			continue
-		}
-		u, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: number})
-		if err != nil {
-			l.Close()
-			continue
-		}
-		claim, err := claimPort(number)
 		if err == nil {
-			return &heldPort{number, l, u, claim}, nil
+			u, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: number})
+			if err == nil {
+				return &heldPort{number, l, u, claim}, nil
+			}
+			l.Close()
 		}
-		l.Close()
-		u.Close()
+		syscall.Close(claim)
 	}
 	return nil, errors.New("no port is free on loopback")
 }

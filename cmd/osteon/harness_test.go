@@ -237,8 +237,8 @@ func startRingOf(t testing.TB, program *exec.Cmd, dir string, sites, nodes int, 
 			t.Fatalf("osteon dev ended before it was ready: %s\n%s", r.said.bytes(), r.logs())
 		}
 		var ready struct{ Nodes []*testNode }
-		if err := json.Unmarshal([]byte(line), &ready); err != nil {
-			t.Fatalf("osteon dev printed %q: %v", line, err)
+		if err := json.Unmarshal([]byte(line), &ready); err != nil || len(ready.Nodes) == 0 {
+			t.Fatalf("osteon dev printed %q instead of its nodes: %v\n%s", line, err, r.logs())
 		}
 		r.nodes = ready.Nodes
 	case <-time.After(2 * ringPatience):

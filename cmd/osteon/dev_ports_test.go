@@ -1,0 +1,31 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+// A ring that is started again has the ports that it had, and its nodes take them only seconds later. No other ring is to choose one meanwhile.
+func TestRingStartedAgainClaimsItsPorts(t *testing.T) {
+	port, err := holdPort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer port.release()
+	syscall.Close(port.claim) // its first process has ended
+	dir := filepath.Join(t.TempDir(), "a1")
+	if err := os.WriteFile(dir+".yaml", fmt.Appendf(nil, "dimse: {listen: \"127.0.0.1:%d\"}\n", port.number), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := &devRing{cmd: &devCmd{Level: "info"}, held: map[string][]*heldPort{}}
+	if _, err := r.config("a1", dir); err != nil {
+		t.Fatal(err)
+	}
+	r.release(&devNode{Dir: dir}, len(r.held[dir]))
+	if _, err := claimPort(port.number); err == nil {
+		t.Error("another ring may choose the port")
+	}
+}
