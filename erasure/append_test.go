@@ -439,21 +439,23 @@ func TestAppend(t *testing.T) {
 // A partner that failed or was slow once is asked last for a while: only one store waits for it.
 func TestAppendAvoidsSlowPartner(t *testing.T) {
 	for _, f := range []fault{mute, silent, stalls, refuses} {
-		m := openStores(t, "aabc", testAck)
-		study := []byte("study")
-		first := m.ask(study)[0]
-		first.fault = f
-		for i := range 3 {
-			data, key, note := testObject(2 << 20)
-			if i > 0 && m.ask(study)[0] == first {
-				t.Errorf("fault %d, store %d asks the bad partner first again", f, i)
+		synctest.Test(t, func(t *testing.T) { // or on a busy machine the good partner is late too
+			m := openStores(t, "aabc", testAck)
+			study := []byte("study")
+			first := m.ask(study)[0]
+			first.fault = f
+			for i := range 3 {
+				data, key, note := testObject(2 << 20)
+				if i > 0 && m.ask(study)[0] == first {
+					t.Errorf("fault %d, store %d asks the bad partner first again", f, i)
+				}
+				acked, err := m.put(study, data, key, note)
+				if err != nil || acked.Spooled {
+					t.Fatalf("fault %d, store %d: %+v, %v", f, i, acked, err)
+				}
+				m.check(acked, data, key, note)
 			}
-			acked, err := m.put(study, data, key, note)
-			if err != nil || acked.Spooled {
-				t.Fatalf("fault %d, store %d: %+v, %v", f, i, acked, err)
-			}
-			m.check(acked, data, key, note)
-		}
+		})
 	}
 }
 
