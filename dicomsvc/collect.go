@@ -66,12 +66,14 @@ func (a *Archive) release(ctx context.Context) error {
 		return errors.Join(err, a.store.Evict())
 	}
 	for {
-		versions, last, err := a.catalog.SealedAfter(ctx, a.released, releasePacksMax)
+		packs, last, err := a.catalog.SealedAfter(ctx, a.released, releasePacksMax)
 		if err != nil {
 			return errors.Join(err, a.store.Evict())
 		}
-		if err := a.releaseSealed(ctx, versions); err != nil {
-			return errors.Join(err, a.store.Evict())
+		for _, p := range packs {
+			if err := a.releasePack(ctx, p); err != nil {
+				return errors.Join(err, a.store.Evict())
+			}
 		}
 		if last == a.released {
 			return a.store.Evict()
@@ -80,31 +82,43 @@ func (a *Archive) release(ctx context.Context) error {
 	}
 }
 
-// releaseSealed marks the records of sealed versions that this node holds as evictable, apart from those
-// that still add to what their pack survives.
-func (a *Archive) releaseSealed(ctx context.Context, versions []catalog.VersionID) error {
-	a.unsealed.forget(versions)
-	replaced := map[place.PackID]bool{}
-	held := slices.DeleteFunc(versions, func(v catalog.VersionID) bool {
+// releasePack marks the records of a pack's versions that this node holds as evictable, unless they
+// still add to what the pack survives.
+func (a *Archive) releasePack(ctx context.Context, p catalog.Contents) error {
+	a.unsealed.forget(p.Versions)
+	held := slices.DeleteFunc(p.Versions, func(v catalog.VersionID) bool {
 		_, held := a.store.Journal().Stat(journal.Key(v))
 		return !held
 	})
-	for l, err := range a.catalog.FindEach(ctx, held) {
+	if len(held) == 0 {
+		return nil
+	}
+	free, err := a.replaces(ctx, p.Pack)
+	if err != nil && !isNotFound(err) { // sealed anew meanwhile: that pack's turn comes
+		return err
+	}
+	if !free {
+		a.weak.add(p.Pack)
+		return nil
+	}
+	for _, v := range held {
+		a.store.Journal().Release(journal.Key(v))
+	}
+	return nil
+}
+
+// releaseSealed is releasePack for sealed versions whose packs have to be looked up.
+func (a *Archive) releaseSealed(ctx context.Context, versions []catalog.VersionID) error {
+	packs := map[place.PackID][]catalog.VersionID{}
+	for l, err := range a.catalog.FindEach(ctx, versions) {
 		if err != nil {
 			return err
 		}
-		free, known := replaced[l.Pack]
-		if !known {
-			if free, err = a.replaces(ctx, l.Pack); err != nil && !isNotFound(err) { // sealed anew meanwhile: that pack's turn comes
-				return err
-			}
-			replaced[l.Pack] = free
-			if !free {
-				a.weak.add(l.Pack)
-			}
-		}
-		if free {
-			a.store.Journal().Release(journal.Key(l.Instance.Version))
+		packs[l.Pack] = append(packs[l.Pack], l.Instance.Version)
+	}
+	for pack, versions := range packs {
+		if err := a.releasePack(ctx, catalog.Contents{Pack: pack, Versions: versions}); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -3,6 +3,8 @@ package dicomsvc
 import "time"
 
 const (
+	// storeStackBytes is more than half of the stack that a store needs; stacks grow by doubling.
+	storeStackBytes = 16 << 10
 	// offerEvery and offerItemsMax batch the catalog entries of fresh instances (design §4): one Raft
 	// entry carries what arrived in that time.
 	offerEvery    = 50 * time.Millisecond

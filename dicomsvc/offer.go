@@ -35,8 +35,11 @@ type pendingSet struct {
 type pendingItem struct {
 	item    *catalog.AddItem // nil: in the journal only
 	changed uint64           // generation in which item was set
+	passed  bool             // early has passed over it
 	due     time.Time        // offered from then on
 	applied chan struct{}    // closed when the catalog here has it
+	again   bool             // it was added more than once: item may be of an earlier arrival than the journal's record
+	unknown bool             // see markUnknown
 }
 
 func (s *pendingSet) init() {
@@ -78,9 +81,29 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (applied <-chan st
 		s.byStudy[item.Instance.StudyInstanceUID]++
 	}
 	s.generation++
-	entry.changed = s.generation
+	entry.changed, entry.again = s.generation, known
 	s.signal()
 	return entry.applied, prior
+}
+
+// markUnknown notes that the catalog here has nothing under the UID of a version that was just journalled: its first offer need not ask again.
+// Whatever is applied of it from now on finds the journal's record, and an offer too many changes nothing.
+func (s *pendingSet) markUnknown(v catalog.VersionID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if entry := s.entries[v]; entry != nil {
+		entry.unknown = true
+	}
+}
+
+// takeUnknown reports, once, whether a version was marked unknown and arrived only that time.
+func (s *pendingSet) takeUnknown(v catalog.VersionID) (unknown bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if entry := s.entries[v]; entry != nil {
+		unknown, entry.unknown = entry.unknown && !entry.again, false
+	}
+	return unknown
 }
 
 // signal wakes the offers; mu is held.
@@ -181,15 +204,20 @@ func (s *pendingSet) due(now time.Time, max int) []catalog.VersionID {
 }
 
 // early returns up to max versions whose time to be offered has not come and that have an item in
-// memory, oldest first.
+// memory, oldest first. It passes over each the first time: the offer of the other holder is not applied so soon.
 func (s *pendingSet) early(now time.Time, max int) []catalog.VersionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []catalog.VersionID
 	for _, v := range s.queue {
-		if entry := s.entries[v]; entry != nil && entry.item != nil && now.Before(entry.due) {
+		entry := s.entries[v]
+		switch {
+		case entry == nil || entry.item == nil || !now.Before(entry.due):
+		case !entry.passed:
+			entry.passed = true
+		default:
 			if out = append(out, v); len(out) == max {
-				break
+				return out
 			}
 		}
 	}
@@ -590,7 +618,12 @@ func (a *Archive) proposeItems(ctx context.Context, items []catalog.AddItem) err
 // wanting returns what is to be offered of v, nil when the catalog lists this node as its holder or has
 // sealed it.
 func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddItem, error) {
+	unknown := a.pending.takeUnknown(v)
 	item, ok := a.pending.item(v)
+	if ok && unknown {
+		item.Spooled = a.onOneSite(item.Holders)
+		return &item, nil
+	}
 	if !ok {
 		read, err := a.journalItem(v)
 		if err != nil { // damaged: mended from another holder, see mend

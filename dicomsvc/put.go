@@ -87,6 +87,7 @@ type PutResult struct {
 // now, ErrDraining, ErrDenied, ErrPoison when the object made the node panic before. The identifying UIDs in
 // the result are set as far as they were read.
 func (a *Archive) Put(ctx context.Context, req PutRequest) (PutResult, error) {
+	growStack(0)
 	c := access{act: ActionStore, began: a.cfg.Now()}
 	var result PutResult
 	survived, err := a.poison.watch(req)
@@ -111,6 +112,15 @@ func (a *Archive) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 	c.study = result.StudyInstanceUID
 	a.record(ctx, &c, err)
 	return result, err
+}
+
+// growStack makes the goroutine's stack as long as a store needs it while it is short. Stores that overlap have a new goroutine each, whose stack
+// would be copied twice deep inside the catalog, frame by frame: a twentieth of what a small object costs.
+//
+//go:noinline
+func growStack(i int) byte {
+	var room [storeStackBytes]byte
+	return room[i]
 }
 
 func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
@@ -262,6 +272,9 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 	result.Spooled = acked.Spooled
 	a.awaitNote(ctx, &item.Instance, applied)
 	result.Outcome, result.Comment = a.judge(ctx, known, item.Instance, before, prior)
+	if isNotFound(known.err) && noteReason(&item.Instance) == 0 { // a note is enforced before it is offered: not one that was deleted meanwhile
+		a.pending.markUnknown(item.Instance.Version)
+	}
 	a.count(result)
 	if catalogued {
 		return result, a.awaitApplied(ctx, applied)

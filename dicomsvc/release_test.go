@@ -1,6 +1,7 @@
 package dicomsvc
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -26,6 +27,28 @@ func TestPendingKeepsWhatCameAgain(t *testing.T) {
 	s.done(offered, looked)
 	if s.has(item.Instance.Version) {
 		t.Error("waits for ever")
+	}
+}
+
+// Only the first offer of a version's only arrival goes without a look at the catalog: the item of one that came twice may be from before its deletion.
+func TestPendingIsUnknownOnceAndAlone(t *testing.T) {
+	item := catalog.AddItem{Instance: catalog.Instance{Version: catalog.VersionID{1}, SOPInstanceUID: "1.2"}}
+	for steps, want := range map[string]bool{"add": false, "add mark": true, "add mark take": false, "add add mark": false, "add mark add": false} {
+		var s pendingSet
+		s.init()
+		for step := range strings.FieldsSeq(steps) {
+			switch step {
+			case "add":
+				s.add(item, time.Now())
+			case "mark":
+				s.markUnknown(item.Instance.Version)
+			case "take":
+				s.takeUnknown(item.Instance.Version)
+			}
+		}
+		if got := s.takeUnknown(item.Instance.Version); got != want {
+			t.Errorf("%s: unknown is %v", steps, got)
+		}
 	}
 }
 

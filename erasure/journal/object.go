@@ -37,7 +37,9 @@ var (
 // OpenObject opens a visible object for reading. It fails with ErrNotFound, or ErrCorrupt when its
 // commit record is damaged or the key is listed by Corrupt. The caller closes it.
 func (j *Journal) OpenObject(key Key) (*Object, error) {
-	r, object, e, err := j.readRecord(key)
+	peek := direct.Borrow(peekBytes)
+	defer peek.Return() // the note is not kept
+	r, object, e, err := j.readRecord(key, peek.B)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +62,7 @@ func (j *Journal) OpenObject(key Key) (*Object, error) {
 
 // Note returns the note of a visible object. It fails as OpenObject does.
 func (j *Journal) Note(key Key) ([]byte, error) {
-	r, _, e, err := j.readRecord(key)
+	r, _, e, err := j.readRecord(key, make([]byte, peekBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -70,8 +72,8 @@ func (j *Journal) Note(key Key) ([]byte, error) {
 	return r.note, nil
 }
 
-// readRecord reads an object's commit record and leaves its segments pinned if it succeeds.
-func (j *Journal) readRecord(key Key) (record, uint64, entry, error) {
+// readRecord reads an object's commit record and leaves its segments pinned if it succeeds. The note may lie in peek, which has peekBytes.
+func (j *Journal) readRecord(key Key, peek []byte) (record, uint64, entry, error) {
 	j.mu.Lock()
 	e, ok := j.index.entries.get(key)
 	_, corrupt := j.index.corrupt[key]
@@ -90,7 +92,7 @@ func (j *Journal) readRecord(key Key) (record, uint64, entry, error) {
 	s := j.segments[uint64(e.segment)]
 	j.mu.Unlock()
 
-	r, object, err := j.readRecordAt(s, e.offset)
+	r, object, err := j.readRecordAt(s, e.offset, peek)
 	if err == nil && (r.key != key || r.size != e.size) {
 		err = ErrCorrupt
 	}
@@ -118,8 +120,8 @@ func (j *Journal) addRangePinsLocked(e entry, by int) {
 }
 
 // readRecordAt reads the commit frame at a place. Most fit in the first read.
-func (j *Journal) readRecordAt(s *segment, offset uint32) (record, uint64, error) {
-	b, err := j.read(s, make([]byte, peekBytes), offset, peekBytes)
+func (j *Journal) readRecordAt(s *segment, offset uint32, peek []byte) (record, uint64, error) {
+	b, err := j.read(s, peek, offset, peekBytes)
 	if err != nil {
 		return record{}, 0, err
 	}

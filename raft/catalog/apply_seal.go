@@ -53,7 +53,7 @@ func (s *state) putEncode(r *encodeRow) {
 func (s *state) sealBegin(c SealBegin) (Result, error) {
 	return s.beginEncode(&c, nil, func() (Result, error) {
 		for _, v := range c.Versions {
-			if r, err := s.sealable(v, c.Study); err != nil || r.Code != CodeOK {
+			if _, r, err := s.sealable(v, c.Study); err != nil || r.Code != CodeOK {
 				return r, err
 			}
 		}
@@ -95,26 +95,26 @@ func (s *state) beginEncode(c *SealBegin, replaces []place.PackID, check func() 
 	return Result{}, nil
 }
 
-// sealable tells why a version may not be sealed into a pack of the study, with CodeOK when it may.
-func (s *state) sealable(v VersionID, study string) (Result, error) {
+// sealable returns the key of a version's row, or why the version may not be sealed into a pack of the study.
+func (s *state) sealable(v VersionID, study string) ([]byte, Result, error) {
 	key, err := s.get(keyUnsealedID(v))
 	if err != nil {
-		return Result{}, err
+		return nil, Result{}, err
 	}
 	if key == nil {
 		sealed, err := s.sealed.byVersion(v)
 		if err != nil {
-			return Result{}, s.fault(err)
+			return nil, Result{}, s.fault(err)
 		}
 		if sealed != nil {
-			return refuse(CodeRaced, "a version is sealed already"), nil
+			return nil, refuse(CodeRaced, "a version is sealed already"), nil
 		}
-		return refuse(CodeUnknown, "a version is not in the catalog"), nil
+		return nil, refuse(CodeUnknown, "a version is not in the catalog"), nil
 	}
 	if !bytes.HasPrefix(key, appendKeyString(keyOf(tableUnsealed), study)) {
-		return refuse(CodeInvalid, "a version is in another study or in limbo"), nil
+		return nil, refuse(CodeInvalid, "a version is in another study or in limbo"), nil
 	}
-	return Result{}, nil
+	return key, Result{}, nil
 }
 
 func (s *state) seal(c Seal) (Result, error) {
@@ -182,18 +182,17 @@ func sealRefusal(row *encodeRow, c *Seal) Result {
 
 // takeVersions returns the versions to seal, or why one may not be sealed any more.
 func (s *state) takeVersions(row *encodeRow, entries []SealEntry) ([]sealedVersion, Result, error) {
-	for _, e := range entries {
-		if r, err := s.sealable(e.Version, row.Study); err != nil || r.Code != CodeOK {
+	keys := make([][]byte, len(entries))
+	for i, e := range entries {
+		key, r, err := s.sealable(e.Version, row.Study)
+		if err != nil || r.Code != CodeOK {
 			return nil, r, err
 		}
+		keys[i] = key
 	}
 	versions := make([]sealedVersion, 0, len(entries))
-	for _, e := range entries {
-		key, err := s.get(keyUnsealedID(e.Version))
-		if err != nil {
-			return nil, Result{}, err
-		}
-		v, err := s.get(key)
+	for i, e := range entries {
+		v, err := s.get(keys[i])
 		if err != nil {
 			return nil, Result{}, err
 		}
@@ -201,7 +200,7 @@ func (s *state) takeVersions(row *encodeRow, entries []SealEntry) ([]sealedVersi
 		if err != nil {
 			return nil, Result{}, s.fault(err)
 		}
-		if err := s.removeUnsealed(r, key); err != nil {
+		if err := s.removeUnsealed(r, keys[i]); err != nil {
 			return nil, Result{}, err
 		}
 		r.in.Attributes = keptAttributes(r.in.Attributes)

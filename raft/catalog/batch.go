@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"sync"
 
 	"github.com/klauspost/compress/s2"
 )
@@ -14,6 +15,9 @@ const (
 	batchVersion = 1
 	// batchOverhead is magic, version and checksum.
 	batchOverhead = 2 + 1 + 4
+	// batchRoomBytes and batchRoomBlobs bound a batchRoom that is kept: enough for the note of a usual instance.
+	batchRoomBytes = 16 << 10
+	batchRoomBlobs = 64
 )
 
 // Encode returns the log entry of a batch; see the package comment for its drawing. It folds the
@@ -26,8 +30,10 @@ func Encode(batch Batch) ([]byte, error) {
 	if err := checkText("Principal.Name", batch.By.Name); err != nil {
 		return nil, err
 	}
-	w := blobWriter{refs: map[string]uint64{}, names: folder{}}
-	var commands []byte
+	room := batchRooms.Get().(*batchRoom)
+	defer room.putBack()
+	w := blobWriter{refs: room.refs, blobs: room.blobs[:0], names: folder{}}
+	commands := room.commands[:0]
 	for _, c := range batch.Commands {
 		if err := c.check(); err != nil {
 			return nil, err
@@ -35,7 +41,7 @@ func Encode(batch Batch) ([]byte, error) {
 		commands = append(commands, byte(c.number()))
 		commands = c.append(commands, &w)
 	}
-	body := appendTime(nil, batch.Time)
+	body := appendTime(room.body[:0], batch.Time)
 	body = append(body, byte(batch.By.Kind))
 	body = appendString(body, batch.By.Name)
 	body = append(body, batch.By.Node[:]...)
@@ -46,7 +52,8 @@ func Encode(batch Batch) ([]byte, error) {
 	if len(body) > maxBodyBytes || len(w.refs) > maxBlobs {
 		return nil, invalid("Batch", "larger than 16 MiB")
 	}
-	packed := s2.Encode(nil, body)
+	packed := s2.Encode(room.packed[:cap(room.packed)], body)
+	room.blobs, room.commands, room.body, room.packed = w.blobs, commands, body, packed
 	entry := make([]byte, 3, batchOverhead+len(packed)) // no more: the log keeps its last entries in memory, and counts their lengths
 	entry[0], entry[1], entry[2] = batchMagic0, batchMagic1, batchVersion
 	entry = append(entry, packed...)
@@ -54,6 +61,22 @@ func Encode(batch Batch) ([]byte, error) {
 		return nil, invalid("Batch", "larger than 1 MiB compressed")
 	}
 	return appendChecksum(entry), nil
+}
+
+// batchRoom is the memory in which a log entry is put together. Every store makes one, as the note of its journal record.
+type batchRoom struct {
+	refs                          map[string]uint64
+	blobs, commands, body, packed []byte
+}
+
+var batchRooms = sync.Pool{New: func() any { return &batchRoom{refs: map[string]uint64{}} }}
+
+// putBack keeps the room for the next entry, unless a long one made it large.
+func (r *batchRoom) putBack() {
+	if cap(r.body) <= batchRoomBytes && len(r.refs) <= batchRoomBlobs {
+		clear(r.refs)
+		batchRooms.Put(r)
+	}
 }
 
 // DecodeNote reverses Encode for an entry that was kept beside the log: a command that waits in a journal for the ring. Its

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"iter"
 	"math"
+
+	"osteon/erasure/place"
 )
 
 // Find returns one version and where its bytes are, by its identity. ErrNotFound when it is not in
@@ -82,10 +84,16 @@ func (r *Reader) Erased(ctx context.Context, uids ...string) (yes bool, err erro
 	return yes, err
 }
 
-// SealedAfter returns the versions of up to max packs that were sealed after the one numbered pack,
+// Contents are the versions in a pack, without those that were deleted.
+type Contents struct {
+	Pack     place.PackID
+	Versions []VersionID
+}
+
+// SealedAfter returns the contents of up to max packs that were sealed after the one numbered pack,
 // and the number of the last of these packs; numbers begin at 1 and rise in the order of sealing. It
 // returns pack itself when there is none.
-func (r *Reader) SealedAfter(ctx context.Context, pack uint32, max int) (versions []VersionID, last uint32, err error) {
+func (r *Reader) SealedAfter(ctx context.Context, pack uint32, max int) (packs []Contents, last uint32, err error) {
 	last = pack
 	if pack == math.MaxUint32 {
 		return nil, last, nil
@@ -107,6 +115,7 @@ func (r *Reader) SealedAfter(ctx context.Context, pack uint32, max int) (version
 			if err != nil {
 				return err
 			}
+			var versions []VersionID
 			for _, first := range row.firsts {
 				t, err := v.sealed.table(last, first)
 				if err != nil {
@@ -119,10 +128,11 @@ func (r *Reader) SealedAfter(ctx context.Context, pack uint32, max int) (version
 					versions = append(versions, t.versions[i].in.Version)
 				}
 			}
+			packs = append(packs, Contents{row.ID, versions})
 		}
 		return c.err
 	})
-	return versions, last, err
+	return packs, last, err
 }
 
 // LastPack returns the number of the pack sealed last, 0 when there is none.

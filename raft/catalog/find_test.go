@@ -30,11 +30,16 @@ func TestFindAndSealedAfter(t *testing.T) {
 	var got []VersionID
 	last := uint32(0)
 	for n := uint32(1); n <= 2; n++ {
-		versions, next, err := c.SealedAfter(ctx, last, 1)
-		if err != nil || next != n {
-			t.Fatalf("got pack %d, %v, want %d", next, err, n)
+		packs, next, err := c.SealedAfter(ctx, last, 1)
+		if err != nil || next != n || len(packs) != 1 {
+			t.Fatalf("got %d packs up to number %d, %v, want number %d", len(packs), next, err, n)
 		}
-		got, last = append(got, versions...), next
+		for _, v := range packs[0].Versions {
+			if l, err := c.Find(ctx, v); err != nil || l.Pack != packs[0].Pack {
+				t.Errorf("a version of pack %s is found in %s, %v", packs[0].Pack, l.Pack, err)
+			}
+		}
+		got, last = append(got, packs[0].Versions...), next
 	}
 	for _, it := range add.Items {
 		if !slices.Contains(got, it.Version) {
@@ -59,8 +64,8 @@ func TestFindAndSealedAfter(t *testing.T) {
 			t.Errorf("each after the context ended: %v", err)
 		}
 	}
-	if versions, next, err := c.SealedAfter(ctx, last, 9); len(versions) != 0 || next != 2 || err != nil {
-		t.Errorf("after the last: %d versions, pack %d, %v", len(versions), next, err)
+	if packs, next, err := c.SealedAfter(ctx, last, 9); len(packs) != 0 || next != 2 || err != nil {
+		t.Errorf("after the last: %d packs, number %d, %v", len(packs), next, err)
 	}
 	if n, err := c.LastPack(ctx); n != 2 || err != nil {
 		t.Errorf("last pack %d, %v", n, err)

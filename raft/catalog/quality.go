@@ -185,6 +185,9 @@ func (v *view) withQualityPatient(row *patientRow) error {
 // DeletedAt returns when a version was deleted, the zero time when it was not. What arrived later is another matter.
 func (r *Reader) DeletedAt(ctx context.Context, version VersionID) (at time.Time, err error) {
 	err = r.read(ctx, func(v *view) error {
+		if n, err := v.get(keyMeta(metaDeleted)); n == nil || err != nil {
+			return err // nothing ever was
+		}
 		row, err := v.get(keyDeleted(version))
 		if row == nil || err != nil {
 			return err

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -202,12 +204,12 @@ func (s *state) finish() {
 	}
 }
 
-// write puts everything that changed into the batch.
+// write puts everything that changed into the batch, in the order of the keys: the write buffer then goes on from where the last one went.
 func (s *state) write(to *pebble.Batch) error {
 	s.finish()
-	for k, v := range s.writes {
+	for _, k := range slices.Sorted(maps.Keys(s.writes)) {
 		var err error
-		if v == nil {
+		if v := s.writes[k]; v == nil {
 			err = to.Delete([]byte(k), nil)
 		} else {
 			err = to.Set([]byte(k), v, nil)
