@@ -59,10 +59,11 @@ type DiskStatus struct {
 // disk is one directory with shards. It is safe for concurrent use.
 type disk struct {
 	id     place.DiskID
-	fs     vfs.FS // of a disk beside the first one: a boundedFS
-	shards string // directory
-	mark   string // empty: the first disk, which fails with its journal
-	marked []byte // what that file says
+	fs     vfs.FS  // of a disk beside the first one: a boundedFS
+	shards string  // directory
+	sweeps *sweeps // of the store
+	mark   string  // empty: the first disk, which fails with its journal
+	marked []byte  // what that file says
 	free   func() (free, total int64, err error)
 	failed func(place.DiskID, error)
 
@@ -325,9 +326,9 @@ func (s *Store) Empty(id place.DiskID, leaves bool) {
 	}
 }
 
-// AddDisk begins to use a disk. What a crash left unfinished on it is removed; shards that are there already are found from now on.
+// AddDisk begins to use a disk. What a crash left unfinished on it is removed by and by; shards that are there already are found from now on.
 func (s *Store) AddDisk(a Disk) error {
-	d := &disk{id: a.ID, shards: s.cfg.FS.PathJoin(a.Dir, "shards"), mark: a.Mark, failed: s.cfg.DiskFailed}
+	d := &disk{id: a.ID, shards: s.cfg.FS.PathJoin(a.Dir, "shards"), mark: a.Mark, failed: s.cfg.DiskFailed, sweeps: s.sweeps}
 	d.fs = boundedFS{s.cfg.FS, d}
 	d.free = func() (int64, int64, error) { return diskUsage(d.fs, a.Dir) }
 	var err error
@@ -384,14 +385,6 @@ func (s *Store) Keeps(id place.DiskID) bool {
 	return err == nil
 }
 
-func (s *Store) sweep(d *disk) {
-	if swept, err := shard.Sweep(d.fs, d.shards); err != nil {
-		s.cfg.Log.Warn("unfinished shards not removed", "disk", d.id, "err", err)
-	} else if swept > 0 {
-		s.cfg.Log.Info("unfinished shards removed", "disk", d.id, "files", swept)
-	}
-}
-
 func diskUsage(on vfs.FS, dir string) (free, total int64, err error) {
 	u, err := on.GetDiskUsage(dir)
 	return int64(u.AvailBytes), int64(u.TotalBytes), err
@@ -444,7 +437,8 @@ type diskSink struct {
 }
 
 // begin begins a shard on the disk.
-func (d *disk) begin(open func() (ShardSink, error)) (ShardSink, error) {
+func (d *disk) begin(h shard.Header, open func() (ShardSink, error)) (ShardSink, error) {
+	d.sweeps.spare(shard.Name{Encode: h.Encode, Index: h.Index})
 	sink, err := ask(d, diskDataMax, open)
 	if err = d.wrote(err); err != nil {
 		return nil, err
@@ -454,7 +448,7 @@ func (d *disk) begin(open func() (ShardSink, error)) (ShardSink, error) {
 
 // replace begins a shard that is written anew in its place; the caller aborts it, also after its commit.
 func (d *disk) replace(h shard.Header, root shard.Root) (ShardSink, error) {
-	return d.begin(func() (ShardSink, error) {
+	return d.begin(h, func() (ShardSink, error) {
 		w, err := shard.Replace(d.fs, d.shards, h, root)
 		return writerSink{w}, err
 	})

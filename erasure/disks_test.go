@@ -112,6 +112,51 @@ func (f stuckFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
+// A disk is used while its directories are still being listed. What a crash left is removed, but not a shard that was begun meanwhile, under such a name too.
+func TestSweepRunsBesideWriters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openStores(t, "a", testAck).nodes[0]
+		home, id := s.cfg.FS, place.DiskID{9}
+		header := func(i byte) shard.Header {
+			return EncodeSpec{Ring: s.cfg.Ring, Pack: place.PackID{i}, Encode: place.EncodeID{i}, Geometry: place.Geometry{K: 1}}.Header(0)
+		}
+		for i := range byte(2) {
+			if _, err := shard.Create(home, "more/shards", header(1+i)); err != nil { // left behind as by a crash
+				t.Fatal(err)
+			}
+		}
+		mark, err := home.Create("more/mark", "")
+		if err != nil || mark.Close() != nil {
+			t.Fatal(err)
+		}
+		slow := &stuckFS{FS: home, answer: make(chan struct{})}
+		slow.stuck.Store("list")
+		s.cfg.FS = slow
+		if err := s.AddDisk(Disk{ID: id, Dir: "more", Mark: "more/mark"}); err != nil {
+			t.Fatal(err)
+		}
+		var sinks []ShardSink
+		for i := range byte(2) {
+			sink, err := s.newLocalSink(id, header(2+i), 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			sinks = append(sinks, sink)
+		}
+		close(slow.answer)
+		synctest.Wait()
+		for _, sink := range sinks {
+			err := sink.WriteCell(t.Context(), make([]byte, 64))
+			if _, cerr := sink.Commit(t.Context(), 64); err != nil || cerr != nil {
+				t.Errorf("a shard begun during the sweep: %v, %v", err, cerr)
+			}
+		}
+		for name, err := range shard.Unfinished(t.Context(), home, "more/shards") {
+			t.Errorf("left behind: %v, %v", name, err)
+		}
+	})
+}
+
 // Nobody waits for ever for a disk that stops to answer in the middle of a shard, or when it is asked for names.
 func TestReadsOfStuckDisksEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -79,7 +79,7 @@ func (s *Store) newLocalSink(id place.DiskID, h shard.Header, generation uint64)
 			return nil, err
 		}
 	}
-	if sink, err = d.begin(func() (ShardSink, error) { return LocalSink(d.fs, d.shards, h) }); err != nil {
+	if sink, err = d.begin(h, func() (ShardSink, error) { return LocalSink(d.fs, d.shards, h) }); err != nil {
 		return nil, err
 	}
 	return &madeSink{ShardSink: sink, store: s, at: at}, nil

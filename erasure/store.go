@@ -114,6 +114,7 @@ type Store struct {
 	cfg     Config
 	journal *journal.Journal
 	streams streamPool
+	sweeps  *sweeps
 	codec   Codec
 	paces   paces
 	shared  sharedPacks
@@ -181,13 +182,14 @@ func Open(cfg Config) (*Store, error) {
 		suspects: map[place.NodeID]time.Time{},
 		slow:     map[place.NodeID]lateness{},
 		making:   map[shardAddress]bool{},
+		sweeps:   newSweeps(),
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background()) // a store is opened before Serve's context is
 	if s.cfg.Free == nil {
 		s.cfg.Free = func() (int64, int64, error) { return diskUsage(cfg.FS, cfg.Dir) }
 	}
 	first := &disk{
-		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed,
+		id: cfg.Disk, fs: cfg.FS, shards: s.shardDir(), failed: cfg.DiskFailed, sweeps: s.sweeps,
 		free: func() (int64, int64, error) { return s.cfg.Free() },
 	}
 	s.disks.Store(&[]*disk{first})

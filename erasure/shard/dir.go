@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"cmp"
+	"context"
 	"encoding/hex"
 	"fmt"
 	"iter"
@@ -189,22 +191,29 @@ func isFan(name string) bool {
 	return len(name) == 2 && err == nil
 }
 
-// Sweep removes the files that a crash left unfinished and returns how many. Call it before the
-// first Create.
-func Sweep(fs vfs.FS, dir string) (removed int, err error) {
-	walk(fs, dir, func(leaf, name string, walkErr error) bool {
-		err = walkErr
-		if err == nil && strings.HasSuffix(name, suffix+tempSuffix) {
-			if err = fs.Remove(fs.PathJoin(leaf, name)); err == nil {
-				removed++
+// Unfinished yields the shards under dir that have a file which was begun and neither committed nor aborted: one that is being written, or that a
+// crash left. It lists every directory, up to 65,536. An error, that of ctx too, ends it.
+func Unfinished(ctx context.Context, fs vfs.FS, dir string) iter.Seq2[Name, error] {
+	return func(yield func(Name, error) bool) {
+		walk(fs, dir, func(_, file string, err error) bool {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				yield(Name{}, fmt.Errorf("list unfinished shards: %w", err))
+				return false
 			}
-		}
-		return err == nil
-	})
-	if err != nil {
-		return removed, fmt.Errorf("sweep shards: %w", err)
+			base, temp := strings.CutSuffix(file, tempSuffix)
+			name, ok := NameOf(base)
+			return !temp || !ok || yield(name, nil)
+		})
 	}
-	return removed, nil
+}
+
+// RemoveUnfinished removes the unfinished file of a shard, which nobody may be writing. None is no error.
+func RemoveUnfinished(fs vfs.FS, dir string, name Name) error {
+	at := locate(fs, dir, name.Encode, name.Index)
+	if err := fs.Remove(at.temp()); err != nil && !absent(err) {
+		return fmt.Errorf("remove unfinished shard %v: %w", at, err)
+	}
+	return nil
 }
 
 // Remove deletes a shard file and fsyncs its directory. [ErrNotFound] when there is none, which is durable then too:

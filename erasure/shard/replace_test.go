@@ -52,8 +52,8 @@ func TestReplace(t *testing.T) {
 	if !bytes.Equal(readFile(t, fs, path), whole) {
 		t.Error("the new file differs from the first")
 	}
-	if n, err := Sweep(fs, "d"); n != 0 || err != nil {
-		t.Errorf("left behind: %d, %v", n, err)
+	for name, err := range Unfinished(t.Context(), fs, "d") {
+		t.Errorf("left behind: %v, %v", name, err)
 	}
 }
 

@@ -255,7 +255,7 @@ func TestWriterRefusals(t *testing.T) {
 	}
 }
 
-func TestListQuarantineRemoveSweep(t *testing.T) {
+func TestListQuarantineRemoveUnfinished(t *testing.T) {
 	fs, h := vfs.Default, header()
 	dir := t.TempDir()
 	var entries []string
@@ -293,8 +293,17 @@ func TestListQuarantineRemoveSweep(t *testing.T) {
 	if got := strings.Join(entries, "; "); got != "0 0 true false; 3 3 false true; 4 4 true false" {
 		t.Errorf("list: %s", got)
 	}
-	if n, err := Sweep(fs, dir); n != 1 || err != nil {
-		t.Errorf("sweep: %d %v", n, err)
+	unfinished := 0
+	for name, err := range Unfinished(t.Context(), fs, dir) {
+		if unfinished++; err != nil || name != (Name{h.Encode, 0}) || RemoveUnfinished(fs, dir, name) != nil || RemoveUnfinished(fs, dir, name) != nil {
+			t.Errorf("unfinished: %v, %v; or it is not discarded", name, err)
+		}
+	}
+	for range Unfinished(t.Context(), fs, dir) {
+		unfinished++
+	}
+	if unfinished != 1 {
+		t.Errorf("%d unfinished files before and after they were discarded, want 1 in all", unfinished)
 	}
 	kept, _ := filepath.Glob(filepath.Join(dir, "quarantine", "*"))
 	if len(kept) != 1 {
