@@ -78,6 +78,7 @@ type Node struct {
 	*core
 	archive       *dicomsvc.Archive
 	registry      *registry
+	safety        safety
 	users         *users
 	dimseCert     *keyPair // nil: none is configured
 	httpCert      *keyPair // likewise
@@ -133,6 +134,8 @@ func open(cfg Config, env Env) (*Node, error) {
 		return nil, c.mend(err)
 	}
 	n := &Node{core: c, registry: newRegistry(c), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
+	n.safety.node = n
+	n.safety.few.Store(safetyFew)
 	if err := n.openKeys(); err != nil {
 		return nil, errors.Join(err, c.closeInTime())
 	}
@@ -237,7 +240,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	standing := make(chan error, 1)
 	n.spawn(func() { standing <- n.standingLoop(run) })
 	for _, loop := range []func(context.Context){n.membersLoop, n.topologyLoop, n.catchUpLoop, n.announceLoop, n.renewLoop, n.returnLoop, n.lagLoop, n.drainLoop,
-		n.drillLoop, n.replicasLoop, n.escrowLoop, n.disksLoop, n.clockLoop, n.keysLoop} {
+		n.drillLoop, n.replicasLoop, n.escrowLoop, n.disksLoop, n.clockLoop, n.keysLoop, n.safetyLoop} {
 		n.spawn(func() { loop(run) })
 	}
 	front, stopFront := context.WithCancel(run)

@@ -36,6 +36,9 @@ type Status struct {
 	Waiting  int           `json:"waiting"`
 	Survive  place.Survive `json:"survive"`
 	Survives Survival      `json:"survives"`
+	// Counted is set in a large archive, which is not gone through for each status: Survives.Data is as of then, with the nodes as they are now. For a while after
+	// a start, and after nodes came or went, that is SurviveUnknown.
+	Counted time.Time `json:"counted,omitzero"`
 	// Repair is what waits to be made again elsewhere, as of the last look at all packs.
 	Repair dicomsvc.RepairStatus `json:"repair"`
 	// Hot are copies in the journal of what is sealed.
@@ -55,6 +58,9 @@ type Status struct {
 	// FailedDisks are where disks of this node were mounted that failed.
 	FailedDisks []string `json:"failed_disks,omitempty"`
 }
+
+// SurviveUnknown stands in a Status for what the data survive while that is being found out.
+const SurviveUnknown place.Survive = "unknown"
 
 // Endpoints are where a node listens.
 type Endpoints struct {
@@ -141,12 +147,19 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		return cmp.Or(cmp.Compare(a.Site, b.Site), cmp.Compare(a.Name, b.Name))
 	})
 	s.Survive = n.wanted(nodes)
-	data, err := n.dataSurvives(ctx)
+	stored, err := n.safety.census(ctx, 0)
 	if err != nil {
 		return s, err
 	}
 	s.Survives = n.ringSurvival(nodes, voters)
-	s.Survives.Data = data
+	s.Survives.Data = cmp.Or(stored.data, s.Survives.Data)
+	switch {
+	case !stored.large:
+	case stored.fits(nodes):
+		s.Counted = stored.at
+	default:
+		s.Survives.Data = SurviveUnknown
+	}
 	if len(dataNodes(nodes)) == 1 {
 		s.Note = "one data node: every instance is kept once and is lost with this node's disk"
 	}
@@ -170,21 +183,6 @@ func (n *Node) freeOf(id place.NodeID) int64 {
 		}
 	}
 	return 0
-}
-
-// dataSurvives is the weakest of what is stored: every pack by its shards, unsealed versions by their holders.
-func (n *Node) dataSurvives(ctx context.Context) (place.Survive, error) {
-	weakest := place.Survive("")
-	err := n.survey(ctx, n.topo.live, place.Lost(n.topo.placed()), func(s *stored) error {
-		if weakest == "" || !s.survives.Meets(weakest) {
-			weakest = s.survives
-		}
-		return nil
-	})
-	if weakest == "" {
-		weakest = n.newPacksSurvive(n.topo.placed())
-	}
-	return weakest, err
 }
 
 // copiesSurvive is what whole copies at the given nodes survive.

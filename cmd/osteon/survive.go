@@ -93,6 +93,8 @@ func survivalText(s place.Survive, ended string) string {
 		return ended
 	case place.SurviveNone:
 		return "survives no further loss"
+	case node.SurviveUnknown:
+		return "not known yet: all packs are being gone through; osteon survive waits for that"
 	}
 	return "survives " + s.Phrase()
 }
