@@ -178,9 +178,13 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 // returns an error when the AE cannot be reached.
 func (a *Archive) deliverAll(ctx context.Context, list []Delivery) error {
 	slices.SortStableFunc(list, func(x, y Delivery) int { return cmp.Compare(x.Tries, y.Tries) })
+	latest := map[string]uint64{}
+	for _, d := range list {
+		latest[d.Study] = max(latest[d.Study], d.Number)
+	}
 	for i := range list {
 		d := &list[i]
-		if slices.ContainsFunc(list, func(later Delivery) bool { return later.Study == d.Study && later.Number > d.Number }) { // it is sent with what came later
+		if d.Number < latest[d.Study] { // it is sent with what came later
 			_ = a.endDelivery(ctx, d) // or else sent twice
 			continue
 		}

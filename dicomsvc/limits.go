@@ -200,6 +200,9 @@ const (
 	repairTick  = 2 * time.Second
 	surveyShare = 20
 	repairIdle  = 10 * time.Minute
+	// idleShare: a look through the whole archive that finds nothing takes one part in that many of the time, unless it would be more than idlePauseMax to the next.
+	idleShare    = 100
+	idlePauseMax = 24 * time.Hour
 	// repairSettle is how long a node must be away before anything of it is made again: a process that is started anew costs nothing.
 	repairSettle = 15 * time.Second
 	// repairStall is how long moves wait while not one lost shard is made again: longer than a large one takes at the usual rate. Those that are left then
@@ -229,6 +232,8 @@ const (
 	copyLook  = time.Minute
 	copyAgain = time.Hour
 	copySeen  = 30 * 24 * time.Hour
+	// copyListMax bounds the shards that one round copies, and those that it looks for again: a megabyte each.
+	copyListMax = 1 << 15
 	// copySweeps is how often the copy is gone through while it keeps what the ring no longer has: locks are renewed that often too.
 	copySweeps = 8
 	// copyKeysEvery is how often the key table goes there too, and copyCloseMax how long the end of the node waits for a place that does not answer.

@@ -48,7 +48,7 @@ type CopyStatus struct {
 	// Copied and CopiedBytes count since the node started.
 	Copied      int64 `json:"copied"`
 	CopiedBytes int64 `json:"copied_bytes"`
-	// Looked is when all packs were last gone through. Swept is when this node, then the leader, last went through the copy, which had Removed so
+	// Looked is when new packs were last gone through; all of them are once an hour. Swept is when this node, then the leader, last went through the copy, which had Removed so
 	// far of what the ring had given up.
 	Looked  time.Time `json:"looked,omitzero"`
 	Swept   time.Time `json:"swept,omitzero"`
@@ -70,7 +70,8 @@ type copies struct {
 	marked  string // what its marker says
 	id      uint64 // of the place, for the records of what is there
 	pace    scrubPace
-	last    uint32 // number of the last pack when all were gone through
+	last    uint32    // number of the last pack up to which nothing is left to copy; 0: all are to be gone through
+	wholeAt time.Time // when all were
 	keysAt  time.Time
 	sweepAt time.Time
 	unswept error                        // why the last sweep failed
@@ -142,20 +143,26 @@ func (c *copies) work(ctx context.Context) error {
 	if err := c.begin(ctx); err != nil {
 		return err
 	}
-	now, status := c.archive.cfg.Now(), c.status
+	now := c.archive.cfg.Now()
 	last, err := c.archive.catalog.LastPack(ctx)
 	if err != nil {
 		return err
 	}
 	err = errors.Join(c.erase(ctx), c.sweepDue(ctx), c.putKeys(ctx))
-	if last != c.last || status.Waiting > 0 || now.Sub(status.Looked) >= copyAgain {
-		failed := c.copyAll(ctx)
-		if c.last = last; failed != nil && !plant.Is(plant.FailedCopyDone) {
-			c.last = 0 // all are gone through again in the next round
-		}
-		err = errors.Join(err, failed)
+	if now.Sub(c.wholeAt).Abs() >= copyAgain {
+		c.last = 0
 	}
-	return err
+	if last == c.last && last > 0 {
+		return err
+	}
+	due, failed := c.list(ctx, last)
+	if failed == nil {
+		failed = c.copyAll(ctx, due)
+	}
+	if c.last = last; (failed != nil || c.status.Waiting > 0) && !plant.Is(plant.FailedCopyDone) {
+		c.last = 0
+	}
+	return errors.Join(err, failed)
 }
 
 // looksAfter reports whether this node is the one that does what one node does for all: the first that is up and keeps data.
@@ -214,6 +221,9 @@ func (c *copies) begin(ctx context.Context) error {
 	case len(want) > 0 && have != string(want):
 		return fmt.Errorf("this ring's copy is not in %s: is the volume mounted? Where it is lost for good, osteon copy --anew begins it again", to)
 	case len(want) > 0:
+		if have != c.marked { // another copy, which has nothing yet
+			c.last = 0
+		}
 		sum := sha256.Sum256(want)
 		c.marked, c.id = have, binary.LittleEndian.Uint64(sum[:])
 		return nil
@@ -262,40 +272,52 @@ type copyDue struct {
 	waits int64 // its bytes; 0: it has been in the copy
 }
 
-// copyAll first counts what waits, then copies it. One shard that cannot be copied does not hold up the others.
-func (c *copies) copyAll(ctx context.Context) error {
+// list counts what waits of the packs behind c.last and up to last. It returns the first copyListMax of that, and behind it as many of what is to be looked for again.
+func (c *copies) list(ctx context.Context, last uint32) ([]copyDue, error) {
 	a := c.archive
 	now := CopyStatus{Looked: a.cfg.Now()}
-	var all []copyDue
-	for p, err := range a.catalog.AllPacks(ctx) {
+	if c.last == 0 {
+		c.wholeAt = now.Looked
+	} else {
+		now.Shards = c.status.Shards
+	}
+	var waiting, again []copyDue
+	for p, err := range a.catalog.PacksBetween(ctx, c.last, last) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for i, slot := range p.Placement[:p.Geometry.K] {
 			if slot.Node != a.cfg.Self {
 				continue
 			}
 			now.Shards++
-			seen, err := c.seen(p, i)
-			if err != nil {
-				return err
-			}
 			due := copyDue{shardOf: shardOf{p.ID, i}}
-			if seen.IsZero() {
+			switch seen, err := c.seen(p, i); {
+			case err != nil:
+				return nil, err
+			case seen.IsZero():
 				due.waits = p.StreamBytes / int64(p.Geometry.K)
 				now.Waiting, now.WaitingBytes = now.Waiting+1, now.WaitingBytes+due.waits
 				if now.Oldest.IsZero() { // they come in the order of sealing
 					now.Oldest = p.SealedAt
 				}
-			}
-			if now.Looked.Sub(seen) >= copySeen {
-				all = append(all, due)
+				if len(waiting) < copyListMax {
+					waiting = append(waiting, due)
+				}
+			case now.Looked.Sub(seen) >= copySeen && len(again) < copyListMax:
+				again = append(again, due)
 			}
 		}
 	}
 	c.note(func(s *CopyStatus) {
 		s.Shards, s.Waiting, s.WaitingBytes, s.Oldest, s.Looked = now.Shards, now.Waiting, now.WaitingBytes, now.Oldest, now.Looked
 	})
+	return append(waiting, again...), nil
+}
+
+// copyAll copies shards. One that cannot be copied does not hold up the others.
+func (c *copies) copyAll(ctx context.Context, all []copyDue) error {
+	a := c.archive
 	var failed error
 	for _, due := range all {
 		if err := c.sweepDue(ctx); err != nil {

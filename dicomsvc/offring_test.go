@@ -266,6 +266,32 @@ func TestFailedCopyIsNotDone(t *testing.T) {
 	}
 }
 
+// Between the hourly looks at all packs only new ones are gone through, but for a copy that is begun anew.
+func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
+	fs := vfs.NewMem()
+	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
+	round := func(what string, shards int, copied int64) {
+		t.Helper()
+		err := c.nodes[0].archive.CopyNow(t.Context())
+		if s, _ := c.nodes[0].archive.Copied(); err != nil || s.Shards != shards || int64(s.Copied) != copied || s.Waiting != 0 {
+			t.Fatalf("%s: %+v, %v; want %d shards, %d copied", what, s, err, shards, copied)
+		}
+	}
+	c.seal("1.2.1")
+	round("first", 1, 1)
+	c.seal("1.2.2")
+	c.seal("1.2.3")
+	round("two more", 3, 3)
+	round("nothing new", 3, 3)
+	c.ahead.Add(int64(2 * time.Hour))
+	round("all again", 3, 3)
+	if err := errors.Join(fs.RemoveAll("share/shards"), fs.Remove("share/ring"), c.nodes[0].archive.CopyAnew(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	c.seal("1.2.4")
+	round("anew", 4, 7)
+}
+
 // rottenFS reads one byte of each shard otherwise than it was written, while it is bad.
 type rottenFS struct {
 	vfs.FS

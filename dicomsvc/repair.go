@@ -144,6 +144,7 @@ func (a *Archive) repairLoop(ctx context.Context) {
 	tick := time.NewTicker(repairTick)
 	defer tick.Stop()
 	var due time.Time
+	var pause time.Duration // before due
 	recalled, began := false, a.cfg.Now()
 	if err := r.recallAway(); err != nil {
 		a.cfg.Log.Warn("not known which nodes were away for long, they are waited for again", "err", err)
@@ -172,7 +173,7 @@ func (a *Archive) repairLoop(ctx context.Context) {
 				a.cfg.Log.Warn("not written down which nodes are away for long", "err", err)
 			}
 		}
-		if now.Before(due) && due.Sub(now) <= repairIdle {
+		if now.Before(due) && due.Sub(now) <= pause {
 			continue
 		}
 		jobs, more, err := r.survey(ctx)
@@ -182,21 +183,18 @@ func (a *Archive) repairLoop(ctx context.Context) {
 			}
 			continue
 		}
-		took := a.cfg.Now().Sub(now)
+		took, goOn := a.cfg.Now().Sub(now), false
 		switch {
 		case len(jobs) == 0 && r.await.lost == 0:
 		case r.mayWork(ctx):
-			r.work(ctx, jobs)
+			goOn = r.work(ctx, jobs, min(surveyShare*took, repairIdle))
 		default:
 			r.await.since = a.cfg.Now() // nobody can make any
 		}
 		if err := r.forgetRemoved(ctx); err != nil && ctx.Err() == nil {
 			a.cfg.Log.Warn("shards of removed nodes not struck off yet", "err", err)
 		}
-		pause := time.Duration(repairIdle)
-		if more {
-			pause = min(max(repairTick, surveyShare*took), repairIdle)
-		}
+		pause = surveyPause(took, more, goOn)
 		due = a.cfg.Now().Add(pause)
 		for _, since := range r.away { // what a node has may be found lost when its grace is over
 			if over := since.Add(a.cfg.Repair.Grace); over.After(now) && over.Before(due) {
@@ -204,6 +202,23 @@ func (a *Archive) repairLoop(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// surveyPause returns the time until the next survey, after one that took so long. more: something waits or rests anywhere; goOn: this node could make shards
+// if it knew which.
+func surveyPause(took time.Duration, more, goOn bool) time.Duration {
+	switch {
+	case goOn:
+		return repairTick
+	case more:
+		return min(max(repairTick, surveyShare*took), repairIdle)
+	}
+	return idlePause(took, repairIdle)
+}
+
+// idlePause returns how long to wait after a look through the whole archive that took so long and found nothing to do.
+func idlePause(took, least time.Duration) time.Duration {
+	return max(least, min(idleShare*took, idlePauseMax))
 }
 
 // mayWork reports whether shards may be moved now: a part of the ring that cannot decide anything would make them in vain.

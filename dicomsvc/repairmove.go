@@ -83,14 +83,19 @@ func (w *awaited) count(lost map[place.NodeID]int, now time.Time) (shards int, a
 }
 
 // work makes shards, a few at a time, until the next survey is due: what has become more urgent comes first then.
-func (r *repairs) work(ctx context.Context, jobs []repairJob) {
-	began, before := r.archive.cfg.Now(), r.madeBytes.Load()
-	until := began.Add(repairRound)
+// While the nodes stay as they are the round may last as long as longest: where the next survey is long, so that most of the time goes into shards. It reports whether
+// shards were made and others wait for their turn.
+func (r *repairs) work(ctx context.Context, jobs []repairJob, longest time.Duration) (goOn bool) {
+	began, before, nodes := r.archive.cfg.Now(), r.madeBytes.Load(), r.archive.cfg.Topology()
+	over := func() bool {
+		passed := r.archive.cfg.Now().Sub(began)
+		return passed >= repairRound && (passed >= longest || !sameNodes(nodes, r.archive.cfg.Topology()))
+	}
 	var next atomic.Int64
 	var working sync.WaitGroup
 	for range min(repairsAtOnce, len(jobs)) {
 		working.Go(func() { // ends with the jobs, the round or ctx
-			for ctx.Err() == nil && r.archive.cfg.Now().Before(until) {
+			for ctx.Err() == nil && !over() {
 				i := int(next.Add(1)) - 1
 				if i >= len(jobs) {
 					return
@@ -100,9 +105,11 @@ func (r *repairs) work(ctx context.Context, jobs []repairJob) {
 		})
 	}
 	working.Wait()
-	if r.madeBytes.Load() > before {
-		r.busy.Add(int64(max(0, r.archive.cfg.Now().Sub(began))))
+	if r.madeBytes.Load() == before {
+		return false
 	}
+	r.busy.Add(int64(max(0, r.archive.cfg.Now().Sub(began))))
+	return int(next.Load()) < len(jobs) || len(jobs) >= repairJobsMax
 }
 
 // run makes one shard, if that is still this node's to do.

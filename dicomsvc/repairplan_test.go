@@ -81,6 +81,27 @@ func TestRepairLooksAtOnceWhenMoreIsAsked(t *testing.T) {
 	}
 }
 
+// However long it takes to go through all packs, a node that has shards to make does not rest, and one that has none spends little time on finding that out.
+func TestSurveyPause(t *testing.T) {
+	for _, tt := range []struct {
+		took       time.Duration
+		more, goOn bool
+		want       time.Duration
+	}{
+		{time.Millisecond, false, false, repairIdle},
+		{time.Millisecond, true, false, repairTick},
+		{time.Minute, false, false, 100 * time.Minute},
+		{time.Hour, false, false, idlePauseMax},
+		{5 * time.Second, true, false, 100 * time.Second},
+		{time.Minute, true, false, repairIdle},
+		{time.Minute, true, true, repairTick},
+	} {
+		if got := surveyPause(tt.took, tt.more, tt.goOn); got != tt.want {
+			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}
+
 // Nothing that only moves does so while lost shards can be made again, at whatever node. Those that nobody makes are not waited for without end.
 func TestMovesAwaitLostShards(t *testing.T) {
 	a, b := place.NodeID{1}, place.NodeID{2}

@@ -158,8 +158,9 @@ func (a *Archive) itself() Principal { return Principal{Kind: PrincipalSystem, N
 
 // retentionLoop enforces the retention rules at the ring's leader.
 func (a *Archive) retentionLoop(ctx context.Context) {
+	rest := 0 // ticks
 	for range ticks(ctx, retentionTick) {
-		if a.cfg.Leads == nil || !a.cfg.Leads() {
+		if rest = max(0, rest-1); rest > 0 || a.cfg.Leads == nil || !a.cfg.Leads() {
 			continue
 		}
 		if len(a.retentionRules()) == 0 { // what earlier ones hid is restored
@@ -167,7 +168,11 @@ func (a *Archive) retentionLoop(ctx context.Context) {
 				continue
 			}
 		}
+		began := a.cfg.Now()
 		hidden, deleted, err := a.Expire(ctx)
+		if err == nil && max(hidden, deleted) < retentionAtOnce { // every old study was judged, and the rules go by days
+			rest = int(idlePause(a.cfg.Now().Sub(began), retentionTick) / retentionTick)
+		}
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Warn("retention rules not enforced, will be tried again", "err", err)
 		}

@@ -46,6 +46,11 @@ func TestFindAndSealedAfter(t *testing.T) {
 			t.Error("a sealed version is missing")
 		}
 	}
+	for _, tt := range [][3]uint32{{0, 0, 0}, {0, 1, 1}, {0, 9, 2}, {1, 2, 1}, {2, 2, 0}, {2, 1, 0}} {
+		if packs, err := collect(c.PacksBetween(ctx, tt[0], tt[1])); err != nil || len(packs) != int(tt[2]) {
+			t.Errorf("above %d and up to %d: %d packs, %v; want %d", tt[0], tt[1], len(packs), err, tt[2])
+		}
+	}
 	unknown := VersionID{9}
 	found := 0
 	for l, err := range c.FindEach(ctx, append([]VersionID{unknown}, got...)) {

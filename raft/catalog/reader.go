@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -266,7 +267,12 @@ func (r *Reader) Packs(ctx context.Context, studyInstanceUID string) (packs []Pa
 
 // AllPacks yields every pack in the order of sealing.
 func (r *Reader) AllPacks(ctx context.Context) iter.Seq2[*Pack, error] {
-	return eachRow(ctx, r, tablePack, func(_, value []byte) (*Pack, error) {
+	return r.PacksBetween(ctx, 0, math.MaxUint32)
+}
+
+// PacksBetween yields the packs that are numbered above from and up to to, in the order of sealing; see LastPack.
+func (r *Reader) PacksBetween(ctx context.Context, from, to uint32) iter.Seq2[*Pack, error] {
+	return eachRowIn(ctx, r, after(keyPack(from)), after(keyPack(max(from, to))), func(_, value []byte) (*Pack, error) {
 		row, err := decodePackRow(value)
 		if err != nil {
 			return nil, err
@@ -303,9 +309,14 @@ func (r *Reader) PacksAfter(ctx context.Context, last place.PackID, most int) (p
 
 // eachRow yields the decoded rows of a table in the order of their keys.
 func eachRow[T any](ctx context.Context, r *Reader, t table, decode func(key, value []byte) (T, error)) iter.Seq2[T, error] {
+	return eachRowIn(ctx, r, keyOf(t), after(keyOf(t)), decode)
+}
+
+// eachRowIn is eachRow for the keys from lower on and below upper.
+func eachRowIn[T any](ctx context.Context, r *Reader, lower, upper []byte, decode func(key, value []byte) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		err := r.read(ctx, func(v *view) error {
-			c, err := v.scanPrefix(keyOf(t))
+			c, err := v.scan(lower, upper, false)
 			if err != nil {
 				return err
 			}
