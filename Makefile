@@ -5,6 +5,7 @@ SAMPLES := testdata/samples
 # The product is one static binary without cgo; only the race detector needs cgo.
 export CGO_ENABLED := 0
 
+SOURCES := ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE := ./dicomsvc ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
 
 .PHONY: help
@@ -94,7 +95,19 @@ test-short: ## the quick part of the unit tests
 	$(GO) test -short -timeout 5m $$($(GO) list ./... | grep -v '/cmd/osteon$$')
 
 .PHONY: test
-test: deps check unit race-and-fuzz sim-short e2e ## everything that CI runs
+test: deps-and-compile check unit-and-compile race-and-fuzz sim-short e2e ## everything that CI runs
+
+# On a fresh machine compiling takes minutes; it is done beside what mostly waits. By name, not ./..., which would walk through what deps is unpacking.
+.PHONY: deps-and-compile unit-and-compile compile compile-race
+deps-and-compile:
+	@$(MAKE) --no-print-directory -j2 deps compile
+unit-and-compile:
+	@$(MAKE) --no-print-directory -j2 unit compile-race
+compile:
+	$(GO) vet $(SOURCES)
+	$(GO) tool staticcheck $(SOURCES)
+compile-race:
+	CGO_ENABLED=1 nice -n 19 $(GO) build -race -p 1 $(RACE) ./node/nodetest
 
 .PHONY: race-and-fuzz
 race-and-fuzz: ## race and fuzz-short side by side: the one waits, the other computes at low priority
