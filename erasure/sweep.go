@@ -60,7 +60,7 @@ func (s *Store) removeUnfinished(d *disk) (swept int, err error) {
 	for name, err := range shard.Unfinished(s.ctx, d.fs, d.shards) {
 		s.sweeps.alone(func() {
 			if err == nil && !s.sweeps.begun[name] {
-				err = shard.RemoveUnfinished(d.fs, d.shards, name)
+				err = d.change(func() error { return shard.RemoveUnfinished(d.fs, d.shards, name) }) // gives up on a disk that hangs
 				swept++
 			}
 		})

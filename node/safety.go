@@ -54,8 +54,12 @@ var errMany = errors.New("too much is stored to be counted now")
 func (s *safety) count(ctx context.Context, most int64) (*census, error) {
 	n := s.node
 	c := &census{at: n.env.Now(), nodes: n.topo.placed(), bytes: map[place.Survive]int64{}}
+	live := map[place.NodeID]bool{} // as they were throughout, whoever comes and goes during a long count
+	for _, m := range c.nodes {
+		live[m.ID] = m.Live
+	}
 	var seen int64
-	err := n.survey(ctx, n.topo.live, place.Lost(c.nodes), func(one *stored) error {
+	err := n.survey(ctx, func(id place.NodeID) bool { return live[id] }, place.Lost(c.nodes), func(one *stored) error {
 		if seen++; seen > most {
 			return errMany
 		}

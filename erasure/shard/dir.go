@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -195,8 +194,8 @@ func isFan(name string) bool {
 // crash left. It lists every directory, up to 65,536. An error, that of ctx too, ends it.
 func Unfinished(ctx context.Context, fs vfs.FS, dir string) iter.Seq2[Name, error] {
 	return func(yield func(Name, error) bool) {
-		walk(fs, dir, func(_, file string, err error) bool {
-			if err = cmp.Or(err, ctx.Err()); err != nil {
+		walk(listsUntil{fs, ctx}, dir, func(_, file string, err error) bool {
+			if err != nil {
 				yield(Name{}, fmt.Errorf("list unfinished shards: %w", err))
 				return false
 			}
@@ -205,6 +204,19 @@ func Unfinished(ctx context.Context, fs vfs.FS, dir string) iter.Seq2[Name, erro
 			return !temp || !ok || yield(name, nil)
 		})
 	}
+}
+
+// listsUntil is a file system that lists no directory once a context has ended.
+type listsUntil struct {
+	vfs.FS
+	ctx context.Context
+}
+
+func (l listsUntil) List(dir string) ([]string, error) {
+	if err := l.ctx.Err(); err != nil {
+		return nil, err
+	}
+	return l.FS.List(dir)
 }
 
 // RemoveUnfinished removes the unfinished file of a shard, which nobody may be writing. None is no error.
