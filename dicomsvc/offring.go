@@ -72,6 +72,7 @@ type copies struct {
 	pace    scrubPace
 	last    uint32    // number of the last pack up to which nothing is left to copy; 0: all are to be gone through
 	wholeAt time.Time // when all were
+	made    int64     // what repair had brought here by then, which may not be in the copy
 	keysAt  time.Time
 	sweepAt time.Time
 	unswept error                        // why the last sweep failed
@@ -149,8 +150,8 @@ func (c *copies) work(ctx context.Context) error {
 		return err
 	}
 	err = errors.Join(c.erase(ctx), c.sweepDue(ctx), c.putKeys(ctx))
-	if now.Sub(c.wholeAt).Abs() >= copyAgain {
-		c.last = 0
+	if made := c.archive.repairs.madeBytes.Load(); made != c.made || now.Sub(c.wholeAt).Abs() >= copyAgain {
+		c.last, c.made = 0, made
 	}
 	if last == c.last && last > 0 {
 		return err

@@ -84,6 +84,7 @@ type repairs struct {
 	archive *Archive
 	pace    repairPace
 	nodes   map[place.NodeID]place.Node // as they were seen last
+	looked  time.Time                   // when that was
 	steady  time.Time                   // since when they are so
 	wants   []place.Survive             // what packs shall survive, as it was seen last
 	away    map[place.NodeID]time.Time  // since when nodes have been away, by this node's clock
@@ -256,7 +257,7 @@ func (r *repairs) look() (changed bool) {
 	if changed = !maps.EqualFunc(seen, r.nodes, place.Node.Like); changed {
 		r.steady = now
 	}
-	r.nodes = seen
+	r.nodes, r.looked = seen, now
 	if wants := append(r.archive.ruled(), r.archive.cfg.Survive()); !slices.Equal(wants, r.wants) {
 		r.wants, changed = wants, true
 	}

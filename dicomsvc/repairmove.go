@@ -83,19 +83,14 @@ func (w *awaited) count(lost map[place.NodeID]int, now time.Time) (shards int, a
 }
 
 // work makes shards, a few at a time, until the next survey is due: what has become more urgent comes first then.
-// While the nodes stay as they are the round may last as long as longest: where the next survey is long, so that most of the time goes into shards. It reports whether
-// shards were made and others wait for their turn.
+// It reports whether shards were made and others wait for their turn. longest is that of roundOver.
 func (r *repairs) work(ctx context.Context, jobs []repairJob, longest time.Duration) (goOn bool) {
-	began, before, nodes := r.archive.cfg.Now(), r.madeBytes.Load(), r.archive.cfg.Topology()
-	over := func() bool {
-		passed := r.archive.cfg.Now().Sub(began)
-		return passed >= repairRound && (passed >= longest || !sameNodes(nodes, r.archive.cfg.Topology()))
-	}
+	began, before := r.archive.cfg.Now(), r.madeBytes.Load()
 	var next atomic.Int64
 	var working sync.WaitGroup
 	for range min(repairsAtOnce, len(jobs)) {
 		working.Go(func() { // ends with the jobs, the round or ctx
-			for ctx.Err() == nil && !over() {
+			for ctx.Err() == nil && !r.roundOver(began, longest) {
 				i := int(next.Add(1)) - 1
 				if i >= len(jobs) {
 					return
@@ -110,6 +105,26 @@ func (r *repairs) work(ctx context.Context, jobs []repairJob, longest time.Durat
 	}
 	r.busy.Add(int64(max(0, r.archive.cfg.Now().Sub(began))))
 	return int(next.Load()) < len(jobs) || len(jobs) >= repairJobsMax
+}
+
+// roundOver reports whether a round of repair is to end. Beyond repairRound it may last up to longest, so that most of the time goes into shards where a survey
+// is long; but not while the jobs may have become the wrong ones.
+func (r *repairs) roundOver(began time.Time, longest time.Duration) bool {
+	cfg := &r.archive.cfg
+	now := cfg.Now()
+	if passed := now.Sub(began); passed < repairRound || passed >= longest {
+		return passed >= repairRound
+	}
+	for _, since := range r.away { // more of what a node has is to be made again after each of these
+		for _, wait := range []time.Duration{repairSettle, cfg.Repair.Grace} {
+			if at := since.Add(wait); at.After(r.looked) && !at.After(now) {
+				return true
+			}
+		}
+	}
+	nodes := cfg.Topology()
+	changed := len(nodes) != len(r.nodes) || slices.ContainsFunc(nodes, func(n place.Node) bool { return !n.Like(r.nodes[n.ID]) })
+	return changed || cfg.Repair.Paused != nil && cfg.Repair.Paused()
 }
 
 // run makes one shard, if that is still this node's to do.

@@ -102,6 +102,37 @@ func TestSurveyPause(t *testing.T) {
 	}
 }
 
+// A round of repair outlasts repairRound only while nothing has happened since the look before its survey.
+func TestLongRoundEndsWhenSomethingHappens(t *testing.T) {
+	const longest = 5 * time.Minute
+	for _, tt := range []struct {
+		name                     string
+		passed                   time.Duration
+		wasDown, isDown, stopped bool
+		want                     bool
+	}{
+		{name: "short", passed: repairRound - 1, isDown: true},
+		{name: "nothing happens", passed: longest - 1},
+		{name: "longest", passed: longest, want: true},
+		{name: "a node went during the survey", passed: repairRound, isDown: true, want: true},
+		{name: "one that had just gone stays away", passed: repairRound, wasDown: true, isDown: true, want: true},
+		{name: "paused", passed: repairRound, stopped: true, want: true},
+	} {
+		began, nodes := time.Now(), ringOf(2, 2, 2)
+		now := began
+		r := repairs{away: map[place.NodeID]time.Time{}, archive: &Archive{cfg: Config{
+			Now: func() time.Time { return now }, Topology: func() []place.Node { return nodes }, Survive: func() place.Survive { return place.SurviveSite },
+		}}}
+		r.archive.cfg.Repair.Grace, r.archive.cfg.Repair.Paused = time.Hour, func() bool { return tt.stopped }
+		nodes[0].Live = !tt.wasDown
+		r.look()
+		nodes[0].Live, now = !tt.isDown, began.Add(tt.passed)
+		if got := r.roundOver(began, longest); got != tt.want {
+			t.Errorf("%s: over is %t", tt.name, got)
+		}
+	}
+}
+
 // Nothing that only moves does so while lost shards can be made again, at whatever node. Those that nobody makes are not waited for without end.
 func TestMovesAwaitLostShards(t *testing.T) {
 	a, b := place.NodeID{1}, place.NodeID{2}

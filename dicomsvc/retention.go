@@ -170,7 +170,7 @@ func (a *Archive) retentionLoop(ctx context.Context) {
 		}
 		began := a.cfg.Now()
 		hidden, deleted, err := a.Expire(ctx)
-		if err == nil && max(hidden, deleted) < retentionAtOnce { // every old study was judged, and the rules go by days
+		if err == nil && hidden+deleted == 0 { // the rules go by days
 			rest = int(idlePause(a.cfg.Now().Sub(began), retentionTick) / retentionTick)
 		}
 		if err != nil && ctx.Err() == nil {
