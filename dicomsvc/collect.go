@@ -66,12 +66,16 @@ func (a *Archive) release(ctx context.Context) error {
 		return errors.Join(err, a.store.Evict())
 	}
 	for {
+		deletions, err := a.catalog.Deletions(ctx)
+		if err != nil {
+			return errors.Join(err, a.store.Evict())
+		}
 		packs, last, err := a.catalog.SealedAfter(ctx, a.released, releasePacksMax)
 		if err != nil {
 			return errors.Join(err, a.store.Evict())
 		}
 		for _, p := range packs {
-			if err := a.releasePack(ctx, p); err != nil {
+			if err := a.releasePack(ctx, p, deletions); err != nil {
 				return errors.Join(err, a.store.Evict())
 			}
 		}
@@ -83,8 +87,8 @@ func (a *Archive) release(ctx context.Context) error {
 }
 
 // releasePack marks the records of a pack's versions that this node holds as evictable, unless they
-// still add to what the pack survives.
-func (a *Archive) releasePack(ctx context.Context, p catalog.Contents) error {
+// still add to what the pack survives. deletions is what the catalog counted before p was read.
+func (a *Archive) releasePack(ctx context.Context, p catalog.Contents, deletions uint64) error {
 	a.unsealed.forget(p.Versions)
 	held := slices.DeleteFunc(p.Versions, func(v catalog.VersionID) bool {
 		_, held := a.store.Journal().Stat(journal.Key(v))
@@ -101,7 +105,18 @@ func (a *Archive) releasePack(ctx context.Context, p catalog.Contents) error {
 		a.weak.add(p.Pack)
 		return nil
 	}
+	now, err := a.catalog.Deletions(ctx)
+	if err != nil {
+		return err
+	}
 	for _, v := range held {
+		if now != deletions { // the record may be of an arrival after its deletion, which no pack has
+			if l, err := a.catalog.Find(ctx, v); err != nil && !isNotFound(err) {
+				return err
+			} else if l.Pack != p.Pack {
+				continue
+			}
+		}
 		a.store.Journal().Release(journal.Key(v))
 	}
 	return nil
@@ -109,15 +124,26 @@ func (a *Archive) releasePack(ctx context.Context, p catalog.Contents) error {
 
 // releaseSealed is releasePack for sealed versions whose packs have to be looked up.
 func (a *Archive) releaseSealed(ctx context.Context, versions []catalog.VersionID) error {
+	return a.releaseFound(ctx, versions, func(*catalog.Located) {})
+}
+
+// releaseFound looks versions up, shows those that the catalog has to see, and is releasePack for the sealed ones.
+func (a *Archive) releaseFound(ctx context.Context, versions []catalog.VersionID, see func(*catalog.Located)) error {
+	deletions, err := a.catalog.Deletions(ctx)
+	if err != nil {
+		return err
+	}
 	packs := map[place.PackID][]catalog.VersionID{}
 	for l, err := range a.catalog.FindEach(ctx, versions) {
 		if err != nil {
 			return err
 		}
-		packs[l.Pack] = append(packs[l.Pack], l.Instance.Version)
+		if see(&l); l.State == catalog.VersionSealed {
+			packs[l.Pack] = append(packs[l.Pack], l.Instance.Version)
+		}
 	}
 	for pack, versions := range packs {
-		if err := a.releasePack(ctx, catalog.Contents{Pack: pack, Versions: versions}); err != nil {
+		if err := a.releasePack(ctx, catalog.Contents{Pack: pack, Versions: versions}, deletions); err != nil {
 			return err
 		}
 	}

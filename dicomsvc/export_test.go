@@ -31,6 +31,11 @@ func (a *Archive) AwaitsCatalog(v catalog.VersionID, waits bool) {
 	a.pending.entries[v] = &pendingItem{applied: make(chan struct{})}
 }
 
+// ReleasePack is one step of releaseLoop, with what it has read before.
+func (a *Archive) ReleasePack(ctx context.Context, p catalog.Contents, deletions uint64) error {
+	return a.releasePack(ctx, p, deletions)
+}
+
 // CompareNow does one round of what contentLoop does.
 func (a *Archive) CompareNow(ctx context.Context) error {
 	return a.answerRepeated(ctx, map[catalog.VersionID]time.Time{})

@@ -32,6 +32,10 @@ const (
 	// offerAgainAfter is when an item that the catalog refused as malformed is offered again: a newer
 	// program may take it.
 	offerAgainAfter = time.Hour
+	// pendingBehind is how many entries may wait before senders are held back, each until the catalog has taken the next batch and for holdBackMax at most.
+	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.
+	pendingBehind = 16 * offerItemsMax
+	holdBackMax   = 500 * time.Millisecond
 	// pendingItemsMax is how many entries wait in memory and are seen by queries, some 2.7 KB each with
 	// their place in the overlay; the rest are read from the journal again when their turn comes, so that
 	// an island's backlog costs tens of bytes an instance beyond.

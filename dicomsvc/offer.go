@@ -30,6 +30,8 @@ type pendingSet struct {
 	inMemory   int
 	generation uint64 // of the set's content
 	wake       chan struct{}
+	tookAt     time.Time     // when the catalog last took an offer
+	took       chan struct{} // closed when it takes the next
 }
 
 type pendingItem struct {
@@ -46,7 +48,7 @@ func (s *pendingSet) init() {
 	s.entries = map[catalog.VersionID]*pendingItem{}
 	s.byInstance = map[string][]catalog.VersionID{}
 	s.byStudy = map[string]int{}
-	s.wake = make(chan struct{}, 1)
+	s.wake, s.took = make(chan struct{}, 1), make(chan struct{})
 }
 
 // add remembers an item of this node; the channel is closed once it is applied here. prior are the
@@ -159,6 +161,32 @@ func (s *pendingSet) done(versions []catalog.VersionID, looked uint64) {
 	s.trim()
 }
 
+// taken notes that the catalog has applied an offer.
+func (s *pendingSet) taken(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.took)
+	s.tookAt, s.took = now, make(chan struct{})
+}
+
+// holdBack has a sender wait while the catalog takes offers, but fewer than arrive: what waits would fill the memory, and be unknown to other nodes
+// for ever longer. Without a quorum it returns at once (design P2).
+func (s *pendingSet) holdBack(ctx context.Context, now time.Time) {
+	s.mu.Lock()
+	behind, next := len(s.entries) > pendingBehind && now.Sub(s.tookAt).Abs() < holdBackMax, s.took
+	s.mu.Unlock()
+	if !behind {
+		return
+	}
+	late := time.NewTimer(holdBackMax)
+	defer late.Stop()
+	select {
+	case <-next:
+	case <-late.C:
+	case <-ctx.Done():
+	}
+}
+
 // trim drops applied versions from the queue: those at its head, and all once they are the most of it.
 func (s *pendingSet) trim() {
 	gone := func(v catalog.VersionID) bool { return s.entries[v] == nil }
@@ -215,6 +243,7 @@ func (s *pendingSet) early(now time.Time, max int) []catalog.VersionID {
 		case entry == nil || entry.item == nil || !now.Before(entry.due):
 		case !entry.passed:
 			entry.passed = true
+			s.signal()
 		default:
 			if out = append(out, v); len(out) == max {
 				return out
@@ -369,21 +398,12 @@ func (a *Archive) replay() (err error) {
 
 // replaySome is replay for some versions, which share the reading of the catalog's tables as they arrived one after the other.
 func (a *Archive) replaySome(versions []catalog.VersionID) {
-	ctx, known := context.Background(), map[catalog.VersionID]bool{}
-	var sealed []catalog.VersionID
-	for l, err := range a.catalog.FindEach(ctx, versions) {
-		if err != nil {
-			a.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
-			break
-		}
-		v := l.Instance.Version
-		if l.State == catalog.VersionSealed {
-			sealed = append(sealed, v)
-		}
-		known[v] = l.State == catalog.VersionSealed || holds(l.Holders, a.cfg.Self)
-	}
-	if err := a.releaseSealed(ctx, sealed); err != nil {
-		a.cfg.Log.Error("look up the packs of journalled objects", "err", err)
+	known := map[catalog.VersionID]bool{}
+	err := a.releaseFound(context.Background(), versions, func(l *catalog.Located) {
+		known[l.Instance.Version] = l.State == catalog.VersionSealed || holds(l.Holders, a.cfg.Self)
+	})
+	if err != nil {
+		a.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
 	}
 	for _, v := range versions {
 		if known[v] || plant.Is(plant.ReplayForgotten) {
@@ -593,6 +613,7 @@ func (a *Archive) offerItems(ctx context.Context, items []catalog.AddItem, looke
 		applied[i] = items[i].Instance.Version
 	}
 	a.pending.done(applied, looked)
+	a.pending.taken(a.cfg.Now())
 	return nil
 }
 

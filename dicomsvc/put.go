@@ -272,13 +272,14 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 	result.Spooled = acked.Spooled
 	a.awaitNote(ctx, &item.Instance, applied)
 	result.Outcome, result.Comment = a.judge(ctx, known, item.Instance, before, prior)
-	if isNotFound(known.err) && noteReason(&item.Instance) == 0 { // a note is enforced before it is offered: not one that was deleted meanwhile
+	if len(before) == 0 && isNotFound(known.err) && noteReason(&item.Instance) == 0 { // a note is enforced before it is offered: not one that was deleted meanwhile
 		a.pending.markUnknown(item.Instance.Version)
 	}
 	a.count(result)
 	if catalogued {
 		return result, a.awaitApplied(ctx, applied)
 	}
+	a.pending.holdBack(ctx, a.cfg.Now())
 	return result, nil
 }
 

@@ -1,8 +1,10 @@
 package dicomsvc
 
 import (
+	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/erasure/place"
@@ -50,6 +52,34 @@ func TestPendingIsUnknownOnceAndAlone(t *testing.T) {
 			t.Errorf("%s: unknown is %v", steps, got)
 		}
 	}
+}
+
+// Senders wait for a catalog that is behind, but not for one that is out of reach.
+func TestSendersAreHeldBackByASlowCatalogAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s pendingSet
+		s.init()
+		held := func(when string, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if s.holdBack(t.Context(), began); time.Since(began) != want {
+				t.Errorf("%s: held for %v, want %v", when, time.Since(began), want)
+			}
+		}
+		add := func(i int) {
+			s.add(catalog.AddItem{Instance: catalog.Instance{Version: catalog.VersionID{byte(i), byte(i >> 8)}, SOPInstanceUID: strconv.Itoa(i)}}, time.Now())
+		}
+		for i := range pendingBehind {
+			add(i)
+		}
+		s.taken(time.Now())
+		held("not too many wait", 0)
+		add(pendingBehind)
+		time.AfterFunc(offerEvery, func() { s.taken(time.Now()) })
+		held("the catalog takes a batch", offerEvery)
+		held("the quorum goes", holdBackMax)
+		held("it is gone", 0)
+	})
 }
 
 // Weak packs are all looked at once more after they were added, and whenever something was applied; not for ever.

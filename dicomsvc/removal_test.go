@@ -448,3 +448,34 @@ func TestSentAgainToANodeThatIsBehindItsDeletion(t *testing.T) {
 		})
 	}
 }
+
+// A version is deleted and sent again between the listing of its pack and the release of its record: the record is the only copy of the new arrival.
+func TestRecordOfAnArrivalAfterDeletionIsNotReleased(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, []string{"a"}, nil)
+	m, ctx := c.nodes[0], t.Context()
+	first := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
+	m.mustPut(first)
+	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
+	c.settled()
+	if err := m.archive.SealNow(ctx, "1.2.3"); err != nil {
+		t.Fatal(err)
+	}
+	l, lerr := m.located("1.2.3.1.1")
+	packs, _, err := m.cat.SealedAfter(ctx, 0, 1)
+	what := dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.1"}}
+	err = errors.Join(err, lerr, m.archive.Reject(ctx, administrator, what, "113039"), m.archive.Delete(ctx, administrator, what, "test", false))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := m.mustPut(first); r.Outcome != dicomsvc.OutcomeLimbo {
+		t.Fatalf("sent again: %s, want limbo", r.Outcome)
+	}
+	c.settled()
+	if err := m.archive.ReleasePack(ctx, packs[0], 0); err != nil {
+		t.Fatal(err)
+	}
+	if info, held := m.archive.Store().Journal().Stat(journal.Key(l.Instance.Version)); !held || info.Released {
+		t.Errorf("held %t, released %t", held, info.Released)
+	}
+}
