@@ -211,10 +211,10 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 		cfg.Survive = func() place.Survive { return place.SurviveTwoSites } // three copies
 		cfg.Repair.Paused = paused.Load
 		cfg.Topology = func() []place.Node {
-			nodes := inner()
+			nodes, joined, away := inner(), joined.Load(), away.Load() // in this order: nobody sees the new node before the other one is away
 			for i := range nodes {
-				nodes[i].Cordoned = i == 3 && !joined.Load()
-				if i == 1 && away.Load() {
+				nodes[i].Cordoned = i == 3 && !joined
+				if i == 1 && away {
 					nodes[i].Live, nodes[i].Paused = false, true // nothing of it is made again
 				}
 				if c := ring.Load(); c != nil {
@@ -246,8 +246,9 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 	}
 	away.Store(true)
 	joined.Store(true)
+	eventually(t, "the new node sees that shards are away", func() bool { return fresh.archive.RepairStatus().Resting > 0 })
 	began := time.Now()
-	eventually(t, "the new node looks what to do", func() bool { return fresh.archive.RepairStatus().At.After(began) })
+	eventually(t, "it looks what to do", func() bool { return fresh.archive.RepairStatus().At.After(began) })
 	if s := fresh.archive.RepairStatus(); s.Resting != studies || s.Here != 0 {
 		t.Errorf("the new node is to take %d shards while %d are away, want none while %d are", s.Here, s.Resting, studies)
 	}
