@@ -23,15 +23,19 @@ func (r *Reader) Find(ctx context.Context, version VersionID) (l Located, err er
 }
 
 // FindEach yields those of the versions that are in the catalog, in their order, from one moment. It reads
-// each table of sealed instances once where Find reads it for every one of them.
+// each table of sealed instances once where Find reads it for every one of them, and looks up only the first version of each.
 func (r *Reader) FindEach(ctx context.Context, versions []VersionID) iter.Seq2[Located, error] {
 	return func(yield func(Located, error) bool) {
 		err := r.read(ctx, func(v *view) error {
+			seen := make(map[VersionID]*sealedVersion, len(versions))
+			for _, version := range versions {
+				seen[version] = nil
+			}
 			for _, version := range versions {
 				if err := v.examine(); err != nil {
 					return err
 				}
-				l, err := v.find(version)
+				l, err := v.findAmong(version, seen)
 				if errors.Is(err, ErrNotFound) {
 					continue
 				}
@@ -45,6 +49,26 @@ func (r *Reader) FindEach(ctx context.Context, versions []VersionID) iter.Seq2[L
 			yield(Located{}, err)
 		}
 	}
+}
+
+// findAmong is find for one of the keys of seen. Those that share its table are noted there.
+func (v *view) findAmong(version VersionID, seen map[VersionID]*sealedVersion) (Located, error) {
+	if found := seen[version]; found != nil {
+		return v.judged(found.located())
+	}
+	l, err := v.find(version)
+	if err != nil || l.State != VersionSealed {
+		return l, err
+	}
+	table := v.sealed.tableWith(version)
+	for i := range table {
+		if _, wanted := seen[table[i].in.Version]; wanted && !table[i].gone() {
+			other := table[i]
+			other.pack = l.Pack
+			seen[other.in.Version] = &other
+		}
+	}
+	return l, nil
 }
 
 func (v *view) find(version VersionID) (Located, error) {

@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -89,5 +90,30 @@ func TestErased(t *testing.T) {
 	}
 	if yes, err := c.Erased(ctx, "1.2.4"); yes || err != nil {
 		t.Errorf("not erased: %v %v", yes, err)
+	}
+}
+
+// FindEach takes most versions from the table of another, and must say of each what Find says.
+func TestFindEachAgreesWithFind(t *testing.T) {
+	c := openTest(t)
+	add := items(t, ct(1, 1, 1), ct(1, 1, 2), ct(1, 1, 3), ct(1, 2, 1), ct(1, 1, 4), ct(2, 1, 1), ct(2, 1, 2), ct(2, 1, 3))
+	apply(t, c, at(0), add)
+	for i, sealed := range [][]AddItem{add.Items[:4], add.Items[4:5], add.Items[5:7]} {
+		begin, seal := sealOf(byte(i+1), sealed)
+		mustOK(t, apply(t, c, at(1), begin, seal))
+	}
+	mustOK(t, apply(t, c, at(2), Delete{Removal: Removal{Study: add.Items[1].StudyInstanceUID, Instances: []string{add.Items[1].SOPInstanceUID}}, Shown: true}))
+	versions := []VersionID{{9}, {}}
+	for _, i := range []int{0, 5, 3, 1, 7, 2, 4, 6, 0} {
+		versions = append(versions, add.Items[i].Version)
+	}
+	var want []Located
+	for _, v := range versions {
+		if l, err := c.Find(t.Context(), v); err == nil {
+			want = append(want, l)
+		}
+	}
+	if got, err := collect(c.FindEach(t.Context(), versions)); err != nil || len(got) != 8 || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v\nwant %+v", got, err, want)
 	}
 }

@@ -27,6 +27,7 @@ type sealedIndex struct {
 	shared *tableCache // nil for one who changes tables
 	packs  map[uint32]*packRow
 	loaded map[hashPlace]*instanceTable
+	last   *instanceTable // in which a place was looked up last
 }
 
 func newSealedIndex(get func([]byte) ([]byte, error), keys uidKeys, tables *tableCodec) *sealedIndex {
@@ -89,8 +90,18 @@ func (x *sealedIndex) version(p hashPlace) (sealedVersion, error) {
 		return sealedVersion{}, fmt.Errorf("%w hash row: ordinal beyond its table", ErrMalformed)
 	}
 	v := t.versions[at]
-	v.pack = pack.ID
+	v.pack, x.last = pack.ID, t
 	return v, nil
+}
+
+// tableWith returns the table of a version that was just found; none where another one with the same hash was looked at behind it.
+func (x *sealedIndex) tableWith(v VersionID) []sealedVersion {
+	for i := range x.last.versions {
+		if s := &x.last.versions[i]; s.in.Version == v && !s.gone() {
+			return x.last.versions
+		}
+	}
+	return nil
 }
 
 // tableOf returns the ordinal at which the instance table of a version begins.
