@@ -13,8 +13,10 @@ const (
 	// garbageBytes is how much garbage a node lets lie. Go would let as much lie as is in use, and so double what the caches take; but these hold
 	// few pointers and cost the collector next to nothing.
 	garbageBytes = 48 << 20
+	// heapBytes is what the heap is to stay below by less garbage: with the program and what Go has not given back yet, a node then has under 300 MB.
+	heapBytes = 150 << 20
 	// garbagePercentMin keeps the collector's work in proportion when much is in use.
-	garbagePercentMin = 30
+	garbagePercentMin = 20
 	// fewCores is up to how many cores a node runs one thread more than it has.
 	fewCores = 4
 )
@@ -29,7 +31,8 @@ func spareThread() {
 
 // garbagePercent is GOGC for so many bytes in use.
 func garbagePercent(live uint64) int {
-	percent := 100 * garbageBytes / max(live, garbageBytes)
+	garbage := min(live, garbageBytes, heapBytes-min(live, heapBytes))
+	percent := 100 * max(garbage, 1) / max(live, 1)
 	return max(int(percent)/10*10, garbagePercentMin) // in steps: each change stops the world
 }
 
