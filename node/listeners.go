@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
@@ -238,6 +239,9 @@ func listen(network, address string) (net.Listener, error) {
 }
 
 func listenUnix(path string) (net.Listener, error) {
+	if most := len(syscall.RawSockaddrUnix{}.Path) - 1; len(path) > most {
+		return nil, fmt.Errorf("%s: the name of a socket has %d bytes at most: give the node's directory a shorter one, or reach it by a symbolic link", path, most)
+	}
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		conn.Close()
 		return nil, fmt.Errorf("%s: another process serves this directory", path)
