@@ -197,7 +197,7 @@ func printStatus(w io.Writer, s node.Status) {
 	fmt.Fprintf(w, "promise   new packs survive: %s\n", s.Survive.Phrase())
 	printSurvivalUnder(w, "now", s.Survives)
 	if !s.Counted.IsZero() {
-		fmt.Fprintf(w, "counted   the data at %s, and no node has come or gone since; osteon survive counts now\n", s.Counted.Local().Format(time.TimeOnly))
+		fmt.Fprintf(w, "counted   the data at %s, with the nodes as they are now; osteon survive counts now\n", s.Counted.Local().Format(time.TimeOnly))
 	}
 	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
