@@ -1,9 +1,11 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +28,8 @@ type Load struct {
 	Rate float64
 	// Arrivals says instead when each operation is due, counted from the start and in order; the load ends with the last.
 	Arrivals []time.Duration
+	// Skip is how many of the operations were done by an earlier load: queries and retrievals go on behind them, and do not ask what is in a cache by now.
+	Skip int
 	// Progress, if not nil, sees what was done so far once a second.
 	Progress func(done, errors int64, bytes int64, elapsed time.Duration)
 }
@@ -121,7 +125,7 @@ func run(ctx context.Context, target Target, scenario string, load Load, op oper
 				if !more || n > 0 && !until.IsZero() && !due.Before(until) || !sleepUntil(ctx, due) {
 					return
 				}
-				d, err := op(ctx, worker, n)
+				d, err := op(ctx, worker, load.Skip+n)
 				if ctx.Err() != nil {
 					return
 				}
@@ -203,6 +207,26 @@ func (r *recorder) report(progress func(done, errors, bytes int64, elapsed time.
 		}
 	})
 	return func() { close(end); wg.Wait() }
+}
+
+// add makes the result that of its load and of a later one of the same kind at the same processes.
+func (r *Result) add(later *Result) {
+	r.Elapsed += later.Elapsed
+	r.Operations, r.Instances, r.Bytes = r.Operations+later.Operations, r.Instances+later.Instances, r.Bytes+later.Bytes
+	r.Matches, r.Errors, r.FirstError = r.Matches+later.Matches, r.Errors+later.Errors, cmp.Or(r.FirstError, later.FirstError)
+	r.Latency.Merge(later.Latency)
+	r.Timeline = nil // its seconds were not whole
+	for i := range min(len(r.Processes), len(later.Processes)) {
+		u, more := &r.Processes[i], later.Processes[i]
+		u.CPU, u.Written, u.RSS, u.Moments = u.CPU+more.CPU, u.Written+more.Written, more.RSS, append(u.Moments, more.Moments...)
+	}
+	for _, more := range later.Links {
+		if i := slices.IndexFunc(r.Links, func(l LinkBytes) bool { return l.From == more.From && l.To == more.To }); i >= 0 {
+			r.Links[i].Bytes += more.Bytes
+		} else {
+			r.Links = append(r.Links, more)
+		}
+	}
 }
 
 // PerSecond is how many instances, or operations where they move none, succeeded a second.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -28,6 +31,7 @@ type Archive struct {
 
 	processes []*exec.Cmd
 	exited    []chan struct{}
+	log       string // of the process that was started last
 }
 
 const (
@@ -62,17 +66,33 @@ func (a *Archive) launch(cmd *exec.Cmd, log string) error {
 		cmd.Stdout = out
 	}
 	cmd.Stderr = out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := cmd.Start(); err != nil {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	started, exited := make(chan error, 1), make(chan struct{})
+	go func() { // ends with the process, which Close ends
+		defer close(exited)
+		runtime.LockOSThread() // the death signal is tied to the thread that forks
+		err := cmd.Start()
+		if started <- err; err == nil {
+			cmd.Wait()
+		}
+	}()
+	if err := <-started; err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	go func() { // ends with the process, which Close ends
-		cmd.Wait()
-		close(exited)
-	}()
-	a.processes, a.exited = append(a.processes, cmd), append(a.exited, exited)
+	a.processes, a.exited, a.log = append(a.processes, cmd), append(a.exited, exited), log
 	return nil
+}
+
+// lastWords returns the last line of each log, for an error: their directory will be gone when somebody reads that.
+func lastWords(logs ...string) string {
+	var lines []string
+	for _, log := range logs {
+		said, _ := os.ReadFile(log) // nothing of one that never began
+		if said = bytes.TrimSpace(said); len(said) > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %s", filepath.Base(log), said[bytes.LastIndexByte(said, '\n')+1:]))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // awaitPort returns once something listens at address.
@@ -89,7 +109,7 @@ func (a *Archive) awaitPort(ctx context.Context, address string) error {
 		for _, exited := range a.exited {
 			select {
 			case <-exited:
-				return fmt.Errorf("%s ended at its start; its log is in its directory", a.Name)
+				return fmt.Errorf("%s ended at its start: %s", a.Name, lastWords(a.log))
 			default:
 			}
 		}

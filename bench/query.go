@@ -34,6 +34,10 @@ var Searches = []Search{
 		family := in.PatientName[:strings.IndexAny(in.PatientName+"^", "^=")]
 		return map[string]string{"PatientName": family + "*"}
 	}},
+	{Name: "name", Finds: true, Keys: func(in *Instance) map[string]string {
+		name, _, _ := strings.Cut(in.PatientName, "=")
+		return map[string]string{"PatientName": name + "*"}
+	}},
 	{Name: "date-range", Finds: true, Keys: func(in *Instance) map[string]string {
 		return map[string]string{"StudyDate": in.StudyDate + "-" + in.StudyDate}
 	}},

@@ -99,7 +99,8 @@ func StartRing(ctx context.Context, cfg RingConfig) (*Ring, error) {
 	}
 	if !lines.Scan() || json.Unmarshal(lines.Bytes(), &ready) != nil || len(ready.Nodes) != cfg.Sites*cfg.Nodes {
 		r.Archive.Close()
-		return nil, errors.Join(fmt.Errorf("%s did not start; its logs are in %s", r.Name, filepath.Dir(cfg.Dir)), lines.Err(), out.Close(), in.Close())
+		logs, _ := filepath.Glob(filepath.Join(cfg.Dir, "*.log"))
+		return nil, errors.Join(fmt.Errorf("%s did not start:\n%s", r.Name, lastWords(append(logs, r.log)...)), lines.Err(), out.Close(), in.Close())
 	}
 	out.SetReadDeadline(time.Time{})
 	r.nodes = ready.Nodes

@@ -38,6 +38,9 @@ type Step struct {
 	Until []Condition
 	// Against names the step whose rate at the same work is 1.
 	Against string
+	// InTurn has the step's one work done at the ring and at its twin in turn, and holds them against each other: hours may lie between two steps, in
+	// which a machine becomes another.
+	InTurn bool
 }
 
 // Event is something that happens to the ring.
@@ -97,6 +100,7 @@ type play struct {
 	wan      *WAN
 	profile  Profile
 	results  map[[2]string]*Result // by step and work
+	twin     *play                 // a second ring like this one, see newTwin; nil: none
 
 	client string    // ID of the node that clients call
 	struck time.Time // since when conditions are awaited
@@ -106,6 +110,7 @@ type play struct {
 	seeds uint64
 	held  stored // what reads ask for
 	total int64  // instances acknowledged in all
+	asked int    // queries
 }
 
 // Play starts the scenario's ring, plays it and adds what it measured to report. The directory is the caller's to remove.
@@ -130,6 +135,7 @@ func (s Scenario) Play(ctx context.Context, o Options, report *Report) (err erro
 		return err
 	}
 	defer p.ring.Close()
+	defer func() { err = errors.Join(err, p.endTwin()) }()
 	o.Say("%s: %d sites, %d nodes", s.Name, cfg.Sites, len(p.ring.nodes))
 	for _, step := range s.Steps(o) {
 		if err := p.step(ctx, step); err != nil {
@@ -147,6 +153,9 @@ func (p *play) step(ctx context.Context, s Step) error {
 		if err := p.happen(ctx, s.Do); err != nil {
 			return err
 		}
+	}
+	if s.InTurn {
+		return p.inTurn(ctx, s)
 	}
 	results, faults := make([]*Result, len(s.Work)), make([]error, len(s.Work))
 	var working sync.WaitGroup
@@ -225,15 +234,20 @@ func (p *play) judge(s Step, result *Result) error {
 	p.Say("%s: %.1f/s, %.1f MB/s, p99 %.1f ms, longest %.0f ms, %d errors", result.Scenario, result.PerSecond(), result.MBPerSecond(),
 		float64(result.Latency.ValueAtPercentile(99))/1000, float64(result.Latency.Max())/1000, result.Errors)
 	if base := p.results[[2]string{s.Against, work}]; base != nil && base.PerSecond() > 0 && s.Against != s.Name {
-		p.find(s.Name, work+", share of the rate while "+s.Against, result.PerSecond()/base.PerSecond(), "")
-		if base.Matches > 0 && result.Matches > 0 { // a larger catalog has more to answer with
-			each := func(r *Result) float64 { return float64(r.Matches) / float64(r.Operations) }
-			if more := each(result) / each(base); more > 1.1 {
-				p.find(s.Name, work+", matches a query against those while "+s.Against, more, "")
-			}
-		}
+		p.compare(s.Name, work, result, base, "while "+s.Against)
 	}
 	return p.report.Add(result)
+}
+
+// compare reports a result as a share of another, of which when says what it is.
+func (p *play) compare(step, work string, result, base *Result, when string) {
+	p.find(step, work+", share of the rate "+when, result.PerSecond()/base.PerSecond(), "")
+	if base.Matches > 0 && result.Matches > 0 { // a larger catalog has more to answer with
+		each := func(r *Result) float64 { return float64(r.Matches) / float64(r.Operations) }
+		if more := each(result) / each(base); more > 1.1 {
+			p.find(step, work+", matches a query against those "+when, more, "")
+		}
+	}
 }
 
 // tellRepair notes what is left to repair after a step, unless repairs are paused: a reader has to know whether they went on all the time.

@@ -94,22 +94,18 @@ func wan(o Options) []Step {
 	return steps
 }
 
-// scale lets one catalog grow tenfold again and again.
+// scale lets one catalog grow tenfold again and again, and each time holds it against one of the first size.
 func scale(o Options) []Step {
 	most := cmp.Or(o.Instances, 10_000)
+	least := min(10_000, most)
 	var steps []Step
-	var smallest string
-	for n := min(10_000, most); ; n = min(10*n, most) {
+	for n := least; ; n = min(10*n, most) {
 		name := fmt.Sprintf("%d instances", n)
-		smallest = cmp.Or(smallest, name)
-		steps = append(steps,
-			Step{Name: name, Work: []Work{filling(n)}, Until: []Condition{sealed}},
-			Step{Name: name, Work: []Work{storing(1)}, Against: smallest, Until: []Condition{sealed}},
-			Step{Name: name, Do: []Event{weigh(name)}})
-		for _, search := range []string{"patient-id", "name-prefix", "date-range", "page"} {
-			steps = append(steps, Step{Name: name, Work: []Work{searching(Find, search)}, Against: smallest},
-				Step{Name: name, Work: []Work{searching(FindWeb, search)}, Against: smallest})
+		steps = append(steps, Step{Name: name, Work: []Work{filling(n)}, Until: []Condition{sealed}}, Step{Name: name, Do: []Event{weigh(name), newTwin(least)}})
+		for _, search := range []string{"patient-id", "name", "name-prefix", "date-range", "page"} {
+			steps = append(steps, Step{Name: name, Work: []Work{searching(Find, search)}, InTurn: true}, Step{Name: name, Work: []Work{searching(FindWeb, search)}, InTurn: true})
 		}
+		steps = append(steps, Step{Name: name, Work: []Work{storing(1)}, InTurn: true, Until: []Condition{sealed}}, Step{Name: name, Do: []Event{endTwin}})
 		if n == most {
 			return append(steps, Step{Name: name + ", a node joins", Do: []Event{join("b1", "b")}, Until: []Condition{whole}})
 		}
@@ -171,7 +167,16 @@ func searching(ask func(context.Context, Target, *Source, int, Search, Load) (*R
 		if err != nil {
 			return nil, err
 		}
-		return ask(ctx, p.target(), held.source, held.count, search, Load{Workers: 1, Duration: p.Duration})
+		p.mu.Lock()
+		load := Load{Workers: 1, Duration: p.Duration, Skip: p.asked}
+		p.mu.Unlock()
+		result, err := ask(ctx, p.target(), held.source, held.count, search, load)
+		if err == nil {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.asked += int(result.Operations)
+		}
+		return result, err
 	}
 }
 
@@ -263,6 +268,7 @@ func weigh(step string) Event {
 		n := p.ring.up()[0]
 		p.find(step, "catalog and Raft log, an instance", float64(n.catalogBytes())/float64(max(p.total, 1)), "bytes")
 		p.find(step, "resident", float64(residentOf(n.PID))/(1<<20), "MiB")
+		p.find(step, "resident at most", float64(usageOf(n.PID).RSS)/(1<<20), "MiB")
 		return nil
 	}
 }

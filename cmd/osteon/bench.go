@@ -8,9 +8,11 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"osteon/bench"
@@ -200,7 +202,7 @@ type benchQueryCmd struct {
 	benchTarget
 	benchLoad
 	benchHeld
-	Search string `help:"patient-id, name-prefix, date-range, accession, modality-date or page." default:"patient-id"`
+	Search string `help:"patient-id, name-prefix, name, date-range, accession, modality-date or page." default:"patient-id"`
 }
 
 func (c *benchQueryCmd) Run(ctx context.Context, g *Globals) error {
@@ -303,7 +305,7 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if err != nil {
 		return err
 	}
-	binary, dir, remove, err := benchDir(g)
+	ctx, binary, dir, remove, err := benchDir(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -384,15 +386,24 @@ func (c *benchPeersCmd) peers(ctx context.Context, binary, dir string, receiver 
 	return started, nil
 }
 
-// benchDir makes a directory for archives that bench starts itself; remove deletes it.
-func benchDir(g *Globals) (binary, dir string, remove func() error, err error) {
+// benchDir makes a directory for archives that bench starts itself; remove deletes it. That may have tens of gigabytes, so until then a terminal that goes
+// away ends the context instead of the process, and output that nobody reads any more ends nothing.
+func benchDir(ctx context.Context, g *Globals) (_ context.Context, binary, dir string, remove func() error, err error) {
 	if binary, err = os.Executable(); err != nil {
-		return "", "", nil, err
+		return nil, "", "", nil, err
 	}
 	if dir, err = os.MkdirTemp(g.Dir, "osteon-bench-"); err != nil {
-		return "", "", nil, err
+		return nil, "", "", nil, err
 	}
-	return binary, dir, func() error { return os.RemoveAll(dir) }, nil
+	stop := func() {}
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+	}
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // ignored, it would be so in the archives too
+	return ctx, binary, dir, func() error {
+		defer stop()
+		return os.RemoveAll(dir)
+	}, nil
 }
 
 func sayTo(w io.Writer) func(format string, args ...any) {

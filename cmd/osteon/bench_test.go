@@ -1,12 +1,17 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -66,6 +71,66 @@ func TestBench(t *testing.T) {
 	if out := osteon("plan", "--studies-per-year", "100000", "--rates", file); !strings.Contains(out, "This assumes that") {
 		t.Errorf("bench plan printed\n%s", out)
 	}
+}
+
+// However a run ends, its archives do not go on; and unless it is killed, their data go too.
+func TestBenchLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name    string
+		end     func(cmd *exec.Cmd, output io.Closer) error
+		removes bool
+	}{
+		{"nobody reads its output", func(_ *exec.Cmd, output io.Closer) error { return output.Close() }, true},
+		{"its terminal goes", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Signal(syscall.SIGHUP) }, true},
+		{"it is killed", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Kill() }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir, err := os.MkdirTemp("", "left") // t.TempDir is too long for the name of a socket
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer os.RemoveAll(dir)
+			cmd := exec.CommandContext(t.Context(), osteonBinary(t), "bench", "peers", "--dir", dir, "--only", "--sites", "1", "--profile", "small", "--loads", "store,small", "--associations", "1", "-d", "100ms")
+			output, err := cmd.StderrPipe()
+			if err == nil {
+				err = cmd.Start()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if said, err := bufio.NewReader(output).ReadString('\n'); err != nil || len(processesIn(dir)) < 3 {
+				t.Fatalf("processes %v, want bench, dev and a node: %q, %v", processesIn(dir), said, err)
+			}
+			if err := c.end(cmd, output); err != nil {
+				t.Fatal(err)
+			}
+			_ = cmd.Wait() // well or not
+			for until := time.Now().Add(time.Minute); len(processesIn(dir)) > 0; time.Sleep(50 * time.Millisecond) {
+				if time.Now().After(until) {
+					t.Errorf("processes %v go on", processesIn(dir))
+					for _, pid := range processesIn(dir) {
+						_ = syscall.Kill(pid, syscall.SIGKILL)
+					}
+				}
+			}
+			if left, err := os.ReadDir(dir); c.removes && (err != nil || len(left) > 0) {
+				t.Errorf("%v is left, %v", left, err)
+			}
+		})
+	}
+}
+
+// processesIn lists the processes whose command lines name a directory.
+func processesIn(dir string) (pids []int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, file := range files {
+		if line, _ := os.ReadFile(file); bytes.Contains(line, []byte(dir)) {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			pids = append(pids, pid)
+		}
+	}
+	return pids
 }
 
 // runBench runs `osteon bench` to its end, which must be good, and returns what it printed.

@@ -44,7 +44,7 @@ func (c *benchScenarioCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if _, ok := bench.Profiles[c.Profile]; c.Profile != "" && !ok {
 		return fmt.Errorf("%w: no profile %q", errUsage, c.Profile)
 	}
-	binary, dir, remove, err := benchDir(g)
+	ctx, binary, dir, remove, err := benchDir(ctx, g)
 	if err != nil {
 		return err
 	}
