@@ -166,15 +166,20 @@ func (a *Archive) forgetDelivered(ctx context.Context) error {
 	if !a.runsHere(settingDelivered, place.NodeID{}) {
 		return nil
 	}
-	all, err := a.catalog.Settings(ctx, settingDelivered)
-	for key, value := range all {
-		var has delivered
-		if json.Unmarshal(value, &has) == nil && a.cfg.Now().Sub(has.At) < deliveredKept {
-			continue
+	var old []string // their values have kilobytes
+	for s, err := range a.catalog.EachSetting(ctx, settingDelivered) {
+		if err != nil {
+			return err
 		}
-		if err := a.propose(ctx, catalog.PutSetting{Key: key}); err != nil {
+		var has delivered
+		if json.Unmarshal(s.Value, &has) != nil || a.cfg.Now().Sub(has.At) >= deliveredKept {
+			old = append(old, s.Name)
+		}
+	}
+	for _, name := range old {
+		if err := a.propose(ctx, catalog.PutSetting{Key: name}); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,19 +55,30 @@ func (d *Delivery) setting() string {
 	return fmt.Sprintf("%s%s/%d/%s", settingOwed, d.AE, d.Number, d.Study)
 }
 
-// newDelivery reads such a setting. Titles may have slashes.
-func newDelivery(key string, value []byte) (d Delivery, err error) {
+// namedDelivery reads the name of such a setting. Titles may have slashes.
+func namedDelivery(key string) (d Delivery, err error) {
 	parts := strings.Split(key[len(settingOwed):], "/")
-	if n := len(parts); n >= 3 {
-		d.AE, d.Study = strings.Join(parts[:n-2], "/"), parts[n-1]
-		d.Number, err = strconv.ParseUint(parts[n-2], 10, 64)
-	} else {
-		err = errors.New("not three parts in its name")
+	n := len(parts)
+	if n < 3 {
+		return d, fmt.Errorf("%w: what an AE is owed: not three parts in its name", ErrCorrupt)
 	}
-	if err = errors.Join(err, json.Unmarshal(value, &d)); err != nil {
-		err = fmt.Errorf("%w: what an AE is owed: %w", ErrCorrupt, err)
+	d.AE, d.Study = strings.Join(parts[:n-2], "/"), parts[n-1]
+	if d.Number, err = strconv.ParseUint(parts[n-2], 10, 64); err != nil {
+		return d, fmt.Errorf("%w: what an AE is owed: %w", ErrCorrupt, err)
 	}
-	return d, err
+	return d, nil
+}
+
+// newDelivery reads its name and its value.
+func newDelivery(key string, value []byte) (Delivery, error) {
+	d, err := namedDelivery(key)
+	if err != nil {
+		return d, err
+	}
+	if err := json.Unmarshal(value, &d); err != nil {
+		return d, fmt.Errorf("%w: what an AE is owed: %w", ErrCorrupt, err)
+	}
+	return d, nil
 }
 
 // due reports whether the study is to be sent now.
@@ -79,11 +92,31 @@ func (d *Delivery) due(now time.Time) bool {
 	return now.Sub(d.At) >= errandPause(d.Tries)
 }
 
+// eachDelivery yields what AEs are owed, as far as wanted takes it by its name and its encoded value. One that has been away for a year is owed a million
+// studies, and decoding is most of what these cost.
+func (a *Archive) eachDelivery(ctx context.Context, wanted func(named *Delivery, value []byte) bool) iter.Seq2[Delivery, error] {
+	return func(yield func(Delivery, error) bool) {
+		var d Delivery
+		for s, err := range a.catalog.EachSetting(ctx, settingOwed) {
+			if err == nil {
+				d, err = namedDelivery(s.Name)
+			}
+			if err == nil && !wanted(&d, s.Value) {
+				continue
+			}
+			if err == nil {
+				d, err = newDelivery(s.Name, s.Value)
+			}
+			if !yield(d, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
 // Deliveries returns what AEs are owed, by their titles, the oldest first.
 func (a *Archive) Deliveries(ctx context.Context) (list []Delivery, err error) {
-	owed, err := a.catalog.Settings(ctx, settingOwed)
-	for key, value := range owed {
-		d, err := newDelivery(key, value)
+	for d, err := range a.eachDelivery(ctx, func(*Delivery, []byte) bool { return true }) {
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +125,23 @@ func (a *Archive) Deliveries(ctx context.Context) (list []Delivery, err error) {
 	slices.SortFunc(list, func(x, y Delivery) int {
 		return cmp.Or(strings.Compare(x.AE, y.AE), cmp.Compare(x.Number, y.Number))
 	})
-	return list, err
+	return list, nil
+}
+
+// CountDeliveries returns how many Deliveries there are, and when the oldest became stable: the zero time without any.
+func (a *Archive) CountDeliveries(ctx context.Context) (count int, since time.Time, err error) {
+	first := uint64(math.MaxUint64)
+	older := func(d *Delivery, _ []byte) bool {
+		count++
+		return d.Number < first
+	}
+	for d, err := range a.eachDelivery(ctx, older) {
+		if err != nil {
+			return 0, time.Time{}, err
+		}
+		first, since = d.Number, d.Since
+	}
+	return count, since, nil
 }
 
 func (a *Archive) saveDelivery(ctx context.Context, d *Delivery) error {
@@ -141,7 +190,7 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	var rests aeRests
-	looked := a.cfg.Now()
+	looked, rest := a.cfg.Now(), 0
 	for range a.settledTicks(ctx, sealTick) {
 		if now := a.cfg.Now(); now.Sub(looked) >= deliveredLook {
 			looked = now
@@ -149,19 +198,20 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 				a.cfg.Log.Warn("what AEs were sent long ago is still noted", "err", err)
 			}
 		}
-		all, err := a.Deliveries(ctx)
-		if err != nil {
+		if rest--; rest >= 0 {
+			continue
+		}
+		began := a.cfg.Now()
+		due, err := a.dueDeliveries(ctx, deliveriesAtOnce, func(ae string) bool {
+			return !rests.until(ae).After(began) && a.runsHere(deliveryErrand(ae), place.NodeID{}) && !a.errands.isRunning(deliveryErrand(ae))
+		})
+		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Error("not known what AEs are owed", "err", err)
 		}
-		due := map[string][]Delivery{}
-		for _, d := range all {
-			if now := a.cfg.Now(); d.due(now) && !rests.until(d.AE).After(now) {
-				due[d.AE] = append(due[d.AE], d)
-			}
-		}
+		rest = int(min(deliveryLookShare*a.cfg.Now().Sub(began), deliveryLookMax) / sealTick)
 		for ae, list := range due {
-			name := "deliveries " + ae
-			if !a.runsHere(name, place.NodeID{}) || !a.errands.enter(name) {
+			name := deliveryErrand(ae)
+			if !a.errands.enter(name) {
 				continue
 			}
 			sending.Add(1)
@@ -174,10 +224,42 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 	}
 }
 
-// deliverAll sends an AE studies, the oldest first, but behind them those that failed before: one on which the AE breaks down would keep all others from it. It
-// returns an error when the AE cannot be reached.
+func deliveryErrand(ae string) string { return "deliveries " + ae }
+
+// dueDeliveries returns what is to be sent now to the AEs that are served, so many to each at most: the oldest first, but behind them those that failed
+// before, since one on which the AE breaks down would keep all others from it.
+func (a *Archive) dueDeliveries(ctx context.Context, most int, served func(ae string) bool) (map[string][]Delivery, error) {
+	first := func(list []Delivery) []Delivery {
+		slices.SortFunc(list, func(x, y Delivery) int { return cmp.Or(cmp.Compare(x.Tries, y.Tries), cmp.Compare(x.Number, y.Number)) })
+		return list[:min(most, len(list))]
+	}
+	asked := map[string]bool{}
+	wanted := func(d *Delivery, _ []byte) bool {
+		if _, known := asked[d.AE]; !known {
+			asked[d.AE] = served(d.AE)
+		}
+		return asked[d.AE]
+	}
+	due, now := map[string][]Delivery{}, a.cfg.Now()
+	for d, err := range a.eachDelivery(ctx, wanted) {
+		if err != nil {
+			return nil, err
+		}
+		if !d.due(now) {
+			continue
+		}
+		if due[d.AE] = append(due[d.AE], d); len(due[d.AE]) == 2*most {
+			due[d.AE] = first(due[d.AE])
+		}
+	}
+	for ae, list := range due {
+		due[ae] = first(list)
+	}
+	return due, nil
+}
+
+// deliverAll sends an AE studies, one after the other. It returns an error when the AE cannot be reached.
 func (a *Archive) deliverAll(ctx context.Context, list []Delivery) error {
-	slices.SortStableFunc(list, func(x, y Delivery) int { return cmp.Compare(x.Tries, y.Tries) })
 	latest := map[string]uint64{}
 	for _, d := range list {
 		latest[d.Study] = max(latest[d.Study], d.Number)
@@ -368,15 +450,10 @@ func (a *Archive) TakeCommitment(ctx context.Context, from string, r *dimse.Comm
 	if err := a.fresh(ctx); err != nil { // the request may not be known here yet
 		return err
 	}
-	all, err := a.Deliveries(ctx)
-	if err != nil {
+	d, err := a.askedIn(ctx, r.TransactionUID)
+	if d == nil {
 		return err
 	}
-	i := slices.IndexFunc(all, func(d Delivery) bool { return slices.Contains(d.Asked, r.TransactionUID) })
-	if i < 0 {
-		return nil
-	}
-	d := &all[i]
 	if d.AE != from {
 		return fmt.Errorf("%w: another AE was asked for this Storage Commitment", ErrDenied)
 	}
@@ -393,6 +470,19 @@ func (a *Archive) TakeCommitment(ctx context.Context, from string, r *dimse.Comm
 		return err
 	}
 	return a.noteReport(ctx, d, r.TransactionUID, why)
+}
+
+// askedIn returns the delivery that waits for the report of a transaction, nil when none does.
+func (a *Archive) askedIn(ctx context.Context, transaction string) (*Delivery, error) {
+	for d, err := range a.eachDelivery(ctx, func(_ *Delivery, value []byte) bool { return bytes.Contains(value, []byte(transaction)) }) {
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(d.Asked, transaction) {
+			return &d, nil
+		}
+	}
+	return nil, nil
 }
 
 // noteReport notes that an AE has reported a transaction, and why a study is to be sent again; "": it is not for that. With the last one the AE is owed nothing.

@@ -400,3 +400,35 @@ func (p together) Propose(ctx context.Context, data []byte) (uint64, []byte, err
 	p.once.Do(func() { p.all.Done(); p.all.Wait() })
 	return p.proposer.Propose(ctx, data)
 }
+
+// However much an AE is owed, a look takes the first few of it, and nothing of AEs that are not served now.
+func TestMuchIsOwed(t *testing.T) {
+	t.Parallel()
+	archive, ctx := newSolo(t).archive, t.Context()
+	began := time.Now().Add(-time.Hour).Truncate(time.Second)
+	for number := range uint64(40) { // their names are in another order
+		d := dicomsvc.Delivery{AE: []string{"VNA", "VNA/1"}[number%2], Number: number + 8, Study: fmt.Sprint("1.2.", number), Since: began.Add(time.Duration(number) * time.Second)}
+		switch number {
+		case 0: // failed long ago
+			d.Tries, d.At = 1, began
+		case 2: // is not due
+			d.Tries, d.At, d.Asked = 1, began, []string{"1.9"}
+		}
+		if err := archive.Owe(ctx, d); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for most, want := range map[int][]uint64{3: {12, 14, 16}, 30: {12, 14, 16, 18, 20, 22, 24, 26, 28, 30, 32, 34, 36, 38, 40, 42, 44, 46, 8}} {
+		due, err := archive.DueDeliveries(ctx, most, func(ae string) bool { return ae == "VNA" })
+		var got []uint64
+		for _, d := range due["VNA"] {
+			got = append(got, d.Number)
+		}
+		if err != nil || len(due) != 1 || !slices.Equal(got, want) {
+			t.Errorf("%d at most: %v of %d AEs, %v; want %v of one", most, got, len(due), err, want)
+		}
+	}
+	if count, since, err := archive.CountDeliveries(ctx); err != nil || count != 40 || !since.Equal(began) {
+		t.Errorf("%d are owed since %v, %v; want 40 since %v", count, since, err, began)
+	}
+}

@@ -61,3 +61,11 @@ func (a *Archive) PartsAt(ae, study string) (int, error) {
 
 // WeakPacksToLookAt counts the weak packs that were not looked at with what is applied.
 func (a *Archive) WeakPacksToLookAt() int { return len(a.weak.some(a.catalog.Applied())) }
+
+// DueDeliveries is one look of deliveryLoop.
+func (a *Archive) DueDeliveries(ctx context.Context, most int, served func(ae string) bool) (map[string][]Delivery, error) {
+	return a.dueDeliveries(ctx, most, served)
+}
+
+// Owe notes a delivery.
+func (a *Archive) Owe(ctx context.Context, d Delivery) error { return a.saveDelivery(ctx, &d) }

@@ -328,6 +328,11 @@ const (
 	// take to report whether it takes charge of one: some archives do that at night.
 	deliveryTriesMax = 10
 	deliveryPatience = 24 * time.Hour
+	// deliveriesAtOnce is how many studies an AE is sent before the node looks anew what it is owed. These looks take one part in deliveryLookShare of the
+	// time, unless it would be more than deliveryLookMax to the next.
+	deliveriesAtOnce  = 1000
+	deliveryLookShare = 20
+	deliveryLookMax   = 30 * time.Second
 	// deliveryPart is how many instances of a study are sent before the node looks where the next ones are, and commitmentReferences how many one
 	// request names: some 1.6 MB of the 4 that peers take.
 	deliveryPart         = 1000

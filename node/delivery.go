@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"time"
 
@@ -10,8 +11,15 @@ import (
 	"osteon/dicomsvc/dimse"
 )
 
-// deliveryAlarm is when a study that an AE is owed is worth an admin's look: it is not where somebody may look for it.
-const deliveryAlarm = 6 * time.Hour
+const (
+	// deliveryAlarm is when a study that an AE is owed is worth an admin's look: it is not where somebody may look for it.
+	deliveryAlarm = 6 * time.Hour
+	// owedPatience is how long a gauge waits for what is owed to be counted; a scrape has ten seconds for all.
+	owedPatience = 3 * time.Second
+	// owedFew studies are counted for whoever asks; counting more takes one part in owedShare of the time.
+	owedFew   = 1000
+	owedShare = 20
+)
 
 // OwedStudy is a line of `ae owed`.
 type OwedStudy struct {
@@ -51,32 +59,52 @@ func owedStudy(d dicomsvc.Delivery) OwedStudy {
 	return s
 }
 
-// owed returns how many studies AEs are owed and for how long the oldest.
-func (n *Node) owed(ctx context.Context) (count int, oldest time.Duration) {
-	all, err := n.archive.Deliveries(ctx)
-	if err != nil {
-		return 0, 0
+// owedCount is one count of what AEs are owed. Nobody changes it.
+type owedCount struct {
+	studies int
+	since   time.Time // of the oldest
+	at      time.Time
+	good    time.Duration // for so long after at
+}
+
+// owed returns how many studies AEs are owed and for how long the oldest. Every health check and scrape asks, so a count that took long serves for a while.
+func (n *Node) owed(ctx context.Context) (count int, oldest time.Duration, err error) {
+	now := n.env.Now()
+	c := n.lastOwed.Load()
+	if c == nil || now.Sub(c.at).Abs() >= c.good {
+		c = &owedCount{at: now}
+		if c.studies, c.since, err = n.archive.CountDeliveries(ctx); err != nil {
+			return 0, 0, err
+		}
+		if c.studies > owedFew {
+			c.good = owedShare * min(n.env.Now().Sub(now), owedPatience)
+		}
+		n.lastOwed.Store(c)
 	}
-	for _, d := range all {
-		oldest = max(oldest, n.env.Now().Sub(d.Since))
+	if c.studies == 0 {
+		return 0, 0, nil
 	}
-	return len(all), oldest
+	return c.studies, max(0, now.Sub(c.since)), nil
 }
 
 func (n *Node) deliveryMetrics(gauge func(name, help string, value func() float64)) {
-	owed := func() (int, time.Duration) {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	owed := func() (count, oldest float64) {
+		ctx, cancel := context.WithTimeout(context.Background(), owedPatience)
 		defer cancel()
-		return n.owed(ctx)
+		studies, age, err := n.owed(ctx)
+		if err != nil {
+			return math.NaN(), math.NaN()
+		}
+		return float64(studies), age.Seconds()
 	}
-	gauge("osteon_delivery_owed_studies", "Studies that AEs are still to be sent, or to take charge of.", func() float64 { n, _ := owed(); return float64(n) })
-	gauge("osteon_delivery_oldest_seconds", "How long the oldest of them has waited.", func() float64 { _, age := owed(); return age.Seconds() })
+	gauge("osteon_delivery_owed_studies", "Studies that AEs are still to be sent, or to take charge of.", func() float64 { count, _ := owed(); return count })
+	gauge("osteon_delivery_oldest_seconds", "How long the oldest of them has waited.", func() float64 { _, oldest := owed(); return oldest })
 }
 
-// deliveryNote says when an AE has not taken a study for too long; empty when none has.
+// deliveryNote says when an AE has not taken a study for too long; empty when none has, or that cannot be found out.
 func (n *Node) deliveryNote(ctx context.Context) string {
-	count, oldest := n.owed(ctx)
-	if oldest < deliveryAlarm {
+	count, oldest, err := n.owed(ctx)
+	if err != nil || oldest < deliveryAlarm {
 		return ""
 	}
 	return fmt.Sprintf("studies for other AEs: %d are not there, the oldest for %s; see osteon ae owed", count, oldest.Round(time.Minute))

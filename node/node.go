@@ -79,6 +79,7 @@ type Node struct {
 	archive       *dicomsvc.Archive
 	registry      *registry
 	safety        safety
+	lastOwed      atomic.Pointer[owedCount]
 	users         *users
 	dimseCert     *keyPair // nil: none is configured
 	httpCert      *keyPair // likewise

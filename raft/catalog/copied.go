@@ -64,15 +64,18 @@ func (s *state) eraseInCopies(study string) error {
 
 // LeftInCopies returns what off-ring copies may have of what the ring gave up.
 func (r *Reader) LeftInCopies(ctx context.Context) (left []LeftInCopy, err error) {
-	settings, err := r.Settings(ctx, settingLeft)
-	for name, value := range settings {
+	for s, err := range r.EachSetting(ctx, settingLeft) {
+		if err != nil {
+			return nil, err
+		}
 		var l LeftInCopy
+		value := s.Value
 		if len(value) != len(l.Encode)+len(l.Study)+2 {
-			return nil, fmt.Errorf("%w setting %s", ErrMalformed, name)
+			return nil, fmt.Errorf("%w setting %s", ErrMalformed, s.Name)
 		}
 		copy(l.Study[:], value[copy(l.Encode[:], value):])
 		l.Shards, l.Erased = int(value[len(value)-2]), value[len(value)-1] == 1
 		left = append(left, l)
 	}
-	return left, err
+	return left, nil
 }

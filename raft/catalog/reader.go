@@ -436,24 +436,34 @@ func (r *Reader) Setting(key string) (value []byte, err error) {
 	return value, err
 }
 
-// Settings returns the values of the ring whose names begin with prefix, by name.
+// NamedSetting is one value of the ring.
+type NamedSetting struct {
+	Name  string
+	Value []byte
+}
+
+// EachSetting yields the values of the ring whose names begin with prefix, in the order of their names and from one moment.
+func (r *Reader) EachSetting(ctx context.Context, prefix string) iter.Seq2[NamedSetting, error] {
+	start := appendKeyPrefix(keyOf(tableSetting), prefix)
+	return eachRowIn(ctx, r, start, after(start), func(key, value []byte) (NamedSetting, error) {
+		name, ok := keyStringAt(key, 0)
+		if !ok || len(value) == 0 {
+			return NamedSetting{}, fmt.Errorf("%w row of a setting", ErrMalformed)
+		}
+		return NamedSetting{name, value[1:]}, nil
+	})
+}
+
+// Settings returns what EachSetting yields, by name; it is for those of which there are few.
 func (r *Reader) Settings(ctx context.Context, prefix string) (map[string][]byte, error) {
 	settings := map[string][]byte{}
-	return settings, r.read(ctx, func(v *view) error {
-		c, err := v.scanPrefix(appendKeyPrefix(keyOf(tableSetting), prefix))
+	for s, err := range r.EachSetting(ctx, prefix) {
 		if err != nil {
-			return err
+			return settings, err
 		}
-		defer c.close()
-		for c.next() {
-			name, ok := keyStringAt(c.key, 0)
-			if !ok || len(c.value) == 0 {
-				return fmt.Errorf("%w row of a setting", ErrMalformed)
-			}
-			settings[name] = c.value[1:]
-		}
-		return c.err
-	})
+		settings[s.Name] = s.Value
+	}
+	return settings, nil
 }
 
 // Time returns ring time: the latest that the clock of any node that decided something has shown.
