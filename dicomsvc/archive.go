@@ -107,8 +107,11 @@ type Config struct {
 	CatchUp func(context.Context) error
 	// Gather returns once the catalog here has applied what other nodes had acknowledged of a study at the call, of any where study is empty, or when ctx
 	// ends. nil: there are no others.
-	// A hurried caller only reads: it may do without a node that has fallen silent.
-	Gather func(ctx context.Context, study string, hurried bool)
+	// A hurried caller only reads: it may do without a node that has fallen silent. It reports whether all nodes were heard.
+	Gather func(ctx context.Context, study string, hurried bool) (all bool)
+	// GatherHeld is for when not all were: it returns once the catalog here has applied what the nodes that answer hold of a study, for whomever, or when
+	// that cannot be hoped for soon. It may be nil.
+	GatherHeld func(ctx context.Context, study string)
 	// Policy decides who may do what. The zero value allows everything to everybody.
 	Policy Policy
 	// Directory tells what is recorded of AEs.
@@ -186,6 +189,7 @@ type Archive struct {
 type Stats struct {
 	Stored, Identical, Further, Refused atomic.Int64
 	StoredBytes                         atomic.Int64
+	HeldBack                            atomic.Int64 // answers that waited because the catalog was behind
 	Sealed, SealFailed                  atomic.Int64
 	Resealed                            atomic.Int64 // packs that better ones took the place of
 	SealedBytes                         atomic.Int64

@@ -188,10 +188,11 @@ func newGathering(t *testing.T) (c *cluster, slow *atomic.Pointer[member]) {
 		patient(cfg, e)
 		m := e.Mesh.(*member)
 		cfg.Catalog.SetProposer(waiting{proposer{m}, slow})
-		cfg.Gather = func(ctx context.Context, study string, _ bool) {
+		cfg.Gather = func(ctx context.Context, study string, _ bool) bool {
 			if from := slow.Swap(nil); from != nil {
 				from.archive.Applied(ctx, study)
 			}
+			return true
 		}
 	})
 	t.Cleanup(func() { slow.Store(nil) })

@@ -69,3 +69,12 @@ func (a *Archive) DueDeliveries(ctx context.Context, most int, served func(ae st
 
 // Owe notes a delivery.
 func (a *Archive) Owe(ctx context.Context, d Delivery) error { return a.saveDelivery(ctx, &d) }
+
+// FallBehind has more wait for the catalog than senders are let go with, for good.
+func (a *Archive) FallBehind() {
+	a.pending.mu.Lock()
+	for i := range pendingBehind + 1 {
+		a.pending.entries[catalog.VersionID{byte(i), byte(i >> 8)}] = &pendingItem{applied: make(chan struct{})}
+	}
+	a.pending.mu.Unlock()
+}

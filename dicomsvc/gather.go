@@ -3,26 +3,44 @@ package dicomsvc
 import (
 	"context"
 	"time"
+
+	"osteon/erasure/place"
 )
 
 // gather waits until the catalog here shows what other nodes have acknowledged of a study, of any where study is empty: clients store at one node and
 // read at the next. It reports whether there may be more to see than before. Nodes that hang hold it up for gatherMax at most. It is for reads; see informed.
 func (a *Archive) gather(ctx context.Context, p Principal, study string) bool {
-	return isClient(p) && a.gatherAll(ctx, study, true)
+	if !isClient(p) {
+		return false
+	}
+	before := a.catalog.Applied()
+	a.gatherAll(ctx, study, true)
+	return a.catalog.Applied() != before
+}
+
+// gatherWhole is gather for a retrieval, whose client takes what comes for the whole study. So it also waits for what a node has acknowledged that died a
+// moment later, and for an election.
+func (a *Archive) gatherWhole(ctx context.Context, p Principal, study string) bool {
+	if !isClient(p) {
+		return false
+	}
+	before := a.catalog.Applied()
+	if !a.gatherAll(ctx, study, true) && study != "" && a.cfg.GatherHeld != nil {
+		a.cfg.GatherHeld(ctx, study)
+	}
+	return a.catalog.Applied() != before
 }
 
 func isClient(p Principal) bool { return p.Kind != PrincipalSystem && p.Kind != PrincipalNode }
 
-// gatherAll is gather, whoever asks; hurried is that of Config.Gather.
-func (a *Archive) gatherAll(ctx context.Context, study string, hurried bool) bool {
+// gatherAll is Config.Gather within gatherMax.
+func (a *Archive) gatherAll(ctx context.Context, study string, hurried bool) (all bool) {
 	if a.cfg.Gather == nil {
-		return false
+		return true
 	}
-	before := a.catalog.Applied()
 	ctx, cancel := context.WithTimeout(ctx, gatherMax)
 	defer cancel()
-	a.cfg.Gather(ctx, study, hurried)
-	return a.catalog.Applied() != before
+	return a.cfg.Gather(ctx, study, hurried)
 }
 
 // abreast waits until this node has applied what the ring has decided by now, through an election too.
@@ -67,6 +85,18 @@ func (a *Archive) Applied(ctx context.Context, study string) uint64 {
 		select {
 		case <-last:
 		case <-ctx.Done():
+		}
+	}
+	return a.catalog.Applied()
+}
+
+// HeldApplied is Applied for all that this node has of a study and another one, which asks, has not: second copies too. What was put off is not waited for.
+func (a *Archive) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
+	for _, v := range a.pending.beyond(study, asker) {
+		for a.pending.isAboutToGo(v) { // a second copy waits on for a while after the receiver's offer was applied
+			if has, _, err := a.catalog.Has(ctx, v); has || err != nil || pause(ctx, offerEvery) != nil {
+				break
+			}
 		}
 	}
 	return a.catalog.Applied()

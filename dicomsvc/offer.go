@@ -42,6 +42,7 @@ type pendingItem struct {
 	applied chan struct{}    // closed when the catalog here has it
 	again   bool             // it was added more than once: item may be of an earlier arrival than the journal's record
 	unknown bool             // see markUnknown
+	putOff  bool             // see postpone
 }
 
 func (s *pendingSet) init() {
@@ -170,13 +171,13 @@ func (s *pendingSet) taken(now time.Time) {
 }
 
 // holdBack has a sender wait while the catalog takes offers, but fewer than arrive: what waits would fill the memory, and be unknown to other nodes
-// for ever longer. Without a quorum it returns at once (design P2).
-func (s *pendingSet) holdBack(ctx context.Context, now time.Time) {
+// for ever longer. Without a quorum it returns at once (design P2). It reports whether it waited.
+func (s *pendingSet) holdBack(ctx context.Context, now time.Time) bool {
 	s.mu.Lock()
 	behind, next := len(s.entries) > pendingBehind && now.Sub(s.tookAt).Abs() < holdBackMax, s.took
 	s.mu.Unlock()
 	if !behind {
-		return
+		return false
 	}
 	late := time.NewTimer(holdBackMax)
 	defer late.Stop()
@@ -185,6 +186,7 @@ func (s *pendingSet) holdBack(ctx context.Context, now time.Time) {
 	case <-late.C:
 	case <-ctx.Done():
 	}
+	return true
 }
 
 // trim drops applied versions from the queue: those at its head, and all once they are the most of it.
@@ -258,8 +260,31 @@ func (s *pendingSet) postpone(v catalog.VersionID, due time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if entry := s.entries[v]; entry != nil {
-		entry.due = due
+		entry.due, entry.putOff = due, true
 	}
+}
+
+// isAboutToGo reports whether a version waits and was never put off.
+func (s *pendingSet) isAboutToGo(v catalog.VersionID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	entry := s.entries[v]
+	return entry != nil && !entry.putOff
+}
+
+// beyond returns the versions of a study that wait here, but for those that another node is known to have.
+func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.VersionID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byStudy[study] == 0 {
+		return nil
+	}
+	for v, entry := range s.entries {
+		if it := entry.item; it != nil && it.Instance.StudyInstanceUID == study && it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
+			out = append(out, v)
+		}
+	}
+	return out
 }
 
 // ofStudy returns the channels that are closed when what waits of a study now is applied.

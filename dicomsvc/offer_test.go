@@ -26,6 +26,21 @@ func TestOffersGatherWhileInstancesArrive(t *testing.T) {
 	}
 }
 
+func TestPutWaitsForACatalogThatIsBehind(t *testing.T) {
+	t.Parallel()
+	s, stored := newSolo(t), 0
+	heldBack := func() bool {
+		stored++
+		s.put(object(t, "1.2.3", "1.2.3.1", fmt.Sprint("1.2.3.1.", stored), 1000, "P1"))
+		return s.archive.Stats().HeldBack.Load() > 0
+	}
+	if heldBack() {
+		t.Fatal("held back although nothing waits")
+	}
+	s.archive.FallBehind()
+	eventually(t, "a sender is held back", heldBack)
+}
+
 // An instance that both of its holders at one site offer stays spooled.
 func TestSecondHolderDoesNotClearSpooled(t *testing.T) {
 	t.Parallel()

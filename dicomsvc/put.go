@@ -279,7 +279,9 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 	if catalogued {
 		return result, a.awaitApplied(ctx, applied)
 	}
-	a.pending.holdBack(ctx, a.cfg.Now())
+	if a.pending.holdBack(ctx, a.cfg.Now()) {
+		a.stats.HeldBack.Add(1)
+	}
 	return result, nil
 }
 

@@ -196,10 +196,10 @@ func (a *Archive) Instances(ctx context.Context, p Principal, sel Selection) ite
 			}
 			named := len(sel.SOPInstanceUIDs) > 0
 			if !named { // all there are
-				a.gather(ctx, c.who, c.study)
+				a.gatherWhole(ctx, c.who, c.study)
 			}
 			err = a.selected(ctx, c.who, sel, visit)
-			if named && !found && err == nil && a.gather(ctx, c.who, c.study) {
+			if named && !found && err == nil && a.gatherWhole(ctx, c.who, c.study) {
 				err = a.selected(ctx, c.who, sel, visit)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/erasure/place"
 	"osteon/node/link"
 )
@@ -17,29 +18,60 @@ const (
 	silenceLooks = 4
 	// silenceKept is how long a node that stays silent is not asked again: gossip has called it down by then.
 	silenceKept = 3 * time.Second
+	// gatherHeldMax is for how long, since the leader was last heard, a retrieval waits for second copies: an election, and a partner's patience with the receiver.
+	gatherHeldMax = 5 * time.Second
 )
 
 // gather waits until the catalog here has what the nodes that are up had acknowledged of a study at the call, of any where study is empty. What they do not
-// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a hurried caller gives a silent node up.
-func (n *Node) gather(ctx context.Context, study string, hurried bool) {
+// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a hurried caller gives a silent node up. It reports whether every
+// node that holds data has answered.
+func (n *Node) gather(ctx context.Context, study string, hurried bool) (all bool) {
 	if _, led := n.ring.Leader(); !led { // without a leader nothing is applied
-		return
+		return false
 	}
 	var rests func() bool
 	if hurried {
-		rests = func() bool {
-			s, err := n.cat.Study(ctx, study)
-			return err == nil && s.Unsealed == 0
+		rests = func() bool { return n.rests(ctx, study) }
+	}
+	return n.awaitAnswered(ctx, peerRequest{Applied: &study}, rests)
+}
+
+// gatherHeld waits until the catalog here has all that the nodes which are not silent have of a study. On an island that would never be.
+func (n *Node) gatherHeld(ctx context.Context, study string) {
+	left := gatherHeldMax - n.ring.LastContact()
+	if left <= 0 || n.rests(ctx, study) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	n.awaitAnswered(ctx, peerRequest{Held: study}, func() bool { return true })
+}
+
+// rests reports whether a study is known here and all sealed.
+func (n *Node) rests(ctx context.Context, study string) bool {
+	s, err := n.cat.Study(ctx, study)
+	return err == nil && s.Unsealed == 0
+}
+
+// awaitAnswered is askLive for a question that is answered by an index of the log, and waits until the highest is applied here. It reports whether every
+// node that holds data has answered.
+func (n *Node) awaitAnswered(ctx context.Context, question peerRequest, hurried func() bool) (all bool) {
+	var last uint64
+	unheard := 0
+	for _, m := range n.topo.placed() {
+		if m.ID != n.id.Node && m.Data {
+			unheard++
 		}
 	}
-	var last uint64
-	n.askLive(ctx, peerRequest{Applied: &study}, rests, func(answer []byte) {
+	n.askLive(ctx, question, hurried, func(answer []byte) {
 		var index uint64
 		if json.Unmarshal(answer, &index) == nil {
 			last = max(last, index)
+			unheard--
 		}
 	})
 	_ = n.cat.WaitApplied(ctx, last) // or as far as it came
+	return unheard <= 0
 }
 
 // askLive asks all other nodes that are up and hold data at once, and hands take one answer after the other. Who does not answer before ctx ends, or is of
@@ -136,10 +168,10 @@ func (c *core) answerRepair() ([]byte, error) {
 	return json.Marshal(a.RepairStatus())
 }
 
-func (c *core) answerApplied(ctx context.Context, study string) ([]byte, error) {
+func (c *core) answerApplied(applied func(*dicomsvc.Archive) uint64) ([]byte, error) {
 	a := c.archived.Load()
 	if a == nil {
 		return nil, refuse(joinUnavailable, "this node is still starting")
 	}
-	return json.Marshal(a.Applied(ctx, study))
+	return json.Marshal(applied(a))
 }

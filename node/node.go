@@ -159,7 +159,7 @@ func (n *Node) openArchive() (err error) {
 	}
 	n.archive, err = dicomsvc.Open(dicomsvc.Config{
 		Ring: n.id.Ring, Self: n.id.Node, Catalog: n.cat, Vault: n.vault,
-		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.middleTime, Leads: n.ring.IsLeader, CatchUp: n.applyCommitted, Gather: n.gather,
+		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.middleTime, Leads: n.ring.IsLeader, CatchUp: n.applyCommitted, Gather: n.gather, GatherHeld: n.gatherHeld,
 		CommitFloor: func() place.Survive { return n.floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
 		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.allow, Quality: n.registry.quality},
 		Directory: dicomsvc.Directory{AE: n.registry.record, All: n.registry.records, View: n.registry.view},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/node/link"
 	"osteon/raft/catalog"
 )
@@ -169,6 +170,8 @@ type peerRequest struct {
 	Keys bool `json:"keys,omitempty"`
 	// Applied asks for the log index at which the catalog has what the node acknowledged of this study, of any when it is empty.
 	Applied *string `json:"applied,omitempty"`
+	// Held asks the same for all that the node has of this study and the sender has not, second copies too.
+	Held string `json:"held,omitempty"`
 	// Repair asks for its dicomsvc.RepairStatus.
 	Repair bool `json:"repair,omitempty"`
 	// Warm asks the node to keep hot copies of this study; the answer is a WarmStudy.
@@ -190,7 +193,9 @@ func (c *core) answerPeer(ctx context.Context, from link.Peer, request []byte) (
 	case err == nil && req.Facts:
 		return json.Marshal(peerFacts{Now: c.env.Now(), Release: release(), Edition: catalog.Edition, Destroyed: c.destroyedBut(ctx, from.Node)})
 	case err == nil && req.Applied != nil:
-		return c.answerApplied(ctx, *req.Applied)
+		return c.answerApplied(func(a *dicomsvc.Archive) uint64 { return a.Applied(ctx, *req.Applied) })
+	case err == nil && req.Held != "":
+		return c.answerApplied(func(a *dicomsvc.Archive) uint64 { return a.HeldApplied(ctx, req.Held, from.Node) })
 	case err == nil && req.Repair:
 		return c.answerRepair()
 	case err == nil && req.Warm != "":

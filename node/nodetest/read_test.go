@@ -184,3 +184,83 @@ func TestReadFromNodesJustStarted(t *testing.T) {
 		read("2.25.1001")
 	})
 }
+
+// A retrieval that ends well is taken for the whole study, so it has to bring what a node acknowledged in the moment before it died.
+func TestRetrievalWaitsForWhatADeadNodeAcknowledged(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		leads bool
+		after time.Duration
+	}{{"a follower", false, 0}, {"the leader", true, 0}, {"during the election", true, 900 * time.Millisecond}} {
+		t.Run(c.name, func(t *testing.T) {
+			threeSites(t, func(t *testing.T, s *stored) {
+				ring := s.ring
+				ring.AwaitReady()
+				receiver := ring.Nodes()[slices.IndexFunc(ring.Nodes(), func(n *Node) bool { return (n == ring.Leader()) == c.leads })]
+				load := NewWorkload(ring, 1, false)
+				o := load.fresh()
+				if _, err := putObject(t.Context(), receiver.Node(), o); err != nil {
+					t.Fatal(err)
+				}
+				ring.Net.Isolate(receiver.Name)
+				receiver.Kill()
+				time.Sleep(c.after)
+				for _, n := range ring.Nodes() {
+					if n == receiver {
+						continue
+					}
+					if _, holds := n.Node().Archive().Store().Journal().Stat(journal.Key(o.version)); holds {
+						continue
+					}
+					if found, took := timeRetrieval(t, n, o.study); found != 1 || c.after+took <= time.Second {
+						t.Errorf("found %d in %v; want 1, and later than the receiver's own offer could bring it", found, took)
+					}
+					return
+				}
+				t.Error("every node has a copy")
+			})
+		})
+	}
+}
+
+// timeRetrieval returns how many instances of a study a node finds, and how long that takes.
+func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Duration) {
+	t.Helper()
+	began := time.Now()
+	for _, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		found++
+	}
+	return found, time.Since(began)
+}
+
+// An island applies nothing, so its retrievals wait for nothing: those of the receiver never, the others no more once it cannot be an election.
+func TestRetrievalOnAnIslandDoesNotWait(t *testing.T) {
+	threeSites(t, func(t *testing.T, s *stored) {
+		ring := s.ring
+		island := []*Node{s.c, ring.Join("c2", "c"), ring.Join("c3", "c")}
+		ring.AwaitReady()
+		if ring.Leader() == s.c {
+			t.Fatal("the island has the leader")
+		}
+		ring.Net.Split("c1", "c2", "c3")
+		o := NewWorkload(ring, 1, false).fresh()
+		if _, err := putObject(t.Context(), s.c.Node(), o); err != nil {
+			t.Fatal(err)
+		}
+		for _, later := range []bool{false, true} {
+			for _, n := range island {
+				_, holds := n.Node().Archive().Store().Journal().Stat(journal.Key(o.version))
+				if n != s.c && !later {
+					continue
+				}
+				if found, took := timeRetrieval(t, n, o.study); (found == 1) != holds || took > 500*time.Millisecond {
+					t.Errorf("%s, a holder: %v, found %d in %v", n.Name, holds, found, took)
+				}
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
