@@ -68,18 +68,22 @@ type owedCount struct {
 }
 
 // owed returns how many studies AEs are owed and for how long the oldest. Every health check and scrape asks, so a count that took long serves for a while.
+// Where none can be made now the last one does: an alert is not to end because its cause has grown.
 func (n *Node) owed(ctx context.Context) (count int, oldest time.Duration, err error) {
 	now := n.env.Now()
 	c := n.lastOwed.Load()
 	if c == nil || now.Sub(c.at).Abs() >= c.good {
-		c = &owedCount{at: now}
-		if c.studies, c.since, err = n.archive.CountDeliveries(ctx); err != nil {
-			return 0, 0, err
+		fresh := &owedCount{at: now}
+		if fresh.studies, fresh.since, err = n.archive.CountDeliveries(ctx); fresh.studies > owedFew {
+			fresh.good = owedShare * min(n.env.Now().Sub(now), owedPatience)
 		}
-		if c.studies > owedFew {
-			c.good = owedShare * min(n.env.Now().Sub(now), owedPatience)
+		if err == nil {
+			c = fresh
+			n.lastOwed.Store(c)
 		}
-		n.lastOwed.Store(c)
+	}
+	if c == nil {
+		return 0, 0, err
 	}
 	if c.studies == 0 {
 		return 0, 0, nil
