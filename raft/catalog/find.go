@@ -60,11 +60,11 @@ func (v *view) findAmong(version VersionID, seen map[VersionID]*sealedVersion) (
 	if err != nil || l.State != VersionSealed {
 		return l, err
 	}
-	table := v.sealed.tableWith(version)
+	table := v.sealed.last.versions
 	for i := range table {
 		if _, wanted := seen[table[i].in.Version]; wanted && !table[i].gone() {
 			other := table[i]
-			other.pack = l.Pack
+			other.pack = v.sealed.lastPack
 			seen[other.in.Version] = &other
 		}
 	}

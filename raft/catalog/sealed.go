@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"sort"
+
+	"osteon/erasure/place"
 )
 
 // uidKeys hashes UIDs under a key of the ring, so that a hash tells an outsider nothing and nobody
@@ -27,7 +29,10 @@ type sealedIndex struct {
 	shared *tableCache // nil for one who changes tables
 	packs  map[uint32]*packRow
 	loaded map[hashPlace]*instanceTable
-	last   *instanceTable // in which a place was looked up last
+
+	// The table in which a place was looked up last, and its pack.
+	last     *instanceTable
+	lastPack place.PackID
 }
 
 func newSealedIndex(get func([]byte) ([]byte, error), keys uidKeys, tables *tableCodec) *sealedIndex {
@@ -90,18 +95,8 @@ func (x *sealedIndex) version(p hashPlace) (sealedVersion, error) {
 		return sealedVersion{}, fmt.Errorf("%w hash row: ordinal beyond its table", ErrMalformed)
 	}
 	v := t.versions[at]
-	v.pack, x.last = pack.ID, t
+	v.pack, x.last, x.lastPack = pack.ID, t, pack.ID
 	return v, nil
-}
-
-// tableWith returns the table of a version that was just found; none where another one with the same hash was looked at behind it.
-func (x *sealedIndex) tableWith(v VersionID) []sealedVersion {
-	for i := range x.last.versions {
-		if s := &x.last.versions[i]; s.in.Version == v && !s.gone() {
-			return x.last.versions
-		}
-	}
-	return nil
 }
 
 // tableOf returns the ordinal at which the instance table of a version begins.
