@@ -66,6 +66,9 @@ const (
 	appendPause    = 100 * time.Millisecond
 	appendPatience = time.Minute
 
+	// repeatsMax is how many requests in a row that tell a follower nothing new are left out: it gets one about four times a second, and the heartbeats.
+	repeatsMax = 7
+
 	// damagePause slows a compaction that comes upon damage: Pebble tries it again at once, until the log is closed.
 	damagePause = 100 * time.Millisecond
 

@@ -98,6 +98,25 @@ type witnessPipeline struct {
 	done  chan struct{}
 	once  sync.Once
 	wg    sync.WaitGroup
+
+	// Of the one goroutine that sends:
+	told    progress // by the last request that was sent
+	repeats int      // left out since
+}
+
+// progress is what a follower knows after a request: how far the log goes, and how much of it is committed.
+type progress struct{ term, last, committed uint64 }
+
+// AppendEntries implements raft.AppendPipeline. Every CommitWait the library tells what is committed, be that news or not, which would be most of what an idle ring
+// does. So repeatsMax repetitions in a row are left out, without a future: the library waits for answers only at Consumer. The next one finds a follower that has been started again.
+func (p *witnessPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	now := progress{q.Term, q.PrevLogEntry + uint64(len(q.Entries)), q.LeaderCommitIndex}
+	if len(q.Entries) == 0 && now == p.told && p.repeats < repeatsMax {
+		p.repeats++
+		return nil, nil
+	}
+	p.told, p.repeats = now, 0
+	return p.AppendPipeline.AppendEntries(q, a)
 }
 
 func (p *witnessPipeline) pass() {
