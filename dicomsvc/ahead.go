@@ -39,10 +39,7 @@ var aheads atomic.Int32
 func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.Context, I) O, drop func(O)) iter.Seq[O] {
 	return func(yield func(O) bool) {
 		ctx, stop := context.WithCancel(ctx)
-		depth := aheadMax
-		if aheads.Add(1) > aheadsMax {
-			depth = aheadCrowded
-		}
+		depth := min(max(aheadShared/aheads.Add(1), aheadMin), aheadMax)
 		defer aheads.Add(-1)
 		waiting := make(chan chan O, depth-1)
 		go func() { // ends with items or with ctx; the loop waits for it

@@ -21,7 +21,11 @@ func TestAhead(t *testing.T) {
 			return i
 		}
 		drop := func(int) { open.Add(-1) }
-		items := slices.Values([]int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9})
+		const count = 2 * aheadMax
+		items := func(yield func(int) bool) {
+			for i := 0; i < count && yield(i); i++ {
+			}
+		}
 
 		var got []int
 		start := time.Now()
@@ -33,7 +37,7 @@ func TestAhead(t *testing.T) {
 		if !slices.Equal(got, slices.Collect(items)) || open.Load() != 0 {
 			t.Errorf("yielded %v, %d left open", got, open.Load())
 		}
-		if took := time.Since(start); took > 25*time.Second { // one after the other: 40 s
+		if took := time.Since(start); took > (2*count+5)*time.Second { // one after the other: 4 s each
 			t.Errorf("took %s", took)
 		}
 
@@ -56,7 +60,7 @@ func TestAhead(t *testing.T) {
 				cancel(errors.New("enough"))
 			}
 		}
-		if n == 10 || open.Load() != 0 {
+		if n == count || open.Load() != 0 {
 			t.Errorf("%d came although the context had ended, %d left open", n, open.Load())
 		}
 	})

@@ -162,13 +162,13 @@ const (
 	// tried again.
 	mendAgainMin = 5 * time.Second
 	mendAgainMax = 5 * time.Minute
-	// fetchBytesMax is the largest object that is read and checked whole before it is sent, aheadMax how many are made ready while
-	// another is sent.
+	// fetchBytesMax is the largest object that is read and checked whole before it is sent.
 	fetchBytesMax = 1 << 20
-	aheadMax      = 4
-	// aheadCrowded are made ready instead for readers beyond the first aheadsMax: so many keep disks and processors busy anyway.
-	aheadCrowded = 2
-	aheadsMax    = 8
+	// aheadShared objects are made ready while others are sent, divided by the number of readers when one begins, since many of them keep disks, lines and
+	// processors busy anyway; for each at least aheadMin and at most aheadMax.
+	aheadShared = 16
+	aheadMin    = 2
+	aheadMax    = 8
 	// sealShare, sealFloor and sealBurst pace sealing while senders send: it may take one byte for every eight
 	// that arrive, from senders or as second copies, and 8 MiB/s besides, so that a thin line that never rests does
 	// not keep everything unsealed; what was not used is kept for one stripe. In a ring of three nodes, where every byte

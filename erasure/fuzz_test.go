@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -236,4 +237,34 @@ func FuzzShardFrames(f *testing.F) {
 			intact(t)
 		}
 	})
+}
+
+// A read for repair, whose bytes no tag covers, compares the answer's checksum. A read of images does not, and takes the answer of a holder that ignores its flag.
+func TestShardReadsWithAndWithoutChecksum(t *testing.T) {
+	store := openStores(t, "a", testAck).nodes[0].Store
+	spec := specOf(place.Geometry{K: 2, M: 1}, 1)
+	spec.BlockBytes, spec.CellBytes = 64, 128
+	h, cell := spec.Header(1), randomBytes(1, 128)
+	store.serveShardWrite(t.Context(), &scriptStream{in: bytes.NewReader(writeFrames(h, 2*128, cell))})
+	at := shardAddress{h.Pack, h.Encode, h.Index, 1}
+
+	// read asks as a reader with flags does, and takes the answer that a reader with answeredAs got.
+	read := func(flags, answeredAs byte) error {
+		got := make([]byte, 50)
+		request := &scriptStream{in: bytes.NewReader(nil)}
+		_ = (&remoteSource{store: store, at: at, flags: answeredAs}).exchange(request, got, 30) // nobody answers yet
+		answer := &scriptStream{in: bytes.NewReader(request.out.Bytes())}
+		store.serveShardRead(t.Context(), answer)
+		err := (&remoteSource{store: store, at: at, flags: flags}).exchange(&scriptStream{in: bytes.NewReader(answer.out.Bytes())}, got, 30)
+		if !bytes.Equal(got, cell[30:80]) {
+			t.Errorf("flags %d, answered as %d: read % x", flags, answeredAs, got)
+		}
+		return err
+	}
+	if err := errors.Join(read(0, 0), read(flagNoChecksum, flagNoChecksum), read(flagNoChecksum, 0)); err != nil {
+		t.Error(err)
+	}
+	if read(0, flagNoChecksum) == nil {
+		t.Error("an answer with a wrong checksum was taken")
+	}
 }

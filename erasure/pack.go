@@ -61,8 +61,8 @@ type ShardSink interface {
 // ShardSource reads one shard of a pack; a file here or a holder elsewhere. Safe for concurrent use.
 type ShardSource interface {
 	// ReadShard fills dst with the shard's payload at off (cells one after another, without
-	// checksums); the holder checks the blocks. off is a multiple of the block size and the range
-	// ends on one or at the end of a cell. It returns soon after ctx ends. A corrupt block is
+	// checksums); the holder checks the blocks that the range touches.
+	// It returns soon after ctx ends. A corrupt block is
 	// [shard.ErrCorrupt], an absent shard [shard.ErrNotFound]; anything else counts as unreachable.
 	ReadShard(ctx context.Context, dst []byte, off int64) error
 }

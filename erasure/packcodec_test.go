@@ -430,8 +430,8 @@ func TestEncodeEndsWithContext(t *testing.T) {
 	}
 }
 
-// A range read touches only the blocks that hold its chunks.
-func TestRangeReadTouchesFewBlocks(t *testing.T) {
+// A range read asks for its chunks and no byte more.
+func TestRangeReadAsksForItsChunks(t *testing.T) {
 	g := place.Geometry{K: 4, M: 2}
 	p := encodePack(t, specOf(g, 1), [][2]int{{8 << 20, 1000}})
 	sources := p.sources()
@@ -445,12 +445,9 @@ func TestRangeReadTouchesFewBlocks(t *testing.T) {
 		for _, rd := range s.reads {
 			reads++
 			n += rd.to - rd.from
-			if rd.from%p.info.BlockBytes != 0 || rd.to%p.info.BlockBytes != 0 {
-				t.Errorf("read %v is not of whole blocks", rd)
-			}
 		}
 	}
-	if most := chunkBytes + 2*p.info.BlockBytes; n > most || reads > 2 {
+	if most := chunkBytes + tagBytes; n > most || reads > 2 {
 		t.Errorf("1000 bytes took %d reads of %d bytes, want at most %d", reads, n, most)
 	}
 }

@@ -17,14 +17,14 @@ const shyReads = 32
 // segment is a stretch of the stream that is fetched at once: inside one stripe, or a few cells of a pack of copies.
 type segment struct {
 	bytes []byte
-	whole *[]byte // the pooled memory that bytes is part of
+	whole *[]byte // the pooled memory of bytes
 	err   error
 }
 
 // fetchSegment reads stream bytes [from, to), which lie in one segment, without the shards in avoid. The
 // caller releases the result.
 func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []int) segment {
-	cell, block := int64(r.shape.CellBytes), int64(r.shape.BlockBytes)
+	cell := int64(r.shape.CellBytes)
 	stripeBytes := int64(r.shape.Geometry.K) * cell
 	stripe := from / stripeBytes
 	each := int64(r.shape.CellLen(stripe))
@@ -35,17 +35,13 @@ func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []i
 		each = r.shape.BodyBytes() - stripe*cell
 	}
 	from, to = from-stripe*stripeBytes, to-stripe*stripeBytes
-	// Widen to whole blocks inside the first and last cell.
-	lo := from - (from%each)%block
-	end := (to-1)%each + 1
-	hi := to - end + min((end+block-1)/block*block, each)
 
-	whole := r.slabs.get(int(hi - lo))
+	whole := r.slabs.get(int(to - from))
 	f := &fetch{r: r, stripe: stripe, avoid: avoid}
-	for at := lo; at < hi; {
-		stop := min((at/each+1)*each, hi)
+	for at := from; at < to; {
+		stop := min((at/each+1)*each, to)
 		f.pieces = append(f.pieces, &piece{
-			cell: int(at / each), from: int(at % each), to: int(stop - at + at%each), dst: (*whole)[at-lo : stop-lo],
+			cell: int(at / each), from: int(at % each), to: int(stop - at + at%each), dst: (*whole)[at-from : stop-from],
 		})
 		at = stop
 	}
@@ -56,7 +52,7 @@ func (r *PackReader) fetchSegment(ctx context.Context, from, to int64, avoid []i
 		r.slabs.put(whole)
 		return segment{err: err}
 	}
-	return segment{bytes: (*whole)[from-lo : to-lo], whole: whole}
+	return segment{bytes: *whole, whole: whole}
 }
 
 func (r *PackReader) release(s segment) {
@@ -75,7 +71,7 @@ func byCost(sources []Source) []int {
 	return order
 }
 
-// piece is the part of one data cell that is wanted, a range of whole blocks.
+// piece is the part of one data cell that is wanted. Its holder checks the blocks that it touches.
 type piece struct {
 	cell     int
 	from, to int // in the cell
@@ -124,19 +120,20 @@ func (f *fetch) run(ctx context.Context) error {
 	}
 	rows := 0
 	for _, p := range f.pieces {
-		rows += (p.to - p.from + block - 1) / block
+		rows += (p.to-1)/block - p.from/block + 1
 	}
 	if rows <= 1 {
 		return err
 	}
 	for _, p := range f.pieces {
-		for at := p.from; at < p.to; at += block {
-			stop := min(at+block, p.to)
+		for at := p.from; at < p.to; {
+			stop := min(at-at%block+block, p.to)
 			row := &fetch{r: f.r, stripe: f.stripe, avoid: f.avoid,
 				pieces: []*piece{{cell: p.cell, from: at, to: stop, dst: p.dst[at-p.from : stop-p.from]}}}
 			if err := row.attempt(ctx); err != nil {
 				return err
 			}
+			at = stop
 		}
 	}
 	return nil

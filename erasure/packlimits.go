@@ -10,7 +10,7 @@ const (
 	// stripe of the widest geometry at 5 MiB. A small pack needs no smaller cells: its last stripe is cut
 	// short.
 	cellBytesUsual = 256 << 10
-	// blockBytesUsual is the least that a range read moves and checks.
+	// blockBytesUsual is the least that a holder reads and checks for a range.
 	blockBytesUsual = 32 << 10
 	// stripesInFlight bounds the stripes that an encode holds: one being filled, one being
 	// coded, two waiting for the slowest sink.

@@ -66,7 +66,7 @@ func (s *Store) openSealed(ctx context.Context, ref PackRef, onBad func(index in
 			p.sources = append(p.sources, own)
 		case s.cfg.Mesh == nil || node.ID != slot.Node:
 		default:
-			remote := &remoteSource{store: s, node: slot.Node, at: at}
+			remote := &remoteSource{store: s, node: slot.Node, at: at, flags: flagNoChecksum}
 			source.Shard, source.Pace = remote, s.pace(slot.Node)
 			source.Down = !node.Live // it may have come back a moment ago
 			if slot.Site == s.cfg.Site {

@@ -26,10 +26,11 @@ import (
 //
 // The shard read stream (kind KindShardRead) carries any number of requests
 //
-//	version u8 = 1, pack 16, encode 16, index u8, zero u8, generation u64, offset u64, length u32
+//	version u8 = 1, pack 16, encode 16, index u8, flags u8, generation u64, offset u64, length u32
 //
 // each answered with status u8 (0 = ok, 1 not found, 2 corrupt, 3 failed, 4 stale generation) and, when
-// ok, the payload followed by its CRC32C u32.
+// ok, the payload followed by its CRC32C u32. Flag 1 says that the reader does not look at that, so it may be zero;
+// holders ignore flags that they do not know.
 const (
 	shardVersion     = 1
 	shardVersionDisk = 2
@@ -38,6 +39,8 @@ const (
 
 	opCell        = 1
 	opShardCommit = 2
+
+	flagNoChecksum = 1
 
 	shardOK       = 0
 	shardNotFound = 1
@@ -323,6 +326,7 @@ type remoteSource struct {
 	store *Store
 	node  place.NodeID
 	at    shardAddress
+	flags byte // flagNoChecksum where every byte is authenticated after the read
 
 	mu     sync.Mutex
 	idle   []link.Stream
@@ -370,7 +374,7 @@ func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64) error {
 	request = append(request, shardVersion)
 	request = append(request, r.at.pack[:]...)
 	request = append(request, r.at.encode[:]...)
-	request = append(request, byte(r.at.index), 0)
+	request = append(request, byte(r.at.index), r.flags)
 	request = binary.LittleEndian.AppendUint64(request, r.at.generation)
 	request = binary.LittleEndian.AppendUint64(request, uint64(off))
 	request = binary.LittleEndian.AppendUint32(request, uint32(len(dst)))
@@ -392,7 +396,7 @@ func (r *remoteSource) exchange(st link.Stream, dst []byte, off int64) error {
 	if _, err := io.ReadFull(in, sum[:]); err != nil {
 		return fmt.Errorf("read shard: %w", err)
 	}
-	if binary.LittleEndian.Uint32(sum[:]) != checksum(dst) {
+	if r.flags&flagNoChecksum == 0 && binary.LittleEndian.Uint32(sum[:]) != checksum(dst) {
 		return errors.New("read shard: checksum of the answer differs")
 	}
 	return nil
@@ -500,7 +504,11 @@ func (v *shardServing) next() error {
 		v.close()
 		return v.answer(shardStatus(err))
 	}
-	return v.write(shardOK, binary.LittleEndian.AppendUint32(payload, checksum(payload)))
+	var sum uint32
+	if request[34]&flagNoChecksum == 0 {
+		sum = checksum(payload)
+	}
+	return v.write(shardOK, binary.LittleEndian.AppendUint32(payload, sum))
 }
 
 func (v *shardServing) answer(status byte) error { return v.write(status, nil) }
