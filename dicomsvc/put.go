@@ -463,21 +463,56 @@ type intake struct {
 }
 
 func (in *intake) Read(p []byte) (int, error) {
-	n, err := in.source.Read(p)
+	n, err := in.receive(p)
 	if n > 0 {
 		if perr := in.keep(p[:n]); perr != nil {
 			return 0, perr
 		}
 	}
+	return n, err
+}
+
+// Skip implements dicom.Skipper: bulk data go from the sender into the memory of the journals without a copy between.
+func (in *intake) Skip(n int64) (done int64, err error) {
+	if in.to == nil {
+		return io.CopyN(io.Discard, in, n)
+	}
+	fill := func(room []byte) (filled int) {
+		for filled < len(room) && err == nil {
+			var more int
+			more, err = in.receive(room[filled:])
+			filled += more
+		}
+		return filled
+	}
+	for done < n && err == nil {
+		taken, perr := in.to.Take(n-done, fill, in.digest)
+		if done += int64(taken); perr != nil {
+			in.putErr = storeError(perr)
+			return done, in.putErr
+		}
+	}
+	return done, err
+}
+
+// receive reads from the sender once.
+func (in *intake) receive(p []byte) (int, error) {
+	n, err := in.source.Read(p)
+	in.size += int64(n)
+	in.arrived.Add(int64(n))
 	if err != nil && err != io.EOF {
 		in.readErr = err
 	}
 	return n, err
 }
 
+// digest gives bytes that the journals have to the digests.
+func (in *intake) digest(p []byte) {
+	in.compare(p)
+	in.hash.Write(p)
+}
+
 func (in *intake) keep(p []byte) error {
-	in.size += int64(len(p))
-	in.arrived.Add(int64(len(p)))
 	defer in.hash.Write(p) // last: the journals go to work meanwhile
 	if in.to == nil {
 		if in.early.Len()+len(p) > headerSpillMax {

@@ -59,9 +59,28 @@ func (s *Store) Begin(ctx context.Context, study []byte) *Append {
 // Write appends p to both copies. Only a failure of this node's own journal is an error: a partner that
 // fails or stalls is replaced at Commit.
 func (a *Append) Write(p []byte) (int, error) {
-	a.sum = crc32.Update(a.sum, castagnoli, p)
-	a.size += int64(len(p))
+	a.count(p)
 	return a.parcels.Write(p)
+}
+
+// Take is Write for what fill puts into the memory from which the copies are made: up to n bytes, as many as it returns. These are shown to see
+// once they are on their way, so that the journals need not wait for what see does. Neither keeps its argument. Take returns what fill did.
+func (a *Append) Take(n int64, fill func([]byte) int, see func([]byte)) (int, error) {
+	room := a.parcels.room()
+	defer a.parcels.open.share().release()
+	room = room[:fill(room[:min(int64(len(room)), n)])]
+	a.count(room)
+	err := a.parcels.filled(len(room))
+	see(room)
+	return len(room), err
+}
+
+// count adds p to what a partner compares.
+func (a *Append) count(p []byte) {
+	a.size += int64(len(p))
+	if len(a.order) > 0 {
+		a.sum = crc32.Update(a.sum, castagnoli, p)
+	}
 }
 
 func (a *Append) send(p *parcel) error {
