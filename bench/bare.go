@@ -1,9 +1,15 @@
 package bench
 
 import (
+	"bytes"
 	"context"
+	"crypto/cipher"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"net"
 	"os/exec"
@@ -20,12 +26,17 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/erasure/direct"
+	"osteon/raft/vault"
 )
 
 // bare is the least that an archive can do, so that a report says what the machine allows: data sets go to the end of one file as they
 // come, past the page cache, a sync covers all that waits for it, and C-GET sends them back. Nothing is checked, encrypted or indexed on disk, and no second copy made.
+//
+// With a cipher it is the peer "checked", the least that an archive can do under the promises P4 and P8: each byte passes SHA-256 and AES-256-GCM once on its way in
+// and once on its way out, in the memory where it is.
 type bare struct {
 	dimse.Unsupported
+	aead cipher.AEAD // nil: nothing is encrypted or checked
 	file vfs.File
 	back *direct.Reader // the same file
 
@@ -41,17 +52,24 @@ type bare struct {
 type bareInstance struct {
 	class, uid, syntax string
 	pieces             []piece
+	digest             []byte
 }
 
 // piece is a range of the file.
 type piece struct{ off, n int64 }
 
-const pieceBytes = 1 << 20
+// nonce is that of the piece: no two are at the same place.
+func (p piece) nonce() []byte {
+	return binary.LittleEndian.AppendUint64(make([]byte, 4, 12), uint64(p.off))
+}
+
+// pieceBytes includes pieceTagBytes, where there is a tag.
+const pieceBytes, pieceTagBytes = 1 << 20, 16
 
 var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 
-// ServeBare serves an archive that does the least, over a file in dir, until ctx ends.
-func ServeBare(ctx context.Context, dir, address string) error {
+// ServeBare serves an archive that does the least, over a file in dir, until ctx ends; checked: the least that encrypts and compares digests.
+func ServeBare(ctx context.Context, dir, address string, checked bool) error {
 	name := filepath.Join(dir, "bare")
 	file, err := vfs.Default.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -59,6 +77,11 @@ func ServeBare(ctx context.Context, dir, address string) error {
 	}
 	b := &bare{file: direct.Appender(file), held: map[string][]bareInstance{}}
 	defer b.file.Close() // what counts was synced
+	if checked {
+		var key vault.Key
+		rand.Read(key[:])
+		b.aead = vault.NewAEAD(&key)
+	}
 	if b.back, err = direct.Open(vfs.Default, name); err != nil {
 		return err
 	}
@@ -70,15 +93,19 @@ func ServeBare(ctx context.Context, dir, address string) error {
 	return dimse.Serve(ctx, l, dimse.ServerConfig{Handler: b, Grace: releaseWait})
 }
 
-// StartBare runs ServeBare in a process of its own, the program binary, over a directory.
-func StartBare(ctx context.Context, binary, dir string) (*Archive, error) {
+// StartBare runs ServeBare in a process of its own, of the program osteon, over a directory.
+func StartBare(ctx context.Context, program, dir string, checked bool) (*Archive, error) {
 	ports, err := freePorts(1)
 	if err != nil {
 		return nil, err
 	}
 	a := &Archive{Differs: "no archive, but what the machine allows one: each data set written once and synced, nothing checked, encrypted or indexed"}
 	a.Target = Target{Name: "bare", DIMSE: fmt.Sprintf("127.0.0.1:%d", ports[0]), AET: "BARE"}
-	cmd := exec.Command(binary, "bench", "bare", dir, a.DIMSE)
+	cmd := exec.Command(program, "bench", "bare", dir, a.DIMSE)
+	if checked {
+		a.Name, cmd.Args = "checked", append(cmd.Args, "--checked")
+		a.Differs = "no archive, but what the machine allows one that encrypts and checks: bare, with SHA-256 and AES-256-GCM once each way"
+	}
 	if err := a.launch(cmd, filepath.Join(dir, "bare.log")); err != nil {
 		return nil, err
 	}
@@ -112,23 +139,35 @@ func (b *bare) Store(_ context.Context, r *dimse.StoreRequest) dimse.StoreRespon
 func (b *bare) write(in *bareInstance, data io.Reader) (err error) {
 	buf := pieces.Get().(*[pieceBytes]byte)
 	defer pieces.Put(buf)
+	sum := sha256.New()
+	if b.aead != nil {
+		data = io.TeeReader(data, sum)
+	}
 	for err == nil {
 		n := 0
-		for n < len(buf) && err == nil {
+		for n < pieceBytes-pieceTagBytes && err == nil {
 			var more int
-			more, err = data.Read(buf[n:])
+			more, err = data.Read(buf[n : pieceBytes-pieceTagBytes])
 			n += more
+		}
+		plain := buf[:n]
+		if b.aead != nil {
+			n += pieceTagBytes
 		}
 		b.mu.Lock()
 		p := piece{b.end, int64(n)}
 		b.end += p.n
 		b.mu.Unlock()
+		if b.aead != nil {
+			b.aead.Seal(plain[:0], p.nonce(), plain, nil)
+		}
 		in.pieces = append(in.pieces, p)
 		if _, werr := b.file.WriteAt(buf[:n], p.off); werr != nil {
 			return werr
 		}
 	}
 	if errors.Is(err, io.EOF) {
+		in.digest = sum.Sum(nil)
 		return nil
 	}
 	return err
@@ -170,7 +209,8 @@ func (b *bare) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) di
 // bareData is a data set on its way out, of which one piece is in memory.
 type bareData struct {
 	bareInstance
-	from  *direct.Reader
+	from  *bare
+	sum   hash.Hash
 	buf   *direct.Buffer
 	piece []byte
 	err   error
@@ -178,19 +218,31 @@ type bareData struct {
 
 // fetch reads the first piece of a data set, which of most is all.
 func (b *bare) fetch(_ context.Context, in bareInstance) *bareData {
-	d := &bareData{bareInstance: in, from: b.back, buf: direct.Borrow(pieceBytes + direct.Slack)}
-	d.read(in.pieces[0])
+	d := &bareData{bareInstance: in, from: b, sum: sha256.New(), buf: direct.Borrow(pieceBytes + direct.Slack)}
+	d.read(0)
 	return d
 }
 
-func (d *bareData) read(p piece) { d.piece, d.err = d.from.Range(d.buf.B, p.off, int(p.n)) }
+// read reads piece i, behind the one before.
+func (d *bareData) read(i int) {
+	p := d.pieces[i]
+	if d.piece, d.err = d.from.back.Range(d.buf.B, p.off, int(p.n)); d.err != nil || d.from.aead == nil {
+		return
+	}
+	if d.piece, d.err = d.from.aead.Open(d.piece[:0], p.nonce(), d.piece, nil); d.err != nil {
+		return
+	}
+	if d.sum.Write(d.piece); i == len(d.pieces)-1 && !bytes.Equal(d.sum.Sum(nil), d.digest) {
+		d.err = dicomsvc.ErrCorrupt
+	}
+}
 
 func (d *bareData) drop() { d.buf.Return() }
 
 func (d *bareData) WriteTo(w io.Writer) (sent int64, err error) {
-	for i, p := range d.pieces {
+	for i := range d.pieces {
 		if i > 0 {
-			d.read(p)
+			d.read(i)
 		}
 		if d.err != nil {
 			return sent, d.err

@@ -291,7 +291,7 @@ type benchPeersCmd struct {
 	Survive      string        `help:"What the packs of rings of several sites are to survive; default: the most that they can, which is three copies with three sites." enum:",site,site+node,two-sites" default:""`
 	Loads        []string      `help:"What to measure, of ${enum}." enum:"store,window,stow,reads,small" default:"store,window,stow,reads,small"`
 	Associations []int         `help:"Over how many associations the load store sends; each number is a load." default:"1,4"`
-	Peers        []string      `help:"Whom to measure beside Osteon, of ${enum}." enum:"bare,dcmqrscp,orthanc" default:"bare,dcmqrscp,orthanc"`
+	Peers        []string      `help:"Whom to measure beside Osteon, of ${enum}." enum:"bare,checked,dcmqrscp,orthanc" default:"bare,checked,dcmqrscp,orthanc"`
 	Catalog      int           `help:"At the end give each archive N small instances more and query it again." placeholder:"N"`
 	Only         bool          `help:"Measure Osteon alone."`
 	Out          string        `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
@@ -353,19 +353,25 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 type benchBareCmd struct {
 	Dir     string `arg:"" help:"Directory for what it stores." type:"existingdir"`
 	Address string `arg:"" help:"HOST:PORT to listen at."`
+	Checked bool   `help:"Encrypt what is stored, and compare its SHA-256 when it leaves."`
 }
 
-func (c *benchBareCmd) Run(ctx context.Context) error { return bench.ServeBare(ctx, c.Dir, c.Address) }
+func (c *benchBareCmd) Run(ctx context.Context) error {
+	return bench.ServeBare(ctx, c.Dir, c.Address, c.Checked)
+}
 
 // peers starts the other archives that are installed; those that are not are named in the report.
 func (c *benchPeersCmd) peers(ctx context.Context, binary, dir string, receiver *bench.Receiver, report *bench.Report) (started []*bench.Archive, err error) {
-	bare := func(ctx context.Context, dir string, _ *bench.Receiver) (*bench.Archive, error) {
-		return bench.StartBare(ctx, binary, dir)
+	type starter func(context.Context, string, *bench.Receiver) (*bench.Archive, error)
+	bare := func(checked bool) starter {
+		return func(ctx context.Context, dir string, _ *bench.Receiver) (*bench.Archive, error) {
+			return bench.StartBare(ctx, binary, dir, checked)
+		}
 	}
 	for _, peer := range []struct {
 		name  string
-		start func(context.Context, string, *bench.Receiver) (*bench.Archive, error)
-	}{{"bare", bare}, {"dcmqrscp", bench.StartDCMQRSCP}, {"orthanc", bench.StartOrthanc}} { // ratios are to the last
+		start starter
+	}{{"bare", bare(false)}, {"checked", bare(true)}, {"dcmqrscp", bench.StartDCMQRSCP}, {"orthanc", bench.StartOrthanc}} { // ratios are to the last
 		if !slices.Contains(c.Peers, peer.name) {
 			continue
 		}

@@ -65,7 +65,7 @@ func TestBench(t *testing.T) {
 			t.Errorf("%s, %s: %d done, %d errors: %s", row.Target, row.Scenario, row.Operations, row.Errors, row.FirstError)
 		}
 	}
-	if rows["osteon, one node"] < 19 || rows["bare"] < 6 {
+	if rows["osteon, one node"] < 19 || rows["bare"] < 6 || rows["checked"] < 6 {
 		t.Errorf("rows of each archive: %v", rows)
 	}
 	if out := osteon("plan", "--studies-per-year", "100000", "--rates", file); !strings.Contains(out, "This assumes that") {
