@@ -78,6 +78,11 @@ func TestReadAroundHelicalRot(t *testing.T) {
 	if !bytes.Equal(readAll(t, r, len(p.plain)), p.plain) {
 		t.Fatal("bytes differ")
 	}
+	const off = 5*chunkBytes + 7 // its chunk begins inside a block
+	got := make([]byte, 3*chunkBytes)
+	if _, err := r.ReadAt(t.Context(), got, off); err != nil || !bytes.Equal(got, p.plain[off:][:len(got)]) {
+		t.Fatalf("bytes of a range differ: %v", err)
+	}
 }
 
 // More than M shards gone: a clear error, no bytes that are not right.
