@@ -68,7 +68,7 @@ func longestCodes(values []byte) []byte {
 }
 
 // encodeGray encodes gray values as baseline JPEG with a quality from 1 to 100 (ISO 10918-1 Annex F). Strips are encoded at the same time:
-// restart markers stand between them. The standard library does it in one piece, and takes three times as long for it.
+// restart markers stand between them. The standard library does it in one piece, and takes five times as long for it.
 func encodeGray(m *image.Gray, quality int) []byte {
 	columns, rows := m.Rect.Dx(), m.Rect.Dy()
 	across, down := divUp(columns, 8), divUp(rows, 8)
@@ -110,7 +110,7 @@ func encodeGray(m *image.Gray, quality int) []byte {
 
 type grayEncoder struct {
 	m *image.Gray
-	// scale turns what forwardDCT gives into quantized coefficients; in natural order.
+	// scale turns what the transform gives into quantized coefficients; in natural order.
 	scale [64]float32
 }
 
@@ -135,76 +135,84 @@ func (e *grayEncoder) quantize(quality int) (steps [64]byte) {
 
 // strip encodes rows of blocks, from first up to end.
 func (e *grayEncoder) strip(first, end, across int) []byte {
-	w := bitWriter{out: make([]byte, 0, (end-first)*across*16)}
-	var block [64]float32
+	w := bitWriter{out: make([]byte, 0, (end-first)*across*16+blockBytesMax)}
+	var block [64]int16
 	previous := 0
 	for y := first; y < end; y++ {
 		for x := range across {
-			e.transform(&block, 8*x, 8*y)
-			previous = e.code(&w, &block, previous)
+			present := e.block(&block, 8*x, 8*y)
+			size, more := magnitude(int(block[0]) - previous)
+			w.put(huffmanCode{dcCodes[size].bits<<size | more, dcCodes[size].length + uint32(size)}) // ISO 10918-1 §F.1.2.1
+			w.putAC(&block, inZigzag(present))
+			previous = int(block[0])
 		}
 	}
 	return w.flush(make([]byte, 0, len(w.out)+len(w.out)/64+16))
 }
 
-// row returns 8 pixels of row y from column x on. Where the image ends its last column and row go on.
-func (e *grayEncoder) row(x, y int) [8]uint8 {
-	columns, rows := e.m.Rect.Dx(), e.m.Rect.Dy()
-	row := e.m.Pix[min(y, rows-1)*e.m.Stride:][:columns]
-	if x+8 <= columns {
-		return [8]uint8(row[x:])
+// block is quantizeBlock for the block at a pixel. Where the image ends its last column and row go on.
+func (e *grayEncoder) block(to *[64]int16, x, y int) (present uint64) {
+	m, columns, rows := e.m, e.m.Rect.Dx(), e.m.Rect.Dy()
+	if x+8 <= columns && y+8 <= rows {
+		return quantizeBlock(to, m.Pix[y*m.Stride+x:], m.Stride, &e.scale)
 	}
-	var out [8]uint8
-	for i := range out {
-		out[i] = row[min(x+i, columns-1)]
+	var padded [64]uint8
+	for i := range padded {
+		padded[i] = m.Pix[min(y+i/8, rows-1)*m.Stride+min(x+i%8, columns-1)]
 	}
-	return out
+	return quantizeBlock(to, padded[:], 8, &e.scale)
 }
 
-// code writes the coefficients of a block and returns the first of them, which the next block needs (ISO 10918-1 §F.1.2).
-func (e *grayEncoder) code(w *bitWriter, b *[64]float32, previous int) int {
-	first := nearest(float32(b[0] * e.scale[0]))
-	size, more := magnitude(first - previous)
-	c := dcCodes[size]
-	w.put(huffmanCode{c.bits<<size | more, c.length + uint32(size)})
-	// In noise every second coefficient is zero: a branch for each would be guessed wrong half of the time.
-	var values [64]int32
-	var present uint64 // bit k: coefficient k is not zero
-	for k := 63; k > 0; k-- {
-		at := zigzag[k] & 63
-		v := nearest(float32(b[at] * e.scale[at]))
-		values[k] = int32(v)
-		_, carry := mathbits.Add64(uint64(v), math.MaxUint64, 0) // 0 for 0, else 1
-		present, _ = mathbits.Add64(present, present, carry)
+// zigzagRows has what inZigzag makes of the bits of each row.
+var zigzagRows = func() (rows [8][256]uint64) {
+	for k, at := range zigzag {
+		for row := range 256 {
+			rows[at/8][row] |= uint64(row>>(at%8)&1) << k
+		}
 	}
-	present <<= 1
+	return rows
+}()
+
+// inZigzag brings one bit for each coefficient from natural order into that of the scan.
+func inZigzag(natural uint64) (scan uint64) {
+	for i := range zigzagRows {
+		scan |= zigzagRows[i][uint8(natural)]
+		natural >>= 8
+	}
+	return scan
+}
+
+// blockBytesMax is the room that putAC wants: 8 bytes at any offset that a byte can hold. 63 codes of 26 bits and the bits that wait take 209.
+const blockBytesMax = 256 + 8
+
+// putAC writes the coefficients of a block but the first (ISO 10918-1 §F.1.2.2). Bit k of present says that the k-th of the scan is not zero.
+//
+// It is put written out for the loop that takes half of an encoder's time: each code is stored at once, so that no branch depends on its length.
+func (w *bitWriter) putAC(block *[64]int16, present uint64) {
+	w.out = slices.Grow(w.out, blockBytesMax)
+	room := (*[blockBytesMax]byte)(w.out[len(w.out):cap(w.out)])
+	acc, n, at := w.acc, w.n, uint8(0)
 	last := 0
-	for present != 0 {
+	for present &^= 1; present != 0; {
 		k := mathbits.TrailingZeros64(present)
-		run, v := k-last-1, int(values[k&63])
-		if run > 15 {
-			w.put(acCodes[0xF0])
-			last += 16
-			continue
+		run, small := uint(k-last-1), uint(block[zigzag[k&63]&63]+smallMax)
+		var c huffmanCode
+		switch {
+		case run > 15:
+			c, last = acCodes[0xF0], last+16
+		case small < 2*smallMax:
+			c, last, present = smallCodes[run*2*smallMax+small], k, present&(present-1)
+		default:
+			c, last, present = acCode(int(run), int(small)-smallMax), k, present&(present-1)
 		}
-		if at := v + smallMax; uint(at) < 2*smallMax {
-			w.put(smallCodes[uint(run*2*smallMax+at)%uint(len(smallCodes))])
-		} else {
-			w.put(acCode(run, v))
-		}
-		last = k
-		present &= present - 1
+		acc, n = acc<<(c.length&63)|uint64(c.bits), n+c.length
+		binary.BigEndian.PutUint64(room[at:], acc<<(-n&63))
+		at, n = at+uint8(n/8), n%8
 	}
+	w.out, w.acc, w.n = w.out[:len(w.out)+int(at)], acc, n
 	if last < 63 {
-		w.put(acCodes[0])
+		w.put(acCodes[0]) // end of block
 	}
-	return first
-}
-
-// nearest rounds x, which lies far below 2^22: added to 1.5 * 2^23, it has no room for a fraction.
-func nearest(x float32) int {
-	const big = 3 << 22
-	return int(math.Float32bits(x+big)) - int(math.Float32bits(big))
 }
 
 // magnitude returns how many bits a coefficient takes, and these (ISO 10918-1 §F.1.2.1).
@@ -212,43 +220,4 @@ func magnitude(v int) (size int, more uint32) {
 	sign := v >> 63
 	size = mathbits.Len32(uint32((v ^ sign) - sign))
 	return size, uint32(v+sign) & (1<<size - 1)
-}
-
-// transform transforms the block at a pixel by the method of Arai, Agui and Nakajima, which leaves a factor of each coefficient to the quantization. Products are
-// converted to what they are already: that has them rounded also where the processor could add to them before (Go specification, Floating-point operators).
-func (e *grayEncoder) transform(b *[64]float32, x, y int) {
-	for i := range 8 {
-		r, p := b[8*i:8*i+8:8*i+8], e.row(x, y+i)
-		r[0], r[1], r[2], r[3], r[4], r[5], r[6], r[7] = transform8(
-			float32(p[0]), float32(p[1]), float32(p[2]), float32(p[3]), float32(p[4]), float32(p[5]), float32(p[6]), float32(p[7]))
-	}
-	for i := range 8 {
-		b[i], b[i+8], b[i+16], b[i+24], b[i+32], b[i+40], b[i+48], b[i+56] =
-			transform8(b[i], b[i+8], b[i+16], b[i+24], b[i+32], b[i+40], b[i+48], b[i+56])
-	}
-	b[0] -= 64 * 128 // values count from 128 on, which changes their sum alone
-}
-
-func transform8(a, b, c, d, e, f, g, h float32) (_, _, _, _, _, _, _, _ float32) {
-	const (
-		c2 = 0.541196100 // sqrt(2) * sin(pi/8)
-		c4 = 0.707106781 // cos(pi/4)
-		c6 = 0.382683433 // sin(pi/8)
-		c8 = 1.306562965 // sqrt(2) * cos(pi/8)
-	)
-	a, h = a+h, a-h
-	b, g = b+g, b-g
-	c, f = c+f, c-f
-	d, e = d+e, d-e
-
-	a, d = a+d, a-d
-	b, c = b+c, b-c
-	turned := float32((c + d) * c4)
-
-	e, f, g = e+f, f+g, g+h
-	both := float32((e - g) * c6)
-	e, g = float32(e*c2)+both, float32(g*c8)+both
-	f = float32(f * c4)
-	near, far := h+f, h-f
-	return a + b, near + g, d + turned, far - e, a - b, far + e, d - turned, near - g
 }

@@ -172,3 +172,27 @@ func BenchmarkRender(b *testing.B) {
 		}
 	}
 }
+
+// Blocks of noise and of the extremes, at every quality: the machine's own way gives what plain Go does, and says which coefficients are zero.
+func TestQuantizeBlockIsTheSameEverywhere(t *testing.T) {
+	random := rand.New(rand.NewPCG(5, 6))
+	for i := range 50_000 {
+		var e grayEncoder
+		e.quantize(1 + i%100)
+		stride := 8 + random.IntN(9)
+		pix := make([]uint8, 7*stride+8)
+		for at := range pix {
+			pix[at] = [3]uint8{uint8(random.IntN(256)), 255 * uint8(random.IntN(2)), uint8(i + random.IntN(3))}[i%3]
+		}
+		var got, want [64]int16
+		present, wantPresent := quantizeBlock(&got, pix, stride, &e.scale), quantizePlain(&want, pix, stride, &e.scale)
+		if got != want || present != wantPresent {
+			t.Fatalf("block %d: %v with %#x, want %v with %#x", i, got, present, want, wantPresent)
+		}
+		for at, v := range want {
+			if present>>at&1 == 1 != (v != 0) {
+				t.Fatalf("block %d: coefficient %d is %d, the bits are %#x", i, at, v, present)
+			}
+		}
+	}
+}
