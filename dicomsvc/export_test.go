@@ -28,7 +28,7 @@ func (a *Archive) AwaitsCatalog(v catalog.VersionID, waits bool) {
 	}
 	a.pending.mu.Lock()
 	defer a.pending.mu.Unlock()
-	a.pending.entries[v] = &pendingItem{applied: make(chan struct{})}
+	a.pending.enter(&catalog.Instance{Version: v}, time.Now().Add(time.Hour))
 }
 
 // ReleasePack is one step of releaseLoop, with what it has read before.
@@ -74,7 +74,14 @@ func (a *Archive) Owe(ctx context.Context, d Delivery) error { return a.saveDeli
 func (a *Archive) FallBehind() {
 	a.pending.mu.Lock()
 	for i := range pendingBehind + 1 {
-		a.pending.entries[catalog.VersionID{byte(i), byte(i >> 8)}] = &pendingItem{applied: make(chan struct{})}
+		a.pending.entries[catalog.VersionID{byte(i), byte(i >> 8)}] = &pendingItem{}
 	}
 	a.pending.mu.Unlock()
+}
+
+// KeepPending sets how many items wait in memory, and how many more for series of their own.
+func (a *Archive) KeepPending(items, series int) {
+	a.pending.mu.Lock()
+	defer a.pending.mu.Unlock()
+	a.pending.itemsMax, a.pending.seriesMax = items, series
 }

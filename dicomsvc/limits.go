@@ -36,10 +36,14 @@ const (
 	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.
 	pendingBehind = 16 * offerItemsMax
 	holdBackMax   = 500 * time.Millisecond
-	// pendingItemsMax is how many entries wait in memory and are seen by queries, some 2.7 KB each with
-	// their place in the overlay; the rest are read from the journal again when their turn comes, so that
-	// an island's backlog costs tens of bytes an instance beyond.
-	pendingItemsMax = 32768
+	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay, and pendingSeriesMax how many more do that are the only
+	// ones of their series. The rest are shelved, at 300 bytes each with the journal's index.
+	pendingItemsMax  = 16384
+	pendingSeriesMax = 16384
+	// shelfItemsMax is how many versions of a study can be read back from the journal at once, shelfItemsKept how many of them, of shelvesMax studies, are kept for the next read.
+	shelfItemsMax  = 32768
+	shelfItemsKept = 4096
+	shelvesMax     = 32
 	// messagesAtOnce is how many messages are read and proposed at once, messageBytesMax the size of the largest: what a log
 	// entry may hold.
 	messagesAtOnce  = 16

@@ -140,7 +140,7 @@ func (a *Archive) offerLoop(ctx context.Context) {
 // prune forgets entries that wait for another node's offer and have been applied by it.
 func (a *Archive) prune(ctx context.Context) {
 	var settled []catalog.VersionID
-	looked, _ := a.pending.now()
+	looked := a.pending.now()
 	for _, v := range a.pending.early(a.cfg.Now(), offerPruneMax) {
 		if item, err := a.wanting(ctx, v); err == nil && item == nil {
 			settled = append(settled, v)
@@ -152,7 +152,7 @@ func (a *Archive) prune(ctx context.Context) {
 // offer proposes everything that is due now.
 func (a *Archive) offer(ctx context.Context) error {
 	for {
-		looked, _ := a.pending.now()
+		looked := a.pending.now()
 		versions := a.pending.due(a.cfg.Now(), offerItemsMax)
 		if len(versions) == 0 {
 			return nil

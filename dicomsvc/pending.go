@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"context"
+	"hash/maphash"
 	"slices"
 	"sync"
 	"time"
@@ -12,56 +13,122 @@ import (
 
 // pendingSet holds the catalog entries of journalled instances until the ring has applied them. It
 // serves reads of this node's own and its partners' fresh instances (design P2: read-your-writes at both
-// holders) and the offers. Beyond pendingItemsMax only keys are kept; items come from the journal again.
+// holders) and the offers.
+//
+// An island's backlog would not fit into memory. Once the set has itemsMax items, it takes one more only for a series of which it has none, so that
+// queries find the series and its study. Other versions are shelved: it knows where they belong, and their items come from the journal again.
 type pendingSet struct {
 	mu sync.Mutex
 
-	entries    map[catalog.VersionID]*pendingItem
-	queue      []catalog.VersionID            // in order of arrival; applied ones are skipped
-	byInstance map[string][]catalog.VersionID // by SOP Instance UID, of entries with an item in memory, in order of arrival
-	byStudy    map[string]int                 // of the same, how many
-	inMemory   int
-	generation uint64 // of the set's content
-	wake       chan struct{}
-	tookAt     time.Time     // when the catalog last took an offer
-	took       chan struct{} // closed when it takes the next
+	itemsMax, seriesMax int // see pendingItemsMax
+
+	entries      map[catalog.VersionID]*pendingItem
+	queue        arrivals
+	seed         maphash.Seed
+	byInstance   map[uint64]*pendingItem // the first to arrive, by a hash of the SOP Instance UID
+	byStudy      map[string]*pendingStudy
+	inMemory     int
+	unlisted     int    // series that are not listed
+	generation   uint64 // of the set's content
+	itemsChanged uint64 // generation in which an item last came, changed or went
+	wake         chan struct{}
+	tookAt       time.Time     // when the catalog last took an offer
+	took         chan struct{} // closed when it takes the next
 }
 
 type pendingItem struct {
-	item    *catalog.AddItem // nil: in the journal only
-	changed uint64           // generation in which item was set
-	passed  bool             // early has passed over it
-	due     time.Time        // offered from then on
-	applied chan struct{}    // closed when the catalog here has it
-	again   bool             // it was added more than once: item may be of an earlier arrival than the journal's record
-	unknown bool             // see markUnknown
-	putOff  bool             // see postpone
+	version  catalog.VersionID
+	item     *catalog.AddItem // nil: shelved
+	series   *pendingSeries
+	instance uint64        // its key in byInstance
+	sameUID  *pendingItem  // the next to arrive under that
+	changed  uint64        // generation in which it was last added
+	due      time.Time     // offered from then on
+	applied  chan struct{} // closed when the catalog here has it; nil: nobody has asked
+	gone     bool          // it has
+	passed   bool          // early has passed over it
+	again    bool          // it was added more than once: item may be of an earlier arrival than the journal's record
+	unknown  bool          // see markUnknown
+	putOff   bool          // see postpone
+}
+
+// awaited returns the channel that is closed when the catalog here has the version.
+func (e *pendingItem) awaited() <-chan struct{} {
+	if e.applied == nil {
+		e.applied = make(chan struct{})
+	}
+	return e.applied
+}
+
+// pendingStudy is what waits of one study.
+type pendingStudy struct {
+	arrivals
+	uid     string
+	series  map[string]*pendingSeries
+	shelved int
+	changed uint64 // generation in which a version last came or went
+}
+
+type pendingSeries struct {
+	study    *pendingStudy
+	inMemory int
+	listed   bool // one of its versions is or was in memory, or was applied
+}
+
+// arrivals are entries in the order in which they came.
+type arrivals struct {
+	list    []*pendingItem // with some that are gone
+	waiting int
+}
+
+func (a *arrivals) push(e *pendingItem) { a.list, a.waiting = append(a.list, e), a.waiting+1 }
+
+// went notes that one is gone. Those at the head are dropped, and all once they are the most.
+func (a *arrivals) went() {
+	a.waiting--
+	for len(a.list) > 0 && a.list[0].gone {
+		a.list[0], a.list = nil, a.list[1:]
+	}
+	if a.waiting == 0 {
+		a.list = nil
+	} else if len(a.list) > 2*a.waiting+offerItemsMax {
+		a.list = slices.DeleteFunc(a.list, func(e *pendingItem) bool { return e.gone })
+	}
+}
+
+// all yields those that wait, oldest first.
+func (a *arrivals) all(yield func(*pendingItem) bool) {
+	for _, e := range a.list {
+		if !e.gone && !yield(e) {
+			return
+		}
+	}
 }
 
 func (s *pendingSet) init() {
+	s.itemsMax, s.seriesMax = pendingItemsMax, pendingSeriesMax
 	s.entries = map[catalog.VersionID]*pendingItem{}
-	s.byInstance = map[string][]catalog.VersionID{}
-	s.byStudy = map[string]int{}
+	s.seed, s.byInstance = maphash.MakeSeed(), map[uint64]*pendingItem{}
+	s.byStudy = map[string]*pendingStudy{}
 	s.wake, s.took = make(chan struct{}, 1), make(chan struct{})
 }
 
-// add remembers an item of this node; the channel is closed once it is applied here. prior are the
-// versions that wait under the same SOP Instance UID and came before, the item's own among them when it
-// is not new.
-func (s *pendingSet) add(item catalog.AddItem, due time.Time) (applied <-chan struct{}, prior []catalog.VersionID) {
+// add remembers an item of this node. prior are the versions that wait under the same SOP Instance UID and
+// came before, the item's own among them when it is not new.
+func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.VersionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	version, uid := item.Instance.Version, item.Instance.SOPInstanceUID
-	prior = slices.Clone(s.byInstance[uid])
-	entry, known := s.entries[version]
+	for e := s.firstOf(item.Instance.SOPInstanceUID); e != nil; e = e.sameUID {
+		prior = append(prior, e.version)
+	}
+	entry, known := s.entries[item.Instance.Version]
 	if !known {
-		entry = &pendingItem{applied: make(chan struct{}), due: due}
-		s.entries[version] = entry
-		s.queue = append(s.queue, version)
+		entry = s.enter(&item.Instance, due)
 	}
 	if due.Before(entry.due) {
 		entry.due = due
 	}
+	s.generation++
 	switch {
 	case entry.item != nil:
 		item.Holders = union(item.Holders, entry.item.Holders)
@@ -69,17 +136,107 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (applied <-chan st
 		if item.Instance.ReceivedAt.Sub(entry.item.Instance.ReceivedAt) < offerTimeout { // a later arrival may end a rejection that came between
 			item.Instance = entry.item.Instance // judge tells the first sender by it
 		}
-		entry.item = &item
-	case s.inMemory < pendingItemsMax:
-		entry.item = &item
+		entry.item, s.itemsChanged = &item, s.generation
+	case s.inMemory < s.itemsMax || entry.series.inMemory == 0 && s.inMemory < s.itemsMax+s.seriesMax:
+		entry.item, s.itemsChanged = &item, s.generation
 		s.inMemory++
-		s.byInstance[uid] = append(s.byInstance[uid], version)
-		s.byStudy[item.Instance.StudyInstanceUID]++
+		entry.series.inMemory++
+		entry.series.study.shelved--
+		s.list(entry.series)
 	}
-	s.generation++
-	entry.changed, entry.again = s.generation, known
+	entry.changed, entry.series.study.changed, entry.again = s.generation, s.generation, known
 	s.signal()
-	return entry.applied, prior
+	return prior
+}
+
+// firstOf returns the first entry under a SOP Instance UID, nil when there is none; mu is held.
+func (s *pendingSet) firstOf(uid string) *pendingItem {
+	return s.byInstance[maphash.String(s.seed, uid)]
+}
+
+// enter makes the entry of a version, a shelved one; mu is held.
+func (s *pendingSet) enter(in *catalog.Instance, due time.Time) *pendingItem {
+	study := s.byStudy[in.StudyInstanceUID]
+	if study == nil {
+		study = &pendingStudy{uid: in.StudyInstanceUID, series: map[string]*pendingSeries{}}
+		s.byStudy[study.uid] = study
+	}
+	series := study.series[in.SeriesInstanceUID]
+	if series == nil {
+		series = &pendingSeries{study: study}
+		study.series[in.SeriesInstanceUID] = series
+		s.unlisted++
+	}
+	entry := &pendingItem{version: in.Version, series: series, instance: maphash.String(s.seed, in.SOPInstanceUID), due: due}
+	s.entries[in.Version] = entry
+	s.queue.push(entry)
+	study.push(entry)
+	study.shelved++
+	last := s.byInstance[entry.instance]
+	if last == nil {
+		s.byInstance[entry.instance] = entry
+		return entry
+	}
+	for last.sameUID != nil {
+		last = last.sameUID
+	}
+	last.sameUID = entry
+	return entry
+}
+
+// forget is the opposite of enter; mu is held.
+func (s *pendingSet) forget(entry *pendingItem) {
+	s.generation++
+	study := entry.series.study
+	if entry.item != nil {
+		s.inMemory--
+		entry.series.inMemory--
+		entry.item, s.itemsChanged = nil, s.generation
+	} else {
+		study.shelved--
+	}
+	s.list(entry.series)
+	delete(s.entries, entry.version)
+	entry.gone = true
+	s.queue.went()
+	study.changed = s.generation
+	if study.went(); study.waiting == 0 {
+		delete(s.byStudy, study.uid)
+	}
+	switch before := s.byInstance[entry.instance]; {
+	case before != entry:
+		for before.sameUID != entry {
+			before = before.sameUID
+		}
+		before.sameUID = entry.sameUID
+	case entry.sameUID != nil:
+		s.byInstance[entry.instance] = entry.sameUID
+	default:
+		delete(s.byInstance, entry.instance)
+	}
+	if entry.applied != nil {
+		close(entry.applied)
+	}
+}
+
+// list notes that queries find a series; mu is held.
+func (s *pendingSet) list(series *pendingSeries) {
+	if !series.listed {
+		series.listed = true
+		s.unlisted--
+	}
+}
+
+// applied returns a channel that is closed once a version does not wait any more.
+func (s *pendingSet) applied(v catalog.VersionID) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if entry := s.entries[v]; entry != nil {
+		return entry.awaited()
+	}
+	over := make(chan struct{})
+	close(over)
+	return over
 }
 
 // markUnknown notes that the catalog here has nothing under the UID of a version that was just journalled: its first offer need not ask again.
@@ -136,23 +293,10 @@ func (s *pendingSet) done(versions []catalog.VersionID, looked uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range versions {
-		entry, ok := s.entries[v]
-		if !ok || entry.changed > looked {
-			continue
+		if entry := s.entries[v]; entry != nil && entry.changed <= looked {
+			s.forget(entry)
 		}
-		delete(s.entries, v)
-		if entry.item != nil {
-			s.inMemory--
-			s.forgetInstance(entry.item.Instance.SOPInstanceUID, v)
-			study := entry.item.Instance.StudyInstanceUID
-			if s.byStudy[study]--; s.byStudy[study] == 0 {
-				delete(s.byStudy, study)
-			}
-		}
-		close(entry.applied)
-		s.generation++
 	}
-	s.trim()
 }
 
 // taken notes that the catalog has applied an offer.
@@ -182,43 +326,14 @@ func (s *pendingSet) holdBack(ctx context.Context, now time.Time) bool {
 	return true
 }
 
-// trim drops applied versions from the queue: those at its head, and all once they are the most of it.
-func (s *pendingSet) trim() {
-	gone := func(v catalog.VersionID) bool { return s.entries[v] == nil }
-	for len(s.queue) > 0 && gone(s.queue[0]) {
-		s.queue = s.queue[1:]
-	}
-	if len(s.queue) > 2*len(s.entries)+offerItemsMax {
-		s.queue = slices.DeleteFunc(slices.Clone(s.queue), gone)
-	}
-	if len(s.queue) == 0 {
-		s.queue = nil
-	}
-}
-
-func (s *pendingSet) forgetInstance(uid string, version catalog.VersionID) {
-	list := s.byInstance[uid]
-	for i, v := range list {
-		if v == version {
-			list = append(list[:i:i], list[i+1:]...)
-			break
-		}
-	}
-	if len(list) == 0 {
-		delete(s.byInstance, uid)
-		return
-	}
-	s.byInstance[uid] = list
-}
-
 // due returns up to max versions whose time to be offered has come, oldest first.
 func (s *pendingSet) due(now time.Time, max int) []catalog.VersionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []catalog.VersionID
-	for _, v := range s.queue {
-		if entry := s.entries[v]; entry != nil && !now.Before(entry.due) {
-			if out = append(out, v); len(out) == max {
+	for entry := range s.queue.all {
+		if !now.Before(entry.due) {
+			if out = append(out, entry.version); len(out) == max {
 				break
 			}
 		}
@@ -232,15 +347,14 @@ func (s *pendingSet) early(now time.Time, max int) []catalog.VersionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []catalog.VersionID
-	for _, v := range s.queue {
-		entry := s.entries[v]
+	for entry := range s.queue.all {
 		switch {
-		case entry == nil || entry.item == nil || !now.Before(entry.due):
+		case entry.item == nil || !now.Before(entry.due):
 		case !entry.passed:
 			entry.passed = true
 			s.signal()
 		default:
-			if out = append(out, v); len(out) == max {
+			if out = append(out, entry.version); len(out) == max {
 				return out
 			}
 		}
@@ -265,33 +379,32 @@ func (s *pendingSet) isAboutToGo(v catalog.VersionID) bool {
 	return entry != nil && !entry.putOff
 }
 
+// ofStudyLocked returns what waits of a study.
+func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
+	if study := s.byStudy[uid]; study != nil {
+		return &study.arrivals
+	}
+	return &arrivals{}
+}
+
 // beyond returns the versions of a study that wait here, but for those that another node is known to have.
 func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.VersionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byStudy[study] == 0 {
-		return nil
-	}
-	for v, entry := range s.entries {
-		if it := entry.item; it != nil && it.Instance.StudyInstanceUID == study && it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
-			out = append(out, v)
+	for entry := range s.ofStudyLocked(study).all {
+		if it := entry.item; it == nil || it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
+			out = append(out, entry.version)
 		}
 	}
 	return out
 }
 
 // ofStudy returns the channels that are closed when what waits of a study now is applied.
-func (s *pendingSet) ofStudy(study string) []<-chan struct{} {
+func (s *pendingSet) ofStudy(study string) (out []<-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byStudy[study] == 0 {
-		return nil
-	}
-	var out []<-chan struct{}
-	for _, entry := range s.entries {
-		if entry.item != nil && entry.item.Instance.StudyInstanceUID == study {
-			out = append(out, entry.applied)
-		}
+	for entry := range s.ofStudyLocked(study).all {
+		out = append(out, entry.awaited())
 	}
 	return out
 }
@@ -301,30 +414,68 @@ func (s *pendingSet) ofStudy(study string) []<-chan struct{} {
 func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if study != "" && s.byStudy[study] == 0 {
-		return nil
+	among := &s.queue
+	if study != "" {
+		among = s.ofStudyLocked(study)
 	}
-	for _, v := range slices.Backward(s.queue) {
-		if entry := s.entries[v]; entry != nil && entry.item != nil && !now.Before(entry.due) && (study == "" || entry.item.Instance.StudyInstanceUID == study) {
-			return entry.applied
+	for _, entry := range slices.Backward(among.list) {
+		if !entry.gone && !now.Before(entry.due) {
+			return entry.awaited()
 		}
 	}
 	return nil
 }
 
-// concerns reports whether a waiting item belongs to one of the studies or instances.
-func (s *pendingSet) concerns(studies, instances []string) bool {
+// subject is what a read is about: a study or a SOP Instance UID. An empty one names nothing.
+type subject struct{ study, instance string }
+
+// concerns reports whether anything waits of a subject. shelf is its study if something of that is shelved, and changed the generation in which that study last changed.
+func (s *pendingSet) concerns(about subject) (waits bool, shelf string, changed uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(studies, func(uid string) bool { return s.byStudy[uid] > 0 }) ||
-		slices.ContainsFunc(instances, func(uid string) bool { return len(s.byInstance[uid]) > 0 })
+	study := s.byStudy[about.study]
+	if study == nil && about.instance != "" {
+		if entry := s.firstOf(about.instance); entry != nil {
+			study = entry.series.study
+		}
+	}
+	if study == nil || study.shelved == 0 {
+		return study != nil, "", 0
+	}
+	return true, study.uid, study.changed
 }
 
-// now returns the generation of the set and how many items it has in memory.
-func (s *pendingSet) now() (generation uint64, inMemory int) {
+// studyItems returns what waits of a study in order of arrival, and the generation of the set. The items of shelved versions have nothing but their Version.
+func (s *pendingSet) studyItems(study string, most int) (items []catalog.AddItem, generation uint64, fits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.generation, s.inMemory
+	waiting := s.ofStudyLocked(study)
+	if waiting.waiting > most {
+		return nil, 0, false
+	}
+	items = make([]catalog.AddItem, 0, waiting.waiting)
+	for entry := range waiting.all {
+		if entry.item != nil {
+			items = append(items, *entry.item)
+		} else {
+			items = append(items, catalog.AddItem{Instance: catalog.Instance{Version: entry.version}})
+		}
+	}
+	return items, s.generation, true
+}
+
+// now returns the generation of the set.
+func (s *pendingSet) now() (generation uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.generation
+}
+
+// listing returns the generation in which the items in memory last changed, how many they are, and how many series are not listed.
+func (s *pendingSet) listing() (changed uint64, inMemory, unlisted int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.itemsChanged, s.inMemory, s.unlisted
 }
 
 // size returns how many versions wait.
@@ -340,8 +491,8 @@ func (s *pendingSet) items(after uint64) ([]catalog.AddItem, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []catalog.AddItem
-	for _, v := range s.queue {
-		if entry := s.entries[v]; entry != nil && entry.item != nil && entry.changed > after {
+	for entry := range s.queue.all {
+		if entry.item != nil && entry.changed > after {
 			out = append(out, *entry.item)
 		}
 	}

@@ -268,16 +268,16 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 		return result, storeError(err)
 	}
 	item.Holders, item.Spooled = acked.Holders, acked.Spooled
-	applied, prior := a.pending.add(item, a.cfg.Now())
+	prior := a.pending.add(item, a.cfg.Now())
 	result.Spooled = acked.Spooled
-	a.awaitNote(ctx, &item.Instance, applied)
+	a.awaitNote(ctx, &item.Instance)
 	result.Outcome, result.Comment = a.judge(ctx, known, item.Instance, before, prior)
 	if len(before) == 0 && isNotFound(known.err) && noteReason(&item.Instance) == 0 { // a note is enforced before it is offered: not one that was deleted meanwhile
 		a.pending.markUnknown(item.Instance.Version)
 	}
 	a.count(result)
 	if catalogued {
-		return result, a.awaitApplied(ctx, applied)
+		return result, a.awaitApplied(ctx, a.pending.applied(item.Instance.Version))
 	}
 	if a.pending.holdBack(ctx, a.cfg.Now()) {
 		a.stats.HeldBack.Add(1)

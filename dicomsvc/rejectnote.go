@@ -132,14 +132,14 @@ func itemsOf(d *dicom.Dataset, tag dicom.Tag) []*dicom.Dataset {
 
 // awaitNote gives the ring a moment to apply a rejection note, so that who sent it finds its effect. Without a quorum it
 // takes effect later.
-func (a *Archive) awaitNote(ctx context.Context, in *catalog.Instance, applied <-chan struct{}) {
+func (a *Archive) awaitNote(ctx context.Context, in *catalog.Instance) {
 	if noteReason(in) == 0 {
 		return
 	}
 	late := time.NewTimer(noteWait)
 	defer late.Stop()
 	select {
-	case <-applied:
+	case <-a.pending.applied(in.Version):
 	case <-late.C:
 		a.cfg.Log.Warn("rejection note stored, but the ring has not applied it yet", "version", in.Version)
 	case <-ctx.Done():

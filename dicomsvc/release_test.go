@@ -1,11 +1,14 @@
 package dicomsvc
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -18,14 +21,14 @@ func TestPendingKeepsWhatCameAgain(t *testing.T) {
 	item := catalog.AddItem{Instance: catalog.Instance{Version: catalog.VersionID{1}, SOPInstanceUID: "1.2"}}
 	now := time.Now()
 	s.add(item, now)
-	looked, _ := s.now()
+	looked := s.now()
 	offered := s.due(now, 9)
 	s.add(item, now)
 	s.done(offered, looked)
 	if !s.has(item.Instance.Version) {
 		t.Error("forgotten with a record that nobody looked at")
 	}
-	looked, _ = s.now()
+	looked = s.now()
 	s.done(offered, looked)
 	if s.has(item.Instance.Version) {
 		t.Error("waits for ever")
@@ -103,4 +106,43 @@ func TestWeakPacksAreAllLookedAt(t *testing.T) {
 	if len(w.some(8)) != 1 {
 		t.Error("a new pack is not looked at until something is applied")
 	}
+}
+
+// Whatever comes and goes, in any order: versions under one UID keep the order of their arrival, memory is bounded, and nothing is left behind the last.
+func TestPendingKeepsItsBooks(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var s pendingSet
+		s.init()
+		s.itemsMax, s.seriesMax = 3, 2
+		var waiting []catalog.VersionID // by arrival
+		for _, step := range rapid.SliceOfN(rapid.IntRange(0, 47), 0, 200).Draw(t, "steps") {
+			n := step % 24
+			v := catalog.VersionID{byte(n)}
+			if step >= 24 {
+				s.done([]catalog.VersionID{v}, s.now())
+				waiting = slices.DeleteFunc(waiting, func(w catalog.VersionID) bool { return w == v })
+				continue
+			}
+			want := slices.DeleteFunc(slices.Clone(waiting), func(w catalog.VersionID) bool { return int(w[0])%5 != n%5 })
+			in := catalog.Instance{Version: v, SOPInstanceUID: strconv.Itoa(n % 5), SeriesInstanceUID: strconv.Itoa(n % 6), StudyInstanceUID: strconv.Itoa(n % 3)}
+			if prior := s.add(catalog.AddItem{Instance: in}, time.Time{}); !slices.Equal(prior, want) {
+				t.Fatalf("%d versions came before, want %d or another order", len(prior), len(want))
+			}
+			if !slices.Contains(waiting, v) {
+				waiting = append(waiting, v)
+			}
+			items, _ := s.items(0)
+			shelved := 0
+			for _, study := range s.byStudy {
+				shelved += study.shelved
+			}
+			if !slices.Equal(s.due(time.Now(), 99), waiting) || len(items) != s.inMemory || len(items) > 5 || len(items)+shelved != len(waiting) {
+				t.Fatalf("%d wait: %d items, %d counted, %d shelved", len(waiting), len(items), s.inMemory, shelved)
+			}
+		}
+		s.done(waiting, s.now())
+		if left := []int{len(s.entries), len(s.queue.list), len(s.byInstance), len(s.byStudy), s.inMemory, s.unlisted}; slices.Max(left) != 0 || slices.Min(left) != 0 {
+			t.Fatalf("left behind: %v", left)
+		}
+	})
 }
