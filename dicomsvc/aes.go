@@ -145,7 +145,7 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 	if known {
 		return covered, nil
 	}
-	r, done, err := s.archive.readerOf(subject{study: uid})
+	r, done, err := s.archive.readerOf(ctx, outlineOf(uid))
 	if err != nil {
 		return false, err
 	}

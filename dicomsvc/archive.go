@@ -235,6 +235,7 @@ func Open(cfg Config) (*Archive, error) {
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
 	a.pace.now = cfg.Now
 	a.pending.init()
+	a.overlay.reading = semaphore.NewWeighted(1)
 	a.messages.init()
 	a.errands.init()
 	a.commitments.init()

@@ -375,3 +375,21 @@ func TestReadAfterCloseLetsTheCatalogClose(t *testing.T) {
 	}
 	s.open()
 }
+
+// mute is a sender that neither sends nor ends.
+type mute struct{}
+
+func (mute) Read([]byte) (int, error) { return 0, nil }
+
+// A stream that ends, breaks or stands still inside the pixel data stores nothing.
+func TestPutOfHalfAnImage(t *testing.T) {
+	s := newSolo(t)
+	whole := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1<<20, "P1")
+	for name, rest := range map[string]io.Reader{"ends": bytes.NewReader(nil), "breaks": broken{}, "stands still": mute{}} {
+		body := io.MultiReader(bytes.NewReader(whole[:len(whole)/2]), rest)
+		_, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body})
+		if !errors.Is(err, dicomsvc.ErrMalformed) || s.count(dicomsvc.LevelImage) != 0 {
+			t.Errorf("a stream that %s: %v", name, err)
+		}
+	}
+}

@@ -12,6 +12,9 @@ import (
 // OfferEvery is how often the ring hears of instances while more arrive.
 const OfferEvery = offerEvery
 
+// OfferItemsMax is how many go into one entry of its log.
+const OfferItemsMax = offerItemsMax
+
 // Arrived counts what senders and other nodes have sent, as sealing sees it.
 func (a *Archive) Arrived() int64 { return a.pace.arrived.Load() }
 
@@ -84,4 +87,14 @@ func (a *Archive) KeepPending(items, series int) {
 	a.pending.mu.Lock()
 	defer a.pending.mu.Unlock()
 	a.pending.itemsMax, a.pending.seriesMax = items, series
+}
+
+// ShelvesMax is of how many studies the views of what is shelved are kept.
+const ShelvesMax = shelvesMax
+
+// Shelves returns of how many they are.
+func (a *Archive) Shelves() int {
+	a.overlay.mu.Lock()
+	defer a.overlay.mu.Unlock()
+	return len(a.overlay.shelves)
 }

@@ -240,7 +240,7 @@ func (f *fetch) ask(ctx context.Context, client *dimse.Client, keys *dicom.Datas
 
 // compare returns those of the instances that are neither here nor deleted, and how many were deleted.
 func (f *fetch) compare(ctx context.Context, list []listedInstance) (missing []listedInstance, deleted int, err error) {
-	r, done, err := f.archive.readerOf(subject{study: f.StudyInstanceUID})
+	r, done, err := f.archive.readerOf(ctx, aboutStudy(f.StudyInstanceUID))
 	if err != nil {
 		return nil, 0, err
 	}

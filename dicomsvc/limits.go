@@ -40,7 +40,7 @@ const (
 	// ones of their series. The rest are shelved, at 300 bytes each with the journal's index.
 	pendingItemsMax  = 16384
 	pendingSeriesMax = 16384
-	// shelfItemsMax is how many versions of a study can be read back from the journal at once, shelfItemsKept how many of them, of shelvesMax studies, are kept for the next read.
+	// shelfItemsMax is how many versions can be read back from the journal at once, shelfItemsKept how many of them, of shelvesMax studies, are kept for the next read.
 	shelfItemsMax  = 32768
 	shelfItemsKept = 4096
 	shelvesMax     = 32
@@ -76,6 +76,8 @@ const (
 	eventsPage     = 64
 	// freshPatience bounds the wait for what the ring has decided.
 	freshPatience = 2 * time.Second
+	// emptyReadsMax is how many reads in a row may return nothing before a sender is called broken.
+	emptyReadsMax = 100
 	// headerSpillMax bounds what Put holds of an object before it knows the study: the scanner's own
 	// header budget and one read-ahead.
 	headerSpillMax = 17 << 20

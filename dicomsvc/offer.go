@@ -128,6 +128,8 @@ func (a *Archive) offerLoop(ctx context.Context) {
 		switch err := a.offer(ctx); {
 		case err == nil:
 			pause = offerEvery
+		case errors.Is(err, errSitesAwaited):
+			pause = copyOutAgain
 		case ctx.Err() == nil:
 			a.awaitSites(copyOutPatience)
 			a.cfg.Log.Warn("offer to the catalog failed, will be repeated", "waiting", a.pending.size(), "err", err)
@@ -148,6 +150,9 @@ func (a *Archive) prune(ctx context.Context) {
 	}
 	a.pending.done(settled, looked)
 }
+
+// errSitesAwaited ends a round of offers early: a whole batch waits for another site, and so would those behind it.
+var errSitesAwaited = errors.New("no other site takes what is spooled")
 
 // offer proposes everything that is due now.
 func (a *Archive) offer(ctx context.Context) error {
@@ -179,11 +184,14 @@ func (a *Archive) offer(ctx context.Context) error {
 			}
 		}
 		a.pending.done(settled, looked)
-		if err := a.offerItems(ctx, a.copyOut(ctx, items), looked); err != nil {
+		ready := a.copyOut(ctx, items)
+		switch err := a.offerItems(ctx, ready, looked); {
+		case err != nil:
 			return err
-		}
-		if len(versions) < offerItemsMax { // what came meanwhile woke offerLoop, which lets it gather
+		case len(versions) < offerItemsMax: // what came meanwhile woke offerLoop, which lets it gather
 			return nil
+		case len(ready) == 0 && len(items) > 0:
+			return errSitesAwaited
 		}
 	}
 }

@@ -1,18 +1,20 @@
 package dicomsvc
 
 import (
+	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"sync"
 
-	"osteon/erasure/journal"
+	"golang.org/x/sync/semaphore"
+
 	"osteon/raft/catalog"
 )
 
 // overlayCache keeps one reader that sees the applied catalog and, as if applied, what waits in the
 // pending set. It is rebuilt when a reader comes that may know of more. Studies of which something is shelved have readers of their own.
 type overlayCache struct {
+	reading *semaphore.Weighted // held by who makes the shelf of studies, without mu
+
 	mu sync.Mutex
 
 	current *overlay
@@ -55,80 +57,23 @@ func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
 }
 
 // readerOf returns a reader that has all that this node knows of a subject: that of the applied catalog, which costs nothing, when nothing waits for it. The
-// caller calls done when its reads have ended. ErrUnavailable when what is shelved of its study cannot be read.
-func (a *Archive) readerOf(about subject) (r *catalog.Reader, done func(), err error) {
-	switch waits, shelf, changed := a.pending.concerns(about); {
-	case shelf != "":
-		return a.shelfReader(shelf, changed)
+// caller calls done when its reads have ended. ErrUnavailable when what is shelved of it cannot be read.
+func (a *Archive) readerOf(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
+	switch waits, shelved, changed := a.pending.concerns(about); {
+	case shelved:
+		return a.shelfReader(ctx, about, changed)
 	case waits:
 		return a.reader()
 	}
 	return a.catalog.Reader, func() {}, nil
 }
 
-// readerFor is reader for a query, and readerOf where that names a study or an instance of which something is shelved.
-func (a *Archive) readerFor(q *Query) (r *catalog.Reader, done func(), err error) {
-	if _, shelf, changed := a.pending.concerns(subjectOf(q)); shelf != "" {
-		return a.shelfReader(shelf, changed)
+// readerFor is readerOf for a search, which may look beyond its subject, or have none.
+func (a *Archive) readerFor(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
+	if _, shelved, changed := a.pending.concerns(about); shelved {
+		return a.shelfReader(ctx, about, changed)
 	}
 	return a.reader()
-}
-
-// shelfReader returns a reader of the applied catalog and all that waits of one study, which last changed in that generation.
-func (a *Archive) shelfReader(study string, changed uint64) (r *catalog.Reader, done func(), err error) {
-	applied := a.catalog.Applied()
-	c := &a.overlay
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.dropShelves(func(o *overlay) bool { return o.study == study && !o.covers(changed, applied) })
-	var shelf *overlay
-	if i := slices.IndexFunc(c.shelves, func(o *overlay) bool { return o.study == study }); i >= 0 {
-		shelf = c.shelves[i]
-		c.shelves = slices.Delete(c.shelves, i, i+1)
-	} else if shelf, err = a.readShelf(study); err != nil {
-		return nil, nil, err
-	}
-	c.shelves = append(c.shelves, shelf)
-	count, items := len(c.shelves), 0
-	for _, o := range c.shelves {
-		items += o.items
-	}
-	c.dropShelves(func(o *overlay) bool {
-		over := o != shelf && (count > shelvesMax || items > shelfItemsKept)
-		if over {
-			count, items = count-1, items-o.items
-		}
-		return over
-	})
-	return c.use(shelf)
-}
-
-// readShelf makes the overlay of one study. As in rebuildOverlay, the items are taken before the snapshot.
-func (a *Archive) readShelf(study string) (*overlay, error) {
-	applied := a.catalog.Applied()
-	waiting, generation, fits := a.pending.studyItems(study, shelfItemsMax)
-	if !fits {
-		return nil, fmt.Errorf("%w: more than %d instances of the study wait for the catalog; ask again when the ring has a quorum", ErrUnavailable, shelfItemsMax)
-	}
-	items := waiting[:0]
-	for _, item := range waiting {
-		var err error
-		if item.Instance.SOPInstanceUID == "" {
-			item, err = a.journalItem(item.Instance.Version)
-		}
-		switch {
-		case errors.Is(err, journal.ErrNotFound): // sealed or deleted, as the catalog says
-		case err != nil:
-			return nil, fmt.Errorf("%w: an instance of the study cannot be read from the journal here; ask another node: %w", ErrUnavailable, err)
-		default:
-			items = append(items, item)
-		}
-	}
-	reader, err := a.catalog.With(items)
-	if err != nil {
-		return nil, err
-	}
-	return &overlay{reader: reader, generation: generation, applied: applied, users: 1, study: study, items: len(items)}, nil
 }
 
 // rebuildOverlay makes an overlay of the present; overlay.mu is held, so that all who came meanwhile share
@@ -175,17 +120,6 @@ func (c *overlayCache) use(o *overlay) (r *catalog.Reader, done func(), err erro
 		c.dropAll()
 	}
 	return o.reader, func() { c.leave(o) }, nil
-}
-
-// dropShelves asks about each shelf, the one that was used longest ago first; mu is held.
-func (c *overlayCache) dropShelves(drop func(*overlay) bool) {
-	c.shelves = slices.DeleteFunc(c.shelves, func(o *overlay) bool {
-		dropped := drop(o)
-		if dropped {
-			c.unuse(o)
-		}
-		return dropped
-	})
 }
 
 func (c *overlayCache) dropAll() {

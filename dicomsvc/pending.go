@@ -77,7 +77,7 @@ type pendingSeries struct {
 
 // arrivals are entries in the order in which they came.
 type arrivals struct {
-	list    []*pendingItem // with some that are gone
+	list    []*pendingItem // with some that are gone, but not at its head
 	waiting int
 }
 
@@ -137,6 +137,7 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.V
 			item.Instance = entry.item.Instance // judge tells the first sender by it
 		}
 		entry.item, s.itemsChanged = &item, s.generation
+	case s.followsShelved(entry): // queries would take it for the one that is served
 	case s.inMemory < s.itemsMax || entry.series.inMemory == 0 && s.inMemory < s.itemsMax+s.seriesMax:
 		entry.item, s.itemsChanged = &item, s.generation
 		s.inMemory++
@@ -152,6 +153,16 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.V
 // firstOf returns the first entry under a SOP Instance UID, nil when there is none; mu is held.
 func (s *pendingSet) firstOf(uid string) *pendingItem {
 	return s.byInstance[maphash.String(s.seed, uid)]
+}
+
+// followsShelved reports whether an earlier version under the UID of an entry is shelved; mu is held.
+func (s *pendingSet) followsShelved(entry *pendingItem) bool {
+	for e := s.byInstance[entry.instance]; e != entry; e = e.sameUID {
+		if e.item == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // enter makes the entry of a version, a shelved one; mu is held.
@@ -424,44 +435,6 @@ func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
 		}
 	}
 	return nil
-}
-
-// subject is what a read is about: a study or a SOP Instance UID. An empty one names nothing.
-type subject struct{ study, instance string }
-
-// concerns reports whether anything waits of a subject. shelf is its study if something of that is shelved, and changed the generation in which that study last changed.
-func (s *pendingSet) concerns(about subject) (waits bool, shelf string, changed uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	study := s.byStudy[about.study]
-	if study == nil && about.instance != "" {
-		if entry := s.firstOf(about.instance); entry != nil {
-			study = entry.series.study
-		}
-	}
-	if study == nil || study.shelved == 0 {
-		return study != nil, "", 0
-	}
-	return true, study.uid, study.changed
-}
-
-// studyItems returns what waits of a study in order of arrival, and the generation of the set. The items of shelved versions have nothing but their Version.
-func (s *pendingSet) studyItems(study string, most int) (items []catalog.AddItem, generation uint64, fits bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	waiting := s.ofStudyLocked(study)
-	if waiting.waiting > most {
-		return nil, 0, false
-	}
-	items = make([]catalog.AddItem, 0, waiting.waiting)
-	for entry := range waiting.all {
-		if entry.item != nil {
-			items = append(items, *entry.item)
-		} else {
-			items = append(items, catalog.AddItem{Instance: catalog.Instance{Version: entry.version}})
-		}
-	}
-	return items, s.generation, true
 }
 
 // now returns the generation of the set.

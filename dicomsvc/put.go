@@ -478,10 +478,13 @@ func (in *intake) Skip(n int64) (done int64, err error) {
 		return io.CopyN(io.Discard, in, n)
 	}
 	fill := func(room []byte) (filled int) {
-		for filled < len(room) && err == nil {
+		for empty := 0; filled < len(room) && err == nil; {
 			var more int
-			more, err = in.receive(room[filled:])
-			filled += more
+			if more, err = in.receive(room[filled:]); more > 0 {
+				filled, empty = filled+more, 0
+			} else if empty++; empty > emptyReadsMax && err == nil {
+				err = io.ErrNoProgress
+			}
 		}
 		return filled
 	}

@@ -121,7 +121,7 @@ func (a *Archive) Hold(ctx context.Context, p Principal, study, reason string) (
 	if err := a.mayDecide(ctx, p, ActionHold, study); err != nil {
 		return "", err
 	}
-	if _, err := a.Study(ctx, study); err != nil {
+	if _, err := a.study(ctx, outlineOf(study)); err != nil {
 		return "", err
 	}
 	var raw [16]byte

@@ -26,7 +26,7 @@ func (a *Archive) sealsHere(study string) bool { return a.runsHere(study, place.
 // the journals than in a pack on the nodes that are up; all others are sealed then.
 func (a *Archive) SealNow(ctx context.Context, study string) error {
 	a.gatherAll(ctx, study, false)
-	if _, err := a.Study(ctx, study); err != nil {
+	if _, err := a.study(ctx, outlineOf(study)); err != nil {
 		return err
 	}
 	for _, applied := range a.pending.ofStudy(study) {

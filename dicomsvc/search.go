@@ -7,7 +7,6 @@ import (
 	"iter"
 	"strings"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
@@ -17,7 +16,7 @@ import (
 // a query that cannot be asked.
 func (a *Archive) Search(ctx context.Context, p Principal, q *Query) iter.Seq2[*Match, error] {
 	return func(yield func(*Match, error) bool) {
-		c := access{act: ActionQuery, study: subjectOf(q).study, began: a.cfg.Now()}
+		c := access{act: ActionQuery, study: studyOf(q), began: a.cfg.Now()}
 		var err error
 		defer func() { a.record(ctx, &c, err) }()
 		if c.who, err = a.permit(p, ActionQuery); err != nil {
@@ -66,7 +65,7 @@ func (a *Archive) inLocalTime(q *Query) *Query {
 // searchOn yields matches from the one after those that c counts, as long as the reader's lease lasts; more
 // tells that it ran out before the matches did.
 func (a *Archive) searchOn(ctx context.Context, c *access, q *Query, yield func(*Match, error) bool) (more bool, err error) {
-	r, done, err := a.readerFor(q)
+	r, done, err := a.readerFor(ctx, subjectOf(q))
 	if err != nil {
 		return false, err
 	}
@@ -104,17 +103,14 @@ func (a *Archive) searchOn(ctx context.Context, c *access, q *Query, yield func(
 	return false, nil
 }
 
-// subjectOf returns the one study and the one instance that a query names; each is "" when it names none or several.
-func subjectOf(q *Query) (about subject) {
+// studyOf returns the one study that a query names, "" when it names none or several.
+func studyOf(q *Query) string {
 	for _, k := range q.Keys {
-		switch {
-		case k.Tag == keyStudy.tag:
-			about.study = only(k.Values)
-		case k.Tag == dicom.SOPInstanceUID && q.Level == LevelImage:
-			about.instance = only(k.Values)
+		if k.Tag == keyStudy.tag {
+			return only(k.Values)
 		}
 	}
-	return about
+	return ""
 }
 
 // Selection names instances by their unique keys (PS3.4 §C.4.2): every list that is given constrains.
@@ -240,7 +236,7 @@ func (a *Archive) selected(ctx context.Context, p Principal, s Selection, visit 
 }
 
 func (a *Archive) studiesOf(ctx context.Context, p Principal, s Selection) ([]string, error) {
-	r, done, err := a.reader()
+	r, done, err := a.readerFor(ctx, subject{studies: s.StudyInstanceUIDs, instances: s.SOPInstanceUIDs, outline: true})
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +265,7 @@ func (a *Archive) selectedByUID(ctx context.Context, p Principal, s Selection, s
 }
 
 func (a *Archive) servedAs(ctx context.Context, p Principal, sopInstanceUID string) (catalog.Shown, error) {
-	r, done, err := a.readerOf(subject{instance: sopInstanceUID})
+	r, done, err := a.readerOf(ctx, subject{instances: []string{sopInstanceUID}})
 	if err != nil {
 		return catalog.Shown{}, err
 	}
@@ -301,7 +297,7 @@ func (a *Archive) selectedOfStudy(ctx context.Context, p Principal, s Selection,
 
 // pageOfStudy returns up to size of the instances that s names of a study, those behind last. series is the set of its series.
 func (a *Archive) pageOfStudy(ctx context.Context, p Principal, study string, s Selection, last *Instance, size int, series map[string]bool) ([]*Instance, error) {
-	r, done, err := a.readerOf(subject{study: study})
+	r, done, err := a.readerOf(ctx, aboutStudy(study))
 	if err != nil {
 		return nil, err
 	}
@@ -384,12 +380,17 @@ func set(list []string) map[string]bool {
 
 // Study returns what is known of one study, unapplied instances held here included. ErrNotFound.
 func (a *Archive) Study(ctx context.Context, uid string) (*Study, error) {
-	r, done, err := a.readerOf(subject{study: uid})
+	return a.study(ctx, aboutStudy(uid))
+}
+
+// study is Study for a subject of one study.
+func (a *Archive) study(ctx context.Context, about subject) (*Study, error) {
+	r, done, err := a.readerOf(ctx, about)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	s, err := r.Study(ctx, uid)
+	s, err := r.Study(ctx, about.studies[0])
 	if isNotFound(err) {
 		return nil, fmt.Errorf("study: %w", ErrNotFound)
 	}
@@ -399,7 +400,7 @@ func (a *Archive) Study(ctx context.Context, uid string) (*Study, error) {
 // Versions yields every version of a study's instances, served or not, wherever its bytes are.
 func (a *Archive) Versions(ctx context.Context, study string) iter.Seq2[catalog.Located, error] {
 	return func(yield func(catalog.Located, error) bool) {
-		r, done, err := a.readerOf(subject{study: study})
+		r, done, err := a.readerOf(ctx, aboutStudy(study))
 		if err != nil {
 			yield(catalog.Located{}, err)
 			return
@@ -416,7 +417,7 @@ func (a *Archive) Versions(ctx context.Context, study string) iter.Seq2[catalog.
 // Waiting returns how many instances held here the ring's catalog has not applied yet.
 func (a *Archive) Waiting() int { return a.pending.size() }
 
-// Unlisted returns how many series wait here that only a request with their Study Instance UID finds: more wait than memory is given to.
+// Unlisted returns how many series wait here that only a request with the UID of their study or of an instance finds: more wait than memory is given to.
 func (a *Archive) Unlisted() int {
 	_, _, series := a.pending.listing()
 	return series

@@ -2,17 +2,25 @@ package dicomsvc_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure"
 )
 
 // matches returns what a node answers to a relational query with one key.
-func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, value string) (found []*dicomsvc.Match) {
+func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, values ...string) (found []*dicomsvc.Match) {
 	t.Helper()
-	q := &dicomsvc.Query{Level: level, Relational: true, Keys: []dicomsvc.Key{{Tag: tag, VR: dicom.VROf(tag), Values: []string{value}}}}
+	q := &dicomsvc.Query{Level: level, Relational: true, Keys: []dicomsvc.Key{{Tag: tag, VR: dicom.VROf(tag), Values: values}}}
 	for match, err := range m.archive.Search(t.Context(), anyone, q) {
 		if err != nil {
 			t.Fatal(err)
@@ -22,10 +30,10 @@ func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, valu
 	return found
 }
 
-// retrieves returns how many instances a node has for the retrieval of a study.
-func (m *member) retrieves(t *testing.T, study string) (count int) {
+// retrieves returns how many instances a node has for the retrieval of a study, of patients where any are given.
+func (m *member) retrieves(t *testing.T, study string, patients ...string) (count int) {
 	t.Helper()
-	for _, err := range m.archive.Instances(t.Context(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+	for _, err := range m.archive.Instances(t.Context(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}, PatientIDs: patients}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,6 +74,15 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 			if retrieved != len(sent) || queried != len(sent) {
 				t.Errorf("%s, node %d retrieves %d instances and finds %d, want %d", when, i, retrieved, queried, len(sent))
 			}
+			if got := len(m.matches(t, dicomsvc.LevelImage, dicom.StudyInstanceUID, "1.1", "1.2", "1.3", "1.4")); got != len(sent) {
+				t.Errorf("%s, node %d finds %d instances of a list of studies", when, i, got)
+			}
+			if got := len(m.matches(t, dicomsvc.LevelImage, dicom.SOPInstanceUID, slices.Collect(maps.Keys(sent))...)); got != len(sent) {
+				t.Errorf("%s, node %d finds %d of a list of instances", when, i, got)
+			}
+			if own, other := m.retrieves(t, "1.4", "P1"), m.retrieves(t, "1.4", "P2"); own != series*instances || other != 0 {
+				t.Errorf("%s, node %d retrieves %d instances of the last study for its patient and %d for another", when, i, own, other)
+			}
 			for uid, want := range sent {
 				if got, err := m.fetch(uid); err != nil || !bytes.Equal(got, want) || len(m.matches(t, dicomsvc.LevelImage, dicom.SOPInstanceUID, uid)) != 1 {
 					t.Errorf("%s, node %d does not give or find %s: %v", when, i, uid, err)
@@ -82,9 +99,72 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	if got := c.nodes[0].mustPut(object(t, "1.4", "1.4.2", "1.4.2.3", 2000, "P1")).Outcome; got != dicomsvc.OutcomeFurtherVersion {
 		t.Errorf("other content under the UID of a shelved instance is %v", got)
 	}
+	c.nodes[0].mustPut(object(t, "1.2", "1.2.1", "1.4.1.3", 1000, "P1")) // under a UID of another study, which keeps it
 	whole("after more has come", studies-1, series)
 
 	c.setQuorum(true)
 	c.settled()
 	whole("with a quorum", studies, 0)
+}
+
+// While no other site takes the oldest of what is spooled, the rest is left alone: going round it would keep a processor busy for as long as the cut lasts.
+func TestIslandRestsOverItsBacklog(t *testing.T) {
+	t.Parallel()
+	var mu sync.Mutex
+	var looks []time.Time // at a batch, by the receiver
+	begun := false
+	c := newCluster(t, []string{"a", "a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
+		first := !begun
+		begun = true
+		cfg.CatchUp = func(context.Context) error {
+			if mu.Lock(); first && bytes.Contains(debug.Stack(), []byte("copyOut")) { // repair asks too, now and then
+				looks = append(looks, time.Now())
+			}
+			mu.Unlock()
+			return errors.New("no quorum")
+		}
+	})
+	c.nodes[2].shut()
+	c.setQuorum(false)
+	base := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.100000000", 0, "P1")
+	for i := range int64(5 * dicomsvc.OfferItemsMax) {
+		c.nodes[0].mustPut(withUID(base, i))
+	}
+	mu.Lock()
+	looks = nil
+	mu.Unlock()
+	var took time.Duration
+	eventually(t, "four more looks", func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(looks) < 4 {
+			return false
+		}
+		took = looks[3].Sub(looks[1])
+		return true
+	})
+	if took < time.Second {
+		t.Errorf("three batches were looked at within %v", took)
+	}
+}
+
+// The views of shelved studies are bounded in number, and a node closes with them.
+func TestFewShelvesAreKept(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, []string{"a"}, nil)
+	m := c.nodes[0]
+	m.archive.KeepPending(0, 0)
+	c.setQuorum(false)
+	for round := range 2 {
+		for i := range dicomsvc.ShelvesMax + 3 {
+			study := fmt.Sprint("1.", i+1)
+			m.mustPut(object(t, study, study+".1", fmt.Sprint(study, ".1.", round+1), 1000, "P1"))
+			if got := m.retrieves(t, study); got != round+1 {
+				t.Fatalf("study %d has %d instances, want %d", i, got, round+1)
+			}
+		}
+	}
+	if got := m.archive.Shelves(); got != dicomsvc.ShelvesMax {
+		t.Errorf("%d views are kept, want %d", got, dicomsvc.ShelvesMax)
+	}
 }

@@ -326,7 +326,7 @@ type remoteSource struct {
 	store *Store
 	node  place.NodeID
 	at    shardAddress
-	flags byte // flagNoChecksum where every byte is authenticated after the read
+	flags byte // flagNoChecksum where tags or a shard's root cover what is read
 
 	mu     sync.Mutex
 	idle   []link.Stream
