@@ -246,7 +246,13 @@ func TestRetrievalOnAnIslandDoesNotWait(t *testing.T) {
 			t.Fatal("the island has the leader")
 		}
 		ring.Net.Split("c1", "c2", "c3")
-		o := NewWorkload(ring, 1, false).fresh()
+		load := NewWorkload(ring, 1, false)
+		for range 260 { // more than the batch that their holders put off, and do not wait for
+			if _, err := putObject(t.Context(), s.c.Node(), load.remember(newObject(load.rng, 0, len(load.order)+1, 1))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o := load.remember(newObject(load.rng, 1, 1000, 1))
 		if _, err := putObject(t.Context(), s.c.Node(), o); err != nil {
 			t.Fatal(err)
 		}
