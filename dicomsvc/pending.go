@@ -398,12 +398,17 @@ func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
 	return &arrivals{}
 }
 
-// beyond returns the versions of a study that wait here, but for those that another node is known to have.
+// soonLocked reports whether another node's read should wait for an entry. What an island has gathered takes minutes to be applied.
+func (s *pendingSet) soonLocked(entry *pendingItem) bool {
+	return !entry.gone && entry.item != nil && s.queue.waiting <= s.itemsMax
+}
+
+// beyond returns the versions of a study that wait here and not for long, but for those that another node is known to have.
 func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.VersionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for entry := range s.ofStudyLocked(study).all {
-		if it := entry.item; it == nil || it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
+		if it := entry.item; s.soonLocked(entry) && it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
 			out = append(out, entry.version)
 		}
 	}
@@ -421,7 +426,7 @@ func (s *pendingSet) ofStudy(study string) (out []<-chan struct{}) {
 }
 
 // lastOffered returns the channel that is closed when the newest is applied of what this node offers of a study, of all where study is empty; nil when
-// nothing waits. They are offered in their order.
+// nothing waits, or too much. They are offered in their order.
 func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -430,7 +435,7 @@ func (s *pendingSet) lastOffered(now time.Time, study string) <-chan struct{} {
 		among = s.ofStudyLocked(study)
 	}
 	for _, entry := range slices.Backward(among.list) {
-		if !entry.gone && !now.Before(entry.due) {
+		if s.soonLocked(entry) && !now.Before(entry.due) {
 			return entry.awaited()
 		}
 	}

@@ -146,3 +146,16 @@ func TestPendingKeepsItsBooks(t *testing.T) {
 		}
 	})
 }
+
+// Reads at other nodes wait for what is about to be applied, not for an island's backlog.
+func TestNobodyWaitsForABacklog(t *testing.T) {
+	var s pendingSet
+	s.init()
+	s.itemsMax = 2
+	for i, awaited := range []int{1, 2, 0} {
+		s.add(catalog.AddItem{Instance: catalog.Instance{Version: catalog.VersionID{byte(i)}, SOPInstanceUID: strconv.Itoa(i), StudyInstanceUID: "1"}}, time.Time{})
+		if beyond, last := s.beyond("1", place.NodeID{1}), s.lastOffered(time.Now(), "1"); len(beyond) != awaited || (last != nil) != (awaited > 0) {
+			t.Errorf("of %d versions %d are awaited, the last one: %v", i+1, len(beyond), last != nil)
+		}
+	}
+}
