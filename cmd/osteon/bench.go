@@ -301,6 +301,10 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if slices.ContainsFunc(c.Associations, func(n int) bool { return n < 1 }) {
 		return fmt.Errorf("%w: --associations wants numbers from 1 on", errUsage)
 	}
+	stores := func(load string) bool { return load != "reads" && load != "small" }
+	if slices.Contains(c.Loads, "reads") && !slices.ContainsFunc(c.Loads, stores) {
+		return fmt.Errorf("%w: --loads reads asks for what store, window or stow have stored; name one of these too", errUsage)
+	}
 	sources, err := c.sources(ctx, g)
 	if err != nil {
 		return err

@@ -173,6 +173,7 @@ func TestExitCodesWithoutRing(t *testing.T) {
 		{[]string{"join", "@" + missing, "--name", "b1", "--dir", empty}, exitUsage, "no such file"},
 		{[]string{"study", "show"}, exitUsage, "<uid>"},
 		{[]string{"dev", "--sites", "0"}, exitUsage, "want 1 to 26 sites"},
+		{[]string{"bench", "peers", "--loads", "reads,small"}, exitUsage, "name one of these too"},
 		{[]string{"status"}, exitUsage, "--dir or OSTEON_DIR"},
 		{[]string{"status", "--dir", empty}, exitRing, "no node answers"},
 		{[]string{"study", "show", "1.2", "--dir", empty}, exitRing, "is osteon serve running there?"},
