@@ -15,6 +15,16 @@ const (
 	descriptorsPercent = 25
 )
 
+// short reports whether hardly any descriptor is left although the link has given back what it does not use: after one burst of reads
+// dozens of lines rest for half a minute, and no modality is to be turned away for them.
+func (n *Node) short() bool {
+	if !shortOfDescriptors() {
+		return false
+	}
+	n.link.SpareLines()
+	return shortOfDescriptors()
+}
+
 // shortOfDescriptors reports whether hardly any descriptor is left. It is false where they cannot be counted. They are
 // counted each time: a burst of callers takes hundreds within a moment.
 func shortOfDescriptors() bool {

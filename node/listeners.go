@@ -94,7 +94,7 @@ func (n *Node) openListeners() (err error) {
 func (n *Node) scpConfig() scp.Config {
 	names, _ := n.cfg.Search.names() // Validate has looked
 	return scp.Config{
-		Short:   shortOfDescriptors,
+		Short:   n.short,
 		Codecs:  n.codecs,
 		Archive: n.archive, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, StrictCalled: n.cfg.strictCalled(),
 		AssociationsMax: n.cfg.DIMSE.AssociationsMax, PerAEMax: n.cfg.DIMSE.AssociationsPerAE,

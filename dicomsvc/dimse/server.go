@@ -34,7 +34,7 @@ type ServerConfig struct {
 	// it; an error refuses the association. Nil: nothing can be verified, see Identify.
 	Verify func(ctx context.Context, r *dul.Request) (response []byte, err error)
 	// Short says that the process is short of what associations need, such as file descriptors: while it does, none is
-	// let in. Nil: never.
+	// let in. It may take a moment to make room. Nil: never.
 	Short func() bool
 	// MaxLobby bounds the connections whose association is not open yet, in
 	// all and per address. Default 256 and 64.

@@ -31,7 +31,8 @@ type conn struct {
 	ends   time.Time   // when the first of the two certificates runs out
 	expiry *time.Timer // ends the connection then
 
-	resting *time.Timer // of a line in peer.idle; Link.mu guards it
+	resting  *time.Timer // of a line in peer.idle; Link.mu guards it
+	sparedAt uint64      // 1 + the frames that an accepted line had received when SpareLines last asked for it; the same
 }
 
 // alive reports whether the connection was open a moment ago.

@@ -56,6 +56,7 @@ const (
 	linesPeerMax     = 64                     // lines that each side dials to one peer; more streams at once go over QUIC, or wait where TCP alone is allowed
 	lineDialsMax     = 4                      // attempts at once to dial a line to one peer; the handshakes of more would slow each other down
 	linesIdleMax     = 16                     // lines to one peer that rest between two streams
+	linesKept        = 2                      // lines that may rest, to and from each peer, in a process that is short of file descriptors
 	lineIdleTime     = 30 * time.Second       // after which a resting line is closed
 	lineSpareTime    = time.Second            // the same beyond linesIdleMax: a burst of reads wants them again at once, and a handshake costs more than a read
 	lineSoon         = 5 * time.Millisecond   // last frames that the network does not take at once are sent in the background

@@ -233,6 +233,13 @@ func (c *line) rest() {
 	}
 }
 
+// rests reports whether the line lives and is between two streams.
+func (c *line) rests() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cur == nil && c.ctx.Err() == nil
+}
+
 // open begins a stream of this side's; nil when the line has died.
 func (c *line) open(kind Kind) *lineStream {
 	c.mu.Lock()

@@ -82,6 +82,85 @@ func TestLinesBeyondTheBoundAreClosed(t *testing.T) {
 	must(t, ctx.Err())
 }
 
+// burst leaves n lines resting that from has dialled.
+func burst(t *testing.T, from, to *Link, n int) {
+	t.Helper()
+	ctx := testContext(t)
+	var open []Stream
+	for range n {
+		s, err := from.OpenStream(ctx, to.Self().Node, ClassBulk, KindAdmin)
+		must(t, err)
+		open = append(open, s)
+	}
+	for _, s := range open {
+		must(t, s.Close())
+	}
+	restingLines(ctx, from, n)
+	must(t, ctx.Err())
+}
+
+func livingLines(l *Link, to *Link) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.peer(to.Self().Node).lines {
+		if c.alive() {
+			n++
+		}
+	}
+	return n
+}
+
+// F45: lines that rest are given back whoever has dialled them, and a stream under way goes on.
+func TestF45RestingLinesAreSpared(t *testing.T) {
+	_, a, b := bulkPair(t, BulkTCP)
+	a.Handle(KindAdmin, echo)
+	ctx := testContext(t)
+	busy, err := a.OpenStream(ctx, b.Self().Node, ClassBulk, KindAdmin)
+	must(t, err)
+	defer busy.Close()
+	_, err = busy.Write([]byte("x"))
+	must(t, err)
+	burst(t, a, b, 8)
+	burst(t, b, a, 8)
+
+	b.SpareLines()
+	for livingLines(b, a) > 1 && ctx.Err() == nil { // only on a machine that stood still for linePatience
+		time.Sleep(time.Millisecond)
+	}
+	if n := livingLines(b, a); n != 1 {
+		t.Errorf("%d lines are left, want the busy one", n)
+	}
+	must(t, busy.CloseWrite())
+	if got, err := io.ReadAll(busy); string(got) != "x" || err != nil {
+		t.Errorf("the stream under way: %q, %v", got, err)
+	}
+	if got, err := roundTrip(ctx, b, a.Self().Node, ClassBulk, KindAdmin, "y"); got != "y" || err != nil {
+		t.Errorf("a stream afterwards: %q, %v", got, err)
+	}
+}
+
+// Every caller of a node that is short makes it spare lines: that must cost the ring nothing where little is to be had.
+func TestF45SparingIsNotRepeated(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lines int
+		calls uint64
+	}{"a few lines": {linesKept, 0}, "a peer that gives none back": {8, 1}} {
+		t.Run(name, func(t *testing.T) {
+			_, a, b := bulkPair(t, BulkTCP)
+			a.Handle(KindSpare, func(_ context.Context, s Stream) { Abort(s) })
+			_, err := roundTrip(testContext(t), a, b.Self().Node, ClassControl, KindAdmin, "x")
+			must(t, err)
+			burst(t, a, b, tt.lines)
+			for range 5 {
+				b.SpareLines()
+			}
+			if calls, left := b.Stats().CallsMade, livingLines(b, a); calls != tt.calls || left != tt.lines {
+				t.Errorf("%d calls and %d lines, want %d and %d", calls, left, tt.calls, tt.lines)
+			}
+		})
+	}
+}
+
 func TestAWornLineIsNotUsedAgain(t *testing.T) {
 	_, a, b := bulkPair(t, BulkTCP)
 	ctx := testContext(t)

@@ -26,6 +26,7 @@
 //	4 reset code u8: it is not   5 stop  code u8: no more is read   6 bye  code u8, text: why the connection ends
 //
 // In the place of a welcome a bye is a refusal. TLS protects the frames: they have no checksum of their own.
+// Only the side that dialled closes a line that rests; the other can ask for it, see SpareLines.
 //
 // # Who may talk
 //
@@ -99,6 +100,7 @@ const (
 	KindAdmin         Kind = 10
 	KindReadIndex     Kind = 11
 	KindShardSum      Kind = 12
+	KindSpare         Kind = 13 // the link's own: see SpareLines
 )
 
 // Class says which connection to a peer carries a stream. Streams of different classes do not wait for each other.
@@ -278,6 +280,7 @@ func Open(cfg Config) (*Link, error) {
 		return nil, fmt.Errorf("link: listen: %w", err)
 	}
 	l.ln = ln
+	l.HandleCall(KindSpare, l.serveSpare)
 	l.wg.Add(1)
 	go l.acceptLoop() // ends when Close closes the listener
 	if cfg.Listener != nil {
