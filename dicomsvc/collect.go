@@ -59,28 +59,34 @@ func (a *Archive) releaseLoop(ctx context.Context) {
 
 // release marks the journal records of what was sealed since the last time as evictable and evicts.
 func (a *Archive) release(ctx context.Context) error {
-	if err := a.settleDeletions(ctx); err != nil {
-		return errors.Join(err, a.store.Evict())
+	err := a.settleDeletions(ctx)
+	if err == nil || errors.Is(err, errReadFailed) { // one bad sector is not to fill the journal
+		err = errors.Join(err, a.releaseNewlySealed(ctx))
 	}
+	return errors.Join(err, a.store.Evict())
+}
+
+// releaseNewlySealed is releasePack for the packs that were mended or sealed since the last time.
+func (a *Archive) releaseNewlySealed(ctx context.Context) error {
 	if err := a.releaseMended(ctx); err != nil {
-		return errors.Join(err, a.store.Evict())
+		return err
 	}
 	for {
 		deletions, err := a.catalog.Deletions(ctx)
 		if err != nil {
-			return errors.Join(err, a.store.Evict())
+			return err
 		}
 		packs, last, err := a.catalog.SealedAfter(ctx, a.released, releasePacksMax)
 		if err != nil {
-			return errors.Join(err, a.store.Evict())
+			return err
 		}
 		for _, p := range packs {
 			if err := a.releasePack(ctx, p, deletions); err != nil {
-				return errors.Join(err, a.store.Evict())
+				return err
 			}
 		}
 		if last == a.released {
-			return a.store.Evict()
+			return nil
 		}
 		a.released = last
 	}

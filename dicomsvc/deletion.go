@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"osteon/erasure/journal"
@@ -10,7 +11,7 @@ import (
 
 // settleDeletions makes this node's journal follow what was deleted, here or while this node was away, and what was taken back
 // of that: copies as old as a deletion go, others that the catalog does not know are offered again. What waits for the catalog is looked at
-// again the next time: it may be offered and deleted at once.
+// again the next time: it may be offered and deleted at once. So is what cannot be read now, which is errReadFailed once the rest is done.
 func (a *Archive) settleDeletions(ctx context.Context) error {
 	a.deletions.Lock()
 	defer a.deletions.Unlock()
@@ -30,15 +31,18 @@ func (a *Archive) settleDeletions(ctx context.Context) error {
 		}
 	}
 	var unsettled []catalog.VersionID
+	var unread error
 	for _, v := range look {
 		if a.pending.has(v) {
 			unsettled = append(unsettled, v)
-		} else if err := a.settleDeletion(ctx, v); err != nil {
+		} else if err := a.settleDeletion(ctx, v); errors.Is(err, errReadFailed) {
+			unsettled, unread = append(unsettled, v), err
+		} else if err != nil {
 			return err
 		}
 	}
 	a.deletions.settled, a.deletions.unsettled = n, unsettled
-	return nil
+	return unread
 }
 
 // RenewJournal has this node's journal follow every deletion, and moves what is needed out of the segments whose keys a KEK epoch older than
@@ -58,23 +62,26 @@ func (a *Archive) settleDeletion(ctx context.Context, v catalog.VersionID) error
 	if err != nil {
 		return err
 	}
-	if item := a.itemSince(v, at); item != nil {
+	item, err := a.itemSince(v, at)
+	if item != nil {
 		a.pending.add(*item, a.cfg.Now().Add(partnerOfferAfter))
 	}
-	return nil
+	return err
 }
 
 // itemSince is journalItem of what arrived after a version was deleted, nil when there is none. A copy as old as the deletion is dropped, and
-// one that is unreadable; neither where the time of the deletion is zero: there was none.
-func (a *Archive) itemSince(v catalog.VersionID, deleted time.Time) *catalog.AddItem {
+// one that is damaged; neither where the time of the deletion is zero: there was none. After errReadFailed the copy is still there.
+func (a *Archive) itemSince(v catalog.VersionID, deleted time.Time) (*catalog.AddItem, error) {
 	for {
 		seen, _ := a.store.Journal().Stat(journal.Key(v))
 		item, err := a.journalItem(v)
 		switch {
 		case err == nil && item.ReceivedAt.After(deleted):
-			return &item
+			return &item, nil
+		case errors.Is(err, errReadFailed):
+			return nil, err
 		case deleted.IsZero() || a.store.Journal().DropSeen(journal.Key(v), seen):
-			return nil
+			return nil, nil
 		} // else it was sent again just now
 	}
 }

@@ -89,6 +89,13 @@ func (a *Archive) KeepPending(items, series int) {
 	a.pending.itemsMax, a.pending.seriesMax = items, series
 }
 
+// ReadBackAtMost sets how many versions that wait one read may be about.
+func (a *Archive) ReadBackAtMost(versions int) {
+	a.pending.mu.Lock()
+	defer a.pending.mu.Unlock()
+	a.pending.readMax = versions
+}
+
 // ShelvesMax is of how many studies the views of what is shelved are kept.
 const ShelvesMax = shelvesMax
 

@@ -82,6 +82,9 @@ func (a *Archive) replaySome(versions []catalog.VersionID) {
 		if errors.Is(err, errMessage) {
 			continue
 		}
+		if errors.Is(err, errReadFailed) {
+			a.deletions.unsettled = append(a.deletions.unsettled, v) // settleDeletions offers what the catalog does not know; it does not run yet
+		}
 		if err != nil {
 			a.cfg.Log.Error("journalled object has no readable note", "err", err)
 			continue
@@ -90,11 +93,18 @@ func (a *Archive) replaySome(versions []catalog.VersionID) {
 	}
 }
 
-// journalItem reads an item back from this node's journal. errMessage for a message, which is brought to the catalog then.
+// errReadFailed says that the journal could not be read, which says nothing of what is in it: the disk may answer the next time, or a descriptor be free.
+var errReadFailed = errors.New("read the journal")
+
+// journalItem reads an item back from this node's journal. errMessage for a message, which is brought to the catalog then; errReadFailed where
+// it is neither absent nor damaged.
 func (a *Archive) journalItem(v catalog.VersionID) (catalog.AddItem, error) {
 	note, err := a.store.Journal().Note(journal.Key(v))
-	if err != nil {
+	switch {
+	case errors.Is(err, journal.ErrNotFound) || errors.Is(err, journal.ErrCorrupt):
 		return catalog.AddItem{}, err
+	case err != nil:
+		return catalog.AddItem{}, fmt.Errorf("%w: %w", errReadFailed, err)
 	}
 	if a.keepMessage(journal.Key(v), note, a.cfg.Now()) {
 		return catalog.AddItem{}, errMessage
@@ -164,9 +174,13 @@ func (a *Archive) offer(ctx context.Context) error {
 		}
 		var items []catalog.AddItem
 		var settled []catalog.VersionID
+		var unread []error
 		for _, v := range versions {
 			item, err := a.wanting(ctx, v)
 			switch {
+			case errors.Is(err, errReadFailed):
+				unread = append(unread, err)
+				a.pending.postpone(v, a.cfg.Now().Add(readAgainAfter))
 			case err != nil:
 				return err
 			case item == nil:
@@ -182,6 +196,9 @@ func (a *Archive) offer(ctx context.Context) error {
 					items = append(items, *item)
 				}
 			}
+		}
+		if len(unread) > 0 {
+			a.cfg.Log.Error("waiting instances cannot be read now, will be tried again", "count", len(unread), "err", unread[0])
 		}
 		a.pending.done(settled, looked)
 		ready := a.copyOut(ctx, items)
@@ -314,7 +331,7 @@ func (a *Archive) proposeItems(ctx context.Context, items []catalog.AddItem) err
 }
 
 // wanting returns what is to be offered of v, nil when the catalog lists this node as its holder or has
-// sealed it.
+// sealed it. errReadFailed when that cannot be told now.
 func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddItem, error) {
 	unknown := a.pending.takeUnknown(v)
 	item, ok := a.pending.item(v)
@@ -324,6 +341,11 @@ func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.Ad
 	}
 	if !ok {
 		read, err := a.journalItem(v)
+		if errors.Is(err, errReadFailed) {
+			if known, _, _ := a.catalog.Has(ctx, v); !known { // else a bad sector would have it wait for ever
+				return nil, err
+			}
+		}
 		if err != nil { // damaged: mended from another holder, see mend
 			a.cfg.Log.Error("pending object has no readable note", "version", v, "err", err)
 			return nil, nil
@@ -338,9 +360,9 @@ func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.Ad
 			return nil, err
 		}
 		if !item.ReceivedAt.After(deleted) {
-			since := a.itemSince(v, deleted) // the pending set may have an earlier arrival than the journal
+			since, err := a.itemSince(v, deleted) // the pending set may have an earlier arrival than the journal
 			if since == nil {
-				return nil, nil
+				return nil, err
 			}
 			item.Instance = since.Instance
 		}

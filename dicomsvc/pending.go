@@ -21,6 +21,7 @@ type pendingSet struct {
 	mu sync.Mutex
 
 	itemsMax, seriesMax int // see pendingItemsMax
+	readMax             int // see shelfItemsMax
 
 	entries      map[catalog.VersionID]*pendingItem
 	queue        arrivals
@@ -106,7 +107,7 @@ func (a *arrivals) all(yield func(*pendingItem) bool) {
 }
 
 func (s *pendingSet) init() {
-	s.itemsMax, s.seriesMax = pendingItemsMax, pendingSeriesMax
+	s.itemsMax, s.seriesMax, s.readMax = pendingItemsMax, pendingSeriesMax, shelfItemsMax
 	s.entries = map[catalog.VersionID]*pendingItem{}
 	s.seed, s.byInstance = maphash.MakeSeed(), map[uint64]*pendingItem{}
 	s.byStudy = map[string]*pendingStudy{}

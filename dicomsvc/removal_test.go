@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -325,6 +326,46 @@ func TestSentAgainWhileDeletionIsSettled(t *testing.T) {
 	c.settled()
 	if n := len(m.journalled()); n != 1 {
 		t.Errorf("%d copies in the journal, want the one that was acknowledged", n)
+	}
+}
+
+// A node that cannot read a copy for the moment does not know whether it is the deleted one or was sent again: it decides when it can.
+func TestFailedReadDoesNotSettleADeletion(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]int{"deleted": 0, "sent again": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var failing atomic.Bool
+			m := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
+				e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpFileReadAt && failing.Load() {
+						return syscall.EIO
+					}
+					return nil
+				}))
+			}).nodes[0]
+			b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
+			m.mustPut(b)
+			m.c.settled()
+			version := m.journalled()[0]
+			m.archive.AwaitsCatalog(version, true)
+			if err := m.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+				t.Fatal(err)
+			}
+			m.c.setQuorum(false)
+			if want > 0 {
+				m.mustPut(b)
+			}
+			failing.Store(true)
+			m.archive.AwaitsCatalog(version, false)
+			if _, err := m.archive.RenewJournal(t.Context(), 0); !errors.Is(err, syscall.EIO) || len(m.journalled()) != 1 {
+				t.Fatalf("while reads fail: %v and %d copies, want EIO and the one there was", err, len(m.journalled()))
+			}
+			failing.Store(false)
+			if _, err := m.archive.RenewJournal(t.Context(), 0); err != nil || len(m.journalled()) != want || m.archive.Waiting() != want {
+				t.Errorf("afterwards: %v, %d copies and %d waiting, want %d", err, len(m.journalled()), m.archive.Waiting(), want)
+			}
+		})
 	}
 }
 

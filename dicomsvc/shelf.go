@@ -87,9 +87,9 @@ func (s *pendingSet) entriesOf(about subject) func(yield func(*pendingItem) bool
 	}
 }
 
-// itemsOf returns what waits of a subject and was added after a generation, and the generation of the set; false where that is more than most. Each comes behind
+// itemsOf returns what waits of a subject and was added after a generation, and the generation of the set; false where that and the caller's held items are more than readMax. Each comes behind
 // the earlier versions under its UID, whatever their study, since the first is served. The items of shelved versions have nothing but their Version.
-func (s *pendingSet) itemsOf(about subject, after uint64, most int) (items []catalog.AddItem, generation uint64, fits bool) {
+func (s *pendingSet) itemsOf(about subject, after uint64, held int) (items []catalog.AddItem, generation uint64, fits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	taken := map[*pendingItem]bool{}
@@ -97,7 +97,7 @@ func (s *pendingSet) itemsOf(about subject, after uint64, most int) (items []cat
 		for e := s.byInstance[entry.instance]; entry.changed > after && !taken[entry]; e = e.sameUID {
 			switch {
 			case taken[e]:
-			case len(items) == most:
+			case held+len(items) >= s.readMax:
 				return nil, 0, false
 			case e.item != nil:
 				items = append(items, *e.item)
@@ -143,7 +143,7 @@ func (a *Archive) readShelf(ctx context.Context, about subject, old *overlay, ap
 	if old != nil {
 		shelf.generation, shelf.items, over = old.generation, old.items, old.reader.Extend
 	}
-	waiting, generation, fits := a.pending.itemsOf(about, shelf.generation, shelfItemsMax-shelf.items)
+	waiting, generation, fits := a.pending.itemsOf(about, shelf.generation, shelf.items)
 	if !fits {
 		return nil, fmt.Errorf("%w: more than %d of the instances wait for the catalog; ask again when the ring has a quorum", ErrUnavailable, shelfItemsMax)
 	}

@@ -9,12 +9,17 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // matches returns what a node answers to a relational query with one key.
@@ -33,13 +38,30 @@ func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, valu
 // retrieves returns how many instances a node has for the retrieval of a study, of patients where any are given.
 func (m *member) retrieves(t *testing.T, study string, patients ...string) (count int) {
 	t.Helper()
-	for _, err := range m.archive.Instances(t.Context(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}, PatientIDs: patients}) {
+	count, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}, PatientIDs: patients})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return count
+}
+
+func (m *member) retrievesFor(who dicomsvc.Principal, s dicomsvc.Selection) (count int, err error) {
+	for _, err := range m.archive.Instances(context.Background(), who, s) {
 		if err != nil {
-			t.Fatal(err)
+			return count, err
 		}
 		count++
 	}
-	return count
+	return count, nil
+}
+
+// shelvingIsland returns the one node of a ring without a quorum that keeps nothing of what waits in memory.
+func shelvingIsland(t *testing.T, adjust func(*dicomsvc.Config, *erasure.Config)) *member {
+	t.Helper()
+	c := newCluster(t, []string{"a"}, adjust)
+	c.nodes[0].archive.KeepPending(0, 0)
+	c.setQuorum(false)
+	return c.nodes[0]
 }
 
 // An island takes more than it keeps in memory (design P2, P7): both holders find and give all of it.
@@ -151,10 +173,7 @@ func TestIslandRestsOverItsBacklog(t *testing.T) {
 // The views of shelved studies are bounded in number, and a node closes with them.
 func TestFewShelvesAreKept(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, []string{"a"}, nil)
-	m := c.nodes[0]
-	m.archive.KeepPending(0, 0)
-	c.setQuorum(false)
+	m := shelvingIsland(t, nil)
 	for round := range 2 {
 		for i := range dicomsvc.ShelvesMax + 3 {
 			study := fmt.Sprint("1.", i+1)
@@ -167,4 +186,125 @@ func TestFewShelvesAreKept(t *testing.T) {
 	if got := m.archive.Shelves(); got != dicomsvc.ShelvesMax {
 		t.Errorf("%d views are kept, want %d", got, dicomsvc.ShelvesMax)
 	}
+}
+
+// A disk that fails to read for a while, or a process without descriptors, makes a node forget nothing that it has acknowledged (design P1, P2).
+func TestShelvedInstanceOutlastsFailedReads(t *testing.T) {
+	t.Parallel()
+	var failing atomic.Bool
+	var failedOffers, ahead atomic.Int64
+	m := shelvingIsland(t, func(d *dicomsvc.Config, e *erasure.Config) {
+		d.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind != errorfs.OpFileReadAt || !failing.Load() {
+				return nil
+			}
+			if bytes.Contains(debug.Stack(), []byte("offerLoop")) {
+				failedOffers.Add(1)
+			}
+			return syscall.EIO
+		}))
+	})
+	m.mustPut(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1"))
+	failing.Store(true)
+	eventually(t, "an offer fails to read it twice, or forgets it", func() bool {
+		ahead.Add(int64(time.Second))
+		return failedOffers.Load() >= 2 || m.archive.Waiting() == 0
+	})
+	if got, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2"}}); !errors.Is(err, dicomsvc.ErrUnavailable) {
+		t.Errorf("while reads fail: %d instances, %v; want ErrUnavailable", got, err)
+	}
+	failing.Store(false)
+	if got := m.retrieves(t, "1.2"); got != 1 {
+		t.Errorf("afterwards: %d instances, want 1", got)
+	}
+	m.c.setQuorum(true)
+	eventually(t, "nothing waits", func() bool {
+		ahead.Add(int64(time.Second))
+		return m.archive.Waiting() == 0
+	})
+	if _, err := m.located("1.2.1.1"); err != nil {
+		t.Errorf("in the catalog: %v", err)
+	}
+}
+
+// A study of which more waits than can be read back is refused, never given in part. Its instances are given by their UIDs.
+func TestTooLargeAShelfIsRefusedWhole(t *testing.T) {
+	t.Parallel()
+	m := shelvingIsland(t, nil)
+	m.archive.ReadBackAtMost(3)
+	put := func(i int) { m.mustPut(object(t, "1.2", "1.2.1", fmt.Sprint("1.2.1.", i), 1000, "P1")) }
+	for i := range 3 {
+		put(1 + i)
+	}
+	if got := m.retrieves(t, "1.2"); got != 3 {
+		t.Errorf("at the limit: %d instances, want 3", got)
+	}
+	put(4)
+	for _, shelf := range []string{"grown", "made anew"} {
+		if got, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2"}}); got != 0 || !errors.Is(err, dicomsvc.ErrUnavailable) {
+			t.Errorf("beyond it, %s: %d instances, %v; want none and ErrUnavailable", shelf, got, err)
+		}
+	}
+	if _, err := m.fetch("1.2.1.4"); err != nil {
+		t.Errorf("by its UID: %v", err)
+	}
+	m.c.setQuorum(true)
+	m.c.settled()
+	if got := m.retrieves(t, "1.2"); got != 4 {
+		t.Errorf("with a quorum: %d instances, want 4", got)
+	}
+}
+
+// The view of an AE holds for what is shelved, however it is named.
+func TestViewsHoldOnAnIsland(t *testing.T) {
+	t.Parallel()
+	m := shelvingIsland(t, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.Directory = knows(dicomsvc.AE{Title: "WARD", Views: []catalog.View{{Keys: []dicomsvc.Key{{Tag: dicom.InstitutionName, Values: []string{"SOUTH"}}}}}})
+	})
+	m.mustPut(instanceAt(t, "1.1", "P1", "SOUTH", "CT"))
+	m.mustPut(instanceAt(t, "1.2", "P1", "NORTH", "CT"))
+	ward := aePrincipal("WARD", "OSTEON")
+	for study, want := range map[string]int{"1.1": 1, "1.2": 0} {
+		for _, s := range []dicomsvc.Selection{{StudyInstanceUIDs: []string{study}}, {SOPInstanceUIDs: []string{study + ".1.1"}}} {
+			if got, err := m.retrievesFor(ward, s); got != want || err != nil {
+				t.Errorf("%+v: %d instances, %v; want %d", s, got, err, want)
+			}
+		}
+		found := 0
+		for _, err := range m.archive.Search(t.Context(), ward, &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, Values: []string{study}}}}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			found++
+		}
+		if found != want {
+			t.Errorf("study %s: %d matches, want %d", study, found, want)
+		}
+	}
+}
+
+// The same at the start, when the journal is all that a node has of it.
+func TestWaitingInstanceOutlastsAFailedReadAtTheStart(t *testing.T) {
+	t.Parallel()
+	var failed atomic.Int64
+	c := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
+		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("replaySome")) {
+				failed.Add(1)
+				return syscall.EIO
+			}
+			return nil
+		}))
+	})
+	m := c.nodes[0]
+	m.mustPut(object(t, "1.1", "1.1.1", "1.1.1.1", 1000, "P1"))
+	c.settled()
+	c.setQuorum(false)
+	m.mustPut(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1"))
+	m.shut()
+	if m.start(); failed.Load() == 0 {
+		t.Fatal("no read failed")
+	}
+	eventually(t, "it is given", func() bool { return m.retrieves(t, "1.2") == 1 })
 }
