@@ -352,7 +352,7 @@ func (a *Archive) forgetEncode(ctx context.Context, e catalog.EncodeRecord) erro
 			mine = append(mine, i)
 		}
 	}
-	if len(mine) == 0 || holds(e.Forgotten, a.cfg.Self) || a.copies.isCopying(e.Pack) {
+	if len(mine) == 0 || slices.Contains(e.Forgotten, a.cfg.Self) || a.copies.isCopying(e.Pack) {
 		return nil
 	}
 	err := a.store.RemoveShards(e.Pack, e.Encode, mine)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -74,7 +75,7 @@ func (m *mending) compare(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if l.State != catalog.VersionJournalled || !holds(l.Holders, a.cfg.Self) {
+			if l.State != catalog.VersionJournalled || !slices.Contains(l.Holders, a.cfg.Self) {
 				continue
 			}
 			if _, here := a.store.Journal().Stat(journal.Key(l.Instance.Version)); !here && len(missing) < mendItemsMax {

@@ -41,7 +41,7 @@ func (a *Archive) onOneSite(holders []place.NodeID) bool {
 		if n.Data {
 			sites[n.Site] = true
 		}
-		if holds(holders, n.ID) {
+		if slices.Contains(holders, n.ID) {
 			held[n.Site] = true
 		}
 	}
@@ -69,7 +69,7 @@ func (a *Archive) replay() (err error) {
 func (a *Archive) replaySome(versions []catalog.VersionID) {
 	known := map[catalog.VersionID]bool{}
 	err := a.releaseFound(context.Background(), versions, func(l *catalog.Located) {
-		known[l.Instance.Version] = l.State == catalog.VersionSealed || holds(l.Holders, a.cfg.Self)
+		known[l.Instance.Version] = l.State == catalog.VersionSealed || slices.Contains(l.Holders, a.cfg.Self)
 	})
 	if err != nil {
 		a.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
@@ -380,7 +380,7 @@ func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.Ad
 	}
 	item.Spooled = a.onOneSite(union(l.Holders, item.Holders))
 	for _, h := range item.Holders {
-		if !holds(l.Holders, h) {
+		if !slices.Contains(l.Holders, h) {
 			return &item, nil
 		}
 	}

@@ -283,20 +283,11 @@ func (s *pendingSet) signal() {
 func union(a, b []place.NodeID) []place.NodeID {
 	out := append([]place.NodeID(nil), a...)
 	for _, id := range b {
-		if !holds(out, id) {
+		if !slices.Contains(out, id) {
 			out = append(out, id)
 		}
 	}
 	return out
-}
-
-func holds(list []place.NodeID, id place.NodeID) bool {
-	for _, x := range list {
-		if x == id {
-			return true
-		}
-	}
-	return false
 }
 
 // done forgets versions that the catalog here has applied, unless they were added again after the generation in which they were looked at: the
@@ -409,7 +400,7 @@ func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.Vers
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for entry := range s.ofStudyLocked(study).all {
-		if it := entry.item; s.soonLocked(entry) && it.Instance.ReceivedBy != node && !holds(it.Holders, node) {
+		if it := entry.item; s.soonLocked(entry) && it.Instance.ReceivedBy != node && !slices.Contains(it.Holders, node) {
 			out = append(out, entry.version)
 		}
 	}

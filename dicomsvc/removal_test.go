@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,6 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/erasure/journal"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -163,7 +163,7 @@ func TestDeletedStaysAway(t *testing.T) {
 	}
 	away, here := c.nodes[2], c.nodes[0]
 	for _, m := range c.nodes {
-		if holdsNode(l.Holders, m.place.ID) {
+		if slices.Contains(l.Holders, m.place.ID) {
 			away, here = m, away // a holder is away
 		}
 	}
@@ -386,15 +386,6 @@ func limboAt(t *testing.T, m *member) (n int) {
 		n++
 	}
 	return n
-}
-
-func holdsNode(list []place.NodeID, id place.NodeID) bool {
-	for _, n := range list {
-		if n == id {
-			return true
-		}
-	}
-	return false
 }
 
 // shardsAt counts the shard files of a node.

@@ -451,7 +451,7 @@ func (r *repairs) forgetEncodes(ctx context.Context, removed place.NodeID) error
 		return err
 	}
 	for _, e := range encodes {
-		if e.State == catalog.EncodeBegun || place.Held(e.Placement, removed) == 0 || holds(e.Forgotten, removed) {
+		if e.State == catalog.EncodeBegun || place.Held(e.Placement, removed) == 0 || slices.Contains(e.Forgotten, removed) {
 			continue
 		}
 		if err := r.archive.propose(ctx, catalog.ForgetEncode{Encode: e.Encode, Node: removed}); err != nil {
