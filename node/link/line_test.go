@@ -82,7 +82,7 @@ func TestLinesBeyondTheBoundAreClosed(t *testing.T) {
 	must(t, ctx.Err())
 }
 
-// burst leaves n lines resting that from has dialled.
+// burst has n streams open at once, and returns when both sides have heard of their ends.
 func burst(t *testing.T, from, to *Link, n int) {
 	t.Helper()
 	ctx := testContext(t)
@@ -93,27 +93,51 @@ func burst(t *testing.T, from, to *Link, n int) {
 		open = append(open, s)
 	}
 	for _, s := range open {
-		must(t, s.Close())
+		must(t, s.CloseWrite())
+		_, err := io.ReadAll(s)
+		must(t, errors.Join(err, s.Close()))
 	}
-	restingLines(ctx, from, n)
-	must(t, ctx.Err())
+	for ctx.Err() == nil {
+		from.mu.Lock()
+		p := from.peer(to.Self().Node)
+		idle, dials := len(p.idle), p.lineDials
+		from.mu.Unlock()
+		if _, resting := countLines(to, from, false); dials == 0 && idle >= n && idle == resting {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+	t.Fatal("the lines do not come to rest")
 }
 
-func livingLines(l *Link, to *Link) (n int) {
+// countLines returns how many lines to a peer live that l has dialled, or accepted, and how many of them rest.
+func countLines(l, peer *Link, dialed bool) (living, resting int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range l.peer(to.Self().Node).lines {
-		if c.alive() {
-			n++
+	for _, c := range l.peer(peer.Self().Node).lines {
+		if c.dialed == dialed && c.alive() {
+			living++
+			if c.line.rests() {
+				resting++
+			}
 		}
 	}
-	return n
+	return living, resting
 }
 
-// F45: lines that rest are given back whoever has dialled them, and a stream under way goes on.
-func TestF45RestingLinesAreSpared(t *testing.T) {
-	_, a, b := bulkPair(t, BulkTCP)
+// sparingPair returns two nodes between which a call needs no handshake.
+func sparingPair(t *testing.T) (a, b *Link) {
+	t.Helper()
+	_, a, b = bulkPair(t, BulkTCP)
 	a.Handle(KindAdmin, echo)
+	_, err := roundTrip(testContext(t), b, a.Self().Node, ClassControl, KindAdmin, "x")
+	must(t, err)
+	return a, b
+}
+
+// F45: lines that rest are given back whoever has dialled them, by the time that any caller goes on, and a stream under way is not touched.
+func TestF45RestingLinesAreSpared(t *testing.T) {
+	a, b := sparingPair(t)
 	ctx := testContext(t)
 	busy, err := a.OpenStream(ctx, b.Self().Node, ClassBulk, KindAdmin)
 	must(t, err)
@@ -123,13 +147,19 @@ func TestF45RestingLinesAreSpared(t *testing.T) {
 	burst(t, a, b, 8)
 	burst(t, b, a, 8)
 
-	b.SpareLines()
-	for livingLines(b, a) > 1 && ctx.Err() == nil { // only on a machine that stood still for linePatience
-		time.Sleep(time.Millisecond)
+	var callers sync.WaitGroup
+	began := time.Now()
+	for range 4 {
+		callers.Go(func() {
+			b.SpareLines()
+			dialed, _ := countLines(b, a, true)
+			accepted, _ := countLines(b, a, false)
+			if dialed > 0 || accepted > 1 && time.Since(began) < linePatience { // else the machine stood still
+				t.Errorf("%d dialled and %d accepted lines are left, want the busy one", dialed, accepted)
+			}
+		})
 	}
-	if n := livingLines(b, a); n != 1 {
-		t.Errorf("%d lines are left, want the busy one", n)
-	}
+	callers.Wait()
 	must(t, busy.CloseWrite())
 	if got, err := io.ReadAll(busy); string(got) != "x" || err != nil {
 		t.Errorf("the stream under way: %q, %v", got, err)
@@ -139,25 +169,18 @@ func TestF45RestingLinesAreSpared(t *testing.T) {
 	}
 }
 
-// Every caller of a node that is short makes it spare lines: that must cost the ring nothing where little is to be had.
+// Every caller of a node that is short makes it spare lines: a peer is asked only when it has more to give than the last time.
 func TestF45SparingIsNotRepeated(t *testing.T) {
-	for name, tt := range map[string]struct {
-		lines int
-		calls uint64
-	}{"a few lines": {linesKept, 0}, "a peer that gives none back": {8, 1}} {
-		t.Run(name, func(t *testing.T) {
-			_, a, b := bulkPair(t, BulkTCP)
-			a.Handle(KindSpare, func(_ context.Context, s Stream) { Abort(s) })
-			_, err := roundTrip(testContext(t), a, b.Self().Node, ClassControl, KindAdmin, "x")
-			must(t, err)
-			burst(t, a, b, tt.lines)
-			for range 5 {
-				b.SpareLines()
-			}
-			if calls, left := b.Stats().CallsMade, livingLines(b, a); calls != tt.calls || left != tt.lines {
-				t.Errorf("%d calls and %d lines, want %d and %d", calls, left, tt.calls, tt.lines)
-			}
-		})
+	a, b := sparingPair(t)
+	a.Handle(KindSpare, func(_ context.Context, s Stream) { Abort(s) }) // as an older release does
+	for calls, lines := range []int{1, 8, 8} {
+		burst(t, a, b, lines)
+		for range 5 {
+			b.SpareLines()
+		}
+		if left, _ := countLines(b, a, false); b.Stats().CallsMade != uint64(calls) || left < lines {
+			t.Errorf("after %d streams: %d calls in all and %d lines, want %d calls", lines, b.Stats().CallsMade, left, calls)
+		}
 	}
 }
 

@@ -79,6 +79,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 
 	"osteon/erasure/place"
 )
@@ -205,6 +206,7 @@ type Link struct {
 	counters counters
 	callers  callers    // unfinished handshakes over TCP
 	buffers  *sync.Pool // of gather
+	sparing  singleflight.Group
 
 	mu     sync.Mutex
 	peers  map[place.NodeID]*peer

@@ -12,8 +12,12 @@ import (
 // SpareLines frees the file descriptors of lines that rest, wherever more than linesKept do so in one direction. Those that this node
 // dialled it closes. For the others it asks their peer (KindSpare, an empty call), which alone knows that no stream is on its way.
 // Streams are not touched, and later ones dial again. It returns when the lines are closed, after linePatience at the latest,
-// and at once when there is nothing to free.
+// and at once when there is nothing to free. Who calls meanwhile waits for the same.
 func (l *Link) SpareLines() {
+	_, _, _ = l.sparing.Do("", func() (any, error) { l.spareLines(); return nil, nil }) // it has no result
+}
+
+func (l *Link) spareLines() {
 	ctx, cancel := context.WithTimeout(l.ctx, linePatience)
 	defer cancel()
 	var wg sync.WaitGroup
