@@ -641,3 +641,43 @@ func TestStalledPreallocationHoldsUpWritersAlone(t *testing.T) {
 	expect(t, j, 1, preallocateBytes)
 	expect(t, j, 2, preallocateBytes)
 }
+
+// A record that the disk refuses again and again is damaged in the end. Refusals now and then are no damage, nor is a lack of descriptors.
+func TestABadSectorBecomesDamage(t *testing.T) {
+	for name, tt := range map[string]struct {
+		err     error
+		every   time.Duration
+		damaged bool
+	}{
+		"bad sector":     {syscall.EIO, time.Minute, true},
+		"now and then":   {syscall.EIO, time.Hour, false},
+		"no descriptors": {syscall.EMFILE, time.Minute, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := vfs.NewMem()
+			cfg := newConfig(t, mem, "/j")
+			var failing atomic.Bool
+			var passed atomic.Int64
+			cfg.Now = func() time.Time { return time.Unix(1e9, passed.Load()) }
+			cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpFileReadAt && failing.Load() {
+					return tt.err
+				}
+				return nil
+			}))
+			j := open(t, cfg)
+			key := put(t, j, 1, 1000)
+			failing.Store(true)
+			for range 12 {
+				_, err := j.Note(key)
+				if want := tt.damaged && time.Duration(passed.Load()) >= UnreadableMax; err == nil || errors.Is(err, ErrCorrupt) != want || (len(j.Corrupt()) == 1) != want {
+					t.Fatalf("after %v: %v and %d listed, want damage: %t", time.Duration(passed.Load()), err, len(j.Corrupt()), want)
+				}
+				passed.Add(int64(tt.every))
+			}
+			if failing.Store(false); !tt.damaged {
+				expect(t, j, 1, 1000)
+			}
+		})
+	}
+}

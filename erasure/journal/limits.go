@@ -1,6 +1,11 @@
 package journal
 
+import "time"
+
 const (
+	// UnreadableMax is for how long the disk must refuse to read a record, asked at least every unreadablePause, until it counts as damaged.
+	UnreadableMax   = 10 * time.Minute
+	unreadablePause = 3 * time.Minute
 	// chunkBytes is the plaintext of a full chunk frame: long enough that seal, system call and header
 	// vanish beside the copying, short enough that a hundred writers fit in memory.
 	chunkBytes = 256 << 10

@@ -43,6 +43,8 @@ type segment struct {
 	damaged  bool   // synced bytes of it are bad: what they were is unknown
 	used     int64  // when something in it was last committed or, since Open, read; Unix ns
 
+	unread map[uint32]failedReads // by the offset of a commit record: see givenUp
+
 	// fileMu is held for reading over reads, so that closing waits for them, and held over the opening,
 	// for which only readers of this segment wait.
 	fileMu sync.RWMutex
