@@ -216,6 +216,8 @@ func (d *disk) usable() error {
 	}
 	marked, err := d.readMark()
 	switch {
+	case vault.Exhausted(err): // what needs a descriptor of its own fails by itself
+		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("%w: %w", ErrDiskGone, err)
 	case err == nil && !bytes.Equal(marked, d.marked):

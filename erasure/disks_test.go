@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
@@ -221,6 +223,39 @@ func TestReadsOfStuckDisksEnd(t *testing.T) {
 				t.Errorf("%s: %v, want %v", what, err, ErrDiskFailed)
 			}
 			close(stuck.answer)
+		}
+	})
+}
+
+// F45: a disk has not failed because the process could not open its mark; it has when the drive refuses that.
+func TestF45DiskOutlastsALackOfDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openStores(t, "a", testAck).nodes[0]
+		if err := vault.MakeDir(s.cfg.FS, "disk"); err != nil {
+			t.Fatal(err)
+		}
+		mark, err := s.cfg.FS.Create("disk/mark", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer mark.Close()
+		var refusal atomic.Uintptr
+		home := s.cfg.FS
+		s.cfg.FS = errorfs.Wrap(home, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if errno := syscall.Errno(refusal.Load()); errno != 0 && op.Path == "disk/mark" {
+				return errno
+			}
+			return nil
+		}))
+		err = s.AddDisk(Disk{ID: place.DiskID{1}, Dir: "disk", Mark: "disk/mark"})
+		if s.cfg.FS = home; err != nil {
+			t.Fatal(err)
+		}
+		for _, errno := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, 0, syscall.EIO} {
+			refusal.Store(uintptr(errno))
+			if failed := s.Disks()[1].Failed; (failed != nil) != (errno == syscall.EIO) {
+				t.Errorf("with errno %d the disk has failed for: %v", errno, failed)
+			}
 		}
 	})
 }

@@ -204,6 +204,9 @@ func (c *core) openCatalog() (err error) {
 	if errors.Is(err, catalog.ErrUnknownCommand) {
 		return tooOld(err)
 	}
+	if vault.Exhausted(err) {
+		return fmt.Errorf("open catalog: %w", err)
+	}
 	c.env.Log.Error("catalog cannot be opened, it is made anew from Raft's snapshot and log", "err", err)
 	if err := c.setAside("catalog"); err != nil {
 		return err
@@ -220,7 +223,7 @@ func (c *core) openLocal() (err error) {
 		FS: c.vault.FS(), Dir: c.path("local"), Log: c.env.Log,
 		Damaged: func(err error) { c.foundBroken("local", err) }, Failed: c.diskFailed,
 	}
-	if c.local, err = local.Open(lcfg); err == nil || errors.Is(err, local.ErrNewer) {
+	if c.local, err = local.Open(lcfg); err == nil || errors.Is(err, local.ErrNewer) || vault.Exhausted(err) {
 		return err
 	}
 	c.env.Log.Error("local index cannot be opened, it is begun anew", "err", err)

@@ -15,6 +15,7 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/vault"
 )
 
 // A node has its identity, keys, Raft log, catalog and journal on the disk of its directory, and shards there and on as many further disks as
@@ -210,6 +211,9 @@ func (n *Node) takeBack(store *erasure.Store) error {
 		}
 		if err == nil && store != nil {
 			err = store.AddDisk(n.storeDisk(e))
+		}
+		if vault.Exhausted(err) {
+			continue // the next time
 		}
 		failed := ""
 		if err != nil {

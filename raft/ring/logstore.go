@@ -16,6 +16,7 @@ import (
 
 	"osteon/erasure/plant"
 	"osteon/raft/engine"
+	"osteon/raft/vault"
 )
 
 // logFormat is Pebble's format of the log database. It is raised by a migration step, never by an
@@ -85,6 +86,15 @@ func openLogStore(cfg Config, fail func(error)) (*logStore, error) {
 func damagedUnlessSystem(err error) error {
 	var refused syscall.Errno
 	if err == nil || errors.As(err, &refused) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrDamaged, err)
+}
+
+// damagedUnlessExhausted adds ErrDamaged to the failure to read what must be there. A bad sector is damage too, which the ring mends; a lack of descriptors
+// is no reason to give up a log and a vote.
+func damagedUnlessExhausted(err error) error {
+	if vault.Exhausted(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -194,7 +204,7 @@ func (s *logStore) record(index uint64, l *raft.Log) (tag, error) {
 		return tag{}, fmt.Errorf("%w: log entry %d is missing", ErrDamaged, index)
 	}
 	if err != nil {
-		return tag{}, fmt.Errorf("%w: read log entry %d: %w", ErrDamaged, index, err)
+		return tag{}, fmt.Errorf("read log entry %d: %w", index, damagedUnlessExhausted(err))
 	}
 	own, _, err := decodeRecord(b, s.seal, index, l)
 	return own, errors.Join(err, closer.Close())
@@ -214,7 +224,7 @@ func (s *logStore) LastIndex() (uint64, error) {
 	return s.last, nil
 }
 
-// GetLog fills l with the entry of index. It fails with raft.ErrLogNotFound outside the log's bounds, else with ErrDamaged or ErrUnknownEntry.
+// GetLog fills l with the entry of index. It fails with raft.ErrLogNotFound outside the log's bounds, else with ErrDamaged, ErrUnknownEntry or for want of descriptors.
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -71,7 +71,7 @@ func (st *snapStore) load(b []byte) error {
 	}
 	raw, err := st.readFile(st.fs.PathJoin(st.path(number), "META"), metaBytesMax)
 	if err != nil {
-		return fmt.Errorf("%w: read snapshot %d: %w", ErrDamaged, number, err)
+		return fmt.Errorf("read snapshot %d: %w", number, damagedUnlessExhausted(err))
 	}
 	m, err := decodeMeta(st.seal, raw)
 	if err != nil {
@@ -320,7 +320,7 @@ func (r *snapReader) readFiles(p []byte) (int, error) {
 			r.left -= uint64(n)
 			_, _ = r.hash.Write(p[:n]) // never fails
 			if err != nil && !(errors.Is(err, io.EOF) && r.left == 0) {
-				return n, fmt.Errorf("%w: snapshot file %s: %w", ErrDamaged, r.snap.meta.files[r.at].name, err)
+				return n, fmt.Errorf("snapshot file %s: %w", r.snap.meta.files[r.at].name, damagedUnlessExhausted(err))
 			}
 			if n > 0 {
 				return n, nil
@@ -337,7 +337,7 @@ func (r *snapReader) openFile() error {
 	f := r.snap.meta.files[r.at]
 	file, err := r.store.fs.Open(r.store.filePath(r.snap.number, f.name))
 	if err != nil {
-		return fmt.Errorf("%w: snapshot file %s: %w", ErrDamaged, f.name, err)
+		return fmt.Errorf("snapshot file %s: %w", f.name, damagedUnlessExhausted(err))
 	}
 	r.file, r.left, r.hash = file, f.size, blake3.New()
 	return nil

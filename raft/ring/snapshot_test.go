@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -122,6 +123,38 @@ func TestInstall(t *testing.T) {
 			t.Errorf("nodes differ after restart")
 		}
 		closeAll(t, append(peers, late))
+	})
+}
+
+// F45: a leader that has no descriptor for a file of its snapshot does not take it for damaged, and sends it when it has one.
+func TestF45SnapshotWithoutDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var refusals atomic.Int32
+		leader := form(t, 1, func(c *Config) {
+			short(c)
+			refuse := errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpOpen && strings.Contains(op.Path, "/state/") && refusals.Load() > 0 {
+					refusals.Add(-1)
+					return syscall.EMFILE
+				}
+				return nil
+			})
+			c.FS, c.PlainFS = errorfs.Wrap(c.FS, refuse), errorfs.Wrap(c.PlainFS, refuse)
+		})[0]
+		fill(t, leader, 60)
+		if err := leader.ring.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		refusals.Store(2)
+		late := newPeer(leader.mesh, 2, short)
+		late.mustOpen(t)
+		join(t, leader, late)
+		last := propose(t, leader, "end")
+		until(t, "caught up", func() bool { return late.fsm.Applied() >= last })
+		if left := refusals.Load(); left > 0 || leader.ring.Err() != nil {
+			t.Errorf("%d refusals are left; the leader stopped for: %v", left, leader.ring.Err())
+		}
+		closeAll(t, []*peer{leader, late})
 	})
 }
 

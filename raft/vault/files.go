@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -73,6 +74,12 @@ func readFile(fs vfs.FS, path string, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("longer than %d bytes: %w", limit, ErrTampered)
 	}
 	return b, nil
+}
+
+// Exhausted reports whether err tells that the process or the machine was out of file descriptors or memory. That says nothing of a file or its disk:
+// nothing is to be called damaged or failed for it.
+func Exhausted(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
 // MakeDir makes dir where missing, and every parent that is missing, each durable in its own parent.
