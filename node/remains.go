@@ -102,8 +102,10 @@ func (r *Remains) Journalled(ctx context.Context) iter.Seq2[*rescue.Journalled, 
 // journalled returns nil for what is no instance or was deleted.
 func (r *Remains) journalled(ctx context.Context, info journal.Info) (*rescue.Journalled, error) {
 	note, err := r.journal.Note(info.Key)
-	if err != nil {
-		return nil, nil // damaged: another holder may have it
+	if err != nil { // the rescue goes on, and counts it unless a pack or another holder has it
+		unread := &rescue.Journalled{Open: func() (erasure.Object, error) { return nil, err }}
+		unread.Version = info.Key
+		return unread, nil
 	}
 	item, err := catalog.DecodeItem(note)
 	if err != nil {

@@ -380,6 +380,9 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	if err := g.print(r, func(w io.Writer) { printRescue(w, r, to) }); err != nil {
 		return err
 	}
+	if r.LostPacks == 0 && !r.Whole() {
+		return fmt.Errorf("%w: %d instances of journals were not given back: keep the disks and run the same command again; the log says why", errPartly, r.Unread)
+	}
 	if !r.Whole() {
 		return fmt.Errorf("%w: %d packs with %d instances were not given back: more shards may help, see report.json", errPartly, r.LostPacks, r.LostInstances)
 	}
@@ -508,6 +511,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 	}{
 		{r.There, "were there already"},
 		{r.Journalled, "came from journals: no pack gave them"},
+		{r.Unread, "are in journals and were not given back"},
 		{r.Corrected, "leave with the corrections that were in force"},
 		{r.Further, "are further versions under a UID that has a file"},
 		{r.Deleted, "were left out: they had been deleted"},

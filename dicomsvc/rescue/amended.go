@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -134,32 +135,50 @@ type leaving struct {
 }
 
 // leaving returns an instance as it was received, or with the corrections that were in force. One whose header cannot be corrected leaves as it was
-// received: better that than nothing.
-func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestInstance, from erasure.Object) leaving {
+// received: better that than nothing. The error is that of a read, which says nothing of the header.
+func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestInstance, from erasure.Object) (leaving, error) {
 	out := leaving{
 		study: study, series: in.SeriesInstanceUID, uid: in.SOPInstanceUID, size: in.Size, digest: in.Digest,
 		copy: func(w io.Writer) error { return from.CopyRange(ctx, w, 0, in.Size) },
 	}
 	shownIn, uid, change, amended := r.table.amended.of(study, in)
 	if !amended || r.cfg.Original {
-		return out
+		return out, nil
 	}
 	stored := dicomsvc.Instance{TransferSyntaxUID: in.TransferSyntaxUID, Size: in.Size, PixelOffset: in.PixelOffset, Digest: in.Digest}
-	o, err := dicomsvc.Corrected(ctx, from, stored, shownIn, uid, change)
+	source := &watched{Object: from}
+	o, err := dicomsvc.Corrected(ctx, source, stored, shownIn, uid, change)
 	sum := sha256.New()
 	if err == nil {
 		_, err = o.WriteTo(sum)
 	}
+	if source.failed != nil {
+		return out, source.failed
+	}
 	if err != nil {
 		r.cfg.Log.Error("instance left as it was received", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
-		return out
+		return out, nil
 	}
 	out.study, out.uid, out.size, out.digest, out.corrected = shownIn, uid, o.Size(), [32]byte(sum.Sum(nil)), true
 	out.copy = func(w io.Writer) error {
 		_, err := o.WriteTo(w)
 		return err
 	}
-	return out
+	return out, nil
+}
+
+// watched is an object that remembers a read that failed.
+type watched struct {
+	erasure.Object
+	failed error
+}
+
+func (o *watched) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
+	err := o.Object.CopyRange(ctx, w, off, n)
+	if err != nil && !errors.Is(err, io.ErrClosedPipe) { // so a parser ends the reading of what it cannot parse
+		o.failed = err
+	}
+	return err
 }
 
 // packed is an instance in a pack.

@@ -104,6 +104,8 @@ type Report struct {
 	LostPacks     int        `json:"lost_packs"`
 	LostInstances int        `json:"lost_instances"`
 	Lost          []LostPack `json:"lost"` // the first lostMax
+	// Unread are instances that journals have, and that neither these nor a pack gave; those of lost packs are not counted again.
+	Unread int `json:"unread_in_journals"`
 	// Unsealed is how many instances were in no pack as of Applied: journals may have them, shards do not.
 	Unsealed int `json:"unsealed"`
 	// UnknownShards are shard files without a key in the table: sealed later, or given up by the ring.
@@ -119,8 +121,8 @@ type LostPack struct {
 	Why    string       `json:"why"`
 }
 
-// Whole reports whether everything that the table has keys for was given back.
-func (r *Report) Whole() bool { return r.LostPacks == 0 }
+// Whole reports whether everything that the table has keys for, and all that the journals listed, was given back.
+func (r *Report) Whole() bool { return r.LostPacks == 0 && r.Unread == 0 }
 
 const (
 	lostMax = 1000
@@ -427,6 +429,8 @@ func (r *run) count(done outcome, in *erasure.ManifestInstance) {
 
 // journals writes what was not sealed, and what packs should have had and did not give.
 func (r *run) journals(ctx context.Context) error {
+	unread := map[[32]byte]bool{}
+	defer func() { r.report.Unread = len(unread) }()
 	return r.eachJournalled(ctx, func(in *Journalled) error {
 		if r.given[in.Version] {
 			return nil // by its pack, or by another journal
@@ -441,8 +445,12 @@ func (r *run) journals(ctx context.Context) error {
 		}
 		if err != nil {
 			r.cfg.Log.Error("journalled instance not given back from here", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
+			if !r.lost[in.Pack] { // else it is among LostInstances
+				unread[in.Version] = true
+			}
 			return nil
 		}
+		delete(unread, in.Version)
 		if r.lost[in.Pack] {
 			r.report.LostInstances = max(0, r.report.LostInstances-1)
 		}
@@ -484,7 +492,10 @@ type outcome struct{ there, corrected bool }
 
 // file writes a Part 10 file with the data set of from as it leaves, unless it is there.
 func (r *run) file(ctx context.Context, study string, in *erasure.ManifestInstance, from erasure.Object) (outcome, error) {
-	out := r.leaving(ctx, study, in, from)
+	out, err := r.leaving(ctx, study, in, from)
+	if err != nil {
+		return outcome{}, err
+	}
 	if r.cfg.Store != nil {
 		return outcome{corrected: out.corrected}, r.give(ctx, in, out)
 	}

@@ -638,6 +638,52 @@ func TestJournalsMakeUpOnlyForWhatTheyBring(t *testing.T) {
 	}
 }
 
+// stumbling is an object whose first read fails.
+type stumbling struct {
+	erasure.Object
+	stumbled *bool
+}
+
+func (s stumbling) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
+	if !*s.stumbled {
+		*s.stumbled = true
+		return errors.New("input/output error")
+	}
+	return s.Object.CopyRange(ctx, w, off, n)
+}
+
+// An instance that a journal has and does not give makes a rescue partial, unless another journal gives it. A read that fails is no reason to let it
+// leave without its correction.
+func TestRescueFromAJournalThatFailsARead(t *testing.T) {
+	t.Parallel()
+	d, right := new(dicom.Dataset), new(dicom.Dataset)
+	d.SetStrings(dicom.AccessionNumber, "WRONG")
+	right.SetStrings(dicom.AccessionNumber, "RIGHT")
+	data, err := d.Encode(nil, syntax)
+	attributes, aerr := right.Encode(nil, dicom.ExplicitVRLittleEndian)
+	if err != nil || aerr != nil {
+		t.Fatal(err, aerr)
+	}
+	for _, copies := range []int{1, 2} {
+		b := newBones(t)
+		b.seal("1.4", newVersion("1.4.1.1", 2, 100))
+		b.amended = []catalog.Amended{{StudyInstanceUID: "1.2", SeriesInstanceUID: "1.2.1", ShownIn: "1.2", Change: &catalog.Amendment{StudyAttributes: attributes, At: time.Unix(1, 0)}}}
+		in, stumbled := journalled("1.2", version{uid: "1.2.1.1", data: data, id: [32]byte{1}}, place.PackID{}), false
+		in.Open = func() (erasure.Object, error) { return stumbling{inMemory(data), &stumbled}, nil }
+		journals := func(yield func(*Journalled, error) bool) {
+			for i := 0; i < copies && yield(in, nil); i++ {
+			}
+		}
+		r, err := Run(t.Context(), Config{FS: b.fs, Table: bytes.NewReader(b.table()), Shards: b.dirs, Journals: journals, Out: "out"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := copies - 1; r.Journalled != want || r.Corrected != want || r.Unread != 1-want || r.Whole() != (want == 1) {
+			t.Errorf("from %d journals: %+v, want %d corrected instances", copies, r, want)
+		}
+	}
+}
+
 // journalled is v as a journal has it; pack is zero while it is not sealed.
 func journalled(study string, v version, pack place.PackID) *Journalled {
 	in := &Journalled{Study: study, Pack: pack, Open: func() (erasure.Object, error) { return inMemory(v.data), nil }}
