@@ -181,8 +181,9 @@ type Archive struct {
 		settled   uint64              // as many of the catalog's are out of the journal
 		unsettled []catalog.VersionID // but for these
 	}
-	weak     weakPacks
-	released uint32 // number of the last pack whose versions were released; of replay, then releaseLoop
+	weak       weakPacks
+	unreplayed []catalog.VersionID // what replay could not read; its own, then releaseLoop's
+	released   uint32              // number of the last pack whose versions were released; of replay, then releaseLoop
 }
 
 // Stats counts what the archive did since it was opened.

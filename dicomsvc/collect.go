@@ -32,6 +32,7 @@ func (a *Archive) releaseLoop(ctx context.Context) {
 		case <-tick.C:
 		}
 		a.expireOverlay()
+		a.replayAgain()
 		m.run(ctx)
 		applied := a.catalog.Applied()
 		if now := a.cfg.Now(); applied == seen && !again && len(a.weak.some(applied)) == 0 {

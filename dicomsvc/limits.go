@@ -32,7 +32,7 @@ const (
 	// offerAgainAfter is when an item that the catalog refused as malformed is offered again: a newer
 	// program may take it.
 	offerAgainAfter = time.Hour
-	// readAgainAfter is when an item is looked at again whose note the journal failed to read.
+	// readAgainAfter is when an item is looked at again whose note, or whose bytes if it is a rejection note, could not be read.
 	readAgainAfter = 30 * time.Second
 	// pendingBehind is how many entries may wait before senders are held back, each until the catalog has taken the next batch and for holdBackMax at most.
 	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.

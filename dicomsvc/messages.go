@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"osteon/erasure/journal"
@@ -146,6 +147,17 @@ func (s *messageSet) due(now time.Time, max int) (list []*message, next time.Tim
 	return list[:min(len(list), max)], next
 }
 
+// postpone puts off all that waits about a subject, which keeps its order.
+func (s *messageSet) postpone(subject string, due time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.waiting {
+		if m.subject == subject && m.due.Before(due) {
+			m.due = due
+		}
+	}
+}
+
 // settle ends the wait of a message with what the catalog decided.
 func (s *messageSet) settle(m *message, err error) {
 	s.mu.Lock()
@@ -250,11 +262,20 @@ func (a *Archive) offerMessages(ctx context.Context, list []*message) error {
 	defer cancel()
 	var commands []catalog.Command
 	var offered []*message
+	unread := map[string]bool{} // by subject
 	for _, m := range list {
+		if unread[m.subject] {
+			continue
+		}
 		command, err := a.commandOf(ctx, m)
+		var refused syscall.Errno
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return err
+		case errors.As(err, &refused) && !errors.Is(err, journal.ErrCorrupt): // which says nothing of the message
+			a.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
+			unread[m.subject] = true
+			a.messages.postpone(m.subject, a.cfg.Now().Add(offerRetryMax))
 		case err != nil:
 			a.cfg.Log.Error("journalled message cannot be read; its other holder offers it", "err", err)
 			a.messages.settle(m, err)

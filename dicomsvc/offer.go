@@ -74,26 +74,36 @@ func (a *Archive) replaySome(versions []catalog.VersionID) {
 	if err != nil {
 		a.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
 	}
+	var unread error
 	for _, v := range versions {
 		if known[v] || plant.Is(plant.ReplayForgotten) {
 			continue
 		}
 		item, err := a.journalItem(v)
-		if errors.Is(err, errMessage) {
-			continue
-		}
-		if errors.Is(err, errReadFailed) {
-			a.deletions.unsettled = append(a.deletions.unsettled, v) // settleDeletions offers what the catalog does not know; it does not run yet
-		}
-		if err != nil {
+		switch {
+		case err == nil:
+			a.pending.add(item, a.cfg.Now())
+		case errors.Is(err, errReadFailed):
+			a.unreplayed, unread = append(a.unreplayed, v), err
+		case !errors.Is(err, errMessage):
 			a.cfg.Log.Error("journalled object has no readable note", "err", err)
-			continue
 		}
-		a.pending.add(item, a.cfg.Now())
+	}
+	if unread != nil {
+		a.cfg.Log.Error("journalled objects cannot be read now, will be tried again", "count", len(a.unreplayed), "err", unread)
+	}
+}
+
+// replayAgain is replay for the versions that it could not read.
+func (a *Archive) replayAgain() {
+	if versions := a.unreplayed; len(versions) > 0 {
+		a.unreplayed = nil
+		a.replaySome(versions)
 	}
 }
 
 // errReadFailed says that the journal could not be read, which says nothing of what is in it: the disk may answer the next time, or a descriptor be free.
+// Whoever meets it reads again, until the journal gives the record or calls it damaged (journal.UnreadableMax).
 var errReadFailed = errors.New("read the journal")
 
 // journalItem reads an item back from this node's journal. errMessage for a message, which is brought to the catalog then; errReadFailed where
@@ -189,7 +199,7 @@ func (a *Archive) offer(ctx context.Context) error {
 				switch err := a.enforceNote(ctx, item); {
 				case errors.Is(err, errNoteUnreadable):
 					a.cfg.Log.Error("rejection note cannot be read now, will be tried again", "version", v, "err", err)
-					a.pending.postpone(v, a.cfg.Now().Add(offerAgainAfter))
+					a.pending.postpone(v, a.cfg.Now().Add(readAgainAfter))
 				case err != nil:
 					return fmt.Errorf("apply a rejection note: %w", err)
 				default:
@@ -342,9 +352,7 @@ func (a *Archive) wanting(ctx context.Context, v catalog.VersionID) (*catalog.Ad
 	if !ok {
 		read, err := a.journalItem(v)
 		if errors.Is(err, errReadFailed) {
-			if known, _, _ := a.catalog.Has(ctx, v); !known { // else a bad sector would have it wait for ever
-				return nil, err
-			}
+			return nil, err
 		}
 		if err != nil { // damaged: mended from another holder, see mend
 			a.cfg.Log.Error("pending object has no readable note", "version", v, "err", err)

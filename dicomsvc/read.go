@@ -360,6 +360,7 @@ type ranged struct {
 	off, n int64
 	step   int64 // bytes fetched at once; 0 means rangedStep
 	buf    bytes.Buffer
+	failed error // of a Read: whoever parses what it gives can tell that from bytes that make no sense
 }
 
 const (
@@ -380,7 +381,8 @@ func (r *ranged) Read(p []byte) (int, error) {
 		}
 		r.buf.Reset()
 		if err := r.o.from.CopyRange(r.o.ctx, &r.buf, r.off, step); err != nil {
-			return 0, readError(err)
+			r.failed = readError(err)
+			return 0, r.failed
 		}
 		r.off, r.n = r.off+step, r.n-step
 	}

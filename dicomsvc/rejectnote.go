@@ -94,7 +94,11 @@ func (a *Archive) readNote(ctx context.Context, item *catalog.AddItem) ([]Remova
 		return nil, err
 	}
 	defer o.Close()
-	header, err := dicom.NewScanner(&ranged{o: o, n: o.Size()}, in.TransferSyntaxUID, dicom.Limits{}).Header()
+	from := &ranged{o: o, n: o.Size()}
+	header, err := dicom.NewScanner(from, in.TransferSyntaxUID, dicom.Limits{}).Header()
+	if from.failed != nil && !errors.Is(from.failed, ErrCorrupt) {
+		return nil, from.failed
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}

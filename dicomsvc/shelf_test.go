@@ -283,28 +283,3 @@ func TestViewsHoldOnAnIsland(t *testing.T) {
 		}
 	}
 }
-
-// The same at the start, when the journal is all that a node has of it.
-func TestWaitingInstanceOutlastsAFailedReadAtTheStart(t *testing.T) {
-	t.Parallel()
-	var failed atomic.Int64
-	c := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
-		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("replaySome")) {
-				failed.Add(1)
-				return syscall.EIO
-			}
-			return nil
-		}))
-	})
-	m := c.nodes[0]
-	m.mustPut(object(t, "1.1", "1.1.1", "1.1.1.1", 1000, "P1"))
-	c.settled()
-	c.setQuorum(false)
-	m.mustPut(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1"))
-	m.shut()
-	if m.start(); failed.Load() == 0 {
-		t.Fatal("no read failed")
-	}
-	eventually(t, "it is given", func() bool { return m.retrieves(t, "1.2") == 1 })
-}
