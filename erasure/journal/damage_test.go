@@ -8,6 +8,7 @@ import (
 	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -642,16 +643,20 @@ func TestStalledPreallocationHoldsUpWritersAlone(t *testing.T) {
 	expect(t, j, 2, preallocateBytes)
 }
 
-// A record that the disk refuses again and again is damaged in the end. Refusals now and then are no damage, nor is a lack of descriptors.
+// What the disk refuses again and again is damaged in the end, be it a commit record or a chunk. Refusals now and then are no damage, nor is a lack of descriptors.
 func TestABadSectorBecomesDamage(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err     error
+		reader  string // the function whose reads fail
 		every   time.Duration
+		between bool // a read succeeds between two that fail
 		damaged bool
 	}{
-		"bad sector":     {syscall.EIO, time.Minute, true},
-		"now and then":   {syscall.EIO, time.Hour, false},
-		"no descriptors": {syscall.EMFILE, time.Minute, false},
+		"record":         {syscall.EIO, "readRecordAt", time.Minute, false, true},
+		"chunk":          {syscall.EIO, "openChunk", time.Minute, false, true},
+		"seldom":         {syscall.EIO, "readRecordAt", time.Hour, false, false},
+		"now and then":   {syscall.EIO, "readRecordAt", time.Minute, true, false},
+		"no descriptors": {syscall.EMFILE, "readRecordAt", time.Minute, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := vfs.NewMem()
@@ -660,23 +665,23 @@ func TestABadSectorBecomesDamage(t *testing.T) {
 			var passed atomic.Int64
 			cfg.Now = func() time.Time { return time.Unix(1e9, passed.Load()) }
 			cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-				if op.Kind == errorfs.OpFileReadAt && failing.Load() {
+				if op.Kind == errorfs.OpFileReadAt && failing.Load() && bytes.Contains(debug.Stack(), []byte(tt.reader)) {
 					return tt.err
 				}
 				return nil
 			}))
 			j := open(t, cfg)
 			key := put(t, j, 1, 1000)
-			failing.Store(true)
 			for range 12 {
-				_, err := j.Note(key)
+				failing.Store(true)
+				_, err := get(j, key)
 				if want := tt.damaged && time.Duration(passed.Load()) >= UnreadableMax; err == nil || errors.Is(err, ErrCorrupt) != want || (len(j.Corrupt()) == 1) != want {
 					t.Fatalf("after %v: %v and %d listed, want damage: %t", time.Duration(passed.Load()), err, len(j.Corrupt()), want)
 				}
+				if failing.Store(false); tt.between {
+					expect(t, j, 1, 1000)
+				}
 				passed.Add(int64(tt.every))
-			}
-			if failing.Store(false); !tt.damaged {
-				expect(t, j, 1, 1000)
 			}
 		})
 	}

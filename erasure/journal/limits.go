@@ -3,7 +3,7 @@ package journal
 import "time"
 
 const (
-	// UnreadableMax is for how long the disk must refuse to read a record, asked at least every unreadablePause, until it counts as damaged.
+	// UnreadableMax is for how long the disk must refuse to read a part of an object, asked at least every unreadablePause, until it counts as damaged.
 	UnreadableMax   = 10 * time.Minute
 	unreadablePause = 3 * time.Minute
 	// chunkBytes is the plaintext of a full chunk frame: long enough that seal, system call and header

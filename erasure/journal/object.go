@@ -6,8 +6,6 @@ import (
 	"io"
 	"sort"
 	"sync"
-	"syscall"
-	"time"
 
 	"osteon/erasure/direct"
 )
@@ -101,9 +99,6 @@ func (j *Journal) readRecord(key Key, peek []byte) (record, uint64, entry, error
 	if err == nil {
 		return r, object, e, nil
 	}
-	if errors.Is(err, syscall.EIO) && j.givenUp(s, e.offset) {
-		err = fmt.Errorf("%w: unreadable for %v: %w", ErrCorrupt, UnreadableMax, err)
-	}
 	if errors.Is(err, ErrCorrupt) {
 		j.markCorrupt(key, e)
 	}
@@ -151,26 +146,6 @@ func (j *Journal) readRecordAt(s *segment, offset uint32, peek []byte) (record, 
 		return record{}, 0, corruptAt(s, offset)
 	}
 	return r, h.object, nil
-}
-
-// failedReads is a run of reads of one record that the disk refused.
-type failedReads struct{ first, last time.Time }
-
-// givenUp notes that the disk has refused a commit record, and reports whether it has done so again and again for UnreadableMax: a bad sector, which
-// is damage like any other. One refusal is not, and a pause ends the run.
-func (j *Journal) givenUp(s *segment, offset uint32) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	now, run := j.cfg.Now(), s.unread[offset]
-	if now.Sub(run.last).Abs() > unreadablePause {
-		run.first = now
-	}
-	run.last = now
-	if s.unread == nil {
-		s.unread = map[uint32]failedReads{}
-	}
-	s.unread[offset] = run
-	return now.Sub(run.first) >= UnreadableMax
 }
 
 func corruptAt(s *segment, offset uint32) error {

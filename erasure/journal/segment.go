@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 
 	"osteon/erasure/direct"
 	"osteon/erasure/plant"
@@ -43,7 +44,7 @@ type segment struct {
 	damaged  bool   // synced bytes of it are bad: what they were is unknown
 	used     int64  // when something in it was last committed or, since Open, read; Unix ns
 
-	unread map[uint32]failedReads // by the offset of a commit record: see givenUp
+	refused refusals
 
 	// fileMu is held for reading over reads, so that closing waits for them, and held over the opening,
 	// for which only readers of this segment wait.
@@ -66,7 +67,7 @@ func parseSegmentName(name string) (uint64, bool) {
 	return number, err == nil
 }
 
-// read returns n bytes of the segment, fewer only at its end, in buf: see direct.Reader.Range.
+// read returns n bytes of the segment, fewer only at its end, in buf: see direct.Reader.Range. A bad sector is ErrCorrupt in the end.
 func (j *Journal) read(s *segment, buf []byte, offset uint32, n int) ([]byte, error) {
 	if err := j.openForRead(s); err != nil {
 		return nil, fmt.Errorf("open segment %d: %w", s.number, err)
@@ -77,6 +78,11 @@ func (j *Journal) read(s *segment, buf []byte, offset uint32, n int) ([]byte, er
 		return nil, ErrClosed
 	}
 	b, err := s.file.Range(buf, int64(offset), n)
+	if err == nil {
+		s.refused.forget(readRange{offset, n})
+	} else if errors.Is(err, syscall.EIO) && s.refused.again(readRange{offset, n}, j.cfg.Now()) >= UnreadableMax {
+		err = fmt.Errorf("%w: unreadable for %v: %w", ErrCorrupt, UnreadableMax, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read segment %d at %d: %w", s.number, offset, err)
 	}
