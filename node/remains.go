@@ -84,15 +84,20 @@ func (r *Remains) WriteKeyTable(ctx context.Context, w io.Writer) error {
 	return r.core.WriteKeyTable(ctx, w)
 }
 
-// Journalled yields the instances in this node's journal, apart from what had been deleted.
+// Journalled yields the instances in this node's journal, apart from what had been deleted. Those that cannot be read are among them, and fail to open.
 func (r *Remains) Journalled(ctx context.Context) iter.Seq2[*rescue.Journalled, error] {
 	return func(yield func(*rescue.Journalled, error) bool) {
-		for info := range r.journal.Keys {
-			in, err := r.journalled(ctx, info)
-			if in == nil && err == nil {
-				continue
+		give := func(key journal.Key) bool {
+			in, err := r.journalled(ctx, key)
+			return in == nil && err == nil || yield(in, err) && err == nil
+		}
+		for _, key := range r.journal.Corrupt() { // which Keys leaves out
+			if !give(key) {
+				return
 			}
-			if !yield(in, err) || err != nil {
+		}
+		for info := range r.journal.Keys {
+			if !give(info.Key) {
 				return
 			}
 		}
@@ -100,12 +105,10 @@ func (r *Remains) Journalled(ctx context.Context) iter.Seq2[*rescue.Journalled, 
 }
 
 // journalled returns nil for what is no instance or was deleted.
-func (r *Remains) journalled(ctx context.Context, info journal.Info) (*rescue.Journalled, error) {
-	note, err := r.journal.Note(info.Key)
-	if err != nil { // the rescue goes on, and counts it unless a pack or another holder has it
-		unread := &rescue.Journalled{Open: func() (erasure.Object, error) { return nil, err }}
-		unread.Version = info.Key
-		return unread, nil
+func (r *Remains) journalled(ctx context.Context, key journal.Key) (*rescue.Journalled, error) {
+	note, err := r.journal.Note(key)
+	if err != nil {
+		return r.unread(ctx, catalog.VersionID(key), err)
 	}
 	item, err := catalog.DecodeItem(note)
 	if err != nil {
@@ -135,9 +138,28 @@ func (r *Remains) journalled(ctx context.Context, info journal.Info) (*rescue.Jo
 	out.TransferSyntaxUID, out.Digest, out.Size = in.TransferSyntaxUID, in.Digest, in.Size
 	out.PixelOffset = in.PixelOffset
 	out.Open = func() (erasure.Object, error) {
-		o, err := r.journal.OpenObject(info.Key)
+		o, err := r.journal.OpenObject(key)
 		return journalObject{o}, err
 	}
+	return out, nil
+}
+
+// unread is journalled for an object whose note cannot be read: the rescue goes on, and counts it unless a pack or another holder gives it.
+func (r *Remains) unread(ctx context.Context, v catalog.VersionID, why error) (*rescue.Journalled, error) {
+	at, err := r.core.cat.DeletedAt(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	known, err := r.core.cat.Find(ctx, v)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return nil, err
+	}
+	if err == nil && known.State == catalog.VersionLimbo {
+		return nil, nil
+	}
+	out := &rescue.Journalled{Pack: known.Pack, Again: !at.IsZero()} // it may have been sent again, for all that can be told
+	out.Version = v
+	out.Open = func() (erasure.Object, error) { return nil, why }
 	return out, nil
 }
 

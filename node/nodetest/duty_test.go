@@ -3,12 +3,16 @@ package nodetest
 import (
 	"bytes"
 	"errors"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
@@ -437,6 +441,44 @@ func TestRemainsKnowTheLog(t *testing.T) {
 		}
 		if pack, err := table.Next(); err != nil || pack.Versions != 1 || left.Applied() < known {
 			t.Errorf("as of entry %d of %d the first pack is %+v, %v", left.Applied(), known, pack, err)
+		}
+	})
+}
+
+// An instance whose note a journal does not give is listed all the same, each time, so that a rescue can say that it lacks it.
+func TestRemainsListWhatTheyCannotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScenario(t, 69, 1, 1, nil)
+		a1 := s.node("a1")
+		s.store("a1", false)
+		a1.PowerCut(0)
+		var refusal error
+		env := a1.Env()
+		env.FS = errorfs.Wrap(env.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".seg") {
+				return refusal
+			}
+			return nil
+		}))
+		left, err := node.OpenRemains(a1.Config().Dir, env)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer left.Close()
+		for _, refusal = range []error{syscall.EIO, io.EOF, nil} { // a segment that is cut short is damaged from then on
+			listed := 0
+			for in, err := range left.Journalled(t.Context()) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := in.Open(); err == nil {
+					t.Errorf("after %v it opens", refusal)
+				}
+				listed++
+			}
+			if listed != 1 {
+				t.Errorf("after %v: %d instances are listed, want 1", refusal, listed)
+			}
 		}
 	})
 }
