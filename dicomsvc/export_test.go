@@ -105,3 +105,10 @@ func (a *Archive) Shelves() int {
 	defer a.overlay.mu.Unlock()
 	return len(a.overlay.shelves)
 }
+
+// MessagesWaiting returns how many messages the catalog has not decided on.
+func (a *Archive) MessagesWaiting() int {
+	a.messages.mu.Lock()
+	defer a.messages.mu.Unlock()
+	return len(a.messages.waiting)
+}

@@ -59,8 +59,14 @@ type message struct {
 	subject string
 	since   time.Time
 	due     time.Time     // offered from then on
+	putOff  bool          // it could not be read
 	settled chan struct{} // closed when the catalog has decided
 	err     error         // what it decided; read once settled is closed
+}
+
+// follows reports whether m must not be applied before another message: they are of one step, and m came later.
+func (m *message) follows(other *message) bool {
+	return m.kind == messagePerformed && other.kind == m.kind && other.subject == m.subject && !m.since.Before(other.since)
 }
 
 // messageSet holds the messages that wait.
@@ -132,30 +138,34 @@ func keysByAge(list []*message) []journal.Key {
 	return keys
 }
 
-// due returns up to max messages whose time has come, oldest first, and when the next one's comes; zero: none waits.
+// due returns up to max messages whose time has come, oldest first, and when the next one's comes; zero: none waits. None
+// overtakes one of its step that was put off.
 func (s *messageSet) due(now time.Time, max int) (list []*message, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var putOff []*message
 	for _, m := range s.waiting {
 		if !now.Before(m.due) {
 			list = append(list, m)
-		} else if next.IsZero() || m.due.Before(next) {
+			continue
+		}
+		if next.IsZero() || m.due.Before(next) {
 			next = m.due
 		}
+		if m.putOff {
+			putOff = append(putOff, m)
+		}
 	}
+	list = slices.DeleteFunc(list, func(m *message) bool { return slices.ContainsFunc(putOff, m.follows) })
 	slices.SortFunc(list, func(a, b *message) int { return a.since.Compare(b.since) })
 	return list[:min(len(list), max)], next
 }
 
-// postpone puts off all that waits about a subject, which keeps its order.
-func (s *messageSet) postpone(subject string, due time.Time) {
+// postpone puts a message off, and with it those that follow it.
+func (s *messageSet) postpone(m *message, due time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range s.waiting {
-		if m.subject == subject && m.due.Before(due) {
-			m.due = due
-		}
-	}
+	m.due, m.putOff = due, true
 }
 
 // settle ends the wait of a message with what the catalog decided.
@@ -262,9 +272,9 @@ func (a *Archive) offerMessages(ctx context.Context, list []*message) error {
 	defer cancel()
 	var commands []catalog.Command
 	var offered []*message
-	unread := map[string]bool{} // by subject
+	var unread []*message
 	for _, m := range list {
-		if unread[m.subject] {
+		if slices.ContainsFunc(unread, m.follows) {
 			continue
 		}
 		command, err := a.commandOf(ctx, m)
@@ -274,8 +284,8 @@ func (a *Archive) offerMessages(ctx context.Context, list []*message) error {
 			return err
 		case errors.As(err, &refused) && !errors.Is(err, journal.ErrCorrupt): // which says nothing of the message
 			a.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
-			unread[m.subject] = true
-			a.messages.postpone(m.subject, a.cfg.Now().Add(offerRetryMax))
+			unread = append(unread, m)
+			a.messages.postpone(m, a.cfg.Now().Add(offerRetryMax))
 		case err != nil:
 			a.cfg.Log.Error("journalled message cannot be read; its other holder offers it", "err", err)
 			a.messages.settle(m, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
 
@@ -96,7 +97,8 @@ func (a *Archive) readNote(ctx context.Context, item *catalog.AddItem) ([]Remova
 	defer o.Close()
 	from := &ranged{o: o, n: o.Size()}
 	header, err := dicom.NewScanner(from, in.TransferSyntaxUID, dicom.Limits{}).Header()
-	if from.failed != nil && !errors.Is(from.failed, ErrCorrupt) {
+	lost := errors.Is(from.failed, journal.ErrCorrupt) && len(item.Holders) == 1 // no later read gives more; a partner offers its own
+	if from.failed != nil && !lost {
 		return nil, from.failed
 	}
 	if err != nil {
