@@ -3,6 +3,7 @@ package bench
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -125,14 +126,13 @@ func (r *Ring) Close() {
 	r.events.Wait()
 }
 
+// times returns seal.quiet and repair.grace.
+func (c RingConfig) times() (quiet, grace time.Duration) {
+	return cmp.Or(c.Quiet, 2*time.Second), cmp.Or(c.Grace, 10*time.Minute)
+}
+
 func (r *Ring) flags() []string {
-	quiet, grace := r.cfg.Quiet, r.cfg.Grace
-	if quiet == 0 {
-		quiet = 2 * time.Second
-	}
-	if grace == 0 {
-		grace = 10 * time.Minute
-	}
+	quiet, grace := r.cfg.times()
 	flags := []string{"dev", "--json", "--dir", r.cfg.Dir, "--sites", fmt.Sprint(r.cfg.Sites), "--nodes", fmt.Sprint(r.cfg.Nodes),
 		"--seal-quiet", quiet.String(), "--repair-grace", grace.String()}
 	if r.cfg.Survive != "" {
@@ -320,9 +320,9 @@ func (r *Ring) whole(ctx context.Context) bool {
 	return all
 }
 
-// join enrols a new node at a site and starts it; it does not wait until it serves. Such a node runs until the ring is closed: start does
+// join enrols a new node at a site and starts it with settings; it does not wait until it serves. Such a node runs until the ring is closed: start does
 // not bring it back.
-func (r *Ring) join(ctx context.Context, id, site string, more ...string) error {
+func (r *Ring) join(ctx context.Context, id, site string, settings map[string]any) error {
 	ports, err := freePorts(3)
 	if err != nil {
 		return err
@@ -335,8 +335,11 @@ func (r *Ring) join(ctx context.Context, id, site string, more ...string) error 
 	if err := r.run(ctx, &token, "token", "create", "--site", site); err != nil {
 		return err
 	}
-	flags := []string{"--dir", n.Dir, "--dimse", at(0), "--http", at(1), "--link", at(2)}
-	flags = append(flags, more...)
+	file := n.Dir + ".yaml"
+	if err := writeJSON(file, settings); err != nil {
+		return err
+	}
+	flags := []string{"--dir", n.Dir, "--dimse", at(0), "--http", at(1), "--link", at(2), "--config", file}
 	if out, err := exec.CommandContext(ctx, r.cfg.Binary, append([]string{"join", token.Token, "--name", id, "--site", site}, flags...)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("join %s: %w: %s", id, err, bytes.TrimSpace(out))
 	}
@@ -363,11 +366,7 @@ func (r *Ring) stranger(ctx context.Context) (Target, error) {
 		if to := r.cfg.Receiver; to != nil {
 			settings["aes"] = []any{map[string]any{"title": to.Title, "address": to.Address}}
 		}
-		file := filepath.Join(r.cfg.Dir, id+".yaml")
-		if err := writeJSON(file, settings); err != nil {
-			return Target{}, err
-		}
-		if err := r.join(ctx, id, site, "--config", file); err != nil {
+		if err := r.join(ctx, id, site, settings); err != nil {
 			return Target{}, err
 		}
 		if err := r.run(ctx, nil, "node", "cordon", id); err != nil {

@@ -250,7 +250,10 @@ func (p *play) other() (ringNode, error) {
 func start(_ context.Context, p *play) error { return p.ring.start() }
 
 func join(id, site string) Event {
-	return func(ctx context.Context, p *play) error { return p.ring.join(ctx, id, site) }
+	return func(ctx context.Context, p *play) error {
+		quiet, grace := p.ring.cfg.times() // as the others, or the studies that fall to it would wait a minute
+		return p.ring.join(ctx, id, site, map[string]any{"seal": map[string]any{"quiet": quiet.String()}, "repair": map[string]any{"grace": grace.String()}})
+	}
 }
 
 // repairs pauses or resumes the ring's repairs.
