@@ -82,6 +82,7 @@ func (f *fleet) row(t *testing.T, number int, body func(*fault)) {
 	body(r)
 	f.lan.heal()
 	healed := time.Now()
+	l.ledger.healed()
 	r.watch.stop()
 	f.leader(f.nodes)
 	l.expect(true, f.nodes...)

@@ -141,6 +141,18 @@ func (l *ledger) settled(rng *rand.Rand) (instance, bool) {
 	return instance{}, false
 }
 
+// healed has settleTime begin anew for what is not settled yet: a node that was cut off from the leader hears of it only once the transport has tried again,
+// which may take as long as the cut did.
+func (l *ledger) healed() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries {
+		if e.acked && time.Since(e.at) <= settleTime {
+			e.at = time.Now()
+		}
+	}
+}
+
 // settleTime is beyond an election and the batches after it.
 const settleTime = 15 * time.Second
 
