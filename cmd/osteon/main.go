@@ -44,6 +44,7 @@ type cli struct {
 	Init    initCmd    `cmd:"" help:"Found a new ring: its first node, keys and certificate authority."`
 	Join    joinCmd    `cmd:"" help:"Enrol this machine as a new node of a ring, with a token; then run serve."`
 	Serve   serveCmd   `cmd:"" help:"Run the node that a directory holds."`
+	Demo    demoCmd    `cmd:"" help:"Start three sites on this machine, store studies, lose a site and read them back."`
 	Dev     devCmd     `cmd:"" help:"Run a whole ring of child processes on this machine, for trying and testing."`
 	Status  statusCmd  `cmd:"" help:"Show the node and the ring: members, votes, and what is survived now."`
 	Token   tokenCmd   `cmd:"" help:"Make join tokens; make, list and revoke HTTP tokens."`
