@@ -156,8 +156,8 @@ func corpusFiles(t *testing.T) []*corpusFile {
 	for path := range listing {
 		t.Errorf("%s is listed in %s but not in the manifest", path, corpusListing)
 	}
-	if len(files) != 236 {
-		t.Errorf("the manifest names %d files, want 236", len(files))
+	if len(files) != 218 {
+		t.Errorf("the manifest names %d files, want 218", len(files))
 	}
 	return append(files, madeFiles(t)...)
 }
