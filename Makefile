@@ -1,81 +1,122 @@
-# Bare make prints the targets.
-GO      ?= go
-BINARY  := build/osteon
-SAMPLES := testdata/samples
+# Bare make prints the targets. docs/testing.md explains the tests, docs/install.md the installation.
+GO     ?= go
+BINARY := build/osteon
+PREFIX ?= /usr/local
+CORPUS ?= ../shared/corpus
+COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null)
 # The product is one static binary without cgo; only the race detector needs cgo.
 export CGO_ENABLED := 0
+# With -trimpath everywhere, the program and its tests share one set of compiled packages.
+export GOFLAGS += -trimpath
+export OSTEON_CORPUS := $(abspath $(CORPUS))
 
-SOURCES := ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
+TIER := $(GO) run ./cmd/tier
+# The slowest packages come first, so that the quick ones run while those wait.
+PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE := ./dicomsvc ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
 
 .PHONY: help
 help: ## print the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
-
-.PHONY: build
-build: ## build build/osteon, one static binary, and build/osteon-codec where its libraries are
-	$(GO) build -trimpath -o $(BINARY) ./cmd/osteon
-	@cmd/osteon-codec/build build/osteon-codec
-
-.PHONY: deb
-deb: build ## a Debian package in build/, with the systemd unit and the admin guide
-	deploy/deb
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /	/' | expand -t 14
 
 .PHONY: run
-run: build ## a three-site ring here: store samples, lose a site, read everything, get it back, keep running
-	./$(BINARY) dev --sites 3 --nodes 2 --demo $(SAMPLES)
+run: build ## start three sites here, store generated studies, lose a site, read everything, keep running
+	./$(BINARY) demo
+
+.PHONY: test
+test: check ## the first tier of tests; needs only Go and make
+	$(TIER) -no-skips -- -count=1 -timeout 20m -p 2 -parallel 6 $(PACKAGES)
+
+.PHONY: test-all
+test-all: ## make test, then the tests that need other programs, root or CORPUS=DIR; installs packages
+	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-rest
+
+.PHONY: build
+build: ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
+	$(GO) build -ldflags '-X main.commit=$(COMMIT)' -o $(BINARY) ./cmd/osteon
+	@if [ "$$(uname)" = Linux ]; then cmd/osteon-codec/build build/osteon-codec; fi
+
+.PHONY: install
+install: build ## install the program, man pages, shell completion and manual under PREFIX (/usr/local)
+	deploy/install "$(DESTDIR)$(PREFIX)"
+
+.PHONY: deb
+deb: build ## build a Debian package in build/, with the systemd unit
+	deploy/deb
 
 .PHONY: dev
-dev: build ## a three-site ring here, empty, in the foreground
+dev: build ## start an empty ring of three sites here, in the foreground
 	./$(BINARY) dev --sites 3 --nodes 2
 
-.PHONY: compose-test
-compose-test: deps build ## three sites as compose.yaml makes them, at a Docker engine of its own; as root, leaves nothing
-	deploy/compose-check
+.PHONY: check
+check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers too
+	@unformatted=$$("$$($(GO) env GOROOT)/bin/gofmt" -l bench cmd dicomsvc erasure node raft) && [ -z "$$unformatted" ] || { echo "run gofmt on: $$unformatted"; exit 1; }
+	$(GO) mod tidy -diff
+	$(GO) vet -tags full,long $(PACKAGES)
+	$(GO) tool staticcheck -tags full,long $(PACKAGES)
 
-.PHONY: helm-test
-helm-test: deps build ## a ring by the Helm chart in a Kubernetes cluster of its own: joins, lost pods, a second site; as root, leaves nothing
-	deploy/helm/check
+.PHONY: test-rest
+test-rest: deps ## what make test-all adds to make test
+	@$(MAKE) --no-print-directory test-full
+	@$(MAKE) --no-print-directory -j2 --output-sync=target race fuzz-short sim-short cross-short
+	@[ -d "$(OSTEON_CORPUS)" ] || echo "The corpus tests were left out: $(CORPUS) does not exist. Set CORPUS=DIR to run them."
+	@[ "$$(id -u)" = 0 ] || echo "The faults that need root were left out."
 
 .PHONY: deps
-deps: ## install what the tests need besides Go (Debian packages, as root)
-	bash .ci/deps
+deps: ## install the programs that make test-all needs (Debian packages need root)
+	.ci/deps
 
-.PHONY: check
-check: ## gofmt, vet, staticcheck, tidy
-	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$unformatted" ]; then echo "not gofmt'ed: $$unformatted"; exit 1; fi
-	$(GO) mod tidy -diff
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+.PHONY: test-full
+test-full: ## the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
+	$(TIER) -tag full -- -count=1 -timeout 25m -p 2 -parallel 6 $(PACKAGES)
 
 .PHONY: unit
-unit: ## tests of every package but the ones that start rings of processes
-	$(GO) test -timeout 15m -parallel 4 ./node/nodetest ./node $$($(GO) list ./... | grep -v '/cmd/osteon$$') # the longest first; many tests wait
+unit: ## the first tier without the tests that start rings of processes
+	$(GO) test -timeout 15m -parallel 4 $$($(GO) list $(PACKAGES) | grep -v '/cmd/osteon$$')
+
+.PHONY: e2e
+e2e: ## the tests of the built program, of both tiers
+	$(GO) test -tags full -timeout 25m -parallel 6 ./cmd/osteon
 
 .PHONY: race
 race: ## the concurrent packages under the race detector (needs gcc)
-	CGO_ENABLED=1 $(GO) test -race -short -p 1 -parallel 8 -timeout 15m $(RACE) # one package after the other: their tests wait in real time
+	CGO_ENABLED=1 $(GO) test -race -short -count=1 -p 1 -parallel 8 -timeout 15m $(RACE)
 
-.PHONY: e2e
-e2e: ## tests of the built program: rings of processes, DCMTK, kills, power cuts
-	$(GO) test -timeout 25m -parallel 6 ./cmd/osteon # most of them wait
+.PHONY: cross
+cross: cross-short ## vet the code for macOS and for Linux on arm64
+	GOOS=darwin GOARCH=amd64 $(GO) vet $(PACKAGES)
+	GOOS=linux GOARCH=arm64 $(GO) vet $(PACKAGES)
+
+# One pass covers the files for other systems and those for other processors.
+.PHONY: cross-short
+cross-short:
+	GOOS=darwin GOARCH=arm64 nice -n 19 $(GO) vet $(PACKAGES)
+
+.PHONY: compose-test
+compose-test: deps build ## run compose.yaml's three sites in a private Docker engine (as root)
+	deploy/compose-check
+
+.PHONY: helm-test
+helm-test: deps build ## run the Helm chart in a private Kubernetes cluster (as root)
+	deploy/helm/check
 
 .PHONY: chaos
-chaos: deps ## every fault row on rings of processes, at full length, about half an hour; make e2e has the short form
+chaos: deps ## inject every fault into rings of processes at full length, and judge the timing (half an hour, as root)
 	@.ci/chaos $(CHAOS)
 
 .PHONY: load
 load: ## the long form of the load tests: floods, slow sockets, huge objects
-	$(GO) test -timeout 10m -count=1 -v -run 'F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
-	$(GO) test -timeout 20m -count=1 -v -run 'F46|F47' ./cmd/osteon -load-long
+	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
+	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47' ./cmd/osteon -load-long
 
 .PHONY: soak
 soak: ## a ring of three sites under a gentle load for TIME (2h), one fault after the other, SEED; nothing is lost, nothing leaks
-	$(GO) test -count=1 -v -timeout 0 -run '^TestSoak$$' ./cmd/osteon -soak $(or $(TIME),2h) -seed $(or $(SEED),0)
+	$(GO) test -tags full,long -count=1 -v -timeout 0 -run '^TestSoak$$' ./cmd/osteon -soak $(or $(TIME),2h) -seed $(or $(SEED),0)
 
 .PHONY: upgrade-test
 upgrade-test: ## take a ring under load from the build of the commit FROM to this one, node by node
-	$(GO) test -count=1 -v -timeout 30m -run '^TestUpgradeFrom$$' ./cmd/osteon -upgrade.from "$(or $(FROM),$(error say from which commit: make upgrade-test FROM=commit))"
+	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestUpgradeFrom$$' ./cmd/osteon -upgrade.from "$(or $(FROM),$(error say from which commit: make upgrade-test FROM=commit))"
 
 .PHONY: sim
 sim: ## whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or SEED=x
@@ -93,25 +134,6 @@ sim-long: ## the scenarios of the simulation at full length: a day's cut, 1,000 
 .PHONY: test-short
 test-short: ## the quick part of the unit tests
 	$(GO) test -short -timeout 5m $$($(GO) list ./... | grep -v '/cmd/osteon$$')
-
-.PHONY: test
-test: deps-and-compile check unit-and-compile race-and-fuzz sim-short e2e ## everything that CI runs
-
-# On a fresh machine compiling takes minutes; it is done beside what mostly waits. By name, not ./..., which would walk through what deps is unpacking.
-.PHONY: deps-and-compile unit-and-compile compile compile-race
-deps-and-compile:
-	@$(MAKE) --no-print-directory -j2 deps compile
-unit-and-compile:
-	@$(MAKE) --no-print-directory -j2 unit compile-race
-compile:
-	$(GO) vet $(SOURCES)
-	$(GO) tool staticcheck $(SOURCES)
-compile-race:
-	CGO_ENABLED=1 nice -n 19 $(GO) build -race -p 1 $(RACE) ./node/nodetest
-
-.PHONY: race-and-fuzz
-race-and-fuzz: ## race and fuzz-short side by side: the one waits, the other computes at low priority
-	@$(MAKE) --no-print-directory -j2 --output-sync=target race fuzz-short
 
 .PHONY: fuzz-short
 fuzz-short: ## fuzz every target of the list in .ci/fuzz for 10 s; fails when one is missing
@@ -139,7 +161,7 @@ golden: ## refresh golden files; review the difference as behaviour
 
 .PHONY: pixels
 pixels: ## every frame of every file of the corpus beside the repository against DCMTK, GDCM and OpenJPEG, listed
-	$(GO) test -count=1 -timeout 60m -v -run '^TestSamplesEqualThoseOfOtherDecoders$$' ./dicomsvc/pixel -args -corpus
+	$(GO) test -tags full -count=1 -timeout 60m -v -run '^TestSamplesEqualThoseOfOtherDecoders$$' ./dicomsvc/pixel -args -corpus
 
 .PHONY: bench
 bench: build ## give Osteon, and Orthanc and DCMTK where they are installed, the same work in turn; TIME a load (5s)
@@ -156,12 +178,12 @@ microbench: ## the packages' own benchmarks
 
 .PHONY: speed
 speed: ## instances a second, CPU and memory of rings that share this machine with their senders, TIME a load (60s)
-	$(GO) test -count=1 -v -timeout 30m -run '^TestSpeed$$' ./cmd/osteon -speed $(or $(TIME),60s)
+	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestSpeed$$' ./cmd/osteon -speed $(or $(TIME),60s)
 
 .PHONY: viewer
 viewer: deps ## open a study in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
 	@mkdir -p build
-	$(GO) test -count=1 -v -timeout 10m -run '^TestForeignClients$$/^OHIF$$' ./cmd/osteon -viewer.shot $(CURDIR)/build/viewer.png
+	$(GO) test -tags full -count=1 -v -timeout 10m -run '^TestForeignClients$$/^OHIF$$' ./cmd/osteon -viewer.shot $(CURDIR)/build/viewer.png
 
 .PHONY: cover
 cover: ## statement coverage of the unit tests

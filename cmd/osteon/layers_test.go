@@ -16,6 +16,7 @@ import (
 var rooms = map[string]int{
 	"cmd/osteon":  9,
 	"cmd/planted": 9,
+	"cmd/tier":    9,
 
 	"bench": 8,
 
@@ -30,6 +31,8 @@ var rooms = map[string]int{
 
 	"erasure":      4,
 	"raft/catalog": 4,
+
+	"dicomsvc/phantom": 4,
 
 	"dicomsvc/dimse": 3,
 	"dicomsvc/pixel": 3,
@@ -61,7 +64,7 @@ var gates = map[string][]string{
 	"github.com/hashicorp/raft":               {"raft/ring"},
 	"github.com/hashicorp/memberlist":         {"node"},
 	"github.com/klauspost/reedsolomon":        {"erasure/stripe"},
-	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom"},
+	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
 	"github.com/quic-go/quic-go":              {"node/link", "node"},
 	"github.com/go-jose/go-jose/v4":           {"node"},
 	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine"},

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+)
+
+const slowestShown = 15
+
+// event is one line of go test -json (go doc cmd/test2json).
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+// A report prints one line for each package, and the output of the tests that fail.
+type report struct {
+	w              io.Writer
+	output         map[string]map[string][]string // of unfinished tests, by package and test
+	passed, failed int
+	skipped        []string
+	finished       []event // top-level tests
+}
+
+func newReport(w io.Writer) *report {
+	return &report{w: w, output: map[string]map[string][]string{}}
+}
+
+func (r *report) read(events io.Reader) error {
+	for dec := json.NewDecoder(events); ; {
+		var e event
+		if err := dec.Decode(&e); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			io.Copy(r.w, events) // or go test would block on its pipe
+			return err
+		}
+		r.add(e)
+	}
+}
+
+func (r *report) add(e event) {
+	if r.output[e.Package] == nil {
+		r.output[e.Package] = map[string][]string{}
+	}
+	tests := r.output[e.Package]
+	switch {
+	case e.Action == "build-output":
+		fmt.Fprint(r.w, e.Output)
+	case e.Action == "output" && !strings.HasPrefix(e.Output, "=== "):
+		tests[e.Test] = append(tests[e.Test], e.Output)
+	case e.Action != "pass" && e.Action != "fail" && e.Action != "skip":
+	case e.Test == "":
+		r.endPackage(e, tests)
+	default:
+		r.endTest(e, strings.Join(tests[e.Test], ""))
+		delete(tests, e.Test)
+	}
+}
+
+func (r *report) endTest(e event, output string) {
+	switch e.Action {
+	case "pass":
+		r.passed++
+	case "fail":
+		r.failed++
+		fmt.Fprint(r.w, output)
+	case "skip":
+		r.skipped = append(r.skipped, output)
+	}
+	if !strings.Contains(e.Test, "/") {
+		r.finished = append(r.finished, e)
+	}
+}
+
+// endPackage prints the package's result. After a panic or a timeout the cause is in the output of
+// a test that never finished, so a failed package prints all output that is left.
+func (r *report) endPackage(e event, tests map[string][]string) {
+	switch own := tests[""]; {
+	case e.Action == "fail":
+		for _, test := range slices.Backward(slices.Sorted(maps.Keys(tests))) {
+			fmt.Fprint(r.w, strings.Join(tests[test], ""))
+		}
+	case e.Action == "pass" && len(own) > 0:
+		fmt.Fprint(r.w, own[len(own)-1])
+	}
+}
+
+func (r *report) summarize() {
+	slices.SortFunc(r.finished, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	fmt.Fprintln(r.w, "slowest tests:")
+	for _, e := range r.finished[:min(slowestShown, len(r.finished))] {
+		fmt.Fprintf(r.w, "%6.0f s  %s %s\n", e.Elapsed, e.Package, e.Test)
+	}
+	fmt.Fprint(r.w, strings.Join(r.skipped, ""))
+	fmt.Fprintf(r.w, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, len(r.skipped))
+}

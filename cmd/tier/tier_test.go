@@ -1,0 +1,56 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestTagSelectsOnlyTheTestsThatItAdds(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{
+		"go.mod":       "module m\n\ngo 1.26\n",
+		"a_test.go":    "package m\nfunc TestPlain() {}\n",
+		"full_test.go": "//go:build full\n\npackage m\nfunc TestMain() {}\nfunc TestFull() {}\nfunc helper() {}\n",
+		"long_test.go": "//go:build long\n\npackage m_test\nfunc TestLong() {}\n",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for tag, want := range map[string][]string{
+		"full": {"-tags", "full", "-run", "^(TestFull)$", "-count=1", "m"},
+		"long": {"-tags", "full,long", "-run", "^(TestLong)$", "-count=1", "m"},
+	} {
+		if got, err := selectTagged(tag, []string{"-count=1", "./..."}); err != nil || !slices.Equal(got, want) {
+			t.Errorf("tag %s: got %q, %v; want %q", tag, got, err, want)
+		}
+	}
+}
+
+func TestReportShowsFailuresSkipsAndUnfinishedTests(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	err := r.read(strings.NewReader(`
+		{"Action":"output","Package":"p","Test":"TestA","Output":"chatter\n"}
+		{"Action":"pass","Package":"p","Test":"TestA"}
+		{"Action":"output","Package":"p","Test":"TestB","Output":"got 1, want 2\n"}
+		{"Action":"fail","Package":"p","Test":"TestB"}
+		{"Action":"output","Package":"p","Test":"TestC","Output":"needs root\n"}
+		{"Action":"skip","Package":"p","Test":"TestC"}
+		{"Action":"output","Package":"p","Test":"TestD","Output":"panic: timed out\n"}
+		{"Action":"fail","Package":"p"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.summarize()
+	for _, want := range []string{"got 1, want 2", "needs root", "panic: timed out", "1 passed, 1 failed, 1 skipped"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the report lacks %q:\n%s", want, out.String())
+		}
+	}
+	if strings.Contains(out.String(), "chatter") {
+		t.Errorf("the report has the output of a test that passed:\n%s", out.String())
+	}
+}
