@@ -1,5 +1,5 @@
-# Configuration of one node. `osteon config check --config FILE` names every fault at once; every setting has a default, see
-# `go doc osteon/node.Config`. AEs, HTTP tokens and CAs are not here: they belong to the ring (osteon ae, token, ca).
+# Configuration of one node. `osteon config check --config FILE` names every fault at once; every setting is described in
+# docs/configuration.md. AEs, HTTP tokens and CAs are not here: they belong to the ring (osteon ae, token, ca).
 dir: /var/lib/osteon/node
 
 link:                          # the mesh between nodes: one port, UDP and TCP, mutual TLS
@@ -25,7 +25,7 @@ http:                          # DICOMweb, /healthz, /readyz, /metrics
 
 # issuer: HOSPITAL A           # of patient IDs in objects that name no issuer, alike at all nodes of a site; an AE may have its own
 
-# copy:                        # a copy of everything outside of the ring, alike at all nodes (guide/ransomware.md)
+# copy:                        # a copy of everything outside of the ring, alike at all nodes (docs/guide/off-ring-copy.md)
 #   to: s3://BUCKET/PREFIX
 #   endpoint: https://S3.hospital.example:9000
 #   credentials: /etc/osteon/s3

@@ -2,25 +2,14 @@ package main
 
 import (
 	"go/ast"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// ARCHITECTURE.md names functions and types in its journeys; each must exist, so that the page cannot
-// drift from the code unnoticed.
+// The journeys of ARCHITECTURE.md and docs/internals.md name functions and types. Each must exist,
+// so that the pages cannot drift from the code unnoticed.
 func TestJourneysNameRealFunctions(t *testing.T) {
-	raw, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, journeys, ok := strings.Cut(string(raw), "## Journeys")
-	if !ok {
-		t.Fatal("ARCHITECTURE.md has no section Journeys")
-	}
-	journeys, _, _ = strings.Cut(journeys, "\n## ")
 	declared := map[string]bool{}
 	for _, s := range readModule(t) {
 		for _, d := range s.file.Decls {
@@ -36,14 +25,23 @@ func TestJourneysNameRealFunctions(t *testing.T) {
 			}
 		}
 	}
-	names := regexp.MustCompile("`([A-Za-z]+(?:\\.[A-Za-z]+)*)`").FindAllStringSubmatch(journeys, -1)
-	if len(names) < 20 {
-		t.Fatalf("only %d names in the journeys", len(names))
+	_, journeys, ok := strings.Cut(readPage(t, "ARCHITECTURE.md"), "## Journeys")
+	if !ok {
+		t.Fatal("ARCHITECTURE.md has no section Journeys")
 	}
-	for _, n := range names {
-		name := n[1][strings.LastIndexByte(n[1], '.')+1:]
-		if !declared[name] {
-			t.Errorf("ARCHITECTURE.md names %s: no function or type %s", n[1], name)
+	journeys, _, _ = strings.Cut(journeys, "\n## ")
+	// Settings such as scrub.every have no capital letter.
+	identifier := regexp.MustCompile("`([A-Za-z.]*[A-Z][A-Za-z.]*|(?:state|core|view|copies|repairs|patrol|registry|topology)\\.[a-z]+)`")
+	for page, text := range map[string]string{"ARCHITECTURE.md": journeys, "docs/internals.md": readPage(t, "docs/internals.md")} {
+		names := identifier.FindAllStringSubmatch(text, -1)
+		if len(names) < 20 {
+			t.Fatalf("%s: only %d names in the journeys", page, len(names))
+		}
+		for _, n := range names {
+			name := n[1][strings.LastIndexByte(n[1], '.')+1:]
+			if !declared[name] {
+				t.Errorf("%s names %s: no function or type %s", page, n[1], name)
+			}
 		}
 	}
 }

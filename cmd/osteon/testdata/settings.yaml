@@ -1,0 +1,167 @@
+# The prose of docs/configuration.md. After a change, run:
+#   go test ./cmd/osteon -run TestConfigurationReferenceGolden -update
+introduction: |
+  # Configuration reference
+
+  <!-- Generated from node.Config and cmd/osteon/testdata/settings.yaml. Do not edit by hand. -->
+
+  Each node reads one YAML file when it starts. Name the file with `--config` or `OSTEON_CONFIG`.
+  The Debian package installs it as `/etc/osteon/osteon.yaml`; [deploy/osteon.yaml](../deploy/osteon.yaml)
+  is the same file. Only `dir` is required. By default a node listens on loopback only.
+
+      osteon config check --config /etc/osteon/osteon.yaml
+
+  This command lists all mistakes at once, including unknown keys. Restart the node to apply a change.
+
+  - A flag overrides an environment variable, and a variable overrides the file.
+  - A dot in a name means nesting: `ack.wait` is the key `wait` below `ack:`. `[]` marks a list entry.
+  - Write durations as `90s`, `10m` or `720h`. Write sizes as a plain number of bytes.
+  - AEs, HTTP tokens, CAs, retention rules and protection rules belong to the whole ring. Set them
+    with commands; the [admin guide](guide/README.md) shows how.
+sections:
+  general: Top-level settings.
+  dimse: The listeners for classic DICOM (C-STORE, C-FIND and so on). See also [access control](guide/access-control.md).
+  http: The listener for DICOMweb, `/healthz`, `/readyz` and `/metrics`.
+  link: The connections between nodes.
+  ack: When a store is acknowledged. See [P1](guarantees.md#p1-acknowledgement).
+  seal: When studies move from the journal into erasure-coded packs.
+  commit: When Storage Commitment succeeds. See [P3](guarantees.md#p3-storage-commitment).
+  repair: How the shards of a lost node are rebuilt.
+  journal: The journal, and the hot copies that stay in it after sealing.
+  catalog: The memory that the catalog uses.
+  search: How queries match.
+  log: Logging.
+  codec: The helper program that decodes JPEG 2000 and HTJ2K.
+  scrub: The background check that reads every shard again.
+  quarantine: Shard files that the catalog does not know.
+  drill: Automatic drills, which read studies as if a site were lost.
+  copy: The [off-ring copy](guide/off-ring-copy.md). Use the same values on all nodes.
+  aes: AEs that only this node knows. Prefer `osteon ae add`, which registers an AE on all nodes.
+settings:
+  dir: The node's data directory.
+  survive: "The loss that new packs must survive: `node`, `site`, `site+node` or `two-sites`. Overrides the ring's setting on this node. Prefer `osteon survive set`."
+  issuer: The Issuer of Patient ID (0010,0021) for objects that arrive without one, unless the sending AE has its own. Use the same value on all nodes of a site.
+  promiscuous: Accept associations from AEs that are not registered. Allowed only if all DICOM listeners are on loopback and there are no proxies.
+  proxies: Addresses or networks of load balancers. Their DICOM and HTTP connections must start with a PROXY protocol version 2 header, which gives the caller's address.
+  dimse.listen: "`host:port` for DICOM without TLS, or `off`."
+  dimse.aet: The node's AE title.
+  dimse.associations_max: The most associations open at once.
+  dimse.associations_per_ae: The most associations for one calling AE title.
+  dimse.associations_per_host: The most associations from one address whose callers are not registered.
+  dimse.operations_max: The most stores and queries in progress on one association, if the caller negotiates an asynchronous operations window. At most 64; 1 turns the window off.
+  dimse.strict_called: Reject associations that call a title other than `dimse.aet` or an alias of the caller.
+  dimse.lax_titles: Ignore case in calling and called AE titles.
+  dimse.relational: Answer queries and retrievals that omit the unique keys of higher levels, even if the caller did not negotiate relational queries.
+  dimse.tls.listen: "`host:port` for TLS 1.3, and for TLS 1.2 with ECDHE and AEAD ciphers (BCP 195). The standard port is 2762."
+  dimse.tls.legacy: "`host:port` for devices that offer only RSA key exchange or CBC ciphers with TLS 1.2."
+  dimse.tls.obsolete: "`host:port` for devices that know only TLS 1.0 or 1.1. An eavesdropper may be able to read this traffic. Let only those devices reach the port."
+  dimse.tls.cert: PEM file with the certificate that the node shows to callers and to AEs that it calls. The node picks up a renewed file within seconds.
+  dimse.tls.key: PEM file with the certificate's private key.
+  dimse.tls.clients: "`required`: every caller must show a certificate that is pinned in an AE record or signed by a CA of the ring. `optional`: only AEs whose record demands a certificate must show one."
+  dimse.users.ignore: Ignore a user identity that this node is not configured to check. Otherwise the association is rejected.
+  dimse.users.jwt_keys: File with the public keys of the JSON Web Token issuer, as PEM or as a JWK set.
+  dimse.users.jwt_issuer: The `iss` value that a token must have. Required with `jwt_keys`.
+  dimse.users.jwt_audience: The `aud` value that a token must have. Required with `jwt_keys`.
+  dimse.users.kerberos_keytab: Keytab file for this node's Kerberos service, such as `dicom/HOST@REALM`. Each node needs its own service.
+  dimse.users.saml_certs: PEM file with the certificates of the identity provider that signs SAML 2.0 assertions.
+  dimse.users.saml_issuer: The Issuer that an assertion must name. Required with `saml_certs`.
+  dimse.users.saml_audience: The Audience that an assertion must name. Required with `saml_certs`.
+  http.listen: "`host:port`, or `off`. Any address other than loopback requires TLS and authentication."
+  http.auth: Require a bearer token.
+  http.tokens: Bearer tokens that only this node accepts, each at least 16 characters long and with all rights. Prefer `osteon token create --http`.
+  http.public_root: The URL at which clients reach `/dicom-web`. Links in responses use it.
+  http.origins: Web origins whose pages may use DICOMweb from a browser (CORS), such as `https://viewer.hospital.example`. `*` allows any origin and requires authentication.
+  http.tls_cert: PEM file with the server certificate. Set it together with `tls_key`.
+  http.tls_key: PEM file with the certificate's private key.
+  http.http3: With TLS, also serve HTTP/3 on the UDP port of the same number.
+  http.connections_max: The most connections open at once.
+  http.connections_per_host: The most connections from one address.
+  link.listen: "`host:port` for UDP, and for TCP unless `bulk` is `quic`."
+  link.advertise: The `host:port` at which other nodes reach this node.
+  link.bulk: "How images and shards travel. `tcp` uses the least CPU. `quic` needs only the UDP port. `auto` uses TCP if the other node answers there, and QUIC otherwise."
+  ack.wait: How long a store waits for a node at another site.
+  ack.degraded: "What happens if no other site answers. `local` keeps two copies at this site (spooled). `refuse` rejects the store."
+  ack.single: Acknowledge a single copy if no other node answers. That copy does not survive the loss of its disk.
+  ack.policy: "`journalled` acknowledges once two journals have the instance. `catalogued` also waits until this node's catalog lists it."
+  seal.quiet: Seal a study after nothing has arrived for it for this long.
+  seal.old: Seal an instance after this long, even if its study is still growing.
+  seal.bytes: Seal a study when it has this many unsealed bytes.
+  seal.anew: Reseal packs to make them safer or smaller only after no node has come or gone for this long.
+  commit.floor: "The loss that an instance's pack must survive, counting live nodes only, before it is committed: `none`, `node`, `site`, `site+node` or `two-sites`. Use the same value on all nodes."
+  repair.rate: The most bytes of shards that this node rebuilds per second. The limit is four times higher if two more losses would lose data, and is lifted if one would.
+  repair.grace: How long a node may be down before its shards are rebuilt elsewhere, provided that the data is safe without it. Use the same value on all nodes.
+  journal.segment_bytes: The size of a segment file. A segment also ends after about 16,000 objects.
+  journal.hot_bytes: The space for hot copies. The node keeps fewer when less than a tenth of the disk is free.
+  journal.hot_instances: The most hot copies. Each takes about 80 bytes of memory.
+  journal.hot_age: Drop a hot copy this long after it was stored or last read here.
+  catalog.cache_bytes: The cache for decrypted catalog blocks, at least 32 MiB. Stores slow down when the catalog is many times larger than the cache.
+  search.names: "How fuzzy matching compares the words of a person's name, for callers that ask for it: `prefix`, `sound`, `prefix+sound` or `off`."
+  search.timezone: The time zone of stored dates and times that have no UTC offset (0008,0201), such as `Europe/Berlin`. Queries that give an offset use it. Without any zone, times are not converted.
+  log.level: "`debug`, `info`, `warn` or `error`. Successful accesses are logged at `info`."
+  codec.path: The absolute path of `osteon-codec`, or `off`.
+  codec.workers: The most frames processed at once. Each uses one core.
+  codec.timeout: The longest time for one frame.
+  scrub.every: The time in which every shard on this node is read once.
+  scrub.rate: The most bytes read per second. Scrubbing drops to a sixteenth of this while clients store or read.
+  quarantine.keep: How long an unknown shard is kept before it is deleted.
+  drill.every: The interval between drills. Each drill leaves out a different site. `0s` turns them off.
+  drill.studies: The number of studies that an automatic drill reads.
+  copy.to: An existing directory, such as a mounted share, or `s3://BUCKET/PREFIX`.
+  copy.endpoint: The URL of the S3 service, as `https://HOST:PORT`.
+  copy.region: The bucket's region.
+  copy.credentials: A credentials file in the format of the AWS command line, with a `[default]` section.
+  copy.keep: How long the copy keeps packs that the ring has deleted or resealed. Erased studies are removed as soon as they are not locked.
+  copy.lock: Use S3 object lock, so that nobody can delete an object for the time of `keep`.
+  copy.rate: The most bytes that this node copies per second. Copying drops to a sixteenth of this while clients store or read.
+  aes[].title: The AE title.
+  aes[].address: The `host:port` at which the AE listens. Without one, the AE can call but cannot be a C-MOVE destination.
+  aes[].addresses: Further addresses, tried in order if `address` does not answer.
+  aes[].from: The IP addresses or networks (CIDR) from which the AE may call.
+  aes[].services: "The services that the AE may use: `store`, `query`, `retrieve`, `commitment`, `worklist`, `mpps`."
+  aes[].aliases: Other called titles that the AE may use for this ring, such as that of a former archive.
+  aes[].issuer: The Issuer of Patient ID for the AE's objects that have none.
+  aes[].commitment: The `host:port` for the AE's Storage Commitment reports.
+  aes[].commitment_title: The AE title to call for those reports.
+  aes[].notices: "What the ring sends to the AE unasked: `ian`, `mpps`, `rejection`, `studies`, `commitment`. See [forwarding](guide/connect-a-ct.md#forward-studies-to-another-system)."
+  aes[].ack: "`journalled` or `catalogued`, for this AE's stores."
+  aes[].degraded: "`local` or `refuse`, for this AE's stores."
+  aes[].character_set: The Specific Character Set (0008,0005) to assume if the AE sends none.
+  aes[].tls.required: The AE may call only over TLS.
+  aes[].tls.dial: The ring calls the AE over TLS.
+  aes[].tls.certificates: The SHA-256 fingerprints of the AE's certificates, in hexadecimal, as `osteon ae log` prints them.
+  aes[].tls.cas: The names of ring CAs (`osteon ca list`) whose certificates identify the AE.
+  aes[].tls.names: A certificate from one of those CAs must carry one of these names.
+  aes[].user_required: The AE must identify a user by passcode, Kerberos ticket, SAML assertion or JSON Web Token.
+  aes[].views[].alias: The called title to which this view applies.
+  aes[].views[].keys: The AE finds and retrieves only studies that match all of these `KEYWORD=VALUE` conditions. Matching is as in C-FIND; a backslash separates alternative values.
+defaults:
+  dir: required
+  survive: the ring's setting
+  promiscuous: on where allowed
+  dimse.strict_called: "`true`"
+  http.auth: on, except on loopback without `tokens`, `public_root` or `proxies`
+  http.public_root: from the request
+  http.http3: "`true`"
+  link.advertise: "`link.listen`"
+  commit.floor: "`site` with several sites, else `node` with several nodes, else `none`"
+  journal.segment_bytes: 256 MiB
+  journal.hot_bytes: a fifth of the disk
+  journal.hot_instances: "`200000`"
+  journal.hot_age: "`2160h`"
+  catalog.cache_bytes: 48 MiB
+  search.timezone: the site's zone (`osteon site timezone`)
+  codec.path: next to the program, if present
+  codec.workers: "`2`"
+  codec.timeout: "`60s`"
+  copy.endpoint: Amazon S3
+  copy.region: asked of the service
+  aes[].title: required
+  aes[].from: any
+  aes[].services: all
+  aes[].commitment: its `address`
+  aes[].commitment_title: its `title`
+  aes[].ack: "`ack.policy`"
+  aes[].degraded: "`ack.degraded`"
+  aes[].tls.names: any
+  aes[].views[].alias: every title without its own view
+  aes[].views[].keys: all studies
