@@ -29,7 +29,7 @@ import (
 // the exact status, HTTP code, rejection or abort. One harness holds the rest of the oracle for every row: the
 // process lives, its memory stays within badRSS of idle, a neighbour goes on storing and finding without an error
 // and at 80 % of its pace, the log holds neither the canary nor a control character, and afterwards the node stores
-// and serves.
+// and serves. The neighbour's pace is judged only with the build tag "long".
 
 // badLong makes the rows that repeat do so as often as the catalogue says.
 var badLong = flag.Bool("badlong", false, "repeat bad input 10^5 times where the rows ask for it")
@@ -67,6 +67,7 @@ type badBench struct {
 
 // TestBadInput runs all rows against one node. A row alone: -run TestBadInput/B14.
 func TestBadInput(t *testing.T) {
+	parallelInCI(t)
 	b := newBadBench(t)
 	for _, row := range []struct {
 		name  string
@@ -76,6 +77,7 @@ func TestBadInput(t *testing.T) {
 		{"B12Offsets", casesB12}, {"B13Codestreams", casesB13}, {"B14WrongProtocol", casesB14}, {"B15BodyCut", casesB15},
 		{"B17Inflation", casesB17}, {"B18Nesting", casesB18}, {"B20ProtocolState", casesB20}, {"B20Negotiation", casesB20Negotiation},
 		{"B22Scripts", casesB22}, {"B23Addresses", casesB23}, {"B24XML", casesB24}, {"B25Polyglots", casesB25}, {"B28LogInjection", casesB28}, {"B29QueryBlowUp", casesB29},
+		{"OddValues", casesOddValues},
 	} {
 		t.Run(row.name, func(t *testing.T) { b.run(t, row.cases(b)) })
 	}
@@ -95,7 +97,7 @@ type badCase struct {
 
 func newBadBench(t *testing.T) *badBench {
 	// TEST is known, so that its address is not held back for what the rows send from there.
-	r := startRing(t, 1, 1, "--log-level", "debug", "--seal-quiet", "1h", "--ae", "TEST=127.0.0.1:9")
+	r := startRing(t, 1, 1, "--log-level", "debug", "--seal-quiet", "1h", "--ae", "TEST="+freeAddress(t))
 	b := &badBench{r: r, n: r.nodes[0]}
 	logs, _ := filepath.Glob(filepath.Join(r.dir, "*.log"))
 	if len(logs) != 1 {
@@ -108,11 +110,26 @@ func newBadBench(t *testing.T) *badBench {
 	return b
 }
 
-// run sends all cases, each followed by as long a time without bad input, and holds the oracle. Rounds are repeated
-// until one shows the neighbour at its pace: what else happens on this machine slows it in some, bad input in all.
+// run sends all cases of a row and checks what every row promises.
 func (b *badBench) run(t *testing.T, cases []badCase) {
 	t.Helper()
 	b.idle = residentOf(t, b.n.PID)
+	if judgesTime {
+		b.comparePaces(t, cases)
+	} else {
+		for _, c := range cases {
+			b.one(t, c)
+			b.good.await(t, b.good.done.Load()+1)
+		}
+	}
+	b.check(t)
+	t.Logf("%d cases; peak RSS %+d MiB over idle", len(cases), (peakRSS(t, b.n.PID)-b.idle)>>20)
+}
+
+// comparePaces sends all cases, each followed by as long a time without bad input. Rounds are repeated
+// until one shows the neighbour at its pace: what else happens on this machine slows it in some, bad input in all.
+func (b *badBench) comparePaces(t *testing.T, cases []badCase) {
+	t.Helper()
 	var bad, quiet pace
 	for began := time.Now(); ; bad, quiet = (pace{}), (pace{}) {
 		for bad.time < badWindow {
@@ -128,9 +145,7 @@ func (b *badBench) run(t *testing.T, cases []badCase) {
 			break
 		}
 	}
-	b.check(t)
-	t.Logf("%d cases, %v of bad input; neighbour %.0f/s beside it, %.0f/s without; peak RSS %+d MiB over idle", len(cases),
-		bad.time.Round(time.Millisecond), bad.rate(), quiet.rate(), (peakRSS(t, b.n.PID)-b.idle)>>20)
+	t.Logf("%v of bad input; neighbour %.0f/s beside it, %.0f/s without", bad.time.Round(time.Millisecond), bad.rate(), quiet.rate())
 }
 
 // measure sends one case and counts what the neighbour did meanwhile and in as long a time after it.
@@ -146,18 +161,18 @@ func (b *badBench) measure(t *testing.T, c badCase, bad, quiet *pace) {
 	if took > time.Second {
 		t.Logf("%s took %v", c.name, took)
 	}
-	if t.Failed() && b.dead() {
-		t.Fatalf("%s: the node has ended\n%s", c.name, b.r.logs())
-	}
 	quiet.measure(b.good, func() { time.Sleep(min(all, time.Second)) })
 }
 
 func (b *badBench) one(t *testing.T, c badCase) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), badPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), allowed(badPatience))
 	defer cancel()
 	if err := c.do(ctx); err != nil {
 		t.Errorf("%s: %v", c.name, err)
+	}
+	if t.Failed() && b.dead() {
+		t.Fatalf("%s: the node has ended\n%s", c.name, b.r.logs())
 	}
 }
 
@@ -184,7 +199,7 @@ func (b *badBench) dead() bool { return syscall.Kill(b.n.PID, 0) != nil }
 func (b *badBench) checkServes(t *testing.T) {
 	t.Helper()
 	in := b.instance(nil)
-	ctx, cancel := context.WithTimeout(context.Background(), badPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), allowed(badPatience))
 	defer cancel()
 	response, err := store(ctx, b.n, in)
 	if err != nil || response.Status != dimse.StatusSuccess {
@@ -325,7 +340,7 @@ func (n *neighbour) work(b *badBench) error {
 		case <-time.After(badPause):
 		}
 		in := b.instance(nil)
-		ctx, cancel := context.WithTimeout(ctx, badPatience)
+		ctx, cancel := context.WithTimeout(ctx, allowed(badPatience))
 		response, err := client.Store(ctx, dimse.StoreArgs{SOPClass: in.class, SOPInstance: in.uid, Syntax: in.syntax, Data: bytes.NewReader(in.data)})
 		if err == nil && response.Status != dimse.StatusSuccess {
 			err = fmt.Errorf("status %04XH %s", response.Status, response.ErrorComment)

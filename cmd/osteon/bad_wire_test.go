@@ -255,7 +255,7 @@ func (b *badBench) runB19(t *testing.T) {
 	if *badLong {
 		times = 100_000
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(times)*5*time.Millisecond+time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), allowed(time.Duration(times)*5*time.Millisecond+time.Minute))
 	defer cancel()
 	meta := part10(b.instance(nil), "")[:200]
 	request := bytes.Replace(b.echoRequest(), []byte("10008.3.1.1.1"), []byte("10008.3.1.1.9"), 1)

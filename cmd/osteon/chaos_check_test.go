@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full
 
 package main
 
@@ -102,28 +102,6 @@ func (l *load) checkAlike(t *testing.T, study string) {
 			first = list
 		} else if !slices.Equal(list, first) {
 			t.Errorf("study %s: %s finds %d instances, %s %d", study, l.ring.nodes[0].ID, len(first), n.ID, len(list))
-		}
-	}
-}
-
-// awaitSameState waits until all nodes have applied the same entries, and wants their catalogs to be equal then.
-func (r *testRing) awaitSameState(nodes ...*testNode) {
-	r.t.Helper()
-	var states []node.StateReport
-	r.eventually("all nodes at one index", func() bool {
-		states = states[:0]
-		for _, n := range nodes {
-			s, err := n.admin().State(context.Background())
-			if err != nil {
-				return false
-			}
-			states = append(states, s)
-		}
-		return !slices.ContainsFunc(states, func(s node.StateReport) bool { return s.Applied != states[0].Applied })
-	})
-	for i, s := range states {
-		if s.Hash != states[0].Hash {
-			r.t.Errorf("at index %d the catalog of %s is not that of %s", s.Applied, nodes[i].ID, nodes[0].ID)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full && linux
 
 package main
 
@@ -59,7 +59,7 @@ func (b *ballast) drop() {
 // (0xA700, 507), is no partner either, and goes on answering queries and reads; while there is room on two nodes elsewhere
 // nobody else notices; the ring goes on deciding; when there is room again, all is as before.
 func TestChaosF18FullDisks(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	needNamespaces(t)
 	needLoopMounts(t)
 	dir := t.TempDir()
@@ -179,7 +179,7 @@ func journalBytes(t testing.TB, n *testNode) (bytes int64) {
 // F30, its bandwidth: with 20 Mbit/s out of every node stores go on being acknowledged, at no less than a third of the
 // rate before, within the time that any single fault may cost, and the leader stays.
 func TestChaosF30NarrowWire(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(3, 1))
 	f.row(t, 0, func(r *fault) {
 		measure := func(d time.Duration) (acks int) {
@@ -190,14 +190,17 @@ func TestChaosF30NarrowWire(t *testing.T) {
 			}
 			return acks
 		}
-		before := measure(span(3*time.Second, 20*time.Second))
+		before := measure(span(time.Second, 20*time.Second))
 		for _, h := range r.hosts(r.nodes...) {
 			h.must(t, "", "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "20mbit", "burst", "64kb", "latency", "100ms")
 		}
 		at := time.Now()
 		during := measure(span(3*time.Second, 20*time.Second))
+		for _, n := range r.nodes {
+			r.until(at, n.ID+" stores on the narrow wire", func() bool { return r.load.acksAfter(n, at) >= 5 })
+		}
 		t.Logf("%d acknowledged before, %d on the narrow wire", before, during)
-		if during*3 < before {
+		if judgesTime && during*3 < before {
 			t.Errorf("%d acknowledged on the narrow wire, %d before: want a third at least", during, before)
 		}
 		r.storm(at)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full && linux
 
 package main
 
@@ -22,8 +22,7 @@ import (
 // The chaos tests put every node of a ring into a network namespace of its own, cut the wires between them with
 // nftables, and hold the ring to its promises meanwhile and afterwards.
 
-// needNamespaces ends the test where network namespaces cannot be made at all: without root, or in a container
-// that may not. Everywhere else what is missing is a failure.
+// needNamespaces skips the test for a user who is not root. Anything else that is missing fails it.
 func needNamespaces(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -31,7 +30,7 @@ func needNamespaces(t testing.TB) {
 	}
 	probe, err := openNetns()
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINVAL) {
-		t.Skipf("network namespaces cannot be made here: %v", err)
+		t.Fatalf("root cannot make network namespaces here (a container needs --privileged): %v", err)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -215,24 +214,28 @@ func (n *netns) client() *http.Client {
 
 // A cut drops packets in one direction only, its sender does not notice, and it heals.
 func TestNamespacesAreCutOneWay(t *testing.T) {
+	t.Parallel()
 	l := newLAN(t)
 	a, b := l.attach(), l.attach()
 	for _, pair := range [][2]*host{{a, b}, {b, a}} {
-		if !hears(t, pair[0], pair[1], 20) { // the bridge takes a moment to see its wires
+		if !hears(t, pair[0], pair[1], patientPackets) { // the bridge takes a moment to see its wires
 			t.Fatal("no way through an uncut lan")
 		}
 	}
 	a.deafen(b)
-	if hears(t, a, b, 1) || !hears(t, b, a, 5) {
+	if hears(t, a, b, 1) || !hears(t, b, a, patientPackets) {
 		t.Error("the cut is not one-way")
 	}
 	if dropped := l.heal(); dropped == 0 {
 		t.Error("nothing was dropped")
 	}
-	if !hears(t, a, b, 5) || !hears(t, b, a, 5) {
+	if !hears(t, a, b, patientPackets) || !hears(t, b, a, patientPackets) {
 		t.Error("the cut did not heal")
 	}
 }
+
+// patientPackets is how many packets are sent on a wire that must carry one.
+const patientPackets = 600
 
 // hears reports whether to receives one of some packets that from sends, a fifth of a second apart.
 func hears(t *testing.T, to, from *host, packets int) bool {

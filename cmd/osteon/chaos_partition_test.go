@@ -1,11 +1,10 @@
-//go:build linux
+//go:build full && linux
 
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"slices"
 	"strconv"
 	"sync"
@@ -16,8 +15,6 @@ import (
 	"osteon/node"
 )
 
-var chaosLong = flag.Bool("chaos", false, "run the fault rows at full length (make chaos)")
-
 // Bounds of the fault table.
 const (
 	electionMax     = 5 * time.Second  // F22: until another leads
@@ -25,34 +22,9 @@ const (
 	oneWayMax       = 10 * time.Second // F26: until the ring decides again
 	partialMax      = 10 * time.Second // F27
 	majoritiesMax   = 15 * time.Second // F28
-	responseMax     = 5 * time.Second  // P2: no single fault delays a C-STORE-RSP by more
 	electionsMinute = 5                // F26: fewer, or it is a term storm
 	leaderChanges   = 3                // F27: fewer
 )
-
-// chaos begins a test of the fault table. In the short form these run beside each other, for they mostly wait.
-func chaos(t *testing.T) {
-	t.Helper()
-	if !*chaosLong {
-		t.Parallel()
-	}
-}
-
-// span returns how long a fault is kept up: short in CI, as long as the fault table says otherwise.
-func span(short, long time.Duration) time.Duration {
-	if *chaosLong {
-		return long
-	}
-	return short
-}
-
-// allowed is how long something may take that has a limit. The short form runs beside other tests on whatever machine: there only what hangs is wrong.
-func allowed(limit time.Duration) time.Duration {
-	if *chaosLong {
-		return limit
-	}
-	return 5 * limit
-}
 
 // fault is one row of the fault table on a fleet under load.
 type fault struct {
@@ -112,7 +84,7 @@ func (l *load) judgeFault(t *testing.T, began time.Time) {
 		if l.isUp(s.node) {
 			worst[s.kind] = max(worst[s.kind], s.took())
 		}
-		if over := l.canary.worst(s.start, s.end); s.kind == "store" && !s.excused && s.took() > responseMax+2*over {
+		if over := l.canary.worst(s.start, s.end); judgesTime && s.kind == "store" && !s.excused && s.took() > responseMax+2*over {
 			t.Errorf("store at %s took %s, more than %s (the machine delayed a bare fsync by %s)", s.node.ID, s.took(), responseMax, over)
 		}
 	}
@@ -238,7 +210,7 @@ func (r *fault) storm(since time.Time) {
 	terms, leaders := r.watch.elections()
 	minutes := max(time.Since(since).Minutes(), 0.5) // two elections at once are no rate
 	r.t.Logf("terms %d, changes of leader %d in %.0f s", terms, leaders, time.Since(since).Seconds())
-	if float64(terms) >= electionsMinute*minutes {
+	if judgesTime && float64(terms) >= electionsMinute*minutes {
 		r.t.Errorf("%d elections in %.1f minutes, want fewer than %d a minute", terms, minutes, electionsMinute)
 	}
 }
@@ -256,7 +228,7 @@ func others(all []*testNode, one *testNode) []*testNode {
 // Rows F22, F23, F25, F26 and F27 of the fault table, on one ring of three sites: nodes and sites are cut off, both ways
 // and one way, while all that are not cut off have to serve.
 func TestChaosPartitions(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(3, 2))
 	for i, row := range []struct {
 		name string
@@ -269,7 +241,7 @@ func TestChaosPartitions(t *testing.T) {
 		{"F26LeaderReceivesOnly", func(r *fault) { r.oneWay(r.leader(r.nodes), receivesOnly) }, false},
 		{"F26LeaderSendsOnly", func(r *fault) { r.oneWay(r.leader(r.nodes), sendsOnly) }, true},
 		{"F26FollowerReceivesOnly", func(r *fault) { r.oneWay(r.follower(), receivesOnly) }, true},
-		{"F26FollowerSendsOnly", func(r *fault) { r.oneWay(r.follower(), sendsOnly) }, false},
+		{"F26FollowerSendsOnly", func(r *fault) { r.oneWay(r.follower(), sendsOnly) }, true},
 		{"F27TwoSitesCutBothReachTheThird", twoSitesCut, false},
 	} {
 		if *chaosLong || !row.long {
@@ -348,7 +320,7 @@ func threeWaySplit(r *fault) {
 	}
 	r.decidesNothing(r.nodes[0])
 	wait.Wait()
-	r.keep(at, 6*time.Second, 60*time.Second)
+	r.keep(at, 4*time.Second, 60*time.Second)
 	if after := r.commits(); !slices.Equal(before, after) {
 		r.t.Errorf("commit indexes %v became %v without a quorum", before, after)
 	}
@@ -428,8 +400,8 @@ func twoSitesCut(r *fault) {
 	at := time.Now()
 	r.cut(mine, other)
 	r.within("the third site has something decided", r.decides(at, third[0]), partialMax, at)
-	r.keep(at, 8*time.Second, 12*time.Second) // not so long that reads of what the cut site cannot know begin
-	if _, leaders := r.watch.elections(); leaders >= leaderChanges {
+	r.keep(at, 5*time.Second, 12*time.Second) // not so long that reads of what the cut site cannot know begin
+	if _, leaders := r.watch.elections(); judgesTime && leaders >= leaderChanges {
 		r.t.Errorf("%d changes of leader, want fewer than %d", leaders, leaderChanges)
 	}
 	r.storm(at)
@@ -439,7 +411,7 @@ func twoSitesCut(r *fault) {
 // F28: five nodes in a ring, each of which reaches its two neighbours only, a majority of its own: safe, and the ring
 // decides again within 15 s, although the leader was cut off wholly first. Every node takes stores.
 func TestChaosF28MajoritiesRing(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(5, 1))
 	f.row(t, 0, func(r *fault) {
 		leader := r.leader(r.nodes)

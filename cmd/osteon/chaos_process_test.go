@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full && linux
 
 package main
 
@@ -27,7 +27,7 @@ import (
 // F20, its process side: a node that stands still (SIGSTOP) while it leads, or is a partner, costs the others no request;
 // when it goes on it is one of them again and has forgotten nothing.
 func TestChaosStoppedNodes(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(3, 2))
 	stopped := func(r *fault, n *testNode) {
 		r.load.expect(false, n)
@@ -56,7 +56,7 @@ func TestChaosStoppedNodes(t *testing.T) {
 // F36: all nodes of a site are killed and their disks wiped: nothing that was acknowledged is lost, stores never stop at
 // the other sites, and the ring decides again within 10 s. Re-encoding what the site held is not part of it.
 func TestChaosF36SiteLost(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(3, 2))
 	l := startLoadFrom(f.testRing, seeded(t), 1)
 	defer l.stop()
@@ -113,10 +113,10 @@ func newMemoryGroup(t testing.TB, name string, limit int64) *memoryGroup {
 	if _, err := os.Stat(root + "/memory.limit_in_bytes"); err != nil {
 		root, v2 = "/sys/fs/cgroup", true
 		if _, err := os.Stat(root + "/cgroup.subtree_control"); err != nil {
-			t.Skip("this machine has no memory cgroup")
+			t.Fatal("this machine has no memory cgroup: mount the cgroup file system on /sys/fs/cgroup")
 		}
 		if err := os.WriteFile(root+"/cgroup.subtree_control", []byte("+memory"), 0o644); err != nil {
-			t.Skipf("the memory cgroup is not ours to use: %v", err)
+			t.Fatalf("root cannot use the memory cgroup here (a container needs --privileged): %v", err)
 		}
 	}
 	left, _ := filepath.Glob(filepath.Join(root, chaosPrefix+"*"))
@@ -197,7 +197,7 @@ func (g *memoryGroup) kill(pid int) {
 
 // F43: the kernel kills a node for want of memory. That is a kill -9 to the others; the node serves again within 30 s.
 func TestChaosF43OutOfMemoryKill(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	group := newMemoryGroup(t, "oom", 1<<30)
 	plan := seats(3, 1)
 	plan[1].cgroup = group.dir
@@ -224,8 +224,8 @@ const memoryLimit = 512 << 20
 
 // F44: three nodes that may have 512 MiB each take and give a multi-frame larger than that.
 func TestChaosF44MemoryLimit(t *testing.T) {
-	chaos(t)
-	size := int64(600 << 20)
+	parallelInCI(t)
+	size := int64(memoryLimit + 16<<20)
 	if *chaosLong {
 		size = 4<<30 - 1<<20 // a native element can be no longer: its length has 32 bits
 	}
@@ -266,7 +266,7 @@ func TestChaosF44MemoryLimit(t *testing.T) {
 // F45: a node runs out of file descriptors: new associations are told to come again (2/3/2), those that are open go on,
 // and so do Raft and the admin socket; afterwards all is as before.
 func TestChaosF45DescriptorsExhausted(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	f := startFleet(t, seats(3, 1))
 	f.row(t, 0, func(r *fault) {
 		n := r.leader(r.nodes)
@@ -358,7 +358,7 @@ func limitDescriptors(t testing.TB, pid int, n uint64) {
 // F50: a peer vanishes without a word after its association was opened: the association is freed within 60 s, while
 // nobody else's is touched.
 func TestChaosF50HalfOpenAssociation(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	plan := seats(3, 1)
 	plan[0].configure = func(c *node.Config, h *host) {
 		c.DIMSE.Listen = net.JoinHostPort(h.address, "11112")

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full && linux
 
 package main
 
@@ -20,7 +20,7 @@ import (
 // The recipes of deploy/scanners.md for scanners that know one address or one name: the node that takes a study is killed, the scanner sends it again to the
 // same place, and everything is kept once.
 func TestChaosScannersFindAnotherNode(t *testing.T) {
-	chaos(t)
+	parallelInCI(t)
 	plan := []seat{{id: "a1", site: "a"}, {id: "a2", site: "a"}, {id: "b1", site: "b"}}
 	for i := range plan {
 		plan[i].configure = func(c *node.Config, _ *host) {

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -6,29 +8,18 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/node"
 )
-
-// freeAddress returns an address that nothing listens on.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	port, err := freePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-}
 
 // committed has Orthanc ask a node for a commitment and returns the status of the report that it got.
 func committed(r *testRing, o *orthanc, n *testNode, request map[string]any) string {
@@ -133,10 +124,7 @@ func TestStorageCommitmentOfTheRing(t *testing.T) {
 	must(t, nil, "ae", "add", "ORTHANC", "--address", o.address, "--from", "any", "--dir", a.Dir)
 	must(t, nil, "ae", "add", "CT1", "--address", freeAddress(t), "--commitment", ct, "--commitment-title", "CT1COMMIT", "--from", "any", "--dir", a.Dir)
 
-	file, err := os.ReadFile("../../testdata/samples/ct-small.dcm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	file := dicomtest.Bytes(t, "ct-small.dcm")
 	var uploaded struct{ ID string }
 	o.must(&uploaded, http.MethodPost, "/instances", file)
 	o.must(nil, http.MethodPost, "/modalities/a1/store", []byte(uploaded.ID))

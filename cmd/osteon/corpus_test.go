@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -21,11 +23,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest/corpus"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 )
 
-// The corpus lies beside the repository. Its manifest names its files; what is to become of each stands in
+// The corpus is not in the repository. Its manifest names its files; what is to become of each stands in
 // testdata/corpus-outcomes.tsv, one line a file:
 //
 //	file <tab> served
@@ -33,15 +36,31 @@ import (
 //	file <tab> repeated <tab> the file that has the same content in another encoding
 //	file <tab> refused <tab> status, offending elements and comment of the C-STORE response <tab> what is wrong with it
 const (
-	corpusDir      = "../../../shared/corpus"
 	corpusListing  = "../../testdata/corpus-outcomes.tsv"
-	corpusFound    = 10 * time.Second // after the acknowledgement, at another node, on a machine that does much else
+	corpusFound    = 10 * time.Second // after the acknowledgement, at another node
 	corpusWorkers  = 3
 	corpusOwnAE    = "CORPUS_OWN"
 	corpusPatience = 60 * time.Second
 )
 
 var corpusUpdate = flag.Bool("corpus-update", false, "write testdata/corpus-outcomes.tsv from what TestCorpus saw")
+
+// realSamples reads the corpus's sample files in the order of their short names.
+func realSamples(t *testing.T) (samples []sample) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(corpus.Samples(t), "*.dcm"))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("list the samples: %d files, %v", len(paths), err)
+	}
+	for _, path := range paths {
+		s, err := readSample(path)
+		if err != nil {
+			t.Fatalf("read %s: %v", path, err)
+		}
+		samples = append(samples, s)
+	}
+	return samples
+}
 
 // corpusFile is one file with what is to become of it.
 type corpusFile struct {
@@ -80,7 +99,7 @@ func (s *corpusStudy) served() (out []*corpusFile) {
 // What is served is found at a second node within a second and retrieved at a third by C-GET, C-MOVE and
 // WADO-RS: out of the journals, sealed, and with the site gone that it came in at.
 func TestCorpus(t *testing.T) {
-	t.Parallel()
+	parallelInCI(t)
 	files := corpusFiles(t)
 	own := startCorpusReceiver(t)
 	flags := []string{"--seal-quiet", "1h", "--ae", corpusOwnAE + "=" + own.address}
@@ -136,11 +155,8 @@ func TestCorpus(t *testing.T) {
 // for what no file of the corpus has.
 func corpusFiles(t *testing.T) []*corpusFile {
 	t.Helper()
+	raw := corpus.Read(t, "manifest.tsv")
 	listing := readCorpusListing(t)
-	raw, err := os.ReadFile(filepath.Join(corpusDir, "manifest.tsv"))
-	if err != nil {
-		t.Fatalf("the corpus is to lie in ../shared/corpus beside the repository: %v", err)
-	}
 	var files []*corpusFile
 	for i, line := range strings.Split(strings.TrimSpace(string(raw)), "\n")[1:] {
 		path, _, _ := strings.Cut(line, "\t")
@@ -183,10 +199,7 @@ func readCorpusListing(t *testing.T) map[string]corpusVerdict {
 // DICOM file is sent as it is.
 func readCorpusFile(t *testing.T, path string, number int) *corpusFile {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join(corpusDir, path))
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := corpus.Read(t, path)
 	f := &corpusFile{path: path, instance: instance{
 		class: "1.2.840.10008.5.1.4.1.1.2", uid: fmt.Sprintf("2.25.404.%d", number+1),
 		syntax: dicom.ExplicitVRLittleEndian, data: raw,
@@ -337,7 +350,7 @@ func (c *corpusRun) stage(what string, do func(*corpusWorker, *corpusStudy)) {
 			defer wait.Done()
 			w := &corpusWorker{corpusRun: c, ctx: context.Background(), peer: c.peers[i], finders: map[*testNode]*dimse.Client{}}
 			for s := range queue {
-				ctx, cancel := context.WithTimeout(context.Background(), corpusPatience)
+				ctx, cancel := context.WithTimeout(context.Background(), allowed(corpusPatience))
 				w.ctx = ctx
 				do(w, s)
 				cancel()
@@ -435,7 +448,7 @@ func (w *corpusWorker) awaitFound(s *corpusStudy, f *corpusFile, acked time.Time
 			found, err := w.find(n, f.study, f.series, f.uid)
 			matches = len(found)
 			took := time.Since(acked)
-			if err != nil || took > corpusFound {
+			if err != nil || took > allowed(corpusFound) {
 				w.t.Errorf("%s: %d matches at %s %s after the acknowledgement: %v", f.path, matches, n.ID, took, err)
 				return
 			}
@@ -548,10 +561,7 @@ func (w *corpusWorker) stowRefused(s *corpusStudy) {
 		if f.outcome != "refused" {
 			continue
 		}
-		raw, err := os.ReadFile(filepath.Join(corpusDir, f.path))
-		if err != nil {
-			w.t.Fatal(err)
-		}
+		raw := corpus.Read(w.t, f.path)
 		var body bytes.Buffer
 		parts := multipart.NewWriter(&body)
 		part, _ := parts.CreatePart(map[string][]string{"Content-Type": {"application/dicom"}})

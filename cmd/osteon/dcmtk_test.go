@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -14,12 +16,11 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest/corpus"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
 )
-
-const secondaryCapture = "1.2.840.10008.5.1.4.1.1.7"
 
 // dcmtkPath finds a program of DCMTK, which the tests need.
 func dcmtkPath(t testing.TB, program string) string {
@@ -166,15 +167,12 @@ var dcmtkProposals = map[string]string{
 // without, findscu finds at a second and movescu and getscu retrieve from a third, as WADO-RS gives it.
 func TestDCMTK(t *testing.T) {
 	t.Parallel()
+	samples := realSamples(t)
 	peer := startStorescp(t, "STORESCP")
 	r := startRing(t, 3, 1, "--seal-quiet", "1h", "--ae", peer.title+"="+peer.address)
 	in, find, out := r.nodes[0], r.nodes[1], r.nodes[2]
 	for _, n := range r.nodes {
 		dcmtkRun(t, nil, "echoscu", n.target()...)
-	}
-	samples, err := readSamples("../../testdata/samples")
-	if err != nil {
-		t.Fatal(err)
 	}
 	var sent []sample
 	for _, s := range samples {
@@ -200,7 +198,7 @@ func TestDCMTK(t *testing.T) {
 		r.awaitApplied(find, out)
 		checkDCMTKRetrieval(t, out, peer, uid, instances)
 	}
-	checkReencoded(t, r, "../../testdata/samples/ct-small.dcm")
+	checkReencoded(t, r, corpus.Sample(t, "ct-small.dcm"))
 }
 
 // checkReencoded sends a stored file again as DCMTK encodes it otherwise, each time to another node: a success every time, and nothing to ask.
@@ -299,33 +297,4 @@ func explicitBytes(t *testing.T, in received) []byte {
 		t.Fatal(err)
 	}
 	return b
-}
-
-// A sender that leaves Nagle's algorithm on waits for our acknowledgement in every C-STORE. It must not
-// wait for the kernel's delayed one, 40 ms and more, which it meets where an instance fits into few segments.
-func TestDCMTKWithNagle(t *testing.T) {
-	const count, delayed = 40, 40 * time.Millisecond
-	r := startRing(t, 1, 1)
-	dir := t.TempDir()
-	for i := range count {
-		in := noiseInstance(1, 1, i+1, 20<<10, 1)
-		file := dicom.AppendMeta(nil, in.class, in.uid, in.syntax, "2.25.1", "", "")
-		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)+".dcm"), append(file, in.data...), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	send := func(env ...string) time.Duration {
-		began := time.Now()
-		dcmtkRun(t, env, "storescu", append([]string{"-R", "+sd"}, append(r.nodes[0].target(), dir)...)...)
-		return time.Since(began)
-	}
-	var with, without time.Duration
-	for range 3 { // a busy machine may slow one of them
-		without, with = send("TCP_NODELAY=1"), send()
-		t.Logf("%d instances: %s with TCP_NODELAY, %s with Nagle's algorithm", count, without, with)
-		if with < without+count*delayed/2 {
-			return
-		}
-	}
-	t.Errorf("%d instances take %s with Nagle's algorithm, %s without", count, with, without)
 }

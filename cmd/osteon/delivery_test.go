@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -6,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/dicomsvc/dicomtest"
 	"osteon/node"
 )
 
@@ -20,7 +23,7 @@ func TestStudiesAreDelivered(t *testing.T) {
 	must(t, nil, "ae", "add", vna.title, "--address", vna.address, "--notify", "studies,commitment", "--dir", r.nodes[0].Dir)
 	must(t, nil, "ae", "add", plain.title, "--address", plain.address, "--notify", "studies,commitment", "--dir", r.nodes[0].Dir)
 	r.awaitApplied(r.nodes...)
-	in, err := fileInstance("../../testdata/samples/ct-small.dcm")
+	in, err := fileInstance(dicomtest.File(t, "ct-small.dcm"))
 	if err != nil {
 		t.Fatal(err)
 	}

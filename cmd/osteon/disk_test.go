@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -15,7 +17,7 @@ func TestDisksByCommand(t *testing.T) {
 	t.Parallel()
 	memory, err := os.MkdirTemp("/dev/shm", "osteon-disk-") // a file system of its own that needs no mount
 	if err != nil {
-		t.Skipf("no second file system: %v", err)
+		t.Fatalf("this test needs /dev/shm as a second file system: %v", err)
 	}
 	t.Cleanup(func() { os.RemoveAll(memory) })
 	r := startRing(t, 1, 1, "--seal-quiet", "1s")

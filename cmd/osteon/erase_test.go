@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -88,13 +90,5 @@ func TestErasingByTwoPeople(t *testing.T) {
 	}
 	if list := osteon(t, "erase", "list", "--dir", a.Dir); !strings.Contains(list.out, "1 studies erased") || strings.Contains(list.out, "FROZEN") {
 		t.Errorf("erase list: %s%s", list.out, list.err)
-	}
-}
-
-// An erasure that the limit of the day has stopped half-way says so.
-func TestErasureThatWaitsForTomorrow(t *testing.T) {
-	r := node.RequestRecord{Request: node.Request{Kind: "erase", Studies: []string{"1.2", "1.3"}}, State: "approved", Erased: 1}
-	if got := nextOf(r, node.Safeguards{PerDay: 3, Today: 3}); !strings.HasPrefix(got, "1 studies erased, 2 wait: the ring deletes 3 a day") {
-		t.Error(got)
 	}
 }

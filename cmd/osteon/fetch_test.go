@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -43,7 +45,7 @@ func (p *dcmqrscp) start(t *testing.T, n *testNode, options ...string) {
 		t.Fatal(err)
 	}
 	said := speaks(t, exec.Command(dcmtkPath(t, "dcmqrscp"), append(options, "--config", file)...))
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(ringPatience); ; time.Sleep(10 * time.Millisecond) {
 		conn, err := net.Dial("tcp", p.address)
 		if err == nil {
 			conn.Close()
@@ -71,15 +73,12 @@ func fetched(t *testing.T, n *testNode, want int, args ...string) (f fetching) {
 // TestFetchFromOtherArchives brings studies of Orthanc and of DCMTK's archive into a ring, by C-GET and by C-MOVE to another node of it.
 func TestFetchFromOtherArchives(t *testing.T) {
 	t.Parallel()
+	samples := realSamples(t)
 	old, dcmtk := newOrthanc(t, "ORTHANC"), newDcmqrscp(t, "DCMQRSCP")
 	r := startRing(t, 2, 1, "--seal-quiet", "1h", "--ae", old.title+"="+old.address, "--ae", dcmtk.title+"="+dcmtk.address)
 	n, other := r.nodes[0], r.nodes[1]
 	old.start([]*testNode{other})
 	dcmtk.start(t, other)
-	samples, err := readSamples("../../testdata/samples")
-	if err != nil {
-		t.Fatal(err)
-	}
 	byName := map[string]sample{}
 	for _, s := range samples {
 		byName[filepath.Base(s.path)] = s

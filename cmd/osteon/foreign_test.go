@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -151,14 +153,11 @@ func python(script string, args ...string) (string, error) {
 // Behaviours 12, 14, 33, 35.
 func TestForeignClients(t *testing.T) {
 	t.Parallel()
+	samples := realSamples(t)
 	peer := newOrthanc(t, "ORTHANC")
 	f := &foreign{t: t, js: clientsDir(t)}
 	f.testRing = startRing(t, 3, 1, "--seal-quiet", "2s", "--ae", peer.title+"="+peer.address)
 	peer.start(f.nodes)
-	samples, err := readSamples("../../testdata/samples")
-	if err != nil {
-		t.Fatal(err)
-	}
 	byName := map[string]sample{}
 	for _, s := range samples {
 		byName[filepath.Base(s.path)] = s
@@ -366,7 +365,7 @@ func (f *foreign) pynetdicom(samples map[string]sample) {
 	t := f.t
 	const python = "../../build/pynetdicom/bin/python" // .ci/deps puts it there
 	if _, err := os.Stat(python); err != nil {
-		t.Skip("needs pynetdicom: run make deps where micromamba is installed")
+		t.Fatalf("pynetdicom is needed: run make deps where micromamba is installed: %v", err)
 	}
 	run := func(operation string, args ...string) (answer struct {
 		Agreed   any

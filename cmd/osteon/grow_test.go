@@ -127,7 +127,7 @@ func (s *served) serve(t testing.TB) {
 	s.stderr, s.ended = new(bytes.Buffer), make(chan error, 1)
 	s.process = exec.Command(osteonBinary(t), append([]string{"serve"}, s.flags()...)...)
 	s.process.Env, s.process.Stderr = cleanEnv(), s.stderr
-	s.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	s.process.SysProcAttr = tiedTo(syscall.SIGKILL)
 	release, err := startTied(s.process)
 	if err != nil {
 		t.Fatal(err)
@@ -333,6 +333,7 @@ func cfindStudies(n *testNode) (map[string]bool, error) {
 // A fourth and a fifth site join by token while every node takes stores: none fails, the new nodes answer
 // for everything, take shards of new packs, and get a vote once that spreads the votes better.
 func TestSitesJoinUnderLoad(t *testing.T) {
+	parallelInCI(t)
 	r := startRing(t, 3, 1, "--seal-quiet", "1s")
 	first := r.nodes[0]
 	stores := startTraffic(r.nodes, 1000)

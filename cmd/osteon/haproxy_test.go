@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -8,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"osteon/dicomsvc/dicomtest"
 )
 
 // haproxy balances connections over servers until the end of the test, each begun with a header of the PROXY protocol, and returns its address. It calls from
@@ -39,7 +43,7 @@ func behindProxy(t *testing.T, r *testRing, a, b *served) {
 	stranger := haproxy(t, "127.0.0.1", a.DIMSE, b.DIMSE)
 	store := func(calling, address string) (string, error) {
 		host, port, _ := net.SplitHostPort(address)
-		out, err := exec.Command(dcmtkPath(t, "storescu"), "-aet", calling, "-aec", "OSTEON", host, port, "../../testdata/samples/ct-small.dcm").CombinedOutput()
+		out, err := exec.Command(dcmtkPath(t, "storescu"), "-aet", calling, "-aec", "OSTEON", host, port, dicomtest.File(t, "ct-small.dcm")).CombinedOutput()
 		return string(out), err
 	}
 	r.eventually("HAProxy listens", func() bool {

@@ -17,11 +17,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
@@ -202,7 +206,7 @@ func startRingOf(t testing.TB, program *exec.Cmd, dir string, sites, nodes int, 
 	r := &testRing{t: t, dir: dir, events: make(chan devEvent, 1024), process: program}
 	program.Args = append(program.Args, "dev", "--json", "--dir", dir, "--sites", fmt.Sprint(sites), "--nodes", fmt.Sprint(nodes))
 	program.Args = append(program.Args, flags...)
-	r.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM} // no ring outlives its test process
+	r.process.SysProcAttr = tiedTo(syscall.SIGTERM) // no ring outlives its test process
 	r.process.Stderr = &r.said
 	stdout, err := r.process.StdoutPipe()
 	if err != nil {
@@ -620,5 +624,69 @@ func (r *testRing) checkReadable(n *testNode, in instance) {
 	}
 	if !bytes.Equal(got, in.data) {
 		r.t.Errorf("read at %s: %d bytes differ from the %d sent", n.ID, len(got), len(in.data))
+	}
+}
+
+// freeAddress returns an address that nothing listens on.
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	port, err := freePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+}
+
+// awaitStudy waits until a node's catalog knows the study.
+func (r *testRing) awaitStudy(n *testNode, study string) (report node.StudyReport) {
+	r.t.Helper()
+	r.eventually("study known at "+n.ID, func() bool {
+		var err error
+		report, err = n.admin().Study(context.Background(), study)
+		return err == nil
+	})
+	return report
+}
+
+// awaitSameState waits until all nodes have applied the same entries, and wants their catalogs to be equal then.
+func (r *testRing) awaitSameState(nodes ...*testNode) {
+	r.t.Helper()
+	var states []node.StateReport
+	r.eventually("all nodes at one index", func() bool {
+		states = states[:0]
+		for _, n := range nodes {
+			s, err := n.admin().State(context.Background())
+			if err != nil {
+				return false
+			}
+			states = append(states, s)
+		}
+		return !slices.ContainsFunc(states, func(s node.StateReport) bool { return s.Applied != states[0].Applied })
+	})
+	for i, s := range states {
+		if s.Hash != states[0].Hash {
+			r.t.Errorf("at index %d the catalog of %s is not that of %s", s.Applied, nodes[i].ID, nodes[0].ID)
+		}
+	}
+}
+
+// writeDevConfig writes the configuration that `osteon dev` finds for one of its nodes.
+func writeDevConfig(t testing.TB, dir, id string, change func(*node.Config)) {
+	t.Helper()
+	cfg := node.Config{Dir: filepath.Join(dir, id)}
+	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
+		port, err := freePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		*listen = fmt.Sprintf("127.0.0.1:%d", port)
+	}
+	change(&cfg)
+	raw, err := yaml.Marshal(cfg)
+	if err == nil {
+		err = os.WriteFile(cfg.Dir+".yaml", raw, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -28,11 +28,12 @@ const (
 	// One in largeEvery instances does not fit into what waits for a partner: its partner may die in the middle.
 	largeEvery = 40
 	largeBytes = 2 << 20
-	// requestPatience is far above every promise: what takes longer is given up and counts as failed.
-	requestPatience = 20 * time.Second
 	// stallMax is the promise for live nodes.
 	stallMax = 2 * time.Second
 )
+
+// requestPatience is far above every promise. A request that takes longer counts as failed.
+var requestPatience = allowed(20 * time.Second)
 
 // entry is one instance in the ledger.
 type entry struct {
@@ -381,6 +382,12 @@ func (l *load) read(ctx context.Context, n *testNode, rng *rand.Rand) error {
 	in, ok := l.ledger.settled(rng)
 	if !ok {
 		return nil
+	}
+	if !judgesTime { // settleTime is no promise in CI: a node must serve what it already lists
+		found, err := findInstances(ctx, n, in.study)
+		if err != nil || !found[in.uid] {
+			return err
+		}
 	}
 	got, err := get(ctx, n, in)
 	if err == nil && sha256.Sum256(got) != in.digest {

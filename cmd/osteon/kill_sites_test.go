@@ -14,6 +14,7 @@ import (
 // site goes on to acknowledge copies of its own and to answer queries, and everything is in the catalog when
 // the other is back.
 func TestEitherOfTwoSitesKilled(t *testing.T) {
+	parallelInCI(t)
 	seed := seeded(t)
 	r := startRing(t, 2, 2)
 	l := startLoad(r, seed)

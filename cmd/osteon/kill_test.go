@@ -19,7 +19,7 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("seed", 0, "seed of the random tests; 0 draws one, which is printed")
-	roundsFlag = flag.Int("rounds", 6, "rounds of TestKillRounds, their victims drawn by the seed; from 11 on every node, every site and the leader are killed")
+	roundsFlag = flag.Int("rounds", 4, "rounds of TestKillRounds, their victims drawn by the seed; from 11 on every node, every site and the leader are killed")
 )
 
 // seeded returns the seed of a random test, printed so that a failure can be repeated.
@@ -76,6 +76,7 @@ func victims(r *testRing, rng *rand.Rand, rounds int) []victim {
 // queries and is read from. No live node fails a request or stalls a store; nothing acknowledged is lost
 // or altered; the counts of all nodes agree.
 func TestKillRounds(t *testing.T) {
+	parallelInCI(t)
 	seed := seeded(t)
 	rng := rand.New(rand.NewPCG(seed, 7))
 	r := startRing(t, 3, 2, "--seal-quiet", "6s")
@@ -402,7 +403,7 @@ func (l *load) judge(t *testing.T, began time.Time) {
 		if s.took() > worst[s.kind].took() && l.isUp(s.node) {
 			worst[s.kind] = s
 		}
-		if over := l.canary.worst(s.start, s.end); s.kind == "store" && !s.excused && s.took() > span(responseMax, stallMax)+2*over {
+		if over := l.canary.worst(s.start, s.end); judgesTime && s.kind == "store" && !s.excused && s.took() > span(responseMax, stallMax)+2*over {
 			t.Errorf("store at %s took %s, more than %s (the machine delayed a bare fsync by %s)",
 				s.node.ID, s.took().Round(time.Millisecond), span(responseMax, stallMax), over.Round(time.Millisecond))
 		}

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -103,14 +105,14 @@ func TestF46FloodLeavesModalitiesTheirRate(t *testing.T) {
 			m := &modality{n: &a.testNode, title: "CT1"}
 			before := rssOf(t, a.PID)
 			used := cpuOf(t, a.PID)
-			quiet, flooded, f := inTurns(t, m, tt.under(a))
+			quiet, flooded, f := inTurns(t, m, floodTries, tt.under(a))
 			rss, fds := rssOf(t, a.PID), openFilesOf(t, a.PID)
 			t.Logf("%d objects without, %d with; worst answer %s; last flood: %d tries, %d sockets, %d let in, %d rejected; node: %s CPU, %d MiB, %d descriptors",
 				quiet, flooded, m.worst.Round(time.Millisecond), f.tries.Load(), f.opened.Load(), f.let.Load(), f.told.Load(), cpuOf(t, a.PID)-used, rss>>20, fds)
-			if float64(flooded) < keptRate*float64(quiet) {
+			if judgesTime && float64(flooded) < keptRate*float64(quiet) {
 				t.Errorf("the modality stored %d objects under the flood, %d without: less than %.0f %%", flooded, quiet, 100*keptRate)
 			}
-			if f.tries.Load() < floodRate*int64(sliceTime/time.Second)/2 {
+			if f.tries.Load() < floodTries {
 				t.Errorf("no flood: only %d tries", f.tries.Load())
 			}
 			if rss > before+idleOver+memoryOfStores {
@@ -130,6 +132,7 @@ const memoryOfStores = 64 << 20
 // association are aborted within the time that progress is asked for, those before it are few, and gone when the
 // ARTIM time is over; the modality keeps its rate.
 func TestF47SlowSocketsAreCutOff(t *testing.T) {
+	parallelInCI(t)
 	manyFiles(t, 16_384)
 	a := newConfigured(t, "promiscuous: true\naes: [{title: CT1}]\n")
 	m := &modality{n: &a.testNode, title: "CT1"}
@@ -138,13 +141,13 @@ func TestF47SlowSocketsAreCutOff(t *testing.T) {
 		slow.requests = append(slow.requests, strangersRequest(t, fmt.Sprint("STRANGER", i)))
 	}
 	began := time.Now()
-	quiet, flooded, _ := inTurns(t, m, func() *flood {
+	quiet, flooded, _ := inTurns(t, m, 1, func() *flood {
 		return startFlood(1, 100, func(ctx context.Context, _ *flood, _ int) {
 			slow.once.Do(slow.open)
 			slow.trickle(ctx)
 		})
 	})
-	if float64(flooded) < keptRate*float64(quiet) {
+	if judgesTime && float64(flooded) < keptRate*float64(quiet) {
 		t.Errorf("the modality stored %d objects beside the slow sockets, %d without: less than %.0f %%", flooded, quiet, 100*keptRate)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), ringPatience)

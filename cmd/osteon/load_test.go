@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -26,8 +28,9 @@ import (
 var loadLong = flag.Bool("load-long", false, "run the load tests in their long form (make load)")
 
 const (
-	floodRate    = 1000   // associations a second
-	floodSockets = 10_000 // held open at once
+	floodRate    = 1000          // associations a second
+	floodTries   = floodRate / 2 // fewer during one measurement are no flood
+	floodSockets = 10_000        // held open at once
 	slowSockets  = 2000
 	keptRate     = 0.9       // of a known AE's rate
 	idleOver     = 64 << 20  // bytes of memory a flood may cost
@@ -246,12 +249,26 @@ func manyFiles(t testing.TB, n uint64) {
 
 // inTurns measures a modality in turns without and with a flood. It returns the objects acknowledged in each; of up to inTurnsMost rounds, as others
 // may use the machine too, the first in which it kept its rate.
-func inTurns(t testing.TB, m *modality, under func() *flood) (quiet, flooded int, last *flood) {
+//
+// CI compares no rates. There the modality stores until the flood has made the given number of tries.
+func inTurns(t testing.TB, m *modality, tries int64, under func() *flood) (quiet, flooded int, last *flood) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*ringPatience)
 	defer cancel()
 	if _, err := m.run(ctx, sliceTime/2); err != nil { // whatever is slow at first
 		t.Fatal(err)
+	}
+	if !judgesTime {
+		last = under()
+		defer last.end()
+		for flooded == 0 || last.tries.Load() < tries {
+			n, err := m.run(ctx, sliceTime)
+			if err != nil {
+				t.Fatalf("under the flood, after %d objects: %v", flooded+n, err)
+			}
+			flooded += n
+		}
+		return 0, flooded, last
 	}
 	pairs := 2
 	if *loadLong {

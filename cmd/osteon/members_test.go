@@ -12,7 +12,7 @@ import (
 // TestF37NodesLeaveUnderLoad: while a ring of three sites stores, one node is drained and removed, and another dies for good with its
 // disk and is replaced: senders notice nothing, and everything is read, from full sets of shards again.
 func TestF37NodesLeaveUnderLoad(t *testing.T) {
-	t.Parallel()
+	parallelInCI(t)
 	r := startRing(t, 3, 2, "--seal-quiet", "1s")
 	a1, b1 := r.node("a1"), r.node("b1")
 	var sealed []instance

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -12,16 +14,11 @@ import (
 	"math/rand/v2"
 	"mime"
 	"mime/multipart"
-	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"go.yaml.in/yaml/v3"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
@@ -29,7 +26,7 @@ import (
 	"osteon/node"
 )
 
-var bigBytes = flag.Int64("bigbytes", 2<<30, "bytes of each of the two objects of TestMemoryStaysBounded")
+var bigBytes = flag.Int64("bigbytes", 2<<30, "bytes of each of the two objects of TestMemoryStaysBounded in the long form")
 
 // nodeRSSMax is what a node may have resident while an object of any size passes through (design P9).
 const nodeRSSMax = 400 << 20
@@ -129,8 +126,6 @@ func storeBig(ctx context.Context, n *testNode, b *bigInstance) error {
 	hash.Sum(b.digest[:0])
 	return client.Release(ctx)
 }
-
-const stowBoundary = "part-of-the-test"
 
 // stowBig sends b by STOW-RS in one chunked request and remembers the digest of its data set.
 func stowBig(ctx context.Context, n *testNode, b *bigInstance) error {
@@ -265,40 +260,14 @@ func (b *bigInstance) check(r io.Reader) error {
 	return nil
 }
 
-// peakRSS returns the most that a process had resident since resetRSS.
-func peakRSS(t testing.TB, pid int) int64 {
-	t.Helper()
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(raw)) {
-		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-			var kib int64
-			if _, err := fmt.Sscanf(rest, "%d kB", &kib); err != nil {
-				t.Fatal(err)
-			}
-			return kib << 10
-		}
-	}
-	t.Fatalf("process %d has no VmHWM", pid)
-	return 0
-}
-
-func resetRSS(t testing.TB, pid int) {
-	t.Helper()
-	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0o200); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// A node's resident memory does not grow with the objects that pass through it: 2 GB in by C-STORE and
-// 2 GB by STOW-RS, one of them sealed, and out by WADO-RS and C-GET at the node that has to ask the
-// others for all of it.
+// A node's resident memory does not grow with the objects that pass through it. One object comes in
+// by C-STORE and one by STOW-RS, and one of them is sealed. They go out by WADO-RS and C-GET at the
+// node that has to ask the others for all of it. Each has 448 MiB in CI and 2 GiB under make load.
 func TestMemoryStaysBounded(t *testing.T) {
-	size := *bigBytes
-	if testing.Short() {
-		size = 256 << 20
+	parallelInCI(t)
+	size := int64(nodeRSSMax + 48<<20) // a node that held the object would exceed its limit
+	if *loadLong {
+		size = *bigBytes
 	}
 	dir := t.TempDir()
 	for _, id := range []string{"a1", "b1", "c1"} { // only what the test asks for is sealed
@@ -352,63 +321,4 @@ func TestMemoryStaysBounded(t *testing.T) {
 	}
 	step("WADO-RS", func() error { return wadoBig(ctx, reader, first) })
 	step("WADO-RS frame", func() error { return wadoFrame(ctx, reader, first, first.frames-1) })
-}
-
-// writeDevConfig writes the configuration that `osteon dev` finds for one of its nodes.
-func writeDevConfig(t testing.TB, dir, id string, change func(*node.Config)) {
-	t.Helper()
-	cfg := node.Config{Dir: filepath.Join(dir, id)}
-	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
-		port, err := freePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		*listen = fmt.Sprintf("127.0.0.1:%d", port)
-	}
-	change(&cfg)
-	raw, err := yaml.Marshal(cfg)
-	if err == nil {
-		err = os.WriteFile(cfg.Dir+".yaml", raw, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// awaitStudy waits until a node's catalog knows the study.
-func (r *testRing) awaitStudy(n *testNode, study string) (report node.StudyReport) {
-	r.t.Helper()
-	r.eventually("study known at "+n.ID, func() bool {
-		var err error
-		report, err = n.admin().Study(context.Background(), study)
-		return err == nil
-	})
-	return report
-}
-
-// keepHeap writes a node's heap profile beside its log, for whoever looks into a failure.
-func (r *testRing) keepHeap(n *testNode, what string) {
-	client := adminHTTP(n)
-	defer client.CloseIdleConnections()
-	response, err := client.Get("http://node/debug/pprof/heap")
-	if err != nil {
-		r.t.Logf("heap profile of %s: %v", n.ID, err)
-		return
-	}
-	defer response.Body.Close()
-	path := filepath.Join(os.TempDir(), fmt.Sprintf("osteon-heap-%s-%s.pprof", n.ID, strings.ReplaceAll(what, " ", "-")))
-	raw, err := io.ReadAll(response.Body)
-	if err == nil {
-		err = os.WriteFile(path, raw, 0o600)
-	}
-	r.t.Logf("heap profile of %s: %s %v", n.ID, path, err)
-}
-
-// adminHTTP returns a client for paths of the node's admin socket that node.Admin has no call for.
-func adminHTTP(n *testNode) *http.Client {
-	return &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", node.AdminSocket(n.Dir))
-		},
-	}}
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -18,6 +20,7 @@ import (
 
 	"osteon/dicomsvc/codec/codectest"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest/corpus"
 )
 
 // codecPair starts a ring of a1, which has osteon-codec, and b1, which has not. While the file named exists, every worker of a1 crashes.
@@ -129,7 +132,7 @@ func TestPixelsOfTheRing(t *testing.T) {
 	const explicit = `multipart/related; type="application/octet-stream"; transfer-syntax=1.2.840.10008.1.2.1`
 	var some instance
 	for _, name := range []string{"ct-jpeg2000.dcm", "ct-htj2k.dcm"} {
-		in, err := fileInstance(filepath.Join("../../testdata/samples", name))
+		in, err := fileInstance(corpus.Sample(t, name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -12,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/node"
@@ -67,7 +70,7 @@ func rejected(t *testing.T, n *testNode, from, calling, called string, contexts 
 func TestAERegistryOfTheRing(t *testing.T) {
 	t.Parallel()
 	r, a, b := strictPair(t)
-	peer := startStorescp(t, "DEST")
+	peer, gone := startStorescp(t, "DEST"), freeAddress(t)
 	at := func(s *served, args ...string) ran { return osteon(t, append(args, "--dir", s.Dir)...) }
 	echo := []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: []string{dimse.ImplicitLittleEndian}}}
 	if code, _ := rejected(t, &b.testNode, "", "CT1", "OSTEON", echo); code != "1/1/3" {
@@ -80,7 +83,7 @@ func TestAERegistryOfTheRing(t *testing.T) {
 	}{
 		{[]string{"CT1", "--from", "127.0.0.1", "--allow", "store", "--alias", "OLDPACS"}, exitOK, ""},
 		{[]string{"VIEWER", "--from", "127.0.0.1", "--allow", "query,retrieve", "--issuer", "HOSPITAL A"}, exitOK, ""},
-		{[]string{"DEST", "--address", "127.0.0.1:1", "--address", peer.address, "--allow", "commitment"}, exitOK, ""},
+		{[]string{"DEST", "--address", gone, "--address", peer.address, "--allow", "commitment"}, exitOK, ""},
 		{[]string{"CT1", "--from", "any"}, exitUsage, "registered already"},
 		{[]string{"CT2"}, exitUsage, "from where may CT2 call?"},
 		{[]string{"CT2", "--from", "nowhere", "--allow", "print"}, exitUsage, "services:"},
@@ -91,12 +94,12 @@ func TestAERegistryOfTheRing(t *testing.T) {
 		}
 	}
 	r.eventually("the registry is at the other node", func() bool { return at(b, "ae", "show", "DEST").code == exitOK })
-	golden(t, "ae-list-ring", strings.ReplaceAll(at(b, "ae", "list", "--json").out, peer.address, "PEER"))
+	golden(t, "ae-list-ring", strings.NewReplacer(peer.address, "PEER", gone, "127.0.0.1:1").Replace(at(b, "ae", "list", "--json").out))
 	if test := at(b, "ae", "test", "DEST"); test.code != exitOK {
 		t.Errorf("ae test: %s%s", test.out, test.err)
 	}
 
-	sample := "../../testdata/samples/ct-small.dcm"
+	sample := dicomtest.File(t, "ct-small.dcm")
 	host, port, _ := net.SplitHostPort(b.DIMSE)
 	run := func(program string, args ...string) (string, error) {
 		cmd := exec.Command(dcmtkPath(t, program), args...)

@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -311,4 +313,33 @@ func (r *testRing) profile(phase string, lasts time.Duration) (wait func()) {
 		})
 	}
 	return wg.Wait
+}
+
+// A sender that leaves Nagle's algorithm on waits for our acknowledgement in every C-STORE. It must not
+// wait for the kernel's delayed one, 40 ms and more, which it meets where an instance fits into few segments.
+func TestDCMTKWithNagle(t *testing.T) {
+	const count, delayed = 40, 40 * time.Millisecond
+	r := startRing(t, 1, 1)
+	dir := t.TempDir()
+	for i := range count {
+		in := noiseInstance(1, 1, i+1, 20<<10, 1)
+		file := dicom.AppendMeta(nil, in.class, in.uid, in.syntax, "2.25.1", "", "")
+		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)+".dcm"), append(file, in.data...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	send := func(env ...string) time.Duration {
+		began := time.Now()
+		dcmtkRun(t, env, "storescu", append([]string{"-R", "+sd"}, append(r.nodes[0].target(), dir)...)...)
+		return time.Since(began)
+	}
+	var with, without time.Duration
+	for range 3 { // a busy machine may slow one of them
+		without, with = send("TCP_NODELAY=1"), send()
+		t.Logf("%d instances: %s with TCP_NODELAY, %s with Nagle's algorithm", count, without, with)
+		if with < without+count*delayed/2 {
+			return
+		}
+	}
+	t.Errorf("%d instances take %s with Nagle's algorithm, %s without", count, with, without)
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -17,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/dicomtest"
 	"osteon/node"
 )
 
@@ -163,7 +166,7 @@ func TestDICOMOverTLS(t *testing.T) {
 		t.Errorf("ae test: %s%s", test.out, test.err)
 	}
 
-	sample := "../../testdata/samples/ct-small.dcm"
+	sample := dicomtest.File(t, "ct-small.dcm")
 	store := func(port string, options ...string) (string, error) {
 		return run("storescu", append(options, "-aet", "CT1", "-aec", "OSTEON", "127.0.0.1", port, sample)...)
 	}

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/dicomtest"
 	"osteon/node"
 )
 
@@ -71,7 +74,7 @@ func webVersions(t *testing.T, r *testRing, keys authority, nodes [2]*served, si
 	must(t, &token, "token", "create", "--http", "--name", "web", "--role", "read,store", "--dir", nodes[0].Dir)
 	roots := [2]string{"https://" + nodes[0].HTTP + "/dicom-web", "https://" + nodes[1].HTTP + "/dicom-web"}
 	sample := func(name string) (path string, in instance) {
-		path = "../../testdata/samples/" + name
+		path = dicomtest.File(t, name)
 		in, err := fileInstance(path)
 		if err != nil {
 			t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -21,12 +23,6 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/node"
 )
-
-const worklistEntry = `{
- "00080050":{"vr":"SH","Value":["ACC7"]}, "00100010":{"vr":"PN","Value":[{"Alphabetic":"Test^Worklist"}]}, "00100020":{"vr":"LO","Value":["PID7"]},
- "0020000D":{"vr":"UI","Value":["2.25.77"]}, "00401001":{"vr":"SH","Value":["RP7"]},
- "00400100":{"vr":"SQ","Value":[{"00080060":{"vr":"CS","Value":["CT"]}, "00400001":{"vr":"AE","Value":["CT1"]}, "00400002":{"vr":"DA","Value":["20260301"]},
-  "00400003":{"vr":"TM","Value":["101500"]}, "00400009":{"vr":"SH","Value":["SPS7"]}}]}}`
 
 // TestWorkOfTheRing: planned and performed work on a ring of three sites, each step at another node than the last.
 // Behaviours 39, 40, 41.
@@ -115,10 +111,6 @@ func worklistOfTheRing(t *testing.T, r *testRing) {
 		t.Errorf("mpps show: %v", shown)
 	}
 }
-
-const workitemBody = `{
- "00404005":{"vr":"DT","Value":["20260301101500"]}, "00404041":{"vr":"CS","Value":["READY"]}, "00741200":{"vr":"CS","Value":["HIGH"]},
- "00741204":{"vr":"LO","Value":["Segment"]}, "00741000":{"vr":"CS","Value":["SCHEDULED"]}}`
 
 const workitemDone = `{"00741216":{"vr":"SQ","Value":[{
  "00404028":{"vr":"SQ","Value":[{"00080100":{"vr":"SH","Value":["S1"]},"00080102":{"vr":"SH","Value":["99T"]},"00080104":{"vr":"LO","Value":["Station"]}}]},

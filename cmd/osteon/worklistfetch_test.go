@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -37,7 +39,7 @@ func startRIS(t *testing.T, title string) *ris {
 		t.Fatal(err)
 	}
 	said := speaks(t, exec.Command(dcmtkPath(t, "wlmscpfs"), "--disable-file-reject", "--data-files-path", filepath.Dir(s.dir), strconv.Itoa(port)))
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(ringPatience); ; time.Sleep(10 * time.Millisecond) {
 		conn, err := net.Dial("tcp", s.address)
 		if err == nil {
 			conn.Close()
