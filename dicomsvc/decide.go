@@ -26,24 +26,39 @@ type Decision struct {
 // Correct puts a correction into force at every node; it has been applied here when Correct returns. The principal needs ActionAdmin. Errors:
 // ErrDenied, ErrNotFound, ErrMalformed for values that cannot be, ErrConflict when another decision stands in its way, and those of the ring.
 func (a *Archive) Correct(ctx context.Context, p Principal, d Decision) (record *catalog.CorrectionRecord, err error) {
+	record, _, err = ApplyCorrection(ctx, a, p, d)
+	return record, err
+}
+
+// ApplyCorrection is Archive.Correct that also names the patients whom the correction affected.
+func ApplyCorrection(ctx context.Context, a *Archive, p Principal, d Decision) (record *catalog.CorrectionRecord, effect CorrectionEffect, err error) {
 	c := access{act: ActionAdmin, study: d.Study, outcome: d.Kind.String(), began: a.cfg.Now()}
 	defer func() { a.record(ctx, &c, err) }()
 	if c.who, err = a.permit(p, ActionAdmin); err != nil {
-		return nil, err
+		return nil, effect, err
 	}
-	if err := a.informed(ctx, c.who, d.Study); err != nil {
-		return nil, err
-	}
-	if err := a.complete(ctx, &d); err != nil {
-		return nil, err
-	}
-	if _, err := io.ReadFull(a.cfg.Rand, d.ID[:]); err != nil {
-		return nil, err
+	if effect, err = prepareCorrection(ctx, a, c.who, &d); err != nil {
+		return nil, effect, err
 	}
 	if err := a.decide(ctx, c.who, catalog.Correct{Correction: d.Correction}); err != nil {
-		return nil, err
+		return nil, effect, err
 	}
-	return a.catalog.Correction(ctx, d.ID)
+	record, err = a.catalog.Correction(ctx, d.ID)
+	return record, effect, err
+}
+
+// prepareCorrection catches up with the ring, completes d and gives it an ID.
+func prepareCorrection(ctx context.Context, a *Archive, who Principal, d *Decision) (CorrectionEffect, error) {
+	if err := a.informed(ctx, who, d.Study); err != nil {
+		return CorrectionEffect{}, err
+	}
+	if err := a.complete(ctx, d); err != nil {
+		return CorrectionEffect{}, err
+	}
+	if _, err := io.ReadFull(a.cfg.Rand, d.ID[:]); err != nil {
+		return CorrectionEffect{}, err
+	}
+	return correctionEffect(ctx, a, d)
 }
 
 // UndoCorrection ends the correction of that number. Errors are those of Correct.

@@ -36,7 +36,7 @@ const (
 func (n *Node) adminHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", answer(func(r *http.Request) (any, error) { return n.Status(r.Context()) }))
-	mux.HandleFunc("GET /v1/studies", answer(n.adminStudies))
+	listRoutes(mux, n.archive, n.admin())
 	mux.HandleFunc("GET /v1/studies/{uid}", answer(func(r *http.Request) (any, error) {
 		return n.Study(r.Context(), r.PathValue("uid"))
 	}))
@@ -73,6 +73,7 @@ func (n *Node) adminHandler() http.Handler {
 	n.warmRoutes(mux)
 	n.surviveRoutes(mux)
 	n.retentionRoutes(mux)
+	dryRunRoutes(mux, n)
 	n.healthRoutes(mux)
 	debugRoutes(mux)
 	return mux
@@ -122,6 +123,11 @@ var (
 	ErrNotFound = errors.New("not found")
 	ErrRing     = errors.New("ring unavailable")
 	ErrUsage    = errors.New("wrong request")
+
+	// ErrOlderNode is returned by a call to a route that the node does not have.
+	ErrOlderNode = errors.New("the node runs an older release that cannot do this; upgrade and restart the node")
+
+	errNoReason = fmt.Errorf("%w: the reason is empty; say why the change is made", ErrUsage)
 )
 
 func answer(f func(*http.Request) (any, error)) http.HandlerFunc {
@@ -171,54 +177,6 @@ func writeAdminError(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	json.NewEncoder(w).Encode(adminError{Code: code, Error: err.Error()})
-}
-
-// StudyLine is one study in `study list`. It names no patient.
-type StudyLine struct {
-	Study     string `json:"study"`
-	Date      string `json:"date"`
-	Modality  string `json:"modalities"`
-	Series    int    `json:"series"`
-	Instances int    `json:"instances"`
-	State     string `json:"state"`
-}
-
-func (n *Node) adminStudies(r *http.Request) (any, error) {
-	limit := 100
-	if text := r.URL.Query().Get("limit"); text != "" {
-		v, err := strconv.Atoi(text)
-		if err != nil || v < 1 || v > studiesMax {
-			return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", ErrUsage, text, studiesMax)
-		}
-		limit = v
-	}
-	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Limit: limit}
-	lines := []StudyLine{}
-	for m, err := range n.archive.Search(r.Context(), n.admin(), q) {
-		if err != nil {
-			return nil, err
-		}
-		line := StudyLine{Study: m.StudyInstanceUID, Date: m.Attributes.String(dicom.StudyDate), State: "sealed"}
-		study, err := n.archive.Study(r.Context(), m.StudyInstanceUID)
-		if err != nil {
-			return nil, err
-		}
-		line.Series, line.Instances = study.Series, study.Instances
-		for i, modality := range study.Modalities {
-			if i > 0 {
-				line.Modality += "/"
-			}
-			line.Modality += modality
-		}
-		switch {
-		case study.Spooled > 0:
-			line.State = "spooled"
-		case study.Unsealed > 0:
-			line.State = "journalled"
-		}
-		lines = append(lines, line)
-	}
-	return lines, nil
 }
 
 // tokenRequest is what `token create` asks for.
@@ -374,6 +332,9 @@ func (a *Admin) send(ctx context.Context, method, path string, payload io.Reader
 	defer response.Body.Close()
 	var failure adminError
 	if err := json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&failure); err != nil {
+		if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
+			return nil, fmt.Errorf("the node answered %s: %w", response.Status, ErrOlderNode)
+		}
 		return nil, fmt.Errorf("the node answered %s", response.Status)
 	}
 	again := func(err error) error {

@@ -53,6 +53,8 @@ type Correction struct {
 	UndoneBy  string     `json:"undoneBy,omitempty"`
 	UndoneAt  *time.Time `json:"undoneAt,omitempty"`
 	UndoneWhy string     `json:"undoneWhy,omitempty"`
+	// Touched names the affected patients. It is set only in the answer to a new correction.
+	Touched *dicomsvc.CorrectionEffect `json:"touched,omitempty"`
 }
 
 // Patient is what is known of a patient.
@@ -135,26 +137,36 @@ func (n *Node) adminCorrect(r *http.Request, p dicomsvc.Principal) (any, error) 
 	if err := readRequest(r, correctionBytesMax, &req); err != nil {
 		return nil, err
 	}
-	kind, err := kindOf(req.Kind)
+	d, err := req.decision()
 	if err != nil {
 		return nil, err
-	}
-	if strings.TrimSpace(req.Why) == "" {
-		return nil, fmt.Errorf("%w: say why", ErrUsage)
 	}
 	if err := n.awaitQuorum(r.Context()); err != nil {
 		return nil, err
 	}
-	record, err := n.archive.Correct(r.Context(), p, dicomsvc.Decision{
+	record, effect, err := dicomsvc.ApplyCorrection(r.Context(), n.archive, p, d)
+	if err != nil {
+		return nil, err
+	}
+	c := n.correction(record)
+	c.Touched = &effect
+	return c, nil
+}
+
+func (req CorrectionRequest) decision() (dicomsvc.Decision, error) {
+	kind, err := kindOf(req.Kind)
+	if err != nil {
+		return dicomsvc.Decision{}, err
+	}
+	if strings.TrimSpace(req.Why) == "" {
+		return dicomsvc.Decision{}, errNoReason
+	}
+	return dicomsvc.Decision{
 		Correction: catalog.Correction{
 			Kind: kind, Patient: parsePatient(req.Patient), Study: req.Study, Series: req.Series, To: parsePatient(req.To), ToUID: req.ToStudy, Why: req.Why,
 		},
 		Values: req.Values, New: req.New,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return n.correction(record), nil
+	}, nil
 }
 
 func (n *Node) adminUndo(r *http.Request, p dicomsvc.Principal) (any, error) {

@@ -62,21 +62,27 @@ func (n *Node) retention() []dicomsvc.RetentionRule {
 // asScannersWrite has a rule name its modality in capitals: the catalog, which judges whether studies may go sooner, takes MG and mg for two.
 func asScannersWrite(rule *dicomsvc.RetentionRule) { rule.Modality = strings.ToUpper(rule.Modality) }
 
-func (n *Node) setRetention(ctx context.Context, rule dicomsvc.RetentionRule) error {
+// retentionSetting checks a rule and returns the command that records it.
+func retentionSetting(rule dicomsvc.RetentionRule) (catalog.PutSetting, error) {
 	if err := checkName(rule.Name); err != nil {
-		return err
+		return catalog.PutSetting{}, err
 	}
 	if rule.Years < 1 || rule.Years > 200 || rule.UntilAge < 0 || rule.UntilAge > 200 || len(rule.Modality) > catalog.MaxTitleBytes {
-		return fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
+		return catalog.PutSetting{}, fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
 	}
 	value, err := json.Marshal(rule)
+	return catalog.PutSetting{Key: catalog.SettingRetention + rule.Name, Value: value}, err
+}
+
+func (n *Node) setRetention(ctx context.Context, rule dicomsvc.RetentionRule) error {
+	set, err := retentionSetting(rule)
 	if err != nil {
 		return err
 	}
 	if err := n.awaitQuorum(ctx); err != nil {
 		return err
 	}
-	if err := n.do(ctx, catalog.PutSetting{Key: catalog.SettingRetention + rule.Name, Value: value}); err != nil {
+	if err := n.do(ctx, set); err != nil {
 		return fmt.Errorf("record the retention rule: %w", unsigned(err))
 	}
 	n.env.Log.Info("retention rule set", "name", rule.Name, "modality", rule.Modality, "years", rule.Years, "until_age", rule.UntilAge)

@@ -105,49 +105,58 @@ func surviveRuleName(r dicomsvc.SurviveRule) string {
 // setSurvive records what the ring, or a class of studies, shall survive; an empty class ends a rule. What the ring cannot meet with every
 // node up is refused, and the error says what to add.
 func (n *Node) setSurvive(ctx context.Context, rule dicomsvc.SurviveRule) error {
-	for _, field := range []string{rule.Modality, rule.AE, string(rule.Site)} {
-		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
-			return fmt.Errorf("%w: want up to %d characters and no backslash", ErrUsage, surviveRuleMax)
-		}
-	}
-	if !rule.Survive.Valid() {
-		return fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", ErrUsage, rule.Survive)
-	}
-	if err := n.fresh(ctx); err != nil {
-		return err
-	}
-	nodes := n.topo.placed()
-	if rule.Site != "" && !slices.ContainsFunc(nodes, func(p place.Node) bool { return p.Site == rule.Site }) {
-		return fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", ErrUsage, rule.Site)
-	}
-	if err := place.Check(nodes, rule.Survive); err != nil {
-		return err
-	}
-	rules, err := n.readSurviveRules(ctx)
+	set, err := surviveSetting(ctx, n, rule)
 	if err != nil {
 		return err
-	}
-	for _, old := range rules { // CT and ct are one class
-		if old.AE == rule.AE && old.Site == rule.Site && strings.EqualFold(old.Modality, rule.Modality) {
-			rule.Modality = old.Modality
-		}
-	}
-	set := catalog.PutSetting{Key: settingSurvive, Value: []byte(rule.Survive)}
-	if name := surviveRuleName(rule); name != surviveRuleName(dicomsvc.SurviveRule{}) {
-		set = catalog.PutSetting{Key: name}
-		if rule.Survive != place.SurviveAuto {
-			value, err := json.Marshal(rule)
-			if err != nil {
-				return err
-			}
-			set.Value = value
-		}
 	}
 	if err := n.do(ctx, set); err != nil {
 		return fmt.Errorf("record what is to be survived: %w", err)
 	}
 	n.env.Log.Info("survive set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
 	return nil
+}
+
+// surviveSetting checks a rule against the ring and returns the command that records it.
+func surviveSetting(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (set catalog.PutSetting, err error) {
+	for _, field := range []string{rule.Modality, rule.AE, string(rule.Site)} {
+		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
+			return set, fmt.Errorf("%w: want up to %d characters and no backslash", ErrUsage, surviveRuleMax)
+		}
+	}
+	if !rule.Survive.Valid() {
+		return set, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", ErrUsage, rule.Survive)
+	}
+	if err := n.fresh(ctx); err != nil {
+		return set, err
+	}
+	nodes := n.topo.placed()
+	if rule.Site != "" && !slices.ContainsFunc(nodes, func(p place.Node) bool { return p.Site == rule.Site }) {
+		return set, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", ErrUsage, rule.Site)
+	}
+	if err := place.Check(nodes, rule.Survive); err != nil {
+		return set, err
+	}
+	rules, err := n.readSurviveRules(ctx)
+	if err != nil {
+		return set, err
+	}
+	for _, old := range rules { // CT and ct are one class
+		if old.AE == rule.AE && old.Site == rule.Site && strings.EqualFold(old.Modality, rule.Modality) {
+			rule.Modality = old.Modality
+		}
+	}
+	set = catalog.PutSetting{Key: settingSurvive, Value: []byte(rule.Survive)}
+	if name := surviveRuleName(rule); name != surviveRuleName(dicomsvc.SurviveRule{}) {
+		set = catalog.PutSetting{Key: name}
+		if rule.Survive != place.SurviveAuto {
+			value, err := json.Marshal(rule)
+			if err != nil {
+				return set, err
+			}
+			set.Value = value
+		}
+	}
+	return set, nil
 }
 
 // SurvivePolicy returns what new packs shall survive.

@@ -1,0 +1,215 @@
+package dicomsvc
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// This file finds out which patients and studies an admin's change affects. It only reads.
+
+// PatientSummary identifies a patient to a person.
+type PatientSummary struct {
+	ID        string `json:"id"`
+	Issuer    string `json:"issuer"`
+	Name      string `json:"name"`
+	BirthDate string `json:"birth_date"`
+	Sex       string `json:"sex"`
+	// Studies is the number of studies that the patient has; 0 for a patient who is new.
+	Studies int `json:"studies"`
+}
+
+// SummarizePatient returns the patient of a match at PATIENT level.
+func SummarizePatient(m *Match) PatientSummary { return summarize(m.PatientKey, m.Attributes) }
+
+func summarize(key catalog.PatientKey, d *dicom.Dataset) PatientSummary {
+	studies, _ := strconv.Atoi(d.String(dicom.NumberOfPatientRelatedStudies)) // absent for a new patient
+	return PatientSummary{
+		ID: key.ID, Issuer: key.Issuer, Name: d.String(dicom.PatientName),
+		BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex), Studies: studies,
+	}
+}
+
+// CorrectionEffect names the patients of a correction, as they were before it.
+type CorrectionEffect struct {
+	// Patient is the patient who is corrected or merged, or who owns the study.
+	Patient PatientSummary `json:"patient"`
+	// To is the patient who receives the studies of a merge or a move.
+	To *PatientSummary `json:"to,omitempty"`
+	// Studies is the number of studies that change.
+	Studies int `json:"studies"`
+}
+
+// PreviewCorrection checks a correction as Archive.Correct does and changes nothing. Its errors are
+// those of Correct.
+func PreviewCorrection(ctx context.Context, a *Archive, p Principal, d Decision) (effect CorrectionEffect, err error) {
+	call := access{act: ActionAdmin, study: d.Study, outcome: "dry run of " + d.Kind.String(), began: a.cfg.Now()}
+	defer func() { a.record(ctx, &call, err) }()
+	if call.who, err = a.permit(p, ActionAdmin); err != nil {
+		return effect, err
+	}
+	if effect, err = prepareCorrection(ctx, a, call.who, &d); err != nil {
+		return effect, err
+	}
+	result, err := a.catalog.Rehearse(call.who, catalog.Correct{Correction: d.Correction})
+	if err != nil {
+		return effect, err
+	}
+	return effect, decisionError(result.Err())
+}
+
+// correctionEffect describes a completed decision. It does not judge the decision: a patient or
+// study that is missing is left for the catalog to refuse.
+func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e CorrectionEffect, err error) {
+	from, to := d.Patient, d.To
+	ofPatient := d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient
+	if !ofPatient {
+		study, err := a.catalog.Study(ctx, d.Study)
+		if isNotFound(err) {
+			return e, nil
+		}
+		if err != nil {
+			return e, err
+		}
+		from, e.Studies = study.PatientKey, 1
+	}
+	if e.Patient, err = findPatient(ctx, a, from, nil); err != nil {
+		return e, err
+	}
+	if ofPatient {
+		e.Studies = e.Patient.Studies
+	}
+	switch d.Kind {
+	case catalog.MergePatient, catalog.MoveStudy:
+	case catalog.MoveSeries:
+		e.Studies = 2
+		into, err := a.catalog.Study(ctx, d.ToUID)
+		if err != nil && !isNotFound(err) {
+			return e, err
+		}
+		if err == nil && into.Instances > 0 {
+			to = into.PatientKey
+		}
+	default:
+		return e, nil
+	}
+	receiver, err := findPatient(ctx, a, to, d.PatientAttributes)
+	e.To = &receiver
+	return e, err
+}
+
+// findPatient returns a patient as searches show it, with corrections. A patient who has no study
+// is described by the attribute set fallback.
+func findPatient(ctx context.Context, a *Archive, key catalog.PatientKey, fallback []byte) (PatientSummary, error) {
+	q := &Query{Level: catalog.LevelPatient, Keys: []Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
+	for m, err := range a.catalog.Search(ctx, a.itself(), q) {
+		if err != nil {
+			return PatientSummary{}, decisionError(err)
+		}
+		if m.PatientKey == key {
+			return SummarizePatient(m), nil
+		}
+	}
+	set, err := dicom.Decode(fallback, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil {
+		return PatientSummary{}, err
+	}
+	return summarize(key, set), nil
+}
+
+// RetentionCount counts the studies of a retention rule.
+type RetentionCount struct {
+	// Matched is the number of studies that have the rule's modality.
+	Matched int `json:"matched"`
+	// Expired is the number of matched studies that no rule keeps any longer.
+	Expired int `json:"expired"`
+	// Held is the number of expired studies that a hold keeps.
+	Held int `json:"held"`
+}
+
+// CountRetention counts the studies that rule matches, and those of them that are expired at a time
+// under rules, which include rule. It reads every study. After an error the counts are lower bounds.
+func CountRetention(ctx context.Context, a *Archive, p Principal, rule RetentionRule, rules []RetentionRule, at time.Time) (n RetentionCount, err error) {
+	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
+		n.Matched++
+		e, err := a.expiry(ctx, rules, m)
+		if err == nil && e.Rule != "" && !e.Until.After(at) {
+			n.Expired++
+			if e.Held {
+				n.Held++
+			}
+		}
+		return err
+	})
+	return n, err
+}
+
+// SurviveCount counts the studies of a survive rule.
+type SurviveCount struct {
+	// Matched is the number of studies that the rule applies to.
+	Matched int `json:"matched"`
+	// Weaker is the number of matched studies with a pack that survives less than the rule asks for.
+	Weaker int `json:"weaker"`
+}
+
+// CountSurvive counts the studies that rule applies to; its Survive is not SurviveAuto. A rule
+// without modality, AE and site applies to the instances that none of others fits. It reads every
+// study. After an error the counts are lower bounds.
+func CountSurvive(ctx context.Context, a *Archive, p Principal, rule SurviveRule, others []SurviveRule) (n SurviveCount, err error) {
+	sites := map[place.NodeID]place.SiteID{}
+	for _, node := range a.cfg.Topology() {
+		sites[node.ID] = node.Site
+	}
+	isDefault := rule == SurviveRule{Survive: rule.Survive}
+	applies := func(o catalog.Origin) bool {
+		fits := func(r SurviveRule) bool { return r.fits(o, sites[o.ReceivedBy]) }
+		if isDefault {
+			return !slices.ContainsFunc(others, fits)
+		}
+		return fits(rule)
+	}
+	needsOrigins := rule.AE != "" || rule.Site != "" || isDefault && len(others) > 0
+	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
+		if needsOrigins {
+			origins, err := a.catalog.Origins(ctx, m.StudyInstanceUID)
+			if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(origins)), applies) {
+				return err
+			}
+		}
+		n.Matched++
+		packs, err := a.catalog.Packs(ctx, m.StudyInstanceUID)
+		if slices.ContainsFunc(packs, func(p catalog.Pack) bool { return !place.Survives(p.Geometry, p.Placement, nil).Meets(rule.Survive) }) {
+			n.Weaker++
+		}
+		if isNotFound(err) { // deleted meanwhile
+			return nil
+		}
+		return err
+	})
+	return n, err
+}
+
+// eachStudyOfModality calls visit for every study that has the modality, in any case, or for every
+// study when modality is empty. The principal needs ActionAdmin.
+func eachStudyOfModality(ctx context.Context, a *Archive, p Principal, modality string, visit func(*Match) error) error {
+	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+		return err
+	}
+	same := func(have string) bool { return strings.EqualFold(have, modality) }
+	for m, err := range a.catalog.Search(ctx, a.itself(), &Query{Level: LevelStudy}) {
+		if err == nil && (modality == "" || slices.ContainsFunc(m.Attributes.Strings(dicom.ModalitiesInStudy), same)) {
+			err = visit(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,237 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+const (
+	// listDefault is the length of a list when the request names no limit.
+	listDefault = 100
+	// filterBytesMax bounds a filter. The attributes that it matches are far shorter.
+	filterBytesMax = 8 << 10
+)
+
+// StudyLine is one study in `study list`.
+type StudyLine struct {
+	Study       string `json:"study"`
+	Date        string `json:"date"`
+	Modality    string `json:"modalities"`
+	Series      int    `json:"series"`
+	Instances   int    `json:"instances"`
+	State       string `json:"state"`
+	PatientID   string `json:"patient_id"`
+	Issuer      string `json:"issuer"`
+	PatientName string `json:"patient_name"`
+	Accession   string `json:"accession"`
+	Description string `json:"description"`
+}
+
+// PatientFilter selects patients. An empty field matches every patient.
+type PatientFilter struct {
+	// Patient is an ID, which matches with any issuer, or ID^^^ISSUER. The ID may hold * and ?.
+	Patient string `json:"patient,omitempty"`
+	// Name is words in any order and case. Each word must begin a word of the patient's name. When
+	// no name matches that way, the words may stand anywhere inside the words of the name.
+	Name string `json:"name,omitempty"`
+	// Limit is the most results to return, 1 to 10,000.
+	Limit int `json:"limit"`
+}
+
+// StudyFilter selects studies. An empty field matches every study.
+type StudyFilter struct {
+	PatientFilter
+	// Accession is an accession number; it may hold * and ?.
+	Accession string `json:"accession,omitempty"`
+	// Date is a day, as 20240131 or 2024-01-31, or a range of days joined by ".." or "-".
+	Date string `json:"date,omitempty"`
+	// Modality is one or more codes in any case, separated by commas.
+	Modality string `json:"modality,omitempty"`
+	// Description is a part of the study description, in any case.
+	Description string `json:"description,omitempty"`
+}
+
+// StudyList holds the studies that match a filter, newest first.
+type StudyList struct {
+	Studies []StudyLine `json:"studies"`
+	// More is set when further studies match.
+	More bool `json:"more"`
+}
+
+// PatientList holds the patients who match a filter, in order of their names.
+type PatientList struct {
+	Patients []dicomsvc.PatientSummary `json:"patients"`
+	// More is set when further patients match.
+	More bool `json:"more"`
+}
+
+// listRoutes serves the lists. Filters have their own routes, because an older node would ignore
+// them on GET /v1/studies and answer with the studies of other patients.
+func listRoutes(mux *http.ServeMux, archive *dicomsvc.Archive, admin dicomsvc.Principal) {
+	l := lister{archive, admin}
+	mux.HandleFunc("GET /v1/studies", answer(func(r *http.Request) (any, error) {
+		text := cmp.Or(r.URL.Query().Get("limit"), strconv.Itoa(listDefault))
+		limit, err := strconv.Atoi(text)
+		if err != nil {
+			return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", ErrUsage, text, studiesMax)
+		}
+		list, err := l.studies(r.Context(), StudyFilter{PatientFilter: PatientFilter{Limit: limit}})
+		return list.Studies, err
+	}))
+	mux.HandleFunc("POST /v1/search/studies", answerTo(filterBytesMax, func(r *http.Request, f StudyFilter) (any, error) {
+		return l.studies(r.Context(), f)
+	}))
+	mux.HandleFunc("POST /v1/search/patients", answerTo(filterBytesMax, func(r *http.Request, f PatientFilter) (any, error) {
+		return l.patients(r.Context(), f)
+	}))
+}
+
+// A lister turns filters as people type them into searches of the archive.
+type lister struct {
+	archive *dicomsvc.Archive
+	as      dicomsvc.Principal
+}
+
+func (l lister) studies(ctx context.Context, f StudyFilter) (StudyList, error) {
+	dates, err := parseDateRange(f.Date)
+	if err != nil {
+		return StudyList{}, err
+	}
+	modalities := strings.FieldsFunc(strings.ToUpper(f.Modality), func(r rune) bool { return r == ',' || r == '/' })
+	q := dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{
+		{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{f.Accession}},
+		{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{dates}},
+		{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: modalities},
+	}}
+	description := strings.ToLower(f.Description) // DICOM matching would mind the case
+	matches, more, err := l.search(ctx, q, f.PatientFilter, func(m *dicomsvc.Match) bool {
+		return strings.Contains(strings.ToLower(m.Attributes.String(dicom.StudyDescription)), description)
+	})
+	if err != nil {
+		return StudyList{}, err
+	}
+	list := StudyList{Studies: make([]StudyLine, len(matches)), More: more}
+	for i, m := range matches {
+		study, err := l.archive.Study(ctx, m.StudyInstanceUID)
+		if err != nil {
+			return StudyList{}, err
+		}
+		list.Studies[i] = studyLine(m, study)
+	}
+	slices.SortStableFunc(list.Studies, func(a, b StudyLine) int { return cmp.Compare(b.Date, a.Date) })
+	return list, nil
+}
+
+func studyLine(m *dicomsvc.Match, study *dicomsvc.Study) StudyLine {
+	line := StudyLine{
+		Study: m.StudyInstanceUID, Date: m.Attributes.String(dicom.StudyDate), Modality: strings.Join(study.Modalities, "/"),
+		Series: study.Series, Instances: study.Instances, State: "sealed",
+		PatientID: m.PatientKey.ID, Issuer: m.PatientKey.Issuer, PatientName: m.Attributes.String(dicom.PatientName),
+		Accession: m.Attributes.String(dicom.AccessionNumber), Description: m.Attributes.String(dicom.StudyDescription),
+	}
+	switch {
+	case study.Spooled > 0:
+		line.State = "spooled"
+	case study.Unsealed > 0:
+		line.State = "journalled"
+	}
+	return line
+}
+
+func (l lister) patients(ctx context.Context, f PatientFilter) (PatientList, error) {
+	matches, more, err := l.search(ctx, dicomsvc.Query{Level: catalog.LevelPatient}, f, func(*dicomsvc.Match) bool { return true })
+	list := PatientList{Patients: make([]dicomsvc.PatientSummary, len(matches)), More: more}
+	for i, m := range matches {
+		list.Patients[i] = dicomsvc.SummarizePatient(m)
+	}
+	slices.SortStableFunc(list.Patients, func(a, b dicomsvc.PatientSummary) int {
+		return cmp.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
+	})
+	return list, err
+}
+
+// search returns up to f.Limit matches of q that f and keep accept, and whether there are more.
+func (l lister) search(ctx context.Context, q dicomsvc.Query, f PatientFilter, keep func(*dicomsvc.Match) bool) (matches []*dicomsvc.Match, more bool, err error) {
+	if f.Limit < 1 || f.Limit > studiesMax {
+		return nil, false, fmt.Errorf("%w: limit %d: want 1 to %d", ErrUsage, f.Limit, studiesMax)
+	}
+	id, issuer, hasIssuer := strings.Cut(f.Patient, issuerMark)
+	q.Extended.Names = dicomsvc.NamesByPrefix
+	keys := append(q.Keys, dicomsvc.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
+	for _, name := range namePatterns(f.Name) {
+		q.Keys = append(keys, dicomsvc.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
+		for m, err := range l.archive.Search(ctx, l.as, &q) {
+			switch {
+			case err != nil:
+				return nil, false, err
+			case hasIssuer && m.PatientKey.Issuer != issuer, !keep(m):
+			case len(matches) == f.Limit:
+				return matches, true, nil
+			default:
+				matches = append(matches, m)
+			}
+		}
+		if len(matches) > 0 {
+			break
+		}
+	}
+	return matches, false, nil
+}
+
+// namePatterns returns the keys to try in turn for a typed name. The first is answered from the
+// index of words. The second matches inside words, and reads every name.
+func namePatterns(name string) []string {
+	words := strings.FieldsFunc(name, func(r rune) bool { return r == ' ' || r == ',' || r == '^' })
+	if len(words) == 0 {
+		return []string{name}
+	}
+	return []string{name, "*" + strings.Join(words, "* *") + "*"}
+}
+
+var dateRangePattern = regexp.MustCompile(`^(\d{8}|\d{4}-\d\d-\d\d)?(?:(-|\.\.)(\d{8}|\d{4}-\d\d-\d\d)?)?$`)
+
+// parseDateRange turns a typed day or range of days into a DICOM range (PS3.4 §C.2.2.2.5). An empty
+// text stays empty. Errors: ErrUsage.
+func parseDateRange(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	parts := dateRangePattern.FindStringSubmatch(text)
+	if parts == nil || parts[1]+parts[3] == "" {
+		return "", fmt.Errorf("%w: date %.40q: want a day such as 2024-01-31 or 20240131, or a range such as 2024-01-01..2024-01-31", ErrUsage, text)
+	}
+	first, last := strings.ReplaceAll(parts[1], "-", ""), strings.ReplaceAll(parts[3], "-", "")
+	for _, day := range []string{first, last} {
+		if _, err := time.Parse("20060102", day); day != "" && err != nil {
+			return "", fmt.Errorf("%w: date %q: the calendar has no day %s; write year, month, day", ErrUsage, text, day)
+		}
+	}
+	switch {
+	case parts[2] == "":
+		return first, nil
+	case last != "" && last < first:
+		return "", fmt.Errorf("%w: date %q: the range ends before it begins; write the earlier day first", ErrUsage, text)
+	}
+	return first + "-" + last, nil
+}
+
+// FindStudies lists the studies that match a filter. Errors: ErrUsage, ErrOlderNode.
+func (a *Admin) FindStudies(ctx context.Context, f StudyFilter) (list StudyList, err error) {
+	return list, a.call(ctx, "POST", "/v1/search/studies", f, &list)
+}
+
+// FindPatients lists the patients who match a filter. Errors: ErrUsage, ErrOlderNode.
+func (a *Admin) FindPatients(ctx context.Context, f PatientFilter) (list PatientList, err error) {
+	return list, a.call(ctx, "POST", "/v1/search/patients", f, &list)
+}
