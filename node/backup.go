@@ -43,7 +43,7 @@ func openBackup(r io.Reader) (*backup, error) {
 		return nil, fmt.Errorf("%w: read the backup: %w", ErrUsage, err)
 	}
 	if table.MACKey == nil {
-		return nil, fmt.Errorf("%w: the backup is of an earlier release and has keys only: osteon rescue takes it", ErrUsage)
+		return nil, fmt.Errorf("%w: the backup is from an earlier release and has keys only, no settings; create a ring with osteon init and use the backup with osteon rescue", ErrUsage)
 	}
 	return &backup{table: table, done: Restored{Ring: table.Head.Ring, Applied: table.Head.Applied, Made: table.Head.Made}}, nil
 }

@@ -83,25 +83,25 @@ func (n *Node) Doctor(ctx context.Context) Checkup {
 	n.examineReplicas(note)
 	n.examinePeers(ctx, note)
 	if size := n.link.ReceiveBuffer(); size > 0 {
-		note("buffers", worse(size < bufferWarn, false), "sysctl -w net.core.rmem_max=7500000 net.core.wmem_max=7500000, and restart the node",
-			"the link's socket keeps %d KiB of packets", size>>10)
+		note("buffers", worse(size < bufferWarn, false), "Small buffers drop packets under load. Run sysctl -w net.core.rmem_max=7500000 net.core.wmem_max=7500000 and restart the node.",
+			"the receive buffer for traffic between nodes is %d KiB", size>>10)
 	}
 	if open, limit := countDescriptors(); limit > 0 {
-		note("descriptors", worse(limit < descriptorsWarn, shortOfDescriptors()), "raise LimitNOFILE= in the systemd unit (ulimit -n) to 65536",
-			"%d of %d are open", open, limit)
+		note("descriptors", worse(limit < descriptorsWarn, shortOfDescriptors()), "Raise LimitNOFILE= in the systemd unit (or ulimit -n) to 65536 and restart the node.",
+			"%d of %d file descriptors are in use", open, limit)
 	}
 	if g, err := n.cat.Safeguard(ctx); err == nil && !g.Frozen.IsZero() {
-		note("deletions", HealthWarn, "osteon erase list says why; osteon erase unfreeze asks two approvers to end it", "frozen since %s: nothing in the ring is deleted or erased",
+		note("deletions", HealthWarn, "Run osteon erase list to see why. To end the freeze, run osteon erase unfreeze; two approvers must approve.", "frozen since %s: nothing in the ring is deleted or erased",
 			g.Frozen.Local().Format(time.DateTime))
 	}
 	left := n.link.CertificateExpiry().Sub(n.env.Now())
 	note("certificate", worse(left < certificateWarn, left < 24*time.Hour),
-		"the node renews it by itself while the ring has a quorum: see its log for what keeps it from that", "good for %d days", int(left.Hours()/24))
+		"The node renews its certificate automatically while the ring has a quorum. Check the node's log for the error.", "the node's certificate is valid for %d more days", int(left.Hours()/24))
 	n.examineShown(note)
 	if err := n.Ready(); err != nil {
-		note("ready", HealthBad, "osteon status shows the ring as this node sees it", "%v", err)
+		note("ready", HealthBad, "Run osteon status to see which nodes this node can reach.", "%v", err)
 	} else {
-		note("ready", HealthGood, "", "the node takes stores and follows the ring")
+		note("ready", HealthGood, "", "the node is up to date and ready for requests")
 	}
 	return c
 }
@@ -109,7 +109,7 @@ func (n *Node) Doctor(ctx context.Context) Checkup {
 // examineReplicas says whether the nodes' catalogs were the same when they were compared last.
 func (n *Node) examineReplicas(note noting) {
 	if r, err := n.replicas(); err == nil && r.Nodes > 0 {
-		note("catalogs", worse(false, len(r.Differ) > 0), replicasRemedy, "%d compared at %s, %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
+		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+replicasRemedy+".", "%d compared at %s, %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
 	}
 }
 
@@ -117,16 +117,16 @@ func (n *Node) examineReplicas(note noting) {
 func (n *Node) examineShown(note noting) {
 	tell := func(check, remedy string, end time.Time) {
 		left := end.Sub(n.env.Now())
-		note(check, worse(left < shownWarn, left < 24*time.Hour), remedy, "good until %s", end.Local().Format(time.DateTime))
+		note(check, worse(left < shownWarn, left < 24*time.Hour), remedy, "valid until %s", end.Local().Format(time.DateTime))
 	}
 	for _, c := range n.shown() {
 		if c.pair != nil {
-			tell(c.setting, "put a new certificate in the place of "+c.pair.certFile+", and its key: they count within seconds", c.pair.current().Leaf.NotAfter)
+			tell(c.setting, "Replace "+c.pair.certFile+" and its key with a renewed certificate. The node loads them within seconds.", c.pair.current().Leaf.NotAfter)
 		}
 	}
 	for _, ca := range n.cas() {
 		if len(ca.UsedBy) > 0 {
-			tell("CA "+ca.Name, "record its successor (osteon ca add) and name both in the AEs that it proves (osteon ae add --replace)", ca.Expires)
+			tell("CA "+ca.Name, "Add the new CA with osteon ca add. Then list both CAs in each AE that uses this one (osteon ae add --replace).", ca.Expires)
 		}
 	}
 }
@@ -156,26 +156,26 @@ func worse(warn, bad bool) Health {
 
 func (n *Node) examineDisk(ctx context.Context, note noting) {
 	median, slowest, err := n.timeSyncs()
-	const slow = "use a disk with power-loss protection, and one that others do not load"
+	const slow = "The disk is slow to confirm writes, which slows every store. Use a dedicated disk with power-loss protection."
 	if err != nil {
-		note("fsync", HealthBad, "mend or replace the disk: nothing can be stored here", "%v", err)
+		note("fsync", HealthBad, "This node cannot store anything. Repair or replace the disk.", "%v", err)
 	} else {
-		note("fsync", worse(median > syncWarn, median > syncBad), slow, "%s in the middle, %s at most, of %d", median.Round(10*time.Microsecond), slowest.Round(10*time.Microsecond), syncTries)
+		note("fsync", worse(median > syncWarn, median > syncBad), slow, "median %s, slowest %s, in %d test writes", median.Round(10*time.Microsecond), slowest.Round(10*time.Microsecond), syncTries)
 	}
 	u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
 	if err != nil || u.TotalBytes == 0 {
-		note("space", HealthUnknown, "", "the file system does not say how full it is")
+		note("space", HealthUnknown, "", "the file system does not report its free space")
 	} else {
 		free := int(100 * u.AvailBytes / u.TotalBytes)
-		note("space", worse(free < freeWarn, free < freeBad), "free some, enlarge the volume, or add a node: below 5 % stores are refused", "%d %% free, %d GB", free, u.AvailBytes/1e9)
+		note("space", worse(free < freeWarn, free < freeBad), "Free some space, enlarge the volume or add a node. Stores are refused below 5 % free.", "%d %% free, %d GB", free, u.AvailBytes/1e9)
 	}
 	for _, e := range n.disks() {
 		if e.Failed == "" || e.Failed == calledLost || e.Retired {
 			continue
 		}
 		held, err := n.held(ctx, func(s place.Slot) bool { return s.Disk == e.Disk })
-		note("disk "+e.Path, worse(true, err != nil || held.Shards > 0), "osteon disk list shows the drive: mount another in its place and give it to osteon disk add, or have the node do without it by osteon disk retire",
-			"failed, and is not used: %s", e.Failed)
+		note("disk "+e.Path, worse(true, err != nil || held.Shards > 0), "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it.",
+			"the disk has failed and is not used: %s", e.Failed)
 	}
 	var s unix.Statfs_t
 	if unix.Statfs(n.cfg.Dir, &s) != nil {
@@ -183,11 +183,11 @@ func (n *Node) examineDisk(ctx context.Context, note noting) {
 	}
 	switch uint32(s.Type) {
 	case nfsMagic, smbMagic, fuseFor:
-		note("file system", HealthWarn, "keep the directory on a local disk: a network file system fails with its server, and may lie about fsync", "%s is on a network or user-space file system", n.cfg.Dir)
+		note("file system", HealthWarn, "Move the directory to a local disk. A network file system fails with its server, and may confirm writes that are not on disk.", "%s is on a network or user-space file system", n.cfg.Dir)
 	case tmpfsMagic:
-		note("file system", HealthBad, "move the directory to a disk", "%s is in memory: everything is gone after a power cut", n.cfg.Dir)
+		note("file system", HealthBad, "Move the directory to a disk.", "%s is in memory, so a power cut loses all of its data", n.cfg.Dir)
 	default:
-		note("file system", HealthGood, "", "a local one")
+		note("file system", HealthGood, "", "the data directory is on a local file system")
 	}
 }
 
@@ -258,17 +258,17 @@ func (n *Node) examinePeers(ctx context.Context, note noting) {
 	}
 	clocks := n.askClocks(ctx, peers)
 	for _, c := range clocks {
-		said := fmt.Sprintf("%s there and back", c.rtt.Round(10*time.Microsecond))
+		said := fmt.Sprintf("round trip %s", c.rtt.Round(10*time.Microsecond))
 		if c.mtu > 0 {
-			said += fmt.Sprintf(", packets of %d bytes", c.mtu)
+			said += fmt.Sprintf(", packets of up to %d bytes", c.mtu)
 		}
 		switch {
 		case c.err != nil:
-			note("link to "+c.name, HealthBad, "start the node, and let UDP and TCP pass at the port of its link in both directions", "no answer: %v", c.err)
+			note("link to "+c.name, HealthBad, "Start that node. If it is running, open its link port for UDP and TCP in both directions.", "no answer: %v", c.err)
 		case c.mtu > 0 && c.mtu < mtuWarn:
-			note("link to "+c.name, HealthWarn, "a tunnel or VPN on the way carries small packets only: raise its MTU to 1500", "%s", said)
+			note("link to "+c.name, HealthWarn, "A tunnel or VPN on the path carries only small packets. Raise its MTU to 1500.", "%s", said)
 		default:
-			note("link to "+c.name, worse(c.rtt > rttWarn, false), "stores and reads that need this node wait that long: look at the line to it, and at what keeps either machine busy", "%s", said)
+			note("link to "+c.name, worse(c.rtt > rttWarn, false), "Stores and reads that need that node are delayed by the round trip. Check the network path and the load on both machines.", "%s", said)
 		}
 	}
 	clocks = slices.DeleteFunc(clocks, func(c peerClock) bool { return c.err != nil })
@@ -279,7 +279,7 @@ func (n *Node) examinePeers(ctx context.Context, note noting) {
 	slices.SortFunc(clocks, func(a, b peerClock) int { return cmp.Compare(a.ahead, b.ahead) })
 	middle := clocks[len(clocks)/2] // most clocks are right: if they all differ from this one, it is wrong
 	off := max(0, max(middle.ahead, -middle.ahead)-middle.rtt/2)
-	note("clock", worse(off > clockWarn, off > clockBad), "let chrony or systemd-timesyncd keep the clock of this machine", "%s from the others'", off.Round(time.Millisecond))
+	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "differs by %s from the other nodes", off.Round(time.Millisecond))
 }
 
 // askClocks asks all peers at once and returns their answers in the same order.

@@ -136,14 +136,14 @@ func (n *Node) examineEscrow(note noting) {
 	case err != nil:
 		note(check, HealthUnknown, "", "%v", err)
 	case len(e.Recipients) == 0:
-		note(check, HealthWarn, "osteon key escrow age1... has every node keep both beside its shards, for the holder of that age identity alone, who keeps it outside of the ring; "+
-			"or write them to a file for a safe with osteon backup, again each month", "%s", n.unkept())
+		note(check, HealthWarn, "Create a key pair with age-keygen, keep its private key outside the ring, and run osteon key escrow age1... with its public key. "+
+			"Or run osteon backup every month and keep the file in a safe.", "%s", n.unkept())
 	case n.id.Witness:
-		note(check, HealthGood, "", "the nodes that keep shards keep keys and decisions for %d recipients", len(e.Recipients))
+		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
 	case e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld:
-		note(check, HealthWarn, "the node writes it by itself, within a minute at first: see its log for what keeps it from that", "%s is missing or older than a day", n.path(EscrowFile))
+		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", n.path(EscrowFile))
 	default:
-		note(check, HealthGood, "", "keys and decisions of %s are kept for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
+		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
 	}
 }
 
@@ -153,11 +153,11 @@ func (n *Node) unkept() string {
 	value, err := n.cat.Setting(settingExports)
 	if lines := strings.Fields(string(value)); err == nil && len(lines) > 0 {
 		if last, err := time.Parse(time.RFC3339, lines[len(lines)-1]); err == nil {
-			return fmt.Sprintf("keys and decisions were last written to a file on %s: without the nodes' root keys nothing sealed since could be read, and the rest only if that file is kept outside of the ring, which it cannot know",
+			return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
 				last.Local().Format(time.DateTime))
 		}
 	}
-	return "the ring keeps its keys and what people decided for nobody outside: without its nodes' root keys nothing that is stored could be read"
+	return "no key backup is configured; if the nodes' root keys are lost, no image can be read"
 }
 
 func (n *Node) escrowRoutes(mux *http.ServeMux) {

@@ -40,8 +40,8 @@ type InitResult struct {
 	Restored *Restored `json:"restored,omitempty"`
 }
 
-const rootKeyNote = "Kept beside the data it protects no stolen machine or disk that holds both. " +
-	"Keep a copy of it elsewhere: without it nothing in this directory can be read."
+const rootKeyNote = "Copy this file to a safe place: without it, the node's data cannot be read. " +
+	"If the key stays on the same disk as the data, a thief can read the data."
 
 // Init founds a ring in cfg.Dir, which must hold no node: ring UUID, root key, keys, CA, the first voter.
 // It leaves nothing running. Errors: ErrUsage for a bad name or backup, ErrNodeExists.
@@ -119,7 +119,7 @@ func found(ctx context.Context, cfg Config, env Env, req InitRequest, sealedKey 
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	if err := c.ring.Bootstrap(); err != nil {
-		return errors.Join(fmt.Errorf("found the ring: %w", err), c.close(closing))
+		return errors.Join(fmt.Errorf("create the ring: %w", err), c.close(closing))
 	}
 	beginning, cancelBeginning := context.WithTimeout(ctx, initTimeout)
 	defer cancelBeginning()

@@ -103,7 +103,7 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 	}
 	c.Applied, c.Made = t.Head.Applied, t.Head.Made
 	if t.Head.Ring != n.id.Ring {
-		return c, fmt.Errorf("%w: the key table is of ring %s, this is ring %s", ErrUsage, t.Head.Ring, n.id.Ring)
+		return c, fmt.Errorf("%w: the backup belongs to ring %s, but this is ring %s", ErrUsage, t.Head.Ring, n.id.Ring)
 	}
 	entry, terr := t.Next()
 	for p, err := range n.cat.NumberedPacks(ctx) {
@@ -157,11 +157,11 @@ func (n *Node) examinePackKeys(ctx context.Context, note noting) {
 		}
 	}
 	if closed > 0 {
-		note(check, HealthBad, "see whether osteon doctor says so at the other nodes; keep all older files of osteon backup and copies of this node's directory: one may have the keys",
-			"%d of %d do not open, and backups lack them; the first: %s", closed, packs, such)
+		note(check, HealthBad, "Run osteon doctor on the other nodes and compare. Keep all older backups and all copies of this node's directory: they may have the keys.",
+			"%d of %d cannot be decrypted, so new backups lack them; first error: %s", closed, packs, such)
 		return
 	}
-	note(check, HealthGood, "", "all %d open", packs)
+	note(check, HealthGood, "", "all %d can be decrypted", packs)
 }
 
 func (n *Node) keyRoutes(mux *http.ServeMux) {

@@ -395,19 +395,19 @@ func (n *Node) Ready() error {
 		return fmt.Errorf("%w: %s", ErrRolledBack, why)
 	}
 	if !n.ring.Released() {
-		return errors.New("waiting for a majority of the ring to say that this directory is the one that the node had")
+		return errors.New("waiting for a majority of voters to confirm that the data directory was not rolled back; check that the other nodes are reachable")
 	}
 	if _, ok := n.ring.Leader(); !ok {
-		return errors.New("no quorum: no leader is known; reads go on, and so do stores that two nodes here can take")
+		return errors.New("no quorum: no leader is known; reads still work, and so do stores while two data nodes can reach each other; start or reconnect the nodes that are down")
 	}
 	if n.outdated.Load() {
-		return errors.New("its keys are from an old backup, and others have destroyed them: it seals nothing before another node gives it the present ones")
+		return errors.New("this node's keys are from an old backup, and the other nodes have destroyed them; it cannot seal studies until it gets the current keys; check that another node is reachable")
 	}
 	if !n.caughtUp.Load() {
-		return fmt.Errorf("catching up: applied %d of %d", n.cat.Applied(), n.ring.CommitIndex())
+		return fmt.Errorf("catching up: applied %d of %d log entries; wait for it to finish", n.cat.Applied(), n.ring.CommitIndex())
 	}
 	if n.returning.Load() {
-		return errors.New("destroying old keys, as the others did after an erasure while this node was away")
+		return errors.New("destroying old keys, because studies were erased while this node was down; wait for it to finish")
 	}
 	if n.id.Witness {
 		return nil
@@ -418,10 +418,10 @@ func (n *Node) Ready() error {
 // storing returns nil when the node takes stores, with a quorum or without, else why not.
 func (n *Node) storing() error {
 	if err := n.archive.Ready(); err != nil {
-		return fmt.Errorf("stores are refused, reads go on: %w", err)
+		return fmt.Errorf("stores are refused, but reads still work: %w", err)
 	}
 	if !n.cfg.Ack.Single && lacksPartner(n.topo.placed(), n.id.Node) {
-		return errors.New("stores are refused, reads go on: no other node that keeps data is alive")
+		return errors.New("stores are refused, but reads still work: no other data node is up to hold the second copy; start or reconnect one")
 	}
 	return nil
 }

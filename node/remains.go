@@ -35,7 +35,7 @@ func OpenRemains(dir string, env Env) (r *Remains, err error) {
 		return r, err
 	}
 	if c.lock, err = c.env.FS.Lock(c.path("lock")); err != nil {
-		return r, fmt.Errorf("lock %s: another process serves this directory: %w", dir, err)
+		return r, fmt.Errorf("lock %s: another process serves this directory; stop that node first: %w", dir, err)
 	}
 	if err = c.openVault(); err != nil {
 		return r, err

@@ -129,7 +129,7 @@ func (n *Node) keepReplicas(ctx context.Context, r Replicas) error {
 	return n.do(ctx, catalog.PutSetting{Key: settingReplicas, Value: raw})
 }
 
-const replicasRemedy = "drain such a node, remove it and join it anew"
+const replicasRemedy = "drain that node, remove it and join it again"
 
 var errPassed = errors.New("the catalogs change too fast to be compared now")
 

@@ -41,19 +41,19 @@ func (n *Node) checkRootKey(copied io.Reader) (c RootKeyCheck, err error) {
 	}
 	c.Node, c.Renewed = n.id.Name, n.rootKeyRenewed()
 	if c.Opens, err = n.vault.OpenedBy(file); err != nil {
-		return c, fmt.Errorf("%w: no copy of a root.key: %w", ErrUsage, err)
+		return c, fmt.Errorf("%w: the file is not a copy of root.key: %w", ErrUsage, err)
 	}
 	return c, nil
 }
 
 func (n *Node) examineKeys(note noting) {
-	const remedy = "where you keep copies of this node's root.key, make one now, and check it: osteon key verify FILE"
+	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
 	if at := n.rootKeyRenewed(); !at.IsZero() {
-		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "renewed on %s by a change of keys: copies from before open nothing", at.Local().Format(time.DateOnly))
+		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
 	}
 	if erased := n.archive.Store().Journal().Stats().ErasedFiles; erased > 0 {
-		note("journal", HealthWarn, "old copies of journal/ are not to be put back: what is missing here comes from the other nodes by itself",
-			"%d old segments were removed at the start, since every node has destroyed their keys", erased)
+		note("journal", HealthWarn, "Do not restore old copies of journal/. The node fetches missing data from the other nodes.",
+			"%d old segments were removed at startup, because every node has destroyed their keys", erased)
 	}
 }
 

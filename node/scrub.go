@@ -54,12 +54,12 @@ func (n *Node) scrubMetrics(counter, gauge func(name, help string, value func() 
 func (n *Node) examineShards(note noting) {
 	s, err := n.archive.Scrubbed()
 	if err != nil {
-		note("shards", HealthUnknown, "osteon scrub status", "%v", err)
+		note("shards", HealthUnknown, "Run osteon scrub status for details.", "%v", err)
 		return
 	}
 	note("shards", worse(s.Bad > 0, s.Waiting > 0),
-		"they are mended by themselves while enough others can be read; a disk on which more are damaged each time is to be replaced",
-		"%d read since %s, %d damaged or missing, %d of them not mended", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
+		"The node repairs damaged shards automatically while enough other shards are readable. Replace the disk if the number keeps growing.",
+		"%d checked since %s, %d damaged or missing, %d of them not repaired", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
 }
 
 // Scrubbed tells how far the node has come with reading its shards again.

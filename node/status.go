@@ -161,7 +161,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		s.Survives.Data = SurviveUnknown
 	}
 	if len(dataNodes(nodes)) == 1 {
-		s.Note = "one data node: every instance is kept once and is lost with this node's disk"
+		s.Note = "the ring has only one data node, so losing its disk loses every image; add a node with osteon token create and osteon join"
 	}
 	return s, nil
 }

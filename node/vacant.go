@@ -52,7 +52,7 @@ func beginDir(cfg Config, env Env, mark string) error {
 	}
 	if fileExists(env.FS, unfinishedPath(cfg, env)) {
 		if err := clearParts(cfg, env); err != nil {
-			return fmt.Errorf("clear what an interrupted attempt left: %w", err)
+			return fmt.Errorf("remove the files of an interrupted attempt: %w", err)
 		}
 	}
 	for _, name := range parts {
@@ -70,9 +70,9 @@ func beginDir(cfg Config, env Env, mark string) error {
 func occupant(cfg Config, env Env, path string) string {
 	id, err := loadIdentity(env.FS, cfg.Dir)
 	if err != nil {
-		return path + " is there; choose another directory"
+		return path + " already exists; choose another directory"
 	}
-	return fmt.Sprintf("%s of site %s, in the ring %s; choose another directory, or, where that ring was founded by mistake and never had an image, stop its service and delete %s",
+	return fmt.Sprintf("%s of site %s, in the ring %s; choose another directory. If that ring was created by mistake and holds no images, stop its service and delete %s",
 		id.Name, id.Site, id.Ring, cfg.Dir)
 }
 

@@ -18,7 +18,7 @@ import (
 
 var (
 	// ErrRolledBack: the directory is older than what its node had.
-	ErrRolledBack = errors.New("this directory is older than what this node had: it was brought back from a copy")
+	ErrRolledBack = errors.New("the data directory was rolled back to an older copy")
 	// ErrSecondProcess: another process runs under this node's ID.
 	ErrSecondProcess = errors.New("another process runs as this node")
 	// ErrRemoved: the ring has removed this node, or refuses its certificate.

@@ -14,20 +14,23 @@ type backupCmd struct{ keyExportCmd }
 
 // Help is shown below the flags.
 func (backupCmd) Help() string {
-	return "The file has settings, AEs, CAs, HTTP tokens (hashes), approvers, holds, what was deleted or rejected, retention, corrections, and the keys of all packs: the same as osteon key export writes, and what " +
-		"osteon key escrow keeps at every node, anew every hour at least. With it osteon rescue gives studies back as they were served, and osteon restore founds a ring that decides as this one does. It holds no images."
+	return "The backup holds no images. It holds the keys of all sealed studies, and the ring's settings, AEs, CAs, HTTP token hashes, approvers, holds, " +
+		"deletions, rejections, retention rules and corrections.\n\n" +
+		"osteon rescue needs the backup to read studies from surviving disks. osteon restore creates a new ring from it.\n\n" +
+		"osteon key export writes the same file. After osteon key escrow, every node keeps one and refreshes it at least once an hour."
 }
 
 type restoreCmd struct {
-	Backup string `arg:"" help:"File that osteon backup or osteon key export wrote, or a node's keys.age." type:"path"`
+	Backup string `arg:"" help:"File from osteon backup or osteon key export, or a node's keys.age." type:"path"`
 	initCmd
 	unlockFlags
 }
 
 // Help is shown below the flags.
 func (restoreCmd) Help() string {
-	return "The new ring has no images. Give it those that are left on the old disks: osteon rescue --original --store AET@HOST:PORT. What was corrected, held or rejected is again so as it arrives, and what had been deleted is kept apart. " +
-		"Which of several versions of an instance is served is asked again (osteon qc)."
+	return "The new ring starts without images. Send it the images from the old disks with osteon rescue --original --store AET@HOST:PORT.\n\n" +
+		"Corrections, holds and rejections apply again as the images arrive. Instances that had been deleted are stored but not served. " +
+		"If an instance has several versions, choose again which one is served (osteon qc)."
 }
 
 func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
@@ -43,8 +46,8 @@ func printRestored(w io.Writer, r *node.Restored) {
 	if r == nil {
 		return
 	}
-	fmt.Fprintf(w, "It decides as ring %s did at %s, catalog index %d: %d decisions taken over.\n", r.Ring, r.Made.Local().Format(time.DateTime), r.Applied, r.Decisions)
+	fmt.Fprintf(w, "Restored %d settings and decisions from the backup of ring %s, written at %s (catalog index %d).\n", r.Decisions, r.Ring, r.Made.Local().Format(time.DateTime), r.Applied)
 	for _, why := range r.Refused {
-		fmt.Fprintf(w, "not taken over: %s\n", why)
+		fmt.Fprintf(w, "Not restored: %s\n", why)
 	}
 }

@@ -590,7 +590,7 @@ func TestInitSaysWhatItsKeyDoesNotProtect(t *testing.T) {
 	if err != nil {
 		t.Fatalf("init: %v\n%s", err, out)
 	}
-	for _, want := range []string{filepath.Join(dir, "root.key"), "protects no stolen", "Keep a copy"} {
+	for _, want := range []string{filepath.Join(dir, "root.key"), "a thief can read the data", "Copy this file to a safe place"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("init does not say %q:\n%s", want, out)
 		}

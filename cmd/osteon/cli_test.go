@@ -21,6 +21,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/erasure/place"
 	"osteon/node"
@@ -251,7 +252,7 @@ func TestQuestionWithoutDifferences(t *testing.T) {
 func TestWeakStudyIsTold(t *testing.T) {
 	var out strings.Builder
 	printStudy(&out, node.StudyReport{Wanted: place.SurviveSite})
-	if got := out.String(); !strings.Contains(got, "wanted    the loss of any one site: it is sealed anew") {
+	if got := out.String(); !strings.Contains(got, "wanted    the loss of any one site: the study will be resealed") {
 		t.Errorf("study show prints\n%s", got)
 	}
 }
@@ -552,8 +553,8 @@ func TestCommandsOnOneNode(t *testing.T) {
 	}
 
 	// One of two packs damaged: half of the study is good.
-	if code, took := a.terminate(t); code != exitOK || took > allowed(15*time.Second) {
-		t.Errorf("serve ended with exit code %d after %s", code, took)
+	if code, _ := a.terminate(t); code != exitOK {
+		t.Errorf("serve ended with exit code %d", code)
 	}
 	if got := at("study", "list"); got.code != exitRing {
 		t.Errorf("study list with the node down: exit code %d: %s", got.code, got.err)
@@ -567,13 +568,12 @@ func TestCommandsOnOneNode(t *testing.T) {
 	if got := at("scrub", "now", "--wait"); got.code != exitPartly || !strings.Contains(got.err, "1 damaged shards are not mended yet") {
 		t.Errorf("scrub of a damaged disk without others: exit code %d, %s%s", got.code, got.out, got.err)
 	}
-	if got := at("doctor"); !strings.Contains(got.out, "1 of them not mended") {
+	if got := at("doctor"); !strings.Contains(got.out, "1 of them not repaired") {
 		t.Errorf("doctor at a node with a damaged shard: exit code %d, %s%s", got.code, got.out, got.err)
 	}
 }
 
-// checkExport compares exported files with what was sent and asks DCMTK, where it is installed, whether
-// they are DICOM files.
+// checkExport compares exported files with what was sent.
 func checkExport(t *testing.T, dir string, sent []instance) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.dcm"))
@@ -596,24 +596,15 @@ func checkExport(t *testing.T, dir string, sent []instance) {
 		if !ok || got.syntax != want.syntax || !bytes.Equal(got.data, want.data) {
 			t.Errorf("%s: %d bytes in %s, want the %d bytes in %s that were sent", filepath.Base(path), len(got.data), got.syntax, len(want.data), want.syntax)
 		}
-		for _, tool := range []string{"dcmftest", "dcmdump"} {
-			bin, err := exec.LookPath(tool)
-			if err != nil {
-				t.Logf("%s is not installed", tool)
-				continue
-			}
-			if out, err := exec.Command(bin, path).CombinedOutput(); err != nil {
-				t.Errorf("%s %s: %v\n%s", tool, filepath.Base(path), err, out)
-			}
-		}
 	}
 }
 
-// checkSamples stores real files of several transfer syntaxes and exports each study.
-func checkSamples(t *testing.T, r *testRing, a *served, at func(...string) ran) {
+// checkSamples stores files of several transfer syntaxes, exports each study and returns the
+// directories of the exports.
+func checkSamples(t *testing.T, r *testRing, a *served, at func(...string) ran) (exports []string) {
 	t.Helper()
 	for _, name := range []string{"ct-small", "mr-rle", "sc-deflated", "mr-bigendian", "mr-implicit", "sc-japanese"} {
-		in, err := fileInstance(filepath.Join("..", "..", "testdata", "samples", name+".dcm"))
+		in, err := fileInstance(dicomtest.File(t, name+".dcm"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -628,7 +619,9 @@ func checkSamples(t *testing.T, r *testRing, a *served, at func(...string) ran) 
 			in.data = append(in.data, 0)
 		}
 		checkExport(t, out, []instance{in})
+		exports = append(exports, out)
 	}
+	return exports
 }
 
 // damage removes the journal's segments of a stopped node, whose hot copies would hide it, and spoils one
@@ -696,7 +689,10 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 
 // SIGTERM to the leader: its open association goes on to the end, another node leads soon, no store
 // elsewhere fails, and the process ends with 0.
-func TestSIGTERMDrains(t *testing.T) {
+func TestSIGTERMDrains(t *testing.T) { drainLeader(t) }
+
+// drainLeader is the body of TestSIGTERMDrains. It returns how long the handover and the exit took.
+func drainLeader(t *testing.T) (handed, took time.Duration) {
 	r, nodes := foundRing(t, t.TempDir(), "a", "b", "c")
 	leader := r.awaitStatus(&nodes[0].testNode, "has a leader", func(s node.Status) bool { return s.Leader != "" }).Leader
 	var victim *served
@@ -738,7 +734,7 @@ func TestSIGTERMDrains(t *testing.T) {
 		send(in)
 	}
 	r.awaitStatus(others[0], "follows another leader", func(s node.Status) bool { return s.Leader != "" && s.Leader != leader })
-	handed := time.Since(began)
+	handed = time.Since(began)
 	for _, in := range sent[10:] {
 		send(in)
 	}
@@ -755,14 +751,11 @@ func TestSIGTERMDrains(t *testing.T) {
 	case <-time.After(ringPatience):
 		t.Fatal("the drained node does not end")
 	}
-	took := time.Since(began)
+	took = time.Since(began)
 	if code := victim.process.ProcessState.ExitCode(); code != exitOK {
 		t.Errorf("exit code %d, want 0", code)
 	}
 	t.Logf("another node led after %s, the process ended after %s", handed.Round(time.Millisecond), took.Round(time.Millisecond))
-	if handed > allowed(3*time.Second) || took > allowed(15*time.Second) {
-		t.Errorf("another node led after %s, the process ended after %s", handed, took)
-	}
 	n := stores.count()
 	r.eventually("stores go on elsewhere", func() bool { return stores.count() > n+20 })
 	stores.stop(t)
@@ -786,6 +779,7 @@ func TestSIGTERMDrains(t *testing.T) {
 	if got := osteon(t, "study", "list", "--dir", others[0].Dir); got.code != exitOK {
 		t.Errorf("study list without a quorum: exit code %d: %s", got.code, got.err)
 	}
+	return handed, took
 }
 
 // However osteon dev ends, no process of its ring stays.

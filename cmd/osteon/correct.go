@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/dicomsvc"
@@ -15,19 +14,37 @@ import (
 )
 
 type patientCmd struct {
+	List    patientListCmd    `cmd:"" help:"List patients, or find them by name or ID."`
 	Show    patientShowCmd    `cmd:"" help:"Show a patient's studies and corrections."`
-	Merge   patientMergeCmd   `cmd:"" help:"Give all studies of a patient, those to come too, to another one; what was received stays."`
+	Merge   patientMergeCmd   `cmd:"" help:"Merge a patient into another, including studies that arrive later. The originals are kept."`
 	Unmerge patientUnmergeCmd `cmd:"" help:"Undo the merge of a patient."`
-	Correct patientCorrectCmd `cmd:"" help:"Correct attributes of a patient; what was received stays."`
-	Erase   patientEraseCmd   `cmd:"" help:"Ask for all studies of a patient to be erased, as osteon study erase does."`
-	Warm    patientWarmCmd    `cmd:"" help:"Bring all studies of a patient to a site, to be read there without other sites."`
+	Correct patientCorrectCmd `cmd:"" help:"Correct attributes of a patient. The originals are kept."`
+	Erase   patientEraseCmd   `cmd:"" help:"Request the erasure of all studies of a patient. Two approvers must approve."`
+	Warm    patientWarmCmd    `cmd:"" help:"Cache a patient's studies at a site, so that the site can read them without the others."`
 }
 
-// correct asks the node for a correction and prints what it decided.
-func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest) error {
+// dryRunFlag is the flag of commands that can check a change without making it.
+type dryRunFlag struct {
+	DryRun bool `help:"Check the change and show which patients or studies it affects, but change nothing."`
+}
+
+const dryRunNote = "Dry run: nothing was changed. Run the command without --dry-run to make the change."
+
+// correctionFlags are the flags that all corrections share.
+type correctionFlags struct {
+	Why string `help:"Reason for the change. It is recorded in the history." required:""`
+	dryRunFlag
+}
+
+// correct makes a correction, or only checks it, and prints the patients whom it affects.
+func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest, flags correctionFlags) error {
+	req.Why = flags.Why
 	admin, err := g.admin()
 	if err != nil {
 		return err
+	}
+	if flags.DryRun {
+		return g.previewCorrection(ctx, admin, req)
 	}
 	c, err := admin.Correct(ctx, req)
 	if err != nil {
@@ -35,7 +52,77 @@ func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest) error
 	}
 	return g.print(c, func(w io.Writer) {
 		printCorrection(w, c)
-		fmt.Fprintf(w, "osteon study undo %d takes it back\n", c.Number)
+		if c.Touched != nil { // an older node does not say
+			printTouched(w, *c.Touched)
+			fmt.Fprintf(w, "Changed %s.\n", studiesText(c.Touched.Studies))
+		}
+		fmt.Fprintf(w, "To undo this: osteon study undo %d --why REASON\n", c.Number)
+	})
+}
+
+func (g *Globals) previewCorrection(ctx context.Context, admin *node.Admin, req node.CorrectionRequest) error {
+	p, err := admin.PreviewCorrection(ctx, req)
+	if err != nil {
+		return err
+	}
+	result := struct {
+		node.CorrectionPreview
+		DryRun bool `json:"dry_run"`
+	}{p, true}
+	return g.print(result, func(w io.Writer) {
+		fmt.Fprintln(w, correctionText(node.Correction{Kind: p.Kind, Patient: p.Patient, Study: p.Study, Series: p.Series, To: p.To, ToUID: p.ToStudy}))
+		printValues(w, p.Values)
+		printTouched(w, p.Touched)
+		fmt.Fprintf(w, "This would change %s.\n%s\n", studiesText(p.Touched.Studies), dryRunNote)
+	})
+}
+
+// printTouched prints the patients of a correction as they were before it.
+func printTouched(w io.Writer, e dicomsvc.CorrectionEffect) {
+	t := newTable(w, "BEFORE", "PATIENT ID", "NAME", "BIRTH DATE", "SEX", "STUDIES")
+	defer t.flush()
+	row := func(role string, p dicomsvc.PatientSummary) {
+		t.row(role, patientID(p.ID, p.Issuer), p.Name, p.BirthDate, p.Sex, p.Studies)
+	}
+	switch {
+	case e.To == nil:
+		row("patient", e.Patient)
+	case e.To.Studies == 0:
+		row("from", e.Patient)
+		row("to (new)", *e.To)
+	default:
+		row("from", e.Patient)
+		row("to", *e.To)
+	}
+}
+
+func studiesText(n int) string {
+	if n == 1 {
+		return "1 study"
+	}
+	return fmt.Sprintf("%d studies", n)
+}
+
+type patientListCmd struct{ patientFilterFlags }
+
+func (c patientListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	list, err := admin.FindPatients(ctx, c.filter())
+	if err != nil {
+		return err
+	}
+	if list.More {
+		defer g.noteCut(c.Limit)
+	}
+	return g.print(list.Patients, func(w io.Writer) {
+		if len(list.Patients) == 0 {
+			fmt.Fprintln(w, "No patient matches.")
+			return
+		}
+		t := newTable(w, "PATIENT ID", "ISSUER", "NAME", "BIRTH DATE", "SEX", "STUDIES")
+		defer t.flush()
+		for _, p := range list.Patients {
+			t.row(p.ID, p.Issuer, p.Name, p.BirthDate, p.Sex, p.Studies)
+		}
 	})
 }
 
@@ -61,20 +148,20 @@ func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 }
 
 type patientMergeCmd struct {
-	Patient string            `arg:"" help:"Patient whose studies go, as ID or ID^^^ISSUER."`
-	Into    string            `arg:"" help:"Patient to whom they go."`
-	New     bool              `help:"Nobody has the second ID yet: it is the right one for the same person."`
-	Set     map[string]string `help:"With --new: what differs, as PatientName=DOE^JANE." placeholder:"KEYWORD=VALUE" mapsep:"none"`
-	Why     string            `help:"Why; it is kept with the decision." required:""`
+	Patient string            `arg:"" help:"Patient to merge away, as ID or ID^^^ISSUER."`
+	Into    string            `arg:"" help:"Patient who receives the studies, as ID or ID^^^ISSUER."`
+	New     bool              `help:"The receiving ID is not in the archive yet. Use this to give a patient a new ID."`
+	Set     map[string]string `help:"With --new: an attribute to change as well, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
 }
 
 func (c patientMergeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.correct(ctx, node.CorrectionRequest{Kind: "patient merge", Patient: c.Patient, To: c.Into, New: c.New, Values: c.Set, Why: c.Why})
+	return g.correct(ctx, node.CorrectionRequest{Kind: "patient merge", Patient: c.Patient, To: c.Into, New: c.New, Values: c.Set}, c.correctionFlags)
 }
 
 type patientUnmergeCmd struct {
 	Patient string `arg:"" help:"Patient that was merged, as ID or ID^^^ISSUER."`
-	Why     string `help:"Why; it is kept with the decision." required:""`
+	Why     string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
 func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -92,27 +179,27 @@ func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, admin *node.Admi
 
 type patientCorrectCmd struct {
 	Patient string            `arg:"" help:"Patient ID, or ID^^^ISSUER."`
-	Set     map[string]string `help:"Attribute and value, as PatientBirthDate=19700131; again for further ones." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
-	Why     string            `help:"Why; it is kept with the decision." required:""`
+	Set     map[string]string `help:"Attribute and its new value, such as PatientBirthDate=19700131. Repeat for more." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
 }
 
 func (c patientCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	return g.correct(ctx, node.CorrectionRequest{Kind: "patient correct", Patient: c.Patient, Values: c.Set, Why: c.Why})
+	return g.correct(ctx, node.CorrectionRequest{Kind: "patient correct", Patient: c.Patient, Values: c.Set}, c.correctionFlags)
 }
 
 type studyMoveCmd struct {
 	UID     string            `arg:"" help:"Study Instance UID."`
-	Patient string            `help:"Patient to whom it belongs, as ID or ID^^^ISSUER." placeholder:"ID"`
-	Into    string            `help:"Study in which it is shown from now on, with what is still to come; new: one of a new UID." placeholder:"UID"`
-	Series  string            `help:"With --into: only this series." placeholder:"UID"`
-	New     bool              `help:"The patient or the study is not there yet."`
-	Set     map[string]string `help:"With --new: what is known of the patient, as PatientName=DOE^JANE." placeholder:"KEYWORD=VALUE" mapsep:"none"`
-	Why     string            `help:"Why; it is kept with the decision." required:""`
+	Patient string            `help:"Move the study to this patient, given as ID or ID^^^ISSUER." placeholder:"ID"`
+	Into    string            `help:"Move into the study with this UID, including instances that arrive later. The word new creates a study with a new UID." placeholder:"UID"`
+	Series  string            `help:"With --into: move only this series." placeholder:"UID"`
+	New     bool              `help:"The receiving patient or study is not in the archive yet."`
+	Set     map[string]string `help:"With --new: an attribute of the new patient, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
 }
 
 func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 	req := node.CorrectionRequest{
-		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set, Why: c.Why,
+		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set,
 	}
 	switch {
 	case c.Into == "" && (c.Patient == "" || c.Series != ""):
@@ -122,27 +209,27 @@ func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 	case c.Into != "":
 		req.Kind = "series move"
 	}
-	return g.correct(ctx, req)
+	return g.correct(ctx, req, c.correctionFlags)
 }
 
 type studyCorrectCmd struct {
 	UID    string            `arg:"" help:"Study Instance UID."`
-	Series string            `help:"Correct this series of it." placeholder:"UID"`
-	Set    map[string]string `help:"Attribute and value, as AccessionNumber=A17; again for further ones." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
-	Why    string            `help:"Why; it is kept with the decision." required:""`
+	Series string            `help:"Correct this series instead of the study." placeholder:"UID"`
+	Set    map[string]string `help:"Attribute and its new value, such as AccessionNumber=A17. Repeat for more." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
 }
 
 func (c studyCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	req := node.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set, Why: c.Why}
+	req := node.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set}
 	if c.Series != "" {
 		req.Kind = "series correct"
 	}
-	return g.correct(ctx, req)
+	return g.correct(ctx, req, c.correctionFlags)
 }
 
 type undoCmd struct {
-	Number uint64 `arg:"" help:"Number of the correction; osteon qc history lists them."`
-	Why    string `help:"Why; it is kept with the decision." required:""`
+	Number uint64 `arg:"" help:"Number of the correction, as shown by osteon qc history."`
+	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
 func (c undoCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -157,35 +244,40 @@ func (g *Globals) undo(ctx context.Context, admin *node.Admin, number uint64, wh
 	return g.print(c, func(w io.Writer) { printCorrection(w, c) })
 }
 
-func printCorrection(w io.Writer, c node.Correction) {
-	fmt.Fprintf(w, "%d  %s", c.Number, c.Kind)
+// correctionText says in one line which correction is made to which object.
+func correctionText(c node.Correction) string {
+	text := c.Kind + ":"
 	for _, part := range []struct{ name, text string }{
 		{"patient", c.Patient}, {"study", c.Study}, {"series", c.Series}, {"question", c.Question}, {"to", c.To}, {"to", c.ToUID},
 	} {
 		if part.text != "" {
-			fmt.Fprintf(w, " %s %s", part.name, part.text)
+			text += " " + part.name + " " + escapeText(part.text)
 		}
 	}
-	fmt.Fprintf(w, "\n   %s, %s: %s\n", c.At.Local().Format(time.DateTime), c.By, c.Why)
+	return text
+}
+
+func printCorrection(w io.Writer, c node.Correction) {
+	fmt.Fprintf(w, "%d  %s\n   %s, %s: %s\n", c.Number, correctionText(c), c.At.Local().Format(time.DateTime), escapeText(c.By), escapeText(c.Why))
 	printValues(w, c.Values)
 	if c.UndoneAt != nil {
-		fmt.Fprintf(w, "   undone %s, %s: %s\n", c.UndoneAt.Local().Format(time.DateTime), c.UndoneBy, c.UndoneWhy)
+		fmt.Fprintf(w, "   undone %s, %s: %s\n", c.UndoneAt.Local().Format(time.DateTime), escapeText(c.UndoneBy), escapeText(c.UndoneWhy))
 	}
 }
 
 func printValues(w io.Writer, values map[string]string) {
 	for _, keyword := range slices.Sorted(maps.Keys(values)) {
-		fmt.Fprintf(w, "   %s = %s\n", keyword, values[keyword])
+		fmt.Fprintf(w, "   %s = %s\n", keyword, escapeText(values[keyword]))
 	}
 }
 
 type qcCmd struct {
-	List    qcListCmd    `cmd:"" help:"List what is to be decided."`
-	Show    qcShowCmd    `cmd:"" help:"Show what differs."`
-	Resolve qcResolveCmd `cmd:"" help:"Decide: keep what is served, serve the other version, or both."`
-	Discard qcDiscardCmd `cmd:"" help:"Delete the version that a question is about for good; what is served stays."`
-	History qcHistoryCmd `cmd:"" help:"List all decisions and corrections, undone ones included."`
-	Undo    undoCmd      `cmd:"" help:"Undo a decision; the question is asked again."`
+	List    qcListCmd    `cmd:"" help:"List the open questions: instances that conflict with stored ones."`
+	Show    qcShowCmd    `cmd:"" help:"Show how the two versions in a question differ."`
+	Resolve qcResolveCmd `cmd:"" help:"Answer a question: keep the served version, serve the other version, or serve both."`
+	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting version. The served version stays."`
+	History qcHistoryCmd `cmd:"" help:"List all answers and corrections, including those that were undone."`
+	Undo    undoCmd      `cmd:"" help:"Undo an answer. The question opens again."`
 }
 
 type qcListCmd struct{}
@@ -197,28 +289,27 @@ func (qcListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	}
 	return g.print(list, func(w io.Writer) {
 		if len(list) == 0 {
-			fmt.Fprintln(w, "nothing is to be decided")
+			fmt.Fprintln(w, "No questions are open.")
 			return
 		}
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "QUESTION\tSINCE\tSTUDY\tINSTANCE")
+		t := newTable(w, "QUESTION", "SINCE", "STUDY", "INSTANCE")
+		defer t.flush()
 		for _, q := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", q.ID, q.At.Local().Format(time.DateTime), q.Study, q.SOPInstanceUID)
+			t.row(q.ID, q.At.Local().Format(time.DateTime), q.Study, q.SOPInstanceUID)
 		}
 	})
 }
 
 type qcShowCmd struct {
-	ID string `arg:"" help:"Question, as qc list has it."`
+	ID string `arg:"" help:"ID of the question, as shown by osteon qc list."`
 }
 
 // asked says what a kind of question means.
 var asked = map[string]string{
-	"digest":  "another object came under the UID of one that is served",
-	"place":   "the UID is served in another series or study",
-	"patient": "the object names another patient than its study has",
-	"erased":  "the object came under a UID that was erased; it is kept aside",
+	"digest":  "a different object arrived with the UID of a served instance",
+	"place":   "an instance with this UID is already served in another series or study",
+	"patient": "the object names a different patient than its study",
+	"erased":  "the object has the UID of an erased instance; it is stored but not served",
 }
 
 func (c qcShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -235,24 +326,23 @@ func printQuestion(w io.Writer, q node.Question) {
 		fmt.Fprintln(w, "served in", q.ServedStudy)
 	}
 	if len(q.Differences) == 0 {
-		fmt.Fprintln(w, "differs   in no attribute that is compared here: in pixel data, long values or items of sequences, or only in how it is encoded")
+		fmt.Fprintln(w, "differs   in pixel data, long values or sequences, or only in how it is encoded; the compared attributes are equal")
 	} else {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		fmt.Fprintln(t, "ATTRIBUTE\tSERVED\tTHIS ONE")
+		t := newTable(w, "ATTRIBUTE", "SERVED", "THIS ONE")
 		for _, d := range q.Differences {
-			fmt.Fprintf(t, "%s\t%s\t%s\n", d.Keyword, oneLine(d.Served), oneLine(d.Other))
+			t.row(d.Keyword, oneLine(d.Served), oneLine(d.Other))
 		}
-		t.Flush()
+		t.flush()
 	}
-	fmt.Fprintf(w, "next      osteon qc resolve %s keep --why TEXT; serve instead of keep takes this one, both serves both\n", q.ID)
+	fmt.Fprintf(w, "next      osteon qc resolve %s keep --why TEXT (or serve to use this version, or both to serve both)\n", q.ID)
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 type qcResolveCmd struct {
-	ID     string `arg:"" help:"Question, as qc list has it."`
-	Answer string `arg:"" help:"keep: what is served is right; serve: the other one is; both: they are two." enum:"keep,serve,both"`
-	Why    string `help:"Why; it is kept with the decision." required:""`
+	ID     string `arg:"" help:"ID of the question, as shown by osteon qc list."`
+	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances." enum:"keep,serve,both"`
+	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
 func (c qcResolveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -264,7 +354,7 @@ func (c qcResolveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 }
 
 type qcDiscardCmd struct {
-	ID string `arg:"" help:"Question, as qc list has it."`
+	ID string `arg:"" help:"ID of the question, as shown by osteon qc list."`
 }
 
 func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -273,7 +363,7 @@ func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 		return err
 	}
 	return g.print(q, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: discarded; its space is free once the pack is sealed anew\n", q.ID)
+		fmt.Fprintf(w, "%s: discarded; its space is freed when the pack is resealed\n", q.ID)
 	})
 }
 

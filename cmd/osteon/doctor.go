@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"osteon/node"
 )
@@ -17,14 +16,16 @@ func (doctorCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 		return err
 	}
 	err = g.print(c, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
+		t := newTable(w, "RESULT", "CHECK", "FINDING")
 		for _, f := range c.Findings {
-			fmt.Fprintf(t, "%s\t%s\t%s\n", f.Health, f.Check, f.Found)
+			t.row(f.Health, f.Check, f.Found)
 		}
-		t.Flush()
+		t.flush()
+		heading := "\nWhat to do:\n"
 		for _, f := range c.Findings {
 			if f.Remedy != "" {
-				fmt.Fprintf(w, "%s: %s\n", f.Check, f.Remedy)
+				fmt.Fprintf(w, "%s  %s: %s\n", heading, f.Check, f.Remedy)
+				heading = ""
 			}
 		}
 	})
@@ -35,7 +36,7 @@ func (doctorCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 		}
 	}
 	if err == nil && bad > 0 {
-		err = fmt.Errorf("faults that keep node %s from its work: %d", c.Node, bad)
+		err = fmt.Errorf("node %s failed %d of %d checks; fix those marked bad and run osteon doctor again", c.Node, bad, len(c.Findings))
 	}
 	return err
 }

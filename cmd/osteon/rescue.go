@@ -23,20 +23,20 @@ import (
 )
 
 type keyCmd struct {
-	Export keyExportCmd `cmd:"" help:"Write the keys of everything that is sealed to an encrypted file. Keep it, and what opens it, away from the ring: osteon rescue needs it. It does not open what is sealed later, nor packs that the ring has sealed anew since: write a new one when key verify says so."`
-	Verify keyVerifyCmd `cmd:"" help:"Check that such a file opens what is sealed now, or that a copy of this node's root.key still opens its keys."`
-	Escrow keyEscrowCmd `cmd:"" help:"Have every node keep such a file beside its shards, for recipients outside of the ring; without arguments: show who they are."`
+	Export keyExportCmd `cmd:"" help:"Write the keys of all sealed studies to an encrypted file, for osteon rescue. Keep the file and its passphrase or identity outside the ring. It does not cover studies that are sealed or resealed later."`
+	Verify keyVerifyCmd `cmd:"" help:"Check that a backup has the keys of all sealed studies, or that a copy of this node's root.key is current."`
+	Escrow keyEscrowCmd `cmd:"" help:"Make every node keep an encrypted backup up to date beside its data. Without arguments, show who can decrypt it."`
 }
 
 // unlockFlags open an encrypted key table.
 type unlockFlags struct {
-	Identity       string `help:"Identity file (age-keygen) of a recipient." type:"path" placeholder:"FILE"`
-	PassphraseFile string `help:"File whose first line is the passphrase; - reads standard input." placeholder:"FILE"`
+	Identity       string `help:"File with the private key (from age-keygen) that decrypts the backup." type:"path" placeholder:"FILE"`
+	PassphraseFile string `help:"File whose first line is the backup's passphrase. Use - for standard input." placeholder:"FILE"`
 }
 
 func (f unlockFlags) keys() (k rescue.Keys, err error) {
 	if f.Identity == "" && f.PassphraseFile == "" {
-		return k, fmt.Errorf("%w: want --identity or --passphrase-file", errUsage)
+		return k, fmt.Errorf("%w: the backup is encrypted; give --identity or --passphrase-file", errUsage)
 	}
 	if f.Identity != "" {
 		text, err := os.ReadFile(f.Identity)
@@ -64,20 +64,20 @@ func readPassphrase(path string) (string, error) {
 	}
 	line, _, _ := strings.Cut(string(text), "\n")
 	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("%w: the first line of %s is empty: want a passphrase", errUsage, path)
+		return "", fmt.Errorf("%w: the first line of %s is empty; put the passphrase there", errUsage, path)
 	}
 	return line, nil
 }
 
 type keyExportCmd struct {
-	Out            string   `arg:"" help:"File to write; it must not exist." type:"path"`
-	To             []string `help:"Recipients who can open it (age1..., from age-keygen)." placeholder:"age1..."`
-	PassphraseFile string   `help:"File whose first line is the passphrase that opens it; - reads standard input." placeholder:"FILE"`
+	Out            string   `arg:"" help:"File to write. It must not exist yet." type:"path"`
+	To             []string `help:"Public keys (age1..., from age-keygen) of the people who may decrypt the backup." placeholder:"age1..."`
+	PassphraseFile string   `help:"File whose first line is the passphrase to encrypt with. Use - for standard input." placeholder:"FILE"`
 }
 
 func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if (len(c.To) == 0) == (c.PassphraseFile == "") {
-		return fmt.Errorf("%w: want --to or --passphrase-file", errUsage)
+		return fmt.Errorf("%w: choose how to encrypt the backup: give either --to or --passphrase-file", errUsage)
 	}
 	passphrase := ""
 	if c.PassphraseFile != "" {
@@ -105,10 +105,10 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 		err = kerr
 	}
 	if err != nil {
-		return fmt.Errorf("export keys: %w", err)
+		return fmt.Errorf("write the backup: %w", err)
 	}
 	if err := g.print(map[string]string{"file": c.Out}, func(w io.Writer) {
-		fmt.Fprintf(w, "keys written to %s; they open nothing that is sealed later: osteon key verify %s says when to write them again\n", c.Out, c.Out)
+		fmt.Fprintf(w, "Wrote the keys and settings to %s. The file holds no images. Keep it outside the ring.\nIt does not cover studies that are sealed from now on. To check whether it is still complete, run\n  osteon key verify %s (with --identity or --passphrase-file)\n", c.Out, c.Out)
 	}); err != nil {
 		return err
 	}
@@ -126,9 +126,9 @@ func lacking(closed []rescue.PackEntry) error {
 		packs = append(packs, fmt.Sprintf("%s (%d instances)", e.Pack, e.Versions))
 	}
 	if len(closed) > named {
-		packs = append(packs, "others that the node's log names")
+		packs = append(packs, "more in the node's log")
 	}
-	return fmt.Errorf("%w: the file lacks the keys of %d packs, which do not open: %s; keep older files, which may have them", errPartly, len(closed), strings.Join(packs, ", "))
+	return fmt.Errorf("%w: the file lacks the keys of %d packs, because the node cannot decrypt them: %s; keep your older backups, which may have these keys", errPartly, len(closed), strings.Join(packs, ", "))
 }
 
 // exportKeys writes the encrypted key table to w and returns the packs whose keys it lacks.
@@ -167,7 +167,7 @@ func copyTable(w io.Writer, r io.Reader) (closed []rescue.PackEntry, err error) 
 }
 
 type keyVerifyCmd struct {
-	File string `arg:"" help:"File that osteon key export wrote, or a copy of root.key." type:"path"`
+	File string `arg:"" help:"File from osteon backup or osteon key export, or a copy of root.key." type:"path"`
 	unlockFlags
 }
 
@@ -189,17 +189,17 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	if err := g.print(r, func(w io.Writer) {
-		fmt.Fprintf(w, "keys of     %s, catalog index %d\n", r.Made.Local().Format(time.DateTime), r.Applied)
-		fmt.Fprintf(w, "they open   %d of the %d packs that there are now\n", r.Opened, r.Packs)
+		fmt.Fprintf(w, "written     %s, catalog index %d\n", r.Made.Local().Format(time.DateTime), r.Applied)
+		fmt.Fprintf(w, "covers      %d of the ring's %d packs\n", r.Opened, r.Packs)
 	}); err != nil {
 		return err
 	}
 	if r.Closed > 0 {
-		return fmt.Errorf("%w: %d packs with %d instances are not known to have their key in the file, %d of them since it does not open at the node (osteon doctor): keep this file, and export the keys again to another",
+		return fmt.Errorf("%w: the file may lack the keys of %d packs with %d instances; %d of these packs could not be checked, because the node cannot decrypt their keys (see osteon doctor); keep this file and write a new backup to another",
 			errPartly, r.Packs-r.Opened, r.Instances, r.Closed)
 	}
 	if r.Opened < r.Packs {
-		return fmt.Errorf("%w: %d packs with %d instances have no key in the file: export the keys again", errPartly, r.Packs-r.Opened, r.Instances)
+		return fmt.Errorf("%w: %d packs with %d instances have no key in the file; write a new one with osteon backup", errPartly, r.Packs-r.Opened, r.Instances)
 	}
 	return nil
 }
@@ -225,26 +225,26 @@ func (g *Globals) verifyRootKey(ctx context.Context, file []byte) error {
 	}
 	if err := g.print(r, func(w io.Writer) {
 		if r.Opens {
-			fmt.Fprintf(w, "it opens the keys of node %s\n", r.Node)
+			fmt.Fprintf(w, "This copy of root.key is current: it opens the keys of node %s.\n", r.Node)
 		}
 	}); err != nil || r.Opens {
 		return err
 	}
-	why := "it is another node's"
+	why := "it belongs to another node"
 	if !r.Renewed.IsZero() {
-		why = "it is another node's, or from before the change of keys on " + r.Renewed.Local().Format(time.DateTime)
+		why = "it belongs to another node, or predates the key change on " + r.Renewed.Local().Format(time.DateTime)
 	}
 	return fmt.Errorf("%w: this copy does not open the keys of node %s: %s; copy the root.key that the node has now", errPartly, r.Node, why)
 }
 
 type keyEscrowCmd struct {
-	To  []string `arg:"" optional:"" help:"Recipients who can open it (age1..., from age-keygen)."`
-	Off bool     `help:"Keep no such files any longer."`
+	To  []string `arg:"" optional:"" help:"Public keys (age1..., from age-keygen) of the people who may decrypt the backup."`
+	Off bool     `help:"Stop keeping the backup on the nodes."`
 }
 
 func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Off && len(c.To) > 0 {
-		return fmt.Errorf("%w: want recipients or --off", errUsage)
+		return fmt.Errorf("%w: give either recipients or --off, not both", errUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -261,17 +261,17 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	return g.print(e, func(w io.Writer) {
 		if len(e.Recipients) == 0 {
-			fmt.Fprintln(w, "no escrow: without exported keys the archive is lost with its nodes' root keys")
+			fmt.Fprintln(w, "Key escrow is off. If the nodes' root keys are lost, the images can be read only with a file from osteon backup.\nTo turn it on: osteon key escrow age1...")
 			return
 		}
 		for _, to := range e.Recipients {
 			fmt.Fprintln(w, to)
 		}
 		if e.Written.IsZero() {
-			fmt.Fprintln(w, "not written at this node yet")
+			fmt.Fprintln(w, "This node has not written its backup yet.")
 			return
 		}
-		fmt.Fprintf(w, "written to %s at %s, again after changes, every five minutes at most\n", e.File, e.Written.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "Last written to %s at %s. The node rewrites it after changes, at most every five minutes.\n", e.File, e.Written.Local().Format(time.DateTime))
 	})
 }
 
@@ -299,17 +299,17 @@ func openKeys(path string, with unlockFlags) (*lockedTable, error) {
 }
 
 type rescueCmd struct {
-	Shards []string `help:"Directories of nodes, or copies of their shards directories: as many as are left; or an off-ring copy, in a directory or at s3://BUCKET/PREFIX." required:"" placeholder:"DIR"`
-	Keys   string   `help:"File that osteon key export wrote; default with --identity: the newest that osteon key escrow has left in the directories." type:"path" placeholder:"FILE"`
-	Out    string   `help:"Directory to write to; what an earlier rescue wrote there is kept." required:"" type:"path" placeholder:"DIR"`
+	Shards []string `help:"Where the surviving data is: node directories, copies of their shards directories, or an off-ring copy (a directory or s3://BUCKET/PREFIX). Give all that you have." required:"" placeholder:"DIR"`
+	Keys   string   `help:"File from osteon backup or osteon key export. Default with --identity: the newest escrow backup in the directories." type:"path" placeholder:"FILE"`
+	Out    string   `help:"Directory for the DICOM files and the report. Files from an earlier rescue are kept." required:"" type:"path" placeholder:"DIR"`
 
-	Store    string `help:"Store everything at this AE instead of writing files: --out gets the report. With --original a ring that osteon restore founded has its images again." placeholder:"AET@HOST:PORT"`
-	Original bool   `help:"Give what was received, without corrections: for a ring that osteon restore founds, which corrects it again."`
+	Store    string `help:"Send the instances to this AE instead of writing files; --out still gets the report. Add --original to refill a ring made by osteon restore." placeholder:"AET@HOST:PORT"`
+	Original bool   `help:"Rescue the instances as they were received, without corrections. A ring made by osteon restore applies the corrections again."`
 	unlockFlags
 
 	Endpoint    string `help:"URL of the S3 service." placeholder:"URL"`
 	Region      string `help:"Region of the S3 bucket." placeholder:"NAME"`
-	Credentials string `help:"File with the credentials of the S3 service, as the AWS command line has it." type:"path" placeholder:"FILE"`
+	Credentials string `help:"File with the S3 credentials, in the format of the AWS command line." type:"path" placeholder:"FILE"`
 }
 
 // places sorts what --shards names into directories and buckets.
@@ -338,8 +338,10 @@ func isDir(path string) bool {
 
 // Help is shown below the flags.
 func (rescueCmd) Help() string {
-	return "Without --identity and --passphrase-file the keys are read from the directories of nodes themselves, where their root.key is still in them. Directories that can be opened " +
-		"so also give what had not been sealed yet. No node may run in them; files in them change as at a start of the node."
+	return "Rescue reads studies from the disks of a ring that no longer runs. Stop every node that uses the directories first: " +
+		"rescue changes files in them, as the start of a node does.\n\n" +
+		"Without --identity and --passphrase-file, the keys come from the node directories that still hold their root.key. " +
+		"Those directories also yield the instances that were not sealed yet."
 }
 
 func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
@@ -355,7 +357,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	defer func() {
 		for _, n := range nodes {
 			if err := n.Close(); err != nil {
-				log.Warn("directory not closed in order", "err", err)
+				log.Warn("closing a node directory failed", "err", err)
 			}
 		}
 	}()
@@ -375,16 +377,16 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	r, err := rescue.Run(ctx, cfg)
 	if err != nil {
-		return fmt.Errorf("rescue broke off after %d packs and %d instances; what is written stays, and the same command goes on: %w", r.Packs, r.Instances, err)
+		return fmt.Errorf("rescue stopped after %d packs and %d instances: %w; fix the cause and run the same command to continue", r.Packs, r.Instances, err)
 	}
 	if err := g.print(r, func(w io.Writer) { printRescue(w, r, to) }); err != nil {
 		return err
 	}
 	if r.LostPacks == 0 && !r.Whole() {
-		return fmt.Errorf("%w: %d instances of journals were not given back: keep the disks and run the same command again; the log says why", errPartly, r.Unread)
+		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", errPartly, r.Unread)
 	}
 	if !r.Whole() {
-		return fmt.Errorf("%w: %d packs with %d instances were not given back: more shards may help, see report.json", errPartly, r.LostPacks, r.LostInstances)
+		return fmt.Errorf("%w: %d packs with %d instances were not rescued; see report.json, and add more directories to --shards if you have any", errPartly, r.LostPacks, r.LostInstances)
 	}
 	return nil
 }
@@ -397,7 +399,7 @@ func openRemains(dirs []string, log *slog.Logger) (nodes []*node.Remains) {
 		case err == nil:
 			nodes = append(nodes, n)
 		case !errors.Is(err, node.ErrNoNode):
-			log.Warn("only the shards of this directory are used", "dir", dir, "err", err)
+			log.Warn("node directory cannot be opened; using only its shards", "dir", dir, "err", err)
 		}
 	}
 	return nodes
@@ -412,7 +414,7 @@ func (c rescueCmd) table(ctx context.Context, nodes []*node.Remains, dirs []stri
 		return newestKeys(ctx, dirs, copies, c.unlockFlags, log)
 	}
 	if len(nodes) == 0 {
-		return nil, fmt.Errorf("%w: no node's directory here can be opened with its own root.key: name exported keys with --keys, and --identity or --passphrase-file", errUsage)
+		return nil, fmt.Errorf("%w: no keys found, because none of the directories can be opened with its own root.key; give a backup with --keys, and --identity or --passphrase-file", errUsage)
 	}
 	newest := slices.MaxFunc(nodes, func(a, b *node.Remains) int { return cmp.Compare(a.Applied(), b.Applied()) })
 	r, w := io.Pipe()
@@ -454,7 +456,7 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 	for i, open := range all {
 		applied, err := readTable(open)
 		if err != nil {
-			log.Warn("key table left out", "err", err)
+			log.Warn("skipping a backup that cannot be read", "err", err)
 			left = append(left, err)
 		} else if newest < 0 || applied > latest {
 			newest, latest = i, applied
@@ -466,7 +468,7 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 	case len(left) > 0:
 		return nil, errors.Join(left...)
 	}
-	return nil, fmt.Errorf("%w: no %s where the shards are: name the exported keys with --keys", errUsage, node.EscrowFile)
+	return nil, fmt.Errorf("%w: no %s was found beside the shards; give a backup with --keys", errUsage, node.EscrowFile)
 }
 
 // readTable reads a key table to its end and returns the index of the catalog that it agrees with.
@@ -509,22 +511,22 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		n    int
 		what string
 	}{
-		{r.There, "were there already"},
-		{r.Journalled, "came from journals: no pack gave them"},
-		{r.Unread, "are in journals and were not given back"},
-		{r.Corrected, "leave with the corrections that were in force"},
-		{r.Further, "are further versions under a UID that has a file"},
-		{r.Deleted, "were left out: they had been deleted"},
-		{r.DamagedShards, "shards were damaged and decoded around"},
-		{max(0, r.Unsealed-r.Journalled), "instances were not sealed then: shards do not have them, and no journal could be opened that does"},
-		{r.UnknownShards, "shard files have no key: sealed after the keys were exported, or given up"},
+		{r.There, "instances were already in the output"},
+		{r.Journalled, "instances came from journals, because no pack supplied them"},
+		{r.Unread, "instances are in journals but were not rescued"},
+		{r.Corrected, "instances have their corrections applied"},
+		{r.Further, "instances are additional versions of a UID that already has a file"},
+		{r.Deleted, "instances were skipped because they had been deleted"},
+		{r.DamagedShards, "shards were damaged; other shards were used instead"},
+		{max(0, r.Unsealed-r.Journalled), "instances are missing: they were not sealed when the keys were written, and no readable journal has them"},
+		{r.UnknownShards, "shard files have no key: they were sealed after the backup was written, or were no longer in use"},
 	} {
 		if line.n > 0 {
 			fmt.Fprintf(w, "%11d %s\n", line.n, line.what)
 		}
 	}
 	if len(r.Held) > 0 {
-		fmt.Fprintf(w, "held        %d studies, whose files must be kept: report.json names them\n", len(r.Held))
+		fmt.Fprintf(w, "held        %d studies are on hold, so their files must be kept; report.json lists them\n", len(r.Held))
 	}
 	for _, l := range r.Lost {
 		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, l.Why)

@@ -42,7 +42,7 @@ func newStoring(ctx context.Context, to string) (*storing, error) {
 		if s.client != nil {
 			s.drop()
 		}
-		return nil, fmt.Errorf("%s does not answer: %w; where only registered AEs are let in: osteon ae add %s --from IP, with the address of this machine", to, err, rescueAET)
+		return nil, fmt.Errorf("%s does not answer: %w; if the receiver accepts only registered AEs, run osteon ae add %s --from IP there, with this machine's address", to, err, rescueAET)
 	}
 	return s, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"osteon/dicomsvc"
@@ -12,33 +11,90 @@ import (
 )
 
 type retentionCmd struct {
-	Set    retentionSetCmd    `cmd:"" help:"Say how long studies are kept. Whatever no rule fits is kept for ever."`
-	List   retentionListCmd   `cmd:"" help:"List the rules."`
-	Remove retentionRemoveCmd `cmd:"" help:"Remove a rule."`
-	Due    retentionDueCmd    `cmd:"" help:"List the studies that are over their time, without changing anything."`
-	Preset retentionPresetCmd `cmd:"" help:"Rules for some countries, with their legal sources. No legal advice."`
+	Set    retentionSetCmd    `cmd:"" help:"Set how long studies are kept. Studies that match no rule are kept forever."`
+	List   retentionListCmd   `cmd:"" help:"List the retention rules."`
+	Remove retentionRemoveCmd `cmd:"" help:"Remove a retention rule."`
+	Due    retentionDueCmd    `cmd:"" help:"List the expired studies. Nothing is changed."`
+	Preset retentionPresetCmd `cmd:"" help:"Use ready-made rules for some countries, with their legal sources. They are not legal advice."`
 }
 
 type retentionSetCmd struct {
-	Name      string `arg:"" help:"Name for the rule, of your choice."`
-	Years     int    `help:"Keep for so many years after the study, or after it arrived here when that was later." required:"" placeholder:"N"`
-	LastVisit bool   `help:"Count from the patient's latest study instead."`
-	UntilAge  int    `help:"And at least until the patient is so old; without a birth date, for ever." placeholder:"N"`
-	Modality  string `help:"Only for this modality, such as MG. A study with several needs a rule for each; the longest counts." placeholder:"CODE"`
+	Name      string `arg:"" help:"Name of the rule. A rule with the same name is replaced."`
+	Years     int    `help:"Keep studies for this many years after the study date, or after their arrival if that is later." required:"" placeholder:"N"`
+	LastVisit bool   `help:"Count the years from the patient's latest study."`
+	UntilAge  int    `help:"Also keep studies until the patient reaches this age. Without a birth date they are kept forever." placeholder:"N"`
+	Modality  string `help:"Apply the rule only to this modality, such as MG. A study expires only when each of its modalities has a rule; the longest rule wins." placeholder:"CODE"`
+	dryRunFlag
 	askFlags
+}
+
+// retentionResult is the JSON of retention set.
+type retentionResult struct {
+	dicomsvc.RetentionRule
+	DryRun  bool                  `json:"dry_run,omitempty"`
+	Touched *node.RetentionEffect `json:"touched,omitempty"`
 }
 
 func (c retentionSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	rule := dicomsvc.RetentionRule{Name: c.Name, Modality: c.Modality, Years: c.Years, LastVisit: c.LastVisit, UntilAge: c.UntilAge}
+	if c.DryRun {
+		return c.preview(ctx, g, admin, rule)
+	}
 	if c.asks() {
 		return g.ask(ctx, node.Request{Kind: "set retention", Rules: []dicomsvc.RetentionRule{rule}, Why: c.Reason}, c.signFlags)
 	}
 	if err := admin.SetRetention(ctx, rule); err != nil {
 		return err
 	}
-	return g.print(rule, func(w io.Writer) {
-		fmt.Fprintln(w, "set. Within the next hour studies over their time are hidden, and deleted 30 days later unless they are held, restored or sent again, or the rules keep them by then; osteon retention due lists them.")
+	effect, err := admin.CountRetention(ctx, rule)
+	result := retentionResult{RetentionRule: rule, Touched: counted(g, effect, err)}
+	return g.print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "Rule %s is set.\n", rule.Name)
+		if result.Touched != nil {
+			printRetentionEffect(w, effect)
+		}
+		fmt.Fprintln(w, "Expired studies are hidden within an hour and deleted 30 days later.")
+		fmt.Fprintln(w, "A study is kept if, by then, it is held, restored, sent again or covered by a longer rule.")
+		fmt.Fprintln(w, "To list the expired studies: osteon retention due")
 	})
+}
+
+func (c retentionSetCmd) preview(ctx context.Context, g *Globals, admin *node.Admin, rule dicomsvc.RetentionRule) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	effect, err := admin.PreviewRetention(ctx, node.RetentionChange{Rule: rule, Ask: c.asks(), Why: c.Reason})
+	if err != nil {
+		return err
+	}
+	return g.print(retentionResult{RetentionRule: rule, DryRun: true, Touched: &effect}, func(w io.Writer) {
+		printRules(w, []dicomsvc.RetentionRule{rule})
+		printRetentionEffect(w, effect)
+		fmt.Fprintln(w, dryRunNote)
+	})
+}
+
+func printRetentionEffect(w io.Writer, e node.RetentionEffect) {
+	fmt.Fprintf(w, "The rule matches %s. Expired today with this rule: %d", studiesText(e.Matched), e.Expired)
+	if e.Held > 0 {
+		fmt.Fprintf(w, ", of which a hold keeps %d", e.Held)
+	}
+	fmt.Fprintln(w, ".")
+	if e.Partial {
+		fmt.Fprintln(w, partialCountNote)
+	}
+}
+
+const partialCountNote = "The count stopped early because the archive is large. Add --dry-run to count all studies."
+
+// counted returns the count that follows a change, or nil after a warning: the change was made, so a
+// failed count must not fail the command.
+func counted[T any](g *Globals, count T, err error) *T {
+	if err != nil {
+		fmt.Fprintln(g.stderr, "osteon: the rule is set, but its studies were not counted:", err)
+		return nil
+	}
+	return &count
 }
 
 type retentionListCmd struct{}
@@ -50,7 +106,7 @@ func (retentionListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 	}
 	return g.print(list, func(w io.Writer) {
 		if len(list) == 0 {
-			fmt.Fprintln(w, "no rules: everything is kept for ever")
+			fmt.Fprintln(w, "No retention rules are set. All studies are kept forever.")
 			return
 		}
 		printRules(w, list)
@@ -58,20 +114,19 @@ func (retentionListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 }
 
 func printRules(w io.Writer, list []dicomsvc.RetentionRule) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
-	fmt.Fprintln(t, "NAME\tMODALITY\tYEARS\tAFTER\tUNTIL AGE")
+	t := newTable(w, "NAME", "MODALITY", "YEARS", "AFTER", "UNTIL AGE")
+	defer t.flush()
 	for _, r := range list {
 		after := "the study"
 		if r.LastVisit {
 			after = "the latest study"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%d\n", r.Name, orAny(r.Modality), r.Years, after, r.UntilAge)
+		t.row(r.Name, orAny(r.Modality), r.Years, after, r.UntilAge)
 	}
 }
 
 type retentionRemoveCmd struct {
-	Name string `arg:"" help:"Name, as in retention list."`
+	Name string `arg:"" help:"Name of the rule, as shown by osteon retention list."`
 	askFlags
 }
 
@@ -86,7 +141,7 @@ func (c retentionRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Adm
 }
 
 type retentionDueCmd struct {
-	At string `help:"As of this day instead of today." placeholder:"YYYY-MM-DD"`
+	At string `help:"List the studies that are expired on this day instead of today." placeholder:"YYYY-MM-DD"`
 }
 
 func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
@@ -109,10 +164,9 @@ func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func printExpired(w io.Writer, list []dicomsvc.Expired) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
-	fmt.Fprintln(t, "STUDY\tRULE\tKEPT UNTIL\tHELD")
+	t := newTable(w, "STUDY", "RULE", "KEPT UNTIL", "HELD")
+	defer t.flush()
 	for _, e := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%t\n", e.Study, e.Rule, e.Until.Format(time.DateOnly), e.Held)
+		t.row(e.Study, e.Rule, e.Until.Format(time.DateOnly), e.Held)
 	}
 }

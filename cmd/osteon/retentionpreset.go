@@ -14,11 +14,11 @@ import (
 
 type retentionPresetCmd struct {
 	List  presetListCmd  `cmd:"" help:"List the presets."`
-	Show  presetShowCmd  `cmd:"" help:"Show the rules of a preset, their legal sources, and what they cannot see."`
-	Apply presetApplyCmd `cmd:"" help:"Set the rules of a preset. Rules of other names stay; the longest counts."`
+	Show  presetShowCmd  `cmd:"" help:"Show a preset's rules, their legal sources, and the cases that they do not cover."`
+	Apply presetApplyCmd `cmd:"" help:"Set a preset's rules. Rules with other names stay, and the longest rule wins."`
 }
 
-const noAdvice = "This is no legal advice: have somebody who answers for it compare the rules with the law as it is now."
+const noAdvice = "This is not legal advice. Have the person responsible check the rules against current law."
 
 type presetListCmd struct{}
 
@@ -37,14 +37,14 @@ func (presetListCmd) Run(g *Globals) error {
 
 // presetArg names a preset.
 type presetArg struct {
-	Name string `arg:"" help:"Name, as in preset list."`
+	Name string `arg:"" help:"Name of the preset, as shown by osteon retention preset list."`
 }
 
 func (c presetArg) find() (dicomsvc.RetentionPreset, error) {
 	list := dicomsvc.RetentionPresets()
 	i := slices.IndexFunc(list, func(p dicomsvc.RetentionPreset) bool { return p.Name == c.Name })
 	if i < 0 {
-		return dicomsvc.RetentionPreset{}, fmt.Errorf("%w: no preset of the name %.40q; osteon retention preset list", node.ErrNotFound, c.Name)
+		return dicomsvc.RetentionPreset{}, fmt.Errorf("%w: no preset is named %.40q; run osteon retention preset list", node.ErrNotFound, c.Name)
 	}
 	return list[i], nil
 }
@@ -68,7 +68,7 @@ func (c presetShowCmd) Run(g *Globals) error {
 
 type presetApplyCmd struct {
 	presetArg
-	DryRun bool `help:"Only list what would be over its time today, with the rules that there are besides."`
+	DryRun bool `help:"List the studies that would be expired today under the preset and the existing rules, but change nothing."`
 	askFlags
 }
 
@@ -93,7 +93,7 @@ func (c presetApplyCmd) Run(ctx context.Context, g *Globals) error {
 		}
 	}
 	return g.print(p.Rules, func(w io.Writer) {
-		fmt.Fprintf(w, "%d rules set; osteon retention due lists what is over its time\n%s\n%s\n", len(p.Rules), p.Look, noAdvice)
+		fmt.Fprintf(w, "%d rules set. To list the expired studies: osteon retention due\n%s\n%s\n", len(p.Rules), p.Look, noAdvice)
 	})
 }
 
@@ -110,7 +110,7 @@ func (c presetApplyCmd) dryRun(ctx context.Context, g *Globals, admin *node.Admi
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		fmt.Fprintf(w, "nothing was changed; %d studies would be over their time today\n", len(list))
+		fmt.Fprintf(w, "Dry run: nothing was changed. %d studies would be expired today.\n", len(list))
 		printExpired(w, list)
 	})
 }

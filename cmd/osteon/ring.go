@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/erasure/place"
@@ -16,16 +15,16 @@ import (
 
 type initCmd struct {
 	listenFlags
-	Ring    string `help:"Name of the ring, for people." default:"osteon"`
-	Name    string `help:"Name of this node, unique in the ring." default:"a1"`
+	Ring    string `help:"Name of the ring, as shown by osteon status." default:"osteon"`
+	Name    string `help:"Name of this node. It must be unique in the ring." default:"a1"`
 	Site    string `help:"Site (data centre) of this node." default:"a"`
-	Survive string `help:"What new packs shall survive: node, site, site+node, two-sites; default: the strongest the ring can meet."`
+	Survive string `help:"Failure that stored studies must survive: node, site, site+node or two-sites. Default: the strongest level that the ring can meet."`
 	onceFlag
 }
 
 // onceFlag lets containers give init or join at every start.
 type onceFlag struct {
-	Once bool `help:"Succeed without doing anything where the directory holds a node already."`
+	Once bool `help:"Do nothing, and succeed, if the directory already holds a node. Useful in containers."`
 }
 
 // done reports whether there is nothing left to do.
@@ -33,7 +32,7 @@ func (o onceFlag) done(g *Globals, cfg node.Config) bool {
 	if !o.Once || !node.Enrolled(cfg, node.Env{}) {
 		return false
 	}
-	fmt.Fprintf(g.stderr, "%s holds a node already: nothing to do.\n", cfg.Dir)
+	fmt.Fprintf(g.stderr, "%s holds a node already. Nothing was changed.\n", cfg.Dir)
 	return true
 }
 
@@ -56,11 +55,11 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 		return err
 	}
 	return g.print(result, func(w io.Writer) {
-		fmt.Fprintf(w, "Ring %s founded; this is node %s of site %s in %s.\n", result.Ring, result.Name, result.Site, cfg.Dir)
+		fmt.Fprintf(w, "Created ring %s.\nThis is node %s at site %s. Its data is in %s.\n", result.Ring, result.Name, result.Site, cfg.Dir)
 		printRestored(w, result.Restored)
 		fmt.Fprintf(w, "Root key: %s\n  %s\n", result.RootKey, result.RootKeyNote)
 		serve, at := g.next(c.listenFlags)
-		fmt.Fprintf(w, "Next: %s\nThen, for each further node: osteon token create%s --site %s\n", serve, at, result.Site)
+		fmt.Fprintf(w, "Next: %s\nTo add a node, create a join token: osteon token create%s --site %s\n", serve, at, result.Site)
 	})
 }
 
@@ -88,10 +87,10 @@ func (g *Globals) next(flags listenFlags) (serve, at string) {
 
 type joinCmd struct {
 	listenFlags
-	JoinToken string `arg:"" name:"token" help:"The word that osteon token create printed, or @FILE that holds it."`
-	Name      string `help:"Name of this node, unique in the ring." required:""`
-	Site      string `help:"Site (data centre) of this node; default: the token's."`
-	Witness   bool   `help:"Vote only, keep no data."`
+	JoinToken string `arg:"" name:"token" help:"Join token from osteon token create, or @FILE to read it from a file."`
+	Name      string `help:"Name of this node. It must be unique in the ring." required:""`
+	Site      string `help:"Site (data centre) of this node. Default: the site that the token names."`
+	Witness   bool   `help:"Join as a witness: the node votes but stores no images."`
 	onceFlag
 }
 
@@ -120,7 +119,7 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	return g.print(result, func(w io.Writer) {
 		serve, _ := g.next(c.listenFlags)
-		fmt.Fprintf(w, "Node %s of site %s enrolled in ring %s.\nRoot key: %s\n  %s\nNext: %s\n",
+		fmt.Fprintf(w, "Node %s at site %s joined ring %s.\nRoot key: %s\n  %s\nNext: %s\n",
 			result.Name, result.Site, result.Ring, result.RootKey, result.RootKeyNote, serve)
 	})
 }
@@ -163,8 +162,8 @@ func (g *Globals) admin() (*node.Admin, error) {
 const statusPatience = 10 * time.Second
 
 type statusCmd struct {
-	Ready  bool `help:"Exit with 4 when the node is not ready: a health check for containers."`
-	Stores bool `help:"Exit with 4 when the node takes no stores, which it does without a quorum too: a check for whatever leads scanners to nodes."`
+	Ready  bool `help:"Exit with code 4 if the node is not ready. Use this as a container health check."`
+	Stores bool `help:"Exit with code 4 if the node refuses new images. Use this as a load balancer check: a node can accept images without a quorum."`
 }
 
 func (c statusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -172,7 +171,7 @@ func (c statusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 	defer cancel()
 	s, err := admin.Status(waiting)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: the node has not answered for %s: its process was stopped, its disk stands still, or the machine has too much to do", node.ErrRing, statusPatience)
+		return fmt.Errorf("%w: the node has not answered for %s; check whether its process is suspended, its disk hangs or the machine is overloaded", node.ErrRing, statusPatience)
 	}
 	if err != nil {
 		return err
@@ -193,40 +192,48 @@ func printStatus(w io.Writer, s node.Status) {
 	fmt.Fprintf(w, "ring      %s %s\n", s.RingName, s.Ring)
 	fmt.Fprintf(w, "node      %s at site %s, up %s, %s\n", s.Name, s.Site, s.Uptime, readiness(s))
 	fmt.Fprintf(w, "listens   DIMSE %s (AE %s), HTTP %s, link %s\n", s.DIMSE, s.AET, s.HTTP, s.Link)
-	fmt.Fprintf(w, "catalog   applied %d of %d, leader %s, %d instances waiting\n", s.Applied, s.Commit, orNone(s.Leader), s.Waiting)
-	fmt.Fprintf(w, "promise   new packs survive: %s\n", s.Survive.Phrase())
+	fmt.Fprintf(w, "catalog   %d of %d log entries applied, leader %s, %d instances waiting to be indexed\n", s.Applied, s.Commit, orNone(s.Leader), s.Waiting)
+	fmt.Fprintf(w, "target    %s\n", targetText(s.Survive))
 	printSurvivalUnder(w, "now", s.Survives)
 	if !s.Counted.IsZero() {
-		fmt.Fprintf(w, "counted   the data at %s, with the nodes as they are now; osteon survive counts now\n", s.Counted.Local().Format(time.TimeOnly))
+		fmt.Fprintf(w, "counted   the data line uses the count of %s; run osteon survive for a fresh count\n", s.Counted.Local().Format(time.TimeOnly))
 	}
 	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}
 	if h := s.Hot; h.Instances > 0 {
-		fmt.Fprintf(w, "hot       %d sealed instances, %s, can be read here without other nodes\n", h.Instances, bytesText(h.Bytes))
+		fmt.Fprintf(w, "cache     %d sealed instances (%s) can be read here without other nodes\n", h.Instances, bytesText(h.Bytes))
 	}
 	if s.Note != "" {
 		fmt.Fprintf(w, "note      %s\n", s.Note)
 	}
 	if s.Obsolete != "" {
-		fmt.Fprintf(w, "weak      TLS 1.0 and 1.1 are spoken at %s (dimse.tls.obsolete); turn it off when the last machine that needs it is gone\n", s.Obsolete)
+		fmt.Fprintf(w, "weak      the insecure TLS 1.0 and 1.1 are accepted at %s; remove dimse.tls.obsolete when no device needs them\n", s.Obsolete)
 	}
 	if s.Damaged > 0 {
-		fmt.Fprintf(w, "shards    %d are damaged or missing here and not mended yet; osteon scrub status says why\n", s.Damaged)
+		fmt.Fprintf(w, "shards    %d on this node are damaged or missing and not repaired yet; run osteon scrub status to see why\n", s.Damaged)
 	}
 	if at := s.RootKeyRenewed; time.Since(at) < 30*24*time.Hour {
-		fmt.Fprintf(w, "root key  renewed on %s: copies of root.key from before open nothing; osteon key verify FILE checks one\n", at.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "root key  replaced on %s, so older copies of root.key are useless; copy it again and run osteon key verify FILE\n", at.Local().Format(time.DateTime))
 	}
 	if s.Frozen != nil {
-		fmt.Fprintf(w, "frozen    since %s nothing is deleted or erased in the ring; osteon erase list says why\n", s.Frozen.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "frozen    all deletion and erasure has been stopped since %s; run osteon erase list to see why\n", s.Frozen.Local().Format(time.DateTime))
 	}
 	for _, path := range s.FailedDisks {
-		fmt.Fprintf(w, "disk      the one at %s has failed, what it held is made again elsewhere; osteon disk list says why\n", path)
+		fmt.Fprintf(w, "disk      %s has failed and its shards are being rebuilt on other disks; run osteon disk list to see why\n", path)
 	}
 	for _, p := range s.Poison {
-		fmt.Fprintf(w, "poison    %s from %s made this node fail %d times, last %s\n", p.SOPInstanceUID, p.Caller, p.Strikes, p.Last.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "poison    instance %s from %s made this node fail %d times, last at %s; keep the object for a bug report\n",
+			escapeText(p.SOPInstanceUID), escapeText(p.Caller), p.Strikes, p.Last.Local().Format(time.DateTime))
 	}
 	printNodes(w, s.Nodes)
+}
+
+func targetText(s place.Survive) string {
+	if s == place.SurviveNone {
+		return "new studies are stored without redundancy"
+	}
+	return "new studies must survive " + s.Phrase()
 }
 
 func readiness(s node.Status) string {
@@ -244,9 +251,8 @@ func orNone(s string) string {
 }
 
 func printNodes(w io.Writer, nodes []node.NodeStatus) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
-	fmt.Fprintln(t, "NODE\tSITE\tLIVE\tVOTE\tROLE\tSTATE\tLINK\tFREE")
+	t := newTable(w, "NODE", "SITE", "LIVE", "VOTE", "ROLE", "STATE", "LINK", "FREE")
+	defer t.flush()
 	for _, n := range nodes {
 		vote := "-"
 		switch {
@@ -259,7 +265,7 @@ func printNodes(w io.Writer, nodes []node.NodeStatus) {
 		if !n.Live {
 			live = "down"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.Name, n.Site, live, vote, n.Role, n.State, n.Address, bytesText(n.Free))
+		t.row(n.Name, n.Site, live, vote, n.Role, n.State, n.Address, bytesText(n.Free))
 	}
 }
 
@@ -274,128 +280,4 @@ func bytesText(n int64) string {
 	default:
 		return fmt.Sprintf("%d B", n)
 	}
-}
-
-type studyCmd struct {
-	List   studyListCmd   `cmd:"" help:"List studies."`
-	Show   studyShowCmd   `cmd:"" help:"Show where a study's bytes are and what they survive."`
-	Verify studyVerifyCmd `cmd:"" help:"Read every instance of a study and compare its digest."`
-	Seal   studySealCmd   `cmd:"" help:"Seal a study now instead of when it has been quiet."`
-	Warm   studyWarmCmd   `cmd:"" help:"Bring a study to a site, to be read there without other sites."`
-
-	Move    studyMoveCmd    `cmd:"" help:"Give a study to another patient, or show it or a series of it in another study; what was received stays."`
-	Correct studyCorrectCmd `cmd:"" help:"Correct attributes of a study or of a series of it; what was received stays."`
-	Undo    undoCmd         `cmd:"" help:"Undo a correction."`
-
-	Reject  studyRejectCmd  `cmd:"" help:"Hide a study, or a part of it, as a rejection note does."`
-	Restore studyRestoreCmd `cmd:"" help:"Show again what was rejected."`
-	Delete  studyDeleteCmd  `cmd:"" help:"Delete what was rejected, for good and at every node."`
-	Readmit studyReadmitCmd `cmd:"" help:"Take in what was sent again after it had been deleted."`
-	Hold    studyHoldCmd    `cmd:"" help:"Keep a study from being deleted."`
-	Release studyReleaseCmd `cmd:"" help:"End holds on a study."`
-	Erase   studyEraseCmd   `cmd:"" help:"Ask for studies to be erased so that no copy, however old, can be read again; two approvers have to approve it."`
-}
-
-type studyListCmd struct {
-	Limit int `help:"How many at most." default:"100"`
-}
-
-func (c studyListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Studies(ctx, c.Limit)
-	if err != nil {
-		return err
-	}
-	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "STUDY\tDATE\tMODALITY\tSERIES\tINSTANCES\tSTATE")
-		for _, s := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%s\n", s.Study, s.Date, s.Modality, s.Series, s.Instances, s.State)
-		}
-		if len(list) == c.Limit {
-			fmt.Fprintf(t, "(the first %d; --limit shows more)\n", c.Limit)
-		}
-	})
-}
-
-type studyShowCmd struct {
-	UID string `arg:"" help:"Study Instance UID."`
-}
-
-func (c studyShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Study(ctx, c.UID)
-	if err != nil {
-		return err
-	}
-	return g.print(r, func(w io.Writer) { printStudy(w, r) })
-}
-
-func printStudy(w io.Writer, r node.StudyReport) {
-	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, bytesText(r.Bytes))
-	for _, h := range r.Holds {
-		fmt.Fprintf(w, "held      %s: %s\n", h.ID, h.Reason)
-	}
-	printSurvivalUnder(w, "now", r.Survives)
-	if r.Wanted != "" {
-		fmt.Fprintf(w, "wanted    %s: it is sealed anew when the ring can do that\n", r.Wanted.Phrase())
-	}
-	for _, p := range r.Packs {
-		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, bytesText(p.Bytes), survivalText(p.Survives, outOfReach))
-		for i, s := range p.Shards {
-			state := ""
-			switch {
-			case s.Removed:
-				state = " (removed for good)"
-			case !s.Live:
-				state = " (down)"
-			}
-			fmt.Fprintf(w, "  shard %d at %s%s\n", i, s.Node, state)
-		}
-	}
-	for _, v := range r.Versions {
-		served := "served"
-		if !v.Served {
-			served = "further version, in QC"
-		}
-		if v.Rejected != "" {
-			served = v.Rejected
-		}
-		where := strings.Join(v.Holders, ", ")
-		if v.Pack != "" {
-			where = "pack " + v.Pack
-		}
-		fmt.Fprintf(w, "version   %s  %s, %s, %s: %s\n", v.SOPInstanceUID, served, v.State, bytesText(v.Bytes), where)
-	}
-}
-
-type studyVerifyCmd struct {
-	UID string `arg:"" help:"Study Instance UID."`
-}
-
-func (c studyVerifyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Verify(ctx, c.UID)
-	if err != nil {
-		return err
-	}
-	err = g.print(r, func(w io.Writer) {
-		fmt.Fprintf(w, "%d of %d instances good, %s read\n", r.Good, r.Instances, bytesText(r.Bytes))
-		for _, f := range r.Faults {
-			fmt.Fprintln(w, f)
-		}
-	})
-	if err == nil && r.Good < r.Instances {
-		err = fmt.Errorf("%w: %d of %d instances are not readable", errPartly, r.Instances-r.Good, r.Instances)
-	}
-	return err
-}
-
-type studySealCmd struct {
-	UID string `arg:"" help:"Study Instance UID."`
-}
-
-func (c studySealCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.Seal(ctx, c.UID); err != nil {
-		return err
-	}
-	return g.print(map[string]string{"study": c.UID, "state": "sealed"}, func(w io.Writer) { fmt.Fprintln(w, "sealed") })
 }

@@ -13,14 +13,14 @@ import (
 
 // surviveCmd says what the ring survives.
 type surviveCmd struct {
-	Show surviveShowCmd `cmd:"" default:"withargs" help:"Show what is survived now: data, stores, Storage Commitment and quorum apart."`
+	Show surviveShowCmd `cmd:"" default:"withargs" help:"Show which failures the ring survives now, separately for data, stores, Storage Commitment and quorum."`
 
-	Set   surviveSetCmd   `cmd:"" help:"Say what stored studies must survive: all of them, or those of a class."`
-	Rules surviveRulesCmd `cmd:"" help:"Show what was set."`
+	Set   surviveSetCmd   `cmd:"" help:"Set which failure studies must survive: all studies, or those of a modality, AE or site."`
+	Rules surviveRulesCmd `cmd:"" help:"List the rules that osteon survive set recorded."`
 }
 
 type surviveShowCmd struct {
-	Weakest int `help:"How many of the studies to name that survive less than is wanted." default:"10" placeholder:"N"`
+	Weakest int `help:"List up to this many studies that are protected less than required." default:"10" placeholder:"N"`
 }
 
 func (c surviveShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -40,7 +40,7 @@ func printSurvive(w io.Writer, r node.SurviveReport) {
 	if len(r.Stored) > 0 {
 		fmt.Fprintln(w)
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "WHAT IS STORED\tPACKS\tNOT SEALED YET\tINSTANCES\tSIZE")
+		fmt.Fprintln(t, "STORED DATA\tPACKS\tNOT SEALED YET\tINSTANCES\tSIZE")
 		for _, c := range r.Stored {
 			fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\n", survivalText(c.Survives, outOfReach), c.Packs, c.Journalled, c.Instances, bytesText(c.Bytes))
 		}
@@ -49,7 +49,7 @@ func printSurvive(w io.Writer, r node.SurviveReport) {
 	if len(r.Weakest) > 0 {
 		fmt.Fprintln(w)
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "WEAKEST STUDIES\tNOW\tSTORED AS\tOUT OF REACH")
+		fmt.Fprintln(t, "WEAKEST STUDIES\tNOW\tSTORED AS\tUNREACHABLE")
 		for _, s := range r.Weakest {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%d\n", s.Study, survivalText(s.Survives, outOfReach), s.Stored, s.Away)
 		}
@@ -76,15 +76,15 @@ type survivalLine struct{ what, text string }
 // survivalLines are the words of every command for what a ring survives.
 func survivalLines(s node.Survival) []survivalLine {
 	return []survivalLine{
-		{"data", survivalText(s.Data, "in part "+outOfReach)},
-		{"stores", survivalText(s.Stores, "stopped: none are taken")},
-		{"commitment", survivalText(s.Commitment, "stopped: requests wait")},
-		{"quorum", survivalText(s.Quorum, "stopped: nothing is sealed or decided")},
+		{"data", survivalText(s.Data, "partly "+outOfReach)},
+		{"stores", survivalText(s.Stores, "stopped: new images are refused")},
+		{"commitment", survivalText(s.Commitment, "stopped: Storage Commitment requests are queued")},
+		{"quorum", survivalText(s.Quorum, "lost: studies are not sealed and settings cannot change")},
 	}
 }
 
 // outOfReach is said of what cannot be read at the moment. Whether it is lost depends on what comes back.
-const outOfReach = "out of reach while nodes or disks are away"
+const outOfReach = "unreadable until nodes or disks return"
 
 // survivalText says what is survived, or ended where it has ended already.
 func survivalText(s place.Survive, ended string) string {
@@ -94,7 +94,7 @@ func survivalText(s place.Survive, ended string) string {
 	case place.SurviveNone:
 		return "survives no further loss"
 	case node.SurviveUnknown:
-		return "not known yet: all packs are being gone through; osteon survive waits for that"
+		return "not known yet: the node is still counting; run osteon survive to wait for the result"
 	}
 	return "survives " + s.Phrase()
 }

@@ -20,8 +20,8 @@ func TestWordsForWhatIsSurvived(t *testing.T) {
 		want     map[string]string
 	}{
 		{place.SurviveLost, map[string]string{
-			"data": "in part out of reach while nodes or disks are away", "stores": "stopped: none are taken",
-			"commitment": "stopped: requests wait", "quorum": "stopped: nothing is sealed or decided",
+			"data": "partly unreadable until nodes or disks return", "stores": "stopped: new images are refused",
+			"commitment": "stopped: Storage Commitment requests are queued", "quorum": "lost: studies are not sealed and settings cannot change",
 		}},
 		{place.SurviveNone, everywhere("survives no further loss")},
 		{place.SurviveSite, everywhere("survives the loss of any one site")},

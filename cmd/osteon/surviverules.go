@@ -12,10 +12,11 @@ import (
 )
 
 type surviveSetCmd struct {
-	Survive  string `arg:"" help:"What new packs must survive the loss of: node, site, site+node (a site and a node of another), two-sites, none; auto: the best that the ring can, or for a class: as the ring." enum:"node,site,site+node,two-sites,none,auto"`
-	Modality string `help:"Only for studies of this modality, such as CT." placeholder:"CODE"`
-	AE       string `name:"ae" help:"Only for what this AE sends." placeholder:"TITLE"`
-	Site     string `help:"Only for what nodes of this site receive." placeholder:"SITE"`
+	Survive  string `arg:"" help:"Failure that studies must survive: node, site, site+node (one site plus a node of another), two-sites or none. auto picks the strongest level that the ring can meet; with --modality, --ae or --site it removes that rule." enum:"node,site,site+node,two-sites,none,auto"`
+	Modality string `help:"Apply the rule only to studies of this modality, such as CT." placeholder:"CODE"`
+	AE       string `name:"ae" help:"Apply the rule only to studies sent by this AE title." placeholder:"TITLE"`
+	Site     string `help:"Apply the rule only to studies received at this site." placeholder:"SITE"`
+	dryRunFlag
 }
 
 func (c surviveSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -23,14 +24,58 @@ func (c surviveSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 	if c.Survive == "auto" {
 		rule.Survive = place.SurviveAuto
 	}
+	if c.DryRun {
+		return previewSurvive(ctx, g, admin, rule)
+	}
 	policy, err := admin.SetSurvive(ctx, rule)
 	if err != nil {
 		return err
 	}
-	return g.print(policy, func(w io.Writer) {
+	effect, err := admin.CountSurvive(ctx, rule)
+	result := struct {
+		node.SurvivePolicy
+		Touched *node.SurviveEffect `json:"touched,omitempty"`
+	}{policy, counted(g, effect, err)}
+	return g.print(result, func(w io.Writer) {
 		printSurvivePolicy(w, policy)
-		fmt.Fprintln(w, "New studies follow at once, stored ones are sealed anew little by little.")
+		if result.Touched != nil {
+			printSurviveEffect(w, effect)
+		}
+		fmt.Fprintln(w, "New studies follow the rule at once. Stored studies are resealed in the background.")
 	})
+}
+
+func previewSurvive(ctx context.Context, g *Globals, admin *node.Admin, rule dicomsvc.SurviveRule) error {
+	effect, err := admin.PreviewSurvive(ctx, rule)
+	if err != nil {
+		return err
+	}
+	result := struct {
+		Rule    dicomsvc.SurviveRule `json:"rule"`
+		DryRun  bool                 `json:"dry_run"`
+		Touched node.SurviveEffect   `json:"touched"`
+	}{rule, true, effect}
+	return g.print(result, func(w io.Writer) {
+		printSurviveEffect(w, effect)
+		printUncommitted(w, effect.Uncommitted)
+		fmt.Fprintln(w, dryRunNote)
+	})
+}
+
+func printSurviveEffect(w io.Writer, e node.SurviveEffect) {
+	fmt.Fprintf(w, "The rule applies to %s.\n", studiesText(e.Matched))
+	if e.Weaker > 0 {
+		fmt.Fprintf(w, "%s must be resealed to survive %s.\n", studiesText(e.Weaker), e.Survive.Phrase())
+	}
+	if e.Partial {
+		fmt.Fprintln(w, partialCountNote)
+	}
+}
+
+func printUncommitted(w io.Writer, rules []string) {
+	for _, rule := range rules {
+		fmt.Fprintf(w, "NEVER COMMITTED, so scanners will keep their images: %s\n", rule)
+	}
 }
 
 type surviveRulesCmd struct{}
@@ -44,11 +89,7 @@ func (surviveRulesCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 }
 
 func printSurvivePolicy(w io.Writer, p node.SurvivePolicy) {
-	defer func() {
-		for _, what := range p.Uncommitted {
-			fmt.Fprintf(w, "NEVER COMMITTED, so that scanners keep their images: %s\n", what)
-		}
-	}()
+	defer printUncommitted(w, p.Uncommitted)
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	defer t.Flush()
 	ring := string(p.Survive)

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrRefused: whoever is given an instance does not take it, now or later.
-var ErrRefused = errors.New("not taken")
+var ErrRefused = errors.New("refused by the receiver")
 
 // Given is an instance that a rescue gives to Config.Store.
 type Given struct {

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrLocked: the key table is encrypted for somebody else, or with another passphrase.
-var ErrLocked = errors.New("these keys do not open the key table")
+var ErrLocked = errors.New("the identity or passphrase does not decrypt this backup; use the one that it was encrypted for")
 
 const (
 	// passphraseBytesMin keeps out what can be guessed from a stolen copy.
@@ -31,26 +31,26 @@ func lock(w io.Writer, recipients []string, passphrase string, work int) (io.Wri
 	var to []age.Recipient
 	switch {
 	case (len(recipients) == 0) == (passphrase == ""):
-		return nil, errors.New("encrypt the key table: want either recipients or a passphrase")
+		return nil, errors.New("encrypt the backup: give either recipients or a passphrase")
 	case passphrase != "" && len(passphrase) < passphraseBytesMin:
-		return nil, fmt.Errorf("encrypt the key table: the passphrase has %d characters: want at least %d", len(passphrase), passphraseBytesMin)
+		return nil, fmt.Errorf("encrypt the backup: the passphrase has %d characters; use at least %d", len(passphrase), passphraseBytesMin)
 	case passphrase != "":
 		r, err := age.NewScryptRecipient(passphrase)
 		if err != nil {
-			return nil, fmt.Errorf("encrypt the key table: %w", err)
+			return nil, fmt.Errorf("encrypt the backup: %w", err)
 		}
 		r.SetWorkFactor(work)
 		to = append(to, r)
 	default:
 		list, err := age.ParseRecipients(strings.NewReader(strings.Join(recipients, "\n")))
 		if err != nil {
-			return nil, fmt.Errorf("encrypt the key table: want recipients as age-keygen prints them, age1...: %w", err)
+			return nil, fmt.Errorf("encrypt the backup: a recipient must be a public key from age-keygen (age1...): %w", err)
 		}
 		to = list
 	}
 	out, err := age.Encrypt(w, to...)
 	if err != nil {
-		return nil, fmt.Errorf("encrypt the key table: %w", err)
+		return nil, fmt.Errorf("encrypt the backup: %w", err)
 	}
 	return out, nil
 }
@@ -64,7 +64,7 @@ func Unlock(r io.Reader, keys Keys) (io.Reader, error) {
 	if keys.Identities != "" {
 		list, err := age.ParseIdentities(strings.NewReader(keys.Identities))
 		if err != nil {
-			return nil, fmt.Errorf("read the identity: want the file that age-keygen wrote: %w", err)
+			return nil, fmt.Errorf("read the identity, which must be a file from age-keygen: %w", err)
 		}
 		by = list
 	}
@@ -76,7 +76,7 @@ func Unlock(r io.Reader, keys Keys) (io.Reader, error) {
 		by = append(by, id)
 	}
 	if len(by) == 0 {
-		return nil, errors.New("open the key table: want an identity or a passphrase")
+		return nil, errors.New("decrypt the backup: give an identity or a passphrase")
 	}
 	out, err := age.Decrypt(bufio.NewReader(r), by...)
 	var none *age.NoIdentityMatchError
@@ -84,7 +84,7 @@ func Unlock(r io.Reader, keys Keys) (io.Reader, error) {
 		return nil, ErrLocked
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the key table: %w", err)
+		return nil, fmt.Errorf("decrypt the backup: %w", err)
 	}
 	return out, nil
 }

@@ -400,8 +400,8 @@ func (r *run) instances(ctx context.Context, e PackEntry, shards map[int]*shard.
 }
 
 var (
-	errDigest = errors.New("SHA-256 differs from that of what was received")
-	errClosed = errors.New("its key did not open when the keys were written: an older backup may have it")
+	errDigest = errors.New("the SHA-256 digest differs from that of the received instance")
+	errClosed = errors.New("the backup lacks this pack's key, because the node could not decrypt it; try an older backup")
 )
 
 // instance writes one instance of a pack, unless it is there.

@@ -44,9 +44,9 @@ const (
 
 var (
 	// ErrTable: the bytes are no key table, or one that is damaged or cut short.
-	ErrTable = errors.New("malformed key table")
+	ErrTable = errors.New("the backup is damaged, so try another copy")
 	// ErrTableVersion: a newer version of the software wrote the table.
-	ErrTableVersion = errors.New("unknown version of the key table")
+	ErrTableVersion = errors.New("the backup has a format version that this release does not know")
 )
 
 // TableHead says what a table is of.
@@ -175,7 +175,7 @@ func OpenTable(r io.Reader) (*Table, error) {
 		return nil, err
 	}
 	if magic := len(tableMagic) - 1; string(head[:magic]) != tableMagic[:magic] {
-		return nil, fmt.Errorf("%w: it does not begin like one", ErrTable)
+		return nil, fmt.Errorf("%w: it lacks the header of a key table", ErrTable)
 	} else if head[magic] != tableMagic[magic] && head[magic] != 1 {
 		return nil, fmt.Errorf("%w: %d", ErrTableVersion, head[magic])
 	}
@@ -278,7 +278,7 @@ func (t *Table) readBody() ([]byte, error) {
 func (t *Table) read(b []byte) error {
 	_, err := io.ReadFull(t.r, b)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it is cut short", ErrTable)
+		return fmt.Errorf("%w: it is truncated", ErrTable)
 	}
 	t.sum.Write(b)
 	return err

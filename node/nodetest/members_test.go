@@ -134,7 +134,7 @@ func TestNodeStartsWithAWrongClock(t *testing.T) {
 				ring.AwaitReady()
 				time.Sleep(6 * time.Minute)
 				for _, f := range b.Node().Doctor(t.Context()).Findings {
-					if f.Check == "certificate" && f.Found != "good for 89 days" {
+					if f.Check == "certificate" && f.Found != "the node's certificate is valid for 89 more days" {
 						t.Errorf("its certificate is %s", f.Found) // one that is good for longer has the node take its clock for one that is behind
 					}
 				}

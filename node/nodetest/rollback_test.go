@@ -98,7 +98,7 @@ func (s *stored) awaitVotes(n int) {
 }
 
 const (
-	saysOlder = "this directory is older than what this node had"
+	saysOlder = "the data directory was rolled back to an older copy"
 	saysAnew  = "this node returns as a new incarnation without a vote"
 )
 

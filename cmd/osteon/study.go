@@ -1,0 +1,175 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"osteon/node"
+)
+
+type studyCmd struct {
+	List   studyListCmd   `cmd:"" help:"List studies, or find them by patient, date, modality, description or accession number."`
+	Show   studyShowCmd   `cmd:"" help:"Show where a study is stored and which failures it survives."`
+	Verify studyVerifyCmd `cmd:"" help:"Read every instance of a study and check its SHA-256 digest."`
+	Seal   studySealCmd   `cmd:"" help:"Seal a study now: erasure-code it across the nodes without waiting for more instances."`
+	Warm   studyWarmCmd   `cmd:"" help:"Cache a study at a site, so that the site can read it without the others."`
+
+	Move    studyMoveCmd    `cmd:"" help:"Move a study to another patient, or move a study or series into another study. The originals are kept."`
+	Correct studyCorrectCmd `cmd:"" help:"Correct attributes of a study or series. The originals are kept."`
+	Undo    undoCmd         `cmd:"" help:"Undo a correction."`
+
+	Reject  studyRejectCmd  `cmd:"" help:"Hide a study or a part of it, as a rejection note does. This can be undone."`
+	Restore studyRestoreCmd `cmd:"" help:"Make a rejected study visible again."`
+	Delete  studyDeleteCmd  `cmd:"" help:"Permanently delete rejected instances from every node."`
+	Readmit studyReadmitCmd `cmd:"" help:"Accept instances that were sent again after they were deleted."`
+	Hold    studyHoldCmd    `cmd:"" help:"Place a hold on a study, so that it cannot be deleted."`
+	Release studyReleaseCmd `cmd:"" help:"Release holds on a study."`
+	Erase   studyEraseCmd   `cmd:"" help:"Request the erasure of studies, which makes even old copies unreadable. Two approvers must approve."`
+}
+
+// patientFilterFlags are the filters that study list and patient list share.
+type patientFilterFlags struct {
+	Patient string `help:"Only this Patient ID, or ID^^^ISSUER. * matches any text." placeholder:"ID"`
+	Name    string `help:"Only this patient name, in any case and order: \"jane doe\", \"Doe, J\" or DOE^JANE. Words match the start of a name; if none does, they match any part of it." placeholder:"NAME"`
+	Limit   int    `help:"Show at most this many, up to 10000." default:"100"`
+}
+
+func (f patientFilterFlags) filter() node.PatientFilter {
+	return node.PatientFilter{Patient: f.Patient, Name: f.Name, Limit: f.Limit}
+}
+
+// noteCut says that the limit cut a list. With --json the note goes to standard error.
+func (g *Globals) noteCut(limit int) {
+	w := g.stdout
+	if g.JSON {
+		w = g.stderr
+	}
+	fmt.Fprintf(w, "The list stops at %d, but more match. Add a filter or raise --limit.\n", limit)
+}
+
+type studyListCmd struct {
+	patientFilterFlags
+	Accession   string `help:"Only this accession number. * matches any text." placeholder:"NUMBER"`
+	Date        string `help:"Only this study date: a day (2024-01-31 or 20240131) or a range (2024-01-01..2024-01-31). Either end of a range may be left out." placeholder:"DATE"`
+	Modality    string `help:"Only studies with one of these modalities, such as CT or CT,MR." placeholder:"CODE"`
+	Description string `help:"Only studies whose description contains this text, in any case." placeholder:"TEXT"`
+}
+
+func (c studyListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	filter := node.StudyFilter{PatientFilter: c.filter(), Accession: c.Accession, Date: c.Date, Modality: c.Modality, Description: c.Description}
+	unfiltered := filter == node.StudyFilter{PatientFilter: node.PatientFilter{Limit: c.Limit}}
+	list, err := admin.FindStudies(ctx, filter)
+	if errors.Is(err, node.ErrOlderNode) && unfiltered {
+		list.Studies, err = admin.Studies(ctx, c.Limit)
+		list.More = len(list.Studies) == c.Limit
+	}
+	if err != nil {
+		return err
+	}
+	if list.More {
+		defer g.noteCut(c.Limit)
+	}
+	return g.print(list.Studies, func(w io.Writer) {
+		t := newTable(w, "STUDY", "DATE", "MODALITY", "SERIES", "INSTANCES", "STATE", "PATIENT ID", "NAME", "ACCESSION", "DESCRIPTION")
+		for _, s := range list.Studies {
+			t.row(s.Study, s.Date, s.Modality, s.Series, s.Instances, s.State, patientID(s.PatientID, s.Issuer), s.PatientName, s.Accession, s.Description)
+		}
+		t.flush()
+		if len(list.Studies) == 0 && !unfiltered {
+			fmt.Fprintln(w, "No study matches.")
+		}
+	})
+}
+
+// patientID returns a patient as commands take it: ID, or ID^^^ISSUER.
+func patientID(id, issuer string) string {
+	if issuer == "" {
+		return id
+	}
+	return id + "^^^" + issuer
+}
+
+type studyShowCmd struct {
+	UID string `arg:"" help:"Study Instance UID."`
+}
+
+func (c studyShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	r, err := admin.Study(ctx, c.UID)
+	if err != nil {
+		return err
+	}
+	return g.print(r, func(w io.Writer) { printStudy(w, r) })
+}
+
+func printStudy(w io.Writer, r node.StudyReport) {
+	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, bytesText(r.Bytes))
+	for _, h := range r.Holds {
+		fmt.Fprintf(w, "held      %s: %s\n", h.ID, escapeText(h.Reason))
+	}
+	printSurvivalUnder(w, "now", r.Survives)
+	if r.Wanted != "" {
+		fmt.Fprintf(w, "wanted    %s: the study will be resealed when the ring can meet this level\n", r.Wanted.Phrase())
+	}
+	for _, p := range r.Packs {
+		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, bytesText(p.Bytes), survivalText(p.Survives, outOfReach))
+		for i, s := range p.Shards {
+			state := ""
+			switch {
+			case s.Removed:
+				state = " (removed for good)"
+			case !s.Live:
+				state = " (down)"
+			}
+			fmt.Fprintf(w, "  shard %d at %s%s\n", i, s.Node, state)
+		}
+	}
+	for _, v := range r.Versions {
+		served := "served"
+		if !v.Served {
+			served = "further version, in QC"
+		}
+		if v.Rejected != "" {
+			served = v.Rejected
+		}
+		where := strings.Join(v.Holders, ", ")
+		if v.Pack != "" {
+			where = "pack " + v.Pack
+		}
+		fmt.Fprintf(w, "version   %s  %s, %s, %s: %s\n", escapeText(v.SOPInstanceUID), served, v.State, bytesText(v.Bytes), where)
+	}
+}
+
+type studyVerifyCmd struct {
+	UID string `arg:"" help:"Study Instance UID."`
+}
+
+func (c studyVerifyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	r, err := admin.Verify(ctx, c.UID)
+	if err != nil {
+		return err
+	}
+	err = g.print(r, func(w io.Writer) {
+		fmt.Fprintf(w, "%d of %d instances good, %s read\n", r.Good, r.Instances, bytesText(r.Bytes))
+		for _, f := range r.Faults {
+			fmt.Fprintln(w, f)
+		}
+	})
+	if err == nil && r.Good < r.Instances {
+		err = fmt.Errorf("%w: %d of %d instances are not readable", errPartly, r.Instances-r.Good, r.Instances)
+	}
+	return err
+}
+
+type studySealCmd struct {
+	UID string `arg:"" help:"Study Instance UID."`
+}
+
+func (c studySealCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	if err := admin.Seal(ctx, c.UID); err != nil {
+		return err
+	}
+	return g.print(map[string]string{"study": c.UID, "state": "sealed"}, func(w io.Writer) { fmt.Fprintln(w, "sealed") })
+}

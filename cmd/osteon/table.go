@@ -1,0 +1,52 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A tableWriter prints rows in aligned columns. It escapes every cell, so text from a DICOM object
+// cannot add a row or a column, or send commands to the terminal.
+type tableWriter struct{ w *tabwriter.Writer }
+
+// newTable starts a table, with a row of headings if there are any. The caller calls flush.
+func newTable(w io.Writer, headings ...any) tableWriter {
+	t := tableWriter{tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)}
+	if len(headings) > 0 {
+		t.row(headings...)
+	}
+	return t
+}
+
+// row adds a row. A cell is printed as by fmt.Sprint, and as "-" when it is empty.
+func (t tableWriter) row(cells ...any) {
+	texts := make([]string, len(cells))
+	for i, cell := range cells {
+		texts[i] = cmp.Or(escapeText(fmt.Sprint(cell)), "-")
+	}
+	fmt.Fprintln(t.w, strings.Join(texts, "\t"))
+}
+
+func (t tableWriter) flush() { t.w.Flush() }
+
+// escapeText replaces control characters, line separators, marks that change the direction of text
+// and invalid UTF-8 by Go escapes such as \n and \x1b. Letters of every script stay as they are.
+func escapeText(s string) string {
+	var b strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		text := s[:size]
+		if r == utf8.RuneError && size == 1 || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) {
+			text = strings.Trim(strconv.QuoteToASCII(text), `"`)
+		}
+		b.WriteString(text)
+		s = s[size:]
+	}
+	return b.String()
+}
