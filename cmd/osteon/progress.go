@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
+	"github.com/vbauerster/mpb/v8/cwriter"
 	"github.com/vbauerster/mpb/v8/decor"
-	"golang.org/x/sys/unix"
 )
 
 // progress shows how far a long step is: a bar on a terminal, nothing elsewhere, where the plain lines of
@@ -56,6 +56,5 @@ func (p *progress) done() {
 }
 
 func isTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
+	return cwriter.IsTerminal(int(f.Fd()))
 }
