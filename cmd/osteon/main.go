@@ -14,7 +14,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"slices"
 	"syscall"
 	_ "time/tzdata" // where the machine has no time zones of its own (search.timezone)
@@ -38,58 +37,70 @@ var errPartly = errors.New("done in part")
 
 // cli is the command line. Flags may also be set by OSTEON_* variables; a flag wins over the variable, the
 // variable over the configuration file.
+//
+// The overview that osteon help prints lists the commands in this order, under the heading in their
+// group tag and with the few words in their brief tag.
 type cli struct {
 	Globals
 
-	Init    initCmd    `cmd:"" help:"Found a new ring: its first node, keys and certificate authority."`
-	Join    joinCmd    `cmd:"" help:"Enrol this machine as a new node of a ring, with a token; then run serve."`
-	Serve   serveCmd   `cmd:"" help:"Run the node that a directory holds."`
-	Demo    demoCmd    `cmd:"" help:"Start three sites on this machine, store studies, lose a site and read them back."`
-	Dev     devCmd     `cmd:"" help:"Run a whole ring of child processes on this machine, for trying and testing."`
-	Status  statusCmd  `cmd:"" help:"Show the node and the ring: members, votes, and what is survived now."`
-	Token   tokenCmd   `cmd:"" help:"Make join tokens; make, list and revoke HTTP tokens."`
-	Node    nodeCmd    `cmd:"" help:"List nodes; take one out of use, empty it, remove or replace it."`
-	Disk    diskCmd    `cmd:"" help:"List, add, retire and find the disks of a node."`
-	Site    siteCmd    `cmd:"" help:"Tell the ring that a site is under maintenance, and that it is back; set its time zone."`
-	Job     jobCmd     `cmd:"" help:"Show the long work that goes on, how far it is and how long it takes."`
-	Study   studyCmd   `cmd:"" help:"List, show, verify and seal studies."`
-	Patient patientCmd `cmd:"" help:"Show, merge and correct patients."`
-	QC      qcCmd      `cmd:"" name:"qc" help:"Answer what quality control asks: other content under a known UID, another patient in a study."`
-	AE      aeCmd      `cmd:"" name:"ae" help:"Show what AEs were refused and why; list and test the AEs of the configuration."`
-	CA      caCmd      `cmd:"" name:"ca" help:"Record, list and remove the CAs whose certificates prove AEs over TLS."`
-	Upgrade upgradeCmd `cmd:"" help:"Check which releases the nodes run; let the ring use what is new once all run the new one."`
-	Recover recoverCmd `cmd:"" help:"After the majority of the nodes was lost for good: go on with those that are left."`
-	Doctor  doctorCmd  `cmd:"" help:"Check what a node needs of its machine and network: clock, disk, sockets, paths to the others; and whether its keys are kept outside."`
-	Repair  repairCmd  `cmd:"" help:"Show, pause and resume the repair of what lost nodes held."`
-	Export  exportCmd  `cmd:"" help:"Write a study as plain DICOM files."`
-	Bench   benchCmd   `cmd:"" help:"Load an archive, this one or another, and report what it did."`
-	Config  configCmd  `cmd:"" help:"Check the configuration."`
-	Version versionCmd `cmd:"" help:"Print the version."`
+	Demo   demoCmd   `cmd:"" group:"Get started" brief:"Try it on this machine" help:"Try Osteon on this machine: start three sites, store studies, lose a site and read every study back."`
+	Init   initCmd   `cmd:"" group:"Get started" brief:"Create a new ring" help:"Create a new ring: its first node, its keys and its certificate authority."`
+	Join   joinCmd   `cmd:"" group:"Get started" brief:"Add this machine to a ring" help:"Add this machine to a ring as a new node, using a join token. Then start it with osteon serve."`
+	Serve  serveCmd  `cmd:"" group:"Get started" brief:"Run this machine's node" help:"Run the node that osteon init or osteon join created."`
+	Status statusCmd `cmd:"" group:"Get started" brief:"Show the ring's health" help:"Show the health of this node and the ring: members, votes, and the failures that the ring survives now."`
+	Config configCmd `cmd:"" group:"Get started" brief:"Check the configuration" help:"Check the configuration file."`
 
-	Worklist    worklistCmd    `cmd:"" help:"List, add and remove what modalities are to do (Modality Worklist)."`
-	MPPS        mppsCmd        `cmd:"" name:"mpps" help:"Show what modalities have done (Modality Performed Procedure Steps)."`
-	Conformance conformanceCmd `cmd:"" help:"Print the DICOM conformance statement of this version."`
-	Scrub       scrubCmd       `cmd:"" help:"Show or hasten how a node reads its disk again and mends what is damaged."`
-	Survive     surviveCmd     `cmd:"" help:"Show what the ring survives now, and say what it must."`
-	Whatif      whatifCmd      `cmd:"" help:"Show what would be left while sites or nodes are away, and what to do before."`
-	Drill       drillCmd       `cmd:"" help:"Prove that the archive can be read without a site, on real studies."`
-	Key         keyCmd         `cmd:"" help:"Export the keys of what is sealed, and check such a file."`
-	Backup      backupCmd      `cmd:"" help:"Write what the ring has decided, and the keys of what is sealed, to an encrypted file."`
-	Copy        copyCmd        `cmd:"" help:"Show how far the node is with the off-ring copy."`
-	Restore     restoreCmd     `cmd:"" help:"Found a new ring that decides as the one of a backup did."`
-	Rescue      rescueCmd      `cmd:"" help:"Give the archive back from shard files and exported keys, without a ring."`
-	Durability  durabilityCmd  `cmd:"" help:"Show how likely a loss is, under stated assumptions."`
-	Retention   retentionCmd   `cmd:"" help:"Say how long studies are kept, and see which are over their time."`
-	Erase       eraseCmd       `cmd:"" help:"Approve or withdraw what two people must want; stop all deletions."`
-	Approver    approverCmd    `cmd:"" help:"Say whose signatures approve erasures."`
-	Commitment  commitmentCmd  `cmd:"" help:"Show the Storage Commitment requests that have not been answered."`
+	Study   studyCmd   `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
+	Patient patientCmd `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
+	QC      qcCmd      `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
+	Export  exportCmd  `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
+
+	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and migrate studies from another archive."`
+	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`
+	Worklist   worklistCmd   `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
+	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
+	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
+	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
+
+	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
+	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`
+	Site    siteCmd    `cmd:"" group:"Run the ring" brief:"Plan site maintenance" help:"Start and end the maintenance of a site, and set its time zone."`
+	Job     jobCmd     `cmd:"" group:"Run the ring" brief:"Show long-running jobs" help:"Show the progress of long-running jobs, such as repairs and drains."`
+	Repair  repairCmd  `cmd:"" group:"Run the ring" brief:"Show or pause rebuilds" help:"Show, pause and resume the rebuilding of data that was on lost nodes."`
+	Upgrade upgradeCmd `cmd:"" group:"Run the ring" brief:"Check, finalize an upgrade" help:"Check which release each node runs, and finalize an upgrade."`
+
+	Doctor     doctorCmd     `cmd:"" group:"Check safety" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
+	Survive    surviveCmd    `cmd:"" group:"Check safety" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
+	Whatif     whatifCmd     `cmd:"" group:"Check safety" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
+	Drill      drillCmd      `cmd:"" group:"Check safety" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`
+	Scrub      scrubCmd      `cmd:"" group:"Check safety" brief:"Check disks for damage" help:"Show or speed up the scrub, which reads this node's data back and repairs damage."`
+	Durability durabilityCmd `cmd:"" group:"Check safety" brief:"Estimate the risk of loss" help:"Estimate the probability of losing data, from stated failure rates and repair times."`
+
+	Backup  backupCmd  `cmd:"" group:"Back up and recover" brief:"Back up settings and keys" help:"Write the ring's settings, corrections and data keys to an encrypted file. The file contains no images."`
+	Key     keyCmd     `cmd:"" group:"Back up and recover" brief:"Export and verify keys" help:"Export the keys that decrypt sealed studies, verify an export, and set up automatic key backups."`
+	Copy    copyCmd    `cmd:"" group:"Back up and recover" brief:"Show the off-ring copy" help:"Show this node's progress in copying its data to storage outside the ring (the off-ring copy)."`
+	Restore restoreCmd `cmd:"" group:"Back up and recover" brief:"Create a ring from backup" help:"Create a new ring from the settings in a backup. Then bring the images back with osteon rescue."`
+	Rescue  rescueCmd  `cmd:"" group:"Back up and recover" brief:"Read images without a ring" help:"Rebuild DICOM files from shard files and exported keys, without a running ring."`
+	Recover recoverCmd `cmd:"" group:"Back up and recover" brief:"Go on after losing quorum" help:"Restart the ring with the remaining nodes after a majority of its voters is permanently lost."`
+
+	Retention retentionCmd `cmd:"" group:"Retention and deletion" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
+	Erase     eraseCmd     `cmd:"" group:"Retention and deletion" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
+	Approver  approverCmd  `cmd:"" group:"Retention and deletion" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
+
+	Bench       benchCmd       `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
+	Dev         devCmd         `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
+	Conformance conformanceCmd `cmd:"" group:"Tools" brief:"Print DICOM conformance" help:"Print the DICOM conformance statement of this version."`
+	Completion  completionCmd  `cmd:"" group:"Tools" brief:"Set up shell completion" help:"Print a script that lets your shell complete commands, flags and file names."`
+	Man         manCmd         `cmd:"" group:"Tools" brief:"Write the man pages" help:"Write the man pages to a directory: osteon.1 and one page for each top-level command."`
+	Version     versionCmd     `cmd:"" group:"Tools" brief:"Print version and commit" help:"Print the version, and the commit that this program was built from."`
+	Help        helpCmd        `cmd:"" group:"Tools" brief:"Explain a command" help:"Show the help of a command, with its flags and examples."`
 }
 
 // Globals are the flags of every command.
 type Globals struct {
-	Dir    string `help:"Directory of the node." env:"OSTEON_DIR" placeholder:"DIR"`
-	File   string `name:"config" short:"c" help:"Configuration file (YAML)." env:"OSTEON_CONFIG" placeholder:"FILE"`
-	JSON   bool   `help:"Print JSON." env:"OSTEON_JSON"`
+	Dir    string `help:"Data directory of the node." env:"OSTEON_DIR" placeholder:"DIR"`
+	File   string `name:"config" short:"c" help:"Configuration file of the node (YAML)." env:"OSTEON_CONFIG" placeholder:"FILE"`
+	JSON   bool   `help:"Print results and errors as JSON." env:"OSTEON_JSON"`
 	stdout io.Writer
 	stderr io.Writer
 
@@ -102,38 +113,53 @@ func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
+// newParser builds the parser that fills c. It calls exit after it has answered --help.
+func newParser(c *cli, exit func(code int)) (*kong.Kong, error) {
+	return kong.New(c,
+		kong.Name("osteon"),
+		kong.Description("A self-hosted, distributed archive for medical images."),
+		kong.Writers(c.stdout, c.stderr),
+		kong.Exit(exit),
+		kong.Help(func(_ kong.HelpOptions, parsed *kong.Context) error {
+			return printHelp(parsed.Stdout, parsed.Kong, selected(parsed))
+		}),
+		kong.PostBuild(aliasReason),
+		kong.PostBuild(groupGlobalFlags),
+		kong.Bind(&c.Globals),
+		kong.BindToProvider(c.admin),
+	)
+}
+
 // run parses and runs one command line and returns its exit code.
 func run(args []string, stdout, stderr io.Writer) (code int) {
 	var c cli
 	c.stdout, c.stderr, c.installed = stdout, stderr, "/etc/osteon/osteon.yaml"
 	exited := -1
-	parser, err := kong.New(&c,
-		kong.Name("osteon"),
-		kong.Description("A self-hosted, distributed archive for medical images."),
-		kong.Writers(stdout, stderr),
-		kong.Exit(func(code int) { exited = code }),
-		kong.UsageOnError(),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
-		kong.Bind(&c.Globals),
-		kong.BindToProvider(c.admin),
-	)
+	parser, err := newParser(&c, func(code int) { exited = code })
 	if err != nil {
 		fmt.Fprintln(stderr, "osteon:", err)
 		return exitFailed
 	}
-	command, err := parser.Parse(args)
+	switch {
+	case len(args) == 0:
+		args = []string{"help"}
+	case len(args) == 2 && args[0] == completeRequest:
+		complete(parser.Model.Node, args[1]).print(stdout)
+		return exitOK
+	}
+	command, err := parser.Parse(versionAsCommand(parser, args))
 	if exited == 0 { // --help was asked for
 		return exitOK
 	}
 	if err != nil {
 		c.JSON = c.JSON || slices.Contains(args, "--json") // parsing may have stopped before it
-		return report(&c.Globals, fmt.Errorf("%w: %w; run osteon --help, or osteon COMMAND --help", errUsage, err))
+		return report(&c.Globals, explainParseError(&c.Globals, err))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	command.BindTo(ctx, (*context.Context)(nil))
 	if err := command.Run(&c.Globals); err != nil {
-		return report(&c.Globals, err)
+		return report(&c.Globals, withHelpHint(err, selected(command)))
 	}
 	return exitOK
 }
@@ -176,45 +202,4 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 	}
 	text(g.stdout)
 	return nil
-}
-
-type versionCmd struct{}
-
-func (versionCmd) Run(g *Globals) error {
-	v := versionInfo()
-	return g.print(v, func(w io.Writer) {
-		fmt.Fprintf(w, "osteon %s (%s)\n", v.Version, v.Go)
-		if v.Revision != "" {
-			fmt.Fprintf(w, "revision %s %s\n", v.Revision, v.Time)
-		}
-	})
-}
-
-// version says what this binary was built from.
-type version struct {
-	Version  string `json:"version"`
-	Go       string `json:"go"`
-	Revision string `json:"revision,omitempty"`
-	Time     string `json:"time,omitempty"`
-}
-
-func versionInfo() version {
-	v := version{Version: "development"}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return v
-	}
-	v.Go = info.GoVersion
-	if info.Main.Version != "" && info.Main.Version != "(devel)" {
-		v.Version = info.Main.Version
-	}
-	for _, s := range info.Settings {
-		switch s.Key {
-		case "vcs.revision":
-			v.Revision = s.Value
-		case "vcs.time":
-			v.Time = s.Value
-		}
-	}
-	return v
 }

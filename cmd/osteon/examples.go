@@ -1,0 +1,451 @@
+package main
+
+import "strings"
+
+// An example is a command line that help and the man pages show.
+type example struct{ purpose, command string }
+
+// exampleColumnsMax leaves room for the indentation of a man page in a terminal of 80 columns.
+const exampleColumnsMax = 66
+
+// lines breaks a long command before its flags, with backslashes, so that it can still be pasted.
+func (e example) lines() []string {
+	parts := strings.Split(e.command, " --")
+	lines := []string{parts[0]}
+	for _, flag := range parts[1:] {
+		if last := &lines[len(lines)-1]; len(*last)+len(" --")+len(flag) <= exampleColumnsMax {
+			*last += " --" + flag
+		} else {
+			*last += ` \`
+			lines = append(lines, "    --"+flag)
+		}
+	}
+	return lines
+}
+
+// examples holds the examples of each command, the most common use first. A test checks that every
+// command has one and that each of them parses.
+var examples = map[string][]example{
+	"demo": {
+		{"Try Osteon with the DICOM files in the directory images.", "osteon demo --from images"},
+	},
+	"init": {
+		{"Create the first node of a ring from a configuration file.", "osteon init --config /etc/osteon/osteon.yaml --name a1 --site a"},
+		{"Create a ring without a configuration file.", "osteon init --dir /srv/osteon --name a1 --site a --link 10.0.1.11:7400"},
+	},
+	"join": {
+		{"Join site b with the token that osteon token create printed.", "osteon join @token.txt --config /etc/osteon/osteon.yaml --name b1 --site b"},
+	},
+	"serve": {
+		{"Run the node in the foreground.", "osteon serve --config /etc/osteon/osteon.yaml"},
+	},
+	"status": {
+		{"Show the health of the installed node and its ring.", "osteon status"},
+		{"Use as a health check: exit code 4 means that the node is not ready.", "osteon status --ready --dir /srv/osteon"},
+	},
+	"config check": {
+		{"Check a file before you restart the node.", "osteon config check --config /etc/osteon/osteon.yaml"},
+	},
+
+	"study list": {
+		{"List 20 studies.", "osteon study list --limit 20"},
+	},
+	"study show": {
+		{"See where a study is stored and which failures it survives.", "osteon study show 2.25.1234567"},
+	},
+	"study verify": {
+		{"Read a study back and compare its digests.", "osteon study verify 2.25.1234567"},
+	},
+	"study seal": {
+		{"Seal a study without waiting for further images.", "osteon study seal 2.25.1234567"},
+	},
+	"study warm": {
+		{"Cache a study at site b before it is needed there.", "osteon study warm 2.25.1234567 --site b"},
+	},
+	"study move": {
+		{"Assign a study to the right patient.", `osteon study move 2.25.1234567 --patient P1002 --reason "wrong patient selected"`},
+	},
+	"study correct": {
+		{"Correct the accession number.", `osteon study correct 2.25.1234567 --set AccessionNumber=A1017 --reason "typing error"`},
+	},
+	"study undo": {
+		{"Undo correction 12, as numbered by osteon qc history.", `osteon study undo 12 --reason "corrected the wrong study"`},
+	},
+	"study reject": {
+		{"Hide one series because of poor image quality.", "osteon study reject 2.25.1234567 --series 2.25.1234567.2 --for quality"},
+	},
+	"study restore": {
+		{"Make a rejected study visible again.", "osteon study restore 2.25.1234567"},
+	},
+	"study delete": {
+		{"Permanently delete a study that was rejected.", `osteon study delete 2.25.1234567 --reason "test images"`},
+	},
+	"study readmit": {
+		{"Accept a deleted study that was sent again.", "osteon study readmit 2.25.1234567"},
+	},
+	"study hold": {
+		{"Protect a study from deletion.", `osteon study hold 2.25.1234567 --reason "legal case 2041"`},
+	},
+	"study release": {
+		{"End all holds on a study.", "osteon study release 2.25.1234567"},
+		{"Ask the approvers to end the holds, if the ring has approvers.", `osteon study release 2.25.1234567 --reason "case 2041 closed"`},
+	},
+	"study erase": {
+		{"Request an erasure; two approvers must then approve it.", `osteon study erase 2.25.1234567 --reason "erasure request 88"`},
+	},
+	"patient show": {
+		{"Show a patient's studies and corrections.", "osteon patient show P1001"},
+		{"Name the issuer if two hospitals use the same Patient ID.", "osteon patient show 'P1001^^^NORTH'"},
+	},
+	"patient merge": {
+		{"Merge an emergency ID into the patient's real ID.", `osteon patient merge TRAUMA17 P1001 --reason "patient identified"`},
+	},
+	"patient unmerge": {
+		{"Undo that merge.", `osteon patient unmerge TRAUMA17 --reason "merged in error"`},
+	},
+	"patient correct": {
+		{"Correct a birth date.", `osteon patient correct P1001 --set PatientBirthDate=19700131 --reason "typing error"`},
+	},
+	"patient erase": {
+		{"Request the erasure of all studies of a patient.", `osteon patient erase P1001 --reason "erasure request 88"`},
+	},
+	"patient warm": {
+		{"Cache a patient's studies at site b before a visit.", "osteon patient warm P1001 --site b"},
+	},
+	"qc list": {
+		{"List the open conflicts.", "osteon qc list"},
+	},
+	"qc show": {
+		{"See what differs; take the ID from osteon qc list.", "osteon qc show 3fa85f64"},
+	},
+	"qc resolve": {
+		{"Keep the version that is served now.", `osteon qc resolve 3fa85f64 keep --reason "resent by mistake"`},
+	},
+	"qc discard": {
+		{"Permanently delete the conflicting version.", "osteon qc discard 3fa85f64"},
+	},
+	"qc history": {
+		{"List all decisions and corrections with their numbers.", "osteon qc history"},
+	},
+	"qc undo": {
+		{"Undo decision 12 and reopen its conflict.", `osteon qc undo 12 --reason "kept the wrong version"`},
+	},
+	"export": {
+		{"Write one study as DICOM files.", "osteon export 2.25.1234567 --out /mnt/transfer"},
+		{"Write every study; run it again to resume.", "osteon export --all --out /mnt/transfer"},
+	},
+
+	"ae add": {
+		{"Register a scanner that may store images and read the worklist.", "osteon ae add CT1 --from 10.0.5.21 --allow store,worklist"},
+		{"Register a workstation that also receives images by C-MOVE.", "osteon ae add VIEWER1 --address 10.0.5.40:11112"},
+	},
+	"ae list": {
+		{"List the registered devices.", "osteon ae list"},
+	},
+	"ae show": {
+		{"Show the settings of one device.", "osteon ae show CT1"},
+	},
+	"ae remove": {
+		{"Remove a scanner that is out of service.", "osteon ae remove CT1"},
+	},
+	"ae test": {
+		{"Check that this node can reach a workstation.", "osteon ae test VIEWER1"},
+	},
+	"ae find": {
+		{"List the CT studies of January 2024 in another archive.", "osteon ae find OLDPACS --date 20240101-20240131 --modality CT"},
+	},
+	"ae fetch": {
+		{"Migrate all studies since 2015.", "osteon ae fetch OLDPACS --date 20150101-"},
+		{"Fetch one study.", "osteon ae fetch OLDPACS 2.25.1234567"},
+	},
+	"ae owed": {
+		{"See which studies are queued for delivery.", "osteon ae owed"},
+	},
+	"ae log": {
+		{"Find out why a scanner was refused in the last hour.", "osteon ae log --ae CT1 --since 1h"},
+	},
+	"ca add": {
+		{"Trust the hospital's certificate authority.", "osteon ca add hospital hospital-ca.pem"},
+	},
+	"ca list": {
+		{"List the trusted CAs and their expiry dates.", "osteon ca list"},
+	},
+	"ca remove": {
+		{"Stop trusting a CA.", "osteon ca remove hospital"},
+	},
+	"worklist list": {
+		{"List the exams scheduled for one day.", "osteon worklist list --date 20270115"},
+	},
+	"worklist add": {
+		{"Add two entries from files.", "osteon worklist add knee.wl chest.json"},
+	},
+	"worklist fetch": {
+		{"Copy the worklist of the RIS every five minutes.", "osteon worklist fetch RIS --every 5m"},
+	},
+	"worklist remove": {
+		{"Remove the step SPS1 of a cancelled exam.", "osteon worklist remove 2.25.1234567 SPS1"},
+	},
+	"mpps list": {
+		{"List the 20 latest reports from scanners.", "osteon mpps list --limit 20"},
+	},
+	"mpps show": {
+		{"Show one report; take the UID from osteon mpps list.", "osteon mpps show 2.25.7654321"},
+	},
+	"commitment list": {
+		{"See why a scanner still waits for its confirmation.", "osteon commitment list"},
+	},
+	"token create": {
+		{"Create a token with which one node joins site b.", "osteon token create --site b"},
+		{"Create a read-only DICOMweb token that lasts 30 days.", "osteon token create --http --name viewer --role read --valid 720h"},
+	},
+	"token list": {
+		{"List the HTTP tokens.", "osteon token list"},
+	},
+	"token revoke": {
+		{"Revoke the HTTP token named viewer.", "osteon token revoke viewer"},
+	},
+
+	"node list": {
+		{"List the nodes and their states.", "osteon node list"},
+	},
+	"node show": {
+		{"Show node b2 and the effect of losing it.", "osteon node show b2"},
+	},
+	"node cordon": {
+		{"Stop placing new data on node b2.", `osteon node cordon b2 --reason "disk errors"`},
+	},
+	"node uncordon": {
+		{"Return node b2 to service.", "osteon node uncordon b2"},
+	},
+	"node drain": {
+		{"Preview a drain.", "osteon node drain b2 --dry-run"},
+		{"Move all data off node b2.", `osteon node drain b2 --reason "hardware refresh"`},
+	},
+	"node remove": {
+		{"Remove node b2 once it is drained.", "osteon node remove b2"},
+	},
+	"node replace": {
+		{"Remove the dead node b2 and get a token for its replacement.", `osteon node replace b2 --reason "mainboard failed"`},
+	},
+	"node revoke": {
+		{"Lock a stolen node out of the ring.", `osteon node revoke b2 --reason "server stolen"`},
+	},
+	"node restart-check": {
+		{"Check before you reboot node b2.", "osteon node restart-check b2"},
+	},
+	"disk list": {
+		{"List this node's disks and their free space.", "osteon disk list"},
+	},
+	"disk add": {
+		{"Add a newly mounted, empty disk.", "osteon disk add /srv/disk2"},
+	},
+	"disk retire": {
+		{"Move all data off a disk before you remove it.", `osteon disk retire /srv/disk2 --reason "read errors"`},
+		{"Give up a dead disk and rebuild its data.", "osteon disk retire /srv/disk2 --lost"},
+	},
+	"disk locate": {
+		{"Blink a drive's light for a minute.", "osteon disk locate /srv/disk2 --blink 1m"},
+	},
+	"site pause": {
+		{"Announce four hours of maintenance at site b.", `osteon site pause b --for 4h --reason "power work"`},
+	},
+	"site resume": {
+		{"End the maintenance of site b.", "osteon site resume b"},
+	},
+	"site timezone": {
+		{"Set the time zone of site b.", "osteon site timezone b Europe/Berlin"},
+	},
+	"job list": {
+		{"See how long a drain or repair will take.", "osteon job list"},
+	},
+	"repair status": {
+		{"See how much data still has to be rebuilt.", "osteon repair status"},
+	},
+	"repair pause": {
+		{"Pause rebuilding during network maintenance.", "osteon repair pause"},
+	},
+	"repair resume": {
+		{"Resume rebuilding.", "osteon repair resume"},
+	},
+	"upgrade check": {
+		{"See which nodes still run the old release.", "osteon upgrade check"},
+	},
+	"upgrade finalize": {
+		{"Finish the upgrade once every node runs the new release.", "osteon upgrade finalize"},
+	},
+
+	"doctor": {
+		{"Check the installed node, its machine and its network.", "osteon doctor"},
+	},
+	"survive show": {
+		{"Show which failures the ring survives now.", "osteon survive show"},
+	},
+	"survive set": {
+		{"Require that studies survive the loss of a site.", "osteon survive set site"},
+		{"Require more for mammography.", "osteon survive set two-sites --modality MG"},
+	},
+	"survive rules": {
+		{"List the requirements that were set.", "osteon survive rules"},
+	},
+	"whatif": {
+		{"Preview an outage of site b and node c1 together.", "osteon whatif --down site=b,node=c1"},
+	},
+	"drill run": {
+		{"Read 50 random studies without using site b.", "osteon drill run --lose site=b --studies 50"},
+	},
+	"drill list": {
+		{"List past drills.", "osteon drill list"},
+	},
+	"drill show": {
+		{"Show the report of the latest drill.", "osteon drill show"},
+	},
+	"scrub status": {
+		{"See the progress of the scrub and any damage found.", "osteon scrub status"},
+	},
+	"scrub now": {
+		{"Check all data on this node now, and wait for the result.", "osteon scrub now --wait"},
+	},
+	"durability": {
+		{"Estimate with the default assumptions.", "osteon durability"},
+		{"Assume that 10% of the nodes fail each year and take a week to rebuild.", "osteon durability --node-loss 0.1 --node-repair 168h"},
+	},
+
+	"backup": {
+		{"Write a backup that is protected by a passphrase.", "osteon backup /mnt/safe/backup.age --passphrase-file passphrase.txt"},
+	},
+	"key export": {
+		{"Export the keys, protected by a passphrase.", "osteon key export /mnt/safe/keys.age --passphrase-file passphrase.txt"},
+	},
+	"key verify": {
+		{"Check that an export still opens every sealed study.", "osteon key verify /mnt/safe/keys.age --passphrase-file passphrase.txt"},
+	},
+	"key escrow": {
+		{"Keep key backups for the owner of an identity made with age-keygen.", `osteon key escrow "$(age-keygen -y identity.txt)"`},
+		{"Show who can open the key backups.", "osteon key escrow"},
+	},
+	"copy": {
+		{"See how far the off-ring copy is behind.", "osteon copy"},
+	},
+	"restore": {
+		{"Create the first node of a new ring from a backup.", "osteon restore /mnt/safe/backup.age --passphrase-file passphrase.txt --config /etc/osteon/osteon.yaml"},
+	},
+	"rescue": {
+		{"Rebuild DICOM files from the disks of two nodes.", "osteon rescue --shards /mnt/a1,/mnt/b1 --keys /mnt/safe/keys.age --passphrase-file passphrase.txt --out /mnt/rescued"},
+	},
+	"recover": {
+		{"Preview a recovery on node a1, when only a1 and a2 remain.", "osteon recover --with a2 --config /etc/osteon/osteon.yaml"},
+		{"Carry it out on node a1.", "osteon recover --with a2 --unsafe --config /etc/osteon/osteon.yaml"},
+		{"On node a2, follow the ring epoch that a1 printed.", "osteon recover --follow 2 --config /etc/osteon/osteon.yaml"},
+	},
+
+	"retention set": {
+		{"Keep studies for 10 years, and at least until the patient is 28.", "osteon retention set general --years 10 --until-age 28"},
+	},
+	"retention list": {
+		{"List the retention rules.", "osteon retention list"},
+	},
+	"retention remove": {
+		{"Remove the rule named general.", "osteon retention remove general"},
+	},
+	"retention due": {
+		{"List the studies that will have expired by a given day.", "osteon retention due --at 2035-01-01"},
+	},
+	"retention preset list": {
+		{"List the presets.", "osteon retention preset list"},
+	},
+	"retention preset show": {
+		{"Read a preset's rules and legal sources.", "osteon retention preset show de"},
+	},
+	"retention preset apply": {
+		{"Preview which studies would expire under a preset.", "osteon retention preset apply de --dry-run"},
+	},
+	"erase list": {
+		{"List the requests and their states.", "osteon erase list"},
+	},
+	"erase text": {
+		{"Save a request for an approver to sign on another machine.", "osteon erase text 3fa85f64 > request.txt"},
+	},
+	"erase approve": {
+		{"Approve a request with your SSH key.", "osteon erase approve 3fa85f64 --as privacy-officer --key ~/.ssh/id_ed25519"},
+		{"Submit a signature that was made on another machine.", "osteon erase approve 3fa85f64 --as chief-radiologist --signature request.txt.sig"},
+	},
+	"erase withdraw": {
+		{"Withdraw a request.", "osteon erase withdraw 3fa85f64"},
+	},
+	"erase freeze": {
+		{"Stop all deletions during an incident.", `osteon erase freeze --reason "suspected intrusion"`},
+	},
+	"erase unfreeze": {
+		{"Ask the approvers to end the freeze.", `osteon erase unfreeze --reason "incident closed"`},
+	},
+	"erase finish": {
+		{"Destroy the old keys after an erasure.", "osteon erase finish"},
+	},
+	"erase certificate": {
+		{"Save the certificate of an erasure.", "osteon erase certificate 3fa85f64 --out certificate.json"},
+	},
+	"erase verify": {
+		{"Check a saved certificate.", "osteon erase verify certificate.json"},
+	},
+	"erase limits": {
+		{"Ask for a delay of 14 days and at most 500 deletions a day.", `osteon erase limits --delay 336h --per-day 500 --reason "new policy"`},
+	},
+	"approver list": {
+		{"List the approvers.", "osteon approver list"},
+	},
+	"approver add": {
+		{"Add an approver by their public SSH key.", `osteon approver add privacy-officer id_ed25519.pub --reason "new in this role"`},
+	},
+	"approver remove": {
+		{"Request the removal of an approver.", `osteon approver remove privacy-officer --reason "left the hospital"`},
+	},
+
+	"bench store": {
+		{"Send 1000 generated CT images to a test archive over 4 connections.", "osteon bench store --dimse 127.0.0.1:11112 -n 1000 -w 4"},
+	},
+	"bench query": {
+		{"Search those images by accession number.", "osteon bench query --dimse 127.0.0.1:11112 --stored 1000 --search accession"},
+	},
+	"bench retrieve": {
+		{"Retrieve those images and compare every byte.", "osteon bench retrieve --dimse 127.0.0.1:11112 --stored 1000 --verify"},
+	},
+	"bench view": {
+		{"Request rendered images; OSTEON_TOKEN holds the HTTP token.", "osteon bench view --web http://127.0.0.1:8104/dicom-web --stored 1000"},
+	},
+	"bench peers": {
+		{"Compare Osteon with the other archives on this machine.", "osteon bench peers --duration 5s --out report.html"},
+	},
+	"bench scenario": {
+		{"List the scenarios.", "osteon bench scenario"},
+		{"Simulate a hospital's day in one minute.", "osteon bench scenario day --duration 1m"},
+	},
+	"bench plan": {
+		{"Size three sites for 200,000 studies a year, kept for 10 years.", "osteon bench plan --studies-per-year 200000 --sites 3 --keep-years 10"},
+	},
+	"bench bare": {
+		{"Run the baseline server by hand, storing in the directory images.", "osteon bench bare images 127.0.0.1:11114"},
+	},
+	"bench compare": {
+		{"Compare two saved reports.", "osteon bench compare after.json before.json"},
+	},
+	"dev": {
+		{"Run three sites of two nodes each.", "osteon dev --dir /tmp/ring --sites 3 --nodes 2"},
+	},
+	"conformance": {
+		{"Save the statement for a vendor.", "osteon conformance > conformance.md"},
+	},
+	"completion": {
+		{"Install completion for bash; the directory must exist.", "osteon completion bash > ~/.local/share/bash-completion/completions/osteon"},
+		{"Install it for zsh; the directory must be in your fpath.", "osteon completion zsh > ~/.zfunc/_osteon"},
+		{"Install it for fish.", "osteon completion fish > ~/.config/fish/completions/osteon.fish"},
+	},
+	"man": {
+		{"Install the man pages for your own user.", "osteon man ~/.local/share/man/man1"},
+	},
+	"version": {
+		{"Print the version and the commit.", "osteon version"},
+	},
+	"help": {
+		{"Show the flags and examples of one command.", "osteon help study list"},
+	},
+}
