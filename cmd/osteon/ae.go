@@ -16,27 +16,27 @@ import (
 )
 
 type aeCmd struct {
-	Add    aeAddCmd    `cmd:"" help:"Register an AE with the ring: who may call, from where and for what, and where C-MOVE finds it."`
-	List   aeListCmd   `cmd:"" help:"List the AEs of the ring and those of the node's configuration."`
-	Show   aeShowCmd   `cmd:"" help:"Show all that is recorded of an AE."`
-	Remove aeRemoveCmd `cmd:"" help:"Take an AE out of the ring's registry; nothing of what it stored changes."`
-	Test   aeTestCmd   `cmd:"" help:"Call an AE with C-ECHO and say at which step it fails."`
-	Find   aeFindCmd   `cmd:"" help:"List the studies that another archive has."`
-	Fetch  aeFetchCmd  `cmd:"" help:"Bring studies of another archive into the ring: what is missing of those named, or day by day of those that match."`
-	Owed   aeOwedCmd   `cmd:"" help:"List the studies that AEs are still to be sent, or to take charge of (--notify studies, commitment)."`
-	Log    aeLogCmd    `cmd:"" help:"Show what the node refused: who, when, the exact code, why, and what to do."`
+	Add    aeAddCmd    `cmd:"" help:"Register a device: who may connect, from which addresses, for which services, and where the ring can reach it."`
+	List   aeListCmd   `cmd:"" help:"List the devices that are registered with the ring or in this node's configuration."`
+	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device."`
+	Remove aeRemoveCmd `cmd:"" help:"Unregister a device. The studies that it stored are kept."`
+	Test   aeTestCmd   `cmd:"" help:"Test the connection to a device with C-ECHO, and report which step fails."`
+	Find   aeFindCmd   `cmd:"" help:"Search another archive for studies."`
+	Fetch  aeFetchCmd  `cmd:"" help:"Copy studies from another archive into the ring: those named, or all that match, day by day. Run it again to fetch what is still missing."`
+	Owed   aeOwedCmd   `cmd:"" help:"List the studies that are queued for delivery to devices, or that wait for a device's Storage Commitment (see osteon ae add --notify)."`
+	Log    aeLogCmd    `cmd:"" help:"Show the requests that this node refused: device, time, DICOM status code, cause and remedy."`
 }
 
 type aeAddCmd struct {
-	Title      string   `arg:"" help:"AE title, 1 to 16 characters; case is significant."`
-	Address    []string `help:"host:port where it listens; again for further ones, tried in this order. Default: nothing can be sent to it." placeholder:"HOST:PORT"`
-	From       []string `help:"IP address or network (CIDR) that it may call from, several with commas; any: from everywhere. Default: the IP addresses of --address." placeholder:"NETWORK"`
-	Allow      []string `help:"What it may use: store, query, retrieve, commitment, worklist, mpps; quality: see what was rejected for quality, too. Default: all but that." placeholder:"SERVICE"`
-	Alias      []string `help:"Further title under which it may call this ring, such as that of an archive that was before." placeholder:"TITLE"`
-	Issuer     string   `help:"Issuer of the patient IDs in its objects that name none (0010,0021)."`
-	Commitment string   `help:"host:port for its Storage Commitment reports; default: --address." placeholder:"HOST:PORT"`
+	Title      string   `arg:"" help:"AE title of the device: 1 to 16 characters, case-sensitive."`
+	Address    []string `help:"Address at which the device listens. Repeat for fallback addresses, which are tried in order. Without an address, nothing can be sent to the device." placeholder:"HOST:PORT"`
+	From       []string `help:"IP addresses or networks (CIDR) from which the device may connect, separated by commas, or any. Default: the IP addresses in --address." placeholder:"NETWORK"`
+	Allow      []string `help:"Services that the device may use: store, query, retrieve, commitment, worklist, mpps. Add quality to let it see images that were rejected for quality. Default: all except quality." values:"store,query,retrieve,commitment,worklist,mpps,quality" placeholder:"SERVICE"`
+	Alias      []string `help:"Another AE title by which the device may call this ring, such as the title of your previous archive." placeholder:"TITLE"`
+	Issuer     string   `help:"Issuer of Patient ID (0010,0021) to assume when the device sends none."`
+	Commitment string   `help:"Address to which the device's Storage Commitment reports are sent. Default: the --address." placeholder:"HOST:PORT"`
 	aeMoreFlags
-	Replace bool `help:"Take the place of the record of this title."`
+	Replace bool `help:"Replace all settings of a device that is already registered under this title."`
 }
 
 func (c aeAddCmd) Run(ctx context.Context, g *Globals) error {
@@ -120,7 +120,7 @@ func sourceText(ae node.ListedAE) string {
 }
 
 type aeShowCmd struct {
-	Title string `arg:"" help:"AE title."`
+	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
 func (c aeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -132,7 +132,7 @@ func (c aeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 }
 
 type aeRemoveCmd struct {
-	Title string `arg:"" help:"AE title."`
+	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
 func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -143,8 +143,8 @@ func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 }
 
 type aeLogCmd struct {
-	AE    string        `name:"ae" help:"Only this AE title, calling or called." placeholder:"TITLE"`
-	Since time.Duration `help:"Only what was seen within this time, for instance 1h; default: all since the node started."`
+	AE    string        `name:"ae" help:"Show only refusals with this calling or called AE title." placeholder:"TITLE"`
+	Since time.Duration `help:"Show only refusals within this period, such as 1h. Default: all since the node started."`
 }
 
 func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {
@@ -206,7 +206,7 @@ func (aeListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 }
 
 type aeTestCmd struct {
-	Title string `arg:"" help:"AE title, as in ae list."`
+	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
 var errAE = errors.New("the AE did not answer as it should")
@@ -238,7 +238,7 @@ func (aeOwedCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	}
 	return g.print(list, func(w io.Writer) {
 		if len(list) == 0 {
-			fmt.Fprintln(w, "every AE has what it is to be sent")
+			fmt.Fprintln(w, "no studies are queued for delivery")
 			return
 		}
 		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)

@@ -14,20 +14,20 @@ import (
 
 // aeMoreFlags are the settings of an AE that few need.
 type aeMoreFlags struct {
-	CommitmentTitle string   `help:"AE title to call for its Storage Commitment reports; default: its own." placeholder:"TITLE"`
-	Notify          []string `help:"Send it without being asked: ian (instances became available), mpps (copies of procedure steps), rejection (notes that say what was rejected), studies (each that --view covers, once it is complete), commitment (with studies: ask it to take charge of them, and send them again until it has)." placeholder:"NOTICE"`
-	Ack             string   `help:"When its stores are acknowledged: journalled or catalogued. Default: ack.policy of the node." placeholder:"POLICY"`
-	Degraded        string   `help:"Its stores while no other site answers: local or refuse. Default: ack.degraded of the node." placeholder:"POLICY"`
-	CharacterSet    string   `help:"Specific Character Set (0008,0005) of what it sends without naming one, such as ISO_IR 100." placeholder:"TERM"`
-	View            []string `help:"Studies that it finds and retrieves, such as InstitutionName=CLINIC*; several have to match. ALIAS:KEYWORD=VALUE counts when it calls that alias." placeholder:"KEYWORD=VALUE" sep:"none"`
+	CommitmentTitle string   `help:"AE title to which the device's Storage Commitment reports are sent. Default: the device's own title." placeholder:"TITLE"`
+	Notify          []string `help:"What to send to the device automatically: ian (notices of new instances), mpps (copies of procedure steps), rejection (rejection notes), studies (each complete study that matches --view), commitment (with studies: request Storage Commitment, and resend until the device confirms)." values:"ian,mpps,rejection,studies,commitment" placeholder:"NOTICE"`
+	Ack             string   `help:"When to acknowledge the device's images: journalled (once they are safely on disk) or catalogued (once they are also in the ring's catalog). Default: the node's ack.policy setting." values:"journalled,catalogued" placeholder:"POLICY"`
+	Degraded        string   `help:"What to do with the device's images while no other site answers: local (store them at this site) or refuse. Default: the node's ack.degraded setting." values:"local,refuse" placeholder:"POLICY"`
+	CharacterSet    string   `help:"Specific Character Set (0008,0005) to assume when the device sends none, such as 'ISO_IR 100'." placeholder:"TERM"`
+	View            []string `help:"Let the device find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. ALIAS:KEYWORD=VALUE applies when the device calls that alias." placeholder:"KEYWORD=VALUE" sep:"none"`
 
-	UserRequired bool `help:"It may call only in the name of a user who proves himself (user identity negotiation)."`
+	UserRequired bool `help:"Require an authenticated user on each connection (DICOM user identity negotiation)."`
 
-	TLSRequired     bool     `name:"tls-required" help:"It may call over TLS only."`
-	TLSDial         bool     `name:"tls-dial" help:"Call it over TLS."`
-	Certificate     []string `help:"Certificate that proves it, whoever signed it: a PEM file, or its SHA-256 in hexadecimal." placeholder:"FILE|SHA256"`
-	CA              []string `name:"ca" help:"Name of a CA of the ring (osteon ca list) whose certificates prove it." placeholder:"NAME"`
-	CertificateName []string `help:"Name that a certificate of --ca must have: DNS name, IP address or Common Name; default: any." placeholder:"NAME"`
+	TLSRequired     bool     `name:"tls-required" help:"Refuse connections from the device that do not use TLS."`
+	TLSDial         bool     `name:"tls-dial" help:"Use TLS when connecting to the device."`
+	Certificate     []string `help:"Certificate that identifies the device, regardless of its issuer: a PEM file, or its SHA-256 fingerprint in hexadecimal." placeholder:"FILE|SHA256"`
+	CA              []string `name:"ca" help:"Accept certificates from this CA for the device. See osteon ca list." placeholder:"NAME"`
+	CertificateName []string `help:"DNS name, IP address or Common Name that a certificate from --ca must contain. Default: any name." placeholder:"NAME"`
 }
 
 func (f aeMoreFlags) apply(ae *node.AE) error {
@@ -120,7 +120,7 @@ func printMore(w io.Writer, ae node.AE) {
 			[2]string{"certificates of", strings.Join(t.CAs, ", ")}, [2]string{"that name", strings.Join(t.Names, ", ")})
 	}
 	if ae.UserRequired {
-		lines = append(lines, [2]string{"a user", "has to prove himself"})
+		lines = append(lines, [2]string{"a user", "must authenticate"})
 	}
 	for _, v := range ae.Views {
 		name := "sees"

@@ -20,27 +20,27 @@ import (
 
 // benchCmd loads archives and reports what they did.
 type benchCmd struct {
-	Store    benchStoreCmd    `cmd:"" help:"Store instances, generated or of DICOM files, by C-STORE or STOW-RS."`
-	Query    benchQueryCmd    `cmd:"" help:"Ask for studies that bench store has sent, by C-FIND or QIDO-RS."`
-	Retrieve benchRetrieveCmd `cmd:"" help:"Retrieve what bench store has sent, by C-GET, C-MOVE or WADO-RS."`
-	View     benchViewCmd     `cmd:"" help:"Ask for metadata, frames and rendered images as a viewer does."`
-	Peers    benchPeersCmd    `cmd:"" help:"Start Osteon, and Orthanc and DCMTK where they are installed, and give each the same work in turn."`
-	Scenario benchScenarioCmd `cmd:"" help:"Start a ring and measure it while nodes are lost, join, are far apart, or have a hospital's day."`
-	Plan     benchPlanCmd     `cmd:"" help:"Say what disks, nodes and lines a hospital group needs, from its studies a year and measured rates."`
-	Bare     benchBareCmd     `cmd:"" hidden:"" help:"Store and send back with the least effort; osteon bench peers starts it."`
-	Compare  benchCompareCmd  `cmd:"" help:"Compare two report files, or two targets of one."`
+	Store    benchStoreCmd    `cmd:"" help:"Measure storing: send generated images or your own DICOM files by C-STORE or STOW-RS."`
+	Query    benchQueryCmd    `cmd:"" help:"Measure searches for the studies that bench store sent, by C-FIND or QIDO-RS."`
+	Retrieve benchRetrieveCmd `cmd:"" help:"Measure retrieval of the studies that bench store sent, by C-GET, C-MOVE or WADO-RS."`
+	View     benchViewCmd     `cmd:"" help:"Measure a viewer's requests for metadata, frames or rendered images."`
+	Peers    benchPeersCmd    `cmd:"" help:"Compare Osteon with Orthanc and DCMTK, if they are installed: start each one and give it the same work."`
+	Scenario benchScenarioCmd `cmd:"" help:"Start a test ring and measure it during a scenario, such as node loss, growth, distant sites or a hospital's day."`
+	Plan     benchPlanCmd     `cmd:"" help:"Estimate the disks, nodes and network bandwidth that you need, from your yearly number of studies."`
+	Bare     benchBareCmd     `cmd:"" hidden:"" help:"Run a minimal DICOM server as a baseline. The bench peers command starts it."`
+	Compare  benchCompareCmd  `cmd:"" help:"Compare two benchmark reports, or the archives within one report."`
 }
 
 // benchTarget names the archive.
 type benchTarget struct {
-	DIMSE string `name:"dimse" help:"Host and port of the archive's DIMSE service." placeholder:"HOST:PORT"`
-	AET   string `help:"Title it is called by." default:"OSTEON"`
-	As    string `help:"Title of the caller." default:"OSTEONBENCH"`
-	Web   string `help:"Root of its DICOMweb services instead, http://HOST:PORT/dicom-web." placeholder:"URL"`
+	DIMSE string `name:"dimse" help:"Address of the archive's DICOM service." placeholder:"HOST:PORT"`
+	AET   string `help:"AE title of the archive." default:"OSTEON"`
+	As    string `help:"AE title that the benchmark calls from." default:"OSTEONBENCH"`
+	Web   string `help:"Use DICOMweb instead of --dimse. Give the base URL, such as http://HOST:PORT/dicom-web." placeholder:"URL"`
 	Token string `help:"Bearer token for DICOMweb." env:"OSTEON_TOKEN"`
-	PID   []int  `help:"Process of the archive on this machine whose processor time and memory to report; repeat for more."`
+	PID   []int  `help:"ID of a local archive process whose CPU time and memory to report. Repeat for more processes."`
 
-	Metrics []string `help:"A node's /metrics, for the bytes that go from node to node; repeat for more." placeholder:"URL"`
+	Metrics []string `help:"URL of a node's /metrics, to report the traffic between nodes. Repeat for more nodes." placeholder:"URL"`
 }
 
 func (t benchTarget) target() (bench.Target, error) {
@@ -52,8 +52,8 @@ func (t benchTarget) target() (bench.Target, error) {
 
 // benchData says what is stored, or was.
 type benchData struct {
-	Profile string `help:"Kind of study to generate: ct, mr, cr, dx, us, dbt, small, tiny; default: ct." placeholder:"KIND" xor:"data"`
-	From    string `help:"Send the DICOM files below DIR instead, over and over, as they are: NAMES AND IMAGES OF PATIENTS INCLUDED. Only UIDs, Patient IDs and accession numbers are new." type:"existingdir" placeholder:"DIR" xor:"data"`
+	Profile string `help:"Kind of study to generate: ct, mr, cr, dx, us, dbt, small or tiny. Default: ct." values:"ct,mr,cr,dx,us,dbt,small,tiny" placeholder:"KIND" xor:"data"`
+	From    string `help:"Send the DICOM files under DIR repeatedly, instead of generated ones. PATIENT NAMES AND IMAGES ARE SENT UNCHANGED. Only UIDs, Patient IDs and accession numbers are replaced." type:"existingdir" placeholder:"DIR" xor:"data"`
 }
 
 // sources returns what makes the source of a seed.
@@ -92,12 +92,12 @@ func benchArgs() []string {
 // benchLoad says how much is done, and what is made of it.
 type benchLoad struct {
 	benchData
-	Seed     uint64        `help:"Names the instances: the same seed, the same ones. Take another one to store more." default:"1"`
-	Workers  int           `short:"w" help:"Associations or connections at once." default:"1"`
-	Duration time.Duration `short:"d" help:"How long; default: 10s, or until all of -n is done."`
-	Count    int           `short:"n" help:"End after so many operations."`
-	Rate     float64       `help:"Operations due a second whether or not the archive keeps up; 0: one after the other."`
-	Out      string        `short:"o" help:"Write the report to FILE as JSON, and as a page where its name ends in .html." placeholder:"FILE"`
+	Seed     uint64        `help:"Seed for the generated instances. The same seed gives the same instances; use another seed to store more." default:"1"`
+	Workers  int           `short:"w" help:"Number of parallel connections." default:"1"`
+	Duration time.Duration `short:"d" help:"How long to run. Default: 10s, or until --count operations are done."`
+	Count    int           `short:"n" help:"Stop after this many operations."`
+	Rate     float64       `help:"Operations to start per second, even if the archive falls behind. With 0, each starts when the previous one ends."`
+	Out      string        `short:"o" help:"Write the report to FILE: as a web page if the name ends in .html, otherwise as JSON." placeholder:"FILE"`
 }
 
 func (l benchLoad) source(ctx context.Context, g *Globals) (*bench.Source, error) {
@@ -160,9 +160,9 @@ func (l benchLoad) one(g *Globals, result *bench.Result, err error) error {
 type benchStoreCmd struct {
 	benchTarget
 	benchLoad
-	First  int `help:"Number of the first instance."`
-	Batch  int `help:"Instances in a STOW-RS request." default:"50"`
-	Window int `help:"Stores under way at once on each association, where the archive agrees to that; 0: one after the other."`
+	First  int `help:"Number of the first instance to send, to continue an earlier run."`
+	Batch  int `help:"Number of instances in each STOW-RS request." default:"50"`
+	Window int `help:"Number of concurrent stores on each connection, if the archive allows it. With 0, one at a time."`
 }
 
 func (c *benchStoreCmd) Run(ctx context.Context, g *Globals) error {
@@ -195,14 +195,14 @@ func (c *benchStoreCmd) stored(g *Globals, result *bench.Result, err error) erro
 
 // benchHeld says what the archive holds.
 type benchHeld struct {
-	Stored int `required:"" help:"How many instances of the profile, or directory, and seed the archive holds, from the first on."`
+	Stored int `required:"" help:"Number of instances that bench store has sent with the same --seed and the same --profile or --from."`
 }
 
 type benchQueryCmd struct {
 	benchTarget
 	benchLoad
 	benchHeld
-	Search string `help:"patient-id, name-prefix, name, date-range, accession, modality-date or page." default:"patient-id"`
+	Search string `help:"Kind of search: patient-id, name-prefix, name, date-range, accession, modality-date or page." values:"patient-id,name-prefix,name,date-range,accession,modality-date,page" default:"patient-id"`
 }
 
 func (c *benchQueryCmd) Run(ctx context.Context, g *Globals) error {
@@ -228,9 +228,9 @@ type benchRetrieveCmd struct {
 	benchLoad
 	benchHeld
 	Verify  bool   `help:"Compare every byte with what was sent."`
-	Series  bool   `help:"Ask for one series at a time."`
-	Move    string `help:"Ask by C-MOVE instead, to this title, which the archive must know at the address of --receive." placeholder:"TITLE"`
-	Receive string `help:"Where to listen for what C-MOVE sends." default:"127.0.0.1:11113" placeholder:"HOST:PORT"`
+	Series  bool   `help:"Retrieve one series at a time, instead of whole studies."`
+	Move    string `help:"Retrieve by C-MOVE to this AE title. The archive must know the title at the --receive address." placeholder:"TITLE"`
+	Receive string `help:"Address at which to receive the images of a C-MOVE." default:"127.0.0.1:11113" placeholder:"HOST:PORT"`
 }
 
 func (c *benchRetrieveCmd) Run(ctx context.Context, g *Globals) error {
@@ -264,8 +264,8 @@ type benchViewCmd struct {
 	benchTarget
 	benchLoad
 	benchHeld
-	Of     string `help:"study-metadata, series-metadata, frame or rendered." default:"rendered"`
-	Verify bool   `help:"Compare frames with what was sent, and look for the instance in metadata."`
+	Of     string `help:"What to request: study-metadata, series-metadata, frame or rendered." values:"study-metadata,series-metadata,frame,rendered" default:"rendered"`
+	Verify bool   `help:"Compare frames with those sent, and check that the metadata lists the instance."`
 }
 
 func (c *benchViewCmd) Run(ctx context.Context, g *Globals) error {
@@ -285,16 +285,16 @@ func (c *benchViewCmd) Run(ctx context.Context, g *Globals) error {
 // benchPeersCmd runs the same work at archives that it starts itself.
 type benchPeersCmd struct {
 	benchData
-	Duration     time.Duration `short:"d" help:"How long each load lasts." default:"10s"`
-	Rounds       int           `help:"How often everything is done, in alternation." default:"1"`
-	Sites        []int         `help:"Rings of Osteon to measure, by their number of sites." default:"1,3"`
-	Survive      string        `help:"What the packs of rings of several sites are to survive; default: the most that they can, which is three copies with three sites." enum:",site,site+node,two-sites" default:""`
-	Loads        []string      `help:"What to measure, of ${enum}." enum:"store,window,stow,reads,small" default:"store,window,stow,reads,small"`
-	Associations []int         `help:"Over how many associations the load store sends; each number is a load." default:"1,4"`
-	Peers        []string      `help:"Whom to measure beside Osteon, of ${enum}." enum:"bare,checked,dcmqrscp,orthanc" default:"bare,checked,dcmqrscp,orthanc"`
-	Catalog      int           `help:"At the end give each archive N small instances more and query it again." placeholder:"N"`
-	Only         bool          `help:"Measure Osteon alone."`
-	Out          string        `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
+	Duration     time.Duration `short:"d" help:"Duration of each workload." default:"10s"`
+	Rounds       int           `help:"Number of rounds. The archives take turns in each round." default:"1"`
+	Sites        []int         `help:"Osteon rings to measure, each given by its number of sites." default:"1,3"`
+	Survive      string        `help:"Failure that rings of several sites must survive: site, site+node or two-sites. Default: the strongest possible, which with three sites means three copies." enum:",site,site+node,two-sites" default:""`
+	Loads        []string      `help:"Workloads to measure, from: ${enum}." enum:"store,window,stow,reads,small" default:"store,window,stow,reads,small"`
+	Associations []int         `help:"Numbers of parallel connections for the store workload. Each number is measured separately." default:"1,4"`
+	Peers        []string      `help:"Other archives to measure, from: ${enum}." enum:"bare,checked,dcmqrscp,orthanc" default:"bare,checked,dcmqrscp,orthanc"`
+	Catalog      int           `help:"Finally, store N more small instances in each archive and repeat the searches." placeholder:"N"`
+	Only         bool          `help:"Measure only Osteon."`
+	Out          string        `short:"o" help:"Write the report to FILE: as a web page if the name ends in .html, otherwise as JSON." placeholder:"FILE"`
 }
 
 func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
@@ -355,9 +355,9 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 
 // benchBareCmd is the process behind bench.StartBare.
 type benchBareCmd struct {
-	Dir     string `arg:"" help:"Directory for what it stores." type:"existingdir"`
-	Address string `arg:"" help:"HOST:PORT to listen at."`
-	Checked bool   `help:"Encrypt what is stored, and compare its SHA-256 when it leaves."`
+	Dir     string `arg:"" help:"Directory for the stored images." type:"existingdir"`
+	Address string `arg:"" help:"Address to listen on, as HOST:PORT."`
+	Checked bool   `help:"Encrypt stored images, and verify their SHA-256 when they are retrieved."`
 }
 
 func (c *benchBareCmd) Run(ctx context.Context) error {
@@ -447,8 +447,8 @@ func ratios(w io.Writer, report *bench.Report) error {
 }
 
 type benchCompareCmd struct {
-	Ours   string `arg:"" help:"Report as JSON." type:"existingfile"`
-	Theirs string `arg:"" optional:"" help:"Report to compare with; left out: the targets of the first are compared." type:"existingfile"`
+	Ours   string `arg:"" help:"Benchmark report in JSON format." type:"existingfile"`
+	Theirs string `arg:"" optional:"" help:"Report to compare it with. Omit it to compare the archives within the first report." type:"existingfile"`
 }
 
 func (c *benchCompareCmd) Run(g *Globals) error {

@@ -14,16 +14,16 @@ import (
 
 // benchScenarioCmd plays scenarios on rings that it starts itself.
 type benchScenarioCmd struct {
-	Names     []string        `arg:"" optional:"" name:"name" help:"Scenarios to play; none: list them."`
-	All       bool            `help:"Play all of them."`
-	Duration  time.Duration   `short:"d" help:"How long each load lasts; of day, the day." default:"10s"`
-	Instances int             `help:"Of scale: how many the largest catalog has." default:"10000"`
-	Profile   string          `help:"What is stored: ct, mr, cr, dx, us, dbt, small, tiny; default: what the scenario wants."`
-	Sites     int             `help:"Sites of the ring; default: as the scenario has it."`
-	Nodes     int             `help:"Nodes a site; default: as the scenario has it."`
-	Studies   int             `help:"Of day: how many are made; default: by its length."`
-	RTT       []time.Duration `name:"rtt" help:"Of wan: round trips between the sites; default: 2 to 40 ms, then loss and narrow lines."`
-	Out       string          `short:"o" help:"Write the report to FILE, as JSON or .html." placeholder:"FILE"`
+	Names     []string        `arg:"" optional:"" name:"name" help:"Scenarios to run. Omit them to list the available ones."`
+	All       bool            `help:"Run all scenarios."`
+	Duration  time.Duration   `short:"d" help:"Duration of each workload. In the day scenario, the length of the whole day." default:"10s"`
+	Instances int             `help:"For the scale scenario: number of instances in the largest catalog." default:"10000"`
+	Profile   string          `help:"Kind of study to store: ct, mr, cr, dx, us, dbt, small or tiny. Default: set by the scenario." values:"ct,mr,cr,dx,us,dbt,small,tiny"`
+	Sites     int             `help:"Number of sites. Default: set by the scenario."`
+	Nodes     int             `help:"Number of nodes per site. Default: set by the scenario."`
+	Studies   int             `help:"For the day scenario: number of studies. Default: depends on the duration."`
+	RTT       []time.Duration `name:"rtt" help:"For the wan scenario: round-trip times between the sites. Default: 2 to 40 ms, followed by packet loss and limited bandwidth."`
+	Out       string          `short:"o" help:"Write the report to FILE: as a web page if the name ends in .html, otherwise as JSON." placeholder:"FILE"`
 }
 
 func (c *benchScenarioCmd) Run(ctx context.Context, g *Globals) (err error) {

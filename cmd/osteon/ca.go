@@ -12,14 +12,14 @@ import (
 )
 
 type caCmd struct {
-	Add    caAddCmd    `cmd:"" help:"Record a CA with the ring; osteon ae add --ca NAME lets its certificates prove an AE."`
-	List   caListCmd   `cmd:"" help:"List the CAs of the ring and the AEs that they prove."`
-	Remove caRemoveCmd `cmd:"" help:"Take a CA out of the ring's registry."`
+	Add    caAddCmd    `cmd:"" help:"Register a CA with the ring. Then use osteon ae add --ca NAME to accept its certificates for a device."`
+	List   caListCmd   `cmd:"" help:"List the registered CAs and the devices that use them."`
+	Remove caRemoveCmd `cmd:"" help:"Unregister a CA."`
 }
 
 type caAddCmd struct {
-	Name string `arg:"" help:"Name for it, of your choice."`
-	Cert string `arg:"" name:"file" help:"Its certificate, a PEM file."`
+	Name string `arg:"" help:"A name of your choice for the CA."`
+	Cert string `arg:"" name:"file" help:"The CA's certificate, as a PEM file." placeholder:"FILE"`
 }
 
 func (c caAddCmd) Run(ctx context.Context, g *Globals) error {
@@ -58,7 +58,7 @@ func (caListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 }
 
 type caRemoveCmd struct {
-	Name string `arg:"" help:"Name, as in ca list."`
+	Name string `arg:"" help:"Name of the CA, as shown by osteon ca list."`
 }
 
 func (c caRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {

@@ -11,7 +11,7 @@ import (
 )
 
 type commitmentCmd struct {
-	List commitmentListCmd `cmd:"" help:"List the open Storage Commitment requests of the ring, the oldest first, and what each waits for."`
+	List commitmentListCmd `cmd:"" help:"List the unanswered Storage Commitment requests, oldest first, and the reason for each delay."`
 }
 
 type commitmentListCmd struct{}

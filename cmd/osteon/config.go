@@ -20,12 +20,12 @@ var errConfig = errors.New("configuration")
 
 // listenFlags override the configuration file.
 type listenFlags struct {
-	DIMSE     string `name:"dimse" help:"DIMSE listener, host:port or off." env:"OSTEON_DIMSE" placeholder:"ADDR"`
-	AET       string `name:"aet" help:"AE title." env:"OSTEON_AET"`
-	HTTP      string `name:"http" help:"HTTP listener, host:port or off." env:"OSTEON_HTTP" placeholder:"ADDR"`
-	Link      string `name:"link" help:"Link listener (UDP), host:port." env:"OSTEON_LINK" placeholder:"ADDR"`
-	Advertise string `name:"advertise" help:"Where other nodes find this one's link, host:port." env:"OSTEON_ADVERTISE" placeholder:"ADDR"`
-	LogLevel  string `name:"log-level" help:"debug, info, warn or error." env:"OSTEON_LOG_LEVEL"`
+	DIMSE     string `name:"dimse" help:"Address at which to accept DICOM connections: HOST:PORT, or off." env:"OSTEON_DIMSE" placeholder:"ADDR"`
+	AET       string `name:"aet" help:"AE title by which devices call this node." env:"OSTEON_AET"`
+	HTTP      string `name:"http" help:"Address at which to accept HTTP and DICOMweb requests: HOST:PORT, or off." env:"OSTEON_HTTP" placeholder:"ADDR"`
+	Link      string `name:"link" help:"UDP address at which to accept connections from other nodes: HOST:PORT." env:"OSTEON_LINK" placeholder:"ADDR"`
+	Advertise string `name:"advertise" help:"Address at which other nodes reach this node, if it differs from --link: HOST:PORT." env:"OSTEON_ADVERTISE" placeholder:"ADDR"`
+	LogLevel  string `name:"log-level" help:"Log level: debug, info, warn or error." values:"debug,info,warn,error" env:"OSTEON_LOG_LEVEL"`
 }
 
 // override is a flag that was given, and the setting that it stands for.
@@ -115,7 +115,7 @@ func validate(cfg node.Config) []string {
 }
 
 type configCmd struct {
-	Check configCheckCmd `cmd:"" help:"Name every fault of the configuration at once."`
+	Check configCheckCmd `cmd:"" help:"Check the configuration and list all of its errors."`
 }
 
 type configCheckCmd struct{ listenFlags }

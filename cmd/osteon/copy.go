@@ -10,7 +10,7 @@ import (
 )
 
 type copyCmd struct {
-	Anew bool `help:"Begin the copy again in the place that the configuration names, because the old one is lost for good."`
+	Anew bool `help:"Start a new copy at the configured location. Use this only if the old copy is permanently lost."`
 }
 
 func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -26,7 +26,7 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	return g.print(r, func(w io.Writer) {
 		fmt.Fprintf(w, "copy        %s\n", r.To)
 		if r.Looked.IsZero() {
-			fmt.Fprintln(w, "this node   has not looked yet what is to be copied")
+			fmt.Fprintln(w, "this node   has not yet checked which shards to copy")
 		} else {
 			fmt.Fprintf(w, "this node   %d of its %d shards are there, %s wait, as of %s\n", r.Shards-r.Waiting, r.Shards, bytesText(r.WaitingBytes), r.Looked.Local().Format(time.TimeOnly))
 		}
@@ -34,7 +34,7 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 			fmt.Fprintf(w, "behind      since %s\n", r.Oldest.Local().Format(time.DateTime))
 		}
 		if !r.Keys {
-			fmt.Fprintln(w, "keys        are not there: osteon key escrow puts them there once a day, encrypted; without any nobody can read the copy")
+			fmt.Fprintln(w, "keys        missing: nobody can read the copy without them; run osteon key escrow to copy them daily, encrypted")
 		}
 		if r.Why != "" {
 			fmt.Fprintf(w, "failed      %s\n", r.Why)

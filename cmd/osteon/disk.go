@@ -17,10 +17,10 @@ import (
 )
 
 type diskCmd struct {
-	List   diskListCmd   `cmd:"" help:"List the disks of a node: state, room, shards, errors and drives."`
-	Add    diskAddCmd    `cmd:"" help:"Keep shards on another disk too, at once; or take back one that was being retired or had failed."`
-	Retire diskRetireCmd `cmd:"" help:"Move everything off a disk so that it can be taken out, or give up a lost one. disk add takes that back."`
-	Locate diskLocateCmd `cmd:"" help:"Say where a disk is plugged in, and let its light blink."`
+	List   diskListCmd   `cmd:"" help:"List this node's disks with their state, free space, shards, errors and drives."`
+	Add    diskAddCmd    `cmd:"" help:"Add a disk to this node without a restart, or return a retiring or failed disk to service."`
+	Retire diskRetireCmd `cmd:"" help:"Move all data off a disk so that it can be removed, or give up a lost disk. To cancel, run osteon disk add."`
+	Locate diskLocateCmd `cmd:"" help:"Show where a disk is plugged in, and optionally blink its light."`
 }
 
 type diskListCmd struct{}
@@ -57,9 +57,9 @@ func printDisks(w io.Writer, list []node.DiskReport) {
 }
 
 type diskAddCmd struct {
-	Path           string `arg:"" help:"Where its file system is mounted: a directory of the node's user, with nothing in it."`
-	SameFileSystem bool   `help:"Add the directory although it is on the file system of another disk, or of the machine."`
-	DryRun         bool   `help:"Only say whether it can be added."`
+	Path           string `arg:"" help:"Mount point of the disk: an empty directory that belongs to the node's user." placeholder:"DIR"`
+	SameFileSystem bool   `help:"Add the directory even if it shares a file system with another disk or with the operating system."`
+	DryRun         bool   `help:"Only check whether the disk can be added."`
 }
 
 func (c diskAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -84,11 +84,11 @@ func (c diskAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 }
 
 type diskRetireCmd struct {
-	Disk string `arg:"" help:"Path or ID of the disk, as in disk list."`
-	Lost bool   `help:"The disk is dead or gone: what it held is made anew from other disks. Works while the node is down, too, which does not start without its disks."`
-	Why  string `help:"Why, for people; name no patient." placeholder:"TEXT"`
+	Disk string `arg:"" help:"Path or ID of the disk, as shown by osteon disk list." placeholder:"DIR"`
+	Lost bool   `help:"The disk is dead or missing: rebuild its data from other disks. This also works while the node is stopped, because a node does not start with a disk missing."`
+	Why  string `help:"Reason to record. Do not include patient details." placeholder:"TEXT"`
 	forceFlag
-	DryRun bool `help:"Only say what it would do."`
+	DryRun bool `help:"Show the effect without changing anything."`
 }
 
 func (c diskRetireCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -138,8 +138,8 @@ func diskName(word string) (string, error) {
 }
 
 type diskLocateCmd struct {
-	Disk  string        `arg:"" help:"Path or ID of the disk, as in disk list."`
-	Blink time.Duration `help:"Let its light blink for so long: by ledctl where that is installed and may, else by writing to it in bursts." placeholder:"30s"`
+	Disk  string        `arg:"" help:"Path or ID of the disk, as shown by osteon disk list." placeholder:"DIR"`
+	Blink time.Duration `help:"Blink the drive's light for this long. Uses ledctl if it is installed and permitted; otherwise writes to the disk in bursts." placeholder:"30s"`
 }
 
 func (c diskLocateCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {

@@ -19,24 +19,24 @@ import (
 )
 
 type eraseCmd struct {
-	List     eraseListCmd     `cmd:"" help:"List what was asked for, what waits, what was erased, and what bounds deletions."`
-	Text     eraseTextCmd     `cmd:"" help:"Print the text of a request, for an approver to sign on a machine of his own."`
-	Approve  eraseApproveCmd  `cmd:"" help:"Approve a request. The second approval starts the delay of an erasure; everything else happens at once."`
-	Withdraw eraseWithdrawCmd `cmd:"" help:"Give a request up. Every admin may."`
-	Freeze   eraseFreezeCmd   `cmd:"" help:"Stop every deletion and erasure at once, retention rules too. Every admin may; only two approvers can end it, and where the ring has none yet, new ones count after a week."`
-	Unfreeze eraseUnfreezeCmd `cmd:"" help:"Ask for the end of a freeze; two approvers have to approve it."`
-	Finish   eraseFinishCmd   `cmd:"" help:"Destroy the keys by which old copies of what was erased can be read."`
+	List     eraseListCmd     `cmd:"" help:"List the requests and their states, the erasure delay and the daily deletion limit."`
+	Text     eraseTextCmd     `cmd:"" help:"Print the text of a request, so that an approver can sign it on another machine."`
+	Approve  eraseApproveCmd  `cmd:"" help:"Approve a request. After the second approval, an erasure waits for the erasure delay; other requests take effect at once."`
+	Withdraw eraseWithdrawCmd `cmd:"" help:"Withdraw a request. Any admin can do this."`
+	Freeze   eraseFreezeCmd   `cmd:"" help:"Stop all deletions and erasures at once, including those by retention rules. Any admin can freeze, but only two approvers can unfreeze. If the ring has no approvers yet, adding them takes a week."`
+	Unfreeze eraseUnfreezeCmd `cmd:"" help:"Request the end of a freeze. Two approvers must approve."`
+	Finish   eraseFinishCmd   `cmd:"" help:"Replace the ring's keys and destroy the old ones, so that old logs, snapshots and disk backups no longer reveal erased studies."`
 
-	Certificate eraseCertificateCmd `cmd:"" help:"Print the signed certificate of an erasure, with the nodes and copies that are still pending."`
-	Verify      eraseVerifyCmd      `cmd:"" help:"Check such a certificate."`
+	Certificate eraseCertificateCmd `cmd:"" help:"Print the signed certificate of an erasure, including the nodes and copies that are still pending."`
+	Verify      eraseVerifyCmd      `cmd:"" help:"Verify a saved erasure certificate."`
 
-	Limits eraseLimitsCmd `cmd:"" help:"Ask for another delay and another number of deletions a day; two approvers have to approve it."`
+	Limits eraseLimitsCmd `cmd:"" help:"Request a change to the erasure delay or the daily deletion limit. Two approvers must approve."`
 }
 
 type approverCmd struct {
 	List   approverListCmd   `cmd:"" help:"List the approvers."`
-	Add    approverAddCmd    `cmd:"" help:"Ask for a new approver: at once while the ring never had a study, or when two others approve it; else after a delay."`
-	Remove approverRemoveCmd `cmd:"" help:"Ask for an approver to be removed; two have to approve it."`
+	Add    approverAddCmd    `cmd:"" help:"Request a new approver. This takes effect at once if the ring has never held a study or if two approvers approve; otherwise after a delay."`
+	Remove approverRemoveCmd `cmd:"" help:"Request the removal of an approver. Two approvers must approve."`
 }
 
 // ask records a request and, where flags say as whom, approves it.
@@ -45,7 +45,7 @@ func (g *Globals) ask(ctx context.Context, r node.Request, f signFlags) error {
 		return err
 	}
 	if f.Signature != "" {
-		return fmt.Errorf("%w: nobody can have signed a request that is only made now: ask first, then osteon erase approve --signature", errUsage)
+		return fmt.Errorf("%w: a new request cannot have a signature yet: create the request first, then run osteon erase approve --signature", errUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -150,12 +150,12 @@ func dayText(d node.Duration) string {
 
 // reasonFlag is why something is asked for.
 type reasonFlag struct {
-	Reason string `help:"Why, for people; name no patient." required:""`
+	Reason string `help:"Reason to record. Do not include patient details." required:""`
 }
 
 // askFlags ask two approvers for what an admin may not do alone where the ring has them.
 type askFlags struct {
-	Reason string `help:"Ask the ring's approvers, two of whom have to approve it (osteon erase approve). Why, for people; name no patient." placeholder:"WHY"`
+	Reason string `help:"Send a request to the approvers, with this reason. Two must approve it with osteon erase approve. Do not include patient details." placeholder:"WHY"`
 	signFlags
 }
 
@@ -173,7 +173,7 @@ func (c studyEraseCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 type patientEraseCmd struct {
-	Patient string `arg:"" help:"Patient ID, or ID^^^ISSUER. Studies that arrive later are not erased."`
+	Patient string `arg:"" help:"Patient ID, or ID^^^ISSUER. Studies that arrive after the request are not erased."`
 	reasonFlag
 	signFlags
 }
@@ -234,7 +234,7 @@ func whatOf(r node.RequestRecord) string {
 
 // requestArg names a request.
 type requestArg struct {
-	ID string `arg:"" help:"ID of the request, or its beginning, as in erase list."`
+	ID string `arg:"" help:"ID of the request, as shown by osteon erase list. The first characters are enough."`
 }
 
 type eraseTextCmd struct{ requestArg }
@@ -262,7 +262,7 @@ type eraseApproveCmd struct {
 
 func (c eraseApproveCmd) Run(ctx context.Context, g *Globals) error {
 	if c.As == "" {
-		return fmt.Errorf("%w: say as whom: --as NAME", errUsage)
+		return fmt.Errorf("%w: name the approver with --as NAME", errUsage)
 	}
 	if err := c.check(); err != nil {
 		return err
@@ -327,8 +327,8 @@ func (c eraseUnfreezeCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 type eraseLimitsCmd struct {
-	Delay  *time.Duration `help:"How long an erasure waits after its second approval; default: as it is." placeholder:"168h"`
-	PerDay *int           `help:"How many studies may be deleted or erased in a day; default: as it is." placeholder:"N"`
+	Delay  *time.Duration `help:"How long an erasure waits after its second approval. Default: unchanged." placeholder:"168h"`
+	PerDay *int           `help:"Maximum number of studies to delete or erase per day. Default: unchanged." placeholder:"N"`
 	reasonFlag
 	signFlags
 }
@@ -366,8 +366,8 @@ func (approverListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 }
 
 type approverAddCmd struct {
-	Name string `arg:"" help:"Name of the person."`
-	File string `arg:"" help:"His public SSH key of the kind Ed25519." type:"existingfile"`
+	Name string `arg:"" help:"Name of the new approver."`
+	File string `arg:"" help:"File with the approver's public SSH key, which must be an Ed25519 key." type:"existingfile"`
 	reasonFlag
 	signFlags
 }
@@ -385,7 +385,7 @@ func (c approverAddCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 type approverRemoveCmd struct {
-	Name string `arg:"" help:"Name, as in approver list."`
+	Name string `arg:"" help:"Name of the approver, as shown by osteon approver list."`
 	reasonFlag
 	signFlags
 }
@@ -401,14 +401,14 @@ func (eraseFinishCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 		return err
 	}
 	return g.print(map[string]string{"state": "begun"}, func(w io.Writer) {
-		fmt.Fprintln(w, "begun: every node writes its databases anew and destroys its old keys; osteon erase certificate says who has")
+		fmt.Fprintln(w, "begun: every node rewrites its databases and destroys its old keys; osteon erase certificate shows which nodes are done")
 	})
 }
 
 type eraseCertificateCmd struct {
 	requestArg
-	UID string `help:"Say whether this study is among those that were erased." placeholder:"UID"`
-	Out string `help:"Write it to this file, for osteon erase verify." type:"path" placeholder:"FILE"`
+	UID string `help:"Also state whether this study is among those erased." placeholder:"UID"`
+	Out string `help:"Save the certificate to this file, for osteon erase verify." type:"path" placeholder:"FILE"`
 }
 
 func (c eraseCertificateCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -475,7 +475,7 @@ func leftText(left dicomsvc.CopyRemains) string {
 }
 
 type eraseVerifyCmd struct {
-	File string `arg:"" help:"File that erase certificate --out has written." type:"existingfile"`
+	File string `arg:"" help:"File written by osteon erase certificate --out." type:"existingfile"`
 }
 
 func (c eraseVerifyCmd) Run(ctx context.Context, g *Globals) error {

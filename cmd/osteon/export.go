@@ -13,11 +13,11 @@ import (
 )
 
 type exportCmd struct {
-	UID string `arg:"" optional:"" help:"Study Instance UID."`
-	Out string `help:"Directory to write to; it is made when missing." required:"" type:"path"`
+	UID string `arg:"" optional:"" help:"Study Instance UID. Omit it with --all."`
+	Out string `help:"Directory to write to. It is created if needed." placeholder:"DIR" required:"" type:"path"`
 
-	All      bool `help:"Write every study, each to a directory of its own; those that are there already are left out."`
-	Original bool `help:"Write what was received, bit for bit, without corrections."`
+	All      bool `help:"Export every study, each to its own directory. Studies that were already exported there are skipped."`
+	Original bool `help:"Export the images exactly as they were received, without corrections."`
 }
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
@@ -91,7 +91,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 		case errors.Is(err, node.ErrNotFound):
 			r.Hidden++
 		case errors.Is(err, errNotWritten), errors.Is(err, node.ErrRing), ctx.Err() != nil:
-			return fmt.Errorf("%w: %d studies written, the same command goes on: %w", errPartly, r.Studies, err)
+			return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", errPartly, r.Studies, err)
 		case err != nil:
 			r.Failed++
 			fmt.Fprintf(g.stderr, "osteon: study %s: %v\n", uid, err)

@@ -15,11 +15,11 @@ import (
 
 // archiveKeys say which studies of another archive are meant.
 type archiveKeys struct {
-	Patient   string   `help:"Patient ID." placeholder:"ID"`
-	Accession string   `help:"Accession Number." placeholder:"NUMBER"`
-	Date      string   `help:"Study Date: YYYYMMDD, YYYYMMDD-YYYYMMDD, or YYYYMMDD- until today." placeholder:"DATE"`
-	Modality  string   `help:"Modality that the study has, such as CT." placeholder:"MODALITY"`
-	Key       []string `help:"Any other attribute of studies, such as StudyDescription=*KNEE*; several have to match." placeholder:"KEYWORD=VALUE" sep:"none"`
+	Patient   string   `help:"Only studies with this Patient ID." placeholder:"ID"`
+	Accession string   `help:"Only studies with this accession number." placeholder:"NUMBER"`
+	Date      string   `help:"Only studies from these dates: YYYYMMDD, YYYYMMDD-YYYYMMDD, or YYYYMMDD- for that day until today." placeholder:"DATE"`
+	Modality  string   `help:"Only studies with this modality, such as CT." placeholder:"MODALITY"`
+	Key       []string `help:"Filter by another study attribute, such as StudyDescription=*KNEE*. If repeated, all conditions must match." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 
 // request asks for the studies of one date or range of dates.
@@ -34,9 +34,9 @@ func (k archiveKeys) request(date string) (r node.FindRequest) {
 }
 
 type aeFindCmd struct {
-	Title string `arg:"" help:"AE title of the other archive, as in ae list."`
+	Title string `arg:"" help:"AE title of the other archive, as shown by osteon ae list."`
 	archiveKeys
-	Patients bool `help:"Show whose the studies are, too."`
+	Patients bool `help:"Also show patient IDs and names."`
 }
 
 func (c aeFindCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -64,10 +64,10 @@ func (c aeFindCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 }
 
 type aeFetchCmd struct {
-	Title string   `arg:"" help:"AE title of the other archive, as in ae list."`
-	UID   []string `arg:"" optional:"" help:"Study Instance UIDs; default: all studies that match."`
+	Title string   `arg:"" help:"AE title of the other archive, as shown by osteon ae list."`
+	UID   []string `arg:"" optional:"" help:"Study Instance UIDs to fetch. Default: all studies that match the filters."`
 	archiveKeys
-	By string `help:"get or move; default: whatever the other archive takes. For move it has to know the ring by title and address." placeholder:"HOW"`
+	By string `help:"Retrieval method: get (C-GET) or move (C-MOVE). For move, the other archive must know this ring's AE title and address. Default: whichever the other archive accepts." values:"get,move" placeholder:"HOW"`
 }
 
 const (

@@ -14,14 +14,14 @@ import (
 
 type nodeCmd struct {
 	List         nodeListCmd     `cmd:"" help:"List the ring's nodes."`
-	Show         nodeShowCmd     `cmd:"" help:"Show one node, what it holds, and what the ring survives without it."`
-	Cordon       nodeCordonCmd   `cmd:"" help:"Give a node nothing new; it keeps what it has. uncordon takes that back."`
-	Uncordon     nodeUncordonCmd `cmd:"" help:"Use a node again: ends cordon, drain and revoke."`
-	Drain        nodeDrainCmd    `cmd:"" help:"Move everything off a node, so that it can be removed. uncordon stops it."`
-	Remove       nodeRemoveCmd   `cmd:"" help:"Take a drained or dead node out of the ring for good; what a dead one held is rebuilt from the others."`
-	Replace      nodeReplaceCmd  `cmd:"" help:"Remove a dead node and print a token with which a new one joins at its site."`
-	Revoke       nodeRevokeCmd   `cmd:"" help:"Refuse a node's certificate at once, at every node: its machine was stolen. Whoever has its root.key as well can make other certificates: see the guide on stolen machines."`
-	RestartCheck nodeRestartCmd  `cmd:"" help:"Say whether a node may be restarted now; exit code 1 when something would stop."`
+	Show         nodeShowCmd     `cmd:"" help:"Show a node, how much data it holds, and which failures the ring survives without it."`
+	Cordon       nodeCordonCmd   `cmd:"" help:"Stop placing new data on a node. It keeps its existing data. To undo, run osteon node uncordon."`
+	Uncordon     nodeUncordonCmd `cmd:"" help:"Return a node to service after cordon, drain or revoke."`
+	Drain        nodeDrainCmd    `cmd:"" help:"Move all data off a node so that it can be removed. To cancel, run osteon node uncordon."`
+	Remove       nodeRemoveCmd   `cmd:"" help:"Permanently remove a drained or dead node. A dead node's data is rebuilt from the other nodes."`
+	Replace      nodeReplaceCmd  `cmd:"" help:"Remove a dead node and print a token with which its replacement joins the same site."`
+	Revoke       nodeRevokeCmd   `cmd:"" help:"Make every node refuse this node's certificate at once, for example after a theft. A thief who also has its root.key can issue new certificates: see the guide on stolen machines."`
+	RestartCheck nodeRestartCmd  `cmd:"" help:"Check whether a node can be restarted safely now. Exits with code 1 if a service would stop."`
 }
 
 type nodeListCmd struct{}
@@ -36,13 +36,13 @@ func (nodeListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 
 // dutyFlags are those of every command that changes a node.
 type dutyFlags struct {
-	Node   string `arg:"" help:"Name or ID of the node, as in node list."`
-	Why    string `help:"Why, for people; name no patient." placeholder:"TEXT"`
-	DryRun bool   `help:"Only say what it would do."`
+	Node   string `arg:"" help:"Name or ID of the node, as shown by osteon node list."`
+	Why    string `help:"Reason to record. Do not include patient details." placeholder:"TEXT"`
+	DryRun bool   `help:"Show the effect without changing anything."`
 }
 
 type forceFlag struct {
-	Force bool `help:"Do it although something is lost or stops; without it the command says what."`
+	Force bool `help:"Proceed even if data would be lost or a service would stop. Without this flag, the command refuses and explains the risk."`
 }
 
 type (
@@ -137,7 +137,7 @@ func printPreflight(w io.Writer, r node.Preflight, after string) {
 }
 
 type nodeShowCmd struct {
-	Node string `arg:"" help:"Name or ID of the node, as in node list."`
+	Node string `arg:"" help:"Name or ID of the node, as shown by osteon node list."`
 }
 
 func (c nodeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -164,7 +164,7 @@ func (c nodeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 }
 
 type nodeRestartCmd struct {
-	Node string `arg:"" help:"Name or ID of the node, as in node list."`
+	Node string `arg:"" help:"Name or ID of the node, as shown by osteon node list."`
 }
 
 func (c nodeRestartCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -184,7 +184,7 @@ func (c nodeRestartCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 type nodeReplaceCmd struct {
 	dutyFlags
 	forceFlag
-	Valid time.Duration `help:"How long the token may be used." default:"24h"`
+	Valid time.Duration `help:"How long the join token is valid." default:"24h"`
 }
 
 func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -209,14 +209,14 @@ func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 }
 
 type siteCmd struct {
-	Pause    sitePauseCmd    `cmd:"" help:"Before a site is powered off for maintenance: nothing new goes there, and its shards are not rebuilt elsewhere."`
+	Pause    sitePauseCmd    `cmd:"" help:"Start maintenance before you power off a site. No new data is placed there, and its data is not rebuilt elsewhere."`
 	Resume   siteResumeCmd   `cmd:"" help:"End the maintenance of a site."`
-	Timezone siteTimezoneCmd `cmd:"" help:"Show or set the time zone of dates and times that scanners of a site send without one."`
+	Timezone siteTimezoneCmd `cmd:"" help:"Show or set the time zone to assume when a site's scanners send dates and times without one."`
 }
 
 type siteTimezoneCmd struct {
-	Site     place.SiteID `arg:"" help:"Name of the site, as in node list."`
-	Timezone string       `arg:"" optional:"" help:"For instance Europe/Berlin, or off for none; without it the present one is shown."`
+	Site     place.SiteID `arg:"" help:"Name of the site, as shown by osteon node list."`
+	Timezone string       `arg:"" optional:"" help:"Time zone such as Europe/Berlin, or off for none. Omit it to show the current one."`
 }
 
 func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -243,11 +243,11 @@ func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, admin *node.Admin)
 }
 
 type sitePauseCmd struct {
-	Site place.SiteID  `arg:"" help:"Name of the site, as in node list."`
-	For  time.Duration `help:"How long at most; after that the ring repairs what is still missing." default:"8h"`
-	Why  string        `help:"Why, for people; name no patient." placeholder:"TEXT"`
+	Site place.SiteID  `arg:"" help:"Name of the site, as shown by osteon node list."`
+	For  time.Duration `help:"Maximum length of the maintenance. After that, the ring rebuilds any data that is still unavailable." default:"8h"`
+	Why  string        `help:"Reason to record. Do not include patient details." placeholder:"TEXT"`
 	forceFlag
-	DryRun bool `help:"Only say what it would do."`
+	DryRun bool `help:"Show the effect without changing anything."`
 }
 
 func (c sitePauseCmd) Run(ctx context.Context, g *Globals) error {
@@ -255,7 +255,7 @@ func (c sitePauseCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 type siteResumeCmd struct {
-	Site place.SiteID `arg:"" help:"Name of the site, as in node list."`
+	Site place.SiteID `arg:"" help:"Name of the site, as shown by osteon node list."`
 }
 
 func (c siteResumeCmd) Run(ctx context.Context, g *Globals) error {
@@ -275,7 +275,7 @@ func (g *Globals) changeSite(ctx context.Context, site place.SiteID, act string,
 }
 
 type jobCmd struct {
-	List jobListCmd `cmd:"" help:"List the long work that goes on in the ring."`
+	List jobListCmd `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time."`
 }
 
 type jobListCmd struct{}
@@ -287,7 +287,7 @@ func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error 
 	}
 	return g.print(list, func(w io.Writer) {
 		if len(list) == 0 {
-			fmt.Fprintln(w, "nothing goes on")
+			fmt.Fprintln(w, "no jobs are running")
 			return
 		}
 		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)

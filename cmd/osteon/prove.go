@@ -13,7 +13,7 @@ import (
 )
 
 type whatifCmd struct {
-	Down []string `help:"What would be away: site=NAME, node=NAME, disk=ID or disk=PATH as osteon disk list has them; several with commas." required:"" placeholder:"site=B,node=X"`
+	Down []string `help:"Parts to assume down, separated by commas: site=NAME, node=NAME, disk=ID or disk=PATH (see osteon disk list)." required:"" placeholder:"site=B,node=X"`
 }
 
 func (c whatifCmd) Run(ctx context.Context, g *Globals) error {
@@ -86,10 +86,10 @@ func choose(yes bool, a, b string) string {
 }
 
 type durabilityCmd struct {
-	NodeLoss    float64       `help:"Chance that a node loses its disk within a year; default 0.04." placeholder:"P"`
-	NodeRepair  time.Duration `help:"Time until its shards are rebuilt; default: as measured, else 72h." placeholder:"TIME"`
-	SiteLoss    float64       `help:"Chance that a site is destroyed within a year; default 0.001." placeholder:"P"`
-	SiteRebuild time.Duration `help:"Time until its shards are rebuilt; default 336h." placeholder:"TIME"`
+	NodeLoss    float64       `help:"Probability that a node loses its disk within a year. Default: 0.04." placeholder:"P"`
+	NodeRepair  time.Duration `help:"Time to rebuild a lost node's data. Default: the measured time, or 72h if there is none." placeholder:"TIME"`
+	SiteLoss    float64       `help:"Probability that a site is destroyed within a year. Default: 0.001." placeholder:"P"`
+	SiteRebuild time.Duration `help:"Time to rebuild a lost site's data. Default: 336h (14 days)." placeholder:"TIME"`
 }
 
 func (c durabilityCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -134,14 +134,14 @@ func printDurability(w io.Writer, r node.DurabilityReport) {
 }
 
 type drillCmd struct {
-	Run  drillRunCmd  `cmd:"" default:"withargs" help:"Read studies as if a site or nodes were lost, and compare them with what was received."`
-	List drillListCmd `cmd:"" help:"List the drills so far."`
-	Show drillShowCmd `cmd:"" help:"Show one drill: the last, or by its ID."`
+	Run  drillRunCmd  `cmd:"" default:"withargs" help:"Read studies as if a site or some nodes were lost, and check that they match what was received."`
+	List drillListCmd `cmd:"" help:"List past drills."`
+	Show drillShowCmd `cmd:"" help:"Show the report of a drill."`
 }
 
 type drillRunCmd struct {
-	Lose    []string `help:"What to do without: site=NAME, node=NAME; default: the site whose last drill is the longest ago." placeholder:"site=B"`
-	Studies int      `help:"How many studies to read, chosen at random." default:"200" placeholder:"N"`
+	Lose    []string `help:"Parts to treat as lost: site=NAME or node=NAME, separated by commas. Default: the site that has gone longest without a drill." placeholder:"site=B"`
+	Studies int      `help:"Number of studies to read, chosen at random." default:"200" placeholder:"N"`
 }
 
 func (c drillRunCmd) Run(ctx context.Context, g *Globals) error {
@@ -185,7 +185,7 @@ func (drillListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 }
 
 type drillShowCmd struct {
-	ID string `arg:"" optional:"" help:"ID of the drill; default: the last one."`
+	ID string `arg:"" optional:"" help:"ID of the drill, as shown by osteon drill list. Default: the latest drill."`
 }
 
 func (c drillShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {

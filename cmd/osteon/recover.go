@@ -10,17 +10,20 @@ import (
 
 type recoverCmd struct {
 	listenFlags
-	With   []string `help:"The other nodes that are left; several with commas." placeholder:"NODE"`
-	Unsafe bool     `help:"Do it. Without this the command only says what would be lost."`
-	Follow uint64   `help:"On the other nodes that are left: follow the ring of this epoch, as the first node printed it." placeholder:"EPOCH"`
+	With   []string `help:"Names of the other remaining nodes, separated by commas." placeholder:"NODE"`
+	Unsafe bool     `help:"Carry out the recovery. Without this flag, the command only reports what would be lost."`
+	Follow uint64   `help:"On each other remaining node: follow the recovered ring. Give the epoch that the first node printed." placeholder:"EPOCH"`
 }
 
 // Help is the long text of --help.
 func (recoverCmd) Help() string {
-	return `Only when the majority of the ring's votes is lost for good: otherwise bring nodes back, and nothing is lost.
-Stop all nodes that are left. Run this without --unsafe at each, and choose the one that knows most: the highest term, and of several the highest entry.
-There: osteon recover --unsafe, then osteon serve. At the others: osteon recover --follow EPOCH, then osteon serve.
-Then remove the nodes that are lost: osteon node remove NODE --force. One that turns up again may follow, too, before it is removed.`
+	return `Use this only if a majority of the ring's voters is permanently lost. If you can bring nodes back, do that instead: it loses nothing.
+
+First stop all remaining nodes. Run osteon recover without --unsafe on each of them, and choose the most up-to-date node: the one with the highest term or, in a tie, the highest entry.
+
+On that node, run osteon recover --unsafe and then osteon serve. On each of the others, run osteon recover --follow EPOCH and then osteon serve.
+
+Finally, remove each lost node with osteon node remove NODE --force. A lost node that comes back before it is removed can also use --follow.`
 }
 
 func (c recoverCmd) Run(ctx context.Context, g *Globals) error {

@@ -11,8 +11,8 @@ import (
 // removalFlags name a study, or a part of it.
 type removalFlags struct {
 	UID      string   `arg:"" help:"Study Instance UID."`
-	Series   string   `help:"Only this series." placeholder:"UID"`
-	Instance []string `help:"Only these instances." placeholder:"UID"`
+	Series   string   `help:"Apply to this series only." placeholder:"UID"`
+	Instance []string `help:"Apply to these instances only: SOP Instance UIDs, separated by commas." placeholder:"UID"`
 }
 
 func (f removalFlags) request() node.RemovalRequest {
@@ -24,7 +24,7 @@ var rejections = map[string]string{"quality": "113001", "safety": "113037", "wor
 
 type studyRejectCmd struct {
 	removalFlags
-	For string `help:"Why: quality, safety (of the patient), worklist (a wrong entry was chosen), expired (its retention)." enum:"quality,safety,worklist,expired" required:""`
+	For string `help:"Reason for the rejection: quality (poor images), safety (patient safety), worklist (wrong worklist entry) or expired (retention period ended)." enum:"quality,safety,worklist,expired" required:""`
 }
 
 func (c studyRejectCmd) Run(ctx context.Context, g *Globals) error {
@@ -47,8 +47,8 @@ func (c studyReadmitCmd) Run(ctx context.Context, g *Globals) error {
 
 type studyDeleteCmd struct {
 	removalFlags
-	Reason string `help:"Why, for people; name no patient." required:""`
-	Force  bool   `help:"Delete although it was not rejected before."`
+	Reason string `help:"Reason to record. Do not include patient details." required:""`
+	Force  bool   `help:"Delete even if the images were not rejected first."`
 }
 
 func (c studyDeleteCmd) Run(ctx context.Context, g *Globals) error {
@@ -59,7 +59,7 @@ func (c studyDeleteCmd) Run(ctx context.Context, g *Globals) error {
 
 type studyHoldCmd struct {
 	UID    string `arg:"" help:"Study Instance UID."`
-	Reason string `help:"Why, for people; name no patient." required:""`
+	Reason string `help:"Reason to record. Do not include patient details." required:""`
 }
 
 func (c studyHoldCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -74,7 +74,7 @@ func (c studyHoldCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 
 type studyReleaseCmd struct {
 	UID  string `arg:"" help:"Study Instance UID."`
-	Hold string `help:"ID of the hold; default: all of the study." placeholder:"ID"`
+	Hold string `help:"ID of the hold to end. Default: all holds on the study." placeholder:"ID"`
 	askFlags
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 type repairCmd struct {
-	Status repairStatusCmd `cmd:"" default:"1" help:"Show what waits to be made again elsewhere because its node is gone."`
-	Pause  repairPauseCmd  `cmd:"" help:"Stop repairs in the whole ring, as for work on the network. Nothing gets safer until resume."`
-	Resume repairResumeCmd `cmd:"" help:"Let repairs go on."`
+	Status repairStatusCmd `cmd:"" default:"1" help:"Show how much data from lost nodes still has to be rebuilt."`
+	Pause  repairPauseCmd  `cmd:"" help:"Pause rebuilding in the whole ring, for example during network maintenance. Lost redundancy is not restored until you resume."`
+	Resume repairResumeCmd `cmd:"" help:"Resume rebuilding."`
 }
 
 type repairStatusCmd struct{}
@@ -65,15 +65,15 @@ func repairLine(s dicomsvc.RepairStatus) string {
 	}
 	add(s.Unreadable, "%d packs cannot be read until a node comes back, or their studies are sent again", s.Unreadable)
 	add(s.Urgent, "%d packs would not survive the loss of one more node", s.Urgent)
-	add(s.Shards, "%d shards (%s) are to be made again elsewhere", s.Shards, bytesText(s.Bytes))
+	add(s.Shards, "%d shards (%s) must be rebuilt on other nodes", s.Shards, bytesText(s.Bytes))
 	add(s.Stuck, "%d of them have no node to go to: add one", s.Stuck)
 	add(s.Resting, "%d shards are at nodes that may come back", s.Resting)
 	if len(parts) == 0 {
 		parts = append(parts, "every shard is in its place")
 	}
-	add(s.Weak, "%d packs (%s) survive less than they should until they are sealed anew: osteon job list", s.Weak, bytesText(s.WeakBytes))
+	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, bytesText(s.WeakBytes))
 	if s.Paused {
-		parts = append(parts, "PAUSED: osteon repair resume lets it go on")
+		parts = append(parts, "PAUSED: run osteon repair resume to continue")
 	}
 	return strings.Join(parts, "; ")
 }

@@ -11,8 +11,8 @@ import (
 )
 
 type scrubCmd struct {
-	Status scrubStatusCmd `cmd:"" help:"Show how far this node has come with reading everything on its disk again, and what was damaged."`
-	Now    scrubNowCmd    `cmd:"" help:"Read everything on this node's disk now and mend what is damaged, instead of over the next 30 days."`
+	Status scrubStatusCmd `cmd:"" help:"Show the progress of this node's scrub and the damage that it found."`
+	Now    scrubNowCmd    `cmd:"" help:"Check all data on this node now and repair any damage. Normally this work is spread over 30 days (scrub.every)."`
 }
 
 type scrubStatusCmd struct{}
@@ -26,7 +26,7 @@ func (scrubStatusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 }
 
 type scrubNowCmd struct {
-	Wait bool `help:"Return when all is read; exit code 5 when damage is left."`
+	Wait bool `help:"Wait until the scrub ends. Exits with code 5 if damage remains."`
 }
 
 // scrubPoll is how often a command that waits asks the node.
@@ -55,7 +55,7 @@ func (c scrubNowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 }
 
 func printScrub(w io.Writer, s dicomsvc.ScrubStatus) {
-	pace := "spread over the time that scrub.every says"
+	pace := "spread over the period set in scrub.every"
 	if s.Running {
 		pace = "without a pause"
 	}

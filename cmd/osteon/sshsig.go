@@ -21,9 +21,9 @@ const ed25519Name = "ssh-ed25519"
 
 // signFlags say who approves and how that is signed.
 type signFlags struct {
-	As        string `help:"Approve as this approver." placeholder:"NAME"`
-	Key       string `help:"Sign with this SSH key; its .pub file where an agent has it." type:"path" placeholder:"FILE"`
-	Signature string `help:"Take a signature made elsewhere: ssh-keygen -Y sign -n osteon -f KEY TEXT, over what osteon erase text prints." type:"path" placeholder:"FILE"`
+	As        string `help:"Name of the approver who signs." placeholder:"NAME"`
+	Key       string `help:"Private SSH key to sign with, or its .pub file if an SSH agent holds the key." type:"path" placeholder:"FILE"`
+	Signature string `help:"Signature made on another machine. Save the output of osteon erase text to a file, then run: ssh-keygen -Y sign -n osteon -f KEY FILE." type:"path" placeholder:"FILE"`
 }
 
 func (f signFlags) check() error {

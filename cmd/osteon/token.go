@@ -13,21 +13,21 @@ import (
 )
 
 type tokenCmd struct {
-	Create tokenCreateCmd `cmd:"" help:"Make a one-time join token or, with --http, a bearer token for HTTP."`
-	List   tokenListCmd   `cmd:"" help:"List the HTTP tokens of the ring; the words themselves are not kept."`
-	Revoke tokenRevokeCmd `cmd:"" help:"End the use of an HTTP token at once, at every node."`
+	Create tokenCreateCmd `cmd:"" help:"Create a one-time token with which a node joins or, with --http, a bearer token for an HTTP client."`
+	List   tokenListCmd   `cmd:"" help:"List the HTTP tokens. Their secrets are not stored and cannot be shown."`
+	Revoke tokenRevokeCmd `cmd:"" help:"Revoke an HTTP token at once, on every node."`
 }
 
 // joinValidity is how long a join token may be used when nothing else is said.
 const joinValidity = time.Hour
 
 type tokenCreateCmd struct {
-	Site  string         `help:"Site that the new node must belong to; default: any."`
-	Valid *time.Duration `help:"How long the token may be used; default: 1h to join, until it is revoked for HTTP."`
-	HTTP  bool           `name:"http" help:"A bearer token for DICOMweb; needs --name and --role."`
-	Name  string         `help:"Whom the HTTP token speaks for, as audit records show it."`
-	Role  []string       `help:"What the HTTP token is good for: read (search and retrieve), store, admin (everything); several with commas."`
-	View  []string       `help:"Studies that the HTTP token finds and retrieves, such as InstitutionName=CLINIC*; several have to match. Default: all." placeholder:"KEYWORD=VALUE" sep:"none"`
+	Site  string         `help:"Site that the new node must join. Default: any site."`
+	Valid *time.Duration `help:"How long the token is valid, such as 24h. Default: 1h for a join token; an HTTP token is valid until it is revoked."`
+	HTTP  bool           `name:"http" help:"Create a bearer token for HTTP and DICOMweb. Requires --name and --role."`
+	Name  string         `help:"Name of the person or system that uses the HTTP token. Audit records show this name."`
+	Role  []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, admin (everything)." values:"read,store,admin"`
+	View  []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 
 func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
@@ -98,7 +98,7 @@ func (tokenListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 }
 
 type tokenRevokeCmd struct {
-	Name string `arg:"" help:"Name of the HTTP token, as in token list."`
+	Name string `arg:"" help:"Name of the HTTP token, as shown by osteon token list."`
 }
 
 func (c tokenRevokeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {

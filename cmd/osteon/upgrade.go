@@ -12,8 +12,8 @@ import (
 )
 
 type upgradeCmd struct {
-	Check    upgradeCheckCmd    `cmd:"" help:"List the releases that the nodes run, and what is still to be upgraded."`
-	Finalize upgradeFinalizeCmd `cmd:"" help:"When every node runs the new release: let the ring use what is new. There is no way back to the old release then."`
+	Check    upgradeCheckCmd    `cmd:"" help:"List the release that each node runs, and the nodes that still need the upgrade."`
+	Finalize upgradeFinalizeCmd `cmd:"" help:"Enable the new release's features once every node runs it. After this, you cannot go back to the old release."`
 }
 
 type upgradeCheckCmd struct{}

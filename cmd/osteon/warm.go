@@ -11,7 +11,7 @@ import (
 
 type studyWarmCmd struct {
 	UID  string `arg:"" help:"Study Instance UID."`
-	Site string `help:"Site that is to have it; default: the node's own." placeholder:"SITE"`
+	Site string `help:"Site at which to cache the study. Default: this node's site." placeholder:"SITE"`
 }
 
 func (c studyWarmCmd) Run(ctx context.Context, g *Globals) error {
@@ -20,7 +20,7 @@ func (c studyWarmCmd) Run(ctx context.Context, g *Globals) error {
 
 type patientWarmCmd struct {
 	Patient string `arg:"" help:"Patient ID, or ID^^^ISSUER."`
-	Site    string `help:"Site that is to have them; default: the node's own." placeholder:"SITE"`
+	Site    string `help:"Site at which to cache the studies. Default: this node's site." placeholder:"SITE"`
 }
 
 func (c patientWarmCmd) Run(ctx context.Context, g *Globals) error {
@@ -47,7 +47,7 @@ func (g *Globals) warm(ctx context.Context, req node.WarmRequest) error {
 			fmt.Fprintf(w, "%s %s node %s\n", s.Study, state, s.Node)
 		}
 		if coming > 0 {
-			fmt.Fprintln(w, "the same command says when all is there")
+			fmt.Fprintln(w, "run the same command again to see whether caching is complete")
 		}
 	})
 }

@@ -15,16 +15,16 @@ import (
 )
 
 type worklistCmd struct {
-	List   worklistListCmd   `cmd:"" help:"List the steps that modalities are to do."`
-	Add    worklistAddCmd    `cmd:"" help:"Add entries from files: DICOM (such as DCMTK's .wl), DICOM JSON or DICOM XML; one for the same step is replaced."`
-	Fetch  worklistFetchCmd  `cmd:"" help:"Take over the worklist of another system, such as a RIS, once or regularly, so that every node has it."`
-	Remove worklistRemoveCmd `cmd:"" help:"Take an entry off the worklist."`
+	List   worklistListCmd   `cmd:"" help:"List the scheduled procedure steps."`
+	Add    worklistAddCmd    `cmd:"" help:"Add worklist entries from files in DICOM (such as DCMTK's .wl), DICOM JSON or DICOM XML format. An existing entry for the same step is replaced."`
+	Fetch  worklistFetchCmd  `cmd:"" help:"Copy the worklist of another system, such as a RIS, once or regularly, so that every node can serve it."`
+	Remove worklistRemoveCmd `cmd:"" help:"Remove an entry from the worklist."`
 }
 
 type worklistListCmd struct {
-	Limit int    `help:"At most this many." default:"100"`
-	Date  string `help:"Only steps that start then: YYYYMMDD, or YYYYMMDD-YYYYMMDD." placeholder:"DATE"`
-	All   bool   `help:"Also steps that are completed or discontinued."`
+	Limit int    `help:"Maximum number of entries to list." default:"100"`
+	Date  string `help:"List only steps that start on these dates: YYYYMMDD or YYYYMMDD-YYYYMMDD." placeholder:"DATE"`
+	All   bool   `help:"Include completed and discontinued steps."`
 }
 
 func (c worklistListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -45,7 +45,7 @@ func printWorklist(w io.Writer, list []node.WorklistLine) {
 }
 
 type worklistAddCmd struct {
-	Files []string `arg:"" help:"Files, one entry each; - is standard input."`
+	Files []string `arg:"" help:"Files with one entry each. Use - for standard input." placeholder:"FILE"`
 }
 
 func (c worklistAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -72,7 +72,7 @@ func readInput(name string) ([]byte, error) {
 }
 
 type worklistRemoveCmd struct {
-	Study string `arg:"" help:"Study Instance UID, as in worklist list."`
+	Study string `arg:"" help:"Study Instance UID, as shown by osteon worklist list."`
 	Step  string `arg:"" help:"Scheduled Procedure Step ID."`
 }
 
@@ -86,12 +86,12 @@ func (c worklistRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admi
 }
 
 type mppsCmd struct {
-	List mppsListCmd `cmd:"" help:"List what modalities have reported, the latest first."`
-	Show mppsShowCmd `cmd:"" help:"Show one performed procedure step, patient data included, as DICOM JSON."`
+	List mppsListCmd `cmd:"" help:"List the procedure steps that scanners have reported, latest first."`
+	Show mppsShowCmd `cmd:"" help:"Show a performed procedure step as DICOM JSON. The output includes patient data."`
 }
 
 type mppsListCmd struct {
-	Limit int `help:"At most this many." default:"100"`
+	Limit int `help:"Maximum number of entries to list." default:"100"`
 }
 
 func (c mppsListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
@@ -110,7 +110,7 @@ func (c mppsListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 }
 
 type mppsShowCmd struct {
-	UID string `arg:"" help:"SOP Instance UID, as in mpps list."`
+	UID string `arg:"" help:"SOP Instance UID of the step, as shown by osteon mpps list."`
 }
 
 func (c mppsShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {

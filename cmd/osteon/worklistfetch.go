@@ -11,10 +11,10 @@ import (
 )
 
 type worklistFetchCmd struct {
-	Title string        `arg:"" optional:"" help:"AE title of the other system, as in ae list; default: list those that are asked regularly."`
-	Date  string        `help:"Steps that start then: YYYYMMDD, YYYYMMDD-YYYYMMDD or YYYYMMDD-. Default: from today on." placeholder:"DATE"`
-	Every time.Duration `help:"Do it again and again, each time from that day on, such as 5m. Any node does it." placeholder:"TIME"`
-	Stop  bool          `help:"End that."`
+	Title string        `arg:"" optional:"" help:"AE title of the other system, as shown by osteon ae list. Omit it to list the systems that are polled regularly."`
+	Date  string        `help:"Fetch steps that start on these dates: YYYYMMDD, YYYYMMDD-YYYYMMDD or YYYYMMDD-. Default: from today on." placeholder:"DATE"`
+	Every time.Duration `help:"Repeat the fetch at this interval, such as 5m, each time from the current day on. Any node can run it." placeholder:"TIME"`
+	Stop  bool          `help:"Stop the regular fetch. Entries that were already fetched are kept."`
 }
 
 func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
