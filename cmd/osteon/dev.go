@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,19 +30,20 @@ const (
 	devReadyTimeout = 120 * time.Second
 	devStopTimeout  = 30 * time.Second
 	devPoll         = 50 * time.Millisecond
+	socketPathMax   = len(syscall.RawSockaddrUnix{}.Path) - 1
 )
 
 // devCmd runs a ring of real child processes in the foreground.
 type devCmd struct {
-	Sites   int           `help:"How many sites." default:"3"`
-	Nodes   int           `help:"How many nodes a site." default:"2"`
-	Restart bool          `help:"Start a node again at once when its process ends."`
-	AE      []string      `name:"ae" help:"C-MOVE destination, TITLE=HOST:PORT; repeat for more." placeholder:"TITLE=HOST:PORT"`
-	Survive string        `help:"What new packs shall survive: node, site, site+node, two-sites."`
-	Quiet   time.Duration `name:"seal-quiet" help:"Seal a study when nothing arrived for it for so long." default:"60s"`
-	Grace   time.Duration `name:"repair-grace" help:"Make the shards of a node again elsewhere when it was away for so long." default:"10m"`
+	Sites   int           `help:"Number of sites." default:"3"`
+	Nodes   int           `help:"Number of nodes at each site." default:"2"`
+	Restart bool          `help:"Restart a node as soon as its process ends."`
+	AE      []string      `name:"ae" help:"Add a C-MOVE destination. Repeat the flag to add more." placeholder:"TITLE=HOST:PORT"`
+	Survive string        `help:"The loss that newly sealed studies must survive: node, site, site+node or two-sites."`
+	Quiet   time.Duration `name:"seal-quiet" help:"Seal a study after it has received no instance for this long." default:"60s"`
+	Grace   time.Duration `name:"repair-grace" help:"Rebuild a node's shards on other nodes after it has been down for this long." default:"10m"`
 	Level   string        `name:"log-level" help:"Log level of the nodes." default:"info"`
-	Demo    string        `help:"Store the DICOM files of this directory, lose a site, read everything, get the site back." placeholder:"DIR" type:"existingdir"`
+	Demo    string        `help:"Store the DICOM files in this directory, kill a site, read them back and restart the site." placeholder:"DIR" type:"existingdir"`
 }
 
 // devNode is one child process and what it is started with.
@@ -73,46 +75,80 @@ type devRing struct {
 	closing bool
 	wait    sync.WaitGroup
 	held    map[string][]*heldPort // by directory: ports that the configuration names and that are not taken yet
+
+	preferred    map[string]int // by listener: the port that the first node takes if it is free
+	reportsKills bool           // print a down event for a node that the demo killed
+	onWriteError func()         // if set, it is called when standard output is closed
 }
 
-func (c *devCmd) Run(ctx context.Context, g *Globals) (err error) {
+func (c *devCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Sites < 1 || c.Sites > 26 || c.Nodes < 1 || c.Nodes > 20 {
 		return fmt.Errorf("%w: want 1 to 26 sites and 1 to 20 nodes a site", errUsage)
 	}
-	r := &devRing{g: g, cmd: c, dir: g.Dir, held: map[string][]*heldPort{}}
-	if r.binary, err = os.Executable(); err != nil {
-		return err
-	}
-	if r.dir == "" {
-		if r.dir, err = os.MkdirTemp("", "osteon-dev-"); err != nil {
+	r := &devRing{g: g, cmd: c, held: map[string][]*heldPort{}, reportsKills: true}
+	var files sampleSet
+	if c.Demo != "" {
+		var err error
+		if files, err = r.findFiles(ctx, c.Demo); err != nil {
 			return err
 		}
 	}
-	if r.dir, err = filepath.Abs(r.dir); err != nil {
+	if err := r.chooseDir("osteon-dev-"); err != nil {
 		return err
 	}
 	defer r.stopAll()
-	r.say("ring directory %s, which stays until you delete it", r.dir)
+	r.say("The ring's directory is %s. It stays until you delete it.", r.dir)
+	if err := r.launch(ctx); err != nil {
+		return err
+	}
+	r.announce()
+	go r.listen(ctx) // ends with standard input or the process
+	if c.Demo != "" {
+		result, err := r.demo(ctx, files)
+		if err != nil {
+			return err
+		}
+		r.conclude(result)
+		r.endpoints()
+		r.say("The ring keeps running until you press Ctrl-C. You can kill a node by its pid, and type `start %s` here to restart it.", r.Nodes[len(r.Nodes)-1].ID)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// chooseDir sets the ring's directory: the one given with --dir, or a new temporary one.
+func (r *devRing) chooseDir(prefix string) (err error) {
+	parent, err := filepath.Abs(cmp.Or(r.g.Dir, os.TempDir()))
+	if err != nil {
+		return err
+	}
+	if r.g.Dir != "" {
+		r.dir = parent
+		return nil
+	}
+	// The path of a Unix socket is short. MkdirTemp adds up to ten digits, and z20 is the longest node name.
+	if longest := node.AdminSocket(filepath.Join(parent, prefix+"0123456789", "z20")); len(longest) > socketPathMax {
+		r.say("TMPDIR is too long for the nodes' Unix sockets, so the ring uses /tmp.")
+		parent = "/tmp"
+	}
+	if r.dir, err = os.MkdirTemp(parent, prefix); err != nil {
+		return fmt.Errorf("create the ring's directory: %w; set TMPDIR or --dir to a directory that you can write to", err)
+	}
+	return nil
+}
+
+// launch configures and starts all nodes, and waits until the ring can lose a site.
+func (r *devRing) launch(ctx context.Context) (err error) {
+	if r.binary, err = os.Executable(); err != nil {
+		return err
+	}
 	if err := r.configure(); err != nil {
 		return err
 	}
 	if err := r.enrol(ctx); err != nil {
 		return err
 	}
-	if err := r.startAll(ctx); err != nil {
-		return err
-	}
-	r.announce()
-	go r.listen(ctx) // ends with standard input or the process
-	if c.Demo != "" {
-		if err := r.demo(ctx, c.Demo); err != nil {
-			return err
-		}
-		r.endpoints()
-		r.say("the ring keeps running; Ctrl-C stops it. Kill a node by its pid; the line `start %s`, typed here, starts it again", r.Nodes[len(r.Nodes)-1].ID)
-	}
-	<-ctx.Done()
-	return nil
+	return r.startAll(ctx)
 }
 
 // say prints a plain line; with --json nothing but the specified lines is printed.
@@ -122,7 +158,9 @@ func (r *devRing) say(format string, args ...any) {
 	}
 	r.out.Lock()
 	defer r.out.Unlock()
-	fmt.Fprintf(r.g.stdout, format+"\n", args...)
+	if _, err := fmt.Fprintf(r.g.stdout, format+"\n", args...); err != nil && r.onWriteError != nil {
+		r.onWriteError()
+	}
 }
 
 func (r *devRing) announce() {
@@ -189,14 +227,14 @@ func (r *devRing) config(id, dir string) (node.Config, error) {
 		}
 	}
 	cfg.Dir = dir
-	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
+	for i, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
 		if *listen != "" {
 			if at, err := netip.ParseAddrPort(*listen); err == nil {
 				_, _ = claimPort(int(at.Port())) // of an earlier run, or claimed already; if it is another's, the node says so
 			}
 			continue
 		}
-		port, err := holdPort()
+		port, err := r.choosePort([]string{"DIMSE", "HTTP", "link"}[i])
 		if err != nil {
 			return cfg, err
 		}
@@ -248,37 +286,51 @@ const (
 	heldPortCount = 22000
 )
 
+// holdPort holds a free port, chosen at random.
 func holdPort() (*heldPort, error) {
 	for range 1000 {
-		number := heldPortFirst + rand.IntN(heldPortCount)
-		claim, err := claimPort(number) // first: to try a port takes it from its node for a moment
-		if err != nil {
-			continue
+		if port, err := holdNumber(heldPortFirst + rand.IntN(heldPortCount)); err == nil {
+			return port, nil
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", number))
-		if err == nil {
-			u, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: number})
-			if err == nil {
-				return &heldPort{number, l, u, claim}, nil
-			}
-			l.Close()
-		}
-		syscall.Close(claim)
 	}
 	return nil, errors.New("no port is free on loopback")
 }
 
-// claimPort keeps a number from other rings until this process ends, also while the node that has the port is down: as the name of a socket of which
-// no file is left (unix(7), abstract).
-func claimPort(number int) (fd int, err error) {
-	fd, err = syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+// holdNumber holds the given port, if it is free.
+func holdNumber(number int) (*heldPort, error) {
+	claim, err := claimPort(number) // first: to try a port takes it from its node for a moment
 	if err != nil {
-		return fd, err
+		return nil, err
 	}
-	if err = syscall.Bind(fd, &syscall.SockaddrUnix{Name: fmt.Sprintf("@osteon-port-%d", number)}); err != nil {
-		syscall.Close(fd)
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", number))
+	if err != nil {
+		syscall.Close(claim)
+		return nil, err
 	}
-	return fd, err
+	u, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: number})
+	if err != nil {
+		l.Close()
+		syscall.Close(claim)
+		return nil, err
+	}
+	return &heldPort{number, l, u, claim}, nil
+}
+
+// choosePort holds a port for a node's listener. The first node gets the preferred port if there
+// is one and it is free.
+func (r *devRing) choosePort(listener string) (*heldPort, error) {
+	preferred := r.preferred[listener]
+	if preferred == 0 || len(r.Nodes) > 0 {
+		return holdPort()
+	}
+	if port, err := holdNumber(preferred); err == nil {
+		return port, nil
+	}
+	port, err := holdPort()
+	if err == nil {
+		r.say("   The default %s port %d is in use, so the first node takes port %d.", listener, preferred, port.number)
+	}
+	return port, err
 }
 
 func (p *heldPort) release() {
@@ -460,9 +512,7 @@ func (r *devRing) start(ctx context.Context, n *devNode) error {
 	if len(r.Nodes) > 1 {
 		cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", runtime.GOMAXPROCS(0)))
 	}
-	// A process group of its own keeps Ctrl-C to this process, which then stops its children in order;
-	// should this process die, the kernel stops them.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = devChildAttr()
 	r.release(n, len(r.held[n.Dir]))
 	exited := make(chan struct{})
 	started := make(chan error, 1)
@@ -492,10 +542,10 @@ func (r *devRing) ended(ctx context.Context, n *devNode, cmd *exec.Cmd, exited c
 	r.mu.Lock()
 	n.process = nil
 	pid, again := cmd.Process.Pid, r.cmd.Restart && n.wanted && !r.closing
-	closing := r.closing
+	silent := r.closing || !n.wanted && !r.reportsKills
 	r.mu.Unlock()
 	close(exited)
-	if closing {
+	if silent {
 		return
 	}
 	r.event("down", n, pid)

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/dul"
+)
+
+const demoAET = "OSTEON_DEMO"
+
+// dial opens an association with a node of the ring.
+func dial(ctx context.Context, n *devNode, contexts []dul.ProposedContext, roles []dul.Role) (*dimse.Client, error) {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.DIMSE)
+	if err != nil {
+		return nil, err
+	}
+	return dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
+		CallingAE: demoAET, CalledAE: n.AET, Contexts: contexts, Roles: roles,
+	}})
+}
+
+// contextsOf proposes one context for each class and syntax of the samples.
+func contextsOf(samples []sample) (contexts []dul.ProposedContext, roles []dul.Role) {
+	type pair struct{ class, syntax string }
+	seen, classes := map[pair]bool{}, map[string]bool{}
+	for _, s := range samples {
+		if p := (pair{s.class, s.syntax}); !seen[p] {
+			seen[p] = true
+			contexts = append(contexts, dul.ProposedContext{
+				ID: byte(2*len(contexts) + 1), AbstractSyntax: s.class, TransferSyntaxes: []string{s.syntax},
+			})
+		}
+		if !classes[s.class] {
+			classes[s.class] = true
+			roles = append(roles, dul.Role{SOPClass: s.class, SCU: false, SCP: true})
+		}
+	}
+	return contexts, roles
+}
+
+// storeSamples sends samples to a node over one association. It calls done for each sample, with
+// the node's reason if the node refused it.
+func storeSamples(ctx context.Context, n *devNode, samples []sample, done func(s sample, refusal string)) error {
+	contexts, _ := contextsOf(samples)
+	client, err := dial(ctx, n, contexts, nil)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for _, s := range samples {
+		refusal, err := storeSample(ctx, client, s)
+		if err != nil {
+			return fmt.Errorf("%s: %w", terminalSafe(s.path), err)
+		}
+		done(s, refusal)
+	}
+	return client.Release(ctx)
+}
+
+func storeSample(ctx context.Context, client *dimse.Client, s sample) (refusal string, err error) {
+	f, err := os.Open(s.path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if _, err := f.Seek(s.offset, io.SeekStart); err != nil {
+		return "", err
+	}
+	response, err := client.Store(ctx, dimse.StoreArgs{SOPClass: s.class, SOPInstance: s.instance, Syntax: s.syntax, Data: f})
+	switch {
+	case errors.Is(err, dul.ErrContext):
+		return fmt.Sprintf("SOP class %s is not accepted in transfer syntax %s", s.class, s.syntax), nil
+	case err == nil && !dimse.IsSuccess(response.Status):
+		return fmt.Sprintf("status %04XH %s", response.Status, response.ErrorComment), nil
+	}
+	return "", err
+}
+
+func findStudy(ctx context.Context, n *devNode, uid string) error {
+	client, err := dial(ctx, n, []dul.ProposedContext{{
+		ID: 1, AbstractSyntax: dimse.StudyRootFind, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian},
+	}}, nil)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	id := new(dicom.Dataset)
+	id.SetStrings(dicom.QueryRetrieveLevel, "STUDY")
+	id.SetStrings(dicom.StudyInstanceUID, uid)
+	found := 0
+	for _, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootFind, Identifier: id}) {
+		if err != nil {
+			return err
+		}
+		found++
+	}
+	if found != 1 {
+		return fmt.Errorf("found %d studies under one Study Instance UID", found)
+	}
+	return client.Release(ctx)
+}
+
+// getStudy retrieves a study and compares every instance with what was sent; it returns the bytes.
+func getStudy(ctx context.Context, n *devNode, uid string, samples []sample) (total int64, err error) {
+	contexts, roles := contextsOf(samples)
+	contexts = append(contexts, dul.ProposedContext{
+		ID: byte(2*len(contexts) + 1), AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian},
+	})
+	client, err := dial(ctx, n, contexts, roles)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	want := map[string]sample{}
+	for _, s := range samples {
+		want[s.instance] = s
+	}
+	id := new(dicom.Dataset)
+	id.SetStrings(dicom.QueryRetrieveLevel, "STUDY")
+	id.SetStrings(dicom.StudyInstanceUID, uid)
+	var differ error
+	response, err := client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: id},
+		func(_ context.Context, sub *dimse.StoreRequest) dimse.StoreResponse {
+			hash := sha256.New()
+			size, err := io.Copy(hash, sub.Data)
+			if err != nil {
+				return dimse.StoreResponse{Status: dimse.StatusOutOfResources}
+			}
+			total += size
+			s, ok := want[sub.SOPInstance]
+			switch {
+			case !ok:
+				differ = errors.New("an instance came that was not sent, or came twice")
+			case sub.Syntax != s.syntax:
+				differ = fmt.Errorf("%s came in transfer syntax %s, not %s", terminalSafe(s.path), sub.Syntax, s.syntax)
+			case [sha256.Size]byte(hash.Sum(nil)) != s.digest:
+				differ = fmt.Errorf("%s came with other bytes than were sent (%d)", terminalSafe(s.path), size)
+			}
+			delete(want, sub.SOPInstance)
+			return dimse.StoreResponse{Status: dimse.StatusSuccess}
+		}, nil)
+	switch {
+	case err != nil:
+		return total, err
+	case differ != nil:
+		return total, differ
+	case response.Status != dimse.StatusSuccess || len(want) > 0:
+		return total, fmt.Errorf("C-GET ended with %04XH %s, %d instances missing", response.Status, response.ErrorComment, len(want))
+	}
+	return total, client.Release(ctx)
+}
