@@ -108,7 +108,7 @@ func (c diskRetireCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 				return err
 			}
 			return g.print(r, func(w io.Writer) {
-				fmt.Fprintf(w, "disk %s at %s: %s\nnext      osteon serve: the node starts without it, and the ring makes anew what it held\n", r.Disk, r.Path, r.State)
+				fmt.Fprintf(w, "disk %s at %s: %s\nnext      osteon serve: the node starts without the disk, and the ring rebuilds its data\n", r.Disk, r.Path, r.State)
 			})
 		}
 	}

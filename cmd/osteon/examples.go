@@ -48,7 +48,9 @@ var examples = map[string][]example{
 	},
 
 	"study list": {
-		{"List 20 studies.", "osteon study list --limit 20"},
+		{"Find a patient's studies by name.", `osteon study list --name "jane doe"`},
+		{"List the CT studies of one patient in 2024.", "osteon study list --patient P1001 --modality CT --date 2024-01-01..2024-12-31"},
+		{"Find a study by its accession number.", "osteon study list --accession A1017"},
 	},
 	"study show": {
 		{"See where a study is stored and which failures it survives.", "osteon study show 2.25.1234567"},
@@ -64,9 +66,11 @@ var examples = map[string][]example{
 	},
 	"study move": {
 		{"Assign a study to the right patient.", `osteon study move 2.25.1234567 --patient P1002 --reason "wrong patient selected"`},
+		{"Preview a move and see both patients' names.", `osteon study move 2.25.1234567 --patient P1002 --reason "wrong patient selected" --dry-run`},
 	},
 	"study correct": {
 		{"Correct the accession number.", `osteon study correct 2.25.1234567 --set AccessionNumber=A1017 --reason "typing error"`},
+		{"Preview the correction of a description.", `osteon study correct 2.25.1234567 --set StudyDescription="CT HEAD" --reason "wrong protocol" --dry-run`},
 	},
 	"study undo": {
 		{"Undo correction 12, as numbered by osteon qc history.", `osteon study undo 12 --reason "corrected the wrong study"`},
@@ -93,18 +97,23 @@ var examples = map[string][]example{
 	"study erase": {
 		{"Request an erasure; two approvers must then approve it.", `osteon study erase 2.25.1234567 --reason "erasure request 88"`},
 	},
+	"patient list": {
+		{"Find the patients named Doe, with their IDs.", "osteon patient list --name doe"},
+	},
 	"patient show": {
 		{"Show a patient's studies and corrections.", "osteon patient show P1001"},
 		{"Name the issuer if two hospitals use the same Patient ID.", "osteon patient show 'P1001^^^NORTH'"},
 	},
 	"patient merge": {
+		{"Preview a merge, to check that both IDs are the right people.", `osteon patient merge TRAUMA17 P1001 --reason "patient identified" --dry-run`},
 		{"Merge an emergency ID into the patient's real ID.", `osteon patient merge TRAUMA17 P1001 --reason "patient identified"`},
 	},
 	"patient unmerge": {
-		{"Undo that merge.", `osteon patient unmerge TRAUMA17 --reason "merged in error"`},
+		{"Undo the merge of the patient TRAUMA17.", `osteon patient unmerge TRAUMA17 --reason "merged in error"`},
 	},
 	"patient correct": {
 		{"Correct a birth date.", `osteon patient correct P1001 --set PatientBirthDate=19700131 --reason "typing error"`},
+		{"Preview the correction of a name.", `osteon patient correct P1001 --set 'PatientName=DOE^JANE' --reason "name changed" --dry-run`},
 	},
 	"patient erase": {
 		{"Request the erasure of all studies of a patient.", `osteon patient erase P1001 --reason "erasure request 88"`},
@@ -116,13 +125,13 @@ var examples = map[string][]example{
 		{"List the open conflicts.", "osteon qc list"},
 	},
 	"qc show": {
-		{"See what differs; take the ID from osteon qc list.", "osteon qc show 3fa85f64"},
+		{"See what differs; take the ID from osteon qc list.", "osteon qc show digest-3fa85f6457174562"},
 	},
 	"qc resolve": {
-		{"Keep the version that is served now.", `osteon qc resolve 3fa85f64 keep --reason "resent by mistake"`},
+		{"Keep the version that is served now.", `osteon qc resolve digest-3fa85f6457174562 keep --reason "resent by mistake"`},
 	},
 	"qc discard": {
-		{"Permanently delete the conflicting version.", "osteon qc discard 3fa85f64"},
+		{"Permanently delete the conflicting version.", "osteon qc discard digest-3fa85f6457174562"},
 	},
 	"qc history": {
 		{"List all decisions and corrections with their numbers.", "osteon qc history"},
@@ -282,7 +291,7 @@ var examples = map[string][]example{
 	},
 	"survive set": {
 		{"Require that studies survive the loss of a site.", "osteon survive set site"},
-		{"Require more for mammography.", "osteon survive set two-sites --modality MG"},
+		{"Preview a stronger requirement for mammography.", "osteon survive set two-sites --modality MG --dry-run"},
 	},
 	"survive rules": {
 		{"List the requirements that were set.", "osteon survive rules"},
@@ -340,6 +349,7 @@ var examples = map[string][]example{
 
 	"retention set": {
 		{"Keep studies for 10 years, and at least until the patient is 28.", "osteon retention set general --years 10 --until-age 28"},
+		{"Preview a rule for mammography.", "osteon retention set mammography --years 30 --modality MG --dry-run"},
 	},
 	"retention list": {
 		{"List the retention rules.", "osteon retention list"},
@@ -404,10 +414,10 @@ var examples = map[string][]example{
 		{"Send 1000 generated CT images to a test archive over 4 connections.", "osteon bench store --dimse 127.0.0.1:11112 -n 1000 -w 4"},
 	},
 	"bench query": {
-		{"Search those images by accession number.", "osteon bench query --dimse 127.0.0.1:11112 --stored 1000 --search accession"},
+		{"Search the images that bench store sent, by accession number.", "osteon bench query --dimse 127.0.0.1:11112 --stored 1000 --search accession"},
 	},
 	"bench retrieve": {
-		{"Retrieve those images and compare every byte.", "osteon bench retrieve --dimse 127.0.0.1:11112 --stored 1000 --verify"},
+		{"Retrieve the images that bench store sent, and compare every byte.", "osteon bench retrieve --dimse 127.0.0.1:11112 --stored 1000 --verify"},
 	},
 	"bench view": {
 		{"Request rendered images; OSTEON_TOKEN holds the HTTP token.", "osteon bench view --web http://127.0.0.1:8104/dicom-web --stored 1000"},

@@ -20,7 +20,7 @@ type nodeCmd struct {
 	Drain        nodeDrainCmd    `cmd:"" help:"Move all data off a node so that it can be removed. To cancel, run osteon node uncordon."`
 	Remove       nodeRemoveCmd   `cmd:"" help:"Permanently remove a drained or dead node. A dead node's data is rebuilt from the other nodes."`
 	Replace      nodeReplaceCmd  `cmd:"" help:"Remove a dead node and print a token with which its replacement joins the same site."`
-	Revoke       nodeRevokeCmd   `cmd:"" help:"Make every node refuse this node's certificate at once, for example after a theft. A thief who also has its root.key can issue new certificates: see the guide on stolen machines."`
+	Revoke       nodeRevokeCmd   `cmd:"" help:"Make every node refuse this node's certificate at once, for example after a theft. A thief who also has its root.key can issue new certificates: see guide/ransomware.md in the manual."`
 	RestartCheck nodeRestartCmd  `cmd:"" help:"Check whether a node can be restarted safely now. Exits with code 1 if a service would stop."`
 }
 

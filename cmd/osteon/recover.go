@@ -34,7 +34,7 @@ func (c recoverCmd) Run(ctx context.Context, g *Globals) error {
 	serve, _ := g.next(c.listenFlags)
 	if c.Follow > 0 {
 		if c.Unsafe || len(c.With) > 0 {
-			return fmt.Errorf("%w: --follow goes alone: it is for the nodes beside the one that was recovered", errUsage)
+			return fmt.Errorf("%w: --follow cannot be combined with --unsafe or --with: use it on the other remaining nodes", errUsage)
 		}
 		if err := node.Follow(ctx, cfg, node.Env{}, c.Follow); err != nil {
 			return err
