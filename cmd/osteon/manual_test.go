@@ -40,6 +40,44 @@ func manualFiles(t *testing.T) map[string]string {
 	return files
 }
 
+// typedCommand matches a command line in backticks or in a code block, and captures its arguments.
+var typedCommand = regexp.MustCompile("(?m)`(?:sudo -u osteon |build/)?osteon ([a-z][^`]*)`|^ *(?:sudo -u osteon |build/)?osteon ([a-z](?:.*\\\\\n)*.*)$")
+
+// Every command that the manual tells an admin to type exists, and has the flags shown.
+func TestManualNamesRealCommands(t *testing.T) {
+	parser, err := newParser(new(cli), func(int) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	flag := regexp.MustCompile(`--[a-z][a-z-]*`)
+	typed := 0
+	for name, text := range manualFiles(t) {
+		if ext := path.Ext(name); ext != ".md" && ext != ".yaml" {
+			continue
+		}
+		for _, m := range typedCommand.FindAllStringSubmatch(text, -1) {
+			typed++
+			line, _, _ := strings.Cut(m[1]+m[2], " #")
+			command, words := parser.Model.Node, strings.Fields(line)
+			for len(words) > 0 && subcommand(command, words[0]) != nil {
+				command, words = subcommand(command, words[0]), words[1:]
+			}
+			if len(command.Children) > 0 && len(words) > 0 {
+				t.Errorf("%s: no command osteon %s", name, line)
+				continue
+			}
+			for _, word := range flag.FindAllString(line, -1) {
+				if findFlag(slices.Concat(command.AllFlags(false)...), word) == nil {
+					t.Errorf("%s: osteon %s has no flag %s", name, command.Path(), word)
+				}
+			}
+		}
+	}
+	if typed < 200 {
+		t.Errorf("found only %d commands", typed)
+	}
+}
+
 // Every metric that the manual, the alerts and the dashboard name is one that the program exports.
 func TestManualNamesRealMetrics(t *testing.T) {
 	metrics := map[string]bool{}
