@@ -12,7 +12,7 @@ import (
 )
 
 // rooms is the layer table of ARCHITECTURE.md: a package may import packages of this module only from
-// rooms with a smaller floor. Every package of the module has a row. Tests of any package may use node/nodetest.
+// rooms with a smaller floor. Every package of the module has a row.
 var rooms = map[string]int{
 	"cmd/osteon":  9,
 	"cmd/planted": 9,
@@ -57,6 +57,14 @@ var rooms = map[string]int{
 	"erasure/direct": 0,
 	"erasure/place":  0,
 	"erasure/plant":  0,
+
+	"dicomsvc/dicomtest":        2,
+	"dicomsvc/dicomtest/corpus": 0,
+}
+
+// forTests reports whether a package exists for tests alone. Any test may import it.
+func forTests(pkg string) bool {
+	return pkg == "node/nodetest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.
@@ -178,7 +186,7 @@ func TestImportsGoDown(t *testing.T) {
 				t.Fatalf("%s: import %s: %v", s.path, imp.Path.Value, err)
 			}
 			if own, ok := strings.CutPrefix(path, "osteon/"); ok {
-				if below, ok := rooms[own]; !ok || (below >= floor && !(s.test && (own == s.pkg || own == "node/nodetest"))) {
+				if below, ok := rooms[own]; !ok || (below >= floor && !(s.test && (own == s.pkg || forTests(own)))) {
 					t.Errorf("%s (floor %d) imports %s (floor %d): imports go down only", s.path, floor, own, below)
 				}
 				for _, wall := range walls[s.pkg] {
@@ -211,7 +219,7 @@ func gateOf(path string) (engine string, allowed []string) {
 
 func TestSeamsAreNotBypassed(t *testing.T) {
 	for _, s := range readModule(t) {
-		if s.test || s.generator || strings.HasPrefix(s.pkg, "node/nodetest") {
+		if s.test || s.generator || forTests(s.pkg) {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {

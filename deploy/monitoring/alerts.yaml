@@ -35,7 +35,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $value }} requests to erase studies, or about who may approve that, are open"
-          action: "`osteon erase list`. Where nobody knows of them: `osteon erase withdraw`, or `osteon erase freeze` (guide/ransomware.md)."
+          action: "`osteon erase list`. Where nobody knows of them: `osteon erase withdraw`, or `osteon erase freeze` (docs/guide/ransomware.md)."
       - alert: OsteonFrozen
         expr: max(osteon_ring_frozen) == 1
         labels: {severity: warning}
@@ -62,7 +62,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk at {{ $labels.path }} of {{ $labels.instance }} failed; what it held is made again elsewhere"
-          action: "Replace it (guide/replace-a-disk.md)."
+          action: "Replace it (docs/guide/replace-a-disk.md)."
       - alert: OsteonDiskFull80
         expr: osteon_node_free_bytes / osteon_node_size_bytes < 0.20
         for: 30m
@@ -76,7 +76,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is 90 % full; at 95 % it refuses stores"
-          action: "Add a node to its site (guide/add-a-node.md)."
+          action: "Add a node to its site (docs/guide/add-a-node.md)."
       - alert: OsteonDiskFull95
         expr: osteon_node_free_bytes / osteon_node_size_bytes < 0.05
         for: 1m
@@ -102,14 +102,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.site }} will be 90 % full within 30 days at the rate of the last two weeks"
-          action: "Order disks or a node now (guide/add-a-node.md, guide/replace-a-disk.md)."
+          action: "Order disks or a node now (docs/guide/add-a-node.md, docs/guide/replace-a-disk.md)."
       - alert: OsteonSiteFull95
         expr: predict_linear(osteon:site_free:ratio[14d], 7 * 86400) < 0.05
         for: 6h
         labels: {severity: critical}
         annotations:
           summary: "Site {{ $labels.site }} will be 95 % full within 7 days at the rate of the last two weeks"
-          action: "Its nodes refuse stores from then on. Add disks or a node this week (guide/replace-a-disk.md, guide/add-a-node.md)."
+          action: "Its nodes refuse stores from then on. Add disks or a node this week (docs/guide/replace-a-disk.md, docs/guide/add-a-node.md)."
       - alert: OsteonRepairStuck
         expr: osteon_repair_waiting_shards > 0 and increase(osteon_repair_made_shards_total[2h]) == 0 and osteon_repair_paused == 0
         for: 2h
@@ -129,7 +129,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found {{ $value | humanize }} bad blocks in a week; they were mended"
-          action: "Replace the disk (guide/replace-a-disk.md)."
+          action: "Replace the disk (docs/guide/replace-a-disk.md)."
       - alert: OsteonCopyLate
         expr: osteon_copy_lag_seconds > 86400
         for: 1h
