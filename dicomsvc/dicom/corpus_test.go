@@ -1,54 +1,23 @@
+//go:build full
+
 package dicom
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"osteon/dicomsvc/dicomtest/corpus"
 )
-
-const corpusDir = "../../../shared/corpus"
-
-// corpusFiles returns the paths of the corpus beside the repository, relative to it, skipping the test when there is none.
-func corpusFiles(t testing.TB) []string {
-	var files []string
-	err := filepath.WalkDir(corpusDir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || strings.HasSuffix(path, ".tsv") || strings.HasSuffix(path, ".md") {
-			return err
-		}
-		rel, err := filepath.Rel(corpusDir, path)
-		files = append(files, rel)
-		return err
-	})
-	if err != nil {
-		t.Skipf("no corpus beside the repository: %v", err)
-	}
-	return files
-}
-
-// scan runs a whole file through the reader and the scanner.
-func scan(b []byte) (*Scanner, error) {
-	_, syntax, body, err := ReadPart10(bytes.NewReader(b))
-	if err != nil {
-		return nil, err
-	}
-	s := NewScanner(body, syntax, Limits{})
-	if _, err := s.Header(); err != nil {
-		return s, err
-	}
-	return s, s.Rest()
-}
 
 // verdicts reads what other software said of each file: Orthanc's status and dcmdump's result.
 func verdicts(t testing.TB) map[string][2]string {
-	raw, err := os.ReadFile(filepath.Join(corpusDir, "peer_verdicts.tsv"))
-	if err != nil {
-		t.Skipf("no verdicts: %v", err)
-	}
+	raw := corpus.Read(t, "peer_verdicts.tsv")
 	m := map[string][2]string{}
 	for _, line := range strings.Split(string(raw), "\n")[1:] {
 		if f := strings.Split(line, "\t"); len(f) >= 4 {
@@ -62,12 +31,8 @@ func verdicts(t testing.TB) map[string][2]string {
 func TestCorpus(t *testing.T) {
 	peers := verdicts(t)
 	taken := 0
-	for _, rel := range corpusFiles(t) {
-		b, err := os.ReadFile(filepath.Join(corpusDir, rel))
-		if err != nil {
-			t.Fatal(err)
-		}
-		s, err := scan(b)
+	for _, rel := range corpus.Files(t) {
+		s, err := scan(corpus.Read(t, rel))
 		peer := peers[rel]
 		both := strings.HasPrefix(peer[0], "200") && peer[1] == "ok"
 		end := "ok"
@@ -112,5 +77,33 @@ func corpusFrames(t *testing.T, rel string, s *Scanner) {
 	checkFrames(t, table, s.Offset())
 	if n := numberOfFrames(s.header); table.Len() != n && !table.Video() {
 		t.Errorf("%s: %d frames of %d: %s", rel, table.Len(), n, table.Reason())
+	}
+}
+
+// TestGenerated runs the generator on the standard's tables, which lie beside the corpus, and wants the committed files.
+func TestGenerated(t *testing.T) {
+	tables := filepath.Join(corpus.Dir(t), "..", "standard")
+	if _, err := os.Stat(tables); err != nil {
+		t.Skipf("no corpus of the standard's tables beside the DICOM files: %v", err)
+	}
+	dir := t.TempDir()
+	if out, err := exec.Command("go", "run", "gen.go", tables, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, name := range []string{"tags_gen.go", "dict_gen.go", "sopclass_gen.go"} {
+		want, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s is not what gen.go makes: run it again (%v)", name, err)
+		}
+	}
+}
+
+// TestCharsetFilesOfCorpus reads the character set examples as other software wrote them.
+func TestCharsetFilesOfCorpus(t *testing.T) {
+	for _, c := range charsetFiles {
+		c.check(t, corpus.Read(t, "pydicom/"+c.name+".dcm"))
 	}
 }

@@ -1,16 +1,17 @@
 package dicom
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
+	"bytes"
+	"encoding/binary"
 	"strings"
 	"testing"
 )
 
-// TestDirectory: dicom3tools follow the offsets of a directory and find every file where it belongs.
-func TestDirectory(t *testing.T) {
+// directoryRecords lists the records and files of directoryFile, depth first.
+const directoryRecords = `PATIENT,STUDY,SERIES,IMAGE,DICOM\I0,IMAGE,DICOM\I1,SERIES,KEY OBJECT DOC,DICOM\I2,STUDY,SERIES,RT STRUCTURE SET,DICOM\I3,PATIENT,STUDY,SERIES,IMAGE,DICOM\I4`
+
+// directoryFile returns a DICOMDIR of two patients.
+func directoryFile(t *testing.T) []byte {
 	var dir Directory
 	for i, f := range []struct{ patient, study, series, class string }{
 		{"P1", "2.25.1", "2.25.11", "1.2.840.10008.5.1.4.1.1.2"}, {"P1", "2.25.1", "2.25.11", "1.2.840.10008.5.1.4.1.1.2"},
@@ -28,20 +29,38 @@ func TestDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(t.TempDir(), "DICOMDIR")
-	if err := os.WriteFile(path, file, 0o600); err != nil {
+	return file
+}
+
+// TestDirectoryOffsets follows the offsets of a DICOMDIR from its root to every file.
+func TestDirectoryOffsets(t *testing.T) {
+	file := directoryFile(t)
+	root, err := scan(file)
+	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("dcdirdmp", path).CombinedOutput()
-	if err != nil {
-		t.Fatalf("dcdirdmp, of the Debian package dicom3tools: %v\n%s", err, out)
-	}
 	var got []string
-	for _, m := range regexp.MustCompile(`(?m)^\t*(PATIENT|STUDY|SERIES|IMAGE|KEY OBJECT DOC|RT STRUCTURE SET)|-> (\S+)`).FindAllStringSubmatch(string(out), -1) {
-		got = append(got, m[1]+m[2])
+	var follow func(from *Dataset, tag Tag)
+	follow = func(from *Dataset, tag Tag) {
+		at, _ := from.Int(tag)
+		if at == 0 || len(got) > 100 {
+			return
+		}
+		length := binary.LittleEndian.Uint32(file[at+4:])
+		s := NewScanner(bytes.NewReader(file[at+8:][:length]), ExplicitVRLittleEndian, Limits{})
+		if err := s.Rest(); err != nil {
+			t.Fatalf("record at %d: %v", at, err)
+		}
+		record := s.Dataset()
+		got = append(got, record.String(DirectoryRecordType))
+		if record.Has(ReferencedFileID) {
+			got = append(got, strings.Join(record.Strings(ReferencedFileID), `\`))
+		}
+		follow(record, OffsetOfReferencedLowerLevelDirectoryEntity)
+		follow(record, OffsetOfTheNextDirectoryRecord)
 	}
-	want := `PATIENT,STUDY,SERIES,IMAGE,DICOM\I0,IMAGE,DICOM\I1,SERIES,KEY OBJECT DOC,DICOM\I2,STUDY,SERIES,RT STRUCTURE SET,DICOM\I3,PATIENT,STUDY,SERIES,IMAGE,DICOM\I4`
-	if strings.Join(got, ",") != want {
-		t.Errorf("dcdirdmp shows\n%s\nof\n%s", strings.Join(got, ","), out)
+	follow(root.Dataset(), OffsetOfTheFirstDirectoryRecordOfTheRootDirectoryEntity)
+	if strings.Join(got, ",") != directoryRecords {
+		t.Errorf("the offsets lead to %s", strings.Join(got, ","))
 	}
 }

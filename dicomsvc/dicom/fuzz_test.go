@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
@@ -196,14 +194,11 @@ func checkJSON(t *testing.T, d *Dataset) {
 }
 
 func FuzzPart10(f *testing.F) {
-	for _, name := range []string{"chrH32.dcm", "chrSQEncoding.dcm"} {
-		b, err := os.ReadFile(filepath.Join("testdata", name))
-		if err != nil {
-			f.Fatal(err)
-		}
+	for _, c := range charsetFiles {
+		b := c.generate(f)
 		f.Add(b)
 		f.Add(b[132:])
-		f.Add(b[400:])
+		f.Add(b[bytes.Index(b, []byte("\x08\x00\x05\x00CS")):]) // the data set alone
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := scan(b)
@@ -227,7 +222,7 @@ func FuzzFragments(f *testing.F) {
 		d.Set(Element{Tag: NumberOfFrames, VR: IS, Value: padded([]byte(frames), IS)})
 		b, err := d.Encode(nil, ExplicitVRLittleEndian)
 		if err != nil {
-			t.Skip()
+			return
 		}
 		items := [][]byte{padded(offsets, OB)}
 		for _, l := range lengths {

@@ -1,6 +1,7 @@
 package dicom
 
 import (
+	"bytes"
 	"testing"
 )
 
@@ -108,4 +109,17 @@ func ctHeader(t testing.TB) []byte {
 func ctObject(t testing.TB) []byte {
 	b := AppendElementHeader(ctHeader(t), true, false, PixelData, OW, 512<<10)
 	return append(b, make([]byte, 512<<10)...)
+}
+
+// scan runs a whole file through the reader and the scanner.
+func scan(b []byte) (*Scanner, error) {
+	_, syntax, body, err := ReadPart10(bytes.NewReader(b))
+	if err != nil {
+		return nil, err
+	}
+	s := NewScanner(body, syntax, Limits{})
+	if _, err := s.Header(); err != nil {
+		return s, err
+	}
+	return s, s.Rest()
 }

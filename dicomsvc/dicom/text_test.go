@@ -2,56 +2,9 @@ package dicom
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 )
-
-func readFile(t testing.TB, name string) *Dataset {
-	t.Helper()
-	b, err := os.ReadFile(filepath.Join("testdata", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := scan(b)
-	if err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return s.Dataset()
-}
-
-// Behaviour 50.
-func TestCharsetFiles(t *testing.T) {
-	japanese := "ﾔﾏﾀﾞ^ﾀﾛｳ=山田^太郎=やまだ^たろう"
-	for _, c := range []struct {
-		file, want string
-		nested     bool
-	}{
-		{"chrArab.dcm", "قباني^لنزار", false},
-		{"chrFren.dcm", "Buc^Jérôme", false},
-		{"chrGerm.dcm", "Äneas^Rüdiger", false},
-		{"chrH31.dcm", "Yamada^Tarou=山田^太郎=やまだ^たろう", false},
-		{"chrH32.dcm", japanese, false},
-		{"chrI2.dcm", "Hong^Gildong=洪^吉洞=홍^길동", false},
-		{"chrX2.dcm", "Wang^XiaoDong=王^小东=", false},
-		{"chrSQEncoding.dcm", japanese, true},
-		{"chrSQEncoding1.dcm", japanese, true},
-	} {
-		d := readFile(t, c.file)
-		if c.nested {
-			d = d.Get(RequestedProcedureCodeSequence).Items[0]
-		}
-		if got := d.String(PatientName); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.file, got, c.want)
-		}
-		u := d.Clone()
-		u.ToUTF8()
-		if got := u.String(PatientName); got != c.want || u.Charset() != utf8Term {
-			t.Errorf("%s in UTF-8: got %q in %q, want %q", c.file, got, u.Charset(), c.want)
-		}
-	}
-}
 
 func TestDecodeText(t *testing.T) {
 	for _, c := range []struct {

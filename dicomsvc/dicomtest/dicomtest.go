@@ -41,13 +41,28 @@ func Names() []string {
 // Bytes returns the named object as a Part 10 file.
 func Bytes(t testing.TB, name string) []byte {
 	t.Helper()
+	return Variant(t, name, "", nil)
+}
+
+// Variant returns the named object in another transfer syntax, or in its own if syntax is empty.
+// CT and MR objects can take the native syntaxes, RLE, JPEG 2000 and lossless HTJ2K. The
+// radiograph can take baseline JPEG. The ultrasound loop can take a video syntax, but no player
+// shows that stream. If edit is not nil, it changes the data set before it is encoded.
+func Variant(t testing.TB, name, syntax string, edit func(*dicom.Dataset)) []byte {
+	t.Helper()
 	i := slices.IndexFunc(objects, func(o object) bool { return o.name == name })
 	if i < 0 {
 		t.Fatalf("no generated object is named %q: choose one of %v", name, Names())
 	}
 	o := objects[i]
+	if syntax != "" {
+		o.syntax = syntax
+	}
 	d := o.header()
 	fragments := o.fill(t, o, d)
+	if edit != nil {
+		edit(d)
+	}
 	b := dicom.AppendMeta(nil, d.String(dicom.SOPClassUID), d.String(dicom.SOPInstanceUID), o.syntax, uid("implementation"), "OSTEON_TEST", "")
 	b, err := d.Encode(b, o.syntax)
 	if err != nil {

@@ -3,6 +3,7 @@ package dicomtest
 import (
 	"crypto/sha256"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -105,16 +106,17 @@ func (o object) header() *dicom.Dataset {
 func slice(o object, d *dicom.Dataset) [][]byte {
 	text{
 		dicom.FrameOfReferenceUID: uid(o.study.date, "frame of reference"), dicom.PositionReferenceIndicator: "",
+		dicom.SeriesDate: o.study.date, dicom.SeriesTime: "101800", dicom.AcquisitionDate: o.study.date, dicom.AcquisitionTime: "101900",
 		dicom.PatientPosition: "HFS", dicom.BodyPartExamined: "HEAD", dicom.SliceThickness: "5", dicom.PixelSpacing: `1\1`,
 		dicom.ImageOrientationPatient: `1\0\0\0\1\0`, dicom.ImagePositionPatient: `0\0\` + strconv.Itoa(5*o.instance),
 	}.into(d)
 	describePixels(d, o.size, o.size, 16, "MONOCHROME2")
 	d.SetInt(dicom.PixelRepresentation, 1)
 	switch o.syntax {
-	case dicom.JPEG2000, dicom.HTJ2KLossless:
+	case dicom.JPEG2000Lossless, dicom.JPEG2000, dicom.HTJ2KLossless:
 		return [][]byte{uniformJPEG2000(o.size, o.syntax == dicom.HTJ2KLossless)}
 	case dicom.RLELossless:
-		return [][]byte{runLengths(words(o.size, o.instance), o.size)}
+		return [][]byte{runLengths(words(o.size, o.instance))}
 	}
 	d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OW, Value: words(o.size, o.instance)})
 	return nil
@@ -136,12 +138,18 @@ func mr(_ testing.TB, o object, d *dicom.Dataset) [][]byte {
 		dicom.SOPClassUID: storage + "4", dicom.Modality: "MR", dicom.ImageType: `ORIGINAL\PRIMARY\OTHER`,
 		dicom.ScanningSequence: "SE", dicom.SequenceVariant: "NONE", dicom.ScanOptions: "", dicom.MRAcquisitionType: "2D",
 		dicom.RepetitionTime: "2000", dicom.EchoTime: "30", dicom.EchoTrainLength: "1",
+		dicom.ImagingFrequency: "63.87", dicom.ImagedNucleus: "1H", dicom.MagneticFieldStrength: "1.5", dicom.FlipAngle: "90",
+		dicom.NumberOfAverages: "1", dicom.EchoNumbers: "1", dicom.SpacingBetweenSlices: "5", dicom.PixelBandwidth: "250",
+		dicom.PercentSampling: "100", dicom.PercentPhaseFieldOfView: "100", dicom.ReceiveCoilName: "HEAD", dicom.SAR: "0.1",
+		dicom.SequenceName: "se2d", dicom.ProtocolName: "Phantom", dicom.AcquisitionNumber: "1", dicom.StationName: "MR01",
+		dicom.ManufacturerModelName: "Phantom generator", dicom.DeviceSerialNumber: "1", dicom.SoftwareVersions: "1",
+		dicom.PatientAge: "054Y", dicom.PatientWeight: "70", dicom.SliceLocation: strconv.Itoa(5 * o.instance),
 		dicom.WindowCenter: "1000", dicom.WindowWidth: "2000",
 	}.into(d)
 	return slice(o, d)
 }
 
-func dx(_ testing.TB, _ object, d *dicom.Dataset) [][]byte {
+func dx(t testing.TB, o object, d *dicom.Dataset) [][]byte {
 	const rows, columns = 170, 211
 	text{
 		dicom.SOPClassUID: storage + "1.1", dicom.Modality: "DX", dicom.ImageType: `ORIGINAL\PRIMARY`,
@@ -154,6 +162,10 @@ func dx(_ testing.TB, _ object, d *dicom.Dataset) [][]byte {
 	sequence(d, dicom.AnatomicRegionSequence, code("69536005", "SCT", "Head"))
 	sequence(d, dicom.AcquisitionContextSequence)
 	describePixels(d, rows, columns, 8, "MONOCHROME1")
+	if o.syntax == dicom.JPEGBaseline8Bit {
+		d.SetStrings(dicom.LossyImageCompression, "01")
+		return [][]byte{grayJPEG(t, rows, columns)}
+	}
 	d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OB, Value: grays(rows, columns)})
 	return nil
 }
@@ -227,7 +239,7 @@ func report(_ testing.TB, _ object, d *dicom.Dataset) [][]byte {
 	return nil
 }
 
-func ultrasound(t testing.TB, _ object, d *dicom.Dataset) [][]byte {
+func ultrasound(t testing.TB, o object, d *dicom.Dataset) [][]byte {
 	const rows, columns, count = 288, 384, 10
 	text{
 		dicom.SOPClassUID: storage + "3.1", dicom.Modality: "US", dicom.ImageType: `ORIGINAL\PRIMARY`,
@@ -238,9 +250,14 @@ func ultrasound(t testing.TB, _ object, d *dicom.Dataset) [][]byte {
 	describePixels(d, rows, columns, 8, "YBR_FULL_422")
 	d.SetInt(dicom.SamplesPerPixel, 3)
 	d.SetInt(dicom.PlanarConfiguration, 0)
+	// A private block just before the pixels, as some scanners write it.
+	d.Set(dicom.Element{Tag: dicom.NewTag(0x7FDF, 0x0010), VR: dicom.LO, Value: []byte("OSTEON PHANTOM")})
 	var frames [][]byte
 	for i := range count {
 		frames = append(frames, colourJPEG(t, rows, columns, i))
+	}
+	if dicom.SyntaxOf(o.syntax).Video {
+		return [][]byte{slices.Concat(frames...)}
 	}
 	return frames
 }

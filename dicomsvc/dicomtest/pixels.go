@@ -88,6 +88,14 @@ func colourJPEG(t testing.TB, rows, columns, step int) []byte {
 		}
 		copy(m.Pix[4*i:], []byte{red, other, other, 255})
 	}
+	return encodeJPEG(t, m)
+}
+
+func grayJPEG(t testing.TB, rows, columns int) []byte {
+	return encodeJPEG(t, &image.Gray{Pix: grays(rows, columns), Stride: columns, Rect: image.Rect(0, 0, columns, rows)})
+}
+
+func encodeJPEG(t testing.TB, m image.Image) []byte {
 	var b bytes.Buffer
 	if err := jpeg.Encode(&b, m, &jpeg.Options{Quality: 95}); err != nil {
 		t.Fatal(err)
@@ -110,22 +118,23 @@ func deflate(t testing.TB, plain []byte) []byte {
 	return b.Bytes()
 }
 
-// runLengths encodes a frame of 16-bit pixels as RLE (PS3.5 G). A row has at most 128 pixels and
-// becomes one run: a replicate run if all its bytes are equal, or else a literal run.
-func runLengths(frame []byte, columns int) []byte {
+// runLengths encodes a frame of 16-bit pixels as RLE (PS3.5 G). Each 64 pixels become one run: a
+// replicate run if all their bytes are equal, or else a literal run. Rows are multiples of that.
+func runLengths(frame []byte) []byte {
+	const length = 64
 	out := make([]byte, 64)
 	out[0] = 2
 	for segment := range 2 {
 		binary.LittleEndian.PutUint32(out[4+4*segment:], uint32(len(out)))
-		row := make([]byte, columns)
-		for at := 0; at < len(frame); at += 2 * columns {
-			for x := range row {
-				row[x] = frame[at+2*x+1-segment] // the high bytes come first
+		run := make([]byte, length)
+		for at := 0; at < len(frame); at += 2 * length {
+			for x := range run {
+				run[x] = frame[at+2*x+1-segment] // the high bytes come first
 			}
-			if bytes.Count(row, row[:1]) == columns {
-				out = append(out, byte(1-columns), row[0])
+			if bytes.Count(run, run[:1]) == length {
+				out = append(out, byte(257-length), run[0])
 			} else {
-				out = append(append(out, byte(columns-1)), row...)
+				out = append(append(out, byte(length-1)), run...)
 			}
 		}
 		out = append(out, make([]byte, len(out)%2)...)

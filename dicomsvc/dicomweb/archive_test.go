@@ -109,12 +109,12 @@ func TestRealArchive(t *testing.T) {
 	s, a := newRealService(t)
 	files := map[string][]byte{} // by instance URL
 	studies := map[string]bool{}
-	names := []string{fileCT2, "dcmqi/liver.dcm", "dcmjs-dimse/pdf.dcm", "dcmjs-dimse/sr.dcm", "dcmjs/sample-op.dcm"}
+	names := []string{fileCT2, fileSegmentation, filePDF, fileReport, fileLoop}
 	for _, name := range bySyntax {
 		names = append(names, name)
 	}
 	for _, name := range names {
-		f := corpusFile(t, name)
+		f := fixture(t, name)
 		r := s.stow(t, "/studies", multipartBody("XX", f))
 		if r.StatusCode == 202 {
 			continue // the same instance in another syntax: a further version

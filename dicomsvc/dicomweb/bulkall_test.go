@@ -69,7 +69,7 @@ func TestBulkDataOfCompressed(t *testing.T) {
 			s.get(t, path+resource, "Accept", `multipart/related; type="application/octet-stream"`).want(t, 406)
 		}
 	}
-	pdf := s.load(t, "dcmjs-dimse/pdf.dcm")[0]
+	pdf := s.load(t, filePDF)[0]
 	s.get(t, "/studies/"+pdf.StudyInstanceUID+"/pixeldata", "Accept", "*/*").want(t, 404)
 	if parts := s.get(t, "/studies/"+pdf.StudyInstanceUID+"/bulkdata", "Accept", "*/*").want(t, 200).pieces(t); !bytes.HasPrefix(parts[0].body, []byte("%PDF")) {
 		t.Errorf("no document")

@@ -15,7 +15,7 @@ import (
 // Behaviours 53, 66.
 func TestCapabilitiesAreServed(t *testing.T) {
 	s := newService(t, nil)
-	in, report, pdf := s.load(t, fileCT1)[0], s.load(t, "dcmjs-dimse/sr.dcm")[0], s.load(t, "dcmjs-dimse/pdf.dcm")[0]
+	in, report, pdf := s.load(t, fileCT1)[0], s.load(t, fileReport)[0], s.load(t, filePDF)[0]
 	var doc wadl
 	r := s.do(t, http.MethodOptions, "/", nil).want(t, 200)
 	if err := xml.Unmarshal(r.body, &doc); err != nil || r.Header.Get("Content-Type") != mediaWADL {

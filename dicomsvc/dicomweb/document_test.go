@@ -46,7 +46,12 @@ func wantPage(t *testing.T, name string, page []byte) {
 // TestRenderedDocuments: reports are shown as pages, plain text and XML that say what they say, without a word of theirs taken for markup; encapsulated documents as
 // the files that they are.
 // Behaviour 65.
-func TestRenderedDocuments(t *testing.T) {
+func TestRenderedDocuments(t *testing.T) { checkRenderedDocuments(t) }
+
+// reportCase names a report, and a part of its page and of its plain text.
+type reportCase struct{ file, html, text string }
+
+func checkRenderedDocuments(t *testing.T, more ...reportCase) {
 	s := newService(t, nil)
 	evil := new(dicom.Dataset)
 	for tag, v := range map[dicom.Tag]string{
@@ -67,15 +72,12 @@ func TestRenderedDocuments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, tt := range []struct{ file, html, text string }{
+	for _, tt := range append([]reportCase{
 		{"", "&lt;script&gt;alert(&#39;ü&#39;)&lt;/script&gt;<br>&amp;amp;", "<script>alert('ü')</script>\n"},
-		{"dcmjs-dimse/sr.dcm", "", ""},
-		{"dcmjs/structured_report.dcm", "", ""},
-		{"dcmqi/sr.dcm", "<b>Tracking Identifier</b>", "Imaging Measurement Report\n"},
-		{"highdicom/sr_document.dcm", "", ""},
-		{"pydicom/reportsi.dcm", "", ""},
-		{"pydicom/reportsi_with_empty_number_tags.dcm", "", ""},
-	} {
+		{fileReport, "", ""},
+		{fileMeasurements, "<b>Tracking Identifier</b>", "Imaging Measurement Report\n"},
+		{fileOtherReport, "", ""},
+	}, more...) {
 		if tt.file != "" {
 			s.archive.items = nil
 			s.load(t, tt.file)
@@ -102,7 +104,7 @@ func TestRenderedDocuments(t *testing.T) {
 	}
 
 	s.archive.items = nil
-	pdf := s.load(t, "dcmjs-dimse/pdf.dcm")[0]
+	pdf := s.load(t, filePDF)[0]
 	r := s.get(t, urlOf(pdf)+"/rendered").want(t, 200)
 	if r.Header.Get("Content-Type") != mediaPDF || strings.Contains(r.Header.Get("Content-Security-Policy"), "sandbox") || !bytes.HasPrefix(r.body, []byte("%PDF")) ||
 		!bytes.Equal(r.body, s.get(t, urlOf(pdf)+"/bulkdata/00420011").want(t, 200).body) {

@@ -6,14 +6,11 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -337,22 +334,6 @@ func (it *fakeItem) match(level dicomsvc.Level) (*dicomsvc.Match, string) {
 	return m, id
 }
 
-// corpusDir is where the real files are.
-const corpusDir = "../../../shared/corpus"
-
-// corpusFile reads a real file, or skips the test where the corpus is not at hand.
-func corpusFile(t testing.TB, name string) []byte {
-	t.Helper()
-	b, err := os.ReadFile(filepath.Join(corpusDir, name))
-	if errors.Is(err, os.ErrNotExist) {
-		t.Skipf("corpus file %s is not here", name)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
 // service is a Server over a fake archive, listening on loopback.
 type service struct {
 	*httptest.Server
@@ -375,12 +356,12 @@ func newService(t testing.TB, change func(*Config, *fakeArchive)) *service {
 	return &service{Server: srv, archive: a, root: srv.URL + "/dicom-web"}
 }
 
-// load puts corpus files into the fake archive without going through HTTP.
+// load puts fixtures into the fake archive without going through HTTP.
 func (s *service) load(t testing.TB, names ...string) []*dicomsvc.Instance {
 	t.Helper()
 	var out []*dicomsvc.Instance
 	for _, name := range names {
-		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(corpusFile(t, name)))
+		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -391,24 +372,4 @@ func (s *service) load(t testing.TB, names ...string) []*dicomsvc.Instance {
 		out = append(out, s.archive.item(&dicomsvc.Instance{SOPInstanceUID: res.SOPInstanceUID}).in)
 	}
 	return out
-}
-
-// corpusNames lists the real files.
-func corpusNames(t testing.TB) []string {
-	t.Helper()
-	var names []string
-	err := filepath.WalkDir(corpusDir, func(path string, d os.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && filepath.Ext(path) != ".tsv" {
-			path, err = filepath.Rel(corpusDir, path)
-			names = append(names, path)
-		}
-		return err
-	})
-	if errors.Is(err, os.ErrNotExist) {
-		t.Skip("no corpus here")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return names
 }

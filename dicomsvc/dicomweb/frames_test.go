@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"net"
@@ -123,7 +124,7 @@ func frameOf(t *testing.T, it *fakeItem, i int) []byte {
 // Behaviour 64.
 func TestFramesOfMultiFrame(t *testing.T) {
 	s := newService(t, nil)
-	in := s.load(t, "dcmqi/liver.dcm")[0]
+	in := s.load(t, fileSegmentation)[0]
 	it := s.archive.items[0]
 	if it.frames.Len() != 3 {
 		t.Fatalf("%d frames", it.frames.Len())
@@ -295,7 +296,7 @@ func TestBulkDataRanges(t *testing.T) {
 // TestEncapsulatedDocumentIsNoPage: an HTML or PDF document leaves as octets to save (B22).
 func TestEncapsulatedDocumentIsNoPage(t *testing.T) {
 	s := newService(t, nil)
-	in := s.load(t, "dcmjs-dimse/pdf.dcm")[0]
+	in := s.load(t, filePDF)[0]
 	r := s.get(t, urlOf(in)+"/bulkdata/00420011", "Accept", "application/pdf, text/html, */*").want(t, 200)
 	if r.Header.Get("Content-Type") != "application/octet-stream" || r.Header.Get("Content-Disposition") != "attachment" ||
 		!strings.Contains(r.Header.Get("Content-Security-Policy"), "sandbox") || !bytes.HasPrefix(r.body, []byte("%PDF")) {
@@ -350,25 +351,16 @@ func TestAnonymousOverLoopbackOnly(t *testing.T) {
 	s = newService(t, func(c *Config, _ *fakeArchive) { c.PublicRoot = "https://pacs.example.org/dicom-web" })
 	s.get(t, "/studies", "Host", "pacs.example.org").want(t, 200)
 
-	// The same server on another address of this machine serves nobody.
-	address := ""
-	addresses, _ := net.InterfaceAddrs()
-	for _, a := range addresses {
-		if ip, ok := a.(*net.IPNet); ok && !ip.IP.IsLoopback() && ip.IP.To4() != nil {
-			address = ip.IP.String()
+	// The same handler serves nobody whose connection came in on another address.
+	local := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 8104}
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, local)
+	for _, host := range []string{local.String(), "localhost:8104"} {
+		w := httptest.NewRecorder()
+		s.Config.Handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+"/dicom-web/studies", nil))
+		if w.Code != http.StatusUnauthorized {
+			t.Errorf("%s: status %d, want 401", host, w.Code)
 		}
 	}
-	if address == "" {
-		t.Skip("no other address here")
-	}
-	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
-	if err != nil {
-		t.Skip(err)
-	}
-	srv := &http.Server{Handler: s.Config.Handler}
-	go srv.Serve(l)
-	defer srv.Close()
-	s.get(t, "http://"+l.Addr().String()+"/dicom-web/studies").want(t, 401)
 }
 
 // Behaviour 60.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -36,21 +35,12 @@ func (s *said) String() string {
 	return s.text.String()
 }
 
-func sampleFile(t testing.TB) []byte {
-	t.Helper()
-	b, err := os.ReadFile("../../testdata/samples/ct-small.dcm")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
-
 const related = `multipart/related; type="application/dicom"; boundary=XX`
 
 // TestRefusals: every refusal says in its body what, where and what to do, leaves one line in the log, and an
 // event with the same code, why and do for `osteon ae log`; none repeats a value of the request.
 func TestRefusals(t *testing.T) {
-	sample := sampleFile(t)
+	sample := fixture(t, fileSmallCT)
 	const canary = "CANARY^DOE"
 	type row struct {
 		name    string
@@ -198,7 +188,7 @@ func TestF56PanicCostsOneRequest(t *testing.T) {
 		}
 	})
 	server = s.Config.Handler.(*Server)
-	sample := sampleFile(t)
+	sample := fixture(t, fileSmallCT)
 	send := func() *response {
 		return s.do(t, http.MethodPost, "/studies", bytes.NewReader(multipartBody("XX", sample)), "Content-Type", related)
 	}

@@ -283,7 +283,7 @@ func TestRenderedRefusals(t *testing.T) {
 	in := picture{8, 8, 2, "MONOCHROME2", "", ramp}.put(t, s, 1)
 	odd := picture{8, 8, 1, "CMYK", "", ramp}.put(t, s, 2)
 	long := picture{1, 1, animationPixelsMax/64/64 + 1, "MONOCHROME2", "", ramp}.put(t, s, 3)
-	report, pdf := s.load(t, "highdicom/sr_document.dcm")[0], s.load(t, "dcmjs-dimse/pdf.dcm")[0]
+	report, pdf := s.load(t, fileOtherReport)[0], s.load(t, filePDF)[0]
 	j2k := s.load(t, bySyntax[dicom.JPEG2000Lossless])[0]
 	for path, status := range map[string]int{
 		urlOf(report) + "/rendered?accept=image/jpeg":             406,

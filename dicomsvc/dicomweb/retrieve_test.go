@@ -21,19 +21,6 @@ func urlOf(in *dicomsvc.Instance) string {
 	return instanceURL("", in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID)
 }
 
-const cornerstone = "cornerstoneWADOImageLoader/CTImage.dcm_"
-
-// files by stored transfer syntax.
-var bySyntax = map[string]string{
-	dicom.ImplicitVRLittleEndian:         fileCT1,
-	dicom.ExplicitVRLittleEndian:         "dcm_qa_nih/epi_pe_ap-00001.dcm",
-	dicom.ExplicitVRBigEndian:            cornerstone + "BigEndianExplicitTransferSyntax_1.2.840.10008.1.2.2.dcm",
-	dicom.DeflatedExplicitVRLittleEndian: cornerstone + "DeflatedExplicitVRLittleEndianTransferSyntax_1.2.840.10008.1.2.1.99.dcm",
-	dicom.JPEG2000Lossless:               fileOther,
-	dicom.JPEGBaseline8Bit:               cornerstone + "JPEGProcess1TransferSyntax_1.2.840.10008.1.2.4.50.dcm",
-	dicom.RLELossless:                    cornerstone + "RLELosslessTransferSyntax_1.2.840.10008.1.2.5.dcm",
-}
-
 // TestRetrieveNegotiation is the table of the conformance statement: what is stored, what is asked for,
 // what is sent (behaviour 53).
 //
@@ -218,14 +205,15 @@ func decodedPixels(t *testing.T, stored *fakeItem, header *dicom.Dataset) []byte
 	return b.Bytes()
 }
 
-// TestRetrieveExplicitWholeCorpus sends every native or losslessly compressed object of the corpus in Explicit VR Little Endian.
-//
-// Behaviours 48, 53.
-func TestRetrieveExplicitWholeCorpus(t *testing.T) {
+func TestRetrieveExplicitEveryFixture(t *testing.T) {
+	checkRetrieveExplicit(t, fixtureNames())
+}
+
+func checkRetrieveExplicit(t *testing.T, files []string) {
 	s := newService(t, nil)
 	n := 0
-	for _, name := range corpusNames(t) {
-		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(corpusFile(t, name)))
+	for _, name := range files {
+		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil || !explicitable(syntax) || syntax == dicom.ExplicitVRLittleEndian {
 			continue
 		}
@@ -362,14 +350,15 @@ func TestMetadata(t *testing.T) {
 	}
 }
 
-// TestMetadataOfCorpus: every document is well formed and every BulkDataURI resolves to what it names.
-//
-// Behaviours 57, 60.
-func TestMetadataOfCorpus(t *testing.T) {
+func TestMetadataOfEveryFixture(t *testing.T) {
+	checkMetadataResolves(t, fixtureNames())
+}
+
+func checkMetadataResolves(t *testing.T, files []string) {
 	s := newService(t, nil)
 	uris := 0
-	for _, name := range corpusNames(t) {
-		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(corpusFile(t, name)))
+	for _, name := range files {
+		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil {
 			continue
 		}

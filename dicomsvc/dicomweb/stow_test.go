@@ -18,20 +18,15 @@ import (
 	"osteon/dicomsvc/dicom"
 )
 
-// two instances of one series, and one of another study.
-const (
-	fileCT1   = "dcmqi/ct-3slice/01.dcm"
-	fileCT2   = "dcmqi/ct-3slice/02.dcm"
-	fileOther = "dcmjs-dimse/j2k.dcm"
-)
+func TestStoreAndRetrieveEveryFixture(t *testing.T) {
+	checkStoreAndRetrieve(t, fixtureNames(), len(fixtures))
+}
 
-// Behaviours 52, 54, 62.
-func TestStoreAndRetrieveEveryCorpusFile(t *testing.T) {
+func checkStoreAndRetrieve(t *testing.T, files []string, least int) {
 	s := newService(t, nil)
 	sent := map[string][]byte{}
-	files := corpusNames(t)
 	for _, name := range files {
-		f := corpusFile(t, name)
+		f := fixture(t, name)
 		r := s.stow(t, "/studies", multipartBody("XX", f))
 		answer := r.object(t)
 		if r.StatusCode != http.StatusOK {
@@ -47,7 +42,7 @@ func TestStoreAndRetrieveEveryCorpusFile(t *testing.T) {
 		sent[item.first("00081190")] = body
 	}
 	t.Logf("%d files sent, %d distinct instances stored", len(files), len(sent))
-	if len(sent) < 150 {
+	if len(sent) < least {
 		t.Errorf("only %d instances stored of %d files", len(sent), len(files))
 	}
 	for url, want := range sent {
@@ -71,7 +66,7 @@ func TestStoreAndRetrieveEveryCorpusFile(t *testing.T) {
 
 // Behaviours 62, 63.
 func TestStoreOutcomes(t *testing.T) {
-	ct1, ct2, other := corpusFile(t, fileCT1), corpusFile(t, fileCT2), corpusFile(t, fileOther)
+	ct1, ct2, other := fixture(t, fileCT1), fixture(t, fileCT2), fixture(t, fileOther)
 	s := newService(t, nil)
 	facts := s.load(t, fileCT1)[0]
 	changed := bytes.Clone(ct1)
@@ -163,7 +158,7 @@ func TestStoreOfNoStudy(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ := newRealService(t)
-	for status, body := range map[int][]byte{409: multipartBody("XX", palette), 202: multipartBody("XX", palette, corpusFile(t, fileCT1))} {
+	for status, body := range map[int][]byte{409: multipartBody("XX", palette), 202: multipartBody("XX", palette, fixture(t, fileCT1))} {
 		failed := s.stow(t, "/studies", body).want(t, status).object(t).items(t, "00081198")
 		if len(failed) != 1 || failed[0].first("00081150") != class || failed[0].first("00081155") != instance || failed[0].first("00081197") != "290" {
 			t.Errorf("%d: failed %v, want the palette for its class (0122)", status, failed)
@@ -199,7 +194,7 @@ func TestStoreTellsWhatIsWrong(t *testing.T) {
 
 // Behaviours 52, 62.
 func TestStoreRefusesRequests(t *testing.T) {
-	ct1 := corpusFile(t, fileCT1)
+	ct1 := fixture(t, fileCT1)
 	s := newService(t, nil)
 	tests := []struct {
 		name, contentType, coding string
@@ -251,7 +246,7 @@ func gzipped(b []byte) []byte {
 // Behaviour 62.
 func TestStoreAnswersInXML(t *testing.T) {
 	s := newService(t, nil)
-	r := s.stow(t, "/studies", multipartBody("XX", corpusFile(t, fileCT1), []byte("junk")), "Accept", "application/dicom+xml").want(t, 202)
+	r := s.stow(t, "/studies", multipartBody("XX", fixture(t, fileCT1), []byte("junk")), "Accept", "application/dicom+xml").want(t, 202)
 	if got := r.Header.Get("Content-Type"); got != "application/dicom+xml" {
 		t.Errorf("Content-Type %q", got)
 	}
@@ -278,15 +273,15 @@ func TestStoreAnswersInXML(t *testing.T) {
 		t.Errorf("document %+v", doc)
 	}
 	// An object is stored whatever the client accepts.
-	s.stow(t, "/studies", multipartBody("XX", corpusFile(t, fileCT2)), "Accept", "text/html").want(t, 200)
-	parts := s.stow(t, "/studies", multipartBody("XX", corpusFile(t, fileCT1)), "Accept", `multipart/related; type="application/dicom+xml"`).want(t, 200).pieces(t)
+	s.stow(t, "/studies", multipartBody("XX", fixture(t, fileCT2)), "Accept", "text/html").want(t, 200)
+	parts := s.stow(t, "/studies", multipartBody("XX", fixture(t, fileCT1)), "Accept", `multipart/related; type="application/dicom+xml"`).want(t, 200).pieces(t)
 	if len(parts) != 1 || parts[0].header.Get("Content-Type") != "application/dicom+xml" || xml.Unmarshal(parts[0].body, &doc) != nil {
 		t.Errorf("%d parts, the first %v", len(parts), parts[0].header)
 	}
 }
 
 func TestStoreWhenNothingCanBeStored(t *testing.T) {
-	ct1, ct2 := corpusFile(t, fileCT1), corpusFile(t, fileCT2)
+	ct1, ct2 := fixture(t, fileCT1), fixture(t, fileCT2)
 	for _, tt := range []struct {
 		err    error
 		status int
@@ -331,7 +326,7 @@ func TestStoreWhenNothingCanBeStored(t *testing.T) {
 // Behaviours 9, 62.
 func TestStoreAbortedConnection(t *testing.T) {
 	s := newService(t, nil)
-	body := multipartBody("XX", corpusFile(t, fileCT1))
+	body := multipartBody("XX", fixture(t, fileCT1))
 	random := rand.New(rand.NewPCG(3, 4))
 	for range 20 {
 		conn, err := net.Dial("tcp", s.Listener.Addr().String())
@@ -355,7 +350,7 @@ func TestStoreAbortedConnection(t *testing.T) {
 // Behaviour 42.
 func TestStorePolyglot(t *testing.T) {
 	s := newService(t, nil)
-	f := bytes.Clone(corpusFile(t, fileCT1))
+	f := bytes.Clone(fixture(t, fileCT1))
 	copy(f, "MZ\x90\x00#!/bin/sh")
 	url := s.stow(t, "/studies", multipartBody("XX", f)).want(t, 200).object(t).items(t, "00081199")[0].first("00081190")
 	out := s.get(t, url, "Accept", "application/dicom; transfer-syntax=*").want(t, 200)

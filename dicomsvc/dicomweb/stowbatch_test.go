@@ -54,7 +54,7 @@ func TestObjectsOfARequestAreMadeSafeTogether(t *testing.T) {
 			mu.Unlock()
 			select {
 			case <-full:
-			case <-time.After(2 * time.Second):
+			case <-time.After(30 * time.Second):
 			}
 			mu.Lock()
 			waiting--

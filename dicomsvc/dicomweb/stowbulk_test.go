@@ -68,15 +68,15 @@ func (m *mixed) addBulk(t testing.TB, s *service, metadata []byte, withLength bo
 	}
 }
 
-// TestStoreMetadataWholeCorpus: what every real file's metadata and bulk data say, in JSON and in XML, can be stored elsewhere and says the
-// same there.
-//
-// Behaviours 57, 60, 62.
-func TestStoreMetadataWholeCorpus(t *testing.T) {
+func TestStoreMetadataOfEveryFixture(t *testing.T) {
+	checkStoreMetadata(t, fixtureNames(), 0)
+}
+
+func checkStoreMetadata(t *testing.T, files []string, refused int) {
 	from := newService(t, nil)
 	var all []*dicomsvc.Instance
-	for _, name := range corpusNames(t) {
-		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(corpusFile(t, name)))
+	for _, name := range files {
+		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil {
 			continue
 		}
@@ -128,7 +128,7 @@ func TestStoreMetadataWholeCorpus(t *testing.T) {
 			}
 		}
 		t.Logf("%s: %d of %d stored", meta, stored, len(all))
-		if stored < len(all)-1 { // one has fewer pixels than its attributes say
+		if stored < len(all)-refused {
 			t.Errorf("%s: only %d of %d stored", meta, stored, len(all))
 		}
 	}

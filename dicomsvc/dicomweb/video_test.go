@@ -2,7 +2,6 @@ package dicomweb
 
 import (
 	"bytes"
-	"os"
 	"testing"
 
 	"osteon/dicomsvc"
@@ -12,10 +11,7 @@ import (
 // TestRenderedVideo: a video leaves as it is stored, in ranges too, to who takes its media type; nothing is made of it for others.
 // Behaviour 65.
 func TestRenderedVideo(t *testing.T) {
-	b, err := os.ReadFile("../pixel/testdata/images/video-h264.dcm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := fixture(t, fileVideo)
 	_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(b))
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 func TestWADOURI(t *testing.T) {
 	s := newService(t, nil)
 	j2k := s.load(t, fileOther)[0]
-	stored := []*dicomsvc.Instance{s.load(t, fileCT1)[0], j2k, s.load(t, "dcmjs-dimse/pdf.dcm")[0], s.load(t, "dcmjs-dimse/sr.dcm")[0], s.load(t, "dcmtk/gsps.dcm")[0], s.load(t, "pydicom/CT_small.dcm")[0]}
+	stored := []*dicomsvc.Instance{s.load(t, fileCT1)[0], j2k, s.load(t, filePDF)[0], s.load(t, fileReport)[0], s.load(t, fileState)[0], s.load(t, fileSmallCT)[0]}
 	state := "&presentationSeriesUID=" + stored[4].SeriesInstanceUID + "&presentationUID=" + stored[4].SOPInstanceUID
 	at := func(i int) string {
 		in := stored[i]

@@ -8,10 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -301,48 +297,6 @@ func image(t testing.TB, uid string, n int) []byte {
 		t.Fatal(err)
 	}
 	return b
-}
-
-// part10 writes an image as a file.
-func part10(t testing.TB, dir, uid string, n int) string {
-	t.Helper()
-	b := dicom.AppendMeta(nil, ctStorage, uid, ExplicitLittleEndian, dul.ImplementationClassUID, dul.ImplementationVersion, "TEST")
-	name := filepath.Join(dir, uid+".dcm")
-	if err := os.WriteFile(name, append(b, image(t, uid, n)...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
-}
-
-// dcmtk runs a DCMTK program, or skips the test when there is none.
-func dcmtk(t testing.TB, env string, name string, args ...string) string {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Skipf("%s is not installed", name)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = append(os.Environ(), "TCP_NODELAY="+env)
-	if env == "" {
-		cmd.Env = nil
-		for _, v := range os.Environ() {
-			if !strings.HasPrefix(v, "TCP_NODELAY=") {
-				cmd.Env = append(cmd.Env, v)
-			}
-		}
-	}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
-	}
-	return string(out)
-}
-
-func (s *service) target(args ...string) []string {
-	host, port, _ := net.SplitHostPort(s.addr)
-	return append(args, host, port)
 }
 
 func uidOf(n int) string { return fmt.Sprintf("2.25.1003.%d", n) }

@@ -1,10 +1,12 @@
+//go:build full
+
 package dimse
 
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -12,6 +14,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
 )
 
 func TestDCMTKEchoAndStore(t *testing.T) {
@@ -89,7 +94,7 @@ func TestDCMTKGet(t *testing.T) {
 func TestDCMTKMove(t *testing.T) {
 	path, err := exec.LookPath("storescp")
 	if err != nil {
-		t.Skip("storescp is not installed")
+		t.Fatalf("storescp is needed (make deps): %v", err)
 	}
 	dir := t.TempDir()
 	port := freePort(t)
@@ -140,7 +145,7 @@ func freePort(t *testing.T) string {
 func TestDCMTKClientStores(t *testing.T) {
 	path, err := exec.LookPath("storescp")
 	if err != nil {
-		t.Skip("storescp is not installed")
+		t.Fatalf("storescp is needed (make deps): %v", err)
 	}
 	dir := t.TempDir()
 	port := freePort(t)
@@ -178,14 +183,6 @@ func TestDCMTKClientStores(t *testing.T) {
 	}
 }
 
-// discard is a handler that keeps nothing.
-func discard() *archive {
-	return &archive{storing: func(_ context.Context, r *StoreRequest) StoreResponse {
-		io.Copy(io.Discard, struct{ io.Reader }{r.Data})
-		return StoreResponse{}
-	}}
-}
-
 // BenchmarkDCMTKStore measures storescu into a discarding handler, with and
 // without Nagle's algorithm at the sender.
 func BenchmarkDCMTKStore(b *testing.B) {
@@ -207,16 +204,68 @@ func BenchmarkDCMTKStore(b *testing.B) {
 	}
 }
 
-// BenchmarkClientStore measures our own client into a discarding handler.
-func BenchmarkClientStore(b *testing.B) {
-	s := start(b, discard())
-	c := s.dial(b, s.dialConfig())
-	data := image(b, uidOf(1), 512<<10)
-	b.SetBytes(int64(len(data)))
-	for b.Loop() {
-		res, err := c.Store(context.Background(), StoreArgs{SOPClass: ctStorage, SOPInstance: uidOf(1), Syntax: ExplicitLittleEndian, Data: bytes.NewReader(data)})
-		if err != nil || res.Status != 0 {
-			b.Fatal(res, err)
+// part10 writes an image as a file.
+func part10(t testing.TB, dir, uid string, n int) string {
+	t.Helper()
+	b := dicom.AppendMeta(nil, ctStorage, uid, ExplicitLittleEndian, dul.ImplementationClassUID, dul.ImplementationVersion, "TEST")
+	name := filepath.Join(dir, uid+".dcm")
+	if err := os.WriteFile(name, append(b, image(t, uid, n)...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+// dcmtk runs a DCMTK program, which must be installed.
+func dcmtk(t testing.TB, env string, name string, args ...string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		t.Fatalf("%s is needed (make deps): %v", name, err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, args...)
+	cmd.Env = append(os.Environ(), "TCP_NODELAY="+env)
+	if env == "" {
+		cmd.Env = nil
+		for _, v := range os.Environ() {
+			if !strings.HasPrefix(v, "TCP_NODELAY=") {
+				cmd.Env = append(cmd.Env, v)
+			}
 		}
+	}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+	}
+	return string(out)
+}
+
+func (s *service) target(args ...string) []string {
+	host, port, _ := net.SplitHostPort(s.addr)
+	return append(args, host, port)
+}
+
+// DCMTK asks for a positive response and goes on only when it gets one.
+// Behaviour 15.
+func TestBehaviour15DCMTK(t *testing.T) {
+	a := &archive{}
+	s := start(t, a, func(cfg *ServerConfig) {
+		cfg.Verify = func(_ context.Context, r *dul.Request) ([]byte, error) {
+			if string(r.User.Identity.Primary) != "someone" || string(r.User.Identity.Secondary) != "secret" {
+				return nil, errors.New("not proven")
+			}
+			return nil, nil
+		}
+	})
+	file := part10(t, t.TempDir(), uidOf(1), 1<<10)
+	dcmtk(t, "1", "storescu", append(s.target("-usr", "someone", "-pwd", "secret", "-rsp"), file)...)
+	if n := len(a.list()); n != 1 {
+		t.Errorf("%d objects", n)
+	}
+	plain := start(t, a)
+	dcmtk(t, "1", "storescu", append(plain.target("-usr", "someone", "-rsp"), file)...)
+	if n := len(a.list()); n != 2 {
+		t.Errorf("%d objects", n)
 	}
 }

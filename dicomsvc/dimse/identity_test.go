@@ -78,27 +78,3 @@ func TestBehaviour15UserIdentity(t *testing.T) {
 		})
 	}
 }
-
-// DCMTK asks for a positive response and goes on only when it gets one.
-// Behaviour 15.
-func TestBehaviour15DCMTK(t *testing.T) {
-	a := &archive{}
-	s := start(t, a, func(cfg *ServerConfig) {
-		cfg.Verify = func(_ context.Context, r *dul.Request) ([]byte, error) {
-			if string(r.User.Identity.Primary) != "someone" || string(r.User.Identity.Secondary) != "secret" {
-				return nil, errors.New("not proven")
-			}
-			return nil, nil
-		}
-	})
-	file := part10(t, t.TempDir(), uidOf(1), 1<<10)
-	dcmtk(t, "1", "storescu", append(s.target("-usr", "someone", "-pwd", "secret", "-rsp"), file)...)
-	if n := len(a.list()); n != 1 {
-		t.Errorf("%d objects", n)
-	}
-	plain := start(t, a)
-	dcmtk(t, "1", "storescu", append(plain.target("-usr", "someone", "-rsp"), file)...)
-	if n := len(a.list()); n != 2 {
-		t.Errorf("%d objects", n)
-	}
-}

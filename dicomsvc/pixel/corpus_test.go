@@ -1,89 +1,45 @@
+//go:build full
+
 package pixel
 
 import (
-	"bytes"
-	"errors"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
-	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest/corpus"
 )
 
-const corpusDir = "../../../shared/corpus"
-
-// memory is a stored data set.
-type memory []byte
-
-func (m memory) Section(off, n int64) io.Reader {
-	return io.NewSectionReader(bytes.NewReader(m), off, n)
+// corpusPaths returns the paths of all files of the corpus.
+func corpusPaths(t testing.TB) []string {
+	t.Helper()
+	paths := corpus.Files(t)
+	for i, name := range paths {
+		paths[i] = corpus.Path(t, name)
+	}
+	return paths
 }
 
-// load opens a PS3.10 file; nil when it is no image that can be opened.
-func load(t testing.TB, name string) (im *Image, syntax string, err error) {
-	t.Helper()
-	return loadWith(t, plain, name)
-}
-
-func loadWith(t testing.TB, codecs Codecs, name string) (im *Image, syntax string, err error) {
-	t.Helper()
-	b, err := os.ReadFile(name)
+// TestRLEOfSegmentation compares a segmentation in RLE with the same one deflated.
+//
+// Behaviour 37.
+func TestRLEOfSegmentation(t *testing.T) {
+	rle, _, err := load(t, corpus.Path(t, "pydicom-data/liver_rle.dcm"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(b))
-	if err != nil {
-		return nil, syntax, err
-	}
-	data, err := io.ReadAll(body)
-	if err != nil {
-		return nil, syntax, err
-	}
-	return open(codecs, data, syntax)
-}
-
-// open opens the image of a data set.
-func open(codecs Codecs, data []byte, syntax string) (*Image, string, error) {
-	s := dicom.NewScanner(bytes.NewReader(data), syntax, dicom.Limits{})
-	if err := s.Rest(); err != nil {
-		return nil, syntax, err
-	}
-	stored := data
-	if dicom.SyntaxOf(syntax).Deflated {
-		stored = inflated(data)
-	}
-	im, err := codecs.Open(s.Dataset(), s.Frames(), syntax, memory(stored))
-	return im, syntax, err
-}
-
-// corpus returns the files of the corpus beside the repository.
-func corpus(t testing.TB) []string {
-	t.Helper()
-	var files []string
-	err := filepath.WalkDir(corpusDir, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && !strings.HasSuffix(path, ".tsv") && !strings.Contains(path, "dicom-fuzzing-corpus") {
-			files = append(files, path)
-		}
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("no corpus beside the repository")
-	}
+	deflated, _, err := load(t, corpus.Path(t, "pydicom-data/liver_deflate.dcm"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return files
-}
-
-// differ returns the largest difference between samples of two frames, and how many differ.
-func differ(a, b *Frame) (largest, count int) {
-	for i, v := range a.Samples {
-		if d := a.Format.value(v) - b.Format.value(b.Samples[i]); d != 0 {
-			largest, count = max(largest, int(max(d, -d))), count+1
+	for i := range deflated.Len() {
+		want, err := deflated.Frame(t.Context(), i)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := rle.Frame(t.Context(), i)
+		if err != nil {
+			t.Errorf("frame %d: %v", i+1, err)
+		} else if _, n := differ(got, want); n > 0 {
+			t.Errorf("frame %d: %d pixels differ from the same image deflated", i+1, n)
 		}
 	}
-	return largest, count
 }

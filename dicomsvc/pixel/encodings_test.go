@@ -1,7 +1,6 @@
 package pixel
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -53,8 +52,9 @@ func (r raw) encapsulated(t testing.TB, f Format, syntax string, frames [][]byte
 
 // TestSamplesAboveTheLowestBit decodes streams of whole cells, as DCMTK writes them, of images whose samples do not begin at the lowest bit.
 // Behaviour 37.
-func TestSamplesAboveTheLowestBit(t *testing.T) {
-	codecs := withWorkers(t)
+func TestSamplesAboveTheLowestBit(t *testing.T) { checkSamplesAboveTheLowestBit(t, plain) }
+
+func checkSamplesAboveTheLowestBit(t *testing.T, codecs Codecs) {
 	for _, signed := range []bool{false, true} {
 		from := raw{Format: Format{
 			Rows: 9, Columns: 13, Samples: 1, BitsAllocated: 16, BitsStored: 16, HighBit: 15, Signed: signed, Photometric: Monochrome2,
@@ -87,10 +87,8 @@ func TestSamplesAboveTheLowestBit(t *testing.T) {
 	}
 }
 
-// TestOthersDecodeWhatIsEncoded encodes made up images of many formats in every syntax: we, DCMTK, GDCM and OpenJPEG get the same samples back.
-// Behaviour 37.
-func TestOthersDecodeWhatIsEncoded(t *testing.T) {
-	codecs := withWorkers(t)
+// scenes returns generated images in the formats that the encoders must handle.
+func scenes() []raw {
 	gray := func(rows, columns, allocated, stored int, signed bool) raw {
 		return raw{Format: Format{
 			Rows: rows, Columns: columns, Samples: 1, BitsAllocated: allocated, BitsStored: stored, HighBit: stored - 1, Signed: signed, Photometric: Monochrome2,
@@ -102,55 +100,10 @@ func TestOthersDecodeWhatIsEncoded(t *testing.T) {
 	steps.value = func(f, i int) int32 { return int32(i * (2*f + 1)) }
 	byteInWord := gray(20, 31, 16, 8, false)
 	byteInWord.frames = 1 // GDCM writes no more in this class
-	images := []raw{
+	return []raw{
 		gray(37, 45, 8, 8, false), gray(37, 45, 16, 12, false), gray(37, 45, 16, 16, false), gray(37, 45, 16, 16, true), gray(37, 45, 16, 12, true),
 		gray(3, 1, 8, 8, false), gray(1, 300, 16, 10, false), byteInWord, gray(20, 31, 16, 7, true), blank, steps,
 		raw{Format: Format{Rows: 37, Columns: 45, Samples: 3, BitsAllocated: 8, BitsStored: 8, HighBit: 7, Photometric: RGB}, frames: 2}.scene(),
 		raw{Format: Format{Rows: 20, Columns: 31, Samples: 3, BitsAllocated: 8, BitsStored: 8, HighBit: 7, Photometric: YBRFull}, frames: 1}.scene(),
 	}
-	compared := map[string]int{}
-	for _, from := range images {
-		want, _, err := load(t, from.file(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, syntax := range codecs.Encodings() {
-			name := from.compressed(t, codecs, syntax)
-			im, _, err := loadWith(t, codecs, name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			what := fmt.Sprintf("%s: %d x %d, %d samples of %d bits in %d, signed %v, %s", dicom.SyntaxOf(syntax).Name, from.Columns, from.Rows, from.Samples, from.BitsStored,
-				from.BitsAllocated, from.Signed, from.Photometric)
-			ours := peer{name: "Osteon", decode: func(t *testing.T, _, _ string, im *Image) (func(int) (*Frame, error), string) {
-				return func(i int) (*Frame, error) { return im.Frame(t.Context(), i) }, ""
-			}}
-			for _, p := range append([]peer{ours}, peers...) {
-				reference, why := p.decode(t, name, syntax, im)
-				if reference == nil {
-					if why != "" && !(p.name == "GDCM" && syntax == dicom.HTJ2KLossless) { // which it does not know
-						t.Errorf("%s: %s does not decode it: %.300s", what, p.name, why)
-					}
-					continue
-				}
-				for i := range want.Len() {
-					original, err := want.Frame(t.Context(), i)
-					if err != nil {
-						t.Fatal(err)
-					}
-					got, err := reference(i)
-					if err != nil {
-						t.Errorf("%s: %s: %v", what, p.name, err)
-						break
-					}
-					if largest, count := differ(original, got); count > 0 {
-						t.Errorf("%s: %s gets %d other samples, by up to %d", what, p.name, count, largest)
-						break
-					}
-				}
-				compared[p.name]++
-			}
-		}
-	}
-	t.Log(compared)
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package pixel
 
 import (
@@ -13,10 +15,14 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/dicomsvc/codec"
+	"osteon/dicomsvc/codec/codectest"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
+	"osteon/dicomsvc/dicomtest/corpus"
 )
 
-var everyImage = flag.Bool("corpus", false, "compare every file of the corpus beside the repository, and list the results")
+var everyImage = flag.Bool("corpus", false, "compare every file of the corpus, and list the results")
 
 // peer is a decoder that is not ours.
 type peer struct {
@@ -125,13 +131,21 @@ func openJPEG(t *testing.T, _, syntax string, im *Image) (func(int) (*Frame, err
 // images returns the files to compare: a few of each syntax, or the whole corpus.
 func images(t *testing.T) []string {
 	if *everyImage {
-		return corpus(t)
+		return corpusPaths(t)
 	}
 	var files []string
-	for _, pattern := range []string{"testdata/images/*.dcm", "../../testdata/samples/*.dcm"} {
-		found, err := filepath.Glob(pattern)
+	for _, name := range []string{
+		"pydicom/MR_small_expb.dcm", "pydicom/MR_small_jp2klossless.dcm", "pydicom/MR_small_jpeg_ls_lossless.dcm", "pydicom/JPGExtended.dcm",
+		"pydicom/rtdose_rle.dcm", "pydicom/SC_rgb_jpeg_gdcm.dcm", "pydicom/SC_rgb_dcmtk_+eb+cy+n1.dcm", "pydicom/SC_rgb_jls_lossy_line.dcm",
+		"pydicom/SC_rgb_jls_lossy_sample.dcm", "pydicom/SC_rgb_gdcm_KY.dcm", "pydicom/SC_rgb_rle_16bit.dcm", "pydicom-data/liver_j2k.dcm",
+		"highdicom/sm_image_jpegls.dcm", "video/h264_102.dcm",
+	} {
+		files = append(files, corpus.Path(t, name))
+	}
+	for _, dir := range []string{corpus.Samples(t), dicomtest.Dir(t, "ct-jpeg2000.dcm", "ct-htj2k.dcm", "mr-rle.dcm")} {
+		found, err := filepath.Glob(filepath.Join(dir, "*.dcm"))
 		if err != nil || len(found) == 0 {
-			t.Fatalf("%s: nothing there, %v", pattern, err)
+			t.Fatalf("%s: nothing there, %v", dir, err)
 		}
 		files = append(files, found...)
 	}
@@ -235,4 +249,14 @@ func tolerance(syntax string) int {
 		return 1
 	}
 	return 0
+}
+
+// withWorkers returns codecs that decode and encode JPEG 2000 and HTJ2K, too.
+func withWorkers(t testing.TB) Codecs {
+	t.Helper()
+	w, err := codec.Open(t.Context(), codec.Config{Path: codectest.Program(t)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Codecs{Workers: w}
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"image"
 	"math"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"osteon/dicomsvc/dicom"
@@ -82,94 +80,6 @@ func bitmap(d *dicom.Dataset, columns, rows int) {
 		}
 	}
 	d.Set(dicom.Element{Tag: dicom.OverlayData + 0<<16, VR: dicom.OW, Value: bits})
-}
-
-// TestPresentedAsDCMTKDoes compares images that are shown by presentation states with what dcmp2pgm makes of both.
-// Behaviour 65.
-func TestPresentedAsDCMTKDoes(t *testing.T) {
-	r := raw{Format: Format{Rows: 24, Columns: 40, Samples: 1, BitsAllocated: 16, BitsStored: 12, HighBit: 11, Photometric: Monochrome2}, frames: 1}.scene()
-	white := r
-	white.Photometric = Monochrome1
-	for name, tt := range map[string]struct {
-		raw
-		edit func(d *dicom.Dataset)
-	}{
-		"window":  {r, func(d *dicom.Dataset) { d.Set(window("1000", "1500")) }},
-		"nothing": {r, func(*dicom.Dataset) {}},
-		"rescaled and inverse": {r, func(d *dicom.Dataset) {
-			d.SetStrings(dicom.RescaleSlope, "2")
-			d.SetStrings(dicom.RescaleIntercept, "-1000")
-			d.SetStrings(dicom.RescaleType, "US")
-			d.Set(window("1000", "3000"))
-			d.SetStrings(dicom.PresentationLUTShape, "INVERSE")
-		}},
-		"turned": {r, func(d *dicom.Dataset) {
-			d.Set(window("2000", "4000"))
-			d.SetInt(dicom.ImageRotation, 90)
-			d.SetStrings(dicom.ImageHorizontalFlip, "N")
-		}},
-		"turned and mirrored": {r, func(d *dicom.Dataset) {
-			d.Set(window("2000", "4000"))
-			d.SetInt(dicom.ImageRotation, 270)
-			d.SetStrings(dicom.ImageHorizontalFlip, "Y")
-		}},
-		"MONOCHROME1": {white, func(d *dicom.Dataset) { d.Set(window("2000", "4000")) }},
-		"presentation LUT": {r, func(d *dicom.Dataset) {
-			d.Set(window("1000", "1500"))
-			d.Remove(dicom.PresentationLUTShape)
-			table := new(dicom.Dataset)
-			table.Set(dicom.Element{Tag: dicom.LUTDescriptor, VR: dicom.US, Value: []byte{0, 1, 0, 0, 12, 0}})
-			entries := dicom.Element{Tag: dicom.LUTData, VR: dicom.OW}
-			for i := range 256 {
-				entries.Value = binary.LittleEndian.AppendUint16(entries.Value, uint16(4095*i*i/255/255))
-			}
-			table.Set(entries)
-			d.Set(sequence(dicom.PresentationLUTSequence, table))
-		}},
-		"bitmap shutter": {r, func(d *dicom.Dataset) {
-			d.Set(window("1000", "1500"))
-			bitmap(d, 40, 24)
-		}},
-	} {
-		from := tt.file(t)
-		im, _, err := load(t, from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		state := stateFor(tt.raw, tt.edit)
-		b, err := state.Encode(dicom.AppendMeta(nil, GrayscaleSoftcopyPresentationState, "1.2.3.4.6", dicom.ExplicitVRLittleEndian, "1.2.3.4.6", "TEST", ""), dicom.ExplicitVRLittleEndian)
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "state.dcm"), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		out, err := tool(t, "dcmp2pgm", "-p", filepath.Join(dir, "state.dcm"), from, filepath.Join(dir, "out.pgm"))
-		want, err2 := os.ReadFile(filepath.Join(dir, "out.pgm"))
-		if err != nil || err2 != nil {
-			t.Fatalf("%s: dcmp2pgm: %v, %v: %s", name, err, err2, out)
-		}
-		shown, view, err := im.Presented(state, 0)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		m, err := shown.Render(t.Context(), 0, view)
-		if err != nil {
-			t.Fatal(err)
-		}
-		columns, rows, _, pix := pnm(t, want)
-		if m.Bounds() != image.Rect(0, 0, columns, rows) {
-			t.Errorf("%s: %v, DCMTK %d x %d", name, m.Bounds(), columns, rows)
-			continue
-		}
-		for i, v := range m.(*image.Gray).Pix {
-			if d := int(v) - int(pix[i]); d < -2 || d > 2 {
-				t.Errorf("%s: pixel %d is %d, of DCMTK %d", name, i, v, pix[i])
-				break
-			}
-		}
-	}
 }
 
 // TestPresentedParts: the displayed area, shutters and annotations of a presentation state, what of it is about which image and frame, and what is refused.

@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +18,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/erasure"
@@ -245,17 +244,17 @@ type sample struct {
 	data                                 []byte
 }
 
+// samplePath finds a sample. Second-tier tests replace it to get real files.
+var samplePath = dicomtest.File
+
 func samples(t testing.TB, names ...string) []sample {
 	t.Helper()
 	if len(names) == 0 {
-		all, _ := filepath.Glob("../../testdata/samples/*.dcm")
-		for _, p := range all {
-			names = append(names, filepath.Base(p))
-		}
+		names = dicomtest.Names()
 	}
 	var list []sample
 	for _, name := range names {
-		x := sample{path: filepath.Join("../../testdata/samples", name)}
+		x := sample{path: samplePath(t, name)}
 		b, err := os.ReadFile(x.path)
 		if err != nil {
 			t.Fatal(err)
@@ -319,32 +318,6 @@ func findOn(t testing.TB, c *dimse.Client, model string, id *dicom.Dataset) (lis
 	return list, nil
 }
 
-// dcmtk runs a DCMTK program, or skips the test when there is none.
-func dcmtk(t testing.TB, name string, args ...string) (string, error) {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Skipf("%s is not installed", name)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = append(os.Environ(), "TCP_NODELAY=1")
-	out, err := cmd.CombinedOutput()
-	return string(out), err
-}
-
-// tool is dcmtk for a program that has to succeed against the service.
-func (s *service) tool(name string, args ...string) string {
-	s.t.Helper()
-	host, port := s.hostPort()
-	out, err := dcmtk(s.t, name, append(args, host, port)...)
-	if err != nil {
-		s.t.Fatalf("%s: %v\n%s", name, err, out)
-	}
-	return out
-}
-
 // wait is for a state that another goroutine or process is about to reach.
 func wait(t testing.TB, what string, ok func() bool) {
 	t.Helper()
@@ -353,9 +326,4 @@ func wait(t testing.TB, what string, ok func() bool) {
 			t.Fatalf("waited in vain for %s", what)
 		}
 	}
-}
-
-func (s *service) hostPort() (host, port string) {
-	host, port, _ = net.SplitHostPort(s.addr)
-	return host, port
 }

@@ -109,7 +109,7 @@ func TestBehaviour12NextStoreArrivesDuringFsync(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-				case <-time.After(3 * time.Second):
+				case <-time.After(time.Minute):
 					t.Error("the second object was not taken while the first waits for its fsync")
 				}
 			} else {

@@ -541,29 +541,7 @@ func TestBehaviour57AnswersAreWellFormed(t *testing.T) {
 	}
 }
 
-func TestDCMTKFind(t *testing.T) {
-	s := start(t)
-	people(s)
-	out := s.tool("findscu", "-S", "-aec", "OSTEON", "-k", "QueryRetrieveLevel=STUDY", "-k", "PatientName=smith*", "-k", "StudyInstanceUID", "-k", "NumberOfStudyRelatedInstances")
-	if !strings.Contains(out, "[1.2.3") || !strings.Contains(out, "[2 ]") || strings.Count(out, "StudyInstanceUID") != 1 {
-		t.Errorf("got %s", out)
-	}
-	out = s.tool("findscu", "-v", "-P", "-xi", "-aec", "OSTEON", "-k", "QueryRetrieveLevel=SERIES", "-k", "SeriesInstanceUID")
-	if !strings.Contains(out, "DoesNotMatchSOPClass") {
-		t.Errorf("a query without unique keys: %s", out)
-	}
-	for _, syntax := range []string{"-xe", "-xb", "-xi", "-xd"} {
-		out := s.tool("findscu", "-S", syntax, "-aec", "OSTEON", "-k", "QueryRetrieveLevel=PATIENT", "-k", "PatientID")
-		_ = out
-		out = s.tool("findscu", "-P", syntax, "-aec", "OSTEON", "-k", "QueryRetrieveLevel=PATIENT", "-k", "PatientID=P3", "-k", "PatientName")
-		if !strings.Contains(out, "SMITH^JOHN") {
-			t.Errorf("%s: got %s", syntax, out)
-		}
-	}
-}
-
-// TestStaleAnswersSaySo: a node that is cut off answers what it knows as a success, and says in the Error Comment that there may be more; DCMTK takes
-// that as it takes any other.
+// TestStaleAnswersSaySo: a node that is cut off answers what it knows as a success, and says in the Error Comment that there may be more.
 func TestStaleAnswersSaySo(t *testing.T) {
 	var behind atomic.Int64
 	s := start(t, func(c *Config) { c.Behind = func() time.Duration { return time.Duration(behind.Load()) } })
@@ -573,10 +551,6 @@ func TestStaleAnswersSaySo(t *testing.T) {
 		says   bool
 	}{{dicomsvc.StaleAfter - 1, false}, {dicomsvc.StaleAfter, true}, {math.MaxInt64, true}} {
 		behind.Store(int64(tt.behind))
-		out := s.tool("findscu", "-d", "-S", "-aec", "OSTEON", "-k", "QueryRetrieveLevel=STUDY", "-k", "PatientName=smith*", "-k", "StudyInstanceUID")
-		if !strings.Contains(out, "[1.2.3") || !strings.Contains(out, "0x0000: Success") || strings.Contains(out, "may be incomplete") != tt.says {
-			t.Errorf("%v behind: findscu got %s", tt.behind, out)
-		}
 		c := s.retriever([]string{explicit}, true, ctStorage)
 		r, _ := get(t, c, identifier("STUDY", dicom.StudyInstanceUID, "1.2.1"), nil, dimse.StatusSuccess)
 		if r.Status != dimse.StatusSuccess || (r.ErrorComment != "") != tt.says || len(r.ErrorComment) > commentMax {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"osteon/dicomsvc"
@@ -221,41 +219,5 @@ func TestBehaviour43To47OddEncodings(t *testing.T) {
 	list, _ := s.find(dimse.StudyRootFind, identifier("STUDY", dicom.PatientName, "odd^ann", dicom.NumberOfStudyRelatedInstances, "", dicom.StudyInstanceUID, "1.2.43"))
 	if len(list) != 1 || list[0].String(dicom.NumberOfStudyRelatedInstances) != "4" {
 		t.Errorf("found %v", list)
-	}
-}
-
-// TestBehaviour18And42DCMTKStore: DCMTK matches the echoed UIDs, and sends without file meta information.
-// Behaviours 18, 42.
-func TestBehaviour18And42DCMTKStore(t *testing.T) {
-	s := start(t)
-	var names []string
-	for _, x := range samples(t, "ct-small.dcm", "mr-implicit.dcm", "mr-epi-001.dcm", "sr-basic.dcm") {
-		names = append(names, x.path)
-	}
-	host, port := s.hostPort()
-	if out, err := dcmtk(t, "storescu", append([]string{"-v", "-aec", "OSTEON", host, port}, names...)...); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	if n := s.Stats().Stores.Load(); n != 4 {
-		t.Errorf("%d stores, want 4", n)
-	}
-	// In the syntax of the file, also the compressed ones.
-	dir := t.TempDir()
-	for i, arg := range map[string]string{"mr-rle.dcm": "-xr", "us-multiframe-jpeg.dcm": "-xy", "mr-bigendian.dcm": "-xb", "sc-deflated.dcm": "-xd"} {
-		b, err := os.ReadFile(samples(t, i)[0].path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		file := filepath.Join(dir, i)
-		if err := os.WriteFile(file, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out, err := dcmtk(t, "storescu", "-v", arg, "-aec", "OSTEON", host, port, file); err != nil {
-			t.Errorf("%s: %v\n%s", i, err, out)
-		}
-		x := samples(t, i)[0]
-		if s.stored(x.instance) == nil {
-			t.Errorf("%s is not served", i)
-		}
 	}
 }

@@ -3,10 +3,6 @@ package scp
 import (
 	"bytes"
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -65,53 +61,6 @@ func workQuery(pairs ...any) *dicom.Dataset {
 	return id
 }
 
-// wlmscpfs starts DCMTK's worklist server over the same items and returns its address.
-func wlmscpfs(t *testing.T, items []*dicom.Dataset) string {
-	t.Helper()
-	path, err := exec.LookPath("wlmscpfs")
-	if err != nil {
-		t.Skip("wlmscpfs is not installed")
-	}
-	dir := t.TempDir()
-	at := filepath.Join(dir, "OSTEON")
-	if err := os.Mkdir(at, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(at, "lockfile"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for i, item := range items {
-		b, err := item.Encode(dicom.AppendMeta(nil, "1.2.276.0.7230010.3.1.0.1", fmt.Sprintf("1.2.%d", i+1), explicit, "1.2.3", "TEST", ""), explicit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(at, fmt.Sprintf("%d.wl", i)), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
-	_, port, _ := net.SplitHostPort(address)
-	cmd := exec.Command(path, "-dfp", dir, port)
-	cmd.Env = append(os.Environ(), "TCP_NODELAY=1")
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	wait(t, "wlmscpfs to listen", func() bool {
-		c, err := net.Dial("tcp", address)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	})
-	return address
-}
-
 // answersOf returns the answers to a query in a form that can be compared, in no order.
 func answersOf(t *testing.T, c *dimse.Client, id *dicom.Dataset) []string {
 	t.Helper()
@@ -130,48 +79,6 @@ func answersOf(t *testing.T, c *dimse.Client, id *dicom.Dataset) []string {
 	}
 	slices.Sort(out)
 	return out
-}
-
-// TestWorklistAnswersAsDCMTKDoes: behaviour 40. The same items, asked the same questions, here and at DCMTK's wlmscpfs.
-//
-// Behaviours 40.
-func TestWorklistAnswersAsDCMTKDoes(t *testing.T) {
-	items := []*dicom.Dataset{
-		workItem(1, "Doe^Jane", "CT", "CT1", "20260301", "081500"), workItem(2, "Doe^John", "CT", "CT2", "20260301", "101500"),
-		workItem(3, "Smith^Ann", "MR", "MR1", "20260302", "081500"), workItem(4, "Smithers^Lou", "CT", "CT1", "20260303", "235959"),
-	}
-	s := start(t)
-	for _, item := range items {
-		if _, _, err := s.archive.PutWorklistItem(t.Context(), dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "RIS"}, item); err != nil {
-			t.Fatal(err)
-		}
-	}
-	other := &service{t: t, addr: wlmscpfs(t, items)}
-	worklist := []string{dimse.ModalityWorklistFind, explicit}
-	for _, test := range []struct {
-		name string
-		id   *dicom.Dataset
-		want int
-	}{
-		{"everything", workQuery(), 4},
-		{"station and day", workQuery(dicom.ScheduledStationAETitle, "CT1", dicom.ScheduledProcedureStepStartDate, "20260301"), 1},
-		{"range of days", workQuery(dicom.ScheduledProcedureStepStartDate, "20260302-20260303"), 2},
-		{"until a day", workQuery(dicom.ScheduledProcedureStepStartDate, "-20260301"), 2},
-		{"day and hours", workQuery(dicom.ScheduledProcedureStepStartDate, "20260301", dicom.ScheduledProcedureStepStartTime, "0900-1200"), 1},
-		{"modality", workQuery(dicom.Modality, "MR"), 1},
-		{"name with a wild card", workQuery(dicom.PatientName, "Smith*"), 2},
-		{"patient ID", workQuery(dicom.PatientID, "P2"), 1},
-		{"accession number", workQuery(dicom.AccessionNumber, "A3"), 1},
-		{"two keys that exclude each other", workQuery(dicom.Modality, "MR", dicom.ScheduledStationAETitle, "CT1"), 0},
-	} {
-		got, want := answersOf(t, s.client(worklist), test.id), answersOf(t, other.client(worklist), test.id)
-		if len(got) != test.want {
-			t.Errorf("%s: %d answers, want %d", test.name, len(got), test.want)
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("%s: got\n%q\nwhere wlmscpfs answers\n%q", test.name, got, want)
-		}
-	}
 }
 
 // TestWorklistSequenceComesWhole: a modality that asks for the sequence without keys gets all of the step, and text in its own

@@ -120,3 +120,19 @@ func Samples(t testing.TB) string {
 	}
 	return dir
 }
+
+// Files lists the DICOM files of the corpus, by the names that Path and Read take.
+func Files(t testing.TB) []string {
+	t.Helper()
+	var names []string
+	err := fs.WalkDir(os.DirFS(Dir(t)), ".", func(name string, d fs.DirEntry, err error) error {
+		if ext := filepath.Ext(name); err == nil && !d.IsDir() && ext != ".tsv" && ext != ".md" {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil || len(names) == 0 {
+		t.Fatalf("list the corpus: %d files, %v", len(names), err)
+	}
+	return names
+}
