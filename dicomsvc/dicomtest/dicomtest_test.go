@@ -2,6 +2,9 @@ package dicomtest
 
 import (
 	"bytes"
+	"flag"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"osteon/dicomsvc/dicom"
@@ -37,5 +40,29 @@ func TestObjectsParseAndRepeat(t *testing.T) {
 	}
 	if len(instances) != len(Names()) {
 		t.Errorf("%d objects have %d SOP Instance UIDs", len(Names()), len(instances))
+	}
+}
+
+var update = flag.Bool("update", false, "rewrite the files in testdata/samples")
+
+const samplesDir = "../../testdata/samples"
+
+// samples are the generated files that the repository keeps for the commands in the README.
+var samples = []string{"ct-small.dcm", "dx.dcm", "mr-epi-001.dcm", "sr-basic.dcm"}
+
+func TestSamplesAreGenerated(t *testing.T) {
+	for _, name := range samples {
+		path, want := filepath.Join(samplesDir, name), Bytes(t, name)
+		if *update {
+			if err := os.WriteFile(path, want, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s differs from the generated object (%v): run this test with -update", path, err)
+		}
+	}
+	if found, err := filepath.Glob(samplesDir + "/*.dcm"); err != nil || len(found) != len(samples) {
+		t.Errorf("%s must hold only %v, and it holds %v (%v)", samplesDir, samples, found, err)
 	}
 }
