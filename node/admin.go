@@ -323,6 +323,9 @@ func (a *Admin) send(ctx context.Context, method, path string, payload io.Reader
 		return nil, err
 	}
 	response, err := a.http.Do(request)
+	if failed := new(url.Error); errors.As(err, &failed) && errors.Is(err, ErrRing) {
+		return nil, failed.Err // the URL means nothing to an admin
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -104,6 +104,9 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if kerr := <-done; err == nil {
 		err = kerr
 	}
+	if errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("write the backup: %w; a backup is never overwritten, so choose another name", err)
+	}
 	if err != nil {
 		return fmt.Errorf("write the backup: %w", err)
 	}

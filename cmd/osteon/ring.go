@@ -202,7 +202,11 @@ func printStatus(w io.Writer, s node.Status) {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}
 	if h := s.Hot; h.Instances > 0 {
-		fmt.Fprintf(w, "cache     %d sealed instances (%s) can be read here without other nodes\n", h.Instances, bytesText(h.Bytes))
+		size := ""
+		if h.Bytes > 0 {
+			size = " (" + bytesText(h.Bytes) + ")"
+		}
+		fmt.Fprintf(w, "cache     %d sealed instances%s can be read here without other nodes\n", h.Instances, size)
 	}
 	if s.Note != "" {
 		fmt.Fprintf(w, "note      %s\n", s.Note)

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -15,21 +17,22 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure/place"
 	"osteon/node"
 )
 
-// clinic is a ring of one node in this process. It holds five studies, 2.25.1000001 to
-// 2.25.1000005, of four patients; two of the patients share the ID P1.
+// clinic is a ring of one node in this process.
 type clinic struct {
+	node  *testNode
 	t     *testing.T
 	dir   string
 	ahead atomic.Int64 // of the node's clock, as a time.Duration
 }
 
-func newClinic(t *testing.T) *clinic {
+func newEmptyClinic(t *testing.T) *clinic {
 	t.Helper()
 	s := newServed(t, t.TempDir(), "a1", "a")
-	c := &clinic{t: t, dir: s.Dir}
+	c := &clinic{t: t, dir: s.Dir, node: &s.testNode}
 	cfg, err := (&Globals{Dir: s.Dir}).loadValid(listenFlags{DIMSE: s.DIMSE, HTTP: s.HTTP, Link: s.Link})
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +50,15 @@ func newClinic(t *testing.T) *clinic {
 			t.Error(err)
 		}
 	})
-	r := &testRing{t: t}
-	r.awaitReady(&s.testNode)
+	(&testRing{t: t}).awaitReady(c.node)
+	return c
+}
+
+// newClinic returns a clinic with five studies, 2.25.1000001 to 2.25.1000005, of four patients. Two
+// of the patients share the ID P1.
+func newClinic(t *testing.T) *clinic {
+	t.Helper()
+	c, r := newEmptyClinic(t), &testRing{t: t}
 	tags := []dicom.Tag{dicom.PatientID, dicom.IssuerOfPatientID, dicom.PatientName, dicom.PatientBirthDate, dicom.StudyDate, dicom.Modality, dicom.StudyDescription}
 	for i, values := range [][]string{
 		{"P1", "NORTH", "DOE^JANE", "19700131", "20240131", "CT", "Head without contrast"},
@@ -69,9 +79,9 @@ func newClinic(t *testing.T) *clinic {
 		if in.data, err = d.Encode(nil, in.syntax); err != nil {
 			t.Fatal(err)
 		}
-		r.mustStore(&s.testNode, in)
+		r.mustStore(c.node, in)
 	}
-	r.awaitStatus(&s.testNode, "has indexed every instance", func(s node.Status) bool { return s.Waiting == 0 })
+	r.awaitStatus(c.node, "has indexed every instance", func(s node.Status) bool { return s.Waiting == 0 })
 	return c
 }
 
@@ -207,12 +217,42 @@ func TestDryRuns(t *testing.T) {
 		}
 	}
 
+	c.says("study seal 2.25.1000003", "sealed")
+	effect, err := node.Dial(c.dir).CountSurvive(t.Context(), dicomsvc.SurviveRule{Modality: "CT", Survive: place.SurviveSite})
+	if want := (dicomsvc.SurviveCount{Matched: 2, Weaker: 1}); effect.SurviveCount != want || err != nil {
+		t.Errorf("studies to reseal for a site: got %+v, %v; want %+v", effect, err, want)
+	}
+
 	// Two years later, a rule of one year expires all but the MR study, which its own rule keeps.
 	if got := c.run("study", "hold", "2.25.1000001", "--reason", "lawsuit"); got.code != exitOK {
 		t.Fatal(got.err)
 	}
 	c.ahead.Store(int64(2 * 366 * 24 * time.Hour))
 	c.says("retention set all --years 1 --dry-run", "matches 5 studies. Expired today with this rule: 4, of which a hold keeps 1.")
+}
+
+// Where approvers must agree to a rule, a dry run says so, and asks nobody.
+func TestRetentionDryRunWithApprovers(t *testing.T) {
+	t.Parallel()
+	c := newEmptyClinic(t)
+	for i := range 2 {
+		key, _, err := ed25519.GenerateKey(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add := node.Request{ID: fmt.Sprintf("%032x", i+1), Kind: "add approver", Approver: fmt.Sprint("approver", i), Key: hex.EncodeToString(key), Why: "x"}
+		if _, err := node.Dial(c.dir).Request(t.Context(), add); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := c.run("erase", "list", "--json")
+	if got := c.run("retention", "set", "all", "--years", "1", "--dry-run"); got.code != exitFailed || !strings.Contains(got.err, "--reason") {
+		t.Errorf("without a reason: exit code %d, %s%s", got.code, got.out, got.err)
+	}
+	c.says("retention set all --years 1 --reason x --dry-run", "matches 0 studies", "nothing was changed")
+	if after := c.run("erase", "list", "--json"); after != before || after.code != exitOK {
+		t.Errorf("the requests changed from %+v to %+v", before, after)
+	}
 }
 
 // A node of an older release ignores fields and parameters that it does not know. It must never see

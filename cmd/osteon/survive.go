@@ -92,7 +92,7 @@ func survivalText(s place.Survive, ended string) string {
 	case place.SurviveLost, "":
 		return ended
 	case place.SurviveNone:
-		return "survives no further loss"
+		return "would not survive another failure"
 	case node.SurviveUnknown:
 		return "not known yet: the node is still counting; run osteon survive to wait for the result"
 	}

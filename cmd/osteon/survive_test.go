@@ -23,7 +23,7 @@ func TestWordsForWhatIsSurvived(t *testing.T) {
 			"data": "partly unreadable until nodes or disks return", "stores": "stopped: new images are refused",
 			"commitment": "stopped: Storage Commitment requests are queued", "quorum": "lost: studies are not sealed and settings cannot change",
 		}},
-		{place.SurviveNone, everywhere("survives no further loss")},
+		{place.SurviveNone, everywhere("would not survive another failure")},
 		{place.SurviveSite, everywhere("survives the loss of any one site")},
 	} {
 		s := all(tc.survives)

@@ -84,7 +84,7 @@ func Unlock(r io.Reader, keys Keys) (io.Reader, error) {
 		return nil, ErrLocked
 	}
 	if err != nil {
-		return nil, fmt.Errorf("decrypt the backup: %w", err)
+		return nil, fmt.Errorf("decrypt the backup (is this a file from osteon backup?): %w", err)
 	}
 	return out, nil
 }
