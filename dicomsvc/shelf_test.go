@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -19,6 +20,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
+	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
 
@@ -129,45 +131,76 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	whole("with a quorum", studies, 0)
 }
 
+// An instance can arrive again while a read opens it: its sender repeats it, or the other holder
+// copies it once more. The journal then replaces the record, and the read must follow.
+func TestReadWhileTheInstanceArrivesAgain(t *testing.T) {
+	t.Parallel()
+	var meanwhile atomic.Pointer[func()]
+	c := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
+		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("OpenJournalled")) {
+				if do := meanwhile.Swap(nil); do != nil {
+					(*do)()
+				}
+			}
+			return nil
+		}))
+	})
+	c.setQuorum(false)
+	m, want := c.nodes[0], object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1")
+	m.mustPut(want)
+	record := func() []journal.Info { return slices.Collect(m.archive.Store().Journal().Keys) }
+	before, again := record(), func() { m.mustPut(want) }
+	meanwhile.Store(&again)
+	if got, err := m.fetch("1.2.1.1"); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("read %d of %d bytes: %v", len(got), len(want), err)
+	}
+	if slices.Equal(record(), before) {
+		t.Error("the journal record was not replaced during the read")
+	}
+}
+
 // While no other site takes the oldest of what is spooled, the rest is left alone: going round it would keep a processor busy for as long as the cut lasts.
 func TestIslandRestsOverItsBacklog(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	var looks []time.Time // at a batch, by the receiver
-	begun := false
-	c := newCluster(t, []string{"a", "a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		first := !begun
-		begun = true
-		cfg.CatchUp = func(context.Context) error {
-			if mu.Lock(); first && bytes.Contains(debug.Stack(), []byte("copyOut")) { // repair asks too, now and then
-				looks = append(looks, time.Now())
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var looks []time.Time // at a batch, by the receiver
+		begun := false
+		c := newCluster(t, []string{"a", "a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
+			first := !begun
+			begun = true
+			cfg.CatchUp = func(context.Context) error {
+				if mu.Lock(); first && bytes.Contains(debug.Stack(), []byte("copyOut")) { // repair asks too, now and then
+					looks = append(looks, time.Now())
+				}
+				mu.Unlock()
+				return errors.New("no quorum")
 			}
-			mu.Unlock()
-			return errors.New("no quorum")
+		})
+		c.nodes[2].shut()
+		c.setQuorum(false)
+		base := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.100000000", 0, "P1")
+		for i := range int64(5 * dicomsvc.OfferItemsMax) {
+			c.nodes[0].mustPut(withUID(base, i))
 		}
-	})
-	c.nodes[2].shut()
-	c.setQuorum(false)
-	base := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.100000000", 0, "P1")
-	for i := range int64(5 * dicomsvc.OfferItemsMax) {
-		c.nodes[0].mustPut(withUID(base, i))
-	}
-	mu.Lock()
-	looks = nil
-	mu.Unlock()
-	var took time.Duration
-	eventually(t, "four more looks", func() bool {
 		mu.Lock()
-		defer mu.Unlock()
-		if len(looks) < 4 {
-			return false
+		looks = nil
+		mu.Unlock()
+		var took time.Duration
+		eventually(t, "four more looks", func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(looks) < 4 {
+				return false
+			}
+			took = looks[3].Sub(looks[1])
+			return true
+		})
+		if took < time.Second {
+			t.Errorf("three batches were looked at within %v", took)
 		}
-		took = looks[3].Sub(looks[1])
-		return true
 	})
-	if took < time.Second {
-		t.Errorf("three batches were looked at within %v", took)
-	}
 }
 
 // The views of shelved studies are bounded in number, and a node closes with them.
