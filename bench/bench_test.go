@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -168,17 +169,19 @@ func TestNothingStoredIsAnError(t *testing.T) {
 // In an open loop the wait for a worker belongs to the latency: of 20 operations due at once, each 10 ms long, the last
 // waited for 19 others.
 func TestOpenLoopChargesTheQueue(t *testing.T) {
-	work := func(ctx context.Context, _, _ int) (done, error) {
-		sleepUntil(ctx, time.Now().Add(10*time.Millisecond))
-		return done{}, nil
-	}
-	open, err := run(t.Context(), Target{}, "sleep", Load{Count: 20, Rate: 1e6}, work)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if first, last := open.Latency.Min(), open.Latency.Max(); last-first < 180_000 {
-		t.Errorf("the first took %d µs and the last %d, who waited for 19 others", first, last)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		work := func(ctx context.Context, _, _ int) (done, error) {
+			sleepUntil(ctx, time.Now().Add(10*time.Millisecond))
+			return done{}, nil
+		}
+		open, err := run(t.Context(), Target{}, "sleep", Load{Count: 20, Rate: 1e6}, work)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first, last := open.Latency.Min(), open.Latency.Max(); last-first < 180_000 {
+			t.Errorf("the first took %d µs and the last %d, who waited for 19 others", first, last)
+		}
+	})
 }
 
 func TestReport(t *testing.T) {

@@ -13,11 +13,10 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 )
-
-const samples = "../testdata/samples"
 
 // writeFile makes a DICOM file, without preamble and meta information where there is no instance to write them for.
 func writeFile(t testing.TB, path string, in *Instance, data io.WriterTo) {
@@ -55,6 +54,11 @@ func contentOf(t *testing.T, path string) (names *Instance, content [32]byte) {
 
 // What is sent of a file says what the file says, save for the new names: under its old ones it is the same again.
 func TestFilesAreSentUnderNewNames(t *testing.T) {
+	filesAreSentUnderNewNames(t, dicomtest.Dir(t))
+}
+
+func filesAreSentUnderNewNames(t *testing.T, samples string) {
+	writeFile(t, filepath.Join(samples, "README.md"), nil, strings.NewReader("This file is not DICOM.\n"))
 	d, err := ReadDirectory(t.Context(), samples)
 	if err != nil {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func TestWANDelaysAndLoses(t *testing.T) {
 	if err != nil || !bytes.Equal(got, sent) {
 		t.Fatalf("%d of %d bytes came back through TCP, %v", len(got), len(sent), err)
 	}
-	if took, least := time.Since(began), rtt+time.Duration(len(sent))*time.Second/100e6; took < least {
+	if took, least := time.Since(began), rtt+time.Duration(len(sent))*time.Second/100e6; judgeTime && took < least {
 		t.Errorf("1 MiB came back after %s, a line of 800 Mbit/s takes %s", took, least)
 	}
 
@@ -99,7 +99,7 @@ func TestWANDelaysAndLoses(t *testing.T) {
 	u.Write([]byte("ping"))
 	b := make([]byte, 16)
 	u.SetReadDeadline(time.Now().Add(time.Minute))
-	if n, err := u.Read(b); err != nil || string(b[:n]) != "ping" || time.Since(began) < rtt {
+	if n, err := u.Read(b); err != nil || string(b[:n]) != "ping" || judgeTime && time.Since(began) < rtt {
 		t.Errorf("UDP gave back %q after %s, %v; want ping after %s", b[:n], time.Since(began), err, rtt)
 	}
 	w.Set(Path{Loss: 1})

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/dicomsvc"
@@ -312,39 +313,41 @@ func checkCharsetCorrected(t *testing.T, m *member, study string, known bool) {
 // when the catalog has it too.
 func TestAckPolicyOfTheSender(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, []string{"a", "a", "b"}, func(d *dicomsvc.Config, e *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "STRICT", Degraded: catalog.DegradedRefuse}, dicomsvc.AE{Title: "SURE", Ack: catalog.AckCatalogued})
-		e.Ack.Wait = 20 * time.Second // bounds a failure only
-	})
-	m := c.nodes[0]
-	put := func(ctx context.Context, title, uid string) (dicomsvc.PutResult, error) {
-		return m.archive.Put(ctx, dicomsvc.PutRequest{
-			Principal: aePrincipal(title, "OSTEON"), TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(object(t, uid, uid+".1", uid+".1.1", 100, "P1")),
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, []string{"a", "a", "b"}, func(d *dicomsvc.Config, e *erasure.Config) {
+			d.Directory = knows(dicomsvc.AE{Title: "STRICT", Degraded: catalog.DegradedRefuse}, dicomsvc.AE{Title: "SURE", Ack: catalog.AckCatalogued})
+			e.Ack.Wait = 20 * time.Second // bounds a failure only
 		})
-	}
-	if _, err := put(t.Context(), "STRICT", "1.2.1"); err != nil {
-		t.Errorf("with another site: %v", err)
-	}
-	c.separate(c.nodes[2], true)
-	if r, err := put(t.Context(), "OTHER", "1.2.2"); err != nil || !r.Spooled {
-		t.Errorf("local, without the other site: %+v, %v", r, err)
-	}
-	if _, err := put(t.Context(), "STRICT", "1.2.3"); !errors.Is(err, dicomsvc.ErrResources) && !errors.Is(err, dicomsvc.ErrUnavailable) {
-		t.Errorf("refuse, without the other site: %v", err)
-	}
-	if _, err := put(t.Context(), "SURE", "1.2.4"); err != nil {
-		t.Errorf("catalogued, with a quorum: %v", err)
-	}
-	if _, err := m.cat.Study(t.Context(), "1.2.4"); err != nil {
-		t.Errorf("acknowledged as catalogued, and the catalog says %v", err)
-	}
-	c.setQuorum(false)
-	if _, err := put(t.Context(), "OTHER", "1.2.5"); err != nil {
-		t.Errorf("journalled, without a quorum: %v", err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if _, err := put(ctx, "SURE", "1.2.6"); !errors.Is(err, dicomsvc.ErrResources) {
-		t.Errorf("catalogued, without a quorum: %v", err)
-	}
+		m := c.nodes[0]
+		put := func(ctx context.Context, title, uid string) (dicomsvc.PutResult, error) {
+			return m.archive.Put(ctx, dicomsvc.PutRequest{
+				Principal: aePrincipal(title, "OSTEON"), TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(object(t, uid, uid+".1", uid+".1.1", 100, "P1")),
+			})
+		}
+		if _, err := put(t.Context(), "STRICT", "1.2.1"); err != nil {
+			t.Errorf("with another site: %v", err)
+		}
+		c.separate(c.nodes[2], true)
+		if r, err := put(t.Context(), "OTHER", "1.2.2"); err != nil || !r.Spooled {
+			t.Errorf("local, without the other site: %+v, %v", r, err)
+		}
+		if _, err := put(t.Context(), "STRICT", "1.2.3"); !errors.Is(err, dicomsvc.ErrResources) && !errors.Is(err, dicomsvc.ErrUnavailable) {
+			t.Errorf("refuse, without the other site: %v", err)
+		}
+		if _, err := put(t.Context(), "SURE", "1.2.4"); err != nil {
+			t.Errorf("catalogued, with a quorum: %v", err)
+		}
+		if _, err := m.cat.Study(t.Context(), "1.2.4"); err != nil {
+			t.Errorf("acknowledged as catalogued, and the catalog says %v", err)
+		}
+		c.setQuorum(false)
+		if _, err := put(t.Context(), "OTHER", "1.2.5"); err != nil {
+			t.Errorf("journalled, without a quorum: %v", err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := put(ctx, "SURE", "1.2.6"); !errors.Is(err, dicomsvc.ErrResources) {
+			t.Errorf("catalogued, without a quorum: %v", err)
+		}
+	})
 }

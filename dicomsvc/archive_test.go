@@ -16,6 +16,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -289,8 +290,12 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 // in the syntax in which it is, so that every reader takes it, and is the same when it comes rightly named.
 func TestNativePixelsInACompressedSyntax(t *testing.T) {
 	t.Parallel()
+	nativePixelsInACompressedSyntax(t, dicomtest.File(t, "ct-small.dcm"))
+}
+
+func nativePixelsInACompressedSyntax(t *testing.T, path string) {
 	s := newSolo(t)
-	file, err := os.ReadFile("../testdata/samples/ct-small.dcm")
+	file, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,6 +317,7 @@ func TestNativePixelsInACompressedSyntax(t *testing.T) {
 }
 
 func TestPutRefusals(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	good := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 100, "P1")
 	for _, tt := range []struct {
@@ -341,6 +347,7 @@ type broken struct{}
 func (broken) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
 func TestReadsAndStoresWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	s.quorum.down = true
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
@@ -360,6 +367,7 @@ func TestReadsAndStoresWithoutQuorum(t *testing.T) {
 // Other nodes ask until the link closes, which is after the archive. What such a read leaves behind must not keep the catalog open:
 // a node that begins anew in the same process would find it locked.
 func TestReadAfterCloseLetsTheCatalogClose(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	s.quorum.down = true
 	s.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
@@ -383,6 +391,7 @@ func (mute) Read([]byte) (int, error) { return 0, nil }
 
 // A stream that ends, breaks or stands still inside the pixel data stores nothing.
 func TestPutOfHalfAnImage(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	whole := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1<<20, "P1")
 	for name, rest := range map[string]io.Reader{"ends": bytes.NewReader(nil), "breaks": broken{}, "stands still": mute{}} {

@@ -160,6 +160,16 @@ func (m *member) ask(transaction string, report func(context.Context, *dimse.Com
 	answered(report)
 }
 
+// reportsSoFar counts the reports on earlier requests once the node has sent all that are due.
+// It asks for an instance that is refused at once and waits for that report, which comes last.
+func (m *member) reportsSoFar(t *testing.T, peer *modality) int {
+	t.Helper()
+	const transaction, worklistClass = "1.9.99", "1.2.840.10008.5.1.4.31"
+	m.ask(transaction, nil, dimse.Reference{SOPClass: worklistClass, SOPInstance: "1.2.99"})
+	peer.result(t, transaction)
+	return peer.reports() - 1
+}
+
 // TestCommitment holds what is said of each instance against what is known of it.
 func TestCommitment(t *testing.T) {
 	t.Parallel()
@@ -310,8 +320,7 @@ func TestCommitmentWaitsForWhatIsLive(t *testing.T) {
 		return err == nil && len(list) == 1 && list[0].State == "sealing" && list[0].Why != ""
 	})
 	clock.jump(time.Minute)
-	time.Sleep(time.Second)
-	if n := peer.reports(); n != 0 {
+	if n := c.nodes[0].reportsSoFar(t, peer); n != 0 {
 		t.Errorf("%d reports while one site holds all that is left", n)
 	}
 	c.nodes[1].start()
@@ -391,8 +400,8 @@ func TestF09CommitmentOutlivesItsNode(t *testing.T) {
 	}
 	c.nodes[0].start() // its journal still has the request
 	clock.jump(time.Minute)
-	time.Sleep(1500 * time.Millisecond)
-	if n := peer.reports(); n != 1 {
+	eventually(t, "the request was offered again", func() bool { return c.nodes[0].archive.MessagesWaiting() == 0 })
+	if n := c.nodes[0].reportsSoFar(t, peer); n != 1 {
 		t.Errorf("%d reports, want 1", n)
 	}
 }

@@ -4,12 +4,7 @@ import (
 	"bytes"
 	"compress/flate"
 	"errors"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"osteon/dicomsvc"
@@ -31,78 +26,11 @@ func nativeOf(t *testing.T, b []byte, syntax string) (*dicom.Dataset, []byte) {
 	return s.Dataset(), b[el.Bulk.Offset:][:el.Bulk.Length]
 }
 
-// fileOf reads a PS3.10 file.
-func fileOf(t *testing.T, path string) held {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(b))
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return held{data: data, syntax: syntax}
-}
-
-// interleaved puts the three bytes of each pixel beside each other.
-func interleaved(planes []byte, d *dicom.Dataset) []byte {
-	rows, _ := d.Int(dicom.Rows)
-	columns, _ := d.Int(dicom.Columns)
-	plane := rows * columns
-	out := bytes.Clone(planes)
-	for i := range len(planes) / (3 * plane) * 3 * plane {
-		frame, at := i/(3*plane)*3*plane, i%(3*plane)
-		out[i] = planes[frame+at%3*plane+at/3]
-	}
-	return out
-}
-
-// TestRewriteDecodesAsDCMTKDoes: compressed pixel data leave as the native ones that DCMTK makes of them, with attributes that say so.
-// Behaviour 37.
-func TestRewriteDecodesAsDCMTKDoes(t *testing.T) {
-	for name, tool := range map[string]string{"mr-rle.dcm": "dcmdrle", "us-multiframe-jpeg.dcm": "dcmdjpeg"} {
-		args := strings.Fields(tool)
-		path, err := exec.LookPath(args[0])
-		if err != nil {
-			t.Skipf("%s is not installed", args[0])
-		}
-		from, native := filepath.Join("../testdata/samples", name), filepath.Join(t.TempDir(), "native.dcm")
-		if out, err := exec.Command(path, append(args[1:], from, native)...).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %s", tool, out)
-		}
-		ref := fileOf(t, native)
-		wantSet, want := nativeOf(t, ref.data, ref.syntax)
-		if planar, _ := wantSet.Int(dicom.PlanarConfiguration); planar == 1 { // as dcmdjpeg leaves it
-			want = interleaved(want, wantSet)
-			wantSet.SetInt(dicom.PlanarConfiguration, 0)
-		}
-		stored := fileOf(t, from)
-		for _, to := range rewriteTargets {
-			set, got := nativeOf(t, rewritten(t, stored, to), to)
-			if !bytes.Equal(got, want) {
-				t.Errorf("%s: the pixels are not those of %s", name, tool)
-			}
-			for _, tag := range []dicom.Tag{
-				dicom.SOPInstanceUID, dicom.Rows, dicom.Columns, dicom.NumberOfFrames, dicom.SamplesPerPixel, dicom.BitsAllocated, dicom.BitsStored, dicom.HighBit,
-				dicom.PixelRepresentation, dicom.PlanarConfiguration, dicom.PhotometricInterpretation,
-			} {
-				if g, w := set.String(tag), wantSet.String(tag); g != w {
-					t.Errorf("%s: %v is %q, want %q", name, tag, g, w)
-				}
-			}
-		}
-	}
-}
-
 // TestRewriteKeepsEmbeddedOverlays: graphics in a bit of the pixel cells beside the samples, as objects before 2004 have them, outlive an encoding that keeps
 // the samples alone.
 // Behaviour 37.
 func TestRewriteKeepsEmbeddedOverlays(t *testing.T) {
+	t.Parallel()
 	d := new(dicom.Dataset)
 	for tag, n := range map[dicom.Tag]int{
 		dicom.Rows: 2, dicom.Columns: 3, dicom.SamplesPerPixel: 1, dicom.BitsAllocated: 16, dicom.BitsStored: 12, dicom.HighBit: 11, dicom.PixelRepresentation: 0,
@@ -132,6 +60,7 @@ func TestRewriteKeepsEmbeddedOverlays(t *testing.T) {
 // TestRewriteOfFewerFrames: an object with fewer frames than it announces is sent with those that are there, and says so.
 // Behaviour 37.
 func TestRewriteOfFewerFrames(t *testing.T) {
+	t.Parallel()
 	d := new(dicom.Dataset)
 	for tag, n := range map[dicom.Tag]int{
 		dicom.Rows: 2, dicom.Columns: 2, dicom.SamplesPerPixel: 1, dicom.BitsAllocated: 8, dicom.BitsStored: 8, dicom.HighBit: 7, dicom.PixelRepresentation: 0,
@@ -152,6 +81,7 @@ func TestRewriteOfFewerFrames(t *testing.T) {
 // TestRewriteDecodesIcons: an icon inside a compressed object is compressed too, and a peer that takes no compressed objects gets both decoded.
 // Behaviour 37.
 func TestRewriteDecodesIcons(t *testing.T) {
+	t.Parallel()
 	image := func(value ...byte) held {
 		d := new(dicom.Dataset)
 		for tag, n := range map[dicom.Tag]int{
@@ -186,6 +116,7 @@ func TestRewriteDecodesIcons(t *testing.T) {
 // TestRewriteDecodesLarge: native pixel data that are not kept in memory are decoded anew each time.
 // Behaviour 37.
 func TestRewriteDecodesLarge(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("decodes many megabytes, in one goroutine")
 	}

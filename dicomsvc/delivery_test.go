@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/dicomsvc"
@@ -118,42 +119,44 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 // breaks down each time does not keep the others from it.
 func TestAEOutOfReachRests(t *testing.T) {
 	t.Parallel()
-	var mu sync.Mutex
-	var calls []time.Time
-	got := map[string]bool{}
-	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies}
-	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
-		cfg.Call = func(context.Context, dicomsvc.Call) (*dimse.Client, error) {
-			return nil, errors.New("connection refused")
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var calls []time.Time
+		got := map[string]bool{}
+		record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies}
+		c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
+			cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
+			cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
+			cfg.Call = func(context.Context, dicomsvc.Call) (*dimse.Client, error) {
+				return nil, errors.New("connection refused")
+			}
+			cfg.Seal.Quiet = time.Second
+			cfg.Send = func(_ context.Context, _ string, list []dimse.Reference) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if calls = append(calls, time.Now()); list[0].SOPInstance == "1.2.3.1.1" {
+					return errors.New("association aborted")
+				}
+				got[list[0].SOPInstance] = true
+				return nil
+			}
+		})
+		eventually(t, "the errand has begun", func() bool {
+			errand, err := c.nodes[0].cat.Errand(context.Background(), "studies VNA")
+			return err == nil && errand.Turn > 0
+		})
+		for _, study := range []string{"1.2.3", "1.2.4", "1.2.5"} {
+			c.nodes[0].mustPut(object(t, study, study+".1", study+".1.1", 100, "P1"))
 		}
-		cfg.Seal.Quiet = time.Second
-		cfg.Send = func(_ context.Context, _ string, list []dimse.Reference) error {
+		eventually(t, "the others are sent", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
-			if calls = append(calls, time.Now()); list[0].SOPInstance == "1.2.3.1.1" {
-				return errors.New("association aborted")
-			}
-			got[list[0].SOPInstance] = true
-			return nil
+			return len(got) == 2
+		})
+		if pause := calls[1].Sub(calls[0]); pause < 4*time.Second {
+			t.Errorf("called again after %s", pause)
 		}
 	})
-	eventually(t, "the errand has begun", func() bool {
-		errand, err := c.nodes[0].cat.Errand(context.Background(), "studies VNA")
-		return err == nil && errand.Turn > 0
-	})
-	for _, study := range []string{"1.2.3", "1.2.4", "1.2.5"} {
-		c.nodes[0].mustPut(object(t, study, study+".1", study+".1.1", 100, "P1"))
-	}
-	eventually(t, "the others are sent", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return len(got) == 2
-	})
-	if pause := calls[1].Sub(calls[0]); pause < 4*time.Second {
-		t.Errorf("called again after %s", pause)
-	}
 }
 
 // asked is an AE that is asked to take charge of instances and does not report by itself.

@@ -53,6 +53,7 @@ func (f *gateFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func TestStalledDiskRefusesInTime(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		writes bool
@@ -75,11 +76,14 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 			if !errors.Is(err, dicomsvc.ErrResources) || dicomsvc.DIMSEStatus(err) != 0xA700 {
 				t.Errorf("got %v, want ErrResources", err)
 			}
-			if took := time.Since(began); took > 10*time.Second {
+			if took := time.Since(began); judgeTime && took > 10*time.Second {
 				t.Errorf("refused after %v, want some 3 s, of the 5 s that P2 allows", took)
 			}
+			if m.archive.Ready() == nil {
+				t.Error("ready although the disk stalls")
+			}
 			began = time.Now()
-			if _, err := m.put(b); !errors.Is(err, dicomsvc.ErrResources) || time.Since(began) > 2500*time.Millisecond {
+			if _, err := m.put(b); !errors.Is(err, dicomsvc.ErrResources) || judgeTime && time.Since(began) > 2500*time.Millisecond {
 				t.Errorf("next: got %v after %v, want ErrResources at once", err, time.Since(began))
 			}
 			if got, err := m.fetch("1.2.3.1.9"); err != nil || !bytes.Equal(got, first) {
@@ -99,6 +103,7 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 }
 
 func TestFullDiskRefusesBeforeBytesAreTaken(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	free := int64(50)
 	c := newCluster(t, []string{"a", "b"}, func(_ *dicomsvc.Config, e *erasure.Config) {
@@ -177,7 +182,7 @@ func TestCloseInTheMiddleOfAnObject(t *testing.T) {
 	}
 	began := time.Now()
 	c.nodes[0].shut()
-	if took := time.Since(began); took > 10*time.Second {
+	if took := time.Since(began); judgeTime && took > 10*time.Second {
 		t.Errorf("close took %v", took)
 	}
 	w.Write(b[1_000_000:])

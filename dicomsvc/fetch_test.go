@@ -75,6 +75,7 @@ func (f *formerArchive) Move(context.Context, *dimse.MoveRequest, *dimse.Progres
 // TestFetchCountsEveryInstance: what is here or was deleted here stays as it is, what this node refuses is named with the reason, and so is what is to be
 // done where the other archive does not know the ring.
 func TestFetchCountsEveryInstance(t *testing.T) {
+	t.Parallel()
 	former := &formerArchive{objects: map[string][]byte{}}
 	for _, uid := range []string{"1.2.3.1.1", "1.2.3.1.2", "1.2.3.1.3"} {
 		former.objects[uid] = object(t, "1.2.3", "1.2.3.1", uid, 1000, "P1")

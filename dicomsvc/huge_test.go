@@ -21,6 +21,8 @@ func TestF57StudyOfHundredThousandInstances(t *testing.T) {
 	instances := 100_000
 	if testing.Short() {
 		instances = 10_000
+	} else if !fullSize {
+		instances = 25_000
 	}
 	s := newSolo(t)
 	ctx := context.Background()

@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/pixel"
 	"osteon/raft/catalog"
 )
@@ -49,6 +50,7 @@ func pixelsOf(t testing.TB, b []byte, syntax string) []byte {
 // TestCorrectedObjectsLeave: in every kind of transfer syntax a moved study leaves with the other patient and nothing of the first, what was
 // there before is noted, pixel data are the same bytes, lengths are right; and the original is there bit for bit.
 func TestCorrectedObjectsLeave(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	ctx := context.Background()
 	type sent struct {
@@ -211,6 +213,7 @@ func pixelsOf2(t testing.TB, b []byte, in *dicomsvc.Instance) []byte {
 
 // TestDocumentsFollowMovedSeries: a document that refers to images by their study names the one that shows them now, and notes what it said.
 func TestDocumentsFollowMovedSeries(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	ctx := context.Background()
 	for _, data := range [][]byte{
@@ -258,11 +261,16 @@ func TestDocumentsFollowMovedSeries(t *testing.T) {
 	}
 }
 
-// TestCorrectedSamplesLeave: real objects of many modalities leave with a corrected study and all else that they had.
+// TestCorrectedSamplesLeave: objects of many modalities leave with a corrected study and all else that they had.
 func TestCorrectedSamplesLeave(t *testing.T) {
+	t.Parallel()
+	correctedSamplesLeave(t, dicomtest.Dir(t))
+}
+
+func correctedSamplesLeave(t *testing.T, dir string) {
 	s := newSolo(t)
 	ctx := context.Background()
-	files, err := filepath.Glob("../testdata/samples/*.dcm")
+	files, err := filepath.Glob(filepath.Join(dir, "*.dcm"))
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
 	}

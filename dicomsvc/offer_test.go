@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/dicomsvc"
@@ -12,18 +13,22 @@ import (
 
 // While a scanner sends, the ring hears of what arrives in batches: each entry costs every node two syncs of its disk.
 func TestOffersGatherWhileInstancesArrive(t *testing.T) {
-	s := newSolo(t)
-	s.quorum.takes = 5 * time.Millisecond
-	began, before := time.Now(), s.cat.Applied()
-	stored := 0
-	for ; time.Since(began) < time.Second; stored++ {
-		s.put(object(t, "1.2.3", "1.2.3.1", fmt.Sprintf("1.2.3.1.%d", stored+1), 1000, "P1"))
-	}
-	eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Waiting() == 0 })
-	most := uint64(time.Since(began)/dicomsvc.OfferEvery) + 1
-	if entries := s.cat.Applied() - before; entries > most {
-		t.Errorf("%d entries for %d instances in %v, want at most %d", entries, stored, time.Since(began), most)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSolo(t)
+		s.quorum.takes = 5 * time.Millisecond
+		began, before := time.Now(), s.cat.Applied()
+		stored := 0
+		for ; time.Since(began) < time.Second; stored++ {
+			s.put(object(t, "1.2.3", "1.2.3.1", fmt.Sprintf("1.2.3.1.%d", stored+1), 1000, "P1"))
+			time.Sleep(2 * time.Millisecond)
+		}
+		eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Waiting() == 0 })
+		most := uint64(time.Since(began)/dicomsvc.OfferEvery) + 1
+		if entries := s.cat.Applied() - before; entries > most {
+			t.Errorf("%d entries for %d instances in %v, want at most %d", entries, stored, time.Since(began), most)
+		}
+	})
 }
 
 func TestPutWaitsForACatalogThatIsBehind(t *testing.T) {
@@ -65,24 +70,26 @@ func TestSecondHolderDoesNotClearSpooled(t *testing.T) {
 // A node whose offer went through late, since it was cut off meanwhile, brings what it has alone to another site before it offers that.
 func TestSpooledWaitsBehindALateOffer(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, []string{"a", "a", "b"}, nil)
-	alone := c.nodes[0]
-	c.slow.Store(int64(time.Second))
-	alone.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
-	c.separate(c.nodes[2], true)
-	if r := alone.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1")); !r.Spooled {
-		t.Fatal("not spooled although the other site is away")
-	}
-	c.nodes[1].shut() // or it would offer it too
-	eventually(t, "the first offer went through", func() bool { _, err := alone.located("1.2.3.1.1"); return err == nil })
-	c.slow.Store(0)
-	for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(10 * time.Millisecond) {
-		if l, err := alone.located("1.2.3.1.2"); err == nil {
-			t.Fatalf("listed at %d holders, spooled %t, before another site had it", len(l.Holders), l.Spooled)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, []string{"a", "a", "b"}, nil)
+		alone := c.nodes[0]
+		c.slow.Store(int64(time.Second))
+		alone.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
+		c.separate(c.nodes[2], true)
+		if r := alone.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1")); !r.Spooled {
+			t.Fatal("not spooled although the other site is away")
 		}
-	}
-	c.separate(c.nodes[2], false)
-	eventually(t, "it is listed", func() bool { l, err := alone.located("1.2.3.1.2"); return err == nil && !l.Spooled })
+		c.nodes[1].shut() // or it would offer it too
+		eventually(t, "the first offer went through", func() bool { _, err := alone.located("1.2.3.1.1"); return err == nil })
+		c.slow.Store(0)
+		for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(10 * time.Millisecond) {
+			if l, err := alone.located("1.2.3.1.2"); err == nil {
+				t.Fatalf("listed at %d holders, spooled %t, before another site had it", len(l.Holders), l.Spooled)
+			}
+		}
+		c.separate(c.nodes[2], false)
+		eventually(t, "it is listed", func() bool { l, err := alone.located("1.2.3.1.2"); return err == nil && !l.Spooled })
+	})
 }
 
 // A holder that was down when the other one offered names itself when it is back.

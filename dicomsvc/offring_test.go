@@ -138,6 +138,7 @@ func (s *lockingS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // What is erased while the bucket has it locked stays there until the lock ends, as CopyRemains says, and not for longer.
 func TestErasedStudyIsLockedInTheCopy(t *testing.T) {
+	t.Parallel()
 	const keep = 24 * time.Hour
 	var c *copied
 	backend := s3mem.New()
@@ -226,6 +227,7 @@ func openShare(t *testing.T, fs vfs.FS) *bucket.Bucket {
 
 // What failed is called late until it is done, and tried again soon: a copy of something that had got lost there, and a look through the copy.
 func TestFailedCopyIsNotDone(t *testing.T) {
+	t.Parallel()
 	fs := &brokenFS{FS: vfs.NewMem()}
 	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
 	c.seal("1.2.1")
@@ -268,6 +270,7 @@ func TestFailedCopyIsNotDone(t *testing.T) {
 
 // Between the hourly looks at all packs only new ones are gone through, but for a copy that is begun anew.
 func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewMem()
 	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
 	round := func(what string, shards int, copied int64) {
@@ -321,6 +324,7 @@ func (f rottenFile) ReadAt(p []byte, off int64) (int, error) {
 
 // A shard of the right size in a directory is no copy when its bytes are others: neither when it is written, nor when it is looked for again.
 func TestDamagedCopyIsWrittenAgain(t *testing.T) {
+	t.Parallel()
 	fs := &rottenFS{FS: vfs.NewMem()}
 	to := openShare(t, fs)
 	c := newCopied(t, dicomsvc.CopyPolicy{To: to})
@@ -357,6 +361,7 @@ func TestDamagedCopyIsWrittenAgain(t *testing.T) {
 
 // What was deleted stays in the copy for as long as most clocks say, whatever that of the node says that looks after it.
 func TestCopyKeepsByMostClocks(t *testing.T) {
+	t.Parallel()
 	fs := vfs.NewMem()
 	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
 	c.seal("1.2.1")
@@ -416,6 +421,7 @@ func (f *fleetingFS) List(name string) ([]string, error) {
 
 // What the copy has of a study is not forgotten because it was not seen once: the volume went away meanwhile, or a shard came behind the look.
 func TestCopyRemainsWhatWasNotSeen(t *testing.T) {
+	t.Parallel()
 	for _, late := range []bool{false, true} {
 		fs := &fleetingFS{FS: vfs.NewMem()}
 		if err := fs.MkdirAll("share", 0o700); err != nil {

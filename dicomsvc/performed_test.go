@@ -186,6 +186,7 @@ func worklist(t *testing.T, a *dicomsvc.Archive, keys ...dicomsvc.Key) (ids []st
 }
 
 func TestWorklistItems(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	ctx, a := t.Context(), s.archive
 	bare := scheduled("", "", "MR", "20260302")
@@ -244,6 +245,7 @@ func TestWorklistItems(t *testing.T) {
 
 // A ring of an older edition refuses messages while its time is far ahead. The modality is told so, and sends them again.
 func TestPerformedStepThatTheRingRefuses(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Now = func() time.Time { return time.Now().Add(-2 * catalog.PerformedKept) }
 	})

@@ -16,6 +16,7 @@ import (
 // A node that has not heard of a seal yet, while the holders have, and have freed their records, waits for its catalog and reads
 // from the pack, whether it opened the instance before or opens it now.
 func TestReadAtANodeThatIsBehindTheSeal(t *testing.T) {
+	t.Parallel()
 	for _, before := range []bool{true, false} {
 		t.Run(fmt.Sprintf("opened before %t", before), func(t *testing.T) {
 			t.Parallel()

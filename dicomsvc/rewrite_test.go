@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/pixel"
 )
 
@@ -98,6 +99,7 @@ func rewritten(t testing.TB, h held, to string) []byte {
 // encoded in it, whatever it is stored in, and whether it is kept in memory or not.
 // Behaviour 37.
 func TestBehaviour37RewriteBetweenNativeSyntaxes(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{0, 4000, 6 << 20} {
 		if testing.Short() && size > 1<<20 {
 			continue // one goroutine copies them: minutes under the race detector, which has nothing to see
@@ -118,10 +120,15 @@ func TestBehaviour37RewriteBetweenNativeSyntaxes(t *testing.T) {
 	}
 }
 
-// TestBehaviour48RewriteSamples rewrites real objects there and back again.
+// TestBehaviour48RewriteSamples rewrites objects of many kinds there and back again.
 // Behaviour 48.
 func TestBehaviour48RewriteSamples(t *testing.T) {
-	files, _ := filepath.Glob("../testdata/samples/*.dcm")
+	t.Parallel()
+	rewriteSamples(t, dicomtest.Dir(t))
+}
+
+func rewriteSamples(t *testing.T, dir string) {
+	files, _ := filepath.Glob(filepath.Join(dir, "*.dcm"))
 	n := 0
 	for _, name := range files {
 		b, err := os.ReadFile(name)
@@ -177,6 +184,7 @@ func meaning(t *testing.T, b []byte, syntax string) []byte {
 // by like pixels do.
 // Behaviour 45.
 func TestBehaviour45RewriteBulkInsideSequences(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("copies many megabytes, in one goroutine")
 	}
@@ -207,6 +215,7 @@ func TestBehaviour45RewriteBulkInsideSequences(t *testing.T) {
 }
 
 func TestRewriteRefusals(t *testing.T) {
+	t.Parallel()
 	good := encoded(t, mixed(4000), dicom.ImplicitVRLittleEndian)
 	encapsulated := append(encoded(t, new(dicom.Dataset), dicom.ExplicitVRLittleEndian),
 		0xe0, 0x7f, 0x10, 0, 'O', 'B', 0, 0, 0xff, 0xff, 0xff, 0xff, 0xfe, 0xff, 0, 0xe0, 0, 0, 0, 0, 0xfe, 0xff, 0xdd, 0xe0, 0, 0, 0, 0)

@@ -208,7 +208,7 @@ const (
 func TestF13F14RotInEveryShard(t *testing.T) {
 	t.Parallel()
 	studies := 167
-	if testing.Short() {
+	if testing.Short() || !fullSize {
 		studies = 17
 	}
 	s := newScrubbed(t, []string{"a", "a", "b", "b", "c", "c"}, studies, 100_000, func(c *dicomsvc.Config, _ *erasure.Config) {

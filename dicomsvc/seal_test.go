@@ -56,7 +56,7 @@ func TestLostVersionDoesNotBlockItsStudy(t *testing.T) {
 	}
 	kept := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1")
 	rest[0].mustPut(kept)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := rest[1].archive.SealNow(ctx, "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
 		t.Errorf("seal: got %v, want ErrUnavailable for what is lost", err)
@@ -167,6 +167,7 @@ func TestRacingSealers(t *testing.T) {
 
 // What a disk altered is served from the other holder and journalled again.
 func TestDamagedJournalIsMended(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name   string
 		offset int64

@@ -38,6 +38,7 @@ func performedWork() *dicom.Dataset {
 
 // TestWorkitemValues: a workitem with a moment or a UID that is none is neither created nor made.
 func TestWorkitemValues(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	uid, err := s.archive.CreateWorkitem(t.Context(), anyone, "", workitemSet())
 	if err != nil {
@@ -68,6 +69,7 @@ func TestWorkitemValues(t *testing.T) {
 // TestWorkitemStates walks PS3.4 Table CC.1.1-2: every request in every state, with the right Transaction UID and without.
 // Behaviours 41.
 func TestWorkitemStates(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	ctx, a := t.Context(), s.archive
 	const right, wrong = "1.2.99.1", "1.2.99.2"
@@ -152,6 +154,7 @@ func TestWorkitemStates(t *testing.T) {
 }
 
 func TestWorkitemIsNotCompletedUnperformed(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	uid, err := s.archive.CreateWorkitem(t.Context(), anyone, "", workitemSet())
 	if err != nil {
@@ -176,6 +179,7 @@ func TestWorkitemIsNotCompletedUnperformed(t *testing.T) {
 
 // TestOneClaimIsGranted: all nodes are asked at once, each by somebody else.
 func TestOneClaimIsGranted(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, []string{"a", "b", "c"}, nil)
 	for round := range 5 {
 		uid := fmt.Sprintf("1.2.%d", round)
@@ -234,6 +238,7 @@ func heard(t *testing.T, a *dicomsvc.Archive, ae string) []string {
 
 // TestWorkitemSubscriptions walks PS3.4 Table CC.2.3-2.
 func TestWorkitemSubscriptions(t *testing.T) {
+	t.Parallel()
 	s := newSolo(t)
 	ctx, a := t.Context(), s.archive
 	must := func(err error) {

@@ -34,6 +34,7 @@ func (p *planner) Find(_ context.Context, _ *dimse.FindRequest, yield func(*dico
 
 // An entry that the other system still lists, with something wrong in it now, stays as it came before: the patient is expected.
 func TestFetchedEntryThatWentWrongStays(t *testing.T) {
+	t.Parallel()
 	ris := &planner{entry: scheduled("1.2", "S1", "CT", "20260301")}
 	call := serveAE(t, ris)
 	a := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) { cfg.Call = call }).nodes[0].archive
@@ -51,6 +52,7 @@ func TestFetchedEntryThatWentWrongStays(t *testing.T) {
 
 // A system that lists nothing at all has lost its list more often than it has cancelled everything: what came from it stays until it lists others.
 func TestEmptyWorklistRemovesNothing(t *testing.T) {
+	t.Parallel()
 	ris := &planner{entry: scheduled("1.2", "S1", "CT", "20260301")}
 	call := serveAE(t, ris)
 	a := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) { cfg.Call = call }).nodes[0].archive

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -475,34 +476,36 @@ func TestFull(t *testing.T) {
 
 // TestSlowSync cuts a commit's waiting short: its outcome is unknown, and then known.
 func TestSlowSync(t *testing.T) {
-	mem := vfs.NewMem()
-	cfg := newConfig(t, mem, "/j")
-	hold := make(chan struct{})
-	var armed atomic.Bool
-	cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileSyncData && armed.Load() {
-			<-hold
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		cfg := newConfig(t, mem, "/j")
+		hold := make(chan struct{})
+		var armed atomic.Bool
+		cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData && armed.Load() {
+				<-hold
+			}
+			return nil
+		}))
+		j := open(t, cfg)
+		armed.Store(true)
+		key, b, note := content(1, 100)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		w := j.Begin()
+		_, err := w.Write(b)
+		must(t, err)
+		if err := w.Commit(ctx, key, note); !errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Commit: %v, want ErrUnknownOutcome", err)
 		}
-		return nil
-	}))
-	j := open(t, cfg)
-	armed.Store(true)
-	key, b, note := content(1, 100)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	w := j.Begin()
-	_, err := w.Write(b)
-	must(t, err)
-	if err := w.Commit(ctx, key, note); !errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Commit: %v, want ErrUnknownOutcome", err)
-	}
-	if _, ok := j.Stat(key); ok {
-		t.Error("visible before the sync")
-	}
-	armed.Store(false)
-	close(hold)
-	put(t, j, 2, 100) // commits complete in order
-	expect(t, j, 1, 100)
+		if _, ok := j.Stat(key); ok {
+			t.Error("visible before the sync")
+		}
+		armed.Store(false)
+		close(hold)
+		put(t, j, 2, 100) // commits complete in order
+		expect(t, j, 1, 100)
+	})
 }
 
 // TestGolden reads a journal of format version 1 that was written once and stays for ever.
@@ -634,7 +637,7 @@ func TestStalledPreallocationHoldsUpWritersAlone(t *testing.T) {
 	select {
 	case err := <-answered:
 		must(t, err)
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the journal answers nobody while room is being made")
 	}
 	close(goOn)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -141,24 +142,26 @@ func TestFeedForgets(t *testing.T) {
 }
 
 func TestAwaitChange(t *testing.T) {
-	c := openTest(t)
-	done := make(chan error, 1)
-	go func() { done <- c.AwaitChange(context.Background(), 0) }() // ends with the change below
-	mustOK(t, apply(t, c, at(0), PutSetting{Key: "k", Value: []byte("v")}))
-	select {
-	case err := <-done:
-		t.Fatalf("returned without a change: %v", err)
-	case <-time.After(20 * time.Millisecond):
-	}
-	mustOK(t, apply(t, c, at(0), items(t, ct(1, 1, 1))))
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := c.AwaitChange(ctx, 1); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := openTest(t)
+		done := make(chan error, 1)
+		go func() { done <- c.AwaitChange(context.Background(), 0) }() // ends with the change below
+		mustOK(t, apply(t, c, at(0), PutSetting{Key: "k", Value: []byte("v")}))
+		select {
+		case err := <-done:
+			t.Fatalf("returned without a change: %v", err)
+		case <-time.After(20 * time.Millisecond):
+		}
+		mustOK(t, apply(t, c, at(0), items(t, ct(1, 1, 1))))
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		if err := c.AwaitChange(ctx, 1); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestErrandIsRunByOne(t *testing.T) {

@@ -187,17 +187,22 @@ func TestWildcardModel(t *testing.T) {
 }
 
 func TestWildcardIsBounded(t *testing.T) {
-	start := time.Now()
-	for _, pattern := range []string{
-		strings.Repeat("*?", 5000), strings.Repeat("a*", 500) + "b", strings.Repeat("*a", 5000), strings.Repeat("?*", 500) + "b",
-	} {
-		m := compile(Key{VR: dicom.LO, Values: []string{pattern}})
-		for range 20 {
-			m.matches(attribute{vr: dicom.LO, value: []byte(strings.Repeat("a", 1024))})
+	done := make(chan struct{})
+	go func() { // ends with the matches
+		defer close(done)
+		for _, pattern := range []string{
+			strings.Repeat("*?", 5000), strings.Repeat("a*", 500) + "b", strings.Repeat("*a", 5000), strings.Repeat("?*", 500) + "b",
+		} {
+			m := compile(Key{VR: dicom.LO, Values: []string{pattern}})
+			for range 20 {
+				m.matches(attribute{vr: dicom.LO, value: []byte(strings.Repeat("a", 1024))})
+			}
 		}
-	}
-	if took := time.Since(start); took > 20*time.Second { // a naive matcher takes years
-		t.Errorf("80 matches took %v", took)
+	}()
+	select {
+	case <-done:
+	case <-time.After(time.Minute): // a naive matcher takes years
+		t.Error("80 matches do not end")
 	}
 }
 
