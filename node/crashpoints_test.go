@@ -39,6 +39,7 @@ type crashState struct {
 // wants a ring that recovers: F03, F04 and F12 (lost and torn writes), F05 (partner), F08 (what was not answered is sent again), F10
 // (snapshot, its install, shortening of the log). With -crash.states it tries more of them: make crashpoints tries them all.
 func TestCrashPoints(t *testing.T) {
+	t.Parallel()
 	total := 0
 	for _, s := range crashScenarios() {
 		if *crashOnly != "" && s.name != *crashOnly {

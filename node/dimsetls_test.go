@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -238,12 +237,6 @@ func TestB27DICOMOverTLS(t *testing.T) {
 		conn.Close()
 		t.Errorf("the port for calls without TLS is open at another address than %s", plain.Addr())
 	}
-	// Somebody in between who cuts TLS 1.3 off makes the client say that it tries again with less (RFC 7507).
-	out, err := exec.Command("openssl", "s_client", "-connect", modern.Addr().String(), "-tls1_2", "-fallback_scsv").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "inappropriate fallback") {
-		t.Errorf("a downgrade to TLS 1.2: %v\n%s", err, out)
-	}
-	s.refusedWith("downgrade", "inappropriate protocol fallback")
 
 	// Out of here: this node calls itself, and somebody who is not who he should be.
 	if test, err := s.admin.TestAE(t.Context(), "OSTEON"); err != nil || !test.OK {

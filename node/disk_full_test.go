@@ -28,6 +28,7 @@ func (u *untouched) Read(p []byte) (int, error) {
 // A full disk refuses instances before a byte of them is taken, as receiver and as partner, while everything is read; it takes
 // them again when there is room. With a quorum full the one that has room has no partner and refuses too.
 func TestF18FullDiskRefusesAndRecovers(t *testing.T) {
+	t.Parallel()
 	for _, full := range []int{1, 2} {
 		t.Run(fmt.Sprint(full, " of 3 full"), func(t *testing.T) {
 			base := crashBase(t, 3)

@@ -58,6 +58,7 @@ func hasEnded(m *nodetest.Node) error {
 // One fsync that fails, wherever it is, costs nothing that was acknowledged: what cannot be trusted any more is fenced, and
 // the node says so.
 func TestF17FsyncErrorFencesTheDisk(t *testing.T) {
+	t.Parallel()
 	base := crashBase(t, 3)
 	for _, part := range fsyncParts() {
 		t.Run(strings.Trim(strings.ReplaceAll(part.within, "/", " "), " "), func(t *testing.T) {
@@ -79,6 +80,7 @@ func TestF17FsyncErrorFencesTheDisk(t *testing.T) {
 
 // The same for the local index, in real time: its database is left as it is once it is fenced, with its goroutines.
 func TestF17FsyncErrorInTheLocalIndex(t *testing.T) {
+	t.Parallel()
 	w := newCrashWorld(t, 1, []*nodetest.Disk{nodetest.NewDisk(), nodetest.NewDisk(), nodetest.NewDisk()})
 	defer w.ring.Close()
 	if err := w.build(t.Context()); err != nil {

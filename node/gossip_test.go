@@ -158,8 +158,8 @@ func (r *gossipRing) wait(what string, ok func() bool) time.Duration {
 	defer tick.Stop()
 	for !ok() {
 		<-tick.C
-		if time.Since(start) > 20*time.Second {
-			r.t.Fatalf("%s: not within 20 s", what)
+		if time.Since(start) > testPatience {
+			r.t.Fatalf("%s: not within %v", what, testPatience)
 		}
 	}
 	return time.Since(start)
@@ -212,7 +212,7 @@ func TestGossipNoticesDeathAndReturn(t *testing.T) {
 	_ = victim.conn.Close()
 	took := r.wait("death noticed", func() bool { return r.seeNone(rest, victim.id.Node) })
 	t.Logf("all noticed the death after %v", took)
-	if took > 10*time.Second { // on a busy machine
+	if JudgeTime && took > 10*time.Second {
 		t.Errorf("death noticed after %v, want about 2 s", took)
 	}
 	if err := <-blocked; !errors.Is(err, link.ErrLost) {

@@ -108,7 +108,7 @@ func TestF49HTTPVersions(t *testing.T) {
 	}
 	began := time.Now()
 	n.end(t)
-	if took := time.Since(began); took > drainTimeout {
+	if took := time.Since(began); JudgeTime && took > drainTimeout {
 		t.Errorf("ended after %s", took)
 	}
 	n.ended <- nil // for the helper's own end

@@ -34,6 +34,7 @@ func (b *fatalBody) Read(p []byte) (int, error) {
 // A receiver that dies in the middle of an object, whatever its partner has of it by then, leaves nothing of it visible
 // anywhere, then or after its return, and no file of it.
 func TestF02F05ReceiverKilledMidway(t *testing.T) {
+	t.Parallel()
 	base := crashBase(t, 3)
 	for i := range max(6, *crashStates) {
 		synctest.Test(t, func(t *testing.T) {
@@ -82,6 +83,7 @@ func (w *crashWorld) killMidway(ctx context.Context) error {
 
 // Both holders die right after the acknowledgement, before the catalog knows: nothing is lost once either returns.
 func TestF06BothHoldersKilledAfterAck(t *testing.T) {
+	t.Parallel()
 	base := crashBase(t, 3)
 	for first := range 2 {
 		synctest.Test(t, func(t *testing.T) {

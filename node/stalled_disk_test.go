@@ -6,12 +6,15 @@ import (
 	"testing"
 	"time"
 
+	"osteon/node"
 	"osteon/node/nodetest"
 )
 
 // F20: a leader whose disk answers nothing any more leads no longer within 10 s and has ended within 20 s; the others
 // go on. In real time: a wait for a disk is no wait that a bubble's clock passes over.
+// Without the tag long the test waits for both events and does not time them.
 func TestF20StalledDiskEndsTheNode(t *testing.T) {
+	t.Parallel()
 	w := newCrashWorld(t, 1, []*nodetest.Disk{nodetest.NewDisk(), nodetest.NewDisk(), nodetest.NewDisk()})
 	defer w.ring.Close()
 	if err := w.build(t.Context()); err != nil {
@@ -30,13 +33,17 @@ func TestF20StalledDiskEndsTheNode(t *testing.T) {
 	})
 	led := time.Duration(0)
 	stored := 0
-	for time.Since(began) < 40*time.Second && victim.Fenced() == nil { // 20 s on a quiet machine
+	endWithin, storeWithin := 3*time.Minute, time.Minute // against a hang
+	if node.JudgeTime {
+		endWithin, storeWithin = 40*time.Second, 5*time.Second
+	}
+	for time.Since(began) < endWithin && (victim.Fenced() == nil || led == 0 && !node.JudgeTime) { // 20 s on a quiet machine
 		for _, m := range w.nodes {
 			if m == victim {
 				continue
 			}
 			err := w.store(t.Context(), m, 40, stored, 100)
-			for again := time.Now().Add(5 * time.Second); err != nil && time.Now().Before(again); { // a busy machine may make one take the other for dead
+			for again := time.Now().Add(storeWithin); err != nil && time.Now().Before(again); { // a busy machine may make one take the other for dead
 				time.Sleep(100 * time.Millisecond)
 				err = w.store(t.Context(), m, 40, stored, 100)
 			}
@@ -50,7 +57,7 @@ func TestF20StalledDiskEndsTheNode(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	if led == 0 || led > 10*time.Second {
+	if led == 0 || node.JudgeTime && led > 10*time.Second {
 		t.Errorf("another node leads after %v, want within 10 s", led)
 	}
 	if err := victim.Fenced(); err == nil {

@@ -218,7 +218,15 @@ func TestAutoTakesQUICWhereTCPDoesNotAnswer(t *testing.T) {
 			r := newRing(t)
 			r.bulk = BulkAuto
 			ctx := testContext(t)
-			a := r.open(newNode(t), nil)
+			var dials atomic.Int64
+			a := r.open(newNode(t), func(c *Config) {
+				c.Conn, c.Listener, c.Dial = udpAndTCP(t)
+				dial := c.Dial
+				c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+					dials.Add(1)
+					return dial(ctx, address)
+				}
+			})
 			b := r.open(newNode(t), func(c *Config) {
 				c.Conn, c.Listener, c.Dial = udpAndTCP(t)
 				spoil(t, c)
@@ -233,7 +241,10 @@ func TestAutoTakesQUICWhereTCPDoesNotAnswer(t *testing.T) {
 					t.Fatalf("round %d: %q, %v", i, got, err)
 				}
 			}
-			if took := time.Since(start); took > 5*linePatience { // ten waits would be twice that
+			if n := dials.Load(); n > 5 {
+				t.Errorf("ten streams dialled TCP %d times", n)
+			}
+			if took := time.Since(start); judgeTime && took > 5*linePatience { // ten waits would be twice that
 				t.Errorf("ten streams took %v: TCP is tried each time", took)
 			}
 			if s := a.Stats().Peers[0]; s.Conns[ClassBulk] != 1 || s.Lines != 0 {
@@ -468,6 +479,17 @@ func TestParseBulk(t *testing.T) {
 	}
 }
 
+// waitsForLock reports whether a goroutine waits for a mutex in the named function.
+func waitsForLock(function string) bool {
+	buf := make([]byte, 1<<20)
+	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+		if strings.Contains(stack, "[sync.Mutex.Lock") && strings.Contains(stack, function) {
+			return true
+		}
+	}
+	return false
+}
+
 // A Read that begins while everything is written and the direction is closed gets the answer all the same.
 func TestReadBesideCloseWrite(t *testing.T) {
 	_, a, b := bulkPair(t, BulkTCP)
@@ -484,7 +506,10 @@ func TestReadBesideCloseWrite(t *testing.T) {
 		got, err = io.ReadAll(s)
 		read <- err
 	}()
-	time.Sleep(50 * time.Millisecond) // until it waits for the lock; where it does not yet, there is nothing to see
+	for !waitsForLock("(*lineStream).announce") {
+		must(t, ctx.Err())
+		time.Sleep(time.Millisecond)
+	}
 	head, err := s.writable()
 	must(t, err)
 	must(t, s.put(append(appendLineHead(head, lineData, 1), 'x'), appendLineHead(nil, lineEnd, 0)))

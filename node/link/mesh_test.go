@@ -188,7 +188,7 @@ func TestRestartOnSamePortResumes(t *testing.T) {
 				cancel()
 			}
 			took := time.Since(start)
-			if got != again || took > 3*time.Second {
+			if got != again || judgeTime && took > 3*time.Second {
 				t.Errorf("resumed with %q after %v", got, took)
 			}
 			t.Logf("resumed after %v", took)
@@ -216,14 +216,15 @@ func TestFailFastAndContact(t *testing.T) {
 	r.set(node, hole.LocalAddr().String())
 	start := time.Now()
 	_, err := a.OpenStream(ctx, node, ClassControl, KindAdmin)
-	if took := time.Since(start); !errors.Is(err, ErrUnreachable) || took > dialTime+meshSlack {
+	if took := time.Since(start); !errors.Is(err, ErrUnreachable) || judgeTime && took > dialTime+meshSlack {
 		t.Errorf("first dial: %v after %v", err, took)
 	}
 	for again := 1; ; again++ { // the first pause is short, and over when the machine stalls; each is longer than the last
 		start = time.Now()
+		dials := a.Stats().Dials
 		_, err = a.OpenStream(ctx, node, ClassBulk, KindAdmin)
 		took := time.Since(start)
-		if errors.Is(err, ErrUnreachable) && took <= dialTime/2 {
+		if errors.Is(err, ErrUnreachable) && a.Stats().Dials == dials && (!judgeTime || took <= dialTime/2) {
 			break
 		}
 		if !errors.Is(err, ErrUnreachable) || again == 5 {

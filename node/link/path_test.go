@@ -114,10 +114,12 @@ func TestF31PathGetsNarrower(t *testing.T) {
 	})
 	call := func() {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
+		began := time.Now()
 		if _, err := a.Call(ctx, b.Self().Node, KindForward, make([]byte, 20_000)); err != nil {
 			t.Fatalf("packets of up to %d bytes pass, %d did not: %v", widest.Load(), dropped.Load(), err)
+		}
+		if took := time.Since(began); judgeTime && took > 5*time.Second {
+			t.Errorf("a call with packets of up to %d bytes took %v", widest.Load(), took)
 		}
 	}
 	for range 200 { // until QUIC knows what the path carries

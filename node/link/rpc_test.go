@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +20,8 @@ func TestCallErrors(t *testing.T) {
 	a, b := r.open(newNode(t), nil), r.open(newNode(t), nil)
 	to := b.Self().Node
 	gaveUp := make(chan struct{})
+	giveUp := sync.OnceFunc(func() { close(gaveUp) })
+	var hangs atomic.Bool
 	b.HandleCall(KindAdmin, func(ctx context.Context, _ Peer, req []byte) ([]byte, error) {
 		switch string(req) {
 		case "own":
@@ -29,8 +33,9 @@ func TestCallErrors(t *testing.T) {
 		case "large":
 			return make([]byte, CallBytesMax+1), nil
 		case "hang":
+			hangs.Store(true)
 			<-ctx.Done()
-			close(gaveUp)
+			giveUp()
 			return nil, ctx.Err()
 		}
 		return req, nil
@@ -46,10 +51,13 @@ func TestCallErrors(t *testing.T) {
 			t.Errorf("%s: %.100v, want code %d", tt.request, err, tt.code)
 		}
 	}
-	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-	defer cancel()
-	if _, err := a.Call(short, to, KindAdmin, []byte("hang")); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("hanging handler: %v, want the caller's deadline", err)
+	// On a busy machine the deadline can pass before the handler has the request.
+	for wait := 50 * time.Millisecond; !hangs.Load() && ctx.Err() == nil; wait *= 2 {
+		short, cancel := context.WithTimeout(ctx, wait)
+		if _, err := a.Call(short, to, KindAdmin, []byte("hang")); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("hanging handler: %v, want the caller's deadline", err)
+		}
+		cancel()
 	}
 	select {
 	case <-gaveUp:

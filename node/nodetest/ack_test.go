@@ -15,6 +15,7 @@ import (
 // A node whose catalog does not list the others, for it lost its end in a power cut or has not arrived yet, does not
 // take itself for the whole ring: it acknowledges no single copy.
 func TestNodeThatKnowsNobodyAcknowledgesNothing(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1})
 		defer ring.Close()
@@ -51,6 +52,7 @@ func TestNodeThatKnowsNobodyAcknowledgesNothing(t *testing.T) {
 // What a killed process left in memory only, for the sync of its journal had failed, is made durable before the next one
 // shows it to the catalog: a power cut takes no bytes from under a record.
 func TestF17ReplayedRecordSurvivesThePowerCut(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 17, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
 		s.store("b1", false)

@@ -21,6 +21,7 @@ import (
 // Every node copies its part of each pack out of the ring, once. The copies alone, with the keys, give everything back as it was served, and lose what
 // was deleted when they have kept it for as long as they should.
 func TestOffRingCopy(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const keep = 3 * time.Minute
 		s := newScenario(t, 70, 3, 1, func(cfg *node.Config) {
@@ -160,6 +161,7 @@ func TestOffRingCopy(t *testing.T) {
 // What was erased leaves the off-ring copy at once, also what an older pack had of it, while the copy keeps what was only deleted; the certificate
 // waits for that. What somebody kept of the copy all the same, as a bucket does that has it locked, opens with no key that is left.
 func TestErasedStudyLeavesTheCopy(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 71, 1, 1, func(cfg *node.Config) {
 			cfg.Seal.Quiet = node.Duration(time.Second)

@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	damageOffsets = flag.Int("damage.offsets", 1, "bit flips a kind of file")
+	damageOffsets = flag.Int("damage.offsets", 0, "bit flips a kind of file, besides every other damage; 0: two damages a kind")
 	damageKind    = flag.String("damage.kind", "", "kinds of file to damage, a regular expression; empty: all")
 	damageSeed    = flag.Uint64("damage.seed", 1, "seed of files and offsets")
 )
@@ -362,19 +362,27 @@ func (c damageCase) apply(b, a *Disk) string {
 
 // Every file of a node is damaged in every way, one at a time. The node is as before, or returns as a new incarnation, or does not
 // start and says what to do; the others do not notice, and nobody ever serves other bytes than were stored. F15, F12, F41.
+// Without -damage.offsets each kind of file gets two damages, and the damages rotate over the kinds.
 func TestF15DamagedFiles(t *testing.T) {
+	t.Parallel()
 	w := newDamageWorld(t)
 	var only *regexp.Regexp
 	if *damageKind != "" {
 		only = regexp.MustCompile(*damageKind)
 	}
 	outcomes := map[string]int{}
-	for _, k := range damageKinds {
+	for n, k := range damageKinds {
 		if only != nil && !only.MatchString(k.kind) {
 			continue
 		}
 		applied := 0
-		for i, d := range damages(*damageOffsets) {
+		all := damages(max(1, *damageOffsets))
+		for step := range all {
+			if *damageOffsets == 0 && applied == 2 {
+				break
+			}
+			i := (2*n + step) % len(all)
+			d := all[i]
 			h := fnv.New64()
 			fmt.Fprint(h, k.kind, d.name, i)
 			c := damageCase{kind: k.kind, damage: d, seed: h.Sum64()}

@@ -70,6 +70,7 @@ func (s *scenario) wantAllReadable(objects []*object) {
 // A node with several disks loses one, has one emptied, one that takes no writes any more and one that hangs. Each site has one node, so only its other disks can take
 // what was there.
 func TestDisksComeAndGo(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 71, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
 		for _, path := range []string{"/gone", "/old", "/broken", "/stuck"} {
@@ -135,6 +136,7 @@ func TestDisksComeAndGo(t *testing.T) {
 
 // A disk fails, what it held is made anew, and people are told of it until they have done something: it is mounted again and used, or called lost.
 func TestFailedDiskIsMissed(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 74, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
 		a := s.node("a1")
@@ -177,6 +179,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 
 // A node does not start without a disk that it uses, until somebody says that it is lost. One that was retired is not missed.
 func TestNodeWantsItsDisks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 72, 1, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
 		a := s.node("a1")
@@ -224,6 +227,7 @@ func TestNodeWantsItsDisks(t *testing.T) {
 
 // Two disks of a running node are mounted in each other's places: nothing is written to the wrong one, and both are used where they are now.
 func TestSwappedDisksAreNoticed(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 73, 1, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
 		one, two := s.addDisk("a1", "/one"), s.addDisk("a1", "/two")

@@ -42,6 +42,7 @@ func (s *scenario) stateOf(at, name string) string {
 
 // A drained node holds nothing that the ring needs, so its disk may burn; after its removal nobody lets it in again.
 func TestDrainedNodeIsNotMissed(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 61, 3, 1, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(time.Hour), node.Duration(time.Hour)
@@ -90,6 +91,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 
 // Without its last node at a second site a ring commits what one site has, and scanners delete it: an admin is told so before.
 func TestLastNodeOfASecondSiteGoesOnlyByForce(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name         string
 		sites, nodes int
@@ -125,6 +127,7 @@ func TestLastNodeOfASecondSiteGoesOnlyByForce(t *testing.T) {
 
 // A node whose certificate is revoked is refused by everybody at once, and let in again when that is taken back.
 func TestF60RevokedNodeIsRefused(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 62, 3, 1, nil)
 		o := s.store("c1", false)
@@ -166,6 +169,7 @@ func (s *scenario) idOf(name string) (id place.NodeID) {
 
 // Two sites and a witness at a third place: either site may be lost, and the other one stores, seals and decides.
 func TestWitnessKeepsTheQuorum(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 63, 2, 2, nil)
 		if _, err := s.ring.enrol(t.Context(), node.JoinRequest{NodeName: "w1", Site: "w", Witness: true}); err != nil {
@@ -209,6 +213,7 @@ func TestWitnessKeepsTheQuorum(t *testing.T) {
 
 // While a site is paused nothing new is placed there, and the ring says when that ends.
 func TestPausedSiteGetsNothing(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 64, 3, 1, nil)
 		r, err := s.node("a1").Node().ChangeSite(t.Context(), "c", "pause", node.DutyRequest{For: node.Duration(2 * time.Minute)})
@@ -242,6 +247,7 @@ func TestPausedSiteGetsNothing(t *testing.T) {
 
 // A ring in which nodes of an older release may be uses nothing that they would stop at, until all are upgraded and an admin says so.
 func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 65, 3, 1, nil)
 		a := s.node("a1").Node()
@@ -273,6 +279,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 }
 
 func TestDoctorFindsWhatIsWrong(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 66, 3, 1, nil)
 		healthOf := func(check string) node.Health {
@@ -330,6 +337,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 // Two of three sites are gone for good. One node of the third goes on as the ring, the other follows it; what they hold is read, what they
 // do not is named, and a node that comes back from the dead is refused until somebody says that it follows.
 func TestF38TwoSitesLostForGood(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 67, 3, 2, nil)
 		held := s.store("a1", false) // in a1's journal and at another site
@@ -395,6 +403,7 @@ func TestF38TwoSitesLostForGood(t *testing.T) {
 // The power went where the majority of the votes was lost, so the catalogs of those that are left lie behind their logs: which of them knows the most is
 // told by the logs.
 func TestRecoveryIsExaminedByTheLog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 68, 3, 1, nil)
 		a1 := s.node("a1")
@@ -418,6 +427,7 @@ func TestRecoveryIsExaminedByTheLog(t *testing.T) {
 // The power went everywhere, and the ring does not come back: a node's directory gives the keys of all that it knew to be sealed, although its catalog lies
 // behind.
 func TestRemainsKnowTheLog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 69, 3, 1, nil)
 		a1, o := s.node("a1"), s.store("a1", false)
@@ -447,6 +457,7 @@ func TestRemainsKnowTheLog(t *testing.T) {
 
 // An instance whose note a journal does not give is listed all the same, each time, so that a rescue can say that it lacks it.
 func TestRemainsListWhatTheyCannotRead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 69, 1, 1, nil)
 		a1 := s.node("a1")
@@ -485,6 +496,7 @@ func TestRemainsListWhatTheyCannotRead(t *testing.T) {
 
 // Two machines joined at the same moment under one name. An admin who means the dead one does not remove the other.
 func TestNodesOfOneName(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 70, 2, 1, nil)
 		twin := catalog.Node{ID: place.NodeID{0xff}, Name: "b1", Site: "b", Disk: place.DiskID{0xff}, Address: "10.9.9.9:7400", Incarnation: 1}

@@ -96,6 +96,7 @@ var wishModel = porcupine.Model{
 // A legal hold, the end of a retention and an erasure meet at several nodes: whatever the order, a held study is there, and whoever was
 // told that it is held was told the truth.
 func TestF59HoldAgainstExpiryAndErasure(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 59, 3, 1, nil)
 		s.guard("a1", 0)
@@ -199,6 +200,7 @@ func (s *scenario) outcome(at string, id [16]byte) (r *catalog.RequestRecord) {
 
 // The delay of an erasure is over when most clocks say so: one that is wrong shortens nothing, and a freeze stops it.
 func TestErasureWaitsForMostClocks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const delay = 7 * 24 * time.Hour
 		s := newScenario(t, 60, 3, 1, nil)
@@ -241,6 +243,7 @@ func TestErasureWaitsForMostClocks(t *testing.T) {
 
 // Whoever asks for an erasure at one node finds it at all others at once, and its certificate as soon as it is carried out.
 func TestErasureIsKnownEverywhere(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 61, 3, 1, nil)
 		s.guard("a1", 0)
@@ -275,6 +278,7 @@ func TestErasureIsKnownEverywhere(t *testing.T) {
 
 // Whoever erases all studies of a patient means those as well that another node took a moment ago.
 func TestStudiesOfPatientAreKnownEverywhere(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 62, 3, 1, nil)
 		for i, at := range s.ring.Nodes() {

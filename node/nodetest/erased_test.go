@@ -246,6 +246,7 @@ func opens(t *testing.T, p *catalog.NumberedPack, ring place.RingID, key vault.K
 // A study is erased while a node is down. Before, backups of all disks were made. Afterwards no key that any node has reads a word of it in any
 // file of any disk or backup, nor its shards, while everything else can be read; the certificate waits for the node that was away.
 func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 58, 3, 1, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(100*time.Hour), node.Duration(100*time.Hour)
@@ -362,6 +363,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 
 // The power fails at one node after the other while the ring changes its keys, also at several at once. No epoch goes that something living needs.
 func TestF62KeysChangeThroughPowerCuts(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 60, 3, 1, nil)
 		rng, cuts := s.ring.random(), 0

@@ -67,6 +67,7 @@ func (s *scenario) put(name string, o *object) dicomsvc.PutResult {
 // lists it, in its order and once; what differs goes to quality control, save for what differs in its encoding only, and what was deleted meanwhile
 // stays deleted.
 func TestF24IslandComesBack(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 2400, 3, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet = node.Duration(time.Hour)

@@ -19,6 +19,7 @@ import (
 // A join goes on where it was interrupted, under the same name, for as long as the node has not run; a directory that
 // claims the identity of a node that has run is refused.
 func TestJoinAgainAfterAnInterruption(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 41, 2, 1, nil)
 		ctx := t.Context()

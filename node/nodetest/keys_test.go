@@ -34,6 +34,7 @@ func (s *stored) awaitDestroyed(epoch uint32, nodes int) {
 
 // A directory from before the last two changes of keys comes back while the second is under way: what the node seals can be read by all.
 func TestDirectoryWithKeysThatNobodyHas(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		s.store()
 		old := s.b.Disk.Copy()
@@ -60,6 +61,7 @@ func TestDirectoryWithKeysThatNobodyHas(t *testing.T) {
 
 // The keys of a node are brought back from a backup that is older than its journal: it asks the others for those that it lacks.
 func TestOlderVaultIsPutBack(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		s.store()
 		old := s.b.Disk.Copy().Mount()
@@ -97,6 +99,7 @@ func TestOlderVaultIsPutBack(t *testing.T) {
 // Segments from before a change of keys come back into a node's journal, by a backup or a power cut. While a node that is down still has their keys, the
 // other does not start; when nobody has them, they hold nothing.
 func TestSegmentsUnderDestroyedKeys(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		s.store()
 		s.complete()

@@ -15,6 +15,7 @@ import (
 
 // The key of one pack does not open any more. A backup has all others, and says which is missing; so does the doctor.
 func TestKeyTableWithoutOneKey(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 71, 3, 1, nil)
 		a1, ctx := s.node("a1"), t.Context()

@@ -15,6 +15,7 @@ import (
 
 // A leader whose catalog has not applied the log again yet knows fewer members than there are. It takes no vote away for that.
 func TestMembersChangeOnlyOnAFreshCatalog(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1})
 		defer ring.Close()
@@ -52,6 +53,7 @@ func TestMembersChangeOnlyOnAFreshCatalog(t *testing.T) {
 
 // A ring whose machines stood still for longer than certificates last goes on as if it had been a night.
 func TestF60RingReturnsWithOldCertificates(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1})
 		defer ring.Close()
@@ -74,6 +76,7 @@ func TestF60RingReturnsWithOldCertificates(t *testing.T) {
 // The certificates by which the nodes opened their connections end within moments of each other, soon after they were renewed. No sender notices, and
 // nobody is elected.
 func TestF60CertificatesEndUnderTraffic(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		signed := time.Now()
 		ring := New(t, Config{Seed: 1, LogLevel: slog.LevelDebug}) // which tells why connections end
@@ -118,6 +121,7 @@ func TestF60CertificatesEndUnderTraffic(t *testing.T) {
 
 // A machine begins with a wrong clock and sets it a moment later, as those without a battery do.
 func TestNodeStartsWithAWrongClock(t *testing.T) {
+	t.Parallel()
 	for name, wrong := range map[string]time.Duration{"ahead": 365 * 24 * time.Hour, "behind": -365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -145,6 +149,7 @@ func TestNodeStartsWithAWrongClock(t *testing.T) {
 
 // A machine that got another address goes on as the node that it was; one that is given the address of another node, or none that others reach, does not.
 func TestNodeMovesToAnotherAddress(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		at := map[string]string{}
 		ring := New(t, Config{Seed: 1, Configure: func(name string, cfg *node.Config) {
@@ -178,6 +183,7 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 
 // A node's clock was a year ahead for a moment, and the ring's time with it. Nodes join all the same, and tokens end as they should.
 func TestJoinAfterAClockWasAhead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1})
 		defer ring.Close()

@@ -33,6 +33,7 @@ func put(n *node.Node, number int) error {
 
 // A ring that is stored to survives kills and power cuts of each of its nodes and of all at once.
 func TestRingSurvivesPowerCuts(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1})
 		defer ring.Close()
@@ -80,6 +81,7 @@ func TestRingSurvivesPowerCuts(t *testing.T) {
 
 // What Sub says of two times of a clock that was set between them is what passed.
 func TestClockJumps(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewClock()
 		a, right := c.Now(), time.Now()

@@ -15,6 +15,7 @@ import (
 
 // What a ring of three sites says that it survives is what the shard map says; drills find the same, by order and by themselves.
 func TestWhatARingSurvives(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		every := node.Duration(3 * time.Minute)
 		s := newScenario(t, 7, 3, 1, func(cfg *node.Config) {

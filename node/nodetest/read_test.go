@@ -18,6 +18,7 @@ import (
 // An object that was opened while it was journalled is read to its end although it is sealed and leaves the journals
 // of its holders meanwhile.
 func TestReadGoesOnInThePack(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *node.Config) {
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 64<<10, 1
@@ -96,6 +97,7 @@ func justDied(t *testing.T, test func(t *testing.T, leader *dicomsvc.Archive, st
 
 // Gossip takes two seconds to call a node down. Reads of sealed studies do not wait for that.
 func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
+	t.Parallel()
 	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		read := func() time.Duration {
 			began, found := time.Now(), 0
@@ -125,6 +127,7 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 
 // What decides about a study waits for a node that is silent for a moment: it may have acknowledged more of it.
 func TestDecisionsWaitForASilentNode(t *testing.T) {
+	t.Parallel()
 	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		began := time.Now()
 		if err := leader.SealNow(t.Context(), study); err != nil {
@@ -138,6 +141,7 @@ func TestDecisionsWaitForASilentNode(t *testing.T) {
 
 // A node reads from others that were all started again a moment ago, over connections that it takes for alive.
 func TestReadFromNodesJustStarted(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *node.Config) {
 			cfg.Survive, cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = "site", 64<<10, 1
@@ -187,6 +191,7 @@ func TestReadFromNodesJustStarted(t *testing.T) {
 
 // A retrieval that ends well is taken for the whole study, so it has to bring what a node acknowledged in the moment before it died.
 func TestRetrievalWaitsForWhatADeadNodeAcknowledged(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		leads bool
@@ -238,6 +243,7 @@ func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Du
 
 // An island applies nothing, so its retrievals wait for nothing: those of the receiver never, the others no more once it cannot be an election.
 func TestRetrievalOnAnIslandDoesNotWait(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		ring := s.ring
 		island := []*Node{s.c, ring.Join("c2", "c"), ring.Join("c3", "c")}

@@ -55,6 +55,7 @@ func (s *scenario) placedAt(id place.NodeID) (n int) {
 // A node is lost for good. What it held is made again by the others, first what a further loss would make unreadable; then the ring survives the
 // loss of any other node as if there had never been one. A node that is to drain meanwhile keeps what it has until that is done.
 func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 61, 3, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = node.Duration(2*time.Second), node.Duration(5*time.Minute), 1
@@ -120,6 +121,7 @@ func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 
 // A node has been away for longer than the grace when all others are started anew. They go on at once with what it held, and wait for no second grace.
 func TestRepairGoesOnAfterRestarts(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const grace = 7 * time.Minute // longer than Await has patience
 		s := newScenario(t, 75, 3, 2, func(cfg *node.Config) {
@@ -150,6 +152,7 @@ func TestRepairGoesOnAfterRestarts(t *testing.T) {
 
 // A node is lost that had one of the two copies of what is not sealed yet. It is sealed as soon as the grace is over, long before it is due.
 func TestLastCopyIsSealedEarly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 62, 3, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Seal.Old, cfg.Repair.Grace = node.Duration(24*time.Hour), node.Duration(24*time.Hour), node.Duration(time.Minute)
@@ -186,6 +189,7 @@ func TestLastCopyIsSealedEarly(t *testing.T) {
 // A site is lost with all its nodes. Within the grace nothing is copied that may come back; after it the other sites make what is left to survive as
 // much as they can give.
 func TestF36LostSiteIsMadeUpFor(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 36, 4, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Survive = node.Duration(2*time.Second), node.Duration(time.Minute), place.SurviveSite
@@ -227,6 +231,7 @@ func (s *scenario) placedLive(id place.NodeID) bool {
 // Nodes are killed while they make the shards of another one, which comes back in the end with what it had: at no time is a shard of any pack missing
 // from all disks, and at last each is where the catalog says and nowhere else.
 func TestF11KilledWhileShardsMove(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 11, 3, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Repair.Grace = node.Duration(2*time.Second), node.Duration(30*time.Second)

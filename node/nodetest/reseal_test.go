@@ -14,6 +14,7 @@ import (
 // A site is lost, and studies are sealed at the one that is left. Nothing in them is committed until the site is back; then they are
 // sealed anew, at once where a commitment waits, and when nodes have been steady for a while elsewhere.
 func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 36, 2, 2, func(cfg *node.Config) {
 			cfg.Seal.Quiet, cfg.Seal.Anew = node.Duration(5*time.Second), node.Duration(5*time.Minute)

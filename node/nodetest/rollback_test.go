@@ -105,6 +105,7 @@ const (
 // F21: a directory that was brought back from a copy is found out, whenever the copy was taken, and starts over; what the others
 // have is given back and nothing is lost.
 func TestF21DirectoryBroughtBack(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		copy func(s *stored) *Disk
@@ -153,6 +154,7 @@ func TestF21DirectoryBroughtBack(t *testing.T) {
 // F21: a copy must not help to elect a leader that lacks what the node had acknowledged, nor give its own state up while nobody
 // else leads. It waits, says why, and starts over when the others are back.
 func TestF21CopyDoesNotVote(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		s.store()
 		old := s.b.Disk.Copy()
@@ -185,6 +187,7 @@ func TestF21CopyDoesNotVote(t *testing.T) {
 
 // F21: a whole ring that is started again at once vouches for itself, also when its catalogs have nothing on disk.
 func TestF21WholeRingRestarts(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		for range 3 {
 			s.store()
@@ -206,6 +209,7 @@ func TestF21WholeRingRestarts(t *testing.T) {
 // A node was away while votes went to nodes that it has never heard of, and those that it knows are gone. It has the new ones vouch
 // for its directory, or find it out: its catalog cannot name them before they have.
 func TestNodeReturnsAmongStrangers(t *testing.T) {
+	t.Parallel()
 	for name, fromCopy := range map[string]bool{"as it left": false, "from a copy": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { returnAmongStrangers(t, fromCopy) })
@@ -244,6 +248,7 @@ func returnAmongStrangers(t *testing.T, fromCopy bool) {
 
 // F35: of two machines with one node's directory exactly one goes on, whichever was there first, and the other says why it ends.
 func TestF35ClonedNode(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		start func(s *stored) (clone *Node)
@@ -308,6 +313,7 @@ func TestF35ClonedNode(t *testing.T) {
 
 // F34: a machine that has a node's name and keys and an empty disk otherwise gives no vote; it comes in as a new incarnation.
 func TestF34EmptyDisk(t *testing.T) {
+	t.Parallel()
 	threeSites(t, func(t *testing.T, s *stored) {
 		s.store()
 		s.complete()

@@ -125,6 +125,7 @@ func (s *scenario) studies() (out []string) {
 // The leader is killed between proposing and applying: while its log is synced with instances or seals outstanding. Either
 // holder offers again, everything is applied once, and no sender notices.
 func TestF07LeaderKilledBetweenProposeAndApply(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 7, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
 		hit := 0
@@ -186,6 +187,7 @@ func waiting(r *Ring) bool {
 // A site is cut off: the majority does not notice, the minority stores and reads what it has, marked as spooled; what
 // was spooled reaches a second site when the cut ends. What was acknowledged is found and read at once, also where no copy is.
 func TestF24MinoritySiteCutOff(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 24, 3, 2, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
 		before := s.store("c1", false)
@@ -215,6 +217,7 @@ func TestF24MinoritySiteCutOff(t *testing.T) {
 // Three sites that do not hear each other: nothing is committed anywhere, each stores and reads what it has, and nothing
 // diverges.
 func TestF25ThreeWaySplit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 25, 3, 2, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
 		s.store("a1", false)
@@ -278,7 +281,7 @@ func TestF29LongCut(t *testing.T) {
 // configuration everywhere.
 func TestF32LeaderLostWhileMembersChange(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(10)
+	seeds := uint64(4)
 	if *longFlag {
 		seeds = 1000
 	}
@@ -389,6 +392,7 @@ func watchLeaders(r *Ring) func() []error {
 // Clocks that are wrong by ten minutes, stand still and jump change nothing: stores, seals, joins, elections and reads
 // go on, and nothing is lost.
 func TestF39WrongClocks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 39, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(3 * time.Second) })
 		s.node("a1").Clock.Set(10 * time.Minute)

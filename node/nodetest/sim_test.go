@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	seedsFlag   = flag.Int("seeds", 0, "how many seeds TestSim runs")
+	seedsFlag   = flag.Int("seeds", 4, "how many seeds TestSim runs")
 	seedFlag    = flag.Uint64("seed", 0, "the one seed that TestSim runs; 0: from -first on")
 	withoutFlag = flag.String("without", "", "a fault that is left out")
 	firstFlag   = flag.Uint64("first", 1, "the first of several seeds")
@@ -57,6 +57,7 @@ func (c *coverage) of(seed uint64) func(string) {
 // TestSim runs rings under everything that is to be survived, each seed in virtual time, and holds them to the promises
 // afterwards. `make sim SEEDS=n`, or SEED=x for one.
 func TestSim(t *testing.T) {
+	t.Parallel()
 	cover := &coverage{in: map[string]map[uint64]int{}}
 	t.Run("seeds", func(t *testing.T) {
 		if *seedFlag > 0 {

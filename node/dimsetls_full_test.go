@@ -1,0 +1,24 @@
+//go:build full
+
+package node
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// An attacker who blocks TLS 1.3 makes the client retry with TLS 1.2 and say so (RFC 7507).
+// The node refuses that retry. Go's TLS client cannot send the signal, so OpenSSL does.
+func TestB27DowngradeIsRefused(t *testing.T) {
+	if _, err := exec.LookPath("openssl"); err != nil {
+		t.Fatalf("openssl is needed (apt-get install openssl): %v", err)
+	}
+	s := newSecuredNode(t, func(*Config) {})
+	modern := s.servers.secured[0]
+	out, err := exec.Command("openssl", "s_client", "-connect", modern.Addr().String(), "-tls1_2", "-fallback_scsv").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "inappropriate fallback") {
+		t.Errorf("a downgrade to TLS 1.2: %v\n%s", err, out)
+	}
+	s.refusedWith("downgrade", "inappropriate protocol fallback")
+}
