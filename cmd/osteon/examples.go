@@ -27,7 +27,8 @@ func (e example) lines() []string {
 // command has one and that each of them parses.
 var examples = map[string][]example{
 	"demo": {
-		{"Try Osteon with the DICOM files in the directory images.", "osteon demo --from images"},
+		{"Try Osteon with generated studies. The ring keeps running afterwards.", "osteon demo"},
+		{"Test it with the DICOM files in the directory images, then exit.", "osteon demo --once --from images"},
 	},
 	"init": {
 		{"Create the first node of a ring from a configuration file.", "osteon init --config /etc/osteon/osteon.yaml --name a1 --site a"},
