@@ -34,7 +34,10 @@ func typeLine(line string) (code int, stdout, stderr string) {
 
 func TestOverviewShowsTheTopLevelByTask(t *testing.T) {
 	_, want, _ := typeLine("help")
-	for _, line := range []string{"", "help", "--help", "-h"} {
+	if code, out, _ := typeLine(""); code != exitUsage || out != want {
+		t.Errorf("bare osteon: exit code %d, printed %q; want the overview and a usage error", code, out)
+	}
+	for _, line := range []string{"help", "--help", "-h"} {
 		if code, out, errs := typeLine(line); code != exitOK || out != want || errs != "" {
 			t.Errorf("osteon %s: exit code %d, printed %q and %q; want the overview", line, code, out, errs)
 		}

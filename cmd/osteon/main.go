@@ -142,7 +142,8 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 	}
 	switch {
 	case len(args) == 0:
-		args = []string{"help"}
+		run([]string{"help"}, stdout, stderr)
+		return report(&c.Globals, fmt.Errorf("%w: expected one of the commands above", errUsage))
 	case len(args) == 2 && args[0] == completeRequest:
 		complete(parser.Model.Node, args[1]).print(stdout)
 		return exitOK
