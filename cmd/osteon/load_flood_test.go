@@ -95,11 +95,15 @@ func TestF46FloodLeavesModalitiesTheirRate(t *testing.T) {
 	for _, tt := range []struct {
 		name, promiscuous string
 		under             func(*served) func() *flood
+		long              bool // only under make load; F47 holds sockets in CI
 	}{
-		{"strangers are rejected", "false", associate},
-		{"strangers are let in", "true", associate},
-		{"10,000 sockets", "true", hold},
+		{"strangers are rejected", "false", associate, false},
+		{"strangers are let in", "true", associate, false},
+		{"10,000 sockets", "true", hold, true},
 	} {
+		if tt.long && !*loadLong {
+			continue
+		}
 		t.Run(tt.name, func(t *testing.T) {
 			a := newConfigured(t, "promiscuous: "+tt.promiscuous+"\naes: [{title: CT1}]\n")
 			m := &modality{n: &a.testNode, title: "CT1"}
