@@ -553,8 +553,8 @@ func TestCommandsOnOneNode(t *testing.T) {
 	}
 
 	// One of two packs damaged: half of the study is good.
-	if code, _ := a.terminate(t); code != exitOK {
-		t.Errorf("serve ended with exit code %d", code)
+	if code, took := a.terminate(t); code != exitOK || judgesTime && took > 15*time.Second {
+		t.Errorf("serve ended with exit code %d after %s", code, took)
 	}
 	if got := at("study", "list"); got.code != exitRing {
 		t.Errorf("study list with the node down: exit code %d: %s", got.code, got.err)
@@ -689,10 +689,7 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 
 // SIGTERM to the leader: its open association goes on to the end, another node leads soon, no store
 // elsewhere fails, and the process ends with 0.
-func TestSIGTERMDrains(t *testing.T) { drainLeader(t) }
-
-// drainLeader is the body of TestSIGTERMDrains. It returns how long the handover and the exit took.
-func drainLeader(t *testing.T) (handed, took time.Duration) {
+func TestSIGTERMDrains(t *testing.T) {
 	r, nodes := foundRing(t, t.TempDir(), "a", "b", "c")
 	leader := r.awaitStatus(&nodes[0].testNode, "has a leader", func(s node.Status) bool { return s.Leader != "" }).Leader
 	var victim *served
@@ -734,7 +731,7 @@ func drainLeader(t *testing.T) (handed, took time.Duration) {
 		send(in)
 	}
 	r.awaitStatus(others[0], "follows another leader", func(s node.Status) bool { return s.Leader != "" && s.Leader != leader })
-	handed = time.Since(began)
+	handed := time.Since(began)
 	for _, in := range sent[10:] {
 		send(in)
 	}
@@ -751,11 +748,14 @@ func drainLeader(t *testing.T) (handed, took time.Duration) {
 	case <-time.After(ringPatience):
 		t.Fatal("the drained node does not end")
 	}
-	took = time.Since(began)
+	took := time.Since(began)
 	if code := victim.process.ProcessState.ExitCode(); code != exitOK {
 		t.Errorf("exit code %d, want 0", code)
 	}
 	t.Logf("another node led after %s, the process ended after %s", handed.Round(time.Millisecond), took.Round(time.Millisecond))
+	if judgesTime && (handed > 3*time.Second || took > 15*time.Second) {
+		t.Errorf("another node led after %s, the process ended after %s", handed, took)
+	}
 	n := stores.count()
 	r.eventually("stores go on elsewhere", func() bool { return stores.count() > n+20 })
 	stores.stop(t)
@@ -779,7 +779,6 @@ func drainLeader(t *testing.T) (handed, took time.Duration) {
 	if got := osteon(t, "study", "list", "--dir", others[0].Dir); got.code != exitOK {
 		t.Errorf("study list without a quorum: exit code %d: %s", got.code, got.err)
 	}
-	return handed, took
 }
 
 // However osteon dev ends, no process of its ring stays.
