@@ -37,7 +37,7 @@ func casesB23(b *badBench) (cases []badCase) {
 	b.r.mustStore(b.n, own)
 	_, port, _ := net.SplitHostPort(trap.Addr().String())
 	for name, url := range map[string]string{
-		"the cloud's own": "http://169.254.169.254/latest/meta-data/", "this machine": "http://localhost:" + port + "/", "a name for it": "http://127.0.0.1.nip.io:" + port + "/",
+		"an address": "http://127.0.0.1:" + port + "/latest/meta-data/", "this machine": "http://localhost:" + port + "/", "over TLS": "https://127.0.0.1:" + port + "/",
 		"the admin's door": "http://" + b.n.HTTP + "/admin/v1/qc", "the admin's socket": "unix://" + b.n.Dir + "/admin.sock", "a file": "file:///etc/passwd",
 	} {
 		cases = append(cases, badCase{"BulkDataURI: " + name, func(ctx context.Context) error {

@@ -271,7 +271,7 @@ func casesB24(b *badBench) (cases []badCase) {
 	for what, text := range map[string]string{
 		"billion laughs":         laughs + "]>" + name("&l9;"),
 		"a file of the server":   `<!DOCTYPE x [<!ENTITY f SYSTEM "file:///etc/passwd">]>` + name("&f;"),
-		"an address to fetch":    `<!DOCTYPE x SYSTEM "http://127.0.0.1:9/x.dtd">` + name("&f;"),
+		"an address to fetch":    `<!DOCTYPE x SYSTEM "http://` + b.n.HTTP + `/x.dtd">` + name("&f;"),
 		"a million attributes":   `<NativeDicomModel` + strings.Repeat(` a=""`, 1_000_000) + `/>`,
 		"another encoding":       `<?xml version="1.0" encoding="UTF-16"?>` + name("x"),
 		"bytes that are no text": name(badCanary + "\xff\xfe"),
