@@ -108,7 +108,7 @@ chaos: deps ## inject every fault into rings of processes at full length, and ju
 .PHONY: load
 load: ## the long form of the load tests: floods, slow sockets, huge objects
 	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
-	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47' ./cmd/osteon -load-long
+	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47|TestMemoryStaysBounded' ./cmd/osteon -load-long
 
 .PHONY: soak
 soak: ## a ring of three sites under a gentle load for TIME (2h), one fault after the other, SEED; nothing is lost, nothing leaks
