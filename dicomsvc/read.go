@@ -114,7 +114,7 @@ func (a *Archive) openLocated(ctx context.Context, in *Instance) (*Object, error
 	l := in.located
 	key := journal.Key(l.Instance.Version)
 	if l.State != catalog.VersionSealed {
-		from, err := openJournalled(ctx, a.store, key, in.Size, l.Holders)
+		from, err := a.store.OpenJournalled(ctx, key, in.Size, l.Holders)
 		if err != nil {
 			return nil, storeError(err)
 		}
@@ -133,22 +133,6 @@ func (a *Archive) openLocated(ctx context.Context, in *Instance) (*Object, error
 		return nil, err
 	}
 	return &Object{ctx: ctx, instance: in, from: from}, nil
-}
-
-// openJournalled opens an unsealed version. An instance that arrives again replaces its journal
-// record, and the journal reports a record that is replaced during the open as missing. No other
-// holder may be known, so openJournalled then opens the new record.
-func openJournalled(ctx context.Context, store *erasure.Store, key journal.Key, size int64, holders []place.NodeID) (erasure.Object, error) {
-	for {
-		before, _ := store.Journal().Stat(key)
-		from, err := store.OpenJournalled(ctx, key, size, holders)
-		if err == nil || ctx.Err() != nil {
-			return from, err
-		}
-		if now, held := store.Journal().Stat(key); !held || now == before {
-			return nil, err
-		}
-	}
 }
 
 // hotNearby opens a hot copy at another node that is up, nil when there is none: on an island too few shards of a pack can be reached.

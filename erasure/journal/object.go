@@ -37,6 +37,18 @@ var (
 // OpenObject opens a visible object for reading. It fails with ErrNotFound, or ErrCorrupt when its
 // commit record is damaged or the key is listed by Corrupt. The caller closes it.
 func (j *Journal) OpenObject(key Key) (*Object, error) {
+	for {
+		if o, err := j.openRecord(key); !errors.Is(err, errRecordChanged) {
+			return o, err
+		}
+	}
+}
+
+// errRecordChanged means that a record was dropped or replaced while it was being opened.
+var errRecordChanged = errors.New("record changed")
+
+// openRecord opens the record that the key names now.
+func (j *Journal) openRecord(key Key) (*Object, error) {
 	peek := direct.Borrow(peekBytes)
 	defer peek.Return() // the note is not kept
 	r, object, e, err := j.readRecord(key, peek.B)
@@ -53,7 +65,7 @@ func (j *Journal) OpenObject(key Key) (*Object, error) {
 	defer j.mu.Unlock()
 	j.unpinRangeLocked(e)
 	if now, ok := j.index.entries.get(key); !ok || !now.sameRecord(e) {
-		return nil, ErrNotFound // dropped or replaced since
+		return nil, errRecordChanged
 	}
 	j.pinLocked(o.extents)
 	j.useLocked(e, j.cfg.Now().UnixNano())

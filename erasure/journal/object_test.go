@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"io"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // CopyRange writes what ReadAt reads, over the ends of chunks too, and nothing for a range that is not there.
@@ -37,5 +39,26 @@ func TestCopyRange(t *testing.T) {
 		if n, err := o.CopyRange(io.Discard, r[0], r[1]); n != 0 || err == nil {
 			t.Errorf("%d bytes at %d: copied %d, %v", r[1], r[0], n, err)
 		}
+	}
+}
+
+// An object that is committed again while it is being opened is not reported as missing.
+func TestOpenFollowsAReplacedRecord(t *testing.T) {
+	mem := vfs.NewMem()
+	cfg := newConfig(t, mem, "/journal")
+	var j *Journal
+	var armed atomic.Bool
+	cfg.FS = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt && armed.Swap(false) {
+			put(t, j, 1, 100)
+		}
+		return nil
+	}))
+	j = open(t, cfg)
+	put(t, j, 1, 100)
+	armed.Store(true)
+	expect(t, j, 1, 100)
+	if armed.Load() {
+		t.Error("the record was not replaced during the read")
 	}
 }
