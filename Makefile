@@ -107,7 +107,7 @@ chaos: deps ## inject every fault into rings of processes at full length, and ju
 
 .PHONY: load
 load: ## the long form of the load tests: floods, slow sockets, huge objects
-	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
+	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F13F14|F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
 	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47|TestMemoryStaysBounded' ./cmd/osteon -load-long
 
 .PHONY: soak
@@ -177,8 +177,18 @@ microbench: ## the packages' own benchmarks
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./erasure/... ./dicomsvc/dicom ./raft/catalog ./node/link ./bench
 
 .PHONY: speed
-speed: ## instances a second, CPU and memory of rings that share this machine with their senders, TIME a load (60s)
+speed: time-limits ## measure instances a second, CPU and memory of rings on this machine; TIME for each load (60s)
 	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestSpeed$$' ./cmd/osteon -speed $(or $(TIME),60s)
+
+# With the tag long, these tests also judge wall-clock time.
+TIMED := DCMTKWithNagle BadInput Corpus SitesJoinUnderLoad F37NodesLeaveUnderLoad SIGTERMDrains CommandsOnOneNode \
+	StalledDiskRefusesInTime CloseInTheMiddle F20Stalled GossipNoticesDeath F49HTTPVersions AutoTakesQUIC RestartOnSamePort \
+	FailFastAndContact F31PathGetsNarrower WANDelays Behaviour17Nagle SilentDestinationIsGivenUpInTime
+
+.PHONY: time-limits
+time-limits: deps ## the tests that judge time, one after the other; needs a quiet machine
+	$(TIER) -- -tags full,long -count=1 -timeout 30m -p 1 -parallel 1 -run "$$(echo $(TIMED) | tr ' ' '|')" \
+		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./node/link ./bench
 
 .PHONY: viewer
 viewer: deps ## open a study in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png

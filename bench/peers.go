@@ -66,7 +66,7 @@ func (a *Archive) launch(cmd *exec.Cmd, log string) error {
 		cmd.Stdout = out
 	}
 	cmd.Stderr = out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = childAttr()
 	started, exited := make(chan error, 1), make(chan struct{})
 	go func() { // ends with the process, which Close ends
 		defer close(exited)
