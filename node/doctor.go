@@ -80,6 +80,7 @@ func (n *Node) Doctor(ctx context.Context) Checkup {
 	n.examineKeys(note)
 	n.examinePackKeys(ctx, note)
 	n.examineEscrow(note)
+	c.Findings = append(c.Findings, concerns(ctx, n)...)
 	n.examineReplicas(note)
 	n.examinePeers(ctx, note)
 	if size := n.link.ReceiveBuffer(); size > 0 {

@@ -61,7 +61,7 @@ func (n *Node) metricsHandler() http.Handler {
 	gauge("osteon_node_ready", "1 when the node is ready.", func() float64 { return flag(n.Ready() == nil) })
 	gauge("osteon_node_certificate_seconds", "How long the node's certificate is still good for; it is renewed by itself.", func() float64 { return n.link.CertificateExpiry().Sub(n.env.Now()).Seconds() })
 	gauge("osteon_node_free_bytes", "Free space of the node's file system, with what hot copies would give back.", func() float64 { return float64(n.freeBytes() + n.archive.Hot().Bytes) })
-	reg.MustRegister(newDiskMetrics(n))
+	reg.MustRegister(newDiskMetrics(n), concernMetrics{n})
 	n.safety.register(reg)
 	reg.MustRegister(newTraffic(n))
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})

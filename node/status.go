@@ -57,6 +57,8 @@ type Status struct {
 	Frozen *time.Time `json:"frozen,omitempty"`
 	// FailedDisks are where disks of this node were mounted that failed.
 	FailedDisks []string `json:"failed_disks,omitempty"`
+	// Concerns are problems that daily work would not reveal, such as a stale backup.
+	Concerns []Finding `json:"concerns,omitempty"`
 }
 
 // SurviveUnknown stands in a Status for what the data survive while that is being found out.
@@ -120,6 +122,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err := n.storing(); err != nil {
 		s.NotStoring = err.Error()
 	}
+	s.Concerns = openConcerns(ctx, n)
 	nodes := n.topo.placed()
 	voters := n.voters()
 	pauses := n.topo.pauses()

@@ -54,6 +54,9 @@ var rooms = map[string]int{
 
 	"dicomsvc/codec/codectest": 0,
 
+	"dicomsvc/parse":    0,
+	"dicomsvc/textfile": 0,
+
 	"erasure/direct": 0,
 	"erasure/place":  0,
 	"erasure/plant":  0,

@@ -230,6 +230,9 @@ func printStatus(w io.Writer, s node.Status) {
 		fmt.Fprintf(w, "poison    instance %s from %s made this node fail %d times, last at %s; keep the object for a bug report\n",
 			escapeText(p.SOPInstanceUID), escapeText(p.Caller), p.Strikes, p.Last.Local().Format(time.DateTime))
 	}
+	for _, c := range s.Concerns {
+		fmt.Fprintf(w, "%-9s %s: %s. %s\n", c.Health, c.Check, escapeText(c.Found), escapeText(c.Remedy))
+	}
 	printNodes(w, s.Nodes)
 }
 

@@ -1,0 +1,5 @@
+package node
+
+import "context"
+
+func accessConcerns(context.Context, *Node) []Finding { return nil }

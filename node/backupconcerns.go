@@ -1,0 +1,5 @@
+package node
+
+import "context"
+
+func backupConcerns(context.Context, *Node) []Finding { return nil }

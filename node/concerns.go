@@ -1,0 +1,46 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// concernsTimeout bounds the checks for one scrape of the metrics.
+const concernsTimeout = 2 * time.Second
+
+// concerns runs the checks whose failure nobody would notice in daily work, such as a stale backup.
+// Doctor, status and the metrics all report them, so each check must be quick. A finding's Check
+// becomes a metric label: it is a fixed word and names no patient.
+func concerns(ctx context.Context, n *Node) []Finding {
+	return slices.Concat(backupConcerns(ctx, n), copyConcerns(ctx, n), accessConcerns(ctx, n), ruleConcerns(ctx, n))
+}
+
+// openConcerns returns the concerns that an admin must act on.
+func openConcerns(ctx context.Context, n *Node) []Finding {
+	return slices.DeleteFunc(concerns(ctx, n), func(f Finding) bool { return concernLevel[f.Health] == 0 })
+}
+
+var concernLevel = map[Health]float64{HealthWarn: 1, HealthBad: 2}
+
+var concernDesc = prometheus.NewDesc("osteon_node_concern",
+	"Result of a check that osteon doctor explains: 0 is ok, 1 a warning, 2 bad.", []string{"check"}, nil)
+
+// concernMetrics exports the worst finding of each check.
+type concernMetrics struct{ n *Node }
+
+func (concernMetrics) Describe(to chan<- *prometheus.Desc) { to <- concernDesc }
+
+func (m concernMetrics) Collect(to chan<- prometheus.Metric) {
+	ctx, cancel := context.WithTimeout(context.Background(), concernsTimeout)
+	defer cancel()
+	worst := map[string]float64{}
+	for _, f := range concerns(ctx, m.n) {
+		worst[f.Check] = max(worst[f.Check], concernLevel[f.Health])
+	}
+	for check, level := range worst {
+		to <- prometheus.MustNewConstMetric(concernDesc, prometheus.GaugeValue, level, check)
+	}
+}

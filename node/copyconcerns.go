@@ -1,0 +1,5 @@
+package node
+
+import "context"
+
+func copyConcerns(context.Context, *Node) []Finding { return nil }

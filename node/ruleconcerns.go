@@ -1,0 +1,5 @@
+package node
+
+import "context"
+
+func ruleConcerns(context.Context, *Node) []Finding { return nil }
