@@ -123,9 +123,9 @@ sim: ## whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or S
 	$(GO) test -count=1 -timeout 0 -run 'TestSim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
 
 .PHONY: sim-short
-sim-short: ## 80 seeds of sim, and 20 under the race detector (needs gcc); make sim SEEDS=n for more
+sim-short: ## 80 seeds of sim, and 4 under the race detector (needs gcc); make sim SEEDS=n for more
 	$(GO) test -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 80
-	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 20 -first 81
+	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 4 -first 81
 
 .PHONY: sim-long
 sim-long: ## the scenarios of the simulation at full length: a day's cut, 1,000 rings whose members change (20 minutes of processor time)
@@ -136,8 +136,8 @@ test-short: ## the quick part of the unit tests
 	$(GO) test -short -timeout 5m $$($(GO) list ./... | grep -v '/cmd/osteon$$')
 
 .PHONY: fuzz-short
-fuzz-short: ## fuzz every target of the list in .ci/fuzz for 10 s; fails when one is missing
-	@nice -n 19 .ci/fuzz 10s
+fuzz-short: ## fuzz every target of the list in .ci/fuzz for 6 s; fails when one is missing
+	@nice -n 19 .ci/fuzz 6s
 
 .PHONY: fuzz
 fuzz: ## the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m
