@@ -16,6 +16,7 @@ import (
 	"io"
 	"iter"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -127,7 +128,7 @@ func (b *Bucket) Retain(ctx context.Context, name string, until time.Time) error
 	return b.failed("lock", name, b.retain(ctx, name, until))
 }
 
-// Locked returns until when an object is locked, the zero time when it is not. ErrNotFound when nothing is there of it, not
+// Locked returns until when any version of an object is locked, the zero time when it is not. ErrNotFound when nothing is there of it, not
 // even what a crash left unfinished in a directory.
 func (b *Bucket) Locked(ctx context.Context, name string) (time.Time, error) {
 	until, err := b.locked(ctx, name)
@@ -153,6 +154,10 @@ func (b *Bucket) List(ctx context.Context, prefix string) iter.Seq2[Object, erro
 func (b *Bucket) failed(what, name string, err error) error {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, syscall.EROFS) {
+		err = fmt.Errorf("%w; if the node runs under systemd, ProtectSystem=strict makes this directory read-only: "+
+			"run systemctl edit osteon, add ReadWritePaths=%s below [Service], and restart the node", err, b.name)
 	}
 	return fmt.Errorf("%s %s in %s: %w", what, name, b.name, err)
 }

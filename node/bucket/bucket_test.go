@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -220,4 +221,15 @@ func TestUnfinishedFileIsRemoved(t *testing.T) {
 		close(on)
 		<-ended
 	})
+}
+
+type readOnlyFS struct{ vfs.FS }
+
+func (readOnlyFS) Create(string, vfs.DiskWriteCategory) (vfs.File, error) { return nil, syscall.EROFS }
+
+func TestReadOnlyShareNamesTheRemedy(t *testing.T) {
+	err := openShare(t, readOnlyFS{vfs.NewMem()}).Put(t.Context(), "x", 1, strings.NewReader("x"), time.Time{})
+	if !errors.Is(err, syscall.EROFS) || !strings.Contains(err.Error(), "ReadWritePaths=share") {
+		t.Errorf("got %v", err)
+	}
 }

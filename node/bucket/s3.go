@@ -7,7 +7,6 @@ import (
 	"io"
 	"iter"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -67,11 +66,7 @@ func missing(err error) error {
 }
 
 func (s *s3) put(ctx context.Context, name string, size int64, r io.Reader, until time.Time) error {
-	o := minio.PutObjectOptions{ContentType: "application/octet-stream", PartSize: partBytes, NumThreads: 1}
-	if !until.IsZero() {
-		o.Mode, o.RetainUntilDate, o.SendContentMd5 = minio.Compliance, until.UTC(), true
-	}
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, r, size, o)
+	_, err := s.putVersion(ctx, name, size, r, until)
 	return err
 }
 
@@ -91,37 +86,36 @@ func (s *s3) retain(ctx context.Context, name string, until time.Time) error {
 // lockless are the answers of services and buckets without object lock, apart from an empty one.
 var lockless = []string{"NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "InvalidRequest", "NotImplemented"}
 
-// locked asks for the object first: a bucket without object lock refuses to tell of one.
-func (s *s3) locked(ctx context.Context, name string) (time.Time, error) {
-	if _, err := s.size(ctx, name); err != nil {
-		return time.Time{}, err
+// locked returns the end of the longest lock on any version. A delete marker hides none of them.
+func (s *s3) locked(ctx context.Context, name string) (last time.Time, err error) {
+	all, err := s.everyVersion(ctx, name)
+	if err == nil && len(all) == 0 {
+		err = ErrNotFound
 	}
-	_, until, err := s.client.GetObjectRetention(ctx, s.bucket, s.prefix+name, "")
-	switch answer := minio.ToErrorResponse(err); {
-	case err == nil && until != nil:
-		return *until, nil
-	case err == nil, errors.Is(err, io.EOF), slices.Contains(lockless, answer.Code):
-		return time.Time{}, nil
+	if err != nil {
+		return last, err
 	}
-	return time.Time{}, missing(err)
+	for _, v := range all {
+		until, err := s.versionLocked(ctx, v)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return last, err
+		}
+		if until.After(last) {
+			last = until
+		}
+	}
+	return last, nil
 }
 
 // remove deletes every version: in a bucket that keeps them, deleting a name alone frees nothing.
 func (s *s3) remove(ctx context.Context, name string) error {
-	ctx, cancel := context.WithCancel(ctx) // ends the listing
-	defer cancel()
-	for o := range s.client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + name, WithVersions: true}) {
-		if o.Err != nil {
-			return o.Err
-		}
-		if o.Key != s.prefix+name {
-			continue
-		}
-		if err := missing(s.client.RemoveObject(ctx, s.bucket, o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID})); err != nil && !errors.Is(err, ErrNotFound) {
-			return err
+	all, failed := s.everyVersion(ctx, name)
+	for _, v := range all {
+		if err := s.removeVersion(ctx, v); err != nil {
+			failed = err
 		}
 	}
-	return ctx.Err()
+	return errors.Join(failed, s.abort(ctx, name))
 }
 
 func (s *s3) list(ctx context.Context, prefix string) iter.Seq2[Object, error] {
@@ -150,6 +144,8 @@ type s3File struct {
 	s3   *s3
 	name string
 	size int64
+	// version is the version to read. The zero value reads the current one.
+	version Version
 
 	mu    sync.Mutex // held over the request, whose bytes others wait for
 	ahead []byte
@@ -180,11 +176,15 @@ func (f *s3File) ReadAt(p []byte, off int64) (n int, err error) {
 // fetch reads what is at off.
 func (f *s3File) fetch(off int64) error {
 	n := min(aheadBytes, f.size-off)
-	var o minio.GetObjectOptions
+	o := minio.GetObjectOptions{VersionID: f.version.requestID()}
 	if err := o.SetRange(off, off+n-1); err != nil {
 		return err
 	}
 	body, _, _, err := (minio.Core{Client: f.s3.client}).GetObject(f.ctx, f.s3.bucket, f.s3.prefix+f.name, o)
+	if hasCode(err, "AccessDenied") && f.version.Current && o.VersionID != "" {
+		f.version = Version{} // these credentials may read by name only
+		return f.fetch(off)
+	}
 	if err != nil {
 		return missing(err)
 	}

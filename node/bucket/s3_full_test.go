@@ -77,6 +77,31 @@ func TestObjectLock(t *testing.T) {
 			t.Errorf("%s after the attempt: %d bytes, %v", name, n, err)
 		}
 	}
+	conformVersions(t, b)
+	conformUploads(t, b)
+
+	// A lock is renewed and reported by version, also behind a delete marker and an overwrite.
+	ctx, hour := t.Context(), time.Now().Add(time.Hour)
+	good, err := b.PutVersion(ctx, "shards/hidden", 6, strings.NewReader("locked"), hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put("shards/hidden", time.Time{})
+	deleteByName(t, b, "shards/hidden")
+	good.Current = false
+	for _, until := range []time.Time{hour.Add(time.Hour), hour} {
+		if err := b.RetainVersion(ctx, good, until); err != nil {
+			t.Errorf("lock the hidden version until %v: %v", until, err)
+		}
+	}
+	if until, err := b.Locked(ctx, good.Name); until.Sub(hour).Round(time.Minute) != time.Hour || err != nil {
+		t.Errorf("the hidden version is locked until %v, %v; want two hours", until, err)
+	}
+	next, err := b.RemoveUnlocked(ctx, good.Name, time.Now())
+	left, lerr := b.Versions(ctx, good.Name)
+	if next.Before(hour) || err != nil || lerr != nil || len(left) != 1 || !left[0].Is(good.ID, good.ETag) {
+		t.Errorf("remove what is unlocked: next %v, %v; left %+v, %v; want only the locked version", next, err, left, lerr)
+	}
 }
 
 func freePort(t *testing.T) int {
