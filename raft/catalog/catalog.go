@@ -50,6 +50,9 @@ type Catalog struct {
 	uids    uidKeys
 	writes  atomic.Uint64 // counts beginnings and ends of changes: odd within one
 
+	scratches atomic.Uint64 // counts scratch databases
+	isDraft   bool          // it is the copy in a Draft
+
 	mu         sync.Mutex
 	db         *database       // nil: closed
 	shared     *sharedSnapshot // nil: nobody has read since the last change
@@ -101,6 +104,9 @@ func Open(cfg Config) (*Catalog, error) {
 	c.db, c.marker, c.generation, err = openCurrent(cfg, cache)
 	if err == nil {
 		c.applied, err = begin(c.db)
+	}
+	if err == nil {
+		err = removeScratch(cfg)
 	}
 	c.Reader = &Reader{catalog: c}
 	if errors.Is(err, ErrUnknownCommand) {

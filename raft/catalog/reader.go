@@ -106,6 +106,7 @@ func (v *view) unsealed(key []byte) (Located, error) {
 // marked sets Provisional.
 func (v *view) marked(l Located) Located {
 	_, l.Provisional = v.over.versions[l.Instance.Version]
+	l.Provisional = l.Provisional || v.isDraft && v.drafted(keyUnsealedID(l.Instance.Version))
 	return l
 }
 

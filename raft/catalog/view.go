@@ -80,19 +80,8 @@ func (c *Catalog) pend(snapshot *pebble.Snapshot, under *overlay, pending []AddI
 	if over.versions == nil {
 		over.versions = map[VersionID]struct{}{}
 	}
-	names := folder{}
-	for i := range pending {
-		if err := pending[i].check(); err != nil {
-			return overlay{}, err
-		}
-		it := pending[i].normalised(names)
-		outcome, err := s.addItem(&it)
-		if err != nil {
-			return overlay{}, err
-		}
-		if outcome.New() || outcome == OutcomeLimbo {
-			over.versions[it.Version] = struct{}{}
-		}
+	if err := s.addPending(pending, func(v VersionID) { over.versions[v] = struct{}{} }); err != nil {
+		return overlay{}, err
 	}
 	over.studies = keySet(s.studies, under.studies)
 	over.series = keySet(s.series, under.series)
@@ -100,6 +89,25 @@ func (c *Catalog) pend(snapshot *pebble.Snapshot, under *overlay, pending []AddI
 	s.finish()
 	over.writes, over.sorted = merged(under, s.writes)
 	return over, nil
+}
+
+// addPending adds items that the ring has not applied, and calls added with each new version.
+func (s *state) addPending(pending []AddItem, added func(VersionID)) error {
+	names := folder{}
+	for i := range pending {
+		if err := pending[i].check(); err != nil {
+			return err
+		}
+		it := pending[i].normalised(names)
+		outcome, err := s.addItem(&it)
+		if err != nil {
+			return err
+		}
+		if outcome.New() || outcome == OutcomeLimbo {
+			added(it.Version)
+		}
+	}
+	return nil
 }
 
 // merged returns the writes of under and those over them, and their keys in order.
@@ -154,6 +162,7 @@ type view struct {
 	close    func()
 	straight *bool // nothing was ever corrected; nil: not looked yet
 
+	isDraft      bool // it reads a Draft
 	quality      bool
 	rejected     map[string]map[string]causes // by study, then by SOP Instance UID; see rejections
 	noRejections bool                         // there is none at all; valid once rejected is made
@@ -164,7 +173,7 @@ func (r *Reader) view(ctx context.Context) (*view, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	v := &view{ctx: ctx, over: &overlay{}, stats: &Stats{}, close: func() {}, quality: r.quality}
+	v := &view{ctx: ctx, over: &overlay{}, stats: &Stats{}, close: func() {}, quality: r.quality, isDraft: r.catalog.isDraft}
 	if r.fixed != nil {
 		v.shared, v.over = r.fixed.sharedSnapshot, &r.fixed.over
 	} else {
