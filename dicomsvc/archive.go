@@ -152,6 +152,7 @@ type Archive struct {
 	messages  messageSet
 	steps     waitingSteps
 	overlay   overlayCache
+	drafts    draftView
 	manifests manifestCache
 	unsealed  unsealedHeaders
 	intakes   intakes
@@ -236,7 +237,8 @@ func Open(cfg Config) (*Archive, error) {
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
 	a.pace.now = cfg.Now
 	a.pending.init()
-	a.overlay.reading = semaphore.NewWeighted(1)
+	a.pending.overflow.init(cfg.Catalog.NewQueue, cfg.Log)
+	a.drafts.init(&a.pending, cfg.Catalog, cfg.Log)
 	a.messages.init()
 	a.errands.init()
 	a.commitments.init()
@@ -250,10 +252,12 @@ func Open(cfg Config) (*Archive, error) {
 		Held: a.heldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: func(n int) { a.pace.arrived.Add(int64(n)) },
 	})
 	if err != nil {
+		a.pending.close()
 		return nil, err
 	}
 	a.store = store
 	if err := a.replay(); err != nil {
+		a.pending.close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())
 	}
 	return a, nil
@@ -265,7 +269,7 @@ func (a *Archive) Run(ctx context.Context) {
 	go a.copyLoop(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.offerLoop, a.messageLoop, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
-		a.repairLoop, a.warmLoop, a.contentLoop,
+		a.repairLoop, a.warmLoop, a.contentLoop, a.drafts.run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it
@@ -301,6 +305,8 @@ func (a *Archive) Close() error {
 		a.awaitCopy()
 	}
 	a.overlay.close()
+	a.drafts.close()
+	defer a.pending.close()
 	return a.store.Close()
 }
 

@@ -33,7 +33,7 @@ func (a *Archive) settleDeletions(ctx context.Context) error {
 	var unsettled []catalog.VersionID
 	var unread error
 	for _, v := range look {
-		if a.pending.has(v) {
+		if a.pending.inMemory(v) { // one in the overflow meets its deletion in wanting
 			unsettled = append(unsettled, v)
 		} else if err := a.settleDeletion(ctx, v); errors.Is(err, errReadFailed) {
 			unsettled, unread = append(unsettled, v), err

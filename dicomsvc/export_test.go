@@ -82,28 +82,19 @@ func (a *Archive) FallBehind() {
 	a.pending.mu.Unlock()
 }
 
-// KeepPending sets how many items wait in memory, and how many more for series of their own.
-func (a *Archive) KeepPending(items, series int) {
+// KeepPending sets how many items wait in memory.
+func (a *Archive) KeepPending(items int) {
 	a.pending.mu.Lock()
 	defer a.pending.mu.Unlock()
-	a.pending.itemsMax, a.pending.seriesMax = items, series
+	a.pending.itemsMax = items
+	a.pending.refill()
 }
 
-// ReadBackAtMost sets how many versions that wait one read may be about.
+// ReadBackAtMost sets exactItemsMax.
 func (a *Archive) ReadBackAtMost(versions int) {
 	a.pending.mu.Lock()
 	defer a.pending.mu.Unlock()
 	a.pending.readMax = versions
-}
-
-// ShelvesMax is of how many studies the views of what is shelved are kept.
-const ShelvesMax = shelvesMax
-
-// Shelves returns of how many they are.
-func (a *Archive) Shelves() int {
-	a.overlay.mu.Lock()
-	defer a.overlay.mu.Unlock()
-	return len(a.overlay.shelves)
 }
 
 // MessagesWaiting returns how many messages the catalog has not decided on.

@@ -5,21 +5,16 @@ import (
 	"errors"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
 	"osteon/raft/catalog"
 )
 
 // overlayCache keeps one reader that sees the applied catalog and, as if applied, what waits in the
-// pending set. It is rebuilt when a reader comes that may know of more. Studies of which something is shelved have readers of their own.
+// pending set. It is rebuilt when a reader comes that may know of more. While the pending set overflows, draftView takes its place.
 type overlayCache struct {
-	reading *semaphore.Weighted // held by who makes the shelf of studies, without mu
-
 	mu sync.Mutex
 
 	current *overlay
-	shelves []*overlay // the one that was used last comes last
-	closed  bool       // keeps none: nobody would drop it, and the catalog does not close before its last reader
+	closed  bool // keeps none: nobody would drop it, and the catalog does not close before its last reader
 }
 
 // overlay is a shared reader; the last user closes it.
@@ -28,8 +23,6 @@ type overlay struct {
 	generation uint64
 	applied    uint64
 	users      int
-	study      string // of a shelf: it has all that waits of this study, and nothing else
-	items      int    // how many that is
 }
 
 // covers reports whether the overlay has all that happened up to a generation of the pending set and an index of the log.
@@ -38,7 +31,7 @@ func (o *overlay) covers(generation, applied uint64) bool {
 }
 
 // reader returns the catalog as this node knows it: the local replica plus what this node holds and the
-// ring has not applied (design P6), but for what is shelved. The caller calls done when its reads have ended.
+// ring has not applied (design P6), but for the overflow. The caller calls done when its reads have ended.
 func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
 	generation, waiting, _ := a.pending.listing()
 	if waiting == 0 {
@@ -57,23 +50,23 @@ func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
 }
 
 // readerOf returns a reader that has all that this node knows of a subject: that of the applied catalog, which costs nothing, when nothing waits for it. The
-// caller calls done when its reads have ended. ErrUnavailable when what is shelved of it cannot be read.
+// caller calls done when its reads have ended. ErrUnavailable when the overflow cannot be read.
 func (a *Archive) readerOf(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
-	switch waits, shelved, changed := a.pending.concerns(about); {
-	case shelved:
-		return a.shelfReader(ctx, about, changed)
-	case waits:
-		return a.reader()
+	if !a.pending.concerns(about) {
+		return a.catalog.Reader, func() {}, nil
 	}
-	return a.catalog.Reader, func() {}, nil
+	return a.readerFor(ctx, about)
 }
 
 // readerFor is readerOf for a search, which may look beyond its subject, or have none.
 func (a *Archive) readerFor(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
-	if _, shelved, changed := a.pending.concerns(about); shelved {
-		return a.shelfReader(ctx, about, changed)
+	if !a.pending.overflows() {
+		return a.reader()
 	}
-	return a.reader()
+	if r, err = a.drafts.reader(ctx, about); err != nil {
+		return nil, nil, err
+	}
+	return r, func() { r.Close() }, nil
 }
 
 // rebuildOverlay makes an overlay of the present; overlay.mu is held, so that all who came meanwhile share
@@ -102,29 +95,25 @@ func (a *Archive) rebuildOverlay() error {
 
 // expireOverlay drops overlays that hold an old snapshot of the database. One that only lacks items stays: it grows by them for a hundredth of what a new one costs.
 func (a *Archive) expireOverlay() {
+	a.drafts.expire()
 	_, waiting, _ := a.pending.listing()
+	overflows := a.pending.overflows()
 	c := &a.overlay
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	applied := a.catalog.Applied()
-	if o := c.current; o != nil && (waiting == 0 || o.applied != applied) {
+	if o := c.current; o != nil && (waiting == 0 || overflows || o.applied != applied) {
 		c.replace(nil)
 	}
-	c.dropShelves(func(o *overlay) bool { return o.applied != applied })
 }
 
 // use returns the reader of o, and what ends that use; mu is held.
 func (c *overlayCache) use(o *overlay) (r *catalog.Reader, done func(), err error) {
 	o.users++
 	if c.closed {
-		c.dropAll()
+		c.replace(nil)
 	}
 	return o.reader, func() { c.leave(o) }, nil
-}
-
-func (c *overlayCache) dropAll() {
-	c.replace(nil)
-	c.dropShelves(func(*overlay) bool { return true })
 }
 
 // replace makes o the current overlay; mu is held. The cache itself counts as a user.
@@ -151,7 +140,7 @@ func (c *overlayCache) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	c.dropAll()
+	c.replace(nil)
 }
 
 func located(list []catalog.Located, err error) ([]catalog.Located, error) {

@@ -3,6 +3,8 @@ package dicomsvc
 import (
 	"context"
 	"hash/maphash"
+	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -15,23 +17,22 @@ import (
 // serves reads of this node's own and its partners' fresh instances (design P2: read-your-writes at both
 // holders) and the offers.
 //
-// An island's backlog would not fit into memory. Once the set has itemsMax items, it takes one more only for a series of which it has none, so that
-// queries find the series and its study. Other versions are shelved: it knows where they belong, and their items come from the journal again.
+// An island's backlog would not fit into memory. The set keeps the oldest itemsMax entries there,
+// and only those are offered. Later ones wait in the overflow, on disk, and move up in order.
 type pendingSet struct {
 	mu sync.Mutex
 
-	itemsMax, seriesMax int // see pendingItemsMax
-	readMax             int // see shelfItemsMax
+	itemsMax int // see pendingItemsMax
+	readMax  int // see exactItemsMax
+	overflow overflow
 
 	entries      map[catalog.VersionID]*pendingItem
 	queue        arrivals
 	seed         maphash.Seed
 	byInstance   map[uint64]*pendingItem // the first to arrive, by a hash of the SOP Instance UID
 	byStudy      map[string]*pendingStudy
-	inMemory     int
-	unlisted     int    // series that are not listed
 	generation   uint64 // of the set's content
-	itemsChanged uint64 // generation in which an item last came, changed or went
+	itemsChanged uint64 // generation in which an item in memory last came, changed or went
 	wake         chan struct{}
 	tookAt       time.Time     // when the catalog last took an offer
 	took         chan struct{} // closed when it takes the next
@@ -39,8 +40,9 @@ type pendingSet struct {
 
 type pendingItem struct {
 	version  catalog.VersionID
-	item     *catalog.AddItem // nil: shelved
-	series   *pendingSeries
+	item     *catalog.AddItem // replaced, never changed
+	study    *pendingStudy
+	number   uint64        // generation in which it was first added
 	instance uint64        // its key in byInstance
 	sameUID  *pendingItem  // the next to arrive under that
 	changed  uint64        // generation in which it was last added
@@ -51,6 +53,8 @@ type pendingItem struct {
 	again    bool          // it was added more than once: item may be of an earlier arrival than the journal's record
 	unknown  bool          // see markUnknown
 	putOff   bool          // see postpone
+
+	alsoApplied chan struct{} // like applied, for those who asked while it was in the overflow
 }
 
 // awaited returns the channel that is closed when the catalog here has the version.
@@ -64,16 +68,7 @@ func (e *pendingItem) awaited() <-chan struct{} {
 // pendingStudy is what waits of one study.
 type pendingStudy struct {
 	arrivals
-	uid     string
-	series  map[string]*pendingSeries
-	shelved int
-	changed uint64 // generation in which a version last came or went
-}
-
-type pendingSeries struct {
-	study    *pendingStudy
-	inMemory int
-	listed   bool // one of its versions is or was in memory, or was applied
+	uid string
 }
 
 // arrivals are entries in the order in which they came.
@@ -107,7 +102,7 @@ func (a *arrivals) all(yield func(*pendingItem) bool) {
 }
 
 func (s *pendingSet) init() {
-	s.itemsMax, s.seriesMax, s.readMax = pendingItemsMax, pendingSeriesMax, shelfItemsMax
+	s.itemsMax, s.readMax = pendingItemsMax, exactItemsMax
 	s.entries = map[catalog.VersionID]*pendingItem{}
 	s.seed, s.byInstance = maphash.MakeSeed(), map[uint64]*pendingItem{}
 	s.byStudy = map[string]*pendingStudy{}
@@ -122,33 +117,59 @@ func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.V
 	for e := s.firstOf(item.Instance.SOPInstanceUID); e != nil; e = e.sameUID {
 		prior = append(prior, e.version)
 	}
-	entry, known := s.entries[item.Instance.Version]
-	if !known {
-		entry = s.enter(&item.Instance, due)
-	}
-	if due.Before(entry.due) {
-		entry.due = due
-	}
 	s.generation++
-	switch {
-	case entry.item != nil:
-		item.Holders = union(item.Holders, entry.item.Holders)
-		item.Spooled = item.Spooled && entry.item.Spooled
-		if item.Instance.ReceivedAt.Sub(entry.item.Instance.ReceivedAt) < offerTimeout { // a later arrival may end a rejection that came between
-			item.Instance = entry.item.Instance // judge tells the first sender by it
+	e := catalog.Queued{Item: &item, Number: s.generation, Changed: s.generation, Due: due}
+	numbers, versions := s.overflow.under(item.SOPInstanceUID)
+	prior = append(prior, versions...)
+	if s.entries[item.Version] == nil && (s.overflow.queue != nil || len(s.entries) >= s.itemsMax) {
+		if i := slices.Index(versions, item.Version); i >= 0 {
+			e.Number = numbers[i]
 		}
-		entry.item, s.itemsChanged = &item, s.generation
-	case s.followsShelved(entry): // queries would take it for the one that is served
-	case s.inMemory < s.itemsMax || entry.series.inMemory == 0 && s.inMemory < s.itemsMax+s.seriesMax:
-		entry.item, s.itemsChanged = &item, s.generation
-		s.inMemory++
-		entry.series.inMemory++
-		entry.series.study.shelved--
-		s.list(entry.series)
+		if s.overflow.put(e) {
+			return prior
+		}
 	}
-	entry.changed, entry.series.study.changed, entry.again = s.generation, s.generation, known
-	s.signal()
+	s.keep(e)
 	return prior
+}
+
+// keep puts an item into memory; mu is held.
+func (s *pendingSet) keep(e catalog.Queued) {
+	entry, known := s.entries[e.Item.Version]
+	if !known {
+		entry = s.enter(&e.Item.Instance, e.Due)
+		entry.number = e.Number
+	}
+	if e.Due.Before(entry.due) {
+		entry.due = e.Due
+	}
+	if entry.item != nil {
+		mergeArrival(e.Item, entry.item)
+	}
+	entry.item, s.itemsChanged = e.Item, s.generation
+	entry.changed, entry.again = max(entry.changed, e.Changed), known || e.Changed != e.Number
+	s.signal()
+}
+
+// mergeArrival adds to item what is known from an earlier arrival of the same version.
+func mergeArrival(item, earlier *catalog.AddItem) {
+	item.Holders = union(item.Holders, earlier.Holders)
+	item.Spooled = item.Spooled && earlier.Spooled
+	if item.Instance.ReceivedAt.Sub(earlier.Instance.ReceivedAt) < offerTimeout { // a later arrival may end a rejection that came between
+		item.Instance = earlier.Instance // judge tells the first sender by it
+	}
+}
+
+// refill moves the oldest items of the overflow into memory, as far as there is room; mu is held.
+func (s *pendingSet) refill() {
+	for _, e := range s.overflow.take(s.itemsMax - len(s.entries)) {
+		s.generation++
+		s.keep(e)
+		if applied := s.overflow.awaited[e.Number]; applied != nil {
+			delete(s.overflow.awaited, e.Number)
+			s.entries[e.Item.Version].alsoApplied = applied
+		}
+	}
 }
 
 // firstOf returns the first entry under a SOP Instance UID, nil when there is none; mu is held.
@@ -156,34 +177,17 @@ func (s *pendingSet) firstOf(uid string) *pendingItem {
 	return s.byInstance[maphash.String(s.seed, uid)]
 }
 
-// followsShelved reports whether an earlier version under the UID of an entry is shelved; mu is held.
-func (s *pendingSet) followsShelved(entry *pendingItem) bool {
-	for e := s.byInstance[entry.instance]; e != entry; e = e.sameUID {
-		if e.item == nil {
-			return true
-		}
-	}
-	return false
-}
-
-// enter makes the entry of a version, a shelved one; mu is held.
+// enter makes the entry of a version, still without its item; mu is held.
 func (s *pendingSet) enter(in *catalog.Instance, due time.Time) *pendingItem {
 	study := s.byStudy[in.StudyInstanceUID]
 	if study == nil {
-		study = &pendingStudy{uid: in.StudyInstanceUID, series: map[string]*pendingSeries{}}
+		study = &pendingStudy{uid: in.StudyInstanceUID}
 		s.byStudy[study.uid] = study
 	}
-	series := study.series[in.SeriesInstanceUID]
-	if series == nil {
-		series = &pendingSeries{study: study}
-		study.series[in.SeriesInstanceUID] = series
-		s.unlisted++
-	}
-	entry := &pendingItem{version: in.Version, series: series, instance: maphash.String(s.seed, in.SOPInstanceUID), due: due}
+	entry := &pendingItem{version: in.Version, study: study, instance: maphash.String(s.seed, in.SOPInstanceUID), due: due}
 	s.entries[in.Version] = entry
 	s.queue.push(entry)
 	study.push(entry)
-	study.shelved++
 	last := s.byInstance[entry.instance]
 	if last == nil {
 		s.byInstance[entry.instance] = entry
@@ -199,19 +203,11 @@ func (s *pendingSet) enter(in *catalog.Instance, due time.Time) *pendingItem {
 // forget is the opposite of enter; mu is held.
 func (s *pendingSet) forget(entry *pendingItem) {
 	s.generation++
-	study := entry.series.study
-	if entry.item != nil {
-		s.inMemory--
-		entry.series.inMemory--
-		entry.item, s.itemsChanged = nil, s.generation
-	} else {
-		study.shelved--
-	}
-	s.list(entry.series)
+	study := entry.study
+	entry.item, s.itemsChanged = nil, s.generation
 	delete(s.entries, entry.version)
 	entry.gone = true
 	s.queue.went()
-	study.changed = s.generation
 	if study.went(); study.waiting == 0 {
 		delete(s.byStudy, study.uid)
 	}
@@ -229,22 +225,24 @@ func (s *pendingSet) forget(entry *pendingItem) {
 	if entry.applied != nil {
 		close(entry.applied)
 	}
-}
-
-// list notes that queries find a series; mu is held.
-func (s *pendingSet) list(series *pendingSeries) {
-	if !series.listed {
-		series.listed = true
-		s.unlisted--
+	if entry.alsoApplied != nil {
+		close(entry.alsoApplied)
 	}
 }
 
-// applied returns a channel that is closed once a version does not wait any more.
+// applied returns a channel that is closed once a version does not wait any more. The caller needs a
+// time limit: deep in an island's backlog, the channel is nil.
 func (s *pendingSet) applied(v catalog.VersionID) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if entry := s.entries[v]; entry != nil {
 		return entry.awaited()
+	}
+	if number, waits := s.overflow.numberOf(v); waits {
+		if len(s.overflow.awaited) >= pendingItemsMax {
+			return nil
+		}
+		return s.overflow.await(number)
 	}
 	over := make(chan struct{})
 	close(over)
@@ -300,6 +298,7 @@ func (s *pendingSet) done(versions []catalog.VersionID, looked uint64) {
 			s.forget(entry)
 		}
 	}
+	s.refill()
 }
 
 // taken notes that the catalog has applied an offer.
@@ -333,6 +332,7 @@ func (s *pendingSet) holdBack(ctx context.Context, now time.Time) bool {
 func (s *pendingSet) due(now time.Time, max int) []catalog.VersionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.refill() // if it failed before
 	var out []catalog.VersionID
 	for entry := range s.queue.all {
 		if !now.Before(entry.due) {
@@ -392,7 +392,7 @@ func (s *pendingSet) ofStudyLocked(uid string) *arrivals {
 
 // soonLocked reports whether another node's read should wait for an entry. What an island has gathered takes minutes to be applied.
 func (s *pendingSet) soonLocked(entry *pendingItem) bool {
-	return !entry.gone && entry.item != nil && s.queue.waiting <= s.itemsMax
+	return !entry.gone && entry.item != nil && s.overflow.queue == nil
 }
 
 // beyond returns the versions of a study that wait here and not for long, but for those that another node is known to have.
@@ -407,14 +407,31 @@ func (s *pendingSet) beyond(study string, node place.NodeID) (out []catalog.Vers
 	return out
 }
 
-// ofStudy returns the channels that are closed when what waits of a study now is applied.
-func (s *pendingSet) ofStudy(study string) (out []<-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for entry := range s.ofStudyLocked(study).all {
-		out = append(out, entry.awaited())
+// ofStudy yields the channels that are closed when what waits of a study now is applied. The caller
+// waits for each before it takes the next.
+func (s *pendingSet) ofStudy(study string) iter.Seq2[uint64, <-chan struct{}] {
+	return func(yield func(uint64, <-chan struct{}) bool) {
+		s.mu.Lock()
+		until := s.generation
+		var last <-chan struct{}
+		number, waits := s.overflow.lastOf(study)
+		if waits {
+			last = s.overflow.await(number)
+		}
+		s.mu.Unlock()
+		if waits && !yield(number, last) { // the earlier ones are in memory by then
+			return
+		}
+		s.mu.Lock()
+		awaited := map[uint64]<-chan struct{}{}
+		for entry := range s.ofStudyLocked(study).all {
+			if entry.number <= until {
+				awaited[entry.number] = entry.awaited()
+			}
+		}
+		s.mu.Unlock()
+		maps.All(awaited)(yield)
 	}
-	return out
 }
 
 // lastOffered returns the channel that is closed when the newest is applied of what this node offers of a study, of all where study is empty; nil when
@@ -441,22 +458,22 @@ func (s *pendingSet) now() (generation uint64) {
 	return s.generation
 }
 
-// listing returns the generation in which the items in memory last changed, how many they are, and how many series are not listed.
+// listing returns the generation in which the items in memory last changed, how many they are, and how many series queries miss: none.
 func (s *pendingSet) listing() (changed uint64, inMemory, unlisted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.itemsChanged, s.inMemory, s.unlisted
+	return s.itemsChanged, len(s.entries), 0
 }
 
 // size returns how many versions wait.
 func (s *pendingSet) size() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.entries)
+	return len(s.entries) + s.overflow.size()
 }
 
 // items returns the entries that are in memory and were set after a generation, in order of arrival, and
-// the generation of the set.
+// the generation up to which that is all.
 func (s *pendingSet) items(after uint64) ([]catalog.AddItem, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -466,11 +483,25 @@ func (s *pendingSet) items(after uint64) ([]catalog.AddItem, uint64) {
 			out = append(out, *entry.item)
 		}
 	}
+	if s.overflow.queue != nil { // its items keep their generations when they move up
+		return out, after
+	}
 	return out, s.generation
 }
 
 // has reports whether a version waits.
 func (s *pendingSet) has(v catalog.VersionID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.entries[v] != nil {
+		return true
+	}
+	_, waits := s.overflow.numberOf(v)
+	return waits
+}
+
+// inMemory reports whether a version waits and is not in the overflow.
+func (s *pendingSet) inMemory(v catalog.VersionID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.entries[v] != nil

@@ -1,6 +1,8 @@
 package dicomsvc
 
 import (
+	"io"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
 	"osteon/erasure/place"
@@ -108,53 +111,149 @@ func TestWeakPacksAreAllLookedAt(t *testing.T) {
 	}
 }
 
+// overflowingSet returns a pending set that keeps so many items in memory.
+func overflowingSet(t *testing.T, items int) *pendingSet {
+	t.Helper()
+	cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: func(string, ...[]byte) [32]byte { return [32]byte{} }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := new(pendingSet)
+	s.init()
+	s.overflow.init(cat.NewQueue, slog.New(slog.DiscardHandler))
+	s.itemsMax = items
+	t.Cleanup(func() {
+		s.close()
+		cat.Close()
+	})
+	return s
+}
+
+// numberedItem returns the item of version n. Five UIDs and three studies take turns.
+func numberedItem(n int) catalog.AddItem {
+	return catalog.AddItem{Holders: []place.NodeID{{1}}, Instance: catalog.Instance{
+		Version: catalog.VersionID{byte(n), 1}, SOPInstanceUID: strconv.Itoa(n % 5), SeriesInstanceUID: strconv.Itoa(n % 6), StudyInstanceUID: strconv.Itoa(n % 3),
+		SOPClassUID: "1.2", TransferSyntaxUID: "1.2.840.10008.1.2.1", Size: 1,
+	}}
+}
+
 // Whatever comes and goes, in any order: versions under one UID keep the order of their arrival, memory is bounded, and nothing is left behind the last.
 func TestPendingKeepsItsBooks(t *testing.T) {
+	s := overflowingSet(t, 3)
 	rapid.Check(t, func(t *rapid.T) {
-		var s pendingSet
-		s.init()
-		s.itemsMax, s.seriesMax = 3, 2
 		var waiting []catalog.VersionID // by arrival
-		for _, step := range rapid.SliceOfN(rapid.IntRange(0, 47), 0, 200).Draw(t, "steps") {
-			n := step % 24
-			v := catalog.VersionID{byte(n)}
-			if step >= 24 {
-				s.done([]catalog.VersionID{v}, s.now())
-				waiting = slices.DeleteFunc(waiting, func(w catalog.VersionID) bool { return w == v })
-				continue
-			}
-			want := slices.DeleteFunc(slices.Clone(waiting), func(w catalog.VersionID) bool { return int(w[0])%5 != n%5 })
-			in := catalog.Instance{Version: v, SOPInstanceUID: strconv.Itoa(n % 5), SeriesInstanceUID: strconv.Itoa(n % 6), StudyInstanceUID: strconv.Itoa(n % 3)}
-			if prior := s.add(catalog.AddItem{Instance: in}, time.Time{}); !slices.Equal(prior, want) {
-				t.Fatalf("%d versions came before, want %d or another order", len(prior), len(want))
-			}
-			if !slices.Contains(waiting, v) {
-				waiting = append(waiting, v)
-			}
-			items, _ := s.items(0)
-			shelved := 0
-			for _, study := range s.byStudy {
-				shelved += study.shelved
-			}
-			if !slices.Equal(s.due(time.Now(), 99), waiting) || len(items) != s.inMemory || len(items) > 5 || len(items)+shelved != len(waiting) {
-				t.Fatalf("%d wait: %d items, %d counted, %d shelved", len(waiting), len(items), s.inMemory, shelved)
+		awaited := map[catalog.VersionID]<-chan struct{}{}
+		finish := func(i int) {
+			v := waiting[i]
+			s.done([]catalog.VersionID{v}, s.now())
+			waiting = slices.Delete(waiting, i, i+1)
+			if !isClosed(awaited[v]) || s.has(v) {
+				t.Fatalf("version %d is still awaited", v[0])
 			}
 		}
-		s.done(waiting, s.now())
-		if left := []int{len(s.entries), len(s.queue.list), len(s.byInstance), len(s.byStudy), s.inMemory, s.unlisted}; slices.Max(left) != 0 || slices.Min(left) != 0 {
-			t.Fatalf("left behind: %v", left)
+		for _, step := range rapid.SliceOfN(rapid.IntRange(0, 35), 0, 60).Draw(t, "steps") {
+			if step >= 24 {
+				if len(waiting) > 0 {
+					finish(step % min(len(waiting), 3))
+				}
+				continue
+			}
+			item := numberedItem(step)
+			want := slices.DeleteFunc(slices.Clone(waiting), func(w catalog.VersionID) bool { return int(w[0])%5 != step%5 })
+			if prior := s.add(item, time.Time{}); !slices.Equal(prior, want) {
+				t.Fatalf("%d versions came before, want %d or another order", len(prior), len(want))
+			}
+			if !slices.Contains(waiting, item.Version) {
+				waiting, awaited[item.Version] = append(waiting, item.Version), s.applied(item.Version)
+			}
+			var all []catalog.VersionID
+			snapshot := s.snapshot(0)
+			for e, err := range snapshot.all {
+				if err != nil || isClosed(awaited[e.Item.Version]) {
+					t.Fatalf("an item is not awaited any more: %v", err)
+				}
+				all = append(all, e.Item.Version)
+			}
+			snapshot.close()
+			items, _ := s.items(0)
+			oldest := waiting[:min(len(waiting), 3)]
+			if !slices.Equal(s.due(time.Now(), 99), oldest) || len(items) != len(oldest) || !slices.Equal(all, waiting) || s.size() != len(waiting) {
+				t.Fatalf("%d wait: %d items in memory, %d in all, %d counted", len(waiting), len(items), len(all), s.size())
+			}
+		}
+		for len(waiting) > 0 {
+			finish(0)
+		}
+		if left := []int{len(s.entries), len(s.queue.list), len(s.byInstance), len(s.byStudy), len(s.overflow.awaited)}; slices.Max(left) != 0 || s.overflows() {
+			t.Fatalf("left behind: %v, or the overflow", left)
 		}
 	})
 }
 
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// The overflow remembers the holders of an instance, so that no offer copies it to one of them again.
+func TestOverflowKeepsHolders(t *testing.T) {
+	s := overflowingSet(t, 0)
+	first, second := numberedItem(1), numberedItem(1)
+	first.Spooled, second.Holders = true, []place.NodeID{{2}}
+	s.add(first, time.Time{})
+	s.add(second, time.Time{})
+	s.itemsMax = 1
+	s.due(time.Now(), 1)
+	if got, ok := s.item(first.Version); !ok || len(got.Holders) != 2 || got.Spooled || s.size() != 1 {
+		t.Errorf("found: %v, holders %v, spooled: %v, %d wait", ok, got.Holders, got.Spooled, s.size())
+	}
+}
+
+// If the disk does not take the overflow, the items stay in memory.
+func TestFailedOverflowLosesNothing(t *testing.T) {
+	s := overflowingSet(t, 1)
+	s.overflow.open = func() (*catalog.Queue, error) { return nil, io.ErrShortWrite }
+	for n := range 3 {
+		s.add(numberedItem(n), time.Time{})
+	}
+	if got := s.due(time.Now(), 99); len(got) != 3 {
+		t.Errorf("%d are offered, want 3", len(got))
+	}
+}
+
+// Sealing and deleting a study wait for all of its instances, in memory and in the overflow.
+func TestStudyIsAwaitedThroughTheOverflow(t *testing.T) {
+	s := overflowingSet(t, 2)
+	for _, n := range []int{0, 3, 6} {
+		s.add(numberedItem(n), time.Time{})
+	}
+	rounds := [][]int{{3, 6}, {0}} // the oldest was put off
+	for _, applied := range s.ofStudy("0") {
+		if isClosed(applied) {
+			t.Fatal("a waiting instance counts as applied")
+		}
+		for _, n := range rounds[0] {
+			s.done([]catalog.VersionID{numberedItem(n).Version}, s.now())
+		}
+		if rounds = rounds[1:]; !isClosed(applied) {
+			t.Fatal("an applied instance is still awaited")
+		}
+	}
+	if s.size() != 0 {
+		t.Errorf("the wait ended with %d instances left", s.size())
+	}
+}
+
 // Reads at other nodes wait for what is about to be applied, not for an island's backlog.
 func TestNobodyWaitsForABacklog(t *testing.T) {
-	var s pendingSet
-	s.init()
-	s.itemsMax = 2
+	s := overflowingSet(t, 2)
 	for i, awaited := range []int{1, 2, 0} {
-		s.add(catalog.AddItem{Instance: catalog.Instance{Version: catalog.VersionID{byte(i)}, SOPInstanceUID: strconv.Itoa(i), StudyInstanceUID: "1"}}, time.Time{})
-		if beyond, last := s.beyond("1", place.NodeID{1}), s.lastOffered(time.Now(), "1"); len(beyond) != awaited || (last != nil) != (awaited > 0) {
+		s.add(numberedItem(1+3*i), time.Time{})
+		if beyond, last := s.beyond("1", place.NodeID{2}), s.lastOffered(time.Now(), "1"); len(beyond) != awaited || (last != nil) != (awaited > 0) {
 			t.Errorf("of %d versions %d are awaited, the last one: %v", i+1, len(beyond), last != nil)
 		}
 	}

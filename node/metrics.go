@@ -48,7 +48,7 @@ func (n *Node) metricsHandler() http.Handler {
 		counter("osteon_codec_failed_workers_total", "Codec workers that crashed, took too long or talked nonsense, a frame each.", func() float64 { return float64(w.Stats().Failed.Load()) })
 	}
 	gauge("osteon_archive_waiting_instances", "Instances held here that the catalog has not applied.", func() float64 { return float64(n.archive.Waiting()) })
-	gauge("osteon_archive_unlisted_series", "Series that wait here for the catalog and that only a request with the UID of their study or of an instance finds.", func() float64 { return float64(n.archive.Unlisted()) })
+	gauge("osteon_archive_unlisted_series", "Always 0: queries find every series that waits here for the catalog.", func() float64 { return float64(n.archive.Unlisted()) })
 	gauge("osteon_archive_unsealed_bytes", "Bytes in the catalog that wait to be sealed, in the whole ring.", n.unsealedBytes)
 	gauge("osteon_catalog_applied_index", "Last Raft index that the catalog applied.", func() float64 { return float64(n.cat.Applied()) })
 	gauge("osteon_ring_commit_index", "Last Raft index known to be committed.", func() float64 { return float64(n.ring.CommitIndex()) })

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -57,13 +59,21 @@ func (m *member) retrievesFor(who dicomsvc.Principal, s dicomsvc.Selection) (cou
 	return count, nil
 }
 
-// shelvingIsland returns the one node of a ring without a quorum that keeps nothing of what waits in memory.
-func shelvingIsland(t *testing.T, adjust func(*dicomsvc.Config, *erasure.Config)) *member {
+// overflowingIsland returns the one node of a ring without a quorum that keeps nothing of what waits in memory.
+func overflowingIsland(t *testing.T, adjust func(*dicomsvc.Config, *erasure.Config)) *member {
 	t.Helper()
 	c := newCluster(t, []string{"a"}, adjust)
-	c.nodes[0].archive.KeepPending(0, 0)
+	c.nodes[0].archive.KeepPending(0)
 	c.setQuorum(false)
 	return c.nodes[0]
+}
+
+// heal gives a node of overflowingIsland a quorum, and room for its offers.
+func (m *member) heal() {
+	m.t.Helper()
+	m.c.setQuorum(true)
+	m.archive.KeepPending(16)
+	m.c.settled()
 }
 
 // An island takes more than it keeps in memory (design P2, P7): both holders find and give all of it.
@@ -72,7 +82,7 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	const studies, series, instances = 4, 2, 3
 	c := newCluster(t, []string{"a", "b"}, patient)
 	for _, m := range c.nodes {
-		m.archive.KeepPending(4, 4) // the first study, and one instance of each series of the next two
+		m.archive.KeepPending(4) // a part of the first study
 	}
 	c.setQuorum(false)
 	sent := map[string][]byte{}
@@ -84,11 +94,14 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	for n := range studies * series * instances {
 		put(1+n/instances/series, 1+n/instances%series, 1+n%instances)
 	}
-	whole := func(when string, listed, unlisted int) {
+	whole := func(when string) {
 		t.Helper()
 		for i, m := range c.nodes {
-			if got := len(m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P1")); got != listed || m.archive.Unlisted() != unlisted {
-				t.Errorf("%s, node %d lists %d studies and not %d series, want %d and %d", when, i, got, m.archive.Unlisted(), listed, unlisted)
+			if got := len(m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P1")); got != studies || m.archive.Unlisted() != 0 {
+				t.Errorf("%s, node %d lists %d studies and not %d series, want %d and 0", when, i, got, m.archive.Unlisted(), studies)
+			}
+			if got, want := m.tally(t, "P1"), (tally{studies, studies * series, len(sent)}); got != want {
+				t.Errorf("%s, node %d counts %+v, want %+v", when, i, got, want)
 			}
 			retrieved, queried := 0, 0
 			for study := range studies {
@@ -114,21 +127,21 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 			}
 		}
 	}
-	whole("on the island", studies-1, series)
+	whole("on the island")
 
 	put(3, 2, 9) // to a study that was read a moment ago
 	if got := c.nodes[0].mustPut(sent["1.4.2.3"]).Outcome; got != dicomsvc.OutcomeIdentical {
-		t.Errorf("a shelved instance that comes again is %v", got)
+		t.Errorf("an instance on disk that comes again is %v", got)
 	}
 	if got := c.nodes[0].mustPut(object(t, "1.4", "1.4.2", "1.4.2.3", 2000, "P1")).Outcome; got != dicomsvc.OutcomeFurtherVersion {
-		t.Errorf("other content under the UID of a shelved instance is %v", got)
+		t.Errorf("other content under the UID of an instance on disk is %v", got)
 	}
 	c.nodes[0].mustPut(object(t, "1.2", "1.2.1", "1.4.1.3", 1000, "P1")) // under a UID of another study, which keeps it
-	whole("after more has come", studies-1, series)
+	whole("after more has come")
 
 	c.setQuorum(true)
 	c.settled()
-	whole("with a quorum", studies, 0)
+	whole("with a quorum")
 }
 
 // An instance can arrive again while a read opens it: its sender repeats it, or the other holder
@@ -203,68 +216,76 @@ func TestIslandRestsOverItsBacklog(t *testing.T) {
 	})
 }
 
-// The views of shelved studies are bounded in number, and a node closes with them.
-func TestFewShelvesAreKept(t *testing.T) {
+// However many studies are read, an island has one queue and one draft on its disk. They hold no
+// plain patient data, and go when the backlog is worked off.
+func TestIslandKeepsOneDraft(t *testing.T) {
 	t.Parallel()
-	m := shelvingIsland(t, nil)
+	m := overflowingIsland(t, nil)
 	for round := range 2 {
-		for i := range dicomsvc.ShelvesMax + 3 {
+		for i := range 35 {
 			study := fmt.Sprint("1.", i+1)
-			m.mustPut(object(t, study, study+".1", fmt.Sprint(study, ".1.", round+1), 1000, "P1"))
+			m.mustPut(object(t, study, study+".1", fmt.Sprint(study, ".1.", round+1), 1000, "SECRET-PATIENT"))
 			if got := m.retrieves(t, study); got != round+1 {
 				t.Fatalf("study %d has %d instances, want %d", i, got, round+1)
 			}
+			if got := len(m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "SECRET-PATIENT")); got != max(i+1, 35*round) {
+				t.Fatalf("round %d: %d studies are listed after study %d", round, got, i)
+			}
 		}
 	}
-	if got := m.archive.Shelves(); got != dicomsvc.ShelvesMax {
-		t.Errorf("%d views are kept, want %d", got, dicomsvc.ShelvesMax)
+	scratch := func(pattern string) []string {
+		names, _ := filepath.Glob(m.dir + "/catalog/scratch-" + pattern)
+		return names
 	}
+	if got := scratch("*"); len(got) != 2 {
+		t.Errorf("scratch databases: %v, want two", got)
+	}
+	for _, name := range scratch("*/*") {
+		if b, _ := os.ReadFile(name); bytes.Contains(b, []byte("SECRET-PATIENT")) || bytes.Contains(b, []byte("leveldb.BytewiseComparator")) {
+			t.Errorf("%s is not encrypted", name)
+		}
+	}
+	m.heal()
+	eventually(t, "the scratch databases are removed", func() bool { return len(scratch("*")) == 0 })
 }
 
 // A disk that fails to read for a while, or a process without descriptors, makes a node forget nothing that it has acknowledged (design P1, P2).
-func TestShelvedInstanceOutlastsFailedReads(t *testing.T) {
+func TestWaitingInstanceOutlastsFailedReads(t *testing.T) {
 	t.Parallel()
 	var failing atomic.Bool
-	var failedOffers, ahead atomic.Int64
-	m := shelvingIsland(t, func(d *dicomsvc.Config, e *erasure.Config) {
-		d.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	m := overflowingIsland(t, func(_ *dicomsvc.Config, e *erasure.Config) {
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Kind != errorfs.OpFileReadAt || !failing.Load() {
 				return nil
-			}
-			if bytes.Contains(debug.Stack(), []byte("offerLoop")) {
-				failedOffers.Add(1)
 			}
 			return syscall.EIO
 		}))
 	})
 	m.mustPut(object(t, "1.2", "1.2.1", "1.2.1.1", 1000, "P1"))
 	failing.Store(true)
-	eventually(t, "an offer fails to read it twice, or forgets it", func() bool {
-		ahead.Add(int64(time.Second))
-		return failedOffers.Load() >= 2 || m.archive.Waiting() == 0
-	})
-	if got, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2"}}); !errors.Is(err, dicomsvc.ErrUnavailable) {
-		t.Errorf("while reads fail: %d instances, %v; want ErrUnavailable", got, err)
+	if got := m.retrieves(t, "1.2"); got != 1 {
+		t.Errorf("while reads fail: %d instances, want 1", got)
 	}
+	if _, err := m.fetch("1.2.1.1"); err == nil {
+		t.Error("the instance is read although the disk fails")
+	}
+	m.heal() // offers do not need the journal
 	failing.Store(false)
 	if got := m.retrieves(t, "1.2"); got != 1 {
 		t.Errorf("afterwards: %d instances, want 1", got)
 	}
-	m.c.setQuorum(true)
-	eventually(t, "nothing waits", func() bool {
-		ahead.Add(int64(time.Second))
-		return m.archive.Waiting() == 0
-	})
+	if _, err := m.fetch("1.2.1.1"); err != nil {
+		t.Errorf("afterwards: %v", err)
+	}
 	if _, err := m.located("1.2.1.1"); err != nil {
 		t.Errorf("in the catalog: %v", err)
 	}
 }
 
-// A study of which more waits than can be read back is refused, never given in part. Its instances are given by their UIDs.
-func TestTooLargeAShelfIsRefusedWhole(t *testing.T) {
+// A study is given whole, however much of it waits.
+func TestLargeWaitingStudyIsGivenWhole(t *testing.T) {
 	t.Parallel()
-	m := shelvingIsland(t, nil)
+	m := overflowingIsland(t, nil)
 	m.archive.ReadBackAtMost(3)
 	put := func(i int) { m.mustPut(object(t, "1.2", "1.2.1", fmt.Sprint("1.2.1.", i), 1000, "P1")) }
 	for i := range 3 {
@@ -273,26 +294,25 @@ func TestTooLargeAShelfIsRefusedWhole(t *testing.T) {
 	if got := m.retrieves(t, "1.2"); got != 3 {
 		t.Errorf("at the limit: %d instances, want 3", got)
 	}
-	put(4)
-	for _, shelf := range []string{"grown", "made anew"} {
-		if got, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2"}}); got != 0 || !errors.Is(err, dicomsvc.ErrUnavailable) {
-			t.Errorf("beyond it, %s: %d instances, %v; want none and ErrUnavailable", shelf, got, err)
+	for _, want := range []int{4, 5} { // the draft is made, and grows
+		put(want)
+		if got := m.retrieves(t, "1.2"); got != want {
+			t.Errorf("beyond it: %d instances, want %d", got, want)
 		}
 	}
 	if _, err := m.fetch("1.2.1.4"); err != nil {
 		t.Errorf("by its UID: %v", err)
 	}
-	m.c.setQuorum(true)
-	m.c.settled()
-	if got := m.retrieves(t, "1.2"); got != 4 {
-		t.Errorf("with a quorum: %d instances, want 4", got)
+	m.heal()
+	if got := m.retrieves(t, "1.2"); got != 5 {
+		t.Errorf("with a quorum: %d instances, want 5", got)
 	}
 }
 
-// The view of an AE holds for what is shelved, however it is named.
+// The view of an AE holds for what waits on disk, however it is named.
 func TestViewsHoldOnAnIsland(t *testing.T) {
 	t.Parallel()
-	m := shelvingIsland(t, func(d *dicomsvc.Config, _ *erasure.Config) {
+	m := overflowingIsland(t, func(d *dicomsvc.Config, _ *erasure.Config) {
 		d.Directory = knows(dicomsvc.AE{Title: "WARD", Views: []catalog.View{{Keys: []dicomsvc.Key{{Tag: dicom.InstitutionName, Values: []string{"SOUTH"}}}}}})
 	})
 	m.mustPut(instanceAt(t, "1.1", "P1", "SOUTH", "CT"))

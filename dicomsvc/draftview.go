@@ -1,0 +1,240 @@
+package dicomsvc
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"osteon/raft/catalog"
+)
+
+const (
+	// exactItemsMax is how many waiting items a read goes through while the ring works off a backlog:
+	// about two seconds of work.
+	exactItemsMax = 32768
+	// draftBatch is how many items are added to a draft at once.
+	draftBatch = 1024
+	// draftEvery is the shortest pause between two updates of the draft in the background.
+	draftEvery = time.Second
+)
+
+// draftView answers reads while the pending set overflows. It keeps a catalog.Draft that has all
+// waiting items. On an island the catalog stands still, so the draft only grows, and every answer
+// is exact. When the ring applies entries again, each draft is out of date at once:
+//
+//   - A read that names studies or instances gets the present catalog plus their items.
+//   - Another search waits for a new draft if at most exactItemsMax items wait. Otherwise it uses
+//     the last draft, which has this node's new arrivals but not the latest log entries.
+type draftView struct {
+	pending *pendingSet
+	catalog *catalog.Catalog
+	log     *slog.Logger
+
+	building *semaphore.Weighted // held while a new draft is made; taken before turn
+	turn     *semaphore.Weighted // guards what follows
+
+	current *draft // nil: none
+	closed  bool
+}
+
+type draft struct {
+	*catalog.Draft
+	began      uint64 // generation of the pending set when the catalog was copied
+	generation uint64 // up to which it has been given items
+}
+
+func (v *draftView) init(pending *pendingSet, cat *catalog.Catalog, log *slog.Logger) {
+	v.pending, v.catalog, v.log = pending, cat, log
+	v.building, v.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
+}
+
+// run keeps the draft up to date while the pending set overflows, so that reads find little to do.
+// It works at most half of the time.
+func (v *draftView) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-v.pending.overflow.opened:
+		}
+		for rest := draftEvery; pause(ctx, rest) == nil && v.pending.overflows(); {
+			began := time.Now()
+			r, err := v.exact(ctx)
+			rest = max(draftEvery, time.Since(began))
+			if err == nil {
+				r.Close()
+			} else if ctx.Err() == nil {
+				v.log.Error("the view of waiting instances cannot be written, will be tried again; check the disk", "err", err)
+				rest = max(rest, readAgainAfter)
+			}
+		}
+	}
+}
+
+// reader returns a reader for a subject, which may be empty. The caller closes it.
+func (v *draftView) reader(ctx context.Context, about subject) (*catalog.Reader, error) {
+	r, err := v.extended(ctx, false)
+	switch most := v.pending.exactLimit(); {
+	case r != nil || err != nil:
+	case len(about.studies)+len(about.instances) > 0:
+		r, err = v.ofSubject(about, most)
+	case v.pending.size() > most:
+		r, err = v.extended(ctx, true)
+	}
+	if r == nil && err == nil {
+		r, err = v.exact(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("%w: the instances that wait here for the catalog cannot be listed; ask another node: %w", ErrUnavailable, err)
+	}
+	return r, err
+}
+
+// ofSubject returns a reader of the present catalog and the items of a subject, or nil if it has
+// more than most instances.
+func (v *draftView) ofSubject(about subject, most int) (*catalog.Reader, error) {
+	waiting := v.pending.snapshot(0) // before the catalog's, as in rebuildOverlay
+	defer waiting.close()
+	items, fits, err := waiting.itemsOf(about, most)
+	if !fits {
+		return nil, err
+	}
+	return v.catalog.With(items)
+}
+
+// extended gives the current draft the new arrivals and returns its reader. It returns nil if there
+// is no draft, or if the catalog has moved on and the caller does not accept that.
+func (v *draftView) extended(ctx context.Context, acceptOld bool) (*catalog.Reader, error) {
+	if err := v.turn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer v.turn.Release(1)
+	d := v.current
+	isUsable := func() bool { return d != nil && (acceptOld || d.Applied() >= v.catalog.Applied()) }
+	if !isUsable() {
+		return nil, nil
+	}
+	arrivals := v.pending.snapshot(d.generation)
+	defer arrivals.close()
+	if !isUsable() { // an arrival may have been applied, and left the pending set, just now
+		return nil, nil
+	}
+	if err := d.add(ctx, arrivals); err != nil {
+		if ctx.Err() == nil {
+			v.replace(nil)
+		}
+		return nil, err
+	}
+	return d.Reader()
+}
+
+// exact returns a reader that has all that this node knew at the call. It makes a new draft if
+// necessary; callers who wait meanwhile share that.
+func (v *draftView) exact(ctx context.Context) (*catalog.Reader, error) {
+	generation, applied := v.pending.now(), v.catalog.Applied()
+	if err := v.building.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer v.building.Release(1)
+	if r, err := v.extended(ctx, false); r != nil || err != nil {
+		return r, err
+	}
+	if r, err := v.madeSince(ctx, generation, applied); r != nil || err != nil {
+		return r, err
+	}
+	d, err := v.build(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.turn.Acquire(ctx, 1); err != nil {
+		d.Close()
+		return nil, err
+	}
+	defer v.turn.Release(1)
+	v.replace(d)
+	if v.closed {
+		defer v.replace(nil)
+	}
+	return d.Reader()
+}
+
+// madeSince returns a reader of the current draft if that is no older than a generation of the
+// pending set and an index of the log, else nil.
+func (v *draftView) madeSince(ctx context.Context, generation, applied uint64) (*catalog.Reader, error) {
+	if err := v.turn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer v.turn.Release(1)
+	if d := v.current; d != nil && d.began >= generation && d.Applied() >= applied {
+		return d.Reader()
+	}
+	return nil, nil
+}
+
+// build makes a draft of the present. The items are taken before the catalog is copied: one that
+// is applied in between is in both, never in neither.
+func (v *draftView) build(ctx context.Context) (*draft, error) {
+	waiting := v.pending.snapshot(0)
+	defer waiting.close()
+	copied, err := v.catalog.NewDraft()
+	if err != nil {
+		return nil, err
+	}
+	d := &draft{Draft: copied, began: waiting.generation}
+	if err := d.add(ctx, waiting); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// add gives the draft the items of a snapshot. After an error it may have some of them.
+func (d *draft) add(ctx context.Context, waiting *pendingSnapshot) error {
+	var batch []catalog.AddItem
+	for e, err := range waiting.all {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err == nil && len(batch) == draftBatch {
+			err, batch = d.Add(batch), batch[:0]
+		}
+		if err != nil {
+			return err
+		}
+		batch = append(batch, *e.Item)
+	}
+	if len(batch) > 0 {
+		if err := d.Add(batch); err != nil {
+			return err
+		}
+	}
+	d.generation = waiting.generation
+	return nil
+}
+
+// replace makes d the current draft; turn is held.
+func (v *draftView) replace(d *draft) {
+	if v.current != nil {
+		v.current.Close() // the catalog logs a failure
+	}
+	v.current = d
+}
+
+// expire removes the draft once the pending set fits into memory again.
+func (v *draftView) expire() {
+	if !v.pending.overflows() && v.turn.TryAcquire(1) {
+		defer v.turn.Release(1)
+		v.replace(nil)
+	}
+}
+
+// close removes the draft for good.
+func (v *draftView) close() {
+	_ = v.turn.Acquire(context.Background(), 1) // fails only when its context ends
+	defer v.turn.Release(1)
+	v.closed = true
+	v.replace(nil)
+}

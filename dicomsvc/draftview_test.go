@@ -1,0 +1,122 @@
+package dicomsvc_test
+
+import (
+	"fmt"
+	"os"
+	"sync"
+	"testing"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dicom"
+)
+
+// fill stores one series of a study.
+func (m *member) fill(t *testing.T, study, patient string, instances int) {
+	t.Helper()
+	for i := range instances {
+		m.mustPut(object(t, study, study+".1", fmt.Sprint(study, ".1.", i+1), 100, patient))
+	}
+}
+
+// A node that restarts on an island fills its overflow from the journal, and removes what a crash left.
+func TestIslandRestartsWithItsOverflow(t *testing.T) {
+	t.Parallel()
+	m := overflowingIsland(t, nil)
+	m.fill(t, "1.1", "P1", 3)
+	m.fill(t, "1.2", "P1", 4)
+	m.shut()
+	left := m.dir + "/catalog/scratch-1"
+	if err := os.Mkdir(left, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+	if _, err := os.Stat(left); !os.IsNotExist(err) {
+		t.Errorf("the old scratch database: %v", err)
+	}
+	m.archive.KeepPending(7)
+	m.fill(t, "1.2", "P1", 6)
+	for _, when := range []string{"on the island", "with a quorum"} {
+		if got, want := m.tally(t, "P1"), (tally{2, 2, 9}); got != want {
+			t.Errorf("%s: %+v, want %+v", when, got, want)
+		}
+		m.heal()
+	}
+}
+
+// While a backlog still waits, reads see what the majority has stored, deleted and rejected meanwhile.
+func TestBacklogMeetsWhatTheMajorityDid(t *testing.T) {
+	t.Parallel()
+	for _, exact := range []int{100, 2} { // the backlog is below the limit of exact reads, and above
+		t.Run(fmt.Sprint(exact), func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, []string{"a", "b"}, patient)
+			island, other := c.nodes[0], c.nodes[1]
+			island.archive.KeepPending(0) // so it offers nothing
+			island.archive.ReadBackAtMost(exact)
+			island.lag(true)
+			island.fill(t, "1.1", "P1", 2)
+			island.fill(t, "1.2", "P1", 4)
+			island.fill(t, "1.3", "P1", 2)
+			if got, want := island.tally(t, "P1"), (tally{3, 3, 8}); got != want {
+				t.Errorf("on the island: %+v, want %+v", got, want)
+			}
+			eventually(t, "the other holder has offered everything", func() bool { return other.archive.Waiting() == 0 })
+			if err := other.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.1"}, "test", true); err != nil {
+				t.Fatal(err)
+			}
+			if err := other.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2", Instances: []string{"1.2.1.4"}}, "113037"); err != nil {
+				t.Fatal(err)
+			}
+			island.lag(false)
+			island.catchUp()
+			island.fill(t, "1.4", "P2", 1)
+			if got := len(island.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P2")); got != 1 {
+				t.Errorf("limit %d: %d new studies are listed, want 1", exact, got)
+			}
+			if exact == 100 {
+				if got, want := island.tally(t, "P1"), (tally{2, 2, 5}); got != want {
+					t.Errorf("with a small backlog: %+v, want %+v", got, want)
+				}
+			}
+			for _, when := range []string{"while the backlog waits", "afterwards"} {
+				for i, want := range []int{0, 3, 2, 1} {
+					if got := island.retrieves(t, fmt.Sprint("1.", i+1)); got != want {
+						t.Errorf("limit %d, %s: study %d has %d instances, want %d", exact, when, i+1, got, want)
+					}
+				}
+				if got, want := island.tally(t, "P1"), (tally{2, 2, 5}); got != want { // the study above the limit had a draft made
+					t.Errorf("limit %d, %s: %+v, want %+v", exact, when, got, want)
+				}
+				island.heal()
+			}
+		})
+	}
+}
+
+// No instance is missed or counted twice while it moves from the disk to memory and into the catalog.
+func TestCountsHoldWhileTheBacklogDrains(t *testing.T) {
+	t.Parallel()
+	m := overflowingIsland(t, nil)
+	for i := range 6 {
+		m.fill(t, fmt.Sprint("1.", i+1), "P1", 10)
+	}
+	m.c.setQuorum(true)
+	m.archive.KeepPending(4)
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	for range 2 {
+		readers.Add(1)
+		go func() {
+			defer readers.Done()
+			for more := true; more && !t.Failed(); {
+				more = m.archive.Waiting() > 0
+				if got, want := m.tally(t, "P1"), (tally{6, 6, 60}); got != want {
+					t.Errorf("%+v, want %+v", got, want)
+				}
+				if got := m.retrieves(t, "1.6"); got != 10 {
+					t.Errorf("%d instances of the last study, want 10", got)
+				}
+			}
+		}()
+	}
+}
