@@ -6,7 +6,6 @@ import (
 	"errors"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -39,12 +38,13 @@ func (a *Archive) ExpiredBy(ctx context.Context, rules []RetentionRule, at time.
 		for _, r := range rules {
 			shortest = min(shortest, r.Years)
 		}
+		judge := newRetentionJudge(a, rules)
 		before := "-" + at.AddDate(-shortest, 0, 0).Format(dicomDate)
 		q := &Query{Level: LevelStudy, Keys: []Key{{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{before}}}}
 		for m, err := range a.catalog.Search(ctx, a.itself(), q) {
 			var e Expired
 			if err == nil {
-				e, err = a.expiry(ctx, rules, m)
+				e, err = judge.expiry(ctx, m)
 			}
 			if err == nil && (e.Rule == "" || e.Until.After(at)) {
 				continue
@@ -65,56 +65,6 @@ func (a *Archive) retentionRules() []RetentionRule {
 	return a.cfg.Retention()
 }
 
-// expiry returns until when a study is kept; no rule when that is for ever. Every modality of a study must have a rule, and the longest counts.
-func (a *Archive) expiry(ctx context.Context, rules []RetentionRule, m *Match) (e Expired, err error) {
-	date, derr := time.Parse(dicomDate, m.Attributes.String(dicom.StudyDate))
-	modalities := m.Attributes.Strings(dicom.ModalitiesInStudy)
-	if derr != nil || len(modalities) == 0 {
-		return Expired{}, nil
-	}
-	if date, err = a.taken(ctx, m.StudyInstanceUID, date); err != nil {
-		return Expired{}, err
-	}
-	born, unborn := time.Parse(dicomDate, m.Attributes.String(dicom.PatientBirthDate))
-	var visited time.Time
-	for _, modality := range modalities {
-		fits := false
-		for _, r := range rules {
-			if r.Modality != "" && !strings.EqualFold(r.Modality, modality) {
-				continue
-			}
-			fits = true
-			from := date
-			if r.LastVisit {
-				if visited.IsZero() {
-					if visited, err = a.lastVisit(ctx, m.PatientKey, date); err != nil {
-						return Expired{}, err
-					}
-				}
-				from = visited
-			}
-			until := from.AddDate(r.Years, 0, 0)
-			if r.UntilAge > 0 {
-				if unborn != nil {
-					return Expired{}, nil
-				}
-				if grown := born.AddDate(r.UntilAge, 0, 0); grown.After(until) {
-					until = grown
-				}
-			}
-			if e.Rule == "" || until.After(e.Until) {
-				e.Rule, e.Until = r.Name, until
-			}
-		}
-		if !fits {
-			return Expired{}, nil
-		}
-	}
-	holds, err := a.catalog.HoldsOf(ctx, m.StudyInstanceUID)
-	e.Study, e.Held = m.StudyInstanceUID, len(holds) > 0
-	return e, err
-}
-
 // taken returns the later of the date that a study gives itself and the day on which the ring last got something new of it.
 func (a *Archive) taken(ctx context.Context, study string, date time.Time) (time.Time, error) {
 	s, err := a.catalog.Study(ctx, study)
@@ -130,27 +80,6 @@ func (a *Archive) taken(ctx context.Context, study string, date time.Time) (time
 		}
 	}
 	return date, nil
-}
-
-// lastVisit returns the date of a patient's latest study, from at least.
-func (a *Archive) lastVisit(ctx context.Context, patient catalog.PatientKey, from time.Time) (time.Time, error) {
-	q := &Query{Level: LevelStudy, Relational: true, Keys: []Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{patient.ID}}}}
-	for m, err := range a.catalog.Search(ctx, a.itself(), q) {
-		if err != nil {
-			return from, err
-		}
-		if m.PatientKey != patient {
-			continue
-		}
-		date, _ := time.Parse(dicomDate, m.Attributes.String(dicom.StudyDate)) // without one, the day of its arrival counts
-		if date, err = a.taken(ctx, m.StudyInstanceUID, date); err != nil {
-			return from, err
-		}
-		if date.After(from) {
-			from = date
-		}
-	}
-	return from, nil
 }
 
 // itself is the node as a principal.
@@ -225,7 +154,7 @@ func (a *Archive) keepRestored(ctx context.Context, p Principal, study string) (
 	}
 	due := by == hiddenByRule
 	if !due {
-		if due, _, err = a.due(ctx, study, a.cfg.Now()); err != nil {
+		if due, _, err = newRetentionJudge(a, a.retentionRules()).due(ctx, study, a.cfg.Now()); err != nil {
 			return nil, err
 		}
 	}
@@ -236,28 +165,6 @@ func (a *Archive) keepRestored(ctx context.Context, p Principal, study string) (
 		return []catalog.Command{markHidden(study, "")}, nil
 	}
 	return nil, nil
-}
-
-// due judges a study by the rules of today as if nothing of it were hidden.
-func (a *Archive) due(ctx context.Context, study string, at time.Time) (due, held bool, err error) {
-	rules := a.retentionRules()
-	if len(rules) == 0 {
-		return false, false, nil
-	}
-	r, err := a.catalog.Restored(study)
-	if err != nil {
-		return false, false, err
-	}
-	defer r.Close()
-	q := &Query{Level: LevelStudy, Keys: []Key{{Tag: keyStudy.tag, VR: keyStudy.vr, Values: []string{study}}}}
-	for m, err := range r.Search(ctx, a.itself(), q) {
-		if err != nil {
-			return false, false, err
-		}
-		e, err := a.expiry(ctx, rules, m)
-		return e.Rule != "" && !e.Until.After(at), e.Held, err
-	}
-	return false, false, nil
 }
 
 // Expire hides studies whose retention is over, and deletes those that were hidden for that retentionGrace ago and that the rules of today
@@ -331,6 +238,7 @@ func (a *Archive) hide(ctx context.Context, study string) (hid bool, err error) 
 func (a *Archive) deleteExpired(ctx context.Context, now time.Time) (deleted int, err error) {
 	var errs []error
 	restored, next := 0, ""
+	judge := newRetentionJudge(a, nil)
 	for deleted+restored < retentionAtOnce && ctx.Err() == nil {
 		old, err := a.catalog.ExpiredBefore(ctx, now.Add(-retentionGrace), next, retentionAtOnce-deleted-restored)
 		if err != nil || len(old) == 0 {
@@ -339,7 +247,10 @@ func (a *Archive) deleteExpired(ctx context.Context, now time.Time) (deleted int
 		}
 		next = old[len(old)-1] + "\x00" // what sorts behind it
 		for _, study := range old {
-			due, held, err := a.due(ctx, study, now)
+			if rules := a.retentionRules(); !slices.Equal(rules, judge.rules) { // a new rule counts at once
+				judge = newRetentionJudge(a, rules)
+			}
+			due, held, err := judge.due(ctx, study, now)
 			by := ""
 			if err == nil && !due {
 				by, err = a.hiddenBy(study)

@@ -15,7 +15,7 @@ import (
 )
 
 // dated builds an instance of a study of its own.
-func dated(t *testing.T, study int, patient, born, date, modality string) []byte {
+func dated(t testing.TB, study int, patient, born, date, modality string) []byte {
 	t.Helper()
 	d := new(dicom.Dataset)
 	uid := fmt.Sprint("1.2.", study)

@@ -39,12 +39,12 @@ var retentionPresets = []RetentionPreset{
 	},
 	{
 		Name: "de", Where: "Germany",
-		Rules: append([]RetentionRule{{Name: "de-images", Years: 10, LastVisit: true, UntilAge: 28}}, radiotherapy("de", 30)...),
+		Rules: append([]RetentionRule{{Name: "de-images", Years: 10, LastVisit: true, UntilAge: 28}}, treatments("de", 30)...),
 		Sources: []LegalSource{
 			{"StrlSchG § 85 (2): images of examinations 10 years, of minors until the 28th birthday; of treatments 30 years", "https://www.buzer.de/85_StrlSchG_Strahlenschutzgesetz.htm"},
 			{"BGB § 630f (3): the patient's record 10 years after the end of the treatment", "http://www.dkgev.de/dkg.php/cat/133/aid/12163/title/Umgang_mit_Patientenakten_im_Falle_der_Schliessung_eines_Krankenhauses"},
 		},
-		Look: "Images for the planning of a radiotherapy that are in a study of their own count as an examination: hold them, or set more years. The hospitals' association advises 30 years for all records, because claims may come so late.",
+		Look: "The modality does not tell a radionuclide therapy from an examination in nuclear medicine, so all NM and PT studies are kept for 30 years. Other treatments with radiation, such as a radioembolisation that is recorded only as XA or CT, count as an examination. Images for the planning of a radiotherapy that are in a study of their own do so too: hold such studies, or set more years. The hospitals' association advises 30 years for all records, because claims may come so late.",
 	},
 	{
 		Name: "england", Where: "England, NHS",
@@ -81,9 +81,10 @@ var retentionPresets = []RetentionPreset{
 	},
 }
 
-// radiotherapy returns a rule for each modality of a radiotherapy (PS3.3 §C.7.3.1.1.1).
-func radiotherapy(prefix string, years int) (rules []RetentionRule) {
-	for _, modality := range []string{"RTDOSE", "RTIMAGE", "RTINTENT", "RTPLAN", "RTRAD", "RTRECORD", "RTSEGANN", "RTSTRUCT"} {
+// treatments returns a rule for each modality of a radiotherapy or a radionuclide therapy
+// (PS3.3 §C.7.3.1.1.1).
+func treatments(prefix string, years int) (rules []RetentionRule) {
+	for _, modality := range []string{"RTDOSE", "RTIMAGE", "RTINTENT", "RTPLAN", "RTRAD", "RTRECORD", "RTSEGANN", "RTSTRUCT", "NM", "PT"} {
 		rules = append(rules, RetentionRule{Name: prefix + "-" + modality, Modality: modality, Years: years, LastVisit: true})
 	}
 	return rules

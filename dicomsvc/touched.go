@@ -69,6 +69,8 @@ func PreviewCorrection(ctx context.Context, a *Archive, p Principal, d Decision)
 // study that is missing is left for the catalog to refuse.
 func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e CorrectionEffect, err error) {
 	from, to := d.Patient, d.To
+	var fromSet []byte
+	toSet := d.PatientAttributes
 	ofPatient := d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient
 	if !ofPatient {
 		study, err := a.catalog.Study(ctx, d.Study)
@@ -78,9 +80,9 @@ func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e Correctio
 		if err != nil {
 			return e, err
 		}
-		from, e.Studies = study.PatientKey, 1
+		from, fromSet, e.Studies = study.PatientKey, study.PatientAttributes, 1
 	}
-	if e.Patient, err = findPatient(ctx, a, from, nil); err != nil {
+	if e.Patient, err = findPatient(ctx, a, from, fromSet); err != nil {
 		return e, err
 	}
 	if ofPatient {
@@ -95,19 +97,24 @@ func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e Correctio
 			return e, err
 		}
 		if err == nil && into.Instances > 0 {
-			to = into.PatientKey
+			to, toSet = into.PatientKey, into.PatientAttributes
 		}
 	default:
 		return e, nil
 	}
-	receiver, err := findPatient(ctx, a, to, d.PatientAttributes)
+	receiver, err := findPatient(ctx, a, to, toSet)
 	e.To = &receiver
 	return e, err
 }
 
 // findPatient returns a patient as searches show it, with corrections. A patient who has no study
-// is described by the attribute set fallback.
+// is described by the attribute set fallback. So is a patient without an ID, who has just one study.
 func findPatient(ctx context.Context, a *Archive, key catalog.PatientKey, fallback []byte) (PatientSummary, error) {
+	if key.ID == "" {
+		p, err := summarizeSet(key, fallback)
+		p.Studies = 1
+		return p, err
+	}
 	q := &Query{Level: catalog.LevelPatient, Keys: []Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	for m, err := range a.catalog.Search(ctx, a.itself(), q) {
 		if err != nil {
@@ -117,7 +124,11 @@ func findPatient(ctx context.Context, a *Archive, key catalog.PatientKey, fallba
 			return SummarizePatient(m), nil
 		}
 	}
-	set, err := dicom.Decode(fallback, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	return summarizeSet(key, fallback)
+}
+
+func summarizeSet(key catalog.PatientKey, attributes []byte) (PatientSummary, error) {
+	set, err := dicom.Decode(attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
 	if err != nil {
 		return PatientSummary{}, err
 	}
@@ -137,9 +148,10 @@ type RetentionCount struct {
 // CountRetention counts the studies that rule matches, and those of them that are expired at a time
 // under rules, which include rule. It reads every study. After an error the counts are lower bounds.
 func CountRetention(ctx context.Context, a *Archive, p Principal, rule RetentionRule, rules []RetentionRule, at time.Time) (n RetentionCount, err error) {
+	judge := newRetentionJudge(a, rules)
 	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
 		n.Matched++
-		e, err := a.expiry(ctx, rules, m)
+		e, err := judge.expiry(ctx, m)
 		if err == nil && e.Rule != "" && !e.Until.After(at) {
 			n.Expired++
 			if e.Held {
@@ -173,7 +185,8 @@ func CountSurvive(ctx context.Context, a *Archive, p Principal, rule SurviveRule
 		if isDefault {
 			return !slices.ContainsFunc(others, fits)
 		}
-		return fits(rule)
+		source := SurviveRule{AE: rule.AE, Site: rule.Site}
+		return fits(source) && (rule.Modality == "" || listsModality(rule.Modality, o.Modality))
 	}
 	needsOrigins := rule.AE != "" || rule.Site != "" || isDefault && len(others) > 0
 	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
@@ -196,13 +209,18 @@ func CountSurvive(ctx context.Context, a *Archive, p Principal, rule SurviveRule
 	return n, err
 }
 
-// eachStudyOfModality calls visit for every study that has the modality, in any case, or for every
+// listsModality reports whether a list of codes, separated by commas, has a code in any case.
+func listsModality(list, code string) bool {
+	return slices.ContainsFunc(strings.Split(list, ","), func(listed string) bool { return strings.EqualFold(listed, code) })
+}
+
+// eachStudyOfModality calls visit for every study that has one of the listed modalities, or for every
 // study when modality is empty. The principal needs ActionAdmin.
 func eachStudyOfModality(ctx context.Context, a *Archive, p Principal, modality string, visit func(*Match) error) error {
 	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
 		return err
 	}
-	same := func(have string) bool { return strings.EqualFold(have, modality) }
+	same := func(have string) bool { return listsModality(modality, have) }
 	for m, err := range a.catalog.Search(ctx, a.itself(), &Query{Level: LevelStudy}) {
 		if err == nil && (modality == "" || slices.ContainsFunc(m.Attributes.Strings(dicom.ModalitiesInStudy), same)) {
 			err = visit(m)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // standardModalities are the defined and retired terms of PS3.3 §C.7.3.1.1.1.
@@ -68,4 +69,16 @@ func CheckModality(code string) error {
 		return fmt.Errorf("%q is not a DICOM modality code: write %s", code, modalityWords[code])
 	}
 	return fmt.Errorf("%.40q is not a DICOM modality code: want one such as CT, MR, MG, US, CR, DX, NM or PT", code)
+}
+
+// MeantModalities returns the standard codes that a text probably stands for: MG and CT for
+// "Mammo, ct". It serves stored text that can no longer be refused.
+func MeantModalities(text string) (codes []string) {
+	for _, word := range strings.FieldsFunc(strings.ToUpper(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
+		if CheckModality(word) == nil {
+			codes = append(codes, word)
+		}
+		codes = append(codes, List(modalityWords[word])...)
+	}
+	return codes
 }

@@ -86,6 +86,14 @@ func TestCheckModality(t *testing.T) {
 	}
 }
 
+func TestMeantModalities(t *testing.T) {
+	for text, want := range map[string]string{"MG,CT": "MG CT", " mg": "MG", "Mammo": "MG", "xray or us": "CR DX US", "ZZ": ""} {
+		if got := strings.Join(MeantModalities(text), " "); got != want {
+			t.Errorf("MeantModalities(%q) = %q, want %q", text, got, want)
+		}
+	}
+}
+
 // FuzzParsers checks that a clean form parses to itself, since client and node both parse a value.
 func FuzzParsers(f *testing.F) {
 	for _, kind := range kinds {
