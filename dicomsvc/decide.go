@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
 
@@ -119,6 +120,13 @@ func decisionError(err error) error {
 
 // complete fills in what a decision leaves to the archive.
 func (a *Archive) complete(ctx context.Context, d *Decision) (err error) {
+	if (d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient) && d.Patient.ID == "" {
+		return fmt.Errorf("%w: studies without a Patient ID belong to different people; give each study its patient with osteon study move", ErrMalformed)
+	}
+	d.To = catalog.PatientKey{ID: parse.Trim(d.To.ID), Issuer: parse.Trim(d.To.Issuer)}
+	if d.Values, err = cleanValues(d.Values, a.cfg.Now()); err != nil {
+		return err
+	}
 	switch d.Kind {
 	case catalog.CorrectPatient:
 		d.PatientAttributes, err = valuesOf(catalog.LevelPatient, d.Values)
@@ -146,6 +154,9 @@ func (a *Archive) describePatient(ctx context.Context, d *Decision, from []byte)
 	}
 	if want := wrongValue(dicom.LO, d.To.ID); want != "" || strings.Contains(d.To.ID, `\`) {
 		return fmt.Errorf("%w: PatientID: want %s", ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+	}
+	if want := wrongValue(dicom.LO, d.To.Issuer); want != "" || strings.Contains(d.To.Issuer, `\`) {
+		return fmt.Errorf("%w: IssuerOfPatientID: want %s", ErrMalformed, cmp.Or(want, "one value, without a backslash"))
 	}
 	if len(d.PatientAttributes) > 0 {
 		return nil

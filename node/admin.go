@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/textfile"
 	"osteon/erasure/place"
 	"osteon/raft/ring"
 )
@@ -38,10 +39,10 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET /v1/status", answer(func(r *http.Request) (any, error) { return n.Status(r.Context()) }))
 	listRoutes(mux, n.archive, n.admin())
 	mux.HandleFunc("GET /v1/studies/{uid}", answer(func(r *http.Request) (any, error) {
-		return n.Study(r.Context(), r.PathValue("uid"))
+		return n.Study(r.Context(), pathUID(r))
 	}))
 	mux.HandleFunc("POST /v1/studies/{uid}/verify", answer(func(r *http.Request) (any, error) {
-		return n.Verify(r.Context(), n.admin(), r.PathValue("uid"))
+		return n.Verify(r.Context(), n.admin(), pathUID(r))
 	}))
 	mux.HandleFunc("POST /v1/studies/{uid}/seal", answer(func(r *http.Request) (any, error) {
 		return struct{}{}, n.adminSeal(r)
@@ -105,7 +106,7 @@ func (n *Node) adminSeal(r *http.Request) error {
 	if err := n.awaitQuorum(r.Context()); err != nil {
 		return err
 	}
-	return n.archive.SealNow(r.Context(), r.PathValue("uid"))
+	return n.archive.SealNow(r.Context(), pathUID(r))
 }
 
 func (n *Node) admin() dicomsvc.Principal {
@@ -154,7 +155,11 @@ func answerTo[Q any](max int64, f func(*http.Request, Q) (any, error)) http.Hand
 }
 
 func readRequest(r *http.Request, max int64, into any) error {
-	if err := json.NewDecoder(io.LimitReader(r.Body, max)).Decode(into); err != nil {
+	err := json.NewDecoder(textfile.NewReader(http.MaxBytesReader(nil, r.Body, max))).Decode(into)
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return fmt.Errorf("%w: the request is too large: the limit is %d bytes", ErrUsage, max)
+	case err != nil:
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	return nil
@@ -185,7 +190,10 @@ type tokenRequest struct {
 	Valid Duration     `json:"valid"`
 }
 
-func (n *Node) adminToken(r *http.Request, req tokenRequest) (any, error) {
+func (n *Node) adminToken(r *http.Request, req tokenRequest) (_ any, err error) {
+	if req.Site, err = typedSite(n.topo.placed(), req.Site); err != nil {
+		return nil, err
+	}
 	if req.Site != "" {
 		if err := checkName(string(req.Site)); err != nil {
 			return nil, fmt.Errorf("site: %w", err)
@@ -214,7 +222,7 @@ type TokenResult struct {
 
 // adminExport answers with a tar of Part 10 files, in order of series and instance.
 func (n *Node) adminExport(w http.ResponseWriter, r *http.Request) {
-	sel := dicomsvc.Selection{StudyInstanceUIDs: []string{r.PathValue("uid")}, Original: r.URL.Query().Has("original")}
+	sel := dicomsvc.Selection{StudyInstanceUIDs: []string{pathUID(r)}, Original: r.URL.Query().Has("original")}
 	sent := &started{ResponseWriter: w}
 	out := tar.NewWriter(sent)
 	count := 0

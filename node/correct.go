@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
 
@@ -161,12 +162,14 @@ func (req CorrectionRequest) decision() (dicomsvc.Decision, error) {
 	if strings.TrimSpace(req.Why) == "" {
 		return dicomsvc.Decision{}, errNoReason
 	}
-	return dicomsvc.Decision{
-		Correction: catalog.Correction{
-			Kind: kind, Patient: parsePatient(req.Patient), Study: req.Study, Series: req.Series, To: parsePatient(req.To), ToUID: req.ToStudy, Why: req.Why,
-		},
-		Values: req.Values, New: req.New,
-	}, nil
+	c := catalog.Correction{Kind: kind, Study: typedUID(req.Study), Series: typedUID(req.Series), ToUID: typedUID(req.ToStudy), Why: req.Why}
+	if req.Patient != "" || kind == catalog.CorrectPatient || kind == catalog.MergePatient {
+		c.Patient, err = typedPatient(req.Patient)
+	}
+	if err == nil && req.To != "" {
+		c.To, err = typedPatient(req.To)
+	}
+	return dicomsvc.Decision{Correction: c, Values: req.Values, New: req.New}, err
 }
 
 func (n *Node) adminUndo(r *http.Request, p dicomsvc.Principal) (any, error) {
@@ -174,7 +177,7 @@ func (n *Node) adminUndo(r *http.Request, p dicomsvc.Principal) (any, error) {
 	if err := readRequest(r, correctionBytesMax, &req); err != nil {
 		return nil, err
 	}
-	number, err := strconv.ParseUint(r.PathValue("number"), 10, 64)
+	number, err := strconv.ParseUint(parse.Trim(r.PathValue("number")), 10, 64)
 	if err != nil {
 		return nil, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", ErrUsage)
 	}
@@ -262,8 +265,11 @@ func patientText(k catalog.PatientKey) string {
 }
 
 func (n *Node) adminPatient(r *http.Request, p dicomsvc.Principal) (any, error) {
-	text := r.URL.Query().Get("id")
-	key := parsePatient(text)
+	key, err := typedPatient(r.URL.Query().Get("id"))
+	if err != nil {
+		return nil, err
+	}
+	text := patientText(key)
 	report := Patient{Patient: text, Studies: []string{}, Corrections: []Correction{}}
 	_, set, err := n.archive.Patient(r.Context(), p, key)
 	if err != nil && !errors.Is(err, dicomsvc.ErrNotFound) {
@@ -314,7 +320,7 @@ func (n *Node) question(r *http.Request, p dicomsvc.Principal) (catalog.QCItem, 
 		return catalog.QCItem{}, err
 	}
 	for _, item := range list {
-		if questionID(item.Kind, item.Version) == r.PathValue("id") {
+		if questionID(item.Kind, item.Version) == strings.ToLower(parse.Trim(r.PathValue("id"))) {
 			return item, nil
 		}
 	}

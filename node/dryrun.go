@@ -1,11 +1,8 @@
 package node
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -58,14 +55,13 @@ func dryRunRoutes(mux *http.ServeMux, n *Node) {
 		return previewCorrection(r.Context(), n, req)
 	}))
 	mux.HandleFunc("POST /v1/dry-run/retention", answerTo(1<<16, func(r *http.Request, c RetentionChange) (any, error) {
-		asScannersWrite(&c.Rule)
 		if err := rehearseRetention(r.Context(), n, c); err != nil {
 			return nil, err
 		}
 		return countRetention(r.Context(), n, c.Rule)
 	}))
 	mux.HandleFunc("POST /v1/dry-run/survive", answerTo(1<<16, func(r *http.Request, rule dicomsvc.SurviveRule) (any, error) {
-		if _, err := surviveSetting(r.Context(), n, rule); err != nil {
+		if _, err := surviveSettings(r.Context(), n, rule); err != nil {
 			return nil, err
 		}
 		return countSurvive(r.Context(), n, rule)
@@ -104,41 +100,41 @@ func previewCorrection(ctx context.Context, n *Node, req CorrectionRequest) (Cor
 
 // rehearseRetention returns the error that setting the rule, or asking for it, would return.
 func rehearseRetention(ctx context.Context, n *Node, c RetentionChange) error {
-	var command catalog.Command
-	if c.Ask {
-		if strings.TrimSpace(c.Why) == "" {
-			return errNoReason
-		}
-		rules := []dicomsvc.RetentionRule{c.Rule}
-		command = catalog.PutRequest{Request: catalog.Request{ID: [16]byte{1}, Kind: catalog.SetRetention, Rules: rules, Why: c.Why}}
-	} else {
-		set, err := retentionSetting(c.Rule)
-		if err != nil {
-			return err
-		}
-		command = set
+	switch {
+	case c.Ask && strings.TrimSpace(c.Why) == "":
+		return errNoReason
+	case !c.Ask && c.Rule.Years == 0:
+		return errRetentionRange
 	}
 	if err := n.fresh(ctx); err != nil {
 		return err
 	}
-	result, err := n.cat.Rehearse(n.admin(), command)
-	if err = cmp.Or(err, result.Err()); err != nil {
-		return fmt.Errorf("check the retention rule: %w", unsigned(err))
+	if c.Ask {
+		rules, err := planRequest(ctx, n, []dicomsvc.RetentionRule{c.Rule})
+		if err != nil {
+			return err
+		}
+		return rehearseAll(n, catalog.PutRequest{Request: catalog.Request{ID: [16]byte{1}, Kind: catalog.SetRetention, Rules: rules, Why: c.Why}})
 	}
-	return nil
+	plan, err := planRetention(ctx, n, c.Rule)
+	if err != nil {
+		return err
+	}
+	_, risky, err := plan.commands()
+	if err != nil {
+		return err
+	}
+	return rehearseAll(n, risky...)
 }
 
 // countRetention counts as if rule had replaced the ring's rule of the same name.
 func countRetention(ctx context.Context, n *Node, rule dicomsvc.RetentionRule) (e RetentionEffect, err error) {
-	rules, err := n.readRetention(ctx)
+	plan, err := planRetention(ctx, n, rule)
 	if err != nil {
 		return e, err
 	}
-	rules = slices.DeleteFunc(rules, func(r dicomsvc.RetentionRule) bool { return r.Name == rule.Name })
-	if rule.Years > 0 { // a request for a rule without years removes it
-		rules = append(rules, rule)
-	}
-	e.RetentionCount, err = dicomsvc.CountRetention(ctx, n.archive, n.admin(), rule, rules, n.env.Now())
+	rule.Modality = cleanModalities(rule.Modality)
+	e.RetentionCount, err = dicomsvc.CountRetention(ctx, n.archive, n.admin(), rule, plan.after, n.env.Now())
 	return e, err
 }
 
@@ -148,6 +144,9 @@ func countSurvive(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (e Su
 		return e, err
 	}
 	nodes := n.topo.placed()
+	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
+		return e, err
+	}
 	e.Uncommitted = uncommitted(nodes, n.floor(nodes), []dicomsvc.SurviveRule{rule})
 	switch {
 	case rule == dicomsvc.SurviveRule{Survive: place.SurviveAuto}:

@@ -254,6 +254,9 @@ func (n *Node) ChangeSite(ctx context.Context, site place.SiteID, act string, re
 	if err := n.seeAll(ctx); err != nil {
 		return r, err
 	}
+	if site, err = typedSite(n.topo.placed(), site); err != nil {
+		return r, err
+	}
 	seen, err := n.cat.DutiesVersion()
 	if err != nil {
 		return r, err

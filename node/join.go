@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
+	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/link"
 	"osteon/raft/catalog"
@@ -70,7 +72,7 @@ type JoinResult struct {
 // identity: Join in it again goes on where it was.
 func Join(ctx context.Context, cfg Config, env Env, req JoinRequest) (JoinResult, error) {
 	env = env.filled()
-	if req.Site == "" {
+	if req.Site = place.SiteID(parse.Trim(string(req.Site))); req.Site == "" || strings.EqualFold(string(req.Site), string(req.Token.Site)) {
 		req.Site = req.Token.Site
 	}
 	if req.Site == "" {
@@ -223,6 +225,9 @@ func admit(ctx context.Context, c *core, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, refuse(joinUnavailable, "the catalog does not answer here; try again, or at another node")
 	}
+	if site := otherSpelling(nodes, req.Site); site != "" {
+		return nil, refuse(joinRefused, "the ring has site %s, and %s differs from it only in case; join with --site %s, or give the new site another name", site, req.Site, site)
+	}
 	for _, n := range nodes {
 		if again, err := c.repeats(n, req); err != nil {
 			return nil, refuse(joinUnavailable, "this node's local index does not answer; try another node")
@@ -269,6 +274,21 @@ func admit(ctx context.Context, c *core, request []byte) ([]byte, error) {
 		}
 	}
 	return json.Marshal(response)
+}
+
+// otherSpelling returns a site of the ring whose name differs from a new site's only in case. The
+// ring would count the two as separate places. It returns "" if there is no such site.
+func otherSpelling(nodes []catalog.Node, site place.SiteID) (other place.SiteID) {
+	for _, n := range nodes {
+		switch {
+		case n.State == catalog.NodeRemoved:
+		case n.Site == site:
+			return ""
+		case strings.EqualFold(string(n.Site), string(site)):
+			other = n.Site
+		}
+	}
+	return other
 }
 
 // repeats reports whether a request is that of a listed node whose join was interrupted: the same identity, and a node that has

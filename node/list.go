@@ -5,14 +5,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
 
@@ -82,11 +81,11 @@ func listRoutes(mux *http.ServeMux, archive *dicomsvc.Archive, admin dicomsvc.Pr
 	l := lister{archive, admin}
 	mux.HandleFunc("GET /v1/studies", answer(func(r *http.Request) (any, error) {
 		text := cmp.Or(r.URL.Query().Get("limit"), strconv.Itoa(listDefault))
-		limit, err := strconv.Atoi(text)
+		limit, err := parse.Number(text)
 		if err != nil {
 			return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", ErrUsage, text, studiesMax)
 		}
-		list, err := l.studies(r.Context(), StudyFilter{PatientFilter: PatientFilter{Limit: limit}})
+		list, err := l.studies(r.Context(), StudyFilter{PatientFilter: PatientFilter{Limit: int(limit)}})
 		return list.Studies, err
 	}))
 	mux.HandleFunc("POST /v1/search/studies", answerTo(filterBytesMax, func(r *http.Request, f StudyFilter) (any, error) {
@@ -108,13 +107,19 @@ func (l lister) studies(ctx context.Context, f StudyFilter) (StudyList, error) {
 	if err != nil {
 		return StudyList{}, err
 	}
-	modalities := strings.FieldsFunc(strings.ToUpper(f.Modality), func(r rune) bool { return r == ',' || r == '/' })
+	if f.Accession, err = filterID("accession", f.Accession); err != nil {
+		return StudyList{}, err
+	}
+	modalities, err := filterModalities(f.Modality)
+	if err != nil {
+		return StudyList{}, err
+	}
 	q := dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{
 		{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{f.Accession}},
 		{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{dates}},
 		{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: modalities},
 	}}
-	description := strings.ToLower(f.Description) // DICOM matching would mind the case
+	description := strings.ToLower(parse.Trim(f.Description)) // DICOM matching would mind the case
 	matches, more, err := l.search(ctx, q, f.PatientFilter, func(m *dicomsvc.Match) bool {
 		return strings.Contains(strings.ToLower(m.Attributes.String(dicom.StudyDescription)), description)
 	})
@@ -166,10 +171,14 @@ func (l lister) search(ctx context.Context, q dicomsvc.Query, f PatientFilter, k
 	if f.Limit < 1 || f.Limit > studiesMax {
 		return nil, false, fmt.Errorf("%w: limit %d: want 1 to %d", ErrUsage, f.Limit, studiesMax)
 	}
+	if f.Patient, err = filterID("patient", f.Patient); err != nil {
+		return nil, false, err
+	}
 	id, issuer, hasIssuer := strings.Cut(f.Patient, issuerMark)
+	id, issuer = parse.Trim(id), parse.Trim(issuer)
 	q.Extended.Names = dicomsvc.NamesByPrefix
 	keys := append(q.Keys, dicomsvc.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
-	for _, name := range namePatterns(f.Name) {
+	for _, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
 		q.Keys = append(keys, dicomsvc.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
 		for m, err := range l.archive.Search(ctx, l.as, &q) {
 			switch {
@@ -199,31 +208,47 @@ func namePatterns(name string) []string {
 	return []string{name, "*" + strings.Join(words, "* *") + "*"}
 }
 
-var dateRangePattern = regexp.MustCompile(`^(\d{8}|\d{4}-\d\d-\d\d)?(?:(-|\.\.)(\d{8}|\d{4}-\d\d-\d\d)?)?$`)
-
 // parseDateRange turns a typed day or range of days into a DICOM range (PS3.4 §C.2.2.2.5). An empty
 // text stays empty. Errors: ErrUsage.
 func parseDateRange(text string) (string, error) {
 	if text == "" {
 		return "", nil
 	}
-	parts := dateRangePattern.FindStringSubmatch(text)
-	if parts == nil || parts[1]+parts[3] == "" {
-		return "", fmt.Errorf("%w: date %.40q: want a day such as 2024-01-31 or 20240131, or a range such as 2024-01-01..2024-01-31", ErrUsage, text)
+	dates, err := parse.DateRange(text)
+	if err != nil {
+		return "", fmt.Errorf("%w: date: %w", ErrUsage, err)
 	}
-	first, last := strings.ReplaceAll(parts[1], "-", ""), strings.ReplaceAll(parts[3], "-", "")
-	for _, day := range []string{first, last} {
-		if _, err := time.Parse("20060102", day); day != "" && err != nil {
-			return "", fmt.Errorf("%w: date %q: the calendar has no day %s; write year, month, day", ErrUsage, text, day)
+	return dates, nil
+}
+
+// filterModalities reads the modalities of a filter. A code may be private or hold * and ?, but an
+// everyday name such as Mammo is refused.
+func filterModalities(text string) ([]string, error) {
+	if text == "" || strings.ContainsAny(text, "*?") {
+		return parse.List(strings.ReplaceAll(strings.ToUpper(text), "/", ",")), nil
+	}
+	codes, err := parse.Modalities(text)
+	for _, code := range codes {
+		if err == nil && len(parse.MeantModalities(code)) > 0 {
+			err = parse.CheckModality(code)
 		}
 	}
-	switch {
-	case parts[2] == "":
-		return first, nil
-	case last != "" && last < first:
-		return "", fmt.Errorf("%w: date %q: the range ends before it begins; write the earlier day first", ErrUsage, text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	return first + "-" + last, nil
+	return codes, nil
+}
+
+// filterID cleans the ID in a filter. An empty text stays empty, and a blank one is refused.
+func filterID(name, text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	id, err := parse.ID(text)
+	if err != nil {
+		return "", fmt.Errorf("%w: %s: %w", ErrUsage, name, err)
+	}
+	return id, nil
 }
 
 // FindStudies lists the studies that match a filter. Errors: ErrUsage, ErrOlderNode.

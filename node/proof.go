@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"osteon/dicomsvc/parse"
 )
 
 const (
@@ -21,15 +23,19 @@ const (
 func (n *Node) proofRoutes(mux *http.ServeMux) {
 	n.keyRoutes(mux)
 	mux.HandleFunc("GET /v1/survive", answer(func(r *http.Request) (any, error) {
-		weakest, err := strconv.Atoi(r.URL.Query().Get("weakest"))
+		weakest, err := parse.Number(r.URL.Query().Get("weakest"))
 		if err != nil || weakest < 0 || weakest > weakestMax {
 			return nil, fmt.Errorf("%w: number of studies to name: want 0 to %d", ErrUsage, weakestMax)
 		}
-		return n.Survive(r.Context(), weakest)
+		return n.Survive(r.Context(), int(weakest))
 	}))
 	mux.HandleFunc("GET /v1/whatif", answer(func(r *http.Request) (any, error) {
 		q := r.URL.Query()
-		return n.WhatIf(r.Context(), q["site"], q["node"], q["disk"])
+		sites, err := typedSites(n.topo.placed(), q["site"])
+		if err != nil {
+			return nil, err
+		}
+		return n.WhatIf(r.Context(), sites, q["node"], q["disk"])
 	}))
 	mux.HandleFunc("GET /v1/durability", answer(n.adminDurability))
 	mux.HandleFunc("GET /v1/studies-after", answer(func(r *http.Request) (any, error) {
@@ -38,6 +44,10 @@ func (n *Node) proofRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/drills", answer(func(r *http.Request) (any, error) { return n.Drills(r.Context()) }))
 	mux.HandleFunc("POST /v1/drills", answerTo(64<<10, func(r *http.Request, req DrillRequest) (any, error) {
 		if err := n.awaitQuorum(r.Context()); err != nil {
+			return nil, err
+		}
+		var err error
+		if req.Sites, err = typedSites(n.topo.placed(), req.Sites); err != nil {
 			return nil, err
 		}
 		return n.Drill(r.Context(), req)
@@ -49,7 +59,7 @@ func (n *Node) adminDurability(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	for name, into := range map[string]*float64{"node-loss": &a.NodeLoss, "site-loss": &a.SiteLoss} {
 		if text := q.Get(name); text != "" {
-			v, err := strconv.ParseFloat(text, 64)
+			v, err := parse.Decimal(text)
 			if err != nil {
 				return nil, fmt.Errorf("%w: %s %.20q: want a chance such as 0.04", ErrUsage, name, text)
 			}

@@ -30,11 +30,11 @@ func (n *Node) removalRoutes(mux *http.ServeMux) {
 			if err := n.awaitQuorum(r.Context()); err != nil {
 				return nil, err
 			}
-			return act(r.Context(), r.PathValue("uid"), body)
+			return act(r.Context(), pathUID(r), body)
 		}))
 	}
 	what := func(study string, r RemovalRequest) dicomsvc.Removal {
-		return dicomsvc.Removal{Study: study, Series: r.Series, Instances: r.Instances}
+		return dicomsvc.Removal{Study: study, Series: typedUID(r.Series), Instances: typedUIDs(r.Instances)}
 	}
 	route("reject", func(ctx context.Context, study string, r RemovalRequest) (any, error) {
 		return struct{}{}, n.archive.Reject(ctx, n.admin(), what(study, r), r.Code)

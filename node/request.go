@@ -121,9 +121,15 @@ func (n *Node) requestRoutes(mux *http.ServeMux) {
 		if err != nil {
 			return err
 		}
-		for i := range q.Rules {
-			asScannersWrite(&q.Rules[i])
+		if len(q.Rules) > 0 {
+			if err := n.fresh(r.Context()); err != nil {
+				return err
+			}
+			if q.Rules, err = planRequest(r.Context(), n, q.Rules); err != nil {
+				return err
+			}
 		}
+		q.Studies = typedUIDs(q.Studies)
 		return n.archive.Request(r.Context(), n.admin(), q)
 	})
 	decide("POST /v1/requests/{id}", func(r *http.Request) error {
@@ -166,11 +172,15 @@ func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, er
 	if err := n.archive.Authorize(ctx, n.admin(), dicomsvc.ActionErase); err != nil {
 		return nil, err
 	}
+	key, err := typedPatient(patient)
+	if err != nil {
+		return nil, err
+	}
 	soon, cancel := context.WithTimeout(ctx, quorumPatience)
 	defer cancel()
 	n.archive.Applied(soon, "")
 	n.gather(soon, "", false)
-	uids, err := n.cat.StudiesOfPatient(ctx, parsePatient(patient), catalog.MaxErasedStudies)
+	uids, err := n.cat.StudiesOfPatient(ctx, key, catalog.MaxErasedStudies)
 	switch {
 	case err != nil:
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
 
@@ -22,14 +23,16 @@ const expiredMax = 10000
 func (n *Node) retentionRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /v1/retention", answer(func(r *http.Request) (any, error) { return n.readRetention(r.Context()) }))
 	mux.HandleFunc("POST /v1/retention", answerTo(1<<16, func(r *http.Request, rule dicomsvc.RetentionRule) (any, error) {
-		asScannersWrite(&rule)
+		rule.Modality = cleanModalities(rule.Modality)
 		return rule, n.setRetention(r.Context(), rule)
 	}))
 	mux.HandleFunc("DELETE /v1/retention/{name}", answer(func(r *http.Request) (any, error) {
 		return struct{}{}, n.removeRetention(r.Context(), r.PathValue("name"))
 	}))
 	mux.HandleFunc("GET /v1/retention/due", answer(func(r *http.Request) (any, error) { return n.expired(r, n.retention()) }))
-	mux.HandleFunc("POST /v1/retention/due", answerTo(1<<20, func(r *http.Request, rules []dicomsvc.RetentionRule) (any, error) { return n.expired(r, rules) }))
+	mux.HandleFunc("POST /v1/retention/due", answerTo(1<<20, func(r *http.Request, rules []dicomsvc.RetentionRule) (any, error) {
+		return n.expired(r, previewRules(rules))
+	}))
 }
 
 func (n *Node) readRetention(ctx context.Context) ([]dicomsvc.RetentionRule, error) {
@@ -59,31 +62,44 @@ func (n *Node) retention() []dicomsvc.RetentionRule {
 	return rules
 }
 
-// asScannersWrite has a rule name its modality in capitals: the catalog, which judges whether studies may go sooner, takes MG and mg for two.
-func asScannersWrite(rule *dicomsvc.RetentionRule) { rule.Modality = strings.ToUpper(rule.Modality) }
+var errRetentionRange = fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
+
+// previewRules returns rules that are only tried out, with one rule for each modality of a list.
+func previewRules(typed []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule) {
+	for _, rule := range typed {
+		for code := range strings.SplitSeq(cleanModalities(rule.Modality), ",") {
+			rule.Modality = code
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
 
 // retentionSetting checks a rule and returns the command that records it.
 func retentionSetting(rule dicomsvc.RetentionRule) (catalog.PutSetting, error) {
-	if err := checkName(rule.Name); err != nil {
+	if err := checkName(strings.TrimSuffix(rule.Name, modalityMark+rule.Modality)); err != nil {
 		return catalog.PutSetting{}, err
 	}
 	if rule.Years < 1 || rule.Years > 200 || rule.UntilAge < 0 || rule.UntilAge > 200 || len(rule.Modality) > catalog.MaxTitleBytes {
-		return catalog.PutSetting{}, fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
+		return catalog.PutSetting{}, errRetentionRange
 	}
 	value, err := json.Marshal(rule)
 	return catalog.PutSetting{Key: catalog.SettingRetention + rule.Name, Value: value}, err
 }
 
 func (n *Node) setRetention(ctx context.Context, rule dicomsvc.RetentionRule) error {
-	set, err := retentionSetting(rule)
+	if rule.Years == 0 {
+		return errRetentionRange
+	}
+	if err := n.fresh(ctx); err != nil {
+		return err
+	}
+	plan, err := planRetention(ctx, n, rule)
 	if err != nil {
 		return err
 	}
-	if err := n.awaitQuorum(ctx); err != nil {
+	if err := plan.apply(ctx, n); err != nil {
 		return err
-	}
-	if err := n.do(ctx, set); err != nil {
-		return fmt.Errorf("record the retention rule: %w", unsigned(err))
 	}
 	n.env.Log.Info("retention rule set", "name", rule.Name, "modality", rule.Modality, "years", rule.Years, "until_age", rule.UntilAge)
 	return nil
@@ -101,11 +117,15 @@ func (n *Node) removeRetention(ctx context.Context, name string) error {
 	if err := n.fresh(ctx); err != nil {
 		return err
 	}
-	if _, err := n.cat.Setting(catalog.SettingRetention + name); err != nil {
+	plan, err := planRetention(ctx, n, dicomsvc.RetentionRule{Name: name})
+	if err != nil {
+		return err
+	}
+	if len(plan.remove) == 0 {
 		return fmt.Errorf("%w: no retention rule of the name %.60q; osteon retention list shows those there are", ErrNotFound, name)
 	}
-	if err := n.do(ctx, catalog.PutSetting{Key: catalog.SettingRetention + name}); err != nil {
-		return fmt.Errorf("remove the retention rule: %w", unsigned(err))
+	if err := plan.apply(ctx, n); err != nil {
+		return err
 	}
 	n.env.Log.Info("retention rule removed", "name", name)
 	return nil
@@ -113,9 +133,9 @@ func (n *Node) removeRetention(ctx context.Context, name string) error {
 
 // expired lists what rules give no more time on the day that a request names.
 func (n *Node) expired(r *http.Request, rules []dicomsvc.RetentionRule) ([]dicomsvc.Expired, error) {
-	at, err := time.Parse(time.DateOnly, r.URL.Query().Get("at"))
+	at, err := parse.Date(r.URL.Query().Get("at"))
 	if err != nil {
-		return nil, fmt.Errorf("%w: want a date such as 2030-12-31", ErrUsage)
+		return nil, fmt.Errorf("%w: at: %w", ErrUsage, err)
 	}
 	list := []dicomsvc.Expired{}
 	for e, err := range n.archive.ExpiredBy(r.Context(), rules, at) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -105,58 +106,109 @@ func surviveRuleName(r dicomsvc.SurviveRule) string {
 // setSurvive records what the ring, or a class of studies, shall survive; an empty class ends a rule. What the ring cannot meet with every
 // node up is refused, and the error says what to add.
 func (n *Node) setSurvive(ctx context.Context, rule dicomsvc.SurviveRule) error {
-	set, err := surviveSetting(ctx, n, rule)
+	commands, err := surviveSettings(ctx, n, rule)
 	if err != nil {
 		return err
 	}
-	if err := n.do(ctx, set); err != nil {
+	if err := n.do(ctx, commands...); err != nil {
 		return fmt.Errorf("record what is to be survived: %w", err)
 	}
 	n.env.Log.Info("survive set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
 	return nil
 }
 
-// surviveSetting checks a rule against the ring and returns the command that records it.
-func surviveSetting(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (set catalog.PutSetting, err error) {
-	for _, field := range []string{rule.Modality, rule.AE, string(rule.Site)} {
-		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
-			return set, fmt.Errorf("%w: want up to %d characters and no backslash", ErrUsage, surviveRuleMax)
+// cleanSurviveRule returns a typed rule with its fields in their clean form.
+func cleanSurviveRule(nodes []place.Node, rule dicomsvc.SurviveRule) (_ dicomsvc.SurviveRule, err error) {
+	rule.Modality = cleanModalities(rule.Modality)
+	rule.AE = cmp.Or(parse.Trim(rule.AE), rule.AE) // a blank title must not stand for every AE
+	rule.Site, err = typedSite(nodes, rule.Site)
+	return rule, err
+}
+
+// checkRuleAE returns an error for a title that no device can have, or that looks like a list.
+func checkRuleAE(n *Node, title string) error {
+	if title != parse.Trim(title) || len(title) > catalog.MaxTitleBytes {
+		return fmt.Errorf("%+.40q is not an AE title: want up to 16 characters, without spaces around them", title)
+	}
+	if strings.ContainsAny(title, ",;") {
+		if _, err := n.showAE(title); err != nil {
+			return fmt.Errorf("no registered AE has the title %q: set one rule for each AE", title)
 		}
 	}
+	return nil
+}
+
+// surviveSettings checks a rule against the ring and returns the commands that record it. Each
+// modality of a list becomes a rule of its own, which older releases read too.
+func surviveSettings(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (commands []catalog.Command, err error) {
 	if !rule.Survive.Valid() {
-		return set, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", ErrUsage, rule.Survive)
+		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", ErrUsage, rule.Survive)
 	}
 	if err := n.fresh(ctx); err != nil {
-		return set, err
+		return nil, err
+	}
+	nodes := n.topo.placed()
+	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
+		return nil, err
+	}
+	stored, err := n.readSurviveRules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, old := range stored {
+		if replacesSurviveRule(rule, old) {
+			commands = append(commands, catalog.PutSetting{Key: surviveRuleName(old)})
+		}
+	}
+	if rule == (dicomsvc.SurviveRule{Survive: rule.Survive}) {
+		return append(commands, catalog.PutSetting{Key: settingSurvive, Value: []byte(rule.Survive)}), place.Check(nodes, rule.Survive)
+	}
+	if rule.Survive == place.SurviveAuto && len(commands) > 0 { // a faulty rule can be removed too
+		return commands, nil
+	}
+	codes, err := checkSurviveRule(ctx, n, rule)
+	if err != nil {
+		return nil, err
+	}
+	for _, rule.Modality = range codes {
+		set := catalog.PutSetting{Key: surviveRuleName(rule)}
+		if rule.Survive != place.SurviveAuto {
+			if set.Value, err = json.Marshal(rule); err != nil {
+				return nil, err
+			}
+		}
+		commands = append(commands, set)
+	}
+	return commands, nil
+}
+
+// replacesSurviveRule reports whether a clean rule names the same studies as a stored rule, which an
+// older release may have stored as it was typed.
+func replacesSurviveRule(rule, old dicomsvc.SurviveRule) bool {
+	modality := parse.Trim(cleanModalities(old.Modality))
+	return old.Site == rule.Site && parse.Trim(old.AE) == rule.AE &&
+		(strings.EqualFold(modality, rule.Modality) || slices.Contains(strings.Split(rule.Modality, ","), modality))
+}
+
+// checkSurviveRule returns the modalities of a clean rule, or the reason why the ring refuses it.
+func checkSurviveRule(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) ([]string, error) {
+	for _, field := range []string{rule.AE, string(rule.Site)} {
+		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
+			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", ErrUsage, surviveRuleMax)
+		}
+	}
+	if err := checkRuleAE(n, rule.AE); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	nodes := n.topo.placed()
 	if rule.Site != "" && !slices.ContainsFunc(nodes, func(p place.Node) bool { return p.Site == rule.Site }) {
-		return set, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", ErrUsage, rule.Site)
+		return nil, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", ErrUsage, rule.Site)
 	}
-	if err := place.Check(nodes, rule.Survive); err != nil {
-		return set, err
-	}
-	rules, err := n.readSurviveRules(ctx)
+	codes, err := ruleModalities(ctx, n, rule.Modality)
 	if err != nil {
-		return set, err
+		return nil, err
 	}
-	for _, old := range rules { // CT and ct are one class
-		if old.AE == rule.AE && old.Site == rule.Site && strings.EqualFold(old.Modality, rule.Modality) {
-			rule.Modality = old.Modality
-		}
-	}
-	set = catalog.PutSetting{Key: settingSurvive, Value: []byte(rule.Survive)}
-	if name := surviveRuleName(rule); name != surviveRuleName(dicomsvc.SurviveRule{}) {
-		set = catalog.PutSetting{Key: name}
-		if rule.Survive != place.SurviveAuto {
-			value, err := json.Marshal(rule)
-			if err != nil {
-				return set, err
-			}
-			set.Value = value
-		}
-	}
-	return set, nil
+	return codes, place.Check(nodes, rule.Survive)
 }
 
 // SurvivePolicy returns what new packs shall survive.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/textfile"
 	"osteon/erasure/place"
 )
 
@@ -47,7 +49,12 @@ func (t Token) String() string {
 // ParseToken reads the form of String. Errors wrap ErrToken and say what is wrong with the word.
 func ParseToken(s string) (Token, error) {
 	var t Token
-	encoded, ok := strings.CutPrefix(strings.TrimSpace(s), tokenPrefix)
+	text, err := textfile.Decode([]byte(s))
+	if err != nil {
+		return t, fmt.Errorf("%w: %w", ErrToken, err)
+	}
+	word := strings.Join(strings.Fields(parse.Trim(string(text))), "") // a mail program may have wrapped it
+	encoded, ok := strings.CutPrefix(strings.Trim(word, `"'`), tokenPrefix)
 	if !ok || len(encoded) > tokenBytesMax {
 		return t, fmt.Errorf("%w: does not begin with %s; copy the whole word that osteon token create printed", ErrToken, tokenPrefix)
 	}

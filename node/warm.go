@@ -45,6 +45,9 @@ func (n *Node) Warm(ctx context.Context, req WarmRequest) ([]WarmStudy, error) {
 	if err != nil {
 		return nil, err
 	}
+	if req.Site, err = typedSite(n.topo.placed(), req.Site); err != nil {
+		return nil, err
+	}
 	if req.Site == "" {
 		req.Site = n.id.Site
 	}
@@ -80,9 +83,12 @@ func (n *Node) studiesToWarm(ctx context.Context, req WarmRequest) (studies []st
 	case (req.Study == "") == (req.Patient == ""):
 		return nil, fmt.Errorf("%w: want a study or a patient", ErrUsage)
 	case req.Study != "":
-		return []string{req.Study}, nil
+		return []string{typedUID(req.Study)}, nil
 	}
-	key := parsePatient(req.Patient)
+	key, err := typedPatient(req.Patient)
+	if err != nil {
+		return nil, err
+	}
 	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	for m, err := range n.archive.Search(ctx, n.admin(), q) {
 		if err != nil {

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"osteon/dicomsvc"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// Rules that an older release stored as they were typed are reported until they are set again.
+func TestRulesThatMatchNothingAreReported(t *testing.T) {
+	n, admin := registryNode(t, func(*Config) {})
+	ctx := t.Context()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	store := func(key string, rule any) {
+		value, err := json.Marshal(rule)
+		check(err)
+		check(n.do(ctx, catalog.PutSetting{Key: key, Value: value}))
+	}
+	for _, r := range []dicomsvc.RetentionRule{
+		{Name: "list", Modality: "MG,CT", Years: 30}, {Name: "space", Modality: " MG", Years: 30}, {Name: "word", Modality: "BRUST", Years: 30},
+		{Name: "fine", Modality: "mg", Years: 30}, {Name: "de-images", Years: 10},
+	} {
+		store(catalog.SettingRetention+r.Name, r)
+	}
+	for _, r := range []dicomsvc.SurviveRule{{Modality: "MG,CT"}, {AE: "CT1 "}, {Modality: "Röntgen"}, {Modality: "mr"}} {
+		r.Survive = place.SurviveNone
+		store(surviveRuleName(r), r)
+	}
+	found := ruleConcerns(ctx, n.Node)
+	for _, want := range []string{
+		"osteon retention set list --years 30 --modality MG,CT", "rule space", "bad rule word", "preset apply de",
+		`survive set auto --modality "MG,CT"`, `survive set auto --ae "CT1"`, `survive set auto --modality "Röntgen"`,
+	} {
+		if len(found) != 7 || !strings.Contains(fmt.Sprint(found), want) {
+			t.Errorf("want 7 findings, one with %q; got %v", want, found)
+		}
+	}
+
+	for name, modality := range map[string]string{"list": "MG,CT", "space": " MG", "word": "mg", "de-NM": "NM"} {
+		check(admin.SetRetention(ctx, dicomsvc.RetentionRule{Name: name, Modality: modality, Years: 30}))
+	}
+	for _, r := range []dicomsvc.SurviveRule{{Modality: "MG,CT", Survive: place.SurviveNone}, {AE: "CT1"}, {Modality: "Röntgen"}} {
+		_, err := admin.SetSurvive(ctx, r)
+		check(err)
+	}
+	if found := ruleConcerns(ctx, n.Node); len(found) != 0 {
+		t.Errorf("after the repair: %v", found)
+	}
+	if got := fmt.Sprint(n.surviveRules()); got != "[{CT   none} {MG   none} {mr   none}]" {
+		t.Errorf("the survive rules are %s", got)
+	}
+}
+
+func TestSitesThatDifferInCase(t *testing.T) {
+	nodes := []catalog.Node{{Site: "a"}, {Site: "b"}, {Site: "B"}, {Site: "c", State: catalog.NodeRemoved}}
+	for site, want := range map[place.SiteID]place.SiteID{"a": "", "A": "a", "B": "", "C": "", "d": ""} {
+		if got := otherSpelling(nodes, site); got != want {
+			t.Errorf("site %s clashes with %q, want %q", site, got, want)
+		}
+	}
+	if found := siteConcerns([]place.Node{{Site: "a"}, {Site: "a"}, {Site: "b"}}); len(found) != 0 {
+		t.Errorf("sites a and b: %v", found)
+	}
+	if found := siteConcerns([]place.Node{{Site: "a"}, {Site: "A"}}); len(found) != 1 {
+		t.Errorf("sites a and A: %v", found)
+	}
+}
+
+func TestRequestsAreReadAsText(t *testing.T) {
+	for body, want := range map[string]string{
+		"\ufeff\"a\"": "<nil>", "\"M\xfcller\"": "not UTF-8", `"` + strings.Repeat("a", 20) + `"`: "the limit is 16 bytes",
+	} {
+		var text string
+		err := readRequest(httptest.NewRequest("POST", "/", bytes.NewBufferString(body)), 16, &text)
+		if !strings.Contains(fmt.Sprint(err), want) || err != nil && !errors.Is(err, ErrUsage) {
+			t.Errorf("%q: got %v, want %s", body, err, want)
+		}
+	}
+}
