@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"osteon/bench"
 	"osteon/erasure/place"
@@ -45,13 +44,13 @@ func (c *benchPlanCmd) Run(g *Globals) error {
 func printPlan(w io.Writer, sites int, p *bench.Plan) {
 	fmt.Fprintf(w, "received  %.1f TB in the first year, %.1f TB kept in the end\n", p.YearBytes/1e12, p.KeptBytes/1e12)
 	fmt.Fprintf(w, "peak      %.1f MB/s arrive in the busiest hour and keep %.1f cores busy in all\n\n", p.PeakMBSecond, p.PeakCores)
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "NODES\tDISKS A NODE\tDISKS\tSTORED TB\tSHARDS\tSURVIVES\tBANDWIDTH PER SITE\tTIME TO REBUILD A NODE")
+	t := newTable(w, "NODES", "DISKS A NODE", "DISKS", "STORED TB", "SHARDS", "SURVIVES", "BANDWIDTH PER SITE", "TIME TO REBUILD A NODE")
 	for _, l := range p.Layouts {
-		fmt.Fprintf(t, "%d x %d\t%d\t%d\t%.0f\t%s (%.2f)\t%s\t%.0f Mbit/s\t%.1f days\n", sites, l.NodesPerSite, l.DisksPerNode, sites*l.NodesPerSite*l.DisksPerNode,
-			l.StoredBytes/1e12, l.Geometry, l.Overhead, l.Survives, l.LineMbit, l.RepairDays)
+		t.row(fmt.Sprintf("%d x %d", sites, l.NodesPerSite), l.DisksPerNode, sites*l.NodesPerSite*l.DisksPerNode,
+			fmt.Sprintf("%.0f", l.StoredBytes/1e12), fmt.Sprintf("%s (%.2f)", l.Geometry, l.Overhead), l.Survives,
+			fmt.Sprintf("%.0f Mbit/s", l.LineMbit), fmt.Sprintf("%.1f days", l.RepairDays))
 	}
-	t.Flush()
+	t.flush()
 	fmt.Fprintln(w, "\nThis assumes that")
 	for _, a := range p.Assumptions {
 		fmt.Fprintf(w, "- %s\n", a)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"osteon/bench"
@@ -71,11 +70,10 @@ func listScenarios(g *Globals) error {
 		list = append(list, line{s.Name, s.About, s.Sites, s.Nodes})
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "SCENARIO\tRING\tWHAT")
+		t := newTable(w, "SCENARIO", "RING", "WHAT")
+		defer t.flush()
 		for _, s := range list {
-			fmt.Fprintf(t, "%s\t%dx%d\t%s\n", s.Name, s.Sites, s.Nodes, s.About)
+			t.row(s.Name, fmt.Sprintf("%dx%d", s.Sites, s.Nodes), s.About)
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/node"
@@ -48,11 +47,10 @@ func (caListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "NAME\tSUBJECT\tUNTIL\tPROVES")
+		t := newTable(w, "NAME", "SUBJECT", "UNTIL", "PROVES")
+		defer t.flush()
 		for _, ca := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", ca.Name, ca.Subject, ca.Expires.Local().Format(time.DateOnly), orNone(strings.Join(ca.UsedBy, ",")))
+			t.row(ca.Name, ca.Subject, ca.Expires.Local().Format(time.DateOnly), orNone(strings.Join(ca.UsedBy, ",")))
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"osteon/node"
@@ -26,11 +25,10 @@ func (commitmentListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin)
 			fmt.Fprintln(w, "every Storage Commitment request has been answered")
 			return
 		}
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "SINCE\tAE\tINSTANCES\tTAKEN BY\tSTATE\tWHY")
+		t := newTable(w, "SINCE", "AE", "INSTANCES", "TAKEN BY", "STATE", "WHY")
+		defer t.flush()
 		for _, c := range list {
-			fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\n", c.At.Local().Format(time.DateTime), c.AE, c.Instances, c.Node, c.State, c.Why)
+			t.row(c.At.Local().Format(time.DateTime), c.AE, c.Instances, c.Node, c.State, c.Why)
 		}
 	})
 }

@@ -136,10 +136,10 @@ func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 		return err
 	}
 	return g.print(p, func(w io.Writer) {
-		fmt.Fprintln(w, "patient", p.Patient)
+		fmt.Fprintln(w, "patient", escapeText(p.Patient))
 		printValues(w, p.Values)
 		for _, study := range p.Studies {
-			fmt.Fprintln(w, "study  ", study)
+			fmt.Fprintln(w, "study  ", escapeText(study))
 		}
 		for _, c := range p.Corrections {
 			printCorrection(w, c)
@@ -149,7 +149,7 @@ func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 
 type patientMergeCmd struct {
 	Patient string            `arg:"" help:"Patient to merge away, as ID or ID^^^ISSUER."`
-	Into    string            `arg:"" help:"Patient who receives the studies, as ID or ID^^^ISSUER."`
+	Into    string            `arg:"" help:"Patient who receives the studies, as ID or ID^^^ISSUER." kind:"patient"`
 	New     bool              `help:"The receiving ID is not in the archive yet. Use this to give a patient a new ID."`
 	Set     map[string]string `help:"With --new: an attribute to change as well, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
 	correctionFlags
@@ -190,7 +190,7 @@ func (c patientCorrectCmd) Run(ctx context.Context, g *Globals) error {
 type studyMoveCmd struct {
 	UID     string            `arg:"" help:"Study Instance UID."`
 	Patient string            `help:"Move the study to this patient, given as ID or ID^^^ISSUER." placeholder:"ID"`
-	Into    string            `help:"Move into the study with this UID, including instances that arrive later. The word new creates a study with a new UID." placeholder:"UID"`
+	Into    string            `help:"Move into the study with this UID, including instances that arrive later. The word new creates a study with a new UID." placeholder:"UID" kind:"uid"`
 	Series  string            `help:"With --into: move only this series." placeholder:"UID"`
 	New     bool              `help:"The receiving patient or study is not in the archive yet."`
 	Set     map[string]string `help:"With --new: an attribute of the new patient, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
@@ -204,7 +204,7 @@ func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 	switch {
 	case c.Into == "" && (c.Patient == "" || c.Series != ""):
 		return fmt.Errorf("%w: name the patient to move the study to with --patient, or the study with --into", errUsage)
-	case c.Into == "new":
+	case strings.EqualFold(c.Into, "new"):
 		req.Kind, req.ToStudy, req.New = "series move", "", true
 	case c.Into != "":
 		req.Kind = "series move"

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/erasure/place"
@@ -34,8 +33,7 @@ func (diskListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 }
 
 func printDisks(w io.Writer, list []node.DiskReport) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "PATH\tDISK\tSTATE\tSHARDS\tHOLD\tFREE\tOF\tERRORS\tDRIVES")
+	t := newTable(w, "PATH", "DISK", "STATE", "SHARDS", "HOLD", "FREE", "OF", "ERRORS", "DRIVES")
 	for _, d := range list {
 		state := d.State
 		if d.First {
@@ -45,10 +43,10 @@ func printDisks(w io.Writer, list []node.DiskReport) {
 		for _, v := range d.Devices {
 			drives = append(drives, strings.Join(strings.Fields(v.Name+" "+v.Model+" "+v.Serial), " "))
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%d\t%s\n", d.Path, d.Disk, state, d.Holds.Shards, bytesText(d.Holds.Bytes), bytesText(d.Free), bytesText(d.Total),
+		t.row(d.Path, d.Disk, state, d.Holds.Shards, bytesText(d.Holds.Bytes), bytesText(d.Free), bytesText(d.Total),
 			d.Errors, orNone(strings.Join(drives, ", ")))
 	}
-	t.Flush()
+	t.flush()
 	for _, d := range list {
 		if d.Why != "" {
 			fmt.Fprintf(w, "%-9s %s: %s\n", d.State, d.Path, d.Why)

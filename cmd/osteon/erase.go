@@ -11,10 +11,10 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/textfile"
 	"osteon/node"
 )
 
@@ -77,7 +77,7 @@ func approve(ctx context.Context, admin *node.Admin, s node.Safeguards, id strin
 		return s, err
 	}
 	if f.Signature == "" {
-		fmt.Fprintf(os.Stderr, "%s signs:\n%s", f.As, text)
+		fmt.Fprintf(escapingWriter{os.Stderr}, "%s signs:\n%s", f.As, text)
 	}
 	signature, err := f.sign(ctx, text)
 	if err != nil {
@@ -90,7 +90,7 @@ func approve(ctx context.Context, admin *node.Admin, s node.Safeguards, id strin
 func findRequest(s node.Safeguards, id string) (found node.RequestRecord, err error) {
 	n := 0
 	for _, r := range s.Requests {
-		if id != "" && strings.HasPrefix(r.ID, id) {
+		if id != "" && strings.HasPrefix(r.ID, strings.ToLower(id)) {
 			found = r
 			n++
 		}
@@ -201,11 +201,10 @@ func (eraseListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 		if len(s.Requests) == 0 {
 			return
 		}
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "REQUEST\tASKED FOR\tWHAT\tWHY\tSTATE")
+		t := newTable(w, "REQUEST", "ASKED FOR", "WHAT", "WHY", "STATE")
+		defer t.flush()
 		for _, r := range s.Requests {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", r.ID[:8], r.At.Local().Format(time.DateTime), whatOf(r), r.Why, nextOf(r, s))
+			t.row(r.ID[:8], r.At.Local().Format(time.DateTime), whatOf(r), r.Why, nextOf(r, s))
 		}
 	})
 }
@@ -373,11 +372,7 @@ type approverAddCmd struct {
 }
 
 func (c approverAddCmd) Run(ctx context.Context, g *Globals) error {
-	line, err := os.ReadFile(c.File)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
-	}
-	key, err := parsePublicKey(string(line))
+	key, err := readPublicKey(c.File)
 	if err != nil {
 		return err
 	}
@@ -446,12 +441,11 @@ func printCertificate(w io.Writer, c node.ErasureCertificate) {
 	if c.Named != nil {
 		fmt.Fprintf(w, "the study asked for is among them: %t\n", *c.Named)
 	}
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tSITE\tOLD KEYS")
+	t := newTable(w, "NODE", "SITE", "OLD KEYS")
 	for _, n := range c.Nodes {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", n.Node, n.Site, n.State)
+		t.row(n.Node, n.Site, n.State)
 	}
-	t.Flush()
+	t.flush()
 	for _, left := range c.Copies {
 		fmt.Fprintf(w, "off-ring copy in %s: %s\n", left.Place, leftText(left))
 	}
@@ -474,12 +468,15 @@ func leftText(left dicomsvc.CopyRemains) string {
 	return fmt.Sprintf("%d shards, which nobody can delete before %s", left.Shards, left.Until.Local().Format(time.DateTime))
 }
 
+// erasureCertificateBytesMax is far more than the certificate of the largest erasure needs.
+const erasureCertificateBytesMax = 64 << 20
+
 type eraseVerifyCmd struct {
 	File string `arg:"" help:"File written by osteon erase certificate --out." type:"existingfile"`
 }
 
 func (c eraseVerifyCmd) Run(ctx context.Context, g *Globals) error {
-	text, err := os.ReadFile(c.File)
+	text, err := textfile.ReadFile(c.File, erasureCertificateBytesMax)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}

@@ -115,7 +115,7 @@ func main() {
 
 // newParser builds the parser that fills c. It calls exit after it has answered --help.
 func newParser(c *cli, exit func(code int)) (*kong.Kong, error) {
-	return kong.New(c,
+	return kong.New(c, append(typedValues(),
 		kong.Name("osteon"),
 		kong.Description("A self-hosted, distributed archive for medical images."),
 		kong.Writers(c.stdout, c.stderr),
@@ -127,7 +127,7 @@ func newParser(c *cli, exit func(code int)) (*kong.Kong, error) {
 		kong.PostBuild(groupGlobalFlags),
 		kong.Bind(&c.Globals),
 		kong.BindToProvider(c.admin),
-	)
+	)...)
 }
 
 // run parses and runs one command line and returns its exit code.
@@ -172,7 +172,7 @@ func report(g *Globals, err error) int {
 		json.NewEncoder(g.stderr).Encode(map[string]any{"error": err.Error(), "exit": code})
 		return code
 	}
-	fmt.Fprintln(g.stderr, "osteon:", err)
+	fmt.Fprintln(escapingWriter{g.stderr}, "osteon:", err)
 	return code
 }
 
@@ -201,6 +201,6 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 		enc.SetIndent("", "  ")
 		return enc.Encode(value)
 	}
-	text(g.stdout)
+	text(escapingWriter{g.stdout})
 	return nil
 }

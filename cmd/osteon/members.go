@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/erasure/place"
@@ -124,13 +123,13 @@ func printDuty(w io.Writer, r node.DutyResult, after string) {
 // printPreflight prints what is held, and what is survived without it.
 func printPreflight(w io.Writer, r node.Preflight, after string) {
 	fmt.Fprintf(w, "holds     %d shards, %s; %d instances in journals only\n", r.Shards, bytesText(r.Bytes), r.Copies)
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "\tNOW\t"+after)
+	t := newTable(w)
+	t.row(" ", "NOW", after)
 	then := survivalLines(r.After)
 	for i, now := range survivalLines(r.Now) {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", now.what, now.text, then[i].text)
+		t.row(now.what, now.text, then[i].text)
 	}
-	t.Flush()
+	t.flush()
 	if r.Lost > 0 {
 		fmt.Fprintf(w, "lost      %d studies cannot be read whole any more\n", r.Lost)
 	}
@@ -290,9 +289,8 @@ func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error 
 			fmt.Fprintln(w, "no jobs are running")
 			return
 		}
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "JOB\tWHAT\tSINCE\tLEFT\tBYTES LEFT\tOF\tA SECOND\tREMAINING")
+		t := newTable(w, "JOB", "WHAT", "SINCE", "LEFT", "BYTES LEFT", "OF", "A SECOND", "REMAINING")
+		defer t.flush()
 		for _, j := range list {
 			remaining := "not known yet"
 			switch {
@@ -301,7 +299,7 @@ func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error 
 			case j.Remaining > 0:
 				remaining = "about " + time.Duration(j.Remaining).String()
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", j.Kind, j.What, j.Since.Local().Format(time.DateTime), j.Left,
+			t.row(j.Kind, j.What, j.Since.Local().Format(time.DateTime), j.Left,
 				bytesText(j.LeftBytes), bytesText(j.TotalBytes), bytesText(j.Rate), remaining)
 		}
 	})

@@ -6,9 +6,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
+	"osteon/dicomsvc/parse"
 	"osteon/node"
 )
 
@@ -37,6 +37,7 @@ func parseDown(words []string, kinds ...string) (map[string][]string, error) {
 	down := map[string][]string{}
 	for _, word := range words {
 		kind, name, _ := strings.Cut(word, "=")
+		kind, name = strings.ToLower(parse.Trim(kind)), parse.Trim(name)
 		if name == "" || !slices.Contains(kinds, kind) {
 			return nil, fmt.Errorf("%w: %q: want %s=NAME", errUsage, word, strings.Join(kinds, "=NAME or "))
 		}
@@ -110,14 +111,14 @@ func printDurability(w io.Writer, r node.DurabilityReport) {
 	fmt.Fprintf(w, "  a site is destroyed with chance %.3g a year and rebuilt after %s\n", a.SiteLoss, time.Duration(a.SiteRebuild))
 	fmt.Fprintln(w, "  what is out of reach now counts as lost; nodes and sites fail independently of each other")
 	fmt.Fprintln(w)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "STORED AS\tAWAY\tPACKS\tNOT SEALED YET\tLOST IN 1 YEAR\tIN 30 YEARS\tMOSTLY BY")
+	t := newTable(w, "STORED AS", "AWAY", "PACKS", "NOT SEALED YET", "LOST IN 1 YEAR", "IN 30 YEARS", "MOSTLY BY")
 	line := func(name string, g node.DurabilityGroup) {
 		if g.Unsolved != "" {
-			fmt.Fprintf(t, "%s\t%d\t%d\t%d\t-\t-\t%s\n", name, g.Away, g.Packs, g.Journalled, g.Unsolved)
+			t.row(name, g.Away, g.Packs, g.Journalled, "", "", g.Unsolved)
 			return
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%.2g\t%.2g\t%s (%.3g %%)\n", name, g.Away, g.Packs, g.Journalled, g.Year, g.ThirtyYears, g.Path, 100*g.PathShare)
+		t.row(name, g.Away, g.Packs, g.Journalled, fmt.Sprintf("%.2g", g.Year), fmt.Sprintf("%.2g", g.ThirtyYears),
+			fmt.Sprintf("%s (%.3g %%)", g.Path, 100*g.PathShare))
 	}
 	for _, g := range r.Stored {
 		line(g.Stored, g)
@@ -125,7 +126,7 @@ func printDurability(w io.Writer, r node.DurabilityReport) {
 	if r.New.Stored != "" {
 		line("new packs: "+r.New.Stored, r.New)
 	}
-	t.Flush()
+	t.flush()
 	fmt.Fprintf(w, "\nexpected losses: %.2g packs or unsealed instances in a year, %.2g in 30 years\n", r.ExpectedYear, r.ExpectedThirtyYears)
 	fmt.Fprintln(w, "\nnot modelled")
 	for _, s := range r.NotModelled {
@@ -174,11 +175,10 @@ func (drillListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "DRILL\tAT\tWITHOUT\tSTUDIES\tFAILED\tTOOK\tSIGNED BY")
+		t := newTable(w, "DRILL", "AT", "WITHOUT", "STUDIES", "FAILED", "TOOK", "SIGNED BY")
+		defer t.flush()
 		for _, r := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", r.ID, r.At.Local().Format(time.DateTime), strings.Join(r.Asked, ", "),
+			t.row(r.ID, r.At.Local().Format(time.DateTime), strings.Join(r.Asked, ", "),
 				r.Studies, r.FailedStudies, time.Duration(r.Took), choose(r.SignedBy != "", r.SignedBy, "NOT VALID"))
 		}
 	})

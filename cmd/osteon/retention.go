@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/parse"
 	"osteon/node"
 )
 
@@ -23,7 +24,7 @@ type retentionSetCmd struct {
 	Years     int    `help:"Keep studies for this many years after the study date, or after their arrival if that is later." required:"" placeholder:"N"`
 	LastVisit bool   `help:"Count the years from the patient's latest study."`
 	UntilAge  int    `help:"Also keep studies until the patient reaches this age. Without a birth date they are kept forever." placeholder:"N"`
-	Modality  string `help:"Apply the rule only to this modality, such as MG. A study expires only when each of its modalities has a rule; the longest rule wins." placeholder:"CODE"`
+	Modality  string `help:"Apply the rule only to these modalities, such as MG or MG,CT. A study expires only when each of its modalities has a rule; the longest rule wins." placeholder:"CODE"`
 	dryRunFlag
 	askFlags
 }
@@ -148,8 +149,8 @@ func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
 	day := time.Now()
 	if c.At != "" {
 		var err error
-		if day, err = time.Parse(time.DateOnly, c.At); err != nil {
-			return fmt.Errorf("%w: --at: want a date such as 2030-12-31", errUsage)
+		if day, err = parse.Date(c.At); err != nil {
+			return fmt.Errorf("%w: --at: %w", errUsage, err)
 		}
 	}
 	admin, err := g.admin()

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc"
@@ -25,12 +25,11 @@ type presetListCmd struct{}
 func (presetListCmd) Run(g *Globals) error {
 	list := dicomsvc.RetentionPresets()
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		fmt.Fprintln(t, "NAME\tWHERE\tYEARS")
+		t := newTable(w, "NAME", "WHERE", "YEARS")
 		for _, p := range list {
-			fmt.Fprintf(t, "%s\t%s\t%d\n", p.Name, p.Where, p.Rules[0].Years)
+			t.row(p.Name, p.Where, p.Rules[0].Years)
 		}
-		t.Flush()
+		t.flush()
 		fmt.Fprintln(w, noAdvice)
 	})
 }
@@ -42,7 +41,7 @@ type presetArg struct {
 
 func (c presetArg) find() (dicomsvc.RetentionPreset, error) {
 	list := dicomsvc.RetentionPresets()
-	i := slices.IndexFunc(list, func(p dicomsvc.RetentionPreset) bool { return p.Name == c.Name })
+	i := slices.IndexFunc(list, func(p dicomsvc.RetentionPreset) bool { return strings.EqualFold(p.Name, c.Name) })
 	if i < 0 {
 		return dicomsvc.RetentionPreset{}, fmt.Errorf("%w: no preset is named %.40q; run osteon retention preset list", node.ErrNotFound, c.Name)
 	}

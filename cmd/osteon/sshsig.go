@@ -12,12 +12,18 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/textfile"
 )
 
 // Approvers sign with the SSH keys that they have: ssh-keygen asks for the passphrase or the agent, on this machine or on another one. What it
 // writes is in OpenSSH's PROTOCOL.sshsig.
 
 const ed25519Name = "ssh-ed25519"
+
+// keyFileBytesMax bounds a file with a public key or a signature.
+const keyFileBytesMax = 64 << 10
 
 // signFlags say who approves and how that is signed.
 type signFlags struct {
@@ -39,7 +45,7 @@ func (f signFlags) check() error {
 // sign returns the signature over text.
 func (f signFlags) sign(ctx context.Context, text []byte) ([]byte, error) {
 	if f.Signature != "" {
-		b, err := os.ReadFile(f.Signature)
+		b, err := textfile.ReadFile(f.Signature, keyFileBytesMax)
 		if err != nil {
 			return nil, fmt.Errorf("%w: --signature: %w", errUsage, err)
 		}
@@ -86,6 +92,30 @@ func parsePublicKey(line string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: the public key is cut or damaged", errUsage)
 	}
 	return parts[1], nil
+}
+
+// readPublicKey reads a file with one public key. Empty lines and lines that begin with # are skipped.
+func readPublicKey(path string) ([]byte, error) {
+	text, err := textfile.ReadFile(path, keyFileBytesMax)
+	if errors.As(err, new(*textfile.EncodingError)) {
+		// The key is ASCII, and the comment after it may have any encoding.
+		if raw, rerr := os.ReadFile(path); rerr == nil && bytes.HasPrefix(raw, []byte(ed25519Name)) {
+			text, err = raw, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	var keys []string
+	for line := range strings.Lines(string(text)) {
+		if line = parse.Trim(line); line != "" && line[0] != '#' {
+			keys = append(keys, line)
+		}
+	}
+	if len(keys) > 1 && strings.HasPrefix(keys[1], "ssh-") {
+		return nil, fmt.Errorf("%w: %s holds several keys: give a file with only this approver's key", errUsage, path)
+	}
+	return parsePublicKey(strings.Join(keys, "\n"))
 }
 
 // sshStrings cuts b into the strings of RFC 4251 §5 that it consists of, nil when it does not.

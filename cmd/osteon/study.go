@@ -32,7 +32,7 @@ type studyCmd struct {
 
 // patientFilterFlags are the filters that study list and patient list share.
 type patientFilterFlags struct {
-	Patient string `help:"Only this Patient ID, or ID^^^ISSUER. * matches any text." placeholder:"ID"`
+	Patient string `help:"Only this Patient ID, or ID^^^ISSUER. * matches any text." placeholder:"ID" kind:"id"`
 	Name    string `help:"Only this patient name, in any case and order: \"jane doe\", \"Doe, J\" or DOE^JANE. Words match the start of a name; if none does, they match any part of it." placeholder:"NAME"`
 	Limit   int    `help:"Show at most this many, up to 10000." default:"100"`
 }

@@ -152,8 +152,8 @@ func TestFindStudiesAndPatients(t *testing.T) {
 			t.Errorf("osteon %s: %s%s\nwant a note that the list was cut: %t", command, got.out, got.err, cut)
 		}
 	}
-	if got := c.run("study", "list", "--date", "31.01.2024"); got.code != exitUsage || !strings.Contains(got.err, "2024-01-31") {
-		t.Errorf("a date in another format: exit code %d, %s", got.code, got.err)
+	if got := c.run("study", "list", "--date", "01/02/2024"); got.code != exitUsage || !strings.Contains(got.err, "2024-02-01") {
+		t.Errorf("an ambiguous date: exit code %d, %s", got.code, got.err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"osteon/erasure/place"
 	"osteon/node"
@@ -39,21 +38,19 @@ func printSurvive(w io.Writer, r node.SurviveReport) {
 	}
 	if len(r.Stored) > 0 {
 		fmt.Fprintln(w)
-		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "STORED DATA\tPACKS\tNOT SEALED YET\tINSTANCES\tSIZE")
+		t := newTable(w, "STORED DATA", "PACKS", "NOT SEALED YET", "INSTANCES", "SIZE")
 		for _, c := range r.Stored {
-			fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\n", survivalText(c.Survives, outOfReach), c.Packs, c.Journalled, c.Instances, bytesText(c.Bytes))
+			t.row(survivalText(c.Survives, outOfReach), c.Packs, c.Journalled, c.Instances, bytesText(c.Bytes))
 		}
-		t.Flush()
+		t.flush()
 	}
 	if len(r.Weakest) > 0 {
 		fmt.Fprintln(w)
-		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "WEAKEST STUDIES\tNOW\tSTORED AS\tUNREACHABLE")
+		t := newTable(w, "WEAKEST STUDIES", "NOW", "STORED AS", "UNREACHABLE")
 		for _, s := range r.Weakest {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\n", s.Study, survivalText(s.Survives, outOfReach), s.Stored, s.Away)
+			t.row(s.Study, survivalText(s.Survives, outOfReach), s.Stored, s.Away)
 		}
-		t.Flush()
+		t.flush()
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
@@ -13,7 +12,7 @@ import (
 
 type surviveSetCmd struct {
 	Survive  string `arg:"" help:"Failure that studies must survive: node, site, site+node (one site plus a node of another), two-sites or none. auto picks the strongest level that the ring can meet; with --modality, --ae or --site it removes that rule." enum:"node,site,site+node,two-sites,none,auto"`
-	Modality string `help:"Apply the rule only to studies of this modality, such as CT." placeholder:"CODE"`
+	Modality string `help:"Apply the rule only to studies of these modalities, such as CT or CT,MG." placeholder:"CODE"`
 	AE       string `name:"ae" help:"Apply the rule only to studies sent by this AE title." placeholder:"TITLE"`
 	Site     string `help:"Apply the rule only to studies received at this site." placeholder:"SITE"`
 	dryRunFlag
@@ -90,19 +89,18 @@ func (surviveRulesCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 
 func printSurvivePolicy(w io.Writer, p node.SurvivePolicy) {
 	defer printUncommitted(w, p.Uncommitted)
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
+	t := newTable(w, "MODALITY", "AE", "SITE", "SURVIVES THE LOSS OF")
+	defer t.flush()
 	ring := string(p.Survive)
 	if p.Survive == place.SurviveAuto {
 		ring = fmt.Sprintf("%s (auto)", p.Best)
 	}
-	fmt.Fprintln(t, "MODALITY\tAE\tSITE\tSURVIVES THE LOSS OF")
 	for _, r := range p.Rules {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", orAny(r.Modality), orAny(r.AE), orAny(string(r.Site)), r.Survive)
+		t.row(orAny(r.Modality), orAny(r.AE), orAny(string(r.Site)), r.Survive)
 	}
-	fmt.Fprintf(t, "all others\t\t\t%s\n", ring)
+	t.row("all others", " ", " ", ring)
 	if p.Configured != "" {
-		fmt.Fprintf(t, "all others, sealed by this node\t\t\t%s (its configuration)\n", p.Configured)
+		t.row("all others, sealed by this node", " ", " ", string(p.Configured)+" (its configuration)")
 	}
 }
 

@@ -50,3 +50,24 @@ func escapeText(s string) string {
 	}
 	return b.String()
 }
+
+// An escapingWriter escapes all that escapeText does, except line breaks and tabs. It keeps
+// commands to the terminal out of text that is not printed through a table.
+type escapingWriter struct{ w io.Writer }
+
+func (e escapingWriter) Write(p []byte) (int, error) {
+	var b strings.Builder
+	for rest := string(p); rest != ""; {
+		end := strings.IndexAny(rest, "\n\t")
+		if end < 0 {
+			b.WriteString(escapeText(rest))
+			break
+		}
+		b.WriteString(escapeText(rest[:end]) + rest[end:end+1])
+		rest = rest[end+1:]
+	}
+	if _, err := io.WriteString(e.w, b.String()); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/erasure/place"
@@ -80,9 +79,8 @@ func (tokenListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "NAME\tROLES\tCREATED\tEXPIRES\tSEES")
+		t := newTable(w, "NAME", "ROLES", "CREATED", "EXPIRES", "SEES")
+		defer t.flush()
 		for _, token := range list {
 			expires := "when revoked"
 			if token.Expires != nil {
@@ -92,7 +90,7 @@ func (tokenListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 			if sees == "" {
 				sees = "all studies"
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", token.Name, strings.Join(token.Roles, ","), token.Created.Local().Format(time.DateTime), expires, sees)
+			t.row(token.Name, strings.Join(token.Roles, ","), token.Created.Local().Format(time.DateTime), expires, sees)
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"osteon/node"
 )
@@ -27,12 +26,11 @@ func (upgradeCheckCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 }
 
 func printUpgrade(w io.Writer, u node.Upgrade) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tSITE\tRELEASE")
+	t := newTable(w, "NODE", "SITE", "RELEASE")
 	for _, r := range u.Nodes {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", r.Node, r.Site, strings.TrimSpace(r.Release+" "+compared(r, u.Newest)))
+		t.row(r.Node, r.Site, strings.TrimSpace(r.Release+" "+compared(r, u.Newest)))
 	}
-	t.Flush()
+	t.flush()
 	left := slices.IndexFunc(u.Nodes, func(r node.Release) bool { return r.Edition > 0 && r.Edition < u.Edition })
 	switch {
 	case left >= 0:

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"osteon/dicomsvc/parse"
+)
+
+// typedValues makes every command read its flags and arguments with package parse. Numbers and
+// durations are recognised by their Go type, and text by its name: see textKinds.
+func typedValues() []kong.Option {
+	options := []kong.Option{
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), textMapper(setDuration)),
+		kong.KindMapper(reflect.Float64, textMapper(setDecimal)),
+		kong.PostBuild(wrapMappers),
+	}
+	for _, kind := range []reflect.Kind{
+		reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
+		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64,
+	} {
+		options = append(options, kong.KindMapper(kind, textMapper(setNumber)))
+	}
+	return options
+}
+
+func textMapper(set func(text string, target reflect.Value) error) kong.MapperFunc {
+	return func(ctx *kong.DecodeContext, target reflect.Value) error {
+		token, err := ctx.Scan.PopValue("number")
+		if err != nil {
+			return err
+		}
+		return set(fmt.Sprint(token.Value), target)
+	}
+}
+
+func setDuration(text string, target reflect.Value) error {
+	d, err := parse.Duration(text)
+	target.SetInt(int64(d))
+	return err
+}
+
+func setDecimal(text string, target reflect.Value) error {
+	f, err := parse.Decimal(text)
+	target.SetFloat(f)
+	return err
+}
+
+func setNumber(text string, target reflect.Value) error {
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil && target.Kind() == reflect.Uint64 {
+		target.SetUint(n) // it may exceed the range of parse.Number
+		return nil
+	}
+	n, err := parse.Number(text)
+	switch {
+	case err != nil:
+		return err
+	case target.CanInt() && !target.OverflowInt(n):
+		target.SetInt(n)
+	case target.CanUint() && n < 0:
+		return fmt.Errorf("%d is negative: want 0 or more", n)
+	case target.CanUint() && !target.OverflowUint(uint64(n)):
+		target.SetUint(uint64(n))
+	default:
+		return fmt.Errorf("%d is too large", n)
+	}
+	return nil
+}
+
+// textKinds holds the parser for each flag or argument of that name. The tag kind:"NAME" selects a
+// parser for a field with another name. Other text only loses the spaces around it.
+var textKinds = map[string]func(string) (string, error){
+	"uid": parse.UID, "study": parse.UID, "series": parse.UID, "instance": parse.UID,
+	"patient": parse.Patient, "accession": parse.ID, "id": parse.ID,
+	"site":     func(text string) (string, error) { return parse.Site(text) },
+	"modality": cleanModalities,
+}
+
+// cleanModalities leaves the refusal of a bad code to the node, which may have to remove a stored
+// rule that names this code.
+func cleanModalities(text string) (string, error) {
+	if codes, err := parse.Modalities(text); err == nil {
+		return strings.Join(codes, ","), nil
+	}
+	return cleanText(text)
+}
+
+// cleanText refuses blank text, because an empty filter would select everything.
+func cleanText(text string) (string, error) {
+	if text = parse.Trim(text); text == "" {
+		return "", errors.New("the value has only spaces")
+	}
+	return text, nil
+}
+
+func wrapMappers(parser *kong.Kong) error {
+	return kong.Visit(parser.Model, func(n kong.Visitable, next kong.Next) error {
+		if v, ok := n.(*kong.Value); ok && !v.IsBool() {
+			v.Mapper = &typedMapper{inner: v.Mapper, kind: cmp.Or(v.Tag.Get("kind"), v.Name)}
+		}
+		return next(nil)
+	})
+}
+
+// A typedMapper cleans the text that kong decodes for one flag or argument. It refuses a second,
+// different value where kong would drop the first.
+type typedMapper struct {
+	inner kong.Mapper
+	kind  string
+	// filled is the variable that the last call set, and text is what was typed for it. Kong uses a
+	// new variable for each command line.
+	filled reflect.Value
+	text   string
+}
+
+func (m *typedMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	text := fmt.Sprint(ctx.Scan.Peek().Value)
+	isDefault := target.Addr().Equal(ctx.Value.Target.Addr()) // or the value of an environment variable
+	repeated := !isDefault && m.filled.IsValid() && target.Addr().Equal(m.filled.Addr())
+	if !repeated || target.Kind() == reflect.Slice {
+		m.filled, m.text = target, text
+		return m.decode(ctx, target)
+	}
+	second := reflect.New(target.Type()).Elem()
+	if err := m.decode(ctx, second); err != nil {
+		return err
+	}
+	switch {
+	case target.Kind() == reflect.Map:
+		return mergeMap(target, second)
+	case text == m.text, reflect.DeepEqual(target.Interface(), second.Interface()):
+		return nil
+	case m.kind == "modality" && target.Kind() == reflect.String:
+		target.SetString(strings.Join(parse.List(target.String()+","+second.String()), ","))
+		return nil
+	}
+	return errors.New("given twice with different values: give it once")
+}
+
+func mergeMap(into, from reflect.Value) error {
+	for key, value := range from.Seq2() {
+		if first := into.MapIndex(key); first.IsValid() && !first.Equal(value) {
+			return fmt.Errorf("%.64q is given twice with different values: give it once", fmt.Sprint(key))
+		}
+		into.SetMapIndex(key, value)
+	}
+	return nil
+}
+
+func (m *typedMapper) decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	if err := m.inner.Decode(ctx, target); err != nil || isPath(ctx.Value) {
+		return err
+	}
+	if target.Kind() != reflect.Slice {
+		return m.clean(ctx.Value, target)
+	}
+	for _, item := range target.Seq2() {
+		if err := m.clean(ctx.Value, item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isPath reports whether a value names a file. Spaces are part of a file's name.
+func isPath(v *kong.Value) bool {
+	return slices.Contains([]string{"path", "existingfile", "existingdir"}, v.Tag.Type) ||
+		v.Tag.PlaceHolder == "FILE" || v.Tag.PlaceHolder == "DIR"
+}
+
+// clean replaces a text by its clean form. An empty text stays empty: it means "not given".
+func (m *typedMapper) clean(v *kong.Value, target reflect.Value) error {
+	if target.Kind() != reflect.String || target.Len() == 0 {
+		return nil
+	}
+	parser, ok := textKinds[m.kind]
+	if !ok {
+		parser = cleanText
+	}
+	text, err := parser(target.String())
+	if err != nil {
+		return err
+	}
+	for _, choice := range parse.List(v.Enum + "," + v.Tag.Get("values")) {
+		if strings.EqualFold(choice, text) {
+			text = choice
+		}
+	}
+	target.SetString(text)
+	return nil
+}
