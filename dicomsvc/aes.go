@@ -158,8 +158,8 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 
 // match reports whether a match may be shown: one of a covered study, or a patient who has one.
 func (s *scope) match(ctx context.Context, m *Match) (bool, error) {
-	if m.StudyInstanceUID != "" || s.nothing {
-		return s.study(ctx, m.StudyInstanceUID)
+	if uid := m.StudyInstanceUID + m.OnlyStudy; uid != "" || s.nothing { // at most one is set
+		return s.study(ctx, uid)
 	}
 	r, done, err := s.archive.reader()
 	if err != nil {

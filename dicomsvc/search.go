@@ -29,6 +29,12 @@ func (a *Archive) Search(ctx context.Context, p Principal, q *Query) iter.Seq2[*
 			q, take = headers.first()
 		}
 		view := a.scopeOf(c.who)
+		if q.Offset > 0 && q.Level > LevelStudy && c.study != "" {
+			// A view covers a study as a whole, so the catalog can find the page by itself.
+			if covered, err := view.study(ctx, c.study); covered && err == nil {
+				view = nil
+			}
+		}
 		search, seen := view.matches(ctx, q, take)
 		asked := q.Offset > 0 // for the page before
 		if !asked && c.study != "" && a.grows(ctx, c.study) {

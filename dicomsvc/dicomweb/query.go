@@ -349,7 +349,7 @@ func splitValues(value string, vr dicom.VR, name string, several bool) ([]string
 		}
 		if !isUID(uid) {
 			return nil, newProblem(http.StatusBadRequest, "parameter "+quote(name)+" holds something that is not a UID",
-				"give UIDs of at most 64 characters, separated by commas; UIDs take no wildcards")
+				"give UIDs of at most 128 characters, separated by commas; UIDs take no wildcards")
 		}
 		list = append(list, uid)
 	}

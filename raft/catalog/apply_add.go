@@ -250,6 +250,13 @@ func (s *state) addNew(it *AddItem, known *uidVersions) (ItemOutcome, error) {
 	}
 	s.insert(row, known)
 	countVersion(study, series, row)
+	rejected, err := s.causes(it.StudyInstanceUID, it.SOPInstanceUID)
+	if err == nil && row.served && rejected.sight() == seenByAll {
+		err = s.completeFrom(study, series, it)
+	}
+	if err != nil {
+		return 0, err
+	}
 	if same, err := s.samePatient(study, it.PatientKey); err != nil {
 		return 0, err
 	} else if !same {
@@ -257,10 +264,6 @@ func (s *state) addNew(it *AddItem, known *uidVersions) (ItemOutcome, error) {
 	}
 	if !row.served {
 		return OutcomeFurther, nil
-	}
-	rejected, err := s.causes(it.StudyInstanceUID, it.SOPInstanceUID)
-	if err != nil {
-		return 0, err
 	}
 	if err := s.countSeen(&it.Instance, rejected.sight(), 1); err != nil {
 		return 0, err
@@ -325,7 +328,8 @@ func (s *state) openStudy(it *AddItem) (*studyRow, error) {
 		patientSet: it.PatientAttributes, studySet: it.StudyAttributes,
 	}
 	s.studies[r.uid] = r
-	return r, nil
+	r.studySet, err = s.tidyNew(r.studySet)
+	return r, err
 }
 
 func (s *state) openSeries(it *AddItem) (*seriesRow, error) {

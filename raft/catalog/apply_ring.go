@@ -142,6 +142,9 @@ func (s *state) apply(c Command) (Result, error) {
 		if refusal, err := s.guardRetention(c); refusal.Code != CodeOK || err != nil {
 			return refusal, err
 		}
+		if err := s.beginReview(c); err != nil {
+			return Result{}, err
+		}
 		return s.putSetting(c), s.err
 	case ChangeSetting:
 		return s.changeSetting(c)

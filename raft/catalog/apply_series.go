@@ -295,6 +295,9 @@ func (s *state) destination(uid string, r *CorrectionRecord) (*studyRow, error) 
 		return nil, s.fault(fmt.Errorf("%w catalog: a series without its study", ErrMalformed))
 	}
 	study = &studyRow{uid: uid, patient: r.To, patientSet: r.PatientAttributes, studySet: r.Attributes, names: r.names, first: r.At}
+	if study.studySet, err = s.tidyNew(study.studySet); err != nil {
+		return nil, err
+	}
 	s.studies[uid] = study
 	return study, s.identify(study)
 }

@@ -47,6 +47,7 @@ type Catalog struct {
 	cache   *pebble.Cache
 	tables  *tableCodec
 	decoded tableCache
+	pagings pagings
 	uids    uidKeys
 	writes  atomic.Uint64 // counts beginnings and ends of changes: odd within one
 

@@ -10,7 +10,7 @@ import (
 // Command is one change of the catalog: Add, SealBegin, Reseal, Seal, SealAbort, ForgetEncode, PutNode,
 // PutToken, UseToken, PutSetting, Tombstone, PutOverlay, Hold, CommitmentRequest, PutAE, RemoveAE,
 // PutBearer, RemoveBearer, StudyStable, PutErrand, SetDuty, PauseSite, SetDisk, Correct, UndoCorrection, CarryCorrection, Relocate,
-// ForgetShards, PutRequest, AnswerRequest, ReportNode, Freeze, PutKeyEpoch, Rewrap, Discard or ChangeSetting. Every command is idempotent by its content, so that a proposal whose fate
+// ForgetShards, PutRequest, AnswerRequest, ReportNode, Freeze, PutKeyEpoch, Rewrap, Discard, ChangeSetting, CompleteStudy or StudyReviewed. Every command is idempotent by its content, so that a proposal whose fate
 // is unknown may be repeated.
 type Command interface {
 	number() commandNumber
@@ -200,7 +200,7 @@ func invalid(field, want string) error { return fmt.Errorf("%w: %s: %s", ErrInva
 
 func checkUID(field, uid string) error {
 	if uid == "" || len(uid) > maxUIDBytes {
-		return invalid(field, "want 1 to 64 bytes")
+		return invalid(field, "want 1 to 128 bytes")
 	}
 	return nil
 }

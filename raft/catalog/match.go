@@ -25,6 +25,8 @@ type matcher struct {
 	tests []func(value string) bool
 	item  []matcher // of a sequence
 	clock *clock    // of a date and its time; all else is unset
+
+	optional bool // also matches what has no value
 }
 
 // compile makes a matcher of a key for the baseline.
@@ -77,15 +79,15 @@ func compileExtended(k Key, e *Extended) matcher {
 	return m
 }
 
-// ignored reports whether an element of an identifier is no matching key: group lengths, and what
-// PS3.4 §C.4.1.1.3 gives a meaning of its own.
+// ignored reports whether an element of an identifier is no matching key: group lengths, private
+// elements, and what PS3.4 §C.4.1.1.3 gives a meaning of its own.
 func ignored(tag dicom.Tag) bool {
 	switch tag {
 	case dicom.SpecificCharacterSet, dicom.TimezoneOffsetFromUTC, dicom.QueryRetrieveLevel, dicom.RetrieveAETitle,
 		dicom.InstanceAvailability, dicom.StorageMediaFileSetID, dicom.StorageMediaFileSetUID:
 		return true
 	}
-	return tag.IsGroupLength()
+	return tag.IsGroupLength() || tag.IsPrivate()
 }
 
 // keyValues returns the values of a key that restrict anything, none for a universal key.
@@ -93,10 +95,14 @@ func keyValues(k Key) []string {
 	var values []string
 	for _, value := range k.Values {
 		value = strings.Trim(value, " \x00")
-		if value != "" && strings.Trim(value, "*") == "" {
+		significant := value
+		if k.VR == dicom.PN || dicom.VROf(k.Tag) == dicom.PN { // trailing delimiters say nothing (PS3.5 §6.2.1)
+			significant = strings.TrimRight(value, "^= ")
+		}
+		if significant != "" && strings.Trim(significant, "*") == "" {
 			return nil // matches whatever other values do not
 		}
-		if value != "" {
+		if significant != "" {
 			values = append(values, value)
 		}
 	}
@@ -128,6 +134,9 @@ func compileValue(vr dicom.VR, want string) func(string) bool {
 		return compileName(want, func(group string) func(string) bool { return compileGroup(foldName(group)) })
 	case dicom.IS, dicom.DS, dicom.US, dicom.SS, dicom.UL, dicom.SL, dicom.UV, dicom.SV, dicom.FL, dicom.FD:
 		return compileNumber(want)
+	case dicom.CS: // a code is in capitals, but some senders store it otherwise
+		test := compileValue(dicom.LO, want)
+		return func(value string) bool { return test(value) || test(strings.ToUpper(value)) }
 	}
 	if !hasWildcard(want) {
 		return func(value string) bool { return value == want }
@@ -158,6 +167,9 @@ func compileTime(vr dicom.VR, want string) func(string) bool {
 		value = plainTime(vr, value)
 		if value == "" {
 			return false
+		}
+		if vr == dicom.TM && len(value) < 6 { // 1045 is 104500
+			value += "000000"[len(value):]
 		}
 		return value >= low && (high == "" || value < high)
 	}
@@ -204,6 +216,9 @@ func atZone(value, zone string) string {
 
 // splitRange returns the bounds that a value of a key names, "" for an open side.
 func splitRange(vr dicom.VR, want string) (low, high string) {
+	if _, single := separatedDate(want); single && vr == dicom.DA {
+		return want, want
+	}
 	from := 0
 	for {
 		i := strings.IndexByte(want[from:], '-')
@@ -236,6 +251,9 @@ func plainTime(vr dicom.VR, s string) string {
 	s = strings.Trim(s, " \x00")
 	switch vr {
 	case dicom.DA:
+		if digits, ok := separatedDate(s); ok {
+			return digits
+		}
 		return strings.ReplaceAll(s, ".", "") // 1993.08.22 of ACR-NEMA
 	case dicom.TM:
 		return strings.ReplaceAll(s, ":", "")
@@ -380,7 +398,7 @@ func literalPrefix(want string) (prefix string, whole bool) {
 // matches reports whether an attribute matches. A zero attribute stands for one that is absent.
 func (m *matcher) matches(a attribute) bool {
 	switch {
-	case m.any:
+	case m.any, m.optional && blank(a):
 		return true
 	case m.none:
 		return len(strings.Trim(string(a.value), ` \`+"\x00")) == 0

@@ -46,25 +46,50 @@ func valueRanges(t table, values []string) []keyRange {
 }
 
 // planStudies chooses the index for a search of studies that names no study, series or instance.
-func planStudies(q *Query) plan {
+func (v *view) planStudies(q *Query) (plan, error) {
 	if ranges := valueRanges(tableByAccession, q.unique(dicom.AccessionNumber)); ranges != nil {
-		return plan{ranges: ranges, at: 1}
+		return plan{ranges: ranges, at: 1}, nil
 	}
 	if ranges := valueRanges(tableByPatientID, q.unique(dicom.PatientID)); ranges != nil {
-		return plan{ranges: ranges, at: 1}
+		return plan{ranges: ranges, at: 1}, nil
 	}
 	if p, ok := planTerms(q); ok {
-		return p
+		return p, nil
 	}
 	low, high, dated := dateBounds(q)
 	name, exact := namePrefix(q)
 	if len(name) >= 3 || name != "" && (exact || !dated) {
-		return planName(name, exact)
+		return planName(name, exact), nil
 	}
-	if p, ok := planModality(q, low, high, dated); ok {
-		return p
+	dates := dateSpan{low: low, high: high}
+	if low != "" {
+		review, _, err := v.review()
+		if err != nil {
+			return plan{}, err
+		}
+		dates.undated = !review.Begun || review.Walking
 	}
-	return plan{ranges: []keyRange{dateRange(keyOf(tableByDate), low, high)}, reverse: true, at: 1}
+	modalities, err := v.modalitiesOf(q)
+	if err != nil || modalities != nil {
+		return planModality(modalities, dates), err
+	}
+	return plan{ranges: dates.ranges(keyOf(tableByDate)), reverse: true, at: 1}, nil
+}
+
+// dateSpan is the part of an index by date that a search reads.
+type dateSpan struct {
+	low, high string
+	// undated adds the studies that are indexed without a date. Until the review has passed them,
+	// studies with a date such as 1997-03-09 are among these.
+	undated bool
+}
+
+func (d dateSpan) ranges(prefix []byte) []keyRange {
+	ranges := []keyRange{dateRange(prefix, d.low, d.high)}
+	if d.undated {
+		ranges = append(ranges, prefixRange(appendKeyString(slices.Clone(prefix), "")))
+	}
+	return ranges
 }
 
 // namePrefix returns what the folded name begins with under the query, and whether that is all.
@@ -142,22 +167,63 @@ func dateRange(prefix []byte, low, high string) keyRange {
 	return r
 }
 
-// planModality uses the index by modality and date.
-func planModality(q *Query, low, high string, dated bool) (plan, bool) {
+// modalitiesOf returns the modalities that a query asks for, each followed by its other spellings in
+// the index, such as ct after CT. It returns nil when the index by modality is no help.
+func (v *view) modalitiesOf(q *Query) (spellings []string, err error) {
 	values := q.unique(dicom.ModalitiesInStudy)
 	if len(values) == 0 {
 		values = q.unique(dicom.Modality)
 	}
-	if len(values) == 0 || slices.ContainsFunc(values, hasWildcard) {
-		return plan{}, false
+	if slices.ContainsFunc(values, func(s string) bool { return hasWildcard(s) || len(s) > maxIndexBytes }) {
+		return nil, nil
 	}
+	var stored []string
+	if len(values) > 0 {
+		if stored, err = v.indexedModalities(); err != nil {
+			return nil, err
+		}
+	}
+	for _, value := range values {
+		if _, found := slices.BinarySearch(values, strings.ToUpper(value)); found && strings.ToUpper(value) != value {
+			continue // it comes as a spelling of that one
+		}
+		spellings = append(spellings, value)
+		for _, other := range stored {
+			if other != value && strings.ToUpper(other) == value {
+				spellings = append(spellings, other)
+			}
+		}
+	}
+	return spellings, nil
+}
+
+// indexedModalities returns the modalities in the index. It reads one key of each.
+func (v *view) indexedModalities() (list []string, err error) {
+	examined := v.stats.Examined
+	defer func() { v.stats.Examined = examined }() // these keys are no candidates
+	for lower := keyOf(tableByModality); ; {
+		c, err := v.scan(lower, after(keyOf(tableByModality)), false)
+		if err != nil {
+			return nil, err
+		}
+		found := c.next()
+		c.close()
+		if !found {
+			return list, c.err
+		}
+		modality, ok := keyStringAt(c.key, 0)
+		if !ok {
+			return nil, fmt.Errorf("%w key of an index", ErrMalformed)
+		}
+		list, lower = append(list, modality), after(keyText(tableByModality, modality))
+	}
+}
+
+// planModality uses the index by modality and date.
+func planModality(values []string, dates dateSpan) plan {
 	p := plan{reverse: true, at: 2}
 	for _, value := range values {
-		if len(value) > maxIndexBytes {
-			return plan{}, false
-		}
-		prefix := appendKeyString(keyOf(tableByModality), value)
-		p.ranges = append(p.ranges, dateRange(prefix, low, high))
+		p.ranges = append(p.ranges, dates.ranges(keyText(tableByModality, value))...)
 	}
 	p.first = func(row *studyRow, key []byte) bool {
 		have, _ := keyStringAt(key, 0)
@@ -168,7 +234,7 @@ func planModality(q *Query, low, high string, dated bool) (plan, bool) {
 		}
 		return true
 	}
-	return p, true
+	return p
 }
 
 // eachStudy calls f with the rows of candidate studies: those the query names in the order of UIDs,
@@ -189,7 +255,10 @@ func (v *view) eachStudy(q *Query, f func(*studyRow) (more bool, err error)) err
 		}
 		return nil
 	}
-	p := planStudies(q)
+	p, err := v.planStudies(q)
+	if err != nil {
+		return err
+	}
 	for _, r := range p.ranges {
 		if more, err := v.eachIndexed(p, r, f); !more || err != nil {
 			return err
@@ -239,47 +308,22 @@ func (v *view) studiesOfSeries(series string) ([]string, error) {
 	return studies, c.err
 }
 
-// eachPatient calls f with the rows of candidate patients: by ID where the query has one, else by
-// name where it has a start of one, else all by ID.
-func (v *view) eachPatient(q *Query, f func(*patientRow) (more bool, err error)) error {
-	ranges := valueRanges(tablePatient, q.unique(dicom.PatientID))
+// planPatients returns ranges of the patients' table, or ranges of an index of studies by name and
+// the plan that reads them.
+func planPatients(q *Query) (ranges []keyRange, byName *plan) {
+	ids := q.unique(dicom.PatientID)
+	ranges = valueRanges(tablePatient, ids)
 	if p, ok := planTerms(q); ranges == nil && ok {
-		return v.eachSoundingPatient(p, f)
+		return p.ranges, &p
 	}
 	if name, exact := namePrefix(q); ranges == nil && name != "" {
-		return v.eachNamedPatient(name, exact, f)
+		p := planName(name, exact)
+		return p.ranges, &p
 	}
-	if ranges == nil || slices.ContainsFunc(q.unique(dicom.PatientID), func(s string) bool { return len(s) > maxIndexBytes }) {
+	if ranges == nil || slices.ContainsFunc(ids, func(s string) bool { return len(s) > maxIndexBytes }) {
 		ranges = []keyRange{prefixRange(keyOf(tablePatient))}
 	}
-	for _, r := range ranges {
-		if more, err := v.patientsIn(r, f); !more || err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// eachSoundingPatient finds patients through the names of their studies.
-func (v *view) eachSoundingPatient(p plan, f func(*patientRow) (bool, error)) error {
-	seen := map[PatientKey]struct{}{}
-	for _, r := range p.ranges {
-		more, err := v.eachIndexed(p, r, func(study *studyRow) (bool, error) {
-			if _, known := seen[study.patient]; known {
-				return true, nil
-			}
-			seen[study.patient] = struct{}{}
-			row, err := v.patientRow(study.patient)
-			if row == nil || err != nil {
-				return true, err
-			}
-			return f(row)
-		})
-		if !more || err != nil {
-			return err
-		}
-	}
-	return nil
+	return ranges, nil
 }
 
 func (v *view) patientsIn(r keyRange, f func(*patientRow) (bool, error)) (more bool, err error) {
@@ -306,31 +350,4 @@ func (v *view) patientsIn(r keyRange, f func(*patientRow) (bool, error)) (more b
 		}
 	}
 	return true, c.err
-}
-
-func (v *view) eachNamedPatient(name string, exact bool, f func(*patientRow) (bool, error)) error {
-	start := appendKeyPrefix(keyOf(tablePatientByName), name)
-	if exact {
-		start = appendKeyString(keyOf(tablePatientByName), name)
-	}
-	c, err := v.scanPrefix(start)
-	if err != nil {
-		return err
-	}
-	defer c.close()
-	for c.next() {
-		id, ok1 := keyStringAt(c.key, 1)
-		issuer, ok2 := keyStringAt(c.key, 2)
-		if !ok1 || !ok2 {
-			return fmt.Errorf("%w key of a patient's name", ErrMalformed)
-		}
-		row, err := v.patientRow(PatientKey{Issuer: issuer, ID: id})
-		if row == nil || err != nil {
-			return firstError(err, nil)
-		}
-		if more, err := f(row); !more || err != nil {
-			return err
-		}
-	}
-	return c.err
 }

@@ -48,6 +48,8 @@ type Match struct {
 	StudyInstanceUID  string // empty at PATIENT level
 	SeriesInstanceUID string
 	SOPInstanceUID    string
+	// OnlyStudy is set at PATIENT level for a patient without an ID. It is the UID of her one study.
+	OnlyStudy string
 	// Provisional tells that pending items of With have a part in it.
 	Provisional bool
 }

@@ -16,6 +16,9 @@ type record struct {
 	study   *studyRow
 	series  *seriesRow
 	version *Located
+
+	number    int32  // of version, in the order of its series
+	onlyStudy string // PATIENT level: the study of a patient without an ID
 }
 
 // level returns the level of the lowest row.
@@ -86,6 +89,9 @@ func (r *record) patientKey() PatientKey {
 
 // patientCount reads the patient's row, if need be, and returns one of its counts.
 func (r *record) patientCount(tag dicom.Tag) (string, error) {
+	if r.patient == nil && r.study.patient.ID == "" {
+		r.patient = alone(r.study)
+	}
 	if r.patient == nil {
 		row, err := r.v.patientRow(r.study.patient)
 		if err != nil {

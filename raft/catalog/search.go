@@ -19,7 +19,15 @@ func (r *Reader) Search(ctx context.Context, p Principal, q *Query) iter.Seq2[*M
 			err = r.read(ctx, func(v *view) error {
 				v.stats = s.stats
 				s.v, s.yield = v, yield
-				return s.run()
+				pagings := &r.catalog.pagings
+				if err := s.resume(pagings); err != nil {
+					return err
+				}
+				err := s.run()
+				if err == nil && s.pager != nil {
+					pagings.extend(s.pager.found, s.pager.more)
+				}
+				return err
 			})
 		}
 		if err != nil {
@@ -95,6 +103,8 @@ type search struct {
 	v      *view
 	yield  func(*Match, error) bool
 	given  int
+	pager  *pager    // nil: the search leaves no bookmarks
+	from   *bookmark // where the search starts; nil: at the first candidate
 }
 
 func newSearch(q *Query) (*search, error) {
@@ -159,7 +169,7 @@ func effectiveTag(tag dicom.Tag, level Level) dicom.Tag {
 // run looks at the candidates of the plan.
 func (s *search) run() error {
 	if s.q.Level == LevelPatient {
-		return s.v.eachPatient(s.q, func(row *patientRow) (bool, error) { return s.offer(&record{v: s.v, patient: row}) })
+		return s.runPatients()
 	}
 	if uids := s.q.unique(dicom.SOPInstanceUID); s.q.Level == LevelImage && len(uids) > 0 {
 		return s.runInstances(uids)
@@ -176,13 +186,21 @@ func (s *search) run() error {
 			return true, err
 		}
 		more := true
-		err := s.v.eachShown(row.uid, "", func(series *seriesRow) (bool, error) {
+		err := s.v.eachShownFrom(row.uid, "", s.firstSeries(), func(series *seriesRow) (bool, error) {
 			var err error
 			more, err = s.inSeries(row, series)
 			return more, err
 		})
 		return more, err
 	})
+}
+
+// firstSeries returns the UID of the series at which the search starts, "" for the first.
+func (s *search) firstSeries() string {
+	if s.from == nil {
+		return ""
+	}
+	return s.from.series
 }
 
 // runSeries looks at the series that the query names.
@@ -224,7 +242,7 @@ func (s *search) oneSeries(study, uid string) (more bool, err error) {
 
 // inSeries offers a series, or its instances.
 func (s *search) inSeries(study *studyRow, series *seriesRow) (more bool, err error) {
-	if series.instances == 0 {
+	if series.instances == 0 || series.uid < s.firstSeries() {
 		return true, nil
 	}
 	if s.q.Level == LevelSeries {
@@ -232,8 +250,12 @@ func (s *search) inSeries(study *studyRow, series *seriesRow) (more bool, err er
 	}
 	more = true
 	var inner error
-	err = s.v.eachServed(series, func(l Located) bool {
-		more, inner = s.offer(&record{v: s.v, study: study, series: series, version: &l})
+	var from *bookmark
+	if series.uid == s.firstSeries() {
+		from = s.from
+	}
+	err = s.v.eachServed(series, from, func(l Located, number int32) bool {
+		more, inner = s.offer(&record{v: s.v, study: study, series: series, version: &l, number: number})
 		return more && inner == nil
 	})
 	return more, firstError(err, inner)
@@ -322,6 +344,7 @@ func (s *search) offer(r *record) (more bool, err error) {
 	if ok, err := s.all(s.late, r); !ok || err != nil {
 		return true, err
 	}
+	s.pager.note(s.stats.Matched, r)
 	if s.stats.Matched++; s.stats.Matched <= s.q.Offset {
 		return true, nil
 	}
@@ -339,7 +362,7 @@ func (s *search) match(r *record) (*Match, error) {
 		return nil, err
 	}
 	s.q.Extended.Adjust(d)
-	m := &Match{Attributes: d, PatientKey: r.patientKey()}
+	m := &Match{Attributes: d, PatientKey: r.patientKey(), OnlyStudy: r.onlyStudy}
 	over := s.v.over
 	switch {
 	case r.version != nil:

@@ -1,17 +1,66 @@
 package catalog
 
+import (
+	"fmt"
+	"slices"
+	"sort"
+)
+
 // eachVersion calls f with the versions of a series and their instance numbers, in the order of
 // instance number, UID and version, until f returns false. It merges the unsealed rows with the
 // instance tables and holds one decoded table of each pack at a time.
 func (v *view) eachVersion(row *seriesRow, f func(l Located, number int32) bool) error {
-	c, err := v.scanPrefix(keyUnsealedOf(row.study, row.uid))
+	return v.eachVersionFrom(row, nil, f)
+}
+
+// eachSeriesFrom is eachSeries that starts at the series with the UID first, unless one is named.
+func (v *view) eachSeriesFrom(study, series, first string, f func(*seriesRow) (more bool, err error)) error {
+	if series != "" || first == "" {
+		return v.eachSeries(study, series, f)
+	}
+	c, err := v.scan(keySeries(study, first), after(keySeriesOf(study)), false)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	more := true
+	for more && c.next() {
+		uid, ok := keyStringAt(c.key, 1)
+		if !ok {
+			return fmt.Errorf("%w key of a series", ErrMalformed)
+		}
+		row, err := decodeSeriesRow(study, uid, c.value)
+		if err == nil {
+			err = v.withQualitySeries(row)
+		}
+		if err == nil {
+			more, err = f(row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.err
+}
+
+// eachVersionFrom is eachVersion that starts at a bookmark, unless that is nil.
+func (v *view) eachVersionFrom(row *seriesRow, from *bookmark, f func(l Located, number int32) bool) error {
+	within := prefixRange(keyUnsealedOf(row.study, row.uid))
+	if from != nil {
+		within.lower = keyUnsealed(row.study, row.uid, from.number, from.uid, from.version)
+	}
+	c, err := v.scan(within.lower, within.upper, false)
 	if err != nil {
 		return err
 	}
 	defer c.close()
 	sources := []source{&unsealedSource{v: v, c: c}}
 	for _, parts := range byPack(row.parts) {
-		sources = append(sources, &tableSource{v: v, parts: parts})
+		source := &tableSource{v: v, parts: parts}
+		if err := source.seek(from); err != nil {
+			return err
+		}
+		sources = append(sources, source)
 	}
 	heads := make([]*seriesVersion, len(sources))
 	for i, s := range sources {
@@ -105,6 +154,30 @@ func (s *tableSource) next() (*seriesVersion, error) {
 	}
 	l, err := s.v.judged(row.located())
 	return &seriesVersion{Located: l, number: row.number}, err
+}
+
+// seek passes over the versions before a bookmark. It finds their last table by bisection.
+func (s *tableSource) seek(to *bookmark) (err error) {
+	if to == nil {
+		return nil
+	}
+	passed := sort.Search(len(s.parts), func(i int) bool {
+		t, failed := s.v.sealed.table(s.parts[i].seq, s.parts[i].first)
+		if err = firstError(err, failed, s.v.examine()); err != nil {
+			return true
+		}
+		for _, last := range slices.Backward(t.versions) {
+			if !last.gone() {
+				return !to.follows(last.number, &last.in)
+			}
+		}
+		return true // a table of deleted versions tells nothing, so the loop below starts early
+	})
+	for s.parts = s.parts[passed:]; err == nil && len(s.rows) == 0 && len(s.parts) > 0; s.parts = s.parts[1:] {
+		err = s.load(s.parts[0])
+		s.rows = s.rows[sort.Search(len(s.rows), func(i int) bool { return !to.follows(s.rows[i].number, &s.rows[i].in) }):]
+	}
+	return err
 }
 
 func (s *tableSource) load(p tablePart) error {

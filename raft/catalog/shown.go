@@ -47,7 +47,7 @@ func (r *Reader) Served(ctx context.Context, study, series string) iter.Seq2[Sho
 					return false, err
 				}
 				more := true
-				err = v.eachServed(row, func(l Located) bool {
+				err = v.eachServed(row, nil, func(l Located, _ int32) bool {
 					more = yield(shownAs(l, study, change), nil)
 					return more
 				})
@@ -140,16 +140,22 @@ func (v *view) home(name seriesName) (string, error) {
 
 // eachShown calls f with the rows of the series that are shown in a study, or of the one named, in the order of UIDs.
 func (v *view) eachShown(study, series string, f func(*seriesRow) (more bool, err error)) error {
+	return v.eachShownFrom(study, series, "", f)
+}
+
+// eachShownFrom is eachShown that leaves out the series whose UIDs come before first.
+func (v *view) eachShownFrom(study, series, first string, f func(*seriesRow) (more bool, err error)) error {
 	if yes, err := v.corrected(); !yes || err != nil {
 		if err != nil {
 			return err
 		}
-		return v.eachSeries(study, series, f)
+		return v.eachSeriesFrom(study, series, first, f)
 	}
 	others, err := v.movedInto(study, series)
 	if err != nil {
 		return err
 	}
+	others = slices.DeleteFunc(others, func(row *seriesRow) bool { return row.uid < first })
 	more := true
 	before := func(uid string) error { // those of others that come before uid
 		for len(others) > 0 && more && (uid == "" || others[0].uid < uid) {
@@ -161,7 +167,7 @@ func (v *view) eachShown(study, series string, f func(*seriesRow) (more bool, er
 		}
 		return nil
 	}
-	err = v.eachSeries(study, series, func(row *seriesRow) (bool, error) {
+	err = v.eachSeriesFrom(study, series, first, func(row *seriesRow) (bool, error) {
 		if err := before(row.uid); err != nil || !more {
 			return false, err
 		}
@@ -208,17 +214,18 @@ func (v *view) movedInto(study, series string) ([]*seriesRow, error) {
 }
 
 // eachServed calls f with the served versions of a series in their order. One that is served under a UID of its own has that one.
-func (v *view) eachServed(row *seriesRow, f func(Located) (more bool)) error {
+// It starts at from, unless that is nil.
+func (v *view) eachServed(row *seriesRow, from *bookmark, f func(l Located, number int32) (more bool)) error {
 	corrected, err := v.corrected()
 	if err != nil {
 		return err
 	}
 	var inner error
-	err = v.eachVersion(row, func(l Located, _ int32) bool {
+	err = v.eachVersionFrom(row, from, func(l Located, number int32) bool {
 		if !l.Served && corrected {
 			inner = v.split(&l)
 		}
-		return inner == nil && (!l.Served || f(l))
+		return inner == nil && (!l.Served || f(l, number))
 	})
 	return firstError(err, inner)
 }
@@ -361,17 +368,21 @@ func (v *view) latest(c *Amendment, target []byte) error {
 }
 
 // Patient returns how many studies a patient has, and the attributes that its objects give it, corrections of the patient apart.
-// ErrNotFound when none of them is served.
+// ErrNotFound when none of them is served, and for an empty ID, which names nobody.
 func (r *Reader) Patient(ctx context.Context, key PatientKey) (studies int, attributes []byte, err error) {
 	err = r.read(ctx, func(v *view) error {
 		row, err := v.patientRow(key)
 		if err != nil {
 			return err
 		}
-		if row == nil {
+		if row == nil || key.ID == "" {
 			return fmt.Errorf("patient: %w", ErrNotFound)
 		}
-		studies, attributes = row.studies, row.set
+		sets, err := v.descriptions(row)
+		if err != nil {
+			return err
+		}
+		studies, attributes = row.studies, sets[0]
 		edits, err := v.rulings().of(appendPatientTarget(nil, key))
 		if err != nil || !slices.ContainsFunc(edits, func(r *CorrectionRecord) bool { return r.Kind == CorrectPatient }) {
 			return err

@@ -366,6 +366,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeRemovalCommand(n, d)
 	case numberSetDuty, numberPauseSite:
 		return decodeDutyCommand(n, d)
+	case numberCompleteStudy, numberStudyReviewed:
+		return decodeCompleteCommand(n, d)
 	case numberSetDisk:
 		return decodeSetDisk(d)
 	case numberPutRequest, numberAnswerRequest, numberReportNode, numberFreeze, numberPutKeyEpoch, numberRewrap:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -30,7 +31,7 @@ const (
 	metaWorkEvents = "work events" // number of the last event
 )
 
-// workCommand is a command that applies itself: PutWork, AddPerformed, ForgetPerformed, Relocate or ForgetShards.
+// workCommand is a command that applies itself, such as PutWork, Relocate or CompleteStudy.
 type workCommand interface {
 	Command
 	applyTo(s *state) (Result, error)
@@ -394,6 +395,24 @@ func NewExtendedFilter(keys []Key, how Extended) (*Filter, error) {
 		}
 	}
 	return f, nil
+}
+
+// Optional returns a filter in which a key also matches a data set that has no value for it, unless
+// required reports its tag. A sequence is required when one of its matching keys is.
+func (f *Filter) Optional(required func(dicom.Tag) bool) *Filter {
+	matchers, _ := optional(f.matchers, required)
+	return &Filter{matchers}
+}
+
+func optional(list []matcher, required func(dicom.Tag) bool) (_ []matcher, all bool) {
+	list, all = slices.Clone(list), true
+	for i := range list {
+		m := &list[i]
+		m.item, m.optional = optional(m.item, required)
+		m.optional = m.any || m.optional && !required(m.tag)
+		all = all && m.optional
+	}
+	return list, all
 }
 
 // Match reports whether a data set, in Explicit VR Little Endian and UTF-8, matches.
