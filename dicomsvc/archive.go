@@ -269,7 +269,7 @@ func (a *Archive) Run(ctx context.Context) {
 	go a.copyLoop(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.offerLoop, a.messageLoop, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
-		a.repairLoop, a.warmLoop, a.contentLoop, a.drafts.run,
+		a.repairLoop, a.warmLoop, a.contentLoop, a.drafts.run, backfill{a}.run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it

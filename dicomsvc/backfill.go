@@ -1,0 +1,180 @@
+package dicomsvc
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+const (
+	// backfillTick is how often a node looks whether the backfill is its job.
+	backfillTick = 2 * time.Second
+	// backfillStudies is the number of studies whose progress one log entry records.
+	backfillStudies = 64
+	// backfillRetry is the pause before studies with unreadable headers are tried again.
+	backfillRetry = 15 * time.Minute
+	// The backfill works for backfillBurst and then rests for backfillRest.
+	backfillBurst = 50 * time.Millisecond
+	backfillRest  = 200 * time.Millisecond
+)
+
+// backfill gives the studies that were stored before edition 5 the attributes that their first object
+// lacked. The ring's leader reads the headers of their instances, once. The catalog records the
+// progress, so another leader or a restarted one continues from there.
+type backfill struct{ archive *Archive }
+
+// backfillPass is one run of the backfill.
+type backfillPass struct {
+	archive *Archive
+	rested  time.Time
+}
+
+// run ends when no study is left, or with ctx.
+func (b backfill) run(ctx context.Context) {
+	a := b.archive
+	var notBefore time.Time
+	for range a.settledTicks(ctx, backfillTick) {
+		review, err := a.catalog.Review(ctx, "", 1)
+		switch {
+		case err == nil && review.Begun && !review.Walking && len(review.Next) == 0:
+			return
+		case err == nil && !review.Begun, a.cfg.Leads == nil || !a.cfg.Leads(), a.cfg.Now().Before(notBefore):
+			continue
+		}
+		pass := backfillPass{archive: a, rested: a.cfg.Now()}
+		unread, err := pass.all(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			a.cfg.Log.Warn("backfill of study attributes interrupted, will be continued", "err", err)
+		case unread > 0:
+			notBefore = a.cfg.Now().Add(backfillRetry)
+			a.cfg.Log.Warn("backfill of study attributes could not read all headers, will be tried again; run osteon doctor", "studies", unread)
+		default:
+			a.cfg.Log.Info("backfill of study attributes finished")
+		}
+	}
+}
+
+// all walks the remaining studies, and then tries those again that could not be read. It returns how
+// many of these are left.
+func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
+	a := p.archive
+	for retried := ""; ; {
+		if a.cfg.Leads != nil && !a.cfg.Leads() {
+			return unread, errors.New("this node no longer leads the ring")
+		}
+		review, err := a.catalog.Review(ctx, retried, backfillStudies)
+		if err != nil || !review.Walking && len(review.Next) == 0 {
+			return unread, err
+		}
+		var progress []catalog.Command
+		for _, study := range review.Next {
+			err := p.study(ctx, study)
+			if ctx.Err() != nil {
+				return unread, ctx.Err()
+			}
+			if !review.Walking {
+				retried = study
+			}
+			if !review.Walking && err != nil {
+				if unread++; unread == 1 {
+					a.cfg.Log.Warn("headers of a study not read for the backfill", "err", err)
+				}
+			}
+			progress = append(progress, catalog.StudyReviewed{Study: study, Retry: err != nil})
+		}
+		if review.Walking && len(review.Next) < backfillStudies {
+			progress = append(progress, catalog.StudyReviewed{})
+		}
+		if err := p.propose(ctx, progress...); err != nil {
+			return unread, err
+		}
+	}
+}
+
+// study offers the headers of a study's instances to the catalog. It goes on past an unreadable
+// instance and returns the first error.
+func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
+	a := p.archive
+	p.throttle(ctx)
+	s, err := a.catalog.Study(ctx, uid)
+	if isNotFound(err) || err == nil && s.Versions == 1 && s.Instances == 1 && s.First.Equal(s.Last) {
+		return nil // it is gone, or its first object is its only one
+	}
+	if err != nil {
+		return err
+	}
+	var previous string
+	_, err = a.selectedOfStudy(ctx, a.itself(), Selection{Original: true}, uid, func(in *Instance) bool {
+		if err := p.instance(ctx, in, &previous); failed == nil {
+			failed = err
+		}
+		p.throttle(ctx)
+		return ctx.Err() == nil
+	})
+	return errors.Join(err, failed)
+}
+
+// instance proposes what an instance adds. previous holds the attributes of the instance before it.
+func (p *backfillPass) instance(ctx context.Context, in *Instance, previous *string) error {
+	a := p.archive
+	header, err := a.storedHeader(ctx, in, nil)
+	if err != nil {
+		return err
+	}
+	facts, err := dicom.ExtractFacts(header)
+	if err != nil {
+		return err
+	}
+	stored := &in.located.Instance
+	c := catalog.CompleteStudy{
+		Version: stored.Version, PatientKey: stored.PatientKey,
+		SOPInstanceUID: stored.SOPInstanceUID, StudyInstanceUID: stored.StudyInstanceUID, SeriesInstanceUID: stored.SeriesInstanceUID,
+	}
+	for to, from := range map[*[]byte]*dicom.Dataset{&c.PatientAttributes: facts.Patient, &c.StudyAttributes: facts.Study, &c.SeriesAttributes: facts.Series} {
+		if *to, err = from.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil {
+			return err
+		}
+	}
+	attributes := string(c.PatientAttributes) + string(c.StudyAttributes) + string(c.SeriesAttributes)
+	if attributes == *previous {
+		return nil
+	}
+	*previous = attributes
+	if adds, err := a.catalog.Completes(ctx, c); !adds || err != nil {
+		return err
+	}
+	return p.propose(ctx, c)
+}
+
+// propose returns once the commands are applied at this node.
+func (p *backfillPass) propose(ctx context.Context, commands ...catalog.Command) error {
+	a := p.archive
+	ctx, cancel := context.WithTimeout(ctx, workPatience)
+	defer cancel()
+	results, index, err := a.catalog.Do(ctx, a.itself(), commands...)
+	for _, r := range results {
+		err = errors.Join(err, r.Err())
+	}
+	if err != nil {
+		return err
+	}
+	return a.catalog.WaitApplied(ctx, index)
+}
+
+// throttle leaves most of the time to the node's other work.
+func (p *backfillPass) throttle(ctx context.Context) {
+	if p.archive.cfg.Now().Sub(p.rested) < backfillBurst {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(backfillRest):
+	}
+	p.rested = p.archive.cfg.Now()
+}
