@@ -25,6 +25,7 @@ func (w WorklistItem) key() string { return w.StudyInstanceUID + "/" + w.Schedul
 // Words of Scheduled Procedure Step Status (0040,0020) for what a performed step says (PS3.3 §C.4.10). STARTED is a defined
 // term; the other two are what worklists in the field say.
 const (
+	stepScheduled    = "SCHEDULED" // of an entry that names no status
 	stepStarted      = "STARTED"
 	stepCompleted    = "COMPLETED"
 	stepDiscontinued = "DISCONTINUED"
@@ -90,16 +91,20 @@ func (a *Archive) worklistEntry(ctx context.Context, waiting map[catalog.StepID]
 	state, err := a.stepState(ctx, waiting, catalog.StepID{StudyInstanceUID: item.String(dicom.StudyInstanceUID), ID: step.String(dicom.ScheduledProcedureStepID)})
 	if word := stepStatus(state); word != "" {
 		step.SetStrings(dicom.ScheduledProcedureStepStatus, word)
+	} else if step.String(dicom.ScheduledProcedureStepStatus) == "" {
+		step.SetStrings(dicom.ScheduledProcedureStepStatus, stepScheduled)
 	}
 	return item, err
 }
 
 func (a *Archive) worklist(ctx context.Context, keys []Key, how Extended, yield func(*dicom.Dataset) bool) error {
 	keys, status, date := splitWorklistKeys(keys)
+	keys, period := splitPeriod(withoutPlaceholders(keys))
 	filter, err := a.newWorkFilter(keys, how)
 	if err != nil {
 		return err
 	}
+	filter.filter = filter.filter.Optional(selectsEntry)
 	byStatus, err := catalog.NewFilter(status)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
@@ -124,7 +129,11 @@ func (a *Archive) worklist(ctx context.Context, keys []Key, how Extended, yield 
 			return err
 		}
 		filter.how.Adjust(item)
-		word := item.Get(dicom.ScheduledProcedureStepSequence).Items[0].String(dicom.ScheduledProcedureStepStatus)
+		step := item.Get(dicom.ScheduledProcedureStepSequence).Items[0]
+		if !period.holds(step) {
+			continue
+		}
+		word := step.String(dicom.ScheduledProcedureStepStatus)
 		if len(status) == 0 && (word == stepCompleted || word == stepDiscontinued) || !byStatus.MatchText(dicom.ScheduledProcedureStepStatus, word) {
 			continue
 		}
