@@ -9,7 +9,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +18,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/scp"
 )
 
 // UserIdentityConfig says how the users are checked in whose name AEs call (PS3.7 §D.3.3.7).
@@ -56,9 +56,9 @@ func (c *UserIdentityConfig) faults() (f [][2]string) {
 type users struct {
 	registry *registry
 	cfg      UserIdentityConfig
-	keys     jose.JSONWebKeySet
-	tickets  *tickets    // nil: Kerberos is not taken
-	saml     *assertions // nil: SAML is not taken
+	keys     *userFile[jose.JSONWebKeySet] // nil: JSON Web Tokens are not taken
+	tickets  *tickets                      // nil: Kerberos is not taken
+	saml     *assertions                   // nil: SAML is not taken
 	now      func() time.Time
 }
 
@@ -78,26 +78,40 @@ var jwtAlgorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512
 
 func newUsers(r *registry, cfg UserIdentityConfig) (u *users, err error) {
 	u = &users{registry: r, cfg: cfg, now: r.now}
-	if cfg.JWTKeys != "" {
-		raw, err := os.ReadFile(cfg.JWTKeys)
-		if err == nil {
-			u.keys, err = parseKeys(raw)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("dimse.users.jwt_keys: %w", err)
-		}
+	if u.keys, err = openUserFile("dimse.users.jwt_keys", cfg.JWTKeys, loadJWTKeys, u.now, r.log); err != nil {
+		return nil, err
 	}
 	if cfg.KerberosKeytab != "" {
-		if u.tickets, err = newTickets(cfg.KerberosKeytab, u.now); err != nil {
-			return nil, fmt.Errorf("dimse.users.kerberos_keytab: %w", err)
+		if u.tickets, err = newTickets(cfg.KerberosKeytab, u.now, r.log); err != nil {
+			return nil, err
 		}
 	}
 	if cfg.SAMLCerts != "" {
-		if u.saml, err = newAssertions(cfg, u.now); err != nil {
-			return nil, fmt.Errorf("dimse.users.saml_certs: %w", err)
+		if u.saml, err = newAssertions(cfg, u.now, r.log); err != nil {
+			return nil, err
 		}
 	}
 	return u, nil
+}
+
+// reloadError returns why one of the key files cannot be read now, or nil.
+func (u *users) reloadError() error {
+	err := u.keys.reloadError()
+	if err == nil && u.tickets != nil {
+		err = u.tickets.keys.reloadError()
+	}
+	if err == nil && u.saml != nil {
+		err = u.saml.certs.reloadError()
+	}
+	return err
+}
+
+func loadJWTKeys(path string) (jose.JSONWebKeySet, error) {
+	raw, err := readKeyText(path)
+	if err != nil {
+		return jose.JSONWebKeySet{}, err
+	}
+	return parseKeys(raw)
 }
 
 // parseKeys reads a JWK set or public keys and certificates in PEM.
@@ -140,18 +154,18 @@ func refusedUser(why, do string) error {
 
 // verify returns the name of the user whom an identity proves, "" for a mere user name, which proves nothing, and the response that its type has, nil
 // for the empty one. Errors: a *dimse.IdentityError, dimse.ErrIdentityIgnored.
-func (u *users) verify(_ context.Context, id *dul.UserIdentity) (name string, response []byte, err error) {
+func (u *users) verify(ctx context.Context, id *dul.UserIdentity) (name string, response []byte, err error) {
 	switch {
 	case id.Type == dul.IdentityUsername:
 		return "", nil, nil
 	case id.Type == dul.IdentityPasscode:
 		name, err = u.passcode(string(id.Primary), id.Secondary)
 		return name, nil, err
-	case id.Type == dul.IdentityJWT && len(u.keys.Keys) > 0:
+	case id.Type == dul.IdentityJWT && u.keys != nil:
 		name, err = u.token(string(id.Primary))
 		return name, nil, err
 	case id.Type == dul.IdentityKerberos && u.tickets != nil:
-		if name, response, err = u.tickets.verify(id.Primary); err != nil {
+		if name, response, err = u.tickets.verify(id.Primary, scp.CallerAddress(ctx)); err != nil {
 			return "", nil, refusedUser("what the peer shows of Kerberos is not taken: "+err.Error(), "see whether the peer asks for a service of dimse.users.kerberos_keytab, and its clock")
 		}
 		return kerberosUser + name, response, nil
@@ -191,7 +205,7 @@ func (u *users) token(word string) (string, error) {
 	}
 	var claims jwt.Claims
 	verified := false
-	for _, key := range u.keys.Keys {
+	for _, key := range u.keys.current().Keys {
 		if kid := parsed.Headers[0].KeyID; kid != "" && key.KeyID != "" && kid != key.KeyID {
 			continue
 		}

@@ -6,6 +6,8 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net/netip"
 	"os"
 	"sync"
 	"time"
@@ -34,7 +36,7 @@ const (
 
 // tickets judges Kerberos requests by the keys of this service. It is safe for concurrent use.
 type tickets struct {
-	keys  *keytab.Keytab
+	keys  *userFile[*keytab.Keytab]
 	now   func() time.Time
 	since time.Time // what counted before is not known
 
@@ -43,21 +45,37 @@ type tickets struct {
 	seen map[[32]byte]time.Time // requests that counted, and when
 }
 
-func newTickets(path string, now func() time.Time) (*tickets, error) {
+func newTickets(path string, now func() time.Time, log *slog.Logger) (*tickets, error) {
+	keys, err := openUserFile("dimse.users.kerberos_keytab", path, loadKeytab, now, log)
+	if err != nil {
+		return nil, err
+	}
+	return &tickets{keys: keys, now: now, since: now(), seen: map[[32]byte]time.Time{}}, nil
+}
+
+var errKeytab = errors.New("is no keytab, or an empty one")
+
+func loadKeytab(path string) (keys *keytab.Keytab, err error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	t := &tickets{keys: keytab.New(), now: now, since: now(), seen: map[[32]byte]time.Time{}}
-	if err := t.keys.Unmarshal(raw); err != nil || len(t.keys.Entries) == 0 {
-		return nil, errors.New("is no keytab, or an empty one")
+	defer func() { // a half-written file must not end a running node
+		if recover() != nil {
+			keys, err = nil, errKeytab
+		}
+	}()
+	keys = keytab.New()
+	if keys.Unmarshal(raw) != nil || len(keys.Entries) == 0 { // the library's error would quote the keys
+		return nil, errKeytab
 	}
-	return t, nil
+	return keys, nil
 }
 
 // verify judges an AP-REQ (RFC 4120 §5.5.1), bare or as a token of the GSS-API (RFC 4121 §4.1), and returns the user with the AP-REP by which this
 // archive proves itself, in the same form. A ticket without a request proves nothing: whoever has listened in has it too.
-func (t *tickets) verify(raw []byte) (user string, reply []byte, err error) {
+// A ticket that lists addresses must list the caller's.
+func (t *tickets) verify(raw []byte, caller netip.Addr) (user string, reply []byte, err error) {
 	defer func() { // what strangers send goes through a library
 		if r := recover(); r != nil {
 			user, reply, err = "", nil, errors.New("it cannot be read")
@@ -68,7 +86,11 @@ func (t *tickets) verify(raw []byte) (user string, reply []byte, err error) {
 	if err := req.Unmarshal(request); err != nil {
 		return "", nil, errors.New("it is no request of Kerberos (AP-REQ); a ticket alone proves nothing")
 	}
-	if ok, err := req.Verify(t.keys, kerberosSkew, types.HostAddress{}, nil); err != nil || !ok {
+	var from types.HostAddress
+	if caller.IsValid() {
+		from = types.HostAddressFromNetIP(caller.AsSlice())
+	}
+	if ok, err := req.Verify(t.keys.current(), kerberosSkew, from, nil); err != nil || !ok {
 		return "", nil, fmt.Errorf("it does not hold: %w", err)
 	}
 	if made := req.Authenticator.CTime.Add(time.Duration(req.Authenticator.Cusec) * time.Microsecond); made.Before(t.since) {

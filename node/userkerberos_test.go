@@ -2,6 +2,8 @@ package node
 
 import (
 	"errors"
+	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,7 +31,7 @@ func TestUserOfKerberosIsWhoTheKDCNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := func(started time.Time) *tickets {
-		made, err := newTickets(path, func() time.Time { return started })
+		made, err := newTickets(path, func() time.Time { return started }, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,10 +46,10 @@ func TestUserOfKerberosIsWhoTheKDCNames(t *testing.T) {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		t.Fatal(err)
 	}
-	if user, _, err := node(start.Add(-time.Minute)).verify(token); user != "jane@GUESTS.TEST" || err != nil {
+	if user, _, err := node(start.Add(-time.Minute)).verify(token, netip.Addr{}); user != "jane@GUESTS.TEST" || err != nil {
 		t.Errorf("the user is %q, %v; want jane@GUESTS.TEST", user, err)
 	}
-	if user, _, err := node(start.Add(time.Minute)).verify(token); user != "" || err == nil || !strings.Contains(err.Error(), "before this node started") {
+	if user, _, err := node(start.Add(time.Minute)).verify(token, netip.Addr{}); user != "" || err == nil || !strings.Contains(err.Error(), "before this node started") {
 		t.Errorf("after a restart: %q, %v", user, err)
 	}
 }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"log/slog"
+	"net/netip"
 	"os"
 	"testing"
 	"time"
@@ -18,12 +20,12 @@ func FuzzUserProof(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	saml, err := newAssertions(UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}, now)
+	saml, err := newAssertions(UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}, now, slog.New(slog.DiscardHandler))
 	if err != nil {
 		f.Fatal(err)
 	}
-	krb := &tickets{keys: keytab.New(), now: now, seen: map[[32]byte]time.Time{}}
-	if err := krb.keys.AddEntry("dicom/a1", "OSTEON.TEST", "secret", now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96); err != nil {
+	krb := &tickets{keys: &userFile[*keytab.Keytab]{keys: keytab.New(), now: now, read: now()}, now: now, seen: map[[32]byte]time.Time{}}
+	if err := krb.keys.current().AddEntry("dicom/a1", "OSTEON.TEST", "secret", now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96); err != nil {
 		f.Fatal(err)
 	}
 	sealed := types.EncryptedData{EType: etypeID.AES256_CTS_HMAC_SHA1_96, KVNO: 1, Cipher: make([]byte, 64)}
@@ -43,7 +45,7 @@ func FuzzUserProof(f *testing.F) {
 	f.Add(raw)
 	f.Add(wrapped)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if user, _, err := krb.verify(b); user != "" || err == nil {
+		if user, _, err := krb.verify(b, netip.Addr{}); user != "" || err == nil {
 			t.Errorf("Kerberos proves %q, %v", user, err)
 		}
 		if subject, err := saml.verify(b); err == nil && subject != "jane" || err != nil && subject != "" {

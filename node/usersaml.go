@@ -5,7 +5,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -27,18 +27,25 @@ const (
 
 // assertions are whose SAML assertions count, and for whom they have to be.
 type assertions struct {
-	certs            []*x509.Certificate
+	certs            *userFile[[]*x509.Certificate]
 	issuer, audience string
 	now              func() time.Time
 }
 
 // newAssertions reads the certificates of an identity provider.
-func newAssertions(cfg UserIdentityConfig, now func() time.Time) (*assertions, error) {
-	raw, err := os.ReadFile(cfg.SAMLCerts)
+func newAssertions(cfg UserIdentityConfig, now func() time.Time, log *slog.Logger) (*assertions, error) {
+	certs, err := openUserFile("dimse.users.saml_certs", cfg.SAMLCerts, loadSAMLCerts, now, log)
 	if err != nil {
 		return nil, err
 	}
-	a := &assertions{issuer: cfg.SAMLIssuer, audience: cfg.SAMLAudience, now: now}
+	return &assertions{certs: certs, issuer: cfg.SAMLIssuer, audience: cfg.SAMLAudience, now: now}, nil
+}
+
+func loadSAMLCerts(path string) (certs []*x509.Certificate, err error) {
+	raw, err := readKeyText(path)
+	if err != nil {
+		return nil, err
+	}
 	for block, rest := pem.Decode(raw); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			return nil, fmt.Errorf("a PEM block %.40q: want CERTIFICATE alone", block.Type)
@@ -47,12 +54,12 @@ func newAssertions(cfg UserIdentityConfig, now func() time.Time) (*assertions, e
 		if err != nil {
 			return nil, err
 		}
-		a.certs = append(a.certs, cert)
+		certs = append(certs, cert)
 	}
-	if len(a.certs) == 0 {
+	if len(certs) == 0 {
 		return nil, errors.New("has no certificate: want PEM with CERTIFICATE")
 	}
-	return a, nil
+	return certs, nil
 }
 
 // verify returns the subject of an assertion that the identity provider signed for this archive, and that is good now (SAML 2.0 Core §2.3.3, §2.5).
@@ -64,7 +71,7 @@ func (a *assertions) verify(raw []byte) (subject string, err error) {
 	if err := plainXML(doc.Root()); err != nil {
 		return "", err
 	}
-	check := dsig.NewDefaultValidationContext(&dsig.MemoryX509CertificateStore{Roots: a.certs})
+	check := dsig.NewDefaultValidationContext(&dsig.MemoryX509CertificateStore{Roots: a.certs.current()})
 	check.IdAttribute = "ID"
 	check.Clock = dsig.NewFakeClockAt(a.now())
 	signed, err := check.Validate(doc.Root())
@@ -142,10 +149,13 @@ func (a *assertions) inForce(conditions *etree.Element) error {
 	if err := a.within(conditions); err != nil {
 		return err
 	}
-	restriction := child(conditions, "AudienceRestriction")
-	if restriction == nil || !slices.ContainsFunc(restriction.ChildElements(), func(el *etree.Element) bool {
-		return el.Tag == "Audience" && strings.TrimSpace(el.Text()) == a.audience
-	}) {
+	// Each restriction must name this archive among its audiences (SAML 2.0 Core §2.5.1.4).
+	excludes := func(restriction *etree.Element) bool {
+		return restriction.Tag == "AudienceRestriction" && !slices.ContainsFunc(restriction.ChildElements(), func(el *etree.Element) bool {
+			return el.Tag == "Audience" && strings.TrimSpace(el.Text()) == a.audience
+		})
+	}
+	if child(conditions, "AudienceRestriction") == nil || slices.ContainsFunc(conditions.ChildElements(), excludes) {
 		return errors.New("it is for somebody else (Audience)")
 	}
 	return nil

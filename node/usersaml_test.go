@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func TestUserOfSAML(t *testing.T) {
 		{"no signature", ours, good, []byte(`<Assertion xmlns="urn:oasis:names:tc:SAML:2.0:assertion" ID="a"/>`), "", "not signed"},
 		{"no XML", ours, good, []byte("assertion"), "", "no XML"},
 	} {
-		a, err := newAssertions(tt.cfg, func() time.Time { return tt.at })
+		a, err := newAssertions(tt.cfg, func() time.Time { return tt.at }, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,6 +36,7 @@ type Config struct {
 	Proven func(title string, state *tls.ConnectionState) error
 	// User returns the name of the user whom an identity proves (PS3.7 §D.3.3.7), "" for nobody in particular, with the response that its type has, or
 	// why it proves none: a *dimse.IdentityError, or dimse.ErrIdentityIgnored. Nil: nothing can be verified.
+	// CallerAddress(ctx) returns the caller's address.
 	User func(ctx context.Context, id *dul.UserIdentity) (name string, response []byte, err error)
 	// Promiscuous lets strangers in.
 	Promiscuous bool
@@ -160,7 +161,7 @@ func (s *Server) identify(ctx context.Context, r *dul.Request, p *dicomsvc.Princ
 		return dimse.Identify(ctx, r, nil)
 	}
 	return dimse.Identify(ctx, r, func(ctx context.Context, r *dul.Request) (response []byte, err error) {
-		p.User, response, err = s.cfg.User(ctx, r.User.Identity)
+		p.User, response, err = s.cfg.User(context.WithValue(ctx, callerAddressKey{}, addressOf(r.RemoteAddr)), r.User.Identity)
 		return response, err
 	})
 }
