@@ -1,5 +1,41 @@
 package node
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"time"
+)
 
-func accessConcerns(context.Context, *Node) []Finding { return nil }
+// The names of the access checks. The alert rules select checkHTTPProxy by name.
+const (
+	checkHTTPAuth  = "http auth"
+	checkHTTPProxy = "http proxy"
+	checkUserKeys  = "user keys"
+)
+
+// accessConcerns reports an HTTP listener that needs no token, requests that a proxy forwarded to
+// such a listener, and files of dimse.users that can no longer be read.
+func accessConcerns(_ context.Context, n *Node) (found []Finding) {
+	if err := n.users.reloadError(); err != nil {
+		found = append(found, Finding{Check: checkUserKeys, Health: HealthWarn,
+			Found:  fmt.Sprintf("the node still uses the keys that it read last: %v", err),
+			Remedy: "Repair the file. The node loads it within seconds."})
+	}
+	if n.servers.http == nil {
+		return found
+	}
+	open := n.servers.anonymous
+	if open == nil {
+		return append(found, Finding{Check: checkHTTPAuth, Health: HealthGood, Found: "DICOMweb and /admin require a token"})
+	}
+	if !n.cfg.HTTP.Trial {
+		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: anonymousRisk, Remedy: anonymousRemedy})
+	}
+	count, last := open.forwarded()
+	if count == 0 || n.env.Now().Sub(last) > forwardedAlarm {
+		return append(found, Finding{Check: checkHTTPProxy, Health: HealthGood, Found: "no recent request without a token had the headers of a proxy"})
+	}
+	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: anonymousRemedy,
+		Found: fmt.Sprintf("a proxy forwards requests without a token (%d since the start, the last at %s), so its clients may be able to read and delete studies",
+			count, last.Local().Format(time.DateTime))})
+}

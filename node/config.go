@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/link"
 	"osteon/raft/catalog"
@@ -90,6 +91,11 @@ type HTTPConfig struct {
 	Listen string `yaml:"listen" json:"listen"`
 	// Auth lets in only who shows a bearer token. Default: on, but on loopback only where Tokens are.
 	Auth *bool `yaml:"auth" json:"auth"`
+	// AuthForNewNode makes Init and Join record in the new node's directory that Auth defaults to
+	// true. It does not affect an existing node. The container image sets it.
+	AuthForNewNode bool `yaml:"-" json:"-"`
+	// Trial marks a node of osteon dev or osteon demo. Such a node does not warn that it needs no token.
+	Trial bool `yaml:"-" json:"-"`
 	// Tokens are bearer tokens of this node, each good for everything, beside those of osteon token.
 	Tokens []string `yaml:"tokens" json:"-"`
 	// PublicRoot is the URL under which clients reach /dicom-web, for the links in answers. Default: what
@@ -186,21 +192,21 @@ type LogConfig struct {
 	Level string `yaml:"level" json:"level"`
 }
 
-// Duration is a time.Duration written as 90s or 10m.
+// Duration is a time.Duration written as 90s, 10m or 30d.
 type Duration time.Duration
 
 // UnmarshalYAML is UnmarshalText for a configuration file: its error has the line and lets the decoder go on
 // to further faults.
 func (d *Duration) UnmarshalYAML(value *yaml.Node) error {
 	if err := d.UnmarshalText([]byte(value.Value)); err != nil || value.Kind != yaml.ScalarNode {
-		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.40q is no duration: want 90s or 10m", value.Line, value.Value)}}
+		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.40q is no duration: want 90s, 10m or 30d", value.Line, value.Value)}}
 	}
 	return nil
 }
 
-// UnmarshalText reads the form of time.ParseDuration.
+// UnmarshalText reads the forms of parse.Duration, which include those of time.ParseDuration.
 func (d *Duration) UnmarshalText(text []byte) error {
-	v, err := time.ParseDuration(string(text))
+	v, err := parse.Duration(string(text))
 	if err != nil {
 		return fmt.Errorf("parse duration: %w", err)
 	}

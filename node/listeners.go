@@ -43,6 +43,8 @@ type listeners struct {
 	web3      *web3 // nil: HTTP/3 is not served
 	adminHTTP *http.Server
 
+	anonymous *anonymousWatch // nil: HTTP requires a token, or is off
+
 	refusals *refusal.Log // what they refused, for `osteon ae log`
 
 	dimseEnded chan struct{} // closed when the DIMSE server has drained
@@ -75,6 +77,9 @@ func (n *Node) openListeners() (err error) {
 		return err
 	}
 	if n.cfg.HTTP.Listen != Off {
+		if !requiresToken(n.cfg, n.env) {
+			s.anonymous = &anonymousWatch{now: n.env.Now, log: n.env.Log}
+		}
 		if s.http, err = n.listenHTTP(); err != nil {
 			return fmt.Errorf("http.listen: %w", err)
 		}
@@ -82,6 +87,9 @@ func (n *Node) openListeners() (err error) {
 			return err
 		}
 		n.addHTTP3()
+		if s.anonymous != nil && !n.cfg.HTTP.Trial {
+			n.env.Log.Warn("HTTP requires no token, because http.auth is off", "http", s.httpAddress(), "risk", anonymousRisk, "remedy", anonymousRemedy)
+		}
 	}
 	s.admin, err = n.listenAdmin()
 	if err != nil {
@@ -112,7 +120,7 @@ func (n *Node) listenHTTP() (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.servers.capped = newCapped(l, n.cfg.HTTP, n.servers.refusals)
+	n.servers.capped = newCapped(n.servers.anonymous.listener(l), n.cfg.HTTP, n.servers.refusals)
 	if n.cfg.HTTP.TLSCert == "" {
 		return n.servers.capped, nil
 	}
@@ -142,7 +150,7 @@ func (n *Node) webServer() (*http.Server, error) {
 	names, _ := n.cfg.Search.names()
 	web, err := dicomweb.New(dicomweb.Config{
 		Codecs: n.codecs,
-		Names:  names, Behind: n.behind, Archive: n.archive, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins, Registered: n.registry.tokens, Authenticate: n.cfg.httpAuth(),
+		Names:  names, Behind: n.behind, Archive: n.archive, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins, Registered: n.registry.tokens, Authenticate: n.servers.anonymous == nil,
 		Refusals: n.servers.refusals, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {
@@ -150,11 +158,12 @@ func (n *Node) webServer() (*http.Server, error) {
 	}
 	n.servers.dicomweb = web
 	mux := http.NewServeMux()
-	mux.Handle("/dicom-web/", web)
-	mux.Handle("/admin/", n.guardedRoutes())
+	watched := n.servers.anonymous.handler(web)
+	mux.Handle("/dicom-web/", watched)
+	mux.Handle("/admin/", n.servers.anonymous.handler(n.guardedRoutes()))
 	mux.HandleFunc("/changes", func(w http.ResponseWriter, r *http.Request) {
 		r.URL.Path = "/dicom-web/changes"
-		web.ServeHTTP(w, r)
+		watched.ServeHTTP(w, r)
 	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" {

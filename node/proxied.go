@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"osteon/dicomsvc/refusal"
@@ -47,6 +48,10 @@ const (
 // listenProxied opens a TCP listener that believes the configured proxies.
 func (n *Node) listenProxied(address string) (net.Listener, error) {
 	l, err := n.env.Listen("tcp", address)
+	if errors.Is(err, syscall.EACCES) {
+		return nil, fmt.Errorf("%w; a port below 1024 needs the capability CAP_NET_BIND_SERVICE: "+
+			"under systemd, set AmbientCapabilities= and CapabilityBoundingSet= to it and PrivateUsers=no, as the packaged unit does", err)
+	}
 	if err != nil || len(n.cfg.Proxies) == 0 {
 		return l, err
 	}

@@ -17,7 +17,7 @@ import (
 var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards"}
 
 // leftovers are what a crash may leave beside them.
-var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp"}
+var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", httpAuthFile, httpAuthFile + ".tmp"}
 
 const unfinishedBytesMax = 128
 
@@ -62,6 +62,11 @@ func beginDir(cfg Config, env Env, mark string) error {
 	}
 	if err := writeFile(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
 		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
+	}
+	if cfg.HTTP.AuthForNewNode {
+		if err := writeFile(env.FS, env.FS.PathJoin(cfg.Dir, httpAuthFile), []byte(httpAuthText)); err != nil {
+			return fmt.Errorf("record in %s that HTTP requires a token: %w", cfg.Dir, err)
+		}
 	}
 	return nil
 }

@@ -1,0 +1,129 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// httpAuthFile, in a node's directory, makes http.auth default to true. The default belongs to
+	// the directory because a container may have no configuration file, and its image gets replaced.
+	httpAuthFile = "http-auth"
+	httpAuthText = "While this file exists, http.auth is true unless the configuration sets it.\n"
+
+	anonymousRisk   = "every account on this machine, and every client of a proxy on it, can read, change and delete studies without a token"
+	anonymousRemedy = "Give each program a token (osteon token create --http --name NAME --role ROLE). " +
+		"Then set auth: true below http: in the configuration, or OSTEON_HTTP_AUTH=true, and restart the node."
+
+	// forwardedAlarm is how long one forwarded request keeps the alarm raised.
+	forwardedAlarm = 24 * time.Hour
+	// forwardedLogEvery is the least time between two log lines about forwarded requests.
+	forwardedLogEvery = time.Hour
+)
+
+// forwardingHeaders are added by reverse proxies and load balancers.
+var forwardingHeaders = []string{
+	"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Server",
+	"X-Forwarded-Prefix", "X-Original-Forwarded-For", "X-Real-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip",
+	"Cf-Connecting-Ip", "X-Envoy-External-Address",
+}
+
+// requiresToken reports whether the HTTP listener of the node in cfg.Dir demands a token.
+func requiresToken(cfg Config, env Env) bool {
+	if cfg.HTTP.Auth != nil || cfg.httpAuth() {
+		return cfg.httpAuth()
+	}
+	_, err := env.FS.Stat(env.FS.PathJoin(cfg.Dir, httpAuthFile))
+	return !errors.Is(err, fs.ErrNotExist) // a disk error must not open the node
+}
+
+// anonymousWatch watches an HTTP listener that needs no token for traffic from a proxy. It refuses
+// nothing, because programs may rely on the open listener. It is safe for concurrent use.
+type anonymousWatch struct {
+	now func() time.Time
+	log *slog.Logger
+
+	mu           sync.Mutex
+	count        int
+	last, logged time.Time
+}
+
+// forwarded returns the number of forwarded requests without a token, and the time of the last one.
+func (a *anonymousWatch) forwarded() (count int, last time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.count, a.last
+}
+
+// note records a forwarded request. The sign is a fixed word, never text from the request.
+func (a *anonymousWatch) note(sign string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.count, a.last = a.count+1, a.now()
+	if a.last.Sub(a.logged) >= forwardedLogEvery {
+		a.logged = a.last
+		a.log.Error("a proxy forwarded a request without a token", "sign", sign, "risk", anonymousRisk, "remedy", anonymousRemedy)
+	}
+}
+
+// handler notes the forwarded requests to next. A nil watch returns next itself.
+func (a *anonymousWatch) handler(next http.Handler) http.Handler {
+	if a == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// A token that is shown is always checked, and a CORS preflight never has one.
+		if r.Header.Get("Authorization") == "" && r.Method != http.MethodOptions {
+			if i := slices.IndexFunc(forwardingHeaders, func(name string) bool { return r.Header[name] != nil }); i >= 0 {
+				a.note(forwardingHeaders[i])
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// listener notes the connections of l that start with a PROXY protocol header. The HTTP server
+// refuses them, but they show that a proxy leads here. A nil watch returns l itself.
+func (a *anonymousWatch) listener(l net.Listener) net.Listener {
+	if a == nil {
+		return l
+	}
+	return watchedListener{l, a}
+}
+
+type watchedListener struct {
+	net.Listener
+	watch *anonymousWatch
+}
+
+func (l watchedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &watchedConn{Conn: conn, watch: l.watch}, nil
+}
+
+// watchedConn inspects the first read only: a proxy sends its header in one segment.
+type watchedConn struct {
+	net.Conn
+	watch *anonymousWatch
+	first sync.Once
+}
+
+func (c *watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.first.Do(func() {
+		if bytes.HasPrefix(p[:n], []byte(proxySignature)) || bytes.HasPrefix(p[:n], []byte("PROXY ")) {
+			c.watch.note("PROXY protocol")
+		}
+	})
+	return n, err
+}
