@@ -1,18 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
+	"osteon/dicomsvc/parse"
 	"osteon/node"
 )
 
@@ -23,6 +20,7 @@ type listenFlags struct {
 	DIMSE     string `name:"dimse" help:"Address at which to accept DICOM connections: HOST:PORT, or off." env:"OSTEON_DIMSE" placeholder:"ADDR"`
 	AET       string `name:"aet" help:"AE title by which devices call this node." env:"OSTEON_AET"`
 	HTTP      string `name:"http" help:"Address at which to accept HTTP and DICOMweb requests: HOST:PORT, or off." env:"OSTEON_HTTP" placeholder:"ADDR"`
+	HTTPAuth  string `name:"http-auth" help:"Whether HTTP callers on this machine need a token too: true or false." values:"true,false" env:"OSTEON_HTTP_AUTH" placeholder:"BOOL"`
 	Link      string `name:"link" help:"UDP address at which to accept connections from other nodes: HOST:PORT." env:"OSTEON_LINK" placeholder:"ADDR"`
 	Advertise string `name:"advertise" help:"Address at which other nodes reach this node, if it differs from --link: HOST:PORT." env:"OSTEON_ADVERTISE" placeholder:"ADDR"`
 	LogLevel  string `name:"log-level" help:"Log level: debug, info, warn or error." values:"debug,info,warn,error" env:"OSTEON_LOG_LEVEL"`
@@ -30,22 +28,66 @@ type listenFlags struct {
 
 // override is a flag that was given, and the setting that it stands for.
 type override struct {
-	to                   *string
+	set                  func(value string) error
 	flag, setting, value string
 }
 
 // given returns the flags that were given, with their places in cfg.
 func (f listenFlags) given(cfg *node.Config) []override {
-	return slices.DeleteFunc([]override{
-		{&cfg.DIMSE.Listen, "dimse", "dimse.listen", f.DIMSE}, {&cfg.DIMSE.AET, "aet", "dimse.aet", f.AET}, {&cfg.HTTP.Listen, "http", "http.listen", f.HTTP},
-		{&cfg.Link.Listen, "link", "link.listen", f.Link}, {&cfg.Link.Advertise, "advertise", "link.advertise", f.Advertise}, {&cfg.Log.Level, "log-level", "log.level", f.LogLevel},
-	}, func(o override) bool { return o.value == "" })
+	text := func(to *string) func(string) error {
+		return func(value string) error {
+			*to = value
+			return nil
+		}
+	}
+	auth := func(value string) error {
+		on, err := parseSwitch(value)
+		if err == nil {
+			cfg.HTTP.Auth = &on
+		}
+		return err
+	}
+	all := []override{
+		{text(&cfg.DIMSE.Listen), "dimse", "dimse.listen", f.DIMSE}, {text(&cfg.DIMSE.AET), "aet", "dimse.aet", f.AET},
+		{text(&cfg.HTTP.Listen), "http", "http.listen", f.HTTP}, {auth, "http-auth", "http.auth", f.HTTPAuth},
+		{text(&cfg.Link.Listen), "link", "link.listen", f.Link}, {text(&cfg.Link.Advertise), "advertise", "link.advertise", f.Advertise},
+		{text(&cfg.Log.Level), "log-level", "log.level", f.LogLevel},
+	}
+	return slices.DeleteFunc(all, func(o override) bool { return o.value == "" })
 }
 
-func (f listenFlags) apply(cfg *node.Config) {
+// apply lays the flags over cfg. It drops spaces around a value, as YAML does: a file of variables
+// from Windows leaves a carriage return there.
+func (f listenFlags) apply(cfg *node.Config) (faults []string) {
 	for _, o := range f.given(cfg) {
-		*o.to = o.value
+		if value := parse.Trim(o.value); value != "" {
+			if err := o.set(value); err != nil {
+				faults = append(faults, fmt.Sprintf("%s (--%s or its variable): %v", o.setting, o.flag, err))
+			}
+		}
 	}
+	return faults
+}
+
+// These variables have no setting in the file. The container image and the chart set the first, and
+// osteon dev sets the second for its nodes.
+const (
+	newNodeAuthVariable = "OSTEON_NEW_NODE_HTTP_AUTH"
+	trialVariable       = "OSTEON_TRIAL"
+)
+
+func applyVariables(cfg *node.Config) (faults []string) {
+	read := func(name string) (on bool) {
+		if value := os.Getenv(name); value != "" {
+			var err error
+			if on, err = parseSwitch(value); err != nil {
+				faults = append(faults, name+": "+err.Error())
+			}
+		}
+		return on
+	}
+	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(trialVariable)
+	return faults
 }
 
 // load reads the configuration file, if one is named, lays flags over it and fills in defaults. faults
@@ -53,40 +95,20 @@ func (f listenFlags) apply(cfg *node.Config) {
 // validates.
 func (g *Globals) load(flags listenFlags) (cfg node.Config, faults []string, err error) {
 	if g.File != "" {
-		raw, err := os.ReadFile(g.File)
+		faults, err = readConfig(g.File, &cfg)
 		if errors.Is(err, fs.ErrPermission) {
 			err = fmt.Errorf("%w: run this as the user of the node, as with sudo -u osteon", err)
 		}
 		if err != nil {
 			return cfg, nil, fmt.Errorf("%w: %w", errConfig, err)
 		}
-		dec := yaml.NewDecoder(bytes.NewReader(raw))
-		dec.KnownFields(true)
-		if err := dec.Decode(&cfg); err != nil && !errors.Is(err, io.EOF) {
-			faults = fileFaults(g.File, err)
-		}
 	}
 	if g.Dir != "" {
 		cfg.Dir = g.Dir
 	}
-	flags.apply(&cfg)
+	faults = slices.Concat(faults, flags.apply(&cfg), applyVariables(&cfg))
 	cfg.Fill()
 	return cfg, faults, nil
-}
-
-// unknownKey is how the YAML decoder words a key that no setting has.
-var unknownKey = regexp.MustCompile(`^(line \d+): field (\S+) not found in type \S+$`)
-
-func fileFaults(file string, err error) []string {
-	var several *yaml.TypeError
-	if !errors.As(err, &several) {
-		return []string{file + ": " + err.Error()}
-	}
-	var faults []string
-	for _, text := range several.Errors {
-		faults = append(faults, file+": "+unknownKey.ReplaceAllString(text, "$1: there is no setting $2"))
-	}
-	return faults
 }
 
 // loadValid is load and Validate; every fault is in the error, one a line.
@@ -122,11 +144,19 @@ type configCheckCmd struct{ listenFlags }
 
 func (c configCheckCmd) Run(g *Globals) error {
 	cfg, wrong, err := g.load(c.listenFlags)
-	if err != nil {
-		return err
-	}
 	faults := append([]string{}, wrong...) // never null in JSON
-	faults = append(faults, validate(cfg)...)
+	var unreadable *unreadableConfig
+	switch {
+	case errors.As(err, &unreadable): // further faults would only follow from this one
+		faults = append(faults, unreadable.fault)
+	case err != nil:
+		return err
+	default:
+		faults = append(faults, validate(cfg)...)
+		if err := cfg.CheckFiles(); err != nil {
+			faults = append(faults, strings.Split(err.Error(), "\n")...)
+		}
+	}
 	err = g.print(map[string]any{"ok": len(faults) == 0, "faults": faults, "config": cfg}, func(w io.Writer) {
 		for _, f := range faults {
 			fmt.Fprintln(w, f)

@@ -221,10 +221,10 @@ func (n *devNode) configPath() string { return n.Dir + ".yaml" }
 func (r *devRing) config(id, dir string) (node.Config, error) {
 	path := dir + ".yaml"
 	var cfg node.Config
-	if raw, err := os.ReadFile(path); err == nil {
-		if err := yaml.Unmarshal(raw, &cfg); err != nil {
-			return cfg, fmt.Errorf("read %s: %w", path, err)
-		}
+	if faults, err := readConfig(path, &cfg); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return cfg, fmt.Errorf("%w: %w", errConfig, err)
+	} else if len(faults) > 0 {
+		return cfg, fmt.Errorf("%w: %s", errConfig, strings.Join(faults, "\n"))
 	}
 	cfg.Dir = dir
 	for i, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
@@ -507,6 +507,7 @@ func (r *devRing) start(ctx context.Context, n *devNode) error {
 	cmd := exec.Command(r.binary, "serve", "--config", n.configPath())
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OSTEON_") }) // meant for this process
+	cmd.Env = append(cmd.Env, trialVariable+"=true")
 
 	// One node uses the cores that another leaves idle: see spareThread.
 	if len(r.Nodes) > 1 {

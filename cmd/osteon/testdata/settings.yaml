@@ -11,11 +11,16 @@ introduction: |
 
       osteon config check --config /etc/osteon/osteon.yaml
 
-  This command lists all mistakes at once, including unknown keys. Restart the node to apply a change.
+  This command lists all mistakes at once, including unknown keys and files that are missing or
+  unusable. Run it on the node's machine, as the node's user. Restart the node to apply a change.
 
   - A flag overrides an environment variable, and a variable overrides the file.
   - A dot in a name means nesting: `ack.wait` is the key `wait` below `ack:`. `[]` marks a list entry.
-  - Write durations as `90s`, `10m` or `720h`. Write sizes as a plain number of bytes.
+  - Write durations as `90s`, `10m`, `12h`, `30d` or `2w`. A day is 24 hours.
+  - Write sizes as a number of bytes or with a unit. `KB`, `MB`, `GB` and `TB` are powers of 1000;
+    `KiB`, `MiB`, `GiB` and `TiB` are powers of 1024. A rate may end in `/s`.
+  - A number without a unit must be whole. `030` is thirty. `100.000` is refused as ambiguous.
+  - The file is one YAML document in UTF-8 or UTF-16, with any line ends. Indent with spaces.
   - AEs, HTTP tokens, CAs, retention rules and protection rules belong to the whole ring. Set them
     with commands; the [admin guide](guide/README.md) shows how.
 sections:
@@ -59,15 +64,15 @@ settings:
   dimse.tls.key: PEM file with the certificate's private key.
   dimse.tls.clients: "`required`: every caller must show a certificate that is pinned in an AE record or signed by a CA of the ring. `optional`: only AEs whose record demands a certificate must show one."
   dimse.users.ignore: Ignore a user identity that this node is not configured to check. Otherwise the association is rejected.
-  dimse.users.jwt_keys: File with the public keys of the JSON Web Token issuer, as PEM or as a JWK set.
+  dimse.users.jwt_keys: File with the public keys of the JSON Web Token issuer, as PEM or as a JWK set. The node picks up a changed file within seconds.
   dimse.users.jwt_issuer: The `iss` value that a token must have. Required with `jwt_keys`.
   dimse.users.jwt_audience: The `aud` value that a token must have. Required with `jwt_keys`.
-  dimse.users.kerberos_keytab: Keytab file for this node's Kerberos service, such as `dicom/HOST@REALM`. Each node needs its own service.
-  dimse.users.saml_certs: PEM file with the certificates of the identity provider that signs SAML 2.0 assertions.
+  dimse.users.kerberos_keytab: Keytab file for this node's Kerberos service, such as `dicom/HOST@REALM`. Each node needs its own service. The node picks up a changed file within seconds. A ticket that lists addresses must list the caller's.
+  dimse.users.saml_certs: PEM file with the certificates of the identity provider that signs SAML 2.0 assertions. The node picks up a changed file within seconds.
   dimse.users.saml_issuer: The Issuer that an assertion must name. Required with `saml_certs`.
-  dimse.users.saml_audience: The Audience that an assertion must name. Required with `saml_certs`.
+  dimse.users.saml_audience: The Audience that an assertion must name in each of its AudienceRestrictions. Required with `saml_certs`.
   http.listen: "`host:port`, or `off`. Any address other than loopback requires TLS and authentication."
-  http.auth: Require a bearer token.
+  http.auth: Require a bearer token. The packaged configuration sets it. See [access control](guide/access-control.md#tokens-on-loopback).
   http.tokens: Bearer tokens that only this node accepts, each at least 16 characters long and with all rights. Prefer `osteon token create --http`.
   http.public_root: The URL at which clients reach `/dicom-web`. Links in responses use it.
   http.origins: Web origins whose pages may use DICOMweb from a browser (CORS), such as `https://viewer.hospital.example`. `*` allows any origin and requires authentication.
@@ -139,7 +144,7 @@ defaults:
   survive: the ring's setting
   promiscuous: on where allowed
   dimse.strict_called: "`true`"
-  http.auth: on, except on loopback without `tokens`, `public_root` or `proxies`
+  http.auth: on, except on loopback without `tokens`, `public_root` or `proxies`; on for a node that the container image created
   http.public_root: from the request
   http.http3: "`true`"
   link.advertise: "`link.listen`"

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// CheckFiles reports each file that a filled Config names and that this process cannot use. Every
+// fault is one line that starts with the setting. Validate reads no files, because a node may be
+// enrolled before its certificates exist.
+func (c *Config) CheckFiles() error {
+	var faults []error
+	check := func(setting, path string, load func(path string) error) bool {
+		if path == "" {
+			return false
+		}
+		err := load(path)
+		if err != nil {
+			faults = append(faults, fmt.Errorf("%s: %q: %s", setting, path, fileFault(path, err)))
+		}
+		return err == nil
+	}
+	pair := func(certSetting, cert, keySetting, key string) {
+		if cert == "" || key == "" { // Validate reports half a pair
+			return
+		}
+		if hasCert, hasKey := check(certSetting, cert, readable), check(keySetting, key, readable); hasCert && hasKey {
+			if _, err := tls.LoadX509KeyPair(cert, key); err != nil {
+				faults = append(faults, fmt.Errorf("%s: %q and %q are not a certificate and its key in PEM: %w", certSetting, cert, key, err))
+			}
+		}
+	}
+	if c.HTTP.Listen != Off {
+		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
+	}
+	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
+	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, loads(loadJWTKeys))
+	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, loads(loadKeytab))
+	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, loads(loadSAMLCerts))
+	if filepath.IsAbs(c.Codec.Path) {
+		check("codec.path", c.Codec.Path, loads(os.Stat))
+	}
+	if strings.HasPrefix(c.Copy.To, "s3://") {
+		check("copy.credentials", c.Copy.Credentials, readable)
+	} else {
+		check("copy.to", c.Copy.To, isDirectory)
+	}
+	return errors.Join(faults...)
+}
+
+func loads[T any](load func(string) (T, error)) func(string) error {
+	return func(path string) error {
+		_, err := load(path)
+		return err
+	}
+}
+
+func readable(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil && info.IsDir() {
+		return errors.New("is a directory: want a file")
+	}
+	return err
+}
+
+func isDirectory(path string) error {
+	info, err := os.Stat(path)
+	if err == nil && !info.IsDir() {
+		return errors.New("is a file: want a directory, or s3://BUCKET/PREFIX")
+	}
+	return err
+}
+
+// fileFault words the error of a file with the next step.
+func fileFault(path string, err error) string {
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(path):
+		return "no such file or directory; a relative path starts at the working directory, so give an absolute path"
+	case errors.Is(err, fs.ErrNotExist):
+		return "no such file or directory; create it or correct the path"
+	case errors.Is(err, fs.ErrPermission):
+		return "permission denied; let the node's user read it, and run this check as that user"
+	}
+	return strings.TrimPrefix(err.Error(), path+": ")
+}
