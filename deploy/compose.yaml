@@ -1,6 +1,6 @@
 # Three sites of one node each on one machine, for trying. Each service waits for its own enrolment:
 #
-#   make build && docker build -f deploy/Dockerfile -t osteon .
+#   make build && deploy/ca-bundle && docker build -f deploy/Dockerfile -t osteon .
 #   docker compose -f deploy/compose.yaml run --rm a1 init --name a1 --site a
 #   docker compose -f deploy/compose.yaml up -d a1
 #   for site in b c; do
@@ -10,6 +10,7 @@
 #   done
 #
 # Scanners: ports 11112, 11113, 11114 of 127.0.0.1. AEs are registered with: docker compose exec a1 /osteon ae add ...
+# DICOMweb answers only inside each container, and needs a token: osteon token create --http ...
 x-node: &node
   image: osteon
   restart: unless-stopped

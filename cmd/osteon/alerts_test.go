@@ -18,3 +18,14 @@ func TestAlertsTellOfFullSites(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 }
+
+// Every check behind osteon_node_concern raises an alert, and a forwarded request does so at once.
+func TestAlertsTellOfConcerns(t *testing.T) {
+	promtool, err := exec.LookPath("promtool")
+	if err != nil {
+		t.Fatal("promtool is missing: run make deps")
+	}
+	if out, err := exec.Command(promtool, "test", "rules", filepath.Join("testdata", "alerts-concerns.yaml")).CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}

@@ -186,3 +186,23 @@ groups:
         annotations:
           summary: "A fault of the program ended an association or a request at {{ $labels.instance }}"
           action: "Please report the lines of the log with \"panic\"; they hold no patient data."
+      - alert: OsteonCheckWarns
+        expr: osteon_node_concern{check!="http proxy"} >= 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The check {{ $labels.check }} reports a problem at {{ $labels.instance }}"
+          action: "Run `osteon doctor` on that node. It names the cause and the remedy."
+      - alert: OsteonCheckFails
+        expr: osteon_node_concern{check!="http proxy"} >= 2
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The check {{ $labels.check }} fails at {{ $labels.instance }}"
+          action: "Run `osteon doctor` on that node. It names the cause and the remedy."
+      - alert: OsteonForwardedWithoutToken
+        expr: osteon_node_concern{check="http proxy"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A proxy forwards requests to {{ $labels.instance }}, which lets callers without a token read and delete studies"
+          action: "Give each program a token, set http.auth to true and restart the node (docs/guide/upgrade.md)."

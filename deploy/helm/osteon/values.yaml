@@ -21,10 +21,15 @@ resources:
 dimse:
   type: LoadBalancer            # scanners call this service; a node that dies leaves it within seconds
   port: 11112
+  tls: ""                       # secret with tls.crt and tls.key; it turns on DICOM over TLS at port 2762
 
 web:                            # DICOMweb, for viewers. It goes out over TLS only; callers need a token (osteon token create --http)
   tls: ""                       # secret with tls.crt and tls.key; empty: DICOMweb answers inside each pod and nowhere else
   type: LoadBalancer
   port: 443
+
+copy:                           # files for the off-ring copy in S3; name the bucket in config.copy.to
+  credentials: ""               # secret with the key credentials: a file in the format of the AWS command line
+  ca: ""                        # secret with the key ca.crt, if a private CA signed the certificate of the S3 service
 
 config: {}                      # further settings of these nodes, as in deploy/osteon.yaml: {dimse: {aet: ARCHIVE}}

@@ -6,6 +6,10 @@ env:
   - {name: OSTEON_CONFIG, value: /config/osteon.yaml}
   - {name: OSTEON_LINK, value: "0.0.0.0:7400"}
   - {name: OSTEON_DIMSE, value: "0.0.0.0:11112"}
+  - {name: OSTEON_NEW_NODE_HTTP_AUTH, value: "true"} # a node on an existing volume keeps its behaviour
+  {{- if (.Values.copy).ca }}
+  - {name: SSL_CERT_DIR, value: /copy-ca} # in addition to the image's bundle
+  {{- end }}
   {{- if .Values.advertise }}
   - {name: OSTEON_ADVERTISE, value: {{ .Values.advertise | replace "%d" "$(POD_INDEX)" | quote }}}
   {{- else }}
@@ -19,12 +23,27 @@ volumeMounts:
   {{- if .Values.web.tls }}
   - {name: web, mountPath: /web, readOnly: true}
   {{- end }}
+  {{- if .Values.dimse.tls }}
+  - {name: dicom-tls, mountPath: /dicom-tls, readOnly: true}
+  {{- end }}
+  {{- if (.Values.copy).credentials }}
+  - {name: copy, mountPath: /copy, readOnly: true}
+  {{- end }}
+  {{- if (.Values.copy).ca }}
+  - {name: copy-ca, mountPath: /copy-ca, readOnly: true}
+  {{- end }}
 {{- end }}
 
 {{- define "osteon.config" -}}
 {{- $config := deepCopy .Values.config }}
 {{- if .Values.web.tls }}
 {{- $config = mustMergeOverwrite $config (dict "http" (dict "listen" "0.0.0.0:8443" "tls_cert" "/web/tls.crt" "tls_key" "/web/tls.key")) }}
+{{- end }}
+{{- if .Values.dimse.tls }}
+{{- $config = mustMergeOverwrite $config (dict "dimse" (dict "tls" (dict "listen" "0.0.0.0:2762" "cert" "/dicom-tls/tls.crt" "key" "/dicom-tls/tls.key"))) }}
+{{- end }}
+{{- if (.Values.copy).credentials }}
+{{- $config = mustMergeOverwrite $config (dict "copy" (dict "credentials" "/copy/credentials")) }}
 {{- end }}
 {{- toYaml $config }}
 {{- end }}

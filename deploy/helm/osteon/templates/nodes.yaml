@@ -27,6 +27,9 @@ spec:
   selector: {app: {{ $name }}}
   ports:
     - {name: dicom, port: {{ .Values.dimse.port }}, targetPort: 11112}
+    {{- if .Values.dimse.tls }}
+    - {name: dicom-tls, port: 2762, targetPort: 2762}
+    {{- end }}
 {{- if .Values.web.tls }}
 ---
 apiVersion: v1
@@ -118,6 +121,18 @@ spec:
         {{- with .Values.web.tls }}
         - name: web
           secret: {secretName: {{ . }}}
+        {{- end }}
+        {{- with .Values.dimse.tls }}
+        - name: dicom-tls
+          secret: {secretName: {{ . | quote }}}
+        {{- end }}
+        {{- with (.Values.copy).credentials }}
+        - name: copy
+          secret: {secretName: {{ . | quote }}, items: [{key: credentials, path: credentials}]}
+        {{- end }}
+        {{- with (.Values.copy).ca }}
+        - name: copy-ca
+          secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
