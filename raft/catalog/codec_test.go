@@ -124,7 +124,7 @@ func TestEncodeRefuses(t *testing.T) {
 	sealWith := func(f func(*Seal)) Seal { s := seal; f(&s); return s }
 	for i, c := range []Command{
 		change(func(it *AddItem) { it.SOPInstanceUID = "" }),
-		change(func(it *AddItem) { it.SeriesInstanceUID = strings.Repeat("1", 65) }),
+		change(func(it *AddItem) { it.SeriesInstanceUID = strings.Repeat("1", 129) }),
 		change(func(it *AddItem) { it.Size = -1 }),
 		change(func(it *AddItem) { it.Holders = make([]place.NodeID, maxHolders+1) }),
 		Add{Items: make([]AddItem, maxItems+1)},

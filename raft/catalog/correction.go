@@ -108,7 +108,7 @@ func (c Correct) check() error {
 	}
 	for _, uid := range []string{r.Study, r.Series, r.ToUID} {
 		if len(uid) > maxUIDBytes {
-			return invalid("Correction", "a UID longer than 64 bytes")
+			return invalid("Correction", "a UID longer than 128 bytes")
 		}
 	}
 	return firstError(checkText("Correction.Why", r.Why), checkText("Patient.ID", r.Patient.ID), checkText("Patient.Issuer", r.Patient.Issuer),

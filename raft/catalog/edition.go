@@ -28,6 +28,9 @@ var firstEdition = func() (known [256]bool) {
 
 // editionOf returns the edition that brought a command, or the layout in which it is written.
 func editionOf(c Command) int {
+	if hasLongUID(c) {
+		return EditionLongUIDs
+	}
 	if by, ok := c.(interface{ edition() int }); ok {
 		return by.edition()
 	}

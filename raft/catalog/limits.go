@@ -63,8 +63,12 @@ const (
 	// MaxCertificateBytes bounds the certificate of a CA; those of hospitals have 1 to 2 KiB.
 	MaxCertificateBytes = 16 << 10
 
-	// maxUIDBytes is the length of a UID (PS3.5 §9.1).
-	maxUIDBytes = 64
+	// standardUIDBytes is the length of a UID (PS3.5 §9.1). Some equipment writes longer ones, which
+	// may have maxUIDBytes from EditionLongUIDs on.
+	standardUIDBytes = 64
+	maxUIDBytes      = 128
+	// maxApproverBytes bounds the name of an approver.
+	maxApproverBytes = 64
 	// maxStringBytes bounds names, addresses, titles and reasons.
 	maxStringBytes = 1024
 	// maxAttributesBytes bounds the attributes of one level of one instance; larger sets lose their

@@ -58,7 +58,7 @@ func (r *Removal) check() error {
 		}
 	}
 	if len(r.Series) > maxUIDBytes {
-		return invalid("Series", "want at most 64 bytes")
+		return invalid("Series", "want at most 128 bytes")
 	}
 	return checkUID("Study", r.Study)
 }

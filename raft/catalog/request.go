@@ -165,7 +165,7 @@ func (c PutRequest) check() error {
 			return invalid("Request.Studies", "want them in order, each once")
 		}
 	}
-	if (r.Approver.Name != "") != (r.Kind == AdmitApprover || r.Kind == DismissApprover) || len(r.Approver.Name) > maxUIDBytes {
+	if (r.Approver.Name != "") != (r.Kind == AdmitApprover || r.Kind == DismissApprover) || len(r.Approver.Name) > maxApproverBytes {
 		return invalid("Request.Approver", "want a name of up to 64 bytes")
 	}
 	if (r.Approver.Key != Approver{}.Key) != (r.Kind == AdmitApprover) {
@@ -226,7 +226,7 @@ func decodeRequest(d *decoder) (r Request) {
 	for n := d.count(MaxErasedStudies); n > 0 && !d.bad; n-- {
 		r.Studies = append(r.Studies, d.string(maxUIDBytes))
 	}
-	r.Approver.Name = d.string(maxUIDBytes)
+	r.Approver.Name = d.string(maxApproverBytes)
 	d.fixed(r.Approver.Key[:])
 	r.Limits = Limits{Delay: time.Duration(d.int()), PerDay: d.size(maxPerDay)}
 	r.Why = d.string(maxStringBytes)
@@ -362,7 +362,7 @@ func decodeRequestRow(b []byte) (*RequestRecord, error) {
 	d.fixed(r.By.Node[:])
 	r.At = d.time()
 	for n := d.count(2); n > 0 && !d.bad; n-- {
-		r.Approvals = append(r.Approvals, Approval{Approver: d.string(maxUIDBytes), At: d.time()})
+		r.Approvals = append(r.Approvals, Approval{Approver: d.string(maxApproverBytes), At: d.time()})
 	}
 	r.watch = decodeStopwatch(d)
 	r.Delay, r.Ends = r.watch.length, r.watch.ends()
