@@ -69,7 +69,7 @@ func casesB05(b *badBench) (cases []badCase) {
 		"up":        "../../" + badCanary,
 		"absolute":  "/etc/" + badCanary,
 		"NUL":       "1.2\x00.3" + badCanary,
-		"65 long":   strings.Repeat("1", 65),
+		"129 long":  strings.Repeat("1", 129),
 		"dots":      "..",
 		"not ASCII": "1.2.é" + badCanary,
 		"drive":     `C:` + badCanary,

@@ -106,8 +106,11 @@ func TestBudgetUIDLength(t *testing.T) {
 	if uidBytesMax != 64 || !ValidUID(at) || !UsableUID(at) {
 		t.Errorf("a UID of %d characters is refused", len(at))
 	}
-	if ValidUID(at+"2") || UsableUID(at+"2") {
-		t.Errorf("a UID of %d characters is taken", len(at)+1)
+	if ValidUID(at + "2") {
+		t.Errorf("a UID of %d characters is valid", len(at)+1)
+	}
+	if long := strings.Repeat("1", 128); !UsableUID(long) || UsableUID(long+"1") {
+		t.Error("the limit for a usable UID is not 128 characters")
 	}
 }
 

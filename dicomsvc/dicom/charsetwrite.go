@@ -48,6 +48,10 @@ func (d *Dataset) recode(target, named string) error {
 	}
 	// Items are done while they still inherit the old set.
 	for i := range d.Elements {
+		if el := &d.Elements[i]; el.Streamed() {
+			el.recodeStreamed(from, target)
+			wide = true // the items may hold text that is not ASCII
+		}
 		for _, item := range d.Elements[i].Items {
 			if item.parent == nil {
 				item.parent = d

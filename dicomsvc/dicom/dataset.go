@@ -34,6 +34,8 @@ type Bulk struct {
 	Fragments int64
 	// URI is the BulkDataURI of a data set that came from DICOM JSON; Offset and Length then mean nothing.
 	URI string
+	// Items locates the items of a sequence that was left in the stream; nil for other values.
+	Items *ItemIndex
 }
 
 // IsEmpty reports whether the element has no value.
@@ -217,6 +219,8 @@ func (d *Dataset) Int(tag Tag) (int, bool) {
 	case vr == UV && len(b) >= 8:
 		n := binary.LittleEndian.Uint64(b)
 		return int(n), n < 1<<63
+	case vr == DS:
+		return parseInt(withDecimalPoint(d.String(tag)))
 	case vr.IsString():
 		return parseInt(d.String(tag))
 	}

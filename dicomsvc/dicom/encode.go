@@ -120,7 +120,7 @@ func (e encoder) element(dst []byte, el *Element, depth int) ([]byte, error) {
 	if !vr.known() {
 		vr = UN
 	}
-	if !e.explicit && n > 0 && VROf(el.Tag) == SQ {
+	if !e.explicit && n > 0 && VROf(el.Tag) == SQ && el.VR != UN { // a UN value is in Implicit VR already
 		return dst, fmt.Errorf("encode element %v in Implicit VR: it holds no sequence though its tag is one: %w", el.Tag, ErrMalformed)
 	}
 	header := vr

@@ -55,7 +55,9 @@ func TestFactsRefused(t *testing.T) {
 		{SOPClassUID, "", ErrMissing},
 		{SOPInstanceUID, " \x00", ErrMissing},
 		{StudyInstanceUID, "../../etc/passwd", ErrBadUID},
-		{SeriesInstanceUID, strings.Repeat("1", 65), ErrBadUID},
+		{SeriesInstanceUID, strings.Repeat("1", 129), ErrBadUID},
+		{SeriesInstanceUID, strings.Repeat("1", 66), nil},
+		{SeriesInstanceUID, "1.2.3.", nil},
 		{SeriesInstanceUID, "1.2\x003", ErrBadUID},
 		{StudyInstanceUID, "1.02", nil},
 		{SeriesInstanceUID, "US", ErrBadUID}, // B11: 21333 as a number, which would pass for a UID

@@ -55,6 +55,9 @@ const (
 // Len returns the number of frames that can be read one by one; 1 for a video stream, 0 when Reason says why not.
 func (t *FrameTable) Len() int { return t.count }
 
+// MemoryBytes estimates the memory of the table, for caches.
+func (t *FrameTable) MemoryBytes() int { return cap(t.list) + 16*cap(t.marks) }
+
 // Reason says why no frame can be told apart, "" when they can.
 func (t *FrameTable) Reason() string { return t.reason }
 
@@ -265,6 +268,7 @@ type fragmentSink struct {
 	lengths  []byte // uvarint(length<<1 | begins a compressed stream)
 	count    int
 	starters int
+	empty    int // fragments of length 0
 	full     bool
 }
 
@@ -280,6 +284,9 @@ func (f *fragmentSink) fragment(p *parser, tag Tag, n int, length uint32, big bo
 	f.count++
 	if f.full = f.full || len(f.lengths) > fragmentTableBytes; f.full {
 		return nil
+	}
+	if length == 0 {
+		f.empty++
 	}
 	head := uint64(length) << 1
 	if starts {
@@ -335,12 +342,15 @@ func (f *fragmentSink) table(h *Dataset, at int64) *FrameTable {
 	case n == f.count:
 		t.count, t.list = n, f.oneEach(h)
 	case n == 1:
-		t.count, t.list = 1, f.grouped(func(i int, _ int64, _ bool) bool { return i == 0 })
+		t.count, t.list = 1, f.grouped(func(at fragment) bool { return at.index == 0 })
 	case n > f.count:
 		t.reason = "there are fewer fragments than frames"
 	default:
 		if t.list = f.byOffsets(n); t.list == nil && f.starters == n {
-			t.list = f.grouped(func(i int, _ int64, starts bool) bool { return starts })
+			t.list = f.grouped(func(at fragment) bool { return at.starts })
+		}
+		if t.list == nil && f.count-f.empty == n {
+			t.list = f.grouped(func(at fragment) bool { return at.length > 0 })
 		}
 		if t.count = n; t.list == nil {
 			t.count, t.reason = 0, "neither the offset table nor the fragments say where frames begin"
@@ -381,8 +391,8 @@ func (f *fragmentSink) byOffsets(n int) []byte {
 		return nil
 	}
 	next := 0
-	list := f.grouped(func(_ int, rel int64, _ bool) bool {
-		if next < n && uint32(rel) == binary.LittleEndian.Uint32(f.offsets[4*next:]) {
+	list := f.grouped(func(at fragment) bool {
+		if next < n && uint32(at.offset) == binary.LittleEndian.Uint32(f.offsets[4*next:]) {
 			next++
 			return true
 		}
@@ -394,12 +404,21 @@ func (f *fragmentSink) byOffsets(n int) []byte {
 	return list
 }
 
-// grouped lists frames of several fragments; begins says whether fragment i, rel bytes after the first, begins a frame. nil when the first does not.
-func (f *fragmentSink) grouped(begins func(i int, rel int64, starts bool) bool) []byte {
+// fragment describes one fragment of an encapsulated value.
+type fragment struct {
+	index  int
+	offset int64 // from the first fragment
+	length uint64
+	starts bool // it begins like a compressed stream
+}
+
+// grouped lists frames of several fragments; begins says whether a fragment begins a frame. It
+// returns nil if data comes before the first frame. Empty fragments there join that frame.
+func (f *fragmentSink) grouped(begins func(fragment) bool) []byte {
 	list := make([]byte, 0, len(f.lengths)+16)
 	var frame []byte
 	var rel int64
-	parts := 0
+	parts, begun := 0, false
 	flush := func() {
 		list = binary.AppendUvarint(list, uint64(parts)<<1)
 		list = append(list, frame...)
@@ -408,11 +427,12 @@ func (f *fragmentSink) grouped(begins func(i int, rel int64, starts bool) bool) 
 	c := frameCursor{list: f.lengths}
 	for i := range f.count {
 		head := c.uvarint()
-		if begins(i, rel, head&1 == 1) {
-			if i > 0 {
+		if begins(fragment{i, rel, head >> 1, head&1 == 1}) {
+			if begun {
 				flush()
 			}
-		} else if i == 0 {
+			begun = true
+		} else if !begun && head>>1 > 0 {
 			return nil
 		}
 		frame = binary.AppendUvarint(frame, head>>1)

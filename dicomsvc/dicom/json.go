@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"math"
 	"strconv"
 	"strings"
@@ -31,7 +32,20 @@ func AppendJSON(dst []byte, d *Dataset, bulkURI func(path []PathStep, el *Elemen
 	return w.dst, nil
 }
 
+// WriteJSON writes what AppendJSON appends, piece by piece. It includes the items of a streamed
+// sequence, which it reads through from.
+func WriteJSON(out io.Writer, d *Dataset, bulkURI func(path []PathStep, el *Element) string, from Sections) error {
+	w := jsonWriter{uri: bulkURI, out: out, from: from}
+	if err := w.dataset(d); err != nil {
+		return err
+	}
+	_, err := out.Write(w.dst)
+	return err
+}
+
 type jsonWriter struct {
+	out  io.Writer // takes dst when it has grown; nil for AppendJSON
+	from Sections
 	dst  []byte
 	path []PathStep
 	uri  func([]PathStep, *Element) string
@@ -48,9 +62,11 @@ func (w *jsonWriter) dataset(d *Dataset) error {
 		if el.Tag.IsGroupLength() || !first && el.Tag == last {
 			continue
 		}
-		uri := w.bulk(el)
-		if el.Bulk != nil && uri == "" {
-			continue
+		var uri string
+		if w.out == nil || !el.Streamed() {
+			if uri = w.bulk(el); el.Bulk != nil && uri == "" {
+				continue
+			}
 		}
 		if !first {
 			w.dst = append(w.dst, ',')
@@ -100,7 +116,7 @@ func (w *jsonWriter) element(d *Dataset, el *Element, uri string) error {
 		w.dst = append(w.dst, `,"BulkDataURI":`...)
 		w.dst = appendQuoted(w.dst, uri)
 	case vr == SQ:
-		return w.sequence(el)
+		return w.sequence(d, el)
 	case len(el.Value) == 0:
 	case vr.IsBinary():
 		w.dst = append(w.dst, `,"InlineBinary":"`...)
@@ -114,22 +130,53 @@ func (w *jsonWriter) element(d *Dataset, el *Element, uri string) error {
 	return nil
 }
 
-func (w *jsonWriter) sequence(el *Element) error {
-	if len(el.Items) == 0 {
+func (w *jsonWriter) sequence(d *Dataset, el *Element) error {
+	if el.ItemCount() == 0 {
 		return nil
 	}
 	w.dst = append(w.dst, `,"Value":[`...)
 	for i, item := range el.Items {
-		if i > 0 {
-			w.dst = append(w.dst, ',')
-		}
-		w.path = append(w.path, PathStep{el.Tag, i})
-		if err := w.dataset(item); err != nil {
+		if err := w.item(PathStep{el.Tag, i}, item); err != nil {
 			return err
 		}
-		w.path = w.path[:len(w.path)-1]
+	}
+	if el.Streamed() {
+		if err := w.streamed(d, el); err != nil {
+			return err
+		}
 	}
 	w.dst = append(w.dst, ']')
+	return nil
+}
+
+func (w *jsonWriter) item(at PathStep, item *Dataset) error {
+	if at.Item > 0 {
+		w.dst = append(w.dst, ',')
+	}
+	w.path = append(w.path, at)
+	err := w.dataset(item)
+	w.path = w.path[:len(w.path)-1]
+	if err == nil && w.out != nil && len(w.dst) >= jsonFlushBytes {
+		_, err = w.out.Write(w.dst)
+		w.dst = w.dst[:0]
+	}
+	return err
+}
+
+// streamed writes the items of a sequence that was left in the stream. It uses a copy of the writer,
+// so that the writer of AppendJSON can stay on the stack.
+func (w *jsonWriter) streamed(d *Dataset, el *Element) error {
+	own, at := *w, PathStep{Tag: el.Tag}
+	defer func() { w.dst = own.dst }()
+	for item, err := range d.Items(el, own.from) {
+		if err == nil {
+			err = own.item(at, item)
+		}
+		if err != nil {
+			return err
+		}
+		at.Item++
+	}
 	return nil
 }
 
@@ -168,7 +215,9 @@ func (w *jsonWriter) strings(d *Dataset, el *Element, vr VR) {
 			w.dst = append(w.dst, "null"...)
 		case vr == PN:
 			w.dst = appendName(w.dst, v)
-		case vr == IS || vr == DS:
+		case vr == DS:
+			w.dst = appendDecimalString(w.dst, v)
+		case vr == IS:
 			w.dst = appendDecimal(w.dst, v)
 		default:
 			w.dst = appendQuoted(w.dst, v)
@@ -288,9 +337,9 @@ func appendNumber(dst []byte, vr VR, b []byte, i int) ([]byte, bool) {
 	case SV:
 		return strconv.AppendInt(dst, int64(le.Uint64(b)), 10), true
 	case FL:
-		return strconv.AppendFloat(dst, float64(math.Float32frombits(le.Uint32(b))), 'g', -1, 32), true
+		return appendFloat(dst, float64(math.Float32frombits(le.Uint32(b))), 32), true
 	case FD:
-		return strconv.AppendFloat(dst, math.Float64frombits(le.Uint64(b)), 'g', -1, 64), true
+		return appendFloat(dst, math.Float64frombits(le.Uint64(b)), 64), true
 	case AT:
 		return appendHex(dst, NewTag(le.Uint16(b), le.Uint16(b[2:]))), true
 	}

@@ -40,7 +40,7 @@ func TestJSONElements(t *testing.T) {
 		{DS, "1.2.3\\abc\\0x1\\1e\\-", `"Value":["1.2.3","abc","0x1","1e","-"]`},
 		{DS, "1e999\\1e9999", `"Value":[1e999,"1e9999"]`},
 		{DT, "20260101120000.5+0100 ", `"Value":["20260101120000.5+0100"]`},
-		{FD, string(le64(math.Float64bits(1.5), math.Float64bits(math.NaN()), math.Float64bits(math.Inf(-1)))), `"Value":[1.5,"NaN","-Inf"]`},
+		{FD, string(le64(math.Float64bits(1.5), math.Float64bits(math.NaN()), math.Float64bits(math.Inf(-1)))), `"Value":[1.5,"NaN","-Infinity"]`},
 		{FL, string(binary.LittleEndian.AppendUint32(nil, math.Float32bits(0.1))), `"Value":[0.1]`},
 		{IS, "12\\ 3 \\1.5", `"Value":[12,3,1.5]`},
 		{LO, `a"b`, `"Value":["a\"b"]`},

@@ -4,10 +4,23 @@ package dicom
 const (
 	// depthMax: real data nests 5 to 10 deep; 64 leaves room and keeps every walk of a data set cheap.
 	depthMax = 64
-	// elementsMax: an enhanced MR of 8,800 frames has about 400,000 elements.
+	// elementsMax bounds the elements and items in memory. Streamed per-frame groups do not count.
 	elementsMax = 1 << 20
-	// itemsMax bounds one sequence; the largest per-frame functional groups seen have some 10,000 items.
-	itemsMax = 100_000
+	// itemsMax bounds one sequence in memory: a structure set can have over 100,000 contours.
+	itemsMax = 1_000_000
+	// frameGroupsMax and frameGroupBytesMax bound the Per-frame Functional Groups Sequence. A large
+	// slide level has 500,000 items of some 300 bytes.
+	frameGroupsMax     = 1 << 22
+	frameGroupBytesMax = 2 << 30
+	// frameGroupElementsMax is the default size at which that sequence is left in the stream. It
+	// leaves room below elementsMax for the rest of the header.
+	frameGroupElementsMax = elementsMax - elementsMax/16
+	// frameGroupValueBytes is the memory for values that each of those elements may use on average.
+	frameGroupValueBytes = 32
+	// itemMarkBytes is the distance between the indexed items of a streamed sequence.
+	itemMarkBytes = 16 << 10
+	// jsonFlushBytes is how much WriteJSON collects before it writes.
+	jsonFlushBytes = 64 << 10
 	// valueBytesMax: a longer value outside pixel data is left in the stream as Bulk.
 	valueBytesMax = 4 << 20
 	// headerBytesMax: once this much is in memory, further values above spillBytes become Bulk.
@@ -29,6 +42,8 @@ const (
 	metaBytesMax = 1 << 20
 	// uidBytesMax is PS3.5 9.1.
 	uidBytesMax = 64
+	// usableUIDBytesMax leaves room for equipment that appends to a UID of full length.
+	usableUIDBytesMax = 128
 	// jsonBytesMax bounds what ParseJSON takes: the caller streams bulk data apart from it.
 	jsonBytesMax = 64 << 20
 
@@ -53,17 +68,22 @@ const (
 type Limits struct {
 	Depth        int   // nested sequences (64)
 	Elements     int   // elements and items in one data set (1,048,576)
-	Items        int   // items in one sequence (100,000)
+	Items        int   // items in one sequence (1,000,000)
 	ValueBytes   int   // a value longer than this becomes Bulk (4 MiB)
 	HeaderBytes  int   // values kept in memory; beyond it those over 1 KiB become Bulk, at four times it ErrLimit (16 MiB)
 	InflateRatio int   // inflated to deflated bytes, once 16 MiB have come out (200)
 	InflateBytes int64 // inflated bytes in all (2 GiB)
+
+	// FrameGroupElements is how many elements of the Per-frame Functional Groups Sequence a Scanner
+	// holds. A longer sequence becomes Bulk, with an ItemIndex (983,040).
+	FrameGroupElements int
 }
 
 func (l Limits) filled() Limits {
 	setDefault(&l.Depth, depthMax)
 	setDefault(&l.Elements, elementsMax)
 	setDefault(&l.Items, itemsMax)
+	setDefault(&l.FrameGroupElements, frameGroupElementsMax)
 	setDefault(&l.ValueBytes, valueBytesMax)
 	setDefault(&l.HeaderBytes, headerBytesMax)
 	setDefault(&l.InflateRatio, inflateRatioMax)

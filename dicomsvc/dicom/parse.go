@@ -2,6 +2,7 @@ package dicom
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash"
 	"io"
 	"slices"
@@ -25,6 +26,10 @@ type parser struct {
 	bare bool
 	// sum takes long values for ContentDigest; else it is nil.
 	sum hash.Hash
+
+	streams  bool         // long per-frame groups may be left in the stream
+	groups   *frameGroups // set while the parser is inside those groups
+	skimming bool         // elements are checked but not kept
 
 	// Elements of open data sets and items of open sequences; a level's own begin at its mark.
 	open  []Element
@@ -61,6 +66,7 @@ type header struct {
 func (p *parser) start(syn Syntax, lim Limits) {
 	p.lim = lim.filled()
 	p.elements, p.held, p.signed, p.bare = 0, 0, false, false
+	p.groups, p.skimming = nil, false
 	p.root = &Dataset{}
 	p.sets, p.cells, p.bytes = nil, nil, nil
 	p.open, p.items = reused(p.open), reused(p.items)
@@ -88,7 +94,10 @@ func (p *parser) run(stop func(Tag) bool) error {
 			}
 			continue
 		}
-		if len(p.stack) == 1 && (p.src.atEnd() || p.src.takePad()) {
+		if len(p.stack) == 1 && p.src.off > 0 {
+			p.src.skipZeros(l.big && l.tag != 0 && l.tag.Group() <= 0xFF)
+		}
+		if len(p.stack) == 1 && p.src.atEnd() {
 			p.closeItem(l)
 			return nil
 		}
@@ -188,7 +197,7 @@ func (p *parser) element(l *level, h header) error {
 		return p.delimiter(l, h)
 	}
 	if p.elements++; p.elements > p.lim.Elements {
-		return p.over(h.tag, "too many elements")
+		return p.over(h.tag, "more than %d elements", p.lim.Elements)
 	}
 	if h.tag < l.tag {
 		l.unsorted = true
@@ -200,12 +209,23 @@ func (p *parser) element(l *level, h header) error {
 		return p.encapsulatedValue(l, h)
 	case h.length == undefinedLength && !holdsItems(l, h):
 		return p.bad(h.tag, "undefined length with a VR that has none")
+	case h.vr == SQ && (!l.explicit || h.implicit) && p.lacksItems(h):
+		h.vr = UN
 	case h.length == undefinedLength || h.vr == SQ || p.hidesItems(h):
 		return p.openSequence(l, h)
 	case h.tag.IsGroupLength() && h.tag.Group() > 2, h.tag == DataSetTrailingPadding:
 		return p.skip(h.tag, int64(h.length))
 	}
 	return p.leaf(l, h)
+}
+
+// lacksItems reports whether the value ahead has a defined length and does not begin like a
+// sequence. Anonymisers write text into sequence attributes, and in Implicit VR only the value shows it.
+func (p *parser) lacksItems(h header) bool {
+	if h.length == 0 || h.length == undefinedLength {
+		return false
+	}
+	return h.length < 8 || p.src.need(2) && binary.LittleEndian.Uint16(p.src.ahead()) != 0xFFFE
 }
 
 // encapsulates reports whether an undefined length means fragments and not items.
@@ -234,7 +254,10 @@ func (p *parser) leaf(l *level, h header) error {
 		return nil
 	}
 	if p.held += n; p.held > p.lim.HeaderBytes*(headerBytesHard/headerBytesMax) {
-		return p.over(h.tag, "too many bytes of values")
+		return p.over(h.tag, "more than %d bytes of values", p.lim.HeaderBytes*(headerBytesHard/headerBytesMax))
+	}
+	if p.skimming {
+		return p.skip(h.tag, int64(n))
 	}
 	v, err := p.value(h.tag, n)
 	if err != nil {
@@ -346,7 +369,7 @@ func (p *parser) skip(tag Tag, n int64) error {
 
 func (p *parser) openSequence(l *level, h header) error {
 	if len(p.stack) > 2*p.lim.Depth-1 {
-		return p.over(h.tag, "sequences nest too deep")
+		return p.over(h.tag, "sequences nest more than %d deep", p.lim.Depth)
 	}
 	s := level{sequence: true, tag: h.tag, explicit: l.explicit && !h.implicit, big: l.big, mark: len(p.items), end: -1, bound: l.bound}
 	if h.vr == UN {
@@ -357,6 +380,9 @@ func (p *parser) openSequence(l *level, h header) error {
 		s.bound = s.end
 	}
 	p.stack = append(p.stack, s)
+	if p.streams && len(p.stack) == 2 && h.tag == PerFrameFunctionalGroupsSequence {
+		return p.beginGroups(&s)
+	}
 	return nil
 }
 
@@ -379,13 +405,23 @@ func (p *parser) nextItem(l *level) error {
 	case h.tag != Item:
 		return p.bad(l.tag, "sequence holds something that is no item")
 	}
-	p.elements++
-	if p.elements > p.lim.Elements || len(p.items)-l.mark >= p.lim.Items {
-		return p.over(l.tag, "too many items")
+	if p.elements++; p.elements > p.lim.Elements {
+		return p.over(l.tag, "more than %d elements", p.lim.Elements)
+	}
+	if len(p.items)-l.mark >= p.lim.Items {
+		return p.over(l.tag, "more than %d items", p.lim.Items)
+	}
+	if p.groups != nil && len(p.stack) == 2 {
+		if err := p.beginGroup(l); err != nil {
+			return err
+		}
 	}
 	p.src.take(8)
-	set := p.newSet()
-	set.parent = p.stack[len(p.stack)-2].set
+	var set *Dataset
+	if !p.skimming {
+		set = p.newSet()
+		set.parent = p.stack[len(p.stack)-2].set
+	}
 	p.items = append(p.items, set)
 	item := level{explicit: l.explicit, big: l.big, set: set, mark: len(p.open), end: -1, bound: l.bound}
 	if h.length != undefinedLength {
@@ -419,7 +455,21 @@ func (p *parser) pop() error {
 	l := &p.stack[len(p.stack)-1]
 	p.stack = p.stack[:len(p.stack)-1]
 	if !l.sequence {
-		p.closeItem(l)
+		if p.skimming {
+			p.open = p.open[:l.mark]
+		} else {
+			p.closeItem(l)
+		}
+		if p.groups != nil && len(p.stack) == 2 {
+			p.endGroup(&p.stack[1])
+		}
+		return nil
+	}
+	if p.groups != nil && len(p.stack) == 1 && p.endGroups(l) {
+		return nil
+	}
+	if p.skimming {
+		p.items = p.items[:l.mark]
 		return nil
 	}
 	items := slices.Clone(p.items[l.mark:])
@@ -523,8 +573,9 @@ func (p *parser) bad(tag Tag, what string) error {
 	return &ParseError{Kind: ErrMalformed, Tag: tag, Offset: p.src.off, What: what}
 }
 
-func (p *parser) over(tag Tag, what string) error {
-	return &ParseError{Kind: ErrLimit, Tag: tag, Offset: p.src.off, What: what}
+// over reports a limit that was passed; format has one verb, for the limit.
+func (p *parser) over(tag Tag, format string, limit any) error {
+	return &ParseError{Kind: ErrLimit, Tag: tag, Offset: p.src.off, What: fmt.Sprintf(format, limit)}
 }
 
 func u16(b []byte, big bool) uint16 {

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"compress/flate"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 )
 
 // readError is the error for a reader that failed: a deflated stream cut short is a truncated data set, a corrupt one malformed; what another
@@ -16,7 +18,7 @@ func readError(e *ParseError, cause error) error {
 	case errors.Is(cause, errInflatedEnd):
 		e.Kind = ErrTruncated
 	case errors.Is(cause, errInflatedLimit):
-		e.Kind, e.What = ErrLimit, "deflated data set grows too much"
+		e.Kind, e.What = ErrLimit, cause.Error()
 	case errors.As(cause, &corrupt), errors.As(cause, &internal):
 		e.Kind, e.What = ErrMalformed, "deflated data set is corrupt"
 	default:
@@ -29,7 +31,7 @@ func readError(e *ParseError, cause error) error {
 var (
 	errRead          = errors.New("reading the data set failed")
 	errInflatedEnd   = errors.New("deflated stream ends early")
-	errInflatedLimit = errors.New("deflated stream grows too much")
+	errInflatedLimit = errors.New("inflates to more than")
 )
 
 // Scanner reads one data set of any size from a stream, keeping its header in memory and letting bulk data flow by. It reads the stream
@@ -76,6 +78,19 @@ func (s *Scanner) Reset(r io.Reader, syntax string, lim Limits) {
 	}
 	s.p.src.reset(r)
 	s.p.start(syn, lim)
+	s.p.streams = true
+}
+
+// Partial returns the top-level elements that Header has read so far. The scanner's own reader may
+// call it, to identify a data set whose header is too long to hold back.
+func (s *Scanner) Partial() *Dataset {
+	read := s.p.open
+	if len(s.p.stack) > 2 {
+		read = read[:s.p.stack[2].mark]
+	}
+	d := &Dataset{Elements: slices.Clone(read)}
+	slices.SortStableFunc(d.Elements, byTag)
+	return d
 }
 
 // Offset returns how many bytes of the data set stream (inflated, when deflated) were parsed.
@@ -212,6 +227,7 @@ func Decode(b []byte, syntax string, lim Limits) (*Dataset, error) {
 	if syn.Deflated {
 		var s Scanner
 		s.Reset(&sliceReader{b}, syntax, lim)
+		s.p.streams = false
 		if err := s.p.run(nil); err != nil {
 			return nil, err
 		}
@@ -272,8 +288,10 @@ func (f *inflater) Read(p []byte) (int, error) {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errInflatedEnd
 	}
-	if f.out > f.lim.InflateBytes || f.out > inflateFree && f.out > f.counted.n*int64(f.lim.InflateRatio) {
-		err = errInflatedLimit
+	if f.out > f.lim.InflateBytes {
+		err = fmt.Errorf("%w %d bytes", errInflatedLimit, f.lim.InflateBytes)
+	} else if f.out > inflateFree && f.out > f.counted.n*int64(f.lim.InflateRatio) {
+		err = fmt.Errorf("%w %d times its size", errInflatedLimit, f.lim.InflateRatio)
 	}
 	f.err = err
 	return n, err

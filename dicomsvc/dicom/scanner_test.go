@@ -251,7 +251,7 @@ func TestLimits(t *testing.T) {
 		{"element longer than its item", append(AppendElementHeader(nil, true, false, ReferencedStudySequence, SQ, 16), "\xfe\xff\x00\xe0\x08\x00\x00\x00\x10\x00\x20\x00LO\x02\x00"...), Limits{}, ErrMalformed},
 		{"undefined length text", AppendElementHeader(nil, true, false, PatientComments, UT, undefinedLength), Limits{}, ErrMalformed},
 		{"item without sequence", []byte("\xfe\xff\x00\xe0\x00\x00\x00\x00"), Limits{}, ErrMalformed},
-		{"a byte too many", []byte("\x10\x00\x20\x00LO\x02\x00AB\x00"), Limits{}, ErrTruncated},
+		{"a byte too many", []byte("\x10\x00\x20\x00LO\x02\x00AB\x01"), Limits{}, ErrTruncated},
 		{"delimiter too many", []byte("\xfe\xff\xdd\xe0\x00\x00\x00\x00"), Limits{}, nil},
 		{"sequence of no items", []byte("\x08\x00\x40\x11SQ\x00\x00\x08\x00\x00\x00\x10\x00\x20\x00LO\x00\x00"), Limits{}, ErrMalformed},
 		{"fragment of undefined length", append(AppendElementHeader(nil, true, false, PixelData, OB, undefinedLength), "\xfe\xff\x00\xe0\xff\xff\xff\xff"...), Limits{}, ErrMalformed},

@@ -1,6 +1,8 @@
 package dicom
 
 import (
+	"bytes"
+	"encoding/binary"
 	"io"
 )
 
@@ -132,11 +134,21 @@ func (s *source) copyTo(dst []byte) (missing int) {
 // atEnd reports whether the stream ended cleanly just here.
 func (s *source) atEnd() bool { return !s.need(1) && s.err == io.EOF }
 
-// takePad takes the one byte that is left where it makes the data set even: some senders add it after a last value whose odd length leaves it out.
-func (s *source) takePad() bool {
-	pad := s.off%2 == 1 && !s.need(2) && s.err == io.EOF && s.w-s.r == 1 && s.buf[s.r] == 0
-	if pad {
-		s.take(1)
+// skipZeros passes over the zeros with which some writers pad a data set: eight at a time, as no
+// element begins so, and fewer where the stream ends with them. tagNext says that the next tag
+// would begin with a zero byte too; a single zero at an even offset then is a truncated element.
+func (s *source) skipZeros(tagNext bool) {
+	start := s.off
+	for s.need(8) {
+		if binary.LittleEndian.Uint64(s.ahead()) != 0 {
+			return
+		}
+		s.take(8)
 	}
-	return pad
+	if tagNext && s.off == start && s.off%2 == 0 && s.w-s.r == 1 {
+		return
+	}
+	if s.err == io.EOF && len(bytes.TrimLeft(s.ahead(), "\x00")) == 0 {
+		s.take(s.w - s.r)
+	}
 }

@@ -110,14 +110,21 @@ func ValidUID(s string) bool {
 			return false
 		}
 	}
-	return UsableUID(s)
+	return UsableUID(s) && !IrregularUID(s)
+}
+
+// IrregularUID reports whether s is longer than 64 characters or ends with a dot. UsableUID accepts
+// both forms, but nodes before edition 5 do not.
+func IrregularUID(s string) bool {
+	return len(s) > uidBytesMax || strings.HasSuffix(s, ".")
 }
 
 // UsableUID reports whether s can name an object although it may break PS3.5 9.1: leading zeros, which old equipment writes, and
 // letters, hyphens and underscores, as de-identifiers write that put a hash or a UUID in the place of a UID, endanger nothing. What
-// means something in a query, a path or a list of values does not pass, nor do empty components.
+// means something in a query, a path or a list of values does not pass, nor do empty components. Up to 128
+// characters pass, and so does one dot at the end, which is left when a UID is cut to length.
 func UsableUID(s string) bool {
-	if s == "" || len(s) > uidBytesMax {
+	if s == "" || len(s) > usableUIDBytesMax {
 		return false
 	}
 	previous := byte('.')
@@ -129,5 +136,5 @@ func UsableUID(s string) bool {
 			return false
 		}
 	}
-	return previous != '.'
+	return true
 }
