@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"osteon/dicomsvc/dicom"
 )
@@ -23,9 +24,14 @@ type Source struct {
 // codecFunc decodes the compressed bytes of one frame, whose Format it may correct.
 type codecFunc func(ctx context.Context, f Format, data []byte) (*Frame, error)
 
-// isJPEG tells the UIDs of the JPEG processes, the retired ones included: 1.2.840.10008.1.2.4.50 to 66, and 70.
+// isJPEG reports whether decodeJPEG reads the syntax: the processes with Huffman coding that are not
+// hierarchical, the retired ones included.
 func isJPEG(syntax string) bool {
-	return len(syntax) == len(dicom.JPEGBaseline8Bit) && syntax >= dicom.JPEGBaseline8Bit && syntax <= dicom.JPEGLosslessSV1
+	switch strings.TrimPrefix(syntax, "1.2.840.10008.1.2.4.") {
+	case "50", "51", "53", "55", "57", "70":
+		return len(syntax) == len(dicom.JPEGBaseline8Bit)
+	}
+	return false
 }
 
 // codecOf returns the decoder of this package for an encapsulated syntax, nil when there is none.

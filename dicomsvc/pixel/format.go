@@ -36,12 +36,18 @@ type Format struct {
 // FormatOf reads the format of an image from its header. Fails with ErrNoImage when there is no description of pixels, ErrUnsupportedSyntax
 // for floating point pixels, ErrMalformed or ErrLimit for one that cannot be.
 func FormatOf(header *dicom.Dataset) (Format, error) {
+	f, err := formatOf(header)
+	if err == nil && floatBytes(header) > 0 {
+		return Format{}, errFloat
+	}
+	return f, err
+}
+
+// formatOf is FormatOf, but describes floating point pixels as signed samples of 32 bits.
+func formatOf(header *dicom.Dataset) (Format, error) {
 	var f Format
 	if !header.Has(dicom.Rows) || !header.Has(dicom.Columns) {
 		return f, fmt.Errorf("%w: the data set has no Rows and Columns", ErrNoImage)
-	}
-	if header.Get(dicom.FloatPixelData) != nil || header.Get(dicom.DoubleFloatPixelData) != nil {
-		return f, fmt.Errorf("%w: floating point pixels", ErrUnsupportedSyntax)
 	}
 	f.Rows, _ = header.Int(dicom.Rows)
 	f.Columns, _ = header.Int(dicom.Columns)
@@ -58,7 +64,11 @@ func FormatOf(header *dicom.Dataset) (Format, error) {
 			f.Photometric = RGB
 		}
 	}
-	return f, f.check()
+	if floatBytes(header) > 0 {
+		f.BitsAllocated, f.BitsStored, f.HighBit, f.Signed = 32, 32, 31, true
+	}
+	err := f.check()
+	return f, err
 }
 
 func intOr(d *dicom.Dataset, tag dicom.Tag, otherwise int) int {
@@ -127,6 +137,19 @@ type rows struct {
 	// cells returns row y as it is stored, 16 bits in Little Endian for each sample, whose own begin at bit shift; nil for other frames.
 	cells func(y int) []byte
 	shift int
+
+	// float returns the value of a sample of a floating point frame; nil for other frames.
+	float func(sample int32) float64
+	// ignored replaces the test for padding when a window is made from the samples; it may be nil.
+	ignored func(sample int32) bool
+}
+
+// value returns a sample as a number.
+func (r *rows) value(sample int32) float64 {
+	if r.float != nil {
+		return r.float(sample)
+	}
+	return r.Format.value(sample)
 }
 
 func (fr *Frame) rows() *rows {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 
 	"osteon/dicomsvc/dicom"
@@ -62,13 +61,39 @@ func (w Window) apply(x float64) float64 {
 	}
 }
 
-// group returns the item that describes frame i under the tag of a functional group macro (PS3.3 §C.7.6.16), or the data set itself.
+// loadGroups fetches the per-frame functional groups of frame i for group. A long sequence of them
+// is not in the header but in the stored object.
+func (im *Image) loadGroups(i int) (err error) {
+	el := im.header.Get(dicom.PerFrameFunctionalGroupsSequence)
+	if el == nil || !el.Streamed() || im.loaded != nil && im.loadedFrame == i {
+		return nil
+	}
+	if im.loaded, err = im.header.ItemAt(el, i, im.from.Section); err != nil {
+		im.loaded = nil
+		return fmt.Errorf("per-frame functional groups: %w", err)
+	}
+	im.loadedFrame = i
+	return nil
+}
+
+// group returns the item that describes frame i under the tag of a functional group macro (PS3.3
+// §C.7.6.16), or the data set itself. The frame's own groups come first. Call loadGroups before.
 func (im *Image) group(i int, tag dicom.Tag) *dicom.Dataset {
-	for seq, at := range map[dicom.Tag]int{dicom.PerFrameFunctionalGroupsSequence: i, dicom.SharedFunctionalGroupsSequence: 0} {
-		if el := im.header.Get(seq); el != nil && at < len(el.Items) {
-			if macro := el.Items[at].Get(tag); macro != nil && len(macro.Items) > 0 {
-				return macro.Items[0]
-			}
+	var own, shared *dicom.Dataset
+	if el := im.header.Get(dicom.PerFrameFunctionalGroupsSequence); el != nil && i < len(el.Items) {
+		own = el.Items[i]
+	} else if el != nil && im.loadedFrame == i {
+		own = im.loaded
+	}
+	if el := im.header.Get(dicom.SharedFunctionalGroupsSequence); el != nil && len(el.Items) > 0 {
+		shared = el.Items[0]
+	}
+	for _, groups := range []*dicom.Dataset{own, shared} {
+		if groups == nil {
+			continue
+		}
+		if macro := groups.Get(tag); macro != nil && len(macro.Items) > 0 {
+			return macro.Items[0]
 		}
 	}
 	return im.header
@@ -90,6 +115,9 @@ func (im *Image) rescaled(i int) (apply func(float64) float64, negative bool, er
 			return nil, false, fmt.Errorf("modality LUT: %w", err)
 		}
 		return func(v float64) float64 { return float64(t.at(int(v))) }, false, nil
+	}
+	if err := im.loadGroups(i); err != nil {
+		return nil, false, err
 	}
 	d := im.group(i, dicom.PixelValueTransformationSequence)
 	slope, ok := number(d, dicom.RescaleSlope, 0)
@@ -114,8 +142,7 @@ func number(d *dicom.Dataset, tag dicom.Tag, n int) (float64, bool) {
 	if n >= len(values) {
 		return 0, false
 	}
-	v, err := strconv.ParseFloat(strings.TrimSpace(values[n]), 64)
-	return v, err == nil && !math.IsNaN(v) && !math.IsInf(v, 0)
+	return dicom.ParseDecimal(values[n])
 }
 
 // interest returns the VOI transformation of frame i to 0..1 (PS3.3 §C.11.2): the window asked for, else the first of the image, else its
@@ -124,12 +151,18 @@ func (im *Image) interest(i int, asked *Window, negative bool) (func(float64) fl
 	if asked != nil {
 		return asked.apply, nil
 	}
+	if err := im.loadGroups(i); err != nil {
+		return nil, err
+	}
 	d := im.group(i, dicom.FrameVOILUTSequence)
 	center, okC := number(d, dicom.WindowCenter, 0)
 	width, okW := number(d, dicom.WindowWidth, 0)
 	w := Window{Center: center, Width: width, Function: strings.ToUpper(d.String(dicom.VOILUTFunction))}
 	if w.Function != LinearExact && w.Function != Sigmoid {
 		w.Function = Linear
+	}
+	if im.floatBytes > 0 && w.Function == Linear && w.Width <= 1 {
+		w.Function = LinearExact // the linear function is defined for integers and would give two grays
 	}
 	if okC && okW && w.valid() {
 		return w.apply, nil
@@ -166,9 +199,12 @@ func clampInt(v float64) int { return int(math.Round(min(max(v, -1<<31), 1<<31))
 func (im *Image) whole(f *rows, modality func(float64) float64) func(float64) float64 {
 	lo, hi := math.Inf(1), math.Inf(-1)
 	padding := im.padding()
+	if f.ignored != nil {
+		padding = f.ignored
+	}
 	for y := range f.Format.Rows {
 		for _, v := range f.row(y) {
-			if x := f.Format.value(v); (x < lo || x > hi) && !padding(v) {
+			if x := f.value(v); (x < lo || x > hi) && !padding(v) {
 				lo, hi = min(lo, x), max(hi, x)
 			}
 		}
@@ -226,7 +262,11 @@ func (im *Image) gray(f *rows, i int, asked *Window) (*painter, error) {
 	}
 	inverted := im.inverted()
 	display := func(v int32) uint8 {
-		x := interest(modality(f.Format.value(v)))
+		x := f.value(v)
+		if math.IsNaN(x) {
+			return 0
+		}
+		x = interest(modality(x))
 		if presentation != nil {
 			x = presentation(x)
 		}

@@ -26,6 +26,10 @@ type Image struct {
 	big    bool
 	only   []int // frames, from 0, that it has of those stored; nil: all
 
+	floatBytes  int            // 4 or 8 for floating point pixels, otherwise 0
+	loaded      *dicom.Dataset // the streamed per-frame groups that were read last
+	loadedFrame int            // the frame that loaded describes
+
 	// Of a presentation state.
 	subtraction *subtraction
 	shutter     *shutter
@@ -34,11 +38,12 @@ type Image struct {
 
 // Open returns the image with the given header and frames, stored in the transfer syntax. No pixel is read. Fails as FormatOf does, with ErrNoImage
 // when there are no frames, and with ErrUnsupportedSyntax when they cannot be decoded.
+// An image with floating point pixels opens, but can only be rendered.
 func (c Codecs) Open(header *dicom.Dataset, frames *dicom.FrameTable, syntax string, from Sections) (*Image, error) {
 	if frames == nil {
 		return nil, fmt.Errorf("%w: the data set has no pixel data", ErrNoImage)
 	}
-	f, err := FormatOf(header)
+	f, err := formatOf(header)
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +54,9 @@ func (c Codecs) Open(header *dicom.Dataset, frames *dicom.FrameTable, syntax str
 		return nil, fmt.Errorf("%w: %s", ErrMalformed, frames.Reason())
 	}
 	im := &Image{Format: f, header: header, frames: frames, from: from, codecs: c, src: Source{Syntax: syntax}}
+	if im.floatBytes = floatBytes(header); im.floatBytes > 0 && (frames.Encapsulated() || f.Samples != 1) {
+		return nil, errFloat
+	}
 	if !frames.Encapsulated() {
 		im.src.Syntax = dicom.ExplicitVRLittleEndian
 		if bits, _ := frames.FrameBits(0); f.subsampled() && bits == int64(f.SamplesPerFrame()*f.BitsAllocated) {
@@ -90,6 +98,9 @@ func (im *Image) Stored(i int) ([]byte, error) {
 
 // Frame reads and decodes frame i, from 0.
 func (im *Image) Frame(ctx context.Context, i int) (*Frame, error) {
+	if im.floatBytes > 0 {
+		return nil, errFloat
+	}
 	data, src, err := im.bytes(i)
 	if err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"osteon/dicomsvc/dicom"
 )
@@ -81,6 +80,7 @@ func (im *Image) headerBy(state, voi *dicom.Dataset) (*dicom.Dataset, error) {
 	for _, tag := range slices.Concat(modality, interest, []dicom.Tag{dicom.SharedFunctionalGroupsSequence, dicom.PerFrameFunctionalGroupsSequence}) {
 		d.Remove(tag)
 	}
+	d.Remove(dicom.RedPaletteColorLookupTableDescriptor) // a grayscale state ignores a supplemental palette
 	take := func(from *dicom.Dataset, tag dicom.Tag) error {
 		el := from.Get(tag)
 		if el == nil {
@@ -130,7 +130,7 @@ func (im *Image) activate(d, state *dicom.Dataset, take func(*dicom.Dataset, dic
 
 // fullRange gives the image a window over everything that the modality transformation can give, when the state has none.
 func (im *Image) fullRange(i int) error {
-	if im.header.Has(dicom.WindowCenter) || lutItem(im.header, dicom.VOILUTSequence) != nil {
+	if im.floatBytes > 0 || im.header.Has(dicom.WindowCenter) || lutItem(im.header, dicom.VOILUTSequence) != nil {
 		return nil
 	}
 	low, high := 0.0, math.Pow(2, float64(im.Format.BitsStored))-1
@@ -244,8 +244,8 @@ func bitmapShutter(state *dicom.Dataset) (func(x, y float64) bool, error) {
 // floats reads numbers written as text, or in binary.
 func floats(d *dicom.Dataset, tag dicom.Tag) (out []float64) {
 	for _, s := range d.Strings(tag) {
-		v, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
-		if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
+		v, ok := dicom.ParseDecimal(s)
+		if !ok {
 			return nil
 		}
 		out = append(out, v)

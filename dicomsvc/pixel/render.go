@@ -145,6 +145,9 @@ func (im *Image) rows(ctx context.Context, i int, buf *bytes.Buffer) (*rows, err
 	if err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)
 	}
+	if im.floatBytes > 0 {
+		return im.floatRows(data)
+	}
 	n, err := nativeOf(src, im.Format, data)
 	if err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)
@@ -199,7 +202,7 @@ func (im *Image) painter(f *rows, i int, w *Window) (*painter, error) {
 		p, err := im.palette()
 		return &painter{channels: 3, samples: p.paint}, err
 	case format.Samples == 1 && (format.Photometric == Monochrome1 || format.Photometric == Monochrome2):
-		return im.gray(f, i, w)
+		return im.monochrome(f, i, w)
 	case format.Samples == 3 && format.Photometric == RGB:
 		return &painter{channels: 3, samples: format.rgb}, nil
 	case format.Samples == 3 && format.Photometric == YBRFull:
