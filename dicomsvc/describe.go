@@ -78,13 +78,20 @@ func parseDescription(b []byte, syntax string) (description, error) {
 }
 
 // dataset returns the header as a data set with its pixel data element as a reference.
-func (d description) dataset() (*dicom.Dataset, error) {
-	return headerOf(bytes.NewReader(d.header), d.syntax)
+func (d description) dataset(lim dicom.Limits) (*dicom.Dataset, error) {
+	header, err := headerOf(bytes.NewReader(d.header), d.syntax, lim)
+	if err != nil {
+		return nil, err
+	}
+	if groups := header.Get(dicom.PerFrameFunctionalGroupsSequence); groups != nil && groups.Streamed() {
+		groups.ReadItemsFrom(d.header)
+	}
+	return header, nil
 }
 
 // headerOf scans the beginning of a data set: everything before the pixel data, and their element.
-func headerOf(r io.Reader, syntax string) (*dicom.Dataset, error) {
-	scanner := takeScanner(r, syntax)
+func headerOf(r io.Reader, syntax string, lim dicom.Limits) (*dicom.Dataset, error) {
+	scanner := takeScanner(r, syntax, lim)
 	defer returnScanner(scanner)
 	header, err := scanner.Header()
 	if err != nil {
@@ -111,12 +118,34 @@ type Described struct {
 // instances come from their packs' manifests, one read a series. Of others that were not stored here lately
 // the chunks of the journal with the header are read, headersAtOnce at a time; never the pixels behind.
 func (a *Archive) Headers(ctx context.Context, p Principal, sel Selection) iter.Seq2[*Described, error] {
+	return headers(ctx, a, p, sel, dicom.Limits{})
+}
+
+// LeanHeaders is Archive.Headers with all but the shortest per-frame functional groups left in the
+// object; see dicom.Dataset.Items. Its memory does not grow with the number of frames, and neither
+// does its time once the header is cached.
+func LeanHeaders(ctx context.Context, a *Archive, p Principal, sel Selection) iter.Seq2[*Described, error] {
+	return headers(ctx, a, p, sel, leanLimits)
+}
+
+// AsReceived returns the instance without its corrections. Object.Section reads the same bytes of
+// both, but opening this one does not encode a corrected header first.
+func AsReceived(in *Instance) *Instance {
+	if in.correction == nil {
+		return in
+	}
+	received := *in
+	received.correction = nil
+	return &received
+}
+
+func headers(ctx context.Context, a *Archive, p Principal, sel Selection, lim dicom.Limits) iter.Seq2[*Described, error] {
 	return func(yield func(*Described, error) bool) {
 		var next []*Instance
 		pass := func() bool {
 			a.fetchHeaders(ctx, next)
 			for _, in := range next {
-				header, err := a.header(ctx, in)
+				header, err := servedHeader(ctx, a, in, lim)
 				if err != nil {
 					yield(nil, err)
 					return false
@@ -149,12 +178,25 @@ func (a *Archive) Header(ctx context.Context, p Principal, in *Instance) (*dicom
 	if err := a.permitRead(ctx, p); err != nil {
 		return nil, err
 	}
-	return a.header(ctx, in)
+	return servedHeader(ctx, a, in, dicom.Limits{})
 }
 
 func (a *Archive) header(ctx context.Context, in *Instance) (*dicom.Dataset, error) {
-	header, err := a.storedHeader(ctx, in, nil)
-	if err == nil && in.correction != nil {
+	return servedHeader(ctx, a, in, leanLimits)
+}
+
+// servedHeader returns the header of an instance with its corrections applied.
+func servedHeader(ctx context.Context, a *Archive, in *Instance, lim dicom.Limits) (header *dicom.Dataset, err error) {
+	if lim == leanLimits {
+		header, err = a.readHeader(ctx, in, nil)
+	} else {
+		header, err = parseHeader(ctx, a, in, nil, lim)
+	}
+	if err != nil {
+		return nil, err
+	}
+	nameCharset(header, a.charsetOf(&in.located.Instance))
+	if in.correction != nil {
 		err = in.correction.apply(header)
 	}
 	return header, err
@@ -170,9 +212,27 @@ func (a *Archive) storedHeader(ctx context.Context, in *Instance, open *Object) 
 	return header, err
 }
 
+// readHeader returns the header as it was received, under leanLimits. The caller may change it.
 func (a *Archive) readHeader(ctx context.Context, in *Instance, open *Object) (*dicom.Dataset, error) {
+	if !hasLongHeader(in) {
+		return parseHeader(ctx, a, in, open, leanLimits)
+	}
+	o, err := a.manifests.outlines.load(ctx, outlineKey{version: in.located.Instance.Version}, func() (outline, error) {
+		header, err := parseHeader(ctx, a, in, open, leanLimits)
+		if err != nil {
+			return outline{}, err
+		}
+		return outline{header: header, bytes: memoryOf(header)}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return o.header.Clone(), nil
+}
+
+func parseHeader(ctx context.Context, a *Archive, in *Instance, open *Object, lim dicom.Limits) (*dicom.Dataset, error) {
 	if d, ok := a.described(ctx, in); ok {
-		return d.dataset()
+		return d.dataset(lim)
 	}
 	o := open
 	if o == nil {
@@ -182,7 +242,13 @@ func (a *Archive) readHeader(ctx context.Context, in *Instance, open *Object) (*
 		}
 		defer o.Close()
 	}
-	return headerOf(&ranged{o: o, n: in.Size, step: headerStep}, in.TransferSyntaxUID)
+	return headerOf(headerReader(o), in.TransferSyntaxUID, lim)
+}
+
+// headerReader reads an object from its start, in steps that suit the length of its header.
+func headerReader(o *Object) io.Reader {
+	in := o.instance
+	return skipping{&ranged{o: o, n: in.Size, step: min(max(headerStep, in.PixelOffset/8), rangedStep)}}
 }
 
 // Frames returns where the frames of an instance are, for Object.Section; nil for one without pixels.
@@ -190,12 +256,25 @@ func (a *Archive) Frames(ctx context.Context, p Principal, in *Instance) (*dicom
 	if err := a.permitRead(ctx, p); err != nil {
 		return nil, err
 	}
+	if in.Frames <= 1 && in.PixelOffset <= erasure.HeaderBytesMax {
+		return findFrames(ctx, a, in) // cheap, and too many to cache
+	}
+	o, err := a.manifests.outlines.load(ctx, outlineKey{in.located.Instance.Version, true}, func() (outline, error) {
+		frames, err := findFrames(ctx, a, in)
+		return framesOutline(frames), err
+	})
+	return o.frames, err
+}
+
+// findFrames takes the frame table from the description of an instance, or else from the object.
+func findFrames(ctx context.Context, a *Archive, in *Instance) (*dicom.FrameTable, error) {
 	a.fetchHeaders(ctx, []*Instance{in})
 	if d, ok := a.described(ctx, in); ok {
-		if d.frames != nil {
+		// An older release stored an empty table for some fragments that can be told apart now.
+		if d.frames != nil && (d.frames.Len() > 0 || !d.frames.Encapsulated()) {
 			return d.frames, nil
 		}
-		beginning := dicom.NewScanner(bytes.NewReader(d.header), d.syntax, dicom.Limits{})
+		beginning := dicom.NewScanner(bytes.NewReader(d.header), d.syntax, leanLimits)
 		if _, err := beginning.PixelReference(); err == nil && beginning.Frames() != nil { // native frames follow from the header
 			return beginning.Frames(), nil
 		}
@@ -205,7 +284,7 @@ func (a *Archive) Frames(ctx context.Context, p Principal, in *Instance) (*dicom
 		return nil, err
 	}
 	defer o.Close()
-	scanner := dicom.NewScanner(&ranged{o: o, n: o.Size()}, in.TransferSyntaxUID, dicom.Limits{})
+	scanner := dicom.NewScanner(skipping{&ranged{o: o, n: o.Size()}}, in.TransferSyntaxUID, leanLimits)
 	if err := scanner.Rest(); err != nil {
 		return nil, fmt.Errorf("read stored pixel data: %w", err)
 	}
@@ -243,6 +322,9 @@ func (a *Archive) described(ctx context.Context, in *Instance) (description, boo
 // manifestCache keeps the descriptions of the series used last, manifestCacheBytes of them. A series is
 // read once however many ask for it at a time.
 type manifestCache struct {
+	// outlines holds the parsed form of multi-frame objects, whose descriptions are long or missing.
+	outlines outlineCache
+
 	mu sync.Mutex
 
 	entries map[seriesKey]*seriesDescriptions

@@ -83,6 +83,8 @@ func describeFrames(d *dicom.Dataset, source, uid string, asked dicom.Element, f
 	})
 	if groups := d.Get(dicom.PerFrameFunctionalGroupsSequence); groups != nil && len(groups.Items) == total {
 		groups.Items = pick(groups.Items, frames)
+	} else if groups != nil && groups.Streamed() && groups.ItemCount() == total {
+		groups.SelectItems(frames)
 	}
 	cutTimes(d, frames, total)
 	if pointer := d.Get(dicom.FrameIncrementPointer); pointer != nil {
@@ -193,13 +195,13 @@ func momentOf(text string) (time.Time, bool) {
 func stepTimes(d *dicom.Dataset, total int) []float64 {
 	at := make([]float64, total)
 	vector := d.Strings(dicom.FrameTimeVector)
-	step, err := strconv.ParseFloat(strings.TrimSpace(d.String(dicom.FrameTime)), 64)
-	if len(vector) != total && (err != nil || step <= 0) {
+	step, ok := dicom.ParseDecimal(d.String(dicom.FrameTime))
+	if len(vector) != total && (!ok || step <= 0) {
 		return nil
 	}
 	for i := 1; i < total; i++ {
 		if len(vector) == total {
-			if step, err = strconv.ParseFloat(strings.TrimSpace(vector[i]), 64); err != nil {
+			if step, ok = dicom.ParseDecimal(vector[i]); !ok {
 				return nil
 			}
 		}

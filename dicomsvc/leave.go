@@ -40,7 +40,7 @@ func Corrected(ctx context.Context, from erasure.Object, stored Instance, study,
 	stored.correction = &correction{change: change, study: study, instance: instance}
 	o = &Object{ctx: ctx, instance: &stored, from: from}
 	o.leaves, err = correctWith(ctx, o, func() (*dicom.Dataset, error) {
-		return headerOf(&ranged{o: o, n: stored.Size, step: headerStep}, stored.TransferSyntaxUID)
+		return headerOf(headerReader(o), stored.TransferSyntaxUID, leanLimits)
 	})
 	if err != nil {
 		return nil, err
@@ -158,6 +158,11 @@ func (b *behind) Write(p []byte) (int, error) {
 // Sequence), save who another patient was. Text turns to UTF-8 when what is new is not ASCII.
 func (c *correction) apply(d *dicom.Dataset) error {
 	nameCharset(d, c.charset)
+	if c.stored == "" { // without a catalog, only the object says in which study it was received
+		known := *c
+		known.stored = d.String(dicom.StudyInstanceUID)
+		c = &known
+	}
 	to, remove, err := c.edits()
 	if err != nil {
 		return err

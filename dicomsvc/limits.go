@@ -83,6 +83,9 @@ const (
 	// headerSpillMax bounds what Put holds of an object before it knows the study: the scanner's own
 	// header budget and one read-ahead.
 	headerSpillMax = 17 << 20
+	// earlyBytes is the length of a header at which Put first tries to identify the object and to
+	// pass its bytes on. It is above unsealedHeaderMax, so no header that is kept is cut short.
+	earlyBytes = 512 << 10
 	// earlyKeptMax is the largest buffer for such a beginning that is kept for the next object.
 	earlyKeptMax = 256 << 10
 	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.

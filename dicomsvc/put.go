@@ -80,7 +80,8 @@ type PutResult struct {
 }
 
 // Put stores one object. When it returns without error the bytes are fsynced in the journals that the
-// acknowledgement rule demands (design P1, PS3.4 §B.2.3); it streams and holds no more than the header.
+// acknowledgement rule demands (design P1, PS3.4 §B.2.3); it streams, and holds neither bulk
+// data nor long per-frame functional groups.
 //
 // Errors: ErrMismatch when the data set's UIDs are not those of the command or of the study asked for,
 // ErrMalformed and ErrLimit when it cannot be read, ErrNonPatient when it belongs to no study, ErrResources and ErrFull when it cannot be made safe
@@ -130,43 +131,53 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	}
 	in := &intake{source: req.Body, hash: sha256.New(), early: a.intakes.buffer(), arrived: &a.pace.arrived}
 	defer func() { a.intakes.putBuffer(in.early) }()
-	scanner := takeScanner(in, req.TransferSyntaxUID)
+	scanner := takeScanner(in, req.TransferSyntaxUID, leanLimits)
 	defer returnScanner(scanner)
+	defer in.abandon()
+	sender := a.sender(req.Principal)
+	var (
+		known  *lookup
+		stored *catalog.Located
+	)
+	// begin opens the journals for an object that is identified, and moves what was held back there.
+	begin := func(facts dicom.Facts) error {
+		if req.Identified != nil {
+			req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
+		}
+		in.to = a.store.Begin(ctx, []byte(facts.StudyInstanceUID))
+		in.to.WhenDegraded(degraded[sender.Degraded])
+		known = &lookup{catalog: a.catalog, uid: facts.SOPInstanceUID}
+		if stored = a.resent(ctx, known); stored != nil {
+			in.content = newContentSum(req.TransferSyntaxUID)
+		}
+		if err := in.release(); err != nil {
+			return storeError(err)
+		}
+		return nil
+	}
+	in.spillAt, in.spill = earlyBytes, func() error {
+		facts, err := identify(a.catalog, req, scanner.Partial(), sender.CharacterSet, &result)
+		if errors.Is(err, dicom.ErrMissing) {
+			return nil // the UIDs may still come
+		}
+		if err != nil {
+			return err
+		}
+		return begin(facts)
+	}
 	header, err := scanner.Header()
 	if err != nil {
 		return result, in.explain(err)
 	}
-	if class := header.String(dicom.SOPClassUID); dicom.NonPatient(class) {
-		result.SOPClassUID, result.SOPInstanceUID = class, header.String(dicom.SOPInstanceUID)
-		return result, ErrNonPatient
+	in.spill = nil
+	facts, err := identify(a.catalog, req, header, sender.CharacterSet, &result)
+	if err == nil && in.to == nil {
+		err = begin(facts)
 	}
-	sender := a.sender(req.Principal)
-	nameCharset(header, sender.CharacterSet)
-	facts, err := dicom.ExtractFacts(header)
 	if err != nil {
-		return result, fmt.Errorf("%w: %w", ErrMalformed, err)
-	}
-	result.SOPClassUID, result.SOPInstanceUID = facts.SOPClassUID, facts.SOPInstanceUID
-	result.StudyInstanceUID, result.SeriesInstanceUID = facts.StudyInstanceUID, facts.SeriesInstanceUID
-	if err := agree(req, facts); err != nil {
 		return result, err
 	}
-	if req.Identified != nil {
-		req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
-	}
 	pixelOffset := scanner.Offset()
-	in.to = a.store.Begin(ctx, []byte(facts.StudyInstanceUID))
-	in.to.WhenDegraded(degraded[sender.Degraded])
-	defer in.to.Abort()
-	known := &lookup{catalog: a.catalog, uid: facts.SOPInstanceUID}
-	stored := a.resent(ctx, known)
-	if stored != nil {
-		in.content = newContentSum(req.TransferSyntaxUID)
-		defer in.content.stop()
-	}
-	if err := in.release(); err != nil {
-		return result, storeError(err)
-	}
 	if err := scanner.Rest(); err != nil {
 		return result, in.explain(err)
 	}
@@ -190,11 +201,35 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 		return result, nil
 	}
 	a.unsealed.keep(&item.Instance, in.early.Bytes(), scanner.Frames())
+	if frames := scanner.Frames(); frames != nil && facts.Frames > 1 { // saves the first viewer a pass over the object
+		a.manifests.outlines.add(outlineKey{item.Instance.Version, true}, framesOutline(frames))
+	}
 	catalogued := a.cfg.Catalogued
 	if sender.Ack != catalog.AckDefault {
 		catalogued = sender.Ack == catalog.AckCatalogued
 	}
 	return a.commit(ctx, in.to, known, item, result, catalogued)
+}
+
+// identify extracts the facts of an object from its header, notes its UIDs in result, and checks
+// that the archive takes an object with these UIDs.
+func identify(ring *catalog.Catalog, req PutRequest, header *dicom.Dataset, charset string, result *PutResult) (dicom.Facts, error) {
+	if class := header.String(dicom.SOPClassUID); dicom.NonPatient(class) {
+		result.SOPClassUID, result.SOPInstanceUID = class, header.String(dicom.SOPInstanceUID)
+		return dicom.Facts{}, ErrNonPatient
+	}
+	nameCharset(header, charset)
+	facts, err := dicom.ExtractFacts(header)
+	if err != nil {
+		return facts, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	result.SOPClassUID, result.SOPInstanceUID = facts.SOPClassUID, facts.SOPInstanceUID
+	result.StudyInstanceUID, result.SeriesInstanceUID = facts.StudyInstanceUID, facts.SeriesInstanceUID
+	uids := []string{facts.SOPClassUID, facts.SOPInstanceUID, facts.StudyInstanceUID, facts.SeriesInstanceUID}
+	if slices.ContainsFunc(uids, dicom.IrregularUID) && !ring.Reached(catalog.EditionLongUIDs) {
+		return facts, fmt.Errorf("%w: a UID is over 64 characters long or ends with a dot: %w", ErrResources, catalog.ErrEdition)
+	}
+	return facts, agree(req, facts)
 }
 
 // agree holds the data set against what the request says it is (behaviour 21: never store under one of
@@ -418,9 +453,9 @@ func storeError(err error) error {
 var scanners = sync.Pool{New: func() any { return new(dicom.Scanner) }}
 
 // takeScanner is dicom.NewScanner with the memory of an earlier one. The caller returns it.
-func takeScanner(r io.Reader, syntax string) *dicom.Scanner {
+func takeScanner(r io.Reader, syntax string, lim dicom.Limits) *dicom.Scanner {
 	s := scanners.Get().(*dicom.Scanner)
-	s.Reset(r, syntax, dicom.Limits{})
+	s.Reset(r, syntax, lim)
 	return s
 }
 
@@ -460,6 +495,21 @@ type intake struct {
 	arrived *atomic.Int64 // counts for all senders
 	readErr error         // the sender's stream broke
 	putErr  error         // the journal refused
+
+	// spill tries to identify the object before its header has ended, and sets to if it can. It is
+	// called when early passes spillAt, which then doubles.
+	spill   func() error
+	spillAt int
+}
+
+// abandon ends the content digest and gives up the journals' records, unless they were committed.
+func (in *intake) abandon() {
+	if in.content != nil {
+		in.content.stop()
+	}
+	if in.to != nil {
+		in.to.Abort()
+	}
 }
 
 func (in *intake) Read(p []byte) (int, error) {
@@ -517,6 +567,12 @@ func (in *intake) digest(p []byte) {
 
 func (in *intake) keep(p []byte) error {
 	defer in.hash.Write(p) // last: the journals go to work meanwhile
+	if in.to == nil && in.spill != nil && in.early.Len()+len(p) > in.spillAt {
+		in.spillAt = min(2*in.spillAt, headerSpillMax)
+		if in.putErr = in.spill(); in.putErr != nil {
+			return in.putErr
+		}
+	}
 	if in.to == nil {
 		if in.early.Len()+len(p) > headerSpillMax {
 			in.putErr = fmt.Errorf("%w: more than %d bytes before the study is known", ErrLimit, headerSpillMax)

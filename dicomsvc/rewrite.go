@@ -48,6 +48,8 @@ type run struct {
 	width   int // of the words whose bytes are swapped; 1: none
 	pad     byte
 	pixels  *recoded // follow in place of a bulk value
+
+	items func(io.Writer) error // writes the items of a streamed sequence; such a run has nothing else
 }
 
 // Rewrite prepares o, stored in the transfer syntax from, to be sent in the syntax to. No value changes, save
@@ -79,7 +81,7 @@ func rewrite(ctx context.Context, codecs pixel.Codecs, o Stored, from, to string
 	}
 	b := rewriter{
 		to: to, explicit: dicom.SyntaxOf(to).Explicit, big: dicom.SyntaxOf(from).BigEndian,
-		out: &Rewritten{sections: sectionsOf(o, kept, from)},
+		out: &Rewritten{sections: sectionsOf(o, kept, from)}, itemSections: sectionsOf(o, kept, from),
 	}
 	if frames != nil && (frames.Encapsulated() || dicom.SyntaxOf(to).Encapsulated) {
 		if b.pixels, err = recode(ctx, codecs, set, frames, from, to, b.out.sections); err != nil {
@@ -109,7 +111,7 @@ func scanWhole(o Stored, syntax string) (set *dicom.Dataset, frames *dicom.Frame
 	if o.Size() <= rewriteKeepBytes {
 		source = io.TeeReader(pr, &whole)
 	}
-	scanner := dicom.NewScanner(source, syntax, dicom.Limits{})
+	scanner := dicom.NewScanner(source, syntax, leanLimits)
 	err = scanner.Rest()
 	if err == nil {
 		_, err = io.Copy(io.Discard, source)
@@ -184,6 +186,9 @@ type rewriter struct {
 	encoded  []byte
 	out      *Rewritten
 
+	// itemSections reads streamed items while out.sections reads their values; nil uses out.sections.
+	itemSections dicom.Sections
+
 	from       string                           // the compressed syntax in which the object is stored
 	inner      func(Stored) (*Rewritten, error) // rewrites compressed images in sequences; nil: they pass as they are, if at all
 	innerBytes int64                            // of those so far
@@ -191,7 +196,13 @@ type rewriter struct {
 
 func (b *rewriter) elements(d *dicom.Dataset) error {
 	for i := range d.Elements {
-		if err := b.element(&d.Elements[i]); err != nil {
+		var err error
+		if el := &d.Elements[i]; el.Streamed() {
+			err = b.streamed(d, el)
+		} else {
+			err = b.element(el)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -305,6 +316,9 @@ func (r *Rewritten) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (x *run) writeTo(w io.Writer, sections func(off, n int64) io.Reader) error {
+	if x.items != nil {
+		return x.items(w)
+	}
 	_, err := w.Write(x.encoded)
 	switch {
 	case err == nil && x.pixels != nil:

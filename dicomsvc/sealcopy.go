@@ -11,6 +11,7 @@ import (
 	"math"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure"
 	"osteon/erasure/plant"
 )
 
@@ -27,7 +28,7 @@ func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
 	pass, scanner := &c.pass, &c.scanner
 	*pass = sealCopy{to: w, pace: c.pace, hash: sha256.New(), kept: pass.kept[:0]}
 	defer pass.begin(o)()
-	scanner.Reset(pass, o.instance.TransferSyntaxUID, dicom.Limits{})
+	scanner.Reset(pass, o.instance.TransferSyntaxUID, leanLimits)
 	_, scanErr := scanner.Header()
 	at := scanner.Offset()
 	pass.until = at + pixelHeadBytes
@@ -42,7 +43,7 @@ func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
 	if digest != o.instance.Digest && !plant.Is(plant.SealDigestNotCompared) || pass.size != o.Size() {
 		return nil, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", ErrCorrupt)
 	}
-	if scanErr != nil {
+	if scanErr != nil || at > erasure.HeaderBytesMax { // a manifest keeps no longer header
 		return nil, nil
 	}
 	deflated := scanner.Syntax().Deflated
@@ -111,9 +112,8 @@ func (c *sealCopy) take(n int64) (b []byte, err error) {
 	}
 	n = min(n, int64(len(c.piece)))
 	b, c.piece = c.piece[:n], c.piece[n:]
-	if c.until == 0 {
-		c.kept = append(c.kept, b...)
-	} else if lacking := c.until - int64(len(c.kept)); lacking > 0 {
+	const most = erasure.HeaderBytesMax + pixelHeadBytes
+	if lacking := min(cmp.Or(c.until, most), most) - int64(len(c.kept)); lacking > 0 {
 		c.kept = append(c.kept, b[:min(n, lacking)]...)
 	}
 	return b, nil

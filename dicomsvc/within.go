@@ -28,6 +28,12 @@ func (c *correction) follow(d *dicom.Dataset) *dicom.Dataset {
 			to.Set(now)
 		}
 	}
+	if groups := d.Get(dicom.PerFrameFunctionalGroupsSequence); groups != nil && groups.Streamed() {
+		groups.EditItems(func(item *dicom.Dataset) error {
+			c.refer([]*dicom.Dataset{item}) // changes the item's sequences in place
+			return nil
+		})
+	}
 	split := len(c.change.Moved) > 0 && !strings.HasPrefix(d.String(dicom.SOPClassUID), presentationStates)
 	for _, el := range d.Elements {
 		switch {
@@ -166,6 +172,12 @@ func rename(now *dicom.Dataset, was map[dicom.Tag]string) {
 	r := renaming{now: now, was: was, another: another}
 	for i := range now.Elements {
 		el := &now.Elements[i]
+		if el.Streamed() {
+			el.EditItems(func(item *dicom.Dataset) error {
+				r.items([]*dicom.Dataset{item}, false)
+				return nil
+			})
+		}
 		if past := el.Tag == dicom.OriginalAttributesSequence; el.Tag.Group() != 0x0010 && (!past || another) {
 			r.items(el.Items, past)
 		}

@@ -47,7 +47,7 @@ func newRealService(t *testing.T) (*service, *dicomsvc.Archive) {
 }
 
 // newRealServiceOn is newRealService with the bytes of objects on fs.
-func newRealServiceOn(t *testing.T, fs vfs.FS) (*service, *dicomsvc.Archive) {
+func newRealServiceOn(t testing.TB, fs vfs.FS) (*service, *dicomsvc.Archive) {
 	t.Helper()
 	dir := t.TempDir()
 	ringID, _ := place.NewRingID(rand.Reader)

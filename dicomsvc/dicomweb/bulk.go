@@ -23,8 +23,13 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 	if bad != nil {
 		return bad
 	}
-	el := walk(header, r.path)
-	if el == nil || el.IsEmpty() || len(el.Items) > 0 {
+	stored := s.lazyObject(r, in)
+	defer stored.Close()
+	el, err := walk(header, r.path, stored.Section)
+	if err != nil {
+		return failure(err)
+	}
+	if el == nil || el.IsEmpty() || el.ItemCount() > 0 {
 		return newProblem(http.StatusNotFound, "the instance has no value at that path", "use a BulkDataURI as it stands in the metadata")
 	}
 	if el.Bulk != nil && el.Bulk.Encapsulated {
@@ -45,7 +50,7 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 		return err
 	}}
 	if el.Bulk != nil {
-		obj, err := s.archive.Open(r.Context(), r.who, in)
+		obj, err := s.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(in))
 		if err != nil {
 			return failure(err)
 		}
@@ -60,18 +65,16 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 }
 
 // walk follows path into d; nil when it leads nowhere.
-func walk(d *dicom.Dataset, path []pathStep) *dicom.Element {
+func walk(d *dicom.Dataset, path []pathStep, from dicom.Sections) (el *dicom.Element, err error) {
 	for _, step := range path {
-		el := d.Get(step.tag)
-		if el == nil || step.item == 0 {
-			return el
+		if el = d.Get(step.tag); el == nil || step.item == 0 {
+			return el, nil
 		}
-		if step.item > len(el.Items) {
-			return nil
+		if d, err = d.ItemAt(el, step.item-1, from); d == nil || err != nil {
+			return nil, err
 		}
-		d = el.Items[step.item-1]
 	}
-	return nil
+	return nil, nil
 }
 
 // bulkPayload is a value that was left in the stream, turned to Little Endian.

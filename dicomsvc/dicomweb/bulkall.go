@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 
 	"osteon/dicomsvc"
@@ -43,30 +44,40 @@ type bulkValue struct {
 	uri string
 }
 
-// valuesIn lists what is sent of an instance, in the order of the data set.
-func (b *bulkList) valuesIn(found *dicomsvc.Described) []bulkValue {
-	name := bulkNames(b.r.root, found.Instance)
-	var out []bulkValue
-	var path []dicom.PathStep
-	var walk func(d *dicom.Dataset)
-	walk = func(d *dicom.Dataset) {
-		for i := range d.Elements {
-			el := &d.Elements[i]
-			if el.Bulk != nil || el.VR.IsBinary() && len(el.Value) > 0 {
-				wanted := b.r.resource == resBulk || len(path) == 0 && isPixels(el.Tag)
-				if uri := name(path, el); uri != "" && wanted {
-					out = append(out, bulkValue{el, uri})
+// valuesIn yields what is sent of an instance, in the order of the data set.
+func (b *bulkList) valuesIn(found *dicomsvc.Described) iter.Seq2[bulkValue, error] {
+	return func(yield func(bulkValue, error) bool) {
+		name, stored := bulkNames(b.r.root, found.Instance), b.server.lazyObject(b.r, found.Instance)
+		defer stored.Close()
+		all := b.r.resource == resBulk // otherwise only the top-level pixel data
+		var walk func(d *dicom.Dataset, path []dicom.PathStep) bool
+		walk = func(d *dicom.Dataset, path []dicom.PathStep) bool {
+			for i := range d.Elements {
+				el := &d.Elements[i]
+				switch {
+				case !all && !isPixels(el.Tag):
+				case el.ItemCount() > 0:
+					inner := append(path, dicom.PathStep{Tag: el.Tag})
+					for item, err := range d.Items(el, stored.Section) {
+						if err != nil {
+							yield(bulkValue{}, err)
+							return false
+						}
+						if !walk(item, inner) {
+							return false
+						}
+						inner[len(path)].Item++
+					}
+				case el.Bulk != nil || el.VR.IsBinary() && len(el.Value) > 0:
+					if uri := name(path, el); uri != "" && !yield(bulkValue{el, uri}, nil) {
+						return false
+					}
 				}
 			}
-			for n, item := range el.Items {
-				path = append(path, dicom.PathStep{Tag: el.Tag, Item: n})
-				walk(item)
-				path = path[:len(path)-1]
-			}
+			return true
 		}
+		walk(found.Header, nil)
 	}
-	walk(found.Header)
-	return out
 }
 
 // inFrames tells whether a value is sent frame by frame.
@@ -83,7 +94,10 @@ func (b *bulkList) plan() *problem {
 			return failure(err)
 		}
 		instances++
-		for _, v := range b.valuesIn(found) {
+		for v, err := range b.valuesIn(found) {
+			if err != nil {
+				return failure(err)
+			}
 			media, bad := b.accept(v, found.Instance.TransferSyntaxUID)
 			if bad != nil {
 				return bad
@@ -144,7 +158,10 @@ func (b *bulkList) write(w io.Writer, parts *partWriter) error {
 func (b *bulkList) instance(w io.Writer, parts *partWriter, found *dicomsvc.Described) error {
 	in := found.Instance
 	var obj object
-	for _, v := range b.valuesIn(found) {
+	for v, err := range b.valuesIn(found) {
+		if err != nil {
+			return err
+		}
 		if b.inFrames(v) {
 			if err := b.writeFrames(w, parts, in); err != nil {
 				return err
@@ -158,7 +175,7 @@ func (b *bulkList) instance(w io.Writer, parts *partWriter, found *dicomsvc.Desc
 		if v.el.Bulk != nil {
 			if obj == nil {
 				var err error
-				if obj, err = b.server.archive.Open(b.r.Context(), b.r.who, in); err != nil {
+				if obj, err = b.server.archive.Open(b.r.Context(), b.r.who, dicomsvc.AsReceived(in)); err != nil {
 					return err
 				}
 				defer obj.Close()

@@ -72,7 +72,7 @@ func (s *Server) openPixels(r *request, in *dicomsvc.Instance) (*pixels, *proble
 			p.width = el.VR.Width()
 		}
 	}
-	if p.obj, err = s.archive.Open(r.Context(), r.who, in); err != nil {
+	if p.obj, err = s.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(in)); err != nil {
 		return nil, failure(err)
 	}
 	return p, nil

@@ -67,7 +67,7 @@ const (
 	holdBytes = 256 << 10
 
 	// pathItemMax bounds the item numbers in the path of a bulk data URI.
-	pathItemMax = 100_000
+	pathItemMax = 1 << 22
 	// pathDepthMax bounds the nesting of a bulk data path, as the parser bounds that of sequences.
 	pathDepthMax = 64
 
@@ -82,6 +82,10 @@ const (
 	// that moves less than rateBytes in a rateWindow is cut off, so that it cannot hold a stream for ever.
 	rateBytes  = 30 << 10
 	rateWindow = 30 * time.Second
+
+	// answersVersion is part of the entity tags of metadata and rendered images. Raise it when the
+	// same object gets a different answer, so that clients drop their cached copies.
+	answersVersion = 2
 
 	// lateBytes is how much of a streamed body is held back until the first bytes were read: more than a part
 	// header and file meta information, less than any image.

@@ -68,7 +68,7 @@ func parseLook(params []parameter, thumbnail bool) (look, *problem) {
 func (l look) tag(frames []int, form offer) string {
 	view := l.view
 	view.Window = nil // its address says nothing
-	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %d %v %+v %s", view, l.quality, frames, form, l.colours))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%+v %d %v %+v %s %d", view, l.quality, frames, form, l.colours, answersVersion))
 	if l.view.Window != nil {
 		sum = sha256.Sum256(fmt.Appendf(sum[:], "%+v", *l.view.Window))
 	}

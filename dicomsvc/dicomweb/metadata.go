@@ -70,7 +70,7 @@ func (s *Server) metadataTag(r *request, docs documents) (string, *problem) {
 		representation = "json"
 		fmt.Fprint(hash, array.media)
 	}
-	fmt.Fprint(hash, r.root)
+	fmt.Fprint(hash, r.root, answersVersion)
 	return weak(etagOf(hash.Sum(nil), representation)), nil
 }
 
@@ -83,6 +83,12 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
 		if err != nil {
 			return err
+		}
+		if hasStreamed(found.Header) {
+			if err := s.streamDocument(w, r, docs, found.Instance, describedSet(&set, found)); err != nil {
+				return err
+			}
+			continue
 		}
 		uri := bulkNames(r.root, found.Instance)
 		if body, err = appendDocument(body[:0], docs, describedSet(&set, found), uri); err != nil {

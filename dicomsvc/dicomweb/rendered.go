@@ -104,7 +104,7 @@ func (g *rendering) openPixels(r *request, header *dicom.Dataset) *problem {
 	if err != nil {
 		return failure(err)
 	}
-	obj, err := g.server.archive.Open(r.Context(), r.who, g.in)
+	obj, err := g.server.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(g.in))
 	if err != nil {
 		return failure(err)
 	}

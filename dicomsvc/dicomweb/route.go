@@ -154,7 +154,7 @@ func (p *pathReader) uid(to *string, kind string) *problem {
 	*to = p.next()
 	if !isUID(*to) {
 		return newProblem(http.StatusBadRequest, "the "+kind+" Instance UID in the path is not a UID",
-			"a UID is at most 64 characters: digits and dots (PS3.5 §9.1); letters, hyphens and underscores are let pass")
+			"a UID is at most 128 characters: digits and dots (PS3.5 §9.1); letters, hyphens and underscores are let pass")
 	}
 	return nil
 }

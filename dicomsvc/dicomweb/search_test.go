@@ -132,7 +132,7 @@ func TestSearchParameters(t *testing.T) {
 	for _, bad := range []string{
 		"limit=x", "limit=-1", "offset=", "offset=1e9", "fuzzymatching=maybe",
 		"PatientID=%zz", "%zz=1", "PatientID=1&PatientID=2",
-		"StudyInstanceUID=../../x", "StudyInstanceUID=1.2.3*", "StudyInstanceUID=" + strings.Repeat("1", 65), "SOPInstanceUID=1..2",
+		"StudyInstanceUID=../../x", "StudyInstanceUID=1.2.3*", "StudyInstanceUID=" + strings.Repeat("1", 129), "SOPInstanceUID=1..2",
 		"StudyDate=garbage", "StudyDate=2026-01-31", "StudyDate=20261301", "StudyDate=20260101-x", "StudyTime=25", "StudyTime=10-11-12", "SeriesNumber=x",
 		"00400275.00404005=tomorrow", `StudyDate=""`,
 		"StudyDate.PatientID=1", "PatientID.%3Cimg%20src=x", "00400275.=1", strings.Repeat("00400275.", 20) + "00400009=1",
@@ -430,7 +430,7 @@ func TestMethods(t *testing.T) {
 	}
 	for path, status := range map[string]int{
 		"/": 404, "/nonsense": 404, "/studies/1.2/nonsense": 404, "/studies/x": 404, "/studies/x*": 400, "/studies/1.2/series/1..3": 400,
-		"/studies/../../etc/passwd": 400, "/studies/%2e%2e%2fx": 400, "/studies/1.2/series/1.3/instances/" + strings.Repeat("1", 65): 400,
+		"/studies/../../etc/passwd": 400, "/studies/%2e%2e%2fx": 400, "/studies/1.2/series/1.3/instances/" + strings.Repeat("1", 129): 400,
 		"/studies/1.2/series/1.3/instances/1.4/frames/": 400, "/studies/1.2/series/1.3/instances/1.4/frames/0": 400,
 		"/studies/1.2/series/1.3/instances/1.4/frames/1,,2": 400, "/studies/1.2/series/1.3/instances/1.4/frames/+1": 400,
 		"/studies/1.2/series/1.3/instances/1.4/frames/1/2": 404, "/studies/1.2/series/1.3/instances/1.4/bulkdata": 404, "/studies/1.2/bulkdata": 404, "/studies/1.2/series/1.3/pixeldata": 404, "/wado": 400,

@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 )
 
@@ -38,7 +39,11 @@ func (s *Server) wadoURI(w http.ResponseWriter, r *request) *problem {
 		return s.wadoDefault(w, r, q)
 	}
 	if media := parseMediaRanges(kind); len(media) > 0 && isRendered(media[0].kind) {
-		return s.wadoRendered(w, r, q, kind)
+		bad := s.wadoRendered(w, r, q, kind)
+		takesDICOM := slices.ContainsFunc(media, func(m mediaRange) bool { return m.kind == mediaDICOM })
+		if bad == nil || bad.status != http.StatusNotAcceptable || !takesDICOM {
+			return bad
+		}
 	}
 	return s.wadoInstance(w, r, q, kind)
 }
@@ -46,7 +51,7 @@ func (s *Server) wadoURI(w http.ResponseWriter, r *request) *problem {
 // isRendered tells the media types in which instances are rendered from those in which they are retrieved (PS3.18 Table 8.7.4-1).
 func isRendered(media string) bool {
 	main, _, _ := strings.Cut(media, "/")
-	return main == "image" || main == "text" || main == "model" || media == mediaPDF
+	return main == "image" || main == "video" || main == "text" || main == "model" || media == mediaPDF
 }
 
 // wadoDefault answers without contentType: an image as JPEG, a document as such, what is neither as it is (PS3.18 §9.1.2.2.1).

@@ -1,7 +1,9 @@
 package dicomweb
 
 import (
+	"cmp"
 	"encoding/base64"
+	"io"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -12,11 +14,18 @@ import (
 // appendXML appends d as a document of the Native DICOM Model (PS3.19 §A.1), in UTF-8. uri names the bulk
 // values; one without a name is sent empty. Characters that XML cannot hold become U+FFFD.
 func appendXML(dst []byte, d *dicom.Dataset, uri bulkURI) []byte {
-	dst = append(dst, `<?xml version="1.0" encoding="UTF-8"?>`+"\n"+
-		`<NativeDicomModel xmlns="http://dicom.nema.org/PS3.19/models/NativeDICOM" xml:space="preserve">`...)
 	x := xmlWriter{dst: dst, uri: uri}
-	x.dataset(d)
-	return append(x.dst, "</NativeDicomModel>\n"...)
+	x.document(d)
+	return x.dst
+}
+
+// writeXML writes what appendXML appends, piece by piece. It includes the items of a streamed
+// sequence, which it reads through from.
+func writeXML(out io.Writer, d *dicom.Dataset, uri bulkURI, from dicom.Sections) error {
+	x := xmlWriter{uri: uri, out: out, from: from}
+	x.document(d)
+	x.flush()
+	return x.err
 }
 
 // xmlWriter walks a data set. Its depth is bounded by that of the parser that made the data set.
@@ -24,6 +33,24 @@ type xmlWriter struct {
 	dst  []byte
 	uri  bulkURI
 	path []dicom.PathStep
+
+	out  io.Writer // takes dst when it has grown; nil for appendXML
+	from dicom.Sections
+	err  error // the first failure of out or from
+}
+
+func (x *xmlWriter) document(d *dicom.Dataset) {
+	x.text(`<?xml version="1.0" encoding="UTF-8"?>`+"\n",
+		`<NativeDicomModel xmlns="http://dicom.nema.org/PS3.19/models/NativeDICOM" xml:space="preserve">`)
+	x.dataset(d)
+	x.text("</NativeDicomModel>\n")
+}
+
+func (x *xmlWriter) flush() {
+	if x.err == nil {
+		_, x.err = x.out.Write(x.dst)
+	}
+	x.dst = x.dst[:0]
 }
 
 func (x *xmlWriter) text(parts ...string) {
@@ -63,13 +90,15 @@ func (x *xmlWriter) element(d *dicom.Dataset, el *dicom.Element) {
 		name = x.uri(x.path, el)
 	}
 	switch {
+	case el.Streamed() && x.out != nil:
+		x.items(d, el)
 	case name != "":
 		x.text(`<BulkData uri="`)
 		x.escaped(name)
 		x.text(`"/>`)
 	case el.Bulk != nil:
 	case vr == dicom.SQ:
-		x.items(el)
+		x.items(d, el)
 	case vr.IsBinary():
 		x.text("<InlineBinary>")
 		x.dst = base64.StdEncoding.AppendEncode(x.dst, el.Value)
@@ -99,13 +128,20 @@ func (x *xmlWriter) value(n int, value string) {
 	x.text("</Value>")
 }
 
-func (x *xmlWriter) items(el *dicom.Element) {
-	for n, item := range el.Items {
+func (x *xmlWriter) items(d *dicom.Dataset, el *dicom.Element) {
+	n := 0
+	for item, err := range d.Items(el, x.from) {
+		if x.err = cmp.Or(x.err, err); x.err != nil {
+			return
+		}
 		x.text(`<Item number="`, strconv.Itoa(n+1), `">`)
 		x.path = append(x.path, dicom.PathStep{Tag: el.Tag, Item: n})
 		x.dataset(item)
 		x.path = x.path[:len(x.path)-1]
 		x.text("</Item>")
+		if n++; x.out != nil && len(x.dst) >= copyBytes {
+			x.flush()
+		}
 	}
 }
 
