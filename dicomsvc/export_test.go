@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -45,7 +46,14 @@ func (a *Archive) CompareNow(ctx context.Context) error {
 }
 
 // CopyNow does one round of what copyLoop does.
-func (a *Archive) CopyNow(ctx context.Context) error { return a.copies.work(ctx) }
+func (a *Archive) CopyNow(ctx context.Context) error {
+	c := &a.copies
+	copyErr := c.work(ctx)
+	c.report(&c.copyErr, copyErr)
+	checkErr := c.checker.checkDue(ctx)
+	c.report(&c.checkErr, checkErr)
+	return errors.Join(copyErr, checkErr)
+}
 
 // Copying has a shard of a pack be on its way into the off-ring copy; none with the zero ID.
 func (a *Archive) Copying(id place.PackID) { a.copies.copies(id) }

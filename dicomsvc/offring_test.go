@@ -92,6 +92,16 @@ func (c *copied) approved(q catalog.Request) {
 	}
 }
 
+// admitApprovers admits the two approvers and lets them erase.
+func (c *copied) admitApprovers() {
+	for i := range byte(2) {
+		admit := catalog.Request{ID: [16]byte{i + 1}, Kind: catalog.AdmitApprover, Approver: catalog.Approver{Name: fmt.Sprint("approver ", i)}, Why: "test"}
+		copy(admit.Approver.Key[:], signer(i).Public().(ed25519.PublicKey))
+		c.do(catalog.PutRequest{Request: admit})
+	}
+	c.approved(catalog.Request{ID: [16]byte{3}, Kind: catalog.SetLimits, Limits: catalog.Limits{PerDay: 10}, Why: "test"})
+}
+
 func signer(i byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{i + 1}, ed25519.SeedSize))
 }
@@ -156,12 +166,7 @@ func TestErasedStudyIsLockedInTheCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	c = newCopied(t, dicomsvc.CopyPolicy{To: to, Keep: keep, Lock: true})
-	for i := range byte(2) {
-		admit := catalog.Request{ID: [16]byte{i + 1}, Kind: catalog.AdmitApprover, Approver: catalog.Approver{Name: fmt.Sprint("approver ", i)}, Why: "test"}
-		copy(admit.Approver.Key[:], signer(i).Public().(ed25519.PublicKey))
-		c.do(catalog.PutRequest{Request: admit})
-	}
-	c.approved(catalog.Request{ID: [16]byte{3}, Kind: catalog.SetLimits, Limits: catalog.Limits{PerDay: 10}, Why: "test"})
+	c.admitApprovers()
 	ctx, a := t.Context(), c.nodes[0].archive
 	c.seal("1.2.1")
 	round := func() {

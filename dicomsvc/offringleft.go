@@ -71,7 +71,7 @@ func listedOf(place string) string { return settingListed + place[len(catalog.Se
 
 // remains counts what is there of packs that were given up, in the place that has a marker.
 func (c *copies) remains(ctx context.Context, marker string, left []catalog.LeftInCopy, r *CopyRemains) error {
-	if have, err := c.marker(ctx); err != nil || have != marker {
+	if have, err := c.marker(ctx, marker); err != nil || have != marker {
 		return errors.Join(errors.New("it is not there now: is the volume mounted"), err)
 	}
 	for _, l := range left {
@@ -141,20 +141,18 @@ func (c *copies) final(ctx context.Context, l *catalog.LeftInCopy) (bool, error)
 	return false, err
 }
 
-// eraseShards removes the shards of one encode, or returns until when some are locked.
+// eraseShards removes the shards of one encode, with all their versions. If some are locked, it
+// returns when the first of these locks ends.
 func (c *copies) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked time.Time, err error) {
 	for i := range l.Shards {
-		until, err := c.policy.To.Locked(ctx, leftName(l, i))
-		if err == nil && !until.After(c.archive.cfg.Now()) {
-			until = time.Time{}
-			if err = c.policy.To.Remove(ctx, leftName(l, i)); err == nil {
-				c.note(func(s *CopyStatus) { s.Removed++ })
-			}
+		until, err := c.policy.To.RemoveUnlocked(ctx, leftName(l, i), c.archive.cfg.Now())
+		if err == nil && until.IsZero() {
+			c.note(func(s *CopyStatus) { s.Removed++ })
 		}
 		if err != nil && !errors.Is(err, bucket.ErrNotFound) {
 			return locked, err
 		}
-		if until.After(locked) {
+		if !until.IsZero() && (locked.IsZero() || until.Before(locked)) {
 			locked = until
 		}
 	}

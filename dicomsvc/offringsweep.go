@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"osteon/erasure/shard"
+	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 
-// sweepDue goes through the copy when it is time, also in the middle of a long copy: locks must not lapse meanwhile. Until a sweep that failed has
+// sweepDue goes through the copy when it is time, also in the middle of a long copy. Until a sweep that failed has
 // its next turn, its error is returned again.
 func (c *copies) sweepDue(ctx context.Context) error {
 	now, pause := c.archive.cfg.Now(), c.policy.Keep/copySweeps
@@ -31,7 +32,7 @@ func (c *copies) sweepDue(ctx context.Context) error {
 	return c.unswept
 }
 
-// sweep goes through the whole copy: it renews the locks of what the ring has, and removes what the ring gave up longer than Keep ago, by the time
+// sweep goes through the whole copy: it removes what the ring gave up longer than Keep ago, by the time
 // of most nodes. A ring that was recovered from an old state so has that long to notice what it lacks.
 func (c *copies) sweep(ctx context.Context) error {
 	a := c.archive
@@ -61,12 +62,13 @@ func (c *copies) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var failed error // the last: one refusal must not keep the others from their locks
+	var failed error // the last: one refusal must not hold up the others
 	givenUp := map[string]bool{}
-	for o, err := range c.policy.To.List(ctx, copiedShards+"/") {
+	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return err
 		}
+		o := all[0]
 		name, ok := shard.NameOf(path.Base(o.Name))
 		if !ok {
 			continue
@@ -79,14 +81,16 @@ func (c *copies) sweep(ctx context.Context) error {
 			givenUp[o.Name] = true
 			continue
 		}
-		if p, err := a.catalog.Pack(ctx, encode.Pack); err == nil && name.Index < p.Geometry.K && p.SealedAt.Before(before) {
+		if p, err := a.catalog.Pack(ctx, encode.Pack); err == nil && name.Index < p.Geometry.K && p.SealedAt.Before(before) && len(bucket.WithContent(all)) > 0 {
 			missing--
 		}
-		if !c.policy.Lock {
+	}
+	for _, prefix := range []string{copiedShards + "/", c.policy.KeysName} {
+		if prefix == "" {
 			continue
 		}
-		if err := c.policy.To.Retain(ctx, o.Name, c.lockedUntil(a.cfg.Now())); err != nil { // a sweep takes long
-			failed = err
+		if err := c.policy.To.RemoveUnfinished(ctx, prefix, now); err != nil {
+			a.cfg.Log.Warn("unfinished uploads in the off-ring copy were not removed", "err", err)
 		}
 	}
 	for name := range givenUp {

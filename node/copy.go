@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,13 @@ func (c *CopyConfig) open(env Env) (*bucket.Bucket, error) {
 
 func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
 	c := &n.cfg.Copy
-	return dicomsvc.CopyPolicy{To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate, Keys: n.putKeys}
+	return dicomsvc.CopyPolicy{To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate, Keys: n.putKeys, KeysName: EscrowFile, KeysWritten: func() time.Time {
+		info, err := n.env.FS.Stat(n.path(EscrowFile))
+		if err != nil {
+			return time.Time{}
+		}
+		return info.ModTime()
+	}}
 }
 
 // putKeys puts the key table in escrow beside the off-ring copy; false when there is none.
@@ -83,12 +90,22 @@ func (n *Node) copied(ctx context.Context) (r CopyReport, err error) {
 		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", ErrNotFound)
 	}
 	r.CopyStatus = status
-	if _, err = n.copyTo.Size(ctx, EscrowFile); errors.Is(err, bucket.ErrNotFound) {
-		return r, nil
+	ctx, cancel := context.WithTimeout(ctx, copyAnswerWait)
+	defer cancel()
+	_, err = n.copyTo.Size(ctx, EscrowFile)
+	if r.Keys = err == nil; errors.Is(err, bucket.ErrNotFound) {
+		var hidden []bucket.Version
+		hidden, err = n.copyTo.Versions(ctx, EscrowFile)
+		r.Keys = len(bucket.WithContent(hidden)) > 0
 	}
-	r.Keys = err == nil
-	return r, err
+	if err != nil {
+		r.Dead, r.Why = true, cmp.Or(r.Why, err.Error())
+	}
+	return r, nil
 }
+
+// copyAnswerWait is how long osteon copy waits for the service.
+const copyAnswerWait = 10 * time.Second
 
 func (n *Node) copyRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/copy/anew", answer(func(r *http.Request) (any, error) {
@@ -122,10 +139,7 @@ func (n *Node) copyMetrics(counter, gauge func(name, help string, value func() f
 	}
 	counter("osteon_copy_bytes_total", "Bytes of shards that this node put into the off-ring copy.", of(func(s dicomsvc.CopyStatus) float64 { return float64(s.CopiedBytes) }))
 	gauge("osteon_copy_waiting_bytes", "Bytes of shards of this node that are not in the off-ring copy yet.", of(func(s dicomsvc.CopyStatus) float64 { return float64(s.WaitingBytes) }))
-	gauge("osteon_copy_lag_seconds", "How long ago the oldest pack was sealed of which this node has something to copy; 0: nothing waits.", of(func(s dicomsvc.CopyStatus) float64 {
-		if s.Oldest.IsZero() {
-			return 0
-		}
-		return n.env.Now().Sub(s.Oldest).Seconds()
+	gauge("osteon_copy_lag_seconds", "Age of the oldest pack that this node has yet to copy, or how long the copy has been failing if that is longer; 0: up to date.", of(func(s dicomsvc.CopyStatus) float64 {
+		return copyLag(s, n.env.Now()).Seconds()
 	}))
 }

@@ -1,5 +1,75 @@
 package node
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"time"
 
-func copyConcerns(context.Context, *Node) []Finding { return nil }
+	"osteon/dicomsvc"
+)
+
+const (
+	// copyLagMax is how far the off-ring copy may fall behind before it counts as bad.
+	copyLagMax = 24 * time.Hour
+	// copyRewrittenShown is how long the warning about a rewritten object stays.
+	copyRewrittenShown = 7 * 24 * time.Hour
+)
+
+// copyConcerns reports an off-ring copy that is dead, behind or tampered with. It sends no request
+// to the copy: it uses the results of the node's regular checks.
+func copyConcerns(_ context.Context, n *Node) []Finding {
+	status, configured := n.archive.Copied()
+	if !configured {
+		return nil
+	}
+	return CopyReport{CopyStatus: status}.Findings(n.env.Now())
+}
+
+// copyLag returns how long the copy has been behind or failing.
+func copyLag(s dicomsvc.CopyStatus, now time.Time) (lag time.Duration) {
+	for _, since := range []time.Time{s.Oldest, s.FailingSince} {
+		if !since.IsZero() {
+			lag = max(lag, now.Sub(since))
+		}
+	}
+	return lag
+}
+
+// Findings judges the state of the copy as osteon doctor does.
+func (r CopyReport) Findings(now time.Time) (all []Finding) {
+	add := func(h Health, remedy, found string, args ...any) {
+		all = append(all, Finding{Check: "copy", Health: h, Found: fmt.Sprintf(found, args...), Remedy: remedy})
+	}
+	late, lag := HealthWarn, copyLag(r.CopyStatus, now).Round(time.Second)
+	if lag > copyLagMax {
+		late = HealthBad
+	}
+	switch {
+	case r.Dead && r.Why != "":
+		add(HealthBad, "check the network or the mount, copy.endpoint and copy.credentials; if the copy is lost for good, run osteon copy --anew",
+			"nothing reaches the off-ring copy, and %d shards wait: %s", r.Waiting, r.Why)
+	case r.Why != "":
+		add(late, "fix the cause; the node keeps trying", "the off-ring copy is failing: %s", r.Why)
+	case late == HealthBad:
+		add(late, "check the line to the copy, or raise copy.rate", "the off-ring copy is %v behind, and %d shards wait", lag, r.Waiting)
+	}
+	if r.Foreign > 0 {
+		add(HealthBad, "find out who did this and change the bucket's credentials; then delete the foreign versions and delete markers by their version IDs",
+			"somebody deleted or overwrote %d objects in the off-ring copy: %s", r.Foreign, r.ForeignExample)
+	}
+	if r.Missing > 0 {
+		add(HealthBad, "find out who else can write to the copy; the node copies them again", "%d shards have vanished from the off-ring copy or have changed", r.Missing)
+	}
+	if r.Rewritten > 0 && now.Sub(r.RewrittenAt) < copyRewrittenShown {
+		add(HealthWarn, "find out who else can write to the copy, and check its storage; the node's log names the objects",
+			"%d objects in the off-ring copy were missing or damaged, and were written again", r.Rewritten)
+	}
+	if r.VersionsDenied {
+		add(HealthWarn, "allow s3:ListBucketVersions and s3:GetObjectVersion for copy.credentials",
+			"the credentials of the off-ring copy may not list versions, so hidden shards can be neither locked nor erased")
+	}
+	if len(all) == 0 {
+		add(HealthGood, "", "the off-ring copy has %d of this node's %d shards", r.Shards-r.Waiting, r.Shards)
+	}
+	return all
+}

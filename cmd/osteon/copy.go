@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"osteon/node"
@@ -23,21 +24,31 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	if err != nil {
 		return err
 	}
-	return g.print(r, func(w io.Writer) {
+	findings := r.Findings(time.Now())
+	err = g.print(r, func(w io.Writer) {
 		fmt.Fprintf(w, "copy        %s\n", r.To)
 		if r.Looked.IsZero() {
 			fmt.Fprintln(w, "this node   has not yet checked which shards to copy")
 		} else {
-			fmt.Fprintf(w, "this node   %d of its %d shards are there, %s wait, as of %s\n", r.Shards-r.Waiting, r.Shards, bytesText(r.WaitingBytes), r.Looked.Local().Format(time.TimeOnly))
+			fmt.Fprintf(w, "this node   %d of its %d shards are there, %s wait, as of %s\n", max(0, r.Shards-r.Waiting-r.Missing), r.Shards, bytesText(r.WaitingBytes), r.Looked.Local().Format(time.TimeOnly))
 		}
 		if !r.Oldest.IsZero() {
 			fmt.Fprintf(w, "behind      since %s\n", r.Oldest.Local().Format(time.DateTime))
 		}
-		if !r.Keys {
-			fmt.Fprintln(w, "keys        missing: nobody can read the copy without them; run osteon key escrow to copy them daily, encrypted")
+		if !r.Keys && !r.Dead {
+			fmt.Fprintln(w, "keys        missing: nobody can read the copy without them; osteon key escrow shows whether the automatic key backup is on")
 		}
 		if r.Why != "" {
-			fmt.Fprintf(w, "failed      %s\n", r.Why)
+			fmt.Fprintf(w, "failed      %s\n", escapeText(r.Why))
+		}
+		for _, f := range findings {
+			if f.Health != node.HealthGood {
+				fmt.Fprintf(w, "alarm       %s\n            %s\n", escapeText(f.Found), f.Remedy)
+			}
 		}
 	})
+	if err == nil && !c.Anew && slices.ContainsFunc(findings, func(f node.Finding) bool { return f.Health == node.HealthBad }) {
+		return fmt.Errorf("%w: the off-ring copy needs attention", errPartly)
+	}
+	return err
 }

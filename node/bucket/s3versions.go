@@ -100,6 +100,12 @@ func (s *s3) version(o minio.ObjectInfo) Version {
 	}
 }
 
+func (s *s3) current(ctx context.Context, name string) (Version, error) {
+	o, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+	o.Key, o.IsLatest = s.prefix+name, true
+	return s.version(o), missing(err)
+}
+
 // byNameAndAge orders by name, and the versions of one name newest first.
 func byNameAndAge(a, b Version) int {
 	rank := func(v Version) int {

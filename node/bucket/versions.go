@@ -67,6 +67,16 @@ func (b *Bucket) Versions(ctx context.Context, name string) ([]Version, error) {
 	return []Version{{Name: name, Size: size, Current: true}}, nil
 }
 
+// Current returns the version that Open reads, with a single request. Errors: ErrNotFound.
+func (b *Bucket) Current(ctx context.Context, name string) (Version, error) {
+	if s, ok := b.store.(*s3); ok {
+		v, err := s.current(ctx, name)
+		return v, b.failed("look at", name, err)
+	}
+	size, err := b.Size(ctx, name)
+	return Version{Name: name, Size: size, Current: true}, err
+}
+
 // ListVersions is List with the versions of each object, newest first. Unlike List, it also yields
 // objects that are hidden behind a delete marker.
 func (b *Bucket) ListVersions(ctx context.Context, prefix string) iter.Seq2[[]Version, error] {

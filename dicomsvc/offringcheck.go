@@ -1,0 +1,346 @@
+package dicomsvc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"osteon/erasure/place"
+	"osteon/erasure/shard"
+	"osteon/node/bucket"
+	"osteon/raft/catalog"
+)
+
+const (
+	// copyCheckAtOnce is how many locks a node renews concurrently.
+	copyCheckAtOnce = 16
+	// copyCheckPerLook is how many objects a node lists per copyLook on average: one request.
+	copyCheckPerLook = 1000
+	// copyProbeEvery is how many shards of another node one look at a lock stands for.
+	copyProbeEvery = 256
+)
+
+// A copyChecker compares the off-ring copy with the catalog and renews locks. It runs beside the
+// copying, on every node. A node renews the locks of its own shards. It renews those of another
+// node's shards once half their time has passed, so a node that is down or cannot reach the bucket
+// loses none.
+type copyChecker struct {
+	copies    *copies
+	checkAt   time.Time               // when the next check is due
+	renewAt   time.Time               // when the next check also renews locks
+	checkErr  error                   // the failure of the last check
+	renewErr  error                   // the failure of the last renewal
+	wasShards map[bucket.Version]bool // the verdicts on versions that the last check had to read
+}
+
+func (k *copyChecker) loop(ctx context.Context) {
+	c := k.copies
+	for pause(ctx, copyLook) == nil {
+		if settled := c.archive.cfg.Settled; settled != nil && !settled() {
+			continue
+		}
+		if err := k.checkDue(ctx); ctx.Err() == nil {
+			c.report(&c.checkErr, err)
+		}
+	}
+}
+
+// checkDue checks the copy when it is time. Until then it returns the last failure again.
+func (k *copyChecker) checkDue(ctx context.Context) error {
+	c := k.copies
+	now, every := c.archive.cfg.Now(), c.policy.Keep/copySweeps
+	renew := c.policy.Lock && !now.Before(k.renewAt)
+	if now.Before(k.checkAt) && !renew {
+		return errors.Join(k.checkErr, k.renewErr)
+	}
+	pass := &copyPass{
+		copies: c, began: now, renew: renew, present: map[shardOf]bool{}, probes: map[place.NodeID]*lockProbe{},
+		wasShards: k.wasShards, isShards: map[bucket.Version]bool{},
+	}
+	if k.checkErr = pass.run(ctx); k.checkErr != nil || pass.marker == "" {
+		return errors.Join(k.checkErr, k.renewErr)
+	}
+	k.wasShards, k.checkErr = pass.isShards, pass.readErr
+	k.checkAt = now.Add(min(every, time.Duration(pass.listed/copyCheckPerLook)*copyLook))
+	if renew {
+		if k.renewErr = nil; pass.unrenewed > 0 {
+			k.renewErr = fmt.Errorf("%d locks were not renewed: %w", pass.unrenewed, pass.lockErr)
+			every = min(every, copyAgain)
+		}
+		k.renewAt = now.Add(every)
+	}
+	c.note(func(s *CopyStatus) {
+		s.Checked, s.Foreign, s.ForeignExample, s.VersionsDenied = now, pass.foreign, pass.example, pass.partial
+	})
+	return errors.Join(k.checkErr, k.renewErr)
+}
+
+// A copyPass is one check of the whole copy.
+type copyPass struct {
+	copies    *copies
+	began     time.Time
+	renew     bool
+	marker    string // the text that the marker must have; empty before the copy is begun
+	id        uint64 // of the copy, in this node's records
+	listed    int
+	partial   bool                        // the listing lacks older versions
+	present   map[shardOf]bool            // this node's shards that are in the copy
+	probes    map[place.NodeID]*lockProbe // by the node that holds the shards
+	wasShards map[bucket.Version]bool     // the verdicts of the previous check
+
+	mu        sync.Mutex
+	isShards  map[bucket.Version]bool // the verdicts of this check
+	foreign   int
+	example   string
+	unrenewed int
+	lockErr   error
+	readErr   error
+}
+
+// lockProbe is the result of looking at the lock of another node's shard.
+type lockProbe struct {
+	lapsing bool
+	left    int // shards for which the result still stands
+}
+
+// run needs no marker in the copy: it touches only shards that the catalog names.
+func (p *copyPass) run(ctx context.Context) error {
+	c := p.copies
+	want, err := c.archive.catalog.Setting(c.setting())
+	if isNotFound(err) || err == nil && len(want) == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	p.marker, p.id = string(want), copyID(want)
+	if err := p.checkShards(ctx); err != nil {
+		return err
+	}
+	v, text, err := findMarker(ctx, c.policy.To, p.marker)
+	if err != nil {
+		return err
+	}
+	if text != p.marker { // the copying reports this; an unmounted share has lost nothing
+		return p.retainKeys(ctx)
+	}
+	if !v.Current {
+		p.alarm(copiedMarker + " was deleted or overwritten")
+	}
+	if p.renew {
+		p.retain(ctx, v)
+	}
+	return p.markMissing(ctx)
+}
+
+func (p *copyPass) checkShards(ctx context.Context) error {
+	a := p.copies.archive
+	var workers errgroup.Group
+	workers.SetLimit(copyCheckAtOnce)
+	defer func() { _ = workers.Wait() }() // workers put their errors into p
+	for all, err := range p.copies.policy.To.ListVersions(ctx, copiedShards+"/") {
+		if err != nil {
+			return err
+		}
+		p.listed, p.partial = p.listed+len(all), p.partial || all[0].Partial
+		pack, i, err := packOfCopied(ctx, a, all[0].Name)
+		if err != nil && !isNotFound(err) {
+			return err
+		}
+		if pack == nil {
+			continue
+		}
+		holder, good := pack.Placement[i].Node, -1
+		if holder == a.cfg.Self {
+			known, ok, err := recordedVersion(a.cfg.Local, p.id, pack, i)
+			if err != nil {
+				return err
+			}
+			good = slices.IndexFunc(all, func(v bucket.Version) bool { return ok && v.Is(known.ID, known.ETag) })
+			p.present[shardOf{pack.ID, i}] = good >= 0 || !ok && len(bucket.WithContent(all)) > 0
+		}
+		renew := p.renew && (holder == a.cfg.Self || p.lapsing(ctx, holder, all))
+		if renew || len(all) > 1 {
+			workers.Go(func() error {
+				p.checkShard(ctx, all, good, pack, i, renew)
+				return nil
+			})
+		}
+	}
+	return nil
+}
+
+// packOfCopied returns the pack and the index of the shard that an object holds. The pack is nil if
+// the ring does not need the object.
+func packOfCopied(ctx context.Context, a *Archive, object string) (*catalog.Pack, int, error) {
+	name, ok := shard.NameOf(path.Base(object))
+	if !ok {
+		return nil, 0, nil
+	}
+	encode, err := a.catalog.Encode(ctx, name.Encode)
+	if err != nil || encode.State != catalog.EncodeSealed {
+		return nil, 0, err
+	}
+	p, err := a.catalog.Pack(ctx, encode.Pack)
+	if err != nil || name.Index >= p.Geometry.K || copiedName(p, name.Index) != object {
+		return nil, 0, err
+	}
+	return p, name.Index, nil
+}
+
+// lapsing reports whether the holder of a shard has stopped renewing its locks. If in doubt, it has.
+func (p *copyPass) lapsing(ctx context.Context, holder place.NodeID, all []bucket.Version) bool {
+	c := p.copies
+	probe := p.probes[holder]
+	if probe != nil && probe.left > 0 {
+		probe.left--
+		return probe.lapsing
+	}
+	if all = bucket.WithContent(all); len(all) == 0 {
+		return false
+	}
+	oldest, half := all[len(all)-1], c.policy.Keep/2
+	until, err := c.policy.To.VersionLocked(ctx, oldest)
+	lapsing := err != nil || until.Sub(p.began) < half
+	if lapsing || p.began.Sub(oldest.Modified) >= half { // the lock of a recent upload proves nothing
+		p.probes[holder] = &lockProbe{lapsing, copyProbeEvery - 1}
+	}
+	return lapsing
+}
+
+// checkShard raises the alarm if the good version is hidden, and renews its lock. good is the index
+// of the version that this node has recorded, or -1.
+func (p *copyPass) checkShard(ctx context.Context, all []bucket.Version, good int, pack *catalog.Pack, i int, renew bool) {
+	content := bucket.WithContent(all)
+	if len(content) == 0 {
+		return
+	}
+	// Versions with equal ETags are the same upload, sent twice.
+	keep, differ := content[0], slices.ContainsFunc(content, func(v bucket.Version) bool { return v.ETag != content[0].ETag })
+	if good >= 0 {
+		keep = all[good]
+	}
+	hidden := all[0].DeleteMarker
+	if differ && (good < 0 || keep.ETag != content[0].ETag) {
+		for at, v := range content {
+			if good >= 0 && at > 0 {
+				break
+			}
+			is, err := p.holdsShard(ctx, v, pack, i)
+			if err != nil { // the good version is unknown, so none may lapse
+				p.locked(func() { p.readErr = fmt.Errorf("verify %s: %w", v.Name, err) })
+				if renew {
+					p.retain(ctx, content...)
+				}
+				return
+			}
+			if hidden = hidden || !is; is {
+				if good < 0 {
+					keep = v
+				}
+				break
+			}
+		}
+	}
+	if all[0].DeleteMarker {
+		p.alarm(fmt.Sprintf("%s is hidden by delete marker %.100q", keep.Name, all[0].ID))
+	} else if hidden {
+		p.alarm(fmt.Sprintf("%s is overwritten by version %.100q", keep.Name, all[0].ID))
+	}
+	if renew {
+		p.retain(ctx, keep)
+	}
+}
+
+// holdsShard reads a version only once, however many checks find it.
+func (p *copyPass) holdsShard(ctx context.Context, v bucket.Version, pack *catalog.Pack, i int) (is bool, err error) {
+	key := bucket.Version{Name: v.Name, ID: v.ID, ETag: v.ETag}
+	is, known := p.wasShards[key]
+	if !known {
+		is, err = holdsShard(ctx, p.copies.policy.To, v, pack, i, nil)
+	}
+	if err == nil {
+		p.locked(func() { p.isShards[key] = is })
+	}
+	return is, err
+}
+
+func (p *copyPass) locked(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+func (p *copyPass) alarm(what string) {
+	p.locked(func() {
+		if p.foreign++; p.example == "" || what < p.example {
+			p.example = what
+		}
+	})
+}
+
+func (p *copyPass) retain(ctx context.Context, versions ...bucket.Version) {
+	c := p.copies
+	for _, v := range versions {
+		if err := c.policy.To.RetainVersion(ctx, v, c.lockedUntil(c.archive.cfg.Now())); err != nil && !errors.Is(err, bucket.ErrNotFound) {
+			p.locked(func() { p.unrenewed, p.lockErr = p.unrenewed+1, err })
+		}
+	}
+}
+
+// retainKeys keeps the last key backup locked while no new one can be written.
+func (p *copyPass) retainKeys(ctx context.Context) error {
+	c := p.copies
+	if !p.renew || c.policy.KeysName == "" || len(p.present) == 0 {
+		return nil
+	}
+	all, err := c.policy.To.Versions(ctx, c.policy.KeysName)
+	if all = bucket.WithContent(all); len(all) > 0 {
+		c.mu.Lock()
+		own := c.keys
+		c.mu.Unlock()
+		p.retain(ctx, all[max(0, slices.IndexFunc(all, func(v bucket.Version) bool { return v.Is(own.ID, own.ETag) }))])
+	}
+	return err
+}
+
+// markMissing queues this node's shards for copying again if their version has vanished.
+func (p *copyPass) markMissing(ctx context.Context) error {
+	c, a := p.copies, p.copies.archive
+	if a.cfg.Local == nil {
+		return nil
+	}
+	for pack, err := range a.catalog.AllPacks(ctx) {
+		if err != nil {
+			return err
+		}
+		for i, slot := range pack.Placement[:pack.Geometry.K] {
+			if slot.Node != a.cfg.Self || p.present[shardOf{pack.ID, i}] {
+				continue
+			}
+			seen, err := a.cfg.Local.Copied(pack.Encode, i, p.id)
+			if err != nil {
+				return err
+			}
+			if seen.IsZero() || !seen.Before(p.began) { // the listing may predate the upload
+				continue
+			}
+			known, _, err := a.cfg.Local.CopiedVersion(pack.Encode, i, p.id)
+			if err == nil {
+				err = a.cfg.Local.SetCopiedVersion(pack.Encode, i, p.id, time.Time{}, known)
+			}
+			if err != nil {
+				return err
+			}
+			c.relist.Store(true)
+			c.note(func(s *CopyStatus) { s.Missing++ })
+		}
+	}
+	return nil
+}
