@@ -14,10 +14,15 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/raft/catalog"
 )
 
 // worklistBytesMax bounds a worklist item on its way in, in base64.
 const worklistBytesMax = 8 << 20
+
+// workFileBytesMax bounds the file of one entry: in base64 and quotes it fills worklistBytesMax.
+const workFileBytesMax = worklistBytesMax/4*3 - 6
 
 // WorklistLine is one entry of the Modality Worklist in `worklist list`. It names no patient.
 type WorklistLine struct {
@@ -77,6 +82,9 @@ func (n *Node) adminWorklist(r *http.Request) (any, error) {
 	}
 	step := dicomsvc.Key{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ}
 	if date := r.URL.Query().Get("date"); date != "" {
+		if date, err = parse.DateRange(date); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+		}
 		step.Item = append(step.Item, dicomsvc.Key{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{date}})
 	}
 	if r.URL.Query().Get("all") != "" { // a key of status shows those that are done, too
@@ -107,8 +115,14 @@ func worklistLine(item *dicom.Dataset) WorklistLine {
 
 func (n *Node) adminAddWork(r *http.Request, file []byte) (any, error) {
 	set, err := parseWork(file)
+	if err != nil && dicom.TextForm(file) == "" {
+		err = fmt.Errorf("the file is neither DICOM nor DICOM JSON nor DICOM XML: %w", err)
+	}
+	if err == nil {
+		err = dicomsvc.TidyWritten(set)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: the file is neither DICOM nor DICOM JSON nor DICOM XML: %w", ErrUsage, err)
+		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	item, _, err := n.archive.PutWorklistItem(r.Context(), n.admin(), set)
 	var fault *dicomsvc.AttributeFault
@@ -127,14 +141,11 @@ func (n *Node) adminAddWork(r *http.Request, file []byte) (any, error) {
 
 // parseWork reads a worklist item in any of its forms: a file as DCMTK's worklist files are, DICOM JSON, or Native DICOM XML.
 func parseWork(file []byte) (*dicom.Dataset, error) {
-	text := bytes.TrimSpace(file)
-	switch {
-	case bytes.HasPrefix(text, []byte("[")) && bytes.HasSuffix(text, []byte("]")):
-		return dicom.ParseJSON(text[1:len(text)-1], dicom.Limits{})
-	case bytes.HasPrefix(text, []byte("{")):
-		return dicom.ParseJSON(text, dicom.Limits{})
-	case bytes.HasPrefix(text, []byte("<")):
-		return dicom.ParseXML(text, dicom.Limits{})
+	switch dicom.TextForm(file) {
+	case "json":
+		return dicomsvc.ParseWrittenJSON(file)
+	case "xml":
+		return dicom.ParseXML(file, dicom.Limits{})
 	}
 	_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(file))
 	if err != nil {
@@ -176,6 +187,9 @@ func (a *Admin) Worklist(ctx context.Context, limit int, date string, all bool) 
 // AddWork adds an entry to the Modality Worklist, or takes the place of the one for the same step: a DICOM file, DICOM JSON or
 // Native DICOM XML. Errors: ErrUsage, ErrRing.
 func (a *Admin) AddWork(ctx context.Context, file []byte) (line WorklistLine, err error) {
+	if len(file) > workFileBytesMax {
+		return line, fmt.Errorf("%w: the entry has %d bytes; the limit is 6 MiB as a file, and %d bytes as a data set", ErrUsage, len(file), catalog.MaxWorkBytes)
+	}
 	return line, a.call(ctx, "POST", "/v1/worklist", file, &line)
 }
 

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/node"
 )
 
@@ -23,52 +24,98 @@ type worklistCmd struct {
 
 type worklistListCmd struct {
 	Limit int    `help:"Maximum number of entries to list." default:"100"`
-	Date  string `help:"List only steps that start on these dates: YYYYMMDD or YYYYMMDD-YYYYMMDD." placeholder:"DATE"`
+	Date  string `help:"List only steps that start on this day or in this range of days, such as 2026-12-27 or 20261201-20261231." placeholder:"DATE"`
 	All   bool   `help:"Include completed and discontinued steps."`
 }
 
 func (c worklistListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Worklist(ctx, c.Limit, c.Date, c.All)
+	list, more, err := listUpTo(c.Limit, func(limit int) ([]node.WorklistLine, error) { return admin.Worklist(ctx, limit, c.Date, c.All) })
 	if err != nil {
 		return err
+	}
+	if more {
+		defer g.noteWorkCut(c.Limit)
 	}
 	return g.print(list, func(w io.Writer) { printWorklist(w, list) })
 }
 
+// listUpTo returns up to limit entries, and whether there are more. At the largest limit that the
+// node accepts, a full list counts as cut.
+func listUpTo[T any](limit int, list func(limit int) ([]T, error)) (entries []T, more bool, err error) {
+	if entries, err = list(limit); err != nil || len(entries) < limit {
+		return entries, false, err
+	}
+	longer, err := list(limit + 1)
+	if errors.Is(err, node.ErrUsage) {
+		return entries, true, nil
+	}
+	return entries, len(longer) > limit, err
+}
+
+func (g *Globals) noteWorkCut(limit int) {
+	fmt.Fprintf(g.stderr, "The list stops at %d, but more match. Raise --limit to see them.\n", limit)
+}
+
 func printWorklist(w io.Writer, list []node.WorklistLine) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
-	fmt.Fprintln(t, "START\tMODALITY\tSTATION\tACCESSION\tSTATUS\tSTEP\tSTUDY")
+	t := newTable(w, "START", "MODALITY", "STATION", "ACCESSION", "STATUS", "STEP", "STUDY")
+	defer t.flush()
 	for _, l := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Start, orNone(l.Modality), orNone(l.Station), orNone(l.Accession), orNone(l.Status), l.Step, l.Study)
+		t.row(l.Start, orNone(l.Modality), orNone(l.Station), orNone(l.Accession), orNone(l.Status), l.Step, l.Study)
 	}
 }
 
 type worklistAddCmd struct {
-	Files []string `arg:"" help:"Files with one entry each. Use - for standard input." placeholder:"FILE"`
+	Files []string `arg:"" help:"Files with one entry each, or with a JSON array of entries. Use - for standard input." placeholder:"FILE"`
 }
 
 func (c worklistAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	var added []node.WorklistLine
-	for _, name := range c.Files {
-		file, err := readInput(name)
+	for done, name := range c.Files {
+		entries, err := readWorkEntries(name)
 		if err != nil {
-			return fmt.Errorf("%w: %w", errUsage, err)
+			return fmt.Errorf("%w: %s: %w (%d of %d files added)", errUsage, name, err, done, len(c.Files))
 		}
-		line, err := admin.AddWork(ctx, file)
-		if err != nil {
-			return fmt.Errorf("%s: %w (%d of %d files added)", name, err, len(added), len(c.Files))
+		for i, entry := range entries {
+			line, err := admin.AddWork(ctx, entry)
+			if err != nil && len(entries) > 1 {
+				err = fmt.Errorf("entry %d of %d: %w; the entries before it were added", i+1, len(entries), err)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w (%d of %d files added)", name, err, done, len(c.Files))
+			}
+			added = append(added, line)
 		}
-		added = append(added, line)
 	}
 	return g.print(added, func(w io.Writer) { printWorklist(w, added) })
 }
 
-func readInput(name string) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(os.Stdin)
+// workFileMiBMax bounds a file with many worklist entries.
+const workFileMiBMax = 64
+
+// readWorkEntries returns the entries of a file, or of standard input for "-". Only a JSON array
+// holds more than one.
+func readWorkEntries(name string) (entries [][]byte, err error) {
+	in := os.Stdin
+	if name != "-" {
+		if in, err = os.Open(name); err != nil {
+			return nil, err
+		}
+		defer in.Close()
 	}
-	return os.ReadFile(name)
+	file, err := io.ReadAll(io.LimitReader(in, workFileMiBMax<<20+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(file) > workFileMiBMax<<20:
+		return nil, fmt.Errorf("the file is too large: the limit is %d MiB", workFileMiBMax)
+	case dicom.TextForm(file) != "json":
+		return [][]byte{file}, nil
+	}
+	err = dicom.SplitJSON(file, func(entry []byte) { entries = append(entries, entry) })
+	if err == nil && len(entries) == 0 {
+		err = errors.New("the JSON array holds no entry")
+	}
+	return entries, err
 }
 
 type worklistRemoveCmd struct {
@@ -95,16 +142,18 @@ type mppsListCmd struct {
 }
 
 func (c mppsListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.PerformedSteps(ctx, c.Limit)
+	list, more, err := listUpTo(c.Limit, func(limit int) ([]node.PerformedLine, error) { return admin.PerformedSteps(ctx, limit) })
 	if err != nil {
 		return err
 	}
+	if more {
+		defer g.noteWorkCut(c.Limit)
+	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "BEGAN\tSTATUS\tUID\tSTUDIES")
+		t := newTable(w, "BEGAN", "STATUS", "UID", "STUDIES")
+		defer t.flush()
 		for _, s := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", s.Began.Local().Format(time.DateTime), orNone(s.Status), s.UID, strings.Join(s.Studies, ","))
+			t.row(s.Began.Local().Format(time.DateTime), orNone(s.Status), s.UID, strings.Join(s.Studies, ","))
 		}
 	})
 }

@@ -15,18 +15,23 @@ import (
 
 // ParseJSON reads one DICOM JSON Model Object (PS3.18 Annex F). Text is kept in UTF-8, and Specific Character Set says so when the data set holds any
 // that is not ASCII. A BulkDataURI becomes a Bulk with its URI set, for the caller to resolve. Fails with ErrMalformed, and with ErrLimit for nesting
-// beyond Limits.Depth, too many elements or more than 64 MiB; errors name tags and never values.
+// beyond Limits.Depth, too many elements or more than 64 MiB; errors name tags and never values. The input is UTF-8 or UTF-16, with or
+// without a byte order mark.
 func ParseJSON(b []byte, lim Limits) (*Dataset, error) {
 	if len(b) > jsonBytesMax {
 		return nil, fmt.Errorf("read DICOM JSON: %w", ErrLimit)
 	}
+	b, _, err := unicodeText(b)
+	if err != nil {
+		return nil, err
+	}
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.UseNumber()
-	p := jsonParser{modelParser{what: "DICOM JSON", offset: dec.InputOffset, lim: lim.filled()}, b, dec}
+	p := jsonParser{modelParser{what: "DICOM JSON", offset: dec.InputOffset, lim: lim.filled()}, b, dec, int64(firstNonUnicode(b))}
 	d, err := p.object(0, nil)
 	if err == nil {
 		if _, extra := dec.Token(); extra != io.EOF {
-			err = p.bad("something follows the object")
+			err = p.bad("something follows the object; put several objects into an array")
 		}
 	}
 	if err != nil {
@@ -47,6 +52,16 @@ type jsonParser struct {
 	modelParser
 	src []byte
 	dec *json.Decoder
+	// unicodeEnd is the offset of the first text that is not Unicode, or the length of src.
+	unicodeEnd int64
+}
+
+// invalid returns the error for a token that cannot be read.
+func (p *jsonParser) invalid() error {
+	if fault := jsonFault(p.src); fault != nil {
+		return p.bad(fault.Error())
+	}
+	return p.bad("not valid JSON")
 }
 
 // modelParser is what the readers of DICOM JSON and of the Native DICOM Model have in common: the limits, where they are, and how values are encoded.
@@ -70,7 +85,7 @@ func (p *modelParser) over(what string) error {
 func (p *jsonParser) delim(want json.Delim) error {
 	t, err := p.dec.Token()
 	if err != nil {
-		return p.bad("not valid JSON")
+		return p.invalid()
 	}
 	if t != want {
 		return p.bad("an object or array is expected")
@@ -106,10 +121,13 @@ func (p *jsonParser) members(depth int, parent *Dataset) (*Dataset, error) {
 		if err != nil {
 			return nil, err
 		}
+		if p.dec.InputOffset() > p.unicodeEnd {
+			return nil, p.bad(notUTF8)
+		}
 		d.Elements = append(d.Elements, el)
 	}
 	if _, err := p.dec.Token(); err != nil {
-		return nil, p.bad("not valid JSON")
+		return nil, p.invalid()
 	}
 	d.adopt(d.Elements)
 	return d, nil
@@ -135,7 +153,7 @@ func (p *jsonParser) key() (string, error) {
 	t, err := p.dec.Token()
 	key, ok := t.(string)
 	if err != nil || !ok {
-		return "", p.bad("not valid JSON")
+		return "", p.invalid()
 	}
 	return key, nil
 }
@@ -169,7 +187,7 @@ func (p *jsonParser) element(tag Tag, depth int, d *Dataset) (Element, error) {
 		}
 	}
 	if _, err := p.dec.Token(); err != nil {
-		return el, p.bad("not valid JSON")
+		return el, p.invalid()
 	}
 	if el.VR == vrNone {
 		el.VR = VROf(tag)
@@ -223,7 +241,7 @@ func (p *jsonParser) skip(depth int) error {
 	for {
 		t, err := p.dec.Token()
 		if err != nil {
-			return p.bad("not valid JSON")
+			return p.invalid()
 		}
 		switch t {
 		case json.Delim('{'), json.Delim('['):
@@ -251,7 +269,7 @@ func (p *jsonParser) values(depth int, d *Dataset) ([]any, error) {
 		}
 		t, err := p.dec.Token()
 		if err != nil {
-			return nil, p.bad("not valid JSON")
+			return nil, p.invalid()
 		}
 		switch t {
 		case json.Delim('['):
@@ -267,7 +285,7 @@ func (p *jsonParser) values(depth int, d *Dataset) ([]any, error) {
 		list = append(list, t)
 	}
 	if _, err := p.dec.Token(); err != nil {
-		return nil, p.bad("not valid JSON")
+		return nil, p.invalid()
 	}
 	return list, nil
 }
@@ -310,7 +328,7 @@ func (p *jsonParser) itemOrName(depth int, d *Dataset) (any, error) {
 		}
 	}
 	if _, err := p.dec.Token(); err != nil {
-		return nil, p.bad("not valid JSON")
+		return nil, p.invalid()
 	}
 	return n, nil
 }

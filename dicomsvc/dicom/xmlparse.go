@@ -12,11 +12,17 @@ import (
 
 // ParseXML reads one document of the Native DICOM Model (PS3.19 A.1), as ParseJSON reads DICOM JSON and with the same limits. A private element without a
 // block is put into the block that its privateCreator has, or gets one. Names of XML attributes are read in either case.
+// The document may be in UTF-16 or in the encoding that it declares.
 func ParseXML(b []byte, lim Limits) (*Dataset, error) {
 	if len(b) > jsonBytesMax {
 		return nil, fmt.Errorf("read the Native DICOM Model: %w", ErrLimit)
 	}
+	b, err := xmlText(b)
+	if err != nil {
+		return nil, err
+	}
 	dec := xml.NewDecoder(bytes.NewReader(b))
+	dec.CharsetReader = func(_ string, converted io.Reader) (io.Reader, error) { return converted, nil }
 	p := xmlParser{modelParser{what: "Native DICOM Model", offset: dec.InputOffset, lim: lim.filled()}, dec}
 	if !tagsWithin(b, xmlTagBytesMax) {
 		return nil, p.over("an XML tag is too long")
@@ -59,6 +65,15 @@ type xmlParser struct {
 	dec *xml.Decoder
 }
 
+// invalid returns the error for a token that cannot be read. The decoder's message may quote text.
+func (p *xmlParser) invalid(err error) error {
+	if strings.HasSuffix(err.Error(), "invalid UTF-8") {
+		return p.bad(notUTF8 + ", or declare its encoding")
+	}
+	line, _ := p.dec.InputPos()
+	return p.bad(fmt.Sprintf("not valid XML at line %d", line))
+}
+
 // document reads the root element and sees that nothing but white space and comments follows.
 func (p *xmlParser) document() (*Dataset, error) {
 	root, err := p.child()
@@ -78,7 +93,7 @@ func (p *xmlParser) document() (*Dataset, error) {
 			return d, nil
 		}
 		if _, more := t.(xml.StartElement); err != nil || more {
-			return nil, p.bad("something follows the model")
+			return nil, p.bad("something follows the model; a document holds one data set")
 		}
 	}
 }
@@ -88,7 +103,7 @@ func (p *xmlParser) child() (*xml.StartElement, error) {
 	for {
 		t, err := p.dec.Token()
 		if err != nil {
-			return nil, p.bad("not valid XML")
+			return nil, p.invalid(err)
 		}
 		switch t := t.(type) {
 		case xml.StartElement:
@@ -114,7 +129,7 @@ func (p *xmlParser) text() (string, error) {
 	for {
 		t, err := p.dec.Token()
 		if err != nil {
-			return "", p.bad("not valid XML")
+			return "", p.invalid(err)
 		}
 		switch t := t.(type) {
 		case xml.CharData:
@@ -132,7 +147,7 @@ func (p *xmlParser) skip() error {
 	for depth := 1; depth > 0; {
 		t, err := p.dec.Token()
 		if err != nil {
-			return p.bad("not valid XML")
+			return p.invalid(err)
 		}
 		switch t.(type) {
 		case xml.StartElement:

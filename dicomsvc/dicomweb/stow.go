@@ -32,6 +32,8 @@ type stored struct {
 	refused error
 	// strays is how many bulk data parts no metadata name.
 	strays int
+	// syntax is a fault in the JSON around the instances, or nil.
+	syntax *dicom.JSONSyntaxError
 }
 
 // store answers STOW-RS (PS3.18 §10.5): for application/dicom, where each part streams into the archive, and for metadata with bulk data.
@@ -282,7 +284,7 @@ func (s *sawError) Read(p []byte) (int, error) {
 // status is the status of the whole request (PS3.18 Table 10.5.3-1): 200 when everything was stored
 // without a warning, 202 when something was stored; of a failure the one that all share, else 409.
 func (r *stored) status() int {
-	stored, flawed, common := 0, r.broken != nil, 0
+	stored, flawed, common := 0, r.broken != nil || r.syntax != nil, 0
 	for _, o := range r.outcomes {
 		switch {
 		case !o.failed:
@@ -359,6 +361,11 @@ func (r *stored) warnings() (texts []string) {
 		texts = append(texts, strconv.Itoa(further)+" instance(s) differ from what is stored under the same UID; they were kept beside it for quality control and are not served.")
 	}
 	texts = append(texts, r.reasons()...)
+	if r.syntax != nil && r.syntax.Complete {
+		texts = append(texts, "The metadata are "+r.syntax.Error()+". Every instance in them was read.")
+	} else if r.syntax != nil {
+		texts = append(texts, "The metadata are "+r.syntax.Error()+". Instances from there on were not read.")
+	}
 	if r.strays > 0 {
 		texts = append(texts, strconv.Itoa(r.strays)+" part(s) were dropped: no metadata in front of them name their Content-Location.")
 	}

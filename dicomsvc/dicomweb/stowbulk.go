@@ -2,8 +2,6 @@ package dicomweb
 
 import (
 	"bufio"
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -159,18 +157,19 @@ func (b *bulkStore) metadata(r io.Reader) {
 		b.object(dicom.ParseXML(text, dicom.Limits{}))
 		return
 	}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	if t, err := dec.Token(); err != nil || t != json.Delim('[') {
-		b.object(dicom.ParseJSON(text, dicom.Limits{}))
-		return
-	}
-	for dec.More() {
-		var raw json.RawMessage
-		if err := dec.Decode(&raw); err != nil {
-			b.unreadable(fmt.Errorf("%w: the metadata are not valid JSON", dicomsvc.ErrMalformed))
-			return
+	err = dicom.SplitJSON(text, func(object []byte) { b.object(dicom.ParseJSON(object, dicom.Limits{})) })
+	var syntax *dicom.JSONSyntaxError
+	switch {
+	case errors.As(err, &syntax):
+		if b.result.syntax == nil || b.result.syntax.Complete {
+			b.result.syntax = syntax
 		}
-		b.object(dicom.ParseJSON(raw, dicom.Limits{}))
+		if !syntax.Complete { // how many instances are lost is unknown
+			b.server.noteObject(b.r, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err))
+			b.result.add(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
+		}
+	case err != nil:
+		b.object(nil, err)
 	}
 }
 
@@ -205,6 +204,10 @@ func (b *bulkStore) object(set *dicom.Dataset, err error) {
 func (b *bulkStore) unreadable(err error) {
 	b.server.noteObject(b.r, err)
 	o := failed(dicomsvc.PutResult{}, nil, err)
+	var parse *dicom.ParseError
+	if errors.As(err, &parse) && parse.Tag == 0 {
+		o.why += ": " + parse.What
+	}
 	if errors.Is(err, dicomsvc.ErrLimit) {
 		o.http = http.StatusRequestEntityTooLarge
 	}

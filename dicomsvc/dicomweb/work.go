@@ -102,16 +102,15 @@ func readSet(r *request) (*dicom.Dataset, *problem) {
 	case mediaDICOMXML, "application/xml", "text/xml":
 		set, err = dicom.ParseXML(body, dicom.Limits{})
 	case mediaDICOMJSON, mediaJSON, "":
-		text := strings.TrimSpace(string(body))
-		if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
-			text = text[1 : len(text)-1]
-		}
-		set, err = dicom.ParseJSON([]byte(text), dicom.Limits{})
+		set, err = dicomsvc.ParseWrittenJSON(body)
 	default:
 		return nil, newProblem(http.StatusUnsupportedMediaType, "the body is neither DICOM JSON nor DICOM XML", "send "+mediaDICOMJSON+" or "+mediaDICOMXML)
 	}
 	if err != nil {
 		return nil, newProblem(http.StatusBadRequest, "the body is not one data set: "+err.Error(), "see PS3.18 Annex F for how one is written")
+	}
+	if err := dicomsvc.TidyWritten(set); err != nil {
+		return nil, newProblem(http.StatusBadRequest, err.Error(), "correct the value and send the request again")
 	}
 	return set, nil
 }
