@@ -28,6 +28,7 @@ const (
 //   - A read that names studies or instances gets the present catalog plus their items.
 //   - Another search waits for a new draft if at most exactItemsMax items wait. Otherwise it uses
 //     the last draft, which has this node's new arrivals but not the latest log entries.
+//   - A retrieval by patient or series always waits for a new draft: it must miss no study.
 type draftView struct {
 	pending *pendingSet
 	catalog *catalog.Catalog
@@ -81,7 +82,7 @@ func (v *draftView) reader(ctx context.Context, about subject) (*catalog.Reader,
 	case r != nil || err != nil:
 	case len(about.studies)+len(about.instances) > 0:
 		r, err = v.ofSubject(about, most)
-	case v.pending.size() > most:
+	case !about.outline && v.pending.size() > most:
 		r, err = v.extended(ctx, true)
 	}
 	if r == nil && err == nil {

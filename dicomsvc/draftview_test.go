@@ -64,19 +64,22 @@ func TestBacklogMeetsWhatTheMajorityDid(t *testing.T) {
 			if err := other.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.1"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
-			if err := other.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2", Instances: []string{"1.2.1.4"}}, "113037"); err != nil {
-				t.Fatal(err)
-			}
 			island.lag(false)
 			island.catchUp()
 			island.fill(t, "1.4", "P2", 1)
 			if got := len(island.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P2")); got != 1 {
 				t.Errorf("limit %d: %d new studies are listed, want 1", exact, got)
 			}
-			if exact == 100 {
-				if got, want := island.tally(t, "P1"), (tally{2, 2, 5}); got != want {
-					t.Errorf("with a small backlog: %+v, want %+v", got, want)
+			if exact < 100 { // lists may lag, until a retrieval by patient has a new draft made
+				if got, err := island.retrievesFor(anyone, dicomsvc.Selection{PatientIDs: []string{"P2"}}); got != 1 || err != nil {
+					t.Errorf("by patient: %d instances, %v; want 1", got, err)
 				}
+			}
+			if got, want := island.tally(t, "P1"), (tally{2, 2, 6}); got != want {
+				t.Errorf("limit %d, after the deletion: %+v, want %+v", exact, got, want)
+			}
+			if err := other.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2", Instances: []string{"1.2.1.4"}}, "113037"); err != nil {
+				t.Fatal(err)
 			}
 			for _, when := range []string{"while the backlog waits", "afterwards"} {
 				for i, want := range []int{0, 3, 2, 1} {

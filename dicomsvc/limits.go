@@ -38,14 +38,9 @@ const (
 	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.
 	pendingBehind = 16 * offerItemsMax
 	holdBackMax   = 500 * time.Millisecond
-	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay, and pendingSeriesMax how many more do that are the only
-	// ones of their series. The rest are shelved, at 300 bytes each with the journal's index.
-	pendingItemsMax  = 16384
-	pendingSeriesMax = 16384
-	// shelfItemsMax is how many versions can be read back from the journal at once, shelfItemsKept how many of them, of shelvesMax studies, are kept for the next read.
-	shelfItemsMax  = 32768
-	shelfItemsKept = 4096
-	shelvesMax     = 32
+	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay.
+	// The rest wait on disk; see overflow.
+	pendingItemsMax = 16384
 	// messagesAtOnce is how many messages are read and proposed at once, messageBytesMax the size of the largest: what a log
 	// entry may hold.
 	messagesAtOnce  = 16

@@ -12,6 +12,7 @@ import (
 type subject struct {
 	studies, instances []string
 	// outline: the read wants to know that the studies are there, and whose, but not all their instances.
+	// It decides what is retrieved or allowed, so an old draft will not do.
 	outline bool
 }
 

@@ -94,7 +94,7 @@ func (q *Queue) Put(e Queued) error {
 		set(queueKey(queueChanged, e.Changed), number)
 	}
 	if err == nil {
-		err = guarded(func() error { return batch.Commit(pebble.NoSync) })
+		err = batch.Commit(pebble.NoSync) // not guarded: without a log, a commit touches no file
 	}
 	if err == nil && isNew {
 		q.waiting++
