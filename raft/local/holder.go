@@ -102,7 +102,7 @@ func (d *DB) Forget(pack place.PackID, encode place.EncodeID, index int) error {
 	lock.Lock()
 	defer lock.Unlock()
 	return d.write(func(b *pebble.Batch) error {
-		return errors.Join(b.Delete(key, nil), b.Delete(copiedKey(encode, index), nil))
+		return errors.Join(b.Delete(key, nil), b.Delete(copiedKey(encode, index), nil), b.Delete(copiedVersionKey(encode, index), nil))
 	})
 }
 
