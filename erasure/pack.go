@@ -20,7 +20,7 @@ import (
 // addresses, everywhere outside this file, count plaintext: all regions in the order of the stream,
 // without gaps.
 //
-//	stream = region*  directory
+//	stream = region*  lineage?  directory        only a resealed pack has a [Lineage]
 //	region = chunk*            a region of L bytes has ceil(L / 64 KiB) chunks, only the last is short
 //	chunk  = AES-256-GCM ciphertext, tag 16
 //	         key = the section's; nonce = 0 4 | chunk number 8, big-endian

@@ -129,13 +129,8 @@ func newPackReader(ctx context.Context, spec PackSpec) (*PackReader, error) {
 
 // checkLayout refuses regions that do not fill the stream, before any offset is computed from them.
 func (r *PackReader) checkLayout() error {
-	var bytes int64
-	for _, g := range r.regions {
-		bytes += g.cipherBytes()
-	}
-	bytes += int64(len(r.regions))*regionEntry + int64(directoryTail)
-	if bytes != r.spec.StreamBytes {
-		return fmt.Errorf("sections take %d bytes of a stream of %d: %w", bytes, r.spec.StreamBytes, ErrPackCorrupt)
+	if from, to := r.lineageSpan(); from != to && !isLineageSize(to-from) {
+		return fmt.Errorf("sections take %d bytes of a stream of %d: %w", r.spec.StreamBytes-(to-from), r.spec.StreamBytes, ErrPackCorrupt)
 	}
 	if len(r.spec.Keys) != len(r.regions)/2 {
 		return fmt.Errorf("%d keys for %d sections", len(r.spec.Keys), len(r.regions)/2)

@@ -197,7 +197,7 @@ func (w *PackWriter) end() error {
 		return fmt.Errorf("source finished %d of %d sections", w.section(), len(w.e.spec.Keys))
 	}
 	chain(w.regions)
-	if err := w.put(appendDirectory(nil, w.id.Encode, w.regions)); err != nil {
+	if err := w.put(appendDirectory(appendLineage(nil, w.id.Encode, w.e.spec.Lineage), w.id.Encode, w.regions)); err != nil {
 		return err
 	}
 	return w.pass()

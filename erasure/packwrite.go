@@ -71,6 +71,8 @@ type EncodeSpec struct {
 	Geometry place.Geometry
 	// Keys has one new key for each section that the source will write.
 	Keys []PackKey
+	// Lineage leads from the keys of replaced packs to the first of Keys. It has at most LinksMax links.
+	Lineage Lineage
 	// CellBytes and BlockBytes default to 256 KiB and 32 KiB; see [shard.Header].
 	CellBytes, BlockBytes int
 	// Codec may be shared between encodes; nil means one of its own.
@@ -182,6 +184,9 @@ func newEncoder(spec EncodeSpec, sinks []ShardSink) (*encoder, error) {
 	}
 	if len(spec.Keys) == 0 || len(spec.Keys) > sectionsMax {
 		return nil, fmt.Errorf("%d sections: want 1 to %d", len(spec.Keys), sectionsMax)
+	}
+	if len(spec.Lineage) > LinksMax {
+		return nil, fmt.Errorf("lineage of %d links: want at most %d", len(spec.Lineage), LinksMax)
 	}
 	coder, err := spec.Codec.coder(spec.Geometry)
 	if err != nil {

@@ -18,6 +18,7 @@ type SealSpec struct {
 	Placement  place.Placement
 	Generation uint64
 	Key        vault.Key
+	Lineage    Lineage
 }
 
 // Cells returns the cell and block size that a seal of this release uses, in bytes.
@@ -33,7 +34,7 @@ func Cells() (cell, block int) {
 func (s *Store) Seal(ctx context.Context, spec SealSpec, src func(w *PackWriter) error) (PackInfo, error) {
 	espec := EncodeSpec{
 		Ring: s.cfg.Ring, Pack: spec.Pack, Encode: spec.Encode, Geometry: spec.Geometry,
-		Keys: []PackKey{PackKey(spec.Key)}, Codec: &s.codec,
+		Keys: []PackKey{PackKey(spec.Key)}, Lineage: spec.Lineage, Codec: &s.codec,
 	}
 	sinks := make([]ShardSink, 0, len(spec.Placement))
 	for i, slot := range spec.Placement {
