@@ -22,6 +22,7 @@ type renewal struct {
 	plan  place.Plan
 	why   string
 	lazy  bool // it saves space, no more
+	lost  bool // the old pack cannot be read; journals have its instances
 }
 
 // errNoGain: the nodes changed since it was decided that a new pack would be better than the old ones.
@@ -34,6 +35,7 @@ type resealJudge struct {
 	plan  place.Plan    // of a new pack on the nodes that are up
 	floor place.Survive // that somebody waits for, with the nodes that are up; empty: nobody
 	bytes int64         // what one pack takes
+	hold  bool          // reseals that only save space must wait, because they would make backups stale
 }
 
 // due returns what to do for the packs of a study; nil when they are best left as they are.
@@ -53,11 +55,11 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 		r.lazy = r.lazy && lazy
 	}
 	for i := range packs {
-		if why, lazy := j.reason(&packs[i]); why != "" {
+		if why, lazy := j.reason(&packs[i]); why != "" && !(lazy && j.hold) {
 			take(&packs[i], why, lazy)
 		}
 	}
-	if len(r.packs) == 0 && j.floor == "" {
+	if len(r.packs) == 0 && j.floor == "" && !j.hold {
 		for _, p := range j.many(packs) {
 			take(p, "many small packs", true)
 		}
@@ -336,7 +338,7 @@ func (a *Archive) renewalOf(ctx context.Context, study string, packs []catalog.S
 	if err != nil {
 		return nil, err
 	}
-	j := &resealJudge{nodes: nodes, plan: plan, floor: floor, bytes: a.cfg.Seal.Bytes}
+	j := &resealJudge{nodes: nodes, plan: plan, floor: floor, bytes: a.cfg.Seal.Bytes, hold: !a.catalog.Reached(LineageEdition)}
 	var lost, rest []catalog.StudyPack
 	for _, p := range packs {
 		if a.isLost(nodes, &p.Pack) {
@@ -373,7 +375,7 @@ func (a *Archive) sentAgainWhole(ctx context.Context, plan place.Plan, lost []ca
 			continue
 		}
 		if whole, err := a.isReadable(ctx, p); whole || err != nil {
-			return &renewal{packs: []place.PackID{p.ID}, plan: plan, why: "its shards are lost or damaged, and journals have its instances"}, err
+			return &renewal{packs: []place.PackID{p.ID}, plan: plan, lost: true, why: "its shards are lost or damaged, and journals have its instances"}, err
 		}
 	}
 	return nil, nil

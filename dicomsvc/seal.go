@@ -103,6 +103,8 @@ type attempt struct {
 	wrapped  vault.WrappedKey
 	versions []catalog.Located
 	entries  []catalog.SealEntry
+	lineage  erasure.Lineage
+	unlinked error // why earlier backups may not open this pack; nil if they do
 
 	manifestOffset, manifestSize int64
 }
@@ -181,6 +183,11 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err := collect(ctx); err != nil || len(t.versions) == 0 {
 		return err
 	}
+	if t.anew != nil {
+		if err := t.link(ctx); err != nil {
+			return err
+		}
+	}
 	if err := a.pace.wait(ctx, sealPackCost); err != nil {
 		return err
 	}
@@ -192,8 +199,11 @@ func (t *attempt) seal(ctx context.Context) error {
 	}
 	info, err := a.store.Seal(ctx, erasure.SealSpec{
 		Pack: t.pack, Encode: t.encode, Geometry: t.plan.Geometry, Placement: t.plan.Placement,
-		Generation: firstGeneration, Key: t.key,
+		Generation: firstGeneration, Key: t.key, Lineage: t.lineage,
 	}, func(w *erasure.PackWriter) error { return t.write(ctx, w) })
+	if err == nil {
+		err = t.noteUnlinked(ctx)
+	}
 	if err == nil {
 		err = t.finish(ctx, info)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -102,8 +103,8 @@ func (b *backup) decide(ctx context.Context, c *core, entry []byte) error {
 	return err
 }
 
-// isOwn reports whether a decision is about a ring's own certificates or off-ring copy, which the new one does not take over.
+// isOwn reports whether a decision is about a ring's own certificates, backups or off-ring copy, which the new one does not take over.
 func isOwn(c catalog.Command) bool {
 	s, ok := c.(catalog.PutSetting)
-	return ok && (s.Key == settingCA || s.Key == settingCAKey || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
+	return ok && (s.Key == settingCA || s.Key == settingCAKey || s.Key == settingExports || s.Key == dicomsvc.SettingUnlinked || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
 }

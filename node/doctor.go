@@ -79,7 +79,6 @@ func (n *Node) Doctor(ctx context.Context) Checkup {
 	n.examineShards(note)
 	n.examineKeys(note)
 	n.examinePackKeys(ctx, note)
-	n.examineEscrow(note)
 	c.Findings = append(c.Findings, concerns(ctx, n)...)
 	n.examineReplicas(note)
 	n.examinePeers(ctx, note)

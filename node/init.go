@@ -25,6 +25,10 @@ type InitRequest struct {
 	Site               place.SiteID
 	// Backup, when set, is a key table in plaintext: the new ring decides as that one did.
 	Backup io.Reader
+	// Escrow turns on the automatic key backup, for a new recovery key. RecoveryKey is the file to
+	// save that key to; the default is RecoveryKeyFile beside the root key.
+	Escrow      bool
+	RecoveryKey string
 }
 
 // InitResult says what Init made.
@@ -36,6 +40,9 @@ type InitResult struct {
 	RootKey string       `json:"root_key"`
 	// RootKeyNote says what the root key file does not protect against.
 	RootKeyNote string `json:"root_key_note"`
+	// RecoveryKey is the file with the recovery key, if Init made one. RecoveryKeyNote says what to do with it.
+	RecoveryKey     string `json:"recovery_key,omitempty"`
+	RecoveryKeyNote string `json:"recovery_key_note,omitempty"`
 	// Restored is set where there was a backup.
 	Restored *Restored `json:"restored,omitempty"`
 }
@@ -100,26 +107,31 @@ func initRing(ctx context.Context, cfg Config, env Env, req InitRequest) (InitRe
 	if err := id.save(env.FS, cfg.Dir); err != nil {
 		return InitResult{}, err
 	}
-	if err := found(ctx, cfg, env, req, sealedKey, from); err != nil {
-		return InitResult{}, err
-	}
-	return InitResult{
+	result := InitResult{
 		Ring: ringID, Node: id.Node, Name: id.Name, Site: id.Site,
 		RootKey: rootKeyPath(cfg, env), RootKeyNote: rootKeyNote, Restored: from.result(),
-	}, nil
+	}
+	if result.RecoveryKey, err = found(ctx, cfg, env, req, sealedKey, from); err != nil {
+		return InitResult{}, err
+	}
+	if result.RecoveryKey != "" {
+		result.RecoveryKeyNote = recoveryKeyNote
+	}
+	return result, nil
 }
 
 // found starts Raft once, with this node as the only voter, and writes the ring's first entries.
-func found(ctx context.Context, cfg Config, env Env, req InitRequest, sealedKey []byte, from *backup) error {
+// It returns the path of the recovery key, if it made one.
+func found(ctx context.Context, cfg Config, env Env, req InitRequest, sealedKey []byte, from *backup) (recoveryKey string, err error) {
 	c, err := openCore(cfg, env, nil)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// An attempt that is given up still waits for what it asked of Raft, which answers within this time.
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	if err := c.ring.Bootstrap(); err != nil {
-		return errors.Join(fmt.Errorf("create the ring: %w", err), c.close(closing))
+		return "", errors.Join(fmt.Errorf("create the ring: %w", err), c.close(closing))
 	}
 	beginning, cancelBeginning := context.WithTimeout(ctx, initTimeout)
 	defer cancelBeginning()
@@ -134,10 +146,13 @@ func found(ctx context.Context, cfg Config, env Env, req InitRequest, sealedKey 
 	if err == nil {
 		err = from.restore(ctx, c)
 	}
+	if err == nil && req.Escrow {
+		recoveryKey, err = beginEscrow(ctx, c, req.RecoveryKey)
+	}
 	if err == nil {
 		err = c.changeIdentity(func(id *identity) { id.Enrolled = true })
 	}
-	return errors.Join(err, c.close(closing))
+	return recoveryKey, errors.Join(err, c.close(closing))
 }
 
 // self is this node as the catalog lists it.

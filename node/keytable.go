@@ -12,6 +12,9 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
+	"osteon/erasure"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 // WriteKeyTable writes the keys of all packs in plaintext, with what was deleted and decided, for rescue.Run and Init. A key that does not open keeps
@@ -93,6 +96,12 @@ type KeyTableCheck struct {
 	Instances int `json:"instances_not_opened"`
 	// Gone are packs of the table that the ring has given up since.
 	Gone int `json:"gone"`
+	// Resealed are those of Opened that replaced packs of the table, and whose keys follow from their lineage.
+	Resealed int `json:"resealed"`
+	// Unread are packs whose lineage cannot be read now: whether the table opens them cannot be told.
+	Unread int `json:"unread"`
+	// KeysChanged is when osteon erase finish last changed the ring's keys, if that was after the table was made.
+	KeysChanged time.Time `json:"keys_changed,omitzero"`
 }
 
 // CheckKeyTable compares a key table, in plaintext, with the packs that there are. Errors: ErrUsage for what is no table of this ring.
@@ -105,6 +114,14 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 	if t.Head.Ring != n.id.Ring {
 		return c, fmt.Errorf("%w: the backup belongs to ring %s, but this is ring %s", ErrUsage, t.Head.Ring, n.id.Ring)
 	}
+	epoch, err := n.cat.KeyEpoch(ctx)
+	if err != nil {
+		return c, err
+	}
+	if epoch.At.After(c.Made) {
+		c.KeysChanged = epoch.At
+	}
+	gone := replacedKeys{}
 	entry, terr := t.Next()
 	for p, err := range n.cat.NumberedPacks(ctx) {
 		if err != nil {
@@ -112,11 +129,14 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 		}
 		for terr == nil && entry.Number < p.Number {
 			c.Gone++
+			gone.add(entry)
 			entry, terr = t.Next()
 		}
 		c.Packs++
 		if terr != nil || entry.Number != p.Number {
-			c.Instances += p.Instances
+			if err := gone.follow(ctx, n, &p.Pack, &c); err != nil {
+				return c, err
+			}
 			continue
 		}
 		key, err := dicomsvc.PackKey(n.vault, n.id.Ring, &p.Pack)
@@ -139,6 +159,45 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 		return c, fmt.Errorf("%w: %w", ErrUsage, terr)
 	}
 	return c, nil
+}
+
+// replacedKeys are the keys that a table has for packs that are gone. A pack's number is higher than
+// those of the packs that it replaced, so they are all known when the check comes to it.
+type replacedKeys map[place.EncodeID]erasure.PackKey
+
+func (k replacedKeys) add(e rescue.PackEntry) {
+	if !e.Closed() {
+		k[e.Encode] = erasure.PackKey(e.Key)
+	}
+}
+
+// follow counts a pack that the table does not list. It reads the lineage from the shards, as a rescue does.
+func (k replacedKeys) follow(ctx context.Context, n *Node, p *catalog.Pack, c *KeyTableCheck) error {
+	var lineage erasure.Lineage
+	if len(k) > 0 {
+		var err error
+		if lineage, err = dicomsvc.PackLineage(ctx, n.archive.Store(), p); err != nil {
+			c.Unread++
+		}
+	}
+	derived, found := lineage.Key(n.id.Ring, p.Encode, func(id place.EncodeID) (erasure.PackKey, bool) {
+		key, ok := k[id]
+		return key, ok
+	})
+	if found {
+		switch key, err := dicomsvc.PackKey(n.vault, n.id.Ring, p); {
+		case err != nil:
+			c.Closed++
+		case derived != erasure.PackKey(key):
+			c.Wrong++
+		default:
+			c.Opened++
+			c.Resealed++
+			return nil
+		}
+	}
+	c.Instances += p.Instances
+	return ctx.Err()
 }
 
 // examinePackKeys finds packs that nobody can read, nor a backup give back, although their shards are there.

@@ -89,11 +89,12 @@ type Node struct {
 	gossipChanged chan struct{}
 	started       time.Time
 	caughtUp      atomic.Bool
-	returning     atomic.Bool // with keys that the others have destroyed
-	outdated      atomic.Bool // the same, and it seals nothing yet: see followKeys
-	destroyed     uint32      // KEK epoch before which nobody has keys, once a start had to ask
-	beginning     sync.Mutex  // held over BeginKeyEpoch
-	escrowing     sync.Mutex  // held over writeEscrow, which two loops call
+	returning     atomic.Bool           // with keys that the others have destroyed
+	outdated      atomic.Bool           // the same, and it seals nothing yet: see followKeys
+	destroyed     uint32                // KEK epoch before which nobody has keys, once a start had to ask
+	beginning     sync.Mutex            // held over BeginKeyEpoch
+	escrowing     sync.Mutex            // held over writeEscrow, which two loops call
+	escrowFault   atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
 	lag           lag
 	silent        silences
 	tending       chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure"
 	"osteon/erasure/journal"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -137,11 +138,27 @@ func (r *Remains) journalled(ctx context.Context, key journal.Key) (*rescue.Jour
 	out.Version, out.SOPInstanceUID, out.SOPClassUID, out.SeriesInstanceUID = in.Version, in.SOPInstanceUID, in.SOPClassUID, in.SeriesInstanceUID
 	out.TransferSyntaxUID, out.Digest, out.Size = in.TransferSyntaxUID, in.Digest, in.Size
 	out.PixelOffset = in.PixelOffset
+	out.PackLeft = func() (int, error) { return leftIn(ctx, r.core.cat, known.Pack) }
 	out.Open = func() (erasure.Object, error) {
 		o, err := r.journal.OpenObject(key)
 		return journalObject{o}, err
 	}
 	return out, nil
+}
+
+// leftIn returns how many instances of a pack are not deleted.
+func leftIn(ctx context.Context, cat *catalog.Catalog, id place.PackID) (int, error) {
+	pack, err := cat.Pack(ctx, id)
+	if err != nil {
+		return 0, err
+	}
+	packs, err := cat.StudyPacks(ctx, pack.Study)
+	for _, p := range packs {
+		if p.ID == id {
+			return p.Instances - p.Dead.Versions, nil
+		}
+	}
+	return pack.Instances, err
 }
 
 // unread is journalled for an object whose note cannot be read: the rescue goes on, and counts it unless a pack or another holder gives it.

@@ -17,56 +17,54 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/textfile"
 	"osteon/node"
 	"osteon/node/bucket"
 )
 
 type keyCmd struct {
-	Export keyExportCmd `cmd:"" help:"Write the keys of all sealed studies to an encrypted file, for osteon rescue. Keep the file and its passphrase or identity outside the ring. It does not cover studies that are sealed or resealed later."`
+	Export keyExportCmd `cmd:"" help:"Write the keys of all sealed studies to an encrypted file, for osteon rescue. Keep the file and its passphrase or identity outside the ring. It does not cover studies that are sealed later."`
 	Verify keyVerifyCmd `cmd:"" help:"Check that a backup has the keys of all sealed studies, or that a copy of this node's root.key is current."`
 	Escrow keyEscrowCmd `cmd:"" help:"Make every node keep an encrypted backup up to date beside its data. Without arguments, show who can decrypt it."`
 }
 
 // unlockFlags open an encrypted key table.
 type unlockFlags struct {
-	Identity       string `help:"File with the private key (from age-keygen) that decrypts the backup." type:"path" placeholder:"FILE"`
+	Identity       string `help:"File with the recovery key (from osteon init), or another age identity, that decrypts the backup." type:"path" placeholder:"FILE"`
 	PassphraseFile string `help:"File whose first line is the backup's passphrase. Use - for standard input." placeholder:"FILE"`
 }
 
-func (f unlockFlags) keys() (k rescue.Keys, err error) {
+// unlocker reads the files that the flags name, and returns the function that decrypts a backup.
+func (f unlockFlags) unlocker() (unlock func(io.Reader) (io.Reader, error), err error) {
 	if f.Identity == "" && f.PassphraseFile == "" {
-		return k, fmt.Errorf("%w: the backup is encrypted; give --identity or --passphrase-file", errUsage)
+		return nil, fmt.Errorf("%w: the backup is encrypted; give --identity with the recovery key, or --passphrase-file", errUsage)
 	}
+	var keys rescue.Keys
 	if f.Identity != "" {
-		text, err := os.ReadFile(f.Identity)
+		text, err := textfile.ReadFile(f.Identity, secretFileMax)
 		if err != nil {
-			return k, fmt.Errorf("%w: %w", errUsage, err)
+			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
-		k.Identities = string(text)
+		for line := range strings.Lines(string(text)) {
+			keys.Identities += parse.Trim(line) + "\n"
+		}
 	}
+	var raw string
+	var notText error
 	if f.PassphraseFile != "" {
-		if k.Passphrase, err = readPassphrase(f.PassphraseFile); err != nil {
-			return k, err
+		if keys.Passphrase, raw, notText = readPassphrase(f.PassphraseFile); notText != nil && raw == "" {
+			return nil, notText
 		}
 	}
-	return k, nil
-}
-
-func readPassphrase(path string) (string, error) {
-	read := os.ReadFile
-	if path == "-" {
-		read = func(string) ([]byte, error) { return io.ReadAll(io.LimitReader(os.Stdin, 64<<10)) }
-	}
-	text, err := read(path)
-	if err != nil {
-		return "", fmt.Errorf("%w: %w", errUsage, err)
-	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("%w: the first line of %s is empty; put the passphrase there", errUsage, path)
-	}
-	return line, nil
+	return func(r io.Reader) (io.Reader, error) {
+		table, err := rescue.UnlockOr(r, keys, raw)
+		if errors.Is(err, rescue.ErrLocked) {
+			err = errors.Join(err, notText)
+		}
+		return table, err
+	}, nil
 }
 
 type keyExportCmd struct {
@@ -81,9 +79,12 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	}
 	passphrase := ""
 	if c.PassphraseFile != "" {
-		if passphrase, err = readPassphrase(c.PassphraseFile); err != nil {
+		if passphrase, _, err = readPassphrase(c.PassphraseFile); err != nil {
 			return err
 		}
+	}
+	if c.To, err = recipientsOf(c.To); err != nil {
+		return err
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -194,12 +195,22 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 	if err := g.print(r, func(w io.Writer) {
 		fmt.Fprintf(w, "written     %s, catalog index %d\n", r.Made.Local().Format(time.DateTime), r.Applied)
 		fmt.Fprintf(w, "covers      %d of the ring's %d packs\n", r.Opened, r.Packs)
+		if r.Resealed > 0 {
+			fmt.Fprintf(w, "resealed    %d of these were resealed after the backup was written\n", r.Resealed)
+		}
+		if !r.KeysChanged.IsZero() {
+			fmt.Fprintf(w, "stale       it predates osteon erase finish on %s and may hold keys of erased studies; write a new backup and destroy this one\n", r.KeysChanged.Local().Format(time.DateTime))
+		}
 	}); err != nil {
 		return err
 	}
 	if r.Closed > 0 {
 		return fmt.Errorf("%w: the file may lack the keys of %d packs with %d instances; %d of these packs could not be checked, because the node cannot decrypt their keys (see osteon doctor); keep this file and write a new backup to another",
 			errPartly, r.Packs-r.Opened, r.Instances, r.Closed)
+	}
+	if r.Unread > 0 {
+		return fmt.Errorf("%w: the file may lack the keys of %d packs with %d instances; %d of these packs could not be checked, because too few of their shards can be read now (see osteon status); check again later",
+			errPartly, r.Packs-r.Opened, r.Instances, r.Unread)
 	}
 	if r.Opened < r.Packs {
 		return fmt.Errorf("%w: %d packs with %d instances have no key in the file; write a new one with osteon backup", errPartly, r.Packs-r.Opened, r.Instances)
@@ -243,28 +254,53 @@ func (g *Globals) verifyRootKey(ctx context.Context, file []byte) error {
 type keyEscrowCmd struct {
 	To  []string `arg:"" optional:"" help:"Public keys (age1..., from age-keygen) of the people who may decrypt the backup."`
 	Off bool     `help:"Stop keeping the backup on the nodes."`
+
+	SaveRecoveryKey string `help:"Create a recovery key in this file, and add it to the keys that can decrypt the backup. Keep the file outside the ring." type:"path" placeholder:"FILE"`
 }
 
 func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
-	if c.Off && len(c.To) > 0 {
+	if c.Off && (len(c.To) > 0 || c.SaveRecoveryKey != "") {
 		return fmt.Errorf("%w: give either recipients or --off, not both", errUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
 		return err
 	}
-	var e node.Escrow
-	if c.Off || len(c.To) > 0 {
-		e, err = admin.SetEscrow(ctx, c.To)
-	} else {
-		e, err = admin.Escrow(ctx)
-	}
+	to, err := recipientsOf(c.To)
 	if err != nil {
 		return err
 	}
+	e, err := admin.Escrow(ctx)
+	if err != nil {
+		return err
+	}
+	if c.SaveRecoveryKey != "" {
+		if len(to) == 0 {
+			to = slices.Clone(e.Recipients)
+		}
+		recipient, err := node.SaveRecoveryKey(vfs.Default, c.SaveRecoveryKey)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(to, recipient) {
+			to = append(to, recipient)
+		}
+		fmt.Fprintf(g.stderr, "The recovery key is in %s. Move the file off this machine, into a safe or a password manager.\n", c.SaveRecoveryKey)
+	}
+	if c.Off || len(to) > 0 {
+		before := e.Recipients
+		if e, err = admin.SetEscrow(ctx, to); err != nil {
+			return err
+		}
+		for _, was := range before {
+			if !c.Off && !slices.Contains(to, was) {
+				fmt.Fprintf(g.stderr, "The recovery key or identity of %s does not open new backups. To keep it, repeat the command with that public key added.\n", was)
+			}
+		}
+	}
 	return g.print(e, func(w io.Writer) {
 		if len(e.Recipients) == 0 {
-			fmt.Fprintln(w, "Key escrow is off. If the nodes' root keys are lost, the images can be read only with a file from osteon backup.\nTo turn it on: osteon key escrow age1...")
+			fmt.Fprintln(w, "Key escrow is off. If the nodes' root keys are lost, the images can be read only with a file from osteon backup.\nTo turn it on: osteon key escrow --save-recovery-key FILE")
 			return
 		}
 		for _, to := range e.Recipients {
@@ -274,7 +310,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 			fmt.Fprintln(w, "This node has not written its backup yet.")
 			return
 		}
-		fmt.Fprintf(w, "Last written to %s at %s. The node rewrites it after changes, at most every five minutes.\n", e.File, e.Written.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "Last written to %s at %s. The node rewrites it after changes, at most every 30 seconds.\n", e.File, e.Written.Local().Format(time.DateTime))
 	})
 }
 
@@ -286,7 +322,7 @@ type lockedTable struct {
 }
 
 func openKeys(path string, with unlockFlags) (*lockedTable, error) {
-	keys, err := with.keys()
+	unlock, err := with.unlocker()
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +330,7 @@ func openKeys(path string, with unlockFlags) (*lockedTable, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
-	table, err := rescue.Unlock(f, keys)
+	table, err := unlock(f)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
 	}
@@ -448,10 +484,22 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 		}
 	}
 	for _, from := range copies {
-		if _, err := from.Size(ctx, node.EscrowFile); err == nil {
-			all = append(all, func() (*lockedTable, error) { return openCopiedKeys(ctx, from, with) })
-		} else if !errors.Is(err, bucket.ErrNotFound) {
+		versions, err := from.Versions(ctx, node.EscrowFile)
+		if err != nil {
 			return nil, err
+		}
+		// A delete marker or an overwrite may hide the backup: take the newest version that can be read.
+		versions = bucket.WithContent(versions)
+		for i, v := range versions {
+			open := func() (*lockedTable, error) { return openCopiedKeys(ctx, from, v, with) }
+			if i < len(versions)-1 {
+				if _, err := readTable(open); err != nil {
+					log.Warn("skipping a version of the backup that cannot be read", "version", v.ID, "err", err)
+					continue
+				}
+			}
+			all = append(all, open)
+			break
 		}
 	}
 	newest, latest := -1, uint64(0)
@@ -491,16 +539,16 @@ func readTable(open func() (*lockedTable, error)) (applied uint64, err error) {
 	return table.Head.Applied, nil
 }
 
-func openCopiedKeys(ctx context.Context, from *bucket.Bucket, with unlockFlags) (*lockedTable, error) {
-	keys, err := with.keys()
+func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, with unlockFlags) (*lockedTable, error) {
+	unlock, err := with.unlocker()
 	if err != nil {
 		return nil, err
 	}
-	f, err := from.Open(ctx, node.EscrowFile)
+	f, err := from.OpenVersion(ctx, v)
 	if err != nil {
 		return nil, err
 	}
-	table, err := rescue.Unlock(io.NewSectionReader(f, 0, f.Size()), keys)
+	table, err := unlock(io.NewSectionReader(f, 0, f.Size()))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s in %s: %w", node.EscrowFile, from, err), f.Close())
 	}
@@ -515,6 +563,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		what string
 	}{
 		{r.There, "instances were already in the output"},
+		{r.Resealed, "packs had been resealed, and were read from the packs that replaced them"},
 		{r.Journalled, "instances came from journals, because no pack supplied them"},
 		{r.Unread, "instances are in journals but were not rescued"},
 		{r.Corrected, "instances have their corrections applied"},
@@ -531,7 +580,10 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 	if len(r.Held) > 0 {
 		fmt.Fprintf(w, "held        %d studies are on hold, so their files must be kept; report.json lists them\n", len(r.Held))
 	}
+	if r.LostPacks > 0 && r.Untraced > 0 {
+		fmt.Fprintf(w, "%11d newer packs have too few readable shards; they may be reseals of the lost packs\n", r.Untraced)
+	}
 	for _, l := range r.Lost {
-		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, l.Why)
+		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, escapeText(l.Why))
 	}
 }

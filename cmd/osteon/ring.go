@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/textfile"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -19,6 +21,8 @@ type initCmd struct {
 	Name    string `help:"Name of this node. It must be unique in the ring." default:"a1"`
 	Site    string `help:"Site (data centre) of this node." default:"a"`
 	Survive string `help:"Failure that stored studies must survive: node, site, site+node or two-sites. Default: the strongest level that the ring can meet."`
+
+	SaveRecoveryKey string `help:"File to save the recovery key to, which opens the automatic key backups. Default: recovery.key beside root.key; move it off the machine afterwards." type:"path" placeholder:"FILE"`
 	onceFlag
 }
 
@@ -48,8 +52,13 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err != nil || c.done(g, cfg) {
 		return err
 	}
+	site, err := parse.Site(place.SiteID(c.Site))
+	if err != nil {
+		return fmt.Errorf("%w: --site: %w", errUsage, err)
+	}
 	result, err := node.Init(ctx, cfg, node.Env{}, node.InitRequest{
-		RingName: c.Ring, NodeName: c.Name, Site: place.SiteID(c.Site), Backup: backup,
+		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,
+		Escrow: true, RecoveryKey: c.SaveRecoveryKey,
 	})
 	if err != nil {
 		return err
@@ -58,6 +67,11 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 		fmt.Fprintf(w, "Created ring %s.\nThis is node %s at site %s. Its data is in %s.\n", result.Ring, result.Name, result.Site, cfg.Dir)
 		printRestored(w, result.Restored)
 		fmt.Fprintf(w, "Root key: %s\n  %s\n", result.RootKey, result.RootKeyNote)
+		if result.RecoveryKey != "" {
+			fmt.Fprintf(w, "Recovery key: %s\n  %s\n", result.RecoveryKey, result.RecoveryKeyNote)
+		} else {
+			fmt.Fprintln(w, "The automatic key backup is on. The old ring's recovery key or identity opens it.")
+		}
 		serve, at := g.next(c.listenFlags)
 		fmt.Fprintf(w, "Next: %s\nTo add a node, create a join token: osteon token create%s --site %s\n", serve, at, result.Site)
 	})
@@ -101,18 +115,18 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	word := c.JoinToken
 	if file, ok := strings.CutPrefix(word, "@"); ok {
-		raw, err := os.ReadFile(file)
+		raw, err := textfile.ReadFile(file, secretFileMax)
 		if err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
 		word = string(raw)
 	}
-	token, err := node.ParseToken(word)
+	token, err := node.ParseToken(parse.Trim(word))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	result, err := node.Join(ctx, cfg, node.Env{}, node.JoinRequest{
-		Token: token, NodeName: c.Name, Site: place.SiteID(c.Site), Witness: c.Witness,
+		Token: token, NodeName: parse.Trim(c.Name), Site: place.SiteID(parse.Trim(c.Site)), Witness: c.Witness,
 	})
 	if err != nil {
 		return err

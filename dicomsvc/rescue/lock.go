@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -59,17 +60,23 @@ func lock(w io.Writer, recipients []string, passphrase string, work int) (io.Wri
 type Keys struct{ Identities, Passphrase string }
 
 // Unlock returns the plaintext of what Lock wrote. Errors: ErrLocked, and on reading those of damage.
-func Unlock(r io.Reader, keys Keys) (io.Reader, error) {
+func Unlock(r io.Reader, keys Keys) (io.Reader, error) { return UnlockOr(r, keys, "") }
+
+// UnlockOr is Unlock with a second passphrase, which is tried if the keys do not fit. It may be empty.
+func UnlockOr(r io.Reader, keys Keys, second string) (io.Reader, error) {
 	var by []age.Identity
 	if keys.Identities != "" {
 		list, err := age.ParseIdentities(strings.NewReader(keys.Identities))
 		if err != nil {
-			return nil, fmt.Errorf("read the identity, which must be a file from age-keygen: %w", err)
+			return nil, fmt.Errorf("read the identity, which must be a recovery key or a file from age-keygen: %w", err)
 		}
 		by = list
 	}
-	if keys.Passphrase != "" {
-		id, err := age.NewScryptIdentity(keys.Passphrase)
+	for _, passphrase := range slices.Compact([]string{keys.Passphrase, second}) {
+		if passphrase == "" {
+			continue
+		}
+		id, err := age.NewScryptIdentity(passphrase)
 		if err != nil {
 			return nil, fmt.Errorf("read the passphrase: %w", err)
 		}

@@ -7,13 +7,14 @@
 // It needs K shards of each pack, wherever they come from, and reads them as a node does: damaged blocks are decoded around,
 // every byte is authenticated, every instance compared with the SHA-256 of what was received. What comes out is as the archive served
 // it when the table was written: corrected where it had been, and without what had been deleted. Instances that were not sealed
-// then are in no shard.
+// then are in no shard. A pack that was resealed since is read from its successor, see [erasure.Lineage].
 //
 // The package writes the tables too ([TableWriter]), and encrypts them ([Lock]). A table also has the decisions of the ring, for another one that takes
 // its place. The package opens no catalog and no node.
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -71,6 +72,8 @@ type Journalled struct {
 	Pack place.PackID
 	// Again tells that the journal's node knew of its deletion, and that it was received again after that.
 	Again bool
+	// PackLeft returns how many instances of Pack are not deleted, as far as the journal's node knows. May be nil.
+	PackLeft func() (int, error)
 	// Open gives its bytes. Run closes them.
 	Open func() (erasure.Object, error)
 }
@@ -86,6 +89,8 @@ type Report struct {
 	Instances int   `json:"instances"` // written, or there already
 	There     int   `json:"there_already"`
 	Bytes     int64 `json:"bytes"`
+	// Resealed are those of Packs that were read from the packs that have replaced them.
+	Resealed int `json:"resealed_packs"`
 	// Journalled are those of Instances that came from journals.
 	Journalled int `json:"from_journals"`
 	// Further are those written with other content under a UID that has a file: they are beside it, with the start of their SHA-256 in the name.
@@ -110,6 +115,8 @@ type Report struct {
 	Unsealed int `json:"unsealed"`
 	// UnknownShards are shard files without a key in the table: sealed later, or given up by the ring.
 	UnknownShards int `json:"unknown_shards"`
+	// Untraced are packs outside the table with too few readable shards to tell whether they replaced a lost pack.
+	Untraced int `json:"untraced_packs"`
 }
 
 // LostPack is a pack that was not given back whole.
@@ -135,7 +142,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	r := &run{cfg: cfg, report: &Report{Lost: []LostPack{}}, given: map[[32]byte]bool{}, lost: map[place.PackID]bool{}}
+	r := &run{cfg: cfg, report: &Report{Lost: []LostPack{}}, given: map[[32]byte]bool{}, listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
 		return r.report, err
@@ -166,9 +173,13 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 			cfg.Progress(r.report)
 		}
 	}
+	if err := r.resealed(ctx); err != nil {
+		return r.report, err
+	}
 	if err := r.journals(ctx); err != nil {
 		return r.report, err
 	}
+	r.reportLost()
 	r.report.UnknownShards = max(0, r.files-r.used)
 	text, err := json.MarshalIndent(r.report, "", "  ")
 	if err == nil {
@@ -205,7 +216,9 @@ type run struct {
 	codec  erasure.Codec
 
 	given map[[32]byte]bool // the versions in journals: whether they were given back, from wherever
-	lost  map[place.PackID]bool
+
+	listed map[place.EncodeID]*listed
+	lost   map[place.PackID]*listed // those that their own shards did not give whole
 }
 
 // findShards looks where the shards are.
@@ -222,20 +235,18 @@ func (r *run) findShards(ctx context.Context) error {
 			return fmt.Errorf("look for shards in %s: %w", dir, err)
 		}
 		r.files += n
-		r.places = append(r.places, shelf{dir, func(e PackEntry, i int) (*shard.Reader, error) {
-			return shard.Open(r.cfg.FS, dir, e.Pack, e.Encode, i)
-		}})
+		r.places = append(r.places, dirShelf(r.cfg.FS, dir))
 	}
 	names := slices.Clone(r.cfg.Shards)
 	for _, from := range r.cfg.Copies {
 		names = append(names, from.String())
-		for _, err := range from.List(ctx, "shards/") {
+		for _, err := range from.ListVersions(ctx, "shards/") {
 			if err != nil {
 				return fmt.Errorf("look for shards: %w", err)
 			}
 			r.files++
 		}
-		r.places = append(r.places, shelf{from.String(), func(e PackEntry, i int) (*shard.Reader, error) { return openCopied(ctx, from, e, i) }})
+		r.places = append(r.places, copyShelf(ctx, from))
 	}
 	if r.files == 0 {
 		return fmt.Errorf("no shard file in %s: name the directories of nodes, or their shards directories", strings.Join(names, ", "))
@@ -245,8 +256,10 @@ func (r *run) findShards(ctx context.Context) error {
 
 // shelf is a place with shard files.
 type shelf struct {
-	name string
-	open func(e PackEntry, index int) (*shard.Reader, error)
+	name   string
+	open   func(e PackEntry, index int) (*shard.Reader, error)
+	names  iter.Seq2[shard.Name, error]
+	header func(shard.Name) (shard.Header, error)
 }
 
 // openCopied opens a shard of an off-ring copy, which has the first K of each pack.
@@ -254,7 +267,13 @@ func openCopied(ctx context.Context, from *bucket.Bucket, e PackEntry, i int) (*
 	if i >= e.Geometry.K {
 		return nil, shard.ErrNotFound
 	}
-	f, err := from.Open(ctx, shard.Path(vfs.Default, "shards", e.Encode, i))
+	f, err := from.OpenOriginal(ctx, shard.Path(vfs.Default, "shards", e.Encode, i), func(f bucket.File) error {
+		s, err := shard.OpenFrom(f, f.Size(), e.Pack, e.Encode, i)
+		if err == nil {
+			_, err = s.Verify(ctx)
+		}
+		return err
+	})
 	if errors.Is(err, bucket.ErrNotFound) {
 		return nil, shard.ErrNotFound
 	}
@@ -276,37 +295,92 @@ func exists(fs vfs.FS, path string) bool {
 // pack gives back the instances of one pack. Its error ends the rescue.
 func (r *run) pack(ctx context.Context, e PackEntry) error {
 	r.report.Packs++
-	shards, damaged := r.openShards(e)
-	defer func() {
-		for _, s := range shards {
-			_ = s.Close() // only read
-		}
-	}()
-	given, err := r.instances(ctx, e, shards, damaged)
-	r.report.DamagedShards += int(damaged.Load())
-	var failed *writeError
-	if errors.As(err, &failed) || ctx.Err() != nil {
-		return errors.Join(err, ctx.Err())
+	p := &listed{PackEntry: e}
+	r.listed[e.Encode] = p
+	got, err := r.read(ctx, e, selection{packs: map[place.PackID]bool{e.Pack: true}})
+	if got.reading != nil {
+		p.read = append(p.read, got.reading)
 	}
-	if err == nil {
-		return nil
+	if err == nil && got.fault != nil {
+		p.lost = &LostPack{Pack: e.Pack, Shards: got.shards, Needed: e.Geometry.K, Lost: max(0, e.Versions-got.done), Why: whyText(got.fault.Error())}
+		r.lost[e.Pack] = p
 	}
-	lost := LostPack{Pack: e.Pack, Shards: len(shards), Needed: e.Geometry.K, Lost: max(0, e.Versions-given), Why: err.Error()}
-	lost.Why = strings.ToValidUTF8(lost.Why[:min(len(lost.Why), whyMax)], "")
-	r.lost[e.Pack] = true
-	r.report.LostPacks++
-	r.report.LostInstances += lost.Lost
-	if len(r.report.Lost) < lostMax {
-		r.report.Lost = append(r.report.Lost, lost)
-	}
-	r.cfg.Log.Error("pack not given back whole", "pack", e.Pack, "shards", len(shards), "needed", e.Geometry.K, "err", err)
-	return nil
+	return err
 }
 
-// openShards opens what there is of the pack's shards, by number. Those that do not fit the others are left out.
-func (r *run) openShards(e PackEntry) (map[int]*shard.Reader, *atomic.Int32) {
-	damaged := new(atomic.Int32)
-	found := map[int]*shard.Reader{}
+func whyText(why string) string { return strings.ToValidUTF8(why[:min(len(why), whyMax)], "") }
+
+// reportLost reports the packs that neither successors nor journals have made up for.
+func (r *run) reportLost() {
+	var lost []*listed
+	for _, p := range r.lost {
+		if p.lost != nil {
+			lost = append(lost, p)
+		}
+	}
+	slices.SortFunc(lost, func(a, b *listed) int { return cmp.Compare(a.Number, b.Number) })
+	for _, p := range lost {
+		r.report.LostPacks++
+		r.report.LostInstances += p.lost.Lost
+		if len(r.report.Lost) < lostMax {
+			r.report.Lost = append(r.report.Lost, *p.lost)
+		}
+		r.cfg.Log.Error("pack not given back whole", "pack", p.Pack, "shards", p.lost.Shards, "needed", p.lost.Needed, "err", p.lost.Why)
+	}
+}
+
+// A selection says which instances of a pack to rescue.
+type selection struct {
+	packs map[place.PackID]bool // the packs of the table that it stands for
+	done  map[[32]byte]bool     // versions that other packs have supplied
+}
+
+// deleted reports whether a version was deleted, and not stored again in one of packs.
+func (r *run) deleted(version [32]byte, packs map[place.PackID]bool) bool {
+	lives, gone := r.table.Gone[version]
+	return gone && !packs[lives]
+}
+
+// A result is what reading one pack gave.
+type result struct {
+	shards  int      // found
+	done    int      // versions that were rescued or had been deleted
+	reading *reading // nil if the manifest was not read
+	fault   error    // why the pack is not whole
+}
+
+// read rescues the selected instances of a pack. Its error ends the rescue.
+func (r *run) read(ctx context.Context, e PackEntry, want selection) (result, error) {
+	set := r.openShards(e)
+	defer set.close()
+	got := result{shards: len(set.found)}
+	got.fault = r.instances(ctx, e, set, want, &got)
+	r.used += set.files
+	r.report.DamagedShards += int(set.damaged.Load())
+	var failed *writeError
+	if errors.As(got.fault, &failed) || ctx.Err() != nil {
+		return got, errors.Join(got.fault, ctx.Err())
+	}
+	return got, nil
+}
+
+// A shardSet is the open shards of a pack, by number.
+type shardSet struct {
+	found   map[int]*shard.Reader
+	files   int // with duplicates and damaged ones
+	damaged atomic.Int32
+}
+
+func (s *shardSet) close() {
+	for _, each := range s.found {
+		_ = each.Close() // only read
+	}
+}
+
+// openShards opens what there is of the pack's shards. Those that do not fit the others are left out.
+func (r *run) openShards(e PackEntry) *shardSet {
+	set := &shardSet{found: map[int]*shard.Reader{}}
+	found, damaged := set.found, &set.damaged
 	shapes := map[shard.Shape]int{}
 	for _, from := range r.places {
 		for i := range e.Geometry.N() {
@@ -314,7 +388,7 @@ func (r *run) openShards(e PackEntry) (map[int]*shard.Reader, *atomic.Int32) {
 			if errors.Is(err, shard.ErrNotFound) {
 				continue
 			}
-			r.used++
+			set.files++
 			h := shard.Header{}
 			if err == nil {
 				h = s.Header()
@@ -347,56 +421,68 @@ func (r *run) openShards(e PackEntry) (map[int]*shard.Reader, *atomic.Int32) {
 			delete(found, i)
 		}
 	}
-	return found, damaged
+	return set
 }
 
-// instances writes the living versions of the pack and returns how many it has dealt with.
-func (r *run) instances(ctx context.Context, e PackEntry, shards map[int]*shard.Reader, damaged *atomic.Int32) (done int, err error) {
-	if e.Closed() {
-		return 0, errClosed
-	}
-	if len(shards) < e.Geometry.K {
-		return 0, fmt.Errorf("%d of %d shards found: %w", len(shards), e.Geometry.K, erasure.ErrTooFewShards)
+// openPack opens a pack from its shards. The caller closes the pack before the shards.
+func (r *run) openPack(ctx context.Context, e PackEntry, set *shardSet) (*erasure.PackReader, error) {
+	if len(set.found) < e.Geometry.K {
+		return nil, fmt.Errorf("%d of %d shards found: %w", len(set.found), e.Geometry.K, erasure.ErrTooFewShards)
 	}
 	spec := erasure.PackSpec{
 		Ring: r.table.Head.Ring, Pack: e.Pack, Encode: e.Encode, Geometry: e.Geometry,
 		Keys: []erasure.PackKey{erasure.PackKey(e.Key)}, Sources: make([]erasure.Source, e.Geometry.N()), Codec: &r.codec,
-		OnBad: func(int, error) { damaged.Add(1) },
+		OnBad: func(int, error) { set.damaged.Add(1) },
 	}
-	for i, s := range shards {
+	for i, s := range set.found {
 		h := s.Header()
 		spec.CellBytes, spec.BlockBytes, spec.StreamBytes = h.CellBytes, h.BlockBytes, h.StreamBytes
 		spec.Sources[i].Shard = erasure.LocalSource(s)
 	}
-	p, err := erasure.OpenPack(ctx, spec)
+	return erasure.OpenPack(ctx, spec)
+}
+
+// instances writes the living versions of the pack and notes in got how far it came.
+func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want selection, got *result) error {
+	if e.Closed() {
+		return errClosed
+	}
+	p, err := r.openPack(ctx, e, set)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer p.Close()
 	m, err := p.Manifest(ctx, 0)
 	if err != nil {
-		return 0, err
+		return err
 	}
+	got.reading = &reading{PackEntry: e}
 	var bad error
 	for i := range m.Instances {
 		in := &m.Instances[i]
-		if lives, gone := r.table.Gone[in.Version]; gone && lives != e.Pack {
+		if want.done[in.Version] {
+			continue
+		}
+		if r.deleted(in.Version, want.packs) {
 			r.report.Deleted++
-			done++
+			got.done++
 			continue
 		}
 		err := r.instance(ctx, p, m.StudyInstanceUID, in)
 		var failed *writeError
 		if errors.As(err, &failed) || ctx.Err() != nil {
-			return done, err
+			return err
 		}
 		if err != nil {
-			bad = errors.Join(bad, err)
+			if bad == nil {
+				got.reading.failed = map[[32]byte]bool{}
+			}
+			bad, got.reading.failed[in.Version] = errors.Join(bad, err), true
 			continue
 		}
-		done++
+		got.done++
 	}
-	return done, bad
+	return bad
 }
 
 var (
@@ -445,19 +531,34 @@ func (r *run) journals(ctx context.Context) error {
 		}
 		if err != nil {
 			r.cfg.Log.Error("journalled instance not given back from here", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
-			if !r.lost[in.Pack] { // else it is among LostInstances
+			if p := r.lost[in.Pack]; p == nil || p.lost == nil { // else it is among LostInstances
 				unread[in.Version] = true
 			}
 			return nil
 		}
 		delete(unread, in.Version)
-		if r.lost[in.Pack] {
-			r.report.LostInstances = max(0, r.report.LostInstances-1)
-		}
+		r.makeUp(in)
 		r.report.Journalled++
 		r.count(done, &in.ManifestInstance)
 		return nil
 	})
+}
+
+// makeUp takes an instance that a journal has supplied off the loss of its pack.
+func (r *run) makeUp(in *Journalled) {
+	p := r.lost[in.Pack]
+	if p == nil || p.lost == nil {
+		return
+	}
+	if !p.counted && len(p.read) == 0 && in.PackLeft != nil { // the table counts deleted instances too
+		if left, err := in.PackLeft(); err == nil {
+			p.lost.Lost = min(p.lost.Lost, left)
+		}
+	}
+	p.counted = true
+	if p.lost.Lost--; p.lost.Lost <= 0 {
+		p.lost = nil
+	}
 }
 
 func (r *run) eachJournalled(ctx context.Context, f func(*Journalled) error) error {

@@ -49,13 +49,16 @@ type bones struct {
 
 	amended   []catalog.Amended
 	decisions []catalog.Command
+
+	replaces []PackEntry // the packs that the next seal replaces
+	lineages map[place.EncodeID]erasure.Lineage
 }
 
 func newBones(t *testing.T) *bones {
 	return &bones{
 		t: t, fs: vfs.NewMem(), dirs: []string{"a/shards", "b/shards", "c"},
 		head: TableHead{Ring: place.RingID{7}, Applied: 41, Made: time.UnixMilli(1_790_000_000_123).UTC(), Unsealed: 2},
-		gone: map[[32]byte]place.PackID{}, files: map[string][]byte{},
+		gone: map[[32]byte]place.PackID{}, files: map[string][]byte{}, lineages: map[place.EncodeID]erasure.Lineage{},
 	}
 }
 
@@ -94,6 +97,11 @@ func (b *bones) seal(study string, versions ...version) PackEntry {
 		Geometry: place.Geometry{K: 2, M: 1}, Versions: len(versions),
 	}
 	spec := erasure.EncodeSpec{Ring: b.head.Ring, Pack: e.Pack, Encode: e.Encode, Geometry: e.Geometry, Keys: []erasure.PackKey{erasure.PackKey(e.Key)}}
+	for _, old := range b.replaces {
+		link := erasure.NewLink(b.head.Ring, old.Encode, erasure.PackKey(old.Key), e.Encode, erasure.PackKey(e.Key))
+		spec.Lineage = append(append(spec.Lineage, b.lineages[old.Encode]...), link)
+	}
+	b.lineages[e.Encode] = spec.Lineage
 	var sinks []erasure.ShardSink
 	for i, dir := range b.dirs {
 		if err := b.fs.MkdirAll(dir, 0o700); err != nil {

@@ -130,3 +130,7 @@ func (k *rootKeyFile) Unwrap(sealed, aad []byte) ([]byte, error) {
 	}
 	return plain, nil
 }
+
+// WriteSecret writes a new file that only its owner may read, in a directory that exists. The file is
+// durable when it returns. It fails with ErrExists.
+func WriteSecret(fs vfs.FS, path string, content []byte) error { return writeNew(fs, path, content) }

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"filippo.io/age"
+
+	"osteon/node"
+)
+
+func savedAs(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func inUTF16(order binary.AppendByteOrder, text string) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
+}
+
+func TestPassphraseFilesOfAnySystem(t *testing.T) {
+	t.Parallel()
+	const words = "grüne Knochen im Schnee "
+	opens := func(passphrase, file string) error {
+		to, err := age.NewScryptRecipient(passphrase)
+		if err != nil {
+			t.Fatal(err)
+		}
+		to.SetWorkFactor(4)
+		var backup bytes.Buffer
+		w, err := age.Encrypt(&backup, to)
+		if err != nil || w.Close() != nil {
+			t.Fatal(err)
+		}
+		unlock, err := unlockFlags{PassphraseFile: file}.unlocker()
+		if err == nil {
+			_, err = unlock(&backup)
+		}
+		return err
+	}
+	// Earlier releases took the bytes of the first line as they were.
+	earlier := func(content string) string {
+		line, _, _ := strings.Cut(content, "\n")
+		return strings.TrimSuffix(line, "\r")
+	}
+	for _, content := range []string{
+		words, words + "\r\n", "\ufeff" + words + "\r\n", words + "\nno UTF-8: \xfc",
+		inUTF16(binary.LittleEndian, words+"\r\n"), inUTF16(binary.BigEndian, words+"\r\n"),
+	} {
+		file := savedAs(t, content)
+		if got, _, err := readPassphrase(file); got != words || err != nil {
+			t.Errorf("%q: got %q, %v", content, got, err)
+		}
+		if err := errors.Join(opens(words, file), opens(earlier(content), file)); err != nil {
+			t.Errorf("%q: %v", content, err)
+		}
+		if opens("other words", file) == nil {
+			t.Errorf("%q opens a backup under another passphrase", content)
+		}
+	}
+	const latin = "gr\xfcne Knochen im Schnee\r\n"
+	file := savedAs(t, latin)
+	if _, _, err := readPassphrase(file); err == nil || !strings.Contains(err.Error(), "Windows-1252") {
+		t.Errorf("a new backup under a passphrase in Windows-1252: %v", err)
+	}
+	if err := opens(earlier(latin), file); err != nil {
+		t.Errorf("an old backup under a passphrase in Windows-1252: %v", err)
+	}
+	if err := opens(words, file); err == nil || !strings.Contains(err.Error(), "Windows-1252") {
+		t.Errorf("the error does not name the encoding: %v", err)
+	}
+}
+
+func TestRecipientsFromFiles(t *testing.T) {
+	t.Parallel()
+	got, err := recipientsOf([]string{"\ufeffage1a\r", "# a comment\r\nage1b\r\n\r\nage1c", "\xff\xfeage1d\r"})
+	if err != nil || !slices.Equal(got, []string{"age1a", "age1b", "age1c", "age1d"}) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := recipientsOf([]string{""}); !errors.Is(err, errUsage) {
+		t.Errorf("an empty recipient: %v", err)
+	}
+}
+
+func TestInitHandsOverARecoveryKey(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := newServed(t, dir, "a1", "a")
+	var made node.InitResult
+	must(t, &made, append([]string{"init", "--name", " a1", "--site", "a "}, a.flags()...)...)
+	info, err := os.Stat(made.RecoveryKey)
+	if err != nil || info.Mode().Perm() != 0o600 || made.Site != "a" || made.Name != "a1" {
+		t.Fatalf("init: %+v, %v, %v", made, info, err)
+	}
+	a.serve(t)
+	r := &testRing{t: t, dir: dir}
+	r.awaitReady(&a.testNode)
+	warned := func() bool { return strings.Contains(osteon(t, "status", "--dir", a.Dir).out, node.RecoveryKeyFile) }
+	if !warned() {
+		t.Error("status does not say that the recovery key is on the node")
+	}
+	text, err := os.ReadFile(made.RecoveryKey)
+	if err = errors.Join(err, os.Remove(made.RecoveryKey)); err != nil {
+		t.Fatal(err)
+	}
+	if warned() {
+		t.Error("status warns of a recovery key that was moved away")
+	}
+	first := savedAs(t, inUTF16(binary.LittleEndian, strings.ReplaceAll(string(text), "\n", "\r\n")))
+	second, backup := filepath.Join(dir, "second.key"), filepath.Join(dir, "backup")
+	var escrow node.Escrow
+	must(t, &escrow, "key", "escrow", "--save-recovery-key", second, "--dir", a.Dir)
+	must(t, nil, "backup", backup, "--to", strings.Join(escrow.Recipients, ","), "--dir", a.Dir)
+	for _, key := range []string{first, second} {
+		must(t, nil, "key", "verify", backup, "--identity", key, "--dir", a.Dir)
+	}
+	var restored node.InitResult
+	must(t, &restored, append([]string{"restore", backup, "--identity", first}, newServed(t, dir, "new", "n").flags()...)...)
+	if restored.RecoveryKey != "" {
+		t.Errorf("restore made a recovery key, though the backup has recipients: %+v", restored)
+	}
+}

@@ -1,0 +1,277 @@
+package rescue
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"iter"
+	"path"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/erasure"
+	"osteon/erasure/place"
+	"osteon/erasure/shard"
+	"osteon/node/bucket"
+)
+
+// A pack of the table may have been resealed since the table was written. Its instances are then in
+// a successor: a pack that the table does not list, and whose lineage leads from the old key to its
+// own. A reseal takes over every instance that is not deleted, so a whole successor settles all the
+// packs that it descends from.
+
+// A listed pack is one that the table names.
+type listed struct {
+	PackEntry
+	lost    *LostPack  // nil once all its instances are rescued
+	read    []*reading // the packs that supplied its instances: itself, or successors
+	counted bool       // a journal's node was asked how many instances are left in it
+}
+
+// A reading is a pack whose manifest was read, with the versions that it failed to supply.
+type reading struct {
+	PackEntry
+	failed map[[32]byte]bool
+	stands map[place.PackID]bool // for a successor, the packs of the table that it stands for
+}
+
+type successor struct {
+	PackEntry
+	links     int
+	ancestors []*listed
+}
+
+// resealed rescues the lost packs from their successors. Its error ends the rescue.
+func (r *run) resealed(ctx context.Context) error {
+	if len(r.lost) == 0 {
+		return nil
+	}
+	found, err := r.successors(ctx)
+	if err != nil {
+		return err
+	}
+	// The longest lineage is the latest, so it lacks the instances that were deleted in between.
+	slices.SortFunc(found, func(a, b successor) int {
+		return cmp.Or(cmp.Compare(b.links, a.links), bytes.Compare(a.Encode[:], b.Encode[:]))
+	})
+	for _, s := range found {
+		if !slices.ContainsFunc(s.ancestors, isLost) {
+			continue
+		}
+		if err := r.successor(ctx, s); err != nil {
+			return err
+		}
+		if r.cfg.Progress != nil {
+			r.cfg.Progress(r.report)
+		}
+	}
+	return nil
+}
+
+func isLost(p *listed) bool { return p.lost != nil }
+
+// successor rescues the instances of s that no other pack has supplied.
+func (r *run) successor(ctx context.Context, s successor) error {
+	want := selection{packs: map[place.PackID]bool{}, done: r.supplied(ctx, s.ancestors)}
+	for _, p := range s.ancestors {
+		want.packs[p.Pack] = true
+	}
+	got, err := r.read(ctx, s.PackEntry, want)
+	if err != nil {
+		return err
+	}
+	missing := 0
+	if got.reading != nil {
+		missing, got.reading.stands = len(got.reading.failed), want.packs
+	}
+	for _, p := range s.ancestors {
+		if got.reading != nil {
+			p.read = append(p.read, got.reading)
+		}
+		switch {
+		case p.lost == nil:
+		case got.fault == nil:
+			p.lost = nil
+			r.report.Resealed++
+		default:
+			p.lost.Why = whyText("resealed as pack " + s.Pack.String() + ": " + got.fault.Error())
+			if got.reading != nil { // the manifest does not say which ancestor an instance came from
+				p.lost.Lost = min(p.lost.Lost, missing)
+				missing -= p.lost.Lost
+			}
+		}
+	}
+	return nil
+}
+
+// supplied returns the versions that were dealt with when the given packs, or other successors of
+// them, were read. It reads the manifests again, so that memory does not grow with the instances of
+// the archive. If that fails, the instances are rescued twice, which does no harm.
+func (r *run) supplied(ctx context.Context, packs []*listed) map[[32]byte]bool {
+	done, seen := map[[32]byte]bool{}, map[*reading]bool{}
+	for _, p := range packs {
+		for _, from := range p.read {
+			if seen[from] {
+				continue
+			}
+			seen[from] = true
+			stands := from.stands
+			if stands == nil {
+				stands = map[place.PackID]bool{from.Pack: true}
+			}
+			err := r.inspect(ctx, from.PackEntry, func(pack *erasure.PackReader) error {
+				m, err := pack.Manifest(ctx, 0)
+				if err != nil {
+					return err
+				}
+				for i := range m.Instances {
+					if v := m.Instances[i].Version; !from.failed[v] && !r.deleted(v, stands) {
+						done[v] = true
+					}
+				}
+				return nil
+			})
+			if err != nil {
+				r.cfg.Log.Warn("manifest not read again; some instances may be counted twice", "pack", from.Pack, "err", err)
+			}
+		}
+	}
+	return done
+}
+
+// inspect opens a pack for look, without counting its shards in the report.
+func (r *run) inspect(ctx context.Context, e PackEntry, look func(*erasure.PackReader) error) error {
+	set := r.openShards(e)
+	defer set.close()
+	p, err := r.openPack(ctx, e, set)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	return look(p)
+}
+
+// successors finds the packs outside the table that descend from a lost pack, with their keys.
+func (r *run) successors(ctx context.Context) (found []successor, err error) {
+	tried := map[place.EncodeID]bool{}
+	for _, from := range r.places {
+		for name, err := range from.names {
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return nil, err
+			}
+			if r.listed[name.Encode] != nil || tried[name.Encode] {
+				continue
+			}
+			h, err := from.header(name)
+			if err != nil {
+				r.cfg.Log.Warn("shard file left out", "dir", from.name, "encode", name.Encode, "shard", name.Index, "err", err)
+				continue
+			}
+			if h.Ring != r.table.Head.Ring {
+				continue
+			}
+			tried[name.Encode] = true
+			if s, ok := r.trace(ctx, h); ok {
+				found = append(found, s)
+			}
+		}
+	}
+	return found, ctx.Err()
+}
+
+// trace reads the lineage of a pack outside the table, and reports whether the pack succeeds a lost one.
+func (r *run) trace(ctx context.Context, h shard.Header) (s successor, ok bool) {
+	s.PackEntry = PackEntry{Pack: h.Pack, Encode: h.Encode, Geometry: h.Geometry}
+	var lineage erasure.Lineage
+	err := r.inspect(ctx, s.PackEntry, func(p *erasure.PackReader) (err error) {
+		lineage, err = p.Lineage(ctx)
+		return err
+	})
+	if err != nil {
+		r.report.Untraced++
+		return s, false
+	}
+	for _, link := range lineage {
+		if p := r.listed[link.From]; p != nil {
+			s.ancestors = append(s.ancestors, p)
+		}
+	}
+	key, ok := lineage.Key(h.Ring, h.Encode, func(id place.EncodeID) (erasure.PackKey, bool) {
+		p := r.listed[id]
+		if p == nil || p.Closed() {
+			return erasure.PackKey{}, false
+		}
+		return erasure.PackKey(p.Key), true
+	})
+	s.Key, s.links = [32]byte(key), len(lineage)
+	return s, ok && slices.ContainsFunc(s.ancestors, isLost)
+}
+
+// dirShelf returns the shelf of a shards directory.
+func dirShelf(fs vfs.FS, dir string) shelf {
+	return shelf{
+		name: dir,
+		open: func(e PackEntry, i int) (*shard.Reader, error) { return shard.Open(fs, dir, e.Pack, e.Encode, i) },
+		names: func(yield func(shard.Name, error) bool) {
+			for first := range 256 {
+				names, err := shard.Names(fs, dir, byte(first))
+				if err != nil {
+					yield(shard.Name{}, err)
+					return
+				}
+				for _, name := range names {
+					if !yield(name, nil) {
+						return
+					}
+				}
+			}
+		},
+		header: func(name shard.Name) (shard.Header, error) {
+			f, err := fs.Open(shard.Path(fs, dir, name.Encode, name.Index))
+			if err != nil {
+				return shard.Header{}, err
+			}
+			defer f.Close()
+			info, err := f.Stat()
+			if err != nil {
+				return shard.Header{}, err
+			}
+			return shard.Identify(f, info.Size(), name)
+		},
+	}
+}
+
+// copyShelf returns the shelf of an off-ring copy.
+func copyShelf(ctx context.Context, from *bucket.Bucket) shelf {
+	return shelf{
+		name:  from.String(),
+		open:  func(e PackEntry, i int) (*shard.Reader, error) { return openCopied(ctx, from, e, i) },
+		names: copiedNames(ctx, from),
+		header: func(name shard.Name) (shard.Header, error) {
+			f, err := from.OpenOriginal(ctx, shard.Path(vfs.Default, "shards", name.Encode, name.Index), func(f bucket.File) error {
+				_, err := shard.Identify(f, f.Size(), name)
+				return err
+			})
+			if err != nil {
+				return shard.Header{}, err
+			}
+			defer f.Close()
+			return shard.Identify(f, f.Size(), name)
+		},
+	}
+}
+
+func copiedNames(ctx context.Context, from *bucket.Bucket) iter.Seq2[shard.Name, error] {
+	return func(yield func(shard.Name, error) bool) {
+		for versions, err := range from.ListVersions(ctx, "shards/") {
+			if err != nil {
+				yield(shard.Name{}, err)
+				return
+			}
+			if name, ok := shard.NameOf(path.Base(versions[0].Name)); ok && !yield(name, nil) {
+				return
+			}
+		}
+	}
+}
