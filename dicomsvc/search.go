@@ -423,8 +423,5 @@ func (a *Archive) Versions(ctx context.Context, study string) iter.Seq2[catalog.
 // Waiting returns how many instances held here the ring's catalog has not applied yet.
 func (a *Archive) Waiting() int { return a.pending.size() }
 
-// Unlisted returns how many series wait here that only a request with the UID of their study or of an instance finds: more wait than memory is given to.
-func (a *Archive) Unlisted() int {
-	_, _, series := a.pending.listing()
-	return series
-}
+// Unlisted returns 0: queries find every series that waits here.
+func (a *Archive) Unlisted() int { return 0 }

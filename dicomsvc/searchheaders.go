@@ -35,7 +35,8 @@ func (a *Archive) byHeaders(ctx context.Context, p Principal, q *Query, yield fu
 			h.filters = h.filters || len(k.Values)+len(k.Item) > 0
 		}
 	}
-	if h.keys == nil {
+	// A page this far in exists only when there are too many matches to read their headers.
+	if h.keys == nil || h.filters && q.Offset > headersMatchedMax {
 		return nil
 	}
 	return h

@@ -375,6 +375,7 @@ func (s *search) match(r *record) (*Match, error) {
 	default:
 		_, m.Provisional = over.patients[r.patient.key]
 	}
+	m.Provisional = m.Provisional || s.v.draftedRecord(r)
 	if r.study != nil {
 		m.StudyInstanceUID = r.study.uid
 	}
