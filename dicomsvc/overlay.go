@@ -33,7 +33,7 @@ func (o *overlay) covers(generation, applied uint64) bool {
 // reader returns the catalog as this node knows it: the local replica plus what this node holds and the
 // ring has not applied (design P6), but for the overflow. The caller calls done when its reads have ended.
 func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
-	generation, waiting, _ := a.pending.listing()
+	generation, waiting := a.pending.listing()
 	if waiting == 0 {
 		return a.catalog.Reader, func() {}, nil
 	}
@@ -96,7 +96,7 @@ func (a *Archive) rebuildOverlay() error {
 // expireOverlay drops overlays that hold an old snapshot of the database. One that only lacks items stays: it grows by them for a hundredth of what a new one costs.
 func (a *Archive) expireOverlay() {
 	a.drafts.expire()
-	_, waiting, _ := a.pending.listing()
+	_, waiting := a.pending.listing()
 	overflows := a.pending.overflows()
 	c := &a.overlay
 	c.mu.Lock()

@@ -458,11 +458,11 @@ func (s *pendingSet) now() (generation uint64) {
 	return s.generation
 }
 
-// listing returns the generation in which the items in memory last changed, how many they are, and how many series queries miss: none.
-func (s *pendingSet) listing() (changed uint64, inMemory, unlisted int) {
+// listing returns the generation in which the items in memory last changed, and how many they are.
+func (s *pendingSet) listing() (changed uint64, inMemory int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.itemsChanged, len(s.entries), 0
+	return s.itemsChanged, len(s.entries)
 }
 
 // size returns how many versions wait.
