@@ -66,6 +66,14 @@ const (
 	appendPause    = 100 * time.Millisecond
 	appendPatience = time.Minute
 
+	// appendBytesMax bounds the entries of one request to a follower, and appendBytesSlow those after a
+	// failed request. A request has at least one entry, so a line must carry one entry within
+	// RPCTimeout: 0.4 Mbit/s for 256 KiB in 5 s.
+	appendBytesMax  = 1 << 20
+	appendBytesSlow = 64 << 10
+	// pipelineBytesMax is the largest backlog that the pipeline works off.
+	pipelineBytesMax = 8 * appendBytesMax
+
 	// repeatsMax is how many requests in a row that tell a follower nothing new are left out: it gets one about four times a second, and the heartbeats.
 	repeatsMax = 7
 

@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"errors"
 	"sync"
 	"time"
 
@@ -51,31 +52,54 @@ var _ raft.WithPreVote = witness{}
 
 // AppendEntries implements raft.Transport. After each failure the library waits twice as long as before, up to ten seconds, also when the follower
 // has long been back. So entries for one that cannot be reached are sent again here, and count as one failure only after appendPatience.
+//
+// The library bounds a request by its number of entries alone, and repeats a request that timed out
+// at the same size. So a large request is sent as several ordinary ones, each with its own timeout.
+// After a failure they get smaller, in case the line is slow.
 func (w witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	err := w.NetworkTransport.AppendEntries(id, target, q, a)
 	heartbeat := q.PrevLogEntry == 0 && len(q.Entries) == 0
-	if err != nil && !heartbeat {
-		err = w.appendAgain(err, id, target, q, a)
-	}
-	if err == nil {
-		w.acked.note(id, q, a.Success)
-	}
-	return err
-}
-
-func (w witness) appendAgain(err error, id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	over := time.After(appendPatience)
-	for err != nil {
-		select {
-		case <-time.After(appendPause):
-			err = w.NetworkTransport.AppendEntries(id, target, q, a)
-		case <-over:
-			return err
-		case <-w.closed:
+	rest, limit := *q, appendBytesMax
+	var over <-chan time.Time // nil unless the last attempt failed
+	for {
+		part := firstPart(rest, limit)
+		*a = raft.AppendEntriesResponse{}
+		if err := w.NetworkTransport.AppendEntries(id, target, &part, a); err != nil {
+			if heartbeat {
+				return err
+			}
+			if limit = appendBytesSlow; over == nil {
+				over = time.After(appendPatience)
+			}
+			select {
+			case <-time.After(appendPause):
+				continue
+			case <-over:
+			case <-w.closed:
+			}
 			return err
 		}
+		over = nil
+		w.acked.note(id, &part, a.Success)
+		sent := len(part.Entries)
+		if !a.Success || sent == len(rest.Entries) {
+			return nil
+		}
+		last := part.Entries[sent-1]
+		rest.PrevLogEntry, rest.PrevLogTerm, rest.Entries = last.Index, last.Term, rest.Entries[sent:]
 	}
-	return nil
+}
+
+// firstPart returns q with as many entries as fit into limit bytes, and at least one. A follower
+// commits up to the end of its own log, where entries of an old leader may still follow the part. So
+// a part does not announce a commit index beyond its last entry.
+func firstPart(q raft.AppendEntriesRequest, limit int) raft.AppendEntriesRequest {
+	for i, entry := range q.Entries {
+		if limit -= len(entry.Data) + len(entry.Extensions); limit < 0 && i > 0 {
+			q.Entries, q.LeaderCommitIndex = q.Entries[:i], min(q.LeaderCommitIndex, q.Entries[i-1].Index)
+			break
+		}
+	}
+	return q
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -104,12 +128,20 @@ type witnessPipeline struct {
 	repeats int      // left out since
 }
 
+// errBacklog makes the library close the pipeline and use witness.AppendEntries, which sends a large
+// request without reading its entries from the log again for each part.
+var errBacklog = errors.New("the follower is far behind, and catches up without the pipeline")
+
 // progress is what a follower knows after a request: how far the log goes, and how much of it is committed.
 type progress struct{ term, last, committed uint64 }
 
 // AppendEntries implements raft.AppendPipeline. Every CommitWait the library tells what is committed, be that news or not, which would be most of what an idle ring
 // does. So repeatsMax repetitions in a row are left out, without a future: the library waits for answers only at Consumer. The next one finds a follower that has been started again.
 func (p *witnessPipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if len(firstPart(*q, pipelineBytesMax).Entries) < len(q.Entries) {
+		return nil, errBacklog
+	}
+	*q = firstPart(*q, appendBytesMax) // the library goes on after the last entry that is left in q
 	now := progress{q.Term, q.PrevLogEntry + uint64(len(q.Entries)), q.LeaderCommitIndex}
 	if len(q.Entries) == 0 && now == p.told && p.repeats < repeatsMax {
 		p.repeats++
