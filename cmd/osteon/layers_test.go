@@ -33,6 +33,7 @@ var rooms = map[string]int{
 	"raft/catalog": 4,
 
 	"dicomsvc/phantom": 4,
+	"dicomsvc/remote":  4,
 
 	"dicomsvc/dimse": 3,
 	"dicomsvc/pixel": 3,
