@@ -11,20 +11,11 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/dicomsvc/refusal"
 	"osteon/raft/catalog"
 )
 
 // aeTestPatience bounds one step of `ae test`.
 const aeTestPatience = 15 * time.Second
-
-// AELog is what `ae log` prints: what this node refused, kept in memory since it started.
-type AELog struct {
-	Node string `json:"node"`
-	// Kept is since when the record exists: it ends with the process.
-	Kept   time.Time       `json:"kept_since"`
-	Events []refusal.Event `json:"events"`
-}
 
 // AETest is what `ae test` prints.
 type AETest struct {
@@ -47,24 +38,11 @@ func (n *Node) aeRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("DELETE /v1/ae/{title}", answer(func(r *http.Request) (any, error) {
 		return struct{}{}, n.removeAE(r.Context(), r.PathValue("title"))
 	}))
+	n.refused.Store(&refusalRecord{log: n.servers.refusals, kept: n.started})
 	mux.HandleFunc("GET /v1/ae-log", answer(n.adminAELog))
 	mux.HandleFunc("POST /v1/ae/{title}/test", answer(func(r *http.Request) (any, error) {
 		return n.testAE(r.Context(), r.PathValue("title")), nil
 	}))
-}
-
-func (n *Node) adminAELog(r *http.Request) (any, error) {
-	var since time.Time
-	if text := r.URL.Query().Get("since"); text != "" {
-		d, err := time.ParseDuration(text)
-		if err != nil || d <= 0 {
-			return nil, fmt.Errorf("%w: since %.20q: want a time such as 1h or 30m", ErrUsage, text)
-		}
-		since = n.env.Now().Add(-d)
-	}
-	return AELog{
-		Node: n.id.Name, Kept: n.started, Events: n.servers.refusals.Events(since, r.URL.Query().Get("ae")),
-	}, nil
 }
 
 // ListedAE is an AE and where it is recorded.
@@ -113,6 +91,9 @@ type AEAdd struct {
 }
 
 func (n *Node) adminAddAE(r *http.Request, req AEAdd) (any, error) {
+	if err := cleanViews(req.Views); err != nil {
+		return nil, fmt.Errorf("%w: views: %w", ErrUsage, err)
+	}
 	record, err := req.record()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
@@ -252,7 +233,7 @@ func (a *Admin) RemoveAE(ctx context.Context, title string) error {
 	return a.call(ctx, "DELETE", "/v1/ae/"+url.PathEscape(title), nil, &none)
 }
 
-// AELog returns what the node refused within since, of one title if given; zero values mean everything.
+// AELog returns what the nodes of the ring refused within since, of one title if given; zero values mean everything.
 func (a *Admin) AELog(ctx context.Context, since time.Duration, title string) (l AELog, err error) {
 	q := url.Values{}
 	if since > 0 {

@@ -65,6 +65,7 @@ type core struct {
 	topo  *topology
 
 	archived atomic.Pointer[dicomsvc.Archive] // nil until the archive is open
+	refused  atomic.Pointer[refusalRecord]    // nil until the node serves its admin
 
 	lock     io.Closer // of the directory
 	standing standing

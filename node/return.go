@@ -178,6 +178,8 @@ type peerRequest struct {
 	Warm string `json:"warm,omitempty"`
 	// Replica asks for the hash of the node's catalog at this index; the answer is a replicaHash.
 	Replica uint64 `json:"replica,omitempty"`
+	// Refusals asks for the callers that the node refused; the answer is an AELog.
+	Refusals *refusalQuery `json:"refusals,omitempty"`
 }
 
 // answerPeer answers a sighting, or records a member's new incarnation; the link has proven who the sender is.
@@ -196,6 +198,8 @@ func (c *core) answerPeer(ctx context.Context, from link.Peer, request []byte) (
 		return c.answerApplied(func(a *dicomsvc.Archive) uint64 { return a.Applied(ctx, *req.Applied) })
 	case err == nil && req.Held != "":
 		return c.answerApplied(func(a *dicomsvc.Archive) uint64 { return a.HeldApplied(ctx, req.Held, from.Node) })
+	case err == nil && req.Refusals != nil:
+		return c.refused.Load().answer(*req.Refusals, c.env.Now())
 	case err == nil && req.Repair:
 		return c.answerRepair()
 	case err == nil && req.Warm != "":

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/dicomsvc/refusal"
@@ -24,7 +23,7 @@ type aeCmd struct {
 	Find   aeFindCmd   `cmd:"" help:"Search another archive for studies."`
 	Fetch  aeFetchCmd  `cmd:"" help:"Copy studies from another archive into the ring: those named, or all that match, day by day. Run it again to fetch what is still missing."`
 	Owed   aeOwedCmd   `cmd:"" help:"List the studies that are queued for delivery to devices, or that wait for a device's Storage Commitment (see osteon ae add --notify)."`
-	Log    aeLogCmd    `cmd:"" help:"Show the requests that this node refused: device, time, DICOM status code, cause and remedy."`
+	Log    aeLogCmd    `cmd:"" help:"Show the requests that the nodes of the ring refused: node, device, time, DICOM status code, cause and remedy."`
 }
 
 type aeAddCmd struct {
@@ -84,22 +83,25 @@ func (c aeAddCmd) request() (node.AEAdd, error) {
 }
 
 func printAE(w io.Writer, ae node.ListedAE) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	defer t.Flush()
+	t := newTable(w)
+	defer t.flush()
 	addresses := "none: nothing can be sent to it"
 	if ae.Address != "" {
 		addresses = strings.Join(append([]string{ae.Address}, ae.Addresses...), ", ")
 	}
-	fmt.Fprintf(t, "title\t%s\naddresses\t%s\ncalls from\t%s\nmay\t%s\n", ae.Title, addresses, fromText(ae.AE), strings.Join(ae.Services, ", "))
+	t.row("title", ae.Title)
+	t.row("addresses", addresses)
+	t.row("calls from", fromText(ae.AE))
+	t.row("may", strings.Join(ae.Services, ", "))
 	for _, line := range []struct{ name, text string }{
 		{"calls us also", strings.Join(ae.Aliases, ", ")}, {"issuer", ae.Issuer}, {"commitment", ae.Commitment},
 	} {
 		if line.text != "" {
-			fmt.Fprintf(t, "%s\t%s\n", line.name, line.text)
+			t.row(line.name, line.text)
 		}
 	}
 	printMore(t, ae.AE)
-	fmt.Fprintf(t, "recorded in\t%s\n", sourceText(ae))
+	t.row("recorded in", sourceText(ae))
 }
 
 func fromText(ae node.AE) string {
@@ -144,7 +146,7 @@ func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 
 type aeLogCmd struct {
 	AE    string        `name:"ae" help:"Show only refusals with this calling or called AE title." placeholder:"TITLE"`
-	Since time.Duration `help:"Show only refusals within this period, such as 1h. Default: all since the node started."`
+	Since time.Duration `help:"Show only refusals within this period, such as 1h. Default: all since each node started."`
 }
 
 func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {
@@ -163,12 +165,18 @@ func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func printAELog(w io.Writer, l node.AELog) {
-	if len(l.Events) == 0 {
-		fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", l.Node, l.Kept.Local().Format(time.DateTime))
-		return
-	}
 	for _, e := range l.Events {
 		printRefusal(w, e)
+	}
+	if len(l.Events) == 0 {
+		fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", l.Node, l.Kept.Local().Format(time.DateTime))
+	}
+	for _, other := range l.Others {
+		if other.Error != "" {
+			fmt.Fprintf(w, "the refusals of %s are missing: %s\n", other.Node, escapeText(other.Error))
+		} else if len(l.Events) == 0 {
+			fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", other.Node, other.Kept.Local().Format(time.DateTime))
+		}
 	}
 }
 
@@ -178,6 +186,9 @@ func printRefusal(w io.Writer, e refusal.Event) {
 		fmt.Fprintf(w, "  %s -> %s", orNone(e.Calling), orNone(e.Called))
 	}
 	fmt.Fprintf(w, "  from %s", orNone(e.From))
+	if e.Node != "" {
+		fmt.Fprintf(w, "  at %s", e.Node)
+	}
 	if e.Count > 1 {
 		fmt.Fprintf(w, "  %d times since %s", e.Count, e.First.Local().Format(time.DateTime))
 	}
@@ -192,15 +203,10 @@ func (aeListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "TITLE\tADDRESS\tCALLS FROM\tMAY\tRECORDED IN")
+		t := newTable(w, "TITLE", "ADDRESS", "CALLS FROM", "MAY", "RECORDED IN")
+		defer t.flush()
 		for _, ae := range list {
-			address := ae.Address
-			if address == "" {
-				address = "-"
-			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", ae.Title, address, fromText(ae.AE), strings.Join(ae.Services, ","), sourceText(ae))
+			t.row(ae.Title, ae.Address, fromText(ae.AE), strings.Join(ae.Services, ","), sourceText(ae))
 		}
 	})
 }
@@ -221,7 +227,7 @@ func (c aeTestCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 			fmt.Fprintf(w, "%s at %s answered C-ECHO in %d ms\n", t.Title, t.Address, t.MS)
 			return
 		}
-		fmt.Fprintf(w, "%s at %s: %s failed\n  why: %s\n  do:  %s\n", t.Title, orNone(t.Address), t.Step, t.Why, t.Do)
+		fmt.Fprintf(w, "%s at %s: %s failed\n  why: %s\n  do:  %s\n", t.Title, orNone(t.Address), t.Step, escapeText(t.Why), t.Do)
 	})
 	if err == nil && !t.OK {
 		err = fmt.Errorf("%w: %s failed at %s", errAE, t.Step, t.Title)
@@ -241,11 +247,10 @@ func (aeOwedCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 			fmt.Fprintln(w, "no studies are queued for delivery")
 			return
 		}
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "SINCE\tAE\tSTATE\tTRIES\tSTUDY\tWHY")
+		t := newTable(w, "SINCE", "AE", "STATE", "TRIES", "STUDY", "WHY")
+		defer t.flush()
 		for _, s := range list {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%s\n", s.Since.Local().Format(time.DateTime), s.AE, s.State, s.Tries, s.Study, s.Why)
+			t.row(s.Since.Local().Format(time.DateTime), s.AE, s.State, s.Tries, s.Study, s.Why)
 		}
 	})
 }

@@ -5,10 +5,10 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
+	"osteon/dicomsvc/textfile"
 	"osteon/node"
 )
 
@@ -90,9 +90,9 @@ func readCertificate(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, certificateBytesMax))
+	raw, err := textfile.Read(f, certificateBytesMax)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s is no PEM file with BEGIN CERTIFICATE: %w", path, err)
 	}
 	for block, rest := pem.Decode(raw); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
@@ -103,7 +103,7 @@ func readCertificate(path string) ([]byte, error) {
 }
 
 // printMore shows the settings of an AE that few have.
-func printMore(w io.Writer, ae node.AE) {
+func printMore(w tableWriter, ae node.AE) {
 	lines := [][2]string{
 		{"commitment title", ae.CommitmentTitle}, {"is sent", strings.Join(ae.Notices, ", ")}, {"acknowledged when", ae.Ack},
 		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet},
@@ -131,7 +131,7 @@ func printMore(w io.Writer, ae node.AE) {
 	}
 	for _, line := range lines {
 		if line[1] != "" {
-			fmt.Fprintf(w, "%s\t%s\n", line[0], line[1])
+			w.row(line[0], line[1])
 		}
 	}
 }

@@ -43,6 +43,8 @@ type Event struct {
 	// Why is the reason in plain words, Do the remedy.
 	Why string `json:"why"`
 	Do  string `json:"do"`
+	// Node is the node that refused. It is set where the events of several nodes are listed together.
+	Node string `json:"node,omitempty"`
 }
 
 // Config is what a Log is made of.

@@ -1,0 +1,130 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/refusal"
+	"osteon/erasure/place"
+	"osteon/node/link"
+)
+
+// aeLogPatience bounds the wait for another node's refusals.
+const aeLogPatience = 5 * time.Second
+
+// AELog is what `ae log` prints: the callers that the nodes refused. Each node keeps its record in
+// memory, from its start.
+type AELog struct {
+	// Node is the node that was asked, and Kept is when its record began.
+	Node string    `json:"node"`
+	Kept time.Time `json:"kept_since"`
+	// Events are those of all nodes that answered, the latest last.
+	Events []refusal.Event `json:"events"`
+	// Others are the other nodes of the ring.
+	Others []AELogNode `json:"others,omitempty"`
+}
+
+// AELogNode says when another node's record began, or why its refusals are missing.
+type AELogNode struct {
+	Node  string    `json:"node"`
+	Kept  time.Time `json:"kept_since,omitzero"`
+	Error string    `json:"error,omitempty"`
+}
+
+// A refusalQuery selects events. Since is a duration, so that the nodes' clocks need not agree.
+type refusalQuery struct {
+	Since time.Duration `json:"since,omitempty"`
+	AE    string        `json:"ae,omitempty"`
+}
+
+// A refusalRecord is one node's record of refusals.
+type refusalRecord struct {
+	log  *refusal.Log
+	kept time.Time
+}
+
+func (r *refusalRecord) read(q refusalQuery, now time.Time) AELog {
+	var since time.Time
+	if q.Since > 0 {
+		since = now.Add(-q.Since)
+	}
+	return AELog{Kept: r.kept, Events: r.log.Events(since, q.AE)}
+}
+
+// answer serves another node. r is nil while this node starts.
+func (r *refusalRecord) answer(q refusalQuery, now time.Time) ([]byte, error) {
+	if r == nil {
+		return nil, refuse(joinUnavailable, "this node is still starting")
+	}
+	return json.Marshal(r.read(q, now))
+}
+
+func (n *Node) adminAELog(r *http.Request) (any, error) {
+	q := refusalQuery{AE: parse.Trim(r.URL.Query().Get("ae"))}
+	if text := r.URL.Query().Get("since"); text != "" {
+		var err error
+		if q.Since, err = parse.Duration(text); err != nil || q.Since <= 0 {
+			return nil, fmt.Errorf("%w: since %.20q: want a time such as 1h or 30m", ErrUsage, text)
+		}
+	}
+	all := AELog{Node: n.id.Name, Events: []refusal.Event{}}
+	add := func(name string, events []refusal.Event) {
+		for _, e := range events {
+			e.Node = name
+			all.Events = append(all.Events, e)
+		}
+	}
+	own := n.refused.Load().read(q, n.env.Now())
+	all.Kept = own.Kept
+	add(n.id.Name, own.Events)
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for _, m := range n.topo.placed() {
+		if m.ID == n.id.Node {
+			continue
+		}
+		asked.Go(func() { // ends after aeLogPatience at the latest
+			l, err := refusalsAt(r.Context(), n.link, m.ID, q)
+			other := AELogNode{Node: m.Name, Kept: l.Kept}
+			if err != nil {
+				other.Error = err.Error()
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all.Others = append(all.Others, other)
+			add(m.Name, l.Events)
+		})
+	}
+	asked.Wait()
+	slices.SortFunc(all.Others, func(a, b AELogNode) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(all.Events, func(a, b refusal.Event) int { return a.Last.Compare(b.Last) })
+	return all, nil
+}
+
+// refusalsAt asks another node for its record.
+func refusalsAt(ctx context.Context, over *link.Link, node place.NodeID, q refusalQuery) (l AELog, err error) {
+	request, err := json.Marshal(peerRequest{Refusals: &q})
+	if err != nil {
+		return l, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, aeLogPatience)
+	defer cancel()
+	answer, err := over.Call(ctx, node, link.KindAdmin, request)
+	var refused *link.RemoteError
+	switch {
+	case errors.As(err, &refused) && refused.Code == joinRefused:
+		return l, errors.New("the node runs an older release: run osteon ae log on that node")
+	case err != nil:
+		return l, fmt.Errorf("the node did not answer: %w", err)
+	}
+	err = json.Unmarshal(answer, &l)
+	return l, err
+}
