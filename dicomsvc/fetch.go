@@ -5,64 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/remote"
 	"osteon/raft/catalog"
 )
 
 // Studies come from other archives by C-GET, or by C-MOVE to this ring where the other one takes no C-GET. Which instances there are it is asked first, so that
 // only what is missing is sent, and what came is looked up here and not believed to a counter.
-
-// FindAt asks an AE for studies (C-FIND at the Study Root, PS3.4 §C.4.1) and yields its answers. keys are what is to match and to be returned. An archive may
-// leave out of its search what it does not support (PS3.4 §C.2.2.1.3) and answer with everything: that is ErrUnsupported. Other errors: ErrDenied, those of
-// Config.Call, *dimse.StatusError.
-func (a *Archive) FindAt(ctx context.Context, p Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
-	return func(yield func(*dicom.Dataset, error) bool) {
-		c := access{act: ActionAdmin, outcome: "find at " + ae, began: a.cfg.Now()}
-		var err error
-		defer func() { a.record(ctx, &c, err) }()
-		var client *dimse.Client
-		if c.who, err = a.permit(p, ActionAdmin); err == nil {
-			client, err = a.callArchive(ctx, ae)
-		}
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		defer client.Close()
-		keys := keys.Clone()
-		keys.SetStrings(dicom.QueryRetrieveLevel, "STUDY")
-		for study, ferr := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootFind, Identifier: keys}) {
-			if err = ferr; err == nil {
-				err = searched(keys, study)
-			}
-			if err != nil {
-				yield(nil, fmt.Errorf("search at %s: %w", ae, err))
-				return
-			}
-			if c.instances++; !yield(study, nil) {
-				return
-			}
-		}
-		client.Release(ctx) // what was answered is answered, however this ends
-	}
-}
-
-// searched returns an error when an answer has no value of something that had to match: it was not looked at.
-func searched(keys, answer *dicom.Dataset) error {
-	for _, key := range keys.Elements {
-		if strings.Trim(keys.String(key.Tag), "*") != "" && key.Tag != dicom.QueryRetrieveLevel && key.Tag != dicom.SpecificCharacterSet && !answer.Has(key.Tag) {
-			return fmt.Errorf("%w: the AE does not search by %s: leave it out", ErrUnsupported, key.Tag.Keyword())
-		}
-	}
-	return nil
-}
 
 // callArchive opens an association on which another archive can be asked what it has and told to send it.
 func (a *Archive) callArchive(ctx context.Context, ae string) (*dimse.Client, error) {
@@ -111,6 +65,8 @@ type Fetched struct {
 	// By is how those that were missing were asked for; empty: none was missing.
 	By     string       `json:"by,omitempty"`
 	Failed []NotFetched `json:"failed,omitempty"`
+	// Unproven says why the AE may have more instances of the study. It is empty if the AE has no more.
+	Unproven string `json:"unproven,omitempty"`
 }
 
 // NotFetched is an instance that is still missing.
@@ -138,16 +94,25 @@ func (a *Archive) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 	if err := a.Ready(); err != nil { // the other archive would send all for nothing
 		return f.result, err
 	}
-	client, err := a.callArchive(ctx, r.AE)
+	conn := queryConn(a, r.AE)
+	defer conn.Close(ctx)
+	client, err := conn.Client(ctx)
 	if err != nil {
 		return f.result, err
 	}
-	defer client.Close()
-	if err := f.list(ctx, client); err != nil {
+	takes := map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
+	contents, err := remote.ContentsOf(ctx, conn, r.StudyInstanceUID)
+	if err != nil {
+		return f.result, listingError(err)
+	}
+	conn.Close(ctx)
+	for _, in := range contents.Instances {
+		f.listed = append(f.listed, listedInstance{in.Series, in.Class, in.UID})
+	}
+	if contents.Doubt != "" {
+		err = (&wholeFetch{fetch: f, contents: contents}).run(ctx, takes)
 		return f.result, err
 	}
-	takes := map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
-	client.Release(ctx) // what was answered is answered, however this ends
 	if f.missing, f.result.Deleted, err = f.compare(ctx, f.listed); err != nil {
 		return f.result, err
 	}
@@ -186,57 +151,9 @@ type fetch struct {
 	beside   map[string]bool   // instances that are here or deleted, and come all the same with the rest of their series
 }
 
+const notSent = "the AE did not send it"
+
 type listedInstance struct{ series, class, uid string }
-
-// list asks for the instances of the study, series by series as the hierarchy wants it (PS3.4 §C.4.1.3.1).
-func (f *fetch) list(ctx context.Context, client *dimse.Client) error {
-	var series []string
-	err := f.ask(ctx, client, itemWith(dicom.QueryRetrieveLevel, "SERIES", dicom.SeriesInstanceUID, ""), func(answer *dicom.Dataset) {
-		series = append(series, answer.String(dicom.SeriesInstanceUID))
-	})
-	if err != nil {
-		return err
-	}
-	for _, uid := range series {
-		keys := itemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.SeriesInstanceUID, uid, dicom.SOPInstanceUID, "", dicom.SOPClassUID, "")
-		if err := f.ask(ctx, client, keys, func(answer *dicom.Dataset) {
-			f.listed = append(f.listed, listedInstance{uid, answer.String(dicom.SOPClassUID), answer.String(dicom.SOPInstanceUID)})
-		}); err != nil {
-			return err
-		}
-	}
-	if len(f.listed) == 0 {
-		return fmt.Errorf("%w: the AE lists no instances of the study", ErrNotFound)
-	}
-	return nil
-}
-
-// ask sends a C-FIND below the study.
-func (f *fetch) ask(ctx context.Context, client *dimse.Client, keys *dicom.Dataset, each func(*dicom.Dataset)) error {
-	keys.SetStrings(dicom.StudyInstanceUID, f.StudyInstanceUID)
-	unique := dicom.SeriesInstanceUID
-	if keys.Get(dicom.SOPInstanceUID) != nil {
-		unique = dicom.SOPInstanceUID
-	}
-	seen := map[string]bool{}
-	for answer, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootFind, Identifier: keys}) {
-		if err != nil {
-			return err
-		}
-		uid := answer.String(unique)
-		switch {
-		case !dicom.UsableUID(uid):
-			return fmt.Errorf("%w: the AE lists something without a UID in the study", ErrMalformed)
-		case seen[uid]:
-			continue
-		case len(f.listed)+len(seen) == fetchInstancesMax:
-			return fmt.Errorf("%w: the study has more than %d instances", ErrLimit, fetchInstancesMax)
-		}
-		seen[uid] = true
-		each(answer)
-	}
-	return nil
-}
 
 // compare returns those of the instances that are neither here nor deleted, and how many were deleted.
 func (f *fetch) compare(ctx context.Context, list []listedInstance) (missing []listedInstance, deleted int, err error) {
@@ -301,13 +218,17 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 		case err != nil:
 			return errors.Join(wrong, err)
 		case r.Status == dimse.StatusUnknownDestination:
-			return fmt.Errorf("it does not know this ring as a destination (%04XH): register the title %s there, with the address of a node", r.Status, f.archive.cfg.AETitle)
+			return f.unknownDestination()
 		case r.Status != dimse.StatusSuccess && wrong == nil:
 			wrong = &dimse.StatusError{Status: r.Status}
 		}
 	}
 	client.Release(ctx) // what was answered is answered, however this ends
 	return wrong
+}
+
+func (f *fetch) unknownDestination() error {
+	return fmt.Errorf("it does not know this ring as a destination (%04XH): register the title %s there, with the address of a node", dimse.StatusUnknownDestination, f.archive.cfg.AETitle)
 }
 
 // unit has what an identifier names sent here: on the same association, or as to any AE to the node at which the other archive knows this ring.
@@ -381,7 +302,7 @@ func (f *fetch) conclude(ctx context.Context, wrong error) error {
 		case <-time.After(fetchLook):
 		}
 	}
-	why := "the AE did not send it"
+	why := notSent
 	if wrong != nil {
 		why += ": " + wrong.Error()
 	}
@@ -404,16 +325,17 @@ var fetchSyntaxes = []string{
 // for, so that the AE may send what it has as it has it, and all the others in the last. Of an AE that does not tell classes any may come.
 func fetchContexts(list []listedInstance) (contexts []dul.ProposedContext, roles []dul.Role) {
 	var classes []string
+	untold := false
 	for _, in := range list {
 		if !dicom.UsableUID(in.class) {
-			classes = nil
-			for uid := range dicom.StorageClasses {
-				classes = append(classes, uid)
-			}
-			break
-		}
-		if !slices.Contains(classes, in.class) {
+			untold = true
+		} else if !slices.Contains(classes, in.class) {
 			classes = append(classes, in.class)
+		}
+	}
+	for uid := range dicom.StorageClasses {
+		if untold && !slices.Contains(classes, uid) {
+			classes = append(classes, uid)
 		}
 	}
 	const room = 127 // of 128 contexts (PS3.8 §9.3.2.2), one is for C-GET

@@ -359,8 +359,6 @@ const (
 	// fetchPatience is how long another archive may be silent while it looks for studies or sends them: some fetch them from tape first, and
 	// tell nothing while they send. A peer that is gone is noticed in 45 s all the same.
 	fetchPatience = 15 * time.Minute
-	// fetchInstancesMax bounds the instances of a study that is fetched: some 40 MB of UIDs.
-	fetchInstancesMax = 200_000
 	// fetchSettle is how long the catalog here may take to know what another node received by a C-MOVE, and fetchLook how often it is asked.
 	fetchSettle = 30 * time.Second
 	fetchLook   = 100 * time.Millisecond

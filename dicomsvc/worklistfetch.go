@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/remote"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -26,8 +27,12 @@ type FetchedWorklist struct {
 	New    int `json:"new"` // the others were here, and are now as they came
 	// Removed had come from there, and are not listed any more.
 	Removed int `json:"removed"`
-	// Kept are not listed any more either, but nothing is: see FetchWorklist.
+	// Kept are not listed any more either, but the answer was empty or limited: see FetchWorklist.
 	Kept int `json:"kept,omitempty"`
+	// Limited is true if the other system limited an answer, so that the query had to be split.
+	Limited bool `json:"limited,omitempty"`
+	// Unproven says why the other system may have more entries. It is empty if the list is complete.
+	Unproven string `json:"unproven,omitempty"`
 	// Refused could not become entries; Why says what is wrong with the first of them.
 	Refused int    `json:"refused"`
 	Why     string `json:"why,omitempty"`
@@ -51,6 +56,8 @@ var (
 // FetchWorklist asks an AE for its Modality Worklist (C-FIND, PS3.4 Annex K) of a date or range of dates, empty: from today on, and makes the ring's entries that come
 // from there the same. They have the AE's title as their Worklist Label (0074,1202). An AE that lists nothing removes nothing: a RIS that has lost its list, or does not
 // show it to us, would else take every patient from the modalities, who do without entries worse than with some too many. It may be repeated at any time. Errors: ErrDenied, ErrUnsupported, those of Config.Call, *dimse.StatusError, ErrResources without a quorum.
+//
+// A query whose answer the AE limits is split until the parts fit, and then removes nothing either.
 func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date string) (result FetchedWorklist, err error) {
 	if err := a.Authorize(ctx, p, ActionSchedule); err != nil {
 		return result, err
@@ -58,11 +65,14 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 	if date == "" {
 		date = a.today() + "-"
 	}
-	client, err := a.cfg.Call(ctx, Call{Title: ae, Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.ModalityWorklistFind, TransferSyntaxes: plainSyntaxes}}})
+	conn := remote.NewConn(func(ctx context.Context) (*dimse.Client, error) {
+		return a.cfg.Call(ctx, Call{Title: ae, Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.ModalityWorklistFind, TransferSyntaxes: plainSyntaxes}}})
+	}, dimse.ModalityWorklistFind)
+	defer conn.Close(ctx)
+	client, err := conn.Client(ctx)
 	if err != nil {
 		return result, err
 	}
-	defer client.Close()
 	if !client.Accepts(dimse.ModalityWorklistFind, "") {
 		return result, fmt.Errorf("%w: the AE has no Modality Worklist", ErrUnsupported)
 	}
@@ -76,16 +86,20 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 	step.SetStrings(dicom.ScheduledProcedureStepStartDate, date)
 	setItems(keys, dicom.ScheduledProcedureStepSequence, step)
 	var entries []*dicom.Dataset
-	for entry, err := range client.Find(ctx, dimse.QueryArgs{SOPClass: dimse.ModalityWorklistFind, Identifier: keys}) {
-		if err != nil {
-			return result, fmt.Errorf("worklist of %s: %w", ae, err)
-		}
+	report, err := remote.Worklist(ctx, conn, keys, func(entry *dicom.Dataset) error {
 		if len(entries) == worklistFetchMax {
-			return result, fmt.Errorf("%w: %s has more than %d entries: ask for fewer days", ErrLimit, ae, worklistFetchMax)
+			return fmt.Errorf("%w: it has more than %d entries: ask for fewer days", ErrLimit, worklistFetchMax)
 		}
 		entries = append(entries, entry)
+		return nil
+	})
+	if err != nil {
+		return result, fmt.Errorf("worklist of %s: %w", ae, listingError(err))
 	}
-	client.Release(ctx) // what was answered is answered, however this ends
+	conn.Close(ctx)
+	if result.Limited = report.Limited; len(report.Gaps) > 0 {
+		result.Unproven = report.Gaps[0].Why // without the query, which can name a patient
+	}
 	listed := map[WorklistItem]bool{}
 	for _, entry := range entries {
 		result.Listed++
@@ -105,7 +119,7 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 		}
 	}
 	gone, err := a.unlisted(ctx, p, ae, date, listed)
-	if err != nil || len(listed) == 0 {
+	if err != nil || len(listed) == 0 || result.Limited || result.Unproven != "" {
 		result.Kept = len(gone)
 		return result, err
 	}
@@ -208,7 +222,7 @@ func (a *Archive) worklistLoop(ctx context.Context) {
 	if a.cfg.Call == nil {
 		return
 	}
-	fetched, empty := map[string]time.Time{}, map[string]bool{}
+	fetched, empty, limited := map[string]time.Time{}, map[string]bool{}, map[string]bool{}
 	for range ticks(ctx, worklistLook) {
 		sources, err := a.WorklistSources(ctx)
 		if err != nil {
@@ -223,10 +237,16 @@ func (a *Archive) worklistLoop(ctx context.Context) {
 			fetching, cancel := context.WithTimeout(ctx, errandTimeout)
 			result, err := a.FetchWorklist(fetching, Principal{Kind: PrincipalSystem}, ae, "")
 			cancel()
-			if result.Kept > 0 && !empty[ae] {
+			if result.Kept > 0 && result.Listed == 0 && !empty[ae] {
 				a.cfg.Log.Warn("an AE whose worklist is fetched lists nothing any more; what came from it stays until it lists others", "ae", ae, "entries", result.Kept)
 			}
-			empty[ae] = result.Kept > 0
+			if result.Limited && !limited[ae] {
+				a.cfg.Log.Warn("an AE limits its worklist answers, so cancelled entries are not removed: raise its limit", "ae", ae)
+			}
+			empty[ae], limited[ae] = result.Kept > 0 && result.Listed == 0, result.Limited
+			if result.Unproven != "" {
+				a.cfg.Log.Warn("a fetched worklist may lack entries: raise the AE's limit on C-FIND results", "ae", ae, "why", result.Unproven)
+			}
 			switch {
 			case err != nil && ctx.Err() == nil:
 				a.cfg.Log.Warn("worklist not fetched, will be tried again", "ae", ae, "err", err)

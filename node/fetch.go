@@ -8,16 +8,15 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/remote"
 )
 
 const (
-	// foundMax bounds the studies that another archive is listened to in one query.
-	foundMax = 10000
 	// fetchTold is how often whoever has a study fetched hears how far it is.
 	fetchTold = 500 * time.Millisecond
 	// fetchRequestMax bounds a request, and an answer's line.
@@ -56,12 +55,15 @@ type FetchRequest struct {
 // fetchRoutes are the same on the admin socket and, for admins, over HTTP.
 func (n *Node) fetchRoutes(mux *http.ServeMux, who func(*http.Request) dicomsvc.Principal) {
 	mux.HandleFunc("POST /v1/ae/{title}/find", answerTo(fetchRequestMax, func(r *http.Request, req FindRequest) (any, error) {
-		return n.findAt(r.Context(), who(r), r.PathValue("title"), req)
+		list := []RemoteStudy{}
+		err := n.findAt(r.Context(), who(r), r.PathValue("title"), req, func(s RemoteStudy) { list = append(list, s) })
+		return list, err
 	}))
+	mux.HandleFunc("POST /v1/ae/{title}/studies", func(w http.ResponseWriter, r *http.Request) { streamStudies(n, w, r, who(r)) })
 	mux.HandleFunc("POST /v1/ae/{title}/fetch", func(w http.ResponseWriter, r *http.Request) { n.adminFetch(w, r, who(r)) })
 }
 
-func (n *Node) findAt(ctx context.Context, p dicomsvc.Principal, title string, req FindRequest) ([]RemoteStudy, error) {
+func (n *Node) findAt(ctx context.Context, p dicomsvc.Principal, title string, req FindRequest, each func(RemoteStudy)) error {
 	keys := new(dicom.Dataset)
 	for _, tag := range []dicom.Tag{dicom.StudyInstanceUID, dicom.StudyDate, dicom.ModalitiesInStudy, dicom.AccessionNumber, dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances} {
 		keys.SetStrings(tag)
@@ -71,31 +73,59 @@ func (n *Node) findAt(ctx context.Context, p dicomsvc.Principal, title string, r
 		keys.SetStrings(dicom.PatientName)
 	}
 	for _, text := range req.Keys {
-		keyword, value, _ := strings.Cut(text, "=")
-		tag, known := dicom.LookupKeyword(keyword)
-		if !known || dicom.VROf(tag) == dicom.SQ {
-			return nil, fmt.Errorf("%w: %.40q is no attribute to search by: want KEYWORD=VALUE with a keyword of PS3.6", ErrUsage, keyword)
+		tag, values, err := parseKey(text)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrUsage, err)
 		}
-		keys.SetStrings(tag, strings.Split(value, `\`)...)
+		keys.SetStrings(tag, values...)
 	}
-	list := []RemoteStudy{}
 	for found, err := range n.archive.FindAt(ctx, p, title, keys) {
 		if err != nil {
-			return nil, err
-		}
-		if len(list) == foundMax {
-			return nil, fmt.Errorf("%w: more than %d studies match: narrow the search, by date for instance", ErrUsage, foundMax)
+			return err
 		}
 		study, err := n.remoteStudy(ctx, found)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if !req.Patients {
 			study.PatientID, study.PatientName = "", ""
 		}
-		list = append(list, study)
+		each(study)
 	}
-	return list, nil
+	return nil
+}
+
+// studiesLine is one line of the answer that lists the studies of another archive. The last line has
+// End or Error, so a client can tell a complete answer from one that was broken off.
+type studiesLine struct {
+	Study    *RemoteStudy `json:"study,omitempty"`
+	End      bool         `json:"end,omitempty"`
+	Unproven []remote.Gap `json:"unproven,omitempty"`
+	Error    string       `json:"error,omitempty"`
+}
+
+// streamStudies answers with a line of JSON for each study.
+func streamStudies(n *Node, w http.ResponseWriter, r *http.Request, p dicomsvc.Principal) {
+	var req FindRequest
+	if err := readRequest(r, fetchRequestMax, &req); err != nil {
+		writeAdminError(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	sent := &started{ResponseWriter: w}
+	out := json.NewEncoder(sent) // a client that went away ends the request
+	err := n.findAt(r.Context(), p, r.PathValue("title"), req, func(s RemoteStudy) { out.Encode(studiesLine{Study: &s}) })
+	var unproven *dicomsvc.UnprovenError
+	switch {
+	case err == nil:
+		out.Encode(studiesLine{End: true})
+	case errors.As(err, &unproven):
+		out.Encode(studiesLine{End: true, Unproven: unproven.Gaps})
+	case sent.yes:
+		out.Encode(studiesLine{Error: err.Error()})
+	default:
+		writeAdminError(w, err)
+	}
 }
 
 func (n *Node) remoteStudy(ctx context.Context, found *dicom.Dataset) (RemoteStudy, error) {
@@ -133,6 +163,9 @@ func (n *Node) adminFetch(w http.ResponseWriter, r *http.Request, p dicomsvc.Pri
 		writeAdminError(w, err)
 		return
 	}
+	if uid, err := parse.UID(req.Study); err == nil { // Fetch refuses any other
+		req.Study = uid
+	}
 	sent, told := &started{ResponseWriter: w}, n.env.Now()
 	out := json.NewEncoder(sent)
 	title := r.PathValue("title")
@@ -147,7 +180,7 @@ func (n *Node) adminFetch(w http.ResponseWriter, r *http.Request, p dicomsvc.Pri
 	})
 	switch {
 	case err == nil:
-		n.env.Log.Info("study fetched", "ae", title, "by", result.By, "listed", result.Listed, "received", result.Received, "failed", len(result.Failed))
+		n.env.Log.Info("study fetched", "ae", title, "by", result.By, "listed", result.Listed, "received", result.Received, "failed", len(result.Failed), "unproven", result.Unproven != "")
 		out.Encode(result)
 	case sent.yes:
 		out.Encode(fetchLine{result, err.Error()})
@@ -157,8 +190,32 @@ func (n *Node) adminFetch(w http.ResponseWriter, r *http.Request, p dicomsvc.Pri
 }
 
 // FindAt lists the studies that match at another archive. Errors: ErrUsage, ErrNotFound for an AE without an address.
+// A list that may be incomplete is an error too: StudiesAt returns such a list.
 func (a *Admin) FindAt(ctx context.Context, title string, req FindRequest) (list []RemoteStudy, err error) {
 	return list, a.call(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/find", req, &list)
+}
+
+// StudiesAt lists the studies that match at another archive. The list is complete if there is neither
+// an error nor a gap. Errors: as FindAt.
+func (a *Admin) StudiesAt(ctx context.Context, title string, req FindRequest) (list []RemoteStudy, gaps []remote.Gap, err error) {
+	response, err := a.open(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/studies", req)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer response.Body.Close()
+	for lines := json.NewDecoder(response.Body); ; {
+		var line studiesLine
+		switch err := lines.Decode(&line); {
+		case err != nil:
+			return list, nil, fmt.Errorf("read the node's answer: %w", err)
+		case line.Error != "":
+			return list, nil, errors.New(line.Error)
+		case line.End:
+			return list, line.Unproven, nil
+		case line.Study != nil:
+			list = append(list, *line.Study)
+		}
+	}
 }
 
 // Fetch has the node bring what is missing of a study from another archive; progress is told how far it is. What could not be had of a study is in the result.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/parse"
 )
 
 // WorklistFetch asks for the worklist of another system.
@@ -44,6 +45,12 @@ func (n *Node) adminFetchWorklist(r *http.Request, req WorklistFetch) (any, erro
 	title, p := r.PathValue("title"), n.admin()
 	if req.Stop {
 		return dicomsvc.FetchedWorklist{}, n.archive.FollowWorklist(r.Context(), p, title, 0)
+	}
+	if req.Date != "" {
+		var err error
+		if req.Date, err = parse.DateRange(req.Date); err != nil {
+			return nil, fmt.Errorf("%w: date: %w", ErrUsage, err)
+		}
 	}
 	if err := n.awaitQuorum(r.Context()); err != nil {
 		return nil, err

@@ -1,15 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/remote"
 	"osteon/node"
 )
 
@@ -22,15 +25,71 @@ type archiveKeys struct {
 	Key       []string `help:"Filter by another study attribute, such as StudyDescription=*KNEE*. If repeated, all conditions must match." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 
-// request asks for the studies of one date or range of dates.
-func (k archiveKeys) request(date string) (r node.FindRequest) {
-	for _, key := range [][2]string{{"PatientID", k.Patient}, {"AccessionNumber", k.Accession}, {"StudyDate", date}, {"ModalitiesInStudy", k.Modality}} {
-		if key[1] != "" {
-			r.Keys = append(r.Keys, key[0]+"="+key[1])
+// clean puts the flags into the form of a C-FIND. The node does the same for --key.
+func (k *archiveKeys) clean(warn io.Writer) (err error) {
+	for _, flag := range []struct {
+		name  string
+		value *string
+		parse func(string) (string, error)
+	}{{"patient", &k.Patient, parse.ID}, {"accession", &k.Accession, parse.ID}, {"date", &k.Date, parse.DateRange}} {
+		if *flag.value == "" {
+			continue
+		}
+		if *flag.value, err = flag.parse(*flag.value); err != nil {
+			return fmt.Errorf("%w: --%s: %w", errUsage, flag.name, err)
 		}
 	}
-	r.Keys = append(r.Keys, k.Key...)
-	return r
+	if k.Modality == "" || strings.ContainsAny(k.Modality, "*?") {
+		return nil
+	}
+	codes, err := parse.Modalities(k.Modality)
+	if err != nil {
+		return fmt.Errorf("%w: --modality: %w", errUsage, err)
+	}
+	for _, code := range codes {
+		if err := parse.CheckModality(code); err != nil { // an old archive may use private codes
+			fmt.Fprintf(warn, "osteon: warning: --modality: %v\n", err)
+		}
+	}
+	k.Modality = strings.Join(codes, `\`)
+	return nil
+}
+
+func (k archiveKeys) isEmpty() bool {
+	return k.Patient+k.Accession+k.Date+k.Modality == "" && len(k.Key) == 0
+}
+
+// studies lists the studies of one date or range of dates. It asks for each modality by itself,
+// because few archives match a list of modalities.
+func (k archiveKeys) studies(ctx context.Context, admin *node.Admin, title, date string, patients bool) (list []node.RemoteStudy, gaps []remote.Gap, err error) {
+	list, seen := []node.RemoteStudy{}, map[string]bool{}
+	for _, modality := range strings.Split(k.Modality, `\`) {
+		r := node.FindRequest{Patients: patients}
+		for _, key := range [][2]string{{"PatientID", k.Patient}, {"AccessionNumber", k.Accession}, {"StudyDate", date}, {"ModalitiesInStudy", modality}} {
+			if key[1] != "" {
+				r.Keys = append(r.Keys, key[0]+"="+key[1])
+			}
+		}
+		r.Keys = append(r.Keys, k.Key...)
+		found, more, err := admin.StudiesAt(ctx, title, r)
+		if err != nil {
+			return nil, nil, err
+		}
+		gaps = append(gaps, more...)
+		for _, s := range found {
+			if !seen[s.Study] {
+				seen[s.Study] = true
+				list = append(list, s)
+			}
+		}
+	}
+	return list, gaps, nil
+}
+
+const raiseLimit = "raise the other archive's limit on C-FIND results, and repeat the command"
+
+func gapText(gap remote.Gap) string {
+	return escapeText(fmt.Sprintf("the list of studies for %s may be incomplete: %s", cmp.Or(gap.Query, "the whole archive"), gap.Why))
 }
 
 type aeFindCmd struct {
@@ -40,27 +99,34 @@ type aeFindCmd struct {
 }
 
 func (c aeFindCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r := c.request(c.Date)
-	r.Patients = c.Patients
-	list, err := admin.FindAt(ctx, c.Title, r)
+	if err := c.clean(g.stderr); err != nil {
+		return err
+	}
+	list, gaps, err := c.studies(ctx, admin, c.Title, c.Date, c.Patients)
 	if err != nil {
 		return err
 	}
-	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprint(t, "DATE\tMODALITIES\tACCESSION\tINSTANCES\tHERE\tSTUDY")
+	err = g.print(list, func(w io.Writer) {
+		columns := 6
 		if c.Patients {
-			fmt.Fprint(t, "\tPATIENT ID\tNAME")
+			columns = 8
 		}
+		t := newTable(w, []any{"DATE", "MODALITIES", "ACCESSION", "INSTANCES", "HERE", "STUDY", "PATIENT ID", "NAME"}[:columns]...)
+		defer t.flush()
 		for _, s := range list {
-			fmt.Fprintf(t, "\n%s\t%s\t%s\t%d\t%d\t%s", orNone(s.Date), orNone(strings.Join(s.Modalities, "/")), orNone(s.Accession), s.Instances, s.Here, s.Study)
-			if c.Patients {
-				fmt.Fprintf(t, "\t%s\t%s", orNone(s.PatientID), orNone(s.PatientName))
-			}
+			t.row([]any{
+				orNone(s.Date), orNone(strings.Join(s.Modalities, "/")), orNone(s.Accession), s.Instances, s.Here, s.Study, orNone(s.PatientID), orNone(s.PatientName),
+			}[:columns]...)
 		}
-		fmt.Fprintln(t)
 	})
+	if err != nil || len(gaps) == 0 {
+		return err
+	}
+	more := ""
+	if len(gaps) > 1 {
+		more = fmt.Sprintf(" (and so may %d more lists)", len(gaps)-1)
+	}
+	return fmt.Errorf("%w: %s%s; %s", errPartly, gapText(gaps[0]), more, raiseLimit)
 }
 
 type aeFetchCmd struct {
@@ -89,12 +155,19 @@ type fetching struct {
 	Failed   []failedInstance `json:"failed"`
 	// Lost are studies that could not be asked for.
 	Lost []lostStudy `json:"lost"`
+	// Empty are studies of which the other archive has no instance.
+	Empty []string `json:"empty"`
+	// Unproven are studies that may have more instances, and UnprovenLists queries that may have more studies.
+	Unproven      []lostStudy  `json:"unproven"`
+	UnprovenLists []remote.Gap `json:"unproven_lists"`
 
 	g     *Globals
 	admin *node.Admin
 	cmd   *aeFetchCmd
 	tries int
 	lost  int // in a row
+	// asked holds the studies of this run: an archive lists a study without a date for every day.
+	asked map[string]bool
 }
 
 type failedInstance struct {
@@ -108,10 +181,16 @@ type lostStudy struct {
 }
 
 func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
-	if len(c.UID) == 0 && len(c.request(c.Date).Keys) == 0 {
+	if err := c.clean(g.stderr); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(c.Key, func(key string) bool { return strings.HasSuffix(parse.Trim(key), "=") || !strings.Contains(key, "=") }) {
+		return fmt.Errorf("%w: a --key without a value matches every study: want KEYWORD=VALUE, or --patient '*' for all", errUsage)
+	}
+	if len(c.UID) == 0 && c.isEmpty() {
 		return fmt.Errorf("%w: which studies? name them, or say --date, --patient, --accession, --modality or --key", errUsage)
 	}
-	if len(c.UID) > 0 && len(c.request(c.Date).Keys) > 0 {
+	if len(c.UID) > 0 && !c.isEmpty() {
 		return fmt.Errorf("%w: name studies, or say which ones match, not both", errUsage)
 	}
 	days, err := daysOf(c.Date, time.Now())
@@ -122,7 +201,10 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	f := &fetching{g: g, admin: admin, cmd: &c, tries: 1, Failed: []failedInstance{}, Lost: []lostStudy{}}
+	f := &fetching{
+		g: g, admin: admin, cmd: &c, tries: 1, asked: map[string]bool{},
+		Failed: []failedInstance{}, Lost: []lostStudy{}, Empty: []string{}, Unproven: []lostStudy{}, UnprovenLists: []remote.Gap{},
+	}
 	if len(days) > 1 {
 		f.tries = fetchTries
 	}
@@ -141,6 +223,8 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: %w", errPartly, err)
 	case len(f.Failed)+len(f.Lost) > 0:
 		return fmt.Errorf("%w: %d instances and %d studies did not come: the same command asks for what is missing", errPartly, len(f.Failed), len(f.Lost))
+	case len(f.Unproven)+len(f.UnprovenLists) > 0:
+		return fmt.Errorf("%w: %d studies and %d lists of studies could not be proven complete: keep the other archive running; %s", errPartly, len(f.Unproven), len(f.UnprovenLists), raiseLimit)
 	}
 	return nil
 }
@@ -170,15 +254,20 @@ func daysOf(date string, now time.Time) (days []string, err error) {
 func (f *fetching) days(ctx context.Context, days []string) error {
 	for _, day := range days {
 		var found []node.RemoteStudy
+		var gaps []remote.Gap
 		if err := f.patiently(ctx, func() (err error) {
-			found, err = f.admin.FindAt(ctx, f.cmd.Title, f.cmd.request(day))
+			found, gaps, err = f.cmd.studies(ctx, f.admin, f.cmd.Title, day, false)
 			return err
 		}); err != nil {
 			return f.stopped(day, err)
 		}
+		f.UnprovenLists = append(f.UnprovenLists, gaps...)
 		var uids []string
 		for _, s := range found {
-			uids = append(uids, s.Study)
+			if !f.asked[s.Study] {
+				f.asked[s.Study] = true
+				uids = append(uids, s.Study)
+			}
 		}
 		before := *f
 		if err := f.all(ctx, uids); err != nil {
@@ -212,13 +301,21 @@ func (f *fetching) all(ctx context.Context, uids []string) error {
 		}
 		if err != nil {
 			f.Lost = append(f.Lost, lostStudy{uid, err.Error()})
-			if f.lost++; f.lost == fetchLost || len(uids) == 1 && f.tries == 1 {
+			if !isAnswer(err) {
+				f.lost++
+			}
+			if f.lost == fetchLost || len(uids) == 1 && f.tries == 1 {
 				return err
 			}
 			continue
 		}
 		f.lost = 0
 		f.Studies++
+		if r.Unproven != "" {
+			f.Unproven = append(f.Unproven, lostStudy{uid, r.Unproven})
+		} else if r.Listed == 0 {
+			f.Empty = append(f.Empty, uid)
+		}
 		f.Listed, f.Here, f.Deleted, f.Received = f.Listed+r.Listed, f.Here+r.Here, f.Deleted+r.Deleted, f.Received+r.Received
 		for _, in := range r.Failed {
 			f.Failed = append(f.Failed, failedInstance{uid, in})
@@ -239,11 +336,16 @@ func (f *fetching) one(ctx context.Context, uid string) (dicomsvc.Fetched, error
 	})
 }
 
+// isAnswer reports whether err is about the request, and no sign that the other archive is down.
+func isAnswer(err error) bool {
+	return errors.Is(err, node.ErrUsage) || errors.Is(err, node.ErrNotFound)
+}
+
 // patiently repeats what fails, where it may be another thing later.
 func (f *fetching) patiently(ctx context.Context, do func() error) error {
 	for try := 1; ; try++ {
 		err := do()
-		if err == nil || try >= f.tries || errors.Is(err, node.ErrUsage) || errors.Is(err, node.ErrNotFound) {
+		if err == nil || try >= f.tries || isAnswer(err) {
 			return err
 		}
 		fmt.Fprintf(f.g.stderr, "osteon: %v; again in %s\n", err, fetchPause)
@@ -256,15 +358,27 @@ func (f *fetching) patiently(ctx context.Context, do func() error) error {
 }
 
 func (f *fetching) print(w io.Writer) {
+	for _, uid := range f.Empty {
+		fmt.Fprintf(w, "study %s is empty at the other archive\n", escapeText(uid))
+	}
 	for _, s := range f.Lost {
-		fmt.Fprintf(w, "study %s: %s\n", s.Study, s.Why)
+		fmt.Fprintln(w, escapeText(fmt.Sprintf("study %s: %s", s.Study, s.Why)))
 	}
 	for _, in := range f.Failed {
-		fmt.Fprintf(w, "instance %s of study %s: %s\n", in.SOPInstanceUID, in.Study, in.Why)
+		fmt.Fprintln(w, escapeText(fmt.Sprintf("instance %s of study %s: %s", in.SOPInstanceUID, in.Study, in.Why)))
+	}
+	for _, s := range f.Unproven {
+		fmt.Fprintln(w, escapeText(fmt.Sprintf("study %s may be incomplete: %s", s.Study, s.Why)))
+	}
+	for _, gap := range f.UnprovenLists {
+		fmt.Fprintln(w, gapText(gap))
 	}
 	fmt.Fprintf(w, "%d studies with %d instances: %d were here, %d came, %d failed", f.Studies, f.Listed, f.Here, f.Received, len(f.Failed))
 	if f.Deleted > 0 {
 		fmt.Fprintf(w, ", %d were deleted here and not asked for", f.Deleted)
+	}
+	if n := len(f.Unproven) + len(f.UnprovenLists); n > 0 {
+		fmt.Fprintf(w, "; %d studies or lists may be incomplete", n)
 	}
 	fmt.Fprintln(w)
 }

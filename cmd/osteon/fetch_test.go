@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"osteon/dicomsvc/dicom"
 )
 
 // dcmqrscp is DCMTK's archive.
@@ -150,5 +152,35 @@ func TestFetchFromOtherArchives(t *testing.T) {
 	answer, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode != http.StatusOK || !strings.Contains(string(answer), `"received":1`) {
 		t.Errorf("over HTTP: %s, %v\n%s", response.Status, err, answer)
+	}
+}
+
+// Orthanc gives 5 matches at most. It has 12 studies of one day, and the ring has 6 of the 8
+// instances of the first.
+func TestFetchFromOrthancWithALimit(t *testing.T) {
+	t.Parallel()
+	old := newOrthanc(t, "ORTHANC")
+	old.findLimit = 5
+	r := startRing(t, 1, 1, "--seal-quiet", "1h", "--ae", old.title+"="+old.address)
+	n := r.nodes[0]
+	old.start(r.nodes)
+	keep := func(in instance) {
+		meta := dicom.AppendMeta(nil, in.class, in.uid, in.syntax, "1.2.3", "TEST", "")
+		old.must(nil, http.MethodPost, "/instances", append(meta, in.data...))
+	}
+	for i := range 8 {
+		in := noiseInstance(0, 1, i, 64, 1)
+		if keep(in); i < 6 {
+			r.mustStore(n, in)
+		}
+	}
+	for study := 1; study < 12; study++ {
+		keep(noiseInstance(study, 1, 1, 64, 1))
+	}
+	for _, here := range []int{6, 19} {
+		var f fetching
+		if must(t, &f, "ae", "fetch", old.title, "--date", "20250102", "--modality", "ct", "--dir", n.Dir); f.Studies != 12 || f.Here != here || f.Received != 19-here {
+			t.Errorf("got %+v, want 12 studies and %d of 19 instances here before", f, here)
+		}
 	}
 }

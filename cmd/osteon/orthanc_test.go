@@ -28,6 +28,7 @@ type orthanc struct {
 	address    string // of its DIMSE listener
 	dir        string
 	httpPort   int
+	findLimit  int // of the matches of a C-FIND at every level; 0: none
 }
 
 // newOrthanc chooses the ports, which a ring has to know before Orthanc knows the ring.
@@ -65,6 +66,7 @@ func (o *orthanc) start(nodes []*testNode) {
 		"Name": o.title, "StorageDirectory": o.dir + "/db", "IndexDirectory": o.dir + "/db", "Plugins": []string{orthancWeb},
 		"DicomAet": o.title, "DicomPort": dicomPort, "HttpPort": o.httpPort, "RemoteAccessAllowed": false, "AuthenticationEnabled": false,
 		"DicomModalities": modalities, "DicomWeb": map[string]any{"Enable": true, "Root": "/dicom-web/", "Servers": servers},
+		"LimitFindResults": o.findLimit, "LimitFindInstances": o.findLimit,
 		"ConcurrentJobs": 8, "DicomScuTimeout": 60, // tests hold up several at once
 	})
 	if err != nil {

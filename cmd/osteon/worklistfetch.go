@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"osteon/node"
@@ -34,11 +33,17 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 			return
 		}
 		fmt.Fprintf(w, "%d entries, %d of them new; %d that were listed before are removed\n", r.Listed, r.New, r.Removed)
-		if r.Kept > 0 {
+		switch {
+		case r.Limited || r.Unproven != "":
+			fmt.Fprintf(w, "%s seems to limit its answers, so no entry is removed; %d entries that it did not list stay\n", c.Title, r.Kept)
+		case r.Kept > 0:
 			fmt.Fprintf(w, "%s lists nothing: %d entries that came from it stay until it lists others; osteon worklist remove takes one off\n", c.Title, r.Kept)
 		}
 	}); err != nil {
 		return err
+	}
+	if r.Unproven != "" {
+		return fmt.Errorf("%w: the worklist may lack entries: %s; raise the limit on C-FIND results at %s", errPartly, r.Unproven, c.Title)
 	}
 	if r.Refused > 0 {
 		return fmt.Errorf("%w: %d entries are not good for modalities, the first because %s", errPartly, r.Refused, r.Why)
@@ -52,11 +57,10 @@ func worklistSources(ctx context.Context, g *Globals, admin *node.Admin) error {
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-		defer t.Flush()
-		fmt.Fprintln(t, "AE\tEVERY")
+		t := newTable(w, "AE", "EVERY")
+		defer t.flush()
 		for _, s := range list {
-			fmt.Fprintf(t, "%s\t%s\n", s.AE, time.Duration(s.Every))
+			t.row(s.AE, time.Duration(s.Every))
 		}
 	})
 }

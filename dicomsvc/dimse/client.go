@@ -280,7 +280,8 @@ type Response struct {
 }
 
 // Find yields the identifiers of the matches in the order they come. A final
-// response other than success or cancel is yielded as *StatusError. When the
+// response other than success is yielded as *StatusError. That includes a cancel
+// that nobody asked for, with which some archives end a limited answer. When the
 // loop is left early or ctx ends the query is cancelled and its remaining
 // responses are dropped.
 func (c *Client) Find(ctx context.Context, q QueryArgs) iter.Seq2[*dicom.Dataset, error] {
@@ -383,7 +384,10 @@ func (c *Client) outcome(ctx context.Context, field uint16, cmd *Command, ds *di
 	if ctx.Err() != nil {
 		return r, context.Cause(ctx)
 	}
-	if field == CFindRQ && cmd.Status != StatusCancel {
+	if field == CFindRQ && cmd.Status == statusResponseLimit {
+		return r, &StatusError{r.Status, r.ErrorComment, r.OffendingElements}
+	}
+	if field == CFindRQ { // after a cancel of ours, Find has no caller left to tell
 		return r, statusError(cmd)
 	}
 	return r, nil

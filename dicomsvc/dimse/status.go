@@ -43,6 +43,9 @@ const (
 	StatusCannotUnderstand   uint16 = 0xC000
 )
 
+// statusResponseLimit is the warning of a C-FIND that has more matches than it returned.
+const statusResponseLimit uint16 = 0xB001
+
 // IsPending reports whether more responses follow one with this status.
 func IsPending(status uint16) bool { return status == StatusPending || status == StatusPendingWarning }
 
