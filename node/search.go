@@ -84,6 +84,9 @@ func (n *Node) searchRoutes(mux *http.ServeMux) {
 
 // siteNamed returns a site of the ring. ErrNotFound when no node is there.
 func (n *Node) siteNamed(name string) (place.SiteID, error) {
+	if typed, err := typedSite(n.topo.placed(), name); err == nil {
+		name = typed
+	}
 	for _, m := range n.topo.nodes() {
 		if m.Site == place.SiteID(name) {
 			return m.Site, nil
