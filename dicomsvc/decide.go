@@ -163,6 +163,8 @@ func (a *Archive) describePatient(ctx context.Context, d *Decision, from []byte)
 	}
 	_, known, err := a.catalog.Patient(ctx, d.To)
 	switch {
+	case err == nil && d.New && d.Kind == catalog.MergePatient:
+		return fmt.Errorf("%w: the receiving ID is not new: a patient has it already; leave out --new if both are the same person", ErrConflict)
 	case err == nil && len(d.Values) > 0:
 		return fmt.Errorf("%w: the other patient is there already; correct what is known of him by itself", ErrConflict)
 	case err == nil:

@@ -112,6 +112,7 @@ func TestTypedValuesReachTheRing(t *testing.T) {
 		c.refuses("patient|correct|P2|--why=t|--set|"+value, want)
 	}
 	c.refuses(`study|correct|2.25.1000004|--why=t|--set|StudyDescription=Knee l\r`, "backslash")
+	c.refuses("patient|merge|P3|P2 |--new|--why=t", "is not new")
 	c.says("patient correct P2 --why t --set PatientSex=f --set PatientBirthDate=1.2.1970", "PatientSex = F", "PatientBirthDate = 19700201")
 	c.says("patient show P3", `Eve\a^X`)
 
