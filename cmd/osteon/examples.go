@@ -330,6 +330,7 @@ var examples = map[string][]example{
 		{"Check that an export still opens every sealed study.", "osteon key verify /mnt/safe/keys.age --passphrase-file passphrase.txt"},
 	},
 	"key escrow": {
+		{"Turn on the automatic key backup, with a new recovery key.", "osteon key escrow --save-recovery-key /mnt/safe/recovery.key"},
 		{"Keep key backups for the owner of an identity made with age-keygen.", `osteon key escrow "$(age-keygen -y identity.txt)"`},
 		{"Show who can open the key backups.", "osteon key escrow"},
 	},
