@@ -113,6 +113,9 @@ func (n *Node) createBearer(ctx context.Context, req HTTPTokenRequest) (t NewHTT
 	if req.Valid < 0 {
 		return t, fmt.Errorf("%w: validity %s is negative", ErrUsage, time.Duration(req.Valid))
 	}
+	if err := cleanViews([]AEView{{Keys: req.View}}); err != nil {
+		return t, fmt.Errorf("%w: view: %w", ErrUsage, err)
+	}
 	keys, err := viewKeys(req.View)
 	if err != nil {
 		return t, fmt.Errorf("%w: view: %w", ErrUsage, err)
