@@ -34,7 +34,7 @@ func (c worklistListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin)
 		return err
 	}
 	if more {
-		defer g.noteWorkCut(c.Limit)
+		defer g.noteCut(c.Limit)
 	}
 	return g.print(list, func(w io.Writer) { printWorklist(w, list) })
 }
@@ -50,10 +50,6 @@ func listUpTo[T any](limit int, list func(limit int) ([]T, error)) (entries []T,
 		return entries, true, nil
 	}
 	return entries, len(longer) > limit, err
-}
-
-func (g *Globals) noteWorkCut(limit int) {
-	fmt.Fprintf(g.stderr, "The list stops at %d, but more match. Raise --limit to see them.\n", limit)
 }
 
 func printWorklist(w io.Writer, list []node.WorklistLine) {
@@ -147,7 +143,7 @@ func (c mppsListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 		return err
 	}
 	if more {
-		defer g.noteWorkCut(c.Limit)
+		defer g.noteCut(c.Limit)
 	}
 	return g.print(list, func(w io.Writer) {
 		t := newTable(w, "BEGAN", "STATUS", "UID", "STUDIES")
