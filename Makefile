@@ -36,6 +36,7 @@ test-all: ## make test, then the tests that need other programs, root or CORPUS=
 build: ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
 	$(GO) build -ldflags '-X main.commit=$(COMMIT)' -o $(BINARY) ./cmd/osteon
 	@if [ "$$(uname)" = Linux ]; then cmd/osteon-codec/build build/osteon-codec; fi
+	@deploy/ca-bundle 2>/dev/null || echo "No CA bundle was found. Only the container image needs one: run deploy/ca-bundle FILE before you build it."
 
 .PHONY: install
 install: build ## install the program, man pages, shell completion and manual under PREFIX (/usr/local)
@@ -108,6 +109,7 @@ chaos: deps ## inject every fault into rings of processes at full length, and ju
 .PHONY: load
 load: ## the long form of the load tests: floods, slow sockets, huge objects
 	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F13F14|F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
+	$(GO) test -tags full,long -timeout 0 -count=1 -v -run '^TestLongIsland$$' ./dicomsvc -island $(or $(INSTANCES),100000)
 	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47|TestMemoryStaysBounded' ./cmd/osteon -load-long
 
 .PHONY: soak

@@ -104,7 +104,7 @@ var seams = map[string][]string{
 	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "bench"},
 	"time.Since":              {"cmd/osteon", "cmd/planted", "node", "bench"},
 	"time.Until":              {"cmd/osteon", "node", "bench"},
-	"os.Open":                 {"cmd/osteon", "node", "bench"},
+	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
 	"os.OpenFile":             {"cmd/osteon", "node", "bench"},
 	"os.Create":               {"cmd/osteon", "node", "bench"},
 	"os.ReadFile":             {"cmd/osteon", "node", "bench"},
