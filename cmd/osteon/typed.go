@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"reflect"
 	"slices"
 	"strconv"
@@ -104,29 +105,27 @@ func cleanText(text string) (string, error) {
 func wrapMappers(parser *kong.Kong) error {
 	return kong.Visit(parser.Model, func(n kong.Visitable, next kong.Next) error {
 		if v, ok := n.(*kong.Value); ok && !v.IsBool() {
-			v.Mapper = &typedMapper{inner: v.Mapper, kind: cmp.Or(v.Tag.Get("kind"), v.Name)}
+			v.Mapper = &typedMapper{inner: v.Mapper, kind: cmp.Or(v.Tag.Get("kind"), v.Name), stderr: parser.Stderr}
 		}
 		return next(nil)
 	})
 }
 
-// A typedMapper cleans the text that kong decodes for one flag or argument. It refuses a second,
-// different value where kong would drop the first.
+// A typedMapper cleans the text that kong decodes for one flag or argument. When a flag is given
+// twice, the last value wins, because scripts override flags that way. A warning says so.
 type typedMapper struct {
-	inner kong.Mapper
-	kind  string
-	// filled is the variable that the last call set, and text is what was typed for it. Kong uses a
-	// new variable for each command line.
+	inner  kong.Mapper
+	kind   string
+	stderr io.Writer
+	// filled is the variable that the last call set. Kong uses a new variable for each command line.
 	filled reflect.Value
-	text   string
 }
 
 func (m *typedMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
-	text := fmt.Sprint(ctx.Scan.Peek().Value)
 	isDefault := target.Addr().Equal(ctx.Value.Target.Addr()) // or the value of an environment variable
 	repeated := !isDefault && m.filled.IsValid() && target.Addr().Equal(m.filled.Addr())
 	if !repeated || target.Kind() == reflect.Slice {
-		m.filled, m.text = target, text
+		m.filled = target
 		return m.decode(ctx, target)
 	}
 	second := reflect.New(target.Type()).Elem()
@@ -135,24 +134,24 @@ func (m *typedMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) erro
 	}
 	switch {
 	case target.Kind() == reflect.Map:
-		return mergeMap(target, second)
-	case text == m.text, reflect.DeepEqual(target.Interface(), second.Interface()):
-		return nil
+		for key, value := range second.Seq2() {
+			if first := target.MapIndex(key); first.IsValid() && !first.Equal(value) {
+				m.warnRepeated(fmt.Sprintf("--%s %.64q", ctx.Value.Name, fmt.Sprint(key)))
+			}
+			target.SetMapIndex(key, value)
+		}
+	case reflect.DeepEqual(target.Interface(), second.Interface()):
 	case m.kind == "modality" && target.Kind() == reflect.String:
 		target.SetString(strings.Join(parse.List(target.String()+","+second.String()), ","))
-		return nil
-	}
-	return errors.New("given twice with different values: give it once")
-}
-
-func mergeMap(into, from reflect.Value) error {
-	for key, value := range from.Seq2() {
-		if first := into.MapIndex(key); first.IsValid() && !first.Equal(value) {
-			return fmt.Errorf("%.64q is given twice with different values: give it once", fmt.Sprint(key))
-		}
-		into.SetMapIndex(key, value)
+	default:
+		m.warnRepeated("--" + ctx.Value.Name)
+		target.Set(second)
 	}
 	return nil
+}
+
+func (m *typedMapper) warnRepeated(flag string) {
+	fmt.Fprintf(m.stderr, "osteon: warning: %s is given twice with different values; the last one is used\n", flag)
 }
 
 func (m *typedMapper) decode(ctx *kong.DecodeContext, target reflect.Value) error {

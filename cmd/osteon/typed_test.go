@@ -19,13 +19,37 @@ import (
 // parseWords parses a command line whose words are separated by |.
 func parseWords(t *testing.T, line string) (*cli, error) {
 	t.Helper()
-	c := &cli{Globals: Globals{stdout: io.Discard, stderr: io.Discard}}
+	c := &cli{Globals: Globals{stdout: io.Discard, stderr: new(strings.Builder)}}
 	parser, err := newParser(c, func(int) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = parser.Parse(strings.Split(line, "|"))
 	return c, err
+}
+
+// describeParsed prints what was parsed.
+func describeParsed(c *cli) string {
+	parsed := *c
+	parsed.stderr = nil
+	return fmt.Sprintf("%+v", parsed)
+}
+
+func TestRepeatedFlagWarnsAndTheLastValueWins(t *testing.T) {
+	for typed, clean := range map[string]string{
+		"retention|set|t|--years=10|--years=30":                           "retention|set|t|--years=30",
+		"patient|correct|1|--why=t|--set=PatientSex=M|--set=PatientSex=F": "patient|correct|1|--why=t|--set=PatientSex=F",
+	} {
+		got, err := parseWords(t, typed)
+		want, cleanErr := parseWords(t, clean)
+		if err != nil || cleanErr != nil || describeParsed(got) != describeParsed(want) || !strings.Contains(fmt.Sprint(got.stderr), "given twice") {
+			t.Errorf("%q is not read as %q with a warning: %v, %v, %q", typed, clean, err, cleanErr, got.stderr)
+		}
+	}
+	c, err := parseWords(t, "token|create|--valid=1h|--valid=2h")
+	if err != nil || *c.Token.Create.Valid != 2*time.Hour {
+		t.Errorf("an optional value given twice: %v", err)
+	}
 }
 
 func TestOrdinaryFormsParseLikeCleanOnes(t *testing.T) {
@@ -42,7 +66,7 @@ func TestOrdinaryFormsParseLikeCleanOnes(t *testing.T) {
 	} {
 		got, err := parseWords(t, typed)
 		want, cleanErr := parseWords(t, clean)
-		if err != nil || cleanErr != nil || fmt.Sprintf("%+v", *got) != fmt.Sprintf("%+v", *want) {
+		if err != nil || cleanErr != nil || describeParsed(got) != describeParsed(want) {
 			t.Errorf("%q is not read as %q: %v, %v", typed, clean, err, cleanErr)
 		}
 	}
@@ -50,15 +74,12 @@ func TestOrdinaryFormsParseLikeCleanOnes(t *testing.T) {
 		t.Errorf("a week and a path with spaces: %v, directory %q", err, c.Dir)
 	}
 	for line, want := range map[string]string{
-		"retention|set|t|--years=10|--years=30":                           "given twice",
-		"token|create|--valid=1h|--valid=2h":                              "given twice",
-		"patient|correct|1|--why=t|--set=PatientSex=M|--set=PatientSex=F": "given twice",
-		"retention|set|t|--years=1.000":                                   "ambiguous",
-		"retention|set|t|--years=1|--modality= ":                          "only spaces",
-		"survive|set|none|--ae= ":                                         "only spaces",
-		"patient|erase|^^^X|--reason=t":                                   "empty",
-		"study|show|1.2,1.3":                                              "not a UID",
-		"study|undo|--why=t|--|-1":                                        "negative",
+		"retention|set|t|--years=1.000":          "ambiguous",
+		"retention|set|t|--years=1|--modality= ": "only spaces",
+		"survive|set|none|--ae= ":                "only spaces",
+		"patient|erase|^^^X|--reason=t":          "empty",
+		"study|show|1.2,1.3":                     "not a UID",
+		"study|undo|--why=t|--|-1":               "negative",
 	} {
 		if _, err := parseWords(t, line); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", line, err, want)
