@@ -150,6 +150,13 @@ func filled(set, from []byte) (_ []byte, changed bool) {
 	return overlaid(set, more), true
 }
 
+// bornApart reports whether two patients both have a birth date, and the dates differ.
+func bornApart(a, b []byte) bool {
+	x := plainTime(dicom.DA, textOf(a, dicom.PatientBirthDate))
+	y := plainTime(dicom.DA, textOf(b, dicom.PatientBirthDate))
+	return x != "" && y != "" && x != y
+}
+
 // received returns what the objects of a study say, without corrections.
 func (c rulings) received(study *studyRow, corrected bool) (was *original, kept bool, err error) {
 	if corrected {
@@ -175,6 +182,10 @@ func (r rulings) completion(study *studyRow, series *seriesRow, c *CompleteStudy
 	unnamed := was.patient.ID == "" || c.PatientKey.ID == ""
 	var ofPatient, ofStudy bool
 	switch {
+	case unnamed && bornApart(was.patientSet, c.PatientAttributes):
+		if c.PatientKey.ID == "" || c.PatientKey != study.patient {
+			return add, nil
+		}
 	case unnamed && sameName, !unnamed && was.patient == c.PatientKey:
 		if was.patientSet, ofPatient = filled(was.patientSet, c.PatientAttributes); ofPatient && len(was.names) == 0 {
 			was.names = c.names
@@ -191,6 +202,13 @@ func (r rulings) completion(study *studyRow, series *seriesRow, c *CompleteStudy
 	}
 	own := &original{set: series.set, modality: series.modality}
 	if corrected {
+		home, err := r.home(seriesName{series.study, series.uid})
+		if err != nil {
+			return add, err
+		}
+		if home != series.study { // the series was moved away, so it says nothing about this study
+			add.study = nil
+		}
 		kept, err := r.original(appendSeriesTarget(nil, seriesName{series.study, series.uid}))
 		if err != nil {
 			return add, err

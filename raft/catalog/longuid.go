@@ -29,6 +29,8 @@ func hasLongUID(c Command) bool {
 		return inRemoval(c.Removal)
 	case Correct:
 		return long(c.Study, c.Series, c.ToUID)
+	case CarryCorrection:
+		return long(c.Record.Study, c.Record.Series, c.Record.ToUID, c.Record.stored)
 	case PutRequest:
 		return long(c.Studies...)
 	case AddPerformed:

@@ -12,6 +12,7 @@ func TestLongUIDsWaitForTheEdition(t *testing.T) {
 		for _, cmd := range []Command{
 			Add{Items: []AddItem{{Instance: Instance{SeriesInstanceUID: uid}}}}, Reject{Removal: Removal{Study: "1", Instances: []string{uid}}},
 			Delete{Removal: Removal{Study: uid}}, Correct{Correction{ToUID: uid}}, AddPerformed{SOPInstanceUID: uid},
+			CarryCorrection{Record: CorrectionRecord{Correction: Correction{ToUID: uid}}},
 		} {
 			for _, edition := range []int{4, 5} {
 				c := &Catalog{cfg: Config{Edition: func() int { return edition }}}
