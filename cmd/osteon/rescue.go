@@ -491,9 +491,12 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 		// A delete marker or an overwrite may hide the backup: take the newest version that can be read.
 		versions = bucket.WithContent(versions)
 		for i, v := range versions {
-			open := func() (*lockedTable, error) { return openCopiedKeys(ctx, from, v, with) }
+			// An outage says nothing about a version. An older one would lack recent studies and
+			// erasures, so it must not stand in.
+			var outage bool
+			open := func() (*lockedTable, error) { return openCopiedKeys(ctx, from, v, with, &outage) }
 			if i < len(versions)-1 {
-				if _, err := readTable(open); err != nil {
+				if _, err := readTable(open); err != nil && !outage {
 					log.Warn("skipping a version of the backup that cannot be read", "version", v.ID, "err", err)
 					continue
 				}
@@ -539,7 +542,21 @@ func readTable(open func() (*lockedTable, error)) (applied uint64, err error) {
 	return table.Head.Applied, nil
 }
 
-func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, with unlockFlags) (*lockedTable, error) {
+// outageWatch sets *outage when a read fails for a reason that may pass.
+type outageWatch struct {
+	io.ReaderAt
+	outage *bool
+}
+
+func (w outageWatch) ReadAt(p []byte, off int64) (int, error) {
+	n, err := w.ReaderAt.ReadAt(p, off)
+	if n < len(p) && bucket.IsOutage(err) {
+		*w.outage = true
+	}
+	return n, err
+}
+
+func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, with unlockFlags, outage *bool) (*lockedTable, error) {
 	unlock, err := with.unlocker()
 	if err != nil {
 		return nil, err
@@ -548,7 +565,7 @@ func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, 
 	if err != nil {
 		return nil, err
 	}
-	table, err := unlock(io.NewSectionReader(f, 0, f.Size()))
+	table, err := unlock(io.NewSectionReader(outageWatch{f, outage}, 0, f.Size()))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s in %s: %w", node.EscrowFile, from, err), f.Close())
 	}

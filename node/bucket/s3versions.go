@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,17 @@ const pageEntries = 1000
 
 func hasCode(err error, codes ...string) bool {
 	return slices.Contains(codes, minio.ToErrorResponse(err).Code)
+}
+
+// IsOutage reports whether a read failed because of the network or the service, and not because
+// the object is gone or the service refuses it.
+func IsOutage(err error) bool {
+	var answer minio.ErrorResponse
+	if errors.As(err, &answer) {
+		status := answer.StatusCode
+		return status/100 != 4 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+	}
+	return err != nil && !errors.Is(err, ErrNotFound)
 }
 
 // requestID returns the version ID for a request. Services without versioning may refuse "null".
