@@ -238,7 +238,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.pace.now = cfg.Now
 	a.pending.init()
 	a.pending.overflow.init(cfg.Catalog.NewQueue, cfg.Log)
-	a.drafts.init(&a.pending, cfg.Catalog, cfg.Log)
+	a.drafts.init(&a.pending, cfg.Catalog, cfg.Log, cfg.Now)
 	a.messages.init()
 	a.errands.init()
 	a.commitments.init()

@@ -33,6 +33,7 @@ type draftView struct {
 	pending *pendingSet
 	catalog *catalog.Catalog
 	log     *slog.Logger
+	now     func() time.Time
 
 	building *semaphore.Weighted // held while a new draft is made; taken before turn
 	turn     *semaphore.Weighted // guards what follows
@@ -47,8 +48,8 @@ type draft struct {
 	generation uint64 // up to which it has been given items
 }
 
-func (v *draftView) init(pending *pendingSet, cat *catalog.Catalog, log *slog.Logger) {
-	v.pending, v.catalog, v.log = pending, cat, log
+func (v *draftView) init(pending *pendingSet, cat *catalog.Catalog, log *slog.Logger, now func() time.Time) {
+	v.pending, v.catalog, v.log, v.now = pending, cat, log, now
 	v.building, v.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 }
 
@@ -62,9 +63,9 @@ func (v *draftView) run(ctx context.Context) {
 		case <-v.pending.overflow.opened:
 		}
 		for rest := draftEvery; pause(ctx, rest) == nil && v.pending.overflows(); {
-			began := time.Now()
+			began := v.now()
 			r, err := v.exact(ctx)
-			rest = max(draftEvery, time.Since(began))
+			rest = max(draftEvery, v.now().Sub(began))
 			if err == nil {
 				r.Close()
 			} else if ctx.Err() == nil {

@@ -29,7 +29,7 @@ func TestLongOverflow(t *testing.T) {
 	var s pendingSet
 	var view draftView
 	s.init()
-	s.overflow.init(cat.NewQueue, slog.Default())
+	s.overflow.init(cat.NewQueue, slog.Default(), time.Now)
 	view.init(&s, cat, slog.Default())
 	defer s.close()
 	defer view.close()
