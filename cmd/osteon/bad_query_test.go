@@ -311,7 +311,7 @@ func casesB25(b *badBench) (cases []badCase) {
 	}
 	// A zip's directory stands at the end: behind the data set, where it is no element.
 	in := b.instance(nil)
-	in.data = append(in.data, "PK\x05\x06"+strings.Repeat("\x00", 18)...)
+	in.data = append(in.data, "PK\x05\x06\x00\x00\x00\x00\x01\x00\x01\x00\x2f\x00\x00\x00\x1f\x00\x00\x00\x00\x00"...) // of one file
 	return append(cases, b.refused("zip directory at the end", in)...)
 }
 
