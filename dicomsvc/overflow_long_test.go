@@ -29,8 +29,8 @@ func TestLongOverflow(t *testing.T) {
 	var s pendingSet
 	var view draftView
 	s.init()
-	s.overflow.init(cat.NewQueue, slog.Default(), time.Now)
-	view.init(&s, cat, slog.Default())
+	s.overflow.init(cat.NewQueue, slog.Default())
+	view.init(&s, cat, slog.Default(), time.Now)
 	defer s.close()
 	defer view.close()
 	for step := 1; step <= steps; step++ {
