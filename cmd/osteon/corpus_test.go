@@ -98,8 +98,11 @@ func (s *corpusStudy) served() (out []*corpusFile) {
 // TestCorpus sends every file of the corpus, bit for bit, and holds what becomes of it against the listing.
 // What is served is found at a second node within a second and retrieved at a third by C-GET, C-MOVE and
 // WADO-RS: out of the journals, sealed, and with the site gone that it came in at.
+//
+// The test does not run in parallel. Its ring keeps two cores busy, and with other rings beside it a
+// live node can miss the link's time limit for a handshake. A read without a site needs every node
+// that is left, so it would fail.
 func TestCorpus(t *testing.T) {
-	parallelInCI(t)
 	files := corpusFiles(t)
 	own := startCorpusReceiver(t)
 	flags := []string{"--seal-quiet", "1h", "--ae", corpusOwnAE + "=" + own.address}
