@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,10 +22,14 @@ func naiveMatches(vr dicom.VR, keys []string, text string) bool {
 	var wanted []string
 	for _, key := range keys {
 		key = strings.Trim(key, " \x00")
-		if key == "" {
+		bare := key
+		if vr == dicom.PN { // a name may end in delimiters, and one of delimiters alone is empty
+			bare = strings.TrimRight(key, "^= ")
+		}
+		if bare == "" {
 			continue
 		}
-		if strings.Count(key, "*") == len(key) {
+		if strings.Count(bare, "*") == len(bare) {
 			return true
 		}
 		wanted = append(wanted, key)
@@ -94,20 +99,28 @@ func naivePerson(key, value string) bool {
 	return true
 }
 
+var isoDate = regexp.MustCompile(`^\d{4}(-\d\d-|/\d\d/)\d\d$`)
+
 // naiveWhen compares dates and times as far as the bounds say.
 func naiveWhen(vr dicom.VR, key, value string) bool {
 	plain := func(s string) string {
 		s = strings.Trim(s, " \x00")
+		if vr == dicom.DA && isoDate.MatchString(s) {
+			return s[:4] + s[5:7] + s[8:]
+		}
 		if vr == dicom.DA {
 			return strings.ReplaceAll(s, ".", "")
 		}
 		return strings.ReplaceAll(s, ":", "")
 	}
 	low, high, isRange := strings.Cut(key, "-")
-	if !isRange {
-		high = low
+	if !isRange || vr == dicom.DA && isoDate.MatchString(key) {
+		low, high = key, key
 	}
 	low, high, value = plain(low), plain(high), plain(value)
+	for vr == dicom.TM && value != "" && len(value) < len("HHMMSS") {
+		value += "0"
+	}
 	return value != "" && value >= low && (high == "" || value[:min(len(value), len(high))] <= high)
 }
 
@@ -139,6 +152,7 @@ func FuzzMatch(f *testing.F) {
 		{"SMITH*", "smith^john", 0}, {"20260101-", "20260102", 1}, {"*?*?*a", "aaaa", 2}, {"10:00-1100", "110030.5", 3},
 		{"=山*", "Yamada^Tarou=山田^太郎=やまだ", 0}, {`01\x`, `7\1`, 5}, {`1.2\1.3`, "1.3", 6}, {"-20260101", "2026.01.01", 1},
 		{"1e2", "100", 7}, {"a^*", "A", 0}, {"20260101120000-0500-20260103", "20260102", 4},
+		{"^", "0", 0}, {"*^", "", 0}, {"19970101-19971231", "1997-03-09", 1}, {"1997-03-09", "1997/03/09", 1}, {"104500", "1045", 3},
 	} {
 		f.Add(seed.want, seed.value, seed.vr)
 	}
