@@ -35,7 +35,8 @@ func TestBenchLeavesNothingBehind(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer os.RemoveAll(dir)
-			cmd := exec.CommandContext(t.Context(), osteonBinary(t), "bench", "peers", "--dir", dir, "--only", "--sites", "1", "--profile", "small", "--loads", "store,small", "--associations", "1", "-d", "100ms")
+			cmd := exec.CommandContext(t.Context(), osteonBinary(t), "bench", "peers", "--dir", dir, "--only", "--sites", "1", "--profile", "small", "--loads", "store,small", "--associations", "1", "-d", "100ms",
+				"--rounds", "1000") // so that the run cannot end before the test has seen its processes
 			output, err := cmd.StderrPipe()
 			if err == nil {
 				err = cmd.Start()
