@@ -20,14 +20,18 @@ import (
 // However a run ends, its archives do not go on; and unless it is killed, their data go too.
 func TestBenchLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
+	// A run that a signal ends gets so many rounds that it cannot end first. A run whose output is
+	// closed goes on to its end, which may come before the test has listed its processes.
+	const endless = 1000
 	for _, c := range []struct {
 		name    string
 		end     func(cmd *exec.Cmd, output io.Closer) error
 		removes bool
+		rounds  int
 	}{
-		{"nobody reads its output", func(_ *exec.Cmd, output io.Closer) error { return output.Close() }, true},
-		{"its terminal goes", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Signal(syscall.SIGHUP) }, true},
-		{"it is killed", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Kill() }, false},
+		{"nobody reads its output", func(_ *exec.Cmd, output io.Closer) error { return output.Close() }, true, 1},
+		{"its terminal goes", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Signal(syscall.SIGHUP) }, true, endless},
+		{"it is killed", func(cmd *exec.Cmd, _ io.Closer) error { return cmd.Process.Kill() }, false, endless},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir, err := os.MkdirTemp("", "left") // t.TempDir is too long for the name of a socket
@@ -36,7 +40,7 @@ func TestBenchLeavesNothingBehind(t *testing.T) {
 			}
 			defer os.RemoveAll(dir)
 			cmd := exec.CommandContext(t.Context(), osteonBinary(t), "bench", "peers", "--dir", dir, "--only", "--sites", "1", "--profile", "small", "--loads", "store,small", "--associations", "1", "-d", "100ms",
-				"--rounds", "1000") // so that the run cannot end before the test has seen its processes
+				"--rounds", strconv.Itoa(c.rounds))
 			output, err := cmd.StderrPipe()
 			if err == nil {
 				err = cmd.Start()
@@ -44,7 +48,7 @@ func TestBenchLeavesNothingBehind(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if said, err := bufio.NewReader(output).ReadString('\n'); err != nil || len(processesIn(dir)) < 3 {
+			if said, err := bufio.NewReader(output).ReadString('\n'); err != nil || c.rounds == endless && len(processesIn(dir)) < 3 {
 				t.Fatalf("processes %v, want bench, dev and a node: %q, %v", processesIn(dir), said, err)
 			}
 			if err := c.end(cmd, output); err != nil {
