@@ -68,9 +68,12 @@ test-rest: deps ## what make test-all adds to make test
 deps: ## install the programs that make test-all needs (Debian packages need root)
 	.ci/deps
 
+# The program's tests run last and alone. Their floods take thousands of ports on other loopback
+# addresses, and DCMTK's servers, which other packages start, need their port on every address.
 .PHONY: test-full
 test-full: ## the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
-	$(TIER) -tag full -- -count=1 -timeout 25m -p 2 -parallel 6 $(PACKAGES)
+	$(TIER) -tag full -- -count=1 -timeout 25m -p 2 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
+	$(TIER) -tag full -- -count=1 -timeout 25m -p 1 -parallel 6 ./cmd/...
 
 .PHONY: unit
 unit: ## the first tier without the tests that start rings of processes
