@@ -179,7 +179,7 @@ bench-full: build ## the same for 60 s a load, three rounds, then every scenario
 
 .PHONY: microbench
 microbench: ## the packages' own benchmarks
-	$(GO) test -run '^$$' -bench . -benchtime 1s ./erasure/... ./dicomsvc/dicom ./raft/catalog ./node/link ./bench
+	$(GO) test -run '^$$' -bench . -benchtime 1s ./erasure/... ./dicomsvc/dicom ./raft/catalog ./raft/link ./bench
 
 .PHONY: speed
 speed: time-limits ## measure instances a second, CPU and memory of rings on this machine; TIME for each load (60s)
@@ -193,7 +193,7 @@ TIMED := DCMTKWithNagle BadInput Corpus SitesJoinUnderLoad F37NodesLeaveUnderLoa
 .PHONY: time-limits
 time-limits: deps ## the tests that judge time, one after the other; needs a quiet machine
 	$(TIER) -- -tags full,long -count=1 -timeout 30m -p 1 -parallel 1 -run "$$(echo $(TIMED) | tr ' ' '|')" \
-		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./node/link ./bench
+		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./raft/link ./bench
 
 .PHONY: viewer
 viewer: deps ## open a study in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png

@@ -20,8 +20,8 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )

@@ -16,10 +16,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )

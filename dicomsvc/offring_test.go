@@ -23,7 +23,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure"
-	"osteon/node/bucket"
+	"osteon/erasure/bucket"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )

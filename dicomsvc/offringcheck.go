@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 

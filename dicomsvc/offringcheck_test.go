@@ -20,7 +20,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"osteon/dicomsvc"
-	"osteon/node/bucket"
+	"osteon/erasure/bucket"
 	"osteon/raft/catalog"
 )
 

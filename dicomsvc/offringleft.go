@@ -10,9 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/erasure/bucket"
 	"osteon/erasure/plant"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 

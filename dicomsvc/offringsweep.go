@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"osteon/erasure/bucket"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 

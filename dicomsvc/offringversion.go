@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/erasure/bucket"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )

@@ -23,7 +23,7 @@ import (
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 	"osteon/raft/vault"
 )
 

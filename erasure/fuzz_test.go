@@ -16,7 +16,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // FuzzShards encodes a pack into shard files, spoils files (removed, cut, a byte changed, put under another

@@ -10,7 +10,7 @@ import (
 	"io"
 
 	"osteon/erasure/journal"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 var (

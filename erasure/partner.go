@@ -11,7 +11,7 @@ import (
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // The append stream (kind KindJournalAppend), sender to holder, little-endian:

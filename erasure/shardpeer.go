@@ -12,7 +12,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // The shard write stream (kind KindShardWrite), little-endian. The sealer sends

@@ -12,7 +12,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/erasure/stripe"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // The shard sum stream (kind KindShardSum) lets a node of another site add up what the shards there contribute to one that is

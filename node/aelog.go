@@ -14,7 +14,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/refusal"
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // aeLogPatience bounds the wait for another node's refusals.

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 const (

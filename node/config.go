@@ -14,8 +14,8 @@ import (
 
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // Config is everything that an admin may set of one node. The zero value works once Dir is set: every

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
-	"osteon/node/bucket"
+	"osteon/erasure/bucket"
 )
 
 // CopyConfig is the off-ring copy: the first shards of every pack, as many as it takes to read it, in a place that no fault of the ring reaches. Set it

@@ -18,8 +18,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/local"
 	"osteon/raft/ring"
 	"osteon/raft/vault"

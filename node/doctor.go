@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // Limits of the doctor. What is beyond the first is worth a look, beyond the second something fails or soon will.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // DrillReport is what a drill found: real studies were read as if some nodes had been lost, and compared with what was received.

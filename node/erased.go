@@ -14,8 +14,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // ErasureCertificate says what was erased, when and by whom, and where it could still be read from old copies.

@@ -8,7 +8,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 const (

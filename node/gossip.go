@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // Timing of the gossip. A node killed without a word is marked dead after, on the average, half a probe interval until

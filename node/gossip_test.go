@@ -20,7 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 var updateGossip = stdflag.Bool("update-gossip", false, "rewrite the gossip golden file")

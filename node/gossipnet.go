@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // gossipAddr is the address under which memberlist knows a node: its ID. So an address never changes, wherever the

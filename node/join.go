@@ -12,8 +12,8 @@ import (
 
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/vault"
 )
 

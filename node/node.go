@@ -27,9 +27,9 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/pixel"
 	"osteon/erasure"
+	"osteon/erasure/bucket"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node/bucket"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )

@@ -17,8 +17,8 @@ import (
 	"osteon/dicomsvc"
 	"osteon/erasure"
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // A node whose Raft log is short of its mark, damaged, gone or older than what the ring has seen of it must not vote with it. It

@@ -9,8 +9,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // topology is the ring as seen from here: the members that the applied catalog lists, and which of them

@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 )
 
 // Nodes are upgraded one after the other. Until all run the new release, and an admin says so, nothing is written to the catalog that

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/ring"
 )
 

@@ -20,8 +20,8 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/rescue"
 	"osteon/dicomsvc/textfile"
+	"osteon/erasure/bucket"
 	"osteon/node"
-	"osteon/node/bucket"
 )
 
 type keyCmd struct {

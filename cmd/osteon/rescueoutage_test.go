@@ -18,9 +18,9 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"osteon/dicomsvc/rescue"
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node"
-	"osteon/node/bucket"
 	"osteon/raft/vault"
 )
 

@@ -55,5 +55,5 @@ var table = []row{
 	{plant.MarkNotLowered, "raft/ring", "^TestCrash$"},
 	{plant.RecordHashSkipped, "raft/ring", "^TestBits$"},
 	{plant.SnapshotNotVerified, "raft/ring", "^TestF41DamagedSnapshot$"},
-	{plant.PeerNotChecked, "node/link", "^TestIdentityRefusals$"},
+	{plant.PeerNotChecked, "raft/link", "^TestIdentityRefusals$"},
 }

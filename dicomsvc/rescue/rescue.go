@@ -33,10 +33,10 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
 	"osteon/erasure"
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 

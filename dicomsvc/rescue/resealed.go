@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure"
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node/bucket"
 )
 
 // A pack of the table may have been resealed since the table was written. Its instances are then in

@@ -13,8 +13,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
+	"osteon/erasure/bucket"
 	"osteon/node"
-	"osteon/node/bucket"
 	"osteon/raft/catalog"
 )
 

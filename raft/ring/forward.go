@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // verb says what a request asks of the leader (status: of any node).

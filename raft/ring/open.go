@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // Open starts this node's part in the ring from what is in cfg.Dir, or with nothing: then it waits to be added by

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 	"osteon/raft/vault"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 // slowLink reads its inbound Raft streams at 100 KiB a second.

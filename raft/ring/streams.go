@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"osteon/erasure/place"
-	"osteon/node/link"
+	"osteon/raft/link"
 )
 
 const (
