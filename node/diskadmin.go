@@ -65,17 +65,6 @@ type RetiredDisk struct {
 	Stops []string `json:"stops,omitempty"`
 }
 
-func (n *Node) diskRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/disks", answer(func(r *http.Request) (any, error) { return n.DiskList(r.Context()) }))
-	mux.HandleFunc("POST /v1/disks/blink", answerTo(dutyBytesMax, n.blinkDisk))
-	mux.HandleFunc("POST /v1/disks/add", answerTo(dutyBytesMax, func(r *http.Request, req DiskRequest) (any, error) {
-		return n.AddDisk(r.Context(), req)
-	}))
-	mux.HandleFunc("POST /v1/disks/retire", answerTo(dutyBytesMax, func(r *http.Request, req DiskRequest) (any, error) {
-		return n.RetireDisk(r.Context(), req)
-	}))
-}
-
 // DiskList reports the disks of this node, the first one first.
 func (n *Node) DiskList(ctx context.Context) ([]DiskReport, error) {
 	list := []DiskReport{{Disk: n.id.Disk, Path: n.cfg.Dir, State: "active", First: true, Devices: devicesOf(n.env.FS, n.cfg.Dir)}}
@@ -492,24 +481,4 @@ func LoseDisk(cfg Config, env Env, req DiskRequest) (r AddedDisk, err error) {
 	}
 	r.Done = true
 	return r, c.changeDisk(e.Disk, (*diskEntry).lose)
-}
-
-// Disks lists the disks of the node.
-func (a *Admin) Disks(ctx context.Context) (list []DiskReport, err error) {
-	return list, a.call(ctx, "GET", "/v1/disks", nil, &list)
-}
-
-// AddDisk has the node keep shards on another disk. Errors: ErrUsage, ErrRing.
-func (a *Admin) AddDisk(ctx context.Context, req DiskRequest) (r AddedDisk, err error) {
-	return r, a.call(ctx, "POST", "/v1/disks/add", req, &r)
-}
-
-// BlinkDisk has the node write to a disk in bursts, so that its light for activity blinks, and returns when that is over. Errors: ErrNotFound, ErrUsage.
-func (a *Admin) BlinkDisk(ctx context.Context, disk place.DiskID, how time.Duration) error {
-	return a.call(ctx, "POST", "/v1/disks/blink", blinkRequest{disk, Duration(how)}, &struct{}{})
-}
-
-// RetireDisk has a disk of the node emptied. Errors: ErrNotFound, ErrUsage, ErrRing, and others that say what stands against it.
-func (a *Admin) RetireDisk(ctx context.Context, req DiskRequest) (r RetiredDisk, err error) {
-	return r, a.call(ctx, "POST", "/v1/disks/retire", req, &r)
 }

@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -44,15 +42,6 @@ type DutyResult struct {
 	Preflight
 	// Stops names what would not go on.
 	Stops []string `json:"stops,omitempty"`
-}
-
-func (n *Node) dutyRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("POST /v1/nodes/{node}/{act}", answerTo(dutyBytesMax, func(r *http.Request, req DutyRequest) (any, error) {
-		return n.ChangeNode(r.Context(), r.PathValue("node"), r.PathValue("act"), req)
-	}))
-	mux.HandleFunc("POST /v1/sites/{site}/{act}", answerTo(dutyBytesMax, func(r *http.Request, req DutyRequest) (any, error) {
-		return n.ChangeSite(r.Context(), place.SiteID(r.PathValue("site")), r.PathValue("act"), req)
-	}))
 }
 
 // seeAll waits until the catalog here has applied what the ring had decided, so that nothing is weighed by an old state.
@@ -326,15 +315,4 @@ func (n *Node) pausedBesides(site place.SiteID) (others []place.SiteID) {
 		}
 	}
 	return others
-}
-
-// ChangeNode cordons, uncordons, drains, removes or revokes a node, by its name or ID; restart-check only says what its restart does.
-// Errors: ErrNotFound, ErrUsage, ErrRing, and others that say what would be lost without Force.
-func (a *Admin) ChangeNode(ctx context.Context, node, act string, req DutyRequest) (r DutyResult, err error) {
-	return r, a.call(ctx, "POST", "/v1/nodes/"+url.PathEscape(node)+"/"+act, req, &r)
-}
-
-// ChangeSite pauses or resumes a site. Errors: as of ChangeNode.
-func (a *Admin) ChangeSite(ctx context.Context, site place.SiteID, act string, req DutyRequest) (r DutyResult, err error) {
-	return r, a.call(ctx, "POST", "/v1/sites/"+url.PathEscape(string(site))+"/"+act, req, &r)
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -150,13 +149,4 @@ func (n *Node) retirements(ctx context.Context) (all []Job, err error) {
 		all = append(all, j)
 	}
 	return all, nil
-}
-
-func (n *Node) jobRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/jobs", answer(func(r *http.Request) (any, error) { return n.jobs(r.Context()) }))
-}
-
-// Jobs lists the long work that goes on in the ring.
-func (a *Admin) Jobs(ctx context.Context) (list []Job, err error) {
-	return list, a.call(ctx, "GET", "/v1/jobs", nil, &list)
 }

@@ -2,11 +2,8 @@ package node
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 )
 
@@ -59,13 +56,3 @@ func (n *Node) examineKeys(note noting) {
 
 // IsRootKey reports whether a file that begins so is a copy of some root.key.
 func IsRootKey(head []byte) bool { return bytes.HasPrefix(head, []byte("OSTVROOT")) }
-
-// CheckRootKey tells whether a copy of the node's root.key still opens its keys. Errors: ErrUsage for what is no such copy.
-func (a *Admin) CheckRootKey(ctx context.Context, copied io.Reader) (c RootKeyCheck, err error) {
-	response, err := a.send(ctx, http.MethodPost, "/v1/keys/root", copied)
-	if err != nil {
-		return c, err
-	}
-	defer response.Body.Close()
-	return c, json.NewDecoder(response.Body).Decode(&c)
-}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -31,16 +30,6 @@ type SurvivePolicy struct {
 	Rules      []dicomsvc.SurviveRule `json:"rules"`
 	// Uncommitted says for which studies Storage Commitment cannot succeed, because they are to survive less than it wants.
 	Uncommitted []string `json:"uncommitted,omitempty"`
-}
-
-func (n *Node) surviveRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/survive/rules", answer(func(r *http.Request) (any, error) { return n.survivePolicy(r.Context()) }))
-	mux.HandleFunc("POST /v1/survive/rules", answerTo(1<<16, func(r *http.Request, rule dicomsvc.SurviveRule) (any, error) {
-		if err := n.setSurvive(r.Context(), rule); err != nil {
-			return nil, err
-		}
-		return n.survivePolicy(r.Context())
-	}))
 }
 
 func (n *Node) survivePolicy(ctx context.Context) (SurvivePolicy, error) {
@@ -209,15 +198,4 @@ func checkSurviveRule(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (
 		return nil, err
 	}
 	return codes, place.Check(nodes, rule.Survive)
-}
-
-// SurvivePolicy returns what new packs shall survive.
-func (a *Admin) SurvivePolicy(ctx context.Context) (p SurvivePolicy, err error) {
-	return p, a.call(ctx, "GET", "/v1/survive/rules", nil, &p)
-}
-
-// SetSurvive sets what the ring shall survive, or those studies that the rule fits; SurviveAuto leaves it to the ring, and ends a rule. It
-// returns the policy as it is then. Errors: ErrUsage, ErrRing, and others where the ring cannot meet it, which say what to add.
-func (a *Admin) SetSurvive(ctx context.Context, rule dicomsvc.SurviveRule) (p SurvivePolicy, err error) {
-	return p, a.call(ctx, "POST", "/v1/survive/rules", rule, &p)
 }
