@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"net/http"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 )
 
@@ -21,42 +19,9 @@ const (
 	owedShare = 20
 )
 
-// OwedStudy is a line of `ae owed`.
-type OwedStudy struct {
-	AE    string    `json:"ae"`
-	Study string    `json:"study"`
-	Since time.Time `json:"since"`
-	Tries int       `json:"tries"`
-	// State is waiting, asked (for Storage Commitment, which the AE has not reported yet) or failing; Why says more.
-	State string `json:"state"`
-	Why   string `json:"why,omitempty"`
-}
-
 // send sends instances to a registered AE.
 func (n *Node) send(ctx context.Context, ae string, list []dimse.Reference) error {
 	return n.servers.scp.Send(ctx, ae, list)
-}
-
-func (n *Node) deliveryRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/owed", answer(func(r *http.Request) (any, error) {
-		lines := []OwedStudy{}
-		all, err := n.archive.Deliveries(r.Context())
-		for _, d := range all {
-			lines = append(lines, owedStudy(d))
-		}
-		return lines, err
-	}))
-}
-
-func owedStudy(d dicomsvc.Delivery) OwedStudy {
-	s := OwedStudy{AE: d.AE, Study: d.Study, Since: d.Since, Tries: d.Tries, State: "waiting", Why: d.Why}
-	switch {
-	case d.Why != "":
-		s.State = "failing"
-	case len(d.Asked) > 0:
-		s.State, s.Why = "asked", "the AE has not reported yet whether it takes charge of it"
-	}
-	return s
 }
 
 // owedCount is one count of what AEs are owed. Nobody changes it.
@@ -112,9 +77,4 @@ func (n *Node) deliveryNote(ctx context.Context) string {
 		return ""
 	}
 	return fmt.Sprintf("studies for other AEs: %d are not there, the oldest for %s; see osteon ae owed", count, oldest.Round(time.Minute))
-}
-
-// Owed lists the studies that AEs are still to be sent, or to take charge of.
-func (a *Admin) Owed(ctx context.Context) (list []OwedStudy, err error) {
-	return list, a.call(ctx, "GET", "/v1/owed", nil, &list)
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"time"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/raft/catalog"
 )
 
 // settingRepairPaused is set while an admin has stopped repairs in the whole ring.
@@ -99,21 +97,6 @@ func (n *Node) repairNote() string {
 	return ""
 }
 
-func (n *Node) repairRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/repair", answer(func(*http.Request) (any, error) { return n.archive.RepairStatus(), nil }))
-	pause := func(value []byte) http.HandlerFunc {
-		return answer(func(r *http.Request) (any, error) {
-			if err := n.awaitQuorum(r.Context()); err != nil {
-				return nil, err
-			}
-			err := n.do(r.Context(), catalog.PutSetting{Key: settingRepairPaused, Value: value})
-			return n.archive.RepairStatus(), err
-		})
-	}
-	mux.HandleFunc("POST /v1/repair/pause", pause([]byte{1}))
-	mux.HandleFunc("POST /v1/repair/resume", pause(nil))
-}
-
 // repairMetrics adds what waits for repair and what was done here.
 func (n *Node) repairMetrics(counter, gauge func(name, help string, value func() float64)) {
 	show := func(value func(dicomsvc.RepairStatus) float64) func() float64 {
@@ -137,19 +120,4 @@ func (n *Node) repairMetrics(counter, gauge func(name, help string, value func()
 		}
 		return float64(sum)
 	})
-}
-
-// Repair reports what waits for repair, as the node sees it.
-func (a *Admin) Repair(ctx context.Context) (s dicomsvc.RepairStatus, err error) {
-	return s, a.call(ctx, "GET", "/v1/repair", nil, &s)
-}
-
-// PauseRepair stops repairs in the whole ring until ResumeRepair. Errors: ErrRing.
-func (a *Admin) PauseRepair(ctx context.Context) (s dicomsvc.RepairStatus, err error) {
-	return s, a.call(ctx, "POST", "/v1/repair/pause", nil, &s)
-}
-
-// ResumeRepair lets repairs go on. Errors: ErrRing.
-func (a *Admin) ResumeRepair(ctx context.Context) (s dicomsvc.RepairStatus, err error) {
-	return s, a.call(ctx, "POST", "/v1/repair/resume", nil, &s)
 }

@@ -1,14 +1,12 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -33,33 +31,6 @@ func (n *Node) retentionRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("POST /v1/retention/due", answerTo(1<<20, func(r *http.Request, rules []dicomsvc.RetentionRule) (any, error) {
 		return n.expired(r, previewRules(rules))
 	}))
-}
-
-func (n *Node) readRetention(ctx context.Context) ([]dicomsvc.RetentionRule, error) {
-	settings, err := n.cat.Settings(ctx, catalog.SettingRetention)
-	if err != nil {
-		return nil, err
-	}
-	rules := []dicomsvc.RetentionRule{}
-	for name, value := range settings {
-		var rule dicomsvc.RetentionRule
-		if err := json.Unmarshal(value, &rule); err != nil {
-			return nil, fmt.Errorf("setting %s: %w", name, err)
-		}
-		rules = append(rules, rule)
-	}
-	slices.SortFunc(rules, func(a, b dicomsvc.RetentionRule) int { return cmp.Compare(a.Name, b.Name) })
-	return rules, nil
-}
-
-// retention are the rules as the archive asks for them; none, so that nothing expires, where one cannot be read.
-func (n *Node) retention() []dicomsvc.RetentionRule {
-	rules, err := n.readRetention(context.Background())
-	if err != nil {
-		n.env.Log.Error("read retention rules; nothing expires", "err", err)
-		return nil
-	}
-	return rules
 }
 
 var errRetentionRange = fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
