@@ -120,15 +120,9 @@ type adminError struct {
 }
 
 var (
-	// ErrNotFound, ErrRing and ErrUsage tell the command line which exit code to take.
-	ErrNotFound = errors.New("not found")
-	ErrRing     = errors.New("ring unavailable")
-	ErrUsage    = errors.New("wrong request")
 
 	// ErrOlderNode is returned by a call to a route that the node does not have.
 	ErrOlderNode = errors.New("the node runs an older release that cannot do this; upgrade and restart the node")
-
-	errNoReason = fmt.Errorf("%w: the reason is empty; say why the change is made", ErrUsage)
 )
 
 func answer(f func(*http.Request) (any, error)) http.HandlerFunc {
@@ -424,3 +418,7 @@ func (a *Admin) export(ctx context.Context, uid, query string) (io.ReadCloser, e
 	}
 	return response.Body, nil
 }
+
+var (
+	errNoReason = fmt.Errorf("%w: the reason is empty; say why the change is made", ErrUsage)
+)

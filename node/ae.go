@@ -94,7 +94,7 @@ func (n *Node) adminAddAE(r *http.Request, req AEAdd) (any, error) {
 	if err := cleanViews(req.Views); err != nil {
 		return nil, fmt.Errorf("%w: views: %w", ErrUsage, err)
 	}
-	record, err := req.record()
+	record, err := req.Record()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
 	}

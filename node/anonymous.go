@@ -37,8 +37,8 @@ var forwardingHeaders = []string{
 
 // requiresToken reports whether the HTTP listener of the node in cfg.Dir demands a token.
 func requiresToken(cfg Config, env Env) bool {
-	if cfg.HTTP.Auth != nil || cfg.httpAuth() {
-		return cfg.httpAuth()
+	if cfg.HTTP.Auth != nil || cfg.RequiresToken() {
+		return cfg.RequiresToken()
 	}
 	_, err := env.FS.Stat(env.FS.PathJoin(cfg.Dir, httpAuthFile))
 	return !errors.Is(err, fs.ErrNotExist) // a disk error must not open the node

@@ -72,7 +72,7 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 			t.Errorf("created by the image %t: the check says %q", createdByImage, got)
 		}
 		n.end(t)
-		if cfg.HTTP.Auth = &no; requiresToken(cfg, Env{}.filled()) {
+		if cfg.HTTP.Auth = &no; requiresToken(cfg, Env{}.Filled()) {
 			t.Error("http.auth: false does not override the directory")
 		}
 	}

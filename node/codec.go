@@ -12,16 +12,6 @@ import (
 	"osteon/dicomsvc/pixel"
 )
 
-// CodecConfig is the program that decodes and encodes JPEG 2000 and HTJ2K. A node works without it: such frames leave as they are stored.
-type CodecConfig struct {
-	// Path is the file of osteon-codec; "off": none is used. Default: osteon-codec beside this program, when it is there.
-	Path string `yaml:"path" json:"path"`
-	// Workers bounds how many frames are worked on at once, each on a core of its own. Default 2.
-	Workers int `yaml:"workers" json:"workers"`
-	// Timeout is how long one frame may take. Default 60s.
-	Timeout Duration `yaml:"timeout" json:"timeout"`
-}
-
 // codecProgram is looked for beside the program that runs.
 const codecProgram = "osteon-codec"
 

@@ -13,7 +13,7 @@ import (
 // CheckFiles reports each file that a filled Config names and that this process cannot use. Every
 // fault is one line that starts with the setting. Validate reads no files, because a node may be
 // enrolled before its certificates exist.
-func (c *Config) CheckFiles() error {
+func CheckFiles(c *Config) error {
 	var faults []error
 	check := func(setting, path string, load func(path string) error) bool {
 		if path == "" {

@@ -12,33 +12,7 @@ import (
 	"osteon/erasure/bucket"
 )
 
-// CopyConfig is the off-ring copy: the first shards of every pack, as many as it takes to read it, in a place that no fault of the ring reaches. Set it
-// alike at all nodes: each copies what it has.
-type CopyConfig struct {
-	// To is a directory that is there, such as a mounted share, or s3://BUCKET/PREFIX. Default: no copy.
-	To string `yaml:"to" json:"to"`
-	// Endpoint is the URL of the S3 service, https://HOST:PORT. Default: Amazon's.
-	Endpoint string `yaml:"endpoint" json:"endpoint"`
-	// Region of the bucket. Default: the service is asked.
-	Region string `yaml:"region" json:"region"`
-	// Credentials is a file as the AWS command line has it, with a [default] section.
-	Credentials string `yaml:"credentials" json:"credentials"`
-	// Keep is how long the copy keeps what the ring has deleted or sealed anew; what was erased goes as soon as no lock is on it. Default 720h, 30 days.
-	Keep Duration `yaml:"keep" json:"keep"`
-	// Lock has an S3 bucket with object lock refuse for that long to delete anything, whoever asks. Default false.
-	Lock bool `yaml:"lock" json:"lock"`
-	// Rate is how many bytes a second this node copies at most; a sixteenth of it while somebody stores or reads. Default 16 MiB.
-	Rate int64 `yaml:"rate" json:"rate"`
-}
-
-func (c *CopyConfig) fill() {
-	setDuration(&c.Keep, 30*24*time.Hour)
-	if c.Rate == 0 {
-		c.Rate = 16 << 20
-	}
-}
-
-func (c *CopyConfig) open(env Env) (*bucket.Bucket, error) {
+func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
 	if c.To == "" {
 		return nil, nil
 	}

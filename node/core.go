@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -24,22 +23,6 @@ import (
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )
-
-// Env are the seams that a node is given. The zero value is filled by the real ones.
-type Env struct {
-	FS   vfs.FS
-	Rand io.Reader
-	Now  func() time.Time
-	Log  *slog.Logger
-	// ListenPacket opens the link's socket at host:port; an empty address is any port, for one outgoing exchange.
-	ListenPacket func(address string) (net.PacketConn, error)
-	// Listen opens the front doors: tcp at host:port, and unix at the path of the admin socket.
-	Listen func(network, address string) (net.Listener, error)
-	// Dial connects to C-MOVE destinations.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Raft changes sizes and timings of Raft before it is opened; nil leaves the standard ones.
-	Raft func(*ring.Config)
-}
 
 // Settings of the catalog that the node reads and writes.
 const (

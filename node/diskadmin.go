@@ -455,7 +455,7 @@ var ErrServed = errors.New("the node is running")
 // LoseDisk notes, while the node of cfg does not run, that one of its disks is lost: it starts without it, and the ring makes anew what it held. Errors:
 // ErrServed, ErrNotFound, ErrUsage, ErrNoNode.
 func LoseDisk(cfg Config, env Env, req DiskRequest) (r AddedDisk, err error) {
-	env = env.filled()
+	env = env.Filled()
 	c := &core{cfg: cfg, env: env}
 	if c.id, err = loadIdentity(env.FS, cfg.Dir); err != nil {
 		return r, err

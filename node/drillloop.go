@@ -10,39 +10,15 @@ import (
 	"osteon/raft/catalog"
 )
 
-// DrillConfig is how often the ring proves by itself that it can do without a site.
-type DrillConfig struct {
-	// Every is the time between two drills, each without another site. 0s: none. Default 168h.
-	Every *Duration `yaml:"every" json:"every"`
-	// Studies is how many are read. Default 20.
-	Studies int `yaml:"studies" json:"studies"`
-}
-
 const (
-	drillEvery  = 7 * 24 * time.Hour
 	drillLook   = 10 * time.Minute
 	drillRetry  = 6 * time.Hour
 	drillLength = 6 * time.Hour // longer than that no scheduled drill takes
 )
 
-func (c *DrillConfig) fill() {
-	if c.Every == nil {
-		every := Duration(drillEvery)
-		c.Every = &every
-	}
-	setInt(&c.Studies, 20)
-}
-
-func (c *DrillConfig) every() Duration {
-	if c.Every == nil {
-		return Duration(drillEvery)
-	}
-	return *c.Every
-}
-
 // drillLoop runs the scheduled drills while this node leads.
 func (n *Node) drillLoop(ctx context.Context) {
-	every := time.Duration(n.cfg.Drill.every())
+	every := time.Duration(n.cfg.Drill.Interval())
 	if every <= 0 {
 		return
 	}

@@ -158,7 +158,7 @@ func (n *Node) assume(a Assumed, held map[place.NodeID]int64) Assumed {
 	if a.SiteLoss == 0 {
 		a.SiteLoss = assumedSiteLoss
 	}
-	setDuration(&a.SiteRebuild, assumedSiteRebuild)
+	a.SiteRebuild = cmp.Or(a.SiteRebuild, Duration(assumedSiteRebuild))
 	a.Measured = false
 	if rate := n.rebuildRate(); a.NodeRepair == 0 && rate > 0 {
 		var most int64
@@ -168,7 +168,7 @@ func (n *Node) assume(a Assumed, held map[place.NodeID]int64) Assumed {
 		a.Measured = true
 		a.NodeRepair = Duration(repairNoticed + time.Duration(float64(most)/rate*float64(time.Second)))
 	}
-	setDuration(&a.NodeRepair, assumedNodeRepair)
+	a.NodeRepair = cmp.Or(a.NodeRepair, Duration(assumedNodeRepair))
 	return a
 }
 

@@ -53,7 +53,7 @@ const rootKeyNote = "Copy this file to a safe place: without it, the node's data
 // Init founds a ring in cfg.Dir, which must hold no node: ring UUID, root key, keys, CA, the first voter.
 // It leaves nothing running. Errors: ErrUsage for a bad name or backup, ErrNodeExists.
 func Init(ctx context.Context, cfg Config, env Env, req InitRequest) (InitResult, error) {
-	env = env.filled()
+	env = env.Filled()
 	if err := checkName(req.NodeName, string(req.Site)); err != nil {
 		return InitResult{}, err
 	}

@@ -71,7 +71,7 @@ type JoinResult struct {
 // of the token answers or the ring has no quorum. When it fails after the ring may have listed the node, the directory keeps its
 // identity: Join in it again goes on where it was.
 func Join(ctx context.Context, cfg Config, env Env, req JoinRequest) (JoinResult, error) {
-	env = env.filled()
+	env = env.Filled()
 	if req.Site = place.SiteID(parse.Trim(string(req.Site))); req.Site == "" || strings.EqualFold(string(req.Site), string(req.Token.Site)) {
 		req.Site = req.Token.Site
 	}
@@ -316,14 +316,14 @@ func (c *core) repeats(listed catalog.Node, req joinRequest) (bool, error) {
 // useToken spends the token in the catalog; the state machine lets one node have it.
 func (c *core) useToken(ctx context.Context, req joinRequest) error {
 	token := Token{Secret: req.Secret}
-	recorded, err := c.cat.Token(ctx, token.hash())
+	recorded, err := c.cat.Token(ctx, token.Hash())
 	if err == nil && recorded.Site != "" && recorded.Site != req.Site {
 		return refuse(joinRefused, "the token is for site %s, not %s; name that site, or make a token for the other", recorded.Site, req.Site)
 	}
 	if err == nil && c.ended(ctx, recorded) {
 		return refuse(joinRefused, "%s", tokenReason(catalog.ErrExpired))
 	}
-	results, index, err := c.cat.Do(ctx, c.system(), catalog.UseToken{Hash: token.hash(), Node: req.Node})
+	results, index, err := c.cat.Do(ctx, c.system(), catalog.UseToken{Hash: token.Hash(), Node: req.Node})
 	if err != nil {
 		return refuse(joinUnavailable, "the ring has no quorum now; try again")
 	}
@@ -383,7 +383,7 @@ func (n *Node) CreateToken(ctx context.Context, site place.SiteID, valid time.Du
 			t.Addresses = append(t.Addresses, m.Address)
 		}
 	}
-	if err := c.do(ctx, catalog.PutToken{Hash: t.hash(), Expires: end, Site: site, Created: now}); err != nil {
+	if err := c.do(ctx, catalog.PutToken{Hash: t.Hash(), Expires: end, Site: site, Created: now}); err != nil {
 		return Token{}, fmt.Errorf("record the token: %w", err)
 	}
 	return t, nil

@@ -10,10 +10,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
-	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
@@ -59,17 +57,17 @@ func (n *Node) openListeners() (err error) {
 	}()
 	n.codecs = n.openCodecs()
 	s.refusals = refusal.NewLog(refusal.Config{Now: n.env.Now, Log: n.env.Log})
-	for _, at := range n.cfg.DIMSE.listens() {
+	for _, at := range n.cfg.DIMSE.Ports() {
 		l, err := n.listenDIMSE(at)
 		if err != nil {
-			return fmt.Errorf("%s: %w", at.setting, err)
+			return fmt.Errorf("%s: %w", at.Setting, err)
 		}
-		if at.suites == nil {
+		if at.Suites == nil {
 			s.dimse = l
 		} else {
 			s.secured = append(s.secured, l)
 		}
-		if at.oldest == tls.VersionTLS10 {
+		if at.MinVersion == tls.VersionTLS10 {
 			s.dated = l
 		}
 	}
@@ -100,11 +98,11 @@ func (n *Node) openListeners() (err error) {
 }
 
 func (n *Node) scpConfig() scp.Config {
-	names, _ := n.cfg.Search.names() // Validate has looked
+	names, _ := n.cfg.Search.NameMatching() // Validate has looked
 	return scp.Config{
 		Short:   n.short,
 		Codecs:  n.codecs,
-		Archive: n.archive, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, StrictCalled: n.cfg.strictCalled(),
+		Archive: n.archive, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, StrictCalled: n.cfg.ChecksCalledTitle(),
 		AssociationsMax: n.cfg.DIMSE.AssociationsMax, PerAEMax: n.cfg.DIMSE.AssociationsPerAE,
 		PerHostMax: n.cfg.DIMSE.AssociationsPerHost, OperationsMax: n.cfg.DIMSE.OperationsMax, Refusals: n.servers.refusals, Grace: drainTimeout, Relational: n.cfg.DIMSE.Relational,
 		Names: names, Behind: n.behind, Proven: n.registry.proven, User: n.users.verify,
@@ -147,7 +145,7 @@ func (n *Node) addHTTP3() {
 }
 
 func (n *Node) webServer() (*http.Server, error) {
-	names, _ := n.cfg.Search.names()
+	names, _ := n.cfg.Search.NameMatching()
 	web, err := dicomweb.New(dicomweb.Config{
 		Codecs: n.codecs,
 		Names:  names, Behind: n.behind, Archive: n.archive, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins, Registered: n.registry.tokens, Authenticate: n.servers.anonymous == nil,
@@ -234,36 +232,6 @@ func (n *Node) listenAdmin() (net.Listener, error) {
 	l, err := n.env.Listen("unix", AdminSocket(n.cfg.Dir))
 	if err != nil {
 		return nil, fmt.Errorf("admin socket: %w", err)
-	}
-	return l, nil
-}
-
-// listen opens a real listener. A unix socket that a dead process left is replaced, and only this user may speak to
-// the new one.
-func listen(network, address string) (net.Listener, error) {
-	if network != "unix" {
-		return net.Listen(network, address)
-	}
-	return listenUnix(address)
-}
-
-func listenUnix(path string) (net.Listener, error) {
-	if most := len(syscall.RawSockaddrUnix{}.Path) - 1; len(path) > most {
-		return nil, fmt.Errorf("%s: the name of a socket has %d bytes at most: give the node's directory a shorter one, or reach it by a symbolic link", path, most)
-	}
-	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		conn.Close()
-		return nil, fmt.Errorf("%s: another process serves this directory", path)
-	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err
-	}
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
 }

@@ -11,18 +11,13 @@ package node
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/pixel"
@@ -33,43 +28,6 @@ import (
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )
-
-func (e Env) filled() Env {
-	if e.FS == nil {
-		e.FS = vfs.Default
-	}
-	if e.Rand == nil {
-		e.Rand = rand.Reader
-	}
-	if e.Now == nil {
-		e.Now = time.Now
-	}
-	if e.Log == nil {
-		e.Log = slog.New(slog.DiscardHandler)
-	}
-	if e.ListenPacket == nil {
-		e.ListenPacket = listenUDP
-	}
-	if e.Listen == nil {
-		e.Listen = listen
-	}
-	if e.Dial == nil {
-		e.Dial = (&net.Dialer{}).DialContext
-	}
-	return e
-}
-
-// listenUDP opens a real socket, bare, so that the link can use segmentation offload.
-func listenUDP(address string) (net.PacketConn, error) {
-	if address == "" {
-		return net.ListenUDP("udp", nil)
-	}
-	resolved, err := net.ResolveUDPAddr("udp", address)
-	if err != nil {
-		return nil, err
-	}
-	return net.ListenUDP("udp", resolved)
-}
 
 func fingerprint(der []byte) [32]byte { return sha256.Sum256(der) }
 
@@ -124,7 +82,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
-	env = env.filled()
+	env = env.Filled()
 	if err := checkFinished(cfg, env); err != nil {
 		return nil, err
 	}
@@ -155,7 +113,7 @@ func open(cfg Config, env Env) (*Node, error) {
 }
 
 func (n *Node) openArchive() (err error) {
-	if n.copyTo, err = n.cfg.Copy.open(n.env); err != nil {
+	if n.copyTo, err = openCopy(&n.cfg.Copy, n.env); err != nil {
 		return err
 	}
 	n.archive, err = dicomsvc.Open(dicomsvc.Config{
@@ -169,7 +127,7 @@ func (n *Node) openArchive() (err error) {
 			Anew: time.Duration(n.cfg.Seal.Anew),
 		},
 		Repair: n.repairPolicy(),
-		Scrub:  n.cfg.scrubPolicy(), Local: n.local, Copy: n.copyPolicy(),
+		Scrub:  scrubPolicy(&n.cfg), Local: n.local, Copy: n.copyPolicy(),
 		Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {

@@ -194,3 +194,45 @@ func TestOpenRefusals(t *testing.T) {
 		t.Errorf("init over the remains of a node: %v, want ErrNodeExists", err)
 	}
 }
+
+// TestB03FreshNodeListensOnLoopbackOnly: a node of which only the directory was set opens no socket that another machine reaches. What it takes to
+// open one is in the tests beside this one.
+func TestB03FreshNodeListensOnLoopbackOnly(t *testing.T) {
+	cfg := Config{Dir: filepath.Join(t.TempDir(), "a1")}
+	cfg.Fill()
+	system := Env{}.Filled()
+	var asked []string
+	note := func(address string) string {
+		asked = append(asked, address)
+		return "127.0.0.1:0" // the ports may be taken here
+	}
+	env := Env{
+		Listen: func(network, address string) (net.Listener, error) {
+			if network == "unix" {
+				return system.Listen(network, address)
+			}
+			return system.Listen(network, note(address))
+		},
+		ListenPacket: func(address string) (net.PacketConn, error) { return system.ListenPacket(note(address)) },
+	}
+	if _, err := Init(t.Context(), cfg, env, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	n, err := Open(cfg, env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := n.Serve(ctx); err != nil {
+		t.Error(err)
+	}
+	if len(asked) < 4 { // DIMSE, HTTP, and the link over UDP and TCP
+		t.Errorf("it listens at %v", asked)
+	}
+	for _, address := range asked {
+		if !loopback(address) {
+			t.Errorf("it listens at %s", address)
+		}
+	}
+}

@@ -48,7 +48,7 @@ func recovery(ctx context.Context, cfg Config, env Env, survivors []string, act 
 	if err := cfg.Validate(); err != nil {
 		return r, fmt.Errorf("configuration: %w", err)
 	}
-	c, err := openCoreWith(cfg, env.filled(), nil, func(c *core) error {
+	c, err := openCoreWith(cfg, env.Filled(), nil, func(c *core) error {
 		if r, err = c.examine(ctx, survivors); err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func Follow(ctx context.Context, cfg Config, env Env, epoch uint64) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
-	c, err := openCoreWith(cfg, env.filled(), nil, func(c *core) error {
+	c, err := openCoreWith(cfg, env.Filled(), nil, func(c *core) error {
 		if epoch <= c.id.Epoch {
 			return fmt.Errorf("%w: this node is at ring epoch %d already; name the one that osteon recover printed", ErrUsage, c.id.Epoch)
 		}

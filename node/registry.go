@@ -55,7 +55,7 @@ type knownAE struct {
 
 func newRegistry(c *core) *registry {
 	r := &registry{
-		catalog: c.cat, file: c.cfg.AEs, promiscuous: c.cfg.promiscuous(), lax: c.cfg.DIMSE.LaxTitles, now: c.env.Now, log: c.env.Log,
+		catalog: c.cat, file: c.cfg.AEs, promiscuous: c.cfg.AllowsUnknownAEs(), lax: c.cfg.DIMSE.LaxTitles, now: c.env.Now, log: c.env.Log,
 	}
 	for i, t := range c.cfg.HTTP.Tokens {
 		r.fileTokens = append(r.fileTokens, dicomweb.NewToken(fmt.Sprintf("%s%d", fileTokenPrefix, i), t))
@@ -103,7 +103,7 @@ func (r *registry) read() (*book, error) {
 		b.add(ae, false, r.lax)
 	}
 	for _, ae := range r.file {
-		record, _ := ae.record() // Validate has taken it
+		record, _ := ae.Record() // Validate has taken it
 		b.add(record, true, r.lax)
 	}
 	if err != nil {

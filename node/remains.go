@@ -25,7 +25,7 @@ type Remains struct {
 // OpenRemains opens the directory of a node that no process serves. As at a start of the node, files in it change: work on a copy where
 // they must not. The caller closes it. Errors: ErrNoNode, and others that say which part cannot be opened.
 func OpenRemains(dir string, env Env) (r *Remains, err error) {
-	c := &core{cfg: Config{Dir: dir}, env: env.filled(), broken: make(chan error, 1)}
+	c := &core{cfg: Config{Dir: dir}, env: env.Filled(), broken: make(chan error, 1)}
 	r = &Remains{core: c}
 	defer func() {
 		if err != nil {

@@ -9,21 +9,7 @@ import (
 	"osteon/dicomsvc"
 )
 
-// ScrubConfig says how the node looks after its shards.
-type ScrubConfig struct {
-	// Every is the time in which every shard is read once. Default 720h, 30 days.
-	Every Duration `yaml:"every" json:"every"`
-	// Rate is how many bytes a second are read at most; a sixteenth of it while somebody stores or reads. Default 64 MiB.
-	Rate int64 `yaml:"rate" json:"rate"`
-}
-
-// QuarantineConfig is about shards that the ring does not know.
-type QuarantineConfig struct {
-	// Keep is how long they are kept. Default 720h, 30 days.
-	Keep Duration `yaml:"keep" json:"keep"`
-}
-
-func (c *Config) scrubPolicy() dicomsvc.ScrubPolicy {
+func scrubPolicy(c *Config) dicomsvc.ScrubPolicy {
 	return dicomsvc.ScrubPolicy{Every: time.Duration(c.Scrub.Every), Rate: c.Scrub.Rate, Keep: time.Duration(c.Quarantine.Keep)}
 }
 

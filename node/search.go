@@ -7,32 +7,9 @@ import (
 	"net/url"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
-
-// SearchConfig is what queries match beyond the letter.
-type SearchConfig struct {
-	// Names is what fuzzy matching does with the words of a person's name, for callers that negotiate it or ask for
-	// fuzzymatching: prefix, sound, prefix+sound, or off. Default prefix+sound.
-	Names string `yaml:"names" json:"names"`
-	// Timezone is the time zone of stored dates and times that tell no offset from UTC (0008,0201), such as Europe/Berlin: queries that name an offset
-	// find and get them by it. Default: that of the node's site (osteon site timezone); without one they are left as they are.
-	Timezone string `yaml:"timezone" json:"timezone,omitempty"`
-}
-
-// zoneNamed returns a time zone, nil for no name.
-func zoneNamed(name string) (*time.Location, error) {
-	if name == "" {
-		return nil, nil
-	}
-	at, err := time.LoadLocation(name)
-	if err != nil || name == "Local" {
-		return nil, fmt.Errorf("%.40q is no time zone: want one such as Europe/Berlin", name)
-	}
-	return at, nil
-}
 
 // localTime returns the time zone of this node's configuration, else that of its site, nil when there is none.
 func (n *Node) localTime() *time.Location {
@@ -111,19 +88,4 @@ func (n *Node) behind() time.Duration {
 		return time.Duration(1<<63 - 1)
 	}
 	return n.lag.behind(n.env.Now())
-}
-
-// names returns the setting as the front ends take it.
-func (c SearchConfig) names() (dicomsvc.NameMatching, error) {
-	switch c.Names {
-	case "prefix+sound":
-		return dicomsvc.NamesByPrefix | dicomsvc.NamesBySound, nil
-	case "prefix":
-		return dicomsvc.NamesByPrefix, nil
-	case "sound":
-		return dicomsvc.NamesBySound, nil
-	case Off:
-		return 0, nil
-	}
-	return 0, fmt.Errorf("%q is none of prefix+sound, prefix, sound, off", c.Names)
 }

@@ -61,7 +61,7 @@ func TestF60CertificateIsReadAgain(t *testing.T) {
 	first, second := ca.issueRSA("first"), ca.issueRSA("second")
 	writePair(t, first, cert, key)
 	now := time.Now()
-	env := Env{Now: func() time.Time { return now }}.filled()
+	env := Env{Now: func() time.Time { return now }}.Filled()
 	k, err := newKeyPair(cert, key, env)
 	if err != nil {
 		t.Fatal(err)

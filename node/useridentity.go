@@ -21,37 +21,6 @@ import (
 	"osteon/dicomsvc/scp"
 )
 
-// UserIdentityConfig says how the users are checked in whose name AEs call (PS3.7 §D.3.3.7).
-type UserIdentityConfig struct {
-	// Ignore passes over what cannot be checked here, as if it had not been sent: what none of the settings below is for. Default false: such an
-	// association is rejected.
-	Ignore bool `yaml:"ignore" json:"ignore"`
-	// JWTKeys is a file with the public keys of who issues JSON Web Tokens: PEM, or a JWK set. Default: none are taken.
-	JWTKeys string `yaml:"jwt_keys" json:"jwt_keys"`
-	// JWTIssuer and JWTAudience are what a token has to say in iss and aud. Both are needed with JWTKeys.
-	JWTIssuer   string `yaml:"jwt_issuer" json:"jwt_issuer"`
-	JWTAudience string `yaml:"jwt_audience" json:"jwt_audience"`
-	// KerberosKeytab is a file with the keys of this node's service, such as dicom/HOST@REALM, by which requests of Kerberos are checked. Each node needs a
-	// service of its own. Default: none are taken.
-	KerberosKeytab string `yaml:"kerberos_keytab" json:"kerberos_keytab,omitempty"`
-	// SAMLCerts is a PEM file with the certificates of the identity provider that signs SAML 2.0 assertions. Default: none are taken.
-	SAMLCerts string `yaml:"saml_certs" json:"saml_certs,omitempty"`
-	// SAMLIssuer and SAMLAudience are what an assertion has to say as Issuer and Audience. Both are needed with SAMLCerts.
-	SAMLIssuer   string `yaml:"saml_issuer" json:"saml_issuer,omitempty"`
-	SAMLAudience string `yaml:"saml_audience" json:"saml_audience,omitempty"`
-}
-
-// faults returns what is wrong, each with its setting.
-func (c *UserIdentityConfig) faults() (f [][2]string) {
-	if c.JWTKeys != "" && (c.JWTIssuer == "" || c.JWTAudience == "") {
-		f = append(f, [2]string{"dimse.users.jwt_keys", "needs jwt_issuer and jwt_audience: a token made for somebody else must not open this archive"})
-	}
-	if c.SAMLCerts != "" && (c.SAMLIssuer == "" || c.SAMLAudience == "") {
-		f = append(f, [2]string{"dimse.users.saml_certs", "needs saml_issuer and saml_audience: an assertion made for somebody else must not open this archive"})
-	}
-	return f
-}
-
 // users checks user identities. It is safe for concurrent use.
 type users struct {
 	registry *registry

@@ -83,7 +83,7 @@ func occupant(cfg Config, env Env, path string) string {
 
 // Enrolled reports whether the directory of cfg holds a node that init or join has finished.
 func Enrolled(cfg Config, env Env) bool {
-	env = env.filled()
+	env = env.Filled()
 	return fileExists(env.FS, env.FS.PathJoin(cfg.Dir, "node")) && !fileExists(env.FS, unfinishedPath(cfg, env))
 }
 

@@ -153,7 +153,7 @@ func (c configCheckCmd) Run(g *Globals) error {
 		return err
 	default:
 		faults = append(faults, validate(cfg)...)
-		if err := cfg.CheckFiles(); err != nil {
+		if err := node.CheckFiles(&cfg); err != nil {
 			faults = append(faults, strings.Split(err.Error(), "\n")...)
 		}
 	}

@@ -110,7 +110,7 @@ var gates = map[string][]string{
 	"filippo.io/age":                          {"dicomsvc/rescue"},
 	"github.com/minio/minio-go/v7":            {"erasure/bucket"},
 	"github.com/alecthomas/kong":              {"cmd/osteon"},
-	"go.yaml.in/yaml/v3":                      {"cmd/osteon", "node"},
+	"go.yaml.in/yaml/v3":                      {"cmd/osteon", "node/config"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"bench"},
 	"github.com/hashicorp/go-hclog":           {"raft/ring"},
 	"golang.org/x/text/encoding":              {"dicomsvc/dicom"},
@@ -127,7 +127,7 @@ var walls = map[string][]string{
 
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
-	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "bench"},
+	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "node/config", "bench"},
 	"time.Since":              {"cmd/osteon", "cmd/planted", "node", "bench"},
 	"time.Until":              {"cmd/osteon", "node", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
@@ -137,9 +137,9 @@ var seams = map[string][]string{
 	"os.WriteFile":            {"cmd/osteon", "node", "bench"},
 	"os.Getenv":               {"cmd/osteon"},
 	"net.Dial":                {"cmd/osteon", "node", "bench"},
-	"net.DialTimeout":         {"cmd/osteon", "node", "bench"},
-	"net.Listen":              {"cmd/osteon", "node", "bench"},
-	"rand.Reader":             {"cmd/osteon", "node", "bench"},
+	"net.DialTimeout":         {"cmd/osteon", "node/config", "bench"},
+	"net.Listen":              {"cmd/osteon", "node/config", "bench"},
+	"rand.Reader":             {"cmd/osteon", "node", "node/config", "bench"},
 	"rand.Read":               {"cmd/osteon", "node", "bench"},
 	"rand.Int":                {"cmd/osteon", "node", "bench"},
 	"rand.IntN":               {"cmd/osteon", "node", "bench"},

@@ -1,10 +1,7 @@
-package node
+package config
 
 import (
-	"context"
 	"fmt"
-	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -49,56 +46,15 @@ func TestTheZeroConfigurationWithADirectoryIsValid(t *testing.T) {
 	if want := (AckConfig{Degraded: "local", Policy: "journalled", Wait: Duration(2 * time.Second)}); c.Ack != want {
 		t.Errorf("got the acknowledgement rule %+v, want %+v", c.Ack, want)
 	}
-	if !c.promiscuous() || !c.strictCalled() {
+	if !c.AllowsUnknownAEs() || !c.ChecksCalledTitle() {
 		t.Error("on loopback any AE may call, by this node's title")
 	}
 	c.DIMSE.Listen = "0.0.0.0:11112"
-	if c.promiscuous() {
+	if c.AllowsUnknownAEs() {
 		t.Error("off loopback only known AEs may call")
 	}
 	if err := c.Validate(); err != nil {
 		t.Error(err)
-	}
-}
-
-// TestB03FreshNodeListensOnLoopbackOnly: a node of which only the directory was set opens no socket that another machine reaches. What it takes to
-// open one is in the tests beside this one.
-func TestB03FreshNodeListensOnLoopbackOnly(t *testing.T) {
-	cfg := Config{Dir: filepath.Join(t.TempDir(), "a1")}
-	cfg.Fill()
-	var asked []string
-	note := func(address string) string {
-		asked = append(asked, address)
-		return "127.0.0.1:0" // the ports may be taken here
-	}
-	env := Env{
-		Listen: func(network, address string) (net.Listener, error) {
-			if network == "unix" {
-				return listen(network, address)
-			}
-			return listen(network, note(address))
-		},
-		ListenPacket: func(address string) (net.PacketConn, error) { return listenUDP(note(address)) },
-	}
-	if _, err := Init(t.Context(), cfg, env, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
-		t.Fatal(err)
-	}
-	n, err := Open(cfg, env)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n.Serve(ctx); err != nil {
-		t.Error(err)
-	}
-	if len(asked) < 4 { // DIMSE, HTTP, and the link over UDP and TCP
-		t.Errorf("it listens at %v", asked)
-	}
-	for _, address := range asked {
-		if !loopback(address) {
-			t.Errorf("it listens at %s", address)
-		}
 	}
 }
 
@@ -128,8 +84,8 @@ func TestB03ListenersForOthers(t *testing.T) {
 		if (err == nil) != (tt.fault == "") || err != nil && !strings.HasPrefix(err.Error(), tt.fault+":") {
 			t.Errorf("%+v: got %v, want a fault of %q", tt.http, err, tt.fault)
 		}
-		if c.httpAuth() != tt.auth {
-			t.Errorf("%+v: authentication %v, want %v", tt.http, c.httpAuth(), tt.auth)
+		if c.RequiresToken() != tt.auth {
+			t.Errorf("%+v: authentication %v, want %v", tt.http, c.RequiresToken(), tt.auth)
 		}
 	}
 }
@@ -159,14 +115,14 @@ func TestAERecords(t *testing.T) {
 		{AE{Title: "CT1", Issuer: strings.Repeat("x", 65)}, "issuer:"},
 		{AE{Title: "CT1", Addresses: make([]string, 65)}, "more than 64"},
 	} {
-		_, err := tt.ae.record()
+		_, err := tt.ae.Record()
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: got %v, want %q", tt.ae, err, tt.want)
 		}
 	}
 	r, err := AE{Title: "CT1", Address: "a:1", Addresses: []string{"b:2"}, From: []string{"192.0.2.77/24", "::ffff:192.0.2.1", "2001:db8::1"},
-		Services: []string{"store", "mpps"}}.record()
-	if got := fmt.Sprint(r.Addresses, r.From, serviceWords(r.Services)); err != nil || got != "[a:1 b:2] [192.0.2.0/24 192.0.2.1/32 2001:db8::1/128] [store mpps]" {
+		Services: []string{"store", "mpps"}}.Record()
+	if got := fmt.Sprint(r.Addresses, r.From, ServiceNames(r.Services)); err != nil || got != "[a:1 b:2] [192.0.2.0/24 192.0.2.1/32 2001:db8::1/128] [store mpps]" {
 		t.Errorf("got %s, %v", got, err)
 	}
 }

@@ -1,20 +1,12 @@
-package node
+package config
 
 import (
-	"errors"
 	"fmt"
-	"net"
-	"net/url"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
-	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
 
@@ -192,31 +184,6 @@ type LogConfig struct {
 	Level string `yaml:"level" json:"level"`
 }
 
-// Duration is a time.Duration written as 90s, 10m or 30d.
-type Duration time.Duration
-
-// UnmarshalYAML is UnmarshalText for a configuration file: its error has the line and lets the decoder go on
-// to further faults.
-func (d *Duration) UnmarshalYAML(value *yaml.Node) error {
-	if err := d.UnmarshalText([]byte(value.Value)); err != nil || value.Kind != yaml.ScalarNode {
-		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.40q is no duration: want 90s, 10m or 30d", value.Line, value.Value)}}
-	}
-	return nil
-}
-
-// UnmarshalText reads the forms of parse.Duration, which include those of time.ParseDuration.
-func (d *Duration) UnmarshalText(text []byte) error {
-	v, err := parse.Duration(string(text))
-	if err != nil {
-		return fmt.Errorf("parse duration: %w", err)
-	}
-	*d = Duration(v)
-	return nil
-}
-
-// MarshalText writes the form of time.Duration.String.
-func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
-
 // Off turns a listener off.
 const Off = "off"
 
@@ -277,191 +244,138 @@ func setDuration(d *Duration, value time.Duration) {
 	}
 }
 
-// strictCalled returns the switch with its default.
-func (c *Config) strictCalled() bool { return c.DIMSE.StrictCalled == nil || *c.DIMSE.StrictCalled }
+// ChecksCalledTitle returns the switch with its default.
+func (c *Config) ChecksCalledTitle() bool {
+	return c.DIMSE.StrictCalled == nil || *c.DIMSE.StrictCalled
+}
 
-// promiscuous returns the switch with its default: on while DIMSE listens on loopback only.
-func (c *Config) promiscuous() bool {
+// AllowsUnknownAEs returns the switch with its default: on while DIMSE listens on loopback only.
+func (c *Config) AllowsUnknownAEs() bool {
 	if c.Promiscuous != nil {
 		return *c.Promiscuous
 	}
-	return len(c.Proxies) == 0 && !slices.ContainsFunc(c.DIMSE.listens(), func(l listening) bool { return !loopback(l.address) })
+	return len(c.Proxies) == 0 && !slices.ContainsFunc(c.DIMSE.Ports(), func(l Port) bool { return !IsLoopback(l.Address) })
 }
 
-// httpAuth returns the switch with its default: on, but on loopback only where the configuration has tokens or somebody
+// RequiresToken returns the switch with its default: on, but on loopback only where the configuration has tokens or somebody
 // in front lets callers from elsewhere in.
-func (c *Config) httpAuth() bool {
+func (c *Config) RequiresToken() bool {
 	if c.HTTP.Auth != nil {
 		return *c.HTTP.Auth
 	}
-	return !loopback(c.HTTP.Listen) || len(c.HTTP.Tokens) > 0 || len(c.Proxies) > 0 || c.HTTP.PublicRoot != ""
+	return !IsLoopback(c.HTTP.Listen) || len(c.HTTP.Tokens) > 0 || len(c.Proxies) > 0 || c.HTTP.PublicRoot != ""
 }
 
-// hostExample stands in the configuration of the package until an admin has named his machine.
-const hostExample = "HOST.hospital.example"
-
-// Validate reports every fault of a filled Config at once, each with the setting's name and what it takes.
-func (c *Config) Validate() error {
-	var faults []error
-	fault := func(setting, format string, args ...any) {
-		faults = append(faults, fmt.Errorf("%s: %s", setting, fmt.Sprintf(format, args...)))
-	}
-	if c.Dir == "" {
-		fault("dir", "is required: the directory that holds everything the node keeps")
-	}
-	for _, s := range []struct {
-		setting, address string
-		mayBeOff         bool
-	}{
-		{"dimse.listen", c.DIMSE.Listen, true}, {"http.listen", c.HTTP.Listen, true},
-		{"dimse.tls.listen", c.DIMSE.TLS.Listen, true}, {"dimse.tls.legacy", c.DIMSE.TLS.Legacy, true},
-		{"dimse.tls.obsolete", c.DIMSE.TLS.Obsolete, true},
-		{"link.listen", c.Link.Listen, false}, {"link.advertise", c.Link.Advertise, false},
-	} {
-		if s.mayBeOff && s.address == Off {
-			continue
-		}
-		if _, port, err := net.SplitHostPort(s.address); err != nil {
-			fault(s.setting, "%q is not host:port", s.address)
-		} else if _, err := net.LookupPort("tcp", port); err != nil {
-			fault(s.setting, "%q has no port that there is: want up to 65535", s.address)
-		}
-	}
-	if host, _, err := net.SplitHostPort(c.Link.Advertise); err == nil && (host == "" || host == hostExample || net.ParseIP(host).IsUnspecified()) {
-		fault("link.advertise", "%s is no address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
-	}
-	if _, err := link.ParseBulk(c.Link.Bulk); err != nil {
-		fault("link.bulk", "%v", err)
-	}
-	if err := checkTitle(c.DIMSE.AET); err != nil {
-		fault("dimse.aet", "%v", err)
-	}
-	if c.HTTP.Listen != Off && !loopback(c.HTTP.Listen) {
-		if c.HTTP.TLSCert == "" {
-			fault("http.listen", "%s is not loopback: set http.tls_cert and http.tls_key, or listen on 127.0.0.1", c.HTTP.Listen)
-		}
-		if !c.httpAuth() {
-			fault("http.auth", "is off while http.listen is %s: leave it on, or listen on 127.0.0.1", c.HTTP.Listen)
-		}
-	}
-	if len(c.Proxies) > 0 && c.HTTP.Listen != Off && !c.httpAuth() {
-		fault("http.auth", "is off while proxies bring callers from elsewhere: leave it on")
-	}
-	for i, o := range c.HTTP.Origins {
-		switch u, err := url.Parse(o); {
-		case o == "*" && !c.httpAuth():
-			fault(fmt.Sprintf("http.origins[%d]", i), "lets every web page read the archive through a browser on this machine: set http.auth, or name the origins")
-		case o != "*" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || o != strings.ToLower(u.Scheme+"://"+u.Host)):
-			fault(fmt.Sprintf("http.origins[%d]", i), "%q is no origin: want https://host or https://host:port, in lower case and without a slash at the end", o)
-		}
-	}
-	for i, p := range c.Proxies {
-		if _, err := prefixOf(p); err != nil {
-			fault(fmt.Sprintf("proxies[%d]", i), "%v", err)
-		}
-	}
-	for _, f := range c.DIMSE.TLS.faults() {
-		fault(f[0], "%s", f[1])
-	}
-	for _, f := range c.DIMSE.Users.faults() {
-		fault(f[0], "%s", f[1])
-	}
-	for i, t := range c.HTTP.Tokens {
-		if len(t) < 16 {
-			fault(fmt.Sprintf("http.tokens[%d]", i), "is shorter than 16 characters")
-		}
-	}
-	if (c.HTTP.TLSCert == "") != (c.HTTP.TLSKey == "") {
-		fault("http.tls_cert", "and http.tls_key go together")
-	}
-	if c.Ack.Degraded != "local" && c.Ack.Degraded != "refuse" {
-		fault("ack.degraded", "%q is neither local nor refuse", c.Ack.Degraded)
-	}
-	if c.Ack.Policy != "journalled" && c.Ack.Policy != "catalogued" {
-		fault("ack.policy", "%q is neither journalled nor catalogued", c.Ack.Policy)
-	}
-	if c.Survive != "" && !c.Survive.Valid() {
-		fault("survive", "%q is none of node, site, site+node, two-sites", c.Survive)
-	}
-	if c.Commit.Floor != "" && !c.Commit.Floor.Valid() {
-		fault("commit.floor", "%q is none of none, node, site, site+node, two-sites", c.Commit.Floor)
-	}
-	for _, s := range []struct {
-		setting string
-		d       Duration
-	}{{"ack.wait", c.Ack.Wait}, {"seal.quiet", c.Seal.Quiet}, {"seal.old", c.Seal.Old}, {"seal.anew", c.Seal.Anew}, {"repair.grace", c.Repair.Grace}, {"codec.timeout", c.Codec.Timeout},
-		{"scrub.every", c.Scrub.Every}, {"quarantine.keep", c.Quarantine.Keep}, {"drill.every", c.Drill.every()}, {"copy.keep", c.Copy.Keep}, {"journal.hot_age", c.Journal.HotAge}} {
-		if s.d < 0 {
-			fault(s.setting, "%s is negative", time.Duration(s.d))
-		}
-	}
-	for _, s := range []struct {
-		setting string
-		n       int64
-	}{
-		{"seal.bytes", c.Seal.Bytes}, {"repair.rate", c.Repair.Rate}, {"scrub.rate", c.Scrub.Rate}, {"journal.segment_bytes", c.Journal.SegmentBytes},
-		{"journal.hot_bytes", c.Journal.HotBytes}, {"dimse.associations_max", int64(c.DIMSE.AssociationsMax)},
-		{"dimse.associations_per_ae", int64(c.DIMSE.AssociationsPerAE)}, {"dimse.associations_per_host", int64(c.DIMSE.AssociationsPerHost)},
-		{"dimse.operations_max", int64(c.DIMSE.OperationsMax)},
-		{"http.connections_max", int64(c.HTTP.ConnectionsMax)}, {"http.connections_per_host", int64(c.HTTP.ConnectionsPerHost)},
-		{"codec.workers", int64(c.Codec.Workers)}, {"drill.studies", int64(c.Drill.Studies)},
-		{"copy.rate", c.Copy.Rate}, {"journal.hot_instances", int64(c.Journal.HotInstances)},
-	} {
-		if s.n < 0 {
-			fault(s.setting, "%d is negative", s.n)
-		}
-	}
-	if n := c.Catalog.CacheBytes; n != 0 && n < catalog.CacheBytesMin {
-		fault("catalog.cache_bytes", "%d is less than %d, of which writes take up to a half", n, catalog.CacheBytesMin)
-	}
-	if _, err := c.Search.names(); err != nil {
-		fault("search.names", "%v", err)
-	}
-	if _, err := zoneNamed(c.Search.Timezone); err != nil {
-		fault("search.timezone", "%v", err)
-	}
-	if p := c.Codec.Path; p != "" && p != Off && !filepath.IsAbs(p) {
-		fault("codec.path", "%q is neither off nor an absolute path", p)
-	}
-	if _, err := severity(c.Log.Level); err != nil {
-		fault("log.level", "%v", err)
-	}
-	if err := checkIssuer(c.Issuer); err != nil {
-		fault("issuer", "%v", err)
-	}
-	titles := map[string]bool{}
-	for i, ae := range c.AEs {
-		setting := fmt.Sprintf("aes[%d]", i)
-		if _, err := ae.record(); err != nil {
-			for line := range strings.Lines(err.Error()) {
-				faults = append(faults, fmt.Errorf("%s.%s", setting, strings.TrimSuffix(line, "\n")))
-			}
-		}
-		if titles[ae.Title] {
-			fault(setting+".title", "%q is named twice", ae.Title)
-		}
-		titles[ae.Title] = true
-	}
-	for _, l := range c.DIMSE.listens() {
-		if c.Promiscuous != nil && *c.Promiscuous && !loopback(l.address) {
-			fault("promiscuous", "is on while %s is %s: name the AEs, or listen on 127.0.0.1", l.setting, l.address)
-		}
-	}
-	if c.Promiscuous != nil && *c.Promiscuous && len(c.Proxies) > 0 {
-		fault("promiscuous", "is on while proxies bring callers from elsewhere: name the AEs")
-	}
-	return errors.Join(faults...)
+// CodecConfig is the program that decodes and encodes JPEG 2000 and HTJ2K. A node works without it: such frames leave as they are stored.
+type CodecConfig struct {
+	// Path is the file of osteon-codec; "off": none is used. Default: osteon-codec beside this program, when it is there.
+	Path string `yaml:"path" json:"path"`
+	// Workers bounds how many frames are worked on at once, each on a core of its own. Default 2.
+	Workers int `yaml:"workers" json:"workers"`
+	// Timeout is how long one frame may take. Default 60s.
+	Timeout Duration `yaml:"timeout" json:"timeout"`
 }
 
-// loopback reports whether a listen address is reachable from this machine only.
-func loopback(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
+// CopyConfig is the off-ring copy: the first shards of every pack, as many as it takes to read it, in a place that no fault of the ring reaches. Set it
+// alike at all nodes: each copies what it has.
+type CopyConfig struct {
+	// To is a directory that is there, such as a mounted share, or s3://BUCKET/PREFIX. Default: no copy.
+	To string `yaml:"to" json:"to"`
+	// Endpoint is the URL of the S3 service, https://HOST:PORT. Default: Amazon's.
+	Endpoint string `yaml:"endpoint" json:"endpoint"`
+	// Region of the bucket. Default: the service is asked.
+	Region string `yaml:"region" json:"region"`
+	// Credentials is a file as the AWS command line has it, with a [default] section.
+	Credentials string `yaml:"credentials" json:"credentials"`
+	// Keep is how long the copy keeps what the ring has deleted or sealed anew; what was erased goes as soon as no lock is on it. Default 720h, 30 days.
+	Keep Duration `yaml:"keep" json:"keep"`
+	// Lock has an S3 bucket with object lock refuse for that long to delete anything, whoever asks. Default false.
+	Lock bool `yaml:"lock" json:"lock"`
+	// Rate is how many bytes a second this node copies at most; a sixteenth of it while somebody stores or reads. Default 16 MiB.
+	Rate int64 `yaml:"rate" json:"rate"`
+}
+
+func (c *CopyConfig) fill() {
+	setDuration(&c.Keep, 30*24*time.Hour)
+	if c.Rate == 0 {
+		c.Rate = 16 << 20
 	}
-	if host == "localhost" {
-		return true
+}
+
+// DrillConfig is how often the ring proves by itself that it can do without a site.
+type DrillConfig struct {
+	// Every is the time between two drills, each without another site. 0s: none. Default 168h.
+	Every *Duration `yaml:"every" json:"every"`
+	// Studies is how many are read. Default 20.
+	Studies int `yaml:"studies" json:"studies"`
+}
+
+const (
+	drillEvery = 7 * 24 * time.Hour
+)
+
+func (c *DrillConfig) fill() {
+	if c.Every == nil {
+		every := Duration(drillEvery)
+		c.Every = &every
 	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
+	setInt(&c.Studies, 20)
+}
+
+func (c *DrillConfig) Interval() Duration {
+	if c.Every == nil {
+		return Duration(drillEvery)
+	}
+	return *c.Every
+}
+
+// ScrubConfig says how the node looks after its shards.
+type ScrubConfig struct {
+	// Every is the time in which every shard is read once. Default 720h, 30 days.
+	Every Duration `yaml:"every" json:"every"`
+	// Rate is how many bytes a second are read at most; a sixteenth of it while somebody stores or reads. Default 64 MiB.
+	Rate int64 `yaml:"rate" json:"rate"`
+}
+
+// QuarantineConfig is about shards that the ring does not know.
+type QuarantineConfig struct {
+	// Keep is how long they are kept. Default 720h, 30 days.
+	Keep Duration `yaml:"keep" json:"keep"`
+}
+
+// SearchConfig is what queries match beyond the letter.
+type SearchConfig struct {
+	// Names is what fuzzy matching does with the words of a person's name, for callers that negotiate it or ask for
+	// fuzzymatching: prefix, sound, prefix+sound, or off. Default prefix+sound.
+	Names string `yaml:"names" json:"names"`
+	// Timezone is the time zone of stored dates and times that tell no offset from UTC (0008,0201), such as Europe/Berlin: queries that name an offset
+	// find and get them by it. Default: that of the node's site (osteon site timezone); without one they are left as they are.
+	Timezone string `yaml:"timezone" json:"timezone,omitempty"`
+}
+
+// LoadZone returns a time zone, nil for no name.
+func LoadZone(name string) (*time.Location, error) {
+	if name == "" {
+		return nil, nil
+	}
+	at, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		return nil, fmt.Errorf("%.40q is no time zone: want one such as Europe/Berlin", name)
+	}
+	return at, nil
+}
+
+// NameMatching returns the setting as the front ends take it.
+func (c SearchConfig) NameMatching() (dicomsvc.NameMatching, error) {
+	switch c.Names {
+	case "prefix+sound":
+		return dicomsvc.NamesByPrefix | dicomsvc.NamesBySound, nil
+	case "prefix":
+		return dicomsvc.NamesByPrefix, nil
+	case "sound":
+		return dicomsvc.NamesBySound, nil
+	case Off:
+		return 0, nil
+	}
+	return 0, fmt.Errorf("%q is none of prefix+sound, prefix, sound, off", c.Names)
 }

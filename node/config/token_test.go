@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"errors"
@@ -19,7 +19,7 @@ func TestTokenSurvivesCopying(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.Ring != want.Ring || got.CA != want.CA || string(got.Secret) != string(want.Secret) || got.Site != want.Site ||
-		!got.Expires.Equal(want.Expires) || len(got.Addresses) != 2 || got.hash() != want.hash() {
+		!got.Expires.Equal(want.Expires) || len(got.Addresses) != 2 || got.Hash() != want.Hash() {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"reflect"
@@ -15,11 +15,11 @@ func TestAERecordAndBack(t *testing.T) {
 		TLS:   &AETLS{Required: true, Dial: true, Certificates: []string{pin}, CAs: []string{"hospital"}, Names: []string{"ct1"}},
 		Views: []AEView{{Alias: "OLDPACS", Keys: []string{"InstitutionName=CLINIC*", `Modality=CT\MR`}}},
 	}
-	record, err := want.record()
+	record, err := want.Record()
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := listed(record)
+	got := AEFromRecord(record)
 	got.Addresses = nil
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -50,7 +50,7 @@ func TestFaultsOfAEs(t *testing.T) {
 		{AE{Views: []AEView{{Keys: []string{"Modality=CT"}}, {Keys: []string{"Modality=MR"}}}}, "two views"},
 	} {
 		tt.ae.Title = "CT1"
-		if _, err := tt.ae.record(); err == nil || !strings.Contains(err.Error(), tt.says) {
+		if _, err := tt.ae.Record(); err == nil || !strings.Contains(err.Error(), tt.says) {
 			t.Errorf("%+v: %v, want %q", tt.ae, err, tt.says)
 		}
 	}

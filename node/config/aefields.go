@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"encoding/hex"
@@ -130,15 +130,15 @@ func pinOf(s string) (pin [32]byte, err error) {
 }
 
 func (v AEView) view() (catalog.View, error) {
-	keys, err := viewKeys(v.Keys)
+	keys, err := ParseViewKeys(v.Keys)
 	if err == nil && len(keys) == 0 {
 		err = errors.New("a view without keys shows everything: leave it out")
 	}
 	return catalog.View{Alias: v.Alias, Keys: keys}, err
 }
 
-// viewKeys reads the keys of a view, each KEYWORD=VALUE.
-func viewKeys(texts []string) (keys []catalog.Key, err error) {
+// ParseViewKeys reads the keys of a view, each KEYWORD=VALUE.
+func ParseViewKeys(texts []string) (keys []catalog.Key, err error) {
 	for _, s := range texts {
 		keyword, value, _ := strings.Cut(s, "=")
 		tag, known := dicom.LookupKeyword(keyword)
@@ -155,8 +155,8 @@ func viewKeys(texts []string) (keys []catalog.Key, err error) {
 	return keys, nil
 }
 
-// keyTexts is the reverse of viewKeys.
-func keyTexts(keys []catalog.Key) (texts []string) {
+// FormatViewKeys is the reverse of viewKeys.
+func FormatViewKeys(keys []catalog.Key) (texts []string) {
 	for _, k := range keys {
 		texts = append(texts, k.Tag.Keyword()+"="+strings.Join(k.Values, `\`))
 	}
@@ -180,6 +180,6 @@ func (ae *AE) extended(r catalog.AE) {
 		}
 	}
 	for _, v := range r.Views {
-		ae.Views = append(ae.Views, AEView{Alias: v.Alias, Keys: keyTexts(v.Keys)})
+		ae.Views = append(ae.Views, AEView{Alias: v.Alias, Keys: FormatViewKeys(v.Keys)})
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"crypto/sha256"
@@ -42,7 +42,7 @@ func (t Token) String() string {
 	if err != nil {
 		panic(err) // a Token holds nothing that JSON cannot
 	}
-	body = fmt.Appendf(body, "%08x", crc32.Checksum(body, castagnoli))
+	body = fmt.Appendf(body, "%08x", crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(body)
 }
 
@@ -64,7 +64,7 @@ func ParseToken(s string) (Token, error) {
 	}
 	sum := body[len(body)-8:]
 	body = body[:len(body)-8]
-	if string(sum) != fmt.Sprintf("%08x", crc32.Checksum(body, castagnoli)) {
+	if string(sum) != fmt.Sprintf("%08x", crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))) {
 		return t, fmt.Errorf("%w: is not whole; copy it again", ErrToken)
 	}
 	if err := json.Unmarshal(body, &t); err != nil {
@@ -77,7 +77,7 @@ func ParseToken(s string) (Token, error) {
 	return t, nil
 }
 
-// hash is what the catalog keeps of the secret.
-func (t Token) hash() [32]byte {
+// Hash is what the catalog keeps of the secret.
+func (t Token) Hash() [32]byte {
 	return sha256.Sum256(append([]byte("osteon join token\x00"), t.Secret...))
 }

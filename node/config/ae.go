@@ -1,4 +1,4 @@
-package node
+package config
 
 import (
 	"errors"
@@ -66,7 +66,7 @@ func servicesOf(words []string) (bits catalog.Services, err error) {
 	return bits, nil
 }
 
-func serviceWords(bits catalog.Services) (words []string) {
+func ServiceNames(bits catalog.Services) (words []string) {
 	for i, word := range services {
 		if bits&(1<<i) != 0 {
 			words = append(words, word)
@@ -102,8 +102,8 @@ func checkAddress(s string) error {
 	return nil
 }
 
-// prefixOf reads an IP address or a network in CIDR form.
-func prefixOf(s string) (netip.Prefix, error) {
+// ParsePrefix reads an IP address or a network in CIDR form.
+func ParsePrefix(s string) (netip.Prefix, error) {
 	if at, err := netip.ParseAddr(s); err == nil && at.Zone() == "" {
 		at = at.Unmap()
 		return netip.PrefixFrom(at, at.BitLen()), nil
@@ -124,8 +124,8 @@ func (f *faults) add(setting string, err error) {
 	}
 }
 
-// record checks an AE and brings it into the form of the catalog. Its error names every fault.
-func (ae AE) record() (catalog.AE, error) {
+// Record checks an AE and brings it into the form of the catalog. Its error names every fault.
+func (ae AE) Record() (catalog.AE, error) {
 	var f faults
 	r := catalog.AE{Title: ae.Title, Aliases: ae.Aliases, Issuer: ae.Issuer, Commitment: ae.Commitment}
 	f.add("title", checkTitle(ae.Title))
@@ -141,7 +141,7 @@ func (ae AE) record() (catalog.AE, error) {
 		f.add("addresses", checkAddress(address))
 	}
 	for _, from := range ae.From {
-		p, err := prefixOf(from)
+		p, err := ParsePrefix(from)
 		f.add("from", err)
 		if text := p.String(); !slices.Contains(r.From, text) {
 			r.From = append(r.From, text)
@@ -172,9 +172,9 @@ func checkIssuer(s string) error {
 	return nil
 }
 
-// listed turns a record into what lists show.
-func listed(r catalog.AE) AE {
-	ae := AE{Title: r.Title, From: r.From, Services: serviceWords(r.Services), Aliases: r.Aliases, Issuer: r.Issuer, Commitment: r.Commitment}
+// AEFromRecord turns a record into what lists show.
+func AEFromRecord(r catalog.AE) AE {
+	ae := AE{Title: r.Title, From: r.From, Services: ServiceNames(r.Services), Aliases: r.Aliases, Issuer: r.Issuer, Commitment: r.Commitment}
 	if len(r.Addresses) > 0 {
 		ae.Address, ae.Addresses = r.Addresses[0], r.Addresses[1:]
 	}
