@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -72,13 +71,6 @@ func (a *Archive) charsetOf(in *catalog.Instance) string {
 	}
 	ae, _ := a.AE(in.CallingAE)
 	return ae.CharacterSet
-}
-
-// nameCharset has a data set that names no character set name this one, unless that is empty.
-func nameCharset(d *dicom.Dataset, charset string) {
-	if charset != "" && d.Get(dicom.SpecificCharacterSet) == nil {
-		d.Set(dicom.Element{Tag: dicom.SpecificCharacterSet, VR: dicom.CS, Value: []byte(charset)})
-	}
 }
 
 // degraded is what the policies of a record are to the blob store; the default is the store's own.

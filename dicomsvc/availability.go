@@ -2,9 +2,7 @@ package dicomsvc
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
-	"math/big"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
@@ -82,15 +80,4 @@ func (n *notification) dataset() *dicom.Dataset {
 	setItems(ds, dicom.ReferencedPerformedProcedureStepSequence)
 	setItems(ds, dicom.ReferencedSeriesSequence, n.series...)
 	return ds
-}
-
-// uidFor returns a UID that is the same for the same parts: a UUID made of their digest under 2.25 (PS3.5 §B.2).
-func uidFor(parts ...string) string {
-	h := sha256.New()
-	for _, part := range parts {
-		fmt.Fprintf(h, "%d %s", len(part), part)
-	}
-	b := h.Sum(nil)[:16]
-	b[6], b[8] = b[6]&0x0F|0x80, b[8]&0x3F|0x80 // version 8, RFC 9562 §5.8
-	return "2.25." + new(big.Int).SetBytes(b).String()
 }

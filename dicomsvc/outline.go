@@ -19,9 +19,6 @@ const (
 	elementBytes = 128
 )
 
-// leanLimits makes a scanner leave all but the shortest per-frame functional groups in the stream.
-var leanLimits = dicom.Limits{FrameGroupElements: 256}
-
 // An outline is a part of an object that a request for one frame needs, and that takes a pass over
 // the object to find: either the header with its per-frame groups streamed, or the frame table.
 // A cached outline is shared and must not be changed.

@@ -10,7 +10,6 @@ import (
 	"hash"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -448,21 +447,6 @@ func storeError(err error) error {
 	default:
 		return fmt.Errorf("%w: %w", ErrResources, err)
 	}
-}
-
-var scanners = sync.Pool{New: func() any { return new(dicom.Scanner) }}
-
-// takeScanner is dicom.NewScanner with the memory of an earlier one. The caller returns it.
-func takeScanner(r io.Reader, syntax string, lim dicom.Limits) *dicom.Scanner {
-	s := scanners.Get().(*dicom.Scanner)
-	s.Reset(r, syntax, lim)
-	return s
-}
-
-// returnScanner takes a scanner back, without what it read from.
-func returnScanner(s *dicom.Scanner) {
-	s.Reset(strings.NewReader(""), dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	scanners.Put(s)
 }
 
 // intakes recycles the memory in which headers wait.

@@ -237,25 +237,3 @@ func evidence(named []catalog.Instance) (studies []*dicom.Dataset) {
 func reference(in *catalog.Instance) *dicom.Dataset {
 	return itemWith(dicom.ReferencedSOPClassUID, in.SOPClassUID, dicom.ReferencedSOPInstanceUID, in.SOPInstanceUID)
 }
-
-// itemWith returns a data set of tags and their values, in turn.
-func itemWith(pairs ...any) *dicom.Dataset {
-	d := new(dicom.Dataset)
-	for i := 0; i < len(pairs); i += 2 {
-		d.SetStrings(pairs[i].(dicom.Tag), pairs[i+1].(string))
-	}
-	return d
-}
-
-// addItem adds an item, of plain ASCII, to a sequence.
-func addItem(d *dicom.Dataset, tag dicom.Tag, item *dicom.Dataset) {
-	if el := d.Get(tag); el != nil {
-		el.Items = append(el.Items, item)
-		return
-	}
-	setItems(d, tag, item)
-}
-
-func setItems(d *dicom.Dataset, tag dicom.Tag, items ...*dicom.Dataset) {
-	d.Set(dicom.Element{Tag: tag, VR: dicom.SQ, Items: items})
-}

@@ -129,13 +129,6 @@ func noted(header *dicom.Dataset) (named []Removal) {
 	return named
 }
 
-func itemsOf(d *dicom.Dataset, tag dicom.Tag) []*dicom.Dataset {
-	if el := d.Get(tag); el != nil {
-		return el.Items
-	}
-	return nil
-}
-
 // awaitNote gives the ring a moment to apply a rejection note, so that who sent it finds its effect. Without a quorum it
 // takes effect later.
 func (a *Archive) awaitNote(ctx context.Context, in *catalog.Instance) {

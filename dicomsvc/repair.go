@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -561,13 +560,4 @@ func (p *repairPace) wait(ctx context.Context, n int, boost int64) error {
 	p.free = now.Add(wait + time.Duration(float64(n)/float64(p.rate*boost)*float64(time.Second)))
 	p.mu.Unlock()
 	return pause(ctx, wait)
-}
-
-// shardsOf returns what moving or mending shards of a pack takes: all but its key.
-func shardsOf(p *catalog.Pack) erasure.PackRef {
-	return erasure.PackRef{
-		Pack: p.ID, Encode: p.Encode, Geometry: p.Geometry, Placement: p.Placement, Generation: p.Generation,
-		CellBytes: p.CellBytes, BlockBytes: p.BlockBytes, StreamBytes: p.StreamBytes, PlainBytes: p.PlainBytes,
-		ManifestOffset: p.ManifestOffset, ManifestSize: p.ManifestSize,
-	}
 }

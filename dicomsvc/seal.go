@@ -350,14 +350,6 @@ func (t *attempt) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// packKeyAAD binds a wrapped study key to its encode.
-func packKeyAAD(ring place.RingID, pack place.PackID, encode place.EncodeID) []byte {
-	aad := []byte("osteon pack key 1")
-	aad = append(aad, ring[:]...)
-	aad = append(aad, pack[:]...)
-	return append(aad, encode[:]...)
-}
-
 // propose proposes a command of the archive's own and returns once it is applied here, refused or not.
 func (a *Archive) propose(ctx context.Context, c catalog.Command) error {
 	results, index, err := a.catalog.Do(ctx, Principal{Kind: PrincipalNode, Node: a.cfg.Self}, c)

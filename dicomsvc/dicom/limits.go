@@ -96,3 +96,6 @@ func setDefault[T int | int64](v *T, d T) {
 		*v = d
 	}
 }
+
+// LeanLimits makes a scanner leave all but the shortest per-frame functional groups in the stream.
+var LeanLimits = Limits{FrameGroupElements: 256}

@@ -1,6 +1,9 @@
 package dicom
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"math/big"
 	"slices"
 	"strings"
 )
@@ -137,4 +140,16 @@ func UsableUID(s string) bool {
 		}
 	}
 	return true
+}
+
+// DeriveUID returns the same UID for the same parts: a UUID made of their digest, under the root
+// 2.25 (PS3.5 §B.2).
+func DeriveUID(parts ...string) string {
+	h := sha256.New()
+	for _, part := range parts {
+		fmt.Fprintf(h, "%d %s", len(part), part)
+	}
+	b := h.Sum(nil)[:16]
+	b[6], b[8] = b[6]&0x0F|0x80, b[8]&0x3F|0x80 // version 8, RFC 9562 §5.8
+	return "2.25." + new(big.Int).SetBytes(b).String()
 }
