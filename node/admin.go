@@ -29,9 +29,6 @@ import (
 const (
 	tokenValidityMax = 30 * 24 * time.Hour
 	studiesMax       = 10000
-	// quorumPatience is how long a call that changes something waits for the ring to answer: longer than
-	// elections take, shorter than an admin at a terminal does.
-	quorumPatience = 5 * time.Second
 )
 
 func (n *Node) adminHandler() http.Handler {
@@ -90,16 +87,6 @@ type StateReport struct {
 func (n *Node) state(ctx context.Context) (StateReport, error) {
 	hash, index, err := n.cat.StateHash(ctx)
 	return StateReport{Applied: index, Hash: fmt.Sprintf("%x", hash)}, err
-}
-
-// awaitQuorum returns at once when the ring can decide something, else ring.ErrNoQuorum after a while.
-func (n *Node) awaitQuorum(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, quorumPatience)
-	defer cancel()
-	if _, err := n.ring.ReadIndex(ctx); err != nil {
-		return fmt.Errorf("the ring cannot decide anything now: %w", err)
-	}
-	return nil
 }
 
 func (n *Node) adminSeal(r *http.Request) error {

@@ -39,12 +39,6 @@ type AELogNode struct {
 	Error string    `json:"error,omitempty"`
 }
 
-// A refusalQuery selects events. Since is a duration, so that the nodes' clocks need not agree.
-type refusalQuery struct {
-	Since time.Duration `json:"since,omitempty"`
-	AE    string        `json:"ae,omitempty"`
-}
-
 // A refusalRecord is one node's record of refusals.
 type refusalRecord struct {
 	log  *refusal.Log

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,4 +79,78 @@ func lastTime(cat *catalog.Catalog, setting string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	return time.Parse(time.RFC3339, times[len(times)-1])
+}
+
+// examinePackKeys finds packs that nobody can read, nor a backup give back, although their shards are there.
+func (n *Node) examinePackKeys(ctx context.Context, note noting) {
+	const check = "pack keys"
+	packs, closed, such := 0, 0, ""
+	for p, err := range n.cat.NumberedPacks(ctx) {
+		if err != nil {
+			note(check, HealthUnknown, "", "%v", err)
+			return
+		}
+		packs++
+		if _, err := dicomsvc.PackKey(n.vault, n.id.Ring, &p.Pack); err != nil {
+			closed++
+			such = cmp.Or(such, err.Error())
+		}
+	}
+	if closed > 0 {
+		note(check, HealthBad, "Run osteon doctor on the other nodes and compare. Keep all older backups and all copies of this node's directory: they may have the keys.",
+			"%d of %d cannot be decrypted, so new backups lack them; first error: %s", closed, packs, such)
+		return
+	}
+	note(check, HealthGood, "", "all %d can be decrypted", packs)
+}
+
+const (
+	escrowFirst = 2 * time.Minute // after its start, a node has that long to write a table
+	escrowOld   = 24 * time.Hour  // something keeps this node from writing a table
+)
+
+// examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
+func (n *Node) examineEscrow(note noting) {
+	const check = "key escrow"
+	fault := n.escrowFault.Load()
+	switch e, err := n.escrow(); {
+	case err != nil:
+		note(check, HealthUnknown, "", "%v", err)
+	case len(e.Recipients) == 0:
+		note(check, HealthWarn, "Turn on the automatic key backup with osteon key escrow --save-recovery-key FILE, and keep that file outside the ring.", "%s", n.unkept())
+	case n.id.Witness:
+		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
+	case fault != nil:
+		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", *fault)
+	case (e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld) && n.env.Now().Sub(n.started) < escrowFirst:
+		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
+	case e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld:
+		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", n.path(EscrowFile))
+	default:
+		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
+	}
+}
+
+// unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
+// cannot know where the file is, and it has no key of what was sealed since.
+func (n *Node) unkept() string {
+	if last, err := lastTime(n.cat, settingExports); err == nil && !last.IsZero() {
+		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
+			last.Local().Format(time.DateTime))
+	}
+	return "no key backup is configured; if the nodes' root keys are lost, no image can be read"
+}
+
+// rootKeyFresh is for how long a node reminds of copies of its root.key after it was renewed.
+const rootKeyFresh = 30 * 24 * time.Hour
+
+func (n *Node) examineKeys(note noting) {
+	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
+	if at := n.rootKeyRenewed(); !at.IsZero() {
+		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
+	}
+	if erased := n.archive.Store().Journal().Stats().ErasedFiles; erased > 0 {
+		note("journal", HealthWarn, "Do not restore old copies of journal/. The node fetches missing data from the other nodes.",
+			"%d old segments were removed at startup, because every node has destroyed their keys", erased)
+	}
 }

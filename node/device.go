@@ -9,15 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Device is a drive as Linux tells it. What it does not know is empty.
-type Device struct {
-	Name   string `json:"name"` // in /dev
-	Model  string `json:"model,omitempty"`
-	Serial string `json:"serial,omitempty"`
-	// Path says where it is plugged in, as in /dev/disk/by-path; of a loop device the file behind it.
-	Path string `json:"path,omitempty"`
-}
-
 const (
 	kernelFileMax = 1 << 20 // a mount table; the others are a line or a few
 	devicesDeep   = 8       // partition on encryption on volumes on RAID on partitions, and some more

@@ -268,7 +268,7 @@ func (n *Node) beginDisk(e diskEntry) error {
 		id.Disks = slices.DeleteFunc(slices.Clone(id.Disks), func(o diskEntry) bool { return o.Disk == e.Disk || o.Retired && o.Path == e.Path })
 		for i := range id.Disks {
 			if o := &id.Disks[i]; o.Path == e.Path && o.Failed != "" { // it was replaced
-				o.lose()
+				lose(o)
 			}
 		}
 		id.Disks = append(id.Disks, e)
@@ -338,10 +338,10 @@ func (n *Node) RetireDisk(ctx context.Context, req DiskRequest) (r RetiredDisk, 
 	case len(r.Stops) > 0 && !req.Force:
 		return r, fmt.Errorf("disk %s cannot be emptied: %s; add a disk or a node first; --force moves what there is room for", e.Disk, r.Stops[0])
 	case req.Lost:
-		if err := e.mayBeLost(n.env.FS, &n.id, req.Force); err != nil {
+		if err := mayBeLost(e, n.env.FS, &n.id, req.Force); err != nil {
 			return r, err
 		}
-		if err := n.changeDisk(e.Disk, (*diskEntry).lose); err != nil {
+		if err := n.changeDisk(e.Disk, lose); err != nil {
 			return r, err
 		}
 		n.archive.Store().FailDisk(e.Disk, errors.New(calledLost))
@@ -363,11 +363,11 @@ func (n *Node) RetireDisk(ctx context.Context, req DiskRequest) (r RetiredDisk, 
 const calledLost = "an admin called it lost"
 
 // lose notes that an admin gave the disk up.
-func (e *diskEntry) lose() { e.Failed, e.Gone = calledLost, false }
+func lose(e *diskEntry) { e.Failed, e.Gone = calledLost, false }
 
 // mayBeLost refuses to call a disk lost that is there and has not failed.
-func (e diskEntry) mayBeLost(fs vfs.FS, id *identity, force bool) error {
-	if force || e.Failed != "" && !e.Gone || e.present(fs, id) != nil {
+func mayBeLost(e diskEntry, fs vfs.FS, id *identity, force bool) error {
+	if force || e.Failed != "" && !e.Gone || present(e, fs, id) != nil {
 		return nil
 	}
 	return fmt.Errorf("%w: disk %s is mounted at %s and can be read: without --lost the running node moves its shards off it; --force calls it lost", ErrUsage, e.Disk, e.Path)
@@ -476,9 +476,9 @@ func LoseDisk(cfg Config, env Env, req DiskRequest) (r AddedDisk, err error) {
 	if e.Failed == calledLost || e.Retired || req.DryRun {
 		return r, nil
 	}
-	if err := e.mayBeLost(env.FS, &c.id, req.Force); err != nil {
+	if err := mayBeLost(e, env.FS, &c.id, req.Force); err != nil {
 		return r, err
 	}
 	r.Done = true
-	return r, c.changeDisk(e.Disk, (*diskEntry).lose)
+	return r, c.changeDisk(e.Disk, lose)
 }

@@ -39,20 +39,6 @@ const (
 	homeReserve = 10
 )
 
-// diskEntry is a further disk in DIR/node.
-type diskEntry struct {
-	Disk place.DiskID `json:"disk"`
-	Path string       `json:"path"`
-	// Failed says why nothing is written to it any more; the node starts without it, and tells people of it until it is used again, another is in its place
-	// or it is called lost. Retired disks hold nothing, and are struck off at the next start.
-	Failed string `json:"failed,omitempty"`
-	// Gone says that it failed because it was unmounted: it is used again when it is back.
-	Gone    bool `json:"gone,omitempty"`
-	Retired bool `json:"retired,omitempty"`
-	// Devices are the drives as they were last known: of a dead one the kernel may tell nothing any more.
-	Devices []Device `json:"devices,omitempty"`
-}
-
 // diskOwner is what a disk says of itself.
 type diskOwner struct {
 	Ring place.RingID `json:"ring"`
@@ -93,7 +79,7 @@ func ownerOf(fs vfs.FS, path string) (o diskOwner, err error) {
 }
 
 // present returns nil when the disk is mounted where the node had it, and errStuckDisk when nobody can tell.
-func (e diskEntry) present(fs vfs.FS, id *identity) error {
+func present(e diskEntry, fs vfs.FS, id *identity) error {
 	want := diskOwner{id.Ring, id.Node, e.Disk}
 	answer := make(chan error, 1)
 	go func() { // ends when the drive answers, at the latest with the process
@@ -124,30 +110,11 @@ func checkDisks(cfg Config, env Env) error {
 		if e.Failed != "" || e.Retired {
 			continue
 		}
-		if err := e.present(env.FS, &id); err != nil {
+		if err := present(e, env.FS, &id); err != nil {
 			errs = append(errs, fmt.Errorf("disk %s is not at %s: %w: mount it and start again; if it is lost, osteon disk retire %s --lost --dir %s, and the ring makes anew what it held", e.Disk, e.Path, err, e.Disk, cfg.Dir))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// disks returns the further disks of this node.
-func (c *core) disks() []diskEntry {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.id.Disks)
-}
-
-// changeDisk changes the entry of a disk durably.
-func (c *core) changeDisk(disk place.DiskID, change func(*diskEntry)) error {
-	return c.changeIdentity(func(id *identity) {
-		id.Disks = slices.Clone(id.Disks)
-		for i := range id.Disks {
-			if id.Disks[i].Disk == disk {
-				change(&id.Disks[i])
-			}
-		}
-	})
 }
 
 // useDisks gives the store the node's further disks. One that failed before is read as long as that works.
@@ -168,7 +135,7 @@ func (n *Node) useDisks(store *erasure.Store) error {
 		return err
 	}
 	for _, e := range n.disks() {
-		if e.Failed != "" && e.present(n.env.FS, &n.id) != nil {
+		if e.Failed != "" && present(e, n.env.FS, &n.id) != nil {
 			continue
 		}
 		err := store.AddDisk(n.storeDisk(e))
@@ -196,9 +163,9 @@ func (n *Node) takeBack(store *erasure.Store) error {
 		if !e.Gone || e.Retired {
 			continue
 		}
-		err := e.present(n.env.FS, &n.id)
+		err := present(e, n.env.FS, &n.id)
 		for _, o := range entries { // two that were mounted in each other's places
-			if moved := (diskEntry{Disk: e.Disk, Path: o.Path}); err != nil && o.Gone && moved.present(n.env.FS, &n.id) == nil {
+			if moved := (diskEntry{Disk: e.Disk, Path: o.Path}); err != nil && o.Gone && present(moved, n.env.FS, &n.id) == nil {
 				n.env.Log.Warn("disk is mounted elsewhere than before", "disk", e.Disk, "path", o.Path, "before", e.Path)
 				if err = n.changeDisk(e.Disk, func(e *diskEntry) { e.Path = o.Path }); err != nil {
 					return err
@@ -383,7 +350,7 @@ func (n *Node) vacate(e diskEntry) {
 	if e.Failed != "" {
 		return
 	}
-	err := e.present(n.env.FS, &n.id)
+	err := present(e, n.env.FS, &n.id)
 	if errors.Is(err, errNoMark) {
 		return
 	}
@@ -486,4 +453,29 @@ func (m diskMetrics) Collect(out chan<- prometheus.Metric) {
 		tell(m.size, prometheus.GaugeValue, float64(d.Total), d.ID)
 		tell(m.errors, prometheus.CounterValue, float64(d.Errors), d.ID)
 	}
+}
+
+// shardRoom returns the free bytes for shards on this node's disks, or place.NoRoom when none has any: nobody plans to move shards here then.
+func (n *Node) shardRoom() int64 {
+	if rooms := n.shardRooms(); rooms != nil {
+		var total, full int64
+		for _, r := range rooms {
+			if r == place.NoRoom {
+				full = place.NoRoom
+			} else {
+				total += r
+			}
+		}
+		return max(total, full)
+	}
+	u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
+	switch {
+	case err != nil:
+		return 0
+	}
+	room := roomFor(int64(u.AvailBytes), int64(u.TotalBytes), 0)
+	if a := n.archived.Load(); a != nil && room != place.NoRoom {
+		room += a.Hot().Bytes // they give way
+	}
+	return room
 }

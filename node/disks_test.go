@@ -64,7 +64,7 @@ func TestStartWaitsForNoStuckDisk(t *testing.T) {
 		if err := n.useDisks(nil); err != nil { // a store would be given what is there
 			t.Error(err)
 		}
-		if err := e.present(fs, &n.id); !errors.Is(err, errStuckDisk) {
+		if err := present(e, fs, &n.id); !errors.Is(err, errStuckDisk) {
 			t.Errorf("got %v, want %v", err, errStuckDisk)
 		}
 	})

@@ -44,38 +44,6 @@ type DutyResult struct {
 	Stops []string `json:"stops,omitempty"`
 }
 
-// seeAll waits until the catalog here has applied what the ring had decided, so that nothing is weighed by an old state.
-func (n *Node) seeAll(ctx context.Context) error {
-	if err := n.awaitQuorum(ctx); err != nil {
-		return fmt.Errorf("%w; bring back nodes that vote, or, where most of them are lost for good, see osteon recover --help", err)
-	}
-	if err := n.applyCommitted(ctx); err != nil {
-		return err
-	}
-	n.topo.refresh(ctx)
-	return nil
-}
-
-// member finds a node by its name or ID. Errors: ErrNotFound, and ErrUsage for a name that two have, since they joined at the same moment.
-func (n *Node) member(name string) (m catalog.Node, err error) {
-	named := slices.DeleteFunc(slices.Clone(n.topo.nodes()), func(m catalog.Node) bool {
-		return m.State == catalog.NodeRemoved || m.Name != name && m.ID.String() != name
-	})
-	switch len(named) {
-	case 1:
-		return named[0], nil
-	case 0:
-	default:
-		return m, fmt.Errorf("%w: %d nodes are named %s: say which by its ID, %s or %s", ErrUsage, len(named), name, named[0].ID, named[1].ID)
-	}
-	for _, m := range n.topo.nodes() {
-		if m.Name == name { // a removed one
-			return m, fmt.Errorf("%w: node %s was removed from the ring; a new one joins with a token of osteon token create --site %s", ErrNotFound, name, m.Site)
-		}
-	}
-	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list names them", ErrNotFound, name)
-}
-
 // duties are the words of the command line for what a node is to do.
 var duties = map[string]catalog.Duty{
 	"cordon": catalog.DutyCordoned, "uncordon": catalog.DutyAll, "drain": catalog.DutyDraining,

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -26,9 +25,7 @@ const (
 	escrowEvery = 30 * time.Second // a table is written at most that often, apart from the first for its recipients
 	escrowShare = 20               // and a large one so rarely that it takes a twentieth of the time
 	escrowAnew  = time.Hour        // what people decided changes a table too
-	escrowFirst = 2 * time.Minute  // after its start, a node has that long to write a table
 	escrowMax   = 16 << 10
-	escrowOld   = 24 * time.Hour // something keeps this node from writing a table
 )
 
 // Escrow is who can open the key tables that the nodes keep, and when this node wrote its own.
@@ -131,36 +128,4 @@ func (n *Node) escrow() (e Escrow, err error) {
 		e.File, e.Written = n.path(EscrowFile), info.ModTime().UTC()
 	}
 	return e, nil
-}
-
-// examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
-func (n *Node) examineEscrow(note noting) {
-	const check = "key escrow"
-	fault := n.escrowFault.Load()
-	switch e, err := n.escrow(); {
-	case err != nil:
-		note(check, HealthUnknown, "", "%v", err)
-	case len(e.Recipients) == 0:
-		note(check, HealthWarn, "Turn on the automatic key backup with osteon key escrow --save-recovery-key FILE, and keep that file outside the ring.", "%s", n.unkept())
-	case n.id.Witness:
-		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
-	case fault != nil:
-		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", *fault)
-	case (e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld) && n.env.Now().Sub(n.started) < escrowFirst:
-		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
-	case e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld:
-		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", n.path(EscrowFile))
-	default:
-		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
-	}
-}
-
-// unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
-// cannot know where the file is, and it has no key of what was sealed since.
-func (n *Node) unkept() string {
-	if last, err := lastTime(n.cat, settingExports); err == nil && !last.IsZero() {
-		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
-			last.Local().Format(time.DateTime))
-	}
-	return "no key backup is configured; if the nodes' root keys are lost, no image can be read"
 }

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -168,4 +169,46 @@ func readFile(fs vfs.FS, path string, max int64) ([]byte, error) {
 func fileExists(fs vfs.FS, path string) bool {
 	_, err := fs.Stat(path)
 	return err == nil
+}
+
+// diskEntry is a further disk in DIR/node.
+type diskEntry struct {
+	Disk place.DiskID `json:"disk"`
+	Path string       `json:"path"`
+	// Failed says why nothing is written to it any more; the node starts without it, and tells people of it until it is used again, another is in its place
+	// or it is called lost. Retired disks hold nothing, and are struck off at the next start.
+	Failed string `json:"failed,omitempty"`
+	// Gone says that it failed because it was unmounted: it is used again when it is back.
+	Gone    bool `json:"gone,omitempty"`
+	Retired bool `json:"retired,omitempty"`
+	// Devices are the drives as they were last known: of a dead one the kernel may tell nothing any more.
+	Devices []Device `json:"devices,omitempty"`
+}
+
+// disks returns the further disks of this node.
+func (c *core) disks() []diskEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.id.Disks)
+}
+
+// changeDisk changes the entry of a disk durably.
+func (c *core) changeDisk(disk place.DiskID, change func(*diskEntry)) error {
+	return c.changeIdentity(func(id *identity) {
+		id.Disks = slices.Clone(id.Disks)
+		for i := range id.Disks {
+			if id.Disks[i].Disk == disk {
+				change(&id.Disks[i])
+			}
+		}
+	})
+}
+
+// Device is a drive as Linux tells it. What it does not know is empty.
+type Device struct {
+	Name   string `json:"name"` // in /dev
+	Model  string `json:"model,omitempty"`
+	Serial string `json:"serial,omitempty"`
+	// Path says where it is plugged in, as in /dev/disk/by-path; of a loop device the file behind it.
+	Path string `json:"path,omitempty"`
 }

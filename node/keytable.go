@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -196,27 +195,4 @@ func (k replacedKeys) follow(ctx context.Context, n *Node, p *catalog.Pack, c *K
 	}
 	c.Instances += p.Instances
 	return ctx.Err()
-}
-
-// examinePackKeys finds packs that nobody can read, nor a backup give back, although their shards are there.
-func (n *Node) examinePackKeys(ctx context.Context, note noting) {
-	const check = "pack keys"
-	packs, closed, such := 0, 0, ""
-	for p, err := range n.cat.NumberedPacks(ctx) {
-		if err != nil {
-			note(check, HealthUnknown, "", "%v", err)
-			return
-		}
-		packs++
-		if _, err := dicomsvc.PackKey(n.vault, n.id.Ring, &p.Pack); err != nil {
-			closed++
-			such = cmp.Or(such, err.Error())
-		}
-	}
-	if closed > 0 {
-		note(check, HealthBad, "Run osteon doctor on the other nodes and compare. Keep all older backups and all copies of this node's directory: they may have the keys.",
-			"%d of %d cannot be decrypted, so new backups lack them; first error: %s", closed, packs, such)
-		return
-	}
-	note(check, HealthGood, "", "all %d can be decrypted", packs)
 }

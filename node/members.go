@@ -191,3 +191,13 @@ func (n *Node) topologyLoop(ctx context.Context) {
 		}
 	}
 }
+
+func (n *Node) voters() map[place.NodeID]bool {
+	voters := map[place.NodeID]bool{}
+	for _, s := range n.ring.Servers() {
+		if s.Voter {
+			voters[s.Node] = true
+		}
+	}
+	return voters
+}

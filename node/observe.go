@@ -116,28 +116,3 @@ func (n *Node) freeBytesOn(id place.NodeID, disk place.DiskID) int64 {
 	}
 	return n.gossip.FreeOn(id, disk)
 }
-
-// shardRoom returns the free bytes for shards on this node's disks, or place.NoRoom when none has any: nobody plans to move shards here then.
-func (n *Node) shardRoom() int64 {
-	if rooms := n.shardRooms(); rooms != nil {
-		var total, full int64
-		for _, r := range rooms {
-			if r == place.NoRoom {
-				full = place.NoRoom
-			} else {
-				total += r
-			}
-		}
-		return max(total, full)
-	}
-	u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
-	switch {
-	case err != nil:
-		return 0
-	}
-	room := roomFor(int64(u.AvailBytes), int64(u.TotalBytes), 0)
-	if a := n.archived.Load(); a != nil && room != place.NoRoom {
-		room += a.Hot().Bytes // they give way
-	}
-	return room
-}

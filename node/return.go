@@ -295,3 +295,9 @@ func (n *Node) announceReturn(ctx context.Context) error {
 	}
 	return errors.Join(causes...)
 }
+
+// A refusalQuery selects events. Since is a duration, so that the nodes' clocks need not agree.
+type refusalQuery struct {
+	Since time.Duration `json:"since,omitempty"`
+	AE    string        `json:"ae,omitempty"`
+}

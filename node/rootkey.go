@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// rootKeyFresh is for how long a node reminds of copies of its root.key after it was renewed.
-const rootKeyFresh = 30 * 24 * time.Hour
-
 // RootKeyCheck says what a copy of a node's root.key is worth.
 type RootKeyCheck struct {
 	Node string `json:"node"`
@@ -41,17 +38,6 @@ func (n *Node) checkRootKey(copied io.Reader) (c RootKeyCheck, err error) {
 		return c, fmt.Errorf("%w: the file is not a copy of root.key: %w", ErrUsage, err)
 	}
 	return c, nil
-}
-
-func (n *Node) examineKeys(note noting) {
-	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
-	if at := n.rootKeyRenewed(); !at.IsZero() {
-		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
-	}
-	if erased := n.archive.Store().Journal().Stats().ErasedFiles; erased > 0 {
-		note("journal", HealthWarn, "Do not restore old copies of journal/. The node fetches missing data from the other nodes.",
-			"%d old segments were removed at startup, because every node has destroyed their keys", erased)
-	}
 }
 
 // IsRootKey reports whether a file that begins so is a copy of some root.key.

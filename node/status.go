@@ -169,16 +169,6 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-func (n *Node) voters() map[place.NodeID]bool {
-	voters := map[place.NodeID]bool{}
-	for _, s := range n.ring.Servers() {
-		if s.Voter {
-			voters[s.Node] = true
-		}
-	}
-	return voters
-}
-
 func (n *Node) freeOf(id place.NodeID) int64 {
 	for _, m := range n.topo.placed() {
 		if m.ID == id {
@@ -335,14 +325,6 @@ func (n *Node) packReports(ctx context.Context, ids []place.PackID) (out []PackR
 		out = append(out, report)
 	}
 	return out, weakest, nil
-}
-
-// label is a node's name, or its ID while the catalog does not list it.
-func (n *Node) label(id place.NodeID) string {
-	if name := n.topo.name(id); name != "" {
-		return name
-	}
-	return id.String()
 }
 
 func (n *Node) versionReport(v catalog.Located) VersionReport {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -217,4 +218,32 @@ var (
 // its certificate decides.
 func (t *topology) allowed(p link.Peer) error {
 	return t.current.Load().refused[p.Node]
+}
+
+// member finds a node by its name or ID. Errors: ErrNotFound, and ErrUsage for a name that two have, since they joined at the same moment.
+func (n *Node) member(name string) (m catalog.Node, err error) {
+	named := slices.DeleteFunc(slices.Clone(n.topo.nodes()), func(m catalog.Node) bool {
+		return m.State == catalog.NodeRemoved || m.Name != name && m.ID.String() != name
+	})
+	switch len(named) {
+	case 1:
+		return named[0], nil
+	case 0:
+	default:
+		return m, fmt.Errorf("%w: %d nodes are named %s: say which by its ID, %s or %s", ErrUsage, len(named), name, named[0].ID, named[1].ID)
+	}
+	for _, m := range n.topo.nodes() {
+		if m.Name == name { // a removed one
+			return m, fmt.Errorf("%w: node %s was removed from the ring; a new one joins with a token of osteon token create --site %s", ErrNotFound, name, m.Site)
+		}
+	}
+	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list names them", ErrNotFound, name)
+}
+
+// label is a node's name, or its ID while the catalog does not list it.
+func (n *Node) label(id place.NodeID) string {
+	if name := n.topo.name(id); name != "" {
+		return name
+	}
+	return id.String()
 }
