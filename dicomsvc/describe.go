@@ -197,7 +197,7 @@ func servedHeader(ctx context.Context, a *Archive, in *Instance, lim dicom.Limit
 	}
 	nameCharset(header, a.charsetOf(&in.located.Instance))
 	if in.correction != nil {
-		err = in.correction.apply(header)
+		err = in.correction.Apply(header)
 	}
 	return header, err
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,44 +13,25 @@ import (
 	"osteon/dicomsvc/pixel"
 )
 
-// OpenFrames makes a new instance of some frames, from 0 and ascending, of a stored one (PS3.4 §Y.3.3), in the transfer syntax to: that in which it is stored when it is
-// compressed, or one that Rewrite could give it. asked is the key that named the frames, for the Frame Extraction Sequence. The same frames of the same instance have the same
-// UID each time. Close the object when the new instance is written. Errors: those of Open and Rewrite, and ErrConflict when the instance lacks the frames.
-func (a *Archive) OpenFrames(ctx context.Context, p Principal, codecs pixel.Codecs, in *Instance, frames []int, asked dicom.Element, to string) (o *Object, uid string, cut *Rewritten, err error) {
-	table, err := a.Frames(ctx, p, in)
-	if err != nil {
-		return nil, "", nil, err
-	}
-	if table == nil || frames[len(frames)-1] >= table.Len() {
-		return nil, "", nil, fmt.Errorf("%w: another version of the instance is served now, without these frames", ErrConflict)
-	}
-	header, err := a.readHeader(ctx, in, nil)
-	if err == nil && in.correction != nil {
-		err = in.correction.apply(header)
-	}
-	if err != nil {
-		return nil, "", nil, err
-	}
-	if o, err = a.open(ctx, in); err != nil {
-		return nil, "", nil, err
-	}
-	uid = uidFor(in.SOPInstanceUID, string(in.Digest[:]), fmt.Sprint(frames))
-	if cut, err = cutFrames(ctx, codecs, o, header, table, frames, in.TransferSyntaxUID, to, func() { describeFrames(header, in.SOPInstanceUID, uid, asked, frames, table.Len()) }); err != nil {
-		o.Close()
-		return nil, "", nil, err
-	}
-	return o, uid, cut, nil
+// An Extraction describes a new instance made of some frames of a stored one (PS3.4 §Y.3.3).
+type Extraction struct {
+	Frames         []int         // from 0, ascending
+	Asked          dicom.Element // the key that named the frames, for the Frame Extraction Sequence
+	SourceUID, UID string        // the SOP Instance UIDs of the stored and of the new instance
+	From, To       string        // their transfer syntaxes
 }
 
-// cutFrames encodes a data set with some of its frames; describe changes its header once that was read.
-func cutFrames(ctx context.Context, codecs pixel.Codecs, o *Object, header *dicom.Dataset, table *dicom.FrameTable, frames []int, from, to string, describe func()) (*Rewritten, error) {
-	img, err := codecs.Open(header, table, from, sections(o.Section))
+// ExtractFrames encodes the instance that x describes. header and table belong to the stored
+// instance, and read reads its bytes. ExtractFrames changes header. Errors are those of Rewrite.
+func ExtractFrames(ctx context.Context, codecs pixel.Codecs, header *dicom.Dataset, table *dicom.FrameTable, read dicom.Sections, x Extraction) (*Rewritten, error) {
+	from, to := x.From, x.To
+	img, err := codecs.Open(header, table, from, sections(read))
 	if err != nil {
 		return nil, recodeError(err)
 	}
-	describe()
-	b := rewriter{to: to, explicit: dicom.SyntaxOf(to).Explicit, big: dicom.SyntaxOf(from).BigEndian, out: &Rewritten{sections: o.Section}}
-	if b.pixels, err = recodeImage(ctx, img.Only(frames), header, from, to); err != nil {
+	describeFrames(header, x.SourceUID, x.UID, x.Asked, x.Frames, table.Len())
+	b := rewriter{to: to, explicit: dicom.SyntaxOf(to).Explicit, big: dicom.SyntaxOf(from).BigEndian, out: &Rewritten{sections: read}}
+	if b.pixels, err = recodeImage(ctx, img.Only(x.Frames), header, from, to); err != nil {
 		return nil, err
 	}
 	b.stored = header.Get(dicom.PixelData)

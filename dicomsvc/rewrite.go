@@ -15,7 +15,7 @@ import (
 	"osteon/dicomsvc/pixel"
 )
 
-// Stored is an object that can be read more than once. *Object is one.
+// Stored is an object that can be read more than once, such as a *retrieve.Object.
 type Stored interface {
 	// WriteTo writes the whole object as stored and fails when its digest differs.
 	io.WriterTo
@@ -23,6 +23,12 @@ type Stored interface {
 	Size() int64
 	// Section reads n bytes at off, of the inflated data set when that is stored deflated.
 	Section(off, n int64) io.Reader
+}
+
+// correctable is a Stored whose WriteTo may write a corrected header, while its Section reads the
+// bytes as received. Rewrite starts from the received bytes and applies the correction itself.
+type correctable interface {
+	Uncorrected() (Stored, *Correction)
 }
 
 // Rewritable reports whether objects stored in the transfer syntax from can be sent in the syntax to without
@@ -68,6 +74,28 @@ func Rewrite(ctx context.Context, codecs pixel.Codecs, o Stored, from, to string
 		return nil, fmt.Errorf("%w: rewriting from this transfer syntax", ErrUnsupported)
 	}
 	return rewrite(ctx, codecs, o, from, to)
+}
+
+// Inflate is Rewrite from any deflated transfer syntax to Explicit VR Little Endian.
+func Inflate(ctx context.Context, o Stored, from string) (*Rewritten, error) {
+	return rewrite(ctx, pixel.Codecs{}, o, from, dicom.ExplicitVRLittleEndian)
+}
+
+// EncodeHeader encodes a header that was read in the transfer syntax from, and perhaps changed
+// since, in the syntax to. It converts no pixel data. The result calls read for the values that
+// the header only refers to; read may be nil if there are none. It returns ErrUnsupported for an
+// element that the syntax cannot express.
+func EncodeHeader(header *dicom.Dataset, read dicom.Sections, from, to string) (*Rewritten, error) {
+	syntax := dicom.SyntaxOf(to)
+	b := rewriter{
+		to: to, explicit: syntax.Explicit, same: from == to, out: &Rewritten{sections: read},
+		big: dicom.SyntaxOf(from).BigEndian && !syntax.BigEndian, bigOut: syntax.BigEndian,
+	}
+	if err := b.elements(header); err != nil {
+		return nil, err
+	}
+	b.cut(nil, 1, 0)
+	return b.out, nil
 }
 
 func rewrite(ctx context.Context, codecs pixel.Codecs, o Stored, from, to string) (*Rewritten, error) {
@@ -306,13 +334,25 @@ func (r *Rewritten) Size() int64 { return r.size }
 
 // WriteTo writes the whole object as rewritten. It may be called again.
 func (r *Rewritten) WriteTo(w io.Writer) (int64, error) {
-	out := &tally{w: w}
+	out := &counter{w: w}
 	for i := range r.runs {
 		if err := r.runs[i].writeTo(out, r.sections); err != nil {
 			return out.n, err
 		}
 	}
 	return out.n, nil
+}
+
+// counter counts the bytes that its writer has taken.
+type counter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
 }
 
 func (x *run) writeTo(w io.Writer, sections func(off, n int64) io.Reader) error {
@@ -386,4 +426,14 @@ func (s *Swapper) Flush() error {
 	_, err := s.w.Write(s.held)
 	s.held = s.held[:0]
 	return err
+}
+
+// uncorrected returns a stored object as it was received, and what corrections do to its data set.
+func uncorrected(o Stored) (Stored, func(*dicom.Dataset) error) {
+	if c, ok := o.(correctable); ok {
+		if received, correction := c.Uncorrected(); correction != nil {
+			return received, correction.Apply
+		}
+	}
+	return o, func(*dicom.Dataset) error { return nil }
 }

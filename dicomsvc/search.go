@@ -149,7 +149,7 @@ type Instance struct {
 	Digest            [32]byte
 
 	located    catalog.Located
-	correction *correction // nil: it leaves as it was received
+	correction *Correction // nil: it leaves as it was received
 	shownIn    string      // study, also where the original is asked for
 }
 
@@ -159,7 +159,7 @@ func (a *Archive) newShown(s catalog.Shown, original bool) *Instance {
 	in.shownIn = s.StudyInstanceUID
 	if s.Amendment != nil && !original {
 		in.SOPInstanceUID, in.StudyInstanceUID = s.SOPInstanceUID, s.StudyInstanceUID
-		in.correction = &correction{change: s.Amendment, study: s.StudyInstanceUID, instance: s.SOPInstanceUID, stored: s.Instance.StudyInstanceUID, charset: a.charsetOf(&s.Located.Instance)}
+		in.correction = &Correction{Change: s.Amendment, Study: s.StudyInstanceUID, Instance: s.SOPInstanceUID, ReceivedIn: s.Instance.StudyInstanceUID, Charset: a.charsetOf(&s.Located.Instance)}
 	}
 	return in
 }

@@ -164,7 +164,7 @@ func (h *headerSearch) read() (found []*dicom.Dataset, err error) {
 func (h *headerSearch) answers(header *dicom.Dataset) *dicom.Dataset {
 	d := new(dicom.Dataset)
 	add := func(tag dicom.Tag) {
-		if el := header.Get(tag); el != nil && el.Bulk == nil && !isBulkData(*el) && !holdsBulk(el) {
+		if el := header.Get(tag); el != nil && !HasBulkData(el) {
 			d.Set(*el)
 		}
 	}

@@ -18,9 +18,9 @@ var listings = [][2]dicom.Tag{
 }
 
 // follow returns the sequences of d that refer to what is in another study now, as they have to be; without items where one has to go.
-func (c *correction) follow(d *dicom.Dataset) *dicom.Dataset {
+func (c *Correction) follow(d *dicom.Dataset) *dicom.Dataset {
 	to := &dicom.Dataset{}
-	if len(c.change.Moved) == 0 && c.study == c.stored {
+	if len(c.Change.Moved) == 0 && c.Study == c.ReceivedIn {
 		return to
 	}
 	set := func(tag dicom.Tag, items []*dicom.Dataset) {
@@ -34,12 +34,12 @@ func (c *correction) follow(d *dicom.Dataset) *dicom.Dataset {
 			return nil
 		})
 	}
-	split := len(c.change.Moved) > 0 && !strings.HasPrefix(d.String(dicom.SOPClassUID), presentationStates)
+	split := len(c.Change.Moved) > 0 && !strings.HasPrefix(d.String(dicom.SOPClassUID), presentationStates)
 	for _, el := range d.Elements {
 		switch {
 		case el.Tag == dicom.OriginalAttributesSequence, el.Tag == dicom.ReferencedSeriesSequence:
 		case el.Tag == dicom.StudiesContainingOtherReferencedInstancesSequence && split:
-		case mentions(el.Items, c.stored):
+		case mentions(el.Items, c.ReceivedIn):
 			set(el.Tag, c.refer(clones(el.Items)))
 		}
 	}
@@ -55,15 +55,15 @@ func (c *correction) follow(d *dicom.Dataset) *dicom.Dataset {
 const presentationStates = "1.2.840.10008.5.1.4.1.1.11."
 
 // common sorts the references of the Common Instance Reference Module (PS3.3 §C.12.2): series of the object's own study apart from other studies.
-func (c *correction) common(here, elsewhere []*dicom.Dataset) (series, studies []*dicom.Dataset) {
+func (c *Correction) common(here, elsewhere []*dicom.Dataset) (series, studies []*dicom.Dataset) {
 	if len(here) > 0 {
 		own := &dicom.Dataset{}
-		own.SetStrings(dicom.StudyInstanceUID, c.stored)
+		own.SetStrings(dicom.StudyInstanceUID, c.ReceivedIn)
 		own.Set(dicom.Element{Tag: dicom.ReferencedSeriesSequence, VR: dicom.SQ, Items: here})
 		elsewhere = append([]*dicom.Dataset{own}, elsewhere...)
 	}
 	for _, study := range c.refer(elsewhere) {
-		if study.String(dicom.StudyInstanceUID) == c.study {
+		if study.String(dicom.StudyInstanceUID) == c.Study {
 			series = append(series, itemsOf(study, dicom.ReferencedSeriesSequence)...)
 		} else {
 			studies = append(studies, study)
@@ -73,12 +73,12 @@ func (c *correction) common(here, elsewhere []*dicom.Dataset) (series, studies [
 }
 
 // refer returns items with their references brought in line. One that lists series which are in several studies now becomes several.
-func (c *correction) refer(items []*dicom.Dataset) (out []*dicom.Dataset) {
+func (c *Correction) refer(items []*dicom.Dataset) (out []*dicom.Dataset) {
 	for _, item := range items {
-		i := slices.IndexFunc(listings, func(l [2]dicom.Tag) bool { return item.String(l[0]) == c.stored })
+		i := slices.IndexFunc(listings, func(l [2]dicom.Tag) bool { return item.String(l[0]) == c.ReceivedIn })
 		if i < 0 {
 			for n := range item.Elements {
-				if el := &item.Elements[n]; mentions(el.Items, c.stored) {
+				if el := &item.Elements[n]; mentions(el.Items, c.ReceivedIn) {
 					item.Set(dicom.Element{Tag: el.Tag, VR: el.VR, Items: c.refer(el.Items)})
 				}
 			}
@@ -112,14 +112,14 @@ func (c *correction) refer(items []*dicom.Dataset) (out []*dicom.Dataset) {
 }
 
 // homeOf returns the study that shows a series of the study in which the object was received; "" stands for that study itself, as the object has it.
-func (c *correction) homeOf(series string) string {
+func (c *Correction) homeOf(series string) string {
 	if series == "" {
-		return c.study
+		return c.Study
 	}
-	if home := c.change.Moved[series]; home != "" {
+	if home := c.Change.Moved[series]; home != "" {
 		return home
 	}
-	return c.stored
+	return c.ReceivedIn
 }
 
 // mentions reports whether a UID is named somewhere in items.

@@ -1,7 +1,6 @@
 package dicomsvc
 
 import (
-	"context"
 	"slices"
 
 	"osteon/dicomsvc/dicom"
@@ -22,44 +21,22 @@ func isBulkData(el dicom.Element) bool {
 	return slices.Contains(notIncluded, tag)
 }
 
-// OpenWithoutBulkData returns an instance without its bulk data (PS3.4 Annex Z) and without what follows the pixel data, in the transfer
-// syntax to: that in which it is stored unless that is deflated, or any with Little Endian. Nothing else changes but for corrections. It is made
-// of what Headers reads. The object, which bare needs to be written, is nil where that is all; else close it. Errors: those of Open, and ErrUnsupported.
-func (a *Archive) OpenWithoutBulkData(ctx context.Context, p Principal, in *Instance, to string) (o *Object, bare *Rewritten, err error) {
-	if err := a.permitRead(ctx, p); err != nil {
-		return nil, nil, err
-	}
-	a.fetchHeaders(ctx, []*Instance{in})
-	header, err := a.readHeader(ctx, in, nil)
-	if err == nil && in.correction != nil {
-		err = in.correction.apply(header)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
+// RemoveBulkData removes the bulk data (PS3.4 Annex Z) from a header that was read in the transfer
+// syntax from and will be sent in the syntax to. It reports whether the header still refers to
+// other long values in the stored object.
+func RemoveBulkData(header *dicom.Dataset, from, to string) (needsObject bool) {
 	header.Elements = slices.DeleteFunc(header.Elements, isBulkData)
-	if waveforms := header.Get(dicom.WaveformSequence); waveforms != nil {
-		for _, item := range waveforms.Items {
-			item.Remove(dicom.WaveformData)
-		}
+	for _, item := range dicom.ItemsOf(header, dicom.WaveformSequence) {
+		item.Remove(dicom.WaveformData)
 	}
-	syntax, from := dicom.SyntaxOf(to), in.TransferSyntaxUID
-	b := rewriter{to: to, explicit: syntax.Explicit, big: dicom.SyntaxOf(from).BigEndian && !syntax.BigEndian, bigOut: syntax.BigEndian, same: from == to, out: new(Rewritten)}
-	if !b.same {
+	if from != to {
 		dropImages(header) // bulk data too, and compressed as the other syntax does not have it
 	}
-	if holdsBulk(&dicom.Element{Items: []*dicom.Dataset{header}}) {
-		if o, err = a.open(ctx, in); err != nil {
-			return nil, nil, err
-		}
-		b.out.sections = o.Section
-	}
-	if err := b.elements(header); err != nil {
-		if o != nil {
-			o.Close()
-		}
-		return nil, nil, err
-	}
-	b.cut(nil, 1, 0)
-	return o, b.out, nil
+	return holdsBulk(&dicom.Element{Items: []*dicom.Dataset{header}})
+}
+
+// HasBulkData reports whether an element is bulk data, or has a value that was left in the stored
+// object, at any depth.
+func HasBulkData(el *dicom.Element) bool {
+	return el.Bulk != nil || isBulkData(*el) || holdsBulk(el)
 }
