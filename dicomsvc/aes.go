@@ -64,15 +64,6 @@ func (a *Archive) sender(p Principal) (ae AE) {
 	return ae
 }
 
-// charsetOf returns the character set that the sender of an instance is registered with; "" when there is none.
-func (a *Archive) charsetOf(in *catalog.Instance) string {
-	if in.CallingAE == "" {
-		return ""
-	}
-	ae, _ := a.AE(in.CallingAE)
-	return ae.CharacterSet
-}
-
 // degraded is what the policies of a record are to the blob store; the default is the store's own.
 var degraded = [...]erasure.Degraded{
 	catalog.DegradedDefault: "", catalog.DegradedLocal: erasure.AckLocal, catalog.DegradedRefuse: erasure.AckRefuse,

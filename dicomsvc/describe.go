@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"slices"
 	"sync"
 
@@ -114,73 +113,6 @@ type Described struct {
 	Header *dicom.Dataset
 }
 
-// Headers yields the headers of the served versions that sel names, in the order of Instances. Sealed
-// instances come from their packs' manifests, one read a series. Of others that were not stored here lately
-// the chunks of the journal with the header are read, headersAtOnce at a time; never the pixels behind.
-func (a *Archive) Headers(ctx context.Context, p Principal, sel Selection) iter.Seq2[*Described, error] {
-	return headers(ctx, a, p, sel, dicom.Limits{})
-}
-
-// LeanHeaders is Archive.Headers with all but the shortest per-frame functional groups left in the
-// object; see dicom.Dataset.Items. Its memory does not grow with the number of frames, and neither
-// does its time once the header is cached.
-func LeanHeaders(ctx context.Context, a *Archive, p Principal, sel Selection) iter.Seq2[*Described, error] {
-	return headers(ctx, a, p, sel, leanLimits)
-}
-
-// AsReceived returns the instance without its corrections. Object.Section reads the same bytes of
-// both, but opening this one does not encode a corrected header first.
-func AsReceived(in *Instance) *Instance {
-	if in.correction == nil {
-		return in
-	}
-	received := *in
-	received.correction = nil
-	return &received
-}
-
-func headers(ctx context.Context, a *Archive, p Principal, sel Selection, lim dicom.Limits) iter.Seq2[*Described, error] {
-	return func(yield func(*Described, error) bool) {
-		var next []*Instance
-		pass := func() bool {
-			a.fetchHeaders(ctx, next)
-			for _, in := range next {
-				header, err := servedHeader(ctx, a, in, lim)
-				if err != nil {
-					yield(nil, err)
-					return false
-				}
-				if !yield(&Described{Instance: in, Header: header}, nil) {
-					return false
-				}
-			}
-			next = next[:0]
-			return true
-		}
-		for in, err := range a.Instances(ctx, p, sel) {
-			if err != nil {
-				if pass() {
-					yield(nil, err)
-				}
-				return
-			}
-			if next = append(next, in); len(next) == headersAtOnce && !pass() {
-				return
-			}
-		}
-		pass()
-	}
-}
-
-// Header returns the data set of an instance with long values and pixel data as dicom.Bulk references
-// into Object.Section.
-func (a *Archive) Header(ctx context.Context, p Principal, in *Instance) (*dicom.Dataset, error) {
-	if err := a.permitRead(ctx, p); err != nil {
-		return nil, err
-	}
-	return servedHeader(ctx, a, in, dicom.Limits{})
-}
-
 func (a *Archive) header(ctx context.Context, in *Instance) (*dicom.Dataset, error) {
 	return servedHeader(ctx, a, in, leanLimits)
 }
@@ -249,21 +181,6 @@ func parseHeader(ctx context.Context, a *Archive, in *Instance, open *Object, li
 func headerReader(o *Object) io.Reader {
 	in := o.instance
 	return skipping{&ranged{o: o, n: in.Size, step: min(max(headerStep, in.PixelOffset/8), rangedStep)}}
-}
-
-// Frames returns where the frames of an instance are, for Object.Section; nil for one without pixels.
-func (a *Archive) Frames(ctx context.Context, p Principal, in *Instance) (*dicom.FrameTable, error) {
-	if err := a.permitRead(ctx, p); err != nil {
-		return nil, err
-	}
-	if in.Frames <= 1 && in.PixelOffset <= erasure.HeaderBytesMax {
-		return findFrames(ctx, a, in) // cheap, and too many to cache
-	}
-	o, err := a.manifests.outlines.load(ctx, outlineKey{in.located.Instance.Version, true}, func() (outline, error) {
-		frames, err := findFrames(ctx, a, in)
-		return framesOutline(frames), err
-	})
-	return o.frames, err
 }
 
 // findFrames takes the frame table from the description of an instance, or else from the object.

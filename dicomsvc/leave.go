@@ -3,8 +3,6 @@ package dicomsvc
 import (
 	"compress/flate"
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"io"
 	"slices"
 
@@ -142,17 +140,4 @@ func (b *behind) Write(p []byte) (int, error) {
 	n, err := b.w.Write(p[skipped:])
 	b.n += int64(n)
 	return skipped + n, err
-}
-
-// Revision names what an instance leaves as: its digest, or with corrections another value. The same at every node.
-func (in *Instance) Revision() [sha256.Size]byte {
-	if in.correction == nil {
-		return in.Digest
-	}
-	c := in.correction.Change
-	h := sha256.New()
-	h.Write(in.Digest[:])
-	fmt.Fprintf(h, "%q %q %t %t %q %q %q %q %q %q %d", in.correction.Study, in.correction.Instance, c.NewPatient, c.NewStudy, c.PatientKey.Issuer,
-		c.PatientKey.ID, c.PatientAttributes, c.StudyAttributes, c.SeriesAttributes, c.Moved, c.At.UnixNano())
-	return [sha256.Size]byte(h.Sum(nil))
 }

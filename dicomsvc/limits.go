@@ -13,8 +13,6 @@ const (
 	partnerOfferAfter = 2 * time.Second
 	// StaleAfter is how long a node has not heard of the rest of the ring when its answers say so: an election takes a tenth of it.
 	StaleAfter = 10 * time.Second
-	// readBehindMax is how long a read that finds nothing where the catalog says waits to hear whether the catalog here is behind.
-	readBehindMax = 2 * time.Second
 	// gatherMax is how long a read waits to hear what other nodes have acknowledged a moment ago.
 	gatherMax = time.Second
 	// offerTimeout bounds one proposal; without a quorum the offers are made again.
@@ -83,15 +81,6 @@ const (
 	earlyBytes = 512 << 10
 	// earlyKeptMax is the largest buffer for such a beginning that is kept for the next object.
 	earlyKeptMax = 256 << 10
-	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.
-	manifestCacheBytes = 32 << 20
-	// unsealedHeadersBytes bounds the headers kept of instances that are not sealed: those of some 2000 CT slices. Of one that is longer than
-	// unsealedHeaderMax none is kept. headersAtOnce is how many are read at a time.
-	unsealedHeadersBytes = 8 << 20
-	unsealedHeaderMax    = 256 << 10
-	headersAtOnce        = 32
-	// headerGroupsAtOnce is how many groups of headers, of some 1 MiB each, are read at a time from a series that exceeds it.
-	headerGroupsAtOnce = 4
 	// sealTick is how often due studies are looked for.
 	sealTick = time.Second
 	// sealTimeout bounds one sealing attempt; a 1 GiB pack over a 20 Mbit/s line takes 7 minutes.
@@ -168,13 +157,6 @@ const (
 	// tried again.
 	mendAgainMin = 5 * time.Second
 	mendAgainMax = 5 * time.Minute
-	// fetchBytesMax is the largest object that is read and checked whole before it is sent.
-	fetchBytesMax = 1 << 20
-	// aheadShared objects are made ready while others are sent, divided by the number of readers when one begins, since many of them keep disks, lines and
-	// processors busy anyway; for each at least aheadMin and at most aheadMax.
-	aheadShared = 16
-	aheadMin    = 2
-	aheadMax    = 8
 	// sealShare, sealFloor and sealBurst pace sealing while senders send: it may take one byte for every eight
 	// that arrive, from senders or as second copies, and 8 MiB/s besides, so that a thin line that never rests does
 	// not keep everything unsealed; what was not used is kept for one stripe. In a ring of three nodes, where every byte
@@ -283,12 +265,6 @@ const (
 	headersSeriesMax  = 20
 	// selectionMax bounds the unique keys of one retrieve request.
 	selectionMax = 10000
-	// rewriteKeepBytes is the largest object that is read once, and kept in memory, to be rewritten in another
-	// transfer syntax; a CT slice has half of it.
-	rewriteKeepBytes = 1 << 20
-	// decodeKeepBytes is the largest native pixel data that are kept in memory when compressed ones were decoded, and not decoded a
-	// second time to be sent: a mammogram has some 30 MiB.
-	decodeKeepBytes = 32 << 20
 	// scopeKnownMax bounds the studies of which one call remembers whether the caller's view covers them.
 	scopeKnownMax = 10000
 	// differenceMax is how many characters of a value are shown to whoever compares two versions.

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strings"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
@@ -137,42 +138,6 @@ func (s Selection) check() error {
 		return fmt.Errorf("%w: more than %d unique keys in one request", ErrLimit, selectionMax)
 	}
 	return nil
-}
-
-// Instance is a served version of an instance, as found by Instances.
-type Instance struct {
-	SOPInstanceUID, SOPClassUID, StudyInstanceUID, SeriesInstanceUID string
-	TransferSyntaxUID                                                string
-	// Size is the length of the data set as received, PixelOffset where its pixel data begin.
-	Size, PixelOffset int64
-	Frames            int
-	Digest            [32]byte
-
-	located    catalog.Located
-	correction *Correction // nil: it leaves as it was received
-	shownIn    string      // study, also where the original is asked for
-}
-
-// newShown returns an instance as it is served, or as it was received.
-func (a *Archive) newShown(s catalog.Shown, original bool) *Instance {
-	in := newInstance(s.Located)
-	in.shownIn = s.StudyInstanceUID
-	if s.Amendment != nil && !original {
-		in.SOPInstanceUID, in.StudyInstanceUID = s.SOPInstanceUID, s.StudyInstanceUID
-		in.correction = &Correction{Change: s.Amendment, Study: s.StudyInstanceUID, Instance: s.SOPInstanceUID, ReceivedIn: s.Instance.StudyInstanceUID, Charset: a.charsetOf(&s.Located.Instance)}
-	}
-	return in
-}
-
-func newInstance(l catalog.Located) *Instance {
-	in := l.Instance
-	return &Instance{
-		SOPInstanceUID: in.SOPInstanceUID, SOPClassUID: in.SOPClassUID,
-		StudyInstanceUID: in.StudyInstanceUID, SeriesInstanceUID: in.SeriesInstanceUID,
-		TransferSyntaxUID: in.TransferSyntaxUID,
-		Size:              in.Size, PixelOffset: in.PixelOffset, Frames: int(in.Frames), Digest: in.Digest,
-		located: l,
-	}
 }
 
 // Instances yields the served versions that sel names, study by study, series by series, by Instance
@@ -425,3 +390,14 @@ func (a *Archive) Waiting() int { return a.pending.size() }
 
 // Unlisted returns 0: queries find every series that waits here.
 func (a *Archive) Unlisted() int { return 0 }
+
+type tagValue struct {
+	tag dicom.Tag
+	vr  dicom.VR
+}
+
+var (
+	keyPatient = tagValue{dicom.PatientID, dicom.LO}
+	keyStudy   = tagValue{dicom.StudyInstanceUID, dicom.UI}
+	keySeries  = tagValue{dicom.SeriesInstanceUID, dicom.UI}
+)

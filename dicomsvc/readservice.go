@@ -2,11 +2,62 @@ package dicomsvc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/erasure"
 )
+
+// Open opens the bytes of a found instance: a journal or hot copy here or at its holders, else any k
+// shards. Errors: ErrDenied, ErrUnavailable when too little of it can be reached, ErrNotFound when it is
+// gone since it was found. ctx bounds every read of the object.
+func (a *Archive) Open(ctx context.Context, p Principal, in *Instance) (*Object, error) {
+	if err := a.permitRead(ctx, p); err != nil {
+		return nil, err
+	}
+	o, err := a.open(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	o.reading = &a.reading
+	a.reading.Add(1)
+	if _, cold := o.from.(*packCopy); cold {
+		a.warming.read(p, in)
+	}
+	if in.correction == nil {
+		return o, nil
+	}
+	if o.leaves, err = a.correct(ctx, o); err != nil {
+		return nil, errors.Join(err, o.Close())
+	}
+	return o, nil
+}
+
+// Header returns the data set of an instance with long values and pixel data as dicom.Bulk references
+// into Object.Section.
+func (a *Archive) Header(ctx context.Context, p Principal, in *Instance) (*dicom.Dataset, error) {
+	if err := a.permitRead(ctx, p); err != nil {
+		return nil, err
+	}
+	return servedHeader(ctx, a, in, dicom.Limits{})
+}
+
+// Frames returns where the frames of an instance are, for Object.Section; nil for one without pixels.
+func (a *Archive) Frames(ctx context.Context, p Principal, in *Instance) (*dicom.FrameTable, error) {
+	if err := a.permitRead(ctx, p); err != nil {
+		return nil, err
+	}
+	if in.Frames <= 1 && in.PixelOffset <= erasure.HeaderBytesMax {
+		return findFrames(ctx, a, in) // cheap, and too many to cache
+	}
+	o, err := a.manifests.outlines.load(ctx, outlineKey{in.located.Instance.Version, true}, func() (outline, error) {
+		frames, err := findFrames(ctx, a, in)
+		return framesOutline(frames), err
+	})
+	return o.frames, err
+}
 
 // OpenFrames makes a new instance of some frames, from 0 and ascending, of a stored one (PS3.4 §Y.3.3), in the transfer syntax to: that in which it is stored when it is
 // compressed, or one that Rewrite could give it. asked is the key that named the frames, for the Frame Extraction Sequence. The same frames of the same instance have the same

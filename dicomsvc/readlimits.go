@@ -1,0 +1,24 @@
+package dicomsvc
+
+import "time"
+
+const (
+	// readBehindMax is how long a read that finds nothing where the catalog says waits to hear whether the catalog here is behind.
+	readBehindMax = 2 * time.Second
+	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.
+	manifestCacheBytes = 32 << 20
+	// unsealedHeadersBytes bounds the headers kept of instances that are not sealed: those of some 2000 CT slices. Of one that is longer than
+	// unsealedHeaderMax none is kept. headersAtOnce is how many are read at a time.
+	unsealedHeadersBytes = 8 << 20
+	unsealedHeaderMax    = 256 << 10
+	headersAtOnce        = 32
+	// headerGroupsAtOnce is how many groups of headers, of some 1 MiB each, are read at a time from a series that exceeds it.
+	headerGroupsAtOnce = 4
+	// fetchBytesMax is the largest object that is read and checked whole before it is sent.
+	fetchBytesMax = 1 << 20
+	// aheadShared objects are made ready while others are sent, divided by the number of readers when one begins, since many of them keep disks, lines and
+	// processors busy anyway; for each at least aheadMin and at most aheadMax.
+	aheadShared = 16
+	aheadMin    = 2
+	aheadMax    = 8
+)
