@@ -15,9 +15,6 @@ type (
 	ChangeKind  = catalog.ChangeKind
 )
 
-// ErrGone: what was asked for was there and is not any more.
-var ErrGone = errors.New("no longer kept")
-
 // Changes returns up to limit entries of the ring's change feed that follow the number since, in order. Where there is none it
 // waits up to wait for the next one and returns what there is then, maybe nothing. last is where the feed is at this node, or
 // since where the node lags behind that. Errors: ErrDenied, and ErrGone when entries behind since were forgotten.

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/codec"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
 )
 
 //go:embed CONFORMANCE.md
@@ -72,11 +73,11 @@ func statusesTable() Table {
 		{"stored, found, sent", fmt.Sprintf("%04X", StatusSuccess), "200"},
 		{"kept, but another version is served; some sub-operations failed or warned", fmt.Sprintf("%04X", StatusCoerced), "202"},
 	}}
-	for _, s := range statusTable {
-		if strings.HasPrefix(s.err.Error(), "context ") {
+	for _, kind := range status.Kinds() {
+		if strings.HasPrefix(kind.Error(), "context ") {
 			continue // of the program's own making
 		}
-		t.Rows = append(t.Rows, []string{s.err.Error(), fmt.Sprintf("%04X", s.dimse), fmt.Sprint(s.http)})
+		t.Rows = append(t.Rows, []string{kind.Error(), fmt.Sprintf("%04X", DIMSEStatus(kind)), fmt.Sprint(HTTPStatus(kind))})
 	}
 	return t
 }

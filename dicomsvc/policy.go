@@ -97,7 +97,7 @@ func (a *Archive) record(ctx context.Context, c *access, err error) {
 	case errors.Is(err, ErrDenied):
 		level, outcome = slog.LevelWarn, "denied"
 	case err != nil:
-		outcome = "refused: " + kindOf(err)
+		outcome = "refused: " + Kind(err)
 	case outcome == "":
 		outcome = "success"
 	}
@@ -118,16 +118,6 @@ func (a *Archive) record(ctx context.Context, c *access, err error) {
 		attrs = append(attrs, slog.String("study", hex.EncodeToString(hash[:8])))
 	}
 	a.cfg.Audit.LogAttrs(ctx, level, "access", attrs...)
-}
-
-// kindOf returns the sentence of the kind of err, which holds nothing of what was asked.
-func kindOf(err error) string {
-	for _, s := range statusTable {
-		if errors.Is(err, s.err) {
-			return s.err.Error()
-		}
-	}
-	return "failed"
 }
 
 func kindWord(k PrincipalKind) string {

@@ -435,20 +435,6 @@ func find(list []catalog.Located, v catalog.VersionID) *catalog.Located {
 	return nil
 }
 
-// storeError names the kind of a blob store error.
-func storeError(err error) error {
-	switch {
-	case errors.Is(err, journal.ErrFull):
-		return fmt.Errorf("%w: %w", ErrFull, err)
-	case errors.Is(err, erasure.ErrUnavailable):
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case errors.Is(err, erasure.ErrNoPartner):
-		return fmt.Errorf("%w: %w: %w", ErrAlone, ErrResources, err)
-	default:
-		return fmt.Errorf("%w: %w", ErrResources, err)
-	}
-}
-
 // intakes recycles the memory in which headers wait.
 type intakes struct{ buffers sync.Pool }
 

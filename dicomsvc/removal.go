@@ -242,10 +242,6 @@ func (a *Archive) Freeze(ctx context.Context, p Principal, why string) error {
 	return a.decideRemoval(ctx, p, ActionErase, "", catalog.Freeze{Why: why})
 }
 
-func undecided(err error) error {
-	return fmt.Errorf("%w: the ring has not confirmed the decision; ask for it again: %w", ErrUnavailable, err)
-}
-
 // removalError names the kind of a refusal by the catalog.
 func removalError(err error) error {
 	switch {
