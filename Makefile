@@ -193,7 +193,7 @@ TIMED := DCMTKWithNagle BadInput Corpus SitesJoinUnderLoad F37NodesLeaveUnderLoa
 .PHONY: time-limits
 time-limits: deps ## the tests that judge time, one after the other; needs a quiet machine
 	$(TIER) -- -tags full,long -count=1 -timeout 30m -p 1 -parallel 1 -run "$$(echo $(TIMED) | tr ' ' '|')" \
-		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./raft/link ./bench
+		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./node/gossip ./raft/link ./bench
 
 .PHONY: viewer
 viewer: deps ## open a study in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png

@@ -52,3 +52,10 @@ func TestDevicesOfADisk(t *testing.T) {
 		}
 	}
 }
+
+func fatal(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -101,7 +101,7 @@ func forTests(pkg string) bool {
 // gates names, for each engine, the only packages that may import it.
 var gates = map[string][]string{
 	"github.com/hashicorp/raft":               {"raft/ring"},
-	"github.com/hashicorp/memberlist":         {"node"},
+	"github.com/hashicorp/memberlist":         {"node/gossip"},
 	"github.com/klauspost/reedsolomon":        {"erasure/stripe"},
 	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
 	"github.com/quic-go/quic-go":              {"raft/link", "node"},
@@ -128,8 +128,8 @@ var walls = map[string][]string{
 
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
-	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "node/config", "bench"},
-	"time.Since":              {"cmd/osteon", "cmd/planted", "node", "bench"},
+	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "node/gossip", "node/config", "bench"},
+	"time.Since":              {"cmd/osteon", "cmd/planted", "node", "node/gossip", "bench"},
 	"time.Until":              {"cmd/osteon", "node", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
 	"os.OpenFile":             {"cmd/osteon", "node", "bench"},

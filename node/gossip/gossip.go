@@ -1,15 +1,12 @@
-package node
+package gossip
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"log"
 	"log/slog"
-	"math/bits"
 	"net"
 	"slices"
 	"strings"
@@ -42,53 +39,13 @@ const (
 	gossipStreamBytes = gossipMembersMax << 10 // of one exchange: memberlist's 512 of metadata a node, its name, address and state
 	gossipInfoVersion = 1
 	gossipTextMax     = 80 // bytes of a name or an address in the metadata
-	gossipDisksMax    = 24 // of a node: what fits into the metadata beside four long texts
 )
 
-// GossipInfo is what a node tells the others about itself. It is a hint: the catalog holds the truth about members.
-//
-// On the wire it is at most 512 bytes:
-//
-//	0 version u8 = 1 | flags u8 (1: leaving) | free u8 (see FreeBucket)
-//	3 node 16 bytes
-//	19 applied uvarint
-//	   site, name, dimse, http: each length u8 and bytes
-//	   of a node with several disks: n u8, n * (start of the disk's ID 4, free u8)
-//	   crc32c u32 of everything before
-type GossipInfo struct {
-	Node  place.NodeID
-	Site  place.SiteID
-	Name  string
-	DIMSE string // host:port, empty when not served
-	HTTP  string
-	// Free is the free space for shards in bytes, rounded down to a quarter of a power of two; 0 when not known.
-	Free int64
-	// Applied is the index of the last catalog entry applied there, a few seconds old.
-	Applied uint64
-	// Disks tells the free space of each disk where the node has several; the zero value ends the list.
-	Disks [gossipDisksMax]DiskRoom
+// GossipInfo is Info under the field name that programs use for it in Member.
+type GossipInfo = Info
 
-	leaving bool // goes away on purpose: not to be doubted
-}
-
-// DiskRoom is the free space for shards on one disk.
-type DiskRoom struct {
-	ID   [4]byte // the start of its DiskID
-	Free uint8   // see FreeBucket
-}
-
-// roomOn returns what was said about a disk; 0 when nothing was.
-func (i *GossipInfo) roomOn(id place.DiskID) int64 {
-	for _, d := range i.Disks {
-		if d.ID == [4]byte(id[:4]) {
-			return BucketFree(d.Free)
-		}
-	}
-	return 0
-}
-
-// GossipMember is a node as gossip sees it.
-type GossipMember struct {
+// Member is a node as gossip sees it.
+type Member struct {
 	GossipInfo
 	Alive bool
 	Since time.Time // of Alive's last change, by this node's clock
@@ -98,35 +55,35 @@ type GossipMember struct {
 	heard   time.Time // when packets changed last
 }
 
-// GossipEventKind says what happened to a node.
-type GossipEventKind int
+// EventKind says what happened to a node.
+type EventKind int
 
 // The kinds of event.
 const (
-	GossipUp GossipEventKind = iota + 1
-	GossipDown
-	// GossipChanged: a node that is up tells new facts about itself.
-	GossipChanged
+	Up EventKind = iota + 1
+	Down
+	// Changed: a node that is up tells new facts about itself.
+	Changed
 )
 
-// GossipEvent is a change of one node.
-type GossipEvent struct {
-	Kind GossipEventKind
-	Info GossipInfo
+// Event is a change of one node.
+type Event struct {
+	Kind EventKind
+	Info Info
 }
 
-// GossipConfig is what OpenGossip needs.
-type GossipConfig struct {
+// Config is what Open needs.
+type Config struct {
 	Link *link.Link
 	// Self is told to the others; Node and Site must be the link's.
-	Self GossipInfo
+	Self Info
 	// Peers lists the nodes that should be members; those not alive are contacted again and again, so that the
 	// halves of a ring find each other after a partition. nil: only Join makes contact.
 	Peers func() []place.NodeID
 	// Allowed, when set, keeps removed nodes out even if others still speak of them.
 	Allowed func(link.Peer) error
 	// Events receives changes of other nodes in order, from one goroutine. It may block and may call Gossip, but not Close.
-	Events func(GossipEvent)
+	Events func(Event)
 	// Probe is the time between two probes, 400 ms if zero. Raise it where round trips take longer than 100 ms.
 	Probe time.Duration
 	Log   *slog.Logger
@@ -138,7 +95,7 @@ type GossipConfig struct {
 // that nothing waits for it. Everything it says is a hint about liveness, never a decision about membership. All
 // methods are safe for concurrent use.
 type Gossip struct {
-	cfg  GossipConfig
+	cfg  Config
 	log  *slog.Logger
 	list *memberlist.Memberlist
 	net  *gossipNet
@@ -148,19 +105,19 @@ type Gossip struct {
 	wake chan struct{} // cap 1: events are waiting
 
 	mu        sync.Mutex
-	self      GossipInfo
-	announced GossipInfo
+	self      Info
+	announced Info
 	at        time.Time // of the last announcement
-	members   map[place.NodeID]*GossipMember
+	members   map[place.NodeID]*Member
 	tried     map[place.NodeID]time.Time
 	trying    map[place.NodeID]bool
-	events    []GossipEvent
+	events    []Event
 	closed    bool
 }
 
-// OpenGossip starts to gossip; Join or Config.Peers make contact. It registers itself with the link for link.KindGossip and
+// Open starts to gossip; Join or Config.Peers make contact. It registers itself with the link for link.KindGossip and
 // datagrams, so a link carries one Gossip. Close it before the link.
-func OpenGossip(cfg GossipConfig) (*Gossip, error) {
+func Open(cfg Config) (*Gossip, error) {
 	if cfg.Link == nil {
 		return nil, errors.New("gossip: a link is needed")
 	}
@@ -176,7 +133,7 @@ func OpenGossip(cfg GossipConfig) (*Gossip, error) {
 	}
 	g := &Gossip{
 		cfg: cfg, log: cfg.Log, self: cfg.Self, announced: cfg.Self, wake: make(chan struct{}, 1),
-		members: make(map[place.NodeID]*GossipMember), tried: make(map[place.NodeID]time.Time), trying: make(map[place.NodeID]bool),
+		members: make(map[place.NodeID]*Member), tried: make(map[place.NodeID]time.Time), trying: make(map[place.NodeID]bool),
 	}
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
@@ -310,20 +267,20 @@ func (g *Gossip) FreeOn(node place.NodeID, disk place.DiskID) int64 {
 }
 
 // Members returns every other node that gossip has heard of since it started, in order of node ID, dead ones too.
-func (g *Gossip) Members() []GossipMember {
+func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	all := make([]GossipMember, 0, len(g.members))
+	all := make([]Member, 0, len(g.members))
 	for _, m := range g.members {
 		all = append(all, *m)
 	}
-	slices.SortFunc(all, func(a, b GossipMember) int { return slices.Compare(a.Node[:], b.Node[:]) })
+	slices.SortFunc(all, func(a, b Member) int { return slices.Compare(a.Node[:], b.Node[:]) })
 	return all
 }
 
 // Update changes what this node tells about itself. Node and Site stay. The others hear of it within a few seconds; calling it
 // often costs nothing.
-func (g *Gossip) Update(info GossipInfo) error {
+func (g *Gossip) Update(info Info) error {
 	info.Node, info.Site = g.cfg.Self.Node, g.cfg.Self.Site
 	if _, err := info.encode(); err != nil {
 		return err
@@ -443,10 +400,10 @@ func (g *Gossip) deliver() {
 		g.mu.Unlock()
 		for _, e := range events {
 			switch alive := g.Alive(e.Info.Node); {
-			case e.Kind == GossipUp && alive:
+			case e.Kind == Up && alive:
 				g.log.Info("node is up", "node", e.Info.Node, "name", e.Info.Name, "site", e.Info.Site)
 				g.cfg.Link.MarkUp(e.Info.Node)
-			case e.Kind == GossipDown && !alive: // it may have come back in the meantime
+			case e.Kind == Down && !alive: // it may have come back in the meantime
 				g.log.Warn("node is down", "node", e.Info.Node, "name", e.Info.Name, "site", e.Info.Site)
 				g.cfg.Link.MarkDown(e.Info.Node)
 			}
@@ -459,7 +416,14 @@ func (g *Gossip) deliver() {
 
 // listen notes from whom packets arrive, and gives up doubted nodes that have fallen silent.
 func (g *Gossip) listen() {
-	for range ticks(g.ctx, g.cfg.Probe/4) {
+	tick := time.NewTicker(g.cfg.Probe / 4)
+	defer tick.Stop()
+	for {
+		select {
+		case <-g.ctx.Done():
+			return
+		case <-tick.C:
+		}
 		g.mu.Lock()
 		for node, m := range g.members {
 			if n := g.cfg.Link.PacketsReceived(node); n != m.packets {
@@ -469,7 +433,7 @@ func (g *Gossip) listen() {
 				}
 			}
 			if m.doubted && time.Since(m.heard) >= gossipSilence*g.cfg.Probe {
-				g.turn(m, GossipDown)
+				g.turn(m, Down)
 			}
 		}
 		g.mu.Unlock()
@@ -477,7 +441,7 @@ func (g *Gossip) listen() {
 }
 
 // note enters what memberlist says about a node. It runs under memberlist's lock: no call back into it.
-func (g *Gossip) note(n *memberlist.Node, kind GossipEventKind) {
+func (g *Gossip) note(n *memberlist.Node, kind EventKind) {
 	info, err := decodeGossipInfo(n.Meta)
 	if err != nil || info.Node == g.cfg.Self.Node || info.Node.String() != n.Name {
 		return
@@ -486,35 +450,35 @@ func (g *Gossip) note(n *memberlist.Node, kind GossipEventKind) {
 	defer g.mu.Unlock()
 	m := g.members[info.Node]
 	if m == nil {
-		m = &GossipMember{}
+		m = &Member{}
 		g.members[info.Node] = m
 	}
 	m.GossipInfo = info
 	switch {
-	case info.leaving || kind == GossipDown && !m.Alive:
+	case info.leaving || kind == Down && !m.Alive:
 		if m.Alive {
-			g.turn(m, GossipDown)
+			g.turn(m, Down)
 		}
 		return
-	case kind == GossipDown && time.Since(m.heard) < gossipSilence*g.cfg.Probe:
+	case kind == Down && time.Since(m.heard) < gossipSilence*g.cfg.Probe:
 		m.doubted = true // listen decides
 		return
-	case kind == GossipUp && m.doubted:
-		kind = GossipChanged // nobody was told that it was down
+	case kind == Up && m.doubted:
+		kind = Changed // nobody was told that it was down
 	}
 	g.turn(m, kind)
 }
 
 // turn enters a change and queues its event. mu is held.
-func (g *Gossip) turn(m *GossipMember, kind GossipEventKind) {
+func (g *Gossip) turn(m *Member, kind EventKind) {
 	m.doubted = false
-	if alive := kind != GossipDown; alive != m.Alive {
+	if alive := kind != Down; alive != m.Alive {
 		m.Alive, m.Since = alive, time.Now()
 	}
 	if len(g.events) == gossipEventsMax {
 		g.events = slices.Delete(g.events, 0, 1)
 	}
-	g.events = append(g.events, GossipEvent{Kind: kind, Info: m.GossipInfo})
+	g.events = append(g.events, Event{Kind: kind, Info: m.GossipInfo})
 	select {
 	case g.wake <- struct{}{}:
 	default:
@@ -529,7 +493,7 @@ func (d gossipDelegate) NodeMeta(limit int) []byte {
 	defer d.g.mu.Unlock()
 	d.g.announced = d.g.self
 	meta, err := d.g.self.encode()
-	if err != nil || len(meta) > limit { // Update and OpenGossip have checked it
+	if err != nil || len(meta) > limit { // Update and Open have checked it
 		return nil
 	}
 	return meta
@@ -540,9 +504,9 @@ func (gossipDelegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (gossipDelegate) LocalState(bool) []byte          { return nil }
 func (gossipDelegate) MergeRemoteState([]byte, bool)   {}
 
-func (d gossipDelegate) NotifyJoin(n *memberlist.Node)   { d.g.note(n, GossipUp) }
-func (d gossipDelegate) NotifyLeave(n *memberlist.Node)  { d.g.note(n, GossipDown) }
-func (d gossipDelegate) NotifyUpdate(n *memberlist.Node) { d.g.note(n, GossipChanged) }
+func (d gossipDelegate) NotifyJoin(n *memberlist.Node)   { d.g.note(n, Up) }
+func (d gossipDelegate) NotifyLeave(n *memberlist.Node)  { d.g.note(n, Down) }
+func (d gossipDelegate) NotifyUpdate(n *memberlist.Node) { d.g.note(n, Changed) }
 
 // NotifyAlive keeps out what is no node of this ring.
 func (d gossipDelegate) NotifyAlive(n *memberlist.Node) error {
@@ -576,88 +540,3 @@ func (w gossipLog) Write(p []byte) (int, error) {
 }
 
 var _ io.Writer = gossipLog{}
-
-// FreeBucket rounds free bytes down to a quarter of a power of two, in one byte; 0 is "not known".
-func FreeBucket(free int64) uint8 {
-	if free <= 0 {
-		return 0
-	}
-	exp := bits.Len64(uint64(free)) // 1 to 63
-	return uint8(exp*4 + int(uint64(free)<<(64-exp)>>61&3))
-}
-
-// BucketFree returns the least number of free bytes in a bucket.
-func BucketFree(b uint8) int64 {
-	if b < 4 {
-		return 0
-	}
-	return int64((4 | uint64(b&3)) << 61 >> (64 - b/4))
-}
-
-// encode writes the metadata. The error says which text is too long.
-func (i GossipInfo) encode() ([]byte, error) {
-	b := make([]byte, 0, memberlist.MetaMaxSize)
-	var flags byte
-	if i.leaving {
-		flags = 1
-	}
-	b = append(b, gossipInfoVersion, flags, FreeBucket(i.Free))
-	b = append(b, i.Node[:]...)
-	b = binary.AppendUvarint(b, i.Applied)
-	for _, text := range []string{string(i.Site), i.Name, i.DIMSE, i.HTTP} {
-		if len(text) > gossipTextMax {
-			return nil, fmt.Errorf("gossip: %.20q... has %d bytes, at most %d are allowed", text, len(text), gossipTextMax)
-		}
-		b = append(b, byte(len(text)))
-		b = append(b, text...)
-	}
-	disks := i.Disks[:]
-	for len(disks) > 0 && disks[len(disks)-1] == (DiskRoom{}) {
-		disks = disks[:len(disks)-1]
-	}
-	if len(disks) > 0 {
-		b = append(b, byte(len(disks)))
-	}
-	for _, d := range disks {
-		b = append(append(b, d.ID[:]...), d.Free)
-	}
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), nil
-}
-
-var errGossipInfo = errors.New("gossip: metadata cannot be read")
-
-// decodeGossipInfo reads what encode wrote.
-func decodeGossipInfo(b []byte) (GossipInfo, error) {
-	end := len(b) - 4
-	if end < 19 || b[0] != gossipInfoVersion || b[1] > 1 ||
-		binary.LittleEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], crc32.MakeTable(crc32.Castagnoli)) {
-		return GossipInfo{}, errGossipInfo
-	}
-	i := GossipInfo{Free: BucketFree(b[2]), leaving: b[1] == 1}
-	copy(i.Node[:], b[3:19])
-	rest := b[19:end]
-	applied, n := binary.Uvarint(rest)
-	if n <= 0 {
-		return GossipInfo{}, errGossipInfo
-	}
-	i.Applied, rest = applied, rest[n:]
-	var site string
-	for _, text := range []*string{&site, &i.Name, &i.DIMSE, &i.HTTP} {
-		if len(rest) == 0 || int(rest[0]) > gossipTextMax || len(rest) < 1+int(rest[0]) {
-			return GossipInfo{}, errGossipInfo
-		}
-		*text = string(rest[1 : 1+rest[0]])
-		rest = rest[1+rest[0]:]
-	}
-	if len(rest) > 0 {
-		n := int(rest[0])
-		if rest = rest[1:]; n == 0 || n > gossipDisksMax || len(rest) != 5*n {
-			return GossipInfo{}, errGossipInfo
-		}
-		for d := range n {
-			i.Disks[d] = DiskRoom{ID: [4]byte(rest[5*d:]), Free: rest[5*d+4]}
-		}
-	}
-	i.Site = place.SiteID(site)
-	return i, nil
-}

@@ -1,4 +1,4 @@
-package node
+package gossip
 
 import (
 	"bytes"
@@ -43,8 +43,10 @@ type gossipNode struct {
 	id   link.Identity
 
 	mu     sync.Mutex
-	events []GossipEvent
+	events []Event
 }
+
+const testPatience = 60 * time.Second
 
 func fatal(t testing.TB, err error) {
 	t.Helper()
@@ -114,15 +116,15 @@ func (r *gossipRing) start(id link.Identity, boot uint64) *gossipNode {
 		r.all = append(r.all, self)
 	}
 	r.mu.Unlock()
-	n.Gossip, err = OpenGossip(GossipConfig{
-		Link: n.link, Peers: r.peers, Self: GossipInfo{Node: self, Site: "north", Name: "n", Free: 1 << 40},
+	n.Gossip, err = Open(Config{
+		Link: n.link, Peers: r.peers, Self: Info{Node: self, Site: "north", Name: "n", Free: 1 << 40},
 		Allowed: func(p link.Peer) error {
 			if gone := r.gone.Load(); gone != nil && *gone == p.Node {
 				return errors.New("removed")
 			}
 			return nil
 		},
-		Events: func(e GossipEvent) {
+		Events: func(e Event) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.events = append(n.events, e)
@@ -138,7 +140,7 @@ func (n *gossipNode) stop() {
 	_ = n.link.Close()
 }
 
-func (n *gossipNode) count(kind GossipEventKind) int {
+func (n *gossipNode) count(kind EventKind) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c := 0
@@ -212,7 +214,7 @@ func TestGossipNoticesDeathAndReturn(t *testing.T) {
 	_ = victim.conn.Close()
 	took := r.wait("death noticed", func() bool { return r.seeNone(rest, victim.id.Node) })
 	t.Logf("all noticed the death after %v", took)
-	if JudgeTime && took > 10*time.Second {
+	if judgeTime && took > 10*time.Second {
 		t.Errorf("death noticed after %v, want about 2 s", took)
 	}
 	if err := <-blocked; !errors.Is(err, link.ErrLost) {
@@ -225,11 +227,11 @@ func TestGossipNoticesDeathAndReturn(t *testing.T) {
 		return r.see(rest, []*gossipNode{again}) && r.see([]*gossipNode{again}, rest)
 	})
 	t.Logf("all noticed the return after %v", took)
-	r.wait("events delivered", func() bool { return rest[0].count(GossipDown) == 1 && rest[0].count(GossipUp) == 5 })
+	r.wait("events delivered", func() bool { return rest[0].count(Down) == 1 && rest[0].count(Up) == 5 })
 }
 
 // aliveMessage is memberlist's word that a node lives, in msgpack.
-func aliveMessage(t *testing.T, info GossipInfo, incarnation uint32) []byte {
+func aliveMessage(t *testing.T, info Info, incarnation uint32) []byte {
 	const alive = 4
 	meta, err := info.encode()
 	fatal(t, err)
@@ -266,7 +268,7 @@ func TestGossipThatHearsOfItsFormerLifeAtItsStart(t *testing.T) {
 	other, restarts := nodes[0], nodes[1]
 	fatal(t, other.Close())
 	fatal(t, restarts.Close())
-	self := GossipInfo{Node: restarts.id.Node, Site: "north"}
+	self := Info{Node: restarts.id.Node, Site: "north"}
 	var talk sync.WaitGroup
 	defer talk.Wait()
 	ctx, stop := context.WithCancel(t.Context())
@@ -279,7 +281,7 @@ func TestGossipThatHearsOfItsFormerLifeAtItsStart(t *testing.T) {
 	})
 	for start := range 100 {
 		refuted := &slowLog{word: "Refuting an alive message"}
-		g, err := OpenGossip(GossipConfig{Link: restarts.link, Self: self, Log: slog.New(slog.NewTextHandler(refuted, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+		g, err := Open(Config{Link: restarts.link, Self: self, Log: slog.New(slog.NewTextHandler(refuted, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 		fatal(t, err)
 		r.wait("the former life is heard of", func() bool { return refuted.lines.Load() > 0 })
 		alive := g.list.NumMembers()
@@ -293,7 +295,7 @@ func TestGossipThatHearsOfItsFormerLifeAtItsStart(t *testing.T) {
 func TestGossipLeaveAndUpdate(t *testing.T) {
 	r := newGossipRing(t)
 	nodes := r.ring(3)
-	fatal(t, nodes[0].Update(GossipInfo{Name: "renamed", HTTP: "127.0.0.1:8104", Free: 1 << 20, Applied: 99}))
+	fatal(t, nodes[0].Update(Info{Name: "renamed", HTTP: "127.0.0.1:8104", Free: 1 << 20, Applied: 99}))
 	took := r.wait("facts spread", func() bool {
 		for _, n := range nodes[1:] {
 			for _, m := range n.Members() {
@@ -308,12 +310,12 @@ func TestGossipLeaveAndUpdate(t *testing.T) {
 	if free := nodes[1].Free(nodes[0].id.Node); free != 1<<20 {
 		t.Errorf("free bytes: %d", free)
 	}
-	if err := nodes[0].Update(GossipInfo{HTTP: string(make([]byte, 100))}); err == nil {
+	if err := nodes[0].Update(Info{HTTP: string(make([]byte, 100))}); err == nil {
 		t.Errorf("a text that is too long was taken")
 	}
 	fatal(t, nodes[2].Leave())
 	r.wait("leave noticed", func() bool { return r.seeNone(nodes[:2], nodes[2].id.Node) }) // it still answers: nobody takes it for dead
-	fatal(t, nodes[2].Update(GossipInfo{Name: "late"}))
+	fatal(t, nodes[2].Update(Info{Name: "late"}))
 	nodes[2].mu.Lock()
 	nodes[2].at = time.Time{}
 	nodes[2].mu.Unlock()
@@ -384,8 +386,8 @@ func TestGossipJoinErrors(t *testing.T) {
 	}
 }
 
-func sampleGossipInfo() GossipInfo {
-	i := GossipInfo{Site: "north", Name: "north-1", DIMSE: "10.0.0.1:11112", HTTP: "10.0.0.1:8104", Free: 5 << 38, Applied: 123456789}
+func sampleGossipInfo() Info {
+	i := Info{Site: "north", Name: "north-1", DIMSE: "10.0.0.1:11112", HTTP: "10.0.0.1:8104", Free: 5 << 38, Applied: 123456789}
 	for at := range i.Node {
 		i.Node[at] = byte(at)
 	}
@@ -408,7 +410,7 @@ func TestGossipInfoGolden(t *testing.T) {
 	if i, err := decodeGossipInfo(want); err != nil || i != sampleGossipInfo() {
 		t.Errorf("reads as %+v, %v", i, err)
 	}
-	long := GossipInfo{Applied: 1 << 63}
+	long := Info{Applied: 1 << 63}
 	for _, text := range []*string{&long.Name, &long.DIMSE, &long.HTTP} {
 		*text = string(bytes.Repeat([]byte("x"), gossipTextMax))
 	}
