@@ -44,3 +44,5 @@ const StatusSuccess = status.Success
 
 var storeError = status.FromStore
 var undecided = status.Undecided
+var isNotFound = status.IsNotFound
+var readError = status.FromRead

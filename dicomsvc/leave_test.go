@@ -340,3 +340,12 @@ func summary(d *dicom.Dataset) string {
 	}
 	return b.String()
 }
+
+func encoded(t testing.TB, d *dicom.Dataset, syntax string) []byte {
+	t.Helper()
+	b, err := d.Encode(nil, syntax)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}

@@ -5,7 +5,6 @@ import (
 	"compress/flate"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -13,14 +12,8 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
-	"osteon/erasure/journal"
 	"osteon/erasure/plant"
-	"osteon/raft/catalog"
 )
-
-func isNotFound(err error) bool {
-	return errors.Is(err, ErrNotFound) || errors.Is(err, catalog.ErrNotFound)
-}
 
 // Object is one stored data set, in the transfer syntax in which it was received. It is used by one
 // goroutine at a time; Close it.
@@ -232,18 +225,4 @@ func (r *inflated) Read(p []byte) (int, error) {
 	n, err := r.raw.Read(p[:min(int64(len(p)), r.left)])
 	r.left -= int64(n)
 	return n, err
-}
-
-// readError names the kind of an error of a read under way.
-func readError(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, erasure.ErrUnavailable):
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case errors.Is(err, erasure.ErrPackCorrupt), errors.Is(err, journal.ErrCorrupt):
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	default:
-		return err
-	}
 }

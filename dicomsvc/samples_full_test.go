@@ -19,9 +19,3 @@ func TestCorrectedRealSamplesLeave(t *testing.T) {
 	t.Parallel()
 	correctedSamplesLeave(t, corpus.Samples(t))
 }
-
-// Behaviour 48.
-func TestBehaviour48RewriteRealSamples(t *testing.T) {
-	t.Parallel()
-	rewriteSamples(t, corpus.Samples(t))
-}

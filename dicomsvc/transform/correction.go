@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ type Correction struct {
 // §C.12.1.1.9), except those that identify another patient. It converts the text to UTF-8 if a new
 // value is not ASCII.
 func (c *Correction) Apply(d *dicom.Dataset) error {
-	nameCharset(d, c.Charset)
+	dicom.NameCharset(d, c.Charset)
 	if c.ReceivedIn == "" { // without a catalog, only the object says in which study it was received
 		known := *c
 		known.ReceivedIn = d.String(dicom.StudyInstanceUID)

@@ -1,4 +1,4 @@
-package dicomsvc_test
+package transform_test
 
 import (
 	"bytes"
@@ -10,10 +10,11 @@ import (
 	"path/filepath"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // held is a stored object in memory.
@@ -80,7 +81,7 @@ func encoded(t testing.TB, d *dicom.Dataset, syntax string) []byte {
 
 func rewritten(t testing.TB, h held, to string) []byte {
 	t.Helper()
-	r, err := dicomsvc.Rewrite(t.Context(), pixel.Codecs{}, h, h.syntax, to)
+	r, err := transform.Rewrite(t.Context(), pixel.Codecs{}, h, h.syntax, to)
 	if err != nil {
 		t.Fatalf("%s to %s: %v", h.syntax, to, err)
 	}
@@ -141,7 +142,7 @@ func rewriteSamples(t *testing.T, dir string) {
 		}
 		data, _ := io.ReadAll(body)
 		for _, to := range rewriteTargets {
-			if !dicomsvc.Rewritable(from, to) {
+			if !transform.Rewritable(from, to) {
 				continue
 			}
 			n++
@@ -172,7 +173,7 @@ func meaning(t *testing.T, b []byte, syntax string) []byte {
 		if dicom.SyntaxOf(syntax).BigEndian {
 			width = px.VR.Width()
 		}
-		w := dicomsvc.NewSwapper(&swapped, width)
+		w := transform.NewSwapper(&swapped, width)
 		w.Write(v)
 		w.Flush()
 		d.Set(dicom.Element{Tag: px.Tag, VR: dicom.OW, Value: swapped.Bytes()})
@@ -225,14 +226,14 @@ func TestRewriteRefusals(t *testing.T) {
 		from, to string
 		want     error
 	}{
-		{"fails its check", held{data: good, fails: dicomsvc.ErrCorrupt}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, dicomsvc.ErrCorrupt},
-		{"cannot be reached", held{data: good, fails: dicomsvc.ErrUnavailable}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, dicomsvc.ErrUnavailable},
-		{"cut short", held{data: good[:len(good)-2]}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, dicomsvc.ErrCorrupt},
-		{"compressed, not decoded here", held{data: good}, dicom.JPEG2000, dicom.ExplicitVRLittleEndian, dicomsvc.ErrUnsupported},
-		{"to big endian", held{data: good}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRBigEndian, dicomsvc.ErrUnsupported},
-		{"compressed under a native name", held{data: encapsulated}, dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian, dicomsvc.ErrUnsupported},
+		{"fails its check", held{data: good, fails: status.ErrCorrupt}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, status.ErrCorrupt},
+		{"cannot be reached", held{data: good, fails: status.ErrUnavailable}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, status.ErrUnavailable},
+		{"cut short", held{data: good[:len(good)-2]}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRLittleEndian, status.ErrCorrupt},
+		{"compressed, not decoded here", held{data: good}, dicom.JPEG2000, dicom.ExplicitVRLittleEndian, status.ErrUnsupported},
+		{"to big endian", held{data: good}, dicom.ImplicitVRLittleEndian, dicom.ExplicitVRBigEndian, status.ErrUnsupported},
+		{"compressed under a native name", held{data: encapsulated}, dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian, status.ErrUnsupported},
 	} {
-		if _, err := dicomsvc.Rewrite(t.Context(), pixel.Codecs{}, tt.h, tt.from, tt.to); !errors.Is(err, tt.want) {
+		if _, err := transform.Rewrite(t.Context(), pixel.Codecs{}, tt.h, tt.from, tt.to); !errors.Is(err, tt.want) {
 			t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
 		}
 	}
@@ -240,7 +241,7 @@ func TestRewriteRefusals(t *testing.T) {
 		dicom.ImplicitVRLittleEndian: true, dicom.ExplicitVRLittleEndian: false, "1.2.840.113619.5.2": false,
 		dicom.RLELossless: false, "1.2.3": false,
 	} {
-		if got := dicomsvc.Rewritable(from, dicom.ExplicitVRLittleEndian); got != want {
+		if got := transform.Rewritable(from, dicom.ExplicitVRLittleEndian); got != want {
 			t.Errorf("rewritable from %s: got %v, want %v", from, got, want)
 		}
 	}

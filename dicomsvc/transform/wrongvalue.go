@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"strconv"
@@ -10,9 +10,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// wrongValue checks a value against the rules of its VR (PS3.5 §6.2). It returns "" for a valid
+// WrongValue checks a value against the rules of its VR (PS3.5 §6.2). It returns "" for a valid
 // value, and otherwise the expected form, such as "a date as YYYYMMDD".
-func wrongValue(vr dicom.VR, value string) string {
+func WrongValue(vr dicom.VR, value string) string {
 	if !utf8.ValidString(value) || strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7F }) {
 		return "text in UTF-8 without control characters"
 	}

@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"encoding/binary"
@@ -27,14 +27,14 @@ func TestFrameAttributesAreCut(t *testing.T) {
 		{[]int{0, 1, 4}, "", "[0 40 120]", "[00181065 00540010]"},
 		{[]int{3}, "40", "[]", "[00181063 00540010]"},
 	} {
-		d := itemWith(dicom.FrameTime, "40.0", dicom.SOPInstanceUID, "1.2.3")
+		d := dicom.ItemWith(dicom.FrameTime, "40.0", dicom.SOPInstanceUID, "1.2.3")
 		d.Set(pointers(dicom.FrameTime, dicom.EnergyWindowVector))
 		d.Set(dicom.Element{Tag: dicom.EnergyWindowVector, VR: dicom.US, Value: []byte{0, 0, 1, 0, 2, 0, 3, 0, 4, 0}})
 		var groups []*dicom.Dataset
 		for i := range 5 {
-			groups = append(groups, itemWith(dicom.FrameComments, fmt.Sprint(i)))
+			groups = append(groups, dicom.ItemWith(dicom.FrameComments, fmt.Sprint(i)))
 		}
-		setItems(d, dicom.PerFrameFunctionalGroupsSequence, groups...)
+		dicom.SetItems(d, dicom.PerFrameFunctionalGroupsSequence, groups...)
 		describeFrames(d, "1.2.3", "1.2.4", dicom.Element{Tag: dicom.SimpleFrameList, VR: dicom.UL}, tt.frames, 5)
 		var left, energies []int
 		for i, item := range d.Get(dicom.PerFrameFunctionalGroupsSequence).Items {
@@ -52,11 +52,11 @@ func TestFrameAttributesAreCut(t *testing.T) {
 		}
 	}
 
-	d := itemWith(dicom.ContentDate, "20260301", dicom.ContentTime, "235959.5")
+	d := dicom.ItemWith(dicom.ContentDate, "20260301", dicom.ContentTime, "235959.5")
 	for _, at := range []string{"20260301235959.500000", "20260302000001+0100"} {
 		item := new(dicom.Dataset)
-		setItems(item, dicom.FrameContentSequence, itemWith(dicom.FrameReferenceDateTime, at))
-		addItem(d, dicom.PerFrameFunctionalGroupsSequence, item)
+		dicom.SetItems(item, dicom.FrameContentSequence, dicom.ItemWith(dicom.FrameReferenceDateTime, at))
+		dicom.AddItem(d, dicom.PerFrameFunctionalGroupsSequence, item)
 	}
 	if got := FrameTimes(d, 2); !slices.Equal(got, []float64{0, 1500}) {
 		t.Errorf("frames by their own times are at %v ms, want 0 and 1500", got)

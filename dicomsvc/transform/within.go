@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bytes"
@@ -44,7 +44,7 @@ func (c *Correction) follow(d *dicom.Dataset) *dicom.Dataset {
 		}
 	}
 	if split {
-		here, elsewhere := c.common(clones(itemsOf(d, dicom.ReferencedSeriesSequence)), clones(itemsOf(d, dicom.StudiesContainingOtherReferencedInstancesSequence)))
+		here, elsewhere := c.common(clones(dicom.ItemsOf(d, dicom.ReferencedSeriesSequence)), clones(dicom.ItemsOf(d, dicom.StudiesContainingOtherReferencedInstancesSequence)))
 		set(dicom.ReferencedSeriesSequence, here)
 		set(dicom.StudiesContainingOtherReferencedInstancesSequence, elsewhere)
 	}
@@ -64,7 +64,7 @@ func (c *Correction) common(here, elsewhere []*dicom.Dataset) (series, studies [
 	}
 	for _, study := range c.refer(elsewhere) {
 		if study.String(dicom.StudyInstanceUID) == c.Study {
-			series = append(series, itemsOf(study, dicom.ReferencedSeriesSequence)...)
+			series = append(series, dicom.ItemsOf(study, dicom.ReferencedSeriesSequence)...)
 		} else {
 			studies = append(studies, study)
 		}
@@ -86,7 +86,7 @@ func (c *Correction) refer(items []*dicom.Dataset) (out []*dicom.Dataset) {
 			continue
 		}
 		study, list := listings[i][0], listings[i][1]
-		series := itemsOf(item, list)
+		series := dicom.ItemsOf(item, list)
 		if len(series) == 0 {
 			item.SetStrings(study, c.homeOf(item.String(dicom.SeriesInstanceUID)))
 			out = append(out, item)
@@ -227,7 +227,7 @@ func (r *renaming) set(item *dicom.Dataset, el, tag dicom.Tag) {
 
 // concept returns the code of a content item's concept name (PS3.3 §C.17.3).
 func concept(item *dicom.Dataset) string {
-	if name := itemsOf(item, dicom.ConceptNameCodeSequence); len(name) > 0 {
+	if name := dicom.ItemsOf(item, dicom.ConceptNameCodeSequence); len(name) > 0 {
 		return name[0].String(dicom.CodeValue)
 	}
 	return ""

@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
 )
 
 // inner is an image inside an object, an icon as a rule: the item that holds it, written as a data set of its own in the object's transfer syntax.
@@ -56,7 +57,7 @@ func (b *rewriter) item(item *dicom.Dataset) error {
 	stored.cut(nil, 1, 0)
 	var was, is bytes.Buffer
 	if stored.out.size > rewriteKeepBytes {
-		return fmt.Errorf("%w: an image inside a sequence is too large to be written in another transfer syntax", ErrUnsupported)
+		return fmt.Errorf("%w: an image inside a sequence is too large to be written in another transfer syntax", status.ErrUnsupported)
 	}
 	if _, err := stored.out.WriteTo(&was); err != nil {
 		return err
@@ -66,7 +67,7 @@ func (b *rewriter) item(item *dicom.Dataset) error {
 		return fmt.Errorf("an image inside a sequence: %w", err)
 	}
 	if b.innerBytes += image.size; b.innerBytes > decodeKeepBytes {
-		return fmt.Errorf("%w: images inside sequences are too large to be written in another transfer syntax", ErrUnsupported)
+		return fmt.Errorf("%w: images inside sequences are too large to be written in another transfer syntax", status.ErrUnsupported)
 	}
 	_, err = image.WriteTo(&is)
 	b.encoded = append(b.encoded, is.Bytes()...)

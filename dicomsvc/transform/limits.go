@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 const (
 	// rewriteKeepBytes is the largest object that is read once, and kept in memory, to be rewritten in another

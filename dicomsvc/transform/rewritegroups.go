@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bufio"
@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 )
 
 // groupsBufferBytes collects rewritten items, which are too small to send one by one.
@@ -42,7 +43,7 @@ func (b *rewriter) streamed(d *dicom.Dataset, el *dicom.Element) error {
 		return err
 	}
 	if size >= undefinedLength {
-		return fmt.Errorf("%w: sequence %v would be longer than 4 GiB", ErrUnsupported, el.Tag)
+		return fmt.Errorf("%w: sequence %v would be longer than 4 GiB", status.ErrUnsupported, el.Tag)
 	}
 	b.head(el.Tag, dicom.SQ, uint32(size))
 	b.cut(nil, 1, 0)

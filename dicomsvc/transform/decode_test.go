@@ -1,4 +1,4 @@
-package dicomsvc_test
+package transform_test
 
 import (
 	"bytes"
@@ -7,9 +7,10 @@ import (
 	"slices"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // nativeOf reads a data set and its pixel data, which must be native.
@@ -159,7 +160,7 @@ func TestRewriteDecodesLarge(t *testing.T) {
 	if len(got) != frames*len(plain) || !bytes.Equal(got[(frames-1)*len(plain):], plain) || got[0] != 0 {
 		t.Errorf("%d bytes, or others than were stored", len(got))
 	}
-	if _, err := dicomsvc.Rewrite(t.Context(), pixel.Codecs{}, held{data: b, syntax: dicom.RLELossless}, dicom.RLELossless, dicom.ExplicitVRLittleEndian); !errors.Is(err, dicomsvc.ErrUnsupported) {
+	if _, err := transform.Rewrite(t.Context(), pixel.Codecs{}, held{data: b, syntax: dicom.RLELossless}, dicom.RLELossless, dicom.ExplicitVRLittleEndian); !errors.Is(err, status.ErrUnsupported) {
 		t.Errorf("deflated frames under the name of RLE: %v", err)
 	}
 }

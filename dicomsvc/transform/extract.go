@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bytes"
@@ -76,13 +76,13 @@ func describeFrames(d *dicom.Dataset, source, uid string, asked dicom.Element, f
 	}
 	d.SetStrings(dicom.SOPInstanceUID, uid)
 	d.SetStrings(dicom.NumberOfFrames, strconv.Itoa(len(frames)))
-	extraction := itemWith(dicom.MultiFrameSourceSOPInstanceUID, source)
+	extraction := dicom.ItemWith(dicom.MultiFrameSourceSOPInstanceUID, source)
 	extraction.Set(asked)
-	addItem(d, dicom.FrameExtractionSequence, extraction)
-	equipment := itemWith(dicom.Manufacturer, "Osteon", dicom.ContributionDescription, "Frames extracted for a retrieval")
-	setItems(equipment, dicom.PurposeOfReferenceCodeSequence,
-		itemWith(dicom.CodeValue, "109105", dicom.CodingSchemeDesignator, "DCM", dicom.CodeMeaning, "Frame Extracting Equipment"))
-	addItem(d, dicom.ContributingEquipmentSequence, equipment)
+	dicom.AddItem(d, dicom.FrameExtractionSequence, extraction)
+	equipment := dicom.ItemWith(dicom.Manufacturer, "Osteon", dicom.ContributionDescription, "Frames extracted for a retrieval")
+	dicom.SetItems(equipment, dicom.PurposeOfReferenceCodeSequence,
+		dicom.ItemWith(dicom.CodeValue, "109105", dicom.CodingSchemeDesignator, "DCM", dicom.CodeMeaning, "Frame Extracting Equipment"))
+	dicom.AddItem(d, dicom.ContributingEquipmentSequence, equipment)
 }
 
 func pick[T any](all []T, frames []int) []T {

@@ -1,6 +1,6 @@
 //go:build full
 
-package dicomsvc_test
+package transform_test
 
 import (
 	"bytes"
@@ -82,4 +82,10 @@ func TestRewriteDecodesAsDCMTKDoes(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Behaviour 48.
+func TestBehaviour48RewriteRealSamples(t *testing.T) {
+	t.Parallel()
+	rewriteSamples(t, corpus.Samples(t))
 }

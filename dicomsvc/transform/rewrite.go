@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
 )
 
 // Stored is an object that can be read more than once, such as a *retrieve.Object.
@@ -71,7 +72,7 @@ type run struct {
 // express, ErrCorrupt, and those of o.
 func Rewrite(ctx context.Context, codecs pixel.Codecs, o Stored, from, to string) (*Rewritten, error) {
 	if !Convertible(codecs, from, to) {
-		return nil, fmt.Errorf("%w: rewriting from this transfer syntax", ErrUnsupported)
+		return nil, fmt.Errorf("%w: rewriting from this transfer syntax", status.ErrUnsupported)
 	}
 	return rewrite(ctx, codecs, o, from, to)
 }
@@ -139,7 +140,7 @@ func scanWhole(o Stored, syntax string) (set *dicom.Dataset, frames *dicom.Frame
 	if o.Size() <= rewriteKeepBytes {
 		source = io.TeeReader(pr, &whole)
 	}
-	scanner := dicom.NewScanner(source, syntax, leanLimits)
+	scanner := dicom.NewScanner(source, syntax, dicom.LeanLimits)
 	err = scanner.Rest()
 	if err == nil {
 		_, err = io.Copy(io.Discard, source)
@@ -149,7 +150,7 @@ func scanWhole(o Stored, syntax string) (set *dicom.Dataset, frames *dicom.Frame
 		return nil, nil, nil, read
 	}
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("%w: read the stored data set: %w", ErrCorrupt, err)
+		return nil, nil, nil, fmt.Errorf("%w: read the stored data set: %w", status.ErrCorrupt, err)
 	}
 	return scanner.Dataset(), scanner.Frames(), whole.Bytes(), nil
 }
@@ -249,7 +250,7 @@ func (b *rewriter) element(el *dicom.Element) (err error) {
 	}
 	one := dicom.Dataset{Elements: []dicom.Element{*el}}
 	if b.encoded, err = one.Encode(b.encoded, b.to); err != nil {
-		return fmt.Errorf("%w: write in another transfer syntax: %w", ErrUnsupported, err)
+		return fmt.Errorf("%w: write in another transfer syntax: %w", status.ErrUnsupported, err)
 	}
 	return nil
 }
@@ -296,7 +297,7 @@ func (b *rewriter) bulk(el *dicom.Element) error {
 	}
 	n := el.Bulk.Length
 	if el.Bulk.Encapsulated || n < 0 || n > math.MaxUint32-2 || !b.explicit && dicom.VROf(el.Tag) == dicom.SQ {
-		return fmt.Errorf("%w: element %v cannot be written in another transfer syntax", ErrUnsupported, el.Tag)
+		return fmt.Errorf("%w: element %v cannot be written in another transfer syntax", status.ErrUnsupported, el.Tag)
 	}
 	vr, width := el.VR, 1
 	if b.big {

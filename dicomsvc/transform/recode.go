@@ -1,4 +1,4 @@
-package dicomsvc
+package transform
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
 )
 
 // Convertible reports whether objects stored in the transfer syntax from can be sent in the syntax to: they are Rewritable, or
@@ -205,7 +206,7 @@ func (p *recoded) writeFragments(w io.Writer) error {
 func recodeError(err error) error {
 	for _, kind := range []error{pixel.ErrUnsupportedSyntax, pixel.ErrMalformed, pixel.ErrLimit, pixel.ErrNoImage} {
 		if errors.Is(err, kind) {
-			return fmt.Errorf("%w: the pixel data: %w", ErrUnsupported, err)
+			return fmt.Errorf("%w: the pixel data: %w", status.ErrUnsupported, err)
 		}
 	}
 	return err
