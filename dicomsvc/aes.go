@@ -128,7 +128,7 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 	if known {
 		return covered, nil
 	}
-	r, done, err := s.archive.readerOf(ctx, outlineOf(uid))
+	r, done, err := s.archive.backlog.ReaderOf(ctx, outlineOf(uid))
 	if err != nil {
 		return false, err
 	}
@@ -144,7 +144,7 @@ func (s *scope) match(ctx context.Context, m *Match) (bool, error) {
 	if uid := m.StudyInstanceUID + m.OnlyStudy; uid != "" || s.nothing { // at most one is set
 		return s.study(ctx, uid)
 	}
-	r, done, err := s.archive.reader()
+	r, done, err := s.archive.backlog.Reader()
 	if err != nil {
 		return false, err
 	}

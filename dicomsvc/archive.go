@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dimse"
 	"osteon/erasure"
 	"osteon/erasure/place"
@@ -148,43 +149,30 @@ type Archive struct {
 	cfg       Config
 	catalog   *catalog.Catalog
 	store     *erasure.Store
-	pending   pendingSet
-	messages  messageSet
+	backlog   *backlog.Queue
 	steps     waitingSteps
-	overlay   overlayCache
-	drafts    draftView
 	manifests manifestCache
 	unsealed  unsealedHeaders
 	intakes   intakes
-	draining  atomic.Bool
-	retired   atomic.Bool
 	poison    poison
 	stats     Stats
 
-	errands      errands
-	commitments  commitments
-	repairs      repairs
-	sitesAwaited time.Time // until then what is spooled waits for another site; of offerLoop
-	copyOutAt    time.Time // before then no other site takes what is spooled; of offerLoop
-	copies       copies
-	warming      warming
+	errands     errands
+	commitments commitments
+	repairs     repairs
+	copies      copies
+	warming     warming
 
 	stop context.CancelFunc
 	wait sync.WaitGroup
 
-	sealing   *semaphore.Weighted // of sealSeats, for the studies that are being encoded
-	encoding  encoding
-	pace      sealPace
-	patrol    patrol
-	reading   atomic.Int64 // objects that are open
-	deletions struct {
-		sync.Mutex
-		settled   uint64              // as many of the catalog's are out of the journal
-		unsettled []catalog.VersionID // but for these
-	}
-	weak       weakPacks
-	unreplayed []catalog.VersionID // what replay could not read; its own, then releaseLoop's
-	released   uint32              // number of the last pack whose versions were released; of replay, then releaseLoop
+	sealing  *semaphore.Weighted // of sealSeats, for the studies that are being encoded
+	encoding encoding
+	pace     sealPace
+	patrol   patrol
+	reading  atomic.Int64 // objects that are open
+	weak     weakPacks
+	released uint32 // number of the last pack whose versions were released; of replay, then releaseLoop
 }
 
 // Stats counts what the archive did since it was opened.
@@ -236,10 +224,9 @@ func Open(cfg Config) (*Archive, error) {
 	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
 	a.pace.now = cfg.Now
-	a.pending.init()
-	a.pending.overflow.init(cfg.Catalog.NewQueue, cfg.Log)
-	a.drafts.init(&a.pending, cfg.Catalog, cfg.Log, cfg.Now)
-	a.messages.init()
+	a.backlog = backlog.New(backlog.Config{
+		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, CatchUp: cfg.CatchUp, Mended: &a.stats.Mended, Now: cfg.Now, Log: cfg.Log,
+	})
 	a.errands.init()
 	a.commitments.init()
 	a.poison.init(cfg.Now)
@@ -249,17 +236,18 @@ func Open(cfg Config) (*Archive, error) {
 	a.copies.init(a)
 	a.warming.init(a)
 	store, err := cfg.Store(Callbacks{
-		Held: a.heldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: func(n int) { a.pace.arrived.Add(int64(n)) },
+		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: func(n int) { a.pace.arrived.Add(int64(n)) },
 	})
 	if err != nil {
-		a.pending.close()
+		a.backlog.Close()
 		return nil, err
 	}
 	a.store = store
-	if err := a.replay(); err != nil {
-		a.pending.close()
+	if a.released, err = a.catalog.LastPack(context.Background()); err != nil {
+		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())
 	}
+	a.backlog.Replay(store, opener{a}, a.releaseFound)
 	return a, nil
 }
 
@@ -268,8 +256,8 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copyLoop(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.offerLoop, a.messageLoop, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
-		a.repairLoop, a.warmLoop, a.contentLoop, a.drafts.run, backfill{a}.run,
+		a.backlog.Run, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
+		a.repairLoop, a.warmLoop, a.contentLoop, backfill{a}.run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it
@@ -291,12 +279,9 @@ func (a *Archive) awaitCopy() {
 	}
 }
 
-// Drain makes Put refuse with ErrDraining; reads go on.
-func (a *Archive) Drain() { a.draining.Store(true) }
-
 // Close ends the loops and closes the blob store. The catalog stays open: its owner closes it.
 func (a *Archive) Close() error {
-	a.draining.Store(true)
+	a.backlog.Drain()
 	if a.stop != nil {
 		a.stop()
 	}
@@ -304,14 +289,15 @@ func (a *Archive) Close() error {
 	if a.stop != nil {
 		a.awaitCopy()
 	}
-	a.overlay.close()
-	a.drafts.close()
-	defer a.pending.close()
+	defer a.backlog.Close()
 	return a.store.Close()
 }
 
 // Stats returns the live counters.
 func (a *Archive) Stats() *Stats { return &a.stats }
+
+// Backlog returns the queue of what this node has acknowledged and the catalog has not applied.
+func (a *Archive) Backlog() *backlog.Queue { return a.backlog }
 
 // Store returns the blob store, for the node's own status.
 func (a *Archive) Store() *erasure.Store { return a.store }
@@ -319,19 +305,6 @@ func (a *Archive) Store() *erasure.Store { return a.store }
 func (a *Archive) badShard(pack place.PackID, index int, err error) {
 	a.stats.BadShards.Add(1)
 	a.cfg.Log.Error("shard unreadable, decoded around it", "pack", pack, "shard", index, "err", err)
-}
-
-// Ready returns nil while the archive takes instances, else what Put would refuse them with: ErrDraining,
-// ErrFull while the disk is below its reserve, ErrResources while its journal does not answer. Reads go on
-// in all of these.
-func (a *Archive) Ready() error {
-	if a.draining.Load() || a.retired.Load() {
-		return ErrDraining
-	}
-	if err := a.store.Ready(); err != nil {
-		return storeError(err)
-	}
-	return nil
 }
 
 // ticks has the body of a range loop run every so often until ctx ends, the first time after one interval.

@@ -24,16 +24,14 @@ func (a *Archive) releaseLoop(ctx context.Context) {
 	again := false // something is left to be done although nothing is applied
 	begun := encodeWatch{}
 	evictAt := a.cfg.Now().Add(evictEvery)
-	m := mending{archive: a, compareAt: a.cfg.Now().Add(mendCompareFirst)}
+	upkeep := a.backlog.NewUpkeep()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		a.expireOverlay()
-		a.replayAgain()
-		m.run(ctx)
+		upkeep.Do(ctx)
 		applied := a.catalog.Applied()
 		if now := a.cfg.Now(); applied == seen && !again && len(a.weak.some(applied)) == 0 {
 			if evictAt.After(now) && !errors.Is(a.store.Ready(), journal.ErrFull) {
@@ -60,7 +58,7 @@ func (a *Archive) releaseLoop(ctx context.Context) {
 
 // release marks the journal records of what was sealed since the last time as evictable and evicts.
 func (a *Archive) release(ctx context.Context) error {
-	err := a.settleDeletions(ctx)
+	err := a.backlog.SettleDeletions(ctx)
 	if err == nil || errors.Is(err, errReadFailed) { // one bad sector is not to fill the journal
 		err = errors.Join(err, a.releaseNewlySealed(ctx))
 	}

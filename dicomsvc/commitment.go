@@ -120,27 +120,8 @@ func (a *Archive) journalCommitment(ctx context.Context, ae string, c catalog.Co
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	_, err = a.journalMessage(ctx, messageCommitment, "", ae, entry)
+	_, err = a.backlog.JournalMessage(ctx, messageCommitment, "", ae, entry)
 	return err
-}
-
-// commitmentCommand returns the command of a journalled request, nil when the catalog has applied it at some time.
-func (a *Archive) commitmentCommand(ctx context.Context, entry []byte) (catalog.Command, error) {
-	batch, err := catalog.DecodeNote(entry)
-	if err != nil {
-		return nil, err
-	}
-	if len(batch.Commands) != 1 {
-		return nil, fmt.Errorf("%w: not one command in a message", ErrMalformed)
-	}
-	c, ok := batch.Commands[0].(catalog.CommitmentRequest)
-	if !ok {
-		return nil, fmt.Errorf("%w: no commitment request in its message", ErrMalformed)
-	}
-	if known, err := a.catalog.CommitmentKnown(ctx, c.ID); known || err != nil {
-		return nil, err
-	}
-	return c, nil
 }
 
 func (c *commitments) hold(id [16]byte, h held) {

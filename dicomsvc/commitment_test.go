@@ -400,7 +400,7 @@ func TestF09CommitmentOutlivesItsNode(t *testing.T) {
 	}
 	c.nodes[0].start() // its journal still has the request
 	clock.jump(time.Minute)
-	eventually(t, "the request was offered again", func() bool { return c.nodes[0].archive.MessagesWaiting() == 0 })
+	eventually(t, "the request was offered again", func() bool { return c.nodes[0].archive.Probe().MessagesWaiting() == 0 })
 	if n := c.nodes[0].reportsSoFar(t, peer); n != 1 {
 		t.Errorf("%d reports, want 1", n)
 	}

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
 )
 
 //go:embed CONFORMANCE.md
@@ -105,6 +106,26 @@ func charsetsTable() Table {
 	t := Table{Name: "charsets", Head: []string{"Specific Character Set (0008,0005)", "repertoire"}}
 	for term, repertoire := range dicom.CharacterSets {
 		t.Rows = append(t.Rows, []string{term, repertoire})
+	}
+	return t
+}
+
+// rejectionsTable says in the conformance statement what each title of a rejection note does.
+func rejectionsTable() Table {
+	t := Table{Name: "rejections", Head: []string{"title (DCM)", "quality view", "Storage Commitment", "sent again"}}
+	for _, r := range catalog.RejectionRules() {
+		view, commitment := "-", "fails"
+		if r.QualityView {
+			view = "goes on showing it"
+		}
+		if r.Commits {
+			commitment = "succeeds"
+		}
+		again := [...]string{
+			catalog.ResendHidden:  fmt.Sprintf("kept out of sight, %04X", StatusCoerced),
+			catalog.ResendRefused: fmt.Sprintf("refused, %04X", DIMSEStatus(ErrRejected)), catalog.ResendRestores: "shown again",
+		}[r.Resend]
+		t.Rows = append(t.Rows, []string{r.Code + " " + r.Meaning, view, commitment, again})
 	}
 	return t
 }

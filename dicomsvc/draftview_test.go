@@ -33,7 +33,7 @@ func TestIslandRestartsWithItsOverflow(t *testing.T) {
 	if _, err := os.Stat(left); !os.IsNotExist(err) {
 		t.Errorf("the old scratch database: %v", err)
 	}
-	m.archive.KeepPending(7)
+	m.archive.Probe().KeepInMemory(7)
 	m.fill(t, "1.2", "P1", 6)
 	for _, when := range []string{"on the island", "with a quorum"} {
 		if got, want := m.tally(t, "P1"), (tally{2, 2, 9}); got != want {
@@ -51,8 +51,8 @@ func TestBacklogMeetsWhatTheMajorityDid(t *testing.T) {
 			t.Parallel()
 			c := newCluster(t, []string{"a", "b"}, patient)
 			island, other := c.nodes[0], c.nodes[1]
-			island.archive.KeepPending(0) // so it offers nothing
-			island.archive.ReadBackAtMost(exact)
+			island.archive.Probe().KeepInMemory(0) // so it offers nothing
+			island.archive.Probe().ReadAtMost(exact)
 			island.lag(true)
 			island.fill(t, "1.1", "P1", 2)
 			island.fill(t, "1.2", "P1", 4)
@@ -104,7 +104,7 @@ func TestCountsHoldWhileTheBacklogDrains(t *testing.T) {
 		m.fill(t, fmt.Sprint("1.", i+1), "P1", 10)
 	}
 	m.c.setQuorum(true)
-	m.archive.KeepPending(4)
+	m.archive.Probe().KeepInMemory(4)
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	for range 2 {

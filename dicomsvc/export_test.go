@@ -3,18 +3,12 @@ package dicomsvc
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
-
-// OfferEvery is how often the ring hears of instances while more arrive.
-const OfferEvery = offerEvery
-
-// OfferItemsMax is how many go into one entry of its log.
-const OfferItemsMax = offerItemsMax
 
 // Arrived counts what senders and other nodes have sent, as sealing sees it.
 func (a *Archive) Arrived() int64 { return a.pace.arrived.Load() }
@@ -22,17 +16,6 @@ func (a *Archive) Arrived() int64 { return a.pace.arrived.Load() }
 // OpenVersion opens any version of an instance, also one that is kept and not served.
 func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*Object, error) {
 	return a.open(ctx, newInstance(l))
-}
-
-// AwaitsCatalog has a version wait for the catalog, as at the moment in which it was applied and the offer does not know yet, or no longer.
-func (a *Archive) AwaitsCatalog(v catalog.VersionID, waits bool) {
-	if !waits {
-		a.pending.done([]catalog.VersionID{v}, math.MaxUint64)
-		return
-	}
-	a.pending.mu.Lock()
-	defer a.pending.mu.Unlock()
-	a.pending.enter(&catalog.Instance{Version: v}, time.Now().Add(time.Hour))
 }
 
 // ReleasePack is one step of releaseLoop, with what it has read before.
@@ -81,33 +64,5 @@ func (a *Archive) DueDeliveries(ctx context.Context, most int, served func(ae st
 // Owe notes a delivery.
 func (a *Archive) Owe(ctx context.Context, d Delivery) error { return a.saveDelivery(ctx, &d) }
 
-// FallBehind has more wait for the catalog than senders are let go with, for good.
-func (a *Archive) FallBehind() {
-	a.pending.mu.Lock()
-	for i := range pendingBehind + 1 {
-		a.pending.entries[catalog.VersionID{byte(i), byte(i >> 8)}] = &pendingItem{}
-	}
-	a.pending.mu.Unlock()
-}
-
-// KeepPending sets how many items wait in memory.
-func (a *Archive) KeepPending(items int) {
-	a.pending.mu.Lock()
-	defer a.pending.mu.Unlock()
-	a.pending.itemsMax = items
-	a.pending.refill()
-}
-
-// ReadBackAtMost sets exactItemsMax.
-func (a *Archive) ReadBackAtMost(versions int) {
-	a.pending.mu.Lock()
-	defer a.pending.mu.Unlock()
-	a.pending.readMax = versions
-}
-
-// MessagesWaiting returns how many messages the catalog has not decided on.
-func (a *Archive) MessagesWaiting() int {
-	a.messages.mu.Lock()
-	defer a.messages.mu.Unlock()
-	return len(a.messages.waiting)
-}
+// Probe gives tests control of the backlog.
+func (a *Archive) Probe() backlog.Probe { return backlog.Probe{Queue: a.backlog} }

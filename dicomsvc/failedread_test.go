@@ -93,7 +93,7 @@ func TestPerformedStepOutlastsAFailedRead(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the catalog has decided on all", func() bool { return m.archive.MessagesWaiting() == 0 })
+	eventually(t, "the catalog has decided on all", func() bool { return m.archive.Probe().MessagesWaiting() == 0 })
 	step, err := m.archive.Performed(t.Context(), anyone, "1.2.1")
 	if err != nil || step.Status != "COMPLETED" || step.Attributes.String(dicom.CommentsOnThePerformedProcedureStep) != "kept" {
 		t.Errorf("got %+v, %v; want it completed with the comment", step, err)

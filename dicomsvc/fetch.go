@@ -157,7 +157,7 @@ type listedInstance struct{ series, class, uid string }
 
 // compare returns those of the instances that are neither here nor deleted, and how many were deleted.
 func (f *fetch) compare(ctx context.Context, list []listedInstance) (missing []listedInstance, deleted int, err error) {
-	r, done, err := f.archive.readerOf(ctx, aboutStudy(f.StudyInstanceUID))
+	r, done, err := f.archive.backlog.ReaderOf(ctx, aboutStudy(f.StudyInstanceUID))
 	if err != nil {
 		return nil, 0, err
 	}

@@ -84,7 +84,7 @@ func (w *wholeFetch) look(ctx context.Context) (err error) {
 	if w.missing, _, err = w.compare(ctx, w.listed); err != nil {
 		return err
 	}
-	r, done, err := w.archive.readerOf(ctx, aboutStudy(w.StudyInstanceUID))
+	r, done, err := w.archive.backlog.ReaderOf(ctx, aboutStudy(w.StudyInstanceUID))
 	if err != nil {
 		return err
 	}

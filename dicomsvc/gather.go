@@ -3,8 +3,6 @@ package dicomsvc
 import (
 	"context"
 	"time"
-
-	"osteon/erasure/place"
 )
 
 // gather waits until the catalog here shows what other nodes have acknowledged of a study, of any where study is empty: clients store at one node and
@@ -76,28 +74,4 @@ func (a *Archive) informed(ctx context.Context, p Principal, study string) error
 func (a *Archive) grows(ctx context.Context, study string) bool {
 	s, err := a.catalog.Study(ctx, study)
 	return err == nil && s.Unsealed > 0
-}
-
-// Applied waits until the ring has applied what this node had acknowledged of a study at the call, of any where study is empty, or until ctx ends. It
-// returns the index of the log up to which the catalog here is then.
-func (a *Archive) Applied(ctx context.Context, study string) uint64 {
-	if last := a.pending.lastOffered(a.cfg.Now(), study); last != nil {
-		select {
-		case <-last:
-		case <-ctx.Done():
-		}
-	}
-	return a.catalog.Applied()
-}
-
-// HeldApplied is Applied for all that this node has of a study and another one, which asks, has not: second copies too. What was put off is not waited for.
-func (a *Archive) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
-	for _, v := range a.pending.beyond(study, asker) {
-		for a.pending.isAboutToGo(v) { // a second copy waits on for a while after the receiver's offer was applied
-			if has, _, err := a.catalog.Has(ctx, v); has || err != nil || pause(ctx, offerEvery) != nil {
-				break
-			}
-		}
-	}
-	return a.catalog.Applied()
 }

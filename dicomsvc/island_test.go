@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/erasure/journal"
@@ -63,7 +64,7 @@ func (m *member) retrievesFor(who dicomsvc.Principal, s dicomsvc.Selection) (cou
 func overflowingIsland(t *testing.T, adjust func(*dicomsvc.Config, *erasure.Config)) *member {
 	t.Helper()
 	c := newCluster(t, []string{"a"}, adjust)
-	c.nodes[0].archive.KeepPending(0)
+	c.nodes[0].archive.Probe().KeepInMemory(0)
 	c.setQuorum(false)
 	return c.nodes[0]
 }
@@ -72,7 +73,7 @@ func overflowingIsland(t *testing.T, adjust func(*dicomsvc.Config, *erasure.Conf
 func (m *member) heal() {
 	m.t.Helper()
 	m.c.setQuorum(true)
-	m.archive.KeepPending(16)
+	m.archive.Probe().KeepInMemory(16)
 	m.c.settled()
 }
 
@@ -82,7 +83,7 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	const studies, series, instances = 4, 2, 3
 	c := newCluster(t, []string{"a", "b"}, patient)
 	for _, m := range c.nodes {
-		m.archive.KeepPending(4) // a part of the first study
+		m.archive.Probe().KeepInMemory(4) // a part of the first study
 	}
 	c.setQuorum(false)
 	sent := map[string][]byte{}
@@ -194,7 +195,7 @@ func TestIslandRestsOverItsBacklog(t *testing.T) {
 		c.nodes[2].shut()
 		c.setQuorum(false)
 		base := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.100000000", 0, "P1")
-		for i := range int64(5 * dicomsvc.OfferItemsMax) {
+		for i := range int64(5 * backlog.OfferItemsMax) {
 			c.nodes[0].mustPut(withUID(base, i))
 		}
 		mu.Lock()
@@ -286,7 +287,7 @@ func TestWaitingInstanceOutlastsFailedReads(t *testing.T) {
 func TestLargeWaitingStudyIsGivenWhole(t *testing.T) {
 	t.Parallel()
 	m := overflowingIsland(t, nil)
-	m.archive.ReadBackAtMost(3)
+	m.archive.Probe().ReadAtMost(3)
 	put := func(i int) { m.mustPut(object(t, "1.2", "1.2.1", fmt.Sprint("1.2.1.", i), 1000, "P1")) }
 	for i := range 3 {
 		put(1 + i)

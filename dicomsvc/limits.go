@@ -5,44 +5,21 @@ import "time"
 const (
 	// storeStackBytes is more than half of the stack that a store needs; stacks grow by doubling.
 	storeStackBytes = 16 << 10
-	// offerEvery and offerItemsMax batch the catalog entries of fresh instances (design §4): one Raft
-	// entry carries what arrived in that time.
-	offerEvery    = 50 * time.Millisecond
-	offerItemsMax = 256
-	// partnerOfferAfter is how long the second holder leaves the offer to the receiver.
-	partnerOfferAfter = 2 * time.Second
 	// StaleAfter is how long a node has not heard of the rest of the ring when its answers say so: an election takes a tenth of it.
 	StaleAfter = 10 * time.Second
 	// gatherMax is how long a read waits to hear what other nodes have acknowledged a moment ago.
 	gatherMax = time.Second
+	// offerItemsMax is how many commands go into one entry of the log.
+	offerItemsMax = 256
 	// offerTimeout bounds one proposal; without a quorum the offers are made again.
 	offerTimeout = 10 * time.Second
 	// offerRetryMax is the longest pause between offers while there is no quorum.
 	offerRetryMax = 2 * time.Second
+	// mendRetry is the pause between two rounds over damage that could not be mended.
+	mendRetry = 30 * time.Second
 	// cataloguedMax bounds the wait for the catalog where an acknowledgement means that too; beyond it the
 	// sender is told to retry (P2: no single fault delays a response by more than 5 s).
 	cataloguedMax = 4 * time.Second
-	// replayAtOnce is how many journalled objects are looked up at once at the start.
-	replayAtOnce = 4096
-	// offerPruneMax bounds the entries that wait for another node's offer and are looked up in the
-	// catalog at once.
-	offerPruneMax = 1024
-	// offerAgainAfter is when an item that the catalog refused as malformed is offered again: a newer
-	// program may take it.
-	offerAgainAfter = time.Hour
-	// readAgainAfter is when an item is looked at again whose note, or whose bytes if it is a rejection note, could not be read.
-	readAgainAfter = 30 * time.Second
-	// pendingBehind is how many entries may wait before senders are held back, each until the catalog has taken the next batch and for holdBackMax at most.
-	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.
-	pendingBehind = 16 * offerItemsMax
-	holdBackMax   = 500 * time.Millisecond
-	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay.
-	// The rest wait on disk; see overflow.
-	pendingItemsMax = 16384
-	// messagesAtOnce is how many messages are read and proposed at once, messageBytesMax the size of the largest: what a log
-	// entry may hold.
-	messagesAtOnce  = 16
-	messageBytesMax = 1 << 20
 	// performedDecided is how long a message of a performed procedure step waits for the catalog's decision, which tells of
 	// others that were first, before it is acknowledged without.
 	performedDecided = time.Second
@@ -121,20 +98,10 @@ const (
 	sealRaceLook = 50 * time.Millisecond
 	// decideTimeout bounds a decision over stored instances: longer than an election, shorter than patience.
 	decideTimeout = 15 * time.Second
-	// noteWait is how long the sender of a rejection note waits for its effect.
-	noteWait = 2 * time.Second
 	// noteLag is how long a rejection note may be in coming after it has taken effect, before it counts as lost.
 	noteLag = 10 * time.Minute
 	// noteReferences is how many instances one note rejects: some 1 MiB.
 	noteReferences = 4096
-	// mendRetry is the pause between two rounds over journal records that could not be mended.
-	mendRetry = 30 * time.Second
-	// mendCompareFirst and mendCompareEvery are when the catalog's list of what this node holds is compared
-	// with its journal: for the first time when a restarted ring has applied its log again.
-	mendCompareFirst = time.Minute
-	mendCompareEvery = 30 * time.Minute
-	// mendItemsMax bounds the missing records of one comparison; the next finds the others.
-	mendItemsMax = 4096
 	// scrubLook and scrubLookMax are the shortest and the longest time until the patrol looks whether something is due.
 	scrubLook    = time.Second
 	scrubLookMax = time.Minute
@@ -231,16 +198,6 @@ const (
 	// copyKeysEvery is how often the key table goes there too, and copyCloseMax how long the end of the node waits for a place that does not answer.
 	copyKeysEvery = 24 * time.Hour
 	copyCloseMax  = 3 * time.Second
-	// copyOutAtOnce is how many spooled instances are copied to another site at a time.
-	copyOutAtOnce = 8
-	// copyOutMax bounds how long other offers wait for that, copyOutAgain is when it is tried again after nobody took anything, and copyOutPatience how long
-	// after the ring could not be reached what is spooled waits for another site.
-	copyOutMax      = 20 * time.Second
-	copyOutAgain    = time.Second
-	copyOutPatience = 30 * time.Second
-	// An offer that took offerLate may have waited for the end of a cut: what is spooled waits copyOutLate then.
-	offerLate   = time.Second
-	copyOutLate = 5 * time.Second
 	// evictEvery is how often hot copies are looked through although nothing was applied: they grow old, and the disk fills otherwise too.
 	evictEvery = time.Minute
 	// warmRest is how long nobody must have read of a study before the rest of it is brought here, and warmPart the part of the hot copies that such a

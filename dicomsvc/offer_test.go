@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 )
 
 // While a scanner sends, the ring hears of what arrives in batches: each entry costs every node two syncs of its disk.
@@ -24,7 +25,7 @@ func TestOffersGatherWhileInstancesArrive(t *testing.T) {
 			time.Sleep(2 * time.Millisecond)
 		}
 		eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Waiting() == 0 })
-		most := uint64(time.Since(began)/dicomsvc.OfferEvery) + 1
+		most := uint64(time.Since(began)/backlog.OfferEvery) + 1
 		if entries := s.cat.Applied() - before; entries > most {
 			t.Errorf("%d entries for %d instances in %v, want at most %d", entries, stored, time.Since(began), most)
 		}
@@ -42,7 +43,7 @@ func TestPutWaitsForACatalogThatIsBehind(t *testing.T) {
 	if heldBack() {
 		t.Fatal("held back although nothing waits")
 	}
-	s.archive.FallBehind()
+	s.archive.Probe().FallBehind()
 	eventually(t, "a sender is held back", heldBack)
 }
 

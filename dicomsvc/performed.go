@@ -185,27 +185,27 @@ func (a *Archive) takePerformed(ctx context.Context, p Principal, c catalog.AddP
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	m, err := a.journalMessage(ctx, messagePerformed, c.SOPInstanceUID, c.SOPInstanceUID, body)
+	m, err := a.backlog.JournalMessage(ctx, messagePerformed, c.SOPInstanceUID, c.SOPInstanceUID, body)
 	if err != nil {
 		return err
 	}
 	late := time.NewTimer(performedDecided)
 	defer late.Stop()
 	select {
-	case <-m.settled:
+	case <-m.Settled():
 	case <-late.C:
 		return nil
 	case <-ctx.Done():
 		return nil
 	}
 	switch {
-	case errors.Is(m.err, catalog.ErrRaced) && c.Create:
+	case errors.Is(m.Err(), catalog.ErrRaced) && c.Create:
 		return fmt.Errorf("%w: another performed procedure step has this UID", ErrDuplicate)
-	case errors.Is(m.err, catalog.ErrRaced):
+	case errors.Is(m.Err(), catalog.ErrRaced):
 		return fmt.Errorf("%w: another message completed the performed procedure step", ErrFinal)
-	case errors.Is(m.err, catalog.ErrInvalid):
-		return fmt.Errorf("%w: %w", ErrLimit, m.err)
-	case errors.Is(m.err, catalog.ErrExpired): // one that has just come: this node's clock is far behind, or ring time ahead
+	case errors.Is(m.Err(), catalog.ErrInvalid):
+		return fmt.Errorf("%w: %w", ErrLimit, m.Err())
+	case errors.Is(m.Err(), catalog.ErrExpired): // one that has just come: this node's clock is far behind, or ring time ahead
 		return fmt.Errorf("%w: by the ring's time the message is too old: compare the nodes' clocks (osteon doctor)", ErrResources)
 	}
 	return nil
@@ -227,7 +227,7 @@ func (a *Archive) takeAgain(ctx context.Context, p Principal, c catalog.AddPerfo
 // performedMessages returns what this node knows of a step: the applied messages, the N-CREATE first, then those that wait
 // here.
 func (a *Archive) performedMessages(ctx context.Context, sopInstanceUID string) ([]catalog.AddPerformed, error) {
-	waiting := a.messages.about(messagePerformed, sopInstanceUID) // first: what is applied meanwhile is in both
+	waiting := a.backlog.MessagesAbout(messagePerformed, sopInstanceUID) // first: what is applied meanwhile is in both
 	applied, err := a.catalog.Performed(ctx, sopInstanceUID)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, fmt.Errorf("%w: %w", ErrResources, err)
@@ -259,7 +259,7 @@ func (a *Archive) performedMessages(ctx context.Context, sopInstanceUID string) 
 
 // waitingPerformed reads a message that waits here; nil when it has gone since.
 func (a *Archive) waitingPerformed(key journal.Key) (*catalog.AddPerformed, error) {
-	body, err := a.readMessage(key)
+	body, err := a.backlog.ReadMessage(key)
 	if errors.Is(err, journal.ErrNotFound) || errors.Is(err, journal.ErrCorrupt) {
 		return nil, nil // applied and evicted; or offered by its other holder
 	}
@@ -371,7 +371,7 @@ func (a *Archive) PerformedSteps(ctx context.Context, p Principal, max int) (lin
 			}
 			lines, seen[uid] = append(lines, line), true
 		}
-		_, waiting := a.messages.subjects(messagePerformed)
+		_, waiting := a.backlog.MessageSubjects(messagePerformed)
 		for _, uid := range waiting {
 			list, err := a.performedMessages(ctx, uid)
 			if err != nil {

@@ -2,7 +2,6 @@ package dicomsvc
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -14,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/erasure/journal"
@@ -125,7 +125,7 @@ func growStack(i int) byte {
 
 func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	result := PutResult{SOPClassUID: req.SOPClassUID, SOPInstanceUID: req.SOPInstanceUID}
-	if err := a.Ready(); err != nil { // before a byte is taken
+	if err := a.backlog.Ready(); err != nil { // before a byte is taken
 		return result, err
 	}
 	in := &intake{source: req.Body, hash: sha256.New(), early: a.intakes.buffer(), arrived: &a.pace.arrived}
@@ -189,7 +189,10 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	req.TransferSyntaxUID = scanner.TransferSyntax()
 	in.hash.Sum(result.Digest[:0])
 	result.Size = in.size
-	item, err := a.newItem(req, facts, result, pixelOffset)
+	item, err := backlog.NewItem(facts, catalog.Instance{
+		TransferSyntaxUID: req.TransferSyntaxUID, Digest: result.Digest, Size: result.Size, PixelOffset: pixelOffset,
+		PatientKey: catalog.PatientKey{Issuer: req.Issuer}, ReceivedAt: a.cfg.Now(), ReceivedBy: a.cfg.Self, CallingAE: req.CallingAE,
+	})
 	if err != nil {
 		return result, err
 	}
@@ -245,41 +248,6 @@ func agree(req PutRequest, facts dicom.Facts) error {
 	return nil
 }
 
-func (a *Archive) newItem(req PutRequest, facts dicom.Facts, result PutResult, pixelOffset int64) (catalog.AddItem, error) {
-	item := catalog.AddItem{Instance: catalog.Instance{
-		Version:           catalog.VersionOf(facts.SOPInstanceUID, req.TransferSyntaxUID, result.Digest),
-		SOPInstanceUID:    facts.SOPInstanceUID,
-		SOPClassUID:       facts.SOPClassUID,
-		StudyInstanceUID:  facts.StudyInstanceUID,
-		SeriesInstanceUID: facts.SeriesInstanceUID,
-		TransferSyntaxUID: req.TransferSyntaxUID,
-		Digest:            result.Digest,
-		Size:              result.Size,
-		PixelOffset:       pixelOffset,
-		Frames:            uint32(max(facts.Frames, 0)),
-		PatientKey:        catalog.PatientKey{Issuer: cmp.Or(facts.Issuer, req.Issuer), ID: facts.PatientID},
-		ReceivedAt:        a.cfg.Now(),
-		ReceivedBy:        a.cfg.Self,
-		CallingAE:         req.CallingAE,
-	}}
-	for _, level := range []struct {
-		to   *[]byte
-		from *dicom.Dataset
-	}{
-		{&item.Instance.PatientAttributes, facts.Patient},
-		{&item.Instance.StudyAttributes, facts.Study},
-		{&item.Instance.SeriesAttributes, facts.Series},
-		{&item.Instance.Attributes, facts.Instance},
-	} {
-		encoded, err := level.from.Encode(nil, dicom.ExplicitVRLittleEndian)
-		if err != nil {
-			return item, fmt.Errorf("%w: %w", ErrMalformed, err)
-		}
-		*level.to = encoded
-	}
-	return item, nil
-}
-
 // commit makes the object durable, remembers its catalog entry as pending and tells what became of it; where the
 // acknowledgement means that too, it waits for the catalog.
 func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup, item catalog.AddItem, result PutResult, catalogued bool) (PutResult, error) {
@@ -290,7 +258,7 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 	if err := refusedByNote(before, &item.Instance); err != nil {
 		return result, err
 	}
-	if err := a.followDeletion(ctx, &item.Instance); err != nil {
+	if err := a.backlog.FollowDeletion(ctx, &item.Instance); err != nil {
 		return result, fmt.Errorf("%w: look the instance up: %w", ErrResources, err)
 	}
 	note, err := catalog.EncodeItem(item)
@@ -302,18 +270,18 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 		return result, storeError(err)
 	}
 	item.Holders, item.Spooled = acked.Holders, acked.Spooled
-	prior := a.pending.add(item, a.cfg.Now())
+	prior := a.backlog.Add(item)
 	result.Spooled = acked.Spooled
-	a.awaitNote(ctx, &item.Instance)
+	a.backlog.AwaitNote(ctx, &item.Instance)
 	result.Outcome, result.Comment = a.judge(ctx, known, item.Instance, before, prior)
 	if len(before) == 0 && isNotFound(known.err) && noteReason(&item.Instance) == 0 { // a note is enforced before it is offered: not one that was deleted meanwhile
-		a.pending.markUnknown(item.Instance.Version)
+		a.backlog.MarkUnknown(item.Instance.Version)
 	}
 	a.count(result)
 	if catalogued {
-		return result, a.awaitApplied(ctx, a.pending.applied(item.Instance.Version))
+		return result, a.awaitApplied(ctx, a.backlog.WhenApplied(item.Instance.Version))
 	}
-	if a.pending.holdBack(ctx, a.cfg.Now()) {
+	if a.backlog.HoldBack(ctx) {
 		a.stats.HeldBack.Add(1)
 	}
 	return result, nil
@@ -341,7 +309,7 @@ func (l *lookup) now(ctx context.Context) ([]catalog.Located, error) {
 // is asked then.
 func (a *Archive) locateAgain(ctx context.Context, known *lookup, in *catalog.Instance) ([]catalog.Located, error) {
 	list, err := known.now(ctx)
-	if find(list, in.Version) == nil && !a.pending.has(in.Version) || a.fresh(ctx) != nil { // without a quorum what is known here has to do
+	if find(list, in.Version) == nil && !a.backlog.Has(in.Version) || a.fresh(ctx) != nil { // without a quorum what is known here has to do
 		return list, err
 	}
 	return known.now(ctx)
@@ -598,4 +566,22 @@ func (in *intake) explain(err error) error {
 	default:
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
+}
+
+// refusedByNote returns ErrRejected for an instance that was rejected so that it may not come back.
+func refusedByNote(known []catalog.Located, in *catalog.Instance) error {
+	for i := range known {
+		l := &known[i]
+		if l.Rejected != 0 && l.Instance.StudyInstanceUID == in.StudyInstanceUID && l.Resend() == catalog.ResendRefused {
+			return fmt.Errorf("%w: %s", ErrRejected, l.Rejected)
+		}
+	}
+	return nil
+}
+
+// hidden reports whether an arrival is of an instance that is rejected and stays so.
+func hidden(known []catalog.Located, in *catalog.Instance) bool {
+	return slices.ContainsFunc(known, func(l catalog.Located) bool {
+		return l.Rejected != 0 && l.Instance.StudyInstanceUID == in.StudyInstanceUID && !l.EndsRejection(in.ReceivedAt)
+	})
 }

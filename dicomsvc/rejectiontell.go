@@ -85,7 +85,7 @@ func (a *Archive) noteDecision(ctx context.Context, p Principal, what Removal, r
 	if p.Kind == PrincipalSystem || reason == catalog.RejectedAsExpired || len(a.Notified(NoticeRejection)) == 0 {
 		return nil, nil
 	}
-	r, done, err := a.readerOf(ctx, aboutStudy(what.Study))
+	r, done, err := a.backlog.ReaderOf(ctx, aboutStudy(what.Study))
 	if err != nil {
 		return nil, err
 	}

@@ -121,7 +121,7 @@ func (a *Archive) Hold(ctx context.Context, p Principal, study, reason string) (
 	if err := a.mayDecide(ctx, p, ActionHold, study); err != nil {
 		return "", err
 	}
-	if _, err := a.study(ctx, outlineOf(study)); err != nil {
+	if _, err := a.backlog.Study(ctx, outlineOf(study)); err != nil {
 		return "", err
 	}
 	var raw [16]byte
@@ -197,12 +197,8 @@ func (a *Archive) decideRemoval(ctx context.Context, p Principal, act Action, st
 	}
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
-	for _, applied := range a.pending.ofStudy(study) {
-		select {
-		case <-applied:
-		case <-ctx.Done():
-			return undecided(ctx.Err())
-		}
+	if err := a.backlog.AwaitStudy(ctx, study); err != nil {
+		return undecided(err)
 	}
 	results, index, err := a.catalog.Do(ctx, c.who, commands...)
 	if errors.Is(err, catalog.ErrInvalid) {

@@ -260,14 +260,14 @@ func TestDeletedWhileItIsOffered(t *testing.T) {
 		t.Fatalf("the journal has %d instances, want 1", n)
 	}
 	version := m.journalled()[0]
-	m.archive.AwaitsCatalog(version, true)
+	m.archive.Probe().SetWaiting(version, true)
 	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.archive.RenewJournal(context.Background(), 0); err != nil { // which follows deletions
 		t.Fatal(err)
 	}
-	m.archive.AwaitsCatalog(version, false)
+	m.archive.Probe().SetWaiting(version, false)
 	eventually(t, "an empty journal", func() bool { return len(m.journalled()) == 0 })
 }
 
@@ -312,14 +312,14 @@ func TestSentAgainWhileDeletionIsSettled(t *testing.T) {
 	m.mustPut(b)
 	c.settled()
 	version := m.journalled()[0]
-	m.archive.AwaitsCatalog(version, true)
+	m.archive.Probe().SetWaiting(version, true)
 	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	var again error
 	sendAgain := func() { _, again = m.put(b) }
 	onRead.Store(&sendAgain)
-	m.archive.AwaitsCatalog(version, false)
+	m.archive.Probe().SetWaiting(version, false)
 	if _, err := m.archive.RenewJournal(context.Background(), 0); err != nil || again != nil || onRead.Load() != nil { // which follows deletions
 		t.Fatalf("settle deletions: %v; sent again: %v, read: %t", err, again, onRead.Load() == nil)
 	}
@@ -348,7 +348,7 @@ func TestFailedReadDoesNotSettleADeletion(t *testing.T) {
 			m.mustPut(b)
 			m.c.settled()
 			version := m.journalled()[0]
-			m.archive.AwaitsCatalog(version, true)
+			m.archive.Probe().SetWaiting(version, true)
 			if err := m.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
@@ -357,7 +357,7 @@ func TestFailedReadDoesNotSettleADeletion(t *testing.T) {
 				m.mustPut(b)
 			}
 			failing.Store(true)
-			m.archive.AwaitsCatalog(version, false)
+			m.archive.Probe().SetWaiting(version, false)
 			if _, err := m.archive.RenewJournal(t.Context(), 0); !errors.Is(err, syscall.EIO) || len(m.journalled()) != 1 {
 				t.Fatalf("while reads fail: %v and %d copies, want EIO and the one there was", err, len(m.journalled()))
 			}

@@ -26,15 +26,11 @@ func (a *Archive) sealsHere(study string) bool { return a.runsHere(study, place.
 // the journals than in a pack on the nodes that are up; all others are sealed then.
 func (a *Archive) SealNow(ctx context.Context, study string) error {
 	a.gatherAll(ctx, study, false)
-	if _, err := a.study(ctx, outlineOf(study)); err != nil {
+	if _, err := a.backlog.Study(ctx, outlineOf(study)); err != nil {
 		return err
 	}
-	for _, applied := range a.pending.ofStudy(study) {
-		select {
-		case <-applied:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	if err := a.backlog.AwaitStudy(ctx, study); err != nil {
+		return err
 	}
 	a.pace.urgent.Add(1)
 	defer a.pace.urgent.Add(-1)

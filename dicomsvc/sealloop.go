@@ -83,7 +83,7 @@ func (s *sealer) look(ctx context.Context) {
 		return !slices.ContainsFunc(s.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
 	var versions int64
-	s.backlog, versions = a.backlog(s.due)
+	s.backlog, versions = a.dueCost(s.due)
 	a.pace.behind.Store(s.backlog > sealBehindMax || versions > sealBehindVersions)
 	a.pace.busy.Store(s.watch.fresh() > sealBusyBytes)
 }
@@ -186,8 +186,8 @@ func costOf(d catalog.StudyDue) int64 {
 	return sealPackCost + int64(d.Unsealed)*sealVersionCost + d.UnsealedBytes
 }
 
-// backlog is the cost and the number of versions of what is due and this node has to seal.
-func (a *Archive) backlog(due []catalog.StudyDue) (cost, versions int64) {
+// dueCost is the cost and the number of versions of what is due and this node has to seal.
+func (a *Archive) dueCost(due []catalog.StudyDue) (cost, versions int64) {
 	for _, d := range due {
 		if a.sealsHere(d.Study) {
 			cost, versions = cost+costOf(d), versions+int64(d.Unsealed)

@@ -72,7 +72,7 @@ func (a *Archive) inLocalTime(q *Query) *Query {
 // searchOn yields matches from the one after those that c counts, as long as the reader's lease lasts; more
 // tells that it ran out before the matches did.
 func (a *Archive) searchOn(ctx context.Context, c *access, q *Query, yield func(*Match, error) bool) (more bool, err error) {
-	r, done, err := a.readerFor(ctx, subjectOf(q))
+	r, done, err := a.backlog.ReaderFor(ctx, subjectOf(q))
 	if err != nil {
 		return false, err
 	}
@@ -207,7 +207,7 @@ func (a *Archive) selected(ctx context.Context, p Principal, s Selection, visit 
 }
 
 func (a *Archive) studiesOf(ctx context.Context, p Principal, s Selection) ([]string, error) {
-	r, done, err := a.readerFor(ctx, subject{studies: s.StudyInstanceUIDs, instances: s.SOPInstanceUIDs, outline: true})
+	r, done, err := a.backlog.ReaderFor(ctx, subject{Studies: s.StudyInstanceUIDs, Instances: s.SOPInstanceUIDs, Outline: true})
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (a *Archive) selectedByUID(ctx context.Context, p Principal, s Selection, s
 }
 
 func (a *Archive) servedAs(ctx context.Context, p Principal, sopInstanceUID string) (catalog.Shown, error) {
-	r, done, err := a.readerOf(ctx, subject{instances: []string{sopInstanceUID}})
+	r, done, err := a.backlog.ReaderOf(ctx, subject{Instances: []string{sopInstanceUID}})
 	if err != nil {
 		return catalog.Shown{}, err
 	}
@@ -268,7 +268,7 @@ func (a *Archive) selectedOfStudy(ctx context.Context, p Principal, s Selection,
 
 // pageOfStudy returns up to size of the instances that s names of a study, those behind last. series is the set of its series.
 func (a *Archive) pageOfStudy(ctx context.Context, p Principal, study string, s Selection, last *Instance, size int, series map[string]bool) ([]*Instance, error) {
-	r, done, err := a.readerOf(ctx, aboutStudy(study))
+	r, done, err := a.backlog.ReaderOf(ctx, aboutStudy(study))
 	if err != nil {
 		return nil, err
 	}
@@ -348,48 +348,6 @@ func set(list []string) map[string]bool {
 	}
 	return m
 }
-
-// Study returns what is known of one study, unapplied instances held here included. ErrNotFound.
-func (a *Archive) Study(ctx context.Context, uid string) (*Study, error) {
-	return a.study(ctx, aboutStudy(uid))
-}
-
-// study is Study for a subject of one study.
-func (a *Archive) study(ctx context.Context, about subject) (*Study, error) {
-	r, done, err := a.readerOf(ctx, about)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	s, err := r.Study(ctx, about.studies[0])
-	if isNotFound(err) {
-		return nil, fmt.Errorf("study: %w", ErrNotFound)
-	}
-	return s, err
-}
-
-// Versions yields every version of a study's instances, served or not, wherever its bytes are.
-func (a *Archive) Versions(ctx context.Context, study string) iter.Seq2[catalog.Located, error] {
-	return func(yield func(catalog.Located, error) bool) {
-		r, done, err := a.readerOf(ctx, aboutStudy(study))
-		if err != nil {
-			yield(catalog.Located{}, err)
-			return
-		}
-		defer done()
-		for l, err := range r.Versions(ctx, study, "") {
-			if !yield(l, err) || err != nil {
-				return
-			}
-		}
-	}
-}
-
-// Waiting returns how many instances held here the ring's catalog has not applied yet.
-func (a *Archive) Waiting() int { return a.pending.size() }
-
-// Unlisted returns 0: queries find every series that waits here.
-func (a *Archive) Unlisted() int { return 0 }
 
 type tagValue struct {
 	tag dicom.Tag

@@ -210,7 +210,7 @@ func (w *warming) instance(ctx context.Context, l catalog.Located) error {
 	if err != nil {
 		return err
 	}
-	if _, err := a.journalAgain(ctx, l, from); err != nil {
+	if _, err := a.backlog.JournalAgain(ctx, l, from); err != nil {
 		return err
 	}
 	now, err := a.catalog.Find(ctx, l.Instance.Version)
@@ -220,7 +220,7 @@ func (w *warming) instance(ctx context.Context, l catalog.Located) error {
 	if err == nil && now.State == catalog.VersionSealed { // else it was sent again, and this may be one of its two copies
 		a.store.Journal().Release(key)
 	}
-	if err := a.settleDeletion(ctx, l.Instance.Version); err != nil && !errors.Is(err, context.Canceled) { // it may have been deleted meanwhile
+	if err := a.backlog.SettleDeletion(ctx, l.Instance.Version); err != nil && !errors.Is(err, context.Canceled) { // it may have been deleted meanwhile
 		return err
 	}
 	w.mu.Lock()

@@ -364,7 +364,7 @@ type waitingSteps struct {
 
 // get returns the states; the map is not changed any more.
 func (w *waitingSteps) get(ctx context.Context, a *Archive) (map[catalog.StepID]catalog.PerformedState, error) {
-	generation, subjects := a.messages.subjects(messagePerformed)
+	generation, subjects := a.backlog.MessageSubjects(messagePerformed)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.generation == generation {

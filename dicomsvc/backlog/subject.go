@@ -1,49 +1,34 @@
-package dicomsvc
+package backlog
 
 import (
 	"cmp"
 	"slices"
 
-	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
-// subject is what a read is about: the instances where it names any, else the studies.
-type subject struct {
-	studies, instances []string
-	// outline: the read wants to know that the studies are there, and whose, but not all their instances.
+// Subject is what a read is about: the instances where it names any, else the studies.
+type Subject struct {
+	Studies, Instances []string
+	// Outline: the read wants to know that the studies are there, and whose, but not all their instances.
 	// It decides what is retrieved or allowed, so an old draft will not do.
-	outline bool
+	Outline bool
 }
 
-func aboutStudy(uid string) subject { return subject{studies: []string{uid}} }
+func AboutStudy(uid string) Subject { return Subject{Studies: []string{uid}} }
 
-func outlineOf(uid string) subject { return subject{studies: []string{uid}, outline: true} }
-
-// subjectOf returns what a query names by UIDs.
-func subjectOf(q *Query) (about subject) {
-	for _, k := range q.Keys {
-		switch {
-		case slices.Contains(k.Values, "*"):
-		case k.Tag == keyStudy.tag && q.Level != LevelPatient:
-			about.studies = k.Values
-		case k.Tag == dicom.SOPInstanceUID && q.Level == LevelImage:
-			about.instances = k.Values
-		}
-	}
-	return about
-}
+func OutlineOf(uid string) Subject { return Subject{Studies: []string{uid}, Outline: true} }
 
 // concerns reports whether anything waits of a subject.
-func (s *pendingSet) concerns(about subject) bool {
+func (s *pendingSet) concerns(about Subject) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(about.instances) > 0 {
-		return slices.ContainsFunc(about.instances, func(uid string) bool {
+	if len(about.Instances) > 0 {
+		return slices.ContainsFunc(about.Instances, func(uid string) bool {
 			return s.firstOf(uid) != nil || s.overflow.hasUID(uid)
 		})
 	}
-	return slices.ContainsFunc(about.studies, func(uid string) bool {
+	return slices.ContainsFunc(about.Studies, func(uid string) bool {
 		if s.byStudy[uid] != nil {
 			return true
 		}
@@ -55,7 +40,7 @@ func (s *pendingSet) concerns(about subject) bool {
 // itemsOf returns the items of a subject and all others under their SOP Instance UIDs, since the
 // first version of a UID is served. They come in the order of arrival. fits is false when the
 // subject has more than most instances.
-func (p *pendingSnapshot) itemsOf(about subject, most int) (items []catalog.AddItem, fits bool, err error) {
+func (p *pendingSnapshot) itemsOf(about Subject, most int) (items []catalog.AddItem, fits bool, err error) {
 	uids, err := p.instancesOf(about, most)
 	if err != nil || len(uids) > most {
 		return nil, false, err
@@ -89,8 +74,8 @@ func (p *pendingSnapshot) itemsOf(about subject, most int) (items []catalog.AddI
 }
 
 // instancesOf returns the SOP Instance UIDs of a subject. It may stop once it has more than most.
-func (p *pendingSnapshot) instancesOf(about subject, most int) (map[string]bool, error) {
-	uids, studies := set(about.instances), set(about.studies)
+func (p *pendingSnapshot) instancesOf(about Subject, most int) (map[string]bool, error) {
+	uids, studies := setOf(about.Instances), setOf(about.Studies)
 	if len(uids) > 0 {
 		return uids, nil
 	}
@@ -112,4 +97,12 @@ func (p *pendingSnapshot) instancesOf(about subject, most int) (map[string]bool,
 		}
 	}
 	return uids, nil
+}
+
+func setOf(uids []string) map[string]bool {
+	set := make(map[string]bool, len(uids))
+	for _, uid := range uids {
+		set[uid] = true
+	}
+	return set
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package backlog
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
@@ -29,33 +30,33 @@ const (
 	messageHead    = len(messageMagic) + 2
 )
 
-// messageKind tells what a message is. Numbers are never given out again: journals hold them.
-type messageKind byte
+// MessageKind tells what a message is. Numbers are never given out again: journals hold them.
+type MessageKind byte
 
 const (
-	messagePerformed  messageKind = 1 // of a Modality Performed Procedure Step
-	messageCommitment messageKind = 2 // a Storage Commitment request
+	MessagePerformed  MessageKind = 1 // of a Modality Performed Procedure Step
+	MessageCommitment MessageKind = 2 // a Storage Commitment request
 )
 
 // errMessage is returned for the note of a message where that of an instance was expected.
 var errMessage = errors.New("a message and no instance")
 
-func messageNote(kind messageKind, subject string) []byte {
+func messageNote(kind MessageKind, subject string) []byte {
 	return append(append([]byte(messageMagic), messageVersion, byte(kind)), subject...)
 }
 
 // parseMessageNote reads a note; false: it is that of an instance, or of a newer program.
-func parseMessageNote(note []byte) (kind messageKind, subject string, ok bool) {
+func parseMessageNote(note []byte) (kind MessageKind, subject string, ok bool) {
 	if len(note) < messageHead || string(note[:2]) != messageMagic || note[2] != messageVersion {
 		return 0, "", false
 	}
-	return messageKind(note[3]), string(note[messageHead:]), true
+	return MessageKind(note[3]), string(note[messageHead:]), true
 }
 
-// message is one that waits to be applied; its bytes are in the journal.
-type message struct {
+// Message is one that waits to be applied; its bytes are in the journal.
+type Message struct {
 	key     journal.Key
-	kind    messageKind
+	kind    MessageKind
 	subject string
 	since   time.Time
 	due     time.Time     // offered from then on
@@ -64,27 +65,33 @@ type message struct {
 	err     error         // what it decided; read once settled is closed
 }
 
+// Settled returns a channel that is closed once the catalog has decided on the message.
+func (m *Message) Settled() <-chan struct{} { return m.settled }
+
+// Err returns the catalog's decision. Call it only after Settled is closed.
+func (m *Message) Err() error { return m.err }
+
 // follows reports whether m must not be applied before another message: they are of one step, and m came later.
-func (m *message) follows(other *message) bool {
-	return m.kind == messagePerformed && other.kind == m.kind && other.subject == m.subject && !m.since.Before(other.since)
+func (m *Message) follows(other *Message) bool {
+	return m.kind == MessagePerformed && other.kind == m.kind && other.subject == m.subject && !m.since.Before(other.since)
 }
 
 // messageSet holds the messages that wait.
 type messageSet struct {
 	mu sync.Mutex
 
-	waiting    map[journal.Key]*message
+	waiting    map[journal.Key]*Message
 	generation uint64 // of the set's content
 	wake       chan struct{}
 }
 
 func (s *messageSet) init() {
-	s.waiting = map[journal.Key]*message{}
+	s.waiting = map[journal.Key]*Message{}
 	s.wake = make(chan struct{}, 1)
 }
 
 // add remembers a message and returns it, or the one that waits under the same key already.
-func (s *messageSet) add(m message) *message {
+func (s *messageSet) add(m Message) *Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.waiting[m.key]
@@ -104,10 +111,10 @@ func (s *messageSet) add(m message) *message {
 }
 
 // about returns the keys of what waits about a subject, oldest first.
-func (s *messageSet) about(kind messageKind, subject string) []journal.Key {
+func (s *messageSet) about(kind MessageKind, subject string) []journal.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var found []*message
+	var found []*Message
 	for _, m := range s.waiting {
 		if m.kind == kind && m.subject == subject {
 			found = append(found, m)
@@ -117,7 +124,7 @@ func (s *messageSet) about(kind messageKind, subject string) []journal.Key {
 }
 
 // subjects returns what messages of a kind wait about, and the generation of the set.
-func (s *messageSet) subjects(kind messageKind) (generation uint64, subjects []string) {
+func (s *messageSet) subjects(kind MessageKind) (generation uint64, subjects []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.waiting {
@@ -129,8 +136,8 @@ func (s *messageSet) subjects(kind messageKind) (generation uint64, subjects []s
 	return s.generation, slices.Compact(subjects)
 }
 
-func keysByAge(list []*message) []journal.Key {
-	slices.SortFunc(list, func(a, b *message) int { return a.since.Compare(b.since) })
+func keysByAge(list []*Message) []journal.Key {
+	slices.SortFunc(list, func(a, b *Message) int { return a.since.Compare(b.since) })
 	keys := make([]journal.Key, len(list))
 	for i, m := range list {
 		keys[i] = m.key
@@ -140,10 +147,10 @@ func keysByAge(list []*message) []journal.Key {
 
 // due returns up to max messages whose time has come, oldest first, and when the next one's comes; zero: none waits. None
 // overtakes one of its step that was put off.
-func (s *messageSet) due(now time.Time, max int) (list []*message, next time.Time) {
+func (s *messageSet) due(now time.Time, max int) (list []*Message, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var putOff []*message
+	var putOff []*Message
 	for _, m := range s.waiting {
 		if !now.Before(m.due) {
 			list = append(list, m)
@@ -156,20 +163,20 @@ func (s *messageSet) due(now time.Time, max int) (list []*message, next time.Tim
 			putOff = append(putOff, m)
 		}
 	}
-	list = slices.DeleteFunc(list, func(m *message) bool { return slices.ContainsFunc(putOff, m.follows) })
-	slices.SortFunc(list, func(a, b *message) int { return a.since.Compare(b.since) })
+	list = slices.DeleteFunc(list, func(m *Message) bool { return slices.ContainsFunc(putOff, m.follows) })
+	slices.SortFunc(list, func(a, b *Message) int { return a.since.Compare(b.since) })
 	return list[:min(len(list), max)], next
 }
 
 // postpone puts a message off, and with it those that follow it.
-func (s *messageSet) postpone(m *message, due time.Time) {
+func (s *messageSet) postpone(m *Message, due time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m.due, m.putOff = due, true
 }
 
 // settle ends the wait of a message with what the catalog decided.
-func (s *messageSet) settle(m *message, err error) {
+func (s *messageSet) settle(m *Message, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.waiting[m.key] == m {
@@ -180,43 +187,54 @@ func (s *messageSet) settle(m *message, err error) {
 	}
 }
 
-// journalMessage makes a message as durable as an acknowledged instance is and begins to bring it to the catalog. near
+// JournalMessage makes a message as durable as an acknowledged instance is and begins to bring it to the catalog. near
 // chooses the partner. Errors: ErrResources, ErrFull, ErrDraining.
-func (a *Archive) journalMessage(ctx context.Context, kind messageKind, subject, near string, body []byte) (*message, error) {
-	if err := a.Ready(); err != nil {
+func (q *Queue) JournalMessage(ctx context.Context, kind MessageKind, subject, near string, body []byte) (*Message, error) {
+	if err := q.Ready(); err != nil {
 		return nil, err
 	}
 	key := journal.Key(sha256.Sum256(append([]byte("osteon message 1\x00"), body...)))
-	to := a.store.Begin(ctx, []byte(near))
+	to := q.store.Begin(ctx, []byte(near))
 	defer to.Abort()
 	if _, err := to.Write(body); err != nil {
-		return nil, storeError(err)
+		return nil, status.FromStore(err)
 	}
 	if _, err := to.Commit(ctx, key, messageNote(kind, subject)); err != nil {
-		return nil, storeError(err)
+		return nil, status.FromStore(err)
 	}
-	now := a.cfg.Now()
-	return a.messages.add(message{key: key, kind: kind, subject: subject, since: now, due: now}), nil
+	now := q.cfg.Now()
+	return q.messages.add(Message{key: key, kind: kind, subject: subject, since: now, due: now}), nil
+}
+
+// MessagesAbout returns the keys of the waiting messages about a subject, oldest first.
+func (q *Queue) MessagesAbout(kind MessageKind, subject string) []journal.Key {
+	return q.messages.about(kind, subject)
+}
+
+// MessageSubjects returns the sorted subjects of the waiting messages of a kind. The generation
+// changes whenever a message comes or goes.
+func (q *Queue) MessageSubjects(kind MessageKind) (generation uint64, subjects []string) {
+	return q.messages.subjects(kind)
 }
 
 // keepMessage takes note of a message in this node's journal whose note is given; false: it is none.
-func (a *Archive) keepMessage(key journal.Key, note []byte, due time.Time) bool {
+func (q *Queue) keepMessage(key journal.Key, note []byte, due time.Time) bool {
 	kind, subject, ok := parseMessageNote(note)
 	if ok {
-		a.messages.add(message{key: key, kind: kind, subject: subject, since: a.cfg.Now(), due: due})
+		q.messages.add(Message{key: key, kind: kind, subject: subject, since: q.cfg.Now(), due: due})
 	}
 	return ok
 }
 
-// readMessage returns the bytes of a journalled message.
-func (a *Archive) readMessage(key journal.Key) ([]byte, error) {
-	o, err := a.store.Journal().OpenObject(key)
+// ReadMessage returns the bytes of a journalled message.
+func (q *Queue) ReadMessage(key journal.Key) ([]byte, error) {
+	o, err := q.store.Journal().OpenObject(key)
 	if err != nil {
 		return nil, err
 	}
 	defer o.Close()
 	if o.Size() > messageBytesMax {
-		return nil, fmt.Errorf("%w: a message of %d bytes", ErrLimit, o.Size())
+		return nil, fmt.Errorf("%w: a message of %d bytes", status.ErrLimit, o.Size())
 	}
 	var b bytes.Buffer
 	_, err = o.WriteTo(&b)
@@ -224,15 +242,15 @@ func (a *Archive) readMessage(key journal.Key) ([]byte, error) {
 }
 
 // messageLoop brings messages to the catalog until it has decided on them.
-func (a *Archive) messageLoop(ctx context.Context) {
-	pause := offerEvery
+func (q *Queue) messageLoop(ctx context.Context) {
+	pause := OfferEvery
 	for {
-		list, next := a.messages.due(a.cfg.Now(), messagesAtOnce)
+		list, next := q.messages.due(q.cfg.Now(), messagesAtOnce)
 		if len(list) == 0 {
-			wait := time.NewTimer(untilNext(a.cfg.Now(), next))
+			wait := time.NewTimer(untilNext(q.cfg.Now(), next))
 			select {
 			case <-ctx.Done():
-			case <-a.messages.wake:
+			case <-q.messages.wake:
 			case <-wait.C:
 			}
 			wait.Stop()
@@ -241,15 +259,15 @@ func (a *Archive) messageLoop(ctx context.Context) {
 			}
 			continue
 		}
-		err := a.offerMessages(ctx, list)
+		err := q.offerMessages(ctx, list)
 		if err == nil {
-			pause = offerEvery
+			pause = OfferEvery
 			continue
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		a.cfg.Log.Warn("messages not brought to the catalog, will be repeated", "waiting", len(list), "err", err)
+		q.cfg.Log.Warn("messages not brought to the catalog, will be repeated", "waiting", len(list), "err", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -267,30 +285,30 @@ func untilNext(now, next time.Time) time.Duration {
 }
 
 // offerMessages proposes what the catalog does not have yet.
-func (a *Archive) offerMessages(ctx context.Context, list []*message) error {
+func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 	var commands []catalog.Command
-	var offered []*message
-	var unread []*message
+	var offered []*Message
+	var unread []*Message
 	for _, m := range list {
 		if slices.ContainsFunc(unread, m.follows) {
 			continue
 		}
-		command, err := a.commandOf(ctx, m)
+		command, err := q.commandOf(ctx, m)
 		var refused syscall.Errno
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return err
 		case errors.As(err, &refused) && !errors.Is(err, journal.ErrCorrupt): // which says nothing of the message
-			a.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
+			q.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
 			unread = append(unread, m)
-			a.messages.postpone(m, a.cfg.Now().Add(offerRetryMax))
+			q.messages.postpone(m, q.cfg.Now().Add(offerRetryMax))
 		case err != nil:
-			a.cfg.Log.Error("journalled message cannot be read; its other holder offers it", "err", err)
-			a.messages.settle(m, err)
+			q.cfg.Log.Error("journalled message cannot be read; its other holder offers it", "err", err)
+			q.messages.settle(m, err)
 		case command == nil:
-			a.settleMessage(m, nil)
+			q.settleMessage(m, nil)
 		default:
 			commands, offered = append(commands, command), append(offered, m)
 		}
@@ -298,49 +316,68 @@ func (a *Archive) offerMessages(ctx context.Context, list []*message) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	results, index, err := a.catalog.Do(ctx, Principal{Kind: PrincipalNode, Node: a.cfg.Self}, commands...)
+	results, index, err := q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalNode, Node: q.cfg.Self}, commands...)
 	if err != nil {
 		return err
 	}
-	if err := a.catalog.WaitApplied(ctx, index); err != nil {
+	if err := q.catalog.WaitApplied(ctx, index); err != nil {
 		return err
 	}
 	for i, m := range offered {
 		if errors.Is(results[i].Err(), catalog.ErrUnknownCommand) { // a catalog that stopped decides nothing
 			return results[i].Err()
 		}
-		a.settleMessage(m, results[i].Err())
+		q.settleMessage(m, results[i].Err())
 	}
 	return nil
 }
 
 // commandOf returns what is to be proposed for a message, nil when the catalog has it.
-func (a *Archive) commandOf(ctx context.Context, m *message) (catalog.Command, error) {
-	body, err := a.readMessage(m.key)
+func (q *Queue) commandOf(ctx context.Context, m *Message) (catalog.Command, error) {
+	body, err := q.ReadMessage(m.key)
 	if err != nil {
 		return nil, err
 	}
-	if m.kind == messageCommitment {
-		return a.commitmentCommand(ctx, body)
+	if m.kind == MessageCommitment {
+		return q.commitmentCommand(ctx, body)
 	}
-	if m.kind != messagePerformed {
-		return nil, fmt.Errorf("%w: kind %d of a message", ErrUnsupported, m.kind)
+	if m.kind != MessagePerformed {
+		return nil, fmt.Errorf("%w: kind %d of a message", status.ErrUnsupported, m.kind)
 	}
 	c, err := catalog.DecodePerformed(body)
 	if err != nil {
 		return nil, err
 	}
-	if known, err := a.catalog.HasPerformed(ctx, c.SOPInstanceUID, c.ID); known || err != nil {
+	if known, err := q.catalog.HasPerformed(ctx, c.SOPInstanceUID, c.ID); known || err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
 // settleMessage lets go of a message that the catalog has decided on.
-func (a *Archive) settleMessage(m *message, err error) {
+func (q *Queue) settleMessage(m *Message, err error) {
 	if err != nil {
-		a.cfg.Log.Warn("message came too late", "kind", m.kind, "err", err)
+		q.cfg.Log.Warn("message came too late", "kind", m.kind, "err", err)
 	}
-	a.store.Journal().Release(m.key)
-	a.messages.settle(m, err)
+	q.store.Journal().Release(m.key)
+	q.messages.settle(m, err)
+}
+
+// commitmentCommand returns the command of a journalled request, nil when the catalog has applied it at some time.
+func (q *Queue) commitmentCommand(ctx context.Context, entry []byte) (catalog.Command, error) {
+	batch, err := catalog.DecodeNote(entry)
+	if err != nil {
+		return nil, err
+	}
+	if len(batch.Commands) != 1 {
+		return nil, fmt.Errorf("%w: not one command in a message", status.ErrMalformed)
+	}
+	c, ok := batch.Commands[0].(catalog.CommitmentRequest)
+	if !ok {
+		return nil, fmt.Errorf("%w: no commitment request in its message", status.ErrMalformed)
+	}
+	if known, err := q.catalog.CommitmentKnown(ctx, c.ID); known || err != nil {
+		return nil, err
+	}
+	return c, nil
 }

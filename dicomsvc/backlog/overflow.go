@@ -1,4 +1,4 @@
-package dicomsvc
+package backlog
 
 import (
 	"log/slog"

@@ -1,4 +1,4 @@
-package dicomsvc
+package backlog
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -77,27 +78,27 @@ func (v *draftView) run(ctx context.Context) {
 }
 
 // reader returns a reader for a subject, which may be empty. The caller closes it.
-func (v *draftView) reader(ctx context.Context, about subject) (*catalog.Reader, error) {
+func (v *draftView) reader(ctx context.Context, about Subject) (*catalog.Reader, error) {
 	r, err := v.extended(ctx, false)
 	switch most := v.pending.exactLimit(); {
 	case r != nil || err != nil:
-	case len(about.studies)+len(about.instances) > 0:
+	case len(about.Studies)+len(about.Instances) > 0:
 		r, err = v.ofSubject(about, most)
-	case !about.outline && v.pending.size() > most:
+	case !about.Outline && v.pending.size() > most:
 		r, err = v.extended(ctx, true)
 	}
 	if r == nil && err == nil {
 		r, err = v.exact(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("%w: the instances that wait here for the catalog cannot be listed; ask another node: %w", ErrUnavailable, err)
+		err = fmt.Errorf("%w: the instances that wait here for the catalog cannot be listed; ask another node: %w", status.ErrUnavailable, err)
 	}
 	return r, err
 }
 
 // ofSubject returns a reader of the present catalog and the items of a subject, or nil if it has
 // more than most instances.
-func (v *draftView) ofSubject(about subject, most int) (*catalog.Reader, error) {
+func (v *draftView) ofSubject(about Subject, most int) (*catalog.Reader, error) {
 	waiting := v.pending.snapshot(0) // before the catalog's, as in rebuildOverlay
 	defer waiting.close()
 	items, fits, err := waiting.itemsOf(about, most)

@@ -1,4 +1,4 @@
-package dicomsvc
+package backlog
 
 import (
 	"context"
@@ -87,7 +87,7 @@ func (a *arrivals) went() {
 	}
 	if a.waiting == 0 {
 		a.list = nil
-	} else if len(a.list) > 2*a.waiting+offerItemsMax {
+	} else if len(a.list) > 2*a.waiting+OfferItemsMax {
 		a.list = slices.DeleteFunc(a.list, func(e *pendingItem) bool { return e.gone })
 	}
 }

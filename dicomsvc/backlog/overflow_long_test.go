@@ -1,6 +1,6 @@
 //go:build long
 
-package dicomsvc
+package backlog
 
 import (
 	"crypto/sha256"
@@ -43,7 +43,7 @@ func TestLongOverflow(t *testing.T) {
 			item.Version = catalog.VersionOf(item.SOPInstanceUID, item.TransferSyntaxUID, item.Digest)
 			s.add(item, time.Time{})
 		}
-		r, err := view.reader(t.Context(), subject{})
+		r, err := view.reader(t.Context(), Subject{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,10 +1,13 @@
-package dicomsvc
+package backlog
 
 import (
 	"context"
 	"errors"
+	"fmt"
+	"iter"
 	"sync"
 
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -30,40 +33,40 @@ func (o *overlay) covers(generation, applied uint64) bool {
 	return o != nil && o.generation >= generation && o.applied >= applied
 }
 
-// reader returns the catalog as this node knows it: the local replica plus what this node holds and the
+// Reader returns the catalog as this node knows it: the local replica plus what this node holds and the
 // ring has not applied (design P6), but for the overflow. The caller calls done when its reads have ended.
-func (a *Archive) reader() (r *catalog.Reader, done func(), err error) {
-	generation, waiting := a.pending.listing()
+func (q *Queue) Reader() (r *catalog.Reader, done func(), err error) {
+	generation, waiting := q.pending.listing()
 	if waiting == 0 {
-		return a.catalog.Reader, func() {}, nil
+		return q.catalog.Reader, func() {}, nil
 	}
-	applied := a.catalog.Applied()
-	c := &a.overlay
+	applied := q.catalog.Applied()
+	c := &q.overlay
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.current.covers(generation, applied) {
-		if err := a.rebuildOverlay(); err != nil {
+		if err := q.rebuildOverlay(); err != nil {
 			return nil, nil, err
 		}
 	}
 	return c.use(c.current)
 }
 
-// readerOf returns a reader that has all that this node knows of a subject: that of the applied catalog, which costs nothing, when nothing waits for it. The
+// ReaderOf returns a reader that has all that this node knows of a subject: that of the applied catalog, which costs nothing, when nothing waits for it. The
 // caller calls done when its reads have ended. ErrUnavailable when the overflow cannot be read.
-func (a *Archive) readerOf(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
-	if !a.pending.concerns(about) {
-		return a.catalog.Reader, func() {}, nil
+func (q *Queue) ReaderOf(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
+	if !q.pending.concerns(about) {
+		return q.catalog.Reader, func() {}, nil
 	}
-	return a.readerFor(ctx, about)
+	return q.ReaderFor(ctx, about)
 }
 
-// readerFor is readerOf for a search, which may look beyond its subject, or have none.
-func (a *Archive) readerFor(ctx context.Context, about subject) (r *catalog.Reader, done func(), err error) {
-	if !a.pending.overflows() {
-		return a.reader()
+// ReaderFor is readerOf for a search, which may look beyond its subject, or have none.
+func (q *Queue) ReaderFor(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
+	if !q.pending.overflows() {
+		return q.Reader()
 	}
-	if r, err = a.drafts.reader(ctx, about); err != nil {
+	if r, err = q.drafts.reader(ctx, about); err != nil {
 		return nil, nil, err
 	}
 	return r, func() { r.Close() }, nil
@@ -72,36 +75,36 @@ func (a *Archive) readerFor(ctx context.Context, about subject) (r *catalog.Read
 // rebuildOverlay makes an overlay of the present; overlay.mu is held, so that all who came meanwhile share
 // it. The items are taken before the snapshot: one that is applied between the two is in both, never in
 // neither. While nothing was applied, as without a quorum, the overlay there is grows by what is new.
-func (a *Archive) rebuildOverlay() error {
-	applied := a.catalog.Applied()
+func (q *Queue) rebuildOverlay() error {
+	applied := q.catalog.Applied()
 	var reader *catalog.Reader
 	var generation uint64
 	var err error
-	if o := a.overlay.current; o != nil && o.applied == applied {
+	if o := q.overlay.current; o != nil && o.applied == applied {
 		var more []catalog.AddItem
-		more, generation = a.pending.items(o.generation)
+		more, generation = q.pending.items(o.generation)
 		reader, err = o.reader.Extend(more)
 	} else {
 		var items []catalog.AddItem
-		items, generation = a.pending.items(0)
-		reader, err = a.catalog.With(items)
+		items, generation = q.pending.items(0)
+		reader, err = q.catalog.With(items)
 	}
 	if err != nil {
 		return err
 	}
-	a.overlay.replace(&overlay{reader: reader, generation: generation, applied: applied, users: 1})
+	q.overlay.replace(&overlay{reader: reader, generation: generation, applied: applied, users: 1})
 	return nil
 }
 
 // expireOverlay drops overlays that hold an old snapshot of the database. One that only lacks items stays: it grows by them for a hundredth of what a new one costs.
-func (a *Archive) expireOverlay() {
-	a.drafts.expire()
-	_, waiting := a.pending.listing()
-	overflows := a.pending.overflows()
-	c := &a.overlay
+func (q *Queue) expireOverlay() {
+	q.drafts.expire()
+	_, waiting := q.pending.listing()
+	overflows := q.pending.overflows()
+	c := &q.overlay
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	applied := a.catalog.Applied()
+	applied := q.catalog.Applied()
 	if o := c.current; o != nil && (waiting == 0 || overflows || o.applied != applied) {
 		c.replace(nil)
 	}
@@ -143,11 +146,42 @@ func (c *overlayCache) close() {
 	c.replace(nil)
 }
 
-func located(list []catalog.Located, err error) ([]catalog.Located, error) {
+func Located(list []catalog.Located, err error) ([]catalog.Located, error) {
 	switch {
 	case errors.Is(err, catalog.ErrNotFound) || err == nil && len(list) == 0:
-		return nil, ErrNotFound
+		return nil, status.ErrNotFound
 	default:
 		return list, err
+	}
+}
+
+// Study is Study for a subject of one study.
+func (q *Queue) Study(ctx context.Context, about Subject) (*catalog.Study, error) {
+	r, done, err := q.ReaderOf(ctx, about)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	s, err := r.Study(ctx, about.Studies[0])
+	if isNotFound(err) {
+		return nil, fmt.Errorf("study: %w", status.ErrNotFound)
+	}
+	return s, err
+}
+
+// Versions yields every version of a study's instances, served or not, wherever its bytes are.
+func (q *Queue) Versions(ctx context.Context, study string) iter.Seq2[catalog.Located, error] {
+	return func(yield func(catalog.Located, error) bool) {
+		r, done, err := q.ReaderOf(ctx, AboutStudy(study))
+		if err != nil {
+			yield(catalog.Located{}, err)
+			return
+		}
+		defer done()
+		for l, err := range r.Versions(ctx, study, "") {
+			if !yield(l, err) || err != nil {
+				return
+			}
+		}
 	}
 }

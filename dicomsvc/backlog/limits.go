@@ -1,0 +1,60 @@
+package backlog
+
+import "time"
+
+const (
+	// OfferEvery and OfferItemsMax batch the catalog entries of fresh instances (design §4): one Raft
+	// entry carries what arrived in that time.
+	OfferEvery    = 50 * time.Millisecond
+	OfferItemsMax = 256
+	// PartnerOfferAfter is how long the second holder leaves the offer to the receiver.
+	PartnerOfferAfter = 2 * time.Second
+	// offerTimeout bounds one proposal; without a quorum the offers are made again.
+	offerTimeout = 10 * time.Second
+	// offerRetryMax is the longest pause between offers while there is no quorum.
+	offerRetryMax = 2 * time.Second
+	// replayAtOnce is how many journalled objects are looked up at once at the start.
+	replayAtOnce = 4096
+	// offerPruneMax bounds the entries that wait for another node's offer and are looked up in the
+	// catalog at once.
+	offerPruneMax = 1024
+	// offerAgainAfter is when an item that the catalog refused as malformed is offered again: a newer
+	// program may take it.
+	offerAgainAfter = time.Hour
+	// readAgainAfter is when an item is looked at again whose note, or whose bytes if it is a rejection note, could not be read.
+	readAgainAfter = 30 * time.Second
+	// pendingBehind is how many entries may wait before senders are held back, each until the catalog has taken the next batch and for holdBackMax at most.
+	// Nobody is once the catalog has taken none for that long: it is not slow then, but out of reach.
+	pendingBehind = 16 * OfferItemsMax
+	holdBackMax   = 500 * time.Millisecond
+	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay.
+	// The rest wait on disk; see overflow.
+	pendingItemsMax = 16384
+	// messagesAtOnce is how many messages are read and proposed at once, messageBytesMax the size of the largest: what a log
+	// entry may hold.
+	messagesAtOnce  = 16
+	messageBytesMax = 1 << 20
+	// noteWait is how long the sender of a rejection note waits for its effect.
+	noteWait = 2 * time.Second
+	// mendRetry is the pause between two rounds over journal records that could not be mended.
+	mendRetry = 30 * time.Second
+	// mendCompareFirst and mendCompareEvery are when the catalog's list of what this node holds is compared
+	// with its journal: for the first time when a restarted ring has applied its log again.
+	mendCompareFirst = time.Minute
+	mendCompareEvery = 30 * time.Minute
+	// mendItemsMax bounds the missing records of one comparison; the next finds the others.
+	mendItemsMax = 4096
+	// copyOutAtOnce is how many spooled instances are copied to another site at a time.
+	copyOutAtOnce = 8
+	// copyOutMax bounds how long other offers wait for that, copyOutAgain is when it is tried again after nobody took anything, and copyOutPatience how long
+	// after the ring could not be reached what is spooled waits for another site.
+	copyOutMax      = 20 * time.Second
+	copyOutAgain    = time.Second
+	copyOutPatience = 30 * time.Second
+	// An offer that took offerLate may have waited for the end of a cut: what is spooled waits copyOutLate then.
+	offerLate   = time.Second
+	copyOutLate = 5 * time.Second
+)
+
+// catchUpMax is how long an offer of spooled instances waits to hear whether the ring can be reached.
+const catchUpMax = 2 * time.Second

@@ -1,0 +1,403 @@
+package backlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"osteon/erasure"
+	"osteon/erasure/journal"
+	"osteon/erasure/place"
+	"osteon/erasure/plant"
+	"osteon/raft/catalog"
+)
+
+// HeldForPeer takes note of an object that this node journalled without acknowledging it itself: for
+// another node, which offers it, or for a sender that was refused or is gone. This node offers it when
+// nobody else has for a while.
+func (q *Queue) HeldForPeer(key [32]byte, note []byte, _ place.NodeID) {
+	if q.keepMessage(key, note, q.cfg.Now().Add(PartnerOfferAfter)) {
+		return
+	}
+	item, err := catalog.DecodeItem(note)
+	if err != nil {
+		q.cfg.Log.Error("note of a journalled object is unreadable", "err", err)
+		return
+	}
+	item.Holders = []place.NodeID{q.cfg.Self}
+	item.Spooled = q.onOneSite(item.Holders)
+	q.pending.add(item, q.cfg.Now().Add(PartnerOfferAfter))
+}
+
+// onOneSite reports whether the holders are of one site although the ring has others: what they hold is
+// spooled.
+func (q *Queue) onOneSite(holders []place.NodeID) bool {
+	sites, held := map[place.SiteID]bool{}, map[place.SiteID]bool{}
+	for _, n := range q.cfg.Topology() {
+		if n.Data {
+			sites[n.Site] = true
+		}
+		if slices.Contains(holders, n.ID) {
+			held[n.Site] = true
+		}
+	}
+	return len(sites) > 1 && len(held) < 2
+}
+
+// Replay attaches the queue to the opened blob store and queues every journal record for which the
+// catalog does not list this node. Records that were sealed meanwhile go to release. Records that
+// cannot be read now are left to the Upkeep.
+func (q *Queue) Replay(store *erasure.Store, source Opener, release ReleaseFunc) {
+	q.store, q.source, q.release = store, source, release
+	some := make([]catalog.VersionID, 0, replayAtOnce)
+	for info := range q.store.Journal().Keys {
+		if some = append(some, catalog.VersionID(info.Key)); len(some) == replayAtOnce {
+			q.replaySome(some)
+			some = some[:0]
+		}
+	}
+	q.replaySome(some)
+}
+
+// replaySome is Replay for some versions, which share the reading of the catalog's tables as they arrived one after the other.
+func (q *Queue) replaySome(versions []catalog.VersionID) {
+	known := map[catalog.VersionID]bool{}
+	err := q.release(context.Background(), versions, func(l *catalog.Located) {
+		known[l.Instance.Version] = l.State == catalog.VersionSealed || slices.Contains(l.Holders, q.cfg.Self)
+	})
+	if err != nil {
+		q.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
+	}
+	var unread error
+	for _, v := range versions {
+		if known[v] || plant.Is(plant.ReplayForgotten) {
+			continue
+		}
+		item, err := q.journalItem(v)
+		switch {
+		case err == nil:
+			q.pending.add(item, q.cfg.Now())
+		case errors.Is(err, ErrReadFailed):
+			q.unreplayed, unread = append(q.unreplayed, v), err
+		case !errors.Is(err, errMessage):
+			q.cfg.Log.Error("journalled object has no readable note", "err", err)
+		}
+	}
+	if unread != nil {
+		q.cfg.Log.Error("journalled objects cannot be read now, will be tried again", "count", len(q.unreplayed), "err", unread)
+	}
+}
+
+// replayAgain is Replay for the versions that it could not read.
+func (q *Queue) replayAgain() {
+	if versions := q.unreplayed; len(versions) > 0 {
+		q.unreplayed = nil
+		q.replaySome(versions)
+	}
+}
+
+// ErrReadFailed says that the journal could not be read, which says nothing of what is in it: the disk may answer the next time, or a descriptor be free.
+// Whoever meets it reads again, until the journal gives the record or calls it damaged (journal.UnreadableMax).
+var ErrReadFailed = errors.New("read the journal")
+
+// journalItem reads an item back from this node's journal. errMessage for a message, which is brought to the catalog then; errReadFailed where
+// it is neither absent nor damaged.
+func (q *Queue) journalItem(v catalog.VersionID) (catalog.AddItem, error) {
+	note, err := q.store.Journal().Note(journal.Key(v))
+	switch {
+	case errors.Is(err, journal.ErrNotFound) || errors.Is(err, journal.ErrCorrupt):
+		return catalog.AddItem{}, err
+	case err != nil:
+		return catalog.AddItem{}, fmt.Errorf("%w: %w", ErrReadFailed, err)
+	}
+	if q.keepMessage(journal.Key(v), note, q.cfg.Now()) {
+		return catalog.AddItem{}, errMessage
+	}
+	item, err := catalog.DecodeItem(note)
+	if err != nil {
+		return catalog.AddItem{}, err
+	}
+	item.Holders = []place.NodeID{q.cfg.Self}
+	item.Spooled = q.onOneSite(item.Holders)
+	return item, nil
+}
+
+// offerLoop brings pending entries to the ring until it has applied them, batch by batch.
+func (q *Queue) offerLoop(ctx context.Context) {
+	pause := OfferEvery
+	var offered time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-q.pending.wake:
+		case <-time.After(offerRetryMax):
+		}
+		select { // let a batch gather, but hold up nothing that comes alone: other nodes do not know of it yet
+		case <-ctx.Done():
+			return
+		case <-time.After(min(pause, pause-q.cfg.Now().Sub(offered))):
+		}
+		q.prune(ctx)
+		switch err := q.offer(ctx); {
+		case err == nil:
+			pause = OfferEvery
+		case errors.Is(err, errSitesAwaited):
+			pause = copyOutAgain
+		case ctx.Err() == nil:
+			q.awaitSites(copyOutPatience)
+			q.cfg.Log.Warn("offer to the catalog failed, will be repeated", "waiting", q.pending.size(), "err", err)
+			pause = min(2*pause, offerRetryMax)
+		}
+		offered = q.cfg.Now()
+	}
+}
+
+// prune forgets entries that wait for another node's offer and have been applied by it.
+func (q *Queue) prune(ctx context.Context) {
+	var settled []catalog.VersionID
+	looked := q.pending.now()
+	for _, v := range q.pending.early(q.cfg.Now(), offerPruneMax) {
+		if item, err := q.wanting(ctx, v); err == nil && item == nil {
+			settled = append(settled, v)
+		}
+	}
+	q.pending.done(settled, looked)
+}
+
+// errSitesAwaited ends a round of offers early: a whole batch waits for another site, and so would those behind it.
+var errSitesAwaited = errors.New("no other site takes what is spooled")
+
+// offer proposes everything that is due now.
+func (q *Queue) offer(ctx context.Context) error {
+	for {
+		looked := q.pending.now()
+		versions := q.pending.due(q.cfg.Now(), OfferItemsMax)
+		if len(versions) == 0 {
+			return nil
+		}
+		var items []catalog.AddItem
+		var settled []catalog.VersionID
+		var unread []error
+		for _, v := range versions {
+			item, err := q.wanting(ctx, v)
+			switch {
+			case errors.Is(err, ErrReadFailed):
+				unread = append(unread, err)
+				q.pending.postpone(v, q.cfg.Now().Add(readAgainAfter))
+			case err != nil:
+				return err
+			case item == nil:
+				settled = append(settled, v)
+			default:
+				switch err := q.enforceNote(ctx, item); {
+				case errors.Is(err, errNoteUnreadable):
+					q.cfg.Log.Error("rejection note cannot be read now, will be tried again", "version", v, "err", err)
+					q.pending.postpone(v, q.cfg.Now().Add(readAgainAfter))
+				case err != nil:
+					return fmt.Errorf("apply a rejection note: %w", err)
+				default:
+					items = append(items, *item)
+				}
+			}
+		}
+		if len(unread) > 0 {
+			q.cfg.Log.Error("waiting instances cannot be read now, will be tried again", "count", len(unread), "err", unread[0])
+		}
+		q.pending.done(settled, looked)
+		ready := q.copyOut(ctx, items)
+		switch err := q.offerItems(ctx, ready, looked); {
+		case err != nil:
+			return err
+		case len(versions) < OfferItemsMax: // what came meanwhile woke offerLoop, which lets it gather
+			return nil
+		case len(ready) == 0 && len(items) > 0:
+			return errSitesAwaited
+		}
+	}
+}
+
+// copyOut brings what is spooled to a second site before the ring hears of it (design P7), and returns what to offer now. A node that was cut off a moment
+// ago may hear of the ring before it hears of all nodes: what no other site takes then waits. Later it is offered all the same, and the ring has it sealed.
+func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.AddItem {
+	spooled := func(it catalog.AddItem) bool { return it.Spooled }
+	if !slices.ContainsFunc(items, spooled) || plant.Is(plant.IslandOfferedEarly) {
+		return items
+	}
+	if rest := q.copyOutAt.Sub(q.cfg.Now()); rest <= 0 || rest > copyOutAgain { // later than it can be: the clock was ahead
+		q.copySpooled(ctx, items)
+	}
+	if !slices.ContainsFunc(items, spooled) {
+		return items
+	}
+	if q.cfg.CatchUp != nil {
+		soon, cancel := context.WithTimeout(ctx, catchUpMax)
+		defer cancel()
+		if err := q.cfg.CatchUp(soon); err != nil { // an offer now might reach the ring at the moment in which other sites do
+			q.awaitSites(copyOutPatience)
+		}
+	}
+	now := q.cfg.Now()
+	if left := q.sitesAwaited.Sub(now); left <= 0 || left > copyOutPatience { // longer than it can be: the clock was ahead
+		return items
+	}
+	return slices.DeleteFunc(items, func(it catalog.AddItem) bool {
+		if it.Spooled {
+			q.pending.postpone(it.Instance.Version, now.Add(copyOutAgain))
+		}
+		return it.Spooled
+	})
+}
+
+// awaitSites has what is spooled wait for another site for so long at least: this node was cut off until now, and hears of others one by one.
+func (q *Queue) awaitSites(patience time.Duration) {
+	if until := q.cfg.Now().Add(patience); until.After(q.sitesAwaited) {
+		q.sitesAwaited = until
+	}
+}
+
+// copySpooled copies those of items that are spooled to another site, and says in them which node has them now.
+func (q *Queue) copySpooled(ctx context.Context, items []catalog.AddItem) {
+	ctx, cancel := context.WithTimeout(ctx, copyOutMax)
+	defer cancel()
+	var copied atomic.Int64
+	var copies errgroup.Group
+	copies.SetLimit(copyOutAtOnce)
+	for i := range items {
+		item := &items[i]
+		if !item.Spooled {
+			continue
+		}
+		copies.Go(func() error { // copySpooled waits for it
+			holder, err := q.store.CopyOut(ctx, []byte(item.Instance.StudyInstanceUID), journal.Key(item.Instance.Version))
+			if err != nil {
+				return nil // it stays spooled
+			}
+			copied.Add(1)
+			item.Holders = union(item.Holders, []place.NodeID{holder})
+			item.Spooled = q.onOneSite(item.Holders)
+			q.pending.add(*item, q.cfg.Now()) // another offer does not copy it again
+			return nil
+		})
+	}
+	_ = copies.Wait() // none fails
+	if copied.Load() == 0 {
+		q.copyOutAt = q.cfg.Now().Add(copyOutAgain)
+	}
+}
+
+// offerItems proposes items and waits until they are applied here. An item that no catalog can take is
+// found by halving and put off, so that it keeps no other from its place. looked is the generation of the pending set that they are from.
+func (q *Queue) offerItems(ctx context.Context, items []catalog.AddItem, looked uint64) error {
+	if len(items) == 0 {
+		return nil
+	}
+	err := q.proposeItems(ctx, items)
+	switch {
+	case err == nil:
+	case !errors.Is(err, catalog.ErrInvalid) && !errors.Is(err, catalog.ErrMalformed):
+		return fmt.Errorf("propose %d instances: %w", len(items), err)
+	case len(items) > 1:
+		half := len(items) / 2
+		return errors.Join(q.offerItems(ctx, items[:half], looked), q.offerItems(ctx, items[half:], looked))
+	default:
+		q.cfg.Log.Error("the catalog cannot take an instance; its bytes stay in the journal",
+			"version", items[0].Instance.Version, "err", err)
+		q.pending.postpone(items[0].Instance.Version, q.cfg.Now().Add(offerAgainAfter))
+		return nil
+	}
+	applied := make([]catalog.VersionID, len(items))
+	for i := range items {
+		applied[i] = items[i].Instance.Version
+	}
+	q.pending.done(applied, looked)
+	q.pending.taken(q.cfg.Now())
+	return nil
+}
+
+func (q *Queue) proposeItems(ctx context.Context, items []catalog.AddItem) error {
+	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
+	defer cancel()
+	began := q.cfg.Now()
+	defer func() {
+		if q.cfg.Now().Sub(began) >= offerLate { // it waited for the ring, that is
+			q.awaitSites(copyOutLate)
+		}
+	}()
+	results, index, err := q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalNode, Node: q.cfg.Self}, catalog.Add{Items: items})
+	if err != nil {
+		return err
+	}
+	if err := results[0].Err(); err != nil {
+		return err
+	}
+	return q.catalog.WaitApplied(ctx, index)
+}
+
+// wanting returns what is to be offered of v, nil when the catalog lists this node as its holder or has
+// sealed it. errReadFailed when that cannot be told now.
+func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddItem, error) {
+	unknown := q.pending.takeUnknown(v)
+	item, ok := q.pending.item(v)
+	if ok && unknown {
+		item.Spooled = q.onOneSite(item.Holders)
+		return &item, nil
+	}
+	if !ok {
+		read, err := q.journalItem(v)
+		if errors.Is(err, ErrReadFailed) {
+			return nil, err
+		}
+		if err != nil { // damaged: mended from another holder, see mend
+			q.cfg.Log.Error("pending object has no readable note", "version", v, "err", err)
+			return nil, nil
+		}
+		item = read
+	}
+	l, err := q.catalog.Find(ctx, v)
+	switch {
+	case isNotFound(err):
+		deleted, err := q.catalog.DeletedAt(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		if !item.ReceivedAt.After(deleted) {
+			since, err := q.itemSince(v, deleted) // the pending set may have an earlier arrival than the journal
+			if since == nil {
+				return nil, err
+			}
+			item.Instance = since.Instance
+		}
+		item.Spooled = q.onOneSite(item.Holders)
+		return &item, nil
+	case err != nil:
+		return nil, err
+	case l.EndsRejection(item.ReceivedAt) && !item.ReceivedAt.Equal(l.Instance.ReceivedAt): // else it is no second arrival, and ends nothing
+		if l.State == catalog.VersionSealed {
+			err = q.releaseSealed(ctx, v)
+		}
+		return &item, err
+	case l.State == catalog.VersionSealed:
+		return nil, q.releaseSealed(ctx, v) // sent again after it was sealed
+	}
+	item.Spooled = q.onOneSite(union(l.Holders, item.Holders))
+	for _, h := range item.Holders {
+		if !slices.Contains(l.Holders, h) {
+			return &item, nil
+		}
+	}
+	if l.Spooled && !item.Spooled {
+		return &item, nil
+	}
+	return nil, nil
+}
+
+// releaseSealed releases the journal record of a version that the catalog has sealed.
+func (q *Queue) releaseSealed(ctx context.Context, v catalog.VersionID) error {
+	return q.release(ctx, []catalog.VersionID{v}, func(*catalog.Located) {})
+}
