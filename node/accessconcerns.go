@@ -16,7 +16,7 @@ const (
 // accessConcerns reports an HTTP listener that needs no token, requests that a proxy forwarded to
 // such a listener, and files of dimse.users that can no longer be read.
 func accessConcerns(_ context.Context, n *Node) (found []Finding) {
-	if err := n.users.reloadError(); err != nil {
+	if err := n.users.ReloadError(); err != nil {
 		found = append(found, Finding{Check: checkUserKeys, Health: HealthWarn,
 			Found:  fmt.Sprintf("the node still uses the keys that it read last: %v", err),
 			Remedy: "Repair the file. The node loads it within seconds."})
@@ -39,3 +39,8 @@ func accessConcerns(_ context.Context, n *Node) (found []Finding) {
 		Found: fmt.Sprintf("a proxy forwards requests without a token (%d since the start, the last at %s), so its clients may be able to read and delete studies",
 			count, last.Local().Format(time.DateTime))})
 }
+
+const (
+	// forwardedAlarm is how long one forwarded request keeps the alarm raised.
+	forwardedAlarm = 24 * time.Hour
+)

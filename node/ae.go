@@ -63,9 +63,9 @@ const (
 // aes lists the AEs that this node knows, the ring's first.
 func (n *Node) aes() []ListedAE {
 	list, seen := []ListedAE{}, map[string]bool{}
-	for _, ae := range n.registry.current().list {
+	for _, ae := range n.registry.Entries() {
 		l := ListedAE{AE: listed(ae.AE), Source: SourceRing, Shadowed: seen[ae.Title]}
-		if seen[ae.Title] = true; ae.fromFile {
+		if seen[ae.Title] = true; ae.FromFile {
 			l.Source = SourceFile
 		}
 		list = append(list, l)
@@ -140,7 +140,7 @@ func (n *Node) removeAE(ctx context.Context, title string) error {
 // testAE calls an AE with C-ECHO, at each of its addresses until one answers, and says at which step that fails.
 func (n *Node) testAE(ctx context.Context, title string) AETest {
 	t := AETest{Title: title}
-	addresses := n.registry.addresses(title)
+	addresses := n.registry.Addresses(title)
 	if len(addresses) == 0 {
 		addresses = []string{""}
 	}
@@ -178,7 +178,7 @@ func (n *Node) echo(ctx context.Context, title, address string) (step string, er
 	defer cancel()
 	connecting, stop := context.WithTimeout(ctx, aeTestPatience)
 	defer stop()
-	conn, err := n.dialAE(connecting, title, address)
+	conn, err := n.dialer.Dial(connecting, title, address)
 	if err != nil {
 		return "connect", err
 	}

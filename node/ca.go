@@ -38,11 +38,11 @@ func (n *Node) caRoutes(mux *http.ServeMux) {
 }
 
 func (n *Node) cas() []CA {
-	b := n.registry.current()
+	aes := n.registry.Entries()
 	list := []CA{}
-	for name, c := range b.cas {
+	for name, c := range n.registry.CAs() {
 		ca := CA{Name: name, Subject: c.Subject.String(), Expires: c.NotAfter, UsedBy: []string{}}
-		for _, ae := range b.list {
+		for _, ae := range aes {
 			if slices.Contains(ae.TLS.CAs, name) {
 				ca.UsedBy = append(ca.UsedBy, ae.Title)
 			}
@@ -101,7 +101,7 @@ func (n *Node) removeCA(ctx context.Context, name string) error {
 
 // knownCAs returns an error that names a CA of a record that the ring does not have.
 func (n *Node) knownCAs(ae catalog.AE) error {
-	cas := n.registry.current().cas
+	cas := n.registry.CAs()
 	for _, name := range ae.TLS.CAs {
 		if cas[name] == nil {
 			return fmt.Errorf("%w: tls: the ring has no CA of the name %.60q; osteon ca add %s FILE records one", ErrUsage, name, name)

@@ -24,8 +24,8 @@ const (
 
 // call opens an association to a registered AE, at the first of its addresses that answers.
 func (n *Node) call(ctx context.Context, c dicomsvc.Call) (*dimse.Client, error) {
-	ae := n.registry.ae(c.Title)
-	if ae == nil {
+	ae, known := n.registry.AE(c.Title)
+	if !known {
 		return nil, fmt.Errorf("%w: the AE is not registered: osteon ae add %s --address HOST:PORT", ErrNotFound, c.Title)
 	}
 	addresses := ae.Addresses
@@ -52,7 +52,7 @@ func (n *Node) call(ctx context.Context, c dicomsvc.Call) (*dimse.Client, error)
 func (n *Node) callAt(ctx context.Context, title, address string, c dicomsvc.Call) (*dimse.Client, error) {
 	connecting, stop := context.WithTimeout(ctx, callPatience)
 	defer stop()
-	conn, err := n.dialAE(connecting, title, address)
+	conn, err := n.dialer.Dial(connecting, title, address)
 	if err != nil {
 		return nil, err
 	}

@@ -39,11 +39,11 @@ func CheckFiles(c *Config) error {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
-	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, loads(loadJWTKeys))
-	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, loads(loadKeytab))
-	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, loads(loadSAMLCerts))
+	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, CheckJWTKeys)
+	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, CheckKeytab)
+	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, CheckSAMLCerts)
 	if filepath.IsAbs(c.Codec.Path) {
-		check("codec.path", c.Codec.Path, loads(os.Stat))
+		check("codec.path", c.Codec.Path, exists)
 	}
 	if strings.HasPrefix(c.Copy.To, "s3://") {
 		check("copy.credentials", c.Copy.Credentials, readable)
@@ -53,11 +53,9 @@ func CheckFiles(c *Config) error {
 	return errors.Join(faults...)
 }
 
-func loads[T any](load func(string) (T, error)) func(string) error {
-	return func(path string) error {
-		_, err := load(path)
-		return err
-	}
+func exists(path string) error {
+	_, err := os.Stat(path)
+	return err
 }
 
 func readable(path string) error {

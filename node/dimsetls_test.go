@@ -15,6 +15,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/auth/authtest"
 )
 
 // securedNode is a node with both TLS ports, a CA of its ring and the AEs CT1, whose certificates are of that CA and name ct1, and MR1, which may call
@@ -23,24 +24,24 @@ type securedNode struct {
 	*running
 	t        *testing.T
 	admin    *Admin
-	hospital *testCA
+	hospital *authtest.CA
 	mr       tls.Certificate
 }
 
 func newSecuredNode(t *testing.T, change func(*Config)) *securedNode {
-	s := &securedNode{t: t, hospital: newTestCA(t, "hospital")}
+	s := &securedNode{t: t, hospital: authtest.NewCA(t, "hospital")}
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	own := s.hospital.issueRSA("osteon")
-	writePair(t, own, cert, key)
+	own := s.hospital.IssueRSA("osteon")
+	authtest.WritePair(t, own, cert, key)
 	no := false
 	s.running, s.admin = registryNode(t, func(c *Config) {
 		c.Promiscuous = &no
 		c.DIMSE.TLS = DIMSETLSConfig{Listen: "127.0.0.1:0", Legacy: "127.0.0.1:0", Obsolete: "127.0.0.1:0", Cert: cert, Key: key}
 		change(c)
 	})
-	s.mr = (&testCA{t: t}).issue(func(*x509.Certificate) {})
-	if _, err := s.admin.AddCA(t.Context(), CAAdd{Name: "hospital", Certificate: s.hospital.cert.Raw}); err != nil {
+	s.mr = authtest.SelfSigned(t)
+	if _, err := s.admin.AddCA(t.Context(), CAAdd{Name: "hospital", Certificate: s.hospital.Cert.Raw}); err != nil {
 		t.Fatal(err)
 	}
 	pin := func(c tls.Certificate) []string {
@@ -151,7 +152,7 @@ func TestB02WhoMayCall(t *testing.T) {
 func TestB27DICOMOverTLS(t *testing.T) {
 	s := newSecuredNode(t, func(*Config) {})
 	modern, legacy, obsolete, plain := s.servers.secured[0], s.servers.secured[1], s.servers.secured[2], s.servers.dimse
-	ct := s.hospital.issueRSA("ct1")
+	ct := s.hospital.IssueRSA("ct1")
 	with := func(c tls.Certificate, change ...func(*tls.Config)) *tls.Config {
 		cfg := &tls.Config{Certificates: []tls.Certificate{c}}
 		for _, f := range change {
@@ -202,9 +203,9 @@ func TestB27DICOMOverTLS(t *testing.T) {
 		{"RC4", "CT1", legacy, with(ct, suite(tls.TLS_RSA_WITH_RC4_128_SHA)), "no cipher suite"},
 		{"obsolete: 3DES", "CT1", obsolete, with(ct, suite(tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA)), "no cipher suite"},
 		{"no certificate", "CT1", modern, &tls.Config{}, "didn't provide a certificate"},
-		{"expired", "CT1", modern, with(s.hospital.issue(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })), "has expired"},
-		{"self-signed", "CT1", modern, with((&testCA{t: t}).issue(func(*x509.Certificate) {})), "neither pinned nor signed"},
-		{"another CA", "CT1", modern, with(newTestCA(t, "other").issueRSA("ct1")), "neither pinned nor signed"},
+		{"expired", "CT1", modern, with(s.hospital.Issue(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })), "has expired"},
+		{"self-signed", "CT1", modern, with(authtest.SelfSigned(t)), "neither pinned nor signed"},
+		{"another CA", "CT1", modern, with(authtest.NewCA(t, "other").IssueRSA("ct1")), "neither pinned nor signed"},
 		{"no TLS", "CT1", modern, nil, "is not TLS"},
 	} {
 		if err := s.call(tt.title, tt.port, tt.cfg); err == nil {
@@ -220,7 +221,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	}{
 		{"without TLS, which is required", "MR1", plain, nil, "over TLS only"},
 		{"with the certificate of another AE", "MR1", modern, with(ct), "neither pinned nor signed"},
-		{"with a certificate that names another", "CT1", modern, with(s.hospital.issueRSA("us1")), "names none of ct1"},
+		{"with a certificate that names another", "CT1", modern, with(s.hospital.IssueRSA("us1")), "names none of ct1"},
 		{"under a title that nobody has", "US1", modern, with(ct), "not registered"},
 		{"under one that nobody has, without TLS", "US2", plain, nil, "not registered"},
 	} {

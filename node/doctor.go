@@ -117,7 +117,7 @@ func (n *Node) examineShown(note noting) {
 	}
 	for _, c := range n.shown() {
 		if c.pair != nil {
-			tell(c.setting, "Replace "+c.pair.certFile+" and its key with a renewed certificate. The node loads them within seconds.", c.pair.current().Leaf.NotAfter)
+			tell(c.setting, "Replace "+c.pair.File()+" and its key with a renewed certificate. The node loads them within seconds.", c.pair.Current().Leaf.NotAfter)
 		}
 	}
 	for _, ca := range n.cas() {

@@ -29,7 +29,7 @@ func TestReserveIsForWhoProvesHimself(t *testing.T) {
 	yes := true
 	s := newSecuredNode(t, func(c *Config) { c.Promiscuous, c.DIMSE.AssociationsMax = &yes, 20 })
 	dial := func(name string) net.Conn {
-		conn, err := tls.Dial("tcp", s.servers.secured[0].Addr().String(), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.issueRSA(name)}})
+		conn, err := tls.Dial("tcp", s.servers.secured[0].Addr().String(), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA(name)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,7 +81,7 @@ func TestCallersBehindAProxy(t *testing.T) {
 		return conn
 	}
 	header := proxyHeader(netip.MustParseAddrPort("192.0.2.7:5000"))
-	secured := tls.Client(dial("127.0.0.2", s.servers.secured[0], header), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.issueRSA("us1")}})
+	secured := tls.Client(dial("127.0.0.2", s.servers.secured[0], header), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA("us1")}})
 	for name, conn := range map[string]net.Conn{"plain": dial("127.0.0.2", s.servers.dimse, header), "over TLS": secured} {
 		client, err := associate(t, conn, "US1")
 		if err != nil {

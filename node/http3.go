@@ -48,7 +48,7 @@ func (n *Node) openHTTP3(beside net.Addr, c *capped, handler http.Handler, certi
 	// would cost everybody a round trip.
 	w.transport = &quic.Transport{Conn: conn, VerifySourceAddress: c.crowded}
 	l, err := w.transport.ListenEarly(
-		http3.ConfigureTLSConfig(&tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate.serve, Time: n.env.Now}),
+		http3.ConfigureTLSConfig(&tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate.GetCertificate, Time: n.env.Now}),
 		&quic.Config{MaxIncomingStreams: http3StreamsMax, MaxIdleTimeout: httpIdleTimeout, HandshakeIdleTimeout: http3HandshakeTimeout})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("HTTP/3: %w", err), w.transport.Close(), conn.Close())

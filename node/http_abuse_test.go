@@ -17,6 +17,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"osteon/node/auth/authtest"
 )
 
 // onlyConn is a listener with one connection.
@@ -67,15 +69,15 @@ const webToken = "0123456789abcdef"
 // webNode is a running node that serves HTTP over TLS, and what its clients trust.
 func webNode(t *testing.T, change func(*Config)) (*running, *tls.Config) {
 	t.Helper()
-	ca, dir := newTestCA(t, "hospital"), t.TempDir()
+	ca, dir := authtest.NewCA(t, "hospital"), t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	writePair(t, ca.issue(func(*x509.Certificate) {}), cert, key)
+	authtest.WritePair(t, ca.Issue(func(*x509.Certificate) {}), cert, key)
 	n, _ := registryNode(t, func(c *Config) {
 		c.HTTP.TLSCert, c.HTTP.TLSKey, c.HTTP.Tokens = cert, key, []string{webToken}
 		change(c)
 	})
 	roots := x509.NewCertPool()
-	roots.AddCert(ca.cert)
+	roots.AddCert(ca.Cert)
 	return n, &tls.Config{RootCAs: roots}
 }
 

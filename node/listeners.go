@@ -105,10 +105,10 @@ func (n *Node) scpConfig() scp.Config {
 		Archive: n.archive, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer, StrictCalled: n.cfg.ChecksCalledTitle(),
 		AssociationsMax: n.cfg.DIMSE.AssociationsMax, PerAEMax: n.cfg.DIMSE.AssociationsPerAE,
 		PerHostMax: n.cfg.DIMSE.AssociationsPerHost, OperationsMax: n.cfg.DIMSE.OperationsMax, Refusals: n.servers.refusals, Grace: drainTimeout, Relational: n.cfg.DIMSE.Relational,
-		Names: names, Behind: n.behind, Proven: n.registry.proven, User: n.users.verify,
-		Peer: n.registry.peer, Promiscuous: n.registry.promiscuous, Settled: n.caughtUp.Load, LaxTitles: n.cfg.DIMSE.LaxTitles,
-		Destination: n.registry.addresses,
-		Dial:        n.dialAE,
+		Names: names, Behind: n.behind, Proven: n.registry.CheckCaller, User: n.users.Verify,
+		Peer: n.registry.Peer, Promiscuous: n.registry.Promiscuous(), Settled: n.caughtUp.Load, LaxTitles: n.cfg.DIMSE.LaxTitles,
+		Destination: n.registry.Addresses,
+		Dial:        n.dialer.Dial,
 		Now:         n.env.Now, Log: n.env.Log,
 	}
 }
@@ -126,7 +126,7 @@ func (n *Node) listenHTTP() (net.Listener, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	return tls.NewListener(n.servers.capped, &tls.Config{
-		GetCertificate: n.httpCert.serve, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, Time: n.env.Now,
+		GetCertificate: n.httpCert.GetCertificate, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, Time: n.env.Now,
 	}), nil
 }
 
@@ -148,7 +148,7 @@ func (n *Node) webServer() (*http.Server, error) {
 	names, _ := n.cfg.Search.NameMatching()
 	web, err := dicomweb.New(dicomweb.Config{
 		Codecs: n.codecs,
-		Names:  names, Behind: n.behind, Archive: n.archive, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins, Registered: n.registry.tokens, Authenticate: n.servers.anonymous == nil,
+		Names:  names, Behind: n.behind, Archive: n.archive, Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins, Registered: n.registry.Tokens, Authenticate: n.servers.anonymous == nil,
 		Refusals: n.servers.refusals, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {

@@ -39,6 +39,7 @@ type Node struct {
 	safety        safety
 	lastOwed      atomic.Pointer[owedCount]
 	users         *users
+	dialer        *Dialer
 	dimseCert     *keyPair // nil: none is configured
 	httpCert      *keyPair // likewise
 	codecs        pixel.Codecs
@@ -93,10 +94,10 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err != nil {
 		return nil, c.mend(err)
 	}
-	n := &Node{core: c, registry: newRegistry(c), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
+	n := &Node{core: c, registry: newRegistry(registryConfig(cfg, env, c.cat)), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
 	n.safety.node = n
 	n.safety.few.Store(safetyFew)
-	if err := n.openKeys(); err != nil {
+	if err := n.openAuth(); err != nil {
 		return nil, errors.Join(err, c.closeInTime())
 	}
 	err = n.openArchive()
@@ -120,8 +121,8 @@ func (n *Node) openArchive() (err error) {
 		Ring: n.id.Ring, Self: n.id.Node, Catalog: n.cat, Vault: n.vault,
 		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.middleTime, Leads: n.ring.IsLeader, CatchUp: n.applyCommitted, Gather: n.gather, GatherHeld: n.gatherHeld,
 		CommitFloor: func() place.Survive { return n.floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
-		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.allow, Quality: n.registry.quality},
-		Directory: dicomsvc.Directory{AE: n.registry.record, All: n.registry.records, View: n.registry.view},
+		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
+		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
 		Seal: dicomsvc.SealPolicy{
 			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,
 			Anew: time.Duration(n.cfg.Seal.Anew),
@@ -207,7 +208,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	defer stopFront()
 	n.servers.serve(front, n.spawn, failed)
 	n.env.Log.Info("node serving", "node", n.id.Node, "name", n.id.Name, "site", n.id.Site,
-		"dimse", n.servers.dimseAddress(), "callers", n.registry.callers(), "http", n.servers.httpAddress(), "link", n.link.Addr().String())
+		"dimse", n.servers.dimseAddress(), "callers", n.registry.Callers(), "http", n.servers.httpAddress(), "link", n.link.Addr().String())
 	err := n.ended(ctx, failed, standing)
 	windDown := func() error { return n.windDown(ctx, stopFront, cancel) }
 	if !errors.Is(err, ring.ErrDisk) {

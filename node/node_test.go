@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,18 +40,20 @@ func testConfig(t *testing.T, dir string) Config {
 // running is a node that serves in this process.
 type running struct {
 	*Node
+	ahead *atomic.Int64 // nanoseconds by which the node's clock is ahead
 	stop  context.CancelFunc
 	ended chan error
 }
 
 func startNode(t *testing.T, cfg Config) *running {
 	t.Helper()
-	n, err := Open(cfg, Env{})
+	ahead := new(atomic.Int64)
+	n, err := Open(cfg, Env{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	r := &running{Node: n, stop: cancel, ended: make(chan error, 1)}
+	r := &running{Node: n, ahead: ahead, stop: cancel, ended: make(chan error, 1)}
 	go func() { r.ended <- n.Serve(ctx) }() // ends with stop
 	t.Cleanup(cancel)
 	return r

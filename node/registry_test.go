@@ -44,29 +44,29 @@ func TestTheRegistryCountsAtOnce(t *testing.T) {
 	defer cancel()
 	near, far := netip.MustParseAddr("192.0.2.5"), netip.MustParseAddr("198.51.100.5")
 	may := func(title string, act dicomsvc.Action) bool {
-		return n.registry.allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: title}, act)
+		return n.registry.Allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: title}, act)
 	}
-	if p := n.registry.peer("CT1", near); p.Known || p.Elsewhere || may("CT1", dicomsvc.ActionStore) {
+	if p := n.registry.Peer("CT1", near); p.Known || p.Elsewhere || may("CT1", dicomsvc.ActionStore) {
 		t.Errorf("a stranger is %+v", p)
 	}
-	if !n.registry.peer("FILE", far).Known || !may("FILE", dicomsvc.ActionRetrieve) {
+	if !n.registry.Peer("FILE", far).Known || !may("FILE", dicomsvc.ActionRetrieve) {
 		t.Error("an AE of the configuration is not known")
 	}
 	ct := AE{Title: "CT1", Address: "ct1:104", From: []string{"192.0.2.0/24"}, Services: []string{"store"}, Aliases: []string{"OLD"}, Issuer: "A"}
 	if _, err := admin.AddAE(ctx, AEAdd{AE: ct}); err != nil {
 		t.Fatal(err)
 	}
-	p := n.registry.peer("CT1", near)
-	if !p.Known || p.Issuer != "A" || !slices.Equal(p.Aliases, []string{"OLD"}) || !slices.Equal(n.registry.addresses("CT1"), []string{"ct1:104"}) {
+	p := n.registry.Peer("CT1", near)
+	if !p.Known || p.Issuer != "A" || !slices.Equal(p.Aliases, []string{"OLD"}) || !slices.Equal(n.registry.Addresses("CT1"), []string{"ct1:104"}) {
 		t.Errorf("registered: %+v", p)
 	}
-	if p := n.registry.peer("CT1", far); p.Known || !p.Elsewhere {
+	if p := n.registry.Peer("CT1", far); p.Known || !p.Elsewhere {
 		t.Errorf("from elsewhere: %+v", p)
 	}
-	if p := n.registry.peer("CT1", netip.Addr{}); p.Known {
+	if p := n.registry.Peer("CT1", netip.Addr{}); p.Known {
 		t.Errorf("from nowhere: %+v", p)
 	}
-	if !n.registry.peer("ct1", near).Known {
+	if !n.registry.Peer("ct1", near).Known {
 		t.Error("titles are lax, and another case is a stranger")
 	}
 	if !may("CT1", dicomsvc.ActionStore) || may("CT1", dicomsvc.ActionQuery) || may("CT1", dicomsvc.ActionAdmin) {
@@ -76,16 +76,16 @@ func TestTheRegistryCountsAtOnce(t *testing.T) {
 		t.Errorf("registered twice: %v", err)
 	}
 	seesRejected := func(title string) bool {
-		return n.registry.quality(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: title})
+		return n.registry.SeesRejected(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: title})
 	}
 	if seesRejected("CT1") || seesRejected("FILE") {
 		t.Error("the quality view was not asked for")
 	}
 	ct.From, ct.Services = nil, append(ct.Services, "quality")
-	if _, err := admin.AddAE(ctx, AEAdd{AE: ct, Replace: true}); err != nil || !n.registry.peer("CT1", far).Known || !seesRejected("CT1") {
+	if _, err := admin.AddAE(ctx, AEAdd{AE: ct, Replace: true}); err != nil || !n.registry.Peer("CT1", far).Known || !seesRejected("CT1") {
 		t.Errorf("replaced: %v", err)
 	}
-	if _, err := admin.AddAE(ctx, AEAdd{AE: AE{Title: "BOTH", Address: "both:104"}}); err != nil || !slices.Equal(n.registry.addresses("BOTH"), []string{"both:104"}) {
+	if _, err := admin.AddAE(ctx, AEAdd{AE: AE{Title: "BOTH", Address: "both:104"}}); err != nil || !slices.Equal(n.registry.Addresses("BOTH"), []string{"both:104"}) {
 		t.Errorf("the configuration's record counts before the ring's: %v", err)
 	}
 	var sources []string
@@ -105,7 +105,7 @@ func TestTheRegistryCountsAtOnce(t *testing.T) {
 			t.Errorf("remove %s: %v, want %v", title, err, want)
 		}
 	}
-	if n.registry.peer("CT1", near).Known || may("CT1", dicomsvc.ActionStore) {
+	if n.registry.Peer("CT1", near).Known || may("CT1", dicomsvc.ActionStore) {
 		t.Error("removed, and known still")
 	}
 }
@@ -116,13 +116,11 @@ func TestHTTPTokensOfTheRing(t *testing.T) {
 	n, admin := registryNode(t, func(c *Config) { c.HTTP.Tokens = []string{"0123456789abcdef"} })
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
-	now := time.Now()
-	n.registry.now = func() time.Time { return now }
 	good := func(word string) bool {
-		return slices.ContainsFunc(n.registry.tokens(), func(k dicomweb.Token) bool { return k.Hash == dicomweb.NewToken("", word).Hash })
+		return slices.ContainsFunc(n.registry.Tokens(), func(k dicomweb.Token) bool { return k.Hash == dicomweb.NewToken("", word).Hash })
 	}
 	may := func(name string, act dicomsvc.Action) bool {
-		return n.registry.allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: name}, act)
+		return n.registry.Allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: name}, act)
 	}
 	short, err := admin.CreateHTTPToken(ctx, HTTPTokenRequest{Name: "short", Roles: []string{"read"}, Valid: Duration(time.Hour)})
 	if err != nil {
@@ -142,7 +140,7 @@ func TestHTTPTokensOfTheRing(t *testing.T) {
 	if want := dicomweb.NewToken("", long.Token).Hash; err != nil || len(recorded) != 2 || recorded[0].Hash != want || recorded[0].Roles != catalog.RoleStore|catalog.RoleAdmin {
 		t.Errorf("recorded %+v, %v", recorded, err)
 	}
-	now = now.Add(2 * time.Hour)
+	n.ahead.Add(int64(2 * time.Hour))
 	if good(short.Token) || may("short", dicomsvc.ActionQuery) || !good(long.Token) {
 		t.Error("expiry does not count")
 	}

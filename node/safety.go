@@ -175,7 +175,7 @@ func (s *safety) register(reg *prometheus.Registry) {
 	for i, c := range n.shown() {
 		gauge("osteon_shown_certificate_end_seconds", "When the certificate ends that callers are shown, in Unix time; 0: none is set.", prometheus.Labels{"setting": c.setting}, func() float64 {
 			if pair := n.shown()[i].pair; pair != nil {
-				return float64(pair.current().Leaf.NotAfter.Unix())
+				return float64(pair.Current().Leaf.NotAfter.Unix())
 			}
 			return 0
 		})

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,15 +20,16 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/auth/authtest"
 )
 
 // TestUserIdentities: a passcode is a token of the ring, a JSON Web Token has to be signed by a configured key for this archive and now; what cannot be
 // checked is refused, or passed over where that is configured. A user may do what his token and his AE may.
 // Behaviour 15.
 func TestUserIdentities(t *testing.T) {
-	issuer, other := newTestCA(t, "issuer"), newTestCA(t, "other")
+	issuer, other := authtest.NewCA(t, "issuer"), authtest.NewCA(t, "other")
 	keys := filepath.Join(t.TempDir(), "keys.pem")
-	public, err := x509.MarshalPKIXPublicKey(issuer.key.Public())
+	public, err := x509.MarshalPKIXPublicKey(issuer.Key.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,18 +76,18 @@ func TestUserIdentities(t *testing.T) {
 		{"passcode", dul.IdentityPasscode, []byte("reader"), []byte(made.Token), "reader", ""},
 		{"wrong passcode", dul.IdentityPasscode, []byte("reader"), []byte(made.Token + "x"), "", "not those of a token"},
 		{"unknown user", dul.IdentityPasscode, []byte("nobody"), nil, "", "not those of a token"},
-		{"JWT", dul.IdentityJWT, sign(issuer.key, same), nil, "jwt:jane", ""},
-		{"JWT of another key", dul.IdentityJWT, sign(other.key, same), nil, "", "none of the configured keys"},
-		{"JWT for somebody else", dul.IdentityJWT, sign(issuer.key, func(c *jwt.Claims) { c.Audience = jwt.Audience{"mail"} }), nil, "", "audience"},
-		{"JWT of another issuer", dul.IdentityJWT, sign(issuer.key, func(c *jwt.Claims) { c.Issuer = "https://other" }), nil, "", "issuer"},
-		{"expired JWT", dul.IdentityJWT, sign(issuer.key, func(c *jwt.Claims) { c.Expiry = jwt.NewNumericDate(now.Add(-time.Hour)) }), nil, "", "expired"},
-		{"eternal JWT", dul.IdentityJWT, sign(issuer.key, func(c *jwt.Claims) { c.Expiry = nil }), nil, "", "until when"},
+		{"JWT", dul.IdentityJWT, sign(issuer.Key, same), nil, "jwt:jane", ""},
+		{"JWT of another key", dul.IdentityJWT, sign(other.Key, same), nil, "", "none of the configured keys"},
+		{"JWT for somebody else", dul.IdentityJWT, sign(issuer.Key, func(c *jwt.Claims) { c.Audience = jwt.Audience{"mail"} }), nil, "", "audience"},
+		{"JWT of another issuer", dul.IdentityJWT, sign(issuer.Key, func(c *jwt.Claims) { c.Issuer = "https://other" }), nil, "", "issuer"},
+		{"expired JWT", dul.IdentityJWT, sign(issuer.Key, func(c *jwt.Claims) { c.Expiry = jwt.NewNumericDate(now.Add(-time.Hour)) }), nil, "", "expired"},
+		{"eternal JWT", dul.IdentityJWT, sign(issuer.Key, func(c *jwt.Claims) { c.Expiry = nil }), nil, "", "until when"},
 		{"JWT with a shared key", dul.IdentityJWT, []byte(confused), nil, "", "no JSON Web Token"},
 		{"no JWT", dul.IdentityJWT, []byte("a.b.c"), nil, "", "no JSON Web Token"},
 		{"Kerberos", dul.IdentityKerberos, []byte("ticket"), nil, "", "Kerberos"},
 		{"SAML", dul.IdentitySAML, []byte("assertion"), nil, "", "SAML"},
 	} {
-		user, _, err := n.users.verify(context.Background(), &dul.UserIdentity{Type: tt.kind, Primary: tt.primary, Secondary: tt.second})
+		user, _, err := n.users.Verify(context.Background(), &dul.UserIdentity{Type: tt.kind, Primary: tt.primary, Secondary: tt.second})
 		var told *dimse.IdentityError
 		if user != tt.user || (err == nil) != (tt.says == "") || err != nil && (!errors.As(err, &told) || !strings.Contains(told.Why, tt.says) || told.Do == "") {
 			t.Errorf("%s: user %q, %v; want %q, %q", tt.name, user, err, tt.user, tt.says)
@@ -96,12 +98,12 @@ func TestUserIdentities(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, kind := range []byte{dul.IdentityKerberos, dul.IdentitySAML, dul.IdentityJWT} {
-		if _, _, err := ignoring.verify(context.Background(), &dul.UserIdentity{Type: kind}); !errors.Is(err, dimse.ErrIdentityIgnored) {
+		if _, _, err := ignoring.Verify(context.Background(), &dul.UserIdentity{Type: kind}); !errors.Is(err, dimse.ErrIdentityIgnored) {
 			t.Errorf("type %d, to be ignored: %v", kind, err)
 		}
 	}
 	may := func(user string, act dicomsvc.Action) bool {
-		return n.registry.allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "CT1", User: user}, act)
+		return n.registry.Allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "CT1", User: user}, act)
 	}
 	if !may("", dicomsvc.ActionStore) || !may("jwt:jane", dicomsvc.ActionStore) || !may("reader", dicomsvc.ActionQuery) || may("reader", dicomsvc.ActionStore) {
 		t.Error("a user may not do what his token and his AE may")
@@ -114,7 +116,7 @@ func TestUserIdentities(t *testing.T) {
 		keys  int
 		known bool
 	}{"south": {1, true}, "reader": {0, true}, "config-0": {0, true}, "jwt:jane": {0, true}, "revoked": {0, false}} {
-		if keys, known := n.registry.view(token); len(keys) != want.keys || known != want.known {
+		if keys, known := n.registry.View(token); len(keys) != want.keys || known != want.known {
 			t.Errorf("the view of %s: %v, known %v; want %+v", token, keys, known, want)
 		}
 	}
@@ -126,5 +128,32 @@ func TestUserIdentities(t *testing.T) {
 	}
 	if err := admin.RevokeHTTPToken(t.Context(), "reader"); err != nil || may("reader", dicomsvc.ActionQuery) {
 		t.Errorf("revoked, and the user goes on: %v", err)
+	}
+}
+
+func TestKerberosTicketWithAddressesIsForThoseCallers(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keytab")
+	keys, _ := authtest.KerberosRequest(t, "secret")
+	if err := os.WriteFile(path, keys, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n, _ := registryNode(t, func(c *Config) { c.DIMSE.Users.KerberosKeytab = path })
+	for address, accepted := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false} {
+		_, request := authtest.KerberosRequest(t, "secret", net.ParseIP("2001:db8::1"), net.ParseIP(address))
+		conn, err := net.Dial("tcp", n.servers.dimseAddress())
+		if err != nil {
+			t.Fatal(err)
+		}
+		client, err := dimse.Dial(t.Context(), conn, dimse.ClientConfig{Association: dul.RequestorConfig{
+			CallingAE: "WARD", CalledAE: "OSTEON", Timers: dul.Timers{Linger: 100 * time.Millisecond},
+			Identity: &dul.UserIdentity{Type: dul.IdentityKerberos, Primary: request},
+			Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: []string{dimse.ImplicitLittleEndian}}},
+		}})
+		if err == nil {
+			client.Close()
+		}
+		if (err == nil) != accepted {
+			t.Errorf("a ticket for %s: %v", address, err)
+		}
 	}
 }

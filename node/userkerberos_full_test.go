@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -178,7 +177,7 @@ func TestUserOfKerberos(t *testing.T) {
 		t.Errorf("MIT's library: %v\n%s", err, trouble.String())
 	}
 	refused("with the same request again", user)
-	if name, _, err := n.users.tickets.verify(token, netip.Addr{}); name != "" || err == nil {
+	if name, _, err := n.users.Verify(t.Context(), user); name != "" || err == nil {
 		t.Errorf("used twice: %q, %v", name, err)
 	}
 }

@@ -90,13 +90,14 @@ var rooms = map[string]int{
 	"erasure/place":  0,
 	"erasure/plant":  0,
 
+	"node/auth/authtest":        0,
 	"dicomsvc/dicomtest":        2,
 	"dicomsvc/dicomtest/corpus": 0,
 }
 
 // forTests reports whether a package exists for tests alone. Any test may import it.
 func forTests(pkg string) bool {
-	return pkg == "node/nodetest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
+	return pkg == "node/nodetest" || pkg == "node/auth/authtest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.
@@ -106,7 +107,7 @@ var gates = map[string][]string{
 	"github.com/klauspost/reedsolomon":        {"erasure/stripe"},
 	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
 	"github.com/quic-go/quic-go":              {"raft/link", "node"},
-	"github.com/go-jose/go-jose/v4":           {"node"},
+	"github.com/go-jose/go-jose/v4":           {"node/auth"},
 	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine"},
 	"github.com/prometheus/client_golang":     {"node"},
 	"filippo.io/age":                          {"dicomsvc/rescue"},
@@ -135,7 +136,7 @@ var seams = map[string][]string{
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
 	"os.OpenFile":             {"cmd/osteon", "node", "bench"},
 	"os.Create":               {"cmd/osteon", "node", "bench"},
-	"os.ReadFile":             {"cmd/released", "cmd/osteon", "node", "bench"},
+	"os.ReadFile":             {"cmd/released", "cmd/osteon", "node", "node/auth", "bench"},
 	"os.WriteFile":            {"cmd/osteon", "node", "bench"},
 	"os.Getenv":               {"cmd/osteon"},
 	"net.Dial":                {"cmd/osteon", "node", "bench"},

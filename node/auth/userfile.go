@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"fmt"
@@ -84,4 +84,22 @@ func (f *userFile[T]) refresh() {
 		f.log.Error("cannot reload a key file; the last keys stay in use", "setting", f.setting, "err", err)
 	}
 	f.err = fmt.Errorf("%s: %w", f.setting, err)
+}
+
+// CheckJWTKeys returns why a file cannot serve as dimse.users.jwt_keys, or nil.
+func CheckJWTKeys(path string) error {
+	_, err := loadJWTKeys(path)
+	return err
+}
+
+// CheckKeytab returns why a file cannot serve as dimse.users.kerberos_keytab, or nil.
+func CheckKeytab(path string) error {
+	_, err := loadKeytab(path)
+	return err
+}
+
+// CheckSAMLCerts returns why a file cannot serve as dimse.users.saml_certs, or nil.
+func CheckSAMLCerts(path string) error {
+	_, err := loadSAMLCerts(path)
+	return err
 }

@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"context"
@@ -6,24 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/scp"
+	"osteon/node/config"
 	"osteon/raft/catalog"
 )
 
-// registry answers who is known here and may do what: the AEs and HTTP tokens of the catalog, and those of this
+// Registry answers who is known here and may do what: the AEs and HTTP tokens of the catalog, and those of this
 // node's configuration besides. A record of the catalog wins over one of the configuration with the same title. What
 // the catalog applies counts for the next association, call and request. It is safe for concurrent use.
-type registry struct {
+type Registry struct {
 	catalog     *catalog.Catalog
-	file        []AE
+	file        []config.AE
 	fileTokens  []dicomweb.Token
 	promiscuous bool
 	lax         bool // titles are compared regardless of case
@@ -53,21 +54,34 @@ type knownAE struct {
 	fromFile bool
 }
 
-func newRegistry(c *core) *registry {
-	r := &registry{
-		catalog: c.cat, file: c.cfg.AEs, promiscuous: c.cfg.AllowsUnknownAEs(), lax: c.cfg.DIMSE.LaxTitles, now: c.env.Now, log: c.env.Log,
-	}
-	for i, t := range c.cfg.HTTP.Tokens {
-		r.fileTokens = append(r.fileTokens, dicomweb.NewToken(fmt.Sprintf("%s%d", fileTokenPrefix, i), t))
+// RegistryConfig is what NewRegistry needs.
+type RegistryConfig struct {
+	Catalog *catalog.Catalog
+	// AEs and Tokens come from the node's configuration, which must be valid.
+	AEs    []config.AE
+	Tokens []string
+	// Promiscuous lets unregistered AEs call.
+	Promiscuous bool
+	// LaxTitles compares AE titles regardless of case.
+	LaxTitles bool
+	Now       func() time.Time
+	Log       *slog.Logger
+}
+
+// NewRegistry returns a registry that reads the catalog when it is first asked.
+func NewRegistry(cfg RegistryConfig) *Registry {
+	r := &Registry{catalog: cfg.Catalog, file: cfg.AEs, promiscuous: cfg.Promiscuous, lax: cfg.LaxTitles, now: cfg.Now, log: cfg.Log}
+	for i, t := range cfg.Tokens {
+		r.fileTokens = append(r.fileTokens, dicomweb.NewToken(fmt.Sprintf("%s%d", ConfigTokenPrefix, i), t))
 	}
 	return r
 }
 
-// fileTokenPrefix begins the names of the tokens of the configuration; no other token may have such a name.
-const fileTokenPrefix = "config-"
+// ConfigTokenPrefix begins the names of the tokens of the configuration; no other token may have such a name.
+const ConfigTokenPrefix = "config-"
 
 // current returns the registry as the catalog has it now. When the catalog cannot be read, what was read last stays.
-func (r *registry) current() *book {
+func (r *Registry) current() *book {
 	applied := r.catalog.Applied() // what is applied from here on is looked at by the next call
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,7 +110,7 @@ func (r *registry) current() *book {
 }
 
 // read makes a book; of the configuration alone when the catalog cannot be read.
-func (r *registry) read() (*book, error) {
+func (r *Registry) read() (*book, error) {
 	b := &book{aes: map[string]*knownAE{}, bearers: map[string]catalog.Bearer{}, cas: trust{}}
 	aes, err := r.catalog.AEs(context.Background())
 	for _, ae := range aes {
@@ -128,7 +142,7 @@ func (r *registry) read() (*book, error) {
 func (b *book) add(ae catalog.AE, fromFile, lax bool) {
 	known := &knownAE{AE: ae, fromFile: fromFile}
 	for _, s := range ae.From {
-		if p, err := prefixOf(s); err == nil {
+		if p, err := config.ParsePrefix(s); err == nil {
 			known.from = append(known.from, p)
 		}
 	}
@@ -145,7 +159,7 @@ func (b *book) add(ae catalog.AE, fromFile, lax bool) {
 }
 
 // ae returns what is known of a title, nil for a stranger.
-func (r *registry) ae(title string) *knownAE {
+func (r *Registry) ae(title string) *knownAE {
 	b := r.current()
 	known := b.aes[title]
 	if known == nil && r.lax {
@@ -164,16 +178,19 @@ func (ae *knownAE) mayCallFrom(at netip.Addr) bool {
 	return len(ae.From) == 0
 }
 
-// callers says who may call over DIMSE, for the log.
-func (r *registry) callers() string {
+// Promiscuous reports whether unregistered AEs may call.
+func (r *Registry) Promiscuous() bool { return r.promiscuous }
+
+// Callers says who may call over DIMSE, for the log.
+func (r *Registry) Callers() string {
 	if r.promiscuous {
 		return "any AE (promiscuous)"
 	}
 	return "registered AEs"
 }
 
-// peer tells the DIMSE front end about a caller.
-func (r *registry) peer(title string, at netip.Addr) scp.Peer {
+// Peer tells the DIMSE front end about a caller.
+func (r *Registry) Peer(title string, at netip.Addr) scp.Peer {
 	ae := r.ae(title)
 	switch {
 	case ae == nil:
@@ -184,16 +201,16 @@ func (r *registry) peer(title string, at netip.Addr) scp.Peer {
 	return scp.Peer{Known: true, Aliases: ae.Aliases, Issuer: ae.Issuer, CharacterSet: ae.CharacterSet, UserRequired: ae.UserRequired}
 }
 
-// record returns what is recorded of a title.
-func (r *registry) record(title string) (catalog.AE, bool) {
+// AE returns what is recorded of a title.
+func (r *Registry) AE(title string) (catalog.AE, bool) {
 	if ae := r.ae(title); ae != nil {
 		return ae.AE, true
 	}
 	return catalog.AE{}, false
 }
 
-// records returns every record that counts.
-func (r *registry) records() []catalog.AE {
+// AEs returns every record that counts.
+func (r *Registry) AEs() []catalog.AE {
 	b := r.current()
 	list := make([]catalog.AE, 0, len(b.list))
 	for _, ae := range b.list {
@@ -205,14 +222,34 @@ func (r *registry) records() []catalog.AE {
 	return list
 }
 
-// view returns the keys of the studies that a token finds, none: all, and whether it is known: here, in the configuration, or to who vouches for a user.
-func (r *registry) view(token string) (keys []catalog.Key, known bool) {
-	t, known := r.current().bearers[token]
-	return t.Keys, known || strings.HasPrefix(token, fileTokenPrefix) || isElsewhere(token)
+// An Entry is the record of an AE together with its source.
+type Entry struct {
+	catalog.AE
+	// FromFile is true for an AE of the node's configuration, and false for one of the catalog.
+	FromFile bool
 }
 
-// addresses returns where an AE is found, none when it is not known or only calls.
-func (r *registry) addresses(title string) []string {
+// Entries returns the AEs of the catalog in title order, then those of the configuration. Unlike
+// AEs, it includes a record that an earlier one with the same title overrides.
+func (r *Registry) Entries() []Entry {
+	var list []Entry
+	for _, ae := range r.current().list {
+		list = append(list, Entry{ae.AE, ae.fromFile})
+	}
+	return list
+}
+
+// CAs returns the ring's certificate authorities for AEs, by name.
+func (r *Registry) CAs() map[string]*x509.Certificate { return maps.Clone(r.current().cas) }
+
+// View returns the keys of the studies that a token finds, none: all, and whether it is known: here, in the configuration, or to who vouches for a user.
+func (r *Registry) View(token string) (keys []catalog.Key, known bool) {
+	t, known := r.current().bearers[token]
+	return t.Keys, known || strings.HasPrefix(token, ConfigTokenPrefix) || isElsewhere(token)
+}
+
+// Addresses returns where an AE is found, none when it is not known or only calls.
+func (r *Registry) Addresses(title string) []string {
 	if ae := r.ae(title); ae != nil {
 		return ae.Addresses
 	}
@@ -222,8 +259,8 @@ func (r *registry) addresses(title string) []string {
 // isGood reports whether a token that is not revoked may be used.
 func isGood(t catalog.Bearer, now time.Time) bool { return t.Expires.IsZero() || now.Before(t.Expires) }
 
-// tokens returns the HTTP tokens that are good now.
-func (r *registry) tokens() []dicomweb.Token {
+// Tokens returns the HTTP tokens that are good now.
+func (r *Registry) Tokens() []dicomweb.Token {
 	b, now := r.current(), r.now()
 	list := make([]dicomweb.Token, 0, len(r.fileTokens)+len(b.tokens))
 	list = append(list, r.fileTokens...)
@@ -234,56 +271,3 @@ func (r *registry) tokens() []dicomweb.Token {
 	}
 	return list
 }
-
-// allow is the policy of the archive: an AE may use the services of its record, a stranger all where any may call, an
-// HTTP token what its roles say; the admin socket and the ring itself may do everything.
-func (r *registry) allow(p dicomsvc.Principal, act dicomsvc.Action) bool {
-	switch p.Kind {
-	case dicomsvc.PrincipalAE:
-		if p.User != "" && !isElsewhere(p.User) && !r.mayAs(p.User, act) {
-			return false
-		}
-		ae := r.ae(p.Name)
-		if ae == nil {
-			return r.promiscuous
-		}
-		return ae.Services&serviceFor[act] != 0
-	case dicomsvc.PrincipalToken:
-		return strings.HasPrefix(p.Name, fileTokenPrefix) || r.mayAs(p.Name, act)
-	}
-	return true
-}
-
-// mayAs reports whether the roles of a token allow an action; of DIMSE's own services all do. Worklists name patients of whom there is no study
-// yet, so whoever sees some studies only gets none.
-func (r *registry) mayAs(token string, act dicomsvc.Action) bool {
-	t, known := r.current().bearers[token]
-	role, limited := roleFor[act]
-	if len(t.Keys) > 0 && (act == dicomsvc.ActionWorklist || act == dicomsvc.ActionSchedule || act == dicomsvc.ActionPerform) {
-		return false
-	}
-	return known && isGood(t, r.now()) && (t.Roles&(role|catalog.RoleAdmin) != 0 || !limited && serviceFor[act] != 0)
-}
-
-// quality reports whether an AE goes on seeing what was rejected for quality.
-func (r *registry) quality(p dicomsvc.Principal) bool {
-	if p.Kind != dicomsvc.PrincipalAE {
-		return false
-	}
-	ae := r.ae(p.Name)
-	return ae != nil && ae.Services&catalog.ServiceQuality != 0
-}
-
-// serviceFor and roleFor say which service of an AE, and which role of a token besides admin, an action takes.
-var (
-	serviceFor = map[dicomsvc.Action]catalog.Services{
-		dicomsvc.ActionStore: catalog.ServiceStore, dicomsvc.ActionQuery: catalog.ServiceQuery,
-		dicomsvc.ActionRetrieve: catalog.ServiceRetrieve, dicomsvc.ActionCommit: catalog.ServiceCommitment,
-		dicomsvc.ActionWorklist: catalog.ServiceWorklist, dicomsvc.ActionMPPS: catalog.ServiceMPPS,
-		dicomsvc.ActionSchedule: catalog.ServiceWorklist, dicomsvc.ActionPerform: catalog.ServiceWorklist,
-	}
-	roleFor = map[dicomsvc.Action]catalog.Roles{
-		dicomsvc.ActionStore: catalog.RoleStore, dicomsvc.ActionQuery: catalog.RoleRead, dicomsvc.ActionRetrieve: catalog.RoleRead,
-		dicomsvc.ActionWorklist: catalog.RoleRead, dicomsvc.ActionSchedule: catalog.RoleStore, dicomsvc.ActionPerform: catalog.RoleStore,
-	}
-)

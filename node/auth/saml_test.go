@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/beevik/etree"
+
+	"osteon/node/config"
 )
 
 // TestUserOfSAML: an assertion that xmlsec1 signed names its subject to this archive while it is good, and to nobody else; one that was changed, or says
@@ -20,8 +22,8 @@ func TestUserOfSAML(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
-	ours := UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}
-	change := func(f func(*UserIdentityConfig)) UserIdentityConfig {
+	ours := config.UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}
+	change := func(f func(*config.UserIdentityConfig)) config.UserIdentityConfig {
 		c := ours
 		f(&c)
 		return c
@@ -35,7 +37,7 @@ func TestUserOfSAML(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name          string
-		cfg           UserIdentityConfig
+		cfg           config.UserIdentityConfig
 		at            time.Time
 		raw           []byte
 		subject, says string
@@ -44,9 +46,9 @@ func TestUserOfSAML(t *testing.T) {
 		{"expired", ours, good.Add(24 * time.Hour), signed, "", "expired"},
 		{"no longer confirmed", ours, good.Add(45 * time.Minute), signed, "", "SubjectConfirmation"},
 		{"from tomorrow", ours, good.Add(-24 * time.Hour), signed, "", "not good yet"},
-		{"for somebody else", change(func(c *UserIdentityConfig) { c.SAMLAudience = "mail" }), good, signed, "", "Audience"},
-		{"of another issuer", change(func(c *UserIdentityConfig) { c.SAMLIssuer = "https://other" }), good, signed, "", "another issuer"},
-		{"signed by another", change(func(c *UserIdentityConfig) { c.SAMLCerts = "testdata/saml-other.pem" }), good, signed, "", "signature"},
+		{"for somebody else", change(func(c *config.UserIdentityConfig) { c.SAMLAudience = "mail" }), good, signed, "", "Audience"},
+		{"of another issuer", change(func(c *config.UserIdentityConfig) { c.SAMLIssuer = "https://other" }), good, signed, "", "another issuer"},
+		{"signed by another", change(func(c *config.UserIdentityConfig) { c.SAMLCerts = "testdata/saml-other.pem" }), good, signed, "", "signature"},
 		{"another subject", ours, good, replaced(">jane<", ">root<"), "", "signature"},
 		{"a comment in the subject", ours, good, replaced(">jane<", ">ja<!-- -->ne<"), "", "comments"},
 		{"no signature", ours, good, []byte(`<Assertion xmlns="urn:oasis:names:tc:SAML:2.0:assertion" ID="a"/>`), "", "not signed"},

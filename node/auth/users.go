@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"context"
@@ -19,12 +19,13 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/scp"
+	"osteon/node/config"
 )
 
-// users checks user identities. It is safe for concurrent use.
-type users struct {
-	registry *registry
-	cfg      UserIdentityConfig
+// Users checks user identities. It is safe for concurrent use.
+type Users struct {
+	registry *Registry
+	cfg      config.UserIdentityConfig
 	keys     *userFile[jose.JSONWebKeySet] // nil: JSON Web Tokens are not taken
 	tickets  *tickets                      // nil: Kerberos is not taken
 	saml     *assertions                   // nil: SAML is not taken
@@ -45,8 +46,9 @@ func isElsewhere(user string) bool {
 // jwtAlgorithms are those with a public key; a token that names another, or none, is refused before its signature is looked at.
 var jwtAlgorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 
-func newUsers(r *registry, cfg UserIdentityConfig) (u *users, err error) {
-	u = &users{registry: r, cfg: cfg, now: r.now}
+// NewUsers reads the key files that cfg names. Passcodes are checked against the tokens of r.
+func NewUsers(r *Registry, cfg config.UserIdentityConfig) (u *Users, err error) {
+	u = &Users{registry: r, cfg: cfg, now: r.now}
 	if u.keys, err = openUserFile("dimse.users.jwt_keys", cfg.JWTKeys, loadJWTKeys, u.now, r.log); err != nil {
 		return nil, err
 	}
@@ -63,8 +65,8 @@ func newUsers(r *registry, cfg UserIdentityConfig) (u *users, err error) {
 	return u, nil
 }
 
-// reloadError returns why one of the key files cannot be read now, or nil.
-func (u *users) reloadError() error {
+// ReloadError returns why one of the key files cannot be read now, or nil.
+func (u *Users) ReloadError() error {
 	err := u.keys.reloadError()
 	if err == nil && u.tickets != nil {
 		err = u.tickets.keys.reloadError()
@@ -121,9 +123,9 @@ func refusedUser(why, do string) error {
 	return &dimse.IdentityError{Advice: dimse.Advice{Why: why, Do: do}}
 }
 
-// verify returns the name of the user whom an identity proves, "" for a mere user name, which proves nothing, and the response that its type has, nil
+// Verify returns the name of the user whom an identity proves, "" for a mere user name, which proves nothing, and the response that its type has, nil
 // for the empty one. Errors: a *dimse.IdentityError, dimse.ErrIdentityIgnored.
-func (u *users) verify(ctx context.Context, id *dul.UserIdentity) (name string, response []byte, err error) {
+func (u *Users) Verify(ctx context.Context, id *dul.UserIdentity) (name string, response []byte, err error) {
 	switch {
 	case id.Type == dul.IdentityUsername:
 		return "", nil, nil
@@ -154,7 +156,7 @@ func (u *users) verify(ctx context.Context, id *dul.UserIdentity) (name string, 
 }
 
 // passcode compares with the tokens of the ring: the name is the token's, the passcode its word.
-func (u *users) passcode(name string, word []byte) (string, error) {
+func (u *Users) passcode(name string, word []byte) (string, error) {
 	t, known := u.registry.current().bearers[name]
 	hash := sha256.Sum256(word)
 	same := subtle.ConstantTimeCompare(hash[:], t.Hash[:]) == 1
@@ -166,7 +168,7 @@ func (u *users) passcode(name string, word []byte) (string, error) {
 }
 
 // token verifies a JSON Web Token.
-func (u *users) token(word string) (string, error) {
+func (u *Users) token(word string) (string, error) {
 	const do = "see whether the peer's token is for this archive, and dimse.users in the configuration"
 	parsed, err := jwt.ParseSigned(word, jwtAlgorithms)
 	if err != nil {

@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"log/slog"
@@ -11,6 +11,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"osteon/node/config"
 )
 
 // FuzzUserProof: whatever strangers show, Kerberos proves nobody, and a SAML assertion whom it was signed for or nobody.
@@ -20,7 +22,7 @@ func FuzzUserProof(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	saml, err := newAssertions(UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}, now, slog.New(slog.DiscardHandler))
+	saml, err := newAssertions(config.UserIdentityConfig{SAMLCerts: "testdata/saml-idp.pem", SAMLIssuer: "https://idp.example.org", SAMLAudience: "osteon"}, now, slog.New(slog.DiscardHandler))
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -2,8 +2,6 @@ package node
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
@@ -13,17 +11,6 @@ import (
 )
 
 const (
-	// httpAuthFile, in a node's directory, makes http.auth default to true. The default belongs to
-	// the directory because a container may have no configuration file, and its image gets replaced.
-	httpAuthFile = "http-auth"
-	httpAuthText = "While this file exists, http.auth is true unless the configuration sets it.\n"
-
-	anonymousRisk   = "every account on this machine, and every client of a proxy on it, can read, change and delete studies without a token"
-	anonymousRemedy = "Give each program a token (osteon token create --http --name NAME --role ROLE). " +
-		"Then set auth: true below http: in the configuration, or OSTEON_HTTP_AUTH=true, and restart the node."
-
-	// forwardedAlarm is how long one forwarded request keeps the alarm raised.
-	forwardedAlarm = 24 * time.Hour
 	// forwardedLogEvery is the least time between two log lines about forwarded requests.
 	forwardedLogEvery = time.Hour
 )
@@ -33,15 +20,6 @@ var forwardingHeaders = []string{
 	"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Server",
 	"X-Forwarded-Prefix", "X-Original-Forwarded-For", "X-Real-Ip", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip",
 	"Cf-Connecting-Ip", "X-Envoy-External-Address",
-}
-
-// requiresToken reports whether the HTTP listener of the node in cfg.Dir demands a token.
-func requiresToken(cfg Config, env Env) bool {
-	if cfg.HTTP.Auth != nil || cfg.RequiresToken() {
-		return cfg.RequiresToken()
-	}
-	_, err := env.FS.Stat(env.FS.PathJoin(cfg.Dir, httpAuthFile))
-	return !errors.Is(err, fs.ErrNotExist) // a disk error must not open the node
 }
 
 // anonymousWatch watches an HTTP listener that needs no token for traffic from a proxy. It refuses

@@ -1,4 +1,4 @@
-package node
+package authtest
 
 import (
 	"crypto"
@@ -17,25 +17,26 @@ import (
 	"time"
 )
 
-// testCA is a certificate authority of a test.
-type testCA struct {
+// CA is a certificate authority of a test.
+type CA struct {
 	t    testing.TB
-	cert *x509.Certificate
-	key  crypto.Signer
+	Cert *x509.Certificate
+	Key  crypto.Signer
 }
 
-func newTestCA(t testing.TB, name string) *testCA {
+// NewCA returns a new certificate authority with that common name.
+func NewCA(t testing.TB, name string) *CA {
 	t.Helper()
-	ca := &testCA{t: t}
-	pair := ca.issue(func(c *x509.Certificate) {
+	ca := &CA{t: t}
+	pair := ca.Issue(func(c *x509.Certificate) {
 		c.Subject.CommonName, c.IsCA, c.BasicConstraintsValid, c.KeyUsage = name, true, true, x509.KeyUsageCertSign
 	})
-	ca.cert, ca.key = pair.Leaf, pair.PrivateKey.(crypto.Signer)
+	ca.Cert, ca.Key = pair.Leaf, pair.PrivateKey.(crypto.Signer)
 	return ca
 }
 
-// issue makes a certificate for 127.0.0.1 that is valid for an hour, as change wants it; self-signed as long as there is no CA.
-func (ca *testCA) issue(change func(*x509.Certificate)) tls.Certificate {
+// Issue makes a certificate for 127.0.0.1 that is valid for an hour, as change wants it; self-signed as long as there is no CA.
+func (ca *CA) Issue(change func(*x509.Certificate)) tls.Certificate {
 	ca.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -44,8 +45,8 @@ func (ca *testCA) issue(change func(*x509.Certificate)) tls.Certificate {
 	return ca.issueFor(key, change)
 }
 
-// issueRSA is issue for an RSA key, and without a Subject Alternative Name, as modalities have it.
-func (ca *testCA) issueRSA(name string) tls.Certificate {
+// IssueRSA is issue for an RSA key, and without a Subject Alternative Name, as modalities have it.
+func (ca *CA) IssueRSA(name string) tls.Certificate {
 	ca.t.Helper()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -54,7 +55,7 @@ func (ca *testCA) issueRSA(name string) tls.Certificate {
 	return ca.issueFor(key, func(c *x509.Certificate) { c.Subject.CommonName, c.IPAddresses = name, nil })
 }
 
-func (ca *testCA) issueFor(key crypto.Signer, change func(*x509.Certificate)) tls.Certificate {
+func (ca *CA) issueFor(key crypto.Signer, change func(*x509.Certificate)) tls.Certificate {
 	ca.t.Helper()
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
 	if err != nil {
@@ -65,7 +66,7 @@ func (ca *testCA) issueFor(key crypto.Signer, change func(*x509.Certificate)) tl
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}
 	change(c)
-	parent, signer := ca.cert, ca.key
+	parent, signer := ca.Cert, ca.Key
 	if parent == nil {
 		parent, signer = c, key
 	}
@@ -80,8 +81,8 @@ func (ca *testCA) issueFor(key crypto.Signer, change func(*x509.Certificate)) tl
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// writePair writes a certificate and its key as PEM files.
-func writePair(t testing.TB, pair tls.Certificate, certFile, keyFile string) {
+// WritePair writes a certificate and its key as PEM files.
+func WritePair(t testing.TB, pair tls.Certificate, certFile, keyFile string) {
 	t.Helper()
 	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
 	if err != nil {
@@ -94,4 +95,10 @@ func writePair(t testing.TB, pair tls.Certificate, certFile, keyFile string) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// SelfSigned returns a certificate that no CA has signed.
+func SelfSigned(t testing.TB) tls.Certificate {
+	t.Helper()
+	return (&CA{t: t}).Issue(func(*x509.Certificate) {})
 }

@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"crypto/sha256"
@@ -86,9 +86,9 @@ func described(c *x509.Certificate) string {
 	return "its certificate " + hex.EncodeToString(sum[:])
 }
 
-// proven returns nil when an AE may call as it does: over TLS where its record asks for that, with a certificate that is its own where
+// CheckCaller returns nil when an AE may call as it does: over TLS where its record asks for that, with a certificate that is its own where
 // one is recorded. state is nil on a plain connection.
-func (r *registry) proven(title string, state *tls.ConnectionState) error {
+func (r *Registry) CheckCaller(title string, state *tls.ConnectionState) error {
 	ae := r.ae(title)
 	switch {
 	case ae == nil:
@@ -101,9 +101,9 @@ func (r *registry) proven(title string, state *tls.ConnectionState) error {
 	return r.current().cas.prove(&ae.TLS, state.PeerCertificates, r.now())
 }
 
-// acquainted returns nil when somebody in the registry could have shown these certificates: one is pinned, or a CA of the ring has
+// CheckCertificate returns nil when somebody in the registry could have shown these certificates: one is pinned, or a CA of the ring has
 // signed it. Who it is the association request tells, and proven judges.
-func (r *registry) acquainted(state tls.ConnectionState) error {
+func (r *Registry) CheckCertificate(state tls.ConnectionState) error {
 	b := r.current()
 	anybody := catalog.TLSIdentity{}
 	for name := range b.cas {

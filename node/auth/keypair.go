@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"crypto/tls"
@@ -6,14 +6,16 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"osteon/node/config"
 )
 
 // keyPairAge is how old a certificate in memory may be: a renewed file counts after that time, without a restart.
 const keyPairAge = 2 * time.Second
 
-// keyPair is a certificate and its key in PEM files, read again when somebody connects and the last reading is a while ago. While the
+// KeyPair is a certificate and its key in PEM files, read again when somebody connects and the last reading is a while ago. While the
 // files do not fit together, as in the middle of a renewal, what was read last stays. It is safe for concurrent use.
-type keyPair struct {
+type KeyPair struct {
 	certFile, keyFile string
 	now               func() time.Time
 	log               *slog.Logger
@@ -24,15 +26,15 @@ type keyPair struct {
 	read time.Time
 }
 
-// newKeyPair reads the files for the first time.
-func newKeyPair(certFile, keyFile string, env Env) (*keyPair, error) {
-	k := &keyPair{certFile: certFile, keyFile: keyFile, now: env.Now, log: env.Log}
+// LoadKeyPair reads the files for the first time.
+func LoadKeyPair(certFile, keyFile string, env config.Env) (*KeyPair, error) {
+	k := &KeyPair{certFile: certFile, keyFile: keyFile, now: env.Now, log: env.Log}
 	pair, err := k.load()
 	k.pair, k.read = pair, env.Now()
 	return k, err
 }
 
-func (k *keyPair) load() (*tls.Certificate, error) {
+func (k *KeyPair) load() (*tls.Certificate, error) {
 	pair, err := tls.LoadX509KeyPair(k.certFile, k.keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s: %w", k.certFile, err)
@@ -40,8 +42,11 @@ func (k *keyPair) load() (*tls.Certificate, error) {
 	return &pair, nil
 }
 
-// current returns the certificate.
-func (k *keyPair) current() *tls.Certificate {
+// File returns the path of the certificate.
+func (k *KeyPair) File() string { return k.certFile }
+
+// Current returns the certificate, after reading the files again if that is due.
+func (k *KeyPair) Current() *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if now := k.now(); now.Sub(k.read) >= keyPairAge || now.Before(k.read) {
@@ -56,9 +61,11 @@ func (k *keyPair) current() *tls.Certificate {
 	return k.pair
 }
 
-// serve and show are the callbacks of a server and of a client.
-func (k *keyPair) serve(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.current(), nil }
+// GetCertificate is the tls.Config callback of a server.
+func (k *KeyPair) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	return k.Current(), nil
+}
 
-func (k *keyPair) show(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	return k.current(), nil
+func (k *KeyPair) show(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	return k.Current(), nil
 }

@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"crypto/sha256"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"osteon/node/auth/authtest"
+	"osteon/node/config"
 	"osteon/raft/catalog"
 )
 
@@ -16,13 +18,13 @@ import (
 // Alternative Name are good; expired, self-signed and strange ones are not, and the reason says which.
 // Behaviour 16.
 func TestB27F60WhatProvesAnAE(t *testing.T) {
-	hospital, other := newTestCA(t, "hospital"), newTestCA(t, "other")
-	cas := trust{"hospital": hospital.cert, "other": other.cert}
+	hospital, other := authtest.NewCA(t, "hospital"), authtest.NewCA(t, "other")
+	cas := trust{"hospital": hospital.Cert, "other": other.Cert}
 	now := time.Now()
 	plain := func(*x509.Certificate) {}
 	old := func(c *x509.Certificate) { c.NotBefore, c.NotAfter = now.Add(-48*time.Hour), now.Add(-24*time.Hour) }
-	ct, expired := hospital.issueRSA("ct1"), hospital.issue(old)
-	lone := (&testCA{t: t}).issue(plain)
+	ct, expired := hospital.IssueRSA("ct1"), hospital.Issue(old)
+	lone := authtest.SelfSigned(t)
 	pin := func(c tls.Certificate) [][32]byte { return [][32]byte{sha256.Sum256(c.Leaf.Raw)} }
 	for _, tt := range []struct {
 		name  string
@@ -32,12 +34,12 @@ func TestB27F60WhatProvesAnAE(t *testing.T) {
 	}{
 		{"signed", catalog.TLSIdentity{CAs: []string{"hospital"}}, ct.Leaf, ""},
 		{"signed and named", catalog.TLSIdentity{CAs: []string{"hospital"}, Names: []string{"x", "CT1"}}, ct.Leaf, ""},
-		{"named by address", catalog.TLSIdentity{CAs: []string{"hospital"}, Names: []string{"127.0.0.1"}}, hospital.issue(plain).Leaf, ""},
+		{"named by address", catalog.TLSIdentity{CAs: []string{"hospital"}, Names: []string{"127.0.0.1"}}, hospital.Issue(plain).Leaf, ""},
 		{"pinned, self-signed", catalog.TLSIdentity{Pins: pin(lone)}, lone.Leaf, ""},
 		{"pinned besides a CA", catalog.TLSIdentity{Pins: pin(lone), CAs: []string{"hospital"}, Names: []string{"x"}}, lone.Leaf, ""},
 		{"none", catalog.TLSIdentity{CAs: []string{"hospital"}}, nil, "shows no certificate"},
 		{"self-signed", catalog.TLSIdentity{CAs: []string{"hospital"}}, lone.Leaf, "neither pinned nor signed"},
-		{"another CA", catalog.TLSIdentity{CAs: []string{"hospital"}}, other.issue(plain).Leaf, "neither pinned nor signed"},
+		{"another CA", catalog.TLSIdentity{CAs: []string{"hospital"}}, other.Issue(plain).Leaf, "neither pinned nor signed"},
 		{"a CA that was removed", catalog.TLSIdentity{CAs: []string{"gone"}}, ct.Leaf, "neither pinned nor signed"},
 		{"another AE's", catalog.TLSIdentity{CAs: []string{"hospital"}, Names: []string{"mr1"}}, ct.Leaf, "names none of mr1"},
 		{"expired", catalog.TLSIdentity{CAs: []string{"hospital"}}, expired.Leaf, "has expired"},
@@ -57,22 +59,22 @@ func TestB27F60WhatProvesAnAE(t *testing.T) {
 // TestF60CertificateIsReadAgain: a renewed pair counts without a restart; while the files do not fit together the old one stays.
 func TestF60CertificateIsReadAgain(t *testing.T) {
 	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
-	ca := newTestCA(t, "hospital")
-	first, second := ca.issueRSA("first"), ca.issueRSA("second")
-	writePair(t, first, cert, key)
+	ca := authtest.NewCA(t, "hospital")
+	first, second := ca.IssueRSA("first"), ca.IssueRSA("second")
+	authtest.WritePair(t, first, cert, key)
 	now := time.Now()
-	env := Env{Now: func() time.Time { return now }}.Filled()
-	k, err := newKeyPair(cert, key, env)
+	env := config.Env{Now: func() time.Time { return now }}.Filled()
+	k, err := LoadKeyPair(cert, key, env)
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := func() string { return k.current().Leaf.Subject.CommonName }
-	writePair(t, second, cert, filepath.Join(t.TempDir(), "elsewhere"))
+	name := func() string { return k.Current().Leaf.Subject.CommonName }
+	authtest.WritePair(t, second, cert, filepath.Join(t.TempDir(), "elsewhere"))
 	now = now.Add(keyPairAge)
 	if got := name(); got != "first" {
 		t.Errorf("between certificate and key: %s", got)
 	}
-	writePair(t, second, cert, key)
+	authtest.WritePair(t, second, cert, key)
 	if got := name(); got != "first" {
 		t.Errorf("read at every call: %s", got)
 	}
@@ -80,7 +82,7 @@ func TestF60CertificateIsReadAgain(t *testing.T) {
 	if got := name(); got != "second" {
 		t.Errorf("after the renewal: %s", got)
 	}
-	if _, err := newKeyPair(cert, cert, env); err == nil {
+	if _, err := LoadKeyPair(cert, cert, env); err == nil {
 		t.Error("a key that is none is taken")
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package auth
 
 import (
 	"crypto/x509"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/beevik/etree"
 	dsig "github.com/russellhaering/goxmldsig"
+
+	"osteon/node/config"
 )
 
 // samlUser begins the name of a user whom a SAML assertion names.
@@ -33,7 +35,7 @@ type assertions struct {
 }
 
 // newAssertions reads the certificates of an identity provider.
-func newAssertions(cfg UserIdentityConfig, now func() time.Time, log *slog.Logger) (*assertions, error) {
+func newAssertions(cfg config.UserIdentityConfig, now func() time.Time, log *slog.Logger) (*assertions, error) {
 	certs, err := openUserFile("dimse.users.saml_certs", cfg.SAMLCerts, loadSAMLCerts, now, log)
 	if err != nil {
 		return nil, err

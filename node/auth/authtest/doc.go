@@ -1,0 +1,2 @@
+// Package authtest makes certificates and Kerberos requests for tests.
+package authtest
