@@ -1,0 +1,126 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Guard needs. Now and Recorder are required.
+type Config struct {
+	Self      place.NodeID
+	Policy    Policy
+	Directory Directory
+	Recorder  Recorder
+	Now       func() time.Time
+}
+
+// A Guard checks permissions and reports calls to its Recorder. It is safe for concurrent use.
+type Guard struct{ cfg Config }
+
+// New returns a Guard.
+func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
+
+// A Call is an operation in progress. The operation fills in its Record and then calls End.
+type Call struct {
+	Record
+	guard *Guard
+}
+
+// Begin starts a call. The error wraps status.ErrDenied if p may not act. The caller must end the
+// call in either case. Call.Who is p, with this node filled in if p names none.
+func (g *Guard) Begin(p catalog.Principal, act Action) (Call, error) {
+	if p.Node.IsZero() {
+		p.Node = g.cfg.Self
+	}
+	c := Call{Record: Record{Who: p, Action: act, Began: g.cfg.Now()}, guard: g}
+	if !g.Permits(p, act) {
+		return c, fmt.Errorf("%s: %w", act, status.ErrDenied)
+	}
+	return c, nil
+}
+
+// End records the call. err is the result of the operation.
+func (c *Call) End(ctx context.Context, err error) {
+	r := c.Record
+	r.Denied = errors.Is(err, status.ErrDenied)
+	switch {
+	case r.Denied:
+		r.Outcome = "denied"
+	case err != nil:
+		r.Outcome = "refused: " + status.Kind(err)
+	case r.Outcome == "":
+		r.Outcome = "success"
+	}
+	r.Took = c.guard.cfg.Now().Sub(r.Began)
+	c.guard.cfg.Recorder.Record(ctx, r)
+}
+
+// Authorize returns nil if p may act. A denial wraps status.ErrDenied and is recorded, so a front
+// end can refuse a request before it reads the body.
+func (g *Guard) Authorize(ctx context.Context, p catalog.Principal, act Action) error {
+	c, err := g.Begin(p, act)
+	if err != nil {
+		c.End(ctx, err)
+	}
+	return err
+}
+
+// Permits reports whether p may act, and records nothing. It serves front ends that must answer
+// before there is a call, as in association negotiation.
+func (g *Guard) Permits(p catalog.Principal, act Action) bool {
+	return g.cfg.Policy.Allow == nil || g.cfg.Policy.Allow(p, act)
+}
+
+// Reader returns r as p sees it: with the instances that were rejected for quality, if the policy
+// shows them to p.
+func (g *Guard) Reader(r *catalog.Reader, p catalog.Principal) *catalog.Reader {
+	if g.cfg.Policy.Quality != nil && g.cfg.Policy.Quality(p) {
+		return r.Quality()
+	}
+	return r
+}
+
+// View returns the keys that a study must match for p to see it; with no keys, p sees every study.
+// The keys combine the view of an AE under the title that it called with the view of the token
+// that identifies p or its user. If that token was revoked, known is false and p sees nothing.
+func (g *Guard) View(p catalog.Principal) (keys []catalog.Key, known bool) {
+	token := ""
+	switch p.Kind {
+	case catalog.PrincipalAE:
+		keys, token = keysUnder(g.cfg.Directory.Sender(p).Views, p.Called), p.User
+	case catalog.PrincipalToken:
+		token = p.Name
+	}
+	if token == "" || g.cfg.Directory.View == nil {
+		return keys, true
+	}
+	own, known := g.cfg.Directory.View(token)
+	if !known {
+		return nil, false
+	}
+	return slices.Concat(keys, own), true
+}
+
+// Directory returns the registered AEs and tokens.
+func (g *Guard) Directory() Directory { return g.cfg.Directory }
+
+// keysUnder returns the keys of the view that counts under a called title.
+func keysUnder(views []catalog.View, called string) (keys []catalog.Key) {
+	for _, v := range views {
+		switch {
+		case v.Alias == "":
+			keys = v.Keys
+		case strings.EqualFold(v.Alias, called):
+			return v.Keys
+		}
+	}
+	return keys
+}

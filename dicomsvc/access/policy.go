@@ -1,0 +1,39 @@
+package access
+
+import "osteon/raft/catalog"
+
+// An Action is the kind of operation that a principal asks for. Audit records show its value.
+type Action string
+
+// Actions of modalities, workstations and other clients.
+const (
+	Store    Action = "store"
+	Query    Action = "query"
+	Retrieve Action = "retrieve"
+	Commit   Action = "commitment"
+	Worklist Action = "worklist"
+	MPPS     Action = "mpps"
+	// Schedule plans work for others: worklist items and workitems.
+	Schedule Action = "schedule"
+	// Perform claims, changes and follows planned work.
+	Perform Action = "perform"
+)
+
+// Actions of administrators. Admin covers every operation that has no action of its own.
+const (
+	Admin   Action = "admin"
+	Reject  Action = "reject"
+	Restore Action = "restore"
+	Delete  Action = "delete"
+	Readmit Action = "readmit"
+	Hold    Action = "hold"
+	Erase   Action = "erase"
+)
+
+// A Policy decides whether a principal may act. The zero value allows everything.
+type Policy struct {
+	// Allow reports whether p may act; nil allows everything. It must not block.
+	Allow func(p catalog.Principal, act Action) bool
+	// Quality reports whether p still sees instances that were rejected for quality; nil: nobody does.
+	Quality func(p catalog.Principal) bool
+}
