@@ -1,8 +1,7 @@
 package node
 
 import (
-	"context"
-	"net/http"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
@@ -15,27 +14,49 @@ type CommitmentLine struct {
 	Node string `json:"node"`
 }
 
-func (n *Node) commitmentRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/commitments", answer(func(r *http.Request) (any, error) { return n.commitments(r.Context()) }))
-}
-
-func (n *Node) commitments(ctx context.Context) ([]CommitmentLine, error) {
-	open, err := n.archive.Commitments(ctx)
+func (h *exchangeAPI) commitments(c call) ([]CommitmentLine, error) {
+	open, err := h.archive.Commitments(c.ctx)
 	if err != nil {
 		return nil, err
 	}
 	names := map[place.NodeID]string{}
-	for _, one := range n.topo.placed() {
+	for _, one := range h.topo.placed() {
 		names[one.ID] = one.Name
 	}
 	lines := make([]CommitmentLine, 0, len(open))
-	for _, c := range open {
-		lines = append(lines, CommitmentLine{OpenCommitment: c, Node: names[c.Node]})
+	for _, request := range open {
+		lines = append(lines, CommitmentLine{OpenCommitment: request, Node: names[request.Node]})
 	}
 	return lines, nil
 }
 
-// Commitments lists the Storage Commitment requests that have not been answered, the oldest first.
-func (a *Admin) Commitments(ctx context.Context) (list []CommitmentLine, err error) {
-	return list, a.call(ctx, "GET", "/v1/commitments", nil, &list)
+// OwedStudy is a line of `ae owed`.
+type OwedStudy struct {
+	AE    string    `json:"ae"`
+	Study string    `json:"study"`
+	Since time.Time `json:"since"`
+	Tries int       `json:"tries"`
+	// State is waiting, asked (for Storage Commitment, which the AE has not reported yet) or failing; Why says more.
+	State string `json:"state"`
+	Why   string `json:"why,omitempty"`
+}
+
+func owedStudy(d dicomsvc.Delivery) OwedStudy {
+	s := OwedStudy{AE: d.AE, Study: d.Study, Since: d.Since, Tries: d.Tries, State: "waiting", Why: d.Why}
+	switch {
+	case d.Why != "":
+		s.State = "failing"
+	case len(d.Asked) > 0:
+		s.State, s.Why = "asked", "the AE has not reported yet whether it takes charge of it"
+	}
+	return s
+}
+
+func (h *exchangeAPI) owed(c call) ([]OwedStudy, error) {
+	lines := []OwedStudy{}
+	all, err := h.archive.Deliveries(c.ctx)
+	for _, d := range all {
+		lines = append(lines, owedStudy(d))
+	}
+	return lines, err
 }

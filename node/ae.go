@@ -4,18 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/raft/catalog"
 )
-
-// aeTestPatience bounds one step of `ae test`.
-const aeTestPatience = 15 * time.Second
 
 // AETest is what `ae test` prints.
 type AETest struct {
@@ -29,21 +23,12 @@ type AETest struct {
 	MS   int64  `json:"ms"`
 }
 
-func (n *Node) aeRoutes(mux *http.ServeMux) {
-	n.deliveryRoutes(mux)
-	n.fetchRoutes(mux, func(*http.Request) dicomsvc.Principal { return n.admin() })
-	mux.HandleFunc("GET /v1/ae", answer(func(*http.Request) (any, error) { return n.aes(), nil }))
-	mux.HandleFunc("POST /v1/ae", answerTo(aeBytesMax, n.adminAddAE))
-	mux.HandleFunc("GET /v1/ae/{title}", answer(func(r *http.Request) (any, error) { return n.showAE(r.PathValue("title")) }))
-	mux.HandleFunc("DELETE /v1/ae/{title}", answer(func(r *http.Request) (any, error) {
-		return struct{}{}, n.removeAE(r.Context(), r.PathValue("title"))
-	}))
-	n.refused.Store(&refusalRecord{log: n.servers.refusals, kept: n.started})
-	mux.HandleFunc("GET /v1/ae-log", answer(n.adminAELog))
-	mux.HandleFunc("POST /v1/ae/{title}/test", answer(func(r *http.Request) (any, error) {
-		return n.testAE(r.Context(), r.PathValue("title")), nil
-	}))
-}
+// aeAPI serves the registry of AEs and of the CAs that prove them.
+type aeAPI struct{ *Node }
+
+func (h *aeAPI) list(call) ([]ListedAE, error) { return h.aes(), nil }
+
+func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c.path("title")) }
 
 // ListedAE is an AE and where it is recorded.
 type ListedAE struct {
@@ -61,9 +46,9 @@ const (
 )
 
 // aes lists the AEs that this node knows, the ring's first.
-func (n *Node) aes() []ListedAE {
+func (h *aeAPI) aes() []ListedAE {
 	list, seen := []ListedAE{}, map[string]bool{}
-	for _, ae := range n.registry.Entries() {
+	for _, ae := range h.registry.Entries() {
 		l := ListedAE{AE: listed(ae.AE), Source: SourceRing, Shadowed: seen[ae.Title]}
 		if seen[ae.Title] = true; ae.FromFile {
 			l.Source = SourceFile
@@ -74,8 +59,8 @@ func (n *Node) aes() []ListedAE {
 }
 
 // showAE returns the record of a title that counts.
-func (n *Node) showAE(title string) (ListedAE, error) {
-	for _, ae := range n.aes() {
+func (h *aeAPI) showAE(title string) (ListedAE, error) {
+	for _, ae := range h.aes() {
 		if ae.Title == title {
 			return ae, nil
 		}
@@ -90,64 +75,63 @@ type AEAdd struct {
 	Replace bool `json:"replace"`
 }
 
-func (n *Node) adminAddAE(r *http.Request, req AEAdd) (any, error) {
+func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err := cleanViews(req.Views); err != nil {
-		return nil, fmt.Errorf("%w: views: %w", ErrUsage, err)
+		return ListedAE{}, fmt.Errorf("%w: views: %w", ErrUsage, err)
 	}
 	record, err := req.Record()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+		return ListedAE{}, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	if err := n.fresh(r.Context()); err != nil {
-		return nil, err
+	if err := h.fresh(c.ctx); err != nil {
+		return ListedAE{}, err
 	}
-	if err := n.knownCAs(record); err != nil {
-		return nil, err
+	if err := h.knownCAs(record); err != nil {
+		return ListedAE{}, err
 	}
-	known, err := n.showAE(req.Title)
+	known, err := h.showAE(req.Title)
 	if err == nil && known.Source == SourceRing && !req.Replace {
-		return nil, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", ErrUsage, req.Title, req.Title)
+		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", ErrUsage, req.Title, req.Title)
 	}
-	if err := n.do(r.Context(), catalog.PutAE{AE: record}); err != nil {
-		return nil, fmt.Errorf("register the AE: %w", err)
+	if err := h.doAs(c.ctx, c.by, catalog.PutAE{AE: record}); err != nil {
+		return ListedAE{}, fmt.Errorf("register the AE: %w", err)
 	}
-	n.env.Log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", serviceWords(record.Services))
-	return n.showAE(req.Title)
+	h.env.Log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", serviceWords(record.Services))
+	return h.showAE(req.Title)
 }
 
-// aeBytesMax bounds a request for an AE: all its lists full of the longest names.
-const aeBytesMax = 128 << 10
-
-// removeAE removes a record of the ring.
-func (n *Node) removeAE(ctx context.Context, title string) error {
-	if err := n.fresh(ctx); err != nil {
-		return err
+// remove removes a record of the ring.
+func (h *aeAPI) remove(c call) (none, error) {
+	title := c.path("title")
+	if err := h.fresh(c.ctx); err != nil {
+		return none{}, err
 	}
-	known, err := n.showAE(title)
+	known, err := h.showAE(title)
 	switch {
 	case err != nil:
-		return err
+		return none{}, err
 	case known.Source == SourceFile:
-		return fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", ErrUsage, title)
+		return none{}, fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", ErrUsage, title)
 	}
-	if err := n.do(ctx, catalog.RemoveAE{Title: title}); err != nil {
-		return fmt.Errorf("remove the AE: %w", err)
+	if err := h.doAs(c.ctx, c.by, catalog.RemoveAE{Title: title}); err != nil {
+		return none{}, fmt.Errorf("remove the AE: %w", err)
 	}
-	n.env.Log.Info("AE removed", "title", title)
-	return nil
+	h.env.Log.Info("AE removed", "title", title)
+	return none{}, nil
 }
 
-// testAE calls an AE with C-ECHO, at each of its addresses until one answers, and says at which step that fails.
-func (n *Node) testAE(ctx context.Context, title string) AETest {
+// test calls an AE with C-ECHO, at each of its addresses until one answers, and says at which step that fails.
+func (h *aeAPI) test(c call) (AETest, error) {
+	title := c.path("title")
 	t := AETest{Title: title}
-	addresses := n.registry.Addresses(title)
+	addresses := h.registry.Addresses(title)
 	if len(addresses) == 0 {
 		addresses = []string{""}
 	}
-	began := n.env.Now()
+	began := h.env.Now()
 	var err error
 	for _, t.Address = range addresses {
-		if t.Step, err = n.echo(ctx, title, t.Address); err == nil {
+		if t.Step, err = h.echo(c.ctx, title, t.Address); err == nil {
 			break
 		}
 	}
@@ -156,8 +140,8 @@ func (n *Node) testAE(ctx context.Context, title string) AETest {
 	} else {
 		t.OK = true
 	}
-	t.MS = n.env.Now().Sub(began).Milliseconds()
-	return t
+	t.MS = h.env.Now().Sub(began).Milliseconds()
+	return t, nil
 }
 
 // aeRemedies is what to do when a step of a test fails.
@@ -170,7 +154,7 @@ var aeRemedies = map[string]string{
 }
 
 // echo runs the steps of a C-ECHO and returns the one that failed.
-func (n *Node) echo(ctx context.Context, title, address string) (step string, err error) {
+func (h *aeAPI) echo(ctx context.Context, title, address string) (step string, err error) {
 	if address == "" {
 		return "registry", errors.New("no AE of this title with an address is registered")
 	}
@@ -178,12 +162,12 @@ func (n *Node) echo(ctx context.Context, title, address string) (step string, er
 	defer cancel()
 	connecting, stop := context.WithTimeout(ctx, aeTestPatience)
 	defer stop()
-	conn, err := n.dialer.Dial(connecting, title, address)
+	conn, err := h.dialer.Dial(connecting, title, address)
 	if err != nil {
 		return "connect", err
 	}
 	client, err := dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
-		CallingAE: n.cfg.DIMSE.AET, CalledAE: title,
+		CallingAE: h.cfg.DIMSE.AET, CalledAE: title,
 		Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: []string{dimse.ImplicitLittleEndian}}},
 		Timers:   dul.Timers{ARTIM: aeTestPatience, Idle: aeTestPatience, Linger: time.Second},
 	}})
@@ -198,42 +182,4 @@ func (n *Node) echo(ctx context.Context, title, address string) (step string, er
 		return "release", err
 	}
 	return "", nil
-}
-
-// AEs lists the AEs that the node knows.
-func (a *Admin) AEs(ctx context.Context) (list []ListedAE, err error) {
-	return list, a.call(ctx, "GET", "/v1/ae", nil, &list)
-}
-
-// AE returns the record of a title. Errors: ErrNotFound.
-func (a *Admin) AE(ctx context.Context, title string) (ae ListedAE, err error) {
-	return ae, a.call(ctx, "GET", "/v1/ae/"+url.PathEscape(title), nil, &ae)
-}
-
-// AddAE registers an AE with the ring and returns it as recorded. Errors: ErrUsage with every fault, ErrRing.
-func (a *Admin) AddAE(ctx context.Context, add AEAdd) (ae ListedAE, err error) {
-	return ae, a.call(ctx, "POST", "/v1/ae", add, &ae)
-}
-
-// RemoveAE takes an AE out of the registry. Errors: ErrNotFound, ErrUsage for one of the configuration, ErrRing.
-func (a *Admin) RemoveAE(ctx context.Context, title string) error {
-	var none struct{}
-	return a.call(ctx, "DELETE", "/v1/ae/"+url.PathEscape(title), nil, &none)
-}
-
-// AELog returns what the nodes of the ring refused within since, of one title if given; zero values mean everything.
-func (a *Admin) AELog(ctx context.Context, since time.Duration, title string) (l AELog, err error) {
-	q := url.Values{}
-	if since > 0 {
-		q.Set("since", since.String())
-	}
-	if title != "" {
-		q.Set("ae", title)
-	}
-	return l, a.call(ctx, "GET", "/v1/ae-log?"+q.Encode(), nil, &l)
-}
-
-// TestAE makes the node call a registered AE with C-ECHO.
-func (a *Admin) TestAE(ctx context.Context, title string) (t AETest, err error) {
-	return t, a.call(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/test", nil, &t)
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -16,9 +15,6 @@ import (
 	"osteon/erasure/place"
 	"osteon/raft/link"
 )
-
-// aeLogPatience bounds the wait for another node's refusals.
-const aeLogPatience = 5 * time.Second
 
 // AELog is what `ae log` prints: the callers that the nodes refused. Each node keeps its record in
 // memory, from its start.
@@ -61,32 +57,32 @@ func (r *refusalRecord) answer(q refusalQuery, now time.Time) ([]byte, error) {
 	return json.Marshal(r.read(q, now))
 }
 
-func (n *Node) adminAELog(r *http.Request) (any, error) {
-	q := refusalQuery{AE: parse.Trim(r.URL.Query().Get("ae"))}
-	if text := r.URL.Query().Get("since"); text != "" {
+func (h *aeAPI) refused(c call) (AELog, error) {
+	q := refusalQuery{AE: parse.Trim(c.query.Get("ae"))}
+	if text := c.query.Get("since"); text != "" {
 		var err error
 		if q.Since, err = parse.Duration(text); err != nil || q.Since <= 0 {
-			return nil, fmt.Errorf("%w: since %.20q: want a time such as 1h or 30m", ErrUsage, text)
+			return AELog{}, fmt.Errorf("%w: since %.20q: want a time such as 1h or 30m", ErrUsage, text)
 		}
 	}
-	all := AELog{Node: n.id.Name, Events: []refusal.Event{}}
+	all := AELog{Node: h.id.Name, Events: []refusal.Event{}}
 	add := func(name string, events []refusal.Event) {
 		for _, e := range events {
 			e.Node = name
 			all.Events = append(all.Events, e)
 		}
 	}
-	own := n.refused.Load().read(q, n.env.Now())
+	own := h.Node.refused.Load().read(q, h.env.Now())
 	all.Kept = own.Kept
-	add(n.id.Name, own.Events)
+	add(h.id.Name, own.Events)
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, m := range n.topo.placed() {
-		if m.ID == n.id.Node {
+	for _, m := range h.topo.placed() {
+		if m.ID == h.id.Node {
 			continue
 		}
 		asked.Go(func() { // ends after aeLogPatience at the latest
-			l, err := refusalsAt(r.Context(), n.link, m.ID, q)
+			l, err := refusalsAt(c.ctx, h.link, m.ID, q)
 			other := AELogNode{Node: m.Name, Kept: l.Kept}
 			if err != nil {
 				other.Error = err.Error()

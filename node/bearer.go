@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -75,18 +72,11 @@ type HTTPTokenRequest struct {
 	View []string `json:"view,omitempty"`
 }
 
-func (n *Node) bearerRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/http-tokens", answer(func(r *http.Request) (any, error) { return n.bearers(r.Context()) }))
-	mux.HandleFunc("POST /v1/http-tokens", answerTo(aeBytesMax, func(r *http.Request, req HTTPTokenRequest) (any, error) {
-		return n.createBearer(r.Context(), req)
-	}))
-	mux.HandleFunc("DELETE /v1/http-tokens/{name}", answer(func(r *http.Request) (any, error) {
-		return struct{}{}, n.revokeBearer(r.Context(), r.PathValue("name"))
-	}))
-}
+// tokenAPI issues HTTP tokens and join tokens.
+type tokenAPI struct{ *Node }
 
-func (n *Node) bearers(ctx context.Context) ([]HTTPToken, error) {
-	recorded, err := n.cat.Bearers(ctx)
+func (h *tokenAPI) list(c call) ([]HTTPToken, error) {
+	recorded, err := h.cat.Bearers(c.ctx)
 	list := make([]HTTPToken, 0, len(recorded))
 	for _, t := range recorded {
 		list = append(list, listedToken(t))
@@ -98,8 +88,8 @@ func listedToken(t catalog.Bearer) HTTPToken {
 	return HTTPToken{Name: t.Name, Roles: roleWords(t.Roles), Created: t.Created, Expires: whenSet(t.Expires), View: keyTexts(t.Keys)}
 }
 
-// createBearer records an HTTP token and returns the word, of which only the SHA-256 stays.
-func (n *Node) createBearer(ctx context.Context, req HTTPTokenRequest) (t NewHTTPToken, err error) {
+// create records an HTTP token and returns the word, of which only the SHA-256 stays.
+func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err error) {
 	if err := checkName(req.Name); err != nil {
 		return t, err
 	}
@@ -124,59 +114,44 @@ func (n *Node) createBearer(ctx context.Context, req HTTPTokenRequest) (t NewHTT
 		return t, fmt.Errorf("%w: an admin decides over all studies: give a token with a view the roles read or store", ErrUsage)
 	}
 	secret := make([]byte, bearerSecretBytes)
-	if _, err := io.ReadFull(n.env.Rand, secret); err != nil {
+	if _, err := io.ReadFull(h.env.Rand, secret); err != nil {
 		return t, err
 	}
 	t.Token = bearerPrefix + base64.RawURLEncoding.EncodeToString(secret)
-	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Roles: bits, Created: n.env.Now().UTC().Truncate(time.Second), Keys: keys}
+	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Roles: bits, Created: h.env.Now().UTC().Truncate(time.Second), Keys: keys}
 	if req.Valid > 0 {
 		record.Expires = record.Created.Add(time.Duration(req.Valid))
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := h.fresh(c.ctx); err != nil {
 		return t, err
 	}
-	err = n.do(ctx, catalog.PutBearer{Bearer: record})
+	err = h.doAs(c.ctx, c.by, catalog.PutBearer{Bearer: record})
 	if errors.Is(err, catalog.ErrRaced) {
 		return t, fmt.Errorf("%w: an HTTP token of the name %s exists; osteon token revoke %s first, or choose another name", ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return t, fmt.Errorf("record the token: %w", err)
 	}
-	n.env.Log.Info("HTTP token created", "name", record.Name, "roles", roleWords(bits))
+	h.env.Log.Info("HTTP token created", "name", record.Name, "roles", roleWords(bits))
 	t.HTTPToken = listedToken(record)
 	return t, nil
 }
 
-func (n *Node) revokeBearer(ctx context.Context, name string) error {
-	if err := n.fresh(ctx); err != nil {
-		return err
+func (h *tokenAPI) revoke(c call) (none, error) {
+	name := c.path("name")
+	if err := h.fresh(c.ctx); err != nil {
+		return none{}, err
 	}
-	list, err := n.bearers(ctx)
+	list, err := h.list(c)
 	if err != nil {
-		return err
+		return none{}, err
 	}
 	if !slices.ContainsFunc(list, func(t HTTPToken) bool { return t.Name == name }) {
-		return fmt.Errorf("%w: no HTTP token of the name %.60q; osteon token list shows those there are", ErrNotFound, name)
+		return none{}, fmt.Errorf("%w: no HTTP token of the name %.60q; osteon token list shows those there are", ErrNotFound, name)
 	}
-	if err := n.do(ctx, catalog.RemoveBearer{Name: name}); err != nil {
-		return fmt.Errorf("revoke the token: %w", err)
+	if err := h.doAs(c.ctx, c.by, catalog.RemoveBearer{Name: name}); err != nil {
+		return none{}, fmt.Errorf("revoke the token: %w", err)
 	}
-	n.env.Log.Info("HTTP token revoked", "name", name)
-	return nil
-}
-
-// HTTPTokens lists the HTTP tokens of the ring.
-func (a *Admin) HTTPTokens(ctx context.Context) (list []HTTPToken, err error) {
-	return list, a.call(ctx, "GET", "/v1/http-tokens", nil, &list)
-}
-
-// CreateHTTPToken issues an HTTP token. Errors: ErrUsage, ErrRing.
-func (a *Admin) CreateHTTPToken(ctx context.Context, req HTTPTokenRequest) (t NewHTTPToken, err error) {
-	return t, a.call(ctx, "POST", "/v1/http-tokens", req, &t)
-}
-
-// RevokeHTTPToken ends the use of an HTTP token at once. Errors: ErrNotFound, ErrRing.
-func (a *Admin) RevokeHTTPToken(ctx context.Context, name string) error {
-	var none struct{}
-	return a.call(ctx, "DELETE", "/v1/http-tokens/"+url.PathEscape(name), nil, &none)
+	h.env.Log.Info("HTTP token revoked", "name", name)
+	return none{}, nil
 }

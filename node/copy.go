@@ -1,11 +1,9 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"osteon/dicomsvc"
@@ -51,56 +49,6 @@ func (n *Node) putKeys(ctx context.Context, until time.Time) (done bool, err err
 	return true, n.copyTo.Put(ctx, EscrowFile, info.Size(), f, until)
 }
 
-// CopyReport is how far the off-ring copy is, as one node sees it.
-type CopyReport struct {
-	dicomsvc.CopyStatus
-	// Keys are in the copy too, where the ring keeps them in escrow.
-	Keys bool `json:"keys"`
-}
-
-func (n *Node) copied(ctx context.Context) (r CopyReport, err error) {
-	status, there := n.archive.Copied()
-	if !there {
-		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", ErrNotFound)
-	}
-	r.CopyStatus = status
-	ctx, cancel := context.WithTimeout(ctx, copyAnswerWait)
-	defer cancel()
-	_, err = n.copyTo.Size(ctx, EscrowFile)
-	if r.Keys = err == nil; errors.Is(err, bucket.ErrNotFound) {
-		var hidden []bucket.Version
-		hidden, err = n.copyTo.Versions(ctx, EscrowFile)
-		r.Keys = len(bucket.WithContent(hidden)) > 0
-	}
-	if err != nil {
-		r.Dead, r.Why = true, cmp.Or(r.Why, err.Error())
-	}
-	return r, nil
-}
-
-// copyAnswerWait is how long osteon copy waits for the service.
-const copyAnswerWait = 10 * time.Second
-
-func (n *Node) copyRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("POST /v1/copy/anew", answer(func(r *http.Request) (any, error) {
-		if n.copyTo == nil {
-			return nil, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration", ErrNotFound)
-		}
-		return struct{}{}, n.archive.CopyAnew(r.Context())
-	}))
-	mux.HandleFunc("GET /v1/copy", answer(func(r *http.Request) (any, error) { return n.copied(r.Context()) }))
-}
-
-// Copied returns how far the node is with the off-ring copy. ErrNotFound when there is none.
-func (a *Admin) Copied(ctx context.Context) (r CopyReport, err error) {
-	return r, a.call(ctx, "GET", "/v1/copy", nil, &r)
-}
-
-// CopyAnew has the ring begin its off-ring copy again, where the old one is lost. Errors: ErrNotFound, ErrRing.
-func (a *Admin) CopyAnew(ctx context.Context) error {
-	return a.call(ctx, "POST", "/v1/copy/anew", struct{}{}, &struct{}{})
-}
-
 func (n *Node) copyMetrics(counter, gauge func(name, help string, value func() float64)) {
 	if n.copyTo == nil {
 		return
@@ -116,4 +64,11 @@ func (n *Node) copyMetrics(counter, gauge func(name, help string, value func() f
 	gauge("osteon_copy_lag_seconds", "Age of the oldest pack that this node has yet to copy, or how long the copy has been failing if that is longer; 0: up to date.", of(func(s dicomsvc.CopyStatus) float64 {
 		return copyLag(s, n.env.Now()).Seconds()
 	}))
+}
+
+// CopyReport is how far the off-ring copy is, as one node sees it.
+type CopyReport struct {
+	dicomsvc.CopyStatus
+	// Keys are in the copy too, where the ring keeps them in escrow.
+	Keys bool `json:"keys"`
 }

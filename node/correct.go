@@ -5,8 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -16,9 +14,6 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
-
-// correctionBytesMax bounds a request for a correction: more than its attributes may have.
-const correctionBytesMax = 128 << 10
 
 // CorrectionRequest asks for a correction. Patients are written ID or ID^^^ISSUER.
 type CorrectionRequest struct {
@@ -86,43 +81,8 @@ type Answer struct {
 	Why    string          `json:"why"`
 }
 
-// correctionRoutes are the same on the admin socket and, for admins, over HTTP.
-func (n *Node) correctionRoutes(mux *http.ServeMux, who func(*http.Request) dicomsvc.Principal) {
-	route := func(pattern string, f func(*http.Request, dicomsvc.Principal) (any, error)) {
-		mux.HandleFunc(pattern, answer(func(r *http.Request) (any, error) { return f(r, who(r)) }))
-	}
-	route("GET /v1/corrections", func(r *http.Request, p dicomsvc.Principal) (any, error) { return n.corrections(r.Context(), p) })
-	route("POST /v1/corrections", n.adminCorrect)
-	route("POST /v1/corrections/{number}/undo", n.adminUndo)
-	route("GET /v1/patient", n.adminPatient)
-	route("GET /v1/qc", func(r *http.Request, p dicomsvc.Principal) (any, error) {
-		list, err := n.archive.Questions(r.Context(), p)
-		questions := make([]Question, len(list))
-		for i, item := range list {
-			questions[i] = questionOf(item)
-		}
-		return questions, err
-	})
-	route("GET /v1/qc/{id}", n.adminQuestion)
-	route("POST /v1/qc/{id}", n.adminSettle)
-	route("DELETE /v1/qc/{id}", n.adminDiscard)
-}
-
-type principalKey struct{}
-
-// guardedRoutes serves correctionRoutes and fetchRoutes under /admin/ to admins who ask over HTTP.
-func (n *Node) guardedRoutes() http.Handler {
-	mux := http.NewServeMux()
-	who := func(r *http.Request) dicomsvc.Principal {
-		p, _ := r.Context().Value(principalKey{}).(dicomsvc.Principal)
-		return p
-	}
-	n.correctionRoutes(mux, who)
-	n.fetchRoutes(mux, who)
-	return n.servers.dicomweb.Guard(dicomsvc.ActionAdmin, func(w http.ResponseWriter, r *http.Request, p dicomsvc.Principal) {
-		http.StripPrefix("/admin", mux).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), principalKey{}, p)))
-	})
-}
+// correctionAPI serves corrections and the questions of quality control.
+type correctionAPI struct{ *Node }
 
 func kindOf(word string) (catalog.CorrectionKind, error) {
 	for k := catalog.CorrectPatient; k <= catalog.MoveSeries; k++ {
@@ -133,25 +93,21 @@ func kindOf(word string) (catalog.CorrectionKind, error) {
 	return 0, fmt.Errorf("%w: kind %.20q: want patient, study or series with correct, merge or move", ErrUsage, word)
 }
 
-func (n *Node) adminCorrect(r *http.Request, p dicomsvc.Principal) (any, error) {
-	var req CorrectionRequest
-	if err := readRequest(r, correctionBytesMax, &req); err != nil {
-		return nil, err
-	}
+func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, error) {
 	d, err := req.decision()
 	if err != nil {
-		return nil, err
+		return Correction{}, err
 	}
-	if err := n.awaitQuorum(r.Context()); err != nil {
-		return nil, err
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return Correction{}, err
 	}
-	record, effect, err := dicomsvc.ApplyCorrection(r.Context(), n.archive, p, d)
+	record, effect, err := dicomsvc.ApplyCorrection(c.ctx, h.archive, c.by, d)
 	if err != nil {
-		return nil, err
+		return Correction{}, err
 	}
-	c := n.correction(record)
-	c.Touched = &effect
-	return c, nil
+	made := h.correction(record)
+	made.Touched = &effect
+	return made, nil
 }
 
 func (req CorrectionRequest) decision() (dicomsvc.Decision, error) {
@@ -172,65 +128,54 @@ func (req CorrectionRequest) decision() (dicomsvc.Decision, error) {
 	return dicomsvc.Decision{Correction: c, Values: req.Values, New: req.New}, err
 }
 
-func (n *Node) adminUndo(r *http.Request, p dicomsvc.Principal) (any, error) {
-	var req Answer
-	if err := readRequest(r, correctionBytesMax, &req); err != nil {
-		return nil, err
-	}
-	number, err := strconv.ParseUint(parse.Trim(r.PathValue("number")), 10, 64)
+func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
+	number, err := strconv.ParseUint(parse.Trim(c.path("number")), 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", ErrUsage)
+		return Correction{}, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", ErrUsage)
 	}
-	if err := n.awaitQuorum(r.Context()); err != nil {
-		return nil, err
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return Correction{}, err
 	}
-	record, err := n.archive.UndoCorrection(r.Context(), p, number, req.Why)
+	record, err := h.archive.UndoCorrection(c.ctx, c.by, number, req.Why)
 	if err != nil {
-		return nil, err
+		return Correction{}, err
 	}
-	return n.correction(record), nil
+	return h.correction(record), nil
 }
 
-func (n *Node) corrections(ctx context.Context, p dicomsvc.Principal) ([]Correction, error) {
-	records, err := n.archive.Corrections(ctx, p)
+func (h *correctionAPI) list(c call) ([]Correction, error) {
+	records, err := h.archive.Corrections(c.ctx, c.by)
 	list := make([]Correction, len(records))
 	for i, r := range records {
-		list[i] = n.correction(r)
+		list[i] = h.correction(r)
 	}
 	return list, err
 }
 
-func (n *Node) correction(r *catalog.CorrectionRecord) Correction {
+func (h *correctionAPI) correction(r *catalog.CorrectionRecord) Correction {
 	c := Correction{
 		Number: r.Number, Kind: r.Kind.String(), Patient: patientText(r.Patient), Study: r.Study, Series: r.Series, To: patientText(r.To), ToUID: r.ToUID,
-		Values: valuesText(r.PatientAttributes, r.Attributes), Why: r.Why, By: n.byText(r.By), At: r.At,
+		Values: valuesText(r.PatientAttributes, r.Attributes), Why: r.Why, By: byText(h.cat, r.By), At: r.At,
 	}
 	if r.QC != 0 {
 		c.Question = questionID(r.QC, r.Version)
 	}
 	if r.Undone() {
-		c.UndoneBy, c.UndoneAt, c.UndoneWhy = n.byText(r.UndoneBy), &r.UndoneAt, r.UndoneWhy
+		c.UndoneBy, c.UndoneAt, c.UndoneWhy = byText(h.cat, r.UndoneBy), &r.UndoneAt, r.UndoneWhy
 	}
 	return c
 }
 
 // byText says who decided, and at which node.
-func (n *Node) byText(p dicomsvc.Principal) string {
+func byText(cat *catalog.Catalog, p dicomsvc.Principal) string {
 	at := p.Node.String()
-	for _, node := range n.nodeList() {
+	nodes, _ := cat.Nodes(context.Background()) // without the list, the node's ID has to do
+	for _, node := range nodes {
 		if node.ID == p.Node {
 			at = node.Name
 		}
 	}
 	return strings.TrimSpace(p.Name + " at " + at)
-}
-
-func (n *Node) nodeList() []catalog.Node {
-	list, err := n.cat.Nodes(context.Background())
-	if err != nil {
-		return nil // then its ID has to do
-	}
-	return list
 }
 
 func valuesText(sets ...[]byte) map[string]string {
@@ -264,40 +209,40 @@ func patientText(k catalog.PatientKey) string {
 	return k.ID + issuerMark + k.Issuer
 }
 
-func (n *Node) adminPatient(r *http.Request, p dicomsvc.Principal) (any, error) {
-	key, err := typedPatient(r.URL.Query().Get("id"))
+func (h *correctionAPI) patient(c call) (Patient, error) {
+	key, err := typedPatient(c.query.Get("id"))
 	if err != nil {
-		return nil, err
+		return Patient{}, err
 	}
 	text := patientText(key)
 	report := Patient{Patient: text, Studies: []string{}, Corrections: []Correction{}}
-	_, set, err := n.archive.Patient(r.Context(), p, key)
+	_, set, err := h.archive.Patient(c.ctx, c.by, key)
 	if err != nil && !errors.Is(err, dicomsvc.ErrNotFound) {
-		return nil, err
+		return Patient{}, err
 	}
 	report.Values = valuesText(set)
 	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	related := map[string]bool{}
-	for m, err := range n.archive.Search(r.Context(), p, q) {
+	for m, err := range h.archive.Search(c.ctx, c.by, q) {
 		if err != nil {
-			return nil, err
+			return Patient{}, err
 		}
 		if m.PatientKey == key {
 			report.Studies = append(report.Studies, m.StudyInstanceUID)
 			related[m.StudyInstanceUID] = true
 		}
 	}
-	all, err := n.corrections(r.Context(), p)
+	all, err := h.list(c)
 	if err != nil {
-		return nil, err
+		return Patient{}, err
 	}
-	for _, c := range all {
-		if c.Patient == text || c.To == text || related[c.Study] || related[c.ToUID] {
-			report.Corrections = append(report.Corrections, c)
+	for _, made := range all {
+		if made.Patient == text || made.To == text || related[made.Study] || related[made.ToUID] {
+			report.Corrections = append(report.Corrections, made)
 		}
 	}
 	if len(report.Studies)+len(report.Corrections) == 0 {
-		return nil, fmt.Errorf("patient: %w", ErrNotFound)
+		return Patient{}, fmt.Errorf("patient: %w", ErrNotFound)
 	}
 	return report, nil
 }
@@ -314,98 +259,81 @@ func questionOf(item catalog.QCItem) Question {
 	}
 }
 
-func (n *Node) question(r *http.Request, p dicomsvc.Principal) (catalog.QCItem, error) {
-	list, err := n.archive.Questions(r.Context(), p)
+func (h *correctionAPI) questions(c call) ([]Question, error) {
+	list, err := h.archive.Questions(c.ctx, c.by)
+	questions := make([]Question, len(list))
+	for i, item := range list {
+		questions[i] = questionOf(item)
+	}
+	return questions, err
+}
+
+func (h *correctionAPI) question(c call) (catalog.QCItem, error) {
+	list, err := h.archive.Questions(c.ctx, c.by)
 	if err != nil {
 		return catalog.QCItem{}, err
 	}
 	for _, item := range list {
-		if questionID(item.Kind, item.Version) == strings.ToLower(parse.Trim(r.PathValue("id"))) {
+		if questionID(item.Kind, item.Version) == strings.ToLower(parse.Trim(c.path("id"))) {
 			return item, nil
 		}
 	}
 	return catalog.QCItem{}, fmt.Errorf("%w: quality control asks no such question; osteon qc list", ErrNotFound)
 }
 
-func (n *Node) adminQuestion(r *http.Request, p dicomsvc.Principal) (any, error) {
-	item, err := n.question(r, p)
+func (h *correctionAPI) showQuestion(c call) (Question, error) {
+	item, err := h.question(c)
 	if err != nil {
-		return nil, err
+		return Question{}, err
 	}
 	q := questionOf(item)
-	q.Differences, err = n.archive.Differences(r.Context(), p, item)
+	q.Differences, err = h.archive.Differences(c.ctx, c.by, item)
 	return q, err
 }
 
-func (n *Node) adminSettle(r *http.Request, p dicomsvc.Principal) (any, error) {
-	var req Answer
-	if err := readRequest(r, correctionBytesMax, &req); err != nil {
-		return nil, err
-	}
-	item, err := n.question(r, p)
+func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
+	item, err := h.question(c)
 	if err != nil {
-		return nil, err
+		return Correction{}, err
 	}
 	if strings.TrimSpace(req.Why) == "" {
-		return nil, fmt.Errorf("%w: say why", ErrUsage)
+		return Correction{}, fmt.Errorf("%w: say why", ErrUsage)
 	}
-	if err := n.awaitQuorum(r.Context()); err != nil {
-		return nil, err
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return Correction{}, err
 	}
-	record, err := n.archive.Settle(r.Context(), p, item, req.Answer, req.Why)
+	record, err := h.archive.Settle(c.ctx, c.by, item, req.Answer, req.Why)
 	if err != nil {
-		return nil, err
+		return Correction{}, err
 	}
-	return n.correction(record), nil
+	return h.correction(record), nil
 }
 
-func (n *Node) adminDiscard(r *http.Request, p dicomsvc.Principal) (any, error) {
-	item, err := n.question(r, p)
+func (h *correctionAPI) discard(c call) (Question, error) {
+	item, err := h.question(c)
 	if err != nil {
-		return nil, err
+		return Question{}, err
 	}
-	if err := n.awaitQuorum(r.Context()); err != nil {
-		return nil, err
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return Question{}, err
 	}
-	return questionOf(item), n.archive.Discard(r.Context(), p, item)
+	return questionOf(item), h.archive.Discard(c.ctx, c.by, item)
 }
 
-// Correct asks for a correction. Errors: ErrNotFound, ErrUsage, ErrRing.
-func (a *Admin) Correct(ctx context.Context, req CorrectionRequest) (c Correction, err error) {
-	return c, a.call(ctx, "POST", "/v1/corrections", req, &c)
+// CorrectionPreview is the result of a dry run of a correction.
+type CorrectionPreview struct {
+	CorrectionRequest
+	Touched dicomsvc.CorrectionEffect `json:"touched"`
 }
 
-// UndoCorrection ends a correction.
-func (a *Admin) UndoCorrection(ctx context.Context, number uint64, why string) (c Correction, err error) {
-	return c, a.call(ctx, "POST", fmt.Sprintf("/v1/corrections/%d/undo", number), Answer{Why: why}, &c)
-}
-
-// Corrections lists all corrections, undone ones included.
-func (a *Admin) Corrections(ctx context.Context) (list []Correction, err error) {
-	return list, a.call(ctx, "GET", "/v1/corrections", nil, &list)
-}
-
-// Patient tells what is known of a patient, written ID or ID^^^ISSUER. ErrNotFound.
-func (a *Admin) Patient(ctx context.Context, id string) (p Patient, err error) {
-	return p, a.call(ctx, "GET", "/v1/patient?id="+url.QueryEscape(id), nil, &p)
-}
-
-// Questions lists what quality control asks.
-func (a *Admin) Questions(ctx context.Context) (list []Question, err error) {
-	return list, a.call(ctx, "GET", "/v1/qc", nil, &list)
-}
-
-// Question returns one question with what differs. ErrNotFound.
-func (a *Admin) Question(ctx context.Context, id string) (q Question, err error) {
-	return q, a.call(ctx, "GET", "/v1/qc/"+url.PathEscape(id), nil, &q)
-}
-
-// Settle answers a question.
-func (a *Admin) Settle(ctx context.Context, id string, answer Answer) (c Correction, err error) {
-	return c, a.call(ctx, "POST", "/v1/qc/"+url.PathEscape(id), answer, &c)
-}
-
-// Discard deletes the version that a question is about for good, and returns the question. ErrNotFound.
-func (a *Admin) Discard(ctx context.Context, id string) (q Question, err error) {
-	return q, a.call(ctx, "DELETE", "/v1/qc/"+url.PathEscape(id), nil, &q)
+func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPreview, error) {
+	d, err := req.decision()
+	if err != nil {
+		return CorrectionPreview{}, err
+	}
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return CorrectionPreview{}, err
+	}
+	effect, err := dicomsvc.PreviewCorrection(c.ctx, h.archive, c.by, d)
+	return CorrectionPreview{CorrectionRequest: req, Touched: effect}, err
 }

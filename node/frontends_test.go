@@ -240,6 +240,10 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 			routes[path] = append(routes[path], cmp.Or(m[1], "GET"))
 		}
 	}
+	for _, route := range n.adminAPI().Routes() {
+		path := "/admin" + named.ReplaceAllString(route.Path, "1")
+		routes[path] = append(routes[path], route.Method)
+	}
 	if len(routes) < 100 {
 		t.Errorf("only %d routes", len(routes))
 	}

@@ -2,9 +2,7 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,13 +11,6 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
-)
-
-const (
-	// listDefault is the length of a list when the request names no limit.
-	listDefault = 100
-	// filterBytesMax bounds a filter. The attributes that it matches are far shorter.
-	filterBytesMax = 8 << 10
 )
 
 // StudyLine is one study in `study list`.
@@ -75,34 +66,17 @@ type PatientList struct {
 	More bool `json:"more"`
 }
 
-// listRoutes serves the lists. Filters have their own routes, because an older node would ignore
-// them on GET /v1/studies and answer with the studies of other patients.
-func listRoutes(mux *http.ServeMux, archive *dicomsvc.Archive, admin dicomsvc.Principal) {
-	l := lister{archive, admin}
-	mux.HandleFunc("GET /v1/studies", answer(func(r *http.Request) (any, error) {
-		text := cmp.Or(r.URL.Query().Get("limit"), strconv.Itoa(listDefault))
-		limit, err := parse.Number(text)
-		if err != nil {
-			return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", ErrUsage, text, studiesMax)
-		}
-		list, err := l.studies(r.Context(), StudyFilter{PatientFilter: PatientFilter{Limit: int(limit)}})
-		return list.Studies, err
-	}))
-	mux.HandleFunc("POST /v1/search/studies", answerTo(filterBytesMax, func(r *http.Request, f StudyFilter) (any, error) {
-		return l.studies(r.Context(), f)
-	}))
-	mux.HandleFunc("POST /v1/search/patients", answerTo(filterBytesMax, func(r *http.Request, f PatientFilter) (any, error) {
-		return l.patients(r.Context(), f)
-	}))
+func (h *studyAPI) list(c call) ([]StudyLine, error) {
+	text := cmp.Or(c.query.Get("limit"), strconv.Itoa(listDefault))
+	limit, err := parse.Number(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", ErrUsage, text, studiesMax)
+	}
+	list, err := h.findStudies(c, StudyFilter{PatientFilter: PatientFilter{Limit: int(limit)}})
+	return list.Studies, err
 }
 
-// A lister turns filters as people type them into searches of the archive.
-type lister struct {
-	archive *dicomsvc.Archive
-	as      dicomsvc.Principal
-}
-
-func (l lister) studies(ctx context.Context, f StudyFilter) (StudyList, error) {
+func (h *studyAPI) findStudies(c call, f StudyFilter) (StudyList, error) {
 	dates, err := parseDateRange(f.Date)
 	if err != nil {
 		return StudyList{}, err
@@ -120,7 +94,7 @@ func (l lister) studies(ctx context.Context, f StudyFilter) (StudyList, error) {
 		{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: modalities},
 	}}
 	description := strings.ToLower(parse.Trim(f.Description)) // DICOM matching would mind the case
-	matches, more, err := l.search(ctx, q, f.PatientFilter, func(m *dicomsvc.Match) bool {
+	matches, more, err := h.search(c, q, f.PatientFilter, func(m *dicomsvc.Match) bool {
 		return strings.Contains(strings.ToLower(m.Attributes.String(dicom.StudyDescription)), description)
 	})
 	if err != nil {
@@ -128,7 +102,7 @@ func (l lister) studies(ctx context.Context, f StudyFilter) (StudyList, error) {
 	}
 	list := StudyList{Studies: make([]StudyLine, len(matches)), More: more}
 	for i, m := range matches {
-		study, err := l.archive.Study(ctx, m.StudyInstanceUID)
+		study, err := h.archive.Study(c.ctx, m.StudyInstanceUID)
 		if err != nil {
 			return StudyList{}, err
 		}
@@ -154,8 +128,8 @@ func studyLine(m *dicomsvc.Match, study *dicomsvc.Study) StudyLine {
 	return line
 }
 
-func (l lister) patients(ctx context.Context, f PatientFilter) (PatientList, error) {
-	matches, more, err := l.search(ctx, dicomsvc.Query{Level: catalog.LevelPatient}, f, func(*dicomsvc.Match) bool { return true })
+func (h *studyAPI) findPatients(c call, f PatientFilter) (PatientList, error) {
+	matches, more, err := h.search(c, dicomsvc.Query{Level: catalog.LevelPatient}, f, func(*dicomsvc.Match) bool { return true })
 	list := PatientList{Patients: make([]dicomsvc.PatientSummary, len(matches)), More: more}
 	for i, m := range matches {
 		list.Patients[i] = dicomsvc.SummarizePatient(m)
@@ -167,7 +141,7 @@ func (l lister) patients(ctx context.Context, f PatientFilter) (PatientList, err
 }
 
 // search returns up to f.Limit matches of q that f and keep accept, and whether there are more.
-func (l lister) search(ctx context.Context, q dicomsvc.Query, f PatientFilter, keep func(*dicomsvc.Match) bool) (matches []*dicomsvc.Match, more bool, err error) {
+func (h *studyAPI) search(c call, q dicomsvc.Query, f PatientFilter, keep func(*dicomsvc.Match) bool) (matches []*dicomsvc.Match, more bool, err error) {
 	if f.Limit < 1 || f.Limit > studiesMax {
 		return nil, false, fmt.Errorf("%w: limit %d: want 1 to %d", ErrUsage, f.Limit, studiesMax)
 	}
@@ -180,7 +154,7 @@ func (l lister) search(ctx context.Context, q dicomsvc.Query, f PatientFilter, k
 	keys := append(q.Keys, dicomsvc.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
 	for _, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
 		q.Keys = append(keys, dicomsvc.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
-		for m, err := range l.archive.Search(ctx, l.as, &q) {
+		for m, err := range h.archive.Search(c.ctx, c.by, &q) {
 			switch {
 			case err != nil:
 				return nil, false, err
@@ -249,14 +223,4 @@ func filterID(name, text string) (string, error) {
 		return "", fmt.Errorf("%w: %s: %w", ErrUsage, name, err)
 	}
 	return id, nil
-}
-
-// FindStudies lists the studies that match a filter. Errors: ErrUsage, ErrOlderNode.
-func (a *Admin) FindStudies(ctx context.Context, f StudyFilter) (list StudyList, err error) {
-	return list, a.call(ctx, "POST", "/v1/search/studies", f, &list)
-}
-
-// FindPatients lists the patients who match a filter. Errors: ErrUsage, ErrOlderNode.
-func (a *Admin) FindPatients(ctx context.Context, f PatientFilter) (list PatientList, err error) {
-	return list, a.call(ctx, "POST", "/v1/search/patients", f, &list)
 }

@@ -4,17 +4,12 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc"
 	"osteon/raft/catalog"
 )
-
-// requestBytesMax bounds a request: the UIDs of catalog.MaxErasedStudies.
-const requestBytesMax = 1 << 20
 
 // Request asks for something that two approvers must want.
 type Request struct {
@@ -90,27 +85,19 @@ type Safeguards struct {
 	Requests  []RequestRecord `json:"requests"` // the oldest first
 }
 
-func (n *Node) requestRoutes(mux *http.ServeMux) {
-	decide := func(pattern string, act func(r *http.Request) error) {
-		mux.HandleFunc(pattern, answer(func(r *http.Request) (any, error) {
-			if err := n.awaitQuorum(r.Context()); err != nil {
-				return nil, err
-			}
-			if err := act(r); err != nil {
-				return nil, err
-			}
-			if err := n.tellClock(r.Context()); err != nil { // the loop tells it again
-				n.env.Log.Debug("the ring has not heard this node's time", "err", err)
-			}
-			return n.Safeguards(r.Context())
-		}))
+// decide runs act, tells the ring this node's time for any new delay, and reports the new state.
+func (h *removalAPI) decide(c call, act func() error) (Safeguards, error) {
+	if err := h.withQuorum(c, act); err != nil {
+		return Safeguards{}, err
 	}
-	mux.HandleFunc("GET /v1/requests", answer(func(r *http.Request) (any, error) { return n.Safeguards(r.Context()) }))
-	decide("POST /v1/requests", func(r *http.Request) error {
-		var req Request
-		if err := readRequest(r, requestBytesMax, &req); err != nil {
-			return err
-		}
+	if err := h.tellClock(c.ctx); err != nil { // the loop tells it again
+		h.env.Log.Debug("the ring has not heard this node's time", "err", err)
+	}
+	return h.requests(c)
+}
+
+func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
+	return h.decide(c, func() error {
 		q, err := req.decode()
 		if err == nil && strings.TrimSpace(req.Why) == "" {
 			err = fmt.Errorf("%w: say why", ErrUsage)
@@ -119,22 +106,21 @@ func (n *Node) requestRoutes(mux *http.ServeMux) {
 			return err
 		}
 		if len(q.Rules) > 0 {
-			if err := n.fresh(r.Context()); err != nil {
+			if err := h.fresh(c.ctx); err != nil {
 				return err
 			}
-			if q.Rules, err = planRequest(r.Context(), n, q.Rules); err != nil {
+			if q.Rules, err = h.planRequest(c, q.Rules); err != nil {
 				return err
 			}
 		}
 		q.Studies = typedUIDs(q.Studies)
-		return n.archive.Request(r.Context(), n.admin(), q)
+		return h.archive.Request(c.ctx, c.by, q)
 	})
-	decide("POST /v1/requests/{id}", func(r *http.Request) error {
-		var req RequestAnswer
-		if err := readRequest(r, requestBytesMax, &req); err != nil {
-			return err
-		}
-		q, err := Request{ID: r.PathValue("id"), Kind: catalog.EraseStudies.String()}.decode()
+}
+
+func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error) {
+	return h.decide(c, func() error {
+		q, err := Request{ID: c.path("id"), Kind: catalog.EraseStudies.String()}.decode()
 		if err != nil {
 			return err
 		}
@@ -142,19 +128,14 @@ func (n *Node) requestRoutes(mux *http.ServeMux) {
 		if copy(a.Signature[:], req.Signature); !req.Withdraw && len(req.Signature) != len(a.Signature) {
 			return fmt.Errorf("%w: a signature of %d bytes: want Ed25519", ErrUsage, len(req.Signature))
 		}
-		return n.archive.AnswerRequest(r.Context(), n.admin(), a)
+		return h.archive.AnswerRequest(c.ctx, c.by, a)
 	})
-	decide("POST /v1/freeze", func(r *http.Request) error {
-		var req Request
-		if err := readRequest(r, requestBytesMax, &req); err != nil {
-			return err
-		}
-		return n.archive.Freeze(r.Context(), n.admin(), req.Why)
+}
+
+func (h *removalAPI) freeze(c call, req Request) (Safeguards, error) {
+	return h.decide(c, func() error {
+		return h.archive.Freeze(c.ctx, c.by, req.Why)
 	})
-	n.keyEpochRoutes(mux)
-	mux.HandleFunc("GET /v1/patient/studies", answer(func(r *http.Request) (any, error) {
-		return n.PatientStudies(r.Context(), r.URL.Query().Get("id"))
-	}))
 }
 
 // RequestAnswer approves a request, with an approver's signature over its text, or withdraws it.
@@ -164,20 +145,20 @@ type RequestAnswer struct {
 	Signature []byte `json:"signature,omitempty"`
 }
 
-// PatientStudies lists all studies of a patient, hidden ones too, and those that any node has acknowledged by now.
-func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, error) {
-	if err := n.archive.Authorize(ctx, n.admin(), dicomsvc.ActionErase); err != nil {
+// patientStudies lists all studies of a patient, hidden ones too, and those that any node has acknowledged by now.
+func (h *removalAPI) patientStudies(c call) ([]string, error) {
+	if err := h.archive.Authorize(c.ctx, c.by, dicomsvc.ActionErase); err != nil {
 		return nil, err
 	}
-	key, err := typedPatient(patient)
+	key, err := typedPatient(c.query.Get("id"))
 	if err != nil {
 		return nil, err
 	}
-	soon, cancel := context.WithTimeout(ctx, quorumPatience)
+	soon, cancel := context.WithTimeout(c.ctx, quorumPatience)
 	defer cancel()
-	n.archive.Applied(soon, "")
-	n.gather(soon, "", false)
-	uids, err := n.cat.StudiesOfPatient(ctx, key, catalog.MaxErasedStudies)
+	h.archive.Applied(soon, "")
+	h.gather(soon, "", false)
+	uids, err := h.cat.StudiesOfPatient(c.ctx, key, catalog.MaxErasedStudies)
 	switch {
 	case err != nil:
 		return nil, err
@@ -189,38 +170,38 @@ func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, er
 	return uids, nil
 }
 
-// Safeguards returns what bounds deletions in the ring; without a quorum, as this node knows it.
-func (n *Node) Safeguards(ctx context.Context) (s Safeguards, err error) {
-	n.hear(ctx)
-	g, err := n.cat.Safeguard(ctx)
+// requests returns what bounds deletions in the ring; without a quorum, as this node knows it.
+func (h *removalAPI) requests(c call) (s Safeguards, err error) {
+	h.hear(c.ctx)
+	g, err := h.cat.Safeguard(c.ctx)
 	if err != nil {
 		return s, err
 	}
 	s = Safeguards{
-		Ring: n.cat.RingTag(), Frozen: whenSet(g.Frozen), FrozenBy: g.FrozenBy, FrozenWhy: g.FrozenWhy,
+		Ring: h.cat.RingTag(), Frozen: whenSet(g.Frozen), FrozenBy: g.FrozenBy, FrozenWhy: g.FrozenWhy,
 		Delay: Duration(g.Limits.Delay), PerDay: g.Limits.PerDay, Today: g.Spent, Approvers: []string{}, Requests: []RequestRecord{},
 	}
-	approvers, err := n.cat.Approvers(ctx)
+	approvers, err := h.cat.Approvers(c.ctx)
 	if err != nil {
 		return s, err
 	}
 	for _, a := range approvers {
 		s.Approvers = append(s.Approvers, a.Name)
 	}
-	requests, err := n.cat.Requests(ctx)
+	requests, err := h.cat.Requests(c.ctx)
 	for _, r := range requests {
-		s.Requests = append(s.Requests, n.requestRecord(r))
+		s.Requests = append(s.Requests, h.requestRecord(r))
 	}
 	return s, err
 }
 
-func (n *Node) requestRecord(r *catalog.RequestRecord) RequestRecord {
+func (h *removalAPI) requestRecord(r *catalog.RequestRecord) RequestRecord {
 	out := RequestRecord{
 		Request: Request{
 			ID: hex.EncodeToString(r.ID[:]), Kind: r.Kind.String(), Studies: r.Studies, Approver: r.Approver.Name,
 			Delay: Duration(r.Limits.Delay), PerDay: r.Limits.PerDay, Rules: r.Rules, Why: r.Why,
 		},
-		State: r.State.String(), By: n.byText(r.By), At: r.At, Approvals: []string{}, Ended: whenSet(r.Ended),
+		State: r.State.String(), By: byText(h.cat, r.By), At: r.At, Approvals: []string{}, Ended: whenSet(r.Ended),
 		Erased: len(r.Erased), Instances: r.Instances, Bytes: r.Bytes, Kept: r.Kept, KeptWhy: r.KeptWhy,
 	}
 	if r.Approver.Key != (catalog.Approver{}).Key {
@@ -240,29 +221,4 @@ func whenSet(t time.Time) *time.Time {
 		return nil
 	}
 	return &t
-}
-
-// Safeguards returns what bounds deletions, and the requests that there are.
-func (a *Admin) Safeguards(ctx context.Context) (s Safeguards, err error) {
-	return s, a.call(ctx, "GET", "/v1/requests", nil, &s)
-}
-
-// Request records a request. Errors: ErrUsage, ErrRing, and others that say what stands against it.
-func (a *Admin) Request(ctx context.Context, r Request) (s Safeguards, err error) {
-	return s, a.call(ctx, "POST", "/v1/requests", r, &s)
-}
-
-// AnswerRequest approves or withdraws a request. Errors: ErrNotFound, and as of Request.
-func (a *Admin) AnswerRequest(ctx context.Context, id string, answer RequestAnswer) (s Safeguards, err error) {
-	return s, a.call(ctx, "POST", "/v1/requests/"+url.PathEscape(id), answer, &s)
-}
-
-// Freeze stops every deletion and erasure. Errors: ErrRing.
-func (a *Admin) Freeze(ctx context.Context, why string) (s Safeguards, err error) {
-	return s, a.call(ctx, "POST", "/v1/freeze", Request{Why: why}, &s)
-}
-
-// PatientStudies lists all studies of a patient, written ID or ID^^^ISSUER, hidden ones included. Errors: ErrNotFound.
-func (a *Admin) PatientStudies(ctx context.Context, patient string) (uids []string, err error) {
-	return uids, a.call(ctx, "GET", "/v1/patient/studies?id="+url.QueryEscape(patient), nil, &uids)
 }

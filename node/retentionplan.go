@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,14 +29,14 @@ type retentionPlan struct {
 }
 
 // planRetention plans to replace the rule of the same name. A rule without years only removes it.
-func planRetention(ctx context.Context, n *Node, rule dicomsvc.RetentionRule) (p retentionPlan, err error) {
+func (h *removalAPI) planRetention(c call, rule dicomsvc.RetentionRule) (p retentionPlan, err error) {
 	rule.Name = parse.Trim(rule.Name)
 	if rule.Years != 0 {
-		if p.set, err = splitRetention(ctx, n, rule); err != nil {
+		if p.set, err = h.splitRetention(c, rule); err != nil {
 			return p, err
 		}
 	}
-	stored, err := n.readRetention(ctx)
+	stored, err := h.readRetention(c.ctx)
 	if err != nil {
 		return p, err
 	}
@@ -54,8 +53,8 @@ func planRetention(ctx context.Context, n *Node, rule dicomsvc.RetentionRule) (p
 }
 
 // splitRetention checks a typed rule and returns one rule for each of its modalities.
-func splitRetention(ctx context.Context, n *Node, rule dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
-	codes, err := ruleModalities(ctx, n, rule.Modality)
+func (h *removalAPI) splitRetention(c call, rule dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
+	codes, err := ruleModalities(c.ctx, h.Node, rule.Modality)
 	if err != nil {
 		return nil, err
 	}
@@ -82,9 +81,9 @@ func (p retentionPlan) requested() []dicomsvc.RetentionRule {
 }
 
 // planRequest turns the typed rules of a request into the rules to store.
-func planRequest(ctx context.Context, n *Node, typed []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
+func (h *removalAPI) planRequest(c call, typed []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
 	for _, rule := range typed {
-		p, err := planRetention(ctx, n, rule)
+		p, err := h.planRetention(c, rule)
 		if err != nil {
 			return nil, err
 		}
@@ -122,9 +121,9 @@ func supersedes(r, old dicomsvc.RetentionRule) bool {
 }
 
 // rehearseAll returns the first refusal that one of the commands would get on its own.
-func rehearseAll(n *Node, commands ...catalog.Command) error {
+func (h *removalAPI) rehearseAll(c call, commands ...catalog.Command) error {
 	for _, command := range commands {
-		result, err := n.cat.Rehearse(n.admin(), command)
+		result, err := h.cat.Rehearse(c.by, command)
 		if err = cmp.Or(err, result.Err()); err != nil {
 			return fmt.Errorf("check the retention rule: %w", unsigned(err))
 		}
@@ -132,17 +131,17 @@ func rehearseAll(n *Node, commands ...catalog.Command) error {
 	return nil
 }
 
-// apply stores the plan. The catalog judges each command alone, so a plan of several commands is
+// applyPlan stores the plan. The catalog judges each command alone, so a plan of several commands is
 // rehearsed first: a refusal then changes nothing.
-func (p retentionPlan) apply(ctx context.Context, n *Node) error {
+func (h *removalAPI) applyPlan(c call, p retentionPlan) error {
 	all, risky, err := p.commands()
 	if err == nil && len(all) > 1 {
-		err = rehearseAll(n, risky...)
+		err = h.rehearseAll(c, risky...)
 	}
 	if err != nil {
 		return err
 	}
-	if err := n.do(ctx, all...); err != nil {
+	if err := h.doAs(c.ctx, c.by, all...); err != nil {
 		return fmt.Errorf("record the retention rule: %w", unsigned(err))
 	}
 	return nil

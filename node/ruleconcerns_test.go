@@ -1,11 +1,10 @@
 package node
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http/httptest"
+	"io"
 	"strings"
 	"testing"
 
@@ -84,7 +83,7 @@ func TestRequestsAreReadAsText(t *testing.T) {
 		"\ufeff\"a\"": "<nil>", "\"M\xfcller\"": "not UTF-8", `"` + strings.Repeat("a", 20) + `"`: "the limit is 16 bytes",
 	} {
 		var text string
-		err := readRequest(httptest.NewRequest("POST", "/", bytes.NewBufferString(body)), 16, &text)
+		err := readRequest(io.NopCloser(strings.NewReader(body)), 16, &text)
 		if !strings.Contains(fmt.Sprint(err), want) || err != nil && !errors.Is(err, ErrUsage) {
 			t.Errorf("%q: got %v, want %s", body, err, want)
 		}

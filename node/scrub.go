@@ -1,9 +1,6 @@
 package node
 
 import (
-	"context"
-	"fmt"
-	"net/http"
 	"time"
 
 	"osteon/dicomsvc"
@@ -11,17 +8,6 @@ import (
 
 func scrubPolicy(c *Config) dicomsvc.ScrubPolicy {
 	return dicomsvc.ScrubPolicy{Every: time.Duration(c.Scrub.Every), Rate: c.Scrub.Rate, Keep: time.Duration(c.Quarantine.Keep)}
-}
-
-func (n *Node) scrubRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/scrub", answer(func(*http.Request) (any, error) { return n.archive.Scrubbed() }))
-	mux.HandleFunc("POST /v1/scrub", answer(func(r *http.Request) (any, error) {
-		if !n.caughtUp.Load() {
-			return nil, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", ErrRing)
-		}
-		n.archive.ScrubNow()
-		return n.archive.Scrubbed()
-	}))
 }
 
 func (n *Node) scrubMetrics(counter, gauge func(name, help string, value func() float64)) {
@@ -46,14 +32,4 @@ func (n *Node) examineShards(note noting) {
 	note("shards", worse(s.Bad > 0, s.Waiting > 0),
 		"The node repairs damaged shards automatically while enough other shards are readable. Replace the disk if the number keeps growing.",
 		"%d checked since %s, %d damaged or missing, %d of them not repaired", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
-}
-
-// Scrubbed tells how far the node has come with reading its shards again.
-func (a *Admin) Scrubbed(ctx context.Context) (s dicomsvc.ScrubStatus, err error) {
-	return s, a.call(ctx, "GET", "/v1/scrub", nil, &s)
-}
-
-// Scrub makes the node read all its shards now. It returns at once. Errors: ErrRing while the node's catalog has not caught up.
-func (a *Admin) Scrub(ctx context.Context) (s dicomsvc.ScrubStatus, err error) {
-	return s, a.call(ctx, "POST", "/v1/scrub", nil, &s)
 }

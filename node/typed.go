@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"net/http"
 
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
@@ -27,8 +26,6 @@ func typedUIDs(texts []string) (uids []string) {
 	return uids
 }
 
-func pathUID(r *http.Request) string { return typedUID(r.PathValue("uid")) }
-
 // typedPatient reads ID or ID^^^ISSUER. It refuses an empty ID, which names no single person.
 func typedPatient(text string) (catalog.PatientKey, error) {
 	text, err := parse.Patient(text)
@@ -47,3 +44,7 @@ func typedSites(nodes []place.Node, names []string) (sites []string, err error) 
 	}
 	return sites, nil
 }
+
+var (
+	errNoReason = fmt.Errorf("%w: the reason is empty; say why the change is made", ErrUsage)
+)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
@@ -32,28 +31,22 @@ type WarmStudy struct {
 	Here bool `json:"here"`
 }
 
-func (n *Node) warmRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("POST /v1/warm", answerTo(correctionBytesMax, func(r *http.Request, req WarmRequest) (any, error) {
-		return n.Warm(r.Context(), req)
-	}))
-}
-
-// Warm has one node of a site, for each study always the same while it is up, keep hot copies. It does not wait for them. Errors: ErrNotFound, ErrUsage,
+// warm has one node of a site, for each study always the same while it is up, keep hot copies. It does not wait for them. Errors: ErrNotFound, ErrUsage,
 // ErrRing when no node of the site is up, and those of the node.
-func (n *Node) Warm(ctx context.Context, req WarmRequest) ([]WarmStudy, error) {
-	studies, err := n.studiesToWarm(ctx, req)
+func (h *studyAPI) warm(c call, req WarmRequest) ([]WarmStudy, error) {
+	studies, err := h.studiesToWarm(c, req)
 	if err != nil {
 		return nil, err
 	}
-	if req.Site, err = typedSite(n.topo.placed(), req.Site); err != nil {
+	if req.Site, err = typedSite(h.topo.placed(), req.Site); err != nil {
 		return nil, err
 	}
 	if req.Site == "" {
-		req.Site = n.id.Site
+		req.Site = h.id.Site
 	}
 	known, names := false, map[place.NodeID]string{}
 	var up []place.NodeID
-	for _, m := range n.topo.placed() {
+	for _, m := range h.topo.placed() {
 		known = known || m.Site == req.Site
 		if m.Site == req.Site && m.Live && m.Data {
 			up, names[m.ID] = append(up, m.ID), m.Name
@@ -68,7 +61,7 @@ func (n *Node) Warm(ctx context.Context, req WarmRequest) ([]WarmStudy, error) {
 	all := []WarmStudy{}
 	for _, study := range studies {
 		at := place.Rendezvous([]byte(study), up)[0]
-		s, err := n.warmAt(ctx, at, study)
+		s, err := h.warmAt(c.ctx, at, study)
 		if err != nil {
 			return all, fmt.Errorf("study %s at node %s: %w", study, names[at], err)
 		}
@@ -78,7 +71,7 @@ func (n *Node) Warm(ctx context.Context, req WarmRequest) ([]WarmStudy, error) {
 	return all, nil
 }
 
-func (n *Node) studiesToWarm(ctx context.Context, req WarmRequest) (studies []string, err error) {
+func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err error) {
 	switch {
 	case (req.Study == "") == (req.Patient == ""):
 		return nil, fmt.Errorf("%w: want a study or a patient", ErrUsage)
@@ -90,7 +83,7 @@ func (n *Node) studiesToWarm(ctx context.Context, req WarmRequest) (studies []st
 		return nil, err
 	}
 	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for m, err := range n.archive.Search(ctx, n.admin(), q) {
+	for m, err := range h.archive.Search(c.ctx, c.by, q) {
 		if err != nil {
 			return nil, err
 		}
@@ -105,14 +98,14 @@ func (n *Node) studiesToWarm(ctx context.Context, req WarmRequest) (studies []st
 }
 
 // warmAt asks a node, this one or another.
-func (n *Node) warmAt(ctx context.Context, at place.NodeID, study string) (s WarmStudy, err error) {
+func (h *studyAPI) warmAt(ctx context.Context, at place.NodeID, study string) (s WarmStudy, err error) {
 	var answer []byte
-	if at == n.id.Node {
-		answer, err = n.answerWarm(ctx, study)
+	if at == h.id.Node {
+		answer, err = h.answerWarm(ctx, study)
 	} else {
 		var request []byte
 		if request, err = json.Marshal(peerRequest{Warm: study}); err == nil {
-			answer, err = n.link.Call(ctx, at, link.KindAdmin, request)
+			answer, err = h.link.Call(ctx, at, link.KindAdmin, request)
 		}
 	}
 	var refused *link.RemoteError
@@ -138,9 +131,4 @@ func (c *core) answerWarm(ctx context.Context, study string) ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(WarmStudy{Study: study, Here: here})
-}
-
-// Warm has a site keep hot copies. Errors: ErrNotFound, ErrUsage, ErrRing, and those of the node that is to keep them.
-func (a *Admin) Warm(ctx context.Context, req WarmRequest) (list []WarmStudy, err error) {
-	return list, a.call(ctx, "POST", "/v1/warm", req, &list)
 }

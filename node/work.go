@@ -2,27 +2,17 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strconv"
 	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
-	"osteon/raft/catalog"
 )
-
-// worklistBytesMax bounds a worklist item on its way in, in base64.
-const worklistBytesMax = 8 << 20
-
-// workFileBytesMax bounds the file of one entry: in base64 and quotes it fills worklistBytesMax.
-const workFileBytesMax = worklistBytesMax/4*3 - 6
 
 // WorklistLine is one entry of the Modality Worklist in `worklist list`. It names no patient.
 type WorklistLine struct {
@@ -43,28 +33,25 @@ type PerformedLine struct {
 	Studies []string  `json:"studies"`
 }
 
-func (n *Node) workRoutes(mux *http.ServeMux) {
-	n.worklistFetchRoutes(mux)
-	mux.HandleFunc("GET /v1/worklist", answer(n.adminWorklist))
-	mux.HandleFunc("POST /v1/worklist", answerTo(worklistBytesMax, n.adminAddWork))
-	mux.HandleFunc("DELETE /v1/worklist/{study}/{step}", answer(func(r *http.Request) (any, error) {
-		item := dicomsvc.WorklistItem{StudyInstanceUID: r.PathValue("study"), ScheduledProcedureStepID: r.PathValue("step")}
-		return struct{}{}, n.archive.RemoveWorklistItem(r.Context(), n.admin(), item)
-	}))
-	mux.HandleFunc("GET /v1/mpps", answer(n.adminPerformed))
-	mux.HandleFunc("GET /v1/mpps/{uid}", answer(func(r *http.Request) (any, error) {
-		step, err := n.archive.Performed(r.Context(), n.admin(), r.PathValue("uid"))
-		if err != nil {
-			return nil, err
-		}
-		set, err := dicom.AppendJSON(nil, step.Attributes, nil)
-		return json.RawMessage(set), err
-	}))
+// workAPI serves the Modality Worklist and performed procedure steps.
+type workAPI struct{ *Node }
+
+func (h *workAPI) remove(c call) (none, error) {
+	item := dicomsvc.WorklistItem{StudyInstanceUID: c.path("study"), ScheduledProcedureStepID: c.path("step")}
+	return none{}, h.archive.RemoveWorklistItem(c.ctx, c.by, item)
+}
+
+func (h *workAPI) performedStep(c call) (json.RawMessage, error) {
+	step, err := h.archive.Performed(c.ctx, c.by, c.path("uid"))
+	if err != nil {
+		return nil, err
+	}
+	return dicom.AppendJSON(nil, step.Attributes, nil)
 }
 
 // listMax reads the parameter limit of a listing.
-func listMax(r *http.Request) (int, error) {
-	text := r.URL.Query().Get("limit")
+func listMax(c call) (int, error) {
+	text := c.query.Get("limit")
 	if text == "" {
 		return 100, nil
 	}
@@ -75,23 +62,23 @@ func listMax(r *http.Request) (int, error) {
 	return v, nil
 }
 
-func (n *Node) adminWorklist(r *http.Request) (any, error) {
-	limit, err := listMax(r)
+func (h *workAPI) list(c call) ([]WorklistLine, error) {
+	limit, err := listMax(c)
 	if err != nil {
 		return nil, err
 	}
 	step := dicomsvc.Key{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ}
-	if date := r.URL.Query().Get("date"); date != "" {
+	if date := c.query.Get("date"); date != "" {
 		if date, err = parse.DateRange(date); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrUsage, err)
 		}
 		step.Item = append(step.Item, dicomsvc.Key{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{date}})
 	}
-	if r.URL.Query().Get("all") != "" { // a key of status shows those that are done, too
+	if c.query.Get("all") != "" { // a key of status shows those that are done, too
 		step.Item = append(step.Item, dicomsvc.Key{Tag: dicom.ScheduledProcedureStepStatus, VR: dicom.CS, Values: []string{"*"}})
 	}
 	lines := []WorklistLine{}
-	for item, err := range n.archive.Worklist(r.Context(), n.admin(), []dicomsvc.Key{step}, dicomsvc.Extended{}) {
+	for item, err := range h.archive.Worklist(c.ctx, c.by, []dicomsvc.Key{step}, dicomsvc.Extended{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +100,7 @@ func worklistLine(item *dicom.Dataset) WorklistLine {
 	}
 }
 
-func (n *Node) adminAddWork(r *http.Request, file []byte) (any, error) {
+func (h *workAPI) add(c call, file []byte) (WorklistLine, error) {
 	set, err := parseWork(file)
 	if err != nil && dicom.TextForm(file) == "" {
 		err = fmt.Errorf("the file is neither DICOM nor DICOM JSON nor DICOM XML: %w", err)
@@ -122,19 +109,19 @@ func (n *Node) adminAddWork(r *http.Request, file []byte) (any, error) {
 		err = dicomsvc.TidyWritten(set)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+		return WorklistLine{}, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	item, _, err := n.archive.PutWorklistItem(r.Context(), n.admin(), set)
+	item, _, err := h.archive.PutWorklistItem(c.ctx, c.by, set)
 	var fault *dicomsvc.AttributeFault
 	if errors.As(err, &fault) {
-		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+		return WorklistLine{}, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	if err != nil {
-		return nil, err
+		return WorklistLine{}, err
 	}
-	found, err := n.archive.WorklistItem(r.Context(), n.admin(), item)
+	found, err := h.archive.WorklistItem(c.ctx, c.by, item)
 	if err != nil {
-		return nil, err
+		return WorklistLine{}, err
 	}
 	return worklistLine(found), nil
 }
@@ -158,53 +145,15 @@ func parseWork(file []byte) (*dicom.Dataset, error) {
 	return dicom.Decode(set, syntax, dicom.Limits{})
 }
 
-func (n *Node) adminPerformed(r *http.Request) (any, error) {
-	limit, err := listMax(r)
+func (h *workAPI) performedSteps(c call) ([]PerformedLine, error) {
+	limit, err := listMax(c)
 	if err != nil {
 		return nil, err
 	}
-	steps, err := n.archive.PerformedSteps(r.Context(), n.admin(), limit)
+	steps, err := h.archive.PerformedSteps(c.ctx, c.by, limit)
 	lines := []PerformedLine{}
 	for _, s := range steps {
 		lines = append(lines, PerformedLine{UID: s.SOPInstanceUID, Status: s.Status, Began: s.Began, Studies: s.StudyInstanceUIDs})
 	}
 	return lines, err
-}
-
-// Worklist lists up to limit entries of the Modality Worklist that are to be done; of one date or range of dates, if given
-// (YYYYMMDD, YYYYMMDD-YYYYMMDD); with all, those that are done besides.
-func (a *Admin) Worklist(ctx context.Context, limit int, date string, all bool) (list []WorklistLine, err error) {
-	q := url.Values{"limit": {strconv.Itoa(limit)}}
-	if date != "" {
-		q.Set("date", date)
-	}
-	if all {
-		q.Set("all", "1")
-	}
-	return list, a.call(ctx, "GET", "/v1/worklist?"+q.Encode(), nil, &list)
-}
-
-// AddWork adds an entry to the Modality Worklist, or takes the place of the one for the same step: a DICOM file, DICOM JSON or
-// Native DICOM XML. Errors: ErrUsage, ErrRing.
-func (a *Admin) AddWork(ctx context.Context, file []byte) (line WorklistLine, err error) {
-	if len(file) > workFileBytesMax {
-		return line, fmt.Errorf("%w: the entry has %d bytes; the limit is 6 MiB as a file, and %d bytes as a data set", ErrUsage, len(file), catalog.MaxWorkBytes)
-	}
-	return line, a.call(ctx, "POST", "/v1/worklist", file, &line)
-}
-
-// RemoveWork takes an entry off the Modality Worklist. Errors: ErrNotFound, ErrRing.
-func (a *Admin) RemoveWork(ctx context.Context, study, step string) error {
-	var none struct{}
-	return a.call(ctx, "DELETE", "/v1/worklist/"+url.PathEscape(study)+"/"+url.PathEscape(step), nil, &none)
-}
-
-// PerformedSteps lists the up to limit Modality Performed Procedure Steps that began last.
-func (a *Admin) PerformedSteps(ctx context.Context, limit int) (list []PerformedLine, err error) {
-	return list, a.call(ctx, "GET", "/v1/mpps?limit="+strconv.Itoa(limit), nil, &list)
-}
-
-// PerformedStep returns a Modality Performed Procedure Step as DICOM JSON. Errors: ErrNotFound.
-func (a *Admin) PerformedStep(ctx context.Context, uid string) (set json.RawMessage, err error) {
-	return set, a.call(ctx, "GET", "/v1/mpps/"+url.PathEscape(uid), nil, &set)
 }

@@ -1,10 +1,7 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -28,49 +25,36 @@ type WorklistSource struct {
 	Every Duration `json:"every"`
 }
 
-func (n *Node) worklistFetchRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /v1/worklist-sources", answer(func(r *http.Request) (any, error) {
-		sources, err := n.archive.WorklistSources(r.Context())
-		list := []WorklistSource{}
-		for ae, every := range sources {
-			list = append(list, WorklistSource{ae, Duration(every)})
-		}
-		slices.SortFunc(list, func(a, b WorklistSource) int { return strings.Compare(a.AE, b.AE) })
-		return list, err
-	}))
-	mux.HandleFunc("POST /v1/ae/{title}/worklist", answerTo(fetchRequestMax, n.adminFetchWorklist))
+func (h *workAPI) sources(c call) ([]WorklistSource, error) {
+	sources, err := h.archive.WorklistSources(c.ctx)
+	list := []WorklistSource{}
+	for ae, every := range sources {
+		list = append(list, WorklistSource{ae, Duration(every)})
+	}
+	slices.SortFunc(list, func(a, b WorklistSource) int { return strings.Compare(a.AE, b.AE) })
+	return list, err
 }
 
-func (n *Node) adminFetchWorklist(r *http.Request, req WorklistFetch) (any, error) {
-	title, p := r.PathValue("title"), n.admin()
+func (h *workAPI) fetch(c call, req WorklistFetch) (dicomsvc.FetchedWorklist, error) {
+	title := c.path("title")
 	if req.Stop {
-		return dicomsvc.FetchedWorklist{}, n.archive.FollowWorklist(r.Context(), p, title, 0)
+		return dicomsvc.FetchedWorklist{}, h.archive.FollowWorklist(c.ctx, c.by, title, 0)
 	}
 	if req.Date != "" {
 		var err error
 		if req.Date, err = parse.DateRange(req.Date); err != nil {
-			return nil, fmt.Errorf("%w: date: %w", ErrUsage, err)
+			return dicomsvc.FetchedWorklist{}, fmt.Errorf("%w: date: %w", ErrUsage, err)
 		}
 	}
-	if err := n.awaitQuorum(r.Context()); err != nil {
-		return nil, err
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return dicomsvc.FetchedWorklist{}, err
 	}
-	result, err := n.archive.FetchWorklist(r.Context(), p, title, req.Date)
+	result, err := h.archive.FetchWorklist(c.ctx, c.by, title, req.Date)
 	if err == nil && req.Every > 0 {
-		err = n.archive.FollowWorklist(r.Context(), p, title, time.Duration(req.Every))
+		err = h.archive.FollowWorklist(c.ctx, c.by, title, time.Duration(req.Every))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("fetch the worklist: %w", err)
+		return dicomsvc.FetchedWorklist{}, fmt.Errorf("fetch the worklist: %w", err)
 	}
 	return result, nil
-}
-
-// WorklistSources lists the systems whose worklists are fetched regularly.
-func (a *Admin) WorklistSources(ctx context.Context) (list []WorklistSource, err error) {
-	return list, a.call(ctx, "GET", "/v1/worklist-sources", nil, &list)
-}
-
-// FetchWorklist has the node take over the worklist of a registered AE.
-func (a *Admin) FetchWorklist(ctx context.Context, title string, req WorklistFetch) (r dicomsvc.FetchedWorklist, err error) {
-	return r, a.call(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/worklist", req, &r)
 }

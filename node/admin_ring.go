@@ -1,0 +1,118 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// SiteTimezone is the time zone of stored dates and times that tell none, for the nodes of a site whose configuration names no other.
+type SiteTimezone struct {
+	Site place.SiteID `json:"site"`
+	// Timezone is a name such as Europe/Berlin; empty: none.
+	Timezone string `json:"timezone"`
+}
+
+func (h *ringAPI) timezone(c call) (SiteTimezone, error) {
+	site, err := h.siteNamed(c.path("site"))
+	return SiteTimezone{Site: site, Timezone: h.siteTimezone(site)}, err
+}
+
+func (h *ringAPI) setTimezone(c call, req SiteTimezone) (_ SiteTimezone, err error) {
+	if err := h.seeAll(c.ctx); err != nil {
+		return req, err
+	}
+	if req.Site, err = h.siteNamed(c.path("site")); err != nil {
+		return req, err
+	}
+	if _, err := zoneNamed(req.Timezone); err != nil {
+		return req, fmt.Errorf("%w: %w", ErrUsage, err)
+	}
+	return req, h.doAs(c.ctx, c.by, catalog.PutSetting{Key: settingTimezone + string(req.Site), Value: []byte(req.Timezone)})
+}
+
+// siteNamed returns a site of the ring. ErrNotFound when no node is there.
+func (h *ringAPI) siteNamed(name string) (place.SiteID, error) {
+	if typed, err := typedSite(h.topo.placed(), name); err == nil {
+		name = typed
+	}
+	for _, m := range h.topo.nodes() {
+		if m.Site == place.SiteID(name) {
+			return m.Site, nil
+		}
+	}
+	return "", fmt.Errorf("%w: no node of the ring is at site %.80q; osteon node list names the sites", ErrNotFound, name)
+}
+
+// ringAPI serves the state of the ring, its nodes and its sites.
+type ringAPI struct{ *Node }
+
+func (h *ringAPI) status(c call) (Status, error) { return h.Status(c.ctx) }
+
+func (h *ringAPI) jobs(c call) ([]Job, error) { return h.Node.jobs(c.ctx) }
+
+func (h *ringAPI) doctor(c call) (Checkup, error) { return h.Doctor(c.ctx), nil }
+
+func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.ring.Snapshot(c.ctx) }
+
+func (h *ringAPI) checkUpgrade(c call) (Upgrade, error) { return h.CheckUpgrade(c.ctx), nil }
+
+func (h *ringAPI) finalizeUpgrade(c call) (Upgrade, error) { return h.FinalizeUpgrade(c.ctx) }
+
+func (h *ringAPI) changeNode(c call, req DutyRequest) (DutyResult, error) {
+	return h.ChangeNode(c.ctx, c.path("node"), c.path("act"), req)
+}
+
+func (h *ringAPI) changeSite(c call, req DutyRequest) (DutyResult, error) {
+	return h.ChangeSite(c.ctx, place.SiteID(c.path("site")), c.path("act"), req)
+}
+
+// StateReport is the node's whole catalog in one number.
+type StateReport struct {
+	Applied uint64 `json:"applied"`
+	Hash    string `json:"sha256"`
+}
+
+// state reads the whole catalog.
+func (h *ringAPI) state(c call) (StateReport, error) {
+	hash, index, err := h.cat.StateHash(c.ctx)
+	return StateReport{Applied: index, Hash: fmt.Sprintf("%x", hash)}, err
+}
+
+// tokenRequest is what `token create` asks for.
+type tokenRequest struct {
+	Site  place.SiteID `json:"site"`
+	Valid Duration     `json:"valid"`
+}
+
+func (h *tokenAPI) createJoinToken(c call, req tokenRequest) (_ TokenResult, err error) {
+	if req.Site, err = typedSite(h.topo.placed(), req.Site); err != nil {
+		return TokenResult{}, err
+	}
+	if req.Site != "" {
+		if err := checkName(string(req.Site)); err != nil {
+			return TokenResult{}, fmt.Errorf("site: %w", err)
+		}
+	}
+	valid := time.Duration(req.Valid)
+	if valid <= 0 || valid > tokenValidityMax {
+		return TokenResult{}, fmt.Errorf("%w: validity %s: want up to %s", ErrUsage, valid, tokenValidityMax)
+	}
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return TokenResult{}, err
+	}
+	t, err := h.CreateToken(c.ctx, req.Site, valid)
+	if err != nil {
+		return TokenResult{}, err
+	}
+	return TokenResult{Token: t.String(), Expires: t.Expires, Site: t.Site}, nil
+}
+
+// TokenResult is what `token create` prints.
+type TokenResult struct {
+	Token   string       `json:"token"`
+	Expires time.Time    `json:"expires"`
+	Site    place.SiteID `json:"site,omitempty"`
+}

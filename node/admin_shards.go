@@ -1,0 +1,88 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"osteon/dicomsvc"
+	"osteon/erasure/bucket"
+	"osteon/raft/catalog"
+)
+
+// storageAPI serves the node's disks and the background work on shards.
+type storageAPI struct{ *Node }
+
+func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.DiskList(c.ctx) }
+
+func (h *storageAPI) addDisk(c call, req DiskRequest) (AddedDisk, error) {
+	return h.AddDisk(c.ctx, req)
+}
+
+func (h *storageAPI) retireDisk(c call, req DiskRequest) (RetiredDisk, error) {
+	return h.RetireDisk(c.ctx, req)
+}
+
+func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
+	_, err := h.Node.blinkDisk(new(http.Request).WithContext(c.ctx), req)
+	return none{}, err
+}
+
+func (h *storageAPI) scrubStatus(call) (dicomsvc.ScrubStatus, error) { return h.archive.Scrubbed() }
+
+func (h *storageAPI) scrub(c call) (dicomsvc.ScrubStatus, error) {
+	if !h.caughtUp.Load() {
+		return dicomsvc.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", ErrRing)
+	}
+	h.archive.ScrubNow()
+	return h.scrubStatus(c)
+}
+
+func (h *storageAPI) repairStatus(call) (dicomsvc.RepairStatus, error) {
+	return h.archive.RepairStatus(), nil
+}
+
+func (h *storageAPI) pauseRepair(c call) (dicomsvc.RepairStatus, error) {
+	return h.changeRepair(c, catalog.PutSetting{Key: settingRepairPaused, Value: []byte{1}})
+}
+
+func (h *storageAPI) resumeRepair(c call) (dicomsvc.RepairStatus, error) {
+	return h.changeRepair(c, catalog.PutSetting{Key: settingRepairPaused})
+}
+
+func (h *storageAPI) changeRepair(c call, change catalog.Command) (dicomsvc.RepairStatus, error) {
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return dicomsvc.RepairStatus{}, err
+	}
+	err := h.doAs(c.ctx, c.by, change)
+	return h.archive.RepairStatus(), err
+}
+
+func (h *storageAPI) restartCopy(c call) (none, error) {
+	if h.copyTo == nil {
+		return none{}, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration", ErrNotFound)
+	}
+	return none{}, h.archive.CopyAnew(c.ctx)
+}
+
+func (h *storageAPI) copyStatus(c call) (r CopyReport, err error) {
+	status, there := h.archive.Copied()
+	if !there {
+		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", ErrNotFound)
+	}
+	r.CopyStatus = status
+	ctx, cancel := context.WithTimeout(c.ctx, copyAnswerWait)
+	defer cancel()
+	_, err = h.copyTo.Size(ctx, EscrowFile)
+	if r.Keys = err == nil; errors.Is(err, bucket.ErrNotFound) {
+		var hidden []bucket.Version
+		hidden, err = h.copyTo.Versions(ctx, EscrowFile)
+		r.Keys = len(bucket.WithContent(hidden)) > 0
+	}
+	if err != nil {
+		r.Dead, r.Why = true, cmp.Or(r.Why, err.Error())
+	}
+	return r, nil
+}

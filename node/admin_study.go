@@ -1,0 +1,71 @@
+package node
+
+import (
+	"archive/tar"
+	"fmt"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
+)
+
+// studyAPI finds, shows, verifies and exports studies.
+type studyAPI struct{ *Node }
+
+func (h *studyAPI) show(c call) (StudyReport, error) { return h.Study(c.ctx, c.uid()) }
+
+func (h *studyAPI) verify(c call) (VerifyReport, error) { return h.Verify(c.ctx, c.by, c.uid()) }
+
+func (h *studyAPI) page(c call) ([]string, error) {
+	return h.cat.StudiesAfter(c.ctx, c.query.Get("uid"), studiesPage)
+}
+
+func (h *studyAPI) seal(c call) (none, error) {
+	if err := h.awaitQuorum(c.ctx); err != nil {
+		return none{}, err
+	}
+	return none{}, h.archive.SealNow(c.ctx, c.uid())
+}
+
+// export answers with a tar of Part 10 files, in order of series and instance.
+func (h *studyAPI) export(w *response, c call) error {
+	sel := dicomsvc.Selection{StudyInstanceUIDs: []string{c.uid()}, Original: c.query.Has("original")}
+	out := tar.NewWriter(w)
+	count := 0
+	for in, err := range h.archive.Instances(c.ctx, c.by, sel) {
+		if err == nil {
+			count++
+			err = h.exportInstance(c, out, in, count)
+		}
+		if err != nil {
+			if w.started {
+				h.env.Log.Error("export broke off", "err", err)
+			}
+			return err
+		}
+	}
+	if count == 0 {
+		return dicomsvc.ErrNotFound
+	}
+	return out.Close()
+}
+
+func (h *studyAPI) exportInstance(c call, out *tar.Writer, in *dicomsvc.Instance, number int) error {
+	o, err := h.archive.Open(c.ctx, c.by, in)
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+	meta := dicom.AppendMeta(nil, in.SOPClassUID, in.SOPInstanceUID, in.TransferSyntaxUID, dul.ImplementationClassUID, dul.ImplementationVersion, "")
+	header := &tar.Header{
+		Name: fmt.Sprintf("%08d.dcm", number), Mode: 0o600, Size: int64(len(meta)) + o.Size(), Format: tar.FormatPAX,
+	}
+	if err := out.WriteHeader(header); err != nil {
+		return err
+	}
+	if _, err := out.Write(meta); err != nil {
+		return err
+	}
+	_, err = o.WriteTo(out)
+	return err
+}
