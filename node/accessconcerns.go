@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"osteon/node/auth"
 )
 
 // The names of the access checks. The alert rules select checkHTTPProxy by name.
@@ -21,21 +23,20 @@ func accessConcerns(_ context.Context, n *Node) (found []Finding) {
 			Found:  fmt.Sprintf("the node still uses the keys that it read last: %v", err),
 			Remedy: "Repair the file. The node loads it within seconds."})
 	}
-	if n.servers.http == nil {
+	if n.servers.DICOMweb() == nil {
 		return found
 	}
-	open := n.servers.anonymous
-	if open == nil {
+	if !n.servers.Anonymous() {
 		return append(found, Finding{Check: checkHTTPAuth, Health: HealthGood, Found: "DICOMweb and /admin require a token"})
 	}
 	if !n.cfg.HTTP.Trial {
-		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: anonymousRisk, Remedy: anonymousRemedy})
+		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: auth.AnonymousRisk, Remedy: auth.AnonymousRemedy})
 	}
-	count, last := open.forwarded()
+	count, last := n.servers.Forwarded()
 	if count == 0 || n.env.Now().Sub(last) > forwardedAlarm {
 		return append(found, Finding{Check: checkHTTPProxy, Health: HealthGood, Found: "no recent request without a token had the headers of a proxy"})
 	}
-	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: anonymousRemedy,
+	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: auth.AnonymousRemedy,
 		Found: fmt.Sprintf("a proxy forwards requests without a token (%d since the start, the last at %s), so its clients may be able to read and delete studies",
 			count, last.Local().Format(time.DateTime))})
 }

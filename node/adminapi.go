@@ -15,7 +15,7 @@ func (n *Node) adminAPI() *adminServer {
 
 // adminHandler serves the admin socket. Whoever may open the socket (mode 0600) is an admin.
 func (n *Node) adminHandler() http.Handler {
-	n.refused.Store(&refusalRecord{log: n.servers.refusals, kept: n.started})
+	n.refused.Store(&refusalRecord{log: n.servers.Refusals(), kept: n.started})
 	mux := http.NewServeMux()
 	n.adminAPI().Mount(mux, func(*http.Request) dicomsvc.Principal { return n.admin() })
 	n.healthRoutes(mux)
@@ -23,7 +23,7 @@ func (n *Node) adminHandler() http.Handler {
 	return mux
 }
 
-func (n *Node) guardedRoutes() http.Handler { return n.adminAPI().Port(n.servers.dicomweb) }
+func (n *Node) guardedRoutes() http.Handler { return n.adminAPI().Port(n.servers.DICOMweb()) }
 
 func (n *Node) admin() dicomsvc.Principal { return SocketCaller(n.id.Node) }
 

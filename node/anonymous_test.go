@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"osteon/node/auth"
 )
 
 // askHTTP sends a request to the node's HTTP listener, and returns the status and the body.
 func askHTTP(t *testing.T, n *running, method, path string, header ...string) (int, string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.servers.httpAddress()+path, nil)
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.servers.HTTPAddress()+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +74,7 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 			t.Errorf("created by the image %t: the check says %q", createdByImage, got)
 		}
 		n.end(t)
-		if cfg.HTTP.Auth = &no; requiresToken(cfg, Env{}.Filled()) {
+		if cfg.HTTP.Auth = &no; auth.RequiresToken(cfg, Env{}.Filled()) {
 			t.Error("http.auth: false does not override the directory")
 		}
 	}
@@ -91,15 +93,19 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 	if auth, proxy := accessHealth(t, n, checkHTTPAuth), accessHealth(t, n, checkHTTPProxy); auth != "" || proxy != HealthGood {
 		t.Fatalf("after harmless requests, a trial node says %q and %q", auth, proxy)
 	}
-	watch, want := n.servers.anonymous, 0
+	want := 0
 	counted := func(what string) {
 		t.Helper()
 		want++
-		if got, _ := watch.forwarded(); got != want {
+		if got, _ := n.servers.Forwarded(); got != want {
 			t.Fatalf("%s: counted %d, want %d", what, got, want)
 		}
 	}
-	for _, name := range append([]string{"X-Real-IP"}, forwardingHeaders...) {
+	for _, name := range []string{
+		"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Server",
+		"X-Forwarded-Prefix", "X-Original-Forwarded-For", "X-Real-Ip", "X-Real-IP", "X-Client-Ip", "X-Cluster-Client-Ip", "True-Client-Ip",
+		"Cf-Connecting-Ip", "X-Envoy-External-Address",
+	} {
 		for _, path := range []string{"/dicom-web/studies", "/changes", "/admin/v1/corrections"} {
 			if status, _ := askHTTP(t, n, "GET", path, name, "192.0.2.1"); status != http.StatusOK {
 				t.Errorf("%s with %s gives %d: an open node must stay open", path, name, status)
@@ -107,8 +113,8 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 			counted(name)
 		}
 	}
-	for _, header := range []string{"PROXY TCP4 192.0.2.1 127.0.0.1 1 2\r\n", proxySignature + "\x20\x00\x00\x00"} {
-		conn, err := net.Dial("tcp", n.servers.httpAddress())
+	for _, header := range []string{"PROXY TCP4 192.0.2.1 127.0.0.1 1 2\r\n", "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"} {
+		conn, err := net.Dial("tcp", n.servers.HTTPAddress())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,9 +126,7 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 	if _, metrics := askHTTP(t, n, "GET", "/metrics"); !strings.Contains(metrics, `osteon_node_concern{check="http proxy"} 2`) {
 		t.Error("the metric does not raise the alarm")
 	}
-	watch.mu.Lock()
-	watch.last = watch.last.Add(-forwardedAlarm - time.Minute)
-	watch.mu.Unlock()
+	n.ahead.Add(int64(forwardedAlarm + time.Minute))
 	if got := accessHealth(t, n, checkHTTPProxy); got != HealthGood {
 		t.Errorf("a day later the check says %q", got)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/node/auth"
 	"osteon/raft/catalog"
 )
 
@@ -93,8 +94,8 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if err := checkName(req.Name); err != nil {
 		return t, err
 	}
-	if strings.HasPrefix(req.Name, fileTokenPrefix) {
-		return t, fmt.Errorf("%w: name %s: names that begin with %s are those of http.tokens in the configuration", ErrUsage, req.Name, fileTokenPrefix)
+	if strings.HasPrefix(req.Name, auth.ConfigTokenPrefix) {
+		return t, fmt.Errorf("%w: name %s: names that begin with %s are those of http.tokens in the configuration", ErrUsage, req.Name, auth.ConfigTokenPrefix)
 	}
 	bits, err := rolesOf(req.Roles)
 	if err != nil {

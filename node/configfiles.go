@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"osteon/node/auth"
 )
 
 // CheckFiles reports each file that a filled Config names and that this process cannot use. Every
@@ -39,9 +41,9 @@ func CheckFiles(c *Config) error {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
-	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, CheckJWTKeys)
-	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, CheckKeytab)
-	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, CheckSAMLCerts)
+	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, auth.CheckJWTKeys)
+	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, auth.CheckKeytab)
+	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, auth.CheckSAMLCerts)
 	if filepath.IsAbs(c.Codec.Path) {
 		check("codec.path", c.Codec.Path, exists)
 	}

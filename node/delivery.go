@@ -21,7 +21,7 @@ const (
 
 // send sends instances to a registered AE.
 func (n *Node) send(ctx context.Context, ae string, list []dimse.Reference) error {
-	return n.servers.scp.Send(ctx, ae, list)
+	return n.servers.SCP().Send(ctx, ae, list)
 }
 
 // owedCount is one count of what AEs are owed. Nobody changes it.

@@ -15,8 +15,8 @@ func TestB27DowngradeIsRefused(t *testing.T) {
 		t.Fatalf("openssl is needed (apt-get install openssl): %v", err)
 	}
 	s := newSecuredNode(t, func(*Config) {})
-	modern := s.servers.secured[0]
-	out, err := exec.Command("openssl", "s_client", "-connect", modern.Addr().String(), "-tls1_2", "-fallback_scsv").CombinedOutput()
+	modern := s.servers.TLSAddresses()[0]
+	out, err := exec.Command("openssl", "s_client", "-connect", modern, "-tls1_2", "-fallback_scsv").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "inappropriate fallback") {
 		t.Errorf("a downgrade to TLS 1.2: %v\n%s", err, out)
 	}

@@ -51,8 +51,8 @@ func newSecuredNode(t *testing.T, change func(*Config)) *securedNode {
 	for _, ae := range []AE{
 		{Title: "CT1", TLS: &AETLS{CAs: []string{"hospital"}, Names: []string{"ct1"}}},
 		{Title: "MR1", TLS: &AETLS{Required: true, Certificates: pin(s.mr)}},
-		{Title: "OSTEON", Address: s.servers.secured[0].Addr().String(), TLS: &AETLS{Dial: true, Certificates: pin(own)}},
-		{Title: "IMPOSTOR", Address: s.servers.secured[0].Addr().String(), TLS: &AETLS{Dial: true, Certificates: pin(s.mr)}},
+		{Title: "OSTEON", Address: s.servers.TLSAddresses()[0], TLS: &AETLS{Dial: true, Certificates: pin(own)}},
+		{Title: "IMPOSTOR", Address: s.servers.TLSAddresses()[0], TLS: &AETLS{Dial: true, Certificates: pin(s.mr)}},
 	} {
 		if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: ae}); err != nil {
 			t.Fatal(err)
@@ -62,17 +62,17 @@ func newSecuredNode(t *testing.T, change func(*Config)) *securedNode {
 }
 
 // call opens an association at a port and echoes; cfg nil calls without TLS.
-func (s *securedNode) call(title string, port net.Listener, cfg *tls.Config) error {
+func (s *securedNode) call(title string, port string, cfg *tls.Config) error {
 	s.t.Helper()
 	return s.callFrom("127.0.0.1", title, "OSTEON", port, cfg)
 }
 
 // callFrom is call from one of this machine's addresses, of a title that may not be the node's.
-func (s *securedNode) callFrom(from, title, called string, port net.Listener, cfg *tls.Config) error {
+func (s *securedNode) callFrom(from, title, called string, port string, cfg *tls.Config) error {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), testPatience)
 	defer cancel()
-	conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).DialContext(ctx, "tcp", port.Addr().String())
+	conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).DialContext(ctx, "tcp", port)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func (s *securedNode) refusedWith(name, says string) {
 	s.t.Helper()
 	await(s.t, name+": a refusal in the log", func() bool {
 		n := 0
-		for _, e := range s.servers.refusals.Events(time.Time{}, "") {
+		for _, e := range s.servers.Refusals().Events(time.Time{}, "") {
 			if strings.Contains(e.Why, says) && e.Do != "" {
 				n += e.Count
 			}
@@ -113,11 +113,11 @@ func TestB02WhoMayCall(t *testing.T) {
 	if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: AE{Title: "US1", From: []string{"127.0.0.2"}}}); err != nil {
 		t.Fatal(err)
 	}
-	plain, modern := s.servers.dimse, s.servers.secured[0]
+	plain, modern := s.servers.DIMSEAddress(), s.servers.TLSAddresses()[0]
 	shown := func(c ...tls.Certificate) *tls.Config { return &tls.Config{Certificates: c} }
 	for _, tt := range []struct {
 		name, from, title, called string
-		port                      net.Listener
+		port                      string
 		cfg                       *tls.Config
 		code, says                string // of the rejection, "" where there is no association to reject; says "": let in
 	}{
@@ -151,7 +151,7 @@ func TestB02WhoMayCall(t *testing.T) {
 // Behaviours 4, 16.
 func TestB27DICOMOverTLS(t *testing.T) {
 	s := newSecuredNode(t, func(*Config) {})
-	modern, legacy, obsolete, plain := s.servers.secured[0], s.servers.secured[1], s.servers.secured[2], s.servers.dimse
+	modern, legacy, obsolete, plain := s.servers.TLSAddresses()[0], s.servers.TLSAddresses()[1], s.servers.TLSAddresses()[2], s.servers.DIMSEAddress()
 	ct := s.hospital.IssueRSA("ct1")
 	with := func(c tls.Certificate, change ...func(*tls.Config)) *tls.Config {
 		cfg := &tls.Config{Certificates: []tls.Certificate{c}}
@@ -168,7 +168,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		port net.Listener
+		port string
 		cfg  *tls.Config
 	}{
 		{"TLS 1.3", modern, with(ct)},
@@ -184,7 +184,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}
-	if status, err := s.Status(t.Context()); err != nil || status.Obsolete != obsolete.Addr().String() {
+	if status, err := s.Status(t.Context()); err != nil || status.Obsolete != obsolete {
 		t.Errorf("the status marks %q, %v", status.Obsolete, err)
 	}
 	if err := s.call("MR1", modern, with(s.mr)); err != nil {
@@ -192,7 +192,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name, title string
-		port        net.Listener
+		port        string
 		cfg         *tls.Config
 		says        string
 	}{
@@ -215,7 +215,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name, title string
-		port        net.Listener
+		port        string
 		cfg         *tls.Config
 		says        string
 	}{
@@ -233,10 +233,10 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	}
 
 	// Where nobody asked for it there is no way in without TLS.
-	_, port, _ := net.SplitHostPort(plain.Addr().String())
+	_, port, _ := net.SplitHostPort(plain)
 	if conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.2", port)); err == nil {
 		conn.Close()
-		t.Errorf("the port for calls without TLS is open at another address than %s", plain.Addr())
+		t.Errorf("the port for calls without TLS is open at another address than %s", plain)
 	}
 
 	// Out of here: this node calls itself, and somebody who is not who he should be.

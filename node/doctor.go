@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"osteon/erasure/place"
+	"osteon/node/auth"
+	"osteon/node/listen"
 )
 
 // Limits of the doctor. What is beyond the first is worth a look, beyond the second something fails or soon will.
@@ -82,8 +84,8 @@ func (n *Node) Doctor(ctx context.Context) Checkup {
 		note("buffers", worse(size < bufferWarn, false), "Small buffers drop packets under load. Run sysctl -w net.core.rmem_max=7500000 net.core.wmem_max=7500000 and restart the node.",
 			"the receive buffer for traffic between nodes is %d KiB", size>>10)
 	}
-	if open, limit := countDescriptors(); limit > 0 {
-		note("descriptors", worse(limit < descriptorsWarn, shortOfDescriptors()), "Raise LimitNOFILE= in the systemd unit (or ulimit -n) to 65536 and restart the node.",
+	if open, limit := listen.CountDescriptors(); limit > 0 {
+		note("descriptors", worse(limit < descriptorsWarn, listen.ShortOfDescriptors()), "Raise LimitNOFILE= in the systemd unit (or ulimit -n) to 65536 and restart the node.",
 			"%d of %d file descriptors are in use", open, limit)
 	}
 	if g, err := n.cat.Safeguard(ctx); err == nil && !g.Frozen.IsZero() {
@@ -130,11 +132,11 @@ func (n *Node) examineShown(note noting) {
 // shownPair is a certificate that callers see, with the setting that names its file.
 type shownPair struct {
 	setting string
-	pair    *keyPair // nil: none is set
+	pair    *auth.KeyPair // nil: none is set
 }
 
 func (n *Node) shown() []shownPair {
-	return []shownPair{{"dimse.tls.cert", n.dimseCert}, {"http.tls_cert", n.httpCert}}
+	return []shownPair{{"dimse.tls.cert", n.servers.DIMSECertificate()}, {"http.tls_cert", n.servers.HTTPCertificate()}}
 }
 
 // noting takes one finding.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -29,7 +28,7 @@ func TestReserveIsForWhoProvesHimself(t *testing.T) {
 	yes := true
 	s := newSecuredNode(t, func(c *Config) { c.Promiscuous, c.DIMSE.AssociationsMax = &yes, 20 })
 	dial := func(name string) net.Conn {
-		conn, err := tls.Dial("tcp", s.servers.secured[0].Addr().String(), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA(name)}})
+		conn, err := tls.Dial("tcp", s.servers.TLSAddresses()[0], &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA(name)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,9 +68,9 @@ func TestCallersBehindAProxy(t *testing.T) {
 	if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: AE{Title: "US1", From: []string{"192.0.2.7"}}}); err != nil {
 		t.Fatal(err)
 	}
-	dial := func(from string, to net.Listener, header []byte) net.Conn {
+	dial := func(from string, to string, header []byte) net.Conn {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-		conn, err := d.Dial("tcp", to.Addr().String())
+		conn, err := d.Dial("tcp", to)
 		if err == nil {
 			_, err = conn.Write(header)
 		}
@@ -80,9 +79,10 @@ func TestCallersBehindAProxy(t *testing.T) {
 		}
 		return conn
 	}
-	header := proxyHeader(netip.MustParseAddrPort("192.0.2.7:5000"))
-	secured := tls.Client(dial("127.0.0.2", s.servers.secured[0], header), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA("us1")}})
-	for name, conn := range map[string]net.Conn{"plain": dial("127.0.0.2", s.servers.dimse, header), "over TLS": secured} {
+	// A PROXY header, version 2, for TCP over IPv4 from 192.0.2.7:5000 to port 104.
+	header := append([]byte("\r\n\r\n\x00\r\nQUIT\n"), 0x21, 0x11, 0, 12, 192, 0, 2, 7, 192, 0, 2, 7, 0x13, 0x88, 0, 104)
+	secured := tls.Client(dial("127.0.0.2", s.servers.TLSAddresses()[0], header), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA("us1")}})
+	for name, conn := range map[string]net.Conn{"plain": dial("127.0.0.2", s.servers.DIMSEAddress(), header), "over TLS": secured} {
 		client, err := associate(t, conn, "US1")
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -91,13 +91,13 @@ func TestCallersBehindAProxy(t *testing.T) {
 		client.Close()
 	}
 	var rej *dul.Rejection
-	if _, err := associate(t, dial("127.0.0.1", s.servers.dimse, nil), "US1"); !errors.As(err, &rej) || rej.Code() != "1/1/3" {
+	if _, err := associate(t, dial("127.0.0.1", s.servers.DIMSEAddress(), nil), "US1"); !errors.As(err, &rej) || rej.Code() != "1/1/3" {
 		t.Errorf("not through the proxy: %v", err)
 	}
 	s.refusedWith("from elsewhere", "registered for other addresses")
 
 	// HTTP asks for a token although it listens on loopback: who comes through a proxy is not on this machine.
-	web := dial("127.0.0.2", s.servers.http, header)
+	web := dial("127.0.0.2", s.servers.HTTPAddress(), header)
 	defer web.Close()
 	io.WriteString(web, "GET /dicom-web/studies HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	web.SetReadDeadline(time.Now().Add(testPatience))

@@ -3,12 +3,14 @@ package node
 import (
 	"fmt"
 
+	"osteon/node/auth"
+	"osteon/node/listen"
 	"osteon/raft/catalog"
 )
 
 // registryConfig picks the settings that say who may call.
-func registryConfig(cfg Config, env Env, cat *catalog.Catalog) RegistryConfig {
-	return RegistryConfig{
+func registryConfig(cfg Config, env Env, cat *catalog.Catalog) auth.RegistryConfig {
+	return auth.RegistryConfig{
 		Catalog: cat, AEs: cfg.AEs, Tokens: cfg.HTTP.Tokens, Promiscuous: cfg.AllowsUnknownAEs(), LaxTitles: cfg.DIMSE.LaxTitles,
 		Now: env.Now, Log: env.Log,
 	}
@@ -17,11 +19,33 @@ func registryConfig(cfg Config, env Env, cat *catalog.Catalog) RegistryConfig {
 // openAuth reads this node's DICOM certificate and the keys that verify users.
 func (n *Node) openAuth() (err error) {
 	if t := n.cfg.DIMSE.TLS; t.Cert != "" {
-		if n.dimseCert, err = newKeyPair(t.Cert, t.Key, n.env); err != nil {
+		if n.dimseCert, err = auth.LoadKeyPair(t.Cert, t.Key, n.env); err != nil {
 			return fmt.Errorf("dimse.tls: %w", err)
 		}
 	}
-	n.dialer = NewDialer(n.registry, n.dimseCert, n.env.Dial)
-	n.users, err = newUsers(n.registry, n.cfg.DIMSE.Users)
+	n.dialer = auth.NewDialer(n.registry, n.dimseCert, n.env.Dial)
+	n.users, err = auth.NewUsers(n.registry, n.cfg.DIMSE.Users)
 	return err
+}
+
+// openServers binds the node's ports and gives them their routes.
+func (n *Node) openServers() (err error) {
+	cfg := &n.cfg
+	names, _ := cfg.Search.NameMatching() // Validate has looked
+	n.servers, err = listen.Open(listen.Config{
+		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
+		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
+		Archive: n.archive, Registry: n.registry, Users: n.users, Dialer: n.dialer, Certificate: n.dimseCert,
+		Behind: n.behind, Settled: n.caughtUp.Load, SpareDescriptors: n.link.SpareLines,
+		Env: n.env,
+	})
+	if err != nil {
+		return err
+	}
+	routes := listen.Routes{Socket: n.adminHandler(), Monitor: n.healthRoutes}
+	if n.servers.DICOMweb() != nil {
+		routes.Admin = n.guardedRoutes()
+	}
+	n.servers.Handle(routes)
+	return nil
 }

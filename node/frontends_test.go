@@ -40,7 +40,7 @@ func TestIssuerOfTheSite(t *testing.T) {
 	class := object(1).String(dicom.SOPClassUID)
 	send := func(title, study string) {
 		t.Helper()
-		conn, err := net.Dial("tcp", n.servers.dimse.Addr().String())
+		conn, err := net.Dial("tcp", n.servers.DIMSEAddress())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +61,7 @@ func TestIssuerOfTheSite(t *testing.T) {
 	}
 	post := func(kind string, body []byte) {
 		t.Helper()
-		r, err := http.Post("http://"+n.servers.http.Addr().String()+"/dicom-web/studies", kind, bytes.NewReader(body))
+		r, err := http.Post("http://"+n.servers.HTTPAddress()+"/dicom-web/studies", kind, bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestTimezoneOfTheSite(t *testing.T) {
 	}
 	want := func(what, hour string) {
 		t.Helper()
-		r, err := http.Get("http://" + n.servers.http.Addr().String() + "/dicom-web/studies?StudyInstanceUID=2.25.1&TimezoneOffsetFromUTC=%2B0000")
+		r, err := http.Get("http://" + n.servers.HTTPAddress() + "/dicom-web/studies?StudyInstanceUID=2.25.1&TimezoneOffsetFromUTC=%2B0000")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func TestAnswersOfANodeThatLags(t *testing.T) {
 
 	n, _ := registryNode(t, func(*Config) {})
 	warned := func() bool {
-		r, err := http.Get("http://" + n.servers.http.Addr().String() + "/dicom-web/studies")
+		r, err := http.Get("http://" + n.servers.HTTPAddress() + "/dicom-web/studies")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 	}
 	ask := func(method, path string, header ...string) *http.Response {
 		t.Helper()
-		request, err := http.NewRequest(method, "http://"+n.servers.http.Addr().String()+path, nil)
+		request, err := http.NewRequest(method, "http://"+n.servers.HTTPAddress()+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -277,7 +277,7 @@ func TestLongPollIsAnswered(t *testing.T) {
 	n, _ := registryNode(t, func(*Config) {})
 	waits := make(chan struct{})
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { close(waits) }})
-	request, err := http.NewRequestWithContext(ctx, "GET", "http://"+n.servers.http.Addr().String()+"/changes?since=0&wait=60", nil)
+	request, err := http.NewRequestWithContext(ctx, "GET", "http://"+n.servers.HTTPAddress()+"/changes?since=0&wait=60", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func TestF49QUICHasItsFixes(t *testing.T) {
 // allowed, and a connection that tries one way after the other are refused or cost nothing that stays; others are served meanwhile and afterwards.
 func TestF49HTTP3Abuse(t *testing.T) {
 	n, trust := webNode(t, func(*Config) {})
-	address := n.servers.httpAddress()
+	address := n.servers.HTTPAddress()
 	neighbour := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}, Timeout: testPatience}
 	served := func(when string) {
 		t.Helper()
@@ -173,6 +173,7 @@ func TestF49HTTP3Abuse(t *testing.T) {
 	// One stream more than allowed has to wait until another ends.
 	open := 0
 	var full *quic.StreamLimitReachedError
+	const http3StreamsMax = 100
 	for ; open <= http3StreamsMax; open++ {
 		if _, err = conn.OpenStream(); err != nil {
 			break

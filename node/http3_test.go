@@ -12,6 +12,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
+
+	"osteon/node/listen"
 )
 
 // TestF49HTTPVersions: HTTP/1.1, 2 and 3 are served on one port over TLS, the third is announced by the others, takes places of the same limits and
@@ -21,7 +23,7 @@ func TestF49HTTPVersions(t *testing.T) {
 	if err := put(n.Node, 1); err != nil {
 		t.Fatal(err)
 	}
-	address := n.servers.httpAddress()
+	address := n.servers.HTTPAddress()
 	trusting := func(protocols ...string) *tls.Config {
 		return &tls.Config{RootCAs: trust.RootCAs, NextProtos: protocols}
 	}
@@ -30,9 +32,7 @@ func TestF49HTTPVersions(t *testing.T) {
 	settled := func() { // but for the connection that HTTP/3 keeps
 		t.Helper()
 		await(t, "places of connections that ended", func() bool {
-			n.servers.capped.mu.Lock()
-			defer n.servers.capped.mu.Unlock()
-			return n.servers.capped.open <= 1
+			return n.servers.HTTPConnections() <= 1
 		})
 	}
 	ask := func(via http.RoundTripper, method, path, token string) (*http.Response, error) {
@@ -103,12 +103,12 @@ func TestF49HTTPVersions(t *testing.T) {
 			}
 		}
 	}
-	if e := n.servers.refusals.Events(time.Time{}, ""); len(e) == 0 || !strings.Contains(e[len(e)-1].Why, "as many HTTP connections") {
+	if e := n.servers.Refusals().Events(time.Time{}, ""); len(e) == 0 || !strings.Contains(e[len(e)-1].Why, "as many HTTP connections") {
 		t.Errorf("events %+v", e)
 	}
 	began := time.Now()
 	n.end(t)
-	if took := time.Since(began); JudgeTime && took > drainTimeout {
+	if took := time.Since(began); JudgeTime && took > listen.DrainTimeout {
 		t.Errorf("ended after %s", took)
 	}
 	n.ended <- nil // for the helper's own end

@@ -6,62 +6,17 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
 	"osteon/node/auth/authtest"
 )
-
-// onlyConn is a listener with one connection.
-type onlyConn struct{ conns chan net.Conn }
-
-func (l onlyConn) Accept() (net.Conn, error) {
-	conn, ok := <-l.conns
-	if !ok {
-		return nil, net.ErrClosed
-	}
-	return conn, nil
-}
-
-func (l onlyConn) Close() error   { return nil }
-func (l onlyConn) Addr() net.Addr { return &net.TCPAddr{} }
-
-// TestF48SlowHeadOfARequest: who sends the head of a request byte by byte is cut off after httpHeaderTimeout.
-func TestF48SlowHeadOfARequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := onlyConn{make(chan net.Conn, 1)}
-		server := newHTTPServer(http.NotFoundHandler())
-		ended := make(chan error, 1)
-		go func() { ended <- server.Serve(l) }() // ends when the listener does
-		client, conn := net.Pipe()
-		l.conns <- conn
-		go func() { _, _ = io.Copy(io.Discard, client) }() // ends with the connection
-		began := time.Now()
-		var err error
-		for _, b := range []byte("GET / HTTP/1.1\r\nHost: a1\r\nX-Slow: " + strings.Repeat("x", 100)) {
-			if _, err = client.Write([]byte{b}); err != nil {
-				break
-			}
-			time.Sleep(time.Second)
-		}
-		if took := time.Since(began); err == nil || took > httpHeaderTimeout+time.Second {
-			t.Errorf("cut off after %s: %v", took, err)
-		}
-		client.Close()
-		close(l.conns)
-		<-ended
-		server.Close()
-	})
-}
 
 // webToken opens everything that a webNode serves.
 const webToken = "0123456789abcdef"
@@ -127,7 +82,7 @@ func TestF48HTTP2Abuse(t *testing.T) {
 	neighbour := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}, Timeout: testPatience}
 	served := func(when string) {
 		t.Helper()
-		response, err := neighbour.Get("https://" + n.servers.httpAddress() + "/healthz")
+		response, err := neighbour.Get("https://" + n.servers.HTTPAddress() + "/healthz")
 		if err != nil || response.StatusCode != http.StatusOK {
 			t.Fatalf("%s: a neighbour got %+v, %v", when, response, err)
 		}
@@ -137,7 +92,7 @@ func TestF48HTTP2Abuse(t *testing.T) {
 	before := runtime.NumGoroutine()
 
 	// CVE-2023-39325: each request waits for the next change of the archive, until it is reset.
-	hasty := dialH2(t, n.servers.httpAddress(), trust)
+	hasty := dialH2(t, n.servers.HTTPAddress(), trust)
 	for id := uint32(1); id < 20_000; id += 2 {
 		head := hasty.head("/dicom-web/changes?since=now&wait=60", "authorization", "Bearer "+webToken)
 		err := hasty.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: head, EndHeaders: true, EndStream: true})
@@ -152,7 +107,7 @@ func TestF48HTTP2Abuse(t *testing.T) {
 	hasty.conn.Close()
 
 	// CVE-2023-45288: the head of a request that goes on and on.
-	endless := dialH2(t, n.servers.httpAddress(), trust)
+	endless := dialH2(t, n.servers.HTTPAddress(), trust)
 	more := endless.head("/", "x-long", strings.Repeat("x", 8<<10))
 	err := endless.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: more, EndStream: true})
 	sent := len(more)

@@ -14,7 +14,7 @@ import (
 
 // The head of a request may have httpHeaderBytesMax bytes, and the 4096 that net/http reads ahead; one byte more is refused by 431.
 func TestBudgetHTTPHeaderBytes(t *testing.T) {
-	const readAhead = 4096
+	const httpHeaderBytesMax, readAhead = 64 << 10, 4096
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "a1"))
 	if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
@@ -22,7 +22,7 @@ func TestBudgetHTTPHeaderBytes(t *testing.T) {
 	n := startNode(t, cfg)
 	await(t, "node ready", func() bool { return n.Ready() == nil })
 	for size, want := range map[int]int{httpHeaderBytesMax: 200, httpHeaderBytesMax + readAhead: 200, httpHeaderBytesMax + readAhead + 1: 431} {
-		got, err := statusOfHead(n.servers.httpAddress(), size)
+		got, err := statusOfHead(n.servers.HTTPAddress(), size)
 		if err != nil || got != want {
 			t.Errorf("a head of %d bytes: status %d, %v, want %d", size, got, err, want)
 		}

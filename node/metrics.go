@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"osteon/node/listen"
 )
 
 // metricsHandler serves the node's metrics from a registry of its own: two nodes can live in one process.
@@ -42,8 +44,8 @@ func (n *Node) metricsHandler() http.Handler {
 	n.repairMetrics(counter, gauge)
 	n.copyMetrics(counter, gauge)
 	gauge("osteon_journal_hot_bytes", "Bytes of the journal that are kept only to be read here without other nodes.", func() float64 { return float64(n.archive.Hot().Bytes) })
-	n.servers.count(counter, gauge)
-	if w := n.codecs.Workers; w != nil {
+	countServers(n.servers, counter, gauge)
+	if w := n.servers.Codecs().Workers; w != nil {
 		counter("osteon_codec_frames_total", "Frames of JPEG 2000 and HTJ2K decoded or encoded.", func() float64 { return float64(w.Stats().Frames.Load()) })
 		counter("osteon_codec_failed_workers_total", "Codec workers that crashed, took too long or talked nonsense, a frame each.", func() float64 { return float64(w.Stats().Failed.Load()) })
 	}
@@ -89,10 +91,10 @@ func flag(b bool) float64 {
 	return 0
 }
 
-// count adds what the front doors did.
-func (s *listeners) count(counter, gauge func(name, help string, value func() float64)) {
-	if s.dimse != nil || len(s.secured) > 0 {
-		d := s.scp.Stats()
+// countServers adds what the front doors did.
+func countServers(s *listen.Servers, counter, gauge func(name, help string, value func() float64)) {
+	if s.AcceptsDIMSE() {
+		d := s.SCP().Stats()
 		counter("osteon_dimse_connections_total", "Connections accepted on the DIMSE listener.", func() float64 { return float64(d.Connections.Load()) })
 		counter("osteon_dimse_accepted_associations_total", "Associations accepted.", func() float64 { return float64(d.Accepted.Load()) })
 		counter("osteon_dimse_rejected_associations_total", "Associations rejected by decision.", func() float64 { return float64(d.Rejected.Load()) })
@@ -103,7 +105,7 @@ func (s *listeners) count(counter, gauge func(name, help string, value func() fl
 		counter("osteon_dimse_panics_total", "Faults of this program that cost an association.", func() float64 { return float64(d.Panics.Load()) })
 		gauge("osteon_dimse_open_associations", "Associations open now.", func() float64 { return float64(d.Open.Load()) })
 	}
-	if s.dicomweb != nil {
-		counter("osteon_http_panics_total", "Faults of this program that cost a request.", func() float64 { return float64(s.dicomweb.Panics()) })
+	if s.DICOMweb() != nil {
+		counter("osteon_http_panics_total", "Faults of this program that cost a request.", func() float64 { return float64(s.DICOMweb().Panics()) })
 	}
 }

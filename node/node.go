@@ -20,11 +20,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
-	"osteon/dicomsvc/pixel"
 	"osteon/erasure"
 	"osteon/erasure/bucket"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/node/auth"
+	"osteon/node/listen"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )
@@ -35,14 +36,12 @@ func fingerprint(der []byte) [32]byte { return sha256.Sum256(der) }
 type Node struct {
 	*core
 	archive       *dicomsvc.Archive
-	registry      *registry
+	registry      *auth.Registry
 	safety        safety
 	lastOwed      atomic.Pointer[owedCount]
-	users         *users
-	dialer        *Dialer
-	dimseCert     *keyPair // nil: none is configured
-	httpCert      *keyPair // likewise
-	codecs        pixel.Codecs
+	users         *auth.Users
+	dialer        *auth.Dialer
+	dimseCert     *auth.KeyPair  // nil: none is configured
 	copyTo        *bucket.Bucket // nil: there is no off-ring copy
 	gossip        *Gossip
 	gossipChanged chan struct{}
@@ -60,7 +59,7 @@ type Node struct {
 	disksChanged  chan struct{}                        // cap 1: tendDisks has something to do
 	diskRooms     atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
 
-	servers listeners
+	servers *listen.Servers
 	wait    sync.WaitGroup
 }
 
@@ -94,7 +93,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err != nil {
 		return nil, c.mend(err)
 	}
-	n := &Node{core: c, registry: newRegistry(registryConfig(cfg, env, c.cat)), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
+	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat)), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
 	n.safety.node = n
 	n.safety.few.Store(safetyFew)
 	if err := n.openAuth(); err != nil {
@@ -107,7 +106,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(c.mend(err), c.closeInTime())
 	}
-	if err := n.openListeners(); err != nil {
+	if err := n.openServers(); err != nil {
 		return nil, errors.Join(err, n.archive.Close(), c.closeInTime())
 	}
 	return n, nil
@@ -179,8 +178,6 @@ func (n *Node) survive() place.Survive {
 }
 
 const (
-	// drainTimeout is less than what supervisors commonly wait before they kill.
-	drainTimeout    = 20 * time.Second
 	handOverTimeout = 5 * time.Second
 	closeTimeout    = 10 * time.Second
 	// deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
@@ -206,9 +203,9 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	front, stopFront := context.WithCancel(run)
 	defer stopFront()
-	n.servers.serve(front, n.spawn, failed)
+	n.servers.Start(front, failed)
 	n.env.Log.Info("node serving", "node", n.id.Node, "name", n.id.Name, "site", n.id.Site,
-		"dimse", n.servers.dimseAddress(), "callers", n.registry.Callers(), "http", n.servers.httpAddress(), "link", n.link.Addr().String())
+		"dimse", n.servers.DIMSEAddress(), "callers", n.registry.Callers(), "http", n.servers.HTTPAddress(), "link", n.link.Addr().String())
 	err := n.ended(ctx, failed, standing)
 	windDown := func() error { return n.windDown(ctx, stopFront, cancel) }
 	if !errors.Is(err, ring.ErrDisk) {
@@ -229,7 +226,7 @@ func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
 	n.env.Log.Info("node draining")
 	stopFront() // closes the DIMSE listener; what is open goes on
 	n.handOver(ctx)
-	n.servers.shutdown(drainTimeout)
+	n.servers.Shutdown()
 	n.archive.Drain()
 	n.handOver(ctx) // it may have been elected again
 	n.stopGossip()

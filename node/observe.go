@@ -48,7 +48,7 @@ func (n *Node) stopGossip() {
 func (n *Node) announcement() GossipInfo {
 	info := GossipInfo{
 		Node: n.id.Node, Site: n.id.Site, Name: n.id.Name,
-		DIMSE: n.servers.dimseAddress(), HTTP: n.servers.httpAddress(),
+		DIMSE: n.servers.DIMSEAddress(), HTTP: n.servers.HTTPAddress(),
 		Free: n.shardRoom(), Applied: n.cat.Applied(),
 	}
 	rooms := n.shardRooms()

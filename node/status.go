@@ -97,7 +97,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		Applied: n.cat.Applied(), Commit: n.ring.CommitIndex(), Waiting: n.archive.Waiting(), Poison: n.archive.Poison(), Damaged: n.archive.Damaged(),
 		Repair: n.archive.RepairStatus(), Hot: n.archive.Hot(), RootKeyRenewed: n.rootKeyRenewed(),
 		Endpoints: Endpoints{
-			AET: n.cfg.DIMSE.AET, DIMSE: n.servers.dimseAddress(), HTTP: n.servers.httpAddress(), Link: n.cfg.Link.Advertise,
+			AET: n.cfg.DIMSE.AET, DIMSE: n.servers.DIMSEAddress(), HTTP: n.servers.HTTPAddress(), Link: n.cfg.Link.Advertise,
 		},
 	}
 	if g, err := n.cat.Safeguard(ctx); err == nil {
@@ -108,8 +108,8 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 			s.FailedDisks = append(s.FailedDisks, e.Path)
 		}
 	}
-	if n.servers.dated != nil {
-		s.Obsolete = address(n.servers.dated)
+	if at := n.servers.ObsoleteAddress(); at != Off {
+		s.Obsolete = at
 	}
 	if name, err := n.cat.Setting(settingName); err == nil {
 		s.RingName = string(name)

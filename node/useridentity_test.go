@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/auth"
 	"osteon/node/auth/authtest"
 )
 
@@ -93,7 +94,7 @@ func TestUserIdentities(t *testing.T) {
 			t.Errorf("%s: user %q, %v; want %q, %q", tt.name, user, err, tt.user, tt.says)
 		}
 	}
-	ignoring, err := newUsers(n.registry, UserIdentityConfig{Ignore: true})
+	ignoring, err := auth.NewUsers(n.registry, UserIdentityConfig{Ignore: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +141,7 @@ func TestKerberosTicketWithAddressesIsForThoseCallers(t *testing.T) {
 	n, _ := registryNode(t, func(c *Config) { c.DIMSE.Users.KerberosKeytab = path })
 	for address, accepted := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false} {
 		_, request := authtest.KerberosRequest(t, "secret", net.ParseIP("2001:db8::1"), net.ParseIP(address))
-		conn, err := net.Dial("tcp", n.servers.dimseAddress())
+		conn, err := net.Dial("tcp", n.servers.DIMSEAddress())
 		if err != nil {
 			t.Fatal(err)
 		}

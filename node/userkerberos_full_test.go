@@ -121,7 +121,7 @@ func TestUserOfKerberos(t *testing.T) {
 	call := func(id *dul.UserIdentity) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 		defer cancel()
-		conn, err := net.Dial("tcp", n.servers.dimseAddress())
+		conn, err := net.Dial("tcp", n.servers.DIMSEAddress())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +166,7 @@ func TestUserOfKerberos(t *testing.T) {
 	user := &dul.UserIdentity{Type: dul.IdentityKerberos, ResponseRequested: true, Primary: token}
 	response, err := call(user)
 	if err != nil {
-		t.Fatalf("with a request for this service: %v, %+v", err, n.servers.refusals.Events(time.Time{}, ""))
+		t.Fatalf("with a request for this service: %v, %+v", err, n.servers.Refusals().Events(time.Time{}, ""))
 	}
 	io.WriteString(answers, base64.StdEncoding.EncodeToString(response)+"\n")
 	if lines.Scan(); lines.Text() != "True" {

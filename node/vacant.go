@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"osteon/erasure/place"
+	"osteon/node/auth"
 	"osteon/raft/vault"
 )
 
@@ -17,7 +18,7 @@ import (
 var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards"}
 
 // leftovers are what a crash may leave beside them.
-var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", httpAuthFile, httpAuthFile + ".tmp"}
+var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", auth.HTTPAuthFile, auth.HTTPAuthFile + ".tmp"}
 
 const unfinishedBytesMax = 128
 
@@ -64,7 +65,7 @@ func beginDir(cfg Config, env Env, mark string) error {
 		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
 	}
 	if cfg.HTTP.AuthForNewNode {
-		if err := writeFile(env.FS, env.FS.PathJoin(cfg.Dir, httpAuthFile), []byte(httpAuthText)); err != nil {
+		if err := writeFile(env.FS, env.FS.PathJoin(cfg.Dir, auth.HTTPAuthFile), []byte(auth.HTTPAuthText)); err != nil {
 			return fmt.Errorf("record in %s that HTTP requires a token: %w", cfg.Dir, err)
 		}
 	}

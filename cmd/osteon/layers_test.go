@@ -106,7 +106,7 @@ var gates = map[string][]string{
 	"github.com/hashicorp/memberlist":         {"node/gossip"},
 	"github.com/klauspost/reedsolomon":        {"erasure/stripe"},
 	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
-	"github.com/quic-go/quic-go":              {"raft/link", "node"},
+	"github.com/quic-go/quic-go":              {"raft/link", "node/listen"},
 	"github.com/go-jose/go-jose/v4":           {"node/auth"},
 	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine"},
 	"github.com/prometheus/client_golang":     {"node"},
@@ -130,7 +130,7 @@ var walls = map[string][]string{
 
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
-	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "node/gossip", "node/config", "bench"},
+	"time.Now":                {"cmd/osteon", "cmd/planted", "node", "node/listen", "node/gossip", "node/config", "bench"},
 	"time.Since":              {"cmd/osteon", "cmd/planted", "node", "node/gossip", "bench"},
 	"time.Until":              {"cmd/osteon", "node", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},

@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"context"
@@ -10,15 +10,16 @@ import (
 
 	"osteon/dicomsvc/codec"
 	"osteon/dicomsvc/pixel"
+	"osteon/node/config"
 )
 
 // codecProgram is looked for beside the program that runs.
 const codecProgram = "osteon-codec"
 
 // openCodecs returns what frames are decoded with. A worker that was configured and does not run is logged, and gone without.
-func (n *Node) openCodecs() pixel.Codecs {
-	path := n.cfg.Codec.Path
-	if path == Off {
+func (s *Servers) openCodecs() pixel.Codecs {
+	path := s.cfg.Codec.Path
+	if path == config.Off {
 		return pixel.Codecs{}
 	}
 	if path == "" {
@@ -28,15 +29,15 @@ func (n *Node) openCodecs() pixel.Codecs {
 		}
 		path = filepath.Join(filepath.Dir(program), codecProgram)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			n.env.Log.Info("JPEG 2000 and HTJ2K are served as stored only", "missing", path)
+			s.cfg.Env.Log.Info("JPEG 2000 and HTJ2K are served as stored only", "missing", path)
 			return pixel.Codecs{}
 		}
 	}
 	workers, err := codec.Open(context.Background(), codec.Config{
-		Path: path, AtOnce: n.cfg.Codec.Workers, Timeout: time.Duration(n.cfg.Codec.Timeout), Log: n.env.Log,
+		Path: path, AtOnce: s.cfg.Codec.Workers, Timeout: time.Duration(s.cfg.Codec.Timeout), Log: s.cfg.Env.Log,
 	})
 	if err != nil {
-		n.env.Log.Error("JPEG 2000 and HTJ2K are served as stored only", "err", err)
+		s.cfg.Env.Log.Error("JPEG 2000 and HTJ2K are served as stored only", "err", err)
 		return pixel.Codecs{}
 	}
 	return pixel.Codecs{Workers: workers}

@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"os"
@@ -17,23 +17,23 @@ const (
 
 // short reports whether hardly any descriptor is left although the link has given back what it does not use: after one burst of reads
 // dozens of lines rest for half a minute, and no modality is to be turned away for them.
-func (n *Node) short() bool {
-	if !shortOfDescriptors() {
+func (s *Servers) short() bool {
+	if !ShortOfDescriptors() {
 		return false
 	}
-	n.link.SpareLines()
-	return shortOfDescriptors()
+	s.cfg.SpareDescriptors()
+	return ShortOfDescriptors()
 }
 
-// shortOfDescriptors reports whether hardly any descriptor is left. It is false where they cannot be counted. They are
+// ShortOfDescriptors reports whether hardly any descriptor is left. It is false where they cannot be counted. They are
 // counted each time: a burst of callers takes hundreds within a moment.
-func shortOfDescriptors() bool {
-	open, limit := countDescriptors()
+func ShortOfDescriptors() bool {
+	open, limit := CountDescriptors()
 	return limit > 0 && open > limit-min(descriptorsKept, limit*descriptorsPercent/100)
 }
 
-// countDescriptors returns how many descriptors the process has open and may have, zeros when it cannot be told.
-func countDescriptors() (open, limit uint64) {
+// CountDescriptors returns how many descriptors the process has open and may have, zeros when it cannot be told.
+func CountDescriptors() (open, limit uint64) {
 	var r unix.Rlimit
 	if runtime.GOOS != "linux" || unix.Getrlimit(unix.RLIMIT_NOFILE, &r) != nil {
 		return 0, 0

@@ -1,17 +1,18 @@
-package node
+package listen
 
 import (
 	"net"
 	"sync"
 
 	"osteon/dicomsvc/refusal"
+	"osteon/node/config"
 )
 
 // capped is a listener that holds a bounded number of connections, in all and of one address. One too many is told
 // so in a line of HTTP, where the peer speaks it in plain, and closed.
 type capped struct {
 	net.Listener
-	cfg      HTTPConfig
+	cfg      config.HTTPConfig
 	refusals *refusal.Log
 
 	mu    sync.Mutex
@@ -19,7 +20,7 @@ type capped struct {
 	hosts map[string]int
 }
 
-func newCapped(l net.Listener, cfg HTTPConfig, refusals *refusal.Log) *capped {
+func newCapped(l net.Listener, cfg config.HTTPConfig, refusals *refusal.Log) *capped {
 	return &capped{Listener: l, cfg: cfg, refusals: refusals, hosts: map[string]int{}}
 }
 

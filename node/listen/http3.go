@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
+
+	"osteon/node/auth"
 )
 
 // web3 serves HTTP/3 at the UDP port with the number of the HTTP listener's TCP port. Its connections count against the same limits.
@@ -34,8 +36,8 @@ const (
 )
 
 // openHTTP3 opens the socket beside a TCP listener that speaks TLS.
-func (n *Node) openHTTP3(beside net.Addr, c *capped, handler http.Handler, certificate *keyPair) (*web3, error) {
-	conn, err := n.env.ListenPacket(beside.String())
+func (s *Servers) openHTTP3(beside net.Addr, c *capped, handler http.Handler, certificate *auth.KeyPair) (*web3, error) {
+	conn, err := s.cfg.Env.ListenPacket(beside.String())
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ func (n *Node) openHTTP3(beside net.Addr, c *capped, handler http.Handler, certi
 	// would cost everybody a round trip.
 	w.transport = &quic.Transport{Conn: conn, VerifySourceAddress: c.crowded}
 	l, err := w.transport.ListenEarly(
-		http3.ConfigureTLSConfig(&tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate.GetCertificate, Time: n.env.Now}),
+		http3.ConfigureTLSConfig(&tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate.GetCertificate, Time: s.cfg.Env.Now}),
 		&quic.Config{MaxIncomingStreams: http3StreamsMax, MaxIdleTimeout: httpIdleTimeout, HandshakeIdleTimeout: http3HandshakeTimeout})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("HTTP/3: %w", err), w.transport.Close(), conn.Close())

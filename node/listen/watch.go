@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"osteon/node/auth"
 )
 
 const (
@@ -33,13 +35,6 @@ type anonymousWatch struct {
 	last, logged time.Time
 }
 
-// forwarded returns the number of forwarded requests without a token, and the time of the last one.
-func (a *anonymousWatch) forwarded() (count int, last time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.count, a.last
-}
-
 // note records a forwarded request. The sign is a fixed word, never text from the request.
 func (a *anonymousWatch) note(sign string) {
 	a.mu.Lock()
@@ -47,7 +42,7 @@ func (a *anonymousWatch) note(sign string) {
 	a.count, a.last = a.count+1, a.now()
 	if a.last.Sub(a.logged) >= forwardedLogEvery {
 		a.logged = a.last
-		a.log.Error("a proxy forwarded a request without a token", "sign", sign, "risk", anonymousRisk, "remedy", anonymousRemedy)
+		a.log.Error("a proxy forwarded a request without a token", "sign", sign, "risk", auth.AnonymousRisk, "remedy", auth.AnonymousRemedy)
 	}
 }
 
@@ -104,4 +99,18 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 		}
 	})
 	return n, err
+}
+
+// Anonymous reports whether the HTTP port is open and needs no token.
+func (s *Servers) Anonymous() bool { return s.anonymous != nil }
+
+// Forwarded returns how many requests without a token a proxy has forwarded, and when the last came.
+func (s *Servers) Forwarded() (count int, last time.Time) {
+	a := s.anonymous
+	if a == nil {
+		return 0, time.Time{}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.count, a.last
 }

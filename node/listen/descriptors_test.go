@@ -1,6 +1,6 @@
 //go:build linux
 
-package node
+package listen
 
 import (
 	"os"
@@ -16,11 +16,11 @@ func TestF45ShortOfDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Setrlimit(unix.RLIMIT_NOFILE, &before)
-	open, limit := countDescriptors()
+	open, limit := CountDescriptors()
 	if open < 3 || limit != before.Cur {
 		t.Fatalf("%d open of %d, want some of %d", open, limit, before.Cur)
 	}
-	if shortOfDescriptors() {
+	if ShortOfDescriptors() {
 		t.Fatalf("short with %d of %d open", open, limit)
 	}
 	small := before
@@ -37,13 +37,13 @@ func TestF45ShortOfDescriptors(t *testing.T) {
 		defer f.Close()
 		files = append(files, f)
 	}
-	if !shortOfDescriptors() {
+	if !ShortOfDescriptors() {
 		t.Error("not short with 100 more open")
 	}
 	for _, f := range files {
 		f.Close()
 	}
-	if shortOfDescriptors() {
+	if ShortOfDescriptors() {
 		t.Error("still short with these closed")
 	}
 }

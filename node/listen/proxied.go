@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"encoding/binary"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/refusal"
+	"osteon/node/config"
 )
 
 // proxied is a listener behind load balancers that hold the virtual address of a ring: what comes from one of them begins with a header
@@ -46,24 +47,24 @@ const (
 )
 
 // listenProxied opens a TCP listener that believes the configured proxies.
-func (n *Node) listenProxied(address string) (net.Listener, error) {
-	l, err := n.env.Listen("tcp", address)
+func (s *Servers) listenProxied(address string) (net.Listener, error) {
+	l, err := s.cfg.Env.Listen("tcp", address)
 	if errors.Is(err, syscall.EACCES) {
 		return nil, fmt.Errorf("%w; a port below 1024 needs the capability CAP_NET_BIND_SERVICE: "+
 			"under systemd, set AmbientCapabilities= and CapabilityBoundingSet= to it and PrivateUsers=no, as the packaged unit does", err)
 	}
-	if err != nil || len(n.cfg.Proxies) == 0 {
+	if err != nil || len(s.cfg.Proxies) == 0 {
 		return l, err
 	}
 	var proxies []netip.Prefix
-	for _, s := range n.cfg.Proxies {
-		p, err := prefixOf(s)
+	for _, text := range s.cfg.Proxies {
+		p, err := config.ParsePrefix(text)
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 		proxies = append(proxies, p)
 	}
-	return newProxied(l, proxies, n.servers.refusals), nil
+	return newProxied(l, proxies, s.refusals), nil
 }
 
 func newProxied(l net.Listener, proxies []netip.Prefix, refusals *refusal.Log) *proxied {

@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"io"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/refusal"
+	"osteon/node/config"
 )
 
 // F48: one connection too many is told so and closed; a place comes back when its connection ends.
@@ -19,7 +20,7 @@ func TestF48ConnectionsAreCapped(t *testing.T) {
 	}
 	log := refusal.NewLog(refusal.Config{Now: time.Now})
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok") })}
-	capped := newCapped(l, HTTPConfig{ConnectionsMax: 3, ConnectionsPerHost: 2}, log)
+	capped := newCapped(l, config.HTTPConfig{ConnectionsMax: 3, ConnectionsPerHost: 2}, log)
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(capped) }()
 	defer func() { server.Close(); <-ended }()

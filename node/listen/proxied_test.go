@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"bytes"
@@ -66,14 +66,14 @@ func TestProxiedCallers(t *testing.T) {
 			t.Fatalf("%s: %v", tt.name, err)
 		}
 		got := make([]byte, len(tt.left))
-		conn.SetReadDeadline(time.Now().Add(testPatience))
+		conn.SetReadDeadline(time.Now().Add(time.Minute))
 		if _, err := io.ReadFull(conn, got); err != nil || string(got) != tt.left || !strings.HasPrefix(conn.RemoteAddr().String(), tt.want) {
 			t.Errorf("%s: from %s, %q, %v", tt.name, conn.RemoteAddr(), got, err)
 		}
 		conn.Close()
 	}
 	refused := send("127.0.0.2", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"))
-	refused.SetReadDeadline(time.Now().Add(testPatience))
+	refused.SetReadDeadline(time.Now().Add(time.Minute))
 	if n, err := refused.Read(make([]byte, 1)); n != 0 || err == nil {
 		t.Error("a proxy without a header is served")
 	}
