@@ -54,7 +54,6 @@ var listed = config.AEFromRecord
 type listening = config.Port
 
 var loopback = config.IsLoopback
-var modernSuites = config.ModernSuites
 var prefixOf = config.ParsePrefix
 var serviceWords = config.ServiceNames
 var viewKeys = config.ParseViewKeys

@@ -41,7 +41,7 @@ func (d *Dialer) Dial(ctx context.Context, title, address string) (net.Conn, err
 
 func (d *Dialer) clientTLS(id *catalog.TLSIdentity) *tls.Config {
 	cfg := &tls.Config{
-		MinVersion: tls.VersionTLS12, CipherSuites: config.ModernSuites, Time: d.registry.now,
+		MinVersion: tls.VersionTLS12, CipherSuites: config.ModernSuites(), Time: d.registry.now,
 		InsecureSkipVerify: true, // its record says what is its certificate, which names no host in many a device
 		VerifyConnection: func(state tls.ConnectionState) error {
 			return d.registry.current().cas.prove(id, state.PeerCertificates, d.registry.now())

@@ -13,8 +13,9 @@ import (
 // keyPairAge is how old a certificate in memory may be: a renewed file counts after that time, without a restart.
 const keyPairAge = 2 * time.Second
 
-// KeyPair is a certificate and its key in PEM files, read again when somebody connects and the last reading is a while ago. While the
-// files do not fit together, as in the middle of a renewal, what was read last stays. It is safe for concurrent use.
+// KeyPair is a certificate and its key in PEM files. It reads the files again on use if the last
+// reading is a few seconds old. While they do not match, as during a renewal, the last good pair
+// stays in use. It is safe for concurrent use.
 type KeyPair struct {
 	certFile, keyFile string
 	now               func() time.Time

@@ -7,8 +7,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Allow is the policy of the archive: an AE may use the services of its record, a stranger all where any may call, an
-// HTTP token what its roles say; the admin socket and the ring itself may do everything.
+// Allow is the policy of the archive. A registered AE may use the services in its record, and an
+// unknown AE may use all if the node is promiscuous. An HTTP token may do what its roles allow. The
+// admin socket and the ring itself may do everything.
 func (r *Registry) Allow(p dicomsvc.Principal, act dicomsvc.Action) bool {
 	switch p.Kind {
 	case dicomsvc.PrincipalAE:
@@ -37,7 +38,7 @@ func (r *Registry) mayAs(token string, act dicomsvc.Action) bool {
 	return known && isGood(t, r.now()) && (t.Roles&(role|catalog.RoleAdmin) != 0 || !limited && serviceFor[act] != 0)
 }
 
-// SeesRejected reports whether an AE goes on seeing what was rejected for quality.
+// SeesRejected reports whether the caller is an AE that still sees instances rejected for quality.
 func (r *Registry) SeesRejected(p dicomsvc.Principal) bool {
 	if p.Kind != dicomsvc.PrincipalAE {
 		return false

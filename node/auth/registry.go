@@ -19,9 +19,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Registry answers who is known here and may do what: the AEs and HTTP tokens of the catalog, and those of this
-// node's configuration besides. A record of the catalog wins over one of the configuration with the same title. What
-// the catalog applies counts for the next association, call and request. It is safe for concurrent use.
+// Registry knows the AEs and HTTP tokens of the catalog and of this node's configuration. A catalog
+// record overrides a configured one with the same title. A change in the catalog counts for the
+// next association, call or request. It is safe for concurrent use.
 type Registry struct {
 	catalog     *catalog.Catalog
 	file        []config.AE
@@ -201,7 +201,7 @@ func (r *Registry) Peer(title string, at netip.Addr) scp.Peer {
 	return scp.Peer{Known: true, Aliases: ae.Aliases, Issuer: ae.Issuer, CharacterSet: ae.CharacterSet, UserRequired: ae.UserRequired}
 }
 
-// AE returns what is recorded of a title.
+// AE returns the record of the AE with that title, and whether there is one.
 func (r *Registry) AE(title string) (catalog.AE, bool) {
 	if ae := r.ae(title); ae != nil {
 		return ae.AE, true
@@ -209,7 +209,7 @@ func (r *Registry) AE(title string) (catalog.AE, bool) {
 	return catalog.AE{}, false
 }
 
-// AEs returns every record that counts.
+// AEs returns the record in force for each AE title, in title order.
 func (r *Registry) AEs() []catalog.AE {
 	b := r.current()
 	list := make([]catalog.AE, 0, len(b.list))
@@ -242,13 +242,14 @@ func (r *Registry) Entries() []Entry {
 // CAs returns the ring's certificate authorities for AEs, by name.
 func (r *Registry) CAs() map[string]*x509.Certificate { return maps.Clone(r.current().cas) }
 
-// View returns the keys of the studies that a token finds, none: all, and whether it is known: here, in the configuration, or to who vouches for a user.
+// View returns the keys that limit which studies a token or user finds; no keys mean all studies.
+// known is false for a name that is neither a token nor a user of an identity provider.
 func (r *Registry) View(token string) (keys []catalog.Key, known bool) {
 	t, known := r.current().bearers[token]
 	return t.Keys, known || strings.HasPrefix(token, ConfigTokenPrefix) || isElsewhere(token)
 }
 
-// Addresses returns where an AE is found, none when it is not known or only calls.
+// Addresses returns the addresses of an AE. An unknown AE, or one that only calls, has none.
 func (r *Registry) Addresses(title string) []string {
 	if ae := r.ae(title); ae != nil {
 		return ae.Addresses
@@ -259,7 +260,7 @@ func (r *Registry) Addresses(title string) []string {
 // isGood reports whether a token that is not revoked may be used.
 func isGood(t catalog.Bearer, now time.Time) bool { return t.Expires.IsZero() || now.Before(t.Expires) }
 
-// Tokens returns the HTTP tokens that are good now.
+// Tokens returns the HTTP tokens that are valid now.
 func (r *Registry) Tokens() []dicomweb.Token {
 	b, now := r.current(), r.now()
 	list := make([]dicomweb.Token, 0, len(r.fileTokens)+len(b.tokens))

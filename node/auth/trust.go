@@ -86,8 +86,8 @@ func described(c *x509.Certificate) string {
 	return "its certificate " + hex.EncodeToString(sum[:])
 }
 
-// CheckCaller returns nil when an AE may call as it does: over TLS where its record asks for that, with a certificate that is its own where
-// one is recorded. state is nil on a plain connection.
+// CheckCaller returns an error if a connection does not meet the TLS demands in the record of the
+// calling AE. state is nil for a plain connection.
 func (r *Registry) CheckCaller(title string, state *tls.ConnectionState) error {
 	ae := r.ae(title)
 	switch {
@@ -101,8 +101,9 @@ func (r *Registry) CheckCaller(title string, state *tls.ConnectionState) error {
 	return r.current().cas.prove(&ae.TLS, state.PeerCertificates, r.now())
 }
 
-// CheckCertificate returns nil when somebody in the registry could have shown these certificates: one is pinned, or a CA of the ring has
-// signed it. Who it is the association request tells, and proven judges.
+// CheckCertificate is the check during a TLS handshake, before the caller has named its AE title.
+// It accepts a certificate that any AE has pinned or that any of the ring's CAs has signed.
+// CheckCaller then checks it against the title.
 func (r *Registry) CheckCertificate(state tls.ConnectionState) error {
 	b := r.current()
 	anybody := catalog.TLSIdentity{}

@@ -123,8 +123,9 @@ func refusedUser(why, do string) error {
 	return &dimse.IdentityError{Advice: dimse.Advice{Why: why, Do: do}}
 }
 
-// Verify returns the name of the user whom an identity proves, "" for a mere user name, which proves nothing, and the response that its type has, nil
-// for the empty one. Errors: a *dimse.IdentityError, dimse.ErrIdentityIgnored.
+// Verify checks a DICOM user identity, and returns the user and the response for the peer. A bare
+// user name proves nothing and gives an empty name. The error is a *dimse.IdentityError or
+// dimse.ErrIdentityIgnored.
 func (u *Users) Verify(ctx context.Context, id *dul.UserIdentity) (name string, response []byte, err error) {
 	switch {
 	case id.Type == dul.IdentityUsername:

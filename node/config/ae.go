@@ -66,6 +66,7 @@ func servicesOf(words []string) (bits catalog.Services, err error) {
 	return bits, nil
 }
 
+// ServiceNames returns the names of the services in bits, as the configuration spells them.
 func ServiceNames(bits catalog.Services) (words []string) {
 	for i, word := range services {
 		if bits&(1<<i) != 0 {
@@ -124,7 +125,7 @@ func (f *faults) add(setting string, err error) {
 	}
 }
 
-// Record checks an AE and brings it into the form of the catalog. Its error names every fault.
+// Record checks an AE and converts it to a catalog record. The error names every fault.
 func (ae AE) Record() (catalog.AE, error) {
 	var f faults
 	r := catalog.AE{Title: ae.Title, Aliases: ae.Aliases, Issuer: ae.Issuer, Commitment: ae.Commitment}
@@ -172,7 +173,7 @@ func checkIssuer(s string) error {
 	return nil
 }
 
-// AEFromRecord turns a record into what lists show.
+// AEFromRecord is the reverse of AE.Record.
 func AEFromRecord(r catalog.AE) AE {
 	ae := AE{Title: r.Title, From: r.From, Services: ServiceNames(r.Services), Aliases: r.Aliases, Issuer: r.Issuer, Commitment: r.Commitment}
 	if len(r.Addresses) > 0 {

@@ -155,7 +155,7 @@ func ParseViewKeys(texts []string) (keys []catalog.Key, err error) {
 	return keys, nil
 }
 
-// FormatViewKeys is the reverse of viewKeys.
+// FormatViewKeys is the reverse of ParseViewKeys.
 func FormatViewKeys(keys []catalog.Key) (texts []string) {
 	for _, k := range keys {
 		texts = append(texts, k.Tag.Keyword()+"="+strings.Join(k.Values, `\`))

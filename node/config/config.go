@@ -244,12 +244,13 @@ func setDuration(d *Duration, value time.Duration) {
 	}
 }
 
-// ChecksCalledTitle returns the switch with its default.
+// ChecksCalledTitle returns dimse.strict_called, which defaults to true.
 func (c *Config) ChecksCalledTitle() bool {
 	return c.DIMSE.StrictCalled == nil || *c.DIMSE.StrictCalled
 }
 
-// AllowsUnknownAEs returns the switch with its default: on while DIMSE listens on loopback only.
+// AllowsUnknownAEs returns the setting promiscuous. It defaults to true only if DICOM listens on
+// loopback alone and no proxies are set.
 func (c *Config) AllowsUnknownAEs() bool {
 	if c.Promiscuous != nil {
 		return *c.Promiscuous
@@ -257,8 +258,8 @@ func (c *Config) AllowsUnknownAEs() bool {
 	return len(c.Proxies) == 0 && !slices.ContainsFunc(c.DIMSE.Ports(), func(l Port) bool { return !IsLoopback(l.Address) })
 }
 
-// RequiresToken returns the switch with its default: on, but on loopback only where the configuration has tokens or somebody
-// in front lets callers from elsewhere in.
+// RequiresToken returns http.auth. It defaults to true, except on loopback without tokens, proxies
+// or a public root.
 func (c *Config) RequiresToken() bool {
 	if c.HTTP.Auth != nil {
 		return *c.HTTP.Auth
@@ -322,6 +323,7 @@ func (c *DrillConfig) fill() {
 	setInt(&c.Studies, 20)
 }
 
+// Interval returns the time between two drills; 0 means that none are run.
 func (c *DrillConfig) Interval() Duration {
 	if c.Every == nil {
 		return Duration(drillEvery)
@@ -353,7 +355,7 @@ type SearchConfig struct {
 	Timezone string `yaml:"timezone" json:"timezone,omitempty"`
 }
 
-// LoadZone returns a time zone, nil for no name.
+// LoadZone returns the named time zone, or nil for an empty name.
 func LoadZone(name string) (*time.Location, error) {
 	if name == "" {
 		return nil, nil

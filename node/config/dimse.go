@@ -54,17 +54,17 @@ type DIMSETLSConfig struct {
 	Clients string `yaml:"clients" json:"clients"`
 }
 
-// Port is an address at which DICOM is spoken, with the name of its setting.
+// Port is an address at which the node accepts DICOM, with the name of its setting.
 type Port struct {
 	Setting, Address string
 	Suites           []uint16 // of TLS; none: plain
 	MinVersion       uint16   // version of TLS
 }
 
-// Ports returns where DICOM is spoken.
+// Ports returns the DICOM ports that are turned on.
 func (c *DIMSEConfig) Ports() []Port {
 	return slices.DeleteFunc([]Port{
-		{"dimse.listen", c.Listen, nil, 0}, {"dimse.tls.listen", c.TLS.Listen, ModernSuites, tls.VersionTLS12},
+		{"dimse.listen", c.Listen, nil, 0}, {"dimse.tls.listen", c.TLS.Listen, modernSuites, tls.VersionTLS12},
 		{"dimse.tls.legacy", c.TLS.Legacy, legacySuites, tls.VersionTLS12}, {"dimse.tls.obsolete", c.TLS.Obsolete, legacySuites, tls.VersionTLS10},
 	}, func(l Port) bool { return l.Address == Off })
 }
@@ -76,6 +76,7 @@ func (c *DIMSETLSConfig) fill() {
 	setString(&c.Clients, ClientsRequired)
 }
 
+// The values of dimse.tls.clients.
 const (
 	ClientsRequired = "required"
 	clientsOptional = "optional"
@@ -98,15 +99,18 @@ func (c *DIMSETLSConfig) faults() (f [][2]string) {
 // The cipher suites of TLS 1.2, of which the profiles of PS3.15 §B.9 to §B.13 take those with ECDHE and AEAD. Those of TLS 1.3 are not chosen.
 // 3DES and RC4 are in no list.
 var (
-	ModernSuites = []uint16{
+	modernSuites = []uint16{
 		tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 		tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 	}
-	legacySuites = append(ModernSuites[:len(ModernSuites):len(ModernSuites)],
+	legacySuites = append(modernSuites[:len(modernSuites):len(modernSuites)],
 		tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA,
 		tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA,
 		tls.TLS_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_RSA_WITH_AES_256_GCM_SHA384,
 		tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA, tls.TLS_RSA_WITH_AES_128_CBC_SHA256,
 	)
 )
+
+// ModernSuites returns the TLS 1.2 cipher suites of dimse.tls.listen, which calls to AEs use too.
+func ModernSuites() []uint16 { return slices.Clone(modernSuites) }

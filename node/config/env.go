@@ -33,6 +33,7 @@ type Env struct {
 	Raft func(*ring.Config)
 }
 
+// Filled returns e with the real implementation in every seam that is not set.
 func (e Env) Filled() Env {
 	if e.FS == nil {
 		e.FS = vfs.Default

@@ -77,7 +77,7 @@ func ParseToken(s string) (Token, error) {
 	return t, nil
 }
 
-// Hash is what the catalog keeps of the secret.
+// Hash returns the digest of the secret, which is all that the catalog stores of it.
 func (t Token) Hash() [32]byte {
 	return sha256.Sum256(append([]byte("osteon join token\x00"), t.Secret...))
 }

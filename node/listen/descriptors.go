@@ -25,8 +25,9 @@ func (s *Servers) short() bool {
 	return ShortOfDescriptors()
 }
 
-// ShortOfDescriptors reports whether hardly any descriptor is left. It is false where they cannot be counted. They are
-// counted each time: a burst of callers takes hundreds within a moment.
+// ShortOfDescriptors reports whether the process has almost no file descriptors left. It counts
+// them on every call, because a burst of callers takes hundreds at once. It returns false if they
+// cannot be counted.
 func ShortOfDescriptors() bool {
 	open, limit := CountDescriptors()
 	return limit > 0 && open > limit-min(descriptorsKept, limit*descriptorsPercent/100)
