@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/lzw"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -312,8 +313,8 @@ func TestB26ReturnIsChecked(t *testing.T) {
 	for _, r := range []peerRequest{
 		{Return: 1},
 		{Return: 1, Address: b.cfg.Link.Advertise},
-		{Return: 1, Address: "nowhere", Certificate: b.certificate()},
-		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: a.certificate()},
+		{Return: 1, Address: "nowhere", Certificate: b.mem.Identity().Certificate},
+		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: a.mem.Identity().Certificate},
 		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: []byte("none")},
 	} {
 		request, err := json.Marshal(r)
@@ -330,7 +331,7 @@ func TestB26ReturnIsChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range nodes {
-		if m.ID == b.id.Node && (m.Address != b.cfg.Link.Advertise || m.CertFingerprint != fingerprint(b.certificate())) {
+		if m.ID == b.id.Node && (m.Address != b.cfg.Link.Advertise || m.CertFingerprint != sha256.Sum256(b.mem.Identity().Certificate)) {
 			t.Errorf("the returning node is listed at %q", m.Address)
 		}
 	}

@@ -456,19 +456,19 @@ var ErrServed = errors.New("the node is running")
 // ErrServed, ErrNotFound, ErrUsage, ErrNoNode.
 func LoseDisk(cfg Config, env Env, req DiskRequest) (r AddedDisk, err error) {
 	env = env.Filled()
-	c := &core{cfg: cfg, env: env}
-	if c.id, err = loadIdentity(env.FS, cfg.Dir); err != nil {
+	var id identity
+	if id, err = loadIdentity(env.FS, cfg.Dir); err != nil {
 		return r, err
 	}
-	lock, err := env.FS.Lock(c.path("lock"))
+	lock, err := env.FS.Lock(env.FS.PathJoin(cfg.Dir, "lock"))
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrServed, err)
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if c.id, err = loadIdentity(env.FS, cfg.Dir); err != nil { // it may have ended a moment ago
+	if id, err = loadIdentity(env.FS, cfg.Dir); err != nil { // it may have ended a moment ago
 		return r, err
 	}
-	e, err := findDisk(req.Disk, c.id.Disks)
+	e, err := findDisk(req.Disk, id.Disks)
 	if err != nil {
 		return r, err
 	}
@@ -476,9 +476,10 @@ func LoseDisk(cfg Config, env Env, req DiskRequest) (r AddedDisk, err error) {
 	if e.Failed == calledLost || e.Retired || req.DryRun {
 		return r, nil
 	}
-	if err := mayBeLost(e, env.FS, &c.id, req.Force); err != nil {
+	if err := mayBeLost(e, env.FS, &id, req.Force); err != nil {
 		return r, err
 	}
 	r.Done = true
-	return r, c.changeDisk(e.Disk, lose)
+	id.ChangeDisk(e.Disk, lose)
+	return r, id.Save(env.FS, cfg.Dir)
 }

@@ -227,26 +227,26 @@ func (n *Node) examinePeers(ctx context.Context, note noting) {
 	}
 	clocks := n.askClocks(ctx, peers)
 	for _, c := range clocks {
-		said := fmt.Sprintf("round trip %s", c.rtt.Round(10*time.Microsecond))
-		if c.mtu > 0 {
-			said += fmt.Sprintf(", packets of up to %d bytes", c.mtu)
+		said := fmt.Sprintf("round trip %s", c.RTT.Round(10*time.Microsecond))
+		if c.MTU > 0 {
+			said += fmt.Sprintf(", packets of up to %d bytes", c.MTU)
 		}
 		switch {
-		case c.err != nil:
-			note("link to "+c.name, HealthBad, "Start that node. If it is running, open its link port for UDP and TCP in both directions.", "no answer: %v", c.err)
-		case c.mtu > 0 && c.mtu < mtuWarn:
-			note("link to "+c.name, HealthWarn, "A tunnel or VPN on the path carries only small packets. Raise its MTU to 1500.", "%s", said)
+		case c.Err != nil:
+			note("link to "+c.Name, HealthBad, "Start that node. If it is running, open its link port for UDP and TCP in both directions.", "no answer: %v", c.Err)
+		case c.MTU > 0 && c.MTU < mtuWarn:
+			note("link to "+c.Name, HealthWarn, "A tunnel or VPN on the path carries only small packets. Raise its MTU to 1500.", "%s", said)
 		default:
-			note("link to "+c.name, worse(c.rtt > rttWarn, false), "Stores and reads that need that node are delayed by the round trip. Check the network path and the load on both machines.", "%s", said)
+			note("link to "+c.Name, worse(c.RTT > rttWarn, false), "Stores and reads that need that node are delayed by the round trip. Check the network path and the load on both machines.", "%s", said)
 		}
 	}
-	clocks = slices.DeleteFunc(clocks, func(c peerClock) bool { return c.err != nil })
+	clocks = slices.DeleteFunc(clocks, func(c peerClock) bool { return c.Err != nil })
 	if len(clocks) == 0 {
 		note("clock", HealthUnknown, "", "no other node answers")
 		return
 	}
-	slices.SortFunc(clocks, func(a, b peerClock) int { return cmp.Compare(a.ahead, b.ahead) })
+	slices.SortFunc(clocks, func(a, b peerClock) int { return cmp.Compare(a.Ahead, b.Ahead) })
 	middle := clocks[len(clocks)/2] // most clocks are right: if they all differ from this one, it is wrong
-	off := max(0, max(middle.ahead, -middle.ahead)-middle.rtt/2)
+	off := max(0, max(middle.Ahead, -middle.Ahead)-middle.RTT/2)
 	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "differs by %s from the other nodes", off.Round(time.Millisecond))
 }

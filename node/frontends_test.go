@@ -15,7 +15,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
@@ -129,14 +128,7 @@ func TestTimezoneOfTheSite(t *testing.T) {
 
 // TestAnswersOfANodeThatLags: a search at a node that does not know what the ring decided says so.
 func TestAnswersOfANodeThatLags(t *testing.T) {
-	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	late := &Node{core: &core{env: Env{Now: func() time.Time { return start.Add(12 * time.Second) }}}}
-	late.caughtUp.Store(true)
-	if late.lag.look(start, 7, 7, 0); late.behind() != 12*time.Second {
-		t.Errorf("12 s after all was applied the node is %s behind", late.behind())
-	}
-
-	n, _ := registryNode(t, func(*Config) {})
+	n, other := startPair(t)
 	warned := func() bool {
 		r, err := http.Get("http://" + n.servers.HTTPAddress() + "/dicom-web/studies")
 		if err != nil {
@@ -151,11 +143,13 @@ func TestAnswersOfANodeThatLags(t *testing.T) {
 	if warned() {
 		t.Error("a warning from a node that is ready and misses nothing")
 	}
-	n.caughtUp.Store(false)
+	other.end(t)
+	n.end(t)
+	n = startNode(t, other.cfg) // without the ring's only voter
+	defer n.end(t)
 	if !warned() {
 		t.Error("the node has not caught up, and its answer does not say so")
 	}
-	n.caughtUp.Store(true)
 }
 
 // registered finds the patterns by which handlers are registered.

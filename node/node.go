@@ -11,7 +11,6 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,38 +25,32 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/listen"
+	"osteon/node/member"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )
 
-func fingerprint(der []byte) [32]byte { return sha256.Sum256(der) }
-
 // Node is one opened node. Serve runs it; it is closed when Serve returns.
 type Node struct {
 	*core
-	archive       *dicomsvc.Archive
-	registry      *auth.Registry
-	safety        safety
-	lastOwed      atomic.Pointer[owedCount]
-	users         *auth.Users
-	dialer        *auth.Dialer
-	dimseCert     *auth.KeyPair  // nil: none is configured
-	copyTo        *bucket.Bucket // nil: there is no off-ring copy
-	gossip        *Gossip
-	gossipChanged chan struct{}
-	started       time.Time
-	caughtUp      atomic.Bool
-	returning     atomic.Bool           // with keys that the others have destroyed
-	outdated      atomic.Bool           // the same, and it seals nothing yet: see followKeys
-	destroyed     uint32                // KEK epoch before which nobody has keys, once a start had to ask
-	beginning     sync.Mutex            // held over BeginKeyEpoch
-	escrowing     sync.Mutex            // held over writeEscrow, which two loops call
-	escrowFault   atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
-	lag           lag
-	silent        silences
-	tending       chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
-	disksChanged  chan struct{}                        // cap 1: tendDisks has something to do
-	diskRooms     atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
+	archive      *dicomsvc.Archive
+	registry     *auth.Registry
+	safety       safety
+	lastOwed     atomic.Pointer[owedCount]
+	users        *auth.Users
+	dialer       *auth.Dialer
+	dimseCert    *auth.KeyPair  // nil: none is configured
+	copyTo       *bucket.Bucket // nil: there is no off-ring copy
+	presence     *member.Presence
+	returning    atomic.Bool                          // with keys that the others have destroyed
+	outdated     atomic.Bool                          // the same, and it seals nothing yet: see followKeys
+	destroyed    uint32                               // KEK epoch before which nobody has keys, once a start had to ask
+	beginning    sync.Mutex                           // held over BeginKeyEpoch
+	escrowing    sync.Mutex                           // held over writeEscrow, which two loops call
+	escrowFault  atomic.Pointer[error]                // why the last automatic key backup failed; nil if it did not
+	tending      chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
+	disksChanged chan struct{}                        // cap 1: tendDisks has something to do
+	diskRooms    atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
 
 	servers *listen.Servers
 	wait    sync.WaitGroup
@@ -83,31 +76,37 @@ func open(cfg Config, env Env) (*Node, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	env = env.Filled()
-	if err := checkFinished(cfg, env); err != nil {
+	if err := member.CheckFinished(cfg, env); err != nil {
 		return nil, err
 	}
 	if err := checkDisks(cfg, env); err != nil {
 		return nil, err
 	}
-	c, err := openCore(cfg, env, admitNode)
+	m, err := member.Open(cfg, env)
 	if err != nil {
-		return nil, c.mend(err)
+		return nil, err
 	}
-	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat)), gossipChanged: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1), started: env.Now()}
+	c := coreOf(m, cfg)
+	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat)), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1)}
+	n.presence = member.NewPresence(m, member.Announced{
+		DIMSE: func() string { return n.servers.DIMSEAddress() }, HTTP: func() string { return n.servers.HTTPAddress() },
+		Free: n.shardRoom, FreeByDisk: n.shardRooms,
+	})
+	n.answerPeers()
 	n.safety.node = n
 	n.safety.few.Store(safetyFew)
 	if err := n.openAuth(); err != nil {
-		return nil, errors.Join(err, c.closeInTime())
+		return nil, errors.Join(err, m.Close())
 	}
 	err = n.openArchive()
 	if errors.Is(err, vault.ErrUnknownEpoch) {
 		err = n.openWithOthersKeys(err)
 	}
 	if err != nil {
-		return nil, errors.Join(c.mend(err), c.closeInTime())
+		return nil, errors.Join(m.Mend(err), m.Close())
 	}
 	if err := n.openServers(); err != nil {
-		return nil, errors.Join(err, n.archive.Close(), c.closeInTime())
+		return nil, errors.Join(err, n.archive.Close(), m.Close())
 	}
 	return n, nil
 }
@@ -118,7 +117,7 @@ func (n *Node) openArchive() (err error) {
 	}
 	n.archive, err = dicomsvc.Open(dicomsvc.Config{
 		Ring: n.id.Ring, Self: n.id.Node, Catalog: n.cat, Vault: n.vault,
-		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.middleTime, Leads: n.ring.IsLeader, CatchUp: n.applyCommitted, Gather: n.gather, GatherHeld: n.gatherHeld,
+		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.mem.Clocks().Median, Leads: n.ring.IsLeader, CatchUp: n.mem.CatchUpIfLed, Gather: n.mem.Gatherer().Gather, GatherHeld: n.mem.Gatherer().GatherHeld,
 		CommitFloor: func() place.Survive { return n.floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
 		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
 		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
@@ -134,6 +133,7 @@ func (n *Node) openArchive() (err error) {
 		return fmt.Errorf("open archive: %w", err)
 	}
 	n.archived.Store(n.archive)
+	answerFromArchive(n.mem, n.archive)
 	if n.id.Witness { // it votes and keeps nothing
 		n.archive.Retire()
 	}
@@ -178,8 +178,6 @@ func (n *Node) survive() place.Survive {
 }
 
 const (
-	handOverTimeout = 5 * time.Second
-	closeTimeout    = 10 * time.Second
 	// deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
 	deadDiskPatience = 5 * time.Second
 )
@@ -191,14 +189,13 @@ func (n *Node) Serve(ctx context.Context) error {
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	failed := make(chan error, 1)
-	if err := n.startGossip(); err != nil {
+	if err := n.presence.Start(); err != nil {
 		n.env.Log.Error("gossip not started", "err", err)
 	}
 	n.archive.Run(run)
-	standing := make(chan error, 1)
-	n.spawn(func() { standing <- n.standingLoop(run) })
-	for _, loop := range []func(context.Context){n.membersLoop, n.topologyLoop, n.catchUpLoop, n.announceLoop, n.renewLoop, n.returnLoop, n.lagLoop, n.drainLoop,
-		n.drillLoop, n.replicasLoop, n.escrowLoop, n.disksLoop, n.clockLoop, n.keysLoop, n.safetyLoop} {
+	n.spawn(func() { n.mem.Run(run, n.catchUpKeys) })
+	for _, loop := range []func(context.Context){n.presence.Run, n.drainLoop,
+		n.drillLoop, n.escrowLoop, n.disksLoop, n.keysLoop, n.safetyLoop} {
 		n.spawn(func() { loop(run) })
 	}
 	front, stopFront := context.WithCancel(run)
@@ -206,7 +203,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	n.servers.Start(front, failed)
 	n.env.Log.Info("node serving", "node", n.id.Node, "name", n.id.Name, "site", n.id.Site,
 		"dimse", n.servers.DIMSEAddress(), "callers", n.registry.Callers(), "http", n.servers.HTTPAddress(), "link", n.link.Addr().String())
-	err := n.ended(ctx, failed, standing)
+	err := n.mem.AwaitEnd(ctx, failed)
 	windDown := func() error { return n.windDown(ctx, stopFront, cancel) }
 	if !errors.Is(err, ring.ErrDisk) {
 		return errors.Join(err, windDown())
@@ -225,30 +222,15 @@ func (n *Node) Serve(ctx context.Context) error {
 func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
 	n.env.Log.Info("node draining")
 	stopFront() // closes the DIMSE listener; what is open goes on
-	n.handOver(ctx)
+	n.mem.HandOver(ctx)
 	n.servers.Shutdown()
 	n.archive.Drain()
-	n.handOver(ctx) // it may have been elected again
-	n.stopGossip()
+	n.mem.HandOver(ctx) // it may have been elected again
+	n.presence.Stop()
 	stopWork()
 	n.wait.Wait()
 	err := n.archive.Close()
-	// The time to close begins now: what came before had limits of its own.
-	closing, cancelClosing := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-	defer cancelClosing()
-	return errors.Join(err, n.core.close(closing))
-}
-
-// handOver makes another voter lead, if this node does.
-func (n *Node) handOver(ctx context.Context) {
-	if !n.ring.IsLeader() || len(n.voters()) < 2 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
-	defer cancel()
-	if err := n.ring.Transfer(ctx); err != nil {
-		n.env.Log.Warn("leadership not handed over", "err", err)
-	}
+	return errors.Join(err, n.mem.Close())
 }
 
 func (n *Node) spawn(f func()) {
@@ -259,103 +241,10 @@ func (n *Node) spawn(f func()) {
 	}()
 }
 
-// ticks has the body of a range loop run every so often until ctx ends, the first time after one interval.
-func ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
-	return func(yield func() bool) {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			if !yield() {
-				return
-			}
-		}
-	}
-}
-
-// catchUpLoop decides when the node is ready: it follows a leader and has applied what was committed when
-// it first heard of it.
-func (n *Node) catchUpLoop(ctx context.Context) {
-	for ctx.Err() == nil {
-		if n.catchUp(ctx) {
-			n.enrolled()
-			n.lookLag() // or answers say until the next look that they may be old
-			n.caughtUp.Store(true)
-			n.env.Log.Info("node caught up", "applied", n.cat.Applied())
-			return
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
-}
-
-// enrolled records that this incarnation has the ring's log now, and lets go of what it had before.
-func (n *Node) enrolled() {
-	err := n.changeIdentity(func(id *identity) { id.Enrolled = true })
-	if err == nil {
-		err = n.dropAside()
-	}
-	if err != nil {
-		n.env.Log.Error("write node identity", "err", err)
-	}
-}
-
-func (n *Node) catchUp(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	if n.applyCommitted(ctx) != nil {
-		return false
-	}
-	last, err := n.cat.KeyEpoch(ctx)
-	if err != nil || last.Number == 0 {
-		return err == nil
-	}
-	n.returning.Store(last.Closed && n.vault.Epochs().Using < last.Number)
-	if err := n.holdEpoch(ctx, last); last.Closed { // or what was sealed while it was away could not be read
-		return err == nil
-	}
-	return n.followKeys(ctx) == nil
-}
-
-// applyCommitted returns nil once the catalog here has applied what was committed at the call; without a leader it does not wait for one.
-func (n *Node) applyCommitted(ctx context.Context) error {
-	if _, ok := n.ring.Leader(); !ok {
-		return ring.ErrNoQuorum
-	}
-	index, err := n.ring.ReadIndex(ctx)
-	if err != nil {
-		return err
-	}
-	return n.cat.WaitApplied(ctx, index)
-}
-
-// hear waits until the catalog here has applied what was committed at the call, or as far as it comes within quorumPatience: without a quorum what is known
-// here has to do.
-func (n *Node) hear(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, quorumPatience)
-	defer cancel()
-	_ = n.applyCommitted(ctx)
-}
-
 // Ready returns nil when the node follows a leader, its catalog has caught up and it takes stores, else why not.
 func (n *Node) Ready() error {
-	if err := n.ring.Err(); err != nil {
-		return fmt.Errorf("fenced: %w", err)
-	}
-	if why := n.inDoubt(); why != "" {
-		return fmt.Errorf("%w: %s", ErrRolledBack, why)
-	}
-	if !n.ring.Released() {
-		return errors.New("waiting for a majority of voters to confirm that the data directory was not rolled back; check that the other nodes are reachable")
-	}
-	if _, ok := n.ring.Leader(); !ok {
-		return errors.New("no quorum: no leader is known; reads still work, and so do stores while two data nodes can reach each other; start or reconnect the nodes that are down")
+	if err := n.mem.CheckStanding(); err != nil {
+		return err
 	}
 	if n.outdated.Load() {
 		return errors.New("this node's keys are from an old backup, and the other nodes have destroyed them; it cannot seal studies until it gets the current keys; check that another node is reachable")
@@ -392,3 +281,6 @@ func lacksPartner(nodes []place.Node, self place.NodeID) bool {
 
 // Archive returns the node's archive.
 func (n *Node) Archive() *dicomsvc.Archive { return n.archive }
+
+// Member returns the node as a member of its ring.
+func (n *Node) Member() *member.Member { return n.mem }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
@@ -225,27 +223,11 @@ func (n *Node) openWithOthersKeys(cause error) error {
 
 // destroyedElsewhere returns the KEK epoch before which no other node has keys, by what this one or another knows of the ring; 0 when nobody is sure.
 func (n *Node) destroyedElsewhere(ctx context.Context) uint32 {
-	before := n.destroyedBut(ctx, n.id.Node)
+	before := n.mem.DestroyedBut(ctx, n.id.Node)
 	for _, id := range n.others() {
-		if facts, err := n.askFacts(ctx, id); err == nil {
+		if facts, err := n.mem.AskFacts(ctx, id); err == nil {
 			before = max(before, facts.Destroyed)
 		}
-	}
-	return before
-}
-
-// destroyedBut returns the KEK epoch before which all members but one have said that they destroyed their keys, by the catalog here; 0 when it lacks one.
-func (c *core) destroyedBut(ctx context.Context, one place.NodeID) uint32 {
-	known, err := c.cat.NodeKeys(ctx)
-	before, listed := uint32(math.MaxUint32), false
-	for _, m := range c.topo.nodes() {
-		listed = listed || m.ID == c.id.Node
-		if m.ID != one && m.State != catalog.NodeRemoved {
-			before = min(before, known[m.ID].Oldest)
-		}
-	}
-	if err != nil || !listed {
-		return 0
 	}
 	return before
 }
@@ -468,32 +450,7 @@ func (n *Node) closeEpochs(ctx context.Context, last catalog.KeyEpoch) error {
 			return err
 		}
 	}
-	return errors.Join(unread, n.resealCA(ctx, last.Number))
-}
-
-// resealCA seals the key of the ring's CA anew, if an older epoch than before wraps it.
-func (n *Node) resealCA(ctx context.Context, before uint32) error {
-	sealed, err := n.cat.Setting(settingCAKey)
-	if err != nil || sealedEpoch(sealed) >= before {
-		return err
-	}
-	private, err := openSealed(n.vault, sealed)
-	if err == nil {
-		sealed, err = seal(n.vault, private)
-	}
-	if err != nil {
-		return fmt.Errorf("seal the ring's CA key anew: %w", err)
-	}
-	return n.do(ctx, catalog.PutSetting{Key: settingCAKey, Value: sealed})
-}
-
-// sealedEpoch returns the epoch that wraps the key of a sealed value.
-func sealedEpoch(sealed []byte) uint32 {
-	if len(sealed) == 0 || len(sealed) < 1+int(sealed[0]) {
-		return 0
-	}
-	epoch, _ := vault.WrappedKey(sealed[1 : 1+int(sealed[0])]).Epoch()
-	return epoch
+	return errors.Join(unread, n.mem.ResealCA(ctx, last.Number))
 }
 
 // ringNeeds reports whether anything in the catalog is still wrapped by an older epoch, or may yet be.
@@ -502,8 +459,8 @@ func (n *Node) ringNeeds(ctx context.Context) (bool, error) {
 	if err != nil || !last.Closed {
 		return true, err
 	}
-	sealed, err := n.cat.Setting(settingCAKey)
-	if err != nil || sealedEpoch(sealed) < last.Number {
+	epoch, err := n.mem.CAKeyEpoch()
+	if err != nil || epoch < last.Number {
 		return true, err
 	}
 	for _, err := range n.cat.PacksBefore(ctx, last.Number) {
@@ -564,4 +521,17 @@ func (c *core) oldFiles(before uint32) (old []string, err error) {
 	}
 	err = look(c.path("link.key"))
 	return old, err
+}
+
+// catchUpKeys reports whether this node has the keys that the ring uses, and fetches them if not.
+func (n *Node) catchUpKeys(ctx context.Context) bool {
+	last, err := n.cat.KeyEpoch(ctx)
+	if err != nil || last.Number == 0 {
+		return err == nil
+	}
+	n.returning.Store(last.Closed && n.vault.Epochs().Using < last.Number)
+	if err := n.holdEpoch(ctx, last); last.Closed { // or what was sealed while it was away could not be read
+		return err == nil
+	}
+	return n.followKeys(ctx) == nil
 }

@@ -11,78 +11,46 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
 // Remains are what a node has left: its directory, with its root key in it, opened without serving it. They give a rescue the keys as of
 // what this node knew last, and what had not been sealed. Not safe for concurrent use.
 type Remains struct {
-	core     *core
-	journal  *journal.Journal
-	replayed bool // the catalog is that of core.replayed
+	member  *member.Member
+	journal *journal.Journal
 }
 
 // OpenRemains opens the directory of a node that no process serves. As at a start of the node, files in it change: work on a copy where
 // they must not. The caller closes it. Errors: ErrNoNode, and others that say which part cannot be opened.
 func OpenRemains(dir string, env Env) (r *Remains, err error) {
-	c := &core{cfg: Config{Dir: dir}, env: env.Filled(), broken: make(chan error, 1)}
-	r = &Remains{core: c}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.Close())
-		}
-	}()
-	if c.id, err = loadIdentity(c.env.FS, dir); err != nil {
-		return r, err
+	env = env.Filled()
+	m, err := member.OpenOffline(dir, env)
+	if err != nil {
+		return nil, err
 	}
-	if c.lock, err = c.env.FS.Lock(c.path("lock")); err != nil {
-		return r, fmt.Errorf("lock %s: another process serves this directory; stop that node first: %w", dir, err)
-	}
-	if err = c.openVault(); err != nil {
-		return r, err
-	}
-	if err = r.openCatalog(); err != nil {
-		return r, fmt.Errorf("open the catalog of %s: %w", dir, err)
-	}
+	r = &Remains{member: m}
 	r.journal, err = journal.Open(journal.Config{
-		FS: c.env.FS, Dir: c.path("journal"), Ring: c.id.Ring, Disk: c.id.Disk, Vault: c.vault, Rand: c.env.Rand, Log: c.env.Log, Now: c.env.Now,
+		FS: env.FS, Dir: m.Path("journal"), Ring: m.Self().Ring, Disk: m.Self().Disk, Vault: m.Vault(), Rand: env.Rand, Log: env.Log, Now: env.Now,
 	})
 	if err != nil {
-		return r, fmt.Errorf("open the journal of %s: %w", dir, err)
+		return nil, errors.Join(fmt.Errorf("open the journal of %s: %w", dir, err), m.Close())
 	}
 	return r, nil
 }
 
-// openCatalog opens one with all that the node's log has; where that cannot be read, the node's own has to do.
-func (r *Remains) openCatalog() error {
-	all, _, err := r.core.replayed()
-	if err == nil {
-		r.core.cat, r.replayed = all.cat, true
-		return nil
-	}
-	r.core.env.Log.Warn("log not read: what the node had not written to its catalog yet is missing", "dir", r.core.cfg.Dir, "err", err)
-	r.core.cat, err = catalog.Open(r.core.catalogConfig())
-	return err
-}
-
 // Close closes the directory.
 func (r *Remains) Close() error {
-	var err error
-	if r.journal != nil {
-		err = r.journal.Close()
-	}
-	if err = errors.Join(err, r.core.closeInTime()); r.replayed {
-		err = errors.Join(err, r.core.dropReplayed())
-	}
-	return err
+	return errors.Join(r.journal.Close(), r.member.Close())
 }
 
 // Applied is the index up to which this node knew what the ring decided.
-func (r *Remains) Applied() uint64 { return r.core.cat.Applied() }
+func (r *Remains) Applied() uint64 { return r.member.Catalog().Applied() }
 
 // WriteKeyTable is that of Node.
 func (r *Remains) WriteKeyTable(ctx context.Context, w io.Writer) error {
-	return r.core.WriteKeyTable(ctx, w)
+	return coreOf(r.member, Config{}).WriteKeyTable(ctx, w)
 }
 
 // Journalled yields the instances in this node's journal, apart from what had been deleted. Those that cannot be read are among them, and fail to open.
@@ -116,17 +84,17 @@ func (r *Remains) journalled(ctx context.Context, key journal.Key) (*rescue.Jour
 		return nil, nil // a message between modality and ring, not an instance
 	}
 	in := &item.Instance
-	at, err := r.core.cat.DeletedAt(ctx, in.Version)
+	at, err := r.member.Catalog().DeletedAt(ctx, in.Version)
 	if err != nil {
 		return nil, err
 	}
-	known, err := r.core.cat.Find(ctx, in.Version)
+	known, err := r.member.Catalog().Find(ctx, in.Version)
 	switch {
 	case errors.Is(err, catalog.ErrNotFound):
 		if !at.IsZero() && !in.ReceivedAt.After(at) {
 			return nil, nil
 		}
-		if erased, err := r.core.cat.Erased(ctx, in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID); erased || err != nil {
+		if erased, err := r.member.Catalog().Erased(ctx, in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID); erased || err != nil {
 			return nil, err
 		}
 	case err != nil:
@@ -138,7 +106,7 @@ func (r *Remains) journalled(ctx context.Context, key journal.Key) (*rescue.Jour
 	out.Version, out.SOPInstanceUID, out.SOPClassUID, out.SeriesInstanceUID = in.Version, in.SOPInstanceUID, in.SOPClassUID, in.SeriesInstanceUID
 	out.TransferSyntaxUID, out.Digest, out.Size = in.TransferSyntaxUID, in.Digest, in.Size
 	out.PixelOffset = in.PixelOffset
-	out.PackLeft = func() (int, error) { return leftIn(ctx, r.core.cat, known.Pack) }
+	out.PackLeft = func() (int, error) { return leftIn(ctx, r.member.Catalog(), known.Pack) }
 	out.Open = func() (erasure.Object, error) {
 		o, err := r.journal.OpenObject(key)
 		return journalObject{o}, err
@@ -163,11 +131,11 @@ func leftIn(ctx context.Context, cat *catalog.Catalog, id place.PackID) (int, er
 
 // unread is journalled for an object whose note cannot be read: the rescue goes on, and counts it unless a pack or another holder gives it.
 func (r *Remains) unread(ctx context.Context, v catalog.VersionID, why error) (*rescue.Journalled, error) {
-	at, err := r.core.cat.DeletedAt(ctx, v)
+	at, err := r.member.Catalog().DeletedAt(ctx, v)
 	if err != nil {
 		return nil, err
 	}
-	known, err := r.core.cat.Find(ctx, v)
+	known, err := r.member.Catalog().Find(ctx, v)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return nil, err
 	}

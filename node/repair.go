@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
-	"osteon/erasure/place"
 )
 
 // settingRepairPaused is set while an admin has stopped repairs in the whole ring.
@@ -17,26 +16,8 @@ func (n *Node) repairPolicy() dicomsvc.RepairPolicy {
 	return dicomsvc.RepairPolicy{
 		Grace: time.Duration(n.cfg.Repair.Grace), Rate: n.cfg.Repair.Rate,
 		Paused:  func() bool { _, err := n.cat.Setting(settingRepairPaused); return err == nil },
-		Reached: n.reached,
+		Reached: n.presence.LeastApplied,
 	}
-}
-
-// reached returns the last log index that every live node has said to have applied.
-func (n *Node) reached() uint64 {
-	least := n.cat.Applied()
-	if n.gossip == nil {
-		return 0
-	}
-	said := map[place.NodeID]uint64{}
-	for _, m := range n.gossip.Members() {
-		said[m.Node] = m.Applied
-	}
-	for _, m := range n.topo.placed() {
-		if m.Live && m.ID != n.id.Node {
-			least = min(least, said[m.ID])
-		}
-	}
-	return least
 }
 
 // ringRepair is the node's RepairStatus with what any node that answers cannot mend: only the one that is to make a shard knows.

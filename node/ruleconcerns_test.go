@@ -64,12 +64,6 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 }
 
 func TestSitesThatDifferInCase(t *testing.T) {
-	nodes := []catalog.Node{{Site: "a"}, {Site: "b"}, {Site: "B"}, {Site: "c", State: catalog.NodeRemoved}}
-	for site, want := range map[place.SiteID]place.SiteID{"a": "", "A": "a", "B": "", "C": "", "d": ""} {
-		if got := otherSpelling(nodes, site); got != want {
-			t.Errorf("site %s clashes with %q, want %q", site, got, want)
-		}
-	}
 	if found := siteConcerns([]place.Node{{Site: "a"}, {Site: "a"}, {Site: "b"}}); len(found) != 0 {
 		t.Errorf("sites a and b: %v", found)
 	}

@@ -29,8 +29,5 @@ func (n *Node) siteTimezone(site place.SiteID) string {
 
 // behind returns for how long this node may have missed what the ring decided; the longest duration while it catches up after a start.
 func (n *Node) behind() time.Duration {
-	if !n.caughtUp.Load() {
-		return time.Duration(1<<63 - 1)
-	}
-	return n.lag.behind(n.env.Now())
+	return n.mem.Lag()
 }

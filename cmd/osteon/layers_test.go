@@ -32,6 +32,7 @@ var rooms = map[string]int{
 	"node/member":         25,
 	"node/gossip":         24,
 	"node/typed":          24,
+	"node/statefile":      23,
 	"node/config":         23,
 	"node/link":           23,
 	"node/bucket":         23,

@@ -8,11 +8,6 @@ import (
 )
 
 const (
-	// HTTPAuthFile, in a node's directory, makes http.auth default to true. The default belongs to
-	// the directory because a container may have no configuration file, and its image gets replaced.
-	HTTPAuthFile = "http-auth"
-	// HTTPAuthText is the content of HTTPAuthFile.
-	HTTPAuthText = "While this file exists, http.auth is true unless the configuration sets it.\n"
 
 	// AnonymousRisk tells an admin what an HTTP listener without tokens exposes.
 	AnonymousRisk = "every account on this machine, and every client of a proxy on it, can read, change and delete studies without a token"
@@ -27,6 +22,6 @@ func RequiresToken(cfg config.Config, env config.Env) bool {
 	if cfg.HTTP.Auth != nil || cfg.RequiresToken() {
 		return cfg.RequiresToken()
 	}
-	_, err := env.FS.Stat(env.FS.PathJoin(cfg.Dir, HTTPAuthFile))
+	_, err := env.FS.Stat(env.FS.PathJoin(cfg.Dir, config.HTTPAuthFile))
 	return !errors.Is(err, fs.ErrNotExist) // a disk error must not open the node
 }

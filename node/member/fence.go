@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"context"
@@ -6,65 +6,50 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
-// reopenPause keeps a node that finds the same damage again and again from doing nothing else.
-const reopenPause = time.Second
+// A fence hears of damage in the node's directory, and decides how the node ends because of it.
+type fence struct {
+	m *Member
 
-// Run opens the node that cfg.Dir holds and serves it until ctx ends. A node that has to begin anew with a part of its
-// directory is opened again; any other end is Run's.
-func Run(ctx context.Context, cfg Config, env Env) error {
-	for {
-		n, err := Open(cfg, env)
-		if err != nil {
-			return err
-		}
-		if err = n.Serve(ctx); !errors.Is(err, ErrReopen) || ctx.Err() != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(reopenPause):
-		}
-	}
+	broken chan error // the first damage found; cap 1
 }
 
 // foundBroken hears of damage from inside the databases; the first word counts.
-func (c *core) foundBroken(part string, cause error) {
+func (f *fence) foundBroken(part string, cause error) {
 	select {
-	case c.broken <- &brokenError{part: part, cause: cause}:
+	case f.broken <- &brokenError{part: part, cause: cause}:
 	default:
 	}
 }
 
 // fileDamaged hears from the encrypting file system.
-func (c *core) fileDamaged(name string, cause error) {
+func (f *fence) fileDamaged(name string, cause error) {
 	for _, part := range []string{"catalog", "local"} {
-		if strings.HasPrefix(name, c.path(part)+"/") {
-			c.foundBroken(part, cause)
+		if strings.HasPrefix(name, f.m.Path(part)+"/") {
+			f.foundBroken(part, cause)
 		}
 	}
 }
 
-// mend returns ErrReopen when damage of a part of the directory may be why err came about, else err.
-func (c *core) mend(err error) error {
+// Mend explains an error of a start. If a damaged database may have caused err, Mend marks that
+// database to be set aside and adds ErrReopen. Otherwise it returns err.
+func (m *Member) Mend(err error) error {
 	select {
-	case damage := <-c.broken:
-		return errors.Join(c.reopenWithout(damage), err)
+	case damage := <-m.fence.broken:
+		return errors.Join(m.fence.reopenWithout(damage), err)
 	default:
 		return err
 	}
 }
 
 // diskFailed hears of an error of the disk after which a database writes nothing more: the node ends.
-func (c *core) diskFailed(cause error) {
+func (f *fence) diskFailed(cause error) {
 	select {
-	case c.broken <- fmt.Errorf("this node fenced itself: %w: look at the disk, then start the node again", cause):
+	case f.broken <- fmt.Errorf("this node fenced itself: %w: look at the disk, then start the node again", cause):
 	default:
 	}
 }
@@ -78,34 +63,35 @@ type brokenError struct {
 func (e *brokenError) Error() string { return fmt.Sprintf("%s is damaged: %v", e.part, e.cause) }
 func (e *brokenError) Unwrap() error { return e.cause }
 
-// ended waits for what makes this node end by itself and returns why; nil when ctx ends. With ErrReopen the node is opened
-// again and puts itself in order then.
-func (n *Node) ended(ctx context.Context, failed <-chan error, standing <-chan error) error {
+// AwaitEnd blocks until the node must stop, and returns the reason: an error from failed, a refusal
+// by the other nodes, damage, or a failure of Raft. It returns nil when ctx ends. After ErrReopen,
+// the next Open repairs the directory.
+func (m *Member) AwaitEnd(ctx context.Context, failed <-chan error) error {
 	select {
 	case <-ctx.Done():
 		return nil
 	case err := <-failed:
 		return err
-	case err := <-standing:
+	case err := <-m.refused:
 		if errors.Is(err, ErrRolledBack) {
 			return fmt.Errorf("%w: %w", ErrReopen, err)
 		}
 		return fmt.Errorf("this node fenced itself: %w", err)
-	case err := <-n.broken:
-		return n.reopenWithout(err)
-	case <-n.ring.Failed():
-		return n.ringFailed()
+	case err := <-m.fence.broken:
+		return m.fence.reopenWithout(err)
+	case <-m.ring.Failed():
+		return m.fence.ringFailed()
 	}
 }
 
 // reopenWithout notes durably that the damaged part is set aside at the next start.
-func (c *core) reopenWithout(damage error) error {
+func (f *fence) reopenWithout(damage error) error {
 	var broken *brokenError
 	if !errors.As(damage, &broken) {
 		return damage
 	}
-	c.env.Log.Error("a part of the directory is damaged; the node starts again without it", "part", broken.part, "err", broken.cause)
-	err := c.changeIdentity(func(id *identity) {
+	f.m.env.Log.Error("a part of the directory is damaged; the node starts again without it", "part", broken.part, "err", broken.cause)
+	err := f.m.ChangeIdentity(func(id *Identity) {
 		if !slices.Contains(id.Damaged, broken.part) {
 			id.Damaged = append(id.Damaged, broken.part)
 		}
@@ -123,21 +109,21 @@ func tooOld(why error) error {
 
 // ringFailed decides what follows when Raft had to stop. Damage of its log or of the catalog can be mended by starting again; what
 // this release does not understand, and a disk that fails, cannot.
-func (n *Node) ringFailed() error {
-	err := n.ring.Err()
+func (f *fence) ringFailed() error {
+	err := f.m.ring.Err()
 	select {
-	case damage := <-n.broken: // the cause, when the state machine stopped over it
-		return n.reopenWithout(damage)
+	case damage := <-f.broken: // the cause, when the state machine stopped over it
+		return f.reopenWithout(damage)
 	default:
 	}
-	if fault := n.cat.Fault(); fault != nil {
+	if fault := f.m.cat.Fault(); fault != nil {
 		err = fmt.Errorf("%w: %w", err, fault)
 	}
 	if errors.Is(err, catalog.ErrUnknownCommand) {
 		return tooOld(err)
 	}
 	if errors.Is(err, ring.ErrShortLog) || errors.Is(err, ring.ErrDamaged) {
-		if derr := n.distrust(err); derr != nil {
+		if derr := f.m.distrust(err); derr != nil {
 			return fmt.Errorf("this node fenced itself: %w", derr)
 		}
 		return fmt.Errorf("%w: %w", ErrReopen, err)

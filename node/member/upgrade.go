@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ import (
 // the old one would stop at: any node can still go back.
 
 // edition is which commands the ring has agreed to use.
-func (c *core) edition() int {
-	value, err := c.cat.Setting(catalog.SettingEdition)
+func (m *Member) edition() int {
+	value, err := m.cat.Setting(catalog.SettingEdition)
 	if err != nil {
 		return 1
 	}
@@ -65,13 +65,13 @@ type Upgrade struct {
 }
 
 // CheckUpgrade asks every member what it runs.
-func (n *Node) CheckUpgrade(ctx context.Context) Upgrade {
-	u := Upgrade{Edition: n.edition(), Newest: catalog.Edition}
-	members := n.topo.placed()
+func (m *Member) CheckUpgrade(ctx context.Context) Upgrade {
+	u := Upgrade{Edition: m.edition(), Newest: catalog.Edition}
+	members := m.topo.Placed()
 	u.Nodes = make([]Release, len(members))
 	var asking sync.WaitGroup
-	for i, m := range members {
-		asking.Go(func() { u.Nodes[i] = n.releaseOf(ctx, m) }) // ends within doctorCall
+	for i, n := range members {
+		asking.Go(func() { u.Nodes[i] = m.releaseOf(ctx, n) }) // ends within factsTimeout
 	}
 	asking.Wait()
 	slices.SortFunc(u.Nodes, func(a, b Release) int { return cmp.Or(cmp.Compare(a.Site, b.Site), cmp.Compare(a.Node, b.Node)) })
@@ -83,40 +83,40 @@ func (n *Node) CheckUpgrade(ctx context.Context) Upgrade {
 	return u
 }
 
-func (n *Node) releaseOf(ctx context.Context, m place.Node) Release {
-	r := Release{Node: m.Name, Site: m.Site, Release: release(), Edition: catalog.Edition}
-	if m.ID == n.id.Node {
+func (m *Member) releaseOf(ctx context.Context, n place.Node) Release {
+	r := Release{Node: n.Name, Site: n.Site, Release: release(), Edition: catalog.Edition}
+	if n.ID == m.id.Node {
 		return r
 	}
-	facts, err := n.askFacts(ctx, m.ID)
+	facts, err := m.AskFacts(ctx, n.ID)
 	var refused *link.RemoteError
 	switch {
 	case errors.As(err, &refused):
-		return Release{Node: m.Name, Site: m.Site, Edition: 1}
+		return Release{Node: n.Name, Site: n.Site, Edition: 1}
 	case err != nil:
-		return Release{Node: m.Name, Site: m.Site, Why: err.Error()}
+		return Release{Node: n.Name, Site: n.Site, Why: err.Error()}
 	}
 	r.Release, r.Edition = facts.Release, facts.Edition
 	return r
 }
 
 // FinalizeUpgrade lets the ring use all that this release knows, once every member runs it. There is no way back to the old one then.
-// Errors: ErrRing, and one that names the nodes that are not there yet.
-func (n *Node) FinalizeUpgrade(ctx context.Context) (Upgrade, error) {
-	if err := n.seeAll(ctx); err != nil {
+// Errors: config.ErrRing, and one that names the nodes that are not there yet.
+func (m *Member) FinalizeUpgrade(ctx context.Context, by catalog.Principal) (Upgrade, error) {
+	if err := m.CatchUpTopology(ctx); err != nil {
 		return Upgrade{}, err
 	}
-	u := n.CheckUpgrade(ctx)
+	u := m.CheckUpgrade(ctx)
 	if u.Edition >= catalog.Edition {
 		return u, nil
 	}
 	if len(u.Waits) > 0 {
 		return u, fmt.Errorf("node %s is down or runs an older release: upgrade and start it, or remove it from the ring (osteon upgrade check lists all)", u.Waits[0])
 	}
-	if err := n.do(ctx, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(strconv.Itoa(catalog.Edition))}); err != nil {
+	if err := m.Do(ctx, by, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(strconv.Itoa(catalog.Edition))}); err != nil {
 		return u, err
 	}
 	u.Edition = catalog.Edition
-	n.env.Log.Info("ring upgraded", "edition", u.Edition)
+	m.env.Log.Info("ring upgraded", "edition", u.Edition)
 	return u, nil
 }

@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
@@ -19,46 +20,49 @@ const (
 	voterGrace = 10 * time.Minute
 )
 
+// votes keeps Raft's servers and voters in line with the members in the catalog.
+type votes struct{ m *Member }
+
 // membersLoop keeps Raft's configuration in line with the catalog's members while this node leads: every
 // member is in it, and 3 or 5 of them, spread over the sites, have a vote.
-func (n *Node) membersLoop(ctx context.Context) {
+func (v *votes) membersLoop(ctx context.Context) {
 	deadSince := map[place.NodeID]time.Time{}
-	for range ticks(ctx, membersEvery) {
-		n.noteDeaths(deadSince)
-		if !n.ring.IsLeader() {
+	for range cluster.Ticks(ctx, membersEvery) {
+		v.noteDeaths(deadSince)
+		if !v.m.ring.IsLeader() {
 			continue
 		}
-		if err := n.reconcileMembers(ctx, deadSince); err != nil && ctx.Err() == nil && !errors.Is(err, ring.ErrBehind) {
-			n.env.Log.Debug("members not yet as wanted", "err", err)
+		if err := v.reconcileMembers(ctx, deadSince); err != nil && ctx.Err() == nil && !errors.Is(err, ring.ErrBehind) {
+			v.m.env.Log.Debug("members not yet as wanted", "err", err)
 		}
 	}
 }
 
-func (n *Node) noteDeaths(since map[place.NodeID]time.Time) {
-	for _, m := range n.topo.placed() {
+func (v *votes) noteDeaths(since map[place.NodeID]time.Time) {
+	for _, m := range v.m.topo.Placed() {
 		_, dead := since[m.ID]
 		switch {
 		case m.Live && dead:
 			delete(since, m.ID)
 		case !m.Live && !dead:
-			since[m.ID] = n.env.Now()
+			since[m.ID] = v.m.env.Now()
 		}
 	}
 }
 
 // reconcileMembers makes at most one change; the next tick makes the next. The catalog of a node that leads since a moment ago may
 // not have applied the log again yet, and list fewer members than there are: so nothing is changed before it has.
-func (n *Node) reconcileMembers(ctx context.Context, deadSince map[place.NodeID]time.Time) error {
+func (v *votes) reconcileMembers(ctx context.Context, deadSince map[place.NodeID]time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if n.memberChange(deadSince) == nil {
+	if v.memberChange(deadSince) == nil {
 		return nil
 	}
-	if !n.catchUp(ctx) {
+	if !v.m.catchUpWithKeys(ctx) {
 		return errNotCaughtUp
 	}
-	n.topo.refresh(ctx)
-	if change := n.memberChange(deadSince); change != nil {
+	v.m.topo.Refresh(ctx)
+	if change := v.memberChange(deadSince); change != nil {
 		return change(ctx)
 	}
 	return nil
@@ -67,29 +71,29 @@ func (n *Node) reconcileMembers(ctx context.Context, deadSince map[place.NodeID]
 var errNotCaughtUp = errors.New("the catalog here has not applied what is committed yet")
 
 // memberChange returns what is to be done next so that Raft's configuration is as the catalog here wants it; nil: nothing.
-func (n *Node) memberChange(deadSince map[place.NodeID]time.Time) func(context.Context) error {
-	servers := n.ring.Servers()
+func (v *votes) memberChange(deadSince map[place.NodeID]time.Time) func(context.Context) error {
+	servers := v.m.ring.Servers()
 	remove := func(id place.NodeID) func(context.Context) error {
-		return func(ctx context.Context) error { return n.ring.Remove(ctx, id) }
+		return func(ctx context.Context) error { return v.m.ring.Remove(ctx, id) }
 	}
-	for _, m := range n.topo.nodes() {
+	for _, m := range v.m.topo.Nodes() {
 		at := slices.IndexFunc(servers, func(s ring.Server) bool { return s.Node == m.ID })
 		switch {
 		case m.State == catalog.NodeRemoved && at >= 0:
 			return remove(m.ID)
 		case m.State != catalog.NodeRemoved && at < 0:
-			return func(ctx context.Context) error { return n.ring.AddNonvoter(ctx, m.ID, m.Incarnation) }
+			return func(ctx context.Context) error { return v.m.ring.AddNonvoter(ctx, m.ID, m.Incarnation) }
 		case at >= 0 && servers[at].Incarnation < m.Incarnation:
 			return remove(m.ID) // its log is lost; the next tick adds the new incarnation
 		}
 	}
-	return n.voterChange(n.wantedVoters(servers, deadSince))
+	return v.voterChange(v.wantedVoters(servers, deadSince))
 }
 
 // voterChange returns the next step from the current voters to those that are wanted; nil: none.
-func (n *Node) voterChange(want, current []place.NodeID) func(context.Context) error {
-	if id, ok := nextVoter(n.topo.placed(), want, current); ok {
-		return func(ctx context.Context) error { return n.ring.Promote(ctx, id) }
+func (v *votes) voterChange(want, current []place.NodeID) func(context.Context) error {
+	if id, ok := nextVoter(v.m.topo.Placed(), want, current); ok {
+		return func(ctx context.Context) error { return v.m.ring.Promote(ctx, id) }
 	}
 	if len(current) <= len(want) && slices.ContainsFunc(want, func(id place.NodeID) bool { return !slices.Contains(current, id) }) {
 		return nil // wait for the wanted ones before taking votes away
@@ -97,10 +101,10 @@ func (n *Node) voterChange(want, current []place.NodeID) func(context.Context) e
 	for _, id := range current {
 		switch {
 		case slices.Contains(want, id):
-		case id == n.id.Node:
-			return n.ring.Transfer
+		case id == v.m.id.Node:
+			return v.m.ring.Transfer
 		default:
-			return func(ctx context.Context) error { return n.ring.Demote(ctx, id) }
+			return func(ctx context.Context) error { return v.m.ring.Demote(ctx, id) }
 		}
 	}
 	return nil
@@ -128,25 +132,26 @@ func nextVoter(nodes []place.Node, want, current []place.NodeID) (next place.Nod
 	return next, ok
 }
 
-func (n *Node) wantedVoters(servers []ring.Server, deadSince map[place.NodeID]time.Time) (want, current []place.NodeID) {
+func (v *votes) wantedVoters(servers []ring.Server, deadSince map[place.NodeID]time.Time) (want, current []place.NodeID) {
 	for _, s := range servers {
 		if s.Voter {
 			current = append(current, s.Node)
 		}
 	}
-	nodes := slices.DeleteFunc(slices.Clone(n.topo.placed()), func(m place.Node) bool {
-		return n.topo.duty(m.ID).Duty == catalog.DutyRevoked
+	nodes := slices.DeleteFunc(slices.Clone(v.m.topo.Placed()), func(m place.Node) bool {
+		return v.m.topo.Duty(m.ID).Duty == catalog.DutyRevoked
 	})
 	for i := range nodes {
 		since, dead := deadSince[nodes[i].ID]
-		nodes[i].Live = !dead || n.env.Now().Sub(since) < voterGrace
+		nodes[i].Live = !dead || v.m.env.Now().Sub(since) < voterGrace
 	}
-	return wantedVotes(nodes, current), current
+	return WantedVotes(nodes, current), current
 }
 
-// wantedVotes returns who should vote. Nodes that only get nothing new vote as before. Those that are drained give their vote up where
-// that does not leave the ring with fewer votes; else they keep it until they are removed.
-func wantedVotes(nodes []place.Node, current []place.NodeID) []place.NodeID {
+// WantedVotes returns the nodes that should vote. Cordoned nodes vote as before. A draining node
+// gives up its vote unless that leaves the ring with fewer voters; then it votes until it is
+// removed.
+func WantedVotes(nodes []place.Node, current []place.NodeID) []place.NodeID {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
 		nodes[i].Cordoned = nodes[i].Draining
@@ -162,8 +167,8 @@ func wantedVotes(nodes []place.Node, current []place.NodeID) []place.NodeID {
 }
 
 // spares reports whether Raft can go on without a node: it has no vote, or a majority of the votes is at other live nodes.
-func (n *Node) spares(id place.NodeID, nodes []place.Node) bool {
-	voters := n.voters()
+func (v *votes) spares(id place.NodeID, nodes []place.Node) bool {
+	voters := v.m.Voters()
 	others := 0
 	for _, m := range nodes {
 		if m.ID != id && m.Live && voters[m.ID] {
@@ -174,7 +179,7 @@ func (n *Node) spares(id place.NodeID, nodes []place.Node) bool {
 }
 
 // topologyLoop keeps the view of the ring fresh.
-func (n *Node) topologyLoop(ctx context.Context) {
+func (m *Member) topologyLoop(ctx context.Context) {
 	tick := time.NewTicker(topologyEvery)
 	defer tick.Stop()
 	for {
@@ -182,19 +187,20 @@ func (n *Node) topologyLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.ring.Changes():
-		case <-n.gossipChanged:
+		case <-m.ring.Changes():
+		case <-m.livenessChanged:
 		}
-		n.topo.refresh(ctx)
-		if err := n.keepPeers(); err != nil {
-			n.env.Log.Error("write node identity", "err", err)
+		m.topo.Refresh(ctx)
+		if err := m.keepPeers(); err != nil {
+			m.env.Log.Error("write node identity", "err", err)
 		}
 	}
 }
 
-func (n *Node) voters() map[place.NodeID]bool {
+// Voters returns the nodes that have a vote in Raft's current configuration.
+func (m *Member) Voters() map[place.NodeID]bool {
 	voters := map[place.NodeID]bool{}
-	for _, s := range n.ring.Servers() {
+	for _, s := range m.ring.Servers() {
 		if s.Voter {
 			voters[s.Node] = true
 		}

@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -46,19 +47,22 @@ type replicaHash struct {
 	Hash  []byte `json:"sha256,omitempty"`
 }
 
+// A comparer checks that all nodes have the same catalog.
+type comparer struct{ m *Member }
+
 // replicaAt hashes the catalog here as it is at an index.
-func (c *core) replicaAt(ctx context.Context, index uint64) (r replicaHash, err error) {
+func (c *comparer) replicaAt(ctx context.Context, index uint64) (r replicaHash, err error) {
 	wait, cancel := context.WithTimeout(ctx, replicaWait)
 	defer cancel()
-	if err := c.cat.WaitApplied(wait, index); err != nil {
+	if err := c.m.cat.WaitApplied(wait, index); err != nil {
 		return r, err
 	}
-	frozen, err := c.cat.Freeze()
+	frozen, err := c.m.cat.Freeze()
 	if err != nil {
 		return r, err
 	}
 	defer frozen.Close()
-	r = replicaHash{Name: c.id.Name, Index: frozen.Index}
+	r = replicaHash{Name: c.m.id.Name, Index: frozen.Index}
 	if frozen.Index != index {
 		return r, nil
 	}
@@ -67,9 +71,9 @@ func (c *core) replicaAt(ctx context.Context, index uint64) (r replicaHash, err 
 	return r, err
 }
 
-func (c *core) answerReplica(ctx context.Context, index uint64) ([]byte, error) {
-	if c.standing.ring.Load() == nil {
-		return nil, refuse(joinUnavailable, "this node is still starting")
+func (c *comparer) answerReplica(ctx context.Context, index uint64) ([]byte, error) {
+	if c.m.standing.ring.Load() == nil {
+		return nil, Refuse(CodeUnavailable, "this node is still starting")
 	}
 	r, err := c.replicaAt(ctx, index)
 	if err != nil {
@@ -80,35 +84,35 @@ func (c *core) answerReplica(ctx context.Context, index uint64) ([]byte, error) 
 
 // replicasLoop has the catalogs compared once a day while this node leads. They follow one log, so a difference is a fault of a program or a disk, or somebody's
 // doing, and nothing else would tell of it.
-func (n *Node) replicasLoop(ctx context.Context) {
+func (c *comparer) replicasLoop(ctx context.Context) {
 	var tried time.Time
-	for range ticks(ctx, replicasLook) {
-		now := n.env.Now()
-		if !n.ring.IsLeader() || !n.caughtUp.Load() || now.Sub(tried) < replicasRetry || !n.hasPeer() {
+	for range cluster.Ticks(ctx, replicasLook) {
+		now := c.m.env.Now()
+		if !c.m.ring.IsLeader() || !c.m.caughtUp.Load() || now.Sub(tried) < replicasRetry || !c.hasPeer() {
 			continue
 		}
-		if last, err := n.replicas(); err != nil || now.Sub(last.At) < replicasEvery {
+		if last, err := c.m.Replicas(); err != nil || now.Sub(last.At) < replicasEvery {
 			continue
 		}
 		tried = now
-		r, err := n.compareReplicas(ctx)
+		r, err := c.compareReplicas(ctx)
 		if err == nil && r.Nodes > 1 {
-			err = n.keepReplicas(ctx, r)
+			err = c.keepReplicas(ctx, r)
 		}
 		if err != nil && ctx.Err() == nil {
-			n.env.Log.Warn("catalogs of the nodes not compared, it is tried again", "err", err)
+			c.m.env.Log.Warn("catalogs of the nodes not compared, it is tried again", "err", err)
 		}
 	}
 }
 
 // hasPeer reports whether another node is up.
-func (n *Node) hasPeer() bool {
-	return slices.ContainsFunc(n.topo.placed(), func(m place.Node) bool { return m.ID != n.id.Node && m.Live })
+func (c *comparer) hasPeer() bool {
+	return slices.ContainsFunc(c.m.topo.Placed(), func(m place.Node) bool { return m.ID != c.m.id.Node && m.Live })
 }
 
-// replicas returns the last comparison; the zero value: there was none.
-func (n *Node) replicas() (r Replicas, err error) {
-	raw, err := n.cat.Setting(settingReplicas)
+// Replicas returns the last comparison; the zero value: there was none.
+func (m *Member) Replicas() (r Replicas, err error) {
+	raw, err := m.cat.Setting(settingReplicas)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return r, nil
 	}
@@ -118,28 +122,29 @@ func (n *Node) replicas() (r Replicas, err error) {
 	return r, err
 }
 
-func (n *Node) keepReplicas(ctx context.Context, r Replicas) error {
+func (c *comparer) keepReplicas(ctx context.Context, r Replicas) error {
 	if len(r.Differ) > 0 {
-		n.env.Log.Error("catalogs of nodes differ from the others: "+replicasRemedy, "nodes", r.Differ, "index", r.Index)
+		c.m.env.Log.Error("catalogs of nodes differ from the others: "+ReplicasRemedy, "nodes", r.Differ, "index", r.Index)
 	}
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	return n.do(ctx, catalog.PutSetting{Key: settingReplicas, Value: raw})
+	return c.m.Do(ctx, c.m.System(), catalog.PutSetting{Key: settingReplicas, Value: raw})
 }
 
-const replicasRemedy = "drain that node, remove it and join it again"
+// ReplicasRemedy tells an admin what to do about a node whose catalog differs.
+const ReplicasRemedy = "drain that node, remove it and join it again"
 
 var errPassed = errors.New("the catalogs change too fast to be compared now")
 
-func (n *Node) compareReplicas(ctx context.Context) (Replicas, error) {
+func (c *comparer) compareReplicas(ctx context.Context) (Replicas, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicasLength)
 	defer cancel()
 	for range replicasTries {
-		index := n.cat.Applied()
-		if all, err := n.replicasAt(ctx, index); !errors.Is(err, errPassed) {
-			r := Replicas{At: n.env.Now().UTC(), Index: index, Nodes: len(all), Differ: differing(all)}
+		index := c.m.cat.Applied()
+		if all, err := c.replicasAt(ctx, index); !errors.Is(err, errPassed) {
+			r := Replicas{At: c.m.env.Now().UTC(), Index: index, Nodes: len(all), Differ: differing(all)}
 			return r, err
 		}
 		select {
@@ -153,10 +158,10 @@ func (n *Node) compareReplicas(ctx context.Context) (Replicas, error) {
 
 // replicasAt returns the hashes of this node's catalog, which comes first, and of those of the others that are up, or errPassed as soon as one is behind index. Who does not answer,
 // or is of an older release, is left out.
-func (n *Node) replicasAt(ctx context.Context, index uint64) (all []replicaHash, err error) {
+func (c *comparer) replicasAt(ctx context.Context, index uint64) (all []replicaHash, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	request, err := json.Marshal(peerRequest{Replica: index})
+	request, err := json.Marshal(Request{Replica: index})
 	if err != nil {
 		return nil, err
 	}
@@ -170,20 +175,20 @@ func (n *Node) replicasAt(ctx context.Context, index uint64) (all []replicaHash,
 		}
 		all = append(all, r)
 	}
-	for _, m := range n.topo.placed() {
-		if m.ID == n.id.Node || !m.Live {
+	for _, m := range c.m.topo.Placed() {
+		if m.ID == c.m.id.Node || !m.Live {
 			continue
 		}
 		asked.Go(func() { // ends with ctx at the latest
 			var r replicaHash
-			answer, err := n.link.Call(ctx, m.ID, link.KindAdmin, request)
+			answer, err := c.m.link.Call(ctx, m.ID, link.KindAdmin, request)
 			if err == nil && json.Unmarshal(answer, &r) == nil {
 				r.Name = m.Name
 				take(r)
 			}
 		})
 	}
-	own, err := n.replicaAt(ctx, index)
+	own, err := c.replicaAt(ctx, index)
 	if err == nil && own.Hash == nil {
 		cancel(errPassed)
 	}

@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"encoding/hex"
@@ -43,7 +43,7 @@ type process struct {
 const startsMax = 256
 
 // begin counts a start of this directory.
-func (id *identity) begin(rand io.Reader) error {
+func (id *Identity) begin(rand io.Reader) error {
 	p := process{Boot: id.Boot + 1}
 	if _, err := io.ReadFull(rand, p.Instance[:]); err != nil {
 		return fmt.Errorf("draw instance: %w", err)

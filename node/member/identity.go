@@ -1,11 +1,9 @@
-package node
+package member
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 	"slices"
@@ -13,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure/place"
+	"osteon/node/statefile"
 )
 
 // identity is DIR/node: who this node is. It holds no secret, is written whole and reads:
@@ -20,7 +19,7 @@ import (
 //	osteon-node 1
 //	{ JSON }
 //	crc32c 0123abcd
-type identity struct {
+type Identity struct {
 	Ring place.RingID `json:"ring"`
 	Node place.NodeID `json:"node"`
 	Name string       `json:"name"`
@@ -50,7 +49,7 @@ type identity struct {
 	CA          []byte `json:"ca"`
 	Certificate []byte `json:"certificate"`
 	// Disks are further disks with shards. The node does not start without those that are in use.
-	Disks []diskEntry `json:"disks,omitempty"`
+	Disks []DiskEntry `json:"disks,omitempty"`
 	// Peers are the other members as last known: they are asked when there is no catalog to say so.
 	Peers []peerAddress `json:"peers,omitempty"`
 }
@@ -75,14 +74,12 @@ var (
 // restoreNode says what to do about a file without which the node has no name.
 const restoreNode = "restore this one file from the newest backup; without one, remove this node from the ring and join again in an empty directory"
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 func identityPath(fs vfs.FS, dir string) string { return fs.PathJoin(dir, "node") }
 
-// loadIdentity returns ErrNoNode when the directory or the file is missing: an unmounted volume must not
+// LoadIdentity returns ErrNoNode when the directory or the file is missing: an unmounted volume must not
 // become an empty archive.
-func loadIdentity(fs vfs.FS, dir string) (identity, error) {
-	var id identity
+func LoadIdentity(fs vfs.FS, dir string) (Identity, error) {
+	var id Identity
 	f, err := fs.Open(identityPath(fs, dir))
 	if errors.Is(err, os.ErrNotExist) {
 		return id, fmt.Errorf("%w: %s has no file \"node\"; run osteon init or osteon join first, or mount the volume that holds it", ErrNoNode, dir)
@@ -95,7 +92,7 @@ func loadIdentity(fs vfs.FS, dir string) (identity, error) {
 	if err != nil {
 		return id, fmt.Errorf("read node identity: %w", err)
 	}
-	body, ok := unsummed(identityMagic, raw)
+	body, ok := statefile.Unsummed(identityMagic, raw)
 	if !ok {
 		return id, fmt.Errorf("read node identity: %s is damaged, or not a node file of this version: %s", identityPath(fs, dir), restoreNode)
 	}
@@ -105,74 +102,20 @@ func loadIdentity(fs vfs.FS, dir string) (identity, error) {
 	return id, nil
 }
 
-// summed puts a body between the line that says what it is and one with the checksum of both.
-func summed(magic string, body []byte) []byte {
-	out := append(append([]byte(magic), body...), '\n')
-	return fmt.Appendf(out, "crc32c %08x\n", crc32.Checksum(out, castagnoli))
-}
-
-// unsummed returns the body from what summed made, false when that is damaged.
-func unsummed(magic string, raw []byte) (body []byte, ok bool) {
-	body, _ = bytes.CutPrefix(raw, []byte(magic))
-	body = body[:max(0, bytes.LastIndex(body, []byte("\ncrc32c ")))]
-	return body, bytes.Equal(bytes.TrimSpace(raw), bytes.TrimSpace(summed(magic, body)))
-}
-
-// save writes the identity durably over an earlier one.
-func (id identity) save(fs vfs.FS, dir string) error {
+// Save writes the identity durably over an earlier one.
+func (id Identity) Save(fs vfs.FS, dir string) error {
 	body, err := json.MarshalIndent(id, "", "  ")
 	if err != nil {
 		return fmt.Errorf("write node identity: %w", err)
 	}
-	if err := writeFile(fs, identityPath(fs, dir), summed(identityMagic, body)); err != nil {
+	if err := statefile.Write(fs, identityPath(fs, dir), statefile.Summed(identityMagic, body)); err != nil {
 		return fmt.Errorf("write node identity: %w", err)
 	}
 	return nil
 }
 
-// writeFile replaces the file at path: temporary name, fsync, rename, fsync of the directory.
-func writeFile(fs vfs.FS, path string, content []byte) (err error) {
-	temp := path + ".tmp"
-	f, err := fs.Create(temp, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, werr := f.Write(content)
-	serr := f.Sync()
-	if err := errors.Join(werr, serr, f.Close()); err != nil {
-		return err
-	}
-	if err := fs.Rename(temp, path); err != nil {
-		return err
-	}
-	return syncDir(fs, fs.PathDir(path))
-}
-
-// syncDir makes the names in a directory durable.
-func syncDir(fs vfs.FS, path string) error {
-	dir, err := fs.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-func readFile(fs vfs.FS, path string, max int64) ([]byte, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, max))
-}
-
-func fileExists(fs vfs.FS, path string) bool {
-	_, err := fs.Stat(path)
-	return err == nil
-}
-
-// diskEntry is a further disk in DIR/node.
-type diskEntry struct {
+// DiskEntry is a further disk in DIR/node.
+type DiskEntry struct {
 	Disk place.DiskID `json:"disk"`
 	Path string       `json:"path"`
 	// Failed says why nothing is written to it any more; the node starts without it, and tells people of it until it is used again, another is in its place
@@ -185,23 +128,50 @@ type diskEntry struct {
 	Devices []Device `json:"devices,omitempty"`
 }
 
-// disks returns the further disks of this node.
-func (c *core) disks() []diskEntry {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.id.Disks)
+// Disks returns a copy of the list of the node's further disks.
+func (m *Member) Disks() []DiskEntry {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.id.Disks)
 }
 
-// changeDisk changes the entry of a disk durably.
-func (c *core) changeDisk(disk place.DiskID, change func(*diskEntry)) error {
-	return c.changeIdentity(func(id *identity) {
-		id.Disks = slices.Clone(id.Disks)
-		for i := range id.Disks {
-			if id.Disks[i].Disk == disk {
-				change(&id.Disks[i])
-			}
+// ChangeDisk changes the entry of a disk durably.
+func (m *Member) ChangeDisk(disk place.DiskID, change func(*DiskEntry)) error {
+	return m.ChangeIdentity(func(id *Identity) { id.ChangeDisk(disk, change) })
+}
+
+// ChangeDisk changes the entry of a disk in memory. Earlier copies of the identity are not affected.
+func (id *Identity) ChangeDisk(disk place.DiskID, change func(*DiskEntry)) {
+	id.Disks = slices.Clone(id.Disks)
+	for i := range id.Disks {
+		if id.Disks[i].Disk == disk {
+			change(&id.Disks[i])
 		}
-	})
+	}
+}
+
+// Self is the part of an Identity that never changes.
+type Self struct {
+	Ring    place.RingID
+	Node    place.NodeID
+	Name    string
+	Site    place.SiteID
+	Disk    place.DiskID // the disk that holds the node's directory
+	Witness bool
+	// FirstKeyEpoch is the oldest key epoch that the ring had when the node joined; 0 means the first.
+	FirstKeyEpoch uint32
+}
+
+// Self returns the part of the identity that never changes.
+func (id Identity) Self() Self {
+	return Self{Ring: id.Ring, Node: id.Node, Name: id.Name, Site: id.Site, Disk: id.Disk, Witness: id.Witness, FirstKeyEpoch: id.FirstKeyEpoch}
+}
+
+// Identity returns a copy of the identity. The caller must not change its slices.
+func (m *Member) Identity() Identity {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.id
 }
 
 // Device is a drive as Linux tells it. What it does not know is empty.
@@ -211,4 +181,13 @@ type Device struct {
 	Serial string `json:"serial,omitempty"`
 	// Path says where it is plugged in, as in /dev/disk/by-path; of a loop device the file behind it.
 	Path string `json:"path,omitempty"`
+}
+
+// ChangeIdentity changes the identity and writes it durably. change must leave the fields of Self
+// alone.
+func (m *Member) ChangeIdentity(change func(*Identity)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock() // held over the write: the file and the memory must agree
+	change(&m.id)
+	return m.id.Save(m.env.FS, m.cfg.Dir)
 }

@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"crypto/rand"
@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/statefile"
 	"osteon/raft/vault"
 )
 
@@ -32,19 +34,19 @@ func TestF45NoDatabaseIsSetAsideForWantOfDescriptors(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := &core{cfg: Config{Dir: "/n"}, env: Env{FS: fs, Log: slog.New(slog.DiscardHandler), Now: time.Now}}
-	must(vault.MakeDir(fs, c.path("vault")))
-	root, err := vault.CreateRootKeyFile(fs, c.path("root.key"), rand.Reader)
+	c := newMember(config.Config{Dir: "/n"}, config.Env{FS: fs, Log: slog.New(slog.DiscardHandler), Now: time.Now})
+	must(vault.MakeDir(fs, c.Path("vault")))
+	root, err := vault.CreateRootKeyFile(fs, c.Path("root.key"), rand.Reader)
 	must(err)
-	c.vault, err = vault.Create(vault.Config{FS: fs, Dir: c.path("vault"), Ring: place.RingID{1}, Root: root, Rand: rand.Reader})
+	c.vault, err = vault.Create(vault.Config{FS: fs, Dir: c.Path("vault"), Ring: place.RingID{1}, Root: root, Rand: rand.Reader})
 	must(err)
 	must(errors.Join(c.openCatalog(), c.openLocal()))
 	must(errors.Join(c.cat.Close(), c.local.Close()))
 
 	short.Store(true)
 	for part, open := range map[string]func() error{"catalog": c.openCatalog, "local": c.openLocal} {
-		if err := open(); !errors.Is(err, syscall.EMFILE) || fileExists(fs, c.path(part+asideSuffix)) {
-			t.Errorf("%s: %v, set aside: %t; want EMFILE and the database where it was", part, err, fileExists(fs, c.path(part+asideSuffix)))
+		if err := open(); !errors.Is(err, syscall.EMFILE) || statefile.Exists(fs, c.Path(part+AsideSuffix)) {
+			t.Errorf("%s: %v, set aside: %t; want EMFILE and the database where it was", part, err, statefile.Exists(fs, c.Path(part+AsideSuffix)))
 		}
 	}
 }

@@ -1,9 +1,11 @@
-package node
+package member
 
 import (
 	"math"
 	"testing"
 	"time"
+
+	"osteon/node/config"
 )
 
 // TestLag: a node that applies what comes is not behind, however busy the ring is; one that hears no leader, or applies nothing, is.
@@ -34,5 +36,14 @@ func TestLag(t *testing.T) {
 	l.look(at(93), 9000, 9001, 0)
 	if d := l.behind(at(93)); d > 2*time.Second {
 		t.Errorf("applied what was missing, and %s behind", d)
+	}
+}
+
+func TestLagOfAMember(t *testing.T) {
+	start := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	late := newMember(config.Config{}, config.Env{Now: func() time.Time { return start.Add(12 * time.Second) }})
+	late.caughtUp.Store(true)
+	if late.lag.look(start, 7, 7, 0); late.Lag() != 12*time.Second {
+		t.Errorf("12 s after all was applied the node is %s behind", late.Lag())
 	}
 }

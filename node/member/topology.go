@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"context"
@@ -10,16 +10,18 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
 
-// topology is the ring as seen from here: the members that the applied catalog lists, and which of them
-// gossip believes to be alive. Reads are lock-free; refresh is called when either may have changed.
-type topology struct {
+// A Topology is the ring as this node sees it: the members in the local catalog, and which of them
+// gossip believes to be alive. Reads take no lock. Callers must not change the slices that it
+// returns.
+type Topology struct {
 	cat  *catalog.Catalog
-	self identity
-	env  Env
+	self Identity
+	env  config.Env
 
 	current atomic.Pointer[members]
 
@@ -42,40 +44,40 @@ type members struct {
 	pauses    []catalog.Pause // in force
 }
 
-func newTopology(cat *catalog.Catalog, self identity, env Env) *topology {
-	t := &topology{cat: cat, self: self, env: env}
+func newTopology(cat *catalog.Catalog, self Identity, env config.Env) *Topology {
+	t := &Topology{cat: cat, self: self, env: env}
 	t.current.Store(&members{})
-	t.refresh(context.Background())
+	t.Refresh(context.Background())
 	return t
 }
 
 // observe tells how to ask for liveness and free bytes.
-func (t *topology) observe(alive func(place.NodeID) bool, free func(place.NodeID) int64, room func(place.NodeID, place.DiskID) int64) {
+func (t *Topology) observe(alive func(place.NodeID) bool, free func(place.NodeID) int64, room func(place.NodeID, place.DiskID) int64) {
 	t.mu.Lock()
 	t.alive, t.free, t.room = alive, free, room
 	t.mu.Unlock()
-	t.refresh(context.Background())
+	t.Refresh(context.Background())
 }
 
 // guard tells how to cut off a node that the ring refuses from now on, and whether Raft can do without it already: where its vote is
 // needed to take that vote away, it is heard until then.
-func (t *topology) guard(drop func(place.NodeID), spares func(place.NodeID, []place.Node) bool) {
+func (t *Topology) guard(drop func(place.NodeID), spares func(place.NodeID, []place.Node) bool) {
 	t.mu.Lock()
 	t.drop, t.spares = drop, spares
 	t.mu.Unlock()
-	t.refresh(context.Background())
+	t.Refresh(context.Background())
 }
 
 // replace takes another catalog and identity, after the old ones were given up.
-func (t *topology) replace(cat *catalog.Catalog, self identity) {
+func (t *Topology) replace(cat *catalog.Catalog, self Identity) {
 	t.mu.Lock()
 	t.cat, t.self = cat, self
 	t.mu.Unlock()
-	t.refresh(context.Background())
+	t.Refresh(context.Background())
 }
 
-// refresh reads the members again.
-func (t *topology) refresh(ctx context.Context) {
+// Refresh reads the members again.
+func (t *Topology) Refresh(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	nodes, err := t.cat.Nodes(ctx)
@@ -135,7 +137,7 @@ func (t *topology) refresh(ctx context.Context) {
 }
 
 // addDisks gives a node its disks where it has several.
-func (t *topology) addDisks(p *place.Node, disks []catalog.DiskRecord) {
+func (t *Topology) addDisks(p *place.Node, disks []catalog.DiskRecord) {
 	room := func(id place.DiskID) int64 {
 		if t.room == nil {
 			return 0
@@ -158,7 +160,7 @@ func (t *topology) addDisks(p *place.Node, disks []catalog.DiskRecord) {
 }
 
 // readDuties reads what admins decided about nodes and sites; pauses whose time is over count no more.
-func (t *topology) readDuties(ctx context.Context, m *members) (err error) {
+func (t *Topology) readDuties(ctx context.Context, m *members) (err error) {
 	if m.duties, err = t.cat.Duties(ctx); err != nil {
 		return err
 	}
@@ -170,18 +172,20 @@ func (t *topology) readDuties(ctx context.Context, m *members) (err error) {
 	return nil
 }
 
-// duty returns what a node is to do for now.
-func (t *topology) duty(id place.NodeID) catalog.DutyRecord { return t.current.Load().duties[id] }
+// Duty returns a node's duty: whether it is cordoned, draining, revoked and so on.
+func (t *Topology) Duty(id place.NodeID) catalog.DutyRecord { return t.current.Load().duties[id] }
 
-// pauses returns the sites under maintenance.
-func (t *topology) pauses() []catalog.Pause { return t.current.Load().pauses }
+// Pauses returns the sites under maintenance.
+func (t *Topology) Pauses() []catalog.Pause { return t.current.Load().pauses }
 
-// placed returns every member that was not removed, witnesses included, with its liveness.
-func (t *topology) placed() []place.Node { return t.current.Load().placed }
+// Placed returns every member that was not removed, witnesses included, with its liveness.
+func (t *Topology) Placed() []place.Node { return t.current.Load().placed }
 
-func (t *topology) nodes() []catalog.Node { return t.current.Load().nodes }
+// Nodes returns the members as the catalog lists them, including removed ones.
+func (t *Topology) Nodes() []catalog.Node { return t.current.Load().nodes }
 
-func (t *topology) live(id place.NodeID) bool {
+// Live reports whether a member is believed to be up.
+func (t *Topology) Live(id place.NodeID) bool {
 	for _, n := range t.current.Load().placed {
 		if n.ID == id {
 			return n.Live
@@ -190,12 +194,13 @@ func (t *topology) live(id place.NodeID) bool {
 	return false
 }
 
-// removed reports whether a node has left the ring for good.
-func (t *topology) removed(id place.NodeID) bool {
-	return slices.ContainsFunc(t.nodes(), func(n catalog.Node) bool { return n.ID == id && n.State == catalog.NodeRemoved })
+// Removed reports whether a node has left the ring for good.
+func (t *Topology) Removed(id place.NodeID) bool {
+	return slices.ContainsFunc(t.Nodes(), func(n catalog.Node) bool { return n.ID == id && n.State == catalog.NodeRemoved })
 }
 
-func (t *topology) name(id place.NodeID) string {
+// Name returns the name of a member, or "" if the catalog does not list it.
+func (t *Topology) Name(id place.NodeID) string {
 	for _, n := range t.current.Load().nodes {
 		if n.ID == id {
 			return n.Name
@@ -204,7 +209,7 @@ func (t *topology) name(id place.NodeID) string {
 	return ""
 }
 
-func (t *topology) resolve(id place.NodeID) (string, bool) {
+func (t *Topology) resolve(id place.NodeID) (string, bool) {
 	address, ok := t.current.Load().addresses[id]
 	return address, ok && address != ""
 }
@@ -216,13 +221,13 @@ var (
 
 // allowed refuses members that were removed or whose certificate was revoked. A node that is not listed yet may have joined a moment ago:
 // its certificate decides.
-func (t *topology) allowed(p link.Peer) error {
+func (t *Topology) allowed(p link.Peer) error {
 	return t.current.Load().refused[p.Node]
 }
 
-// member finds a node by its name or ID. Errors: ErrNotFound, and ErrUsage for a name that two have, since they joined at the same moment.
-func (n *Node) member(name string) (m catalog.Node, err error) {
-	named := slices.DeleteFunc(slices.Clone(n.topo.nodes()), func(m catalog.Node) bool {
+// Find finds a node by its name or ID. Errors: config.ErrNotFound, and config.ErrUsage for a name that two have, since they joined at the same moment.
+func (t *Topology) Find(name string) (m catalog.Node, err error) {
+	named := slices.DeleteFunc(slices.Clone(t.Nodes()), func(m catalog.Node) bool {
 		return m.State == catalog.NodeRemoved || m.Name != name && m.ID.String() != name
 	})
 	switch len(named) {
@@ -230,19 +235,19 @@ func (n *Node) member(name string) (m catalog.Node, err error) {
 		return named[0], nil
 	case 0:
 	default:
-		return m, fmt.Errorf("%w: %d nodes are named %s: say which by its ID, %s or %s", ErrUsage, len(named), name, named[0].ID, named[1].ID)
+		return m, fmt.Errorf("%w: %d nodes are named %s: say which by its ID, %s or %s", config.ErrUsage, len(named), name, named[0].ID, named[1].ID)
 	}
-	for _, m := range n.topo.nodes() {
+	for _, m := range t.Nodes() {
 		if m.Name == name { // a removed one
-			return m, fmt.Errorf("%w: node %s was removed from the ring; a new one joins with a token of osteon token create --site %s", ErrNotFound, name, m.Site)
+			return m, fmt.Errorf("%w: node %s was removed from the ring; a new one joins with a token of osteon token create --site %s", config.ErrNotFound, name, m.Site)
 		}
 	}
-	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list names them", ErrNotFound, name)
+	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list names them", config.ErrNotFound, name)
 }
 
-// label is a node's name, or its ID while the catalog does not list it.
-func (n *Node) label(id place.NodeID) string {
-	if name := n.topo.name(id); name != "" {
+// Label returns the name of a node, or its ID while the catalog does not list it.
+func (t *Topology) Label(id place.NodeID) string {
+	if name := t.Name(id); name != "" {
 		return name
 	}
 	return id.String()

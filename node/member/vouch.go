@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"context"
@@ -49,6 +49,7 @@ const (
 
 // standing is what the others have said of this node, and what they have told this node of themselves.
 type standing struct {
+	m    *Member
 	ring atomic.Pointer[ring.Ring] // nil until Raft runs
 
 	mu sync.Mutex
@@ -65,17 +66,17 @@ type standing struct {
 }
 
 // sighted answers what was known of a node, and remembers what it tells.
-func (c *core) sighted(from place.NodeID, s sighting) ([]byte, error) {
+func (st *standing) sighted(from place.NodeID, s sighting) ([]byte, error) {
 	if len(s.Starts) == 0 || len(s.Starts) > startsMax || s.Incarnation == 0 {
-		return nil, refuse(joinRefused, "the request is not one that this release understands")
+		return nil, Refuse(CodeRefused, "the request is not one that this release understands")
 	}
-	before, err := c.met(from, s)
+	before, err := st.met(from, s)
 	if err != nil {
-		c.env.Log.Error("remember what another node told", "node", from, "err", err)
-		return nil, refuse(joinUnavailable, "this node's local index does not answer")
+		st.m.env.Log.Error("remember what another node told", "node", from, "err", err)
+		return nil, Refuse(CodeUnavailable, "this node's local index does not answer")
 	}
 	answer := vouching{memory: before}
-	if r := c.standing.ring.Load(); r != nil {
+	if r := st.ring.Load(); r != nil {
 		_, answer.Led = r.Leader()
 		voters, end := r.Voters()
 		answer.Voters, answer.LastTerm, answer.LastIndex = voters, end.Term, end.Index
@@ -84,14 +85,13 @@ func (c *core) sighted(from place.NodeID, s sighting) ([]byte, error) {
 }
 
 // met returns what was known of a node before s. A process not met before is remembered durably at once, how far it is by flushMet.
-func (c *core) met(from place.NodeID, s sighting) (memory, error) {
-	st := &c.standing
+func (st *standing) met(from place.NodeID, s sighting) (memory, error) {
 	st.mu.Lock()
 	defer st.mu.Unlock() // held over the fsync: an answer must not leave before what it rests on is durable
 	before, cached := st.known[from]
 	if !cached {
 		var err error
-		if before, err = remember(c.local, from); err != nil {
+		if before, err = remember(st.m.local, from); err != nil {
 			return before, err
 		}
 	}
@@ -103,7 +103,7 @@ func (c *core) met(from place.NodeID, s sighting) (memory, error) {
 	switch {
 	case !before.Known || after.process != before.process || after.Incarnation != before.Incarnation:
 		delete(st.dirty, from)
-		return before, c.local.PutSeen(from, after.record())
+		return before, st.m.local.PutSeen(from, after.record())
 	case after != before:
 		st.dirty[from] = true
 	}
@@ -111,8 +111,7 @@ func (c *core) met(from place.NodeID, s sighting) (memory, error) {
 }
 
 // flushMet writes what was heard and seen of the others since the last time.
-func (c *core) flushMet() error {
-	st := &c.standing
+func (st *standing) flushMet() error {
 	st.mu.Lock()
 	defer st.mu.Unlock() // held over the fsyncs, as in met
 	r := st.ring.Load()
@@ -122,7 +121,7 @@ func (c *core) flushMet() error {
 			continue
 		}
 		m.Index = max(m.Index, acked)
-		if err := c.local.PutSeen(node, m.record()); err != nil {
+		if err := st.m.local.PutSeen(node, m.record()); err != nil {
 			return err
 		}
 		st.known[node] = m
@@ -131,17 +130,18 @@ func (c *core) flushMet() error {
 	return nil
 }
 
-// others lists the members but this node: those of the catalog and those that the directory remembers.
-func (c *core) others() []place.NodeID {
+// Others returns the other members: those in the catalog, and those that the identity file
+// remembers.
+func (m *Member) Others() []place.NodeID {
 	var out []place.NodeID
-	known := map[place.NodeID]bool{c.id.Node: true}
-	for _, m := range c.topo.nodes() {
-		if !known[m.ID] && m.State != catalog.NodeRemoved {
-			out = append(out, m.ID)
+	known := map[place.NodeID]bool{m.id.Node: true}
+	for _, n := range m.topo.Nodes() {
+		if !known[n.ID] && n.State != catalog.NodeRemoved {
+			out = append(out, n.ID)
 		}
-		known[m.ID] = true
+		known[n.ID] = true
 	}
-	for _, p := range c.rememberedPeers() {
+	for _, p := range m.rememberedPeers() {
 		if !known[p.Node] {
 			known[p.Node] = true
 			out = append(out, p.Node)
@@ -152,16 +152,16 @@ func (c *core) others() []place.NodeID {
 
 // noteCaller notes where a node is that tells of itself while this one waits to be vouched for, so that keepPeers makes it one of the others. It may have joined
 // while this node was away, and have a vote by now: the catalog here learns of such nodes only after they have vouched.
-func (c *core) noteCaller(from place.NodeID, address string) {
-	if r := c.standing.ring.Load(); r == nil || r.Released() || from == c.id.Node {
+func (st *standing) noteCaller(from place.NodeID, address string) {
+	if r := st.ring.Load(); r == nil || r.Released() || from == st.m.id.Node {
 		return
 	}
 	if _, _, err := net.SplitHostPort(address); err != nil || len(address) > addressBytesMax { // an older release tells none
 		return
 	}
-	c.standing.mu.Lock()
-	defer c.standing.mu.Unlock()
-	c.standing.callers[from] = address
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.callers[from] = address
 }
 
 // takeCallers returns what noteCaller has noted since the last time.
@@ -173,17 +173,17 @@ func (st *standing) takeCallers() map[place.NodeID]string {
 	return callers
 }
 
-func (c *core) rememberedPeers() []peerAddress {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.id.Peers
+func (m *Member) rememberedPeers() []peerAddress {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.id.Peers
 }
 
 // sighting is what this node tells of itself.
-func (c *core) sighting(index, term uint64) sighting {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return sighting{Incarnation: c.id.Incarnation, Starts: c.id.Starts, Index: index, Term: term}
+func (st *standing) sighting(index, term uint64) sighting {
+	st.m.mu.Lock()
+	defer st.m.mu.Unlock()
+	return sighting{Incarnation: st.m.id.Incarnation, Starts: st.m.id.Starts, Index: index, Term: term}
 }
 
 // answered is one node's answer to a sighting.
@@ -195,8 +195,8 @@ type answered struct {
 
 // tell asks nodes what they know of this one, all at once, and yields the answers as they come, until ctx ends. end returns
 // where the log is now, asked after each answer: what it acknowledged meanwhile must not be held against it.
-func (c *core) tell(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End, done func(vouched int) bool) error {
-	request, err := json.Marshal(peerRequest{Sighting: &s, Address: c.cfg.Link.Advertise})
+func (st *standing) tell(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End, done func(vouched int) bool) error {
+	request, err := json.Marshal(Request{Sighting: &s, Address: st.m.cfg.Link.Advertise})
 	if err != nil {
 		return err
 	}
@@ -206,12 +206,12 @@ func (c *core) tell(ctx context.Context, nodes []place.NodeID, s sighting, end f
 	defer wg.Wait()
 	defer cancel()
 	for _, node := range nodes {
-		wg.Go(func() { answers <- c.askOne(ctx, node, request) }) // ends with ctx at the latest
+		wg.Go(func() { answers <- st.askOne(ctx, node, request) }) // ends with ctx at the latest
 	}
 	vouched := 0
 	for range nodes {
 		a := <-answers
-		if err := c.weigh(s, a, end); err != nil {
+		if err := st.weigh(s, a, end); err != nil {
 			return err
 		}
 		if a.err == nil {
@@ -224,12 +224,12 @@ func (c *core) tell(ctx context.Context, nodes []place.NodeID, s sighting, end f
 	return nil
 }
 
-func (c *core) askOne(ctx context.Context, node place.NodeID, request []byte) answered {
+func (st *standing) askOne(ctx context.Context, node place.NodeID, request []byte) answered {
 	a := answered{from: node}
-	response, err := c.link.Call(ctx, node, link.KindAdmin, request)
+	response, err := st.m.link.Call(ctx, node, link.KindAdmin, request)
 	var remote *link.RemoteError
 	switch {
-	case errors.As(err, &remote) && remote.Code == joinRefused: // an older release: it knows nothing
+	case errors.As(err, &remote) && remote.Code == CodeRefused: // an older release: it knows nothing
 	case err != nil:
 		a.err = err
 	default:
@@ -239,24 +239,23 @@ func (c *core) askOne(ctx context.Context, node place.NodeID, request []byte) an
 }
 
 // weigh takes one answer. Its error is ErrSecondProcess or ErrRemoved.
-func (c *core) weigh(s sighting, a answered, end func() ring.End) error {
+func (st *standing) weigh(s sighting, a answered, end func() ring.End) error {
 	var refused *link.RefusedError
 	switch {
 	case errors.As(a.err, &refused) && refused.Remote && refused.Code == link.RefusalDuplicate:
-		return fmt.Errorf("%w: node %s serves another one, on another machine or from a copied directory: stop one of the two", ErrSecondProcess, c.name(a.from))
+		return fmt.Errorf("%w: node %s serves another one, on another machine or from a copied directory: stop one of the two", ErrSecondProcess, st.m.topo.Label(a.from))
 	case errors.As(a.err, &refused) && refused.Remote && refused.Code == link.RefusalNotAllowed:
 		return fmt.Errorf("%w, says node %s: nothing in %s was touched; to use this machine again, join the ring as a new node in an empty directory, and delete this one when it is no longer needed; a revoked node may start again after osteon node uncordon",
-			ErrRemoved, c.name(a.from), c.cfg.Dir)
+			ErrRemoved, st.m.topo.Label(a.from), st.m.cfg.Dir)
 	case a.err != nil:
 		return nil
 	}
-	st := &c.standing
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.highest = max(st.highest, a.Incarnation)
 	if why := s.doubt(a.memory, end()); why != "" {
 		if st.doubt == "" {
-			c.env.Log.Error("this directory is older than what this node had", "why", why, "told_by", c.name(a.from))
+			st.m.env.Log.Error("this directory is older than what this node had", "why", why, "told_by", st.m.topo.Label(a.from))
 		}
 		st.doubt, st.led = why, st.led || a.Led
 		return nil
@@ -268,42 +267,34 @@ func (c *core) weigh(s sighting, a answered, end func() ring.End) error {
 	return nil
 }
 
-// name is how messages call another node.
-func (c *core) name(id place.NodeID) string {
-	if name := c.topo.name(id); name != "" {
-		return name
-	}
-	return id.String()
-}
-
 // vouch asks the others, before Raft starts, whether this directory is the one that this node had. When it is not and the ring goes
 // on without this node, the error is errStartOver; while it does not, nothing may be given up, and after some waiting the
 // error is ErrRolledBack. Others are ErrSecondProcess and ErrRemoved. Too few answers are no error, and no vote: see mayVote.
-func (c *core) vouch(end ring.End) error {
-	others := c.others()
+func (st *standing) vouch(end ring.End) error {
+	others := st.m.Others()
 	if len(others) == 0 {
 		return nil
 	}
-	c.standing.forget()
-	s := c.sighting(min(end.Index, c.cat.Applied()), end.Term)
+	st.forget()
+	s := st.sighting(min(end.Index, st.m.cat.Applied()), end.Term)
 	var doubted bool
-	for until := c.env.Now().Add(rollbackPatience); ; {
-		if err := c.vouchOnce(others, s, end); err != nil {
+	for until := st.m.env.Now().Add(rollbackPatience); ; {
+		if err := st.vouchOnce(others, s, end); err != nil {
 			return err
 		}
-		err := c.rolledBack()
+		err := st.rolledBack()
 		switch {
 		case err == nil:
 			return nil
 		case !doubted: // by a second process that runs? Then the others refuse this one as soon as they are in touch with it
 			doubted = true
 			time.Sleep(s.fenceTime())
-			c.standing.forget()
+			st.forget()
 			continue
 		case errors.Is(err, errStartOver):
 			return err
 		}
-		if c.env.Now().After(until) {
+		if st.m.env.Now().After(until) {
 			return fmt.Errorf("%w. The ring has no leader without this node, so the newer directory is needed: bring it back, or start the other nodes", err)
 		}
 		time.Sleep(vouchAgain)
@@ -311,21 +302,20 @@ func (c *core) vouch(end ring.End) error {
 }
 
 // vouchOnce is one round of vouch.
-func (c *core) vouchOnce(others []place.NodeID, s sighting, end ring.End) error {
+func (st *standing) vouchOnce(others []place.NodeID, s sighting, end ring.End) error {
 	ctx, cancel := context.WithTimeout(context.Background(), vouchPatience)
 	defer cancel()
 	fixed := func() ring.End { return end }
 	majority := func(vouched int) bool { return vouched+1 > (len(others)+1)/2 }
-	err := c.tell(ctx, others, s, fixed, majority)
+	err := st.tell(ctx, others, s, fixed, majority)
 	if errors.Is(err, ErrSecondProcess) {
-		err = c.secondProcess(context.Background(), others, s, fixed)
+		err = st.secondProcess(context.Background(), others, s, fixed)
 	}
 	return err
 }
 
 // rolledBack returns ErrRolledBack when this directory is in doubt, with errStartOver when the ring goes on without it.
-func (c *core) rolledBack() error {
-	st := &c.standing
+func (st *standing) rolledBack() error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	switch {
@@ -352,9 +342,9 @@ func (s sighting) fenceTime() time.Duration {
 }
 
 // secondProcess waits a while and asks again: the other process may be the one that ends.
-func (c *core) secondProcess(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End) error {
+func (st *standing) secondProcess(ctx context.Context, nodes []place.NodeID, s sighting, end func() ring.End) error {
 	wait := s.fenceTime()
-	c.env.Log.Error("another process runs as this node; one of the two will end", "wait", wait.String())
+	st.m.env.Log.Error("another process runs as this node; one of the two will end", "wait", wait.String())
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
@@ -364,24 +354,23 @@ func (c *core) secondProcess(ctx context.Context, nodes []place.NodeID, s sighti
 	}
 	ctx, cancel := context.WithTimeout(ctx, vouchPatience)
 	defer cancel()
-	return c.tell(ctx, nodes, s, end, nil)
+	return st.tell(ctx, nodes, s, end, nil)
 }
 
 // mayVote lets this node take part in Raft once a majority of the voters, counting this node if it has a vote, has
 // vouched for its directory. Whoever could elect a leader with this node's vote could be asked, so nothing is lost by asking. Where
 // one who vouched has a longer log, the voters that it names will do: of those that this node knew before it was away one may have
 // gone for ever.
-func (c *core) mayVote() {
-	others := c.others()
-	st := &c.standing
+func (st *standing) mayVote() {
+	others := st.m.Others()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.doubt != "" || c.ring.Released() {
+	if st.doubt != "" || st.m.ring.Released() {
 		return
 	}
-	voters, end := c.ring.Voters()
-	if st.enough(c.id.Node, len(others), voters, end) {
-		c.ring.Release()
+	voters, end := st.m.ring.Voters()
+	if st.enough(st.m.id.Node, len(others), voters, end) {
+		st.m.ring.Release()
 	}
 }
 
@@ -408,18 +397,18 @@ func (st *standing) majority(self place.NodeID, voters []place.NodeID) bool {
 func longer(a, b ring.End) bool { return a.Term > b.Term || a.Term == b.Term && a.Index > b.Index }
 
 // inDoubt returns why the directory is not to be trusted, empty when nobody doubts it.
-func (c *core) inDoubt() string {
-	c.standing.mu.Lock()
-	defer c.standing.mu.Unlock()
-	return c.standing.doubt
+func (st *standing) inDoubt() string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.doubt
 }
 
 // unasked returns the others that have not answered this process.
-func (c *core) unasked(others []place.NodeID) (out []place.NodeID) {
-	c.standing.mu.Lock()
-	defer c.standing.mu.Unlock()
+func (st *standing) unasked(others []place.NodeID) (out []place.NodeID) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
 	for _, id := range others {
-		if !c.standing.vouched[id] {
+		if !st.vouched[id] {
 			out = append(out, id)
 		}
 	}
@@ -427,22 +416,22 @@ func (c *core) unasked(others []place.NodeID) (out []place.NodeID) {
 }
 
 // settled notes that all others have vouched: earlier starts of this directory need not be told any more.
-func (c *core) settled() error {
-	c.mu.Lock()
-	long := len(c.id.Starts) > 1
-	c.mu.Unlock()
+func (st *standing) settled() error {
+	st.m.mu.Lock()
+	long := len(st.m.id.Starts) > 1
+	st.m.mu.Unlock()
 	if !long {
 		return nil
 	}
-	return c.changeIdentity(func(id *identity) { id.Starts = id.Starts[len(id.Starts)-1:] })
+	return st.m.ChangeIdentity(func(id *Identity) { id.Starts = id.Starts[len(id.Starts)-1:] })
 }
 
 // standingLoop goes on asking the others until all have answered, tells them from time to time how far this node is, and
 // returns what ends the node: ErrSecondProcess, ErrRemoved or ErrRolledBack.
-func (n *Node) standingLoop(ctx context.Context) error {
-	for told := n.env.Now(); ; {
+func (st *standing) standingLoop(ctx context.Context) error {
+	for told := st.m.env.Now(); ; {
 		pause := vouchAgain
-		if n.ring.Released() {
+		if st.m.ring.Released() {
 			pause = tellEvery
 		}
 		select {
@@ -450,41 +439,41 @@ func (n *Node) standingLoop(ctx context.Context) error {
 			return nil
 		case <-time.After(pause):
 		}
-		others := n.others()
-		ask := n.unasked(others)
-		if n.env.Now().Sub(told) >= tellEvery {
-			ask, told = others, n.env.Now()
+		others := st.m.Others()
+		ask := st.unasked(others)
+		if st.m.env.Now().Sub(told) >= tellEvery {
+			ask, told = others, st.m.env.Now()
 		}
-		if err := n.stand(ctx, ask); err != nil {
+		if err := st.stand(ctx, ask); err != nil {
 			return err
 		}
-		if len(n.unasked(others)) == 0 && n.inDoubt() == "" {
-			if err := n.settled(); err != nil {
-				n.env.Log.Error("write node identity", "err", err)
+		if len(st.unasked(others)) == 0 && st.inDoubt() == "" {
+			if err := st.settled(); err != nil {
+				st.m.env.Log.Error("write node identity", "err", err)
 			}
 		}
 	}
 }
 
 // stand is one round of standingLoop.
-func (n *Node) stand(ctx context.Context, ask []place.NodeID) error {
-	end := func() ring.End { return ring.End{Index: n.ring.LastIndex(), Term: n.ring.Term()} }
-	s := n.sighting(n.cat.Applied(), n.ring.Term())
+func (st *standing) stand(ctx context.Context, ask []place.NodeID) error {
+	end := func() ring.End { return ring.End{Index: st.m.ring.LastIndex(), Term: st.m.ring.Term()} }
+	s := st.sighting(st.m.cat.Applied(), st.m.ring.Term())
 	round, cancel := context.WithTimeout(ctx, vouchPatience)
-	err := n.tell(round, ask, s, end, nil)
+	err := st.tell(round, ask, s, end, nil)
 	cancel()
 	if errors.Is(err, ErrSecondProcess) {
-		err = n.secondProcess(ctx, ask, s, end)
+		err = st.secondProcess(ctx, ask, s, end)
 	}
 	if err != nil || ctx.Err() != nil {
 		return err
 	}
-	if err := n.rolledBack(); err != nil {
+	if err := st.rolledBack(); err != nil {
 		return err
 	}
-	n.mayVote()
-	if err := n.flushMet(); err != nil {
-		n.env.Log.Error("remember how far the others are", "err", err)
+	st.mayVote()
+	if err := st.flushMet(); err != nil {
+		st.m.env.Log.Error("remember how far the others are", "err", err)
 	}
 	return nil
 }

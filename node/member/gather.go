@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/link"
 )
@@ -22,73 +22,88 @@ const (
 	gatherHeldMax = 5 * time.Second
 )
 
-// gather waits until the catalog here has what the nodes that are up had acknowledged of a study at the call, of any where study is empty. What they do not
-// answer before ctx ends is left out. A study that is all sealed hardly grows: for it, a hurried caller gives a silent node up. It reports whether every
-// node that holds data has answered.
-func (n *Node) gather(ctx context.Context, study string, hurried bool) (all bool) {
-	if _, led := n.ring.Leader(); !led { // without a leader nothing is applied
+// A Gatherer waits until the local catalog has the instances that other nodes have acknowledged.
+// It is safe for concurrent use.
+type Gatherer struct {
+	m      *Member
+	silent silences
+}
+
+// Gather waits until the local catalog has every instance of a study that a live node had
+// acknowledged before the call. An empty study means all studies. Nodes that do not answer before
+// ctx ends are left out. If hurried is set and the study is fully sealed, silent nodes are left out
+// at once. Gather reports whether every data node answered.
+func (g *Gatherer) Gather(ctx context.Context, study string, hurried bool) (all bool) {
+	if _, led := g.m.ring.Leader(); !led { // without a leader nothing is applied
 		return false
 	}
 	var rests func() bool
 	if hurried {
-		rests = func() bool { return n.rests(ctx, study) }
+		rests = func() bool { return g.rests(ctx, study) }
 	}
-	return n.awaitAnswered(ctx, peerRequest{Applied: &study}, rests)
+	return g.awaitAnswered(ctx, Request{Applied: &study}, rests)
 }
 
-// gatherHeld waits until the catalog here has all that the nodes which are not silent have of a study. On an island that would never be.
-func (n *Node) gatherHeld(ctx context.Context, study string) {
-	left := gatherHeldMax - n.ring.LastContact()
-	if left <= 0 || n.rests(ctx, study) {
+// GatherHeld waits until the local catalog has every instance of a study that a responsive node
+// holds, including second copies. It returns at once if the leader has been silent for too long.
+func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
+	left := gatherHeldMax - g.m.ring.LastContact()
+	if left <= 0 || g.rests(ctx, study) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
-	n.awaitAnswered(ctx, peerRequest{Held: study}, func() bool { return true })
+	g.awaitAnswered(ctx, Request{Held: study}, func() bool { return true })
 }
 
 // rests reports whether a study is known here and all sealed.
-func (n *Node) rests(ctx context.Context, study string) bool {
-	s, err := n.cat.Study(ctx, study)
+func (g *Gatherer) rests(ctx context.Context, study string) bool {
+	s, err := g.m.cat.Study(ctx, study)
 	return err == nil && s.Unsealed == 0
 }
 
 // awaitAnswered is askLive for a question that is answered by an index of the log, and waits until the highest is applied here. It reports whether every
 // node that holds data has answered.
-func (n *Node) awaitAnswered(ctx context.Context, question peerRequest, hurried func() bool) (all bool) {
+func (g *Gatherer) awaitAnswered(ctx context.Context, question Request, hurried func() bool) (all bool) {
 	var last uint64
 	unheard := 0
-	for _, m := range n.topo.placed() {
-		if m.ID != n.id.Node && m.Data {
+	for _, m := range g.m.topo.Placed() {
+		if m.ID != g.m.id.Node && m.Data {
 			unheard++
 		}
 	}
-	n.askLive(ctx, question, hurried, func(answer []byte) {
+	g.askLive(ctx, question, hurried, func(answer []byte) {
 		var index uint64
 		if json.Unmarshal(answer, &index) == nil {
 			last = max(last, index)
 			unheard--
 		}
 	})
-	_ = n.cat.WaitApplied(ctx, last) // or as far as it came
+	_ = g.m.cat.WaitApplied(ctx, last) // or as far as it came
 	return unheard <= 0
+}
+
+// AskLive sends a request to all other live data nodes at once, and calls take with one answer at
+// a time. It leaves out nodes that do not answer before ctx ends or do not know the request.
+func (g *Gatherer) AskLive(ctx context.Context, question Request, take func(answer []byte)) {
+	g.askLive(ctx, question, nil, take)
 }
 
 // askLive asks all other nodes that are up and hold data at once, and hands take one answer after the other. Who does not answer before ctx ends, or is of
 // an older release that does not know the question, is left out; so is who is silent, if hurried says so then. hurried may be nil.
-func (n *Node) askLive(ctx context.Context, question peerRequest, hurried func() bool, take func(answer []byte)) {
+func (g *Gatherer) askLive(ctx context.Context, question Request, hurried func() bool, take func(answer []byte)) {
 	request, err := json.Marshal(question)
 	if err != nil {
 		return
 	}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, m := range n.topo.placed() {
-		if m.ID == n.id.Node || !m.Live || !m.Data {
+	for _, m := range g.m.topo.Placed() {
+		if m.ID == g.m.id.Node || !m.Live || !m.Data {
 			continue
 		}
 		asked.Go(func() { // ends with ctx at the latest
-			answer, err := n.askUnlessSilent(ctx, m.ID, request, hurried)
+			answer, err := g.askUnlessSilent(ctx, m.ID, request, hurried)
 			if err != nil {
 				return
 			}
@@ -101,13 +116,13 @@ func (n *Node) askLive(ctx context.Context, question peerRequest, hurried func()
 }
 
 // askUnlessSilent is a call that ends with context.Canceled when the node is silent and hurried says so.
-func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request []byte, hurried func() bool) ([]byte, error) {
-	rtt, connected := n.link.RTT(node)
+func (g *Gatherer) askUnlessSilent(ctx context.Context, node place.NodeID, request []byte, hurried func() bool) ([]byte, error) {
+	rtt, connected := g.m.link.RTT(node)
 	if hurried == nil || !connected { // a dial takes its time
-		return n.link.Call(ctx, node, link.KindAdmin, request)
+		return g.m.link.Call(ctx, node, link.KindAdmin, request)
 	}
-	packets := n.link.PacketsReceived(node)
-	if n.silent.still(node, packets, n.env.Now()) && hurried() {
+	packets := g.m.link.PacketsReceived(node)
+	if g.silent.still(node, packets, g.m.env.Now()) && hurried() {
 		return nil, context.Canceled
 	}
 	var watching sync.WaitGroup
@@ -116,11 +131,11 @@ func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request [
 	defer giveUp()
 	watching.Go(func() {
 		looks := 0
-		for range ticks(ctx, silenceLook+2*rtt/silenceLooks) {
-			if looks++; n.link.PacketsReceived(node) != packets {
+		for range cluster.Ticks(ctx, silenceLook+2*rtt/silenceLooks) {
+			if looks++; g.m.link.PacketsReceived(node) != packets {
 				return
 			} else if looks == silenceLooks {
-				n.silent.note(node, packets, n.env.Now())
+				g.silent.note(node, packets, g.m.env.Now())
 				if hurried() {
 					giveUp()
 				}
@@ -128,7 +143,7 @@ func (n *Node) askUnlessSilent(ctx context.Context, node place.NodeID, request [
 			}
 		}
 	})
-	return n.link.Call(ctx, node, link.KindAdmin, request)
+	return g.m.link.Call(ctx, node, link.KindAdmin, request)
 }
 
 // silences remembers nodes that were found silent. The zero value works; safe for concurrent use.
@@ -158,20 +173,4 @@ func (s *silences) still(node place.NodeID, packets uint64, now time.Time) bool 
 	defer s.mu.Unlock()
 	was, known := s.of[node]
 	return known && was.packets == packets && now.Sub(was.found).Abs() < silenceKept
-}
-
-func (c *core) answerRepair() ([]byte, error) {
-	a := c.archived.Load()
-	if a == nil {
-		return nil, refuse(joinUnavailable, "this node is still starting")
-	}
-	return json.Marshal(a.RepairStatus())
-}
-
-func (c *core) answerApplied(applied func(*dicomsvc.Archive) uint64) ([]byte, error) {
-	a := c.archived.Load()
-	if a == nil {
-		return nil, refuse(joinUnavailable, "this node is still starting")
-	}
-	return json.Marshal(applied(a))
 }

@@ -1,4 +1,4 @@
-package node
+package member
 
 import (
 	"errors"
@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"osteon/erasure/place"
-	"osteon/node/auth"
+	"osteon/node/config"
+	"osteon/node/statefile"
 	"osteon/raft/vault"
 )
 
@@ -18,7 +19,7 @@ import (
 var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards"}
 
 // leftovers are what a crash may leave beside them.
-var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", auth.HTTPAuthFile, auth.HTTPAuthFile + ".tmp"}
+var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", config.HTTPAuthFile, config.HTTPAuthFile + ".tmp"}
 
 const unfinishedBytesMax = 128
 
@@ -31,8 +32,8 @@ type joinMark struct {
 func (m joinMark) String() string { return fmt.Sprintf("join %s %s", m.node, m.disk) }
 
 // interruptedJoin returns the mark of a join that was interrupted in the directory.
-func interruptedJoin(cfg Config, env Env) (m joinMark, ok bool) {
-	b, err := readFile(env.FS, unfinishedPath(cfg, env), unfinishedBytesMax)
+func interruptedJoin(cfg config.Config, env config.Env) (m joinMark, ok bool) {
+	b, err := statefile.Read(env.FS, unfinishedPath(cfg, env), unfinishedBytesMax)
 	if err != nil {
 		return joinMark{}, false
 	}
@@ -43,29 +44,31 @@ func interruptedJoin(cfg Config, env Env) (m joinMark, ok bool) {
 	return m, true
 }
 
-func unfinishedPath(cfg Config, env Env) string { return env.FS.PathJoin(cfg.Dir, "unfinished") }
+func unfinishedPath(cfg config.Config, env config.Env) string {
+	return env.FS.PathJoin(cfg.Dir, "unfinished")
+}
 
 // beginDir makes the directory, refuses one that holds a node or remains of one, clears what an interrupted
 // init or join left, and marks it as unfinished: "init" or a joinMark.
-func beginDir(cfg Config, env Env, mark string) error {
+func beginDir(cfg config.Config, env config.Env, mark string) error {
 	if err := vault.MakeDir(env.FS, cfg.Dir); err != nil {
 		return fmt.Errorf("make %s: %w", cfg.Dir, err)
 	}
-	if fileExists(env.FS, unfinishedPath(cfg, env)) {
+	if statefile.Exists(env.FS, unfinishedPath(cfg, env)) {
 		if err := clearParts(cfg, env); err != nil {
 			return fmt.Errorf("remove the files of an interrupted attempt: %w", err)
 		}
 	}
 	for _, name := range parts {
-		if path := env.FS.PathJoin(cfg.Dir, name); fileExists(env.FS, path) {
+		if path := env.FS.PathJoin(cfg.Dir, name); statefile.Exists(env.FS, path) {
 			return fmt.Errorf("%w: %s", ErrNodeExists, occupant(cfg, env, path))
 		}
 	}
-	if err := writeFile(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
+	if err := statefile.Write(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
 		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
 	}
 	if cfg.HTTP.AuthForNewNode {
-		if err := writeFile(env.FS, env.FS.PathJoin(cfg.Dir, auth.HTTPAuthFile), []byte(auth.HTTPAuthText)); err != nil {
+		if err := statefile.Write(env.FS, env.FS.PathJoin(cfg.Dir, config.HTTPAuthFile), []byte(config.HTTPAuthText)); err != nil {
 			return fmt.Errorf("record in %s that HTTP requires a token: %w", cfg.Dir, err)
 		}
 	}
@@ -73,8 +76,8 @@ func beginDir(cfg Config, env Env, mark string) error {
 }
 
 // occupant says whose directory it is in which path was found, and what to do.
-func occupant(cfg Config, env Env, path string) string {
-	id, err := loadIdentity(env.FS, cfg.Dir)
+func occupant(cfg config.Config, env config.Env, path string) string {
+	id, err := LoadIdentity(env.FS, cfg.Dir)
 	if err != nil {
 		return path + " already exists; choose another directory"
 	}
@@ -83,24 +86,24 @@ func occupant(cfg Config, env Env, path string) string {
 }
 
 // Enrolled reports whether the directory of cfg holds a node that init or join has finished.
-func Enrolled(cfg Config, env Env) bool {
+func Enrolled(cfg config.Config, env config.Env) bool {
 	env = env.Filled()
-	return fileExists(env.FS, env.FS.PathJoin(cfg.Dir, "node")) && !fileExists(env.FS, unfinishedPath(cfg, env))
+	return statefile.Exists(env.FS, env.FS.PathJoin(cfg.Dir, "node")) && !statefile.Exists(env.FS, unfinishedPath(cfg, env))
 }
 
 // finishDir says that the directory is whole.
-func finishDir(cfg Config, env Env) error {
+func finishDir(cfg config.Config, env config.Env) error {
 	err := env.FS.Remove(unfinishedPath(cfg, env))
-	return errors.Join(err, syncDir(env.FS, cfg.Dir))
+	return errors.Join(err, statefile.SyncDir(env.FS, cfg.Dir))
 }
 
-// checkFinished returns ErrNoNode, with what to do, when init or join was interrupted in the directory.
-func checkFinished(cfg Config, env Env) error {
+// CheckFinished returns ErrNoNode, with what to do, when init or join was interrupted in the directory.
+func CheckFinished(cfg config.Config, env config.Env) error {
 	path := unfinishedPath(cfg, env)
-	if !fileExists(env.FS, path) {
+	if !statefile.Exists(env.FS, path) {
 		return nil
 	}
-	mark, err := readFile(env.FS, path, unfinishedBytesMax)
+	mark, err := statefile.Read(env.FS, path, unfinishedBytesMax)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
@@ -112,15 +115,15 @@ func checkFinished(cfg Config, env Env) error {
 }
 
 // vacate removes what a failed init or join made in a directory that was vacant.
-func vacate(cfg Config, env Env) error {
-	return errors.Join(clearParts(cfg, env), env.FS.RemoveAll(unfinishedPath(cfg, env)), syncDir(env.FS, cfg.Dir))
+func vacate(cfg config.Config, env config.Env) error {
+	return errors.Join(clearParts(cfg, env), env.FS.RemoveAll(unfinishedPath(cfg, env)), statefile.SyncDir(env.FS, cfg.Dir))
 }
 
 // clearParts empties the directory but for the root key, which an admin may have put there, and the mark.
-func clearParts(cfg Config, env Env) error {
+func clearParts(cfg config.Config, env config.Env) error {
 	var errs []error
 	for _, name := range append(leftovers, parts...) {
 		errs = append(errs, env.FS.RemoveAll(env.FS.PathJoin(cfg.Dir, name)))
 	}
-	return errors.Join(append(errs, syncDir(env.FS, cfg.Dir))...)
+	return errors.Join(append(errs, statefile.SyncDir(env.FS, cfg.Dir))...)
 }

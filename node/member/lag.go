@@ -1,7 +1,8 @@
-package node
+package member
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -45,16 +46,25 @@ func (l *lag) behind(now time.Time) time.Duration {
 	return max(0, now.Sub(l.fresh))
 }
 
-func (n *Node) lookLag() {
-	n.lag.look(n.env.Now(), n.cat.Applied(), n.ring.CommitIndex(), n.ring.LastContact())
+// Lag returns for how long this node may have missed the ring's decisions. It returns the longest
+// duration until the node has caught up after its start.
+func (m *Member) Lag() time.Duration {
+	if !m.caughtUp.Load() {
+		return math.MaxInt64
+	}
+	return m.lag.behind(m.env.Now())
+}
+
+func (m *Member) lookLag() {
+	m.lag.look(m.env.Now(), m.cat.Applied(), m.ring.CommitIndex(), m.ring.LastContact())
 }
 
 // lagLoop keeps the lag up to date.
-func (n *Node) lagLoop(ctx context.Context) {
+func (m *Member) lagLoop(ctx context.Context) {
 	look := time.NewTicker(lagLook)
 	defer look.Stop()
 	for {
-		n.lookLag()
+		m.lookLag()
 		select {
 		case <-ctx.Done():
 			return

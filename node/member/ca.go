@@ -1,0 +1,89 @@
+package member
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+
+	"osteon/raft/catalog"
+	"osteon/raft/link"
+	"osteon/raft/vault"
+)
+
+// ca opens the ring's CA, whose key is sealed in the catalog.
+func (m *Member) ca(ctx context.Context) (*link.CA, error) {
+	certificate, err := m.cat.Setting(SettingCA)
+	if err != nil {
+		return nil, fmt.Errorf("read the ring's CA: %w", err)
+	}
+	sealed, err := m.cat.Setting(SettingCAKey)
+	if err != nil {
+		return nil, fmt.Errorf("read the ring's CA: %w", err)
+	}
+	private, err := openSealed(m.vault, sealed)
+	if err != nil {
+		return nil, fmt.Errorf("open the ring's CA key: %w", err)
+	}
+	cert, err := x509.ParseCertificate(certificate)
+	if err != nil {
+		return nil, fmt.Errorf("read the ring's CA: %w", err)
+	}
+	return link.OpenCA(cert, private, m.env.Rand, m.env.Now)
+}
+
+// A sealed CA key is: length of the wrapped key u8, wrapped key, AES-256-GCM of the DER under that key
+// with a zero nonce (the key is used once).
+func seal(v *vault.Vault, plain []byte) ([]byte, error) {
+	key, wrapped, err := v.NewKey([]byte(caKeyLabel))
+	if err != nil {
+		return nil, err
+	}
+	aead := vault.NewAEAD(&key)
+	out := append([]byte{byte(len(wrapped))}, wrapped...)
+	return aead.Seal(out, make([]byte, aead.NonceSize()), plain, []byte(caKeyLabel)), nil
+}
+
+func openSealed(v *vault.Vault, sealed []byte) ([]byte, error) {
+	if len(sealed) == 0 || len(sealed) < 1+int(sealed[0]) {
+		return nil, errors.New("sealed value is too short")
+	}
+	n := 1 + int(sealed[0])
+	key, err := v.Unwrap(vault.WrappedKey(sealed[1:n]), []byte(caKeyLabel))
+	if err != nil {
+		return nil, err
+	}
+	aead := vault.NewAEAD(&key)
+	return aead.Open(nil, make([]byte, aead.NonceSize()), sealed[n:], []byte(caKeyLabel))
+}
+
+// ResealCA seals the key of the ring's CA anew, if an older epoch than before wraps it.
+func (m *Member) ResealCA(ctx context.Context, before uint32) error {
+	sealed, err := m.cat.Setting(SettingCAKey)
+	if err != nil || sealedEpoch(sealed) >= before {
+		return err
+	}
+	private, err := openSealed(m.vault, sealed)
+	if err == nil {
+		sealed, err = seal(m.vault, private)
+	}
+	if err != nil {
+		return fmt.Errorf("seal the ring's CA key anew: %w", err)
+	}
+	return m.Do(ctx, m.System(), catalog.PutSetting{Key: SettingCAKey, Value: sealed})
+}
+
+// sealedEpoch returns the epoch that wraps the key of a sealed value.
+func sealedEpoch(sealed []byte) uint32 {
+	if len(sealed) == 0 || len(sealed) < 1+int(sealed[0]) {
+		return 0
+	}
+	epoch, _ := vault.WrappedKey(sealed[1 : 1+int(sealed[0])]).Epoch()
+	return epoch
+}
+
+// CAKeyEpoch returns the key epoch that wraps the key of the ring's CA.
+func (m *Member) CAKeyEpoch() (uint32, error) {
+	sealed, err := m.cat.Setting(SettingCAKey)
+	return sealedEpoch(sealed), err
+}

@@ -1,0 +1,172 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+	"osteon/raft/link"
+)
+
+// DestroyedBut returns the KEK epoch before which all members but one have said that they destroyed their keys, by the catalog here; 0 when it lacks one.
+func (m *Member) DestroyedBut(ctx context.Context, one place.NodeID) uint32 {
+	known, err := m.cat.NodeKeys(ctx)
+	before, listed := uint32(math.MaxUint32), false
+	for _, n := range m.topo.Nodes() {
+		listed = listed || n.ID == m.id.Node
+		if n.ID != one && n.State != catalog.NodeRemoved {
+			before = min(before, known[n.ID].Oldest)
+		}
+	}
+	if err != nil || !listed {
+		return 0
+	}
+	return before
+}
+
+// A Request is a question from one node to another, sent as JSON over link.KindAdmin. It sets the
+// fields of one question.
+type Request struct {
+	// Sighting is what the sender tells of itself; the answer is what was known of it.
+	Sighting *sighting `json:"sighting,omitempty"`
+	// Return asks to record this incarnation of the sender, its certificate and its address. A sighting comes with the address too.
+	Return      uint64 `json:"return,omitempty"`
+	Address     string `json:"address,omitempty"`
+	Certificate []byte `json:"certificate,omitempty"`
+	// Facts asks for the Facts of the node that answers.
+	Facts bool `json:"facts,omitempty"`
+	// Keys asks for its key bundle.
+	Keys bool `json:"keys,omitempty"`
+	// Applied asks for the log index at which the catalog has what the node acknowledged of this study, of any when it is empty.
+	Applied *string `json:"applied,omitempty"`
+	// Held asks the same for all that the node has of this study and the sender has not, second copies too.
+	Held string `json:"held,omitempty"`
+	// Repair asks for its dicomsvc.RepairStatus.
+	Repair bool `json:"repair,omitempty"`
+	// Warm asks the node to keep hot copies of this study; the answer is a WarmStudy.
+	Warm string `json:"warm,omitempty"`
+	// Replica asks for the hash of the node's catalog at this index; the answer is a replicaHash.
+	Replica uint64 `json:"replica,omitempty"`
+	// Refusals asks for the callers that the node refused; the answer is an AELog.
+	Refusals *RefusalQuery `json:"refusals,omitempty"`
+}
+
+// answerPeer answers a sighting, or records a member's new incarnation; the link has proven who the sender is.
+func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte) ([]byte, error) {
+	var req Request
+	err := json.Unmarshal(request, &req)
+	switch {
+	case err == nil && req.Sighting != nil:
+		m.standing.noteCaller(from.Node, req.Address)
+		return m.standing.sighted(from.Node, *req.Sighting)
+	case err == nil && req.Keys:
+		return m.vault.EpochBundle(), nil // over the link, to a member
+	case err == nil && req.Facts:
+		return json.Marshal(Facts{Now: m.env.Now(), Release: release(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+	case err == nil && req.call() != callNone:
+		return m.handlers.answer(ctx, from.Node, req)
+	case err == nil && req.Replica > 0:
+		return m.comparer.answerReplica(ctx, req.Replica)
+	case err != nil || req.Return == 0:
+		return nil, Refuse(CodeRefused, "the request is not one that this release understands")
+	case m.standing.ring.Load() == nil:
+		return nil, Refuse(CodeUnavailable, "this node is still starting")
+	}
+	return m.returns.recordReturn(ctx, from, req)
+}
+
+// A RefusalQuery selects events from a node's record of refused callers. Since is a duration, so
+// that the nodes' clocks need not agree.
+type RefusalQuery struct {
+	Since time.Duration `json:"since,omitempty"`
+	AE    string        `json:"ae,omitempty"`
+}
+
+// Facts are a member's answer about itself.
+type Facts struct {
+	Now     time.Time `json:"now"`
+	Release string    `json:"release"`
+	Edition int       `json:"edition"` // catalog.Edition of its program
+	// Destroyed is the KEK epoch before which no member has keys, apart from the one that asks; 0 when that is not known.
+	Destroyed uint32 `json:"destroyed,omitempty"`
+}
+
+// AskFacts asks another member about itself.
+func (m *Member) AskFacts(ctx context.Context, id place.NodeID) (facts Facts, err error) {
+	ctx, cancel := context.WithTimeout(ctx, factsTimeout)
+	defer cancel()
+	answer, err := m.link.Call(ctx, id, link.KindAdmin, []byte(`{"facts":true}`))
+	if err != nil {
+		return facts, err
+	}
+	return facts, json.Unmarshal(answer, &facts)
+}
+
+// Refuse returns the error with which a Handler refuses a request. The sender gets a
+// link.RemoteError.
+func Refuse(code uint8, format string, args ...any) error {
+	return &link.RemoteError{Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// factsTimeout bounds the wait for another member's Facts.
+const factsTimeout = 5 * time.Second
+
+// Codes of a refused request, as link.RemoteError carries them. The text says the rest.
+const (
+	// CodeRefused means that every other node would refuse too, or that the release is too old.
+	CodeRefused = 1
+	// CodeUnavailable means that another node, or a later attempt, may succeed.
+	CodeUnavailable = 2
+)
+
+// A Call is a kind of Request that a package above this one answers. Each is named after the field
+// of the request that asks for it.
+type Call int
+
+// The calls.
+const (
+	callNone Call = iota
+	CallApplied
+	CallHeld
+	CallRefusals
+	CallRepair
+	CallWarm
+	callCount
+)
+
+func (r Request) call() Call {
+	switch {
+	case r.Applied != nil:
+		return CallApplied
+	case r.Held != "":
+		return CallHeld
+	case r.Refusals != nil:
+		return CallRefusals
+	case r.Repair:
+		return CallRepair
+	case r.Warm != "":
+		return CallWarm
+	}
+	return callNone
+}
+
+// A Handler answers a request. The link has proven that it comes from the given member.
+type Handler func(ctx context.Context, from place.NodeID, req Request) ([]byte, error)
+
+type handlers [callCount]atomic.Pointer[Handler]
+
+// Handle sets the handler of a call. Until then the sender is told that this node is still starting.
+func (m *Member) Handle(call Call, h Handler) { m.handlers[call].Store(&h) }
+
+func (hs *handlers) answer(ctx context.Context, from place.NodeID, req Request) ([]byte, error) {
+	h := hs[req.call()].Load()
+	if h == nil {
+		return nil, Refuse(CodeUnavailable, "this node is still starting")
+	}
+	return (*h)(ctx, from, req)
+}
