@@ -2,67 +2,10 @@ package dicomsvc
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
-
-// What the ring has recorded of AEs, in the catalog's words.
-type (
-	AE      = catalog.AE
-	Notices = catalog.Notices
-)
-
-const (
-	NoticeIAN  = catalog.NoticeIAN
-	NoticeMPPS = catalog.NoticeMPPS
-	// NoticeRejection: rejection notes.
-	NoticeRejection = catalog.NoticeRejection
-	// NoticeStudies: studies, and NoticeCommitment: requests to take charge of them.
-	NoticeStudies    = catalog.NoticeStudies
-	NoticeCommitment = catalog.NoticeCommitment
-)
-
-// Directory tells what is recorded of AEs. Its functions are quick and safe for concurrent use; nil ones know nobody.
-type Directory struct {
-	// AE returns the record of a title.
-	AE func(title string) (AE, bool)
-	// All returns every record that counts, in the order of their titles.
-	All func() []AE
-	// View returns the keys of the studies that a token finds and retrieves, none: all; and whether the token is known, as one that was revoked is not.
-	View func(token string) (keys []Key, known bool)
-}
-
-// AE returns what is recorded of an AE title, and whether anything is.
-func (a *Archive) AE(title string) (AE, bool) {
-	if a.cfg.Directory.AE == nil {
-		return AE{}, false
-	}
-	return a.cfg.Directory.AE(title)
-}
-
-// Notified returns the AEs that are sent notices of a kind without asking, in the order of their titles.
-func (a *Archive) Notified(kind Notices) (list []AE) {
-	if a.cfg.Directory.All == nil {
-		return nil
-	}
-	for _, ae := range a.cfg.Directory.All() {
-		if ae.Notices&kind != 0 {
-			list = append(list, ae)
-		}
-	}
-	return list
-}
-
-// sender returns the record of the AE that stores; the zero value for whoever has none.
-func (a *Archive) sender(p Principal) (ae AE) {
-	if p.Kind == PrincipalAE {
-		ae, _ = a.AE(p.Name)
-	}
-	return ae
-}
 
 // degraded is what the policies of a record are to the blob store; the default is the store's own.
 var degraded = [...]erasure.Degraded{
@@ -81,39 +24,14 @@ type scope struct {
 
 // scopeOf returns the view of a principal: that of an AE under the title that it called, and that of the token by which it, or its user, is known.
 func (a *Archive) scopeOf(p Principal) *scope {
-	var keys []Key
-	token := ""
-	switch p.Kind {
-	case PrincipalAE:
-		ae, _ := a.AE(p.Name)
-		keys, token = keysUnder(ae.Views, p.Called), p.User
-	case PrincipalToken:
-		token = p.Name
-	}
-	if token != "" && a.cfg.Directory.View != nil {
-		own, known := a.cfg.Directory.View(token)
-		if !known {
-			return &scope{nothing: true}
-		}
-		keys = slices.Concat(keys, own)
+	keys, known := a.guard.View(p)
+	if !known {
+		return &scope{nothing: true}
 	}
 	if len(keys) == 0 {
 		return nil
 	}
 	return &scope{archive: a, keys: keys, known: map[string]bool{}}
-}
-
-// keysUnder returns the keys of the view that counts under a called title.
-func keysUnder(views []catalog.View, called string) (keys []Key) {
-	for _, v := range views {
-		switch {
-		case v.Alias == "":
-			keys = v.Keys
-		case strings.EqualFold(v.Alias, called):
-			return v.Keys
-		}
-	}
-	return keys
 }
 
 // study reports whether a study is covered.

@@ -7,53 +7,20 @@ import (
 	"io"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	gate "osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 	"osteon/raft/vault"
-)
-
-// The catalog's words that front ends use.
-type (
-	Principal     = catalog.Principal
-	PrincipalKind = catalog.PrincipalKind
-	Query         = catalog.Query
-	Key           = catalog.Key
-	Match         = catalog.Match
-	Level         = catalog.Level
-	Study         = catalog.Study
-	Extended      = catalog.Extended
-	QueryStats    = catalog.Stats
-	NameMatching  = catalog.NameMatching
-)
-
-// The kinds of NameMatching.
-const (
-	NamesByPrefix = catalog.NamesByPrefix
-	NamesBySound  = catalog.NamesBySound
-)
-
-const (
-	LevelPatient = catalog.LevelPatient
-	LevelStudy   = catalog.LevelStudy
-	LevelSeries  = catalog.LevelSeries
-	LevelImage   = catalog.LevelImage
-
-	PrincipalAE     = catalog.PrincipalAE
-	PrincipalToken  = catalog.PrincipalToken
-	PrincipalPerson = catalog.PrincipalPerson
-	PrincipalNode   = catalog.PrincipalNode
-	PrincipalSystem = catalog.PrincipalSystem
-	// PrincipalAnonymous is whoever speaks over a loopback address without saying who.
-	PrincipalAnonymous = catalog.PrincipalAnonymous
 )
 
 // SealPolicy says when a study is sealed. The zero value is the default.
@@ -155,7 +122,9 @@ type Archive struct {
 	unsealed  unsealedHeaders
 	intakes   intakes
 	poison    poison
-	stats     Stats
+	meter     load.Meter
+	guard     *gate.Guard
+	ring      *cluster.View
 
 	errands     errands
 	commitments commitments
@@ -168,27 +137,10 @@ type Archive struct {
 
 	sealing  *semaphore.Weighted // of sealSeats, for the studies that are being encoded
 	encoding encoding
-	pace     sealPace
+	pace     *load.SealPace
 	patrol   patrol
-	reading  atomic.Int64 // objects that are open
 	weak     weakPacks
 	released uint32 // number of the last pack whose versions were released; of replay, then releaseLoop
-}
-
-// Stats counts what the archive did since it was opened.
-type Stats struct {
-	Stored, Identical, Further, Refused atomic.Int64
-	StoredBytes                         atomic.Int64
-	HeldBack                            atomic.Int64 // answers that waited because the catalog was behind
-	Sealed, SealFailed                  atomic.Int64
-	Resealed                            atomic.Int64 // packs that better ones took the place of
-	SealedBytes                         atomic.Int64
-	BadShards                           atomic.Int64
-	Examined, Matched                   atomic.Int64 // catalog rows that queries read, and what they found
-	Mended                              atomic.Int64 // journal records fetched again from another holder
-	ShardsRead, BadBlocks               atomic.Int64 // good shards and bad blocks that the patrol over this node's shards met
-	ShardsMended, ShardsQuarantined     atomic.Int64
-	CommitmentsReported                 atomic.Int64 // Storage Commitment requests that this node answered
 }
 
 // Open replays what this node holds, so that everything it acknowledged is found again, and opens the
@@ -223,9 +175,18 @@ func Open(cfg Config) (*Archive, error) {
 		cfg.Audit = cfg.Log
 	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
-	a.pace.now = cfg.Now
+	a.pace = a.meter.SealPace(cfg.Now)
+	a.guard = gate.New(gate.Config{
+		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Now: cfg.Now,
+		Recorder: gate.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash},
+	})
+	a.ring = cluster.New(cluster.Config{
+		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,
+		Barrier: cfg.CatchUp, Gather: cfg.Gather, GatherHeld: cfg.GatherHeld,
+		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now,
+	})
 	a.backlog = backlog.New(backlog.Config{
-		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, CatchUp: cfg.CatchUp, Mended: &a.stats.Mended, Now: cfg.Now, Log: cfg.Log,
+		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, CatchUp: cfg.CatchUp, Mended: &a.meter.Stats().Mended, Now: cfg.Now, Log: cfg.Log,
 	})
 	a.errands.init()
 	a.commitments.init()
@@ -236,7 +197,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.copies.init(a)
 	a.warming.init(a)
 	store, err := cfg.Store(Callbacks{
-		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: func(n int) { a.pace.arrived.Add(int64(n)) },
+		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: a.meter.Arrive,
 	})
 	if err != nil {
 		a.backlog.Close()
@@ -294,7 +255,13 @@ func (a *Archive) Close() error {
 }
 
 // Stats returns the live counters.
-func (a *Archive) Stats() *Stats { return &a.stats }
+func (a *Archive) Stats() *Stats { return a.meter.Stats() }
+
+// Guard returns the door through which every operation asks for permission and is recorded.
+func (a *Archive) Guard() *gate.Guard { return a.guard }
+
+// Ring returns the ring as this node sees it.
+func (a *Archive) Ring() *cluster.View { return a.ring }
 
 // Backlog returns the queue of what this node has acknowledged and the catalog has not applied.
 func (a *Archive) Backlog() *backlog.Queue { return a.backlog }
@@ -303,37 +270,8 @@ func (a *Archive) Backlog() *backlog.Queue { return a.backlog }
 func (a *Archive) Store() *erasure.Store { return a.store }
 
 func (a *Archive) badShard(pack place.PackID, index int, err error) {
-	a.stats.BadShards.Add(1)
+	a.meter.Stats().BadShards.Add(1)
 	a.cfg.Log.Error("shard unreadable, decoded around it", "pack", pack, "shard", index, "err", err)
-}
-
-// ticks has the body of a range loop run every so often until ctx ends, the first time after one interval.
-func ticks(ctx context.Context, every time.Duration) func(yield func() bool) {
-	return func(yield func() bool) {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-			}
-			if !yield() {
-				return
-			}
-		}
-	}
-}
-
-// settledTicks is ticks while this node has its place in the ring.
-func (a *Archive) settledTicks(ctx context.Context, every time.Duration) func(yield func() bool) {
-	return func(yield func() bool) {
-		for range ticks(ctx, every) {
-			if (a.cfg.Settled == nil || a.cfg.Settled()) && !yield() {
-				return
-			}
-		}
-	}
 }
 
 // StaleSeconds is for how long a node has not heard of the rest of the ring when its answers should say so (design P7), at most a day; 0 when they

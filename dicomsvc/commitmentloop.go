@@ -136,7 +136,7 @@ func (a *Archive) report(ctx context.Context, ae string, ready []*commitment, op
 		for _, c := range told {
 			answered = append(answered, catalog.CommitmentRequest{ID: c.id})
 		}
-		a.stats.CommitmentsReported.Add(int64(len(told)))
+		a.meter.Stats().CommitmentsReported.Add(int64(len(told)))
 		return done + uint64(len(told)), answered, err
 	})
 	if err != nil && ctx.Err() == nil {
@@ -222,20 +222,6 @@ func (a *Archive) callForCommitment(ctx context.Context, ae, calling string) (*d
 		return nil, errors.New("the AE takes no Storage Commitment reports: it refused the presentation context")
 	}
 	return client, nil
-}
-
-// Call is an association that the ring opens to an AE.
-type Call struct {
-	Title    string // of the registered AE
-	Calling  string // our title; empty: the node's own
-	Contexts []dul.ProposedContext
-	Roles    []dul.Role
-	// Commitment calls the address that gets the AE's Storage Commitment reports.
-	Commitment bool
-	// Notify answers N-EVENT-REPORTs that come on the association; nil: nobody does.
-	Notify func(ctx context.Context, r *dimse.NRequest) dimse.NResponse
-	// Patience is how long the AE may be silent while something is asked of it; 0: 30 s.
-	Patience time.Duration
 }
 
 // OpenCommitment is an open request, for an admin.

@@ -3,11 +3,9 @@ package dicomsvc
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -104,10 +102,6 @@ func (a *Archive) may(record catalog.Errand, news time.Time) bool {
 	return true
 }
 
-func (a *Archive) isLive(id place.NodeID) bool {
-	return slices.ContainsFunc(a.cfg.Topology(), func(n place.Node) bool { return n.ID == id && n.Live })
-}
-
 // errandWork does a piece of an errand that has come as far as done. It returns how far it is then, and what the catalog is to
 // record with that; both count whatever the error.
 type errandWork func(ctx context.Context, done uint64) (now uint64, record []catalog.Command, err error)
@@ -172,20 +166,4 @@ func cutText(s string, n int) string {
 		n--
 	}
 	return s[:n]
-}
-
-// runsHere reports whether this node is the one for something that any node may do: first while it is alive, else the first
-// live node by rendezvous.
-func (a *Archive) runsHere(what string, first place.NodeID) bool {
-	var live []place.NodeID
-	for _, n := range a.cfg.Topology() {
-		if n.Live && n.Data {
-			if n.ID == first {
-				return first == a.cfg.Self
-			}
-			live = append(live, n.ID)
-		}
-	}
-	order := place.Rendezvous([]byte(what), live)
-	return len(order) > 0 && order[0] == a.cfg.Self
 }

@@ -7,8 +7,6 @@ const (
 	storeStackBytes = 16 << 10
 	// StaleAfter is how long a node has not heard of the rest of the ring when its answers say so: an election takes a tenth of it.
 	StaleAfter = 10 * time.Second
-	// gatherMax is how long a read waits to hear what other nodes have acknowledged a moment ago.
-	gatherMax = time.Second
 	// offerItemsMax is how many commands go into one entry of the log.
 	offerItemsMax = 256
 	// offerTimeout bounds one proposal; without a quorum the offers are made again.
@@ -46,8 +44,6 @@ const (
 	eventsAgain    = time.Minute
 	eventsAgainMax = 4096
 	eventsPage     = 64
-	// freshPatience bounds the wait for what the ring has decided.
-	freshPatience = 2 * time.Second
 	// emptyReadsMax is how many reads in a row may return nothing before a sender is called broken.
 	emptyReadsMax = 100
 	// headerSpillMax bounds what Put holds of an object before it knows the study: the scanner's own
@@ -96,8 +92,6 @@ const (
 	// sealRaceWait is how long a sealer on demand waits for the catalog to tell that another one was first; it looks every sealRaceLook.
 	sealRaceWait = 2 * time.Second
 	sealRaceLook = 50 * time.Millisecond
-	// decideTimeout bounds a decision over stored instances: longer than an election, shorter than patience.
-	decideTimeout = 15 * time.Second
 	// noteLag is how long a rejection note may be in coming after it has taken effect, before it counts as lost.
 	noteLag = 10 * time.Minute
 	// noteReferences is how many instances one note rejects: some 1 MiB.
@@ -108,9 +102,6 @@ const (
 	// scrubPage is how many packs are listed at once; scrubSaveEvery is how often it is written down how far the patrol has come.
 	scrubPage      = 64
 	scrubSaveEvery = 10 * time.Second
-	// scrubPause is how long the patrol rests when it has read too much; it reads a scrubShare-th while somebody stores or reads.
-	scrubPause = 20 * time.Millisecond
-	scrubShare = 16
 	// clockSlack is how far the beginning of a round may lie ahead before the clock is taken to have been wrong.
 	clockSlack = time.Minute
 	// compareFirst and compareEvery are when the shards on the disk are held against the catalog, compareAgain is when that is tried
@@ -124,17 +115,6 @@ const (
 	// tried again.
 	mendAgainMin = 5 * time.Second
 	mendAgainMax = 5 * time.Minute
-	// sealShare, sealFloor and sealBurst pace sealing while senders send: it may take one byte for every eight
-	// that arrive, from senders or as second copies, and 8 MiB/s besides, so that a thin line that never rests does
-	// not keep everything unsealed; what was not used is kept for one stripe. In a ring of three nodes, where every byte
-	// arrives at two, that is half of what is stored at 200 CT slices a second.
-	sealShare = 8
-	sealFloor = 8 << 20
-	sealBurst = 4 << 20
-	// sealIdle is how long no byte must have arrived for the senders to be at rest: longer than any sync.
-	sealIdle = 100 * time.Millisecond
-	// sealPause is how often a sealer that is held back looks again.
-	sealPause = 5 * time.Millisecond
 	// sealBusyBytes is what must reach the ring between two looks for a node without senders to yield as well: its shards go to those
 	// that have them.
 	sealBusyBytes = 16 << 20

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -102,7 +103,7 @@ type copies struct {
 	policy      CopyPolicy
 	marked      string // what its marker says
 	id          uint64 // of the place, for the records of what is there
-	pace        scrubPace
+	pace        *load.Pace
 	last        uint32    // number of the last pack up to which nothing is left to copy; 0: all are to be gone through
 	wholeAt     time.Time // when all were
 	made        int64     // what repair had brought here by then, which may not be in the copy
@@ -137,7 +138,7 @@ func (c *copies) init(a *Archive) {
 	}
 	c.status.To, c.done, c.eraseAt = c.policy.To.String(), make(chan struct{}), map[place.EncodeID]time.Time{}
 	c.checker.copies = c
-	c.pace = scrubPace{arrived: &a.pace.arrived, reading: &a.reading, rate: c.policy.Rate}
+	c.pace = a.meter.Pace(c.policy.Rate)
 }
 
 // Copied returns how far this node is with the off-ring copy; false when there is none.
@@ -519,7 +520,7 @@ func copiedName(p *catalog.Pack, i int) string {
 // is mended, not copied.
 func (c *copies) copyShard(ctx context.Context, p *catalog.Pack, i int) error {
 	a, name := c.archive, copiedName(p, i)
-	pace := func(n int64) error { return c.pace.wait(ctx, n) }
+	pace := func(n int64) error { return c.pace.Wait(ctx, n) }
 	if _, err := a.patrol.attend(ctx, p, i, pace); err != nil {
 		return err
 	}

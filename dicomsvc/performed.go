@@ -298,16 +298,6 @@ func (a *Archive) awaitPerformed(ctx context.Context, sopInstanceUID string) ([]
 	}
 }
 
-// fresh waits until this node has applied what the ring has decided by now; an error when the ring cannot tell in time.
-func (a *Archive) fresh(ctx context.Context) error {
-	if a.cfg.CatchUp == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, freshPatience)
-	defer cancel()
-	return a.cfg.CatchUp(ctx)
-}
-
 // Performed returns a performed procedure step. ErrNotFound when the ring has none under the UID; without a quorum, when
 // this node has none.
 func (a *Archive) Performed(ctx context.Context, p Principal, sopInstanceUID string) (step *PerformedStep, err error) {

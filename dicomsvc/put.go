@@ -10,11 +10,11 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -92,7 +92,7 @@ func (a *Archive) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 	var result PutResult
 	survived, err := a.poison.watch(req)
 	if err != nil {
-		a.stats.Refused.Add(1)
+		a.meter.Stats().Refused.Add(1)
 		c.who = req.Principal
 		c.who.Node = a.cfg.Self
 		a.record(ctx, &c, err)
@@ -105,7 +105,7 @@ func (a *Archive) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		result = PutResult{SOPClassUID: req.SOPClassUID, SOPInstanceUID: req.SOPInstanceUID}
 	}
 	if err != nil {
-		a.stats.Refused.Add(1)
+		a.meter.Stats().Refused.Add(1)
 	} else {
 		c.instances, c.bytes, c.outcome = 1, result.Size, result.Outcome.String()
 	}
@@ -128,7 +128,7 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	if err := a.backlog.Ready(); err != nil { // before a byte is taken
 		return result, err
 	}
-	in := &intake{source: req.Body, hash: sha256.New(), early: a.intakes.buffer(), arrived: &a.pace.arrived}
+	in := &intake{source: req.Body, hash: sha256.New(), early: a.intakes.buffer(), meter: &a.meter}
 	defer func() { a.intakes.putBuffer(in.early) }()
 	scanner := takeScanner(in, req.TransferSyntaxUID, leanLimits)
 	defer returnScanner(scanner)
@@ -282,7 +282,7 @@ func (a *Archive) commit(ctx context.Context, to *erasure.Append, known *lookup,
 		return result, a.awaitApplied(ctx, a.backlog.WhenApplied(item.Instance.Version))
 	}
 	if a.backlog.HoldBack(ctx) {
-		a.stats.HeldBack.Add(1)
+		a.meter.Stats().HeldBack.Add(1)
 	}
 	return result, nil
 }
@@ -330,14 +330,14 @@ func (a *Archive) awaitApplied(ctx context.Context, applied <-chan struct{}) err
 }
 
 func (a *Archive) count(result PutResult) {
-	a.stats.StoredBytes.Add(result.Size)
+	a.meter.Stats().StoredBytes.Add(result.Size)
 	switch result.Outcome {
 	case OutcomeIdentical:
-		a.stats.Identical.Add(1)
+		a.meter.Stats().Identical.Add(1)
 	case OutcomeFurtherVersion, OutcomeLimbo, OutcomeRejected:
-		a.stats.Further.Add(1)
+		a.meter.Stats().Further.Add(1)
 	default:
-		a.stats.Stored.Add(1)
+		a.meter.Stats().Stored.Add(1)
 	}
 }
 
@@ -430,9 +430,9 @@ type intake struct {
 	to      *erasure.Append
 	early   *bytes.Buffer // what came before to was known
 	size    int64
-	arrived *atomic.Int64 // counts for all senders
-	readErr error         // the sender's stream broke
-	putErr  error         // the journal refused
+	meter   *load.Meter // counts for all senders
+	readErr error       // the sender's stream broke
+	putErr  error       // the journal refused
 
 	// spill tries to identify the object before its header has ended, and sets to if it can. It is
 	// called when early passes spillAt, which then doubles.
@@ -490,7 +490,7 @@ func (in *intake) Skip(n int64) (done int64, err error) {
 func (in *intake) receive(p []byte) (int, error) {
 	n, err := in.source.Read(p)
 	in.size += int64(n)
-	in.arrived.Add(int64(n))
+	in.meter.Arrive(n)
 	if err != nil && err != io.EOF {
 		in.readErr = err
 	}

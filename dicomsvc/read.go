@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"sync/atomic"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/erasure/plant"
 )
@@ -23,7 +23,7 @@ type Object struct {
 	from     erasure.Object
 	leaves   *corrected    // as what it leaves; nil: as it is stored
 	whole    *bytes.Buffer // all that leaves, read ahead by Fetch; nil: it is read when it is written
-	reading  *atomic.Int64
+	reading  *load.Meter
 }
 
 // Size is the length of what WriteTo writes, in bytes.
@@ -37,7 +37,7 @@ func (o *Object) Size() int64 {
 // Close frees the object.
 func (o *Object) Close() error {
 	if o.reading != nil {
-		o.reading.Add(-1)
+		o.reading.EndRead()
 		o.reading = nil
 	}
 	if o.whole != nil {

@@ -21,8 +21,8 @@ func (a *Archive) Open(ctx context.Context, p Principal, in *Instance) (*Object,
 	if err != nil {
 		return nil, err
 	}
-	o.reading = &a.reading
-	a.reading.Add(1)
+	o.reading = &a.meter
+	a.meter.BeginRead()
 	if _, cold := o.from.(*packCopy); cold {
 		a.warming.read(p, in)
 	}

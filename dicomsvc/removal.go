@@ -14,16 +14,6 @@ import (
 // Removal names instances of one study: those of Instances, else all of one series, else all.
 type Removal = catalog.Removal
 
-// What decides over instances that are stored; it takes an administrator.
-const (
-	ActionReject  Action = "reject"
-	ActionRestore Action = "restore"
-	ActionDelete  Action = "delete"
-	ActionReadmit Action = "readmit"
-	ActionHold    Action = "hold"
-	ActionErase   Action = "erase"
-)
-
 // Hold keeps a study from being deleted. It is part of the catalog, in JSON.
 type Hold struct {
 	ID     string    `json:"id"`

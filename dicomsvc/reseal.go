@@ -177,7 +177,7 @@ func (r *resealer) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if now.Sub(r.since) < a.cfg.Seal.Anew || now.Before(r.next) || a.pace.behind.Load() || a.pace.busy.Load() {
+	if now.Sub(r.since) < a.cfg.Seal.Anew || now.Before(r.next) || a.pace.IsPressed() {
 		return nil
 	}
 	if len(r.queue) == 0 {
@@ -273,8 +273,7 @@ func (r *resealer) study(ctx context.Context, study string, floor place.Survive)
 
 // Reseal seals packs of a study anew, here and now, until none is worth it, and returns how many were replaced. Errors: as SealNow.
 func (a *Archive) Reseal(ctx context.Context, study string) (replaced int, err error) {
-	a.pace.urgent.Add(1)
-	defer a.pace.urgent.Add(-1)
+	defer a.pace.Hurry()()
 	for {
 		done, err := a.reseal(ctx, study, "")
 		if done == nil || err != nil {

@@ -82,9 +82,6 @@ func (a *Archive) taken(ctx context.Context, study string, date time.Time) (time
 	return date, nil
 }
 
-// itself is the node as a principal.
-func (a *Archive) itself() Principal { return Principal{Kind: PrincipalSystem, Node: a.cfg.Self} }
-
 // retentionLoop enforces the retention rules at the ring's leader.
 func (a *Archive) retentionLoop(ctx context.Context) {
 	rest := 0 // ticks

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -60,7 +61,7 @@ type ScrubStatus struct {
 type patrol struct {
 	archive   *Archive
 	wake      chan struct{} // cap 1
-	pace      scrubPace
+	pace      *load.Pace
 	savedAt   time.Time
 	openSaved bool      // whether damaged shards wait, as it was saved
 	compareAt time.Time // catalog and disk
@@ -94,7 +95,7 @@ type damage struct {
 func (p *patrol) init(a *Archive) {
 	p.archive, p.wake, p.damaged = a, make(chan struct{}, 1), map[shardOf]*damage{}
 	p.busy = map[shardOf]bool{}
-	p.pace = scrubPace{arrived: &a.pace.arrived, reading: &a.reading, rate: a.cfg.Scrub.Rate}
+	p.pace = a.meter.Pace(a.cfg.Scrub.Rate)
 }
 
 // scrubLoop looks after the shards of this node.
@@ -299,7 +300,7 @@ func (p *patrol) readPack(ctx context.Context, pack *catalog.Pack, round uint64)
 func (p *patrol) paced(ctx context.Context) func(n int64) error {
 	return func(n int64) error {
 		p.mendDue(ctx)
-		return p.pace.wait(ctx, n)
+		return p.pace.Wait(ctx, n)
 	}
 }
 
@@ -327,7 +328,7 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 	}
 	switch {
 	case err == nil:
-		a.stats.ShardsRead.Add(1)
+		a.meter.Stats().ShardsRead.Add(1)
 		return true, nil
 	case !erasure.IsDamage(err):
 		return false, err
@@ -335,7 +336,7 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 	if wanted, err := p.wanted(ctx, key); err != nil || wanted == nil {
 		return true, err // collected since the pack was looked up
 	}
-	a.stats.BadBlocks.Add(int64(blocks))
+	a.meter.Stats().BadBlocks.Add(int64(blocks))
 	a.cfg.Log.Warn("damaged shard found, it is mended from the others", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
 	if err := a.store.Mend(ctx, ref, i, pack.Roots[i], pace); err != nil {
 		return false, err
@@ -343,7 +344,7 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 	if wanted, err := p.wanted(ctx, key); err == nil && wanted == nil { // collected while it was written
 		return true, a.store.RemoveShards(pack.ID, pack.Encode, []int{i})
 	}
-	a.stats.ShardsMended.Add(1)
+	a.meter.Stats().ShardsMended.Add(1)
 	a.cfg.Log.Info("shard mended", "pack", pack.ID, "shard", i)
 	return false, nil
 }

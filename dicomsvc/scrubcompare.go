@@ -96,7 +96,7 @@ func (p *patrol) strays(ctx context.Context, first byte) error {
 		if err != nil {
 			return err
 		}
-		p.archive.stats.ShardsQuarantined.Add(1)
+		p.archive.meter.Stats().ShardsQuarantined.Add(1)
 		p.archive.cfg.Log.Warn("shard of an unknown encode put into quarantine", "encode", name.Encode, "shard", name.Index)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package dicomsvc
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +24,14 @@ func (a *Archive) sealsHere(study string) bool { return a.runsHere(study, place.
 // when there is no such study, ErrUnavailable when a version cannot be read from any holder now, or is safer in
 // the journals than in a pack on the nodes that are up; all others are sealed then.
 func (a *Archive) SealNow(ctx context.Context, study string) error {
-	a.gatherAll(ctx, study, false)
+	a.ring.GatherAll(ctx, study)
 	if _, err := a.backlog.Study(ctx, outlineOf(study)); err != nil {
 		return err
 	}
 	if err := a.backlog.AwaitStudy(ctx, study); err != nil {
 		return err
 	}
-	a.pace.urgent.Add(1)
-	defer a.pace.urgent.Add(-1)
+	defer a.pace.Hurry()()
 	for {
 		s, err := a.catalog.Study(ctx, study)
 		if err != nil || s.Unsealed == 0 {
@@ -184,7 +182,7 @@ func (t *attempt) seal(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := a.pace.wait(ctx, sealPackCost); err != nil {
+	if err := a.pace.Wait(ctx, sealPackCost); err != nil {
 		return err
 	}
 	began := a.cfg.Now()
@@ -206,13 +204,13 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, t.abort(err))
 	}
-	a.stats.Sealed.Add(1)
+	a.meter.Stats().Sealed.Add(1)
 	a.commitments.somethingSealed()
-	a.stats.SealedBytes.Add(info.PlainBytes)
+	a.meter.Stats().SealedBytes.Add(info.PlainBytes)
 	a.cfg.Log.Info("pack sealed", "pack", t.pack, "geometry", t.plan.Geometry.String(), "survives", string(t.plan.Survives),
 		"instances", len(t.versions), "bytes", info.PlainBytes, "ms", a.cfg.Now().Sub(began).Milliseconds())
 	if t.anew != nil {
-		a.stats.Resealed.Add(int64(len(t.anew.packs)))
+		a.meter.Stats().Resealed.Add(int64(len(t.anew.packs)))
 		a.cfg.Log.Info("packs replaced", "pack", t.pack, "packs", len(t.anew.packs), "why", t.anew.why)
 	}
 	if t.plan.Fallback {
@@ -346,15 +344,6 @@ func (t *attempt) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// propose proposes a command of the archive's own and returns once it is applied here, refused or not.
-func (a *Archive) propose(ctx context.Context, c catalog.Command) error {
-	results, index, err := a.catalog.Do(ctx, Principal{Kind: PrincipalNode, Node: a.cfg.Self}, c)
-	if err != nil {
-		return err
-	}
-	return cmp.Or(a.catalog.WaitApplied(ctx, index), results[0].Err())
-}
-
 func (t *attempt) begin(ctx context.Context) error {
 	cell, block := erasure.Cells()
 	begin := catalog.SealBegin{
@@ -374,7 +363,7 @@ func (t *attempt) begin(ctx context.Context) error {
 // write streams every version into the pack, checked against its digest, and then the manifest.
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	manifest := w.NewManifestBuilder(t.study)
-	c := copier{pace: func(n int) error { return t.archive.pace.wait(ctx, int64(n)) }}
+	c := copier{pace: func(n int) error { return t.archive.pace.Wait(ctx, int64(n)) }}
 	for _, v := range t.versions {
 		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
 			return err

@@ -84,8 +84,8 @@ func (s *sealer) look(ctx context.Context) {
 	})
 	var versions int64
 	s.backlog, versions = a.dueCost(s.due)
-	a.pace.behind.Store(s.backlog > sealBehindMax || versions > sealBehindVersions)
-	a.pace.busy.Store(s.watch.fresh() > sealBusyBytes)
+	a.pace.SetBehind(s.backlog > sealBehindMax || versions > sealBehindVersions)
+	a.pace.SetBusy(s.watch.fresh() > sealBusyBytes)
 }
 
 // mayStart reports whether another study may be sealed beside those that are.
@@ -123,7 +123,7 @@ func (s *sealer) settle(ctx context.Context, e sealEnd) {
 		delete(s.retries, study)
 		return
 	case e.err != nil:
-		a.stats.SealFailed.Add(1)
+		a.meter.Stats().SealFailed.Add(1)
 		a.cfg.Log.Warn("study not sealed, will be tried again", "versions", e.due.Unsealed, "err", e.err)
 	}
 	s.retries[study] = s.retries[study].next(a.cfg.Now())

@@ -88,8 +88,8 @@ func (a *Archive) searchOn(ctx context.Context, c *access, q *Query, yield func(
 		rest.Stats = new(catalog.Stats)
 	}
 	defer func() {
-		a.stats.Examined.Add(int64(rest.Stats.Examined))
-		a.stats.Matched.Add(int64(rest.Stats.Matched))
+		a.meter.Stats().Examined.Add(int64(rest.Stats.Examined))
+		a.meter.Stats().Matched.Add(int64(rest.Stats.Matched))
 	}()
 	until := a.cfg.Now().Add(readerLease)
 	for m, err := range a.seen(r, c.who).Search(ctx, c.who, &rest) {

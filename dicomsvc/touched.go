@@ -181,7 +181,7 @@ func CountSurvive(ctx context.Context, a *Archive, p Principal, rule SurviveRule
 	}
 	isDefault := rule == SurviveRule{Survive: rule.Survive}
 	applies := func(o catalog.Origin) bool {
-		fits := func(r SurviveRule) bool { return r.fits(o, sites[o.ReceivedBy]) }
+		fits := func(r SurviveRule) bool { return r.Fits(o, sites[o.ReceivedBy]) }
 		if isDefault {
 			return !slices.ContainsFunc(others, fits)
 		}

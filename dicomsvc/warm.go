@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
@@ -29,7 +30,7 @@ type HotStatus struct {
 // forgotten at the node's end.
 type warming struct {
 	archive *Archive
-	pace    scrubPace
+	pace    *load.Pace
 	wake    chan struct{}
 
 	mu      sync.Mutex
@@ -41,7 +42,7 @@ type warming struct {
 
 func (w *warming) init(a *Archive) {
 	w.archive, w.wake, w.reads = a, make(chan struct{}, 1), map[string]time.Time{}
-	w.pace = scrubPace{arrived: &a.pace.arrived, reading: &a.reading, rate: warmRate}
+	w.pace = a.meter.Pace(warmRate)
 }
 
 // Warm has all of a study brought into this node's journal, so that it can be read here without any other node for as long as hot copies last. It
@@ -181,7 +182,7 @@ func (w *warming) bring(ctx context.Context, study string) error {
 		if l.State != catalog.VersionSealed { // its turn comes when it is asked for again
 			continue
 		}
-		if err := w.pace.wait(ctx, l.Instance.Size); err != nil {
+		if err := w.pace.Wait(ctx, l.Instance.Size); err != nil {
 			return err
 		}
 		if err := w.instance(ctx, l); err != nil {

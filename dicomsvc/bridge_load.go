@@ -1,0 +1,7 @@
+package dicomsvc
+
+import "osteon/dicomsvc/load"
+
+type Stats = load.Stats
+
+var pause = load.Pause

@@ -1,0 +1,5 @@
+package dicomsvc
+
+import "osteon/dicomsvc/notify"
+
+type Call = notify.Call
