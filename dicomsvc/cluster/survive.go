@@ -66,3 +66,16 @@ func strongestWanted(rules []SurviveRule, origins map[catalog.Origin]bool, sites
 	}
 	return all
 }
+
+// Survive returns the failure that packs must survive if no rule fits their study.
+func (v *View) Survive() place.Survive { return v.cfg.Survive() }
+
+// SurviveByRules returns the failure that each rule asks for, in a new slice.
+func (v *View) SurviveByRules() (wants []place.Survive) {
+	if v.cfg.SurviveRules != nil {
+		for _, rule := range v.cfg.SurviveRules() {
+			wants = append(wants, rule.Survive)
+		}
+	}
+	return wants
+}
