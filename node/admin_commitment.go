@@ -20,7 +20,7 @@ func (h *exchangeAPI) commitments(c call) ([]CommitmentLine, error) {
 		return nil, err
 	}
 	names := map[place.NodeID]string{}
-	for _, one := range h.topo.placed() {
+	for _, one := range h.member.Topology().Placed() {
 		names[one.ID] = one.Name
 	}
 	lines := make([]CommitmentLine, 0, len(open))

@@ -4,23 +4,30 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 
 	"osteon/dicomsvc/rescue"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
 // keyAPI serves key backups, key epochs and certificates of erasure.
-type keyAPI struct{ *Node }
+type keyAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+	log    *slog.Logger
+}
 
 func (h *keyAPI) exportTable(w *response, c call) error {
 	err := h.WriteKeyTable(c.ctx, w)
 	switch {
 	case err == nil:
-		h.env.Log.Info("key table exported")
+		h.log.Info("key table exported")
 		h.noteExport(c.ctx)
 	case w.started:
-		h.env.Log.Error("export of the key table broke off", "err", err)
+		h.log.Error("export of the key table broke off", "err", err)
 	}
 	return err
 }
@@ -34,7 +41,7 @@ func (h *keyAPI) checkRoot(_ call, copied io.Reader) (RootKeyCheck, error) {
 }
 
 func (h *keyAPI) beginEpoch(c call) (none, error) {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return none{}, err
 	}
 	if since, err := h.cat.Uncovered(c.ctx); err != nil || since.IsZero() {
@@ -51,10 +58,10 @@ func (h *keyAPI) setEscrow(c call, e Escrow) (Escrow, error) {
 			return e, fmt.Errorf("%w: %w", ErrUsage, err)
 		}
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return e, err
 	}
-	if err := h.doAs(c.ctx, c.by, catalog.PutSetting{Key: settingEscrow, Value: []byte(strings.Join(e.Recipients, "\n"))}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, catalog.PutSetting{Key: settingEscrow, Value: []byte(strings.Join(e.Recipients, "\n"))}); err != nil {
 		return e, err
 	}
 	return h.showEscrow(c)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/node/member"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -17,11 +19,11 @@ type SiteTimezone struct {
 
 func (h *ringAPI) timezone(c call) (SiteTimezone, error) {
 	site, err := h.siteNamed(c.path("site"))
-	return SiteTimezone{Site: site, Timezone: h.siteTimezone(site)}, err
+	return SiteTimezone{Site: site, Timezone: h.Node.siteTimezone(site)}, err
 }
 
 func (h *ringAPI) setTimezone(c call, req SiteTimezone) (_ SiteTimezone, err error) {
-	if err := h.seeAll(c.ctx); err != nil {
+	if err := h.member.CatchUpTopology(c.ctx); err != nil {
 		return req, err
 	}
 	if req.Site, err = h.siteNamed(c.path("site")); err != nil {
@@ -30,15 +32,15 @@ func (h *ringAPI) setTimezone(c call, req SiteTimezone) (_ SiteTimezone, err err
 	if _, err := zoneNamed(req.Timezone); err != nil {
 		return req, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	return req, h.doAs(c.ctx, c.by, catalog.PutSetting{Key: settingTimezone + string(req.Site), Value: []byte(req.Timezone)})
+	return req, h.member.Do(c.ctx, c.by, catalog.PutSetting{Key: settingTimezone + string(req.Site), Value: []byte(req.Timezone)})
 }
 
 // siteNamed returns a site of the ring. ErrNotFound when no node is there.
 func (h *ringAPI) siteNamed(name string) (place.SiteID, error) {
-	if typed, err := typedSite(h.topo.placed(), name); err == nil {
-		name = typed
+	if known, err := typed.Site(h.member.Topology().Placed(), name); err == nil {
+		name = known
 	}
-	for _, m := range h.topo.nodes() {
+	for _, m := range h.member.Topology().Nodes() {
 		if m.Site == place.SiteID(name) {
 			return m.Site, nil
 		}
@@ -47,7 +49,11 @@ func (h *ringAPI) siteNamed(name string) (place.SiteID, error) {
 }
 
 // ringAPI serves the state of the ring, its nodes and its sites.
-type ringAPI struct{ *Node }
+type ringAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+}
 
 func (h *ringAPI) status(c call) (Status, error) { return h.Status(c.ctx) }
 
@@ -55,11 +61,13 @@ func (h *ringAPI) jobs(c call) ([]Job, error) { return h.Node.jobs(c.ctx) }
 
 func (h *ringAPI) doctor(c call) (Checkup, error) { return h.Doctor(c.ctx), nil }
 
-func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.ring.Snapshot(c.ctx) }
+func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.member.Ring().Snapshot(c.ctx) }
 
-func (h *ringAPI) checkUpgrade(c call) (Upgrade, error) { return h.CheckUpgrade(c.ctx), nil }
+func (h *ringAPI) checkUpgrade(c call) (Upgrade, error) { return h.member.CheckUpgrade(c.ctx), nil }
 
-func (h *ringAPI) finalizeUpgrade(c call) (Upgrade, error) { return h.FinalizeUpgrade(c.ctx) }
+func (h *ringAPI) finalizeUpgrade(c call) (Upgrade, error) {
+	return h.member.FinalizeUpgrade(c.ctx, c.by)
+}
 
 func (h *ringAPI) changeNode(c call, req DutyRequest) (DutyResult, error) {
 	return h.ChangeNode(c.ctx, c.path("node"), c.path("act"), req)
@@ -88,7 +96,7 @@ type tokenRequest struct {
 }
 
 func (h *tokenAPI) createJoinToken(c call, req tokenRequest) (_ TokenResult, err error) {
-	if req.Site, err = typedSite(h.topo.placed(), req.Site); err != nil {
+	if req.Site, err = typed.Site(h.member.Topology().Placed(), req.Site); err != nil {
 		return TokenResult{}, err
 	}
 	if req.Site != "" {
@@ -100,10 +108,10 @@ func (h *tokenAPI) createJoinToken(c call, req tokenRequest) (_ TokenResult, err
 	if valid <= 0 || valid > tokenValidityMax {
 		return TokenResult{}, fmt.Errorf("%w: validity %s: want up to %s", ErrUsage, valid, tokenValidityMax)
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return TokenResult{}, err
 	}
-	t, err := h.CreateToken(c.ctx, req.Site, valid)
+	t, err := h.member.CreateToken(c.ctx, c.by, req.Site, valid)
 	if err != nil {
 		return TokenResult{}, err
 	}

@@ -10,8 +10,9 @@ import (
 	"net/url"
 	"reflect"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/textfile"
+	"osteon/raft/catalog"
 )
 
 // A Route is one operation of the API.
@@ -20,7 +21,7 @@ type Route struct {
 	// Path is a pattern of http.ServeMux. A segment in braces is a parameter.
 	Path string
 	// Action is the permission that the caller needs.
-	Action dicomsvc.Action
+	Action access.Action
 	// Summary describes the operation in one sentence.
 	Summary string
 	Handler
@@ -61,7 +62,7 @@ const (
 type call struct {
 	ctx context.Context
 	// by is the caller. A handler passes it to every operation and proposal.
-	by    dicomsvc.Principal
+	by    catalog.Principal
 	path  func(name string) string
 	query url.Values
 	body  io.ReadCloser

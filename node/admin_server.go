@@ -4,29 +4,88 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/refusal"
 	"osteon/erasure/place"
+	"osteon/node/auth"
+	"osteon/node/member"
+	"osteon/raft/catalog"
 )
 
 // An adminServer serves the admin API of one node. It is safe for concurrent use.
 type adminServer struct {
-	guard  *dicomsvc.Archive
-	routes []Route
+	guard    *access.Guard
+	handlers handlers
+	routes   []Route
+}
+
+type adminConfig struct {
+	Node            *Node
+	Member          *member.Member
+	Guard           *access.Guard
+	Registry        *auth.Registry
+	Dialer          *auth.Dialer
+	Refusals        *refusal.Log
+	AETitle, Issuer string
+}
+
+// newAdmin returns a Server. From then on the node answers the calls that other nodes make for their
+// admins: for hot copies, and for its refused callers.
+func newAdmin(cfg adminConfig) *adminServer {
+	m, env := cfg.Member, cfg.Member.Env()
+	h := handlers{
+		ring:    &ringAPI{Node: cfg.Node, member: m, cat: m.Catalog()},
+		storage: &storageAPI{Node: cfg.Node, member: m},
+		safe:    &safetyAPI{Node: cfg.Node, member: m},
+		study:   &studyAPI{Node: cfg.Node, member: m, cat: m.Catalog(), log: env.Log},
+		fix:     &correctionAPI{Node: cfg.Node, member: m, cat: m.Catalog()},
+		removal: &removalAPI{
+			Node: cfg.Node, member: m, cat: m.Catalog(), guard: cfg.Guard, now: env.Now,
+			log: env.Log,
+		},
+		key:   &keyAPI{Node: cfg.Node, member: m, cat: m.Catalog(), log: env.Log},
+		token: &tokenAPI{Node: cfg.Node, member: m, cat: m.Catalog(), now: env.Now, log: env.Log},
+		ae: &aeAPI{
+			Node: cfg.Node, member: m, registry: cfg.Registry, dialer: cfg.Dialer,
+			refusals: cfg.Refusals, title: cfg.AETitle, now: env.Now, log: env.Log,
+		},
+		peer: &exchangeAPI{Node: cfg.Node, member: m, issuer: cfg.Issuer, now: env.Now, log: env.Log},
+		work: &workAPI{Node: cfg.Node, member: m},
+	}
+	m.Handle(member.CallWarm, h.study.answerWarm)
+	m.Handle(member.CallRefusals, h.ae.answerRefusals)
+	return &adminServer{guard: cfg.Guard, handlers: h, routes: table(h)}
+}
+
+// Warm has a site keep hot copies of studies, as POST /v1/warm does.
+func (s *adminServer) Warm(ctx context.Context, by catalog.Principal, req WarmRequest) ([]WarmStudy, error) {
+	return s.handlers.study.warm(call{ctx: ctx, by: by}, req)
+}
+
+// PatientStudies lists all studies of a patient, as GET /v1/patient/studies does.
+func (s *adminServer) PatientStudies(ctx context.Context, by catalog.Principal, patient string) ([]string, error) {
+	return s.handlers.removal.patientStudies(call{ctx: ctx, by: by, query: url.Values{"id": {patient}}})
+}
+
+// Safeguards reports the limits on deletion and the requests, as GET /v1/requests does.
+func (s *adminServer) Safeguards(ctx context.Context, by catalog.Principal) (Safeguards, error) {
+	return s.handlers.removal.requests(call{ctx: ctx, by: by})
 }
 
 // SocketCaller returns the principal of whoever opens the admin socket of a node.
-func SocketCaller(node place.NodeID) dicomsvc.Principal {
-	return dicomsvc.Principal{Kind: dicomsvc.PrincipalPerson, Name: "admin socket", Node: node}
+func SocketCaller(node place.NodeID) catalog.Principal {
+	return catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin socket", Node: node}
 }
 
 // Routes returns the table of routes.
 func (s *adminServer) Routes() []Route { return slices.Clone(s.routes) }
 
 // Mount adds every route to mux. caller names the principal who sent a request.
-func (s *adminServer) Mount(mux *http.ServeMux, caller func(*http.Request) dicomsvc.Principal) {
+func (s *adminServer) Mount(mux *http.ServeMux, caller func(*http.Request) catalog.Principal) {
 	for _, route := range s.routes {
 		mux.Handle(route.Method+" "+route.Path, s.dispatch(route, caller))
 	}
@@ -36,29 +95,31 @@ func (s *adminServer) Mount(mux *http.ServeMux, caller func(*http.Request) dicom
 // web authenticates the caller, who needs the action admin as well as the action of the route.
 func (s *adminServer) Port(web *dicomweb.Server) http.Handler {
 	type callerKey struct{}
-	caller := func(r *http.Request) dicomsvc.Principal { return r.Context().Value(callerKey{}).(dicomsvc.Principal) }
+	caller := func(r *http.Request) catalog.Principal { return r.Context().Value(callerKey{}).(catalog.Principal) }
 	mux := http.NewServeMux()
 	for _, route := range s.routes {
 		if route.OnPort {
 			mux.Handle(route.Method+" "+route.Path, s.dispatch(route, caller))
 		}
 	}
-	return web.Guard(dicomsvc.ActionAdmin, func(w http.ResponseWriter, r *http.Request, p dicomsvc.Principal) {
+	return web.Guard(access.Admin, func(w http.ResponseWriter, r *http.Request, p catalog.Principal) {
 		http.StripPrefix("/admin", mux).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, p)))
 	})
 }
 
 // dispatch is the only way to a handler. It authorizes the caller before any of the body is read.
-func (s *adminServer) dispatch(route Route, caller func(*http.Request) dicomsvc.Principal) http.HandlerFunc {
+func (s *adminServer) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		c := call{ctx: r.Context(), by: caller(r), path: r.PathValue, query: r.URL.Query(), body: r.Body}
+		permit, err := s.guard.Begin(caller(r), route.Action)
+		if err != nil { // only a denial is recorded here: the services record their own calls
+			permit.End(r.Context(), err)
+			writeAdminError(w, err)
+			return
+		}
+		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body}
 		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
 		out := &response{ResponseWriter: w}
-		err := s.guard.Authorize(c.ctx, c.by, route.Action)
-		if err == nil {
-			err = route.serve(out, c)
-		}
-		switch {
+		switch err := route.serve(out, c); {
 		case err == nil:
 		case out.started:
 			panic(http.ErrAbortHandler) // a part must not pass for the whole

@@ -9,11 +9,15 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/bucket"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
 // storageAPI serves the node's disks and the background work on shards.
-type storageAPI struct{ *Node }
+type storageAPI struct {
+	*Node
+	member *member.Member
+}
 
 func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.DiskList(c.ctx) }
 
@@ -33,7 +37,7 @@ func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
 func (h *storageAPI) scrubStatus(call) (dicomsvc.ScrubStatus, error) { return h.archive.Scrubbed() }
 
 func (h *storageAPI) scrub(c call) (dicomsvc.ScrubStatus, error) {
-	if !h.caughtUp.Load() {
+	if !h.member.CaughtUp() {
 		return dicomsvc.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", ErrRing)
 	}
 	h.archive.ScrubNow()
@@ -53,10 +57,10 @@ func (h *storageAPI) resumeRepair(c call) (dicomsvc.RepairStatus, error) {
 }
 
 func (h *storageAPI) changeRepair(c call, change catalog.Command) (dicomsvc.RepairStatus, error) {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return dicomsvc.RepairStatus{}, err
 	}
-	err := h.doAs(c.ctx, c.by, change)
+	err := h.member.Do(c.ctx, c.by, change)
 	return h.archive.RepairStatus(), err
 }
 

@@ -3,14 +3,22 @@ package node
 import (
 	"archive/tar"
 	"fmt"
+	"log/slog"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
+	"osteon/node/member"
+	"osteon/raft/catalog"
 )
 
 // studyAPI finds, shows, verifies and exports studies.
-type studyAPI struct{ *Node }
+type studyAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+	log    *slog.Logger
+}
 
 func (h *studyAPI) show(c call) (StudyReport, error) { return h.Study(c.ctx, c.uid()) }
 
@@ -21,7 +29,7 @@ func (h *studyAPI) page(c call) ([]string, error) {
 }
 
 func (h *studyAPI) seal(c call) (none, error) {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return none{}, err
 	}
 	return none{}, h.archive.SealNow(c.ctx, c.uid())
@@ -39,7 +47,7 @@ func (h *studyAPI) export(w *response, c call) error {
 		}
 		if err != nil {
 			if w.started {
-				h.env.Log.Error("export broke off", "err", err)
+				h.log.Error("export broke off", "err", err)
 			}
 			return err
 		}

@@ -3,60 +3,48 @@ package node
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"osteon/dicomsvc"
+	"osteon/node/listen"
 	"osteon/raft/catalog"
 )
 
-func (n *Node) adminAPI() *adminServer {
-	return &adminServer{guard: n.archive, routes: table(handlers{&ringAPI{n}, &storageAPI{n}, &safetyAPI{n}, &studyAPI{n}, &correctionAPI{n}, &removalAPI{n}, &keyAPI{n}, &tokenAPI{n}, &aeAPI{n}, &exchangeAPI{n}, &workAPI{n}})}
+// openAdmin builds the admin API and returns the routes of the node's ports.
+func (n *Node) openAdmin() listen.Routes {
+	n.api = newAdmin(adminConfig{
+		Node: n, Member: n.mem, Guard: n.archive.Guard(),
+		Registry: n.registry, Dialer: n.dialer, Refusals: n.servers.Refusals(),
+		AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
+	})
+	socket := http.NewServeMux()
+	n.api.Mount(socket, func(*http.Request) catalog.Principal { return n.admin() })
+	n.healthRoutes(socket)
+	debugRoutes(socket)
+	routes := listen.Routes{Socket: socket, Monitor: n.healthRoutes}
+	if web := n.servers.DICOMweb(); web != nil {
+		routes.Admin = n.api.Port(web)
+	}
+	return routes
 }
-
-// adminHandler serves the admin socket. Whoever may open the socket (mode 0600) is an admin.
-func (n *Node) adminHandler() http.Handler {
-	n.refused.Store(&refusalRecord{log: n.servers.Refusals(), kept: n.started})
-	mux := http.NewServeMux()
-	n.adminAPI().Mount(mux, func(*http.Request) dicomsvc.Principal { return n.admin() })
-	n.healthRoutes(mux)
-	debugRoutes(mux)
-	return mux
-}
-
-func (n *Node) guardedRoutes() http.Handler { return n.adminAPI().Port(n.servers.DICOMweb()) }
 
 func (n *Node) admin() dicomsvc.Principal { return SocketCaller(n.id.Node) }
 
-func (n *Node) showAE(title string) (ListedAE, error) { return (&aeAPI{n}).showAE(title) }
+func (n *Node) showAE(title string) (ListedAE, error) { return n.api.handlers.ae.showAE(title) }
 
-func (n *Node) cas() []CA { return (&aeAPI{n}).cas() }
-
-// doAs is do on behalf of a caller.
-func (n *Node) doAs(ctx context.Context, by catalog.Principal, commands ...catalog.Command) error {
-	results, index, err := n.cat.Do(ctx, by, commands...)
-	if err != nil {
-		return err
-	}
-	for _, r := range results {
-		if err := r.Err(); err != nil {
-			return err
-		}
-	}
-	return n.cat.WaitApplied(ctx, index)
-}
+func (n *Node) cas() []CA { return n.api.handlers.ae.cas() }
 
 // Warm has one node of a site keep hot copies of studies. It does not wait for them. Errors:
 // ErrNotFound, ErrUsage, ErrRing when no node of the site is up, and those of the node.
 func (n *Node) Warm(ctx context.Context, req WarmRequest) ([]WarmStudy, error) {
-	return (&studyAPI{n}).warm(call{ctx: ctx, by: n.admin()}, req)
+	return n.api.Warm(ctx, n.admin(), req)
 }
 
 // PatientStudies lists all studies of a patient, hidden ones too.
 func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, error) {
-	return (&removalAPI{n}).patientStudies(call{ctx: ctx, by: n.admin(), query: url.Values{"id": {patient}}})
+	return n.api.PatientStudies(ctx, n.admin(), patient)
 }
 
 // Safeguards returns the limits on deletion; without a quorum, as this node knows them.
 func (n *Node) Safeguards(ctx context.Context) (Safeguards, error) {
-	return (&removalAPI{n}).requests(call{ctx: ctx, by: n.admin()})
+	return n.api.Safeguards(ctx, n.admin())
 }

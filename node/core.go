@@ -31,7 +31,6 @@ type core struct {
 	started  time.Time
 
 	archived atomic.Pointer[dicomsvc.Archive] // nil until the archive is open
-	refused  atomic.Pointer[refusalRecord]    // nil until the node serves its admin
 }
 
 func coreOf(m *member.Member, cfg Config) *core {
@@ -41,15 +40,6 @@ func coreOf(m *member.Member, cfg Config) *core {
 	}
 	c.caughtUp.Load = m.CaughtUp
 	return c
-}
-
-func (c *core) answerPeers() {
-	c.mem.Handle(member.CallWarm, func(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
-		return c.answerWarm(ctx, req.Warm)
-	})
-	c.mem.Handle(member.CallRefusals, func(_ context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
-		return c.refused.Load().answer(*req.Refusals, c.env.Now())
-	})
 }
 
 func rootKeyPath(cfg Config, env Env) string { return member.RootKeyPath(env.FS, cfg.Dir) }

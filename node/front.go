@@ -42,10 +42,6 @@ func (n *Node) openServers() (err error) {
 	if err != nil {
 		return err
 	}
-	routes := listen.Routes{Socket: n.adminHandler(), Monitor: n.healthRoutes}
-	if n.servers.DICOMweb() != nil {
-		routes.Admin = n.guardedRoutes()
-	}
-	n.servers.Handle(routes)
+	n.servers.Handle(n.openAdmin())
 	return nil
 }

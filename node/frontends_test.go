@@ -234,7 +234,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 			routes[path] = append(routes[path], cmp.Or(m[1], "GET"))
 		}
 	}
-	for _, route := range n.adminAPI().Routes() {
+	for _, route := range n.api.Routes() {
 		path := "/admin" + named.ReplaceAllString(route.Path, "1")
 		routes[path] = append(routes[path], route.Method)
 	}

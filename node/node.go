@@ -52,6 +52,7 @@ type Node struct {
 	disksChanged chan struct{}                        // cap 1: tendDisks has something to do
 	diskRooms    atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
 
+	api     *adminServer
 	servers *listen.Servers
 	wait    sync.WaitGroup
 }
@@ -92,7 +93,6 @@ func open(cfg Config, env Env) (*Node, error) {
 		DIMSE: func() string { return n.servers.DIMSEAddress() }, HTTP: func() string { return n.servers.HTTPAddress() },
 		Free: n.shardRoom, FreeByDisk: n.shardRooms,
 	})
-	n.answerPeers()
 	n.safety.node = n
 	n.safety.few.Store(safetyFew)
 	if err := n.openAuth(); err != nil {

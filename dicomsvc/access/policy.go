@@ -28,6 +28,12 @@ const (
 	Readmit Action = "readmit"
 	Hold    Action = "hold"
 	Erase   Action = "erase"
+	// Observe reads the state of the ring. It shows no patient data.
+	Observe Action = "observe"
+	// Operate changes the ring's nodes, disks and background work. It shows no patient data.
+	Operate Action = "operate"
+	// Curate shows or changes patient data beyond a query, hidden studies included.
+	Curate Action = "curate"
 )
 
 // A Policy decides whether a principal may act. The zero value allows everything.

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/remote"
+	"osteon/node/member"
 )
 
 // FindRequest asks what another archive has.
@@ -41,7 +44,13 @@ type FetchRequest struct {
 }
 
 // exchangeAPI finds and fetches studies at other archives, and lists what waits to be sent to them.
-type exchangeAPI struct{ *Node }
+type exchangeAPI struct {
+	*Node
+	member *member.Member
+	issuer string
+	now    func() time.Time
+	log    *slog.Logger
+}
 
 func (h *exchangeAPI) find(c call, req FindRequest) ([]RemoteStudy, error) {
 	list := []RemoteStudy{}
@@ -140,12 +149,12 @@ func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) erro
 	if uid, err := parse.UID(req.Study); err == nil { // Fetch refuses any other
 		req.Study = uid
 	}
-	told := h.env.Now()
+	told := h.now()
 	title := c.path("title")
 	result, err := h.archive.Fetch(c.ctx, dicomsvc.FetchRequest{
-		Principal: c.by, AE: title, StudyInstanceUID: req.Study, By: by, Issuer: h.cfg.Issuer,
+		Principal: c.by, AE: title, StudyInstanceUID: req.Study, By: by, Issuer: h.issuer,
 	}, func(f dicomsvc.Fetched) {
-		if now := h.env.Now(); now.Sub(told) >= fetchTold {
+		if now := h.now(); now.Sub(told) >= fetchTold {
 			told = now
 			out.send(fetchLine{Fetched: f})
 			out.flush()
@@ -153,7 +162,7 @@ func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) erro
 	})
 	switch {
 	case err == nil:
-		h.env.Log.Info("study fetched", "ae", title, "by", result.By, "listed", result.Listed, "received", result.Received, "failed", len(result.Failed), "unproven", result.Unproven != "")
+		h.log.Info("study fetched", "ae", title, "by", result.By, "listed", result.Listed, "received", result.Received, "failed", len(result.Failed), "unproven", result.Unproven != "")
 		out.send(fetchLine{Fetched: result})
 	case out.started:
 		out.send(fetchLine{result, err.Error()})

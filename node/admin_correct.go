@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -82,7 +83,11 @@ type Answer struct {
 }
 
 // correctionAPI serves corrections and the questions of quality control.
-type correctionAPI struct{ *Node }
+type correctionAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+}
 
 func kindOf(word string) (catalog.CorrectionKind, error) {
 	for k := catalog.CorrectPatient; k <= catalog.MoveSeries; k++ {
@@ -98,7 +103,7 @@ func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, erro
 	if err != nil {
 		return Correction{}, err
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
 	record, effect, err := dicomsvc.ApplyCorrection(c.ctx, h.archive, c.by, d)
@@ -133,7 +138,7 @@ func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
 	if err != nil {
 		return Correction{}, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", ErrUsage)
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
 	record, err := h.archive.UndoCorrection(c.ctx, c.by, number, req.Why)
@@ -299,7 +304,7 @@ func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
 	if strings.TrimSpace(req.Why) == "" {
 		return Correction{}, fmt.Errorf("%w: say why", ErrUsage)
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
 	record, err := h.archive.Settle(c.ctx, c.by, item, req.Answer, req.Why)
@@ -314,7 +319,7 @@ func (h *correctionAPI) discard(c call) (Question, error) {
 	if err != nil {
 		return Question{}, err
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Question{}, err
 	}
 	return questionOf(item), h.archive.Discard(c.ctx, c.by, item)
@@ -331,7 +336,7 @@ func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPrevie
 	if err != nil {
 		return CorrectionPreview{}, err
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return CorrectionPreview{}, err
 	}
 	effect, err := dicomsvc.PreviewCorrection(c.ctx, h.archive, c.by, d)

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -54,7 +55,7 @@ func (h *removalAPI) planRetention(c call, rule dicomsvc.RetentionRule) (p reten
 
 // splitRetention checks a typed rule and returns one rule for each of its modalities.
 func (h *removalAPI) splitRetention(c call, rule dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
-	codes, err := ruleModalities(c.ctx, h.Node, rule.Modality)
+	codes, err := typed.RuleModalities(c.ctx, h.cat, c.by, rule.Modality)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +82,8 @@ func (p retentionPlan) requested() []dicomsvc.RetentionRule {
 }
 
 // planRequest turns the typed rules of a request into the rules to store.
-func (h *removalAPI) planRequest(c call, typed []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
-	for _, rule := range typed {
+func (h *removalAPI) planRequest(c call, given []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule, err error) {
+	for _, rule := range given {
 		p, err := h.planRetention(c, rule)
 		if err != nil {
 			return nil, err
@@ -141,7 +142,7 @@ func (h *removalAPI) applyPlan(c call, p retentionPlan) error {
 	if err != nil {
 		return err
 	}
-	if err := h.doAs(c.ctx, c.by, all...); err != nil {
+	if err := h.member.Do(c.ctx, c.by, all...); err != nil {
 		return fmt.Errorf("record the retention rule: %w", unsigned(err))
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/node/member"
 )
 
 // WorklistLine is one entry of the Modality Worklist in `worklist list`. It names no patient.
@@ -34,7 +35,10 @@ type PerformedLine struct {
 }
 
 // workAPI serves the Modality Worklist and performed procedure steps.
-type workAPI struct{ *Node }
+type workAPI struct {
+	*Node
+	member *member.Member
+}
 
 func (h *workAPI) remove(c call) (none, error) {
 	item := dicomsvc.WorklistItem{StudyInstanceUID: c.path("study"), ScheduledProcedureStepID: c.path("step")}

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"osteon/node/auth"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -74,7 +76,13 @@ type HTTPTokenRequest struct {
 }
 
 // tokenAPI issues HTTP tokens and join tokens.
-type tokenAPI struct{ *Node }
+type tokenAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+	now    func() time.Time
+	log    *slog.Logger
+}
 
 func (h *tokenAPI) list(c call) ([]HTTPToken, error) {
 	recorded, err := h.cat.Bearers(c.ctx)
@@ -115,32 +123,32 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 		return t, fmt.Errorf("%w: an admin decides over all studies: give a token with a view the roles read or store", ErrUsage)
 	}
 	secret := make([]byte, bearerSecretBytes)
-	if _, err := io.ReadFull(h.env.Rand, secret); err != nil {
+	if _, err := io.ReadFull(h.member.Env().Rand, secret); err != nil {
 		return t, err
 	}
 	t.Token = bearerPrefix + base64.RawURLEncoding.EncodeToString(secret)
-	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Roles: bits, Created: h.env.Now().UTC().Truncate(time.Second), Keys: keys}
+	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Roles: bits, Created: h.now().UTC().Truncate(time.Second), Keys: keys}
 	if req.Valid > 0 {
 		record.Expires = record.Created.Add(time.Duration(req.Valid))
 	}
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return t, err
 	}
-	err = h.doAs(c.ctx, c.by, catalog.PutBearer{Bearer: record})
+	err = h.member.Do(c.ctx, c.by, catalog.PutBearer{Bearer: record})
 	if errors.Is(err, catalog.ErrRaced) {
 		return t, fmt.Errorf("%w: an HTTP token of the name %s exists; osteon token revoke %s first, or choose another name", ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return t, fmt.Errorf("record the token: %w", err)
 	}
-	h.env.Log.Info("HTTP token created", "name", record.Name, "roles", roleWords(bits))
+	h.log.Info("HTTP token created", "name", record.Name, "roles", roleWords(bits))
 	t.HTTPToken = listedToken(record)
 	return t, nil
 }
 
 func (h *tokenAPI) revoke(c call) (none, error) {
 	name := c.path("name")
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
 	list, err := h.list(c)
@@ -150,9 +158,9 @@ func (h *tokenAPI) revoke(c call) (none, error) {
 	if !slices.ContainsFunc(list, func(t HTTPToken) bool { return t.Name == name }) {
 		return none{}, fmt.Errorf("%w: no HTTP token of the name %.60q; osteon token list shows those there are", ErrNotFound, name)
 	}
-	if err := h.doAs(c.ctx, c.by, catalog.RemoveBearer{Name: name}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, catalog.RemoveBearer{Name: name}); err != nil {
 		return none{}, fmt.Errorf("revoke the token: %w", err)
 	}
-	h.env.Log.Info("HTTP token revoked", "name", name)
+	h.log.Info("HTTP token revoked", "name", name)
 	return none{}, nil
 }

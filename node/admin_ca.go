@@ -57,23 +57,23 @@ func (h *aeAPI) addCA(c call, req CAAdd) (CA, error) {
 	case len(req.Certificate) > catalog.MaxCertificateBytes:
 		return CA{}, fmt.Errorf("%w: the certificate has more than %d bytes", ErrUsage, catalog.MaxCertificateBytes)
 	}
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return CA{}, err
 	}
-	err = h.doAs(c.ctx, c.by, catalog.PutCA{CA: catalog.CA{Name: req.Name, Certificate: req.Certificate}})
+	err = h.member.Do(c.ctx, c.by, catalog.PutCA{CA: catalog.CA{Name: req.Name, Certificate: req.Certificate}})
 	if errors.Is(err, catalog.ErrRaced) {
 		return CA{}, fmt.Errorf("%w: another CA of the name %s exists; osteon ca remove %s first, or choose another name", ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return CA{}, fmt.Errorf("record the CA: %w", err)
 	}
-	h.env.Log.Info("CA registered", "name", req.Name, "expires", cert.NotAfter)
+	h.log.Info("CA registered", "name", req.Name, "expires", cert.NotAfter)
 	return CA{Name: req.Name, Subject: cert.Subject.String(), Expires: cert.NotAfter, UsedBy: []string{}}, nil
 }
 
 func (h *aeAPI) removeCA(c call) (none, error) {
 	name := c.path("name")
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
 	list := h.cas()
@@ -84,10 +84,10 @@ func (h *aeAPI) removeCA(c call) (none, error) {
 	if users := list[i].UsedBy; len(users) > 0 {
 		return none{}, fmt.Errorf("%w: the CA %s proves %v: change these AEs first (osteon ae add --replace)", ErrUsage, name, users)
 	}
-	if err := h.doAs(c.ctx, c.by, catalog.RemoveCA{Name: name}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, catalog.RemoveCA{Name: name}); err != nil {
 		return none{}, fmt.Errorf("remove the CA: %w", err)
 	}
-	h.env.Log.Info("CA removed", "name", name)
+	h.log.Info("CA removed", "name", name)
 	return none{}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -24,9 +25,9 @@ func (h *removalAPI) dueUnder(c call, rules []dicomsvc.RetentionRule) ([]dicomsv
 var errRetentionRange = fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", ErrUsage)
 
 // previewRules returns rules that are only tried out, with one rule for each modality of a list.
-func previewRules(typed []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule) {
-	for _, rule := range typed {
-		for code := range strings.SplitSeq(cleanModalities(rule.Modality), ",") {
+func previewRules(given []dicomsvc.RetentionRule) (rules []dicomsvc.RetentionRule) {
+	for _, rule := range given {
+		for code := range strings.SplitSeq(typed.Modalities(rule.Modality), ",") {
 			rule.Modality = code
 			rules = append(rules, rule)
 		}
@@ -47,11 +48,11 @@ func retentionSetting(rule dicomsvc.RetentionRule) (catalog.PutSetting, error) {
 }
 
 func (h *removalAPI) setRetention(c call, rule dicomsvc.RetentionRule) (dicomsvc.RetentionRule, error) {
-	rule.Modality = cleanModalities(rule.Modality)
+	rule.Modality = typed.Modalities(rule.Modality)
 	if rule.Years == 0 {
 		return rule, errRetentionRange
 	}
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return rule, err
 	}
 	plan, err := h.planRetention(c, rule)
@@ -61,7 +62,7 @@ func (h *removalAPI) setRetention(c call, rule dicomsvc.RetentionRule) (dicomsvc
 	if err := h.applyPlan(c, plan); err != nil {
 		return rule, err
 	}
-	h.env.Log.Info("retention rule set", "name", rule.Name, "modality", rule.Modality, "years", rule.Years, "until_age", rule.UntilAge)
+	h.log.Info("retention rule set", "name", rule.Name, "modality", rule.Modality, "years", rule.Years, "until_age", rule.UntilAge)
 	return rule, nil
 }
 
@@ -75,7 +76,7 @@ func unsigned(err error) error {
 
 func (h *removalAPI) removeRetention(c call) (none, error) {
 	name := c.path("name")
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
 	plan, err := h.planRetention(c, dicomsvc.RetentionRule{Name: name})
@@ -88,7 +89,7 @@ func (h *removalAPI) removeRetention(c call) (none, error) {
 	if err := h.applyPlan(c, plan); err != nil {
 		return none{}, err
 	}
-	h.env.Log.Info("retention rule removed", "name", name)
+	h.log.Info("retention rule removed", "name", name)
 	return none{}, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/refusal"
 	"osteon/erasure/place"
+	"osteon/node/member"
 	"osteon/raft/link"
 )
 
@@ -35,26 +36,17 @@ type AELogNode struct {
 	Error string    `json:"error,omitempty"`
 }
 
-// A refusalRecord is one node's record of refusals.
-type refusalRecord struct {
-	log  *refusal.Log
-	kept time.Time
-}
-
-func (r *refusalRecord) read(q refusalQuery, now time.Time) AELog {
+func (h *aeAPI) ownRefusals(q refusalQuery) AELog {
 	var since time.Time
 	if q.Since > 0 {
-		since = now.Add(-q.Since)
+		since = h.now().Add(-q.Since)
 	}
-	return AELog{Kept: r.kept, Events: r.log.Events(since, q.AE)}
+	return AELog{Kept: h.member.Started(), Events: h.refusals.Events(since, q.AE)}
 }
 
-// answer serves another node. r is nil while this node starts.
-func (r *refusalRecord) answer(q refusalQuery, now time.Time) ([]byte, error) {
-	if r == nil {
-		return nil, refuse(joinUnavailable, "this node is still starting")
-	}
-	return json.Marshal(r.read(q, now))
+// answerRefusals serves another node.
+func (h *aeAPI) answerRefusals(_ context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
+	return json.Marshal(h.ownRefusals(*req.Refusals))
 }
 
 func (h *aeAPI) refused(c call) (AELog, error) {
@@ -65,24 +57,24 @@ func (h *aeAPI) refused(c call) (AELog, error) {
 			return AELog{}, fmt.Errorf("%w: since %.20q: want a time such as 1h or 30m", ErrUsage, text)
 		}
 	}
-	all := AELog{Node: h.id.Name, Events: []refusal.Event{}}
+	all := AELog{Node: h.member.Self().Name, Events: []refusal.Event{}}
 	add := func(name string, events []refusal.Event) {
 		for _, e := range events {
 			e.Node = name
 			all.Events = append(all.Events, e)
 		}
 	}
-	own := h.Node.refused.Load().read(q, h.env.Now())
+	own := h.ownRefusals(q)
 	all.Kept = own.Kept
-	add(h.id.Name, own.Events)
+	add(h.member.Self().Name, own.Events)
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for _, m := range h.topo.placed() {
-		if m.ID == h.id.Node {
+	for _, m := range h.member.Topology().Placed() {
+		if m.ID == h.member.Self().Node {
 			continue
 		}
 		asked.Go(func() { // ends after aeLogPatience at the latest
-			l, err := refusalsAt(c.ctx, h.link, m.ID, q)
+			l, err := refusalsAt(c.ctx, h.member.Link(), m.ID, q)
 			other := AELogNode{Node: m.Name, Kept: l.Kept}
 			if err != nil {
 				other.Error = err.Error()

@@ -6,10 +6,14 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
+	"osteon/node/member"
 )
 
 // safetyAPI reports which failures the ring survives, proves it by drills and sets the rules.
-type safetyAPI struct{ *Node }
+type safetyAPI struct {
+	*Node
+	member *member.Member
+}
 
 func (h *safetyAPI) survive(c call) (SurviveReport, error) {
 	weakest, err := parse.Number(c.query.Get("weakest"))
@@ -20,7 +24,7 @@ func (h *safetyAPI) survive(c call) (SurviveReport, error) {
 }
 
 func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
-	sites, err := typedSites(h.topo.placed(), c.query["site"])
+	sites, err := typedSites(h.member.Topology().Placed(), c.query["site"])
 	if err != nil {
 		return WhatIfReport{}, err
 	}
@@ -30,10 +34,10 @@ func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
 func (h *safetyAPI) drills(c call) ([]DrillReport, error) { return h.Drills(c.ctx) }
 
 func (h *safetyAPI) drill(c call, req DrillRequest) (r DrillReport, err error) {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return r, err
 	}
-	if req.Sites, err = typedSites(h.topo.placed(), req.Sites); err != nil {
+	if req.Sites, err = typedSites(h.member.Topology().Placed(), req.Sites); err != nil {
 		return r, err
 	}
 	return h.Drill(c.ctx, req)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -49,7 +50,7 @@ func (h *removalAPI) rehearseRetention(c call, change RetentionChange) error {
 	case !change.Ask && change.Rule.Years == 0:
 		return errRetentionRange
 	}
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return err
 	}
 	if change.Ask {
@@ -76,7 +77,7 @@ func (h *removalAPI) countRetention(c call, rule dicomsvc.RetentionRule) (e Rete
 	if err != nil {
 		return e, err
 	}
-	rule.Modality = cleanModalities(rule.Modality)
-	e.RetentionCount, err = dicomsvc.CountRetention(c.ctx, h.archive, c.by, rule, plan.after, h.env.Now())
+	rule.Modality = typed.Modalities(rule.Modality)
+	e.RetentionCount, err = dicomsvc.CountRetention(c.ctx, h.archive, c.by, rule, plan.after, h.now())
 	return e, err
 }

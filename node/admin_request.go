@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/raft/catalog"
 )
 
@@ -90,8 +91,8 @@ func (h *removalAPI) decide(c call, act func() error) (Safeguards, error) {
 	if err := h.withQuorum(c, act); err != nil {
 		return Safeguards{}, err
 	}
-	if err := h.tellClock(c.ctx); err != nil { // the loop tells it again
-		h.env.Log.Debug("the ring has not heard this node's time", "err", err)
+	if err := h.member.Clocks().Report(c.ctx); err != nil { // the loop tells it again
+		h.log.Debug("the ring has not heard this node's time", "err", err)
 	}
 	return h.requests(c)
 }
@@ -106,7 +107,7 @@ func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
 			return err
 		}
 		if len(q.Rules) > 0 {
-			if err := h.fresh(c.ctx); err != nil {
+			if err := h.member.CatchUp(c.ctx); err != nil {
 				return err
 			}
 			if q.Rules, err = h.planRequest(c, q.Rules); err != nil {
@@ -147,7 +148,7 @@ type RequestAnswer struct {
 
 // patientStudies lists all studies of a patient, hidden ones too, and those that any node has acknowledged by now.
 func (h *removalAPI) patientStudies(c call) ([]string, error) {
-	if err := h.archive.Authorize(c.ctx, c.by, dicomsvc.ActionErase); err != nil {
+	if err := h.guard.Authorize(c.ctx, c.by, access.Erase); err != nil {
 		return nil, err
 	}
 	key, err := typedPatient(c.query.Get("id"))
@@ -157,7 +158,7 @@ func (h *removalAPI) patientStudies(c call) ([]string, error) {
 	soon, cancel := context.WithTimeout(c.ctx, quorumPatience)
 	defer cancel()
 	h.archive.Applied(soon, "")
-	h.gather(soon, "", false)
+	h.member.Gatherer().Gather(soon, "", false)
 	uids, err := h.cat.StudiesOfPatient(c.ctx, key, catalog.MaxErasedStudies)
 	switch {
 	case err != nil:
@@ -172,7 +173,7 @@ func (h *removalAPI) patientStudies(c call) ([]string, error) {
 
 // requests returns what bounds deletions in the ring; without a quorum, as this node knows it.
 func (h *removalAPI) requests(c call) (s Safeguards, err error) {
-	h.hear(c.ctx)
+	h.member.TryCatchUp(c.ctx)
 	g, err := h.cat.Safeguard(c.ctx)
 	if err != nil {
 		return s, err

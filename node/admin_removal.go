@@ -1,6 +1,14 @@
 package node
 
-import "osteon/dicomsvc"
+import (
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+)
 
 // RemovalRequest names what of a study is rejected, restored or deleted, and why.
 type RemovalRequest struct {
@@ -21,11 +29,18 @@ func (r RemovalRequest) of(study string) dicomsvc.Removal {
 }
 
 // removalAPI serves rejection, deletion, retention and the requests that need two approvers.
-type removalAPI struct{ *Node }
+type removalAPI struct {
+	*Node
+	member *member.Member
+	cat    *catalog.Catalog
+	guard  *access.Guard
+	now    func() time.Time
+	log    *slog.Logger
+}
 
 // withQuorum runs act unless the ring has no quorum.
 func (h *removalAPI) withQuorum(c call, act func() error) error {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return err
 	}
 	return act()
@@ -52,7 +67,7 @@ func (h *removalAPI) release(c call, r RemovalRequest) (none, error) {
 }
 
 func (h *removalAPI) hold(c call, r RemovalRequest) (dicomsvc.Hold, error) {
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return dicomsvc.Hold{}, err
 	}
 	id, err := h.archive.Hold(c.ctx, c.by, c.uid(), r.Reason)

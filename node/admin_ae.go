@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/refusal"
+	"osteon/node/auth"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -24,7 +28,16 @@ type AETest struct {
 }
 
 // aeAPI serves the registry of AEs and of the CAs that prove them.
-type aeAPI struct{ *Node }
+type aeAPI struct {
+	*Node
+	member   *member.Member
+	registry *auth.Registry
+	dialer   *auth.Dialer
+	refusals *refusal.Log
+	title    string
+	now      func() time.Time
+	log      *slog.Logger
+}
 
 func (h *aeAPI) list(call) ([]ListedAE, error) { return h.aes(), nil }
 
@@ -83,7 +96,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err != nil {
 		return ListedAE{}, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return ListedAE{}, err
 	}
 	if err := h.knownCAs(record); err != nil {
@@ -93,17 +106,17 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err == nil && known.Source == SourceRing && !req.Replace {
 		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", ErrUsage, req.Title, req.Title)
 	}
-	if err := h.doAs(c.ctx, c.by, catalog.PutAE{AE: record}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, catalog.PutAE{AE: record}); err != nil {
 		return ListedAE{}, fmt.Errorf("register the AE: %w", err)
 	}
-	h.env.Log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", serviceWords(record.Services))
+	h.log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", serviceWords(record.Services))
 	return h.showAE(req.Title)
 }
 
 // remove removes a record of the ring.
 func (h *aeAPI) remove(c call) (none, error) {
 	title := c.path("title")
-	if err := h.fresh(c.ctx); err != nil {
+	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
 	known, err := h.showAE(title)
@@ -113,10 +126,10 @@ func (h *aeAPI) remove(c call) (none, error) {
 	case known.Source == SourceFile:
 		return none{}, fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", ErrUsage, title)
 	}
-	if err := h.doAs(c.ctx, c.by, catalog.RemoveAE{Title: title}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, catalog.RemoveAE{Title: title}); err != nil {
 		return none{}, fmt.Errorf("remove the AE: %w", err)
 	}
-	h.env.Log.Info("AE removed", "title", title)
+	h.log.Info("AE removed", "title", title)
 	return none{}, nil
 }
 
@@ -128,7 +141,7 @@ func (h *aeAPI) test(c call) (AETest, error) {
 	if len(addresses) == 0 {
 		addresses = []string{""}
 	}
-	began := h.env.Now()
+	began := h.now()
 	var err error
 	for _, t.Address = range addresses {
 		if t.Step, err = h.echo(c.ctx, title, t.Address); err == nil {
@@ -140,7 +153,7 @@ func (h *aeAPI) test(c call) (AETest, error) {
 	} else {
 		t.OK = true
 	}
-	t.MS = h.env.Now().Sub(began).Milliseconds()
+	t.MS = h.now().Sub(began).Milliseconds()
 	return t, nil
 }
 
@@ -167,7 +180,7 @@ func (h *aeAPI) echo(ctx context.Context, title, address string) (step string, e
 		return "connect", err
 	}
 	client, err := dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
-		CallingAE: h.cfg.DIMSE.AET, CalledAE: title,
+		CallingAE: h.title, CalledAE: title,
 		Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: []string{dimse.ImplicitLittleEndian}}},
 		Timers:   dul.Timers{ARTIM: aeTestPatience, Idle: aeTestPatience, Linger: time.Second},
 	}})

@@ -5,6 +5,7 @@ import (
 
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -38,7 +39,7 @@ func typedPatient(text string) (catalog.PatientKey, error) {
 func typedSites(nodes []place.Node, names []string) (sites []string, err error) {
 	sites = make([]string, len(names))
 	for i, name := range names {
-		if sites[i], err = typedSite(nodes, name); err != nil {
+		if sites[i], err = typed.Site(nodes, name); err != nil {
 			return nil, err
 		}
 	}

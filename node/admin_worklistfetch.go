@@ -46,7 +46,7 @@ func (h *workAPI) fetch(c call, req WorklistFetch) (dicomsvc.FetchedWorklist, er
 			return dicomsvc.FetchedWorklist{}, fmt.Errorf("%w: date: %w", ErrUsage, err)
 		}
 	}
-	if err := h.awaitQuorum(c.ctx); err != nil {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return dicomsvc.FetchedWorklist{}, err
 	}
 	result, err := h.archive.FetchWorklist(c.ctx, c.by, title, req.Date)

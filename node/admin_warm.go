@@ -9,6 +9,8 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/place"
+	"osteon/node/member"
+	"osteon/node/typed"
 	"osteon/raft/link"
 )
 
@@ -38,15 +40,15 @@ func (h *studyAPI) warm(c call, req WarmRequest) ([]WarmStudy, error) {
 	if err != nil {
 		return nil, err
 	}
-	if req.Site, err = typedSite(h.topo.placed(), req.Site); err != nil {
+	if req.Site, err = typed.Site(h.member.Topology().Placed(), req.Site); err != nil {
 		return nil, err
 	}
 	if req.Site == "" {
-		req.Site = h.id.Site
+		req.Site = h.member.Self().Site
 	}
 	known, names := false, map[place.NodeID]string{}
 	var up []place.NodeID
-	for _, m := range h.topo.placed() {
+	for _, m := range h.member.Topology().Placed() {
 		known = known || m.Site == req.Site
 		if m.Site == req.Site && m.Live && m.Data {
 			up, names[m.ID] = append(up, m.ID), m.Name
@@ -100,12 +102,12 @@ func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err
 // warmAt asks a node, this one or another.
 func (h *studyAPI) warmAt(ctx context.Context, at place.NodeID, study string) (s WarmStudy, err error) {
 	var answer []byte
-	if at == h.id.Node {
-		answer, err = h.answerWarm(ctx, study)
+	if at == h.member.Self().Node {
+		answer, err = h.answerWarm(ctx, at, member.Request{Warm: study})
 	} else {
 		var request []byte
 		if request, err = json.Marshal(peerRequest{Warm: study}); err == nil {
-			answer, err = h.link.Call(ctx, at, link.KindAdmin, request)
+			answer, err = h.member.Link().Call(ctx, at, link.KindAdmin, request)
 		}
 	}
 	var refused *link.RemoteError
@@ -118,17 +120,14 @@ func (h *studyAPI) warmAt(ctx context.Context, at place.NodeID, study string) (s
 	return s, json.Unmarshal(answer, &s)
 }
 
-func (c *core) answerWarm(ctx context.Context, study string) ([]byte, error) {
-	a := c.archived.Load()
-	if a == nil {
-		return nil, refuse(joinUnavailable, "this node is still starting")
-	}
-	here, err := a.Warm(ctx, study)
+// answerWarm serves the node that an admin asked, which may be this one.
+func (h *studyAPI) answerWarm(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
+	here, err := h.archive.Warm(ctx, req.Warm)
 	if errors.Is(err, dicomsvc.ErrNotFound) {
 		return nil, refuse(warmUnknown, "there is no such study")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(WarmStudy{Study: study, Here: here})
+	return json.Marshal(WarmStudy{Study: req.Warm, Here: here})
 }
