@@ -20,7 +20,7 @@ func (h *safetyAPI) survive(c call) (SurviveReport, error) {
 	if err != nil || weakest < 0 || weakest > weakestMax {
 		return SurviveReport{}, fmt.Errorf("%w: number of studies to name: want 0 to %d", ErrUsage, weakestMax)
 	}
-	return h.Survive(c.ctx, int(weakest))
+	return h.Assessor().Survive(c.ctx, int(weakest))
 }
 
 func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
@@ -28,10 +28,10 @@ func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
 	if err != nil {
 		return WhatIfReport{}, err
 	}
-	return h.WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
+	return h.Assessor().WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
 }
 
-func (h *safetyAPI) drills(c call) ([]DrillReport, error) { return h.Drills(c.ctx) }
+func (h *safetyAPI) drills(c call) ([]DrillReport, error) { return h.Driller().Drills(c.ctx) }
 
 func (h *safetyAPI) drill(c call, req DrillRequest) (r DrillReport, err error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
@@ -40,29 +40,29 @@ func (h *safetyAPI) drill(c call, req DrillRequest) (r DrillReport, err error) {
 	if req.Sites, err = typedSites(h.member.Topology().Placed(), req.Sites); err != nil {
 		return r, err
 	}
-	return h.Drill(c.ctx, req)
+	return h.Driller().Drill(c.ctx, c.by, req)
 }
 
-func (h *safetyAPI) rules(c call) (SurvivePolicy, error) { return h.survivePolicy(c.ctx) }
+func (h *safetyAPI) rules(c call) (SurvivePolicy, error) { return h.policy.Show(c.ctx) }
 
 func (h *safetyAPI) setRule(c call, rule dicomsvc.SurviveRule) (SurvivePolicy, error) {
-	if err := h.setSurvive(c.ctx, rule); err != nil {
+	if err := h.policy.Set(c.ctx, c.by, rule); err != nil {
 		return SurvivePolicy{}, err
 	}
 	return h.rules(c)
 }
 
 func (h *safetyAPI) previewRule(c call, rule dicomsvc.SurviveRule) (SurviveEffect, error) {
-	if _, err := surviveSettings(c.ctx, h.Node, rule); err != nil {
+	if err := h.policy.Check(c.ctx, c.by, rule); err != nil {
 		return SurviveEffect{}, err
 	}
-	return countSurvive(c.ctx, h.Node, rule)
+	return h.policy.Count(c.ctx, c.by, rule)
 }
 
 func (h *safetyAPI) countRule(c call, rule dicomsvc.SurviveRule) (SurviveEffect, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
 	defer cancel()
-	e, err := countSurvive(ctx, h.Node, rule)
+	e, err := h.policy.Count(ctx, c.by, rule)
 	if e.Partial = err != nil && ctx.Err() != nil; e.Partial {
 		return e, nil
 	}
@@ -87,5 +87,5 @@ func (h *safetyAPI) durability(c call) (DurabilityReport, error) {
 			}
 		}
 	}
-	return h.Durability(c.ctx, a)
+	return h.Assessor().Durability(c.ctx, a)
 }

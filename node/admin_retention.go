@@ -13,10 +13,12 @@ import (
 )
 
 func (h *removalAPI) retentionRules(c call) ([]dicomsvc.RetentionRule, error) {
-	return h.readRetention(c.ctx)
+	return h.policy.ReadRetention(c.ctx)
 }
 
-func (h *removalAPI) due(c call) ([]dicomsvc.Expired, error) { return h.expired(c, h.retention()) }
+func (h *removalAPI) due(c call) ([]dicomsvc.Expired, error) {
+	return h.expired(c, h.policy.Retention())
+}
 
 func (h *removalAPI) dueUnder(c call, rules []dicomsvc.RetentionRule) ([]dicomsvc.Expired, error) {
 	return h.expired(c, previewRules(rules))

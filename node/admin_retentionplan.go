@@ -37,7 +37,7 @@ func (h *removalAPI) planRetention(c call, rule dicomsvc.RetentionRule) (p reten
 			return p, err
 		}
 	}
-	stored, err := h.readRetention(c.ctx)
+	stored, err := h.policy.ReadRetention(c.ctx)
 	if err != nil {
 		return p, err
 	}

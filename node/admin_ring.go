@@ -70,11 +70,11 @@ func (h *ringAPI) finalizeUpgrade(c call) (Upgrade, error) {
 }
 
 func (h *ringAPI) changeNode(c call, req DutyRequest) (DutyResult, error) {
-	return h.ChangeNode(c.ctx, c.path("node"), c.path("act"), req)
+	return h.Duties().ChangeNode(c.ctx, c.by, c.path("node"), c.path("act"), req)
 }
 
 func (h *ringAPI) changeSite(c call, req DutyRequest) (DutyResult, error) {
-	return h.ChangeSite(c.ctx, place.SiteID(c.path("site")), c.path("act"), req)
+	return h.Duties().ChangeSite(c.ctx, c.by, place.SiteID(c.path("site")), c.path("act"), req)
 }
 
 // StateReport is the node's whole catalog in one number.

@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/bucket"
+	"osteon/erasure/place"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
@@ -19,18 +20,18 @@ type storageAPI struct {
 	member *member.Member
 }
 
-func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.DiskList(c.ctx) }
+func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.Disks().List(c.ctx) }
 
 func (h *storageAPI) addDisk(c call, req DiskRequest) (AddedDisk, error) {
-	return h.AddDisk(c.ctx, req)
+	return h.Disks().Add(c.ctx, c.by, req)
 }
 
 func (h *storageAPI) retireDisk(c call, req DiskRequest) (RetiredDisk, error) {
-	return h.RetireDisk(c.ctx, req)
+	return h.Disks().Retire(c.ctx, c.by, req)
 }
 
 func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
-	_, err := h.Node.blinkDisk(new(http.Request).WithContext(c.ctx), req)
+	err := h.diskManager.Blink(c.ctx, req.Disk, time.Duration(req.For))
 	return none{}, err
 }
 
@@ -89,4 +90,9 @@ func (h *storageAPI) copyStatus(c call) (r CopyReport, err error) {
 		r.Dead, r.Why = true, cmp.Or(r.Why, err.Error())
 	}
 	return r, nil
+}
+
+type blinkRequest struct {
+	Disk place.DiskID `json:"disk"`
+	For  Duration     `json:"for"`
 }

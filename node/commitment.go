@@ -10,7 +10,6 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/erasure/place"
 )
 
 const (
@@ -64,15 +63,6 @@ func (n *Node) callAt(ctx context.Context, title, address string, c dicomsvc.Cal
 		CallingAE: calling, CalledAE: c.Title, Contexts: c.Contexts, Roles: c.Roles,
 		Timers: dul.Timers{ARTIM: callPatience, Idle: cmp.Or(c.Patience, answerPatience), Linger: time.Second},
 	}})
-}
-
-// floor is what packs have to survive before anything in them is committed: what the configuration says, else a site where there
-// are sites to lose, else a node, else nothing (design P3).
-func (n *Node) floor(nodes []place.Node) place.Survive {
-	if n.cfg.Commit.Floor != "" {
-		return n.cfg.Commit.Floor
-	}
-	return commitFloor(nodes)
 }
 
 // commitmentMetrics are the open requests, and the seconds that the oldest has waited.

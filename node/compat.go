@@ -6,7 +6,9 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/disks"
 	"osteon/node/member"
+	"osteon/node/safety"
 )
 
 // CreateToken is member.Member.CreateToken on behalf of the system.
@@ -20,4 +22,54 @@ func (n *Node) CheckUpgrade(ctx context.Context) member.Upgrade { return n.mem.C
 // FinalizeUpgrade is member.Member.FinalizeUpgrade on behalf of the system.
 func (n *Node) FinalizeUpgrade(ctx context.Context) (member.Upgrade, error) {
 	return n.mem.FinalizeUpgrade(ctx, n.mem.System())
+}
+
+// Survive is safety.Assessor.Survive.
+func (n *Node) Survive(ctx context.Context, weakest int) (safety.SurviveReport, error) {
+	return n.assessor.Survive(ctx, weakest)
+}
+
+// WhatIf is safety.Assessor.WhatIf.
+func (n *Node) WhatIf(ctx context.Context, sites, names, disks []string) (safety.WhatIfReport, error) {
+	return n.assessor.WhatIf(ctx, sites, names, disks)
+}
+
+// Durability is safety.Assessor.Durability.
+func (n *Node) Durability(ctx context.Context, a safety.Assumed) (safety.DurabilityReport, error) {
+	return n.assessor.Durability(ctx, a)
+}
+
+// Drill is safety.Driller.Drill on behalf of the system.
+func (n *Node) Drill(ctx context.Context, req safety.DrillRequest) (safety.DrillReport, error) {
+	return n.driller.Drill(ctx, n.mem.System(), req)
+}
+
+// Drills is safety.Driller.Drills.
+func (n *Node) Drills(ctx context.Context) ([]safety.DrillReport, error) {
+	return n.driller.Drills(ctx)
+}
+
+// ChangeNode is safety.Duties.ChangeNode on behalf of the system.
+func (n *Node) ChangeNode(ctx context.Context, name, act string, req safety.DutyRequest) (safety.DutyResult, error) {
+	return n.duties.ChangeNode(ctx, n.mem.System(), name, act, req)
+}
+
+// ChangeSite is safety.Duties.ChangeSite on behalf of the system.
+func (n *Node) ChangeSite(ctx context.Context, site place.SiteID, act string, req safety.DutyRequest) (safety.DutyResult, error) {
+	return n.duties.ChangeSite(ctx, n.mem.System(), site, act, req)
+}
+
+// DiskList is disks.Manager.List.
+func (n *Node) DiskList(ctx context.Context) ([]disks.DiskReport, error) {
+	return n.diskManager.List(ctx)
+}
+
+// AddDisk is disks.Manager.Add on behalf of the system.
+func (n *Node) AddDisk(ctx context.Context, req disks.DiskRequest) (disks.AddedDisk, error) {
+	return n.diskManager.Add(ctx, n.mem.System(), req)
+}
+
+// RetireDisk is disks.Manager.Retire on behalf of the system.
+func (n *Node) RetireDisk(ctx context.Context, req disks.DiskRequest) (disks.RetiredDisk, error) {
+	return n.diskManager.Retire(ctx, n.mem.System(), req)
 }

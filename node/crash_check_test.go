@@ -210,7 +210,7 @@ func (w *crashWorld) shardsAgree(ctx context.Context) error {
 	}
 	for _, m := range w.nodes {
 		fs := m.Disk.Mount()
-		disks, err := m.Node().DiskList(ctx)
+		disks, err := m.Node().Disks().List(ctx)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/node"
+	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
 
@@ -353,7 +354,7 @@ func beforeDisks(ctx context.Context, w *crashWorld) error {
 
 func (w *crashWorld) addDisk(ctx context.Context) error {
 	return w.do(w.nodes[0], func(n *node.Node) error {
-		_, err := n.AddDisk(ctx, node.DiskRequest{Path: crashDisk, SameFileSystem: true})
+		_, err := n.Disks().Add(ctx, operator, node.DiskRequest{Path: crashDisk, SameFileSystem: true})
 		return err
 	})
 }
@@ -361,7 +362,7 @@ func (w *crashWorld) addDisk(ctx context.Context) error {
 // disk returns what the first node says of its last disk.
 func (w *crashWorld) disk(ctx context.Context) (d node.DiskReport, err error) {
 	err = w.do(w.nodes[0], func(n *node.Node) error {
-		list, err := n.DiskList(ctx)
+		list, err := n.Disks().List(ctx)
 		if err == nil {
 			d = list[len(list)-1]
 		}
@@ -394,7 +395,7 @@ func actDisks(ctx context.Context, w *crashWorld) error {
 		}
 	}
 	err := w.do(w.nodes[0], func(n *node.Node) error {
-		_, err := n.RetireDisk(ctx, node.DiskRequest{Disk: crashDisk})
+		_, err := n.Disks().Retire(ctx, operator, node.DiskRequest{Disk: crashDisk})
 		return err
 	})
 	if err != nil {
@@ -415,3 +416,6 @@ func reviveDisks(ctx context.Context, w *crashWorld) error {
 	}
 	return w.addDisk(ctx)
 }
+
+// operator is the admin on whose behalf tests change the ring.
+var operator = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "test"}

@@ -14,6 +14,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/auth"
+	"osteon/node/disks"
 	"osteon/node/listen"
 )
 
@@ -168,10 +169,10 @@ func (n *Node) examineDisk(ctx context.Context, note noting) {
 		note("space", worse(free < freeWarn, free < freeBad), "Free some space, enlarge the volume or add a node. Stores are refused below 5 % free.", "%d %% free, %d GB", free, u.AvailBytes/1e9)
 	}
 	for _, e := range n.disks() {
-		if e.Failed == "" || e.Failed == calledLost || e.Retired {
+		if e.Failed == "" || e.Failed == disks.CalledLost || e.Retired {
 			continue
 		}
-		held, err := n.held(ctx, func(s place.Slot) bool { return s.Disk == e.Disk })
+		held, err := n.assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == e.Disk })
 		note("disk "+e.Path, worse(true, err != nil || held.Shards > 0), "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it.",
 			"the disk has failed and is not used: %s", e.Failed)
 	}

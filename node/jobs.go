@@ -116,7 +116,7 @@ func (n *Node) drains(ctx context.Context) (all []Job, err error) {
 		if d.Duty != catalog.DutyDraining || m.State == catalog.NodeRemoved {
 			continue
 		}
-		held, err := n.holdings(ctx, m.ID)
+		held, err := n.assessor.Holdings(ctx, m.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +137,7 @@ func (n *Node) retirements(ctx context.Context) (all []Job, err error) {
 		if d.State != catalog.DiskRetiring || n.topo.name(d.Node) == "" {
 			continue
 		}
-		held, err := n.held(ctx, func(s place.Slot) bool { return s.Disk == d.Disk })
+		held, err := n.assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == d.Disk })
 		if err != nil {
 			return nil, err
 		}

@@ -59,12 +59,13 @@ func (n *Node) metricsHandler() http.Handler {
 	gauge("osteon_ring_leader", "1 at the leader.", func() float64 { return flag(n.ring.IsLeader()) })
 	gauge("osteon_ring_frozen", "1 while nothing is deleted because somebody froze the ring.", func() float64 { frozen, _ := n.safeguardFigures(); return frozen })
 	gauge("osteon_ring_requests", "Erasures, approvers and limits that were asked for and may still come about.", func() float64 { _, open := n.safeguardFigures(); return open })
-	gauge("osteon_drill_last_good_seconds", "When the last drill read everything without a site, or before the first one the first pack was sealed, in Unix time; 0: nothing is sealed.", n.lastGoodDrill)
+	gauge("osteon_drill_last_good_seconds", "When the last drill read everything without a site, or before the first one the first pack was sealed, in Unix time; 0: nothing is sealed.", n.driller.LastGood)
 	gauge("osteon_node_ready", "1 when the node is ready.", func() float64 { return flag(n.Ready() == nil) })
 	gauge("osteon_node_certificate_seconds", "How long the node's certificate is still good for; it is renewed by itself.", func() float64 { return n.link.CertificateExpiry().Sub(n.env.Now()).Seconds() })
 	gauge("osteon_node_free_bytes", "Free space of the node's file system, with what hot copies would give back.", func() float64 { return float64(n.freeBytes() + n.archive.Hot().Bytes) })
-	reg.MustRegister(newDiskMetrics(n), concernMetrics{n})
-	n.safety.register(reg)
+	reg.MustRegister(n.diskManager.Metrics(), concernMetrics{n})
+	n.assessor.Register(reg)
+	n.nodeMetrics(reg)
 	reg.MustRegister(newTraffic(n))
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
 }
@@ -107,5 +108,32 @@ func countServers(s *listen.Servers, counter, gauge func(name, help string, valu
 	}
 	if s.DICOMweb() != nil {
 		counter("osteon_http_panics_total", "Faults of this program that cost a request.", func() float64 { return float64(s.DICOMweb().Panics()) })
+	}
+}
+
+func (n *Node) nodeMetrics(reg prometheus.Registerer) {
+	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
+		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
+	}
+	gauge("osteon_node_info", "1; the labels say which node this is.", prometheus.Labels{"node": n.id.Name, "site": string(n.id.Site)}, func() float64 { return 1 })
+	gauge("osteon_node_size_bytes", "Size of the node's file system.", nil, func() float64 {
+		u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
+		if err != nil {
+			return 0
+		}
+		return float64(u.TotalBytes)
+	})
+	gauge("osteon_node_root_key_renewed_seconds", "When a change of keys last replaced the node's root.key, in Unix time; 0: never.", nil, func() float64 {
+		return float64(max(0, n.rootKeyRenewed().Unix()))
+	})
+	gauge("osteon_node_certificate_end_seconds", "When the node's certificate ends, in Unix time; it is renewed 30 days before.", nil,
+		func() float64 { return float64(n.link.CertificateExpiry().Unix()) })
+	for i, c := range n.shown() {
+		gauge("osteon_shown_certificate_end_seconds", "When the certificate ends that callers are shown, in Unix time; 0: none is set.", prometheus.Labels{"setting": c.setting}, func() float64 {
+			if pair := n.shown()[i].pair; pair != nil {
+				return float64(pair.Current().Leaf.NotAfter.Unix())
+			}
+			return 0
+		})
 	}
 }

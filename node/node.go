@@ -24,8 +24,10 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/node/auth"
+	"osteon/node/disks"
 	"osteon/node/listen"
 	"osteon/node/member"
+	"osteon/node/safety"
 	"osteon/raft/ring"
 	"osteon/raft/vault"
 )
@@ -33,24 +35,25 @@ import (
 // Node is one opened node. Serve runs it; it is closed when Serve returns.
 type Node struct {
 	*core
-	archive      *dicomsvc.Archive
-	registry     *auth.Registry
-	safety       safety
-	lastOwed     atomic.Pointer[owedCount]
-	users        *auth.Users
-	dialer       *auth.Dialer
-	dimseCert    *auth.KeyPair  // nil: none is configured
-	copyTo       *bucket.Bucket // nil: there is no off-ring copy
-	presence     *member.Presence
-	returning    atomic.Bool                          // with keys that the others have destroyed
-	outdated     atomic.Bool                          // the same, and it seals nothing yet: see followKeys
-	destroyed    uint32                               // KEK epoch before which nobody has keys, once a start had to ask
-	beginning    sync.Mutex                           // held over BeginKeyEpoch
-	escrowing    sync.Mutex                           // held over writeEscrow, which two loops call
-	escrowFault  atomic.Pointer[error]                // why the last automatic key backup failed; nil if it did not
-	tending      chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
-	disksChanged chan struct{}                        // cap 1: tendDisks has something to do
-	diskRooms    atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
+	archive     *dicomsvc.Archive
+	registry    *auth.Registry
+	policy      *safety.Policy
+	assessor    *safety.Assessor
+	driller     *safety.Driller
+	duties      *safety.Duties
+	diskManager *disks.Manager
+	lastOwed    atomic.Pointer[owedCount]
+	users       *auth.Users
+	dialer      *auth.Dialer
+	dimseCert   *auth.KeyPair  // nil: none is configured
+	copyTo      *bucket.Bucket // nil: there is no off-ring copy
+	presence    *member.Presence
+	returning   atomic.Bool           // with keys that the others have destroyed
+	outdated    atomic.Bool           // the same, and it seals nothing yet: see followKeys
+	destroyed   uint32                // KEK epoch before which nobody has keys, once a start had to ask
+	beginning   sync.Mutex            // held over BeginKeyEpoch
+	escrowing   sync.Mutex            // held over writeEscrow, which two loops call
+	escrowFault atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
 
 	api     *adminServer
 	servers *listen.Servers
@@ -80,7 +83,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err := member.CheckFinished(cfg, env); err != nil {
 		return nil, err
 	}
-	if err := checkDisks(cfg, env); err != nil {
+	if err := disks.Check(cfg.Dir, env); err != nil {
 		return nil, err
 	}
 	m, err := member.Open(cfg, env)
@@ -88,13 +91,12 @@ func open(cfg Config, env Env) (*Node, error) {
 		return nil, err
 	}
 	c := coreOf(m, cfg)
-	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat)), disksChanged: make(chan struct{}, 1), tending: make(chan struct{}, 1)}
+	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat))}
+	n.openSafety()
 	n.presence = member.NewPresence(m, member.Announced{
 		DIMSE: func() string { return n.servers.DIMSEAddress() }, HTTP: func() string { return n.servers.HTTPAddress() },
-		Free: n.shardRoom, FreeByDisk: n.shardRooms,
+		Free: n.diskManager.Room, FreeByDisk: n.diskManager.Rooms,
 	})
-	n.safety.node = n
-	n.safety.few.Store(safetyFew)
 	if err := n.openAuth(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
@@ -105,6 +107,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(m.Mend(err), m.Close())
 	}
+	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.SealNow})
 	if err := n.openServers(); err != nil {
 		return nil, errors.Join(err, n.archive.Close(), m.Close())
 	}
@@ -117,8 +120,8 @@ func (n *Node) openArchive() (err error) {
 	}
 	n.archive, err = dicomsvc.Open(dicomsvc.Config{
 		Ring: n.id.Ring, Self: n.id.Node, Catalog: n.cat, Vault: n.vault,
-		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.survive, SurviveRules: n.surviveRules, Retention: n.retention, RingTime: n.mem.Clocks().Median, Leads: n.ring.IsLeader, CatchUp: n.mem.CatchUpIfLed, Gather: n.mem.Gatherer().Gather, GatherHeld: n.mem.Gatherer().GatherHeld,
-		CommitFloor: func() place.Survive { return n.floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
+		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention, RingTime: n.mem.Clocks().Median, Leads: n.ring.IsLeader, CatchUp: n.mem.CatchUpIfLed, Gather: n.mem.Gatherer().Gather, GatherHeld: n.mem.Gatherer().GatherHeld,
+		CommitFloor: func() place.Survive { return n.policy.Floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
 		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
 		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
 		Seal: dicomsvc.SealPolicy{
@@ -153,28 +156,16 @@ func (n *Node) openStore(cb dicomsvc.Callbacks) (*erasure.Store, error) {
 			cb.Held([32]byte(key), note, from)
 		},
 		BadShard: cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived,
-		DiskFailed: func(place.DiskID, error) { n.rouseDisks() },
+		DiskFailed: func(place.DiskID, error) { n.diskManager.Wake() },
 		Now:        n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := n.useDisks(store); err != nil {
+	if err := n.diskManager.Use(store); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
 	return store, nil
-}
-
-// survive is the promise that new packs are planned for: this node's configuration, else the ring's.
-func (n *Node) survive() place.Survive {
-	if n.cfg.Survive != "" {
-		return n.cfg.Survive
-	}
-	value, err := n.cat.Setting(settingSurvive)
-	if err != nil {
-		return ""
-	}
-	return place.Survive(value)
 }
 
 const (
@@ -194,8 +185,8 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	n.archive.Run(run)
 	n.spawn(func() { n.mem.Run(run, n.catchUpKeys) })
-	for _, loop := range []func(context.Context){n.presence.Run, n.drainLoop,
-		n.drillLoop, n.escrowLoop, n.disksLoop, n.keysLoop, n.safetyLoop} {
+	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run,
+		n.driller.Run, n.escrowLoop, n.diskManager.Run, n.keysLoop, n.assessor.Run} {
 		n.spawn(func() { loop(run) })
 	}
 	front, stopFront := context.WithCancel(run)
@@ -274,7 +265,7 @@ func (n *Node) storing() error {
 
 // lacksPartner reports whether nobody is there to take the second copy of what is stored at self.
 func lacksPartner(nodes []place.Node, self place.NodeID) bool {
-	data := dataNodes(nodes)
+	data := safety.DataNodes(nodes)
 	others := slices.DeleteFunc(slices.Clone(data), func(m place.Node) bool { return m.ID == self })
 	return len(others) > 0 && len(others) < len(data) && !slices.ContainsFunc(others, func(m place.Node) bool { return m.Live })
 }

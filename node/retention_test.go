@@ -19,7 +19,7 @@ func TestRetentionRulesOfTheRing(t *testing.T) {
 	if err := admin.SetRetention(ctx, typed); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := admin.Retention(ctx); err != nil || len(list) != 1 || list[0] != rule || n.retention()[0] != rule {
+	if list, err := admin.Retention(ctx); err != nil || len(list) != 1 || list[0] != rule || n.policy.Retention()[0] != rule {
 		t.Errorf("listed are %+v, %v", list, err)
 	}
 	if due, err := admin.Expired(ctx, time.Now()); err != nil || len(due) != 0 {
@@ -28,8 +28,8 @@ func TestRetentionRulesOfTheRing(t *testing.T) {
 	if err := admin.SetRetention(ctx, dicomsvc.RetentionRule{Name: "never"}); !errors.Is(err, ErrUsage) {
 		t.Errorf("a rule of no years: %v, want ErrUsage", err)
 	}
-	if err := admin.RemoveRetention(ctx, "ct"); err != nil || len(n.retention()) != 0 {
-		t.Errorf("removed: %v, left are %+v", err, n.retention())
+	if err := admin.RemoveRetention(ctx, "ct"); err != nil || len(n.policy.Retention()) != 0 {
+		t.Errorf("removed: %v, left are %+v", err, n.policy.Retention())
 	}
 	if err := admin.RemoveRetention(ctx, "ct"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("removed again: %v, want ErrNotFound", err)
@@ -56,7 +56,7 @@ func TestRetentionPresetsAreTaken(t *testing.T) {
 			names[r.Name] = true
 		}
 	}
-	if got := n.retention(); len(got) != len(names) {
+	if got := n.policy.Retention(); len(got) != len(names) {
 		t.Errorf("%d rules are in force, want %d", len(got), len(names))
 	}
 }

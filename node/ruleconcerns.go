@@ -46,7 +46,7 @@ func meantModality(text string) string {
 
 func retentionConcerns(ctx, search context.Context, n *Node) (found []Finding) {
 	const check = "retention rules"
-	rules, err := n.readRetention(ctx)
+	rules, err := n.policy.ReadRetention(ctx)
 	if err != nil {
 		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon retention list"}}
 	}
@@ -93,12 +93,12 @@ func lacksNuclearMedicine(rules []dicomsvc.RetentionRule) bool {
 
 func surviveConcerns(ctx, search context.Context, n *Node) (found []Finding) {
 	const check = "survive rules"
-	rules, err := n.readSurviveRules(ctx)
+	rules, err := n.policy.ReadRules(ctx)
 	if err != nil {
 		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon survive rules"}}
 	}
 	for _, r := range rules {
-		fault := checkRuleAE(n, r.AE)
+		fault := n.policy.CheckAE(r.AE)
 		switch {
 		case matchesNoModality(search, n, r.Modality):
 			fault = fmt.Errorf("%+q is not a modality code", r.Modality)

@@ -36,7 +36,7 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 	}
 	for _, r := range []dicomsvc.SurviveRule{{Modality: "MG,CT"}, {AE: "CT1 "}, {Modality: "Röntgen"}, {Modality: "mr"}} {
 		r.Survive = place.SurviveNone
-		store(surviveRuleName(r), r)
+		store("ring/survive/"+r.Modality+`\`+r.AE+`\`, r)
 	}
 	found := ruleConcerns(ctx, n.Node)
 	for _, want := range []string{
@@ -58,7 +58,7 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 	if found := ruleConcerns(ctx, n.Node); len(found) != 0 {
 		t.Errorf("after the repair: %v", found)
 	}
-	if got := fmt.Sprint(n.surviveRules()); got != "[{CT   none} {MG   none} {mr   none}]" {
+	if got := fmt.Sprint(n.policy.Rules()); got != "[{CT   none} {MG   none} {mr   none}]" {
 		t.Errorf("the survive rules are %s", got)
 	}
 }

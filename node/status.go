@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -60,9 +61,6 @@ type Status struct {
 	// Concerns are problems that daily work would not reveal, such as a stale backup.
 	Concerns []Finding `json:"concerns,omitempty"`
 }
-
-// SurviveUnknown stands in a Status for what the data survive while that is being found out.
-const SurviveUnknown place.Survive = "unknown"
 
 // Endpoints are where a node listens.
 type Endpoints struct {
@@ -149,21 +147,12 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	slices.SortFunc(s.Nodes, func(a, b NodeStatus) int {
 		return cmp.Or(cmp.Compare(a.Site, b.Site), cmp.Compare(a.Name, b.Name))
 	})
-	s.Survive = n.wanted(nodes)
-	stored, err := n.safety.census(ctx, 0)
-	if err != nil {
+	s.Survive = n.policy.Wanted(nodes)
+	var err error
+	if s.Survives, s.Counted, err = n.assessor.Current(ctx, nodes, voters); err != nil {
 		return s, err
 	}
-	s.Survives = n.ringSurvival(nodes, voters)
-	s.Survives.Data = cmp.Or(stored.data, s.Survives.Data)
-	switch {
-	case !stored.large:
-	case stored.fits(nodes):
-		s.Counted = stored.at
-	default:
-		s.Survives.Data = SurviveUnknown
-	}
-	if len(dataNodes(nodes)) == 1 {
+	if len(safety.DataNodes(nodes)) == 1 {
 		s.Note = "the ring has only one data node, so losing its disk loses every image; add a node with osteon token create and osteon join"
 	}
 	return s, nil
@@ -176,12 +165,6 @@ func (n *Node) freeOf(id place.NodeID) int64 {
 		}
 	}
 	return 0
-}
-
-// copiesSurvive is what whole copies at the given nodes survive.
-func (n *Node) copiesSurvive(holders []place.NodeID) place.Survive {
-	g, p := n.copies(holders)
-	return place.Survives(g, p, n.topo.live)
 }
 
 // StudyReport is what `study show` prints.
@@ -263,7 +246,7 @@ func (n *Node) Study(ctx context.Context, uid string) (StudyReport, error) {
 		if v.State != catalog.VersionJournalled {
 			continue
 		}
-		if s := n.copiesSurvive(v.Holders); data == "" || !s.Meets(data) {
+		if s := n.assessor.CopiesSurvive(v.Holders); data == "" || !s.Meets(data) {
 			data = s
 		}
 	}
@@ -279,7 +262,7 @@ func (n *Node) Study(ctx context.Context, uid string) (StudyReport, error) {
 	if r.Holds, err = n.archive.Holds(ctx, uid); err != nil {
 		return r, err
 	}
-	r.Survives = n.ringSurvival(n.topo.placed(), n.voters())
+	r.Survives = n.assessor.RingSurvival(n.topo.placed(), n.voters())
 	r.Survives.Data = data
 	return r, nil
 }

@@ -20,7 +20,7 @@ func TestSurviveIsSetAndRefused(t *testing.T) {
 	if err != nil || len(p.Rules) != 1 || p.Rules[0] != ct || p.Survive != place.SurviveAuto || p.Best != place.SurviveNone {
 		t.Errorf("a rule: %+v, %v", p, err)
 	}
-	if rules := n.surviveRules(); len(rules) != 1 || rules[0] != ct {
+	if rules := n.policy.Rules(); len(rules) != 1 || rules[0] != ct {
 		t.Errorf("the archive is told %+v", rules)
 	}
 	if p, err = admin.SetSurvive(ctx, dicomsvc.SurviveRule{Survive: place.SurviveNone}); err != nil || p.Survive != place.SurviveNone || len(p.Rules) != 1 {
@@ -44,15 +44,5 @@ func TestSurviveIsSetAndRefused(t *testing.T) {
 	ct.Modality, ct.Survive = "ct", place.SurviveAuto
 	if p, err = admin.SetSurvive(ctx, ct); err != nil || len(p.Rules) != 0 {
 		t.Errorf("the rule ended: %+v, %v", p, err)
-	}
-}
-
-// Where every node has a site of its own, what survives a node survives a site: it is committed.
-func TestOnlyWhatIsNotCommittedIsCalledSo(t *testing.T) {
-	rules := []dicomsvc.SurviveRule{{Modality: "CT", Survive: place.SurviveNode}}
-	for nodes, want := range map[int]int{1: 0, 2: 1} {
-		if got := uncommitted(ringOf(3, nodes), place.SurviveSite, rules); len(got) != want {
-			t.Errorf("%d nodes a site: %q, want %d", nodes, got, want)
-		}
 	}
 }

@@ -527,7 +527,7 @@ type slot struct {
 // shardsAt reads every shard on the disks of a node and returns those that are wanted there.
 func (w *Workload) shardsAt(ctx context.Context, at *Node, want map[slot][32]byte, allowed func(shard.Entry) bool) map[slot]bool {
 	here := map[slot]bool{}
-	disks, err := at.Node().DiskList(ctx)
+	disks, err := at.Node().Disks().List(ctx)
 	if err != nil {
 		w.fault("disks of %s: %v", at.Name, err)
 	}

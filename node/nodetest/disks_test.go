@@ -18,7 +18,7 @@ func (s *scenario) addDisk(name, path string) place.DiskID {
 	if err := s.node(name).Disk.Mount().MkdirAll(path, 0o700); err != nil {
 		s.Fatal(err)
 	}
-	r, err := s.node(name).Node().AddDisk(s.Context(), node.DiskRequest{Path: path, SameFileSystem: true})
+	r, err := s.node(name).Node().Disks().Add(s.Context(), operator, node.DiskRequest{Path: path, SameFileSystem: true})
 	if err != nil || !r.Done || r.State != "active" {
 		s.Fatalf("add disk %s: %+v, %v", path, r, err)
 	}
@@ -28,7 +28,7 @@ func (s *scenario) addDisk(name, path string) place.DiskID {
 // disk returns what a node says of one of its disks; its state is empty when the node does not list it.
 func (s *scenario) disk(name, path string) node.DiskReport {
 	s.Helper()
-	list, err := s.node(name).Node().DiskList(s.Context())
+	list, err := s.node(name).Node().Disks().List(s.Context())
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestDisksComeAndGo(t *testing.T) {
 		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "failed" && s.disk("a1", "/gone").Holds.Shards == 0 })
 		s.wantSound(objects)
 
-		r, err := s.node("a1").Node().RetireDisk(t.Context(), node.DiskRequest{Disk: "/old"})
+		r, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: "/old"})
 		if err != nil || !r.Done || r.Preflight.Shards == 0 || r.Lost != 0 || r.After.Data != r.Now.Data {
 			t.Fatalf("retire: %+v, %v", r, err)
 		}
@@ -168,7 +168,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 		s.wantSound(objects)
 
 		unmount()
-		if r, err := a.Node().RetireDisk(t.Context(), node.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
+		if r, err := a.Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
 			t.Fatalf("retire a failed disk: %+v, %v", r, err)
 		}
 		s.ring.Await("the disk is retired", func() bool { return s.disk("a1", "/b").State == "retired" })
@@ -206,11 +206,11 @@ func TestNodeWantsItsDisks(t *testing.T) {
 		if err := a.Disk.Mount().Rename("/elsewhere", "/b"); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := a.Node().AddDisk(t.Context(), node.DiskRequest{Path: "/b"}); err != nil || !r.Done || r.Disk != id || r.State != "active" {
+		if r, err := a.Node().Disks().Add(t.Context(), operator, node.DiskRequest{Path: "/b"}); err != nil || !r.Done || r.Disk != id || r.State != "active" {
 			t.Fatalf("take it back: %+v, %v", r, err)
 		}
 		s.wantSound(objects)
-		if _, err := a.Node().RetireDisk(t.Context(), node.DiskRequest{Disk: id.String()}); err != nil {
+		if _, err := a.Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: id.String()}); err != nil {
 			t.Fatal(err)
 		}
 		s.ring.Await("the disk is empty", func() bool { return s.disk("a1", "/b").State == "retired" })

@@ -23,7 +23,7 @@ import (
 
 // change changes a node by an admin's word at another.
 func (s *scenario) change(at, name, act string, req node.DutyRequest) (node.DutyResult, error) {
-	return s.node(at).Node().ChangeNode(s.Context(), name, act, req)
+	return s.node(at).Node().Duties().ChangeNode(s.Context(), operator, name, act, req)
 }
 
 // stateOf is what a node's status says of another; empty: not listed.
@@ -216,11 +216,11 @@ func TestPausedSiteGetsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 64, 3, 1, nil)
-		r, err := s.node("a1").Node().ChangeSite(t.Context(), "c", "pause", node.DutyRequest{For: node.Duration(2 * time.Minute)})
+		r, err := s.node("a1").Node().Duties().ChangeSite(t.Context(), operator, "c", "pause", node.DutyRequest{For: node.Duration(2 * time.Minute)})
 		if err != nil || r.State != "paused" || len(r.Stops) != 0 {
 			t.Fatalf("pause: %+v, %v", r, err)
 		}
-		if _, err := s.node("b1").Node().ChangeSite(t.Context(), "b", "pause", node.DutyRequest{}); err == nil {
+		if _, err := s.node("b1").Node().Duties().ChangeSite(t.Context(), operator, "b", "pause", node.DutyRequest{}); err == nil {
 			t.Error("a second site was paused without a word")
 		}
 		s.ring.Await("c1 paused everywhere", func() bool { return s.stateOf("b1", "c1") == "paused" })
@@ -511,3 +511,6 @@ func TestNodesOfOneName(t *testing.T) {
 		}
 	})
 }
+
+// operator is the admin on whose behalf tests change the ring.
+var operator = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "test"}

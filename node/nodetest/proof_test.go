@@ -22,7 +22,7 @@ func TestWhatARingSurvives(t *testing.T) {
 			cfg.Seal.Quiet, cfg.Survive, cfg.Drill.Every = node.Duration(time.Hour), place.SurviveSite, &every
 		})
 		ctx := t.Context()
-		if r, err := s.node("a1").Node().Survive(ctx, 0); err != nil || r.Survives.Data != place.SurviveSite { // not what three copies would
+		if r, err := s.node("a1").Node().Assessor().Survive(ctx, 0); err != nil || r.Survives.Data != place.SurviveSite { // not what three copies would
 			t.Errorf("nothing kept: got %+v, %v", r, err)
 		}
 		sealed, fresh := s.store("a1", false), s.store("a1", false)
@@ -38,7 +38,7 @@ func TestWhatARingSurvives(t *testing.T) {
 			study, err := n.Catalog().Study(ctx, sealed.study)
 			return err == nil && study.Unsealed == 0
 		})
-		r, err := n.Survive(ctx, 10)
+		r, err := n.Assessor().Survive(ctx, 10)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestWhatARingSurvives(t *testing.T) {
 			r.Stored[0].Journalled == 0 || len(r.Weakest) != 0 || len(r.Down) != 0 {
 			t.Errorf("all up: got %+v", r)
 		}
-		if r, err := n.Durability(ctx, node.Assumed{}); err != nil || r.New.Stored != "2+1 shards on 3 sites (1, 1, 1)" || len(r.Stored) != 2 ||
+		if r, err := n.Assessor().Durability(ctx, node.Assumed{}); err != nil || r.New.Stored != "2+1 shards on 3 sites (1, 1, 1)" || len(r.Stored) != 2 ||
 			r.Stored[0].Packs+r.Stored[1].Packs != 1 || r.ExpectedYear <= r.New.Year || r.New.Path == "" || len(r.NotModelled) == 0 {
 			t.Errorf("durability: got %+v, %v", r, err)
 		}
@@ -56,14 +56,14 @@ func TestWhatARingSurvives(t *testing.T) {
 			if _, _, err := n.Catalog().Do(ctx, catalog.Principal{}, rule); err != nil {
 				t.Fatal(err)
 			}
-			if r, err := n.Survive(ctx, 10); err != nil || len(r.Weakest) != weak {
+			if r, err := n.Assessor().Survive(ctx, 10); err != nil || len(r.Weakest) != weak {
 				t.Errorf("by the rule %s: %+v, %v; want %d weak studies", rule.Value, r.Weakest, err, weak)
 			}
 			rule.Value = nil
 		}
 		holders := s.holdersOf(fresh)
 		both := []string{"site=" + holders[0], "site=" + holders[1]}
-		w, err := n.WhatIf(ctx, holders, nil, nil)
+		w, err := n.Assessor().WhatIf(ctx, holders, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,29 +71,29 @@ func TestWhatARingSurvives(t *testing.T) {
 			w.Survives != (node.Survival{Data: place.SurviveLost, Stores: place.SurviveLost, Commitment: place.SurviveLost, Quorum: place.SurviveLost}) || len(w.First) == 0 {
 			t.Errorf("without %v: got %+v", both, w)
 		}
-		w, err = n.WhatIf(ctx, nil, []string{"c1"}, nil)
+		w, err = n.Assessor().WhatIf(ctx, nil, []string{"c1"}, nil)
 		if err != nil || w.Unreadable != (node.Amount{}) || w.Readable.Studies < 2 || !w.Quorum || !w.Commits || w.Stores != "two-sites" ||
 			!reflect.DeepEqual(w.Away, []string{"c1"}) || len(w.First) != 0 {
 			t.Errorf("without c1: got %+v, %v", w, err)
 		}
-		if _, err := n.WhatIf(ctx, []string{"nowhere"}, nil, nil); !errors.Is(err, node.ErrUsage) {
+		if _, err := n.Assessor().WhatIf(ctx, []string{"nowhere"}, nil, nil); !errors.Is(err, node.ErrUsage) {
 			t.Errorf("an unknown site: got %v, want ErrUsage", err)
 		}
 
-		d, err := n.Drill(ctx, node.DrillRequest{Sites: []string{"b"}, Studies: 100})
+		d, err := n.Driller().Drill(ctx, operator, node.DrillRequest{Sites: []string{"b"}, Studies: 100})
 		if err != nil || !d.Good || d.Studies != w.Readable.Studies || d.Instances != w.Readable.Instances || d.Bytes == 0 {
 			t.Errorf("drill without b: got %+v, %v", d, err)
 		}
-		d, err = n.Drill(ctx, node.DrillRequest{Sites: holders, Studies: 100})
+		d, err = n.Driller().Drill(ctx, operator, node.DrillRequest{Sites: holders, Studies: 100})
 		if err != nil || d.Good || d.FailedStudies < 2 || len(d.Failures) != d.FailedStudies {
 			t.Errorf("drill without %v: got %+v, %v", both, d, err)
 		}
 		time.Sleep(2 * time.Duration(every))
 		s.ring.Await("a scheduled drill", func() bool {
-			drills, err := s.node("c1").Node().Drills(ctx)
+			drills, err := s.node("c1").Node().Driller().Drills(ctx)
 			return err == nil && slices.ContainsFunc(drills, func(d node.DrillReport) bool { return d.Scheduled && d.Good && d.SignedBy != "" })
 		})
-		drills, err := s.node("c1").Node().Drills(ctx)
+		drills, err := s.node("c1").Node().Driller().Drills(ctx)
 		if err != nil || len(drills) < 3 || drills[len(drills)-1].Asked[0] != "site=b" || drills[len(drills)-1].SignedBy != "a1" || len(drills[0].Asked) != 1 || drills[0].Asked[0] == "site=b" {
 			t.Errorf("drills as c1 lists them: got %+v, %v", drills, err)
 		}

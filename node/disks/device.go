@@ -1,4 +1,4 @@
-package node
+package disks
 
 import (
 	"cmp"
@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/node/member"
+	"osteon/node/statefile"
 )
 
 const (
@@ -16,8 +19,8 @@ const (
 )
 
 // devicesOf returns the drives below the file system that has path; none where the system does not say.
-func devicesOf(fs vfs.FS, path string) (found []Device) {
-	table, err := readFile(fs, "/proc/self/mountinfo", kernelFileMax)
+func devicesOf(fs vfs.FS, path string) (found []member.Device) {
+	table, err := statefile.Read(fs, "/proc/self/mountinfo", kernelFileMax)
 	if err != nil {
 		return nil
 	}
@@ -57,7 +60,7 @@ func unescape(s string) string {
 type kernel struct{ fs vfs.FS }
 
 func (k kernel) text(path string) string {
-	b, err := readFile(k.fs, path, kernelFileMax)
+	b, err := statefile.Read(k.fs, path, kernelFileMax)
 	if err != nil {
 		return ""
 	}
@@ -65,7 +68,7 @@ func (k kernel) text(path string) string {
 }
 
 // below adds the drives that the block device at dir of /sys consists of.
-func (k kernel) below(dir string, deep int, found *[]Device) {
+func (k kernel) below(dir string, deep int, found *[]member.Device) {
 	if dir == "" || deep == 0 || len(*found) == devicesMax {
 		return
 	}
@@ -79,7 +82,7 @@ func (k kernel) below(dir string, deep int, found *[]Device) {
 	if k.text(dir+"/partition") != "" {
 		dir += "/.."
 	}
-	d := Device{Name: value(k.text(dir+"/uevent"), "DEVNAME=")}
+	d := member.Device{Name: value(k.text(dir+"/uevent"), "DEVNAME=")}
 	if d.Name == "" {
 		return
 	}

@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"cmp"
@@ -6,11 +6,11 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 )
 
@@ -25,13 +25,9 @@ const (
 	safetyHaste = 4
 )
 
-// safety knows what the stored data survive, for the status and the metrics. That takes a walk over every pack. A small archive is counted for whoever asks;
-// a large one by safetyLoop, since health checks and scrapes come every few seconds and do not wait. Safe for concurrent use.
-type safety struct {
-	node *Node
-	few  atomic.Int64           // safetyFew
-	last atomic.Pointer[census] // nil: nobody has asked yet
-}
+// The status and the metrics say what the stored data survive, which takes a walk over every pack.
+// A small archive is counted for each caller. Run counts a large one, because health checks and
+// scrapes come every few seconds and do not wait.
 
 // census is one count of what is stored. Nobody changes it.
 type census struct {
@@ -51,15 +47,14 @@ func (c *census) fits(nodes []place.Node) bool {
 var errMany = errors.New("too much is stored to be counted now")
 
 // count walks over what is stored, every pack by its shards and unsealed versions by their holders. Errors: errMany when that is more than most.
-func (s *safety) count(ctx context.Context, most int64) (*census, error) {
-	n := s.node
-	c := &census{at: n.env.Now(), nodes: n.topo.placed(), bytes: map[place.Survive]int64{}}
+func (as *Assessor) count(ctx context.Context, most int64) (*census, error) {
+	c := &census{at: as.env.Now(), nodes: as.topo.Placed(), bytes: map[place.Survive]int64{}}
 	live := map[place.NodeID]bool{} // as they were throughout, whoever comes and goes during a long count
 	for _, m := range c.nodes {
 		live[m.ID] = m.Live
 	}
 	var seen int64
-	err := n.survey(ctx, func(id place.NodeID) bool { return live[id] }, place.Lost(c.nodes), func(one *stored) error {
+	err := as.survey(ctx, func(id place.NodeID) bool { return live[id] }, place.Lost(c.nodes), func(one *stored) error {
 		if seen++; seen > most {
 			return errMany
 		}
@@ -69,50 +64,73 @@ func (s *safety) count(ctx context.Context, most int64) (*census, error) {
 		}
 		return nil
 	})
-	c.large = seen > s.few.Load()
+	c.large = seen > as.few.Load()
 	return c, err
 }
 
 // census returns one of a small archive that is younger than age, of a large one the last.
-func (s *safety) census(ctx context.Context, age time.Duration) (*census, error) {
-	last := s.last.Load()
-	if last != nil && (last.large || s.node.env.Now().Sub(last.at).Abs() < age) {
+func (as *Assessor) census(ctx context.Context, age time.Duration) (*census, error) {
+	last := as.last.Load()
+	if last != nil && (last.large || as.env.Now().Sub(last.at).Abs() < age) {
 		return last, nil
 	}
-	c, err := s.count(ctx, s.few.Load())
+	c, err := as.count(ctx, as.few.Load())
 	if errors.Is(err, errMany) {
 		c, err = &census{large: true}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.last.CompareAndSwap(last, c)
+	as.last.CompareAndSwap(last, c)
 	return c, nil
 }
 
-// safetyLoop counts a large archive, again and again, and soon after nodes have come or gone.
-func (n *Node) safetyLoop(ctx context.Context) {
-	s := &n.safety
+// Run recounts a large archive until ctx ends: at intervals, and soon after a node has come or
+// gone.
+func (as *Assessor) Run(ctx context.Context) {
 	var took time.Duration
-	for range ticks(ctx, safetyTick) {
-		last := s.last.Load()
+	for range cluster.Ticks(ctx, safetyTick) {
+		last := as.last.Load()
 		if last == nil || !last.large {
 			continue
 		}
-		age := n.env.Now().Sub(last.at).Abs()
-		if age < safetyHaste*took || last.fits(n.topo.placed()) && age < safetyShare*took {
+		age := as.env.Now().Sub(last.at).Abs()
+		if age < safetyHaste*took || last.fits(as.topo.Placed()) && age < safetyShare*took {
 			continue
 		}
-		c, err := s.count(ctx, math.MaxInt64)
+		c, err := as.count(ctx, math.MaxInt64)
 		if err != nil {
 			if ctx.Err() == nil {
-				n.env.Log.Warn("not known what the stored data survive", "err", err)
+				as.env.Log.Warn("not known what the stored data survive", "err", err)
 			}
 			continue
 		}
-		took = min(n.env.Now().Sub(c.at), safetyEvery) // more may be a clock that was set
-		s.last.Store(c)
+		took = min(as.env.Now().Sub(c.at), safetyEvery) // more may be a clock that was set
+		as.last.Store(c)
 	}
+}
+
+// SurviveUnknown replaces the level of the stored data while a large archive is being counted.
+const SurviveUnknown place.Survive = "unknown"
+
+// Current returns the losses that the ring and its stored data survive, without a long wait. In a
+// large archive, Data comes from the count that began at counted. If the nodes have changed since
+// that count, Data is SurviveUnknown.
+func (as *Assessor) Current(ctx context.Context, nodes []place.Node, voters map[place.NodeID]bool) (s Survival, counted time.Time, err error) {
+	stored, err := as.census(ctx, 0)
+	if err != nil {
+		return s, counted, err
+	}
+	s = as.RingSurvival(nodes, voters)
+	s.Data = cmp.Or(stored.data, s.Data)
+	switch {
+	case !stored.large:
+	case stored.fits(nodes):
+		counted = stored.at
+	default:
+		s.Data = SurviveUnknown
+	}
+	return s, counted, nil
 }
 
 // strength orders the classes as numbers that alerts can compare.
@@ -126,26 +144,25 @@ func strength(class place.Survive) float64 {
 }
 
 // figure returns what read takes from the census, NaN while there is none.
-func (s *safety) figure(read func(*census) float64) float64 {
+func (as *Assessor) figure(read func(*census) float64) float64 {
 	ctx, cancel := context.WithTimeout(context.Background(), safetyEvery)
 	defer cancel()
-	c, err := s.census(ctx, safetyEvery)
+	c, err := as.census(ctx, safetyEvery)
 	if err != nil || c.at.IsZero() {
 		return math.NaN()
 	}
 	return read(c)
 }
 
-// register adds the gauges of what is survived and of what identifies the node.
-func (s *safety) register(reg *prometheus.Registry) {
+// Register adds the gauges osteon_ring_survives and osteon_archive_bytes.
+func (as *Assessor) Register(reg prometheus.Registerer) {
 	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
 		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
 	}
-	n := s.node
-	ring := func() Survival { return n.ringSurvival(n.topo.placed(), n.voters()) }
+	ring := func() Survival { return as.RingSurvival(as.topo.Placed(), as.member.Voters()) }
 	for of, value := range map[string]func() float64{
 		"data": func() float64 {
-			return s.figure(func(c *census) float64 { return strength(cmp.Or(c.data, ring().Data)) })
+			return as.figure(func(c *census) float64 { return strength(cmp.Or(c.data, ring().Data)) })
 		},
 		"stores":     func() float64 { return strength(ring().Stores) },
 		"commitment": func() float64 { return strength(ring().Commitment) },
@@ -156,28 +173,7 @@ func (s *safety) register(reg *prometheus.Registry) {
 	}
 	for _, class := range weakClasses {
 		gauge("osteon_archive_bytes", "Bytes of studies by what they survive now, in the whole ring.", prometheus.Labels{"survives": string(class)}, func() float64 {
-			return s.figure(func(c *census) float64 { return float64(c.bytes[class]) })
-		})
-	}
-	gauge("osteon_node_info", "1; the labels say which node this is.", prometheus.Labels{"node": n.id.Name, "site": string(n.id.Site)}, func() float64 { return 1 })
-	gauge("osteon_node_size_bytes", "Size of the node's file system.", nil, func() float64 {
-		u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
-		if err != nil {
-			return 0
-		}
-		return float64(u.TotalBytes)
-	})
-	gauge("osteon_node_root_key_renewed_seconds", "When a change of keys last replaced the node's root.key, in Unix time; 0: never.", nil, func() float64 {
-		return float64(max(0, n.rootKeyRenewed().Unix()))
-	})
-	gauge("osteon_node_certificate_end_seconds", "When the node's certificate ends, in Unix time; it is renewed 30 days before.", nil,
-		func() float64 { return float64(n.link.CertificateExpiry().Unix()) })
-	for i, c := range n.shown() {
-		gauge("osteon_shown_certificate_end_seconds", "When the certificate ends that callers are shown, in Unix time; 0: none is set.", prometheus.Labels{"setting": c.setting}, func() float64 {
-			if pair := n.shown()[i].pair; pair != nil {
-				return float64(pair.Current().Leaf.NotAfter.Unix())
-			}
-			return 0
+			return as.figure(func(c *census) float64 { return float64(c.bytes[class]) })
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
 )
 
 // WhatIfReport is what `osteon whatif` prints: what would be left while some nodes are away.
@@ -46,44 +47,44 @@ type Amount struct {
 // examplesMax bounds the studies that a report names unasked.
 const examplesMax = 10
 
-// WhatIf reports what would be left without the named sites, nodes and disks. A disk is named by its ID, one of this node by its path too. Errors:
-// ErrUsage for a name that the ring does not have.
-func (n *Node) WhatIf(ctx context.Context, sites, names, disks []string) (WhatIfReport, error) {
-	lost, err := n.pickDisks(ctx, disks)
+// WhatIf reports the state of the ring without the named sites, nodes and disks. A disk is named by
+// its ID, or by its path if it belongs to this node. An unknown name is config.ErrUsage.
+func (as *Assessor) WhatIf(ctx context.Context, sites, names, disks []string) (WhatIfReport, error) {
+	lost, err := as.pickDisks(ctx, disks)
 	if err != nil {
 		return WhatIfReport{}, err
 	}
-	away, err := pick(n.topo.placed(), sites, names)
+	away, err := pick(as.topo.Placed(), sites, names)
 	if err != nil {
 		return WhatIfReport{}, err
 	}
-	return n.whatIf(ctx, func(m place.Node) bool { return away(m) || lost[m.Disk] }, lost) // a node dies with its first disk
+	return as.whatIf(ctx, func(m place.Node) bool { return away(m) || lost[m.Disk] }, lost) // a node dies with its first disk
 }
 
 // pickDisks returns which disks are meant.
-func (n *Node) pickDisks(ctx context.Context, names []string) (place.LostDisks, error) {
+func (as *Assessor) pickDisks(ctx context.Context, names []string) (place.LostDisks, error) {
 	picked := place.LostDisks{}
 	if len(names) == 0 {
 		return picked, nil
 	}
-	records, err := n.diskRecords(ctx)
+	records, err := as.cat.Disks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	known := map[string]place.DiskID{n.cfg.Dir: n.id.Disk}
-	for id := range records {
-		known[id.String()] = id
+	known := map[string]place.DiskID{as.member.Dir(): as.id.Disk}
+	for _, r := range records {
+		known[r.Disk.String()] = r.Disk
 	}
-	for _, m := range n.topo.placed() {
+	for _, m := range as.topo.Placed() {
 		known[m.Disk.String()] = m.Disk
 	}
-	for _, e := range n.disks() {
+	for _, e := range as.member.Disks() {
 		known[e.Path] = e.Disk
 	}
 	for _, name := range names {
 		id, ok := known[name]
 		if !ok {
-			return nil, fmt.Errorf("%w: no disk %.80q: want an ID, or the path of one of this node, as osteon disk list has them", ErrUsage, name)
+			return nil, fmt.Errorf("%w: no disk %.80q: want an ID, or the path of one of this node, as osteon disk list has them", config.ErrUsage, name)
 		}
 		picked[id] = true
 	}
@@ -105,7 +106,7 @@ func pick(nodes []place.Node, sites, names []string) (func(place.Node) bool, err
 			return nil
 		}
 		slices.Sort(known)
-		return fmt.Errorf("%w: no %s %.40q: the ring has %s", ErrUsage, kind, name, strings.Join(slices.Compact(known), ", "))
+		return fmt.Errorf("%w: no %s %.40q: the ring has %s", config.ErrUsage, kind, name, strings.Join(slices.Compact(known), ", "))
 	}
 	var errs []error
 	for _, s := range sites {
@@ -118,9 +119,9 @@ func pick(nodes []place.Node, sites, names []string) (func(place.Node) bool, err
 }
 
 // whatIf reports what would be left without the nodes for which away is true, and without disks.
-func (n *Node) whatIf(ctx context.Context, away func(place.Node) bool, lost place.LostDisks) (WhatIfReport, error) {
-	r := WhatIfReport{Applied: n.cat.Applied(), Away: []string{}, DownAlready: []string{}, UnreadableStudies: []string{}}
-	nodes := slices.Clone(n.topo.placed())
+func (as *Assessor) whatIf(ctx context.Context, away func(place.Node) bool, lost place.LostDisks) (WhatIfReport, error) {
+	r := WhatIfReport{Applied: as.cat.Applied(), Away: []string{}, DownAlready: []string{}, UnreadableStudies: []string{}}
+	nodes := slices.Clone(as.topo.Placed())
 	left := map[place.NodeID]bool{}
 	for i := range nodes {
 		m := &nodes[i]
@@ -143,16 +144,16 @@ func (n *Node) whatIf(ctx context.Context, away func(place.Node) bool, lost plac
 	slices.Sort(r.Away)
 	slices.Sort(r.DownAlready)
 	live := func(id place.NodeID) bool { return left[id] }
-	unsealed, weak, err := n.countLeft(ctx, live, place.Lost(nodes), &r)
+	unsealed, weak, err := as.countLeft(ctx, live, place.Lost(nodes), &r)
 	if err != nil {
 		return r, err
 	}
-	voters := n.voters()
-	r.Survives = n.ringSurvival(nodes, voters)
+	voters := as.member.Voters()
+	r.Survives = as.RingSurvival(nodes, voters)
 	r.Survives.Data = weak
-	r.Stores = n.storesWith(nodes)
+	r.Stores = as.storesWith(nodes)
 	r.Quorum, r.Commits = r.Survives.Quorum != place.SurviveLost, r.Survives.Commitment != place.SurviveLost
-	if plan, err := place.Choose(n.topo.placed(), n.wanted(nodes), []byte("what if")); err == nil && place.Survives(plan.Geometry, plan.Placement, live) == place.SurviveLost {
+	if plan, err := place.Choose(as.topo.Placed(), as.policy.Wanted(nodes), []byte("what if")); err == nil && place.Survives(plan.Geometry, plan.Placement, live) == place.SurviveLost {
 		unsealed = 0 // sealing would not help
 	}
 	r.First = advise(&r, unsealed)
@@ -161,10 +162,10 @@ func (n *Node) whatIf(ctx context.Context, away func(place.Node) bool, lost plac
 
 // countLeft fills in what could be read, and returns how many of the unreadable instances are not sealed yet and what the
 // weakest of everything would survive.
-func (n *Node) countLeft(ctx context.Context, live func(place.NodeID) bool, lost place.LostDisks, r *WhatIfReport) (unsealed int, weakest place.Survive, err error) {
+func (as *Assessor) countLeft(ctx context.Context, live func(place.NodeID) bool, lost place.LostDisks, r *WhatIfReport) (unsealed int, weakest place.Survive, err error) {
 	readable := survivals{live: live, of: map[string]place.Survive{}}
 	journalled := "" // the study whose journalled versions are being looked at, and were found wanting
-	err = n.survey(ctx, live, lost, func(s *stored) error {
+	err = as.survey(ctx, live, lost, func(s *stored) error {
 		if weakest == "" || !s.survives.Meets(weakest) {
 			weakest = s.survives
 		}
@@ -182,7 +183,7 @@ func (n *Node) countLeft(ctx context.Context, live func(place.NodeID) bool, lost
 			}
 			journalled = s.study
 		}
-		first, err := n.firstUnreadable(ctx, s, &readable, lost)
+		first, err := as.firstUnreadable(ctx, s, &readable, lost)
 		if !first || err != nil {
 			return err
 		}
@@ -198,15 +199,15 @@ func (n *Node) countLeft(ctx context.Context, live func(place.NodeID) bool, lost
 	if weakest == "" {
 		weakest = place.SurviveNone
 	}
-	total, err := n.cat.CountStudies(ctx)
+	total, err := as.cat.CountStudies(ctx)
 	r.Readable.Studies = total - r.Unreadable.Studies
 	return unsealed, weakest, err
 }
 
 // firstUnreadable reports whether no pack of its study that comes before s is unreadable, so that each study counts once
 // without a list of them.
-func (n *Node) firstUnreadable(ctx context.Context, s *stored, readable *survivals, lost place.LostDisks) (bool, error) {
-	packs, err := n.cat.Packs(ctx, s.study)
+func (as *Assessor) firstUnreadable(ctx context.Context, s *stored, readable *survivals, lost place.LostDisks) (bool, error) {
+	packs, err := as.cat.Packs(ctx, s.study)
 	if err != nil {
 		return false, err
 	}
@@ -240,10 +241,10 @@ const (
 )
 
 // storesWith says how instances are acknowledged while nodes are as they are.
-func (n *Node) storesWith(nodes []place.Node) string {
+func (as *Assessor) storesWith(nodes []place.Node) string {
 	all, live := map[place.SiteID]int{}, map[place.SiteID]int{}
 	most := 0
-	for _, m := range dataNodes(nodes) {
+	for _, m := range DataNodes(nodes) {
 		all[m.Site]++
 		if m.Live {
 			live[m.Site]++
@@ -253,9 +254,9 @@ func (n *Node) storesWith(nodes []place.Node) string {
 	switch {
 	case len(live) > 1:
 		return storesTwoSites
-	case most > 1 && (len(all) == 1 || n.cfg.Ack.Degraded != "refuse"):
+	case most > 1 && (len(all) == 1 || as.ack.Degraded != "refuse"):
 		return storesSpooled
-	case most == 1 && (n.cfg.Ack.Single || len(dataNodes(nodes)) == 1):
+	case most == 1 && (as.ack.Single || len(DataNodes(nodes)) == 1):
 		return storesSingle
 	}
 	return storesRefused

@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"cmp"
@@ -13,7 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
@@ -29,11 +32,11 @@ type DrillReport struct {
 	Asked     []string `json:"asked"`
 	Scheduled bool     `json:"scheduled"`
 	// Applied is the index of the catalog at its beginning.
-	Applied   uint64   `json:"applied"`
-	Studies   int      `json:"studies"`
-	Instances int      `json:"instances"`
-	Bytes     int64    `json:"bytes"`
-	Took      Duration `json:"took"`
+	Applied   uint64          `json:"applied"`
+	Studies   int             `json:"studies"`
+	Instances int             `json:"instances"`
+	Bytes     int64           `json:"bytes"`
+	Took      config.Duration `json:"took"`
 	// Good tells that everything was read and is as it was received; FailedStudies and FailedInstances are 0 then.
 	Good            bool           `json:"good"`
 	FailedStudies   int            `json:"failed_studies"`
@@ -71,28 +74,49 @@ const (
 	sampleTries = 20
 )
 
-// Drill reads studies chosen at random as if the named sites and nodes had been lost, and records what it found in the ring, signed by
-// this node. Errors: ErrUsage; ring.ErrNoQuorum when it cannot be recorded.
-func (n *Node) Drill(ctx context.Context, req DrillRequest) (DrillReport, error) {
-	return n.drill(ctx, req, false)
+// DrillerConfig is the input of NewDriller.
+type DrillerConfig struct {
+	Member   *member.Member
+	Schedule config.DrillConfig
+	// ReadWithout reads and checks a study without the nodes for which away is true.
+	ReadWithout func(ctx context.Context, study string, away func(place.NodeID) bool) (dicomsvc.Survivors, error)
 }
 
-func (n *Node) drill(ctx context.Context, req DrillRequest, scheduled bool) (r DrillReport, err error) {
+// A Driller proves that real studies can be read without a site or a node. The catalog keeps its
+// signed reports.
+type Driller struct {
+	view
+	schedule    config.DrillConfig
+	readWithout func(context.Context, string, func(place.NodeID) bool) (dicomsvc.Survivors, error)
+}
+
+// NewDriller returns a Driller. Call Run for the scheduled drills.
+func NewDriller(cfg DrillerConfig) *Driller {
+	return &Driller{view: viewOf(cfg.Member), schedule: cfg.Schedule, readWithout: cfg.ReadWithout}
+}
+
+// Drill reads studies chosen at random as if the named sites and nodes had been lost, and records what it found in the ring, signed by
+// this node. Errors: config.ErrUsage; ring.ErrNoQuorum when it cannot be recorded.
+func (dr *Driller) Drill(ctx context.Context, by catalog.Principal, req DrillRequest) (DrillReport, error) {
+	return dr.drill(ctx, by, req, false)
+}
+
+func (dr *Driller) drill(ctx context.Context, by catalog.Principal, req DrillRequest, scheduled bool) (r DrillReport, err error) {
 	if req.Studies < 1 || req.Studies > drillStudiesMax {
-		return r, fmt.Errorf("%w: studies %d: want 1 to %d", ErrUsage, req.Studies, drillStudiesMax)
+		return r, fmt.Errorf("%w: studies %d: want 1 to %d", config.ErrUsage, req.Studies, drillStudiesMax)
 	}
 	if len(req.Sites)+len(req.Nodes) == 0 {
-		if req, err = n.nextDrill(ctx, req); err != nil {
+		if req, err = dr.nextDrill(ctx, req); err != nil {
 			return r, err
 		}
 	}
-	nodes := n.topo.placed()
+	nodes := dr.topo.Placed()
 	picked, err := pick(nodes, req.Sites, req.Nodes)
 	if err != nil {
 		return r, err
 	}
 	away := map[place.NodeID]bool{}
-	r = DrillReport{At: n.env.Now().UTC(), By: n.id.Name, Scheduled: scheduled, Applied: n.cat.Applied(), Away: []string{}, Asked: []string{}, Failures: []DrillFailure{}}
+	r = DrillReport{At: dr.env.Now().UTC(), By: dr.id.Name, Scheduled: scheduled, Applied: dr.cat.Applied(), Away: []string{}, Asked: []string{}, Failures: []DrillFailure{}}
 	for _, m := range nodes {
 		if picked(m) {
 			away[m.ID] = true
@@ -106,12 +130,12 @@ func (n *Node) drill(ctx context.Context, req DrillRequest, scheduled bool) (r D
 	for _, s := range req.Nodes {
 		r.Asked = append(r.Asked, "node="+s)
 	}
-	studies, err := n.sampleStudies(ctx, req.Studies)
+	studies, err := dr.sampleStudies(ctx, req.Studies)
 	if err != nil {
 		return r, err
 	}
 	for _, study := range studies {
-		got, err := n.archive.ReadWithout(ctx, study, func(id place.NodeID) bool { return away[id] })
+		got, err := dr.readWithout(ctx, study, func(id place.NodeID) bool { return away[id] })
 		if err != nil {
 			return r, err
 		}
@@ -129,15 +153,15 @@ func (n *Node) drill(ctx context.Context, req DrillRequest, scheduled bool) (r D
 		}
 	}
 	r.Good = r.FailedStudies == 0
-	r.Took = Duration(n.env.Now().Sub(r.At).Round(time.Millisecond))
-	return n.recordDrill(ctx, r)
+	r.Took = config.Duration(dr.env.Now().Sub(r.At).Round(time.Millisecond))
+	return dr.recordDrill(ctx, by, r)
 }
 
 // recordDrill signs the report and has the ring keep it.
-func (n *Node) recordDrill(ctx context.Context, r DrillReport) (DrillReport, error) {
+func (dr *Driller) recordDrill(ctx context.Context, by catalog.Principal, r DrillReport) (DrillReport, error) {
 	var id [16]byte // the time first, so that IDs are in its order
 	binary.BigEndian.PutUint64(id[:], uint64(r.At.UnixMilli()))
-	if _, err := io.ReadFull(n.env.Rand, id[8:]); err != nil {
+	if _, err := io.ReadFull(dr.env.Rand, id[8:]); err != nil {
 		return r, err
 	}
 	r.ID = fmt.Sprintf("%x", id)
@@ -145,34 +169,34 @@ func (n *Node) recordDrill(ctx context.Context, r DrillReport) (DrillReport, err
 	if err != nil {
 		return r, err
 	}
-	said, err := n.link.State(drillLabel, body)
+	said, err := dr.member.Link().State(drillLabel, body)
 	if err != nil {
 		return r, err
 	}
-	r.SignedBy = n.id.Name
-	if err := n.do(ctx, catalog.PutDrill{ID: id, Body: said.Append(nil)}); err != nil {
+	r.SignedBy = dr.id.Name
+	if err := dr.member.Do(ctx, by, catalog.PutDrill{ID: id, Body: said.Append(nil)}); err != nil {
 		return r, fmt.Errorf("record the drill: %w", err)
 	}
-	n.env.Log.Info("drill done", "without", strings.Join(r.Asked, ","), "studies", r.Studies, "instances", r.Instances, "bytes", r.Bytes,
+	dr.env.Log.Info("drill done", "without", strings.Join(r.Asked, ","), "studies", r.Studies, "instances", r.Instances, "bytes", r.Bytes,
 		"failed", r.FailedInstances, "ms", time.Duration(r.Took).Milliseconds())
 	return r, nil
 }
 
-// Drills returns the drills that the ring has kept, the latest first, each with what became of checking its signature.
-func (n *Node) Drills(ctx context.Context) ([]DrillReport, error) {
+// Drills returns the recorded drills, the latest first. It checks the signature of each report.
+func (dr *Driller) Drills(ctx context.Context) ([]DrillReport, error) {
 	list := []DrillReport{}
-	for rec, err := range n.cat.Drills(ctx) {
+	for rec, err := range dr.cat.Drills(ctx) {
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, n.readDrill(rec))
+		list = append(list, dr.readDrill(rec))
 	}
 	slices.Reverse(list)
 	return list, nil
 }
 
 // readDrill decodes and checks a record. What is wrong with it is said in the report.
-func (n *Node) readDrill(rec catalog.Record) DrillReport {
+func (dr *Driller) readDrill(rec catalog.Record) DrillReport {
 	var r DrillReport
 	said, err := link.ParseStatement(rec.Body)
 	if err == nil {
@@ -182,21 +206,21 @@ func (n *Node) readDrill(rec catalog.Record) DrillReport {
 		return DrillReport{ID: fmt.Sprintf("%x", rec.ID), At: rec.At, Unsigned: err.Error()}
 	}
 	r.SignedBy, r.Unsigned = "", ""
-	peer, err := n.link.Check(drillLabel, said, r.At)
+	peer, err := dr.member.Link().Check(drillLabel, said, r.At)
 	switch {
 	case err != nil:
 		r.Unsigned = err.Error()
 	case r.ID != fmt.Sprintf("%x", rec.ID):
 		r.Unsigned = "the report was signed for another drill"
 	default:
-		r.SignedBy = n.label(peer.Node)
+		r.SignedBy = dr.topo.Label(peer.Node)
 	}
 	return r
 }
 
 // nextDrill thinks away the site whose last drill is the longest ago, or a node where there is only one site.
-func (n *Node) nextDrill(ctx context.Context, req DrillRequest) (DrillRequest, error) {
-	drills, err := n.Drills(ctx)
+func (dr *Driller) nextDrill(ctx context.Context, req DrillRequest) (DrillRequest, error) {
+	drills, err := dr.Drills(ctx)
 	if err != nil {
 		return req, err
 	}
@@ -209,12 +233,12 @@ func (n *Node) nextDrill(ctx context.Context, req DrillRequest) (DrillRequest, e
 		return time.Time{}
 	}
 	sites, names := map[string]bool{}, []string{}
-	for _, m := range dataNodes(n.topo.placed()) {
+	for _, m := range DataNodes(dr.topo.Placed()) {
 		sites[string(m.Site)] = true
 		names = append(names, "node="+m.Name)
 	}
 	if len(names) < 2 {
-		return req, fmt.Errorf("%w: one data node: nothing would be left without it", ErrUsage)
+		return req, fmt.Errorf("%w: one data node: nothing would be left without it", config.ErrUsage)
 	}
 	if len(sites) > 1 {
 		names = names[:0]
@@ -232,17 +256,17 @@ func (n *Node) nextDrill(ctx context.Context, req DrillRequest) (DrillRequest, e
 }
 
 // sampleStudies chooses up to count studies at random, from packs and from what is not sealed yet.
-func (n *Node) sampleStudies(ctx context.Context, count int) ([]string, error) {
+func (dr *Driller) sampleStudies(ctx context.Context, count int) ([]string, error) {
 	var seed [16]byte
-	if _, err := io.ReadFull(n.env.Rand, seed[:]); err != nil {
+	if _, err := io.ReadFull(dr.env.Rand, seed[:]); err != nil {
 		return nil, err
 	}
 	random := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:8]), binary.LittleEndian.Uint64(seed[8:])))
-	last, err := n.cat.LastPack(ctx)
+	last, err := dr.cat.LastPack(ctx)
 	if err != nil {
 		return nil, err
 	}
-	due, err := n.cat.Unsealed(ctx)
+	due, err := dr.cat.Unsealed(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +275,7 @@ func (n *Node) sampleStudies(ctx context.Context, count int) ([]string, error) {
 		studies = append(studies, d.Study)
 	}
 	if last <= sampleWholeMax {
-		for p, err := range n.cat.AllPacks(ctx) {
+		for p, err := range dr.cat.AllPacks(ctx) {
 			if err != nil {
 				return nil, err
 			}
@@ -271,7 +295,7 @@ func (n *Node) sampleStudies(ctx context.Context, count int) ([]string, error) {
 			continue
 		}
 		want := uint32(draw) + 1
-		p, err := n.cat.PackNumbered(ctx, want)
+		p, err := dr.cat.PackNumbered(ctx, want)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return nil, err
 		}

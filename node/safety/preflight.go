@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"context"
@@ -20,11 +20,13 @@ type Preflight struct {
 	Copies int   `json:"copies"`
 }
 
-// preflight compares the ring as it is with one that has only the nodes of then, and their voters, and tells what the nodes in question
-// hold. What is at leaving, unless that is zero, goes to others first. Without a pack or a copy to tell, data survive what a new pack would.
-func (n *Node) preflight(ctx context.Context, then []place.Node, voters map[place.NodeID]bool, leaving place.NodeID, inQuestion func(place.Slot) bool) (f Preflight, err error) {
-	now := n.topo.placed()
-	f.Now, f.After = n.ringSurvival(now, n.voters()), n.ringSurvival(then, voters)
+// Preflight compares the ring with one that has only the nodes in then, with the given voters. It
+// also counts the shards and copies in the slots that inQuestion selects. The shards of the node
+// leaving, unless it is zero, move to other nodes first. An empty archive survives what a new pack
+// would.
+func (as *Assessor) Preflight(ctx context.Context, then []place.Node, voters map[place.NodeID]bool, leaving place.NodeID, inQuestion func(place.Slot) bool) (f Preflight, err error) {
+	now := as.topo.Placed()
+	f.Now, f.After = as.RingSurvival(now, as.member.Voters()), as.RingSurvival(then, voters)
 	before, after := weakest{nodes: now, lost: place.Lost(now)}, weakest{nodes: then, lost: place.Lost(then), leaving: leaving}
 	lost, lostDisks := map[string]bool{}, place.Lost(now)
 	weigh := func(study string, g place.Geometry, p place.Placement) (concerned int) {
@@ -44,16 +46,16 @@ func (n *Node) preflight(ctx context.Context, then []place.Node, voters map[plac
 		after.note(g, p)
 		return concerned
 	}
-	for p, err := range n.cat.AllPacks(ctx) {
+	for p, err := range as.cat.AllPacks(ctx) {
 		if err != nil {
 			return f, err
 		}
 		if c := weigh(p.Study, p.Geometry, p.Placement); c > 0 {
 			f.Shards += c
-			f.Bytes += int64(c) * shardBytes(p)
+			f.Bytes += int64(c) * ShardBytes(p)
 		}
 	}
-	err = n.eachCopied(ctx, func(study string, holders []place.NodeID) {
+	err = as.eachCopied(ctx, func(study string, holders []place.NodeID) {
 		if p := mirrorOf(now, holders); len(p) > 0 && weigh(study, place.Geometry{K: 1, M: len(p) - 1}, p) > 0 {
 			f.Copies++
 		}
@@ -65,17 +67,17 @@ func (n *Node) preflight(ctx context.Context, then []place.Node, voters map[plac
 	return f, err
 }
 
-// shardBytes is about how large each shard of a pack is.
-func shardBytes(p *catalog.Pack) int64 { return p.StreamBytes/int64(max(1, p.Geometry.K)) + 1 }
+// ShardBytes returns the approximate size of each shard of a pack.
+func ShardBytes(p *catalog.Pack) int64 { return p.StreamBytes/int64(max(1, p.Geometry.K)) + 1 }
 
 // eachCopied calls f with the holders of every version that only journals have.
-func (n *Node) eachCopied(ctx context.Context, f func(study string, holders []place.NodeID)) error {
-	due, err := n.archive.Unsealed(ctx)
+func (as *Assessor) eachCopied(ctx context.Context, f func(study string, holders []place.NodeID)) error {
+	due, err := as.cat.Unsealed(ctx)
 	if err != nil {
 		return err
 	}
 	for _, d := range due {
-		for v, err := range n.archive.Versions(ctx, d.Study) {
+		for v, err := range as.versions(ctx, d.Study) {
 			if err != nil {
 				return err
 			}
@@ -97,21 +99,22 @@ func mirrorOf(nodes []place.Node, holders []place.NodeID) (p place.Placement) {
 	return p
 }
 
-// ringSurvival is what stores, commitment, quorum and new packs survive; lost is what does not go on.
-func (n *Node) ringSurvival(nodes []place.Node, voters map[place.NodeID]bool) Survival {
+// RingSurvival returns the losses that stores, commitment, the quorum and new packs survive with
+// the given nodes and voters.
+func (as *Assessor) RingSurvival(nodes []place.Node, voters map[place.NodeID]bool) Survival {
 	s := Survival{
-		Data:   n.newPacksSurvive(nodes),
-		Stores: storesSurvive(nodes, n.cfg.Ack.Single), Commitment: commitmentSurvives(nodes, n.floor(nodes)),
+		Data:   as.newPacksSurvive(nodes),
+		Stores: storesSurvive(nodes, as.ack.Single), Commitment: commitmentSurvives(nodes, as.policy.Floor(nodes)),
 		Quorum: quorumSurvives(nodes, voters),
 	}
-	if n.storesWith(nodes) == storesRefused {
+	if as.storesWith(nodes) == storesRefused {
 		s.Stores = place.SurviveLost
 	}
 	if !hasQuorum(nodes, voters) {
 		s.Quorum = place.SurviveLost
 	}
 	switch {
-	case !s.Data.Meets(n.floor(nodes)):
+	case !s.Data.Meets(as.policy.Floor(nodes)):
 		s.Commitment = place.SurviveLost
 	case !s.Quorum.Meets(s.Commitment): // nothing is sealed without one
 		s.Commitment = s.Quorum
@@ -120,8 +123,8 @@ func (n *Node) ringSurvival(nodes []place.Node, voters map[place.NodeID]bool) Su
 }
 
 // newPacksSurvive is what a pack survives that is placed on these nodes as the ring wants it.
-func (n *Node) newPacksSurvive(nodes []place.Node) place.Survive {
-	plan, err := place.Choose(nodes, n.wanted(nodes), []byte("what if"))
+func (as *Assessor) newPacksSurvive(nodes []place.Node) place.Survive {
+	plan, err := place.Choose(nodes, as.policy.Wanted(nodes), []byte("what if"))
 	if err != nil {
 		return place.SurviveLost
 	}

@@ -1,10 +1,12 @@
-package node
+package disks
 
 import (
 	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/node/member"
 )
 
 // kernelFS is what /proc, /sys and /run tell of a machine, by path.
@@ -41,11 +43,11 @@ func TestDevicesOfADisk(t *testing.T) {
 	})
 	for _, row := range []struct {
 		path string
-		want []Device
+		want []member.Device
 	}{
-		{"/srv/my disk/osteon", []Device{{"/dev/sdb", "ST16000", "ZR1", "pci-0000:03:00.0-sas-phy1-lun-0"}, {Name: "/dev/sdc", Model: "ST16000", Serial: "ZR2"}}},
-		{"/srv/b", []Device{{Name: "/dev/sdd"}}},
-		{"/srv/bc", []Device{{Name: "/dev/sda"}}},
+		{"/srv/my disk/osteon", []member.Device{{Name: "/dev/sdb", Model: "ST16000", Serial: "ZR1", Path: "pci-0000:03:00.0-sas-phy1-lun-0"}, {Name: "/dev/sdc", Model: "ST16000", Serial: "ZR2"}}},
+		{"/srv/b", []member.Device{{Name: "/dev/sdd"}}},
+		{"/srv/bc", []member.Device{{Name: "/dev/sda"}}},
 	} {
 		if got := devicesOf(fs, row.path); !slices.Equal(got, row.want) {
 			t.Errorf("%s: got %+v, want %+v", row.path, got, row.want)
@@ -53,7 +55,7 @@ func TestDevicesOfADisk(t *testing.T) {
 	}
 }
 
-func fatal(t testing.TB, err error) {
+func fatal(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -1,11 +1,11 @@
-package node
+package safety
 
 import (
 	"osteon/erasure/place"
 )
 
-// Survival says, for each thing that a ring does, the strongest loss that it survives from the state it
-// is in now (design P11); lost, where it does not go on as it is.
+// Survival gives, for each function of a ring, the strongest loss that the function survives from
+// the present state. A function that has already stopped is place.SurviveLost.
 type Survival struct {
 	Data       place.Survive `json:"data"`
 	Stores     place.Survive `json:"stores"`
@@ -99,7 +99,8 @@ func losses(nodes []place.Node, class place.Survive) []func(place.Node) bool {
 	return out
 }
 
-func dataNodes(nodes []place.Node) []place.Node {
+// DataNodes returns the nodes that store studies: no witnesses and no drained nodes.
+func DataNodes(nodes []place.Node) []place.Node {
 	var out []place.Node
 	for _, n := range nodes {
 		if n.Data {
@@ -115,12 +116,12 @@ func storesSurvive(nodes []place.Node, single bool) place.Survive {
 	if single {
 		need = 1
 	}
-	return strongest(dataNodes(nodes), func(left []place.Node) bool { return len(left) >= need })
+	return strongest(DataNodes(nodes), func(left []place.Node) bool { return len(left) >= need })
 }
 
 // commitmentSurvives: after the loss new packs can still be placed so that they survive the floor.
 func commitmentSurvives(nodes []place.Node, floor place.Survive) place.Survive {
-	return strongest(dataNodes(nodes), func(left []place.Node) bool {
+	return strongest(DataNodes(nodes), func(left []place.Node) bool {
 		plan, err := place.Choose(left, floor, []byte("what if"))
 		return err == nil && plan.Survives.Meets(floor)
 	})
@@ -141,7 +142,7 @@ func quorumSurvives(nodes []place.Node, voters map[place.NodeID]bool) place.Surv
 
 // commitFloor is the default floor of commitment: a site where there are sites to lose, else a node.
 func commitFloor(nodes []place.Node) place.Survive {
-	nodes = dataNodes(nodes) // a witness keeps nothing
+	nodes = DataNodes(nodes) // a witness keeps nothing
 	sites := map[place.SiteID]bool{}
 	for _, n := range nodes {
 		sites[n.Site] = true

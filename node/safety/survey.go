@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"context"
@@ -23,8 +23,8 @@ type stored struct {
 
 // survey calls see with everything that the ring keeps, by its present shard map, and what that survives on the nodes for which
 // live is true, without what was on lost disks. It holds one of them at a time, however large the archive is.
-func (n *Node) survey(ctx context.Context, live func(place.NodeID) bool, lost place.LostDisks, see func(*stored) error) (err error) {
-	now, err := n.cat.With(nil) // one state throughout: what is sealed meanwhile counts once
+func (as *Assessor) survey(ctx context.Context, live func(place.NodeID) bool, lost place.LostDisks, see func(*stored) error) (err error) {
+	now, err := as.cat.With(nil) // one state throughout: what is sealed meanwhile counts once
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (n *Node) survey(ctx context.Context, live func(place.NodeID) bool, lost pl
 				continue
 			}
 			s := stored{study: d.Study, instances: 1, bytes: v.Instance.Size}
-			s.geometry, s.placement = n.copies(v.Holders)
+			s.geometry, s.placement = as.copies(v.Holders)
 			s.survives = known.get(s.geometry, s.placement)
 			if err := see(&s); err != nil {
 				return err
@@ -67,8 +67,8 @@ func (n *Node) survey(ctx context.Context, live func(place.NodeID) bool, lost pl
 }
 
 // copies returns whole copies at the given nodes as a geometry. One of a node that is no member any more does not count.
-func (n *Node) copies(holders []place.NodeID) (place.Geometry, place.Placement) {
-	placement := mirrorOf(n.topo.placed(), holders)
+func (as *Assessor) copies(holders []place.NodeID) (place.Geometry, place.Placement) {
+	placement := mirrorOf(as.topo.Placed(), holders)
 	return place.Geometry{K: 1, M: max(0, len(placement)-1)}, placement
 }
 
@@ -145,20 +145,20 @@ var weakClasses = []place.Survive{
 	place.SurviveLost, place.SurviveNone, place.SurviveNode, place.SurviveSite, place.SurviveSiteNode, place.SurviveTwoSites,
 }
 
-// Survive reports what is survived now, by the shard map of every pack, and up to weakest studies that survive less than is
-// wanted.
-func (n *Node) Survive(ctx context.Context, weakest int) (SurviveReport, error) {
-	nodes := n.topo.placed()
-	r := SurviveReport{Applied: n.cat.Applied(), Wanted: n.wanted(nodes), Stored: []StoredClass{}, Weakest: []WeakStudy{}, Down: []string{}}
+// Survive reports the losses that the ring survives now, from the placement of every pack. It names
+// up to weakest studies that survive less than they should.
+func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, error) {
+	nodes := as.topo.Placed()
+	r := SurviveReport{Applied: as.cat.Applied(), Wanted: as.policy.Wanted(nodes), Stored: []StoredClass{}, Weakest: []WeakStudy{}, Down: []string{}}
 	for _, m := range nodes {
 		if !m.Live {
 			r.Down = append(r.Down, m.Name)
 		}
 	}
-	wants := n.wants(ctx, r.Wanted)
+	wants := as.wants(ctx, r.Wanted)
 	classes := map[place.Survive]*StoredClass{}
 	weak := map[place.Survive][]WeakStudy{}
-	err := n.survey(ctx, n.topo.live, place.Lost(n.topo.placed()), func(s *stored) error {
+	err := as.survey(ctx, as.topo.Live, place.Lost(as.topo.Placed()), func(s *stored) error {
 		c := classes[s.survives]
 		if c == nil {
 			c = &StoredClass{Survives: s.survives}
@@ -166,14 +166,14 @@ func (n *Node) Survive(ctx context.Context, weakest int) (SurviveReport, error) 
 		}
 		c.add(s)
 		if weakest > 0 && !s.survives.Meets(wants(s)) {
-			weak[s.survives] = appendWeak(weak[s.survives], s, n.topo.live, weakest)
+			weak[s.survives] = appendWeak(weak[s.survives], s, as.topo.Live, weakest)
 		}
 		return nil
 	})
 	if err != nil {
 		return r, err
 	}
-	r.Survives = n.ringSurvival(nodes, n.voters())
+	r.Survives = as.RingSurvival(nodes, as.member.Voters())
 	nothing := r.Survives.Data // what it says of data while nothing is kept
 	r.Survives.Data = ""
 	seen := map[string]bool{}
@@ -201,9 +201,9 @@ func (n *Node) Survive(ctx context.Context, weakest int) (SurviveReport, error) 
 const wantsMax = 10_000
 
 // wants returns a function that says what something stored shall survive: what the ring wants, unless a rule fits its study.
-func (n *Node) wants(ctx context.Context, ring place.Survive) func(*stored) place.Survive {
+func (as *Assessor) wants(ctx context.Context, ring place.Survive) func(*stored) place.Survive {
 	most, left := ring, 0
-	for _, rule := range n.surviveRules() {
+	for _, rule := range as.policy.Rules() {
 		if left = wantsMax; rule.Survive.Meets(most) {
 			most = rule.Survive
 		}
@@ -213,7 +213,7 @@ func (n *Node) wants(ctx context.Context, ring place.Survive) func(*stored) plac
 			return ring
 		}
 		left--
-		want, err := n.archive.Wanted(ctx, s.study)
+		want, err := as.wantedOf(ctx, s.study)
 		if err != nil || want == place.SurviveAuto {
 			return ring
 		}
@@ -248,10 +248,8 @@ func appendWeak(list []WeakStudy, s *stored, live func(place.NodeID) bool, most 
 	return append(list, w)
 }
 
-// wanted is what new packs shall survive, with the default resolved.
-func (n *Node) wanted(nodes []place.Node) place.Survive {
-	if s := n.survive(); s != "" {
-		return s
-	}
-	return place.Best(nodes)
+// CopiesSurvive returns the loss that whole copies at the given nodes survive now.
+func (as *Assessor) CopiesSurvive(holders []place.NodeID) place.Survive {
+	g, p := as.copies(holders)
+	return place.Survives(g, p, as.topo.Live)
 }

@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
 )
 
 // DurabilityReport is what `osteon durability` prints: how likely a loss is under stated assumptions.
@@ -29,10 +30,10 @@ type DurabilityReport struct {
 
 // Assumed are the assumptions of a DurabilityReport. Zero values of a request mean the defaults.
 type Assumed struct {
-	NodeLoss    float64  `json:"node_loss_a_year"`
-	NodeRepair  Duration `json:"node_repair"`
-	SiteLoss    float64  `json:"site_loss_a_year"`
-	SiteRebuild Duration `json:"site_rebuild"`
+	NodeLoss    float64         `json:"node_loss_a_year"`
+	NodeRepair  config.Duration `json:"node_repair"`
+	SiteLoss    float64         `json:"site_loss_a_year"`
+	SiteRebuild config.Duration `json:"site_rebuild"`
 	// Measured says that NodeRepair follows from the measured rate of repair and what the fullest node holds.
 	Measured bool `json:"node_repair_measured"`
 }
@@ -80,24 +81,24 @@ var notModelled = []string{
 
 // rebuildRate is how fast the shards of a lost node would be made again, in bytes a second, if every node made them as fast as this one did; 0 when
 // it has made none.
-func (n *Node) rebuildRate() float64 {
+func (as *Assessor) rebuildRate() float64 {
 	live := 0
-	for _, m := range dataNodes(n.topo.placed()) {
+	for _, m := range DataNodes(as.topo.Placed()) {
 		if m.Live {
 			live++
 		}
 	}
-	return n.archive.RepairStatus().Rate * float64(max(1, live-1))
+	return as.repairRate() * float64(max(1, live-1))
 }
 
-// Durability solves the durability model for every way in which packs lie over the sites now. Errors: ErrUsage for assumptions out
+// Durability solves the durability model for every way in which packs lie over the sites now. Errors: config.ErrUsage for assumptions out
 // of bounds.
-func (n *Node) Durability(ctx context.Context, a Assumed) (DurabilityReport, error) {
-	r := DurabilityReport{Applied: n.cat.Applied(), Stored: []DurabilityGroup{}, NotModelled: notModelled}
+func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport, error) {
+	r := DurabilityReport{Applied: as.cat.Applied(), Stored: []DurabilityGroup{}, NotModelled: notModelled}
 	groups := map[string]*DurabilityGroup{}
 	held := map[place.NodeID]int64{}
-	err := n.survey(ctx, n.topo.live, place.Lost(n.topo.placed()), func(s *stored) error {
-		spread := place.SpreadOf(s.geometry, s.placement, n.topo.live)
+	err := as.survey(ctx, as.topo.Live, place.Lost(as.topo.Placed()), func(s *stored) error {
+		spread := place.SpreadOf(s.geometry, s.placement, as.topo.Live)
 		key := fmt.Sprint(s.geometry, spread)
 		g := groups[key]
 		if g == nil {
@@ -119,16 +120,16 @@ func (n *Node) Durability(ctx context.Context, a Assumed) (DurabilityReport, err
 	if err != nil {
 		return r, err
 	}
-	r.Assumed = n.assume(a, held)
+	r.Assumed = as.assume(a, held)
 	h := place.Hazards{
 		NodeLoss: r.Assumed.NodeLoss, NodeRepair: time.Duration(r.Assumed.NodeRepair),
 		SiteLoss: r.Assumed.SiteLoss, SiteRebuild: time.Duration(r.Assumed.SiteRebuild),
 	}
 	if err := h.Check(); err != nil {
-		return r, fmt.Errorf("%w: %w", ErrUsage, err)
+		return r, fmt.Errorf("%w: %w", config.ErrUsage, err)
 	}
-	nodes := n.topo.placed()
-	plan, err := place.Choose(nodes, n.survive(), []byte("durability"))
+	nodes := as.topo.Placed()
+	plan, err := place.Choose(nodes, as.policy.Survive(), []byte("durability"))
 	if err == nil {
 		r.New = *describeSpread(plan.Geometry, place.SpreadOf(plan.Geometry, plan.Placement, nil))
 		err = r.New.solve(h)
@@ -151,24 +152,24 @@ func (n *Node) Durability(ctx context.Context, a Assumed) (DurabilityReport, err
 }
 
 // assume fills in what was not asked for; held is what each node has, in bytes.
-func (n *Node) assume(a Assumed, held map[place.NodeID]int64) Assumed {
+func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
 	if a.NodeLoss == 0 {
 		a.NodeLoss = assumedNodeLoss
 	}
 	if a.SiteLoss == 0 {
 		a.SiteLoss = assumedSiteLoss
 	}
-	a.SiteRebuild = cmp.Or(a.SiteRebuild, Duration(assumedSiteRebuild))
+	a.SiteRebuild = cmp.Or(a.SiteRebuild, config.Duration(assumedSiteRebuild))
 	a.Measured = false
-	if rate := n.rebuildRate(); a.NodeRepair == 0 && rate > 0 {
+	if rate := as.rebuildRate(); a.NodeRepair == 0 && rate > 0 {
 		var most int64
 		for _, bytes := range held {
 			most = max(most, bytes)
 		}
 		a.Measured = true
-		a.NodeRepair = Duration(repairNoticed + time.Duration(float64(most)/rate*float64(time.Second)))
+		a.NodeRepair = config.Duration(repairNoticed + time.Duration(float64(most)/rate*float64(time.Second)))
 	}
-	a.NodeRepair = cmp.Or(a.NodeRepair, Duration(assumedNodeRepair))
+	a.NodeRepair = cmp.Or(a.NodeRepair, config.Duration(assumedNodeRepair))
 	return a
 }
 

@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"testing"

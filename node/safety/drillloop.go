@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -16,57 +17,57 @@ const (
 	drillLength = 6 * time.Hour // longer than that no scheduled drill takes
 )
 
-// drillLoop runs the scheduled drills while this node leads.
-func (n *Node) drillLoop(ctx context.Context) {
-	every := time.Duration(n.cfg.Drill.Interval())
+// Run runs the scheduled drills until ctx ends. Only the leader drills.
+func (dr *Driller) Run(ctx context.Context) {
+	every := time.Duration(dr.schedule.Interval())
 	if every <= 0 {
 		return
 	}
 	var tried time.Time
-	for range ticks(ctx, min(drillLook, every)) {
-		now := n.env.Now()
-		if !n.ring.IsLeader() || !n.caughtUp.Load() || now.Sub(tried) < min(drillRetry, every) {
+	for range cluster.Ticks(ctx, min(drillLook, every)) {
+		now := dr.env.Now()
+		if !dr.member.Ring().IsLeader() || !dr.member.CaughtUp() || now.Sub(tried) < min(drillRetry, every) {
 			continue
 		}
-		due, err := n.drillDue(ctx, now, every)
+		due, err := dr.drillDue(ctx, now, every)
 		if err == nil && due {
 			tried = now
-			err = n.scheduledDrill(ctx)
+			err = dr.scheduledDrill(ctx)
 		}
 		if errors.Is(err, catalog.ErrEdition) {
 			continue // the ring is being upgraded
 		}
 		if err != nil && ctx.Err() == nil {
-			n.env.Log.Error("scheduled drill not done, it is tried again later", "err", err)
+			dr.env.Log.Error("scheduled drill not done, it is tried again later", "err", err)
 		}
 	}
 }
 
-func (n *Node) scheduledDrill(ctx context.Context) error {
+func (dr *Driller) scheduledDrill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drillLength)
 	defer cancel()
-	r, err := n.drill(ctx, DrillRequest{Studies: n.cfg.Drill.Studies}, true)
+	r, err := dr.drill(ctx, dr.member.System(), DrillRequest{Studies: dr.schedule.Studies}, true)
 	if err == nil && !r.Good {
-		n.env.Log.Error("drill: studies cannot be read without a site: osteon drill show says which", "drill", r.ID, "studies", r.FailedStudies)
+		dr.env.Log.Error("drill: studies cannot be read without a site: osteon drill show says which", "drill", r.ID, "studies", r.FailedStudies)
 	}
 	return err
 }
 
 // drillDue reports whether the last drill, or the first pack, is old enough. While a node is down none is: it would only find that.
-func (n *Node) drillDue(ctx context.Context, now time.Time, every time.Duration) (bool, error) {
-	nodes := dataNodes(n.topo.placed())
+func (dr *Driller) drillDue(ctx context.Context, now time.Time, every time.Duration) (bool, error) {
+	nodes := DataNodes(dr.topo.Placed())
 	if len(nodes) < 2 || slices.ContainsFunc(nodes, func(m place.Node) bool { return !m.Live }) {
 		return false, nil
 	}
 	var last time.Time
-	for rec, err := range n.cat.Drills(ctx) {
+	for rec, err := range dr.cat.Drills(ctx) {
 		if err != nil {
 			return false, err
 		}
 		last = rec.At
 	}
 	if last.IsZero() {
-		p, err := n.cat.PackNumbered(ctx, 0)
+		p, err := dr.cat.PackNumbered(ctx, 0)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return false, nil
 		}
@@ -78,12 +79,12 @@ func (n *Node) drillDue(ctx context.Context, now time.Time, every time.Duration)
 	return now.Sub(last) >= every, nil
 }
 
-// lastGoodDrill is since when nothing has been proven, in Unix seconds: the end of the last good drill, or, without one, when the first pack was sealed;
-// 0: there is none.
-func (n *Node) lastGoodDrill() float64 {
+// LastGood returns the end of the last good drill in Unix seconds. Before the first good drill it
+// returns when the first pack was sealed, and without a pack 0.
+func (dr *Driller) LastGood() float64 {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	drills, err := n.Drills(ctx)
+	drills, err := dr.Drills(ctx)
 	if err != nil {
 		return 0
 	}
@@ -92,7 +93,7 @@ func (n *Node) lastGoodDrill() float64 {
 			return float64(d.At.Add(time.Duration(d.Took)).Unix())
 		}
 	}
-	p, err := n.cat.PackNumbered(ctx, 0)
+	p, err := dr.cat.PackNumbered(ctx, 0)
 	if err != nil {
 		return 0
 	}

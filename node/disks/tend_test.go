@@ -1,4 +1,4 @@
-package node
+package disks
 
 import (
 	"errors"
@@ -9,12 +9,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/statefile"
 	"osteon/raft/vault"
 )
 
 // A disk that was retired is left empty, but not another one that is mounted in its place.
 func TestVacateEmptiesNoOtherDisk(t *testing.T) {
-	id := identity{Ring: place.RingID{1}, Node: place.NodeID{2}}
+	id := member.Self{Ring: place.RingID{1}, Node: place.NodeID{2}}
 	const path, kept = "/disk", "/disk/shards/aa"
 	for _, row := range []struct {
 		name    string
@@ -35,9 +38,9 @@ func TestVacateEmptiesNoOtherDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		n := &Node{core: &core{id: id, env: Env{FS: fs, Log: slog.New(slog.DiscardHandler)}}}
-		n.vacate(diskEntry{Disk: place.DiskID{3}, Path: path})
-		if fileExists(fs, kept) == row.empties {
+		mg := &Manager{id: id, env: config.Env{FS: fs, Log: slog.New(slog.DiscardHandler)}}
+		mg.vacate(member.DiskEntry{Disk: place.DiskID{3}, Path: path})
+		if statefile.Exists(fs, kept) == row.empties {
 			t.Errorf("%s: emptied %t, want %t", row.name, !row.empties, row.empties)
 		}
 	}
@@ -59,13 +62,21 @@ func TestStartWaitsForNoStuckDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := stuckFS{vfs.NewMem(), make(chan struct{})}
 		defer close(fs.answer)
-		e := diskEntry{Disk: place.DiskID{3}, Path: "/disk", Failed: "it does not answer"}
-		n := &Node{core: &core{id: identity{Disks: []diskEntry{e}}, env: Env{FS: fs, Log: slog.New(slog.DiscardHandler)}}}
-		if err := n.useDisks(nil); err != nil { // a store would be given what is there
+		e := member.DiskEntry{Disk: place.DiskID{3}, Path: "/disk", Failed: "it does not answer"}
+		mg := &Manager{member: listOf{disks: []member.DiskEntry{e}}, env: config.Env{FS: fs, Log: slog.New(slog.DiscardHandler)}}
+		if err := mg.Use(nil); err != nil { // a store would be given what is there
 			t.Error(err)
 		}
-		if err := present(e, fs, &n.id); !errors.Is(err, errStuckDisk) {
+		if err := present(e, fs, mg.id); !errors.Is(err, errStuckDisk) {
 			t.Errorf("got %v, want %v", err, errStuckDisk)
 		}
 	})
 }
+
+// listOf is a member that only lists its disks.
+type listOf struct {
+	membership
+	disks []member.DiskEntry
+}
+
+func (l listOf) Disks() []member.DiskEntry { return l.disks }

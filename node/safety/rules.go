@@ -1,4 +1,4 @@
-package node
+package safety
 
 import (
 	"cmp"
@@ -11,6 +11,9 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -32,15 +35,17 @@ type SurvivePolicy struct {
 	Uncommitted []string `json:"uncommitted,omitempty"`
 }
 
-func (n *Node) survivePolicy(ctx context.Context) (SurvivePolicy, error) {
-	p := SurvivePolicy{Best: place.Best(n.topo.placed()), Configured: n.cfg.Survive, Rules: []dicomsvc.SurviveRule{}}
-	if value, err := n.cat.Setting(settingSurvive); err == nil {
+// Show returns the ring's setting, its rules, and the rules that are too weak for Storage
+// Commitment.
+func (pol *Policy) Show(ctx context.Context) (SurvivePolicy, error) {
+	p := SurvivePolicy{Best: place.Best(pol.topo.Placed()), Configured: pol.configured, Rules: []dicomsvc.SurviveRule{}}
+	if value, err := pol.cat.Setting(member.SettingSurvive); err == nil {
 		p.Survive = place.Survive(value)
 	}
-	rules, err := n.readSurviveRules(ctx)
+	rules, err := pol.ReadRules(ctx)
 	p.Rules = append(p.Rules, rules...)
-	nodes := n.topo.placed()
-	p.Uncommitted = uncommitted(nodes, n.floor(nodes), append(rules, dicomsvc.SurviveRule{Survive: n.survive()}))
+	nodes := pol.topo.Placed()
+	p.Uncommitted = uncommitted(nodes, pol.Floor(nodes), append(rules, dicomsvc.SurviveRule{Survive: pol.Survive()}))
 	return p, err
 }
 
@@ -62,8 +67,9 @@ func uncommitted(nodes []place.Node, floor place.Survive, rules []dicomsvc.Survi
 	return list
 }
 
-func (n *Node) readSurviveRules(ctx context.Context) ([]dicomsvc.SurviveRule, error) {
-	settings, err := n.cat.Settings(ctx, settingSurviveRules)
+// ReadRules returns the rules for classes of studies, sorted by name.
+func (pol *Policy) ReadRules(ctx context.Context) ([]dicomsvc.SurviveRule, error) {
+	settings, err := pol.cat.Settings(ctx, settingSurviveRules)
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +85,12 @@ func (n *Node) readSurviveRules(ctx context.Context) ([]dicomsvc.SurviveRule, er
 	return rules, nil
 }
 
-// surviveRules are the rules as the archive asks for them, each time it seals.
-func (n *Node) surviveRules() []dicomsvc.SurviveRule {
-	rules, err := n.readSurviveRules(context.Background())
+// Rules is ReadRules for the sealer. It logs an error and returns no rules, so that the ring's
+// setting applies.
+func (pol *Policy) Rules() []dicomsvc.SurviveRule {
+	rules, err := pol.ReadRules(context.Background())
 	if err != nil {
-		n.env.Log.Error("read what classes of studies shall survive; the ring's setting counts", "err", err)
+		pol.env.Log.Error("read what classes of studies shall survive; the ring's setting counts", "err", err)
 	}
 	return rules
 }
@@ -92,35 +99,35 @@ func surviveRuleName(r dicomsvc.SurviveRule) string {
 	return settingSurviveRules + strings.Join([]string{r.Modality, r.AE, string(r.Site)}, `\`)
 }
 
-// setSurvive records what the ring, or a class of studies, shall survive; an empty class ends a rule. What the ring cannot meet with every
-// node up is refused, and the error says what to add.
-func (n *Node) setSurvive(ctx context.Context, rule dicomsvc.SurviveRule) error {
-	commands, err := surviveSettings(ctx, n, rule)
+// Set records what the ring, or a class of studies, must survive. The level "auto" removes a rule.
+// Set refuses a level that the ring cannot meet with every node up, and the error says what to add.
+func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) error {
+	commands, err := pol.surviveSettings(ctx, by, rule)
 	if err != nil {
 		return err
 	}
-	if err := n.do(ctx, commands...); err != nil {
+	if err := pol.member.Do(ctx, by, commands...); err != nil {
 		return fmt.Errorf("record what is to be survived: %w", err)
 	}
-	n.env.Log.Info("survive set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
+	pol.env.Log.Info("survive set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
 	return nil
 }
 
 // cleanSurviveRule returns a typed rule with its fields in their clean form.
 func cleanSurviveRule(nodes []place.Node, rule dicomsvc.SurviveRule) (_ dicomsvc.SurviveRule, err error) {
-	rule.Modality = cleanModalities(rule.Modality)
+	rule.Modality = typed.Modalities(rule.Modality)
 	rule.AE = cmp.Or(parse.Trim(rule.AE), rule.AE) // a blank title must not stand for every AE
-	rule.Site, err = typedSite(nodes, rule.Site)
+	rule.Site, err = typed.Site(nodes, rule.Site)
 	return rule, err
 }
 
-// checkRuleAE returns an error for a title that no device can have, or that looks like a list.
-func checkRuleAE(n *Node, title string) error {
+// CheckAE returns an error for a title that no device can have, or that looks like a list.
+func (pol *Policy) CheckAE(title string) error {
 	if title != parse.Trim(title) || len(title) > catalog.MaxTitleBytes {
 		return fmt.Errorf("%+.40q is not an AE title: want up to 16 characters, without spaces around them", title)
 	}
 	if strings.ContainsAny(title, ",;") {
-		if _, err := n.showAE(title); err != nil {
+		if !pol.registered(title) {
 			return fmt.Errorf("no registered AE has the title %q: set one rule for each AE", title)
 		}
 	}
@@ -129,18 +136,18 @@ func checkRuleAE(n *Node, title string) error {
 
 // surviveSettings checks a rule against the ring and returns the commands that record it. Each
 // modality of a list becomes a rule of its own, which older releases read too.
-func surviveSettings(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (commands []catalog.Command, err error) {
+func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) (commands []catalog.Command, err error) {
 	if !rule.Survive.Valid() {
-		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", ErrUsage, rule.Survive)
+		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", config.ErrUsage, rule.Survive)
 	}
-	if err := n.fresh(ctx); err != nil {
+	if err := pol.member.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	nodes := n.topo.placed()
+	nodes := pol.topo.Placed()
 	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
 		return nil, err
 	}
-	stored, err := n.readSurviveRules(ctx)
+	stored, err := pol.ReadRules(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -150,12 +157,12 @@ func surviveSettings(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (c
 		}
 	}
 	if rule == (dicomsvc.SurviveRule{Survive: rule.Survive}) {
-		return append(commands, catalog.PutSetting{Key: settingSurvive, Value: []byte(rule.Survive)}), place.Check(nodes, rule.Survive)
+		return append(commands, catalog.PutSetting{Key: member.SettingSurvive, Value: []byte(rule.Survive)}), place.Check(nodes, rule.Survive)
 	}
 	if rule.Survive == place.SurviveAuto && len(commands) > 0 { // a faulty rule can be removed too
 		return commands, nil
 	}
-	codes, err := checkSurviveRule(ctx, n, rule)
+	codes, err := pol.checkSurviveRule(ctx, by, rule)
 	if err != nil {
 		return nil, err
 	}
@@ -174,28 +181,67 @@ func surviveSettings(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) (c
 // replacesSurviveRule reports whether a clean rule names the same studies as a stored rule, which an
 // older release may have stored as it was typed.
 func replacesSurviveRule(rule, old dicomsvc.SurviveRule) bool {
-	modality := parse.Trim(cleanModalities(old.Modality))
+	modality := parse.Trim(typed.Modalities(old.Modality))
 	return old.Site == rule.Site && parse.Trim(old.AE) == rule.AE &&
 		(strings.EqualFold(modality, rule.Modality) || slices.Contains(strings.Split(rule.Modality, ","), modality))
 }
 
 // checkSurviveRule returns the modalities of a clean rule, or the reason why the ring refuses it.
-func checkSurviveRule(ctx context.Context, n *Node, rule dicomsvc.SurviveRule) ([]string, error) {
+func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) ([]string, error) {
 	for _, field := range []string{rule.AE, string(rule.Site)} {
 		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
-			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", ErrUsage, surviveRuleMax)
+			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", config.ErrUsage, surviveRuleMax)
 		}
 	}
-	if err := checkRuleAE(n, rule.AE); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+	if err := pol.CheckAE(rule.AE); err != nil {
+		return nil, fmt.Errorf("%w: %w", config.ErrUsage, err)
 	}
-	nodes := n.topo.placed()
+	nodes := pol.topo.Placed()
 	if rule.Site != "" && !slices.ContainsFunc(nodes, func(p place.Node) bool { return p.Site == rule.Site }) {
-		return nil, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", ErrUsage, rule.Site)
+		return nil, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", config.ErrUsage, rule.Site)
 	}
-	codes, err := ruleModalities(ctx, n, rule.Modality)
+	codes, err := typed.RuleModalities(ctx, pol.cat, by, rule.Modality)
 	if err != nil {
 		return nil, err
 	}
 	return codes, place.Check(nodes, rule.Survive)
+}
+
+// Check returns the error that Set would return, and changes nothing.
+func (pol *Policy) Check(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) error {
+	_, err := pol.surviveSettings(ctx, by, rule)
+	return err
+}
+
+// SurviveEffect counts the studies of a survive rule.
+type SurviveEffect struct {
+	dicomsvc.SurviveCount
+	// Survive is the rule's level, with "auto" resolved.
+	Survive place.Survive `json:"survive"`
+	// Uncommitted is set when Storage Commitment cannot succeed at that level.
+	Uncommitted []string `json:"uncommitted,omitempty"`
+	// Partial is set when the count ran out of time: the numbers are lower bounds.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// Count counts the studies that a rule would apply to. It reads every study.
+func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) (e SurviveEffect, err error) {
+	others, err := pol.ReadRules(ctx)
+	if err != nil {
+		return e, err
+	}
+	nodes := pol.topo.Placed()
+	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
+		return e, err
+	}
+	e.Uncommitted = uncommitted(nodes, pol.Floor(nodes), []dicomsvc.SurviveRule{rule})
+	switch {
+	case rule == dicomsvc.SurviveRule{Survive: place.SurviveAuto}:
+		rule.Survive = place.Best(nodes)
+	case rule.Survive == place.SurviveAuto:
+		rule.Survive = pol.Wanted(nodes)
+	}
+	e.Survive = rule.Survive
+	e.SurviveCount, err = pol.count(ctx, by, rule, others)
+	return e, err
 }

@@ -1,0 +1,65 @@
+package disks
+
+import (
+	"context"
+	"sync/atomic"
+
+	"osteon/erasure"
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/safety"
+	"osteon/raft/catalog"
+)
+
+// Config is the input of New. No func is called before Run or an operation of an admin.
+type Config struct {
+	Member   *member.Member
+	Assessor *safety.Assessor
+	// CompareSoon has the shards on the disks compared with the catalog. ScrubNow has them read too.
+	CompareSoon, ScrubNow func()
+	// HotBytes returns the size of the journal's hot copies, which give way to shards.
+	HotBytes func() int64
+}
+
+// membership is the part of a member.Member that lists the node's disks and speaks to the ring.
+type membership interface {
+	Dir() string
+	Disks() []member.DiskEntry
+	ChangeDisk(place.DiskID, func(*member.DiskEntry)) error
+	ChangeIdentity(func(*member.Identity)) error
+
+	System() catalog.Principal
+	Voters() map[place.NodeID]bool
+	Do(context.Context, catalog.Principal, ...catalog.Command) error
+	CheckQuorum(context.Context) error
+	CatchUpIfLed(context.Context) error
+	CatchUpTopology(context.Context) error
+}
+
+// A Manager looks after the disks of one node. After Use has returned, it is safe for concurrent use.
+type Manager struct {
+	member                membership
+	cat                   *catalog.Catalog
+	topo                  *member.Topology
+	env                   config.Env
+	id                    member.Self
+	assessor              *safety.Assessor
+	store                 *erasure.Store // set by Use
+	compareSoon, scrubNow func()
+	hotBytes              func() int64
+
+	tending      chan struct{}                        // cap 1: full while tendDisks is at work, which waits for the ring
+	disksChanged chan struct{}                        // cap 1: tendDisks has something to do
+	diskRooms    atomic.Pointer[[]erasure.DiskStatus] // as tendDisks saw them last
+}
+
+// New returns a Manager without a store. Only Wake may be called before Use.
+func New(cfg Config) *Manager {
+	m := cfg.Member
+	return &Manager{
+		member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self(), assessor: cfg.Assessor,
+		compareSoon: cfg.CompareSoon, scrubNow: cfg.ScrubNow, hotBytes: cfg.HotBytes,
+		tending: make(chan struct{}, 1), disksChanged: make(chan struct{}, 1),
+	}
+}

@@ -1,0 +1,284 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/erasure"
+	"osteon/erasure/place"
+	"osteon/node/member"
+	"osteon/node/statefile"
+	"osteon/raft/catalog"
+	"osteon/raft/vault"
+)
+
+// Use gives the node's further disks to a store that has just opened, and makes it the store that
+// the Manager looks after. A disk that failed earlier is still read, as long as that works.
+func (mg *Manager) Use(store *erasure.Store) error {
+	mg.store = store
+	retired := slices.DeleteFunc(mg.member.Disks(), func(e member.DiskEntry) bool { return !e.Retired })
+	for _, e := range retired {
+		mg.vacate(e) // the node ended meanwhile
+	}
+	if len(retired) > 0 {
+		err := mg.member.ChangeIdentity(func(id *member.Identity) {
+			id.Disks = slices.DeleteFunc(slices.Clone(id.Disks), func(e member.DiskEntry) bool { return e.Retired })
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := mg.takeBack(nil); err != nil {
+		return err
+	}
+	for _, e := range mg.member.Disks() {
+		if e.Failed != "" && present(e, mg.env.FS, mg.id) != nil {
+			continue
+		}
+		err := store.AddDisk(mg.storeDisk(e))
+		if e.Failed != "" {
+			store.FailDisk(e.Disk, errors.New(e.Failed))
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if now := devicesOf(mg.env.FS, e.Path); len(now) > 0 && !slices.Equal(now, e.Devices) {
+			if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Devices = now }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// takeBack ends the failure of disks that had only been unmounted and are there again, and gives them to the store, if there is one yet. One that
+// cannot be used then has failed for good.
+func (mg *Manager) takeBack(store *erasure.Store) error {
+	entries := mg.member.Disks()
+	for _, e := range entries {
+		if !e.Gone || e.Retired {
+			continue
+		}
+		err := present(e, mg.env.FS, mg.id)
+		for _, o := range entries { // two that were mounted in each other's places
+			if moved := (member.DiskEntry{Disk: e.Disk, Path: o.Path}); err != nil && o.Gone && present(moved, mg.env.FS, mg.id) == nil {
+				mg.env.Log.Warn("disk is mounted elsewhere than before", "disk", e.Disk, "path", o.Path, "before", e.Path)
+				if err = mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Path = o.Path }); err != nil {
+					return err
+				}
+				e.Path = o.Path
+			}
+		}
+		if err != nil && !errors.Is(err, errStuckDisk) {
+			continue
+		}
+		if err == nil && store != nil {
+			err = store.AddDisk(mg.storeDisk(e))
+		}
+		if vault.Exhausted(err) {
+			continue // the next time
+		}
+		failed := ""
+		if err != nil {
+			failed = err.Error()
+		}
+		if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Failed, e.Gone = failed, false }); err != nil {
+			return err
+		}
+		if err != nil {
+			mg.env.Log.Error("disk is back and cannot be used", "disk", e.Disk, "path", e.Path, "err", err)
+			continue
+		}
+		mg.env.Log.Info("disk is back", "disk", e.Disk, "path", e.Path)
+		if store != nil {
+			mg.compareSoon() // what was made again elsewhere meanwhile is removed from it
+		}
+	}
+	return nil
+}
+
+func (mg *Manager) storeDisk(e member.DiskEntry) erasure.Disk {
+	return erasure.Disk{ID: e.Disk, Dir: e.Path, Mark: markPath(mg.env.FS, e.Path)}
+}
+
+// Wake makes Run look at the disks soon. It never blocks.
+func (mg *Manager) Wake() {
+	select {
+	case mg.disksChanged <- struct{}{}:
+	default:
+	}
+}
+
+// Run looks after the disks until ctx ends.
+func (mg *Manager) Run(ctx context.Context) {
+	pause := time.Duration(0)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-mg.disksChanged:
+		case <-time.After(pause):
+		}
+		began := mg.env.Now()
+		if err := mg.tendDisks(ctx, mg.member.System(), place.DiskID{}); err != nil && ctx.Err() == nil {
+			mg.env.Log.Warn("the ring does not know yet how this node's disks are", "err", err)
+		}
+		pause = max(disksEvery, disksShare*mg.env.Now().Sub(began))
+	}
+}
+
+// tendDisks notes which disks have failed, tells the ring what each is for, and ends the use of those that are empty.
+// It proposes a change of the disk asked as by, and all other changes as the system.
+func (mg *Manager) tendDisks(ctx context.Context, by catalog.Principal, asked place.DiskID) error {
+	mg.tending <- struct{}{}
+	defer func() { <-mg.tending }()
+	seen := mg.store.Disks()
+	mg.diskRooms.Store(&seen)
+	for _, d := range seen[1:] {
+		at := slices.IndexFunc(mg.member.Disks(), func(e member.DiskEntry) bool { return e.Disk == d.ID && e.Failed == "" })
+		if d.Failed == nil || at < 0 {
+			continue
+		}
+		mg.env.Log.Error("disk failed, what it held is made again elsewhere", "disk", d.ID, "path", mg.member.Disks()[at].Path, "err", d.Failed)
+		err := mg.member.ChangeDisk(d.ID, func(e *member.DiskEntry) {
+			e.Failed, e.Gone = d.Failed.Error(), errors.Is(d.Failed, erasure.ErrDiskGone)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := mg.takeBack(mg.store); err != nil {
+		return err
+	}
+	entries := mg.member.Disks()
+	if len(entries) == 0 {
+		return nil
+	}
+	records, err := mg.diskRecords(ctx)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		as := mg.member.System()
+		if e.Disk == asked {
+			as = by
+		}
+		if err := mg.tendDisk(ctx, as, e, records[e.Disk]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// diskRecords returns what the ring knows of disks.
+func (mg *Manager) diskRecords(ctx context.Context) (map[place.DiskID]*catalog.DiskRecord, error) {
+	list, err := mg.cat.Disks(ctx)
+	records := make(map[place.DiskID]*catalog.DiskRecord, len(list))
+	for i := range list {
+		records[list[i].Disk] = &list[i]
+	}
+	return records, err
+}
+
+// tendDisk brings the ring's record of a disk, nil when there is none, in line with what the node knows of it, or the other way round.
+func (mg *Manager) tendDisk(ctx context.Context, by catalog.Principal, e member.DiskEntry, r *catalog.DiskRecord) error {
+	set := func(s catalog.DiskState) error {
+		err := mg.member.Do(ctx, by, catalog.SetDisk{Disk: e.Disk, Node: mg.id.Node, State: s, Why: cutText(e.Failed)})
+		mg.topo.Refresh(ctx)
+		return err
+	}
+	switch {
+	case e.Retired:
+		return nil
+	case r != nil && r.State == catalog.DiskRetired:
+		return mg.releaseDisk(e)
+	case e.Failed != "" && (r == nil || r.State == catalog.DiskActive):
+		return set(catalog.DiskFailed)
+	case e.Failed == "" && (r == nil || r.State == catalog.DiskFailed):
+		return set(catalog.DiskActive)
+	case r.State == catalog.DiskActive:
+		mg.store.Empty(e.Disk, false)
+		return nil
+	}
+	store := mg.store
+	missed := r.State == catalog.DiskFailed && e.Failed != CalledLost
+	if missed && !store.HasDisk(e.Disk) {
+		return nil
+	}
+	store.Empty(e.Disk, true)
+	empty, err := mg.isEmpty(ctx, e)
+	switch {
+	case err != nil:
+		return err
+	case !empty && e.Failed != "" && r.State == catalog.DiskRetiring:
+		return set(catalog.DiskFailed)
+	case !empty:
+		return nil
+	case missed: // it may come back
+		store.DropDisk(e.Disk)
+		return nil
+	}
+	return set(catalog.DiskRetired)
+}
+
+// isEmpty reports whether nobody needs anything on a disk that takes nothing new.
+func (mg *Manager) isEmpty(ctx context.Context, e member.DiskEntry) (bool, error) {
+	if err := mg.member.CatchUpIfLed(ctx); err != nil { // whoever wrote to it has announced that before
+		return false, err
+	}
+	held, err := mg.assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == e.Disk })
+	if err != nil || held.Shards > 0 || e.Failed != "" {
+		return held.Shards == 0, err
+	}
+	left, err := mg.cat.LeftShards(ctx, mg.id.Node) // which stay until their new holders are up
+	return len(left) == 0, err
+}
+
+// cutText keeps what a person reads of an error within what the catalog takes.
+func cutText(s string) string { return strings.ToValidUTF8(s[:min(len(s), 500)], "") }
+
+// releaseDisk ends the use of a disk that holds nothing any more.
+func (mg *Manager) releaseDisk(e member.DiskEntry) error {
+	if err := mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Retired = true }); err != nil {
+		return err
+	}
+	mg.store.DropDisk(e.Disk)
+	mg.env.Log.Info("disk retired, it may be taken out", "disk", e.Disk, "path", e.Path)
+	mg.vacate(e)
+	return nil
+}
+
+// vacate leaves a retired disk empty, where it can. One that failed or was taken out stays as it is, and so does another in its place.
+func (mg *Manager) vacate(e member.DiskEntry) {
+	if e.Failed != "" {
+		return
+	}
+	err := present(e, mg.env.FS, mg.id)
+	if errors.Is(err, errNoMark) {
+		return
+	}
+	if err == nil {
+		err = emptyDisk(mg.env.FS, e.Path)
+	}
+	if err != nil {
+		mg.env.Log.Warn("retired disk not emptied", "disk", e.Disk, "path", e.Path, "err", err)
+	}
+}
+
+// emptyDisk removes what is on a retired disk, which no pack needs, apart from shards in quarantine.
+func emptyDisk(fs vfs.FS, path string) error {
+	if kept, err := fs.List(fs.PathJoin(path, "shards", "quarantine")); err == nil && len(kept) > 0 {
+		return fmt.Errorf("%d shards that the ring does not know are in %s: look whose they are, and empty the disk", len(kept), fs.PathJoin(path, "shards", "quarantine"))
+	}
+	if err := errors.Join(fs.RemoveAll(fs.PathJoin(path, "shards")), statefile.SyncDir(fs, path)); err != nil {
+		return err
+	}
+	return errors.Join(fs.Remove(markPath(fs, path)), statefile.SyncDir(fs, path)) // last: until then it is known whose it is
+}

@@ -1,0 +1,48 @@
+package safety
+
+import (
+	"context"
+	"iter"
+	"sync/atomic"
+
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+)
+
+// AssessorConfig is the input of NewAssessor. No func is called before NewAssessor has returned.
+type AssessorConfig struct {
+	Member *member.Member
+	Policy *Policy
+	Ack    config.AckConfig
+	// Versions lists the versions of a study, including those that the catalog has not applied.
+	Versions func(ctx context.Context, study string) iter.Seq2[catalog.Located, error]
+	// Wanted returns the level that the rules demand of a study.
+	Wanted func(ctx context.Context, study string) (place.Survive, error)
+	// RepairRate returns the bytes a second at which this node has rebuilt shards, or 0.
+	RepairRate func() float64
+}
+
+// An Assessor works out which losses the ring survives, now or after a change. It changes nothing.
+type Assessor struct {
+	view
+	policy     *Policy
+	ack        config.AckConfig
+	versions   func(context.Context, string) iter.Seq2[catalog.Located, error]
+	wantedOf   func(context.Context, string) (place.Survive, error)
+	repairRate func() float64
+
+	few  atomic.Int64           // safetyFew
+	last atomic.Pointer[census] // nil: nobody has asked yet
+}
+
+// NewAssessor returns an Assessor. Call Run to keep the count of a large archive up to date.
+func NewAssessor(cfg AssessorConfig) *Assessor {
+	as := &Assessor{
+		view: viewOf(cfg.Member), policy: cfg.Policy, ack: cfg.Ack,
+		versions: cfg.Versions, wantedOf: cfg.Wanted, repairRate: cfg.RepairRate,
+	}
+	as.few.Store(safetyFew)
+	return as
+}

@@ -1,0 +1,99 @@
+package safety
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/erasure/plant"
+	"osteon/raft/catalog"
+)
+
+const (
+	drainEvery = 2 * time.Second
+	// drainShare keeps the looking through the catalog below a twentieth of the time.
+	drainShare = 20
+	// drainSeal bounds how long one study may take to be sealed before the others have their turn.
+	drainSeal = 10 * time.Minute
+)
+
+// A node that drains loses its shards to the ring's repair and goes on taking stores meanwhile, for that may take days. When no shard
+// names it any more it refuses stores, has sealed what only journals have, and says that it is drained.
+
+// Run does this node's part of its own drain until ctx ends. It accepts stores again if the drain
+// is called off.
+func (du *Duties) Run(ctx context.Context) {
+	pause := drainEvery
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		pause = drainEvery
+		switch du.topo.Duty(du.id.Node).Duty {
+		case catalog.DutyDraining:
+			began := du.env.Now()
+			if err := du.drain(ctx); err != nil && ctx.Err() == nil {
+				du.env.Log.Info("draining", "waits", err)
+			}
+			pause = max(pause, drainShare*du.env.Now().Sub(began))
+		case catalog.DutyDrained:
+			du.journal.Retire()
+		default:
+			if !du.id.Witness {
+				du.journal.Reinstate()
+			}
+		}
+	}
+}
+
+// drain returns what is left to be done, or nil when the ring knows that this node is drained.
+func (du *Duties) drain(ctx context.Context) error {
+	held, err := du.assessor.Holdings(ctx, du.id.Node)
+	if err != nil {
+		return err
+	}
+	if held.Shards > 0 {
+		du.journal.Reinstate() // it may have got some since
+		return fmt.Errorf("%d shards are to be moved", held.Shards)
+	}
+	if plant.Is(plant.DrainedEarly) {
+		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
+	}
+	du.journal.Retire()
+	if err := du.sealOwn(ctx); err != nil {
+		return err
+	}
+	left, err := du.journal.Owed(ctx)
+	if err != nil {
+		return err
+	}
+	if left > 0 {
+		return fmt.Errorf("%d instances of its journal are to be taken over by packs", left)
+	}
+	return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
+}
+
+// sealOwn seals the studies of which this node's journal has something that is not sealed.
+func (du *Duties) sealOwn(ctx context.Context) error {
+	studies := map[string]bool{}
+	err := du.assessor.eachCopied(ctx, func(study string, holders []place.NodeID) {
+		if slices.Contains(holders, du.id.Node) {
+			studies[study] = true
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for study := range studies {
+		sealing, cancel := context.WithTimeout(ctx, drainSeal)
+		if serr := du.seal(sealing, study); serr != nil {
+			err = fmt.Errorf("seal what its journal has: %w", serr)
+		}
+		cancel()
+	}
+	return err
+}
