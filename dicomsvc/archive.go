@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -111,20 +112,23 @@ type Callbacks struct {
 	Arrived func(n int)
 }
 
+type retrieveService = retrieve.Service
+
 // Archive stores, finds and reads instances. It is safe for concurrent use.
 type Archive struct {
-	cfg       Config
-	catalog   *catalog.Catalog
-	store     *erasure.Store
-	backlog   *backlog.Queue
-	steps     waitingSteps
-	manifests manifestCache
-	unsealed  unsealedHeaders
-	intakes   intakes
-	poison    poison
-	meter     load.Meter
-	guard     *gate.Guard
-	ring      *cluster.View
+	*retrieveService
+
+	cfg     Config
+	catalog *catalog.Catalog
+	store   *erasure.Store
+	backlog *backlog.Queue
+	steps   waitingSteps
+	source  *retrieve.Source
+	intakes intakes
+	poison  poison
+	meter   load.Meter
+	guard   *gate.Guard
+	ring    *cluster.View
 
 	errands     errands
 	commitments commitments
@@ -204,6 +208,10 @@ func Open(cfg Config) (*Archive, error) {
 		return nil, err
 	}
 	a.store = store
+	a.source = retrieve.NewSource(retrieve.SourceConfig{
+		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
+	})
+	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warming.read})
 	if a.released, err = a.catalog.LastPack(context.Background()); err != nil {
 		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())

@@ -131,7 +131,7 @@ func (p *backfillPass) instance(ctx context.Context, in *Instance, previous *str
 	if err != nil {
 		return err
 	}
-	stored := &in.located.Instance
+	stored := in.Located().Instance
 	c := catalog.CompleteStudy{
 		Version: stored.Version, PatientKey: stored.PatientKey,
 		SOPInstanceUID: stored.SOPInstanceUID, StudyInstanceUID: stored.StudyInstanceUID, SeriesInstanceUID: stored.SeriesInstanceUID,

@@ -94,7 +94,7 @@ func (a *Archive) releaseNewlySealed(ctx context.Context) error {
 // releasePack marks the records of a pack's versions that this node holds as evictable, unless they
 // still add to what the pack survives. deletions is what the catalog counted before p was read.
 func (a *Archive) releasePack(ctx context.Context, p catalog.Contents, deletions uint64) error {
-	a.unsealed.forget(p.Versions)
+	a.source.Forget(p.Versions)
 	held := slices.DeleteFunc(p.Versions, func(v catalog.VersionID) bool {
 		_, held := a.store.Journal().Stat(journal.Key(v))
 		return !held

@@ -106,7 +106,7 @@ func (a *Archive) contentOf(ctx context.Context, l *catalog.Located) (digest [sh
 	defer o.Close()
 	sum := newContentSum(l.Instance.TransferSyntaxUID)
 	defer sum.stop()
-	if _, err := o.writeStored(sum); err != nil {
+	if _, err := o.WriteStored(sum); err != nil {
 		return digest, err
 	}
 	return sum.end()

@@ -367,7 +367,7 @@ func (a *Archive) deliverable(ctx context.Context, d *Delivery) (list []*Instanc
 		if err != nil {
 			return nil, err
 		}
-		if in.located.Instance.CallingAE != d.AE {
+		if in.Located().Instance.CallingAE != d.AE {
 			list = append(list, in)
 		}
 	}

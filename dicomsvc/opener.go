@@ -2,8 +2,10 @@ package dicomsvc
 
 import (
 	"context"
+	"io"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -16,17 +18,17 @@ func (p opener) Open(ctx context.Context, l catalog.Located) (backlog.RawReader,
 	if err != nil {
 		return nil, err
 	}
-	return storedBytes{&ranged{o: o, n: o.Size()}}, nil
+	return storedBytes{o.Raw(), o}, nil
 }
 
 func (p opener) Wrap(ctx context.Context, l catalog.Located, from erasure.Object) backlog.RawReader {
-	o := &Object{ctx: ctx, instance: newInstance(l), from: from}
-	return storedBytes{&ranged{o: o, n: o.Size()}}
+	o := retrieve.NewObject(ctx, l, from)
+	return storedBytes{o.Raw(), o}
 }
 
 func (p opener) Charset(in *catalog.Instance) string { return p.archive.charsetOf(in) }
 
-type storedBytes struct{ *ranged }
-
-func (s storedBytes) Close() error { return s.o.Close() }
-func (s storedBytes) Err() error   { return s.failed }
+type storedBytes struct {
+	*retrieve.RawReader
+	io.Closer
+}

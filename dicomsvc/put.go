@@ -202,10 +202,7 @@ func (a *Archive) put(ctx context.Context, req PutRequest) (PutResult, error) {
 		a.count(result)
 		return result, nil
 	}
-	a.unsealed.keep(&item.Instance, in.early.Bytes(), scanner.Frames())
-	if frames := scanner.Frames(); frames != nil && facts.Frames > 1 { // saves the first viewer a pass over the object
-		a.manifests.outlines.add(outlineKey{item.Instance.Version, true}, framesOutline(frames))
-	}
+	a.source.Remember(&item.Instance, in.early.Bytes(), scanner.Frames())
 	catalogued := a.cfg.Catalogued
 	if sender.Ack != catalog.AckDefault {
 		catalogued = sender.Ack == catalog.AckCatalogued

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -363,7 +364,7 @@ func (t *attempt) begin(ctx context.Context) error {
 // write streams every version into the pack, checked against its digest, and then the manifest.
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	manifest := w.NewManifestBuilder(t.study)
-	c := copier{pace: func(n int) error { return t.archive.pace.Wait(ctx, int64(n)) }}
+	c := retrieve.Copier{Pace: func(n int) error { return t.archive.pace.Wait(ctx, int64(n)) }}
 	for _, v := range t.versions {
 		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
 			return err
@@ -377,8 +378,8 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	return w.Finish(encoded)
 }
 
-func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *copier, v catalog.Located) error {
-	if err := c.pace(sealVersionCost); err != nil {
+func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *retrieve.Copier, v catalog.Located) error {
+	if err := c.Pace(sealVersionCost); err != nil {
 		return err
 	}
 	in := v.Instance
@@ -389,7 +390,7 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 	defer o.Close()
 	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), Size: in.Size, PixelOffset: in.PixelOffset}
 	out := &tally{w: w}
-	blob, err := c.copyDescribed(out, o)
+	blob, err := c.Copy(out, o)
 	if err != nil && out.err == nil {
 		return t.unreadable(ctx, in.Version, err)
 	}

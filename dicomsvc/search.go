@@ -156,7 +156,7 @@ func (a *Archive) Instances(ctx context.Context, p Principal, sel Selection) ite
 			view, found := a.scopeOf(c.who), false
 			visit := func(in *Instance) bool {
 				found = true
-				if covered, err := view.study(ctx, in.shownIn); err != nil {
+				if covered, err := view.study(ctx, in.ShownIn()); err != nil {
 					return yield(nil, err) && false
 				} else if !covered {
 					return true
@@ -228,7 +228,7 @@ func (a *Archive) selectedByUID(ctx context.Context, p Principal, s Selection, s
 		if len(studies) > 0 && !studies[l.StudyInstanceUID] || len(series) > 0 && !series[l.Instance.SeriesInstanceUID] {
 			continue
 		}
-		if !visit(a.newShown(l, s.Original)) {
+		if !visit(a.source.Shown(l, s.Original)) {
 			return nil
 		}
 	}
@@ -280,9 +280,9 @@ func (a *Archive) pageOfStudy(ctx context.Context, p Principal, study string, s 
 		case err != nil:
 			return nil, err
 		case !passed:
-			passed = l.Instance.Version == last.located.Instance.Version
+			passed = l.Instance.Version == last.Located().Instance.Version
 		case len(series) == 0 || series[l.Instance.SeriesInstanceUID]:
-			if page = append(page, a.newShown(l, s.Original)); len(page) == size {
+			if page = append(page, a.source.Shown(l, s.Original)); len(page) == size {
 				return page, nil
 			}
 		}

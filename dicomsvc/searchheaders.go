@@ -144,11 +144,11 @@ func (h *headerSearch) read() (found []*dicom.Dataset, err error) {
 		if err != nil {
 			return nil, err
 		}
-		h.archive.fetchHeaders(h.ctx, list)
+		h.archive.source.Prefetch(h.ctx, list)
 		for _, m := range part {
 			d := new(dicom.Dataset)
 			if in := at[m.SOPInstanceUID]; in != nil { // else deleted meanwhile
-				header, err := h.archive.header(h.ctx, in)
+				header, err := h.archive.source.Header(h.ctx, in, dicom.LeanLimits)
 				if err != nil {
 					return nil, err
 				}

@@ -100,14 +100,14 @@ func (a *Archive) Hot() HotStatus {
 }
 
 // read notes that an instance was read from its pack. What people and the ring itself read says nothing of what will be read again.
-func (w *warming) read(p Principal, in *Instance) {
+func (w *warming) read(p Principal, study string) {
 	if p.Kind == PrincipalPerson || p.Kind == PrincipalSystem || p.Kind == PrincipalNode {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if _, known := w.reads[in.shownIn]; known || len(w.reads) < warmStudiesMax {
-		w.reads[in.shownIn] = w.archive.cfg.Now()
+	if _, known := w.reads[study]; known || len(w.reads) < warmStudiesMax {
+		w.reads[study] = w.archive.cfg.Now()
 	}
 }
 

@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"bytes"
@@ -82,28 +82,42 @@ func (u *unsealedHeaders) get(version catalog.VersionID) []byte {
 	return u.of[version]
 }
 
-// fetchHeaders reads the beginnings of those instances that are in journals only and not described here: at once, since another node's
-// journal takes its time for each. What cannot be read is for its reader to find out.
-func (a *Archive) fetchHeaders(ctx context.Context, list []*Instance) {
+// Prefetch caches the headers of those instances that are not sealed yet. It reads them in
+// parallel, because each read from another node's journal takes a round trip; pass at most
+// HeadersAtOnce. It ignores errors, which the later read of that header reports.
+func (src *Source) Prefetch(ctx context.Context, list []*Instance) {
 	var reads errgroup.Group
 	for _, in := range list {
 		stored := &in.located.Instance
 		n := headBytes(stored)
-		if in.located.State == catalog.VersionSealed || n == 0 || a.unsealed.get(stored.Version) != nil {
+		if in.located.State == catalog.VersionSealed || n == 0 || src.unsealed.get(stored.Version) != nil {
 			continue
 		}
 		reads.Go(func() error {
-			o, err := a.open(ctx, in)
+			o, err := src.Open(ctx, in)
 			if err != nil {
 				return nil
 			}
 			defer o.Close()
 			var beginning bytes.Buffer
 			if err := o.from.CopyRange(ctx, &beginning, 0, n); err == nil {
-				a.unsealed.keep(stored, beginning.Bytes(), nil)
+				src.unsealed.keep(stored, beginning.Bytes(), nil)
 			}
 			return nil
 		})
 	}
 	_ = reads.Wait() // none of them returns an error
 }
+
+// Remember caches the header and the frame table of an instance that has just arrived, which saves
+// its first reader a pass over the journal. beginning is the start of its data set; frames is nil
+// if it has no pixel data.
+func (src *Source) Remember(in *catalog.Instance, beginning []byte, frames *dicom.FrameTable) {
+	src.unsealed.keep(in, beginning, frames)
+	if frames != nil && in.Frames > 1 {
+		src.manifests.outlines.add(outlineKey{in.Version, true}, framesOutline(frames))
+	}
+}
+
+// Forget drops the cached headers of versions that were sealed.
+func (src *Source) Forget(versions []catalog.VersionID) { src.unsealed.forget(versions) }

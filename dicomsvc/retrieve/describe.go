@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"sync"
 
@@ -90,8 +91,8 @@ func (d description) dataset(lim dicom.Limits) (*dicom.Dataset, error) {
 
 // headerOf scans the beginning of a data set: everything before the pixel data, and their element.
 func headerOf(r io.Reader, syntax string, lim dicom.Limits) (*dicom.Dataset, error) {
-	scanner := takeScanner(r, syntax, lim)
-	defer returnScanner(scanner)
+	scanner := dicom.TakeScanner(r, syntax, lim)
+	defer dicom.ReturnScanner(scanner)
 	header, err := scanner.Header()
 	if err != nil {
 		return nil, fmt.Errorf("read stored header: %w", err)
@@ -113,44 +114,47 @@ type Described struct {
 	Header *dicom.Dataset
 }
 
-func (a *Archive) header(ctx context.Context, in *Instance) (*dicom.Dataset, error) {
-	return servedHeader(ctx, a, in, leanLimits)
-}
-
-// servedHeader returns the header of an instance with its corrections applied.
-func servedHeader(ctx context.Context, a *Archive, in *Instance, lim dicom.Limits) (header *dicom.Dataset, err error) {
-	if lim == leanLimits {
-		header, err = a.readHeader(ctx, in, nil)
+// Header returns the header of an instance, parsed under lim, with its corrections applied. The
+// caller may change it.
+func (src *Source) Header(ctx context.Context, in *Instance, lim dicom.Limits) (header *dicom.Dataset, err error) {
+	if lim == dicom.LeanLimits {
+		header, err = src.readHeader(ctx, in, nil)
 	} else {
-		header, err = parseHeader(ctx, a, in, nil, lim)
+		header, err = src.parseHeader(ctx, in, nil, lim)
 	}
 	if err != nil {
 		return nil, err
 	}
-	nameCharset(header, a.charsetOf(&in.located.Instance))
+	dicom.NameCharset(header, src.cfg.Directory.Charset(&in.located.Instance))
 	if in.correction != nil {
 		err = in.correction.Apply(header)
 	}
 	return header, err
 }
 
+// StoredHeader returns the header as it was received, under dicom.LeanLimits. If the header names
+// no character set, it gets that of its sender. The caller may change it.
+func (src *Source) StoredHeader(ctx context.Context, in *Instance) (*dicom.Dataset, error) {
+	return src.storedHeader(ctx, in, nil)
+}
+
 // storedHeader returns the header as it was received, with the character set named that its text is in. open is the object where somebody
 // has it open, else nil.
-func (a *Archive) storedHeader(ctx context.Context, in *Instance, open *Object) (*dicom.Dataset, error) {
-	header, err := a.readHeader(ctx, in, open)
+func (src *Source) storedHeader(ctx context.Context, in *Instance, open *Object) (*dicom.Dataset, error) {
+	header, err := src.readHeader(ctx, in, open)
 	if err == nil {
-		nameCharset(header, a.charsetOf(&in.located.Instance))
+		dicom.NameCharset(header, src.cfg.Directory.Charset(&in.located.Instance))
 	}
 	return header, err
 }
 
 // readHeader returns the header as it was received, under leanLimits. The caller may change it.
-func (a *Archive) readHeader(ctx context.Context, in *Instance, open *Object) (*dicom.Dataset, error) {
+func (src *Source) readHeader(ctx context.Context, in *Instance, open *Object) (*dicom.Dataset, error) {
 	if !hasLongHeader(in) {
-		return parseHeader(ctx, a, in, open, leanLimits)
+		return src.parseHeader(ctx, in, open, dicom.LeanLimits)
 	}
-	o, err := a.manifests.outlines.load(ctx, outlineKey{version: in.located.Instance.Version}, func() (outline, error) {
-		header, err := parseHeader(ctx, a, in, open, leanLimits)
+	o, err := src.manifests.outlines.load(ctx, outlineKey{version: in.located.Instance.Version}, func() (outline, error) {
+		header, err := src.parseHeader(ctx, in, open, dicom.LeanLimits)
 		if err != nil {
 			return outline{}, err
 		}
@@ -162,14 +166,14 @@ func (a *Archive) readHeader(ctx context.Context, in *Instance, open *Object) (*
 	return o.header.Clone(), nil
 }
 
-func parseHeader(ctx context.Context, a *Archive, in *Instance, open *Object, lim dicom.Limits) (*dicom.Dataset, error) {
-	if d, ok := a.described(ctx, in); ok {
+func (src *Source) parseHeader(ctx context.Context, in *Instance, open *Object, lim dicom.Limits) (*dicom.Dataset, error) {
+	if d, ok := src.described(ctx, in); ok {
 		return d.dataset(lim)
 	}
 	o := open
 	if o == nil {
 		var err error
-		if o, err = a.open(ctx, in); err != nil {
+		if o, err = src.Open(ctx, in); err != nil {
 			return nil, err
 		}
 		defer o.Close()
@@ -184,24 +188,24 @@ func headerReader(o *Object) io.Reader {
 }
 
 // findFrames takes the frame table from the description of an instance, or else from the object.
-func findFrames(ctx context.Context, a *Archive, in *Instance) (*dicom.FrameTable, error) {
-	a.fetchHeaders(ctx, []*Instance{in})
-	if d, ok := a.described(ctx, in); ok {
+func (src *Source) findFrames(ctx context.Context, in *Instance) (*dicom.FrameTable, error) {
+	src.Prefetch(ctx, []*Instance{in})
+	if d, ok := src.described(ctx, in); ok {
 		// An older release stored an empty table for some fragments that can be told apart now.
 		if d.frames != nil && (d.frames.Len() > 0 || !d.frames.Encapsulated()) {
 			return d.frames, nil
 		}
-		beginning := dicom.NewScanner(bytes.NewReader(d.header), d.syntax, leanLimits)
+		beginning := dicom.NewScanner(bytes.NewReader(d.header), d.syntax, dicom.LeanLimits)
 		if _, err := beginning.PixelReference(); err == nil && beginning.Frames() != nil { // native frames follow from the header
 			return beginning.Frames(), nil
 		}
 	}
-	o, err := a.open(ctx, in)
+	o, err := src.Open(ctx, in)
 	if err != nil {
 		return nil, err
 	}
 	defer o.Close()
-	scanner := dicom.NewScanner(skipping{&ranged{o: o, n: o.Size()}}, in.TransferSyntaxUID, leanLimits)
+	scanner := dicom.NewScanner(skipping{&ranged{o: o, n: o.Size()}}, in.TransferSyntaxUID, dicom.LeanLimits)
 	if err := scanner.Rest(); err != nil {
 		return nil, fmt.Errorf("read stored pixel data: %w", err)
 	}
@@ -210,18 +214,18 @@ func findFrames(ctx context.Context, a *Archive, in *Instance) (*dicom.FrameTabl
 
 // described looks an instance up in its pack's manifest, or among those that are in journals only; false when
 // it is not there, or the manifest cannot be read: the object itself is the way then.
-func (a *Archive) described(ctx context.Context, in *Instance) (description, bool) {
+func (src *Source) described(ctx context.Context, in *Instance) (description, bool) {
 	l := in.located
 	if l.State != catalog.VersionSealed {
-		d, err := parseDescription(a.unsealed.get(l.Instance.Version), in.TransferSyntaxUID)
+		d, err := parseDescription(src.unsealed.get(l.Instance.Version), in.TransferSyntaxUID)
 		return d, err == nil
 	}
-	series, err := a.manifests.series(ctx, a, seriesKey{pack: l.Pack, series: in.SeriesInstanceUID})
+	series, err := src.manifests.series(ctx, src, seriesKey{pack: l.Pack, series: in.SeriesInstanceUID})
 	if err == nil && series.parts[l.Instance.Version] > 0 {
-		series, err = a.manifests.series(ctx, a, seriesKey{l.Pack, in.SeriesInstanceUID, series.parts[l.Instance.Version]})
+		series, err = src.manifests.series(ctx, src, seriesKey{l.Pack, in.SeriesInstanceUID, series.parts[l.Instance.Version]})
 	}
 	if err != nil {
-		a.cfg.Log.Warn("manifest cannot be read", "pack", l.Pack, "err", err)
+		src.cfg.Log.Warn("manifest cannot be read", "pack", l.Pack, "err", err)
 		return description{}, false
 	}
 	raw, ok := series.of[l.Instance.Version]
@@ -230,7 +234,7 @@ func (a *Archive) described(ctx context.Context, in *Instance) (description, boo
 	}
 	d, err := parseDescription(raw, in.TransferSyntaxUID)
 	if err != nil {
-		a.cfg.Log.Warn("manifest cannot be read", "pack", l.Pack, "err", err)
+		src.cfg.Log.Warn("manifest cannot be read", "pack", l.Pack, "err", err)
 		return description{}, false
 	}
 	return d, true
@@ -264,7 +268,7 @@ type seriesDescriptions struct {
 	bytes int
 }
 
-func (c *manifestCache) series(ctx context.Context, a *Archive, key seriesKey) (*seriesDescriptions, error) {
+func (c *manifestCache) series(ctx context.Context, src *Source, key seriesKey) (*seriesDescriptions, error) {
 	for {
 		s, busy := c.get(key)
 		if s != nil {
@@ -279,7 +283,7 @@ func (c *manifestCache) series(ctx context.Context, a *Archive, key seriesKey) (
 			return nil, ctx.Err()
 		}
 	}
-	s, err := a.readSeries(ctx, key)
+	s, err := src.readSeries(ctx, key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.filling[key])
@@ -321,8 +325,8 @@ func (c *manifestCache) get(key seriesKey) (*seriesDescriptions, <-chan struct{}
 // errSeriesLong ends the read of a series whose descriptions are too many to keep.
 var errSeriesLong = errors.New("series longer than the cache")
 
-func (a *Archive) readSeries(ctx context.Context, key seriesKey) (*seriesDescriptions, error) {
-	pack, err := a.openPack(ctx, key.pack)
+func (src *Source) readSeries(ctx context.Context, key seriesKey) (*seriesDescriptions, error) {
+	pack, err := src.OpenPack(ctx, key.pack)
 	if err != nil {
 		return nil, err
 	}
@@ -387,4 +391,39 @@ func indexOf(m *erasure.Manifest, parts []erasure.ManifestSeries) *seriesDescrip
 		}
 	}
 	return out
+}
+
+// Headers yields the header of each instance, as Header returns it. It prefetches HeadersAtOnce
+// at a time, and ends with the first error.
+func (src *Source) Headers(ctx context.Context, instances iter.Seq2[*Instance, error], lim dicom.Limits) iter.Seq2[*Described, error] {
+	return func(yield func(*Described, error) bool) {
+		var next []*Instance
+		pass := func() bool {
+			src.Prefetch(ctx, next)
+			for _, in := range next {
+				header, err := src.Header(ctx, in, lim)
+				if err != nil {
+					yield(nil, err)
+					return false
+				}
+				if !yield(&Described{Instance: in, Header: header}, nil) {
+					return false
+				}
+			}
+			next = next[:0]
+			return true
+		}
+		for in, err := range instances {
+			if err != nil {
+				if pass() {
+					yield(nil, err)
+				}
+				return
+			}
+			if next = append(next, in); len(next) == HeadersAtOnce && !pass() {
+				return
+			}
+		}
+		pass()
+	}
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"cmp"
@@ -11,24 +11,28 @@ import (
 	"math"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/plant"
 )
 
-// copier copies one object after the other into a pack with the same memory.
-type copier struct {
-	pace    func(n int) error // waits until n more bytes may be taken
+// A Copier copies objects into a pack, one after the other, and reuses its memory.
+type Copier struct {
+	// Pace blocks until n more bytes may be copied.
+	Pace func(n int) error
+
 	scanner dicom.Scanner
 	pass    sealCopy
 }
 
-// copyDescribed copies a whole object to w, proves its digest, and describes it on the way. An object
-// that cannot be described is copied all the same: its bytes are what was acknowledged.
-func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
+// Copy writes a whole object to w and checks its digest. It returns the object's description for
+// the manifest. An object that cannot be described is still copied, because its bytes were
+// acknowledged; its description is nil.
+func (c *Copier) Copy(w io.Writer, o *Object) ([]byte, error) {
 	pass, scanner := &c.pass, &c.scanner
-	*pass = sealCopy{to: w, pace: c.pace, hash: sha256.New(), kept: pass.kept[:0]}
+	*pass = sealCopy{to: w, pace: c.Pace, hash: sha256.New(), kept: pass.kept[:0]}
 	defer pass.begin(o)()
-	scanner.Reset(pass, o.instance.TransferSyntaxUID, leanLimits)
+	scanner.Reset(pass, o.instance.TransferSyntaxUID, dicom.LeanLimits)
 	_, scanErr := scanner.Header()
 	at := scanner.Offset()
 	pass.until = at + pixelHeadBytes
@@ -41,7 +45,7 @@ func (c *copier) copyDescribed(w io.Writer, o *Object) ([]byte, error) {
 	var digest [sha256.Size]byte
 	pass.hash.Sum(digest[:0])
 	if digest != o.instance.Digest && !plant.Is(plant.SealDigestNotCompared) || pass.size != o.Size() {
-		return nil, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", ErrCorrupt)
+		return nil, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", status.ErrCorrupt)
 	}
 	if scanErr != nil || at > erasure.HeaderBytesMax { // a manifest keeps no longer header
 		return nil, nil
@@ -89,7 +93,7 @@ func (c *sealCopy) begin(o *Object) (end func()) {
 			}
 			return errEnough
 		}), 0, o.instance.Size)
-		c.err = cmp.Or(readError(err), io.EOF)
+		c.err = cmp.Or(status.FromRead(err), io.EOF)
 	})
 	return end
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"bytes"
@@ -11,8 +11,10 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/plant"
+	"osteon/raft/catalog"
 )
 
 // Object is one stored data set, in the transfer syntax in which it was received. It is used by one
@@ -57,7 +59,7 @@ func (o *Object) ReadAt(p []byte, off int64) (int, error) {
 	n = min(n, o.instance.Size-off)
 	out := fill{p: p}
 	if err := o.from.CopyRange(o.ctx, &out, off, n); err != nil {
-		return out.n, readError(err)
+		return out.n, status.FromRead(err)
 	}
 	if short {
 		return out.n, io.EOF
@@ -86,18 +88,19 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	if o.leaves != nil {
 		return o.leaves.writeTo(o, w)
 	}
-	return o.writeStored(w)
+	return o.WriteStored(w)
 }
 
-func (o *Object) writeStored(w io.Writer) (int64, error) {
+// WriteStored is WriteTo without corrections: it writes the data set as it was received.
+func (o *Object) WriteStored(w io.Writer) (int64, error) {
 	out := &guarded{w: w, hash: sha256.New(), left: o.instance.Size}
 	if err := o.from.CopyRange(o.ctx, out, 0, o.instance.Size); err != nil {
-		return out.n, readError(err)
+		return out.n, status.FromRead(err)
 	}
 	var digest [sha256.Size]byte
 	out.hash.Sum(digest[:0])
 	if digest != o.instance.Digest && !plant.Is(plant.DigestNotCompared) {
-		return out.n, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", ErrCorrupt)
+		return out.n, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", status.ErrCorrupt)
 	}
 	n, err := w.Write(out.held)
 	return out.n + int64(n), err
@@ -170,7 +173,7 @@ func (r *ranged) Read(p []byte) (int, error) {
 		}
 		r.buf.Reset()
 		if err := r.o.from.CopyRange(r.o.ctx, &r.buf, r.off, step); err != nil {
-			r.failed = readError(err)
+			r.failed = status.FromRead(err)
 			return 0, r.failed
 		}
 		r.off, r.n = r.off+step, r.n-step
@@ -187,7 +190,7 @@ func (r *ranged) WriteTo(w io.Writer) (int64, error) {
 	out := &tally{w: w}
 	err = r.o.from.CopyRange(r.o.ctx, out, r.off, r.n)
 	r.n = 0
-	return n + out.n, readError(err)
+	return n + out.n, status.FromRead(err)
 }
 
 // tally counts what its writer took and remembers that writer's error.
@@ -226,3 +229,18 @@ func (r *inflated) Read(p []byte) (int, error) {
 	r.left -= int64(n)
 	return n, err
 }
+
+// NewObject returns the version l as an Object whose bytes come from from. Close closes from.
+func NewObject(ctx context.Context, l catalog.Located, from erasure.Object) *Object {
+	return &Object{ctx: ctx, instance: NewInstance(l), from: from}
+}
+
+// A RawReader reads an object as it was received. It does not check the digest.
+type RawReader struct{ ranged }
+
+// Raw returns a reader of all the bytes that were received, not inflated and not corrected.
+func (o *Object) Raw() *RawReader { return &RawReader{ranged{o: o, n: o.instance.Size}} }
+
+// Err returns the error of a Read that could not fetch its bytes, or nil. It lets the caller of a
+// parser tell an unreadable object from a malformed one.
+func (r *RawReader) Err() error { return r.failed }

@@ -1,17 +1,18 @@
-package dicomsvc
+package retrieve
 
 import (
 	"context"
 	"fmt"
 
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
 
-// shardsOf returns what moving or mending shards of a pack takes: all but its key.
-func shardsOf(p *catalog.Pack) erasure.PackRef {
+// ShardsOf returns the layout of a pack without its key, which is enough to move or rebuild shards.
+func ShardsOf(p *catalog.Pack) erasure.PackRef {
 	return erasure.PackRef{
 		Pack: p.ID, Encode: p.Encode, Geometry: p.Geometry, Placement: p.Placement, Generation: p.Generation,
 		CellBytes: p.CellBytes, BlockBytes: p.BlockBytes, StreamBytes: p.StreamBytes, PlainBytes: p.PlainBytes,
@@ -19,38 +20,38 @@ func shardsOf(p *catalog.Pack) erasure.PackRef {
 	}
 }
 
-// packKeyAAD binds a wrapped study key to its encode.
-func packKeyAAD(ring place.RingID, pack place.PackID, encode place.EncodeID) []byte {
+// PackKeyAAD binds a wrapped study key to its encode.
+func PackKeyAAD(ring place.RingID, pack place.PackID, encode place.EncodeID) []byte {
 	aad := []byte("osteon pack key 1")
 	aad = append(aad, ring[:]...)
 	aad = append(aad, pack[:]...)
 	return append(aad, encode[:]...)
 }
 
-// openPack opens a sealed pack for reading.
-func (a *Archive) openPack(ctx context.Context, id place.PackID) (*erasure.SealedPack, error) {
-	ref, err := a.findPack(ctx, id)
+// OpenPack opens a sealed pack for reading. The caller closes it.
+func (src *Source) OpenPack(ctx context.Context, id place.PackID) (*erasure.SealedPack, error) {
+	ref, err := src.findPack(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	pack, err := a.store.OpenSealed(ctx, ref)
+	pack, err := src.cfg.Store.OpenSealed(ctx, ref)
 	if err != nil {
-		return nil, readError(err)
+		return nil, status.FromRead(err)
 	}
 	return pack, nil
 }
 
-func (a *Archive) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {
-	p, err := a.catalog.Pack(ctx, id)
+func (src *Source) findPack(ctx context.Context, id place.PackID) (erasure.PackRef, error) {
+	p, err := src.cfg.Catalog.Pack(ctx, id)
 	if err != nil {
 		return erasure.PackRef{}, fmt.Errorf("look up pack %s: %w", id, err)
 	}
-	return a.packRef(p)
+	return src.PackRef(p)
 }
 
 // PackKey returns the key of a pack's only section. The error is that of the vault.
 func PackKey(keys *vault.Vault, ring place.RingID, p *catalog.Pack) (vault.Key, error) {
-	key, err := keys.Unwrap(vault.WrappedKey(p.WrappedKey), packKeyAAD(ring, p.ID, p.Encode))
+	key, err := keys.Unwrap(vault.WrappedKey(p.WrappedKey), PackKeyAAD(ring, p.ID, p.Encode))
 	if err != nil {
 		return key, fmt.Errorf("unwrap the key of pack %s: %w", p.ID, err)
 	}
@@ -63,15 +64,16 @@ func RewrapPackKey(keys *vault.Vault, ring place.RingID, p *catalog.Pack) (vault
 	if err != nil {
 		return nil, err
 	}
-	return keys.Wrap(key, packKeyAAD(ring, p.ID, p.Encode))
+	return keys.Wrap(key, PackKeyAAD(ring, p.ID, p.Encode))
 }
 
-func (a *Archive) packRef(p *catalog.Pack) (erasure.PackRef, error) {
-	key, err := PackKey(a.cfg.Vault, a.cfg.Ring, p)
+// PackRef returns the layout of a pack together with its unwrapped key.
+func (src *Source) PackRef(p *catalog.Pack) (erasure.PackRef, error) {
+	key, err := PackKey(src.cfg.Vault, src.cfg.RingID, p)
 	if err != nil {
 		return erasure.PackRef{}, err
 	}
-	ref := shardsOf(p)
+	ref := ShardsOf(p)
 	ref.Key = key
 	return ref, nil
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 )
 
 // inMemory is an object whose bytes pass every check below the digest.
@@ -39,11 +40,11 @@ func TestDigestIsCompared(t *testing.T) {
 	good := sha256.Sum256(b)
 	b[len(b)/2] ^= 1
 	var out bytes.Buffer
-	if _, err := objectOf(b, good).WriteTo(&out); !errors.Is(err, ErrCorrupt) || out.Len() >= len(b) {
+	if _, err := objectOf(b, good).WriteTo(&out); !errors.Is(err, status.ErrCorrupt) || out.Len() >= len(b) {
 		t.Errorf("read of other bytes: %v after %d of %d bytes, want ErrCorrupt and some withheld", err, out.Len(), len(b))
 	}
 	out.Reset()
-	if _, err := (&copier{pace: func(int) error { return nil }}).copyDescribed(&out, objectOf(b, good)); !errors.Is(err, ErrCorrupt) {
+	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, objectOf(b, good)); !errors.Is(err, status.ErrCorrupt) {
 		t.Errorf("seal of other bytes: %v, want ErrCorrupt", err)
 	}
 	b[len(b)/2] ^= 1
@@ -52,7 +53,7 @@ func TestDigestIsCompared(t *testing.T) {
 		t.Errorf("read of the right bytes: %v", err)
 	}
 	out.Reset()
-	if _, err := (&copier{pace: func(int) error { return nil }}).copyDescribed(&out, objectOf(b, good)); err != nil || !bytes.Equal(out.Bytes(), b) {
+	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, objectOf(b, good)); err != nil || !bytes.Equal(out.Bytes(), b) {
 		t.Errorf("seal of the right bytes: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import "time"
 
@@ -11,7 +11,7 @@ const (
 	// unsealedHeaderMax none is kept. headersAtOnce is how many are read at a time.
 	unsealedHeadersBytes = 8 << 20
 	unsealedHeaderMax    = 256 << 10
-	headersAtOnce        = 32
+	HeadersAtOnce        = 32
 	// headerGroupsAtOnce is how many groups of headers, of some 1 MiB each, are read at a time from a series that exceeds it.
 	headerGroupsAtOnce = 4
 	// fetchBytesMax is the largest object that is read and checked whole before it is sent.

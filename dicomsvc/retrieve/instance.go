@@ -1,13 +1,14 @@
-package dicomsvc
+package retrieve
 
 import (
 	"crypto/sha256"
 	"fmt"
 
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
-// Instance is a served version of an instance, as found by Instances.
+// An Instance is one version of a stored instance, with the corrections that apply to it.
 type Instance struct {
 	SOPInstanceUID, SOPClassUID, StudyInstanceUID, SeriesInstanceUID string
 	TransferSyntaxUID                                                string
@@ -17,22 +18,23 @@ type Instance struct {
 	Digest            [32]byte
 
 	located    catalog.Located
-	correction *Correction // nil: it leaves as it was received
-	shownIn    string      // study, also where the original is asked for
+	correction *transform.Correction // nil: it leaves as it was received
+	shownIn    string                // study, also where the original is asked for
 }
 
-// newShown returns an instance as it is served, or as it was received.
-func (a *Archive) newShown(s catalog.Shown, original bool) *Instance {
-	in := newInstance(s.Located)
+// Shown returns an instance as it is served, or as it was received if original is true.
+func (src *Source) Shown(s catalog.Shown, original bool) *Instance {
+	in := NewInstance(s.Located)
 	in.shownIn = s.StudyInstanceUID
 	if s.Amendment != nil && !original {
 		in.SOPInstanceUID, in.StudyInstanceUID = s.SOPInstanceUID, s.StudyInstanceUID
-		in.correction = &Correction{Change: s.Amendment, Study: s.StudyInstanceUID, Instance: s.SOPInstanceUID, ReceivedIn: s.Instance.StudyInstanceUID, Charset: a.charsetOf(&s.Located.Instance)}
+		in.correction = &transform.Correction{Change: s.Amendment, Study: s.StudyInstanceUID, Instance: s.SOPInstanceUID, ReceivedIn: s.Instance.StudyInstanceUID, Charset: src.cfg.Directory.Charset(&s.Located.Instance)}
 	}
 	return in
 }
 
-func newInstance(l catalog.Located) *Instance {
+// NewInstance returns a version as it was received, without corrections.
+func NewInstance(l catalog.Located) *Instance {
 	in := l.Instance
 	return &Instance{
 		SOPInstanceUID: in.SOPInstanceUID, SOPClassUID: in.SOPClassUID,
@@ -43,7 +45,8 @@ func newInstance(l catalog.Located) *Instance {
 	}
 }
 
-// Revision names what an instance leaves as: its digest, or with corrections another value. The same at every node.
+// Revision identifies the content that is served: the digest, or a hash of the digest and the
+// corrections. It is the same on every node.
 func (in *Instance) Revision() [sha256.Size]byte {
 	if in.correction == nil {
 		return in.Digest
@@ -67,11 +70,9 @@ func AsReceived(in *Instance) *Instance {
 	return &received
 }
 
-// charsetOf returns the character set that the sender of an instance is registered with; "" when there is none.
-func (a *Archive) charsetOf(in *catalog.Instance) string {
-	if in.CallingAE == "" {
-		return ""
-	}
-	ae, _ := a.AE(in.CallingAE)
-	return ae.CharacterSet
-}
+// Located returns the catalog's record of the version, and where its bytes were when it was found.
+func (in *Instance) Located() catalog.Located { return in.located }
+
+// ShownIn returns the UID of the study that shows the instance. After a correction it may differ
+// from StudyInstanceUID of the original.
+func (in *Instance) ShownIn() string { return in.shownIn }

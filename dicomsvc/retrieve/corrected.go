@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"compress/flate"
@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/transform"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -16,7 +17,7 @@ import (
 
 // corrected is an object on its way out with another header.
 type corrected struct {
-	head     *Rewritten
+	head     *transform.Rewritten
 	from     int64 // where what follows as it is stored begins
 	deflated bool  // head is the whole object, inflated
 	size     int64
@@ -26,10 +27,10 @@ type corrected struct {
 // syntax, size and digest, and where its pixel data begin. study and instance are the UIDs under which it is served, change says what else
 // differs. Close closes from, which is the caller's after an error.
 func Corrected(ctx context.Context, from erasure.Object, stored Instance, study, instance string, change *catalog.Amendment) (o *Object, err error) {
-	stored.correction = &Correction{Change: change, Study: study, Instance: instance}
+	stored.correction = &transform.Correction{Change: change, Study: study, Instance: instance}
 	o = &Object{ctx: ctx, instance: &stored, from: from}
 	o.leaves, err = correctWith(ctx, o, func() (*dicom.Dataset, error) {
-		return headerOf(headerReader(o), stored.TransferSyntaxUID, leanLimits)
+		return headerOf(headerReader(o), stored.TransferSyntaxUID, dicom.LeanLimits)
 	})
 	if err != nil {
 		return nil, err
@@ -38,8 +39,8 @@ func Corrected(ctx context.Context, from erasure.Object, stored Instance, study,
 }
 
 // correct prepares o, whose instance was corrected, to leave.
-func (a *Archive) correct(ctx context.Context, o *Object) (*corrected, error) {
-	return correctWith(ctx, o, func() (*dicom.Dataset, error) { return a.storedHeader(ctx, o.instance, o) })
+func (src *Source) correct(ctx context.Context, o *Object) (*corrected, error) {
+	return correctWith(ctx, o, func() (*dicom.Dataset, error) { return src.storedHeader(ctx, o.instance, o) })
 }
 
 func correctWith(ctx context.Context, o *Object, stored func() (*dicom.Dataset, error)) (*corrected, error) {
@@ -61,7 +62,7 @@ func correctWith(ctx context.Context, o *Object, stored func() (*dicom.Dataset, 
 	if err := in.correction.Apply(header); err != nil {
 		return nil, err
 	}
-	head, err := EncodeHeader(header, o.Section, in.TransferSyntaxUID, in.TransferSyntaxUID)
+	head, err := transform.EncodeHeader(header, o.Section, in.TransferSyntaxUID, in.TransferSyntaxUID)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func correctWith(ctx context.Context, o *Object, stored func() (*dicom.Dataset, 
 }
 
 func correctDeflated(ctx context.Context, o *Object) (*corrected, error) {
-	whole, err := Inflate(ctx, o, o.instance.TransferSyntaxUID)
+	whole, err := transform.Inflate(ctx, o, o.instance.TransferSyntaxUID)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,7 @@ func correctDeflated(ctx context.Context, o *Object) (*corrected, error) {
 
 // Uncorrected returns the object as it was received, and the correction that WriteTo applies to
 // it, or nil if there is none. The result is valid until o is closed.
-func (o *Object) Uncorrected() (Stored, *Correction) {
+func (o *Object) Uncorrected() (transform.Stored, *transform.Correction) {
 	if o.instance.correction == nil {
 		return o, nil
 	}
@@ -111,7 +112,7 @@ func (c *corrected) writeTo(o *Object, w io.Writer) (int64, error) {
 		return c.deflate(w)
 	}
 	if c.from == o.instance.Size { // nothing follows that could be withheld: look first
-		if _, err := o.writeStored(io.Discard); err != nil {
+		if _, err := o.WriteStored(io.Discard); err != nil {
 			return 0, err
 		}
 		return c.head.WriteTo(w)
@@ -121,7 +122,7 @@ func (c *corrected) writeTo(o *Object, w io.Writer) (int64, error) {
 		return n, err
 	}
 	rest := &behind{w: w, skip: c.from}
-	_, err = o.writeStored(rest)
+	_, err = o.WriteStored(rest)
 	return n + rest.n, err
 }
 

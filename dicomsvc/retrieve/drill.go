@@ -1,4 +1,4 @@
-package dicomsvc
+package retrieve
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -27,20 +28,20 @@ type Survivors struct {
 // ReadWithout reads every stored version of a study, served or not, as if the nodes for which away is true had been lost with all
 // that they hold, this node's journal and shards included, and compares the digests. It changes nothing. A study that is gone has no
 // versions. Its error is that of the catalog or of ctx.
-func (a *Archive) ReadWithout(ctx context.Context, study string, away func(place.NodeID) bool) (Survivors, error) {
+func (src *Source) ReadWithout(ctx context.Context, study string, away func(place.NodeID) bool) (Survivors, error) {
 	var versions []catalog.VersionID
-	for l, err := range a.catalog.Versions(ctx, study, "") {
+	for l, err := range src.cfg.Catalog.Versions(ctx, study, "") {
 		if err != nil {
 			return Survivors{}, err
 		}
 		versions = append(versions, l.Instance.Version)
 	}
 	var s Survivors
-	without := survivorReader{archive: a, away: away}
+	without := survivorReader{source: src, away: away}
 	defer without.close()
 	for some := range slices.Chunk(versions, drillPage) {
 		var page []catalog.Located // no reader of the catalog is open while bytes are read
-		for l, err := range a.catalog.FindEach(ctx, some) {
+		for l, err := range src.cfg.Catalog.FindEach(ctx, some) {
 			if err != nil {
 				return s, err
 			}
@@ -57,18 +58,18 @@ func (a *Archive) ReadWithout(ctx context.Context, study string, away func(place
 
 // survivorReader reads versions without some nodes. It keeps the last pack open, since the versions of one follow each other.
 type survivorReader struct {
-	archive *Archive
-	away    func(place.NodeID) bool
-	pack    *erasure.SealedPack
-	id      place.PackID
+	source *Source
+	away   func(place.NodeID) bool
+	pack   *erasure.SealedPack
+	id     place.PackID
 }
 
 // count reads one version and adds what came of it to s. Its error is that of ctx.
 func (r *survivorReader) count(ctx context.Context, l catalog.Located, s *Survivors) error {
 	err := r.read(ctx, l)
 	if err != nil && ctx.Err() == nil { // it may have been sealed, sealed anew or deleted since it was found
-		_, moved := r.archive.moved(ctx, l)
-		now, ferr := r.archive.catalog.Find(ctx, l.Instance.Version)
+		_, moved := r.source.moved(ctx, l)
+		now, ferr := r.source.cfg.Catalog.Find(ctx, l.Instance.Version)
 		if errors.Is(ferr, catalog.ErrNotFound) {
 			return nil
 		}
@@ -92,7 +93,7 @@ func (r *survivorReader) count(ctx context.Context, l catalog.Located, s *Surviv
 }
 
 func (r *survivorReader) read(ctx context.Context, l catalog.Located) error {
-	o := Object{ctx: ctx, instance: newInstance(l)}
+	o := Object{ctx: ctx, instance: NewInstance(l)}
 	if l.State == catalog.VersionSealed {
 		if err := r.open(ctx, l.Pack); err != nil {
 			return err
@@ -106,26 +107,26 @@ func (r *survivorReader) read(ctx context.Context, l catalog.Located) error {
 		defer from.Close()
 		o.from = from
 	}
-	_, err := o.writeStored(io.Discard)
+	_, err := o.WriteStored(io.Discard)
 	return err
 }
 
 // openJournalled opens a copy at a survivor: here when this node is one.
 func (r *survivorReader) openJournalled(ctx context.Context, l catalog.Located) (erasure.Object, error) {
-	a := r.archive
+	src := r.source
 	var holders []place.NodeID
 	for _, id := range l.Holders {
 		if !r.away(id) {
 			holders = append(holders, id)
 		}
 	}
-	open := a.store.OpenElsewhere
-	if !r.away(a.cfg.Self) {
-		open = a.store.OpenJournalled
+	open := src.cfg.Store.OpenElsewhere
+	if !r.away(src.cfg.Ring.Self()) {
+		open = src.cfg.Store.OpenJournalled
 	}
 	from, err := open(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
 	if err != nil {
-		return nil, storeError(err)
+		return nil, status.FromStore(err)
 	}
 	return from, nil
 }
@@ -135,18 +136,18 @@ func (r *survivorReader) open(ctx context.Context, id place.PackID) error {
 		return nil
 	}
 	r.close()
-	p, err := r.archive.catalog.Pack(ctx, id)
+	p, err := r.source.cfg.Catalog.Pack(ctx, id)
 	if err != nil {
 		return fmt.Errorf("look up pack %s: %w", id, err)
 	}
-	ref, err := r.archive.packRef(p)
+	ref, err := r.source.PackRef(p)
 	if err != nil {
 		return err
 	}
 	ref.Away = r.away
-	pack, err := r.archive.store.OpenSealed(ctx, ref)
+	pack, err := r.source.cfg.Store.OpenSealed(ctx, ref)
 	if err != nil {
-		return readError(err)
+		return status.FromRead(err)
 	}
 	r.pack, r.id = pack, id
 	return nil
