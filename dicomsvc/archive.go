@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/place"
@@ -133,7 +134,8 @@ type Archive struct {
 	errands     errands
 	commitments commitments
 	repairs     repairs
-	copies      copies
+	copier      *offsite.Copier
+	pin         pinned
 	warming     warming
 
 	stop context.CancelFunc
@@ -198,7 +200,6 @@ func Open(cfg Config) (*Archive, error) {
 	a.patrol.init(a)
 	a.patrol.load()
 	a.repairs.init(a)
-	a.copies.init(a)
 	a.warming.init(a)
 	store, err := cfg.Store(Callbacks{
 		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: a.meter.Arrive,
@@ -216,6 +217,7 @@ func Open(cfg Config) (*Archive, error) {
 		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())
 	}
+	a.copier = offsite.New(a.offsiteConfig())
 	a.backlog.Replay(store, opener{a}, a.releaseFound)
 	return a, nil
 }
@@ -223,7 +225,7 @@ func Open(cfg Config) (*Archive, error) {
 // Run starts the loops that offer, seal, release and collect; they end with ctx or Close.
 func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
-	go a.copyLoop(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
+	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.backlog.Run, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
 		a.repairLoop, a.warmLoop, a.contentLoop, backfill{a}.run,
@@ -236,18 +238,6 @@ func (a *Archive) Run(ctx context.Context) {
 	}
 }
 
-// awaitCopy waits for copyLoop, but not for a share that hangs.
-func (a *Archive) awaitCopy() {
-	if a.copies.done == nil {
-		return
-	}
-	select {
-	case <-a.copies.done:
-	case <-time.After(copyCloseMax):
-		a.cfg.Log.Error("the off-ring copy does not answer, not waited for", "to", a.copies.policy.To.String())
-	}
-}
-
 // Close ends the loops and closes the blob store. The catalog stays open: its owner closes it.
 func (a *Archive) Close() error {
 	a.backlog.Drain()
@@ -256,7 +246,7 @@ func (a *Archive) Close() error {
 	}
 	a.wait.Wait()
 	if a.stop != nil {
-		a.awaitCopy()
+		a.copier.Wait()
 	}
 	defer a.backlog.Close()
 	return a.store.Close()
@@ -273,6 +263,9 @@ func (a *Archive) Ring() *cluster.View { return a.ring }
 
 // Backlog returns the queue of what this node has acknowledged and the catalog has not applied.
 func (a *Archive) Backlog() *backlog.Queue { return a.backlog }
+
+// Offsite returns the service that keeps the off-ring copy.
+func (a *Archive) Offsite() *offsite.Copier { return a.copier }
 
 // Store returns the blob store, for the node's own status.
 func (a *Archive) Store() *erasure.Store { return a.store }

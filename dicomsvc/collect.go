@@ -351,7 +351,7 @@ func (a *Archive) forgetEncode(ctx context.Context, e catalog.EncodeRecord) erro
 			mine = append(mine, i)
 		}
 	}
-	if len(mine) == 0 || slices.Contains(e.Forgotten, a.cfg.Self) || a.copies.isCopying(e.Pack) {
+	if len(mine) == 0 || slices.Contains(e.Forgotten, a.cfg.Self) || a.pin.is(e.Pack) {
 		return nil
 	}
 	err := a.store.RemoveShards(e.Pack, e.Encode, mine)
@@ -404,6 +404,24 @@ func (a *Archive) abortEncode(ctx context.Context, e catalog.EncodeRecord, why s
 		return nil
 	}
 	return err
+}
+
+// pinned is the pack whose shards must not be collected now.
+type pinned struct {
+	mu sync.Mutex
+	id place.PackID
+}
+
+func (p *pinned) set(id place.PackID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.id = id
+}
+
+func (p *pinned) is(id place.PackID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.id == id
 }
 
 // encoding holds the encodes that this node is at work on.

@@ -2,11 +2,9 @@ package dicomsvc
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"osteon/dicomsvc/backlog"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -27,19 +25,6 @@ func (a *Archive) ReleasePack(ctx context.Context, p catalog.Contents, deletions
 func (a *Archive) CompareNow(ctx context.Context) error {
 	return a.answerRepeated(ctx, map[catalog.VersionID]time.Time{})
 }
-
-// CopyNow does one round of what copyLoop does.
-func (a *Archive) CopyNow(ctx context.Context) error {
-	c := &a.copies
-	copyErr := c.work(ctx)
-	c.report(&c.copyErr, copyErr)
-	checkErr := c.checker.checkDue(ctx)
-	c.report(&c.checkErr, checkErr)
-	return errors.Join(copyErr, checkErr)
-}
-
-// Copying has a shard of a pack be on its way into the off-ring copy; none with the zero ID.
-func (a *Archive) Copying(id place.PackID) { a.copies.copies(id) }
 
 // PartsOf returns the parts of a study as Delivery.Sent has them.
 func (a *Archive) PartsOf(ctx context.Context, study string) ([]byte, error) {

@@ -165,19 +165,6 @@ const (
 	strayRest = time.Minute
 	// straysMax bounds how many of them are remembered; the next comparison of disk and catalog finds the others.
 	straysMax = 1 << 16
-	// copyLook is how often packs are looked for that are not in the off-ring copy, copyAgain how often all are gone through although none is new: shards
-	// move between nodes. copySeen is when it is looked whether a copied shard is still there,
-	// and in a directory undamaged.
-	copyLook  = time.Minute
-	copyAgain = time.Hour
-	copySeen  = 30 * 24 * time.Hour
-	// copyListMax bounds the shards that one round copies, and those that it looks for again: a megabyte each.
-	copyListMax = 1 << 15
-	// copySweeps is how often the copy is gone through while it keeps what the ring no longer has: locks are renewed that often too.
-	copySweeps = 8
-	// copyKeysEvery is how often the key table goes there too, and copyCloseMax how long the end of the node waits for a place that does not answer.
-	copyKeysEvery = 24 * time.Hour
-	copyCloseMax  = 3 * time.Second
 	// evictEvery is how often hot copies are looked through although nothing was applied: they grow old, and the disk fills otherwise too.
 	evictEvery = time.Minute
 	// warmRest is how long nobody must have read of a study before the rest of it is brought here, and warmPart the part of the hot copies that such a

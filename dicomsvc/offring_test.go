@@ -177,7 +177,7 @@ func TestErasedStudyIsLockedInTheCopy(t *testing.T) {
 	}
 	remains := func() dicomsvc.CopyRemains {
 		t.Helper()
-		left, err := a.CopyRemains(ctx, [][32]byte{c.nodes[0].cat.UIDHash("1.2.1")})
+		left, err := a.Offsite().Remains(ctx, [][32]byte{c.nodes[0].cat.UIDHash("1.2.1")})
 		if err != nil || len(left) != 1 || left[0].Why != "" {
 			t.Fatalf("%+v, %v", left, err)
 		}
@@ -238,7 +238,7 @@ func TestFailedCopyIsNotDone(t *testing.T) {
 	c.seal("1.2.1")
 	round := func() (dicomsvc.CopyStatus, error) {
 		err := c.nodes[0].archive.CopyNow(t.Context())
-		status, _ := c.nodes[0].archive.Copied()
+		status, _ := c.nodes[0].archive.Offsite().Status()
 		return status, err
 	}
 	if status, err := round(); status.Copied != 1 || err != nil {
@@ -281,7 +281,7 @@ func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
 	round := func(what string, shards int, copied int64) {
 		t.Helper()
 		err := c.nodes[0].archive.CopyNow(t.Context())
-		if s, _ := c.nodes[0].archive.Copied(); err != nil || s.Shards != shards || int64(s.Copied) != copied || s.Waiting != 0 {
+		if s, _ := c.nodes[0].archive.Offsite().Status(); err != nil || s.Shards != shards || int64(s.Copied) != copied || s.Waiting != 0 {
 			t.Fatalf("%s: %+v, %v; want %d shards, %d copied", what, s, err, shards, copied)
 		}
 	}
@@ -293,7 +293,7 @@ func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
 	round("nothing new", 3, 3)
 	c.ahead.Add(int64(2 * time.Hour))
 	round("all again", 3, 3)
-	if err := errors.Join(fs.RemoveAll("share/shards"), fs.Remove("share/ring"), c.nodes[0].archive.CopyAnew(t.Context())); err != nil {
+	if err := errors.Join(fs.RemoveAll("share/shards"), fs.Remove("share/ring"), c.nodes[0].archive.Offsite().Reset(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	c.seal("1.2.4")
@@ -338,14 +338,14 @@ func TestDamagedCopyIsWrittenAgain(t *testing.T) {
 	if err := c.nodes[0].archive.CopyNow(t.Context()); err == nil {
 		t.Error("a volume that gives back other bytes than it took: no error")
 	}
-	if status, _ := c.nodes[0].archive.Copied(); status.Waiting != 1 {
+	if status, _ := c.nodes[0].archive.Offsite().Status(); status.Waiting != 1 {
 		t.Errorf("%+v: want the shard to wait still", status)
 	}
 	fs.bad.Store(false)
 	round := func(when string, copied int64) {
 		t.Helper()
 		err := c.nodes[0].archive.CopyNow(t.Context())
-		if status, _ := c.nodes[0].archive.Copied(); err != nil || status.Copied != copied || status.Waiting > 0 {
+		if status, _ := c.nodes[0].archive.Offsite().Status(); err != nil || status.Copied != copied || status.Waiting > 0 {
 			t.Errorf("%s: %+v, %v; want %d copied", when, status, err, copied)
 		}
 	}
@@ -385,7 +385,7 @@ func TestCopyKeepsByMostClocks(t *testing.T) {
 		if err := c.nodes[0].archive.CopyNow(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if status, _ := c.nodes[0].archive.Copied(); status.Removed != tt.removed {
+		if status, _ := c.nodes[0].archive.Offsite().Status(); status.Removed != tt.removed {
 			t.Errorf("%s: %d shards removed, want %d", tt.when, status.Removed, tt.removed)
 		}
 		if tt.ahead == 0 {
@@ -462,7 +462,7 @@ func TestCopyRemainsWhatWasNotSeen(t *testing.T) {
 			t.Fatal(err)
 		}
 		fs.away.Store(false)
-		left, err := a.CopyRemains(ctx, [][32]byte{cat.UIDHash("1.2.1")})
+		left, err := a.Offsite().Remains(ctx, [][32]byte{cat.UIDHash("1.2.1")})
 		if err != nil || len(left) != 1 || left[0].Shards != 1 || fs.listing != nil {
 			t.Errorf("a shard that came late %t: %+v, %v, want 1 shard", late, left, err)
 		}

@@ -112,7 +112,7 @@ func (c *lockedCopy) round(later time.Duration) dicomsvc.CopyStatus {
 	clear(c.requests)
 	c.serving.Unlock()
 	_ = c.nodes[0].archive.CopyNow(c.t.Context())
-	s, _ := c.nodes[0].archive.Copied()
+	s, _ := c.nodes[0].archive.Offsite().Status()
 	return s
 }
 
@@ -291,7 +291,7 @@ func TestCopyErasesHiddenVersions(t *testing.T) {
 		want  int
 	}{{time.Minute, 1}, {2 * time.Hour, 1}, {lockedKeep, 0}} {
 		c.round(step.later)
-		left, err := c.nodes[0].archive.CopyRemains(t.Context(), [][32]byte{c.nodes[0].cat.UIDHash("1.2.1")})
+		left, err := c.nodes[0].archive.Offsite().Remains(t.Context(), [][32]byte{c.nodes[0].cat.UIDHash("1.2.1")})
 		all, verr := c.to.Versions(t.Context(), shards[0].Name)
 		if err != nil || verr != nil || len(left) != 1 || left[0].Shards != step.want || len(all) != step.want {
 			t.Errorf("%v later: %+v, %v; versions %+v, %v; want %d", step.later, left, err, all, verr, step.want)

@@ -2,15 +2,28 @@ package dicomsvc
 
 import (
 	"context"
+	"errors"
 
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure/place"
 )
 
 // CheckCopyAsAnother checks the off-ring copy once, as a node that holds none of its shards.
 func (a *Archive) CheckCopyAsAnother(ctx context.Context) (CopyStatus, error) {
-	other := &Archive{cfg: a.cfg, catalog: a.catalog}
-	other.cfg.Self, other.cfg.Local = place.NodeID{1}, nil
-	other.copies.init(other)
-	err := other.copies.checker.checkDue(ctx)
-	return other.copies.status, err
+	cfg := a.offsiteConfig()
+	cfg.Local = nil
+	cfg.Ring = cluster.New(cluster.Config{Self: place.NodeID{1}, Catalog: a.catalog, Topology: a.cfg.Topology, Now: a.cfg.Now})
+	other := offsite.New(cfg)
+	err := other.Check(ctx)
+	s, _ := other.Status()
+	return s, err
 }
+
+// CopyNow does one round of copying and one of checking.
+func (a *Archive) CopyNow(ctx context.Context) error {
+	return errors.Join(a.copier.Copy(ctx), a.copier.Check(ctx))
+}
+
+// Copying has a shard of a pack be on its way into the off-ring copy; none with the zero ID.
+func (a *Archive) Copying(id place.PackID) { a.pin.set(id) }

@@ -1,4 +1,4 @@
-package dicomsvc
+package offsite
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
 	"osteon/erasure/plant"
 	"osteon/erasure/shard"
@@ -22,8 +23,8 @@ import (
 // settingListed tells, behind it as behind SettingCopy, that all is on that list which a copy has and the ring does not.
 const settingListed = catalog.SettingOfCopy + "listed/"
 
-// CopyRemains is what an off-ring copy still has of studies that were erased.
-type CopyRemains struct {
+// Remains describes the shards of erased studies that an off-ring copy still holds.
+type Remains struct {
 	Place string `json:"place"`
 	// Shards are still there: locked until Until, or removed within minutes when that is zero.
 	Shards int       `json:"shards"`
@@ -32,33 +33,34 @@ type CopyRemains struct {
 	Why string `json:"why,omitempty"`
 }
 
-// CopyRemains looks through all off-ring copies that this ring has begun for what they have of studies, which are given by their catalog.UIDHash.
-func (a *Archive) CopyRemains(ctx context.Context, studies [][32]byte) ([]CopyRemains, error) {
-	places, err := a.catalog.Settings(ctx, catalog.SettingCopy)
+// Remains looks for shards of erased studies in every copy that the ring has started. Each study is
+// given by its catalog.UIDHash.
+func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, error) {
+	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
 	if len(places) == 0 || err != nil {
 		return nil, err
 	}
-	left, err := a.catalog.LeftInCopies(ctx)
+	left, err := c.cfg.Catalog.LeftInCopies(ctx)
 	if err != nil {
 		return nil, err
 	}
 	left = slices.DeleteFunc(left, func(l catalog.LeftInCopy) bool { return !slices.Contains(studies, l.Study) })
-	var all []CopyRemains
+	var all []Remains
 	for _, key := range slices.Sorted(maps.Keys(places)) {
-		own := a.copies.policy.To != nil && a.copies.setting() == key
-		r := CopyRemains{Place: "a place that copy.to of this node does not name"}
+		own := c.policy.To != nil && c.setting() == key
+		r := Remains{Place: "a place that copy.to of this node does not name"}
 		if own {
-			r.Place = a.copies.policy.To.String()
+			r.Place = c.policy.To.String()
 		}
-		switch listed, err := a.catalog.Setting(listedOf(key)); {
-		case err != nil && !isNotFound(err):
+		switch listed, err := c.cfg.Catalog.Setting(listedOf(key)); {
+		case err != nil && !status.IsNotFound(err):
 			return nil, err
 		case len(listed) == 0:
 			r.Why = "not known before the ring has gone through it once more"
 		case len(left) > 0 && !own:
 			r.Why = "ask a node that is set to it; where that copy was destroyed, osteon copy --anew says so to the ring"
 		case len(left) > 0:
-			if err := a.copies.remains(ctx, string(places[key]), left, &r); err != nil {
+			if err := c.remains(ctx, string(places[key]), left, &r); err != nil {
 				r.Why = err.Error()
 			}
 		}
@@ -70,7 +72,7 @@ func (a *Archive) CopyRemains(ctx context.Context, studies [][32]byte) ([]CopyRe
 func listedOf(place string) string { return settingListed + place[len(catalog.SettingCopy):] }
 
 // remains counts what is there of packs that were given up, in the place that has a marker.
-func (c *copies) remains(ctx context.Context, marker string, left []catalog.LeftInCopy, r *CopyRemains) error {
+func (c *Copier) remains(ctx context.Context, marker string, left []catalog.LeftInCopy, r *Remains) error {
 	if have, err := c.marker(ctx, marker); err != nil || have != marker {
 		return errors.Join(errors.New("it is not there now: is the volume mounted"), err)
 	}
@@ -97,19 +99,18 @@ func leftName(l *catalog.LeftInCopy, i int) string {
 }
 
 // erase removes what the copy has of studies that were erased. What is locked has its turn when the lock ends.
-func (c *copies) erase(ctx context.Context) error {
-	a := c.archive
+func (c *Copier) erase(ctx context.Context) error {
 	if !c.looksAfter() || plant.Is(plant.ErasedStaysInCopy) {
 		return nil
 	}
-	left, err := a.catalog.LeftInCopies(ctx)
+	left, err := c.cfg.Catalog.LeftInCopies(ctx)
 	if len(left) == 0 || err != nil {
 		return err
 	}
 	var failed error
 	var free []catalog.LeftInCopy
 	for _, l := range left {
-		now := a.cfg.Now()
+		now := c.cfg.Now()
 		if !l.Erased || now.Before(c.eraseAt[l.Encode]) {
 			continue
 		}
@@ -133,9 +134,9 @@ func (c *copies) erase(ctx context.Context) error {
 }
 
 // final reports whether no node has shards of an encode any more, nor is copying one: what the copy does not have of it then, it never will.
-func (c *copies) final(ctx context.Context, l *catalog.LeftInCopy) (bool, error) {
-	_, err := c.archive.catalog.Encode(ctx, l.Encode)
-	if isNotFound(err) {
+func (c *Copier) final(ctx context.Context, l *catalog.LeftInCopy) (bool, error) {
+	_, err := c.cfg.Catalog.Encode(ctx, l.Encode)
+	if status.IsNotFound(err) {
 		return true, nil
 	}
 	return false, err
@@ -143,11 +144,11 @@ func (c *copies) final(ctx context.Context, l *catalog.LeftInCopy) (bool, error)
 
 // eraseShards removes the shards of one encode, with all their versions. If some are locked, it
 // returns when the first of these locks ends.
-func (c *copies) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked time.Time, err error) {
+func (c *Copier) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked time.Time, err error) {
 	for i := range l.Shards {
-		until, err := c.policy.To.RemoveUnlocked(ctx, leftName(l, i), c.archive.cfg.Now())
+		until, err := c.policy.To.RemoveUnlocked(ctx, leftName(l, i), c.cfg.Now())
 		if err == nil && until.IsZero() {
-			c.note(func(s *CopyStatus) { s.Removed++ })
+			c.note(func(s *Status) { s.Removed++ })
 		}
 		if err != nil && !errors.Is(err, bucket.ErrNotFound) {
 			return locked, err
@@ -161,9 +162,8 @@ func (c *copies) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked
 
 // forgetLeft takes encodes off the list that were final before the copy was looked through, which has nothing of them. With a copy in another place
 // besides, which nobody looks after, all stay.
-func (c *copies) forgetLeft(ctx context.Context, free []catalog.LeftInCopy) error {
-	a := c.archive
-	places, err := a.catalog.Settings(ctx, catalog.SettingCopy)
+func (c *Copier) forgetLeft(ctx context.Context, free []catalog.LeftInCopy) error {
+	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
 	if len(free) == 0 || len(places) != 1 || err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (c *copies) forgetLeft(ctx context.Context, free []catalog.LeftInCopy) erro
 		return err
 	}
 	for _, l := range free {
-		if err := a.propose(ctx, l.Forget()); err != nil {
+		if err := c.cfg.Ring.Propose(ctx, l.Forget()); err != nil {
 			return err
 		}
 		delete(c.eraseAt, l.Encode)

@@ -1,4 +1,4 @@
-package dicomsvc
+package offsite
 
 import (
 	"context"
@@ -11,19 +11,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
-)
-
-const (
-	// copyCheckAtOnce is how many locks a node renews concurrently.
-	copyCheckAtOnce = 16
-	// copyCheckPerLook is how many objects a node lists per copyLook on average: one request.
-	copyCheckPerLook = 1000
-	// copyProbeEvery is how many shards of another node one look at a lock stands for.
-	copyProbeEvery = 256
 )
 
 // A copyChecker compares the off-ring copy with the catalog and renews locks. It runs beside the
@@ -31,7 +24,7 @@ const (
 // node's shards once half their time has passed, so a node that is down or cannot reach the bucket
 // loses none.
 type copyChecker struct {
-	copies    *copies
+	copies    *Copier
 	checkAt   time.Time               // when the next check is due
 	renewAt   time.Time               // when the next check also renews locks
 	checkErr  error                   // the failure of the last check
@@ -41,20 +34,27 @@ type copyChecker struct {
 
 func (k *copyChecker) loop(ctx context.Context) {
 	c := k.copies
-	for pause(ctx, copyLook) == nil {
-		if settled := c.archive.cfg.Settled; settled != nil && !settled() {
-			continue
-		}
-		if err := k.checkDue(ctx); ctx.Err() == nil {
-			c.report(&c.checkErr, err)
+	for load.Pause(ctx, copyLook) == nil {
+		if c.cfg.Ring.Settled() {
+			_ = c.Check(ctx) // Check logs its error and keeps it in the status
 		}
 	}
+}
+
+// Check compares the copy with the catalog and renews locks, if either is due, and records the
+// result in the status. Run calls it once a minute. It must not overlap another check.
+func (c *Copier) Check(ctx context.Context) error {
+	err := c.checker.checkDue(ctx)
+	if ctx.Err() == nil {
+		c.report(&c.checkErr, err)
+	}
+	return err
 }
 
 // checkDue checks the copy when it is time. Until then it returns the last failure again.
 func (k *copyChecker) checkDue(ctx context.Context) error {
 	c := k.copies
-	now, every := c.archive.cfg.Now(), c.policy.Keep/copySweeps
+	now, every := c.cfg.Now(), c.policy.Keep/copySweeps
 	renew := c.policy.Lock && !now.Before(k.renewAt)
 	if now.Before(k.checkAt) && !renew {
 		return errors.Join(k.checkErr, k.renewErr)
@@ -75,7 +75,7 @@ func (k *copyChecker) checkDue(ctx context.Context) error {
 		}
 		k.renewAt = now.Add(every)
 	}
-	c.note(func(s *CopyStatus) {
+	c.note(func(s *Status) {
 		s.Checked, s.Foreign, s.ForeignExample, s.VersionsDenied = now, pass.foreign, pass.example, pass.partial
 	})
 	return errors.Join(k.checkErr, k.renewErr)
@@ -83,7 +83,7 @@ func (k *copyChecker) checkDue(ctx context.Context) error {
 
 // A copyPass is one check of the whole copy.
 type copyPass struct {
-	copies    *copies
+	copies    *Copier
 	began     time.Time
 	renew     bool
 	marker    string // the text that the marker must have; empty before the copy is begun
@@ -112,8 +112,8 @@ type lockProbe struct {
 // run needs no marker in the copy: it touches only shards that the catalog names.
 func (p *copyPass) run(ctx context.Context) error {
 	c := p.copies
-	want, err := c.archive.catalog.Setting(c.setting())
-	if isNotFound(err) || err == nil && len(want) == 0 {
+	want, err := c.cfg.Catalog.Setting(c.setting())
+	if status.IsNotFound(err) || err == nil && len(want) == 0 {
 		return nil
 	}
 	if err != nil {
@@ -140,32 +140,32 @@ func (p *copyPass) run(ctx context.Context) error {
 }
 
 func (p *copyPass) checkShards(ctx context.Context) error {
-	a := p.copies.archive
+	c := p.copies
 	var workers errgroup.Group
 	workers.SetLimit(copyCheckAtOnce)
 	defer func() { _ = workers.Wait() }() // workers put their errors into p
-	for all, err := range p.copies.policy.To.ListVersions(ctx, copiedShards+"/") {
+	for all, err := range c.policy.To.ListVersions(ctx, copiedShards+"/") {
 		if err != nil {
 			return err
 		}
 		p.listed, p.partial = p.listed+len(all), p.partial || all[0].Partial
-		pack, i, err := packOfCopied(ctx, a, all[0].Name)
-		if err != nil && !isNotFound(err) {
+		pack, i, err := c.packOfCopied(ctx, all[0].Name)
+		if err != nil && !status.IsNotFound(err) {
 			return err
 		}
 		if pack == nil {
 			continue
 		}
 		holder, good := pack.Placement[i].Node, -1
-		if holder == a.cfg.Self {
-			known, ok, err := recordedVersion(a.cfg.Local, p.id, pack, i)
+		if holder == c.self {
+			known, ok, err := recordedVersion(c.cfg.Local, p.id, pack, i)
 			if err != nil {
 				return err
 			}
 			good = slices.IndexFunc(all, func(v bucket.Version) bool { return ok && v.Is(known.ID, known.ETag) })
 			p.present[shardOf{pack.ID, i}] = good >= 0 || !ok && len(bucket.WithContent(all)) > 0
 		}
-		renew := p.renew && (holder == a.cfg.Self || p.lapsing(ctx, holder, all))
+		renew := p.renew && (holder == c.self || p.lapsing(ctx, holder, all))
 		if renew || len(all) > 1 {
 			workers.Go(func() error {
 				p.checkShard(ctx, all, good, pack, i, renew)
@@ -178,16 +178,16 @@ func (p *copyPass) checkShards(ctx context.Context) error {
 
 // packOfCopied returns the pack and the index of the shard that an object holds. The pack is nil if
 // the ring does not need the object.
-func packOfCopied(ctx context.Context, a *Archive, object string) (*catalog.Pack, int, error) {
+func (c *Copier) packOfCopied(ctx context.Context, object string) (*catalog.Pack, int, error) {
 	name, ok := shard.NameOf(path.Base(object))
 	if !ok {
 		return nil, 0, nil
 	}
-	encode, err := a.catalog.Encode(ctx, name.Encode)
+	encode, err := c.cfg.Catalog.Encode(ctx, name.Encode)
 	if err != nil || encode.State != catalog.EncodeSealed {
 		return nil, 0, err
 	}
-	p, err := a.catalog.Pack(ctx, encode.Pack)
+	p, err := c.cfg.Catalog.Pack(ctx, encode.Pack)
 	if err != nil || name.Index >= p.Geometry.K || copiedName(p, name.Index) != object {
 		return nil, 0, err
 	}
@@ -288,7 +288,7 @@ func (p *copyPass) alarm(what string) {
 func (p *copyPass) retain(ctx context.Context, versions ...bucket.Version) {
 	c := p.copies
 	for _, v := range versions {
-		if err := c.policy.To.RetainVersion(ctx, v, c.lockedUntil(c.archive.cfg.Now())); err != nil && !errors.Is(err, bucket.ErrNotFound) {
+		if err := c.policy.To.RetainVersion(ctx, v, c.lockedUntil(c.cfg.Now())); err != nil && !errors.Is(err, bucket.ErrNotFound) {
 			p.locked(func() { p.unrenewed, p.lockErr = p.unrenewed+1, err })
 		}
 	}
@@ -312,34 +312,34 @@ func (p *copyPass) retainKeys(ctx context.Context) error {
 
 // markMissing queues this node's shards for copying again if their version has vanished.
 func (p *copyPass) markMissing(ctx context.Context) error {
-	c, a := p.copies, p.copies.archive
-	if a.cfg.Local == nil {
+	c := p.copies
+	if c.cfg.Local == nil {
 		return nil
 	}
-	for pack, err := range a.catalog.AllPacks(ctx) {
+	for pack, err := range c.cfg.Catalog.AllPacks(ctx) {
 		if err != nil {
 			return err
 		}
 		for i, slot := range pack.Placement[:pack.Geometry.K] {
-			if slot.Node != a.cfg.Self || p.present[shardOf{pack.ID, i}] {
+			if slot.Node != c.self || p.present[shardOf{pack.ID, i}] {
 				continue
 			}
-			seen, err := a.cfg.Local.Copied(pack.Encode, i, p.id)
+			seen, err := c.cfg.Local.Copied(pack.Encode, i, p.id)
 			if err != nil {
 				return err
 			}
 			if seen.IsZero() || !seen.Before(p.began) { // the listing may predate the upload
 				continue
 			}
-			known, _, err := a.cfg.Local.CopiedVersion(pack.Encode, i, p.id)
+			known, _, err := c.cfg.Local.CopiedVersion(pack.Encode, i, p.id)
 			if err == nil {
-				err = a.cfg.Local.SetCopiedVersion(pack.Encode, i, p.id, time.Time{}, known)
+				err = c.cfg.Local.SetCopiedVersion(pack.Encode, i, p.id, time.Time{}, known)
 			}
 			if err != nil {
 				return err
 			}
 			c.relist.Store(true)
-			c.note(func(s *CopyStatus) { s.Missing++ })
+			c.note(func(s *Status) { s.Missing++ })
 		}
 	}
 	return nil

@@ -1,51 +1,16 @@
-package dicomsvc
+package offsite
 
 import (
 	"context"
 	"errors"
 	"io"
 	"slices"
-	"strings"
 
 	"osteon/erasure/bucket"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )
-
-// markerBytesMax bounds what is read of the marker.
-const markerBytesMax = 128
-
-func readMarker(f bucket.File, err error) (string, error) {
-	if errors.Is(err, bucket.ErrNotFound) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.NewSectionReader(f, 0, min(f.Size(), markerBytesMax)))
-	return string(text), err
-}
-
-// findMarker returns the newest version of the marker whose text begins with want. Failing that, it
-// returns the newest version with any text, or an empty text.
-func findMarker(ctx context.Context, in *bucket.Bucket, want string) (v bucket.Version, text string, err error) {
-	all, err := in.Versions(ctx, copiedMarker)
-	if err != nil {
-		return v, "", err
-	}
-	for _, next := range bucket.WithContent(all) {
-		has, err := readMarker(in.OpenVersion(ctx, next))
-		if err != nil || strings.HasPrefix(has, want) {
-			return next, has, err
-		}
-		if text == "" {
-			v, text = next, has
-		}
-	}
-	return v, text, nil
-}
 
 // recordedVersion returns the version in which this node last saw a shard in the copy with that id.
 func recordedVersion(db *local.DB, id uint64, p *catalog.Pack, i int) (local.CopiedVersion, bool, error) {
@@ -91,19 +56,19 @@ func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
 
 // findShard returns the index of the version that holds shard i of p, or -1. It downloads a version
 // only if neither this node's record nor the checksum of its own shard file identifies one.
-func (c *copies) findShard(ctx context.Context, all []bucket.Version, p *catalog.Pack, i int, pace func(int64) error) (int, error) {
-	a, to := c.archive, c.policy.To
+func (c *Copier) findShard(ctx context.Context, all []bucket.Version, p *catalog.Pack, i int, pace func(int64) error) (int, error) {
+	to := c.policy.To
 	if len(all) > 0 && !to.IsDirectory() {
-		known, ok, err := recordedVersion(a.cfg.Local, c.id, p, i)
+		known, ok, err := recordedVersion(c.cfg.Local, c.id, p, i)
 		if at := slices.IndexFunc(all, func(v bucket.Version) bool { return ok && v.Is(known.ID, known.ETag) }); at >= 0 || err != nil {
 			return at, err
 		}
-		ref, err := a.packRef(p)
+		ref, err := c.cfg.PackRef(p)
 		if err != nil {
 			return -1, err
 		}
 		var etag string
-		err = a.store.ShardFile(ref, i, func(r io.Reader, size int64) (err error) {
+		err = c.cfg.Store.ShardFile(ref, i, func(r io.Reader, size int64) (err error) {
 			etag, err = bucket.ETagOf(&pacedReader{r: r, pace: pace}, size)
 			return err
 		})

@@ -1,4 +1,4 @@
-package dicomsvc
+package offsite
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
@@ -17,8 +18,8 @@ import (
 
 // sweepDue goes through the copy when it is time, also in the middle of a long copy. Until a sweep that failed has
 // its next turn, its error is returned again.
-func (c *copies) sweepDue(ctx context.Context) error {
-	now, pause := c.archive.cfg.Now(), c.policy.Keep/copySweeps
+func (c *Copier) sweepDue(ctx context.Context) error {
+	now, pause := c.cfg.Now(), c.policy.Keep/copySweeps
 	if !c.looksAfter() {
 		return nil
 	}
@@ -34,25 +35,19 @@ func (c *copies) sweepDue(ctx context.Context) error {
 
 // sweep goes through the whole copy: it removes what the ring gave up longer than Keep ago, by the time
 // of most nodes. A ring that was recovered from an old state so has that long to notice what it lacks.
-func (c *copies) sweep(ctx context.Context) error {
-	a := c.archive
-	if a.cfg.CatchUp != nil {
-		if err := a.cfg.CatchUp(ctx); err != nil {
-			return err
-		}
+func (c *Copier) sweep(ctx context.Context) error {
+	if err := c.cfg.Ring.Wait(ctx); err != nil {
+		return err
 	}
-	now := a.cfg.Now()
-	if a.cfg.RingTime != nil {
-		var err error
-		if now, err = a.cfg.RingTime(ctx); err != nil {
-			return err
-		}
+	now, err := c.cfg.Ring.Time(ctx)
+	if err != nil {
+		return err
 	}
 	gone, err := c.gone(ctx)
 	if err != nil {
 		return err
 	}
-	listing := a.catalog.Reached(3)
+	listing := c.cfg.Catalog.Reached(3)
 	listed, err := c.finalLeft(ctx)
 	if err != nil {
 		return err
@@ -73,7 +68,7 @@ func (c *copies) sweep(ctx context.Context) error {
 		if !ok {
 			continue
 		}
-		encode, err := a.catalog.Encode(ctx, name.Encode)
+		encode, err := c.cfg.Catalog.Encode(ctx, name.Encode)
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err
 		}
@@ -81,7 +76,7 @@ func (c *copies) sweep(ctx context.Context) error {
 			givenUp[o.Name] = true
 			continue
 		}
-		if p, err := a.catalog.Pack(ctx, encode.Pack); err == nil && name.Index < p.Geometry.K && p.SealedAt.Before(before) && len(bucket.WithContent(all)) > 0 {
+		if p, err := c.cfg.Catalog.Pack(ctx, encode.Pack); err == nil && name.Index < p.Geometry.K && p.SealedAt.Before(before) && len(bucket.WithContent(all)) > 0 {
 			missing--
 		}
 	}
@@ -90,7 +85,7 @@ func (c *copies) sweep(ctx context.Context) error {
 			continue
 		}
 		if err := c.policy.To.RemoveUnfinished(ctx, prefix, now); err != nil {
-			a.cfg.Log.Warn("unfinished uploads in the off-ring copy were not removed", "err", err)
+			c.cfg.Log.Warn("unfinished uploads in the off-ring copy were not removed", "err", err)
 		}
 	}
 	for name := range givenUp {
@@ -111,13 +106,13 @@ func (c *copies) sweep(ctx context.Context) error {
 	if err := errors.Join(failed, ctx.Err()); err != nil {
 		return err
 	}
-	c.note(func(s *CopyStatus) { s.Swept = a.cfg.Now() })
+	c.note(func(s *Status) { s.Swept = c.cfg.Now() })
 	return nil
 }
 
 // sealed returns how many shards the copy has to have of what was sealed before a time.
-func (c *copies) sealed(ctx context.Context, before time.Time) (shards int, err error) {
-	for p, err := range c.archive.catalog.AllPacks(ctx) {
+func (c *Copier) sealed(ctx context.Context, before time.Time) (shards int, err error) {
+	for p, err := range c.cfg.Catalog.AllPacks(ctx) {
 		if err != nil {
 			return 0, err
 		}
@@ -134,7 +129,7 @@ type goneNote struct {
 	since time.Time
 }
 
-func (c *copies) gone(ctx context.Context) (map[string]goneNote, error) {
+func (c *Copier) gone(ctx context.Context) (map[string]goneNote, error) {
 	gone := map[string]goneNote{}
 	for o, err := range c.policy.To.List(ctx, copiedGone+"/") {
 		if err != nil {
@@ -149,7 +144,7 @@ func (c *copies) gone(ctx context.Context) (map[string]goneNote, error) {
 }
 
 // giveUp removes a shard that the ring gave up Keep ago, once the copy is whole: until then it keeps what other packs took the place of.
-func (c *copies) giveUp(ctx context.Context, name string, gone goneNote, now time.Time, whole bool) error {
+func (c *Copier) giveUp(ctx context.Context, name string, gone goneNote, now time.Time, whole bool) error {
 	to := c.policy.To
 	switch {
 	case gone.name == "":
@@ -161,13 +156,13 @@ func (c *copies) giveUp(ctx context.Context, name string, gone goneNote, now tim
 	if err := to.Remove(ctx, name); err != nil {
 		return err
 	}
-	c.note(func(s *CopyStatus) { s.Removed++ })
+	c.note(func(s *Status) { s.Removed++ })
 	return to.Remove(ctx, gone.name)
 }
 
 // finalLeft returns those on the list of what the copy may have that are final.
-func (c *copies) finalLeft(ctx context.Context) (list []catalog.LeftInCopy, err error) {
-	left, err := c.archive.catalog.LeftInCopies(ctx)
+func (c *Copier) finalLeft(ctx context.Context) (list []catalog.LeftInCopy, err error) {
+	left, err := c.cfg.Catalog.LeftInCopies(ctx)
 	for _, l := range left {
 		if final, err := c.final(ctx, &l); err != nil {
 			return nil, err
@@ -179,12 +174,11 @@ func (c *copies) finalLeft(ctx context.Context) (list []catalog.LeftInCopy, err 
 }
 
 // settle compares the list with what a sweep has found that the ring gave up. listed are those that were on it before, and final.
-func (c *copies) settle(ctx context.Context, listed []catalog.LeftInCopy, givenUp map[string]bool) error {
-	a := c.archive
+func (c *Copier) settle(ctx context.Context, listed []catalog.LeftInCopy, givenUp map[string]bool) error {
 	if err := c.there(ctx); err != nil { // else it has seen nothing
 		return err
 	}
-	now, err := a.catalog.LeftInCopies(ctx)
+	now, err := c.cfg.Catalog.LeftInCopies(ctx)
 	if err != nil {
 		return err
 	}
@@ -199,8 +193,8 @@ func (c *copies) settle(ctx context.Context, listed []catalog.LeftInCopy, givenU
 		whole = whole && known[name]
 	}
 	if key := listedOf(c.setting()); whole {
-		if _, err := a.catalog.Setting(key); isNotFound(err) {
-			err = a.propose(ctx, catalog.PutSetting{Key: key, Value: []byte{1}})
+		if _, err := c.cfg.Catalog.Setting(key); status.IsNotFound(err) {
+			err = c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: key, Value: []byte{1}})
 			if err != nil {
 				return err
 			}

@@ -1,0 +1,25 @@
+// Package offsite keeps a copy of the archive outside the ring, in a bucket or a directory.
+//
+// The copy gets the first K shards of every pack, encrypted as they are on disk. Together with the
+// keys from osteon backup, they are enough to read every sealed study. Each node runs one [Copier],
+// which uploads the shards that the node holds.
+//
+// # Layout of the copy
+//
+//	ring            the marker: the ID of the ring and a random ID of this copy
+//	shards/...      shard files, named as on a node's disk
+//	gone/TIME-FILE  the ring has not needed shard FILE since Unix time TIME
+//
+// # Invariants
+//
+//   - Shards are uploaded only to a place whose marker matches the catalog. An unmounted share or
+//     the copy of another ring is left alone.
+//   - A shard is verified before it is uploaded.
+//   - A shard that the ring no longer needs stays for Policy.Keep. A shard of an erased study is
+//     removed as soon as its lock allows.
+//
+// # Locking
+//
+// [Copier.Run] has two goroutines: one copies and sweeps, the other checks the copy and renews
+// locks. A mutex guards the status that they share. It is never held during I/O.
+package offsite

@@ -1,0 +1,40 @@
+package offsite
+
+import "time"
+
+const (
+	// copyLook is how often packs are looked for that are not in the off-ring copy, copyAgain how often all are gone through although none is new: shards
+	// move between nodes. copySeen is when it is looked whether a copied shard is still there,
+	// and in a directory undamaged.
+	copyLook  = time.Minute
+	copyAgain = time.Hour
+	copySeen  = 30 * 24 * time.Hour
+	// copyListMax bounds the shards that one round copies, and those that it looks for again: a megabyte each.
+	copyListMax = 1 << 15
+	// copySweeps is how often the copy is gone through while it keeps what the ring no longer has: locks are renewed that often too.
+	copySweeps = 8
+	// copyKeysEvery is how often the key table goes there too, and copyCloseMax how long the end of the node waits for a place that does not answer.
+	copyKeysEvery = 24 * time.Hour
+	copyCloseMax  = 3 * time.Second
+)
+
+const (
+	// copyMarkerWait bounds the wait for a service that accepts connections and does not answer.
+	copyMarkerWait = 45 * time.Second
+	// copyRecheckFor is how long a round may verify copied shards before new ones get their turn.
+	copyRecheckFor = 5 * time.Minute
+	// copySplitFor is how long after a partition another node may still have written the key backup.
+	copySplitFor = 10 * time.Minute
+)
+
+const (
+	// copyCheckAtOnce is how many locks a node renews concurrently.
+	copyCheckAtOnce = 16
+	// copyCheckPerLook is how many objects a node lists per copyLook on average: one request.
+	copyCheckPerLook = 1000
+	// copyProbeEvery is how many shards of another node one look at a lock stands for.
+	copyProbeEvery = 256
+)
+
+// markerBytesMax bounds what is read of the marker.
+const markerBytesMax = 128

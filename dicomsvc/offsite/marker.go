@@ -1,0 +1,131 @@
+package offsite
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"osteon/dicomsvc/status"
+	"osteon/erasure/bucket"
+	"osteon/raft/catalog"
+)
+
+func (c *Copier) setting() string {
+	sum := sha256.Sum256([]byte(c.policy.To.String()))
+	return fmt.Sprintf("%s%x", catalog.SettingCopy, sum[:8])
+}
+
+// marker returns the text of the marker, or "" if there is none. A version that begins with want
+// counts even behind a delete marker or an overwrite.
+func (c *Copier) marker(ctx context.Context, want string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyMarkerWait)
+	defer cancel()
+	text, err := readMarker(c.policy.To.Open(ctx, copiedMarker))
+	if err == nil && !strings.HasPrefix(text, want) {
+		_, text, err = findMarker(ctx, c.policy.To, want)
+	}
+	return text, err
+}
+
+// copyID returns the number under which a node records what the copy with this marker holds.
+func copyID(marker []byte) uint64 {
+	sum := sha256.Sum256(marker)
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// there returns nil while the place is the one that begin has found.
+func (c *Copier) there(ctx context.Context) error {
+	if have, err := c.marker(ctx, c.marked); err != nil || have != c.marked {
+		return errors.Join(fmt.Errorf("the copy is no longer in %s: is the volume mounted", c.policy.To), err)
+	}
+	return nil
+}
+
+var errNotBegun = errors.New("another node has to begin the copy: is copy.to in the configuration of all nodes?")
+
+// begin finds the place where the ring's copy is, by the marker in it, or takes an empty one. What is away, unmounted or another ring's is left alone.
+func (c *Copier) begin(ctx context.Context) error {
+	to := c.policy.To
+	want, err := c.cfg.Catalog.Setting(c.setting())
+	if err != nil && !status.IsNotFound(err) {
+		return err
+	}
+	c.id = copyID(want)
+	have, err := c.marker(ctx, cmp.Or(string(want), c.cfg.RingID.String()+" "))
+	own := strings.HasPrefix(have, c.cfg.RingID.String()+" ")
+	switch {
+	case err != nil:
+		return err
+	case have != "" && !own:
+		return fmt.Errorf("the copy of another ring is in %s: give this one a place of its own", to)
+	case len(want) > 0 && have != string(want):
+		return fmt.Errorf("this ring's copy is not in %s: is the volume mounted? Where it is lost for good, osteon copy --anew begins it again", to)
+	case len(want) > 0:
+		if have != c.marked { // another copy, which has nothing yet
+			c.last = 0
+		}
+		c.marked = have
+		return nil
+	case !c.looksAfter():
+		return errNotBegun
+	case !own:
+		var id [16]byte
+		if _, err := io.ReadFull(c.cfg.Rand, id[:]); err != nil {
+			return err
+		}
+		have = fmt.Sprintf("%s %x", c.cfg.RingID, id)
+		if err := to.Put(ctx, copiedMarker, int64(len(have)), strings.NewReader(have), c.lockedUntil(c.cfg.Now())); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: c.setting(), Value: []byte(have)}); err != nil {
+		return err
+	}
+	return c.begin(ctx)
+}
+
+// Reset makes the ring forget all of its off-ring copies. The ring then starts a new copy at the
+// configured place.
+func (c *Copier) Reset(ctx context.Context) error {
+	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
+	for key := range places {
+		err = errors.Join(err, c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: listedOf(key)}), c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: key}))
+	}
+	return err
+}
+
+func readMarker(f bucket.File, err error) (string, error) {
+	if errors.Is(err, bucket.ErrNotFound) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.NewSectionReader(f, 0, min(f.Size(), markerBytesMax)))
+	return string(text), err
+}
+
+// findMarker returns the newest version of the marker whose text begins with want. Failing that, it
+// returns the newest version with any text, or an empty text.
+func findMarker(ctx context.Context, in *bucket.Bucket, want string) (v bucket.Version, text string, err error) {
+	all, err := in.Versions(ctx, copiedMarker)
+	if err != nil {
+		return v, "", err
+	}
+	for _, next := range bucket.WithContent(all) {
+		has, err := readMarker(in.OpenVersion(ctx, next))
+		if err != nil || strings.HasPrefix(has, want) {
+			return next, has, err
+		}
+		if text == "" {
+			v, text = next, has
+		}
+	}
+	return v, text, nil
+}
