@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
@@ -131,7 +132,7 @@ type Archive struct {
 	guard   *gate.Guard
 	ring    *cluster.View
 
-	errands     errands
+	tasks       *notify.Runner
 	commitments commitments
 	repairs     repairs
 	copier      *offsite.Copier
@@ -194,7 +195,9 @@ func Open(cfg Config) (*Archive, error) {
 	a.backlog = backlog.New(backlog.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, CatchUp: cfg.CatchUp, Mended: &a.meter.Stats().Mended, Now: cfg.Now, Log: cfg.Log,
 	})
-	a.errands.init()
+	a.tasks = notify.New(notify.Config{
+		Catalog: cfg.Catalog, Ring: a.ring, Directory: cfg.Directory, Call: cfg.Call, AETitle: cfg.AETitle, Now: cfg.Now, Log: cfg.Log,
+	})
 	a.commitments.init()
 	a.poison.init(cfg.Now)
 	a.patrol.init(a)
@@ -227,7 +230,7 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.availabilityLoop, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
+		a.backlog.Run, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
 		a.repairLoop, a.warmLoop, a.contentLoop, backfill{a}.run,
 	} {
 		a.wait.Add(1)

@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -41,13 +42,13 @@ func (a *Archive) commitmentLoop(ctx context.Context) {
 			continue
 		}
 		for ae, ready := range a.decided(ctx, open) {
-			if !a.errands.enter(commitmentErrand(ae)) {
+			if !a.tasks.Enter(commitmentErrand(ae)) {
 				continue
 			}
 			reporting.Add(1)
 			go func() { // ends with its errand, which has a time limit; the loop waits for it
 				defer reporting.Done()
-				defer a.errands.leave(commitmentErrand(ae))
+				defer a.tasks.Leave(commitmentErrand(ae))
 				select {
 				case places <- struct{}{}:
 					defer func() { <-places }()
@@ -69,7 +70,7 @@ func (a *Archive) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 		if !a.runsHere(c.AE, c.Node) || now.Before(a.commitments.heldOf(id).until) {
 			continue
 		}
-		if a.errands.isRunning(commitmentErrand(c.AE)) { // its requests are in other hands
+		if a.tasks.IsRunning(commitmentErrand(c.AE)) { // its requests are in other hands
 			continue
 		}
 		if c.result == nil && (!now.Before(c.look) || sealed && c.refused == 0) { // a result is looked at again when it can be told
@@ -130,7 +131,7 @@ func (a *Archive) report(ctx context.Context, ae string, ready []*commitment, op
 			news = c.seen
 		}
 	}
-	err := a.runErrand(ctx, commitmentErrand(ae), news, func(ctx context.Context, done uint64) (uint64, []catalog.Command, error) {
+	err := a.tasks.Do(ctx, commitmentErrand(ae), news, func(ctx context.Context, done uint64) (uint64, []catalog.Command, error) {
 		told, err := a.reportAll(ctx, ae, ready, open)
 		var answered []catalog.Command
 		for _, c := range told {
@@ -178,7 +179,7 @@ func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment,
 		switch {
 		case errors.As(err, &refused):
 			if c.refused++; c.refused < commitmentRefusedMax {
-				c.result, c.look = nil, a.cfg.Now().Add(errandPause(c.refused))
+				c.result, c.look = nil, a.cfg.Now().Add(notify.Backoff(c.refused))
 				continue
 			}
 			a.cfg.Log.Warn("the AE does not want the report of a commitment it asked for; given up", "ae", ae, "status", refused.Status)

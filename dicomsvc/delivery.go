@@ -18,6 +18,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -89,7 +90,7 @@ func (d *Delivery) due(now time.Time) bool {
 	case len(d.Asked) > 0, d.Tries >= deliveryTriesMax:
 		return now.Sub(d.At) >= deliveryPatience
 	}
-	return now.Sub(d.At) >= errandPause(d.Tries)
+	return now.Sub(d.At) >= notify.Backoff(d.Tries)
 }
 
 // eachDelivery yields what AEs are owed, as far as wanted takes it by its name and its encoded value. One that has been away for a year is owed a million
@@ -164,7 +165,7 @@ func (a *Archive) setDelivery(ctx context.Context, d *Delivery, value []byte) er
 
 // oweLoop notes what AEs are to be sent.
 func (a *Archive) oweLoop(ctx context.Context) {
-	a.tellLoop(ctx, &feed{notices: NoticeStudies, errand: "studies", page: a.studiesFeed(catalog.ChangeStable, a.owe)})
+	a.tasks.Follow(ctx, &notify.Feed{Notices: NoticeStudies, Task: "studies", Page: a.tasks.Studies(catalog.ChangeStable, a.owe)})
 }
 
 // owe notes a study that an AE's view covers, unless a node has that died before it could say so: the AE may have been sent it since.
@@ -203,7 +204,7 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 		}
 		began := a.cfg.Now()
 		due, err := a.dueDeliveries(ctx, deliveriesAtOnce, func(ae string) bool {
-			return !rests.until(ae).After(began) && a.runsHere(deliveryErrand(ae), place.NodeID{}) && !a.errands.isRunning(deliveryErrand(ae))
+			return !rests.until(ae).After(began) && a.runsHere(deliveryErrand(ae), place.NodeID{}) && !a.tasks.IsRunning(deliveryErrand(ae))
 		})
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Error("not known what AEs are owed", "err", err)
@@ -211,13 +212,13 @@ func (a *Archive) deliveryLoop(ctx context.Context) {
 		rest = int(min(deliveryLookShare*a.cfg.Now().Sub(began), deliveryLookMax) / sealTick)
 		for ae, list := range due {
 			name := deliveryErrand(ae)
-			if !a.errands.enter(name) {
+			if !a.tasks.Enter(name) {
 				continue
 			}
 			sending.Add(1)
 			go func() { // ends with its list or ctx; the loop waits for it
 				defer sending.Done()
-				defer a.errands.leave(name)
+				defer a.tasks.Leave(name)
 				rests.note(ae, a.cfg.Now, a.deliverAll(ctx, list))
 			}()
 		}
@@ -311,7 +312,7 @@ func (r *aeRests) note(ae string, now func() time.Time, err error) {
 		r.of = map[string]aeRest{}
 	}
 	failures := r.of[ae].failures + 1
-	r.of[ae] = aeRest{failures, now().Add(errandPause(failures))}
+	r.of[ae] = aeRest{failures, now().Add(notify.Backoff(failures))}
 }
 
 // deliver sends what an AE does not have of a study, and asks for its commitment where the AE's record says so.
@@ -357,7 +358,7 @@ func (a *Archive) deliver(ctx context.Context, d *Delivery) error {
 	if d.Tries == deliveryTriesMax {
 		a.cfg.Log.Error("an AE does not take a study that it is owed; tried once a day from now on", "ae", d.AE, "err", err)
 	}
-	d.Why, d.Asked, d.Named = cutText(err.Error(), errandWhyMax), nil, nil
+	d.Why, d.Asked, d.Named = notify.Reason(err), nil, nil
 	return errors.Join(err, a.saveDelivery(ctx, d))
 }
 

@@ -7,26 +7,27 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/raft/catalog"
 )
 
 // forwardLoop passes Modality Performed Procedure Steps on to the AEs whose records ask for them (`--notify mpps`), message by message as the ring applied
 // them.
 func (a *Archive) forwardLoop(ctx context.Context) {
-	a.tellLoop(ctx, &feed{
-		notices: NoticeMPPS, errand: "performed steps", page: a.stepsFeed,
-		contexts: []dul.ProposedContext{{
+	a.tasks.Follow(ctx, &notify.Feed{
+		Notices: NoticeMPPS, Task: "performed steps", Page: a.stepsFeed,
+		Contexts: []dul.ProposedContext{{
 			ID: 1, AbstractSyntax: dimse.ModalityPerformedStep, TransferSyntaxes: []string{dimse.ExplicitLittleEndian, dimse.ImplicitLittleEndian},
 		}},
 	})
 }
 
-func (a *Archive) stepsFeed(ctx context.Context, since uint64) (entries []feedEntry, last uint64, err error) {
+func (a *Archive) stepsFeed(ctx context.Context, since uint64) (entries []notify.Entry, last uint64, err error) {
 	events, last, err := a.catalog.WorkEvents(ctx, since, eventsPage)
 	for _, e := range events {
-		entry := feedEntry{number: e.Number}
+		entry := notify.Entry{Number: e.Number}
 		if e.Performed != "" {
-			entry.tell = func(ctx context.Context, client *dimse.Client, ae string) error { return a.forward(ctx, client, ae, e) }
+			entry.Send = func(ctx context.Context, client *dimse.Client, ae string) error { return a.forward(ctx, client, ae, e) }
 		}
 		entries = append(entries, entry)
 	}
@@ -69,5 +70,5 @@ func (a *Archive) sendPerformed(ctx context.Context, client *dimse.Client, ae st
 	if err != nil {
 		return err
 	}
-	return a.answered(ae, "a performed procedure step", at, rsp)
+	return a.tasks.CheckResponse(ae, "a performed procedure step", at, rsp)
 }

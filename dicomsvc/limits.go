@@ -25,8 +25,6 @@ const (
 	// the node that took it has died; performedLook is how often it looks.
 	performedPatience = 2 * partnerOfferAfter
 	performedLook     = 100 * time.Millisecond
-	// forwardedFor is how long a performed procedure step or a notification is offered to an AE that says that it cannot take it now.
-	forwardedFor = 72 * time.Hour
 	// workTriesMax is how often a change of planned work is tried when others are first.
 	workTriesMax = 32
 	// workPatience bounds one change of planned work, an election included.
@@ -262,19 +260,6 @@ const (
 	// fetchSettle is how long the catalog here may take to know what another node received by a C-MOVE, and fetchLook how often it is asked.
 	fetchSettle = 30 * time.Second
 	fetchLook   = 100 * time.Millisecond
-	// feedLag is how far the record of what an AE was told may stay behind the feed while there is nothing to tell.
-	feedLag = 1 << 16
-	// availabilityMax is how many instances one notification names: some 400 KiB.
-	availabilityMax = 2048
 	// reportersMax bounds the AEs that a node calls at once.
 	reportersMax = 8
-	// errandTimeout bounds one run of an errand; errandMargin later another node takes it over. A node that is dead is not waited
-	// for longer than the margin.
-	errandTimeout = time.Minute
-	errandMargin  = 15 * time.Second
-	// errandPauseMin and errandPauseMax are the shortest and the longest pause after a failure.
-	errandPauseMin = 5 * time.Second
-	errandPauseMax = 15 * time.Minute
-	// errandWhyMax bounds the reason of a failure.
-	errandWhyMax = 256
 )

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
 	"osteon/raft/catalog"
 )
@@ -20,9 +21,9 @@ import (
 
 // rejectionLoop sends them to those AEs that this node is to tell.
 func (a *Archive) rejectionLoop(ctx context.Context) {
-	a.tellLoop(ctx, &feed{
-		notices: NoticeRejection, errand: "rejections", page: a.studiesFeed(catalog.ChangeRejected, a.sendNotes),
-		contexts: []dul.ProposedContext{
+	a.tasks.Follow(ctx, &notify.Feed{
+		Notices: NoticeRejection, Task: "rejections", Page: a.tasks.Studies(catalog.ChangeRejected, a.sendNotes),
+		Contexts: []dul.ProposedContext{
 			{ID: 1, AbstractSyntax: keyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
 			{ID: 3, AbstractSyntax: keyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
 		},
@@ -76,7 +77,7 @@ func (a *Archive) sendNote(ctx context.Context, client *dimse.Client, ae string,
 	if err != nil {
 		return err
 	}
-	return a.answered(ae, "a rejection note", at, dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
+	return a.tasks.CheckResponse(ae, "a rejection note", at, dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
 }
 
 // noteDecision makes rejection notes of what a person is about to reject, where AEs are told of rejections, and returns the commands that bring them

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -234,7 +235,7 @@ func (a *Archive) worklistLoop(ctx context.Context) {
 				continue
 			}
 			fetched[ae] = now
-			fetching, cancel := context.WithTimeout(ctx, errandTimeout)
+			fetching, cancel := context.WithTimeout(ctx, notify.Timeout)
 			result, err := a.FetchWorklist(fetching, Principal{Kind: PrincipalSystem}, ae, "")
 			cancel()
 			if result.Kept > 0 && result.Listed == 0 && !empty[ae] {

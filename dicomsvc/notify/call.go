@@ -8,7 +8,11 @@ import (
 	"osteon/dicomsvc/dul"
 )
 
-// Call is an association that the ring opens to an AE.
+// A Dialer opens an association to a registered AE. The error wraps status.ErrNotFound if no AE
+// with that title has an address.
+type Dialer func(ctx context.Context, c Call) (*dimse.Client, error)
+
+// A Call describes an association that the ring opens to an AE.
 type Call struct {
 	Title    string // of the registered AE
 	Calling  string // our title; empty: the node's own

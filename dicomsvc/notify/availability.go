@@ -1,4 +1,4 @@
-package dicomsvc
+package notify
 
 import (
 	"context"
@@ -10,19 +10,20 @@ import (
 	"osteon/raft/catalog"
 )
 
-// availabilityLoop tells AEs that want it of every study that has become stable: Instance Availability Notification (PS3.4 Annex R).
-func (a *Archive) availabilityLoop(ctx context.Context) {
-	a.tellLoop(ctx, &feed{
-		notices: NoticeIAN, errand: "availability", page: a.studiesFeed(catalog.ChangeStable, a.notifyAvailable),
-		contexts: []dul.ProposedContext{{
+// AnnounceStudies sends an Instance Availability Notification (PS3.4 Annex R) to the subscribed AEs
+// for every study that becomes stable, until ctx ends.
+func (r *Runner) AnnounceStudies(ctx context.Context) {
+	r.Follow(ctx, &Feed{
+		Notices: catalog.NoticeIAN, Task: "availability", Page: r.Studies(catalog.ChangeStable, r.notifyAvailable),
+		Contexts: []dul.ProposedContext{{
 			ID: 1, AbstractSyntax: dimse.InstanceAvailability, TransferSyntaxes: []string{dimse.ExplicitLittleEndian, dimse.ImplicitLittleEndian},
 		}},
 	})
 }
 
 // notifyAvailable sends the notifications of one study: one for every availabilityMax instances.
-func (a *Archive) notifyAvailable(ctx context.Context, client *dimse.Client, ae string, c ChangeEntry) error {
-	n := notification{study: c.StudyInstanceUID, retrieve: a.cfg.AETitle}
+func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae string, c catalog.ChangeEntry) error {
+	n := notification{study: c.StudyInstanceUID, retrieve: r.cfg.AETitle}
 	part := 0
 	send := func() error {
 		if n.instances == 0 {
@@ -31,15 +32,15 @@ func (a *Archive) notifyAvailable(ctx context.Context, client *dimse.Client, ae 
 		part++
 		rsp, err := client.Notify(ctx, dimse.NRequest{
 			Field: dimse.NCreateRQ, SOPClass: dimse.InstanceAvailability, Dataset: n.dataset(),
-			SOPInstance: uidFor("availability", ae, c.StudyInstanceUID, fmt.Sprint(c.Number), fmt.Sprint(part)),
+			SOPInstance: dicom.DeriveUID("availability", ae, c.StudyInstanceUID, fmt.Sprint(c.Number), fmt.Sprint(part)),
 		})
 		n.series, n.instances = nil, 0
 		if err != nil {
 			return err
 		}
-		return a.answered(ae, "an Instance Availability Notification", c.At, rsp)
+		return r.CheckResponse(ae, "an Instance Availability Notification", c.At, rsp)
 	}
-	for l, err := range a.catalog.Versions(ctx, c.StudyInstanceUID, "") {
+	for l, err := range r.cfg.Catalog.Versions(ctx, c.StudyInstanceUID, "") {
 		if err != nil {
 			return err
 		}
@@ -66,18 +67,18 @@ type notification struct {
 
 func (n *notification) add(in catalog.Instance) {
 	if len(n.series) == 0 || n.last != in.SeriesInstanceUID {
-		n.series, n.last = append(n.series, itemWith(dicom.SeriesInstanceUID, in.SeriesInstanceUID)), in.SeriesInstanceUID
+		n.series, n.last = append(n.series, dicom.ItemWith(dicom.SeriesInstanceUID, in.SeriesInstanceUID)), in.SeriesInstanceUID
 	}
-	item := reference(&in)
+	item := dicom.ItemWith(dicom.ReferencedSOPClassUID, in.SOPClassUID, dicom.ReferencedSOPInstanceUID, in.SOPInstanceUID)
 	item.SetStrings(dicom.InstanceAvailability, "ONLINE")
 	item.SetStrings(dicom.RetrieveAETitle, n.retrieve)
-	addItem(n.series[len(n.series)-1], dicom.ReferencedSOPSequence, item)
+	dicom.AddItem(n.series[len(n.series)-1], dicom.ReferencedSOPSequence, item)
 	n.instances++
 }
 
 func (n *notification) dataset() *dicom.Dataset {
-	ds := itemWith(dicom.StudyInstanceUID, n.study)
-	setItems(ds, dicom.ReferencedPerformedProcedureStepSequence)
-	setItems(ds, dicom.ReferencedSeriesSequence, n.series...)
+	ds := dicom.ItemWith(dicom.StudyInstanceUID, n.study)
+	dicom.SetItems(ds, dicom.ReferencedPerformedProcedureStepSequence)
+	dicom.SetItems(ds, dicom.ReferencedSeriesSequence, n.series...)
 	return ds
 }
