@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	gate "osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
@@ -19,25 +17,13 @@ import (
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 	"osteon/raft/vault"
 )
-
-// SealPolicy says when a study is sealed. The zero value is the default.
-type SealPolicy struct {
-	// Quiet is how long no instance of the study arrived. Default 60 s.
-	Quiet time.Duration
-	// Old is how long an instance may stay unsealed although more arrive. Default 10 min.
-	Old time.Duration
-	// Bytes is how much a study may hold unsealed, and how much one pack takes. Default 1 GiB.
-	Bytes int64
-	// Anew is how long the nodes must have been as they are before packs are sealed anew, where that makes them safer or smaller, and
-	// the pause between two searches for such packs. Default 5 min.
-	Anew time.Duration
-}
 
 // Config is what an Archive is opened with.
 type Config struct {
@@ -136,18 +122,13 @@ type Archive struct {
 	commitments commitments
 	repairs     repairs
 	copier      *offsite.Copier
-	pin         pinned
-	warming     warming
+	sealer      *seal.Sealer
+	warmer      *seal.Warmer
 
 	stop context.CancelFunc
 	wait sync.WaitGroup
 
-	sealing  *semaphore.Weighted // of sealSeats, for the studies that are being encoded
-	encoding encoding
-	pace     *load.SealPace
-	patrol   patrol
-	weak     weakPacks
-	released uint32 // number of the last pack whose versions were released; of replay, then releaseLoop
+	patrol patrol
 }
 
 // Open replays what this node holds, so that everything it acknowledged is found again, and opens the
@@ -156,15 +137,7 @@ func Open(cfg Config) (*Archive, error) {
 	if cfg.Catalog == nil || cfg.Store == nil || cfg.Topology == nil || cfg.Now == nil || cfg.Rand == nil {
 		return nil, errors.New("open archive: Catalog, Store, Topology, Now and Rand are required")
 	}
-	if cfg.Seal.Quiet == 0 {
-		cfg.Seal.Quiet = 60 * time.Second
-	}
-	if cfg.Seal.Old == 0 {
-		cfg.Seal.Old = 10 * time.Minute
-	}
-	if cfg.Seal.Bytes == 0 {
-		cfg.Seal.Bytes = 1 << 30
-	}
+	cfg.Seal = cfg.Seal.WithDefaults()
 	cfg.Scrub.setDefaults()
 	if cfg.Repair.Grace == 0 {
 		cfg.Repair.Grace = 10 * time.Minute
@@ -172,17 +145,13 @@ func Open(cfg Config) (*Archive, error) {
 	if cfg.Repair.Rate == 0 {
 		cfg.Repair.Rate = 16 << 20
 	}
-	if cfg.Seal.Anew == 0 {
-		cfg.Seal.Anew = 5 * time.Minute
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	if cfg.Audit == nil {
 		cfg.Audit = cfg.Log
 	}
-	a := &Archive{cfg: cfg, catalog: cfg.Catalog, sealing: semaphore.NewWeighted(sealSeats)}
-	a.pace = a.meter.SealPace(cfg.Now)
+	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
 	a.guard = gate.New(gate.Config{
 		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Now: cfg.Now,
 		Recorder: gate.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash},
@@ -203,7 +172,6 @@ func Open(cfg Config) (*Archive, error) {
 	a.patrol.init(a)
 	a.patrol.load()
 	a.repairs.init(a)
-	a.warming.init(a)
 	store, err := cfg.Store(Callbacks{
 		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: a.meter.Arrive,
 	})
@@ -215,13 +183,14 @@ func Open(cfg Config) (*Archive, error) {
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
 	})
-	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warming.read})
-	if a.released, err = a.catalog.LastPack(context.Background()); err != nil {
+	a.warmer = seal.NewWarmer(a.warmerConfig())
+	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warmer.NoteRead})
+	if a.sealer, err = seal.New(context.Background(), a.sealConfig()); err != nil {
 		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())
 	}
 	a.copier = offsite.New(a.offsiteConfig())
-	a.backlog.Replay(store, opener{a}, a.releaseFound)
+	a.backlog.Replay(store, opener{a}, a.sealer.ReleaseFound)
 	return a, nil
 }
 
@@ -230,8 +199,8 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealLoop, a.resealLoop, a.retentionLoop, a.releaseLoop, a.workLoop, a.commitmentLoop, a.stableLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
-		a.repairLoop, a.warmLoop, a.contentLoop, backfill{a}.run,
+		a.backlog.Run, a.sealer.Run, a.retentionLoop, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
+		a.repairLoop, a.warmer.Run, a.contentLoop, backfill{a}.run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it
@@ -266,6 +235,12 @@ func (a *Archive) Ring() *cluster.View { return a.ring }
 
 // Backlog returns the queue of what this node has acknowledged and the catalog has not applied.
 func (a *Archive) Backlog() *backlog.Queue { return a.backlog }
+
+// Sealer returns the service that turns journalled instances into packs.
+func (a *Archive) Sealer() *seal.Sealer { return a.sealer }
+
+// Warmer returns the service that keeps hot copies of sealed studies.
+func (a *Archive) Warmer() *seal.Warmer { return a.warmer }
 
 // Offsite returns the service that keeps the off-ring copy.
 func (a *Archive) Offsite() *offsite.Copier { return a.copier }

@@ -266,7 +266,7 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 	check("just stored")
 	s.reopen()
 	check("after restart")
-	if err := s.archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := s.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatalf("seal: %v", err)
 	}
 	check("sealed")

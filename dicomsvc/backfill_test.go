@@ -31,7 +31,7 @@ func TestBackfillCompletesOlderStudies(t *testing.T) {
 		a.mustPut(encoded(t, second, dicom.ExplicitVRLittleEndian))
 		c.settled()
 	}
-	if err := a.archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := a.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	found := func() (n int) {

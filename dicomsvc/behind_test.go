@@ -235,7 +235,7 @@ func TestSealAtAnotherNodeThanTheStore(t *testing.T) {
 		if other == nil {
 			other = c.nodes[slices.IndexFunc(c.nodes, func(m *member) bool { return len(m.journalled()) == 0 })] // and stays so: a study has its partner
 		}
-		if err := other.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+		if err := other.archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 			t.Errorf("seal right after %s was stored: %v", sop, err)
 		}
 		if l, err := store.located(sop); err != nil || l.State != catalog.VersionSealed {
@@ -243,7 +243,7 @@ func TestSealAtAnotherNodeThanTheStore(t *testing.T) {
 		}
 		slow.Store(nil)
 		c.settled()
-		if err := store.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+		if err := store.archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -138,7 +138,7 @@ func BenchmarkSeal(b *testing.B) {
 		}
 		began := processorTime(b)
 		b.StartTimer()
-		if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+		if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 			b.Fatal(err)
 		}
 		used += processorTime(b) - began

@@ -495,7 +495,7 @@ func TestClusterStoresSealsAndReadsEverywhere(t *testing.T) {
 	}
 	c.settled()
 	check("journalled")
-	if err := c.nodes[2].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[2].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatalf("seal: %v", err)
 	}
 	check("sealed")

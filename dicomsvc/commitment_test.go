@@ -242,7 +242,7 @@ func TestCommitmentWaitsForQualityControl(t *testing.T) {
 		c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", o.sop, o.size, "P1"))
 		c.settled()
 	}
-	if err := archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	refs := func(last ...string) (list []dimse.Reference) {
@@ -309,7 +309,7 @@ func TestCommitmentWaitsForWhatIsLive(t *testing.T) {
 	c := committing(t, peer, clock, "a", "b", "c", "a")
 	c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 10_000, "P1"))
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	c.nodes[1].shut()
@@ -338,7 +338,7 @@ func TestCommitmentWaitsForLostDisks(t *testing.T) {
 	c := committing(t, peer, clock, "a", "b", "c")
 	c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 10_000, "P1"))
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	c.nodes[1].diskLost.Store(true)

@@ -1,6 +1,10 @@
 package dicomsvc
 
-import "context"
+import (
+	"context"
+
+	"osteon/raft/catalog"
+)
 
 // Copied is [offsite.Copier.Status].
 func (a *Archive) Copied() (CopyStatus, bool) { return a.copier.Status() }
@@ -12,3 +16,31 @@ func (a *Archive) CopyAnew(ctx context.Context) error { return a.copier.Reset(ct
 func (a *Archive) CopyRemains(ctx context.Context, studies [][32]byte) ([]CopyRemains, error) {
 	return a.copier.Remains(ctx, studies)
 }
+
+// SealNow is [seal.Sealer.SealNow].
+func (a *Archive) SealNow(ctx context.Context, study string) error {
+	return a.sealer.SealNow(ctx, study)
+}
+
+// Unsealed is [seal.Sealer.Unsealed].
+func (a *Archive) Unsealed(ctx context.Context) ([]catalog.StudyDue, error) {
+	return a.sealer.Unsealed(ctx)
+}
+
+// Reseal is [seal.Sealer.Reseal].
+func (a *Archive) Reseal(ctx context.Context, study string) (replaced int, err error) {
+	return a.sealer.Reseal(ctx, study)
+}
+
+// ResealDue is [seal.Sealer.ResealDue].
+func (a *Archive) ResealDue(ctx context.Context) (studies int, err error) {
+	return a.sealer.ResealDue(ctx)
+}
+
+// Warm is [seal.Warmer.Warm].
+func (a *Archive) Warm(ctx context.Context, study string) (here bool, err error) {
+	return a.warmer.Warm(ctx, study)
+}
+
+// Hot is [seal.Warmer.Status].
+func (a *Archive) Hot() HotStatus { return a.warmer.Status() }

@@ -25,7 +25,7 @@ func TestHeadersAtOnce(t *testing.T) {
 		c.nodes[0].mustPut(object(t, "1.2.3", fmt.Sprintf("1.2.3.%d", i%2+1), fmt.Sprintf("1.2.3.0.%d", i+1), 100, "P1"))
 	}
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	var wg sync.WaitGroup
@@ -152,7 +152,7 @@ func TestHeadersLeavePixelsAlone(t *testing.T) {
 	if bytes, reads := look(c.nodes[2]); reads != 0 {
 		t.Errorf("there again: %d bytes in %d reads, want none", bytes, reads)
 	}
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.nodes {

@@ -50,7 +50,7 @@ func TestReadWithoutNodes(t *testing.T) {
 	check("without one holder", whole, l.Holders[0])
 	check("without the other", whole, l.Holders[1])
 	check("without both", lost, l.Holders...)
-	if err := c.nodes[2].archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := c.nodes[2].archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	ids := []place.NodeID{c.nodes[0].place.ID, c.nodes[1].place.ID, c.nodes[2].place.ID}

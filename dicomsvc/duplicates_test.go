@@ -123,7 +123,7 @@ func TestF53ResentThousandTimesAtFiveNodes(t *testing.T) {
 	if list := c.versions("1.2.3.1.1"); len(list) != 1 || !list[0].Served {
 		t.Errorf("%d versions are kept, want one, served", len(list))
 	}
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.nodes {
@@ -292,7 +292,7 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 	if questions, err := other.archive.Questions(context.Background(), administrator); err != nil || len(questions) != 2 {
 		t.Errorf("quality control asks %d questions once its answer was undone, want both: %v", len(questions), err)
 	}
-	if err := other.archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := other.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	if r := lost.mustPut(padded(22)); r.Outcome != dicomsvc.OutcomeIdentical {

@@ -16,11 +16,6 @@ func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*Object, 
 	return a.open(ctx, newInstance(l))
 }
 
-// ReleasePack is one step of releaseLoop, with what it has read before.
-func (a *Archive) ReleasePack(ctx context.Context, p catalog.Contents, deletions uint64) error {
-	return a.releasePack(ctx, p, deletions)
-}
-
 // CompareNow does one round of what contentLoop does.
 func (a *Archive) CompareNow(ctx context.Context) error {
 	return a.answerRepeated(ctx, map[catalog.VersionID]time.Time{})
@@ -37,9 +32,6 @@ func (a *Archive) PartsAt(ae, study string) (int, error) {
 	has, err := a.delivered(&Delivery{AE: ae, Study: study}, true)
 	return len(separated(has.Parts)), err
 }
-
-// WeakPacksToLookAt counts the weak packs that were not looked at with what is applied.
-func (a *Archive) WeakPacksToLookAt() int { return len(a.weak.some(a.catalog.Applied())) }
 
 // DueDeliveries is one look of deliveryLoop.
 func (a *Archive) DueDeliveries(ctx context.Context, most int, served func(ae string) bool) (map[string][]Delivery, error) {

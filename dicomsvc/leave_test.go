@@ -113,7 +113,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 	}
 	for _, sealed := range []bool{false, true} {
 		if sealed {
-			if err := s.archive.SealNow(ctx, "1.2.3"); err != nil {
+			if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -54,42 +54,11 @@ const (
 	earlyKeptMax = 256 << 10
 	// sealTick is how often due studies are looked for.
 	sealTick = time.Second
-	// sealTimeout bounds one sealing attempt; a 1 GiB pack over a 20 Mbit/s line takes 7 minutes.
-	sealTimeout = 30 * time.Minute
-	// sealTriesMax bounds the attempts at one pack, each without the version or the node that failed the
-	// one before.
-	sealTriesMax = 4
-	// sealRetryMin and sealRetryMax are the shortest and the longest pause before a study that could not be
-	// sealed is tried again.
-	sealRetryMin = 2 * time.Second
-	sealRetryMax = 5 * time.Minute
-	// resealTick is how often there may be something to seal anew, resealScan how many packs are looked at then.
-	resealTick = 2 * time.Second
-	resealScan = 512
-	// resealSoon is how long the nodes must have been as they are before packs are sealed anew for a commitment that waits: a node that
-	// starts again is back sooner.
-	resealSoon = 15 * time.Second
-	// resealDeadShare: a pack is sealed anew when one part in that many was deleted. resealManyMin is how many small packs are joined.
-	resealDeadShare = 4
-	resealManyMin   = 4
-	// weakRuledMax bounds the packs of one survey whose study's instances are looked through for the rules on what it shall survive.
-	weakRuledMax = 10_000
-	// layoutsMax bounds the layouts of packs that one survey remembers, of some 200 bytes each.
-	layoutsMax = 1 << 14
-	// resealRest is how many times as long as it took to seal anew what only saves space nothing more of that kind is done.
-	resealRest = 4
 	// retentionTick is how often the leader looks for studies whose retention is over; it hides and deletes retentionAtOnce then, so that a
 	// wrong rule or clock is noticed before much is hidden. retentionGrace is how long hidden studies stay.
 	retentionTick   = time.Hour
 	retentionAtOnce = 500
 	retentionGrace  = 30 * 24 * time.Hour
-	// weakPacksAtOnce bounds the weak packs that are looked at again at once.
-	weakPacksAtOnce = 256
-	// releasePacksMax bounds the packs whose versions are held in memory to be released at once.
-	releasePacksMax = 4
-	// sealRaceWait is how long a sealer on demand waits for the catalog to tell that another one was first; it looks every sealRaceLook.
-	sealRaceWait = 2 * time.Second
-	sealRaceLook = 50 * time.Millisecond
 	// noteLag is how long a rejection note may be in coming after it has taken effect, before it counts as lost.
 	noteLag = 10 * time.Minute
 	// noteReferences is how many instances one note rejects: some 1 MiB.
@@ -113,25 +82,6 @@ const (
 	// tried again.
 	mendAgainMin = 5 * time.Second
 	mendAgainMax = 5 * time.Minute
-	// sealBusyBytes is what must reach the ring between two looks for a node without senders to yield as well: its shards go to those
-	// that have them.
-	sealBusyBytes = 16 << 20
-	// sealBehindMax is the backlog of due studies at which sealing no longer yields: what is sealed in some 20 s.
-	sealBehindMax = 5 << 30
-	// sealBehindVersions does the same for tiny objects, which take memory while they wait, and rows that every catalog writes to its files only to delete them.
-	sealBehindVersions = 20_000
-	// sealAtOnceMax is how many studies are sealed at once when more than sealAloneMax waits.
-	sealAtOnceMax = 4
-	sealAloneMax  = 256 << 20
-	// sealSeats is how many are if none has more than sealSmallBytes: these mostly wait for syncs and for the ring, which serve many at once.
-	sealSeats      = 12
-	sealSmallBytes = 1 << 20
-	// sealPackCost and sealVersionCost are what a pack and a version in it take besides their bytes, as the bytes that take as long. All paces, rates and backlogs
-	// of sealing count them.
-	sealPackCost    = 1 << 20
-	sealVersionCost = 32 << 10
-	// staleEncode is when another node may abort an encode whose sealer is gone.
-	staleEncode = 2 * time.Minute
 	// repairTick is how often the nodes are looked at, and how often all packs are gone through at most while shards wait for repair; that takes one
 	// part in surveyShare of the time. repairIdle is how often it is done otherwise.
 	repairTick  = 2 * time.Second
@@ -155,6 +105,9 @@ const (
 	// levelMargin is how much emptier than the ring a node must be, as a part of its disk, before old shards move to it: more than the free space
 	// that nodes tell each other is rounded.
 	levelMargin = 0.1
+	// retryMin and retryMax bound the backoff after a shard could not be rebuilt.
+	retryMin = 2 * time.Second
+	retryMax = 5 * time.Minute
 	// repairWaitMax bounds one pause for the sake of the rate.
 	repairWaitMax = 10 * time.Second
 	// relocateTriesMax is how often the move of a shard is proposed while others of its pack move too.
@@ -163,17 +116,6 @@ const (
 	strayRest = time.Minute
 	// straysMax bounds how many of them are remembered; the next comparison of disk and catalog finds the others.
 	straysMax = 1 << 16
-	// evictEvery is how often hot copies are looked through although nothing was applied: they grow old, and the disk fills otherwise too.
-	evictEvery = time.Minute
-	// warmRest is how long nobody must have read of a study before the rest of it is brought here, and warmPart the part of the hot copies that such a
-	// study may take. warmStudiesMax bounds the studies that wait for it.
-	warmRest       = 30 * time.Second
-	warmPart       = 20
-	warmStudiesMax = 10000
-	// warmRate is how many bytes a second are brought here at most.
-	warmRate = 64 << 20
-	// releaseTick is how often journal records are compared with the applied catalog.
-	releaseTick = 2 * time.Second
 	// instancesPage is how many instances of a retrieve request are listed at once at first; each further page of a
 	// study has twice as many, up to instancesPageMax, two of which take some 20 MB.
 	instancesPage    = 512
@@ -208,10 +150,6 @@ const (
 	commitmentTick    = 500 * time.Millisecond
 	commitmentLookMin = time.Second
 	commitmentLookMax = 15 * time.Second
-	// commitmentRest is how long a study that a request waits for must have got nothing new before it is sealed, and
-	// commitmentRestMax how long that may hold the request up: some modalities ask for each image by itself.
-	commitmentRest    = 2 * time.Second
-	commitmentRestMax = 30 * time.Second
 	// commitmentUnknownMax is how long an instance may be unknown before it is reported as not there: its store may have been
 	// acknowledged by a node whose offer is under way.
 	commitmentUnknownMax = 30 * time.Second

@@ -76,7 +76,7 @@ func (c *copied) seal(study string) {
 	c.t.Helper()
 	_, err := c.nodes[0].put(object(c.t, study, study+".1", study+".1.1", 1000, "P1"))
 	c.settled()
-	if err = errors.Join(err, c.nodes[0].archive.SealNow(c.t.Context(), study)); err != nil {
+	if err = errors.Join(err, c.nodes[0].archive.Sealer().SealNow(c.t.Context(), study)); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -26,4 +26,4 @@ func (a *Archive) CopyNow(ctx context.Context) error {
 }
 
 // Copying has a shard of a pack be on its way into the off-ring copy; none with the zero ID.
-func (a *Archive) Copying(id place.PackID) { a.pin.set(id) }
+func (a *Archive) Copying(id place.PackID) { a.sealer.Pin(id) }

@@ -55,7 +55,7 @@ func TestReadAtANodeThatIsBehindTheSeal(t *testing.T) {
 				o = open()
 			}
 			c.nodes[at].lag(true)
-			if err := c.nodes[0].archive.SealNow(t.Context(), "1.2.3"); err != nil {
+			if err := c.nodes[0].archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 				t.Fatal(err)
 			}
 			filler := 0

@@ -102,7 +102,7 @@ func TestRejectionNote(t *testing.T) {
 	a, b := c.nodes[0], c.nodes[1]
 	first := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 	a.mustPut(first)
-	if err := a.archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := a.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	a.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
@@ -152,7 +152,7 @@ func TestDeletedStaysAway(t *testing.T) {
 	ctx := context.Background()
 	sealed, fresh := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 5000, "P1"), object(t, "1.2.4", "1.2.4.1", "1.2.4.1.1", 5000, "P1")
 	c.nodes[0].mustPut(sealed)
-	if err := c.nodes[0].archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	stored := c.nodes[0].mustPut(fresh)
@@ -490,7 +490,7 @@ func TestRecordOfAnArrivalAfterDeletionIsNotReleased(t *testing.T) {
 	m.mustPut(first)
 	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
 	c.settled()
-	if err := m.archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := m.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	l, lerr := m.located("1.2.3.1.1")
@@ -504,7 +504,7 @@ func TestRecordOfAnArrivalAfterDeletionIsNotReleased(t *testing.T) {
 		t.Fatalf("sent again: %s, want limbo", r.Outcome)
 	}
 	c.settled()
-	if err := m.archive.ReleasePack(ctx, packs[0], 0); err != nil {
+	if err := m.archive.Sealer().ReleasePack(ctx, packs[0], 0); err != nil {
 		t.Fatal(err)
 	}
 	if info, held := m.archive.Store().Journal().Stat(journal.Key(l.Instance.Version)); !held || info.Released {

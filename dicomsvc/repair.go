@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -124,11 +125,6 @@ func (a *Archive) RepairStatus() RepairStatus {
 		s.Rate = float64(s.MadeBytes) / busy.Seconds()
 	}
 	return s
-}
-
-// wantsSeal reports whether a study is to be sealed as soon as nothing comes to it: somebody waits for that, or a copy is lost.
-func (a *Archive) wantsSeal(study string, now time.Time) bool {
-	return a.commitments.wants(study, now) || a.repairs.wantsSeal(study)
 }
 
 // wantsSeal reports whether a study has a version whose second copy is lost.
@@ -257,7 +253,7 @@ func (r *repairs) look() (changed bool) {
 		r.steady = now
 	}
 	r.nodes, r.looked = seen, now
-	if wants := append(r.archive.ruled(), r.archive.cfg.Survive()); !slices.Equal(wants, r.wants) {
+	if wants := append(r.archive.ring.SurviveByRules(), r.archive.ring.Survive()); !slices.Equal(wants, r.wants) {
 		r.wants, changed = wants, true
 	}
 	return changed
@@ -374,12 +370,12 @@ func (r *repairs) survey(ctx context.Context) (jobs []repairJob, more bool, err 
 	if want == place.SurviveAuto {
 		want = place.Best(v.nodes)
 	}
-	weak, err := a.anewJudges(v.nodes, want)
+	weak, err := seal.NewSurvey(a.ring, v.nodes, want)
 	if err != nil {
 		return nil, false, err
 	}
 	var better leveling
-	betters := map[string]bool{} // whether a move betters a layout
+	betters := seal.LayoutCache{} // whether a move betters a layout
 	held, onDisk := map[place.NodeID]int64{}, map[place.DiskID]int64{}
 	lost := map[place.NodeID]int{} // shards, by the node that is to make them again
 	for p, err := range a.catalog.AllPacks(ctx) {
@@ -390,8 +386,8 @@ func (r *repairs) survey(ctx context.Context) (jobs []repairJob, more bool, err 
 			held[slot.Node] += shardBytes(p)
 			onDisk[slot.Disk] += shardBytes(p)
 		}
-		layout := layoutOf(p)
-		if anew, err := weak.has(ctx, p, layout); err != nil {
+		layout := seal.LayoutOf(p)
+		if anew, err := weak.IsWeak(ctx, p, layout); err != nil {
 			return nil, false, err
 		} else if anew {
 			status.Weak++
@@ -429,7 +425,7 @@ func (r *repairs) survey(ctx context.Context) (jobs []repairJob, more bool, err 
 		var m place.Move
 		if !known || ok && len(better.jobs) < repairJobsMax {
 			m, ok = place.Better(p.Geometry, p.Placement, v.nodes, want, p.ID[:])
-			remember(betters, layout, ok)
+			betters.Remember(layout, ok)
 		}
 		if ok {
 			better.add(repairJob{pack: p.ID, index: m.Index, margin: plan.margin, better: true}, shardBytes(p), m.To.Node == a.cfg.Self)

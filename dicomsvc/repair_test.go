@@ -81,7 +81,7 @@ func TestMovedShardsStayUntilAllKnow(t *testing.T) {
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 300_000, "P1")
 	c.nodes[0].mustPut(b)
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	was := c.nodes[0].holders("1.2.3")
@@ -137,7 +137,7 @@ func TestMovedShardStaysWhileItsHolderIsAway(t *testing.T) {
 	})
 	c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 10_000, "P1"))
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	first, second := c.nodes[2], c.nodes[3]
@@ -176,7 +176,7 @@ func TestRemovedNodesForgetDeadEncodes(t *testing.T) {
 	a, ctx := c.nodes[0], context.Background()
 	a.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 10_000, "P1"))
 	c.settled()
-	if err := a.archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := a.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	gone := c.nodes[2]
@@ -230,13 +230,13 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 		study := fmt.Sprintf("1.2.%d", i)
 		c.nodes[0].mustPut(object(t, study, study+".1", study+".1.1", 100_000, "P1"))
 		c.settled()
-		if err := c.nodes[0].archive.SealNow(context.Background(), study); err != nil {
+		if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), study); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c.nodes[0].mustPut(object(t, "1.3", "1.3.1", "1.3.1.1", 100_000, "P1"))
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.3"); err != nil {
 		t.Fatal(err)
 	}
 	c.losePack("1.3")
@@ -337,7 +337,7 @@ func TestNewDiskTakesOldShards(t *testing.T) {
 		study := fmt.Sprintf("1.2.%d", i)
 		first.mustPut(object(t, study, study+".1", study+".1.1", 100_000, "P1"))
 		c.settled()
-		if err := first.archive.SealNow(context.Background(), study); err != nil {
+		if err := first.archive.Sealer().SealNow(context.Background(), study); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/seal"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -24,7 +25,8 @@ type retries struct {
 }
 
 type shardRetry struct {
-	sealRetry
+	at         time.Time
+	pause      time.Duration
 	unmendable bool // too few others could be read
 }
 
@@ -51,7 +53,8 @@ func (t *retries) note(s shardName, now time.Time, err error) {
 	if len(t.of) >= 2*repairJobsMax { // what else failed was given another place, or is found again
 		clear(t.of)
 	}
-	t.of[s] = shardRetry{t.of[s].next(now), errors.Is(err, erasure.ErrTooFewShards)}
+	pause := min(max(2*t.of[s].pause, retryMin), retryMax)
+	t.of[s] = shardRetry{now.Add(pause), pause, errors.Is(err, erasure.ErrTooFewShards)}
 }
 
 // awaited is what comes before all moves in the whole ring: shards that are lost and have a node that can make them again.
@@ -285,7 +288,7 @@ func (r *repairs) recall(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if h.Generation == firstGeneration {
+		if h.Generation == seal.FirstGeneration {
 			continue
 		}
 		_, mine, err := r.listedHere(ctx, h.Pack, shardName{h.Encode, h.Index})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -69,9 +70,9 @@ func TestRepairHurriesByWhatIsLeft(t *testing.T) {
 // All packs are looked through at once when something else is asked of them, not only when a node comes or goes.
 func TestRepairLooksAtOnceWhenMoreIsAsked(t *testing.T) {
 	want := place.SurviveSite
-	r := repairs{away: map[place.NodeID]time.Time{}, archive: &Archive{cfg: Config{
+	r := repairs{away: map[place.NodeID]time.Time{}, archive: archiveOf(Config{
 		Now: time.Now, Topology: func() []place.Node { return ringOf(2, 2, 2) }, Survive: func() place.Survive { return want },
-	}}}
+	})}
 	if first, second := r.look(), r.look(); !first || second {
 		t.Errorf("changed at the first look: %t, at the second: %t", first, second)
 	}
@@ -120,9 +121,9 @@ func TestLongRoundEndsWhenSomethingHappens(t *testing.T) {
 	} {
 		began, nodes := time.Now(), ringOf(2, 2, 2)
 		now := began
-		r := repairs{away: map[place.NodeID]time.Time{}, archive: &Archive{cfg: Config{
+		r := repairs{away: map[place.NodeID]time.Time{}, archive: archiveOf(Config{
 			Now: func() time.Time { return now }, Topology: func() []place.Node { return nodes }, Survive: func() place.Survive { return place.SurviveSite },
-		}}}
+		})}
 		r.archive.cfg.Repair.Grace, r.archive.cfg.Repair.Paused = time.Hour, func() bool { return tt.stopped }
 		nodes[0].Live = !tt.wasDown
 		r.look()
@@ -166,13 +167,18 @@ func TestMovesAwaitLostShards(t *testing.T) {
 			t.Errorf("%+v can wait: %t", tt.job, got)
 		}
 	}
-	for awaited, want := range []string{"1 2 3 ", "2 "} {
-		r, taken := resealer{queue: []dueStudy{{"1", true}, {"2", false}, {"3", true}}}, ""
-		for study := r.take(awaited); study != ""; study = r.take(awaited) {
-			taken += study + " "
-		}
-		if taken != want {
-			t.Errorf("%d shards awaited: sealed anew are %q, want %q", awaited, taken, want)
+}
+
+// ringOf returns that many nodes at each site, all up.
+func ringOf(counts ...int) (nodes []place.Node) {
+	for site, n := range counts {
+		for i := range n {
+			nodes = append(nodes, place.Node{ID: place.NodeID{1, byte(site), byte(i)}, Site: place.SiteID(rune('a' + site)), Live: true, Data: true})
 		}
 	}
+	return nodes
+}
+
+func archiveOf(cfg Config) *Archive {
+	return &Archive{cfg: cfg, ring: cluster.New(cluster.Config{Survive: cfg.Survive})}
 }

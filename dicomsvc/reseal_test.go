@@ -63,10 +63,10 @@ func TestSealedAnewWhenASiteIsBack(t *testing.T) {
 	c.nodes[0].mustPut(b)
 	c.settled()
 	ctx := context.Background()
-	if err := c.nodes[0].archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := c.nodes[0].archive.Reseal(ctx, "1.2.3"); n != 0 || err != nil {
+	if n, err := c.nodes[0].archive.Sealer().Reseal(ctx, "1.2.3"); n != 0 || err != nil {
 		t.Errorf("with the site still away: %d packs replaced, %v; want none", n, err)
 	}
 	weak := c.nodes[0].packsOf("1.2.3")
@@ -83,7 +83,7 @@ func TestSealedAnewWhenASiteIsBack(t *testing.T) {
 		}
 	}
 	defer open.Close()
-	if n, err := c.nodes[1].archive.Reseal(ctx, "1.2.3"); n != 1 || err != nil {
+	if n, err := c.nodes[1].archive.Sealer().Reseal(ctx, "1.2.3"); n != 1 || err != nil {
 		t.Fatalf("with the site back: %d packs replaced, %v; want 1", n, err)
 	}
 	strong := c.nodes[0].packsOf("1.2.3")
@@ -101,7 +101,7 @@ func TestSealedAnewWhenASiteIsBack(t *testing.T) {
 			t.Errorf("fetch at %s: %d bytes, %v", m.place.Name, len(got), err)
 		}
 	}
-	if n, err := c.nodes[0].archive.Reseal(ctx, "1.2.3"); n != 0 || err != nil {
+	if n, err := c.nodes[0].archive.Sealer().Reseal(ctx, "1.2.3"); n != 0 || err != nil {
 		t.Errorf("once more: %d packs replaced, %v; want none", n, err)
 	}
 }
@@ -127,7 +127,7 @@ func TestReadGoesOnInTheNewPack(t *testing.T) {
 	c.nodes[2].shut()
 	c.nodes[0].mustPut(b)
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	c.nodes[2].start()
@@ -136,7 +136,7 @@ func TestReadGoesOnInTheNewPack(t *testing.T) {
 		for _, m := range c.nodes[:2] {
 			flip(t, m.dir+"/shards/*/*", 5_000_000)
 		}
-		if n, err := c.nodes[1].archive.Reseal(t.Context(), "1.2.3"); n != 1 || err != nil { // from its hot copy
+		if n, err := c.nodes[1].archive.Sealer().Reseal(t.Context(), "1.2.3"); n != 1 || err != nil { // from its hot copy
 			t.Errorf("%d packs replaced, %v; want 1", n, err)
 		}
 	}}
@@ -182,7 +182,7 @@ func TestSealedAnewWithoutWhatWasDeleted(t *testing.T) {
 			}
 		}
 		c.settled()
-		if err := a.archive.SealNow(ctx, "1.2.3"); err != nil {
+		if err := a.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -191,7 +191,7 @@ func TestSealedAnewWithoutWhatWasDeleted(t *testing.T) {
 	if err := a.archive.Delete(ctx, administrator, dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.0"}}, "test", true); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := a.archive.Reseal(ctx, "1.2.3"); n != 5 || err != nil { // the pack with the deletion, and then what that made with the others
+	if n, err := a.archive.Sealer().Reseal(ctx, "1.2.3"); n != 5 || err != nil { // the pack with the deletion, and then what that made with the others
 		t.Errorf("%d packs replaced, %v; want 5", n, err)
 	}
 	c.wantShards(3)
@@ -220,7 +220,7 @@ func TestCommitmentOfWhatWasSealedWithoutASite(t *testing.T) {
 	c.nodes[2].shut()
 	c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 10_000, "P1"))
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	c.nodes[0].ask("1.9.3", nil, dimse.Reference{SOPClass: ctClass, SOPInstance: "1.2.3.1.1"})
@@ -248,7 +248,7 @@ func TestSurviveRules(t *testing.T) {
 		study := fmt.Sprint("1.2.", i)
 		c.nodes[i].mustPut(object(t, study, study+".1", study+".1.1", 1000, "P1"))
 		c.settled()
-		if err := c.nodes[2].archive.SealNow(context.Background(), study); err != nil {
+		if err := c.nodes[2].archive.Sealer().SealNow(context.Background(), study); err != nil {
 			t.Fatal(err)
 		}
 		p := c.nodes[2].packsOf(study)[0]
@@ -271,7 +271,7 @@ func TestJournalCopyGoesOnceThePackIsGood(t *testing.T) {
 	a.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
 	c.settled()
 	a.shut()
-	if err := b.archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := b.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	p := b.packsOf("1.2.3")[0]
@@ -321,7 +321,7 @@ func testSentAgainAfterItsPackWasLost(t *testing.T, all bool) {
 		c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.9", 10_000, "P1"))
 	}
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.nodes {
@@ -371,10 +371,10 @@ func testHotCopiesOfADamagedPackStay(t *testing.T, anew time.Duration) {
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 6_000_000, "P1")
 	c.nodes[0].mustPut(b)
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
-	hot := func(m *member) bool { return m.archive.Hot().Instances > 0 }
+	hot := func(m *member) bool { return m.archive.Warmer().Status().Instances > 0 }
 	eventually(t, "a copy is hot", func() bool { return hot(c.nodes[0]) })
 	damaged := c.nodes[0].packsOf("1.2.3")[0].ID
 	for _, m := range c.nodes {

@@ -400,7 +400,7 @@ func (p *patrol) put(ctx context.Context, key shardOf, err error) {
 	if !beyond {
 		return
 	}
-	if err := p.archive.retain(ctx, key.pack); err != nil && ctx.Err() == nil {
+	if err := p.archive.sealer.Retain(ctx, key.pack); err != nil && ctx.Err() == nil {
 		p.archive.cfg.Log.Error("hot copies of a damaged pack not kept, tried again", "pack", key.pack, "err", err)
 	}
 }
@@ -456,7 +456,7 @@ func (p *patrol) mendDue(ctx context.Context) {
 // unlist notes that a shard needs no mending, so that hot copies may go that were kept for its sake; mu is held.
 func (p *patrol) unlist(key shardOf) {
 	delete(p.damaged, key)
-	p.archive.weak.doubt(key.pack)
+	p.archive.sealer.Doubt(key.pack)
 }
 
 func (p *patrol) due() (keys []shardOf) {

@@ -67,7 +67,7 @@ func newScrubbed(t *testing.T, sites []string, studies, size int, adjust func(*d
 	for n, m := range s.nodes {
 		putting.Go(func() {
 			for i := n; i < studies; i += len(s.nodes) {
-				if err := m.archive.SealNow(t.Context(), fmt.Sprintf("1.2.%d", i+1)); err != nil {
+				if err := m.archive.Sealer().SealNow(t.Context(), fmt.Sprintf("1.2.%d", i+1)); err != nil {
 					t.Errorf("seal: %v", err)
 				}
 			}
@@ -345,10 +345,10 @@ func TestHotCopiesGoOnceTheirPackIsMended(t *testing.T) {
 	m := s.nodes[0]
 	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 200_000, "P1"))
 	s.settled()
-	if err := m.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := m.archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
-	hot := func() bool { return m.archive.Hot().Instances > 0 }
+	hot := func() bool { return m.archive.Warmer().Status().Instances > 0 }
 	eventually(t, "the copy is hot", hot)
 	s.separate(m, true)
 	for _, a := range s.shards() {
@@ -357,7 +357,7 @@ func TestHotCopiesGoOnceTheirPackIsMended(t *testing.T) {
 		}
 	}
 	m.archive.ScrubNow()
-	eventually(t, "the copy is kept", func() bool { return !hot() && m.archive.WeakPacksToLookAt() == 0 })
+	eventually(t, "the copy is kept", func() bool { return !hot() && m.archive.Sealer().Doubts() == 0 })
 	s.separate(m, false)
 	s.mended("the others are back")
 	eventually(t, "the copy may go", hot)

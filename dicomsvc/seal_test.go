@@ -58,7 +58,7 @@ func TestLostVersionDoesNotBlockItsStudy(t *testing.T) {
 	rest[0].mustPut(kept)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := rest[1].archive.SealNow(ctx, "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
+	if err := rest[1].archive.Sealer().SealNow(ctx, "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
 		t.Errorf("seal: got %v, want ErrUnavailable for what is lost", err)
 	}
 	if sealed, unsealed := rest[1].sealedAt("1.2.3"); sealed != 1 || unsealed != 1 {
@@ -69,7 +69,7 @@ func TestLostVersionDoesNotBlockItsStudy(t *testing.T) {
 			m.start()
 		}
 	}
-	if err := rest[1].archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := rest[1].archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Errorf("seal with all holders back: %v", err)
 	}
 	if got, err := rest[0].fetch("1.2.3.1.1"); err != nil || !bytes.Equal(got, lost) {
@@ -87,7 +87,7 @@ func TestSealWithoutNodeThatTakesNoShard(t *testing.T) {
 	deaf.mu.Lock()
 	deaf.deaf = true
 	deaf.mu.Unlock()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatalf("seal: %v", err)
 	}
 	if sealed, unsealed := c.nodes[1].sealedAt("1.2.3"); sealed != 1 || unsealed != 0 {
@@ -118,7 +118,7 @@ func TestRacingSealers(t *testing.T) {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			if err := m.archive.SealNow(context.Background(), "1.2.3"); err != nil {
+			if err := m.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 				t.Errorf("seal at %s: %v", m.place.Name, err)
 			}
 		}()
@@ -206,7 +206,7 @@ func TestDamagedHotCopyIsReadOnFromThePack(t *testing.T) {
 	m, b := c.nodes[0], object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 2_000_000, "P1")
 	m.mustPut(b)
 	c.settled()
-	if err := m.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := m.archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	flip(t, m.dir+"/journal", 1_500_000)
@@ -231,7 +231,7 @@ func TestDamagedPackIsReadOnFromAHotCopy(t *testing.T) {
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 6_000_000, "P1")
 	c.nodes[0].mustPut(b)
 	c.settled()
-	if err := c.nodes[0].archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	dropJournal(c.nodes[0])
@@ -280,7 +280,7 @@ func TestSealersOnDemandAtOnce(t *testing.T) {
 		for _, m := range c.nodes {
 			sealers.Go(func() {
 				time.Sleep(time.Duration(rand.IntN(30)) * time.Millisecond)
-				if err := m.archive.SealNow(t.Context(), study); err != nil {
+				if err := m.archive.Sealer().SealNow(t.Context(), study); err != nil {
 					t.Errorf("round %d: seal at %s: %v", round, m.place.Name, err)
 				}
 			})
@@ -307,7 +307,7 @@ func TestSealEndsWhileMoreArrives(t *testing.T) {
 			arrives(n)
 		}
 	}
-	if err := s.archive.SealNow(t.Context(), "1.2.3"); err != nil {
+	if err := s.archive.Sealer().SealNow(t.Context(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
 	study, err := s.cat.Study(t.Context(), "1.2.3")

@@ -21,7 +21,7 @@ func TestSealNeverSurvivesLessThanTheJournalCopies(t *testing.T) {
 	c.nodes[0].mustPut(b)
 	c.settled()
 	c.separate(c.nodes[0], true)
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
 		t.Errorf("seal at a node that reaches no other: %v, want ErrUnavailable", err)
 	}
 	if l, err := c.nodes[0].located("1.2.3.1.1"); err != nil || l.State != catalog.VersionJournalled {
@@ -29,7 +29,7 @@ func TestSealNeverSurvivesLessThanTheJournalCopies(t *testing.T) {
 	}
 	c.separate(c.nodes[0], false)
 	c.nodes[2].shut()
-	if err := c.nodes[0].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Errorf("seal with two of three nodes: %v", err)
 	}
 	c.nodes[1].shut()
@@ -49,7 +49,7 @@ func TestSealInsteadOfALostHolder(t *testing.T) {
 	c.nodes[0].mustPut(b)
 	c.settled()
 	c.nodes[0].shut()
-	if err := c.nodes[1].archive.SealNow(context.Background(), "1.2.3"); err != nil {
+	if err := c.nodes[1].archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Errorf("seal at the site that is left: %v", err)
 	}
 	// The pack lies within one site: the other site's copy is what survives its loss, and must stay.

@@ -39,7 +39,7 @@ func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	s.quorum.mu.Lock()
 	s.quorum.cut = true
 	s.quorum.mu.Unlock()
-	if err := s.archive.SealNow(ctx, "1.2.3"); err == nil {
+	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err == nil {
 		t.Fatal("sealed without a quorum")
 	}
 	if got := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
@@ -58,7 +58,7 @@ func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	s.quorum.cut, s.quorum.down = false, false
 	s.quorum.mu.Unlock()
 	eventually(t, "the aborted encode's shard is removed", func() bool { return s.shardFiles() == 0 })
-	if err := s.archive.SealNow(ctx, "1.2.3"); err != nil {
+	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Error(err)
 	}
 	if got := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {

@@ -48,7 +48,7 @@ func TestInstancesInPages(t *testing.T) {
 		case 100:
 			m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.0.0", 0, "P1"))
 		case 200:
-			if err := m.archive.SealNow(ctx, "1.2.3"); err != nil {
+			if err := m.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 				t.Fatal(err)
 			}
 		}

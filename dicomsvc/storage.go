@@ -1,13 +1,46 @@
 package dicomsvc
 
-import "osteon/dicomsvc/offsite"
+import (
+	"time"
+
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/seal"
+	"osteon/erasure/place"
+)
 
 // This file wires the background services that look after stored data.
+
+func (a *Archive) sealConfig() seal.Config {
+	return seal.Config{
+		Policy: a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
+		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: commitDemand{a},
+		Endangered: a.repairs.wantsSeal, Unrepairable: a.patrol.isBeyond,
+		LostShards: func() int { return a.RepairStatus().Awaited },
+		Now:        a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
+	}
+}
+
+func (a *Archive) warmerConfig() seal.WarmerConfig {
+	return seal.WarmerConfig{
+		Catalog: a.catalog, Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter,
+		Now: a.cfg.Now, Log: a.cfg.Log,
+	}
+}
 
 func (a *Archive) offsiteConfig() offsite.Config {
 	return offsite.Config{
 		Policy: a.cfg.Copy, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Store: a.store,
 		Meter: &a.meter, Local: a.cfg.Local, Now: a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
-		PackRef: a.source.PackRef, Verify: a.patrol.attend, Rebuilt: a.repairs.madeBytes.Load, Pin: a.pin.set,
+		PackRef: a.source.PackRef, Verify: a.patrol.attend, Rebuilt: a.repairs.madeBytes.Load, Pin: a.sealer.Pin,
 	}
 }
+
+// commitDemand is the archive's seal.Commitments.
+type commitDemand struct{ a *Archive }
+
+func (d commitDemand) Wants(study string, now time.Time) bool {
+	return d.a.commitments.wants(study, now)
+}
+func (d commitDemand) WantedAt(now time.Time) []string { return d.a.commitments.wantedAt(now) }
+func (d commitDemand) Floor() place.Survive            { return d.a.commitFloor() }
+func (d commitDemand) Sealed()                         { d.a.commitments.somethingSealed() }

@@ -45,7 +45,7 @@ var table = []row{
 	{plant.FailedCopyDone, "dicomsvc", "^TestFailedCopyIsNotDone$"},
 	{plant.AbortedSealAccepted, "raft/catalog", "^TestSealRefusals$"},
 	{plant.ResealNotCompared, "raft/catalog", "^TestResealIsCompareAndSet$"},
-	{plant.ResealWeaker, "dicomsvc", "^TestResealJudge$"},
+	{plant.ResealWeaker, "dicomsvc/seal", "^TestResealJudge$"},
 	{plant.ReadNotFollowed, "dicomsvc", "^TestSealedAnewWhenASiteIsBack$"},
 	{plant.DutyNotCompared, "raft/catalog", "^TestDutiesOfNodes$"},
 	{plant.DrainedEarly, "node/nodetest", "^TestDrainedNodeIsNotMissed$"},

@@ -484,7 +484,7 @@ func TestBehaviour30AnswersOutliveSealing(t *testing.T) {
 			t.Errorf("%v: got %q, want %q", tag, got, want)
 		}
 	}
-	if err := s.archive.SealNow(t.Context(), x.study); err != nil {
+	if err := s.archive.Sealer().SealNow(t.Context(), x.study); err != nil {
 		t.Fatal(err)
 	}
 	after := ask()

@@ -297,7 +297,7 @@ func TestBehaviour37And48SentAsTheDestinationTakesIt(t *testing.T) {
 	s.putBytes(j2k.data, j2k.syntax)
 	for i, only := range []string{explicit, implicit, explicit, implicit} {
 		if i == 2 { // the same again out of a pack
-			if err := s.archive.SealNow(t.Context(), "1.2.9"); err != nil {
+			if err := s.archive.Sealer().SealNow(t.Context(), "1.2.9"); err != nil {
 				t.Fatal(err)
 			}
 		}

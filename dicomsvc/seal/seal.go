@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"context"
@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -17,47 +19,47 @@ import (
 )
 
 // sealsHere reports whether this node is the first live one of the study's rendezvous order.
-func (a *Archive) sealsHere(study string) bool { return a.runsHere(study, place.NodeID{}) }
+func (s *Sealer) sealsHere(study string) bool { return s.cfg.Ring.Owns(study, place.NodeID{}) }
 
-// SealNow seals everything of a study that is journalled, here, whichever node would do it by itself, with what
-// other nodes have acknowledged by now. What arrives meanwhile may be left. A study without unsealed versions is
-// fine. Racing sealers are harmless: one of them loses, and what is left is looked at again. Errors: ErrNotFound
-// when there is no such study, ErrUnavailable when a version cannot be read from any holder now, or is safer in
-// the journals than in a pack on the nodes that are up; all others are sealed then.
-func (a *Archive) SealNow(ctx context.Context, study string) error {
-	a.ring.GatherAll(ctx, study)
-	if _, err := a.backlog.Study(ctx, outlineOf(study)); err != nil {
+// SealNow seals all journalled versions of a study on this node, including those that other nodes
+// have acknowledged by now. Versions that arrive meanwhile may stay unsealed. If two sealers race,
+// the loser looks again at the rest. It returns status.ErrNotFound for an unknown study. It returns
+// status.ErrUnavailable if no holder can supply a version, or if a version is safer in the journals
+// than in a pack on the live nodes; all other versions are sealed then.
+func (s *Sealer) SealNow(ctx context.Context, study string) error {
+	s.cfg.Ring.GatherAll(ctx, study)
+	if _, err := s.cfg.Backlog.Study(ctx, backlog.OutlineOf(study)); err != nil {
 		return err
 	}
-	if err := a.backlog.AwaitStudy(ctx, study); err != nil {
+	if err := s.cfg.Backlog.AwaitStudy(ctx, study); err != nil {
 		return err
 	}
-	defer a.pace.Hurry()()
+	defer s.pace.Hurry()()
 	for {
-		s, err := a.catalog.Study(ctx, study)
-		if err != nil || s.Unsealed == 0 {
+		row, err := s.cfg.Catalog.Study(ctx, study)
+		if err != nil || row.Unsealed == 0 {
 			return err
 		}
 		pass := &sealing{study: study}
-		sealed, err := a.encodeStudy(ctx, pass)
+		sealed, err := s.encodeStudy(ctx, pass)
 		switch {
 		case errors.Is(err, catalog.ErrRaced):
 		case err != nil:
 			return err
 		case sealed > 0 && pass.whole:
 			return nil // what came since is for the next one: a study that grows would hold the caller for ever
-		case sealed == 0 && !a.sealedMeanwhile(ctx, s):
-			return fmt.Errorf("%w: %d versions of the study cannot be read from any holder", ErrUnavailable, s.Unsealed)
+		case sealed == 0 && !s.sealedMeanwhile(ctx, row):
+			return fmt.Errorf("%w: %d versions of the study cannot be read from any holder", status.ErrUnavailable, row.Unsealed)
 		}
 	}
 }
 
 // sealedMeanwhile reports whether another sealer has taken of a study what was to be sealed here: holders let go of their journals'
 // copies as soon as they have applied that, which may be sooner than here.
-func (a *Archive) sealedMeanwhile(ctx context.Context, before *catalog.Study) bool {
-	for until := a.cfg.Now().Add(sealRaceWait); ; {
-		s, err := a.catalog.Study(ctx, before.StudyInstanceUID)
-		if err != nil || s.Unsealed < before.Unsealed {
+func (s *Sealer) sealedMeanwhile(ctx context.Context, before *catalog.Study) bool {
+	for until := s.cfg.Now().Add(sealRaceWait); ; {
+		row, err := s.cfg.Catalog.Study(ctx, before.StudyInstanceUID)
+		if err != nil || row.Unsealed < before.Unsealed {
 			return true // the caller looks again
 		}
 		select {
@@ -65,27 +67,27 @@ func (a *Archive) sealedMeanwhile(ctx context.Context, before *catalog.Study) bo
 			return true
 		case <-time.After(sealRaceLook):
 		}
-		if a.cfg.Now().After(until) {
+		if s.cfg.Now().After(until) {
 			return false
 		}
 	}
 }
 
 // Unsealed lists the studies that have journalled versions.
-func (a *Archive) Unsealed(ctx context.Context) ([]catalog.StudyDue, error) {
-	return a.catalog.Unsealed(ctx)
+func (s *Sealer) Unsealed(ctx context.Context) ([]catalog.StudyDue, error) {
+	return s.cfg.Catalog.Unsealed(ctx)
 }
 
 // sealing is one study's way into a pack: a few attempts, each without what failed the one before.
 type sealing struct {
-	archive *Archive
-	study   string
-	skip    map[catalog.VersionID]bool // cannot be read now
-	avoid   map[place.NodeID]bool      // did not take their shard
-	shun    map[place.DiskID]bool      // disks of this node that did not take theirs
-	anew    *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
-	small   bool                       // no more than sealSmallBytes were due
-	whole   bool                       // the last attempt took every journalled version that there was
+	sealer *Sealer
+	study  string
+	skip   map[catalog.VersionID]bool // cannot be read now
+	avoid  map[place.NodeID]bool      // did not take their shard
+	shun   map[place.DiskID]bool      // disks of this node that did not take theirs
+	anew   *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
+	small  bool                       // no more than sealSmallBytes were due
+	whole  bool                       // the last attempt took every journalled version that there was
 }
 
 // attempt is one encode.
@@ -116,8 +118,8 @@ func (e *unreadableError) Unwrap() error { return e.err }
 // sealStudy turns up to one pack's worth of a study's journalled versions into a pack and returns how many:
 // none when none can be read. A version that no holder can give and a node that takes no shard keep nothing
 // else from being sealed: they are left out, and the rest is tried again.
-func (a *Archive) sealStudy(ctx context.Context, d catalog.StudyDue) (int, error) {
-	return a.encodeStudy(ctx, &sealing{study: d.Study, small: isSmall(d)})
+func (s *Sealer) sealStudy(ctx context.Context, d catalog.StudyDue) (int, error) {
+	return s.encodeStudy(ctx, &sealing{study: d.Study, small: isSmall(d)})
 }
 
 func isSmall(d catalog.StudyDue) bool { return d.UnsealedBytes <= sealSmallBytes }
@@ -130,18 +132,18 @@ func seatsOf(small bool) int64 {
 	return sealSeats / sealAtOnceMax
 }
 
-func (a *Archive) encodeStudy(ctx context.Context, s *sealing) (int, error) {
-	seats := seatsOf(s.small)
-	if err := a.sealing.Acquire(ctx, seats); err != nil {
+func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
+	seats := seatsOf(job.small)
+	if err := s.seats.Acquire(ctx, seats); err != nil {
 		return 0, err
 	}
-	defer a.sealing.Release(seats)
+	defer s.seats.Release(seats)
 	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
-	s.archive, s.skip, s.avoid = a, map[catalog.VersionID]bool{}, map[place.NodeID]bool{}
-	s.shun = map[place.DiskID]bool{}
+	job.sealer, job.skip, job.avoid = s, map[catalog.VersionID]bool{}, map[place.NodeID]bool{}
+	job.shun = map[place.DiskID]bool{}
 	for tries := 1; ; tries++ {
-		t := &attempt{sealing: s}
+		t := &attempt{sealing: job}
 		err := t.seal(ctx)
 		if err == nil {
 			return len(t.versions), nil
@@ -152,13 +154,13 @@ func (a *Archive) encodeStudy(ctx context.Context, s *sealing) (int, error) {
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
-			a.cfg.Log.Warn("disk took no shard, sealed without it", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
-		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && t.plan.Placement[sink.Shard].Node != a.cfg.Self:
-			s.avoid[t.plan.Placement[sink.Shard].Node] = true
-			a.cfg.Log.Warn("node took no shard, sealed without it", "node", t.plan.Placement[sink.Shard].Node, "err", err)
-		case errors.As(err, &unreadable) && s.anew == nil:
-			s.skip[unreadable.version] = true
-			a.cfg.Log.Error("version left out of its pack: no holder can give it", "version", unreadable.version, "err", err)
+			s.cfg.Log.Warn("disk took no shard, sealed without it", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
+		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && t.plan.Placement[sink.Shard].Node != s.self:
+			job.avoid[t.plan.Placement[sink.Shard].Node] = true
+			s.cfg.Log.Warn("node took no shard, sealed without it", "node", t.plan.Placement[sink.Shard].Node, "err", err)
+		case errors.As(err, &unreadable) && job.anew == nil:
+			job.skip[unreadable.version] = true
+			s.cfg.Log.Error("version left out of its pack: no holder can give it", "version", unreadable.version, "err", err)
 		default:
 			return 0, err
 		}
@@ -167,7 +169,7 @@ func (a *Archive) encodeStudy(ctx context.Context, s *sealing) (int, error) {
 
 // seal is one attempt: SealBegin before any byte, shards fsynced and verified, then one compare-and-set.
 func (t *attempt) seal(ctx context.Context) error {
-	a := t.archive
+	s := t.sealer
 	if err := t.prepare(ctx); err != nil {
 		return err
 	}
@@ -183,18 +185,18 @@ func (t *attempt) seal(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := a.pace.Wait(ctx, sealPackCost); err != nil {
+	if err := s.pace.Wait(ctx, sealPackCost); err != nil {
 		return err
 	}
-	began := a.cfg.Now()
-	a.encoding.begin(t.encode)
-	defer a.encoding.end(t.encode)
+	began := s.cfg.Now()
+	s.encoding.begin(t.encode)
+	defer s.encoding.end(t.encode)
 	if err := t.begin(ctx); err != nil {
 		return errors.Join(fmt.Errorf("begin: %w", err), t.abort(err))
 	}
-	info, err := a.store.Seal(ctx, erasure.SealSpec{
+	info, err := s.cfg.Store.Seal(ctx, erasure.SealSpec{
 		Pack: t.pack, Encode: t.encode, Geometry: t.plan.Geometry, Placement: t.plan.Placement,
-		Generation: firstGeneration, Key: t.key, Lineage: t.lineage,
+		Generation: FirstGeneration, Key: t.key, Lineage: t.lineage,
 	}, func(w *erasure.PackWriter) error { return t.write(ctx, w) })
 	if err == nil {
 		err = t.noteUnlinked(ctx)
@@ -205,34 +207,35 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, t.abort(err))
 	}
-	a.meter.Stats().Sealed.Add(1)
-	a.commitments.somethingSealed()
-	a.meter.Stats().SealedBytes.Add(info.PlainBytes)
-	a.cfg.Log.Info("pack sealed", "pack", t.pack, "geometry", t.plan.Geometry.String(), "survives", string(t.plan.Survives),
-		"instances", len(t.versions), "bytes", info.PlainBytes, "ms", a.cfg.Now().Sub(began).Milliseconds())
+	s.cfg.Meter.Stats().Sealed.Add(1)
+	s.cfg.Commitments.Sealed()
+	s.cfg.Meter.Stats().SealedBytes.Add(info.PlainBytes)
+	s.cfg.Log.Info("pack sealed", "pack", t.pack, "geometry", t.plan.Geometry.String(), "survives", string(t.plan.Survives),
+		"instances", len(t.versions), "bytes", info.PlainBytes, "ms", s.cfg.Now().Sub(began).Milliseconds())
 	if t.anew != nil {
-		a.meter.Stats().Resealed.Add(int64(len(t.anew.packs)))
-		a.cfg.Log.Info("packs replaced", "pack", t.pack, "packs", len(t.anew.packs), "why", t.anew.why)
+		s.cfg.Meter.Stats().Resealed.Add(int64(len(t.anew.packs)))
+		s.cfg.Log.Info("packs replaced", "pack", t.pack, "packs", len(t.anew.packs), "why", t.anew.why)
 	}
 	if t.plan.Fallback {
-		a.cfg.Log.Warn("pack sealed in a weaker geometry than wanted", "pack", t.pack, "why", t.plan.Why)
+		s.cfg.Log.Warn("pack sealed in a weaker geometry than wanted", "pack", t.pack, "why", t.plan.Why)
 	}
 	return nil
 }
 
-const firstGeneration = 1
+// FirstGeneration is the placement generation of a pack whose shards have never moved.
+const FirstGeneration = 1
 
 // collect takes the study's journalled versions that somebody can give now, up to one pack's worth, apart
 // from those that are safer where they are. Errors: ErrUnavailable when that is all of them.
 func (t *attempt) collect(ctx context.Context) error {
 	nodes, live := map[place.NodeID]place.Node{}, map[place.NodeID]bool{}
-	for _, n := range t.archive.cfg.Topology() {
+	for _, n := range t.sealer.cfg.Ring.Nodes() {
 		nodes[n.ID], live[n.ID] = n, n.Live
 	}
 	var total int64
 	held := 0
 	t.whole = true
-	for l, err := range t.archive.catalog.Versions(ctx, t.study, "") {
+	for l, err := range t.sealer.cfg.Catalog.Versions(ctx, t.study, "") {
 		if err != nil {
 			return err
 		}
@@ -249,14 +252,14 @@ func (t *attempt) collect(ctx context.Context) error {
 			continue
 		}
 		total += l.Instance.Size
-		if len(t.versions) > 0 && (total > t.archive.cfg.Seal.Bytes || len(t.versions) == catalog.MaxPackVersions) {
+		if len(t.versions) > 0 && (total > t.sealer.cfg.Policy.Bytes || len(t.versions) == catalog.MaxPackVersions) {
 			t.whole = false
 			return nil
 		}
 		t.versions = append(t.versions, l)
 	}
 	if held > 0 && len(t.versions) == 0 {
-		return fmt.Errorf("%w: the journals' copies survive more than a pack would now: %s", ErrUnavailable, t.plan.Why)
+		return fmt.Errorf("%w: the journals' copies survive more than a pack would now: %s", status.ErrUnavailable, t.plan.Why)
 	}
 	return nil
 }
@@ -288,8 +291,8 @@ func (t *attempt) improves(holders []place.NodeID, nodes map[place.NodeID]place.
 
 // within reports whether the version is in this node's journal or in that of another live holder.
 func (t *attempt) within(l catalog.Located, live map[place.NodeID]bool) bool {
-	self := t.archive.cfg.Self
-	if _, here := t.archive.store.Journal().Stat(journal.Key(l.Instance.Version)); here {
+	self := t.sealer.self
+	if _, here := t.sealer.cfg.Store.Journal().Stat(journal.Key(l.Instance.Version)); here {
 		return true
 	}
 	return slices.ContainsFunc(l.Holders, func(id place.NodeID) bool { return id != self && live[id] })
@@ -297,10 +300,10 @@ func (t *attempt) within(l catalog.Located, live map[place.NodeID]bool) bool {
 
 // nodes returns the topology without the nodes, and the disks of this one, that did not take their shard.
 func (t *attempt) nodes() []place.Node {
-	nodes := slices.Clone(t.archive.cfg.Topology())
+	nodes := slices.Clone(t.sealer.cfg.Ring.Nodes())
 	for i := range nodes {
 		nodes[i].Live = nodes[i].Live && !t.avoid[nodes[i].ID]
-		if nodes[i].ID != t.archive.cfg.Self {
+		if nodes[i].ID != t.sealer.self {
 			continue
 		}
 		nodes[i].Disks = slices.Clone(nodes[i].Disks)
@@ -313,12 +316,12 @@ func (t *attempt) nodes() []place.Node {
 
 // shunDisk leaves out the disk of this node that did not take a shard, and reports whether there are others to take it.
 func (t *attempt) shunDisk(shard int) bool {
-	if shard >= len(t.plan.Placement) || t.plan.Placement[shard].Node != t.archive.cfg.Self {
+	if shard >= len(t.plan.Placement) || t.plan.Placement[shard].Node != t.sealer.self {
 		return false
 	}
 	disk := t.plan.Placement[shard].Disk
 	for _, n := range t.nodes() {
-		if n.ID == t.archive.cfg.Self && n.Disk != disk && !t.shun[disk] {
+		if n.ID == t.sealer.self && n.Disk != disk && !t.shun[disk] {
 			t.shun[disk] = true
 			return true
 		}
@@ -327,44 +330,44 @@ func (t *attempt) shunDisk(shard int) bool {
 }
 
 func (t *attempt) prepare(ctx context.Context) (err error) {
-	a := t.archive
-	if t.pack, err = place.NewPackID(a.cfg.Rand); err != nil {
+	s := t.sealer
+	if t.pack, err = place.NewPackID(s.cfg.Rand); err != nil {
 		return err
 	}
-	if t.encode, err = place.NewEncodeID(a.cfg.Rand); err != nil {
+	if t.encode, err = place.NewEncodeID(s.cfg.Rand); err != nil {
 		return err
 	}
-	want, err := a.Wanted(ctx, t.study)
+	want, err := s.cfg.Ring.Wanted(ctx, t.study)
 	if err != nil {
 		return err
 	}
 	if t.plan, err = place.Choose(t.nodes(), want, t.pack[:]); err != nil {
 		return fmt.Errorf("choose geometry: %w", err)
 	}
-	t.key, t.wrapped, err = a.cfg.Vault.NewKey(packKeyAAD(a.cfg.Ring, t.pack, t.encode))
+	t.key, t.wrapped, err = s.cfg.Vault.NewKey(retrieve.PackKeyAAD(s.cfg.RingID, t.pack, t.encode))
 	return err
 }
 
 func (t *attempt) begin(ctx context.Context) error {
 	cell, block := erasure.Cells()
 	begin := catalog.SealBegin{
-		Encode: t.encode, Pack: t.pack, Study: t.study, Sealer: t.archive.cfg.Self,
-		Geometry: t.plan.Geometry, Placement: t.plan.Placement, Generation: firstGeneration,
+		Encode: t.encode, Pack: t.pack, Study: t.study, Sealer: t.sealer.self,
+		Geometry: t.plan.Geometry, Placement: t.plan.Placement, Generation: FirstGeneration,
 		CellBytes: cell, BlockBytes: block,
 	}
 	for _, v := range t.versions {
 		begin.Versions = append(begin.Versions, v.Instance.Version)
 	}
 	if t.anew != nil {
-		return t.archive.propose(ctx, catalog.Reseal{SealBegin: begin, Replaces: t.anew.packs})
+		return t.sealer.cfg.Ring.Propose(ctx, catalog.Reseal{SealBegin: begin, Replaces: t.anew.packs})
 	}
-	return t.archive.propose(ctx, begin)
+	return t.sealer.cfg.Ring.Propose(ctx, begin)
 }
 
 // write streams every version into the pack, checked against its digest, and then the manifest.
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	manifest := w.NewManifestBuilder(t.study)
-	c := retrieve.Copier{Pace: func(n int) error { return t.archive.pace.Wait(ctx, int64(n)) }}
+	c := retrieve.Copier{Pace: func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) }}
 	for _, v := range t.versions {
 		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
 			return err
@@ -383,7 +386,7 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 		return err
 	}
 	in := v.Instance
-	o, err := t.archive.open(ctx, newInstance(v))
+	o, err := t.sealer.cfg.Source.Open(ctx, retrieve.NewInstance(v))
 	if err != nil {
 		return t.unreadable(ctx, in.Version, err)
 	}
@@ -413,7 +416,7 @@ func (t *attempt) unreadable(ctx context.Context, v catalog.VersionID, err error
 	if ctx.Err() != nil {
 		return err
 	}
-	l, ferr := t.archive.catalog.Find(ctx, v)
+	l, ferr := t.sealer.cfg.Catalog.Find(ctx, v)
 	if ferr == nil && l.State == catalog.VersionSealed && (t.anew == nil || !slices.Contains(t.anew.packs, l.Pack)) {
 		return fmt.Errorf("version %s: %w", v, catalog.ErrRaced)
 	}
@@ -431,10 +434,10 @@ func (t *attempt) finish(ctx context.Context, info erasure.PackInfo) error {
 	}
 	if plant.Is(plant.JournalFreedEarly) {
 		for _, e := range t.entries {
-			t.archive.store.Journal().Drop(journal.Key(e.Version))
+			t.sealer.cfg.Store.Journal().Drop(journal.Key(e.Version))
 		}
 	}
-	if err := t.archive.propose(ctx, seal); err != nil {
+	if err := t.sealer.cfg.Ring.Propose(ctx, seal); err != nil {
 		return fmt.Errorf("record pack: %w", err)
 	}
 	return nil
@@ -446,9 +449,9 @@ func (t *attempt) abort(cause error) error {
 	if errors.Is(cause, catalog.ErrInvalid) || errors.Is(cause, catalog.ErrEdition) {
 		return nil // never begun
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), offerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
 	defer cancel()
-	err := t.archive.propose(ctx, catalog.SealAbort{Encode: t.encode, Why: "the encode failed"})
+	err := t.sealer.cfg.Ring.Propose(ctx, catalog.SealAbort{Encode: t.encode, Why: "the encode failed"})
 	if err != nil && !errors.Is(err, catalog.ErrRaced) {
 		return fmt.Errorf("abort encode %s: %w", t.encode, err)
 	}

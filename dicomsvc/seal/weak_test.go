@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -20,39 +22,39 @@ const (
 
 // PackLineage reads the lineage of a pack from its shards. Errors are those of erasure.Store.Lineage.
 func PackLineage(ctx context.Context, store *erasure.Store, p *catalog.Pack) (erasure.Lineage, error) {
-	return store.Lineage(ctx, shardsOf(p))
+	return store.Lineage(ctx, retrieve.ShardsOf(p))
 }
 
 // link builds the lineage of a reseal: the lineages of the replaced packs, and a link from each of
 // them. It sets t.unlinked if some earlier backup will not open the new pack. A reseal that saves
 // images is never refused for the sake of a backup.
 func (t *attempt) link(ctx context.Context) error {
-	a := t.archive
-	if !a.catalog.Reached(LineageEdition) {
+	s := t.sealer
+	if !s.cfg.Catalog.Reached(LineageEdition) {
 		t.unlinked = errors.New("the upgrade is not finalized")
 		return nil
 	}
 	for _, id := range t.anew.packs {
-		old, err := a.catalog.Pack(ctx, id)
-		if isNotFound(err) {
+		old, err := s.cfg.Catalog.Pack(ctx, id)
+		if status.IsNotFound(err) {
 			return fmt.Errorf("pack %s: %w", id, catalog.ErrRaced)
 		}
 		if err != nil {
 			return err
 		}
-		key, err := PackKey(a.cfg.Vault, a.cfg.Ring, old)
+		key, err := retrieve.PackKey(s.cfg.Vault, s.cfg.RingID, old)
 		if err != nil {
 			t.unlinked = err
 			continue
 		}
-		earlier, err := PackLineage(ctx, a.store, old)
+		earlier, err := PackLineage(ctx, s.cfg.Store, old)
 		if err != nil {
 			t.unlinked = fmt.Errorf("read the lineage of pack %s: %w", id, err)
 			if ctx.Err() != nil || !t.anew.lost && !errors.Is(err, erasure.ErrPackCorrupt) {
 				return t.unlinked // a later attempt may reach the shards
 			}
 		}
-		t.lineage = append(append(t.lineage, earlier...), erasure.NewLink(a.cfg.Ring, old.Encode, erasure.PackKey(key), t.encode, erasure.PackKey(t.key)))
+		t.lineage = append(append(t.lineage, earlier...), erasure.NewLink(s.cfg.RingID, old.Encode, erasure.PackKey(key), t.encode, erasure.PackKey(t.key)))
 	}
 	if over := len(t.lineage) - erasure.LinksMax; over > 0 {
 		t.lineage, t.unlinked = t.lineage[over:], fmt.Errorf("the lineage has more than %d links", erasure.LinksMax)
@@ -66,10 +68,10 @@ func (t *attempt) noteUnlinked(ctx context.Context) error {
 	if t.unlinked == nil {
 		return nil
 	}
-	a := t.archive
-	a.cfg.Log.Warn("earlier backups may not open the resealed pack; write a new one with osteon backup", "pack", t.pack, "why", t.unlinked)
-	now := a.cfg.Now().UTC().Format(time.RFC3339Nano)
-	if err := a.propose(ctx, catalog.PutSetting{Key: SettingUnlinked, Value: []byte(now)}); err != nil {
+	s := t.sealer
+	s.cfg.Log.Warn("earlier backups may not open the resealed pack; write a new one with osteon backup", "pack", t.pack, "why", t.unlinked)
+	now := s.cfg.Now().UTC().Format(time.RFC3339Nano)
+	if err := s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: SettingUnlinked, Value: []byte(now)}); err != nil {
 		return fmt.Errorf("record that backups are stale: %w", err)
 	}
 	return nil

@@ -1,10 +1,11 @@
-package dicomsvc
+package seal
 
 import (
 	"fmt"
 	"slices"
 	"testing"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -155,7 +156,7 @@ func TestResealEnds(t *testing.T) {
 // Repair begins once all packs were gone through: that may not take long for each, whatever order their shards are in.
 func TestSurveyJudgesLayoutsOnce(t *testing.T) {
 	nodes := ringOf(3, 3, 3)
-	w, err := new(Archive).anewJudges(nodes, place.SurviveSiteNode)
+	w, err := NewSurvey(cluster.New(cluster.Config{}), nodes, place.SurviveSiteNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +168,7 @@ func TestSurveyJudgesLayoutsOnce(t *testing.T) {
 		}{{strong, false}, {weak, true}} {
 			turn := i % len(tt.Placement)
 			p := &catalog.Pack{Geometry: tt.Geometry, Placement: slices.Concat(tt.Placement[turn:], tt.Placement[:turn])}
-			if anew, err := w.has(t.Context(), p, layoutOf(p)); anew != tt.anew || err != nil {
+			if anew, err := w.IsWeak(t.Context(), p, LayoutOf(p)); anew != tt.anew || err != nil {
 				t.Fatalf("%s: to be sealed anew %t, %v; want %t", tt.Geometry, anew, err, tt.anew)
 			}
 		}

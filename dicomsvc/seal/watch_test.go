@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"testing"
@@ -16,7 +16,7 @@ func TestSealWatch(t *testing.T) {
 		return []catalog.StudyDue{{Study: "1.2.3", Unsealed: 1, UnsealedBytes: int64(size), First: at(first), Last: at(last)}}
 	}
 	const ahead = 1_000_000 // the ring's time
-	policy := SealPolicy{Quiet: time.Minute, Old: 10 * time.Minute, Bytes: 1000}
+	policy := Policy{Quiet: time.Minute, Old: 10 * time.Minute, Bytes: 1000}
 	wanted := func(study string, now time.Time) bool { return study == "1.2.3" && now.Before(at(ahead)) } // what commitment requests wait for
 	nobody := func(string, time.Time) bool { return false }
 	type step struct {

@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"cmp"
@@ -14,10 +14,10 @@ import (
 
 // sealLoop seals the studies that are due and whose first live node is this one: one at a time, as many as have seats while more than
 // sealAloneMax waits, since an encode spends part of its time in waiting for disks. Every sealTick it looks anew at what is due, also while it seals.
-func (a *Archive) sealLoop(ctx context.Context) {
+func (s *Sealer) sealLoop(ctx context.Context) {
 	tick := time.NewTicker(sealTick)
 	defer tick.Stop()
-	s := sealer{archive: a, retries: map[string]sealRetry{}, watch: sealWatch{}, running: map[string]int64{}, ended: make(chan sealEnd)}
+	q := schedule{sealer: s, retries: map[string]sealRetry{}, watch: sealWatch{}, running: map[string]int64{}, ended: make(chan sealEnd)}
 	var seals sync.WaitGroup
 	defer seals.Wait()
 	for {
@@ -25,20 +25,20 @@ func (a *Archive) sealLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			s.look(ctx)
-		case e := <-s.ended:
-			s.settle(ctx, e)
+			q.look(ctx)
+		case e := <-q.ended:
+			q.settle(ctx, e)
 		}
-		for s.mayStart() {
-			d, ok := s.next()
+		for q.mayStart() {
+			d, ok := q.next()
 			if !ok {
 				break
 			}
-			s.begin(d)
+			q.begin(d)
 			seals.Go(func() {
-				sealed, err := a.sealStudy(ctx, d)
+				sealed, err := s.sealStudy(ctx, d)
 				select {
-				case s.ended <- sealEnd{d, sealed, err}:
+				case q.ended <- sealEnd{d, sealed, err}:
 				case <-ctx.Done():
 				}
 			})
@@ -46,9 +46,9 @@ func (a *Archive) sealLoop(ctx context.Context) {
 	}
 }
 
-// sealer is what the sealLoop knows. It belongs to its goroutine.
-type sealer struct {
-	archive *Archive
+// schedule is what the sealLoop knows. It belongs to its goroutine.
+type schedule struct {
+	sealer  *Sealer
 	retries map[string]sealRetry
 	watch   sealWatch
 	due     []catalog.StudyDue // and not yet begun since the last look
@@ -65,45 +65,51 @@ type sealEnd struct {
 }
 
 // look reads what is due from the catalog.
-func (s *sealer) look(ctx context.Context) {
-	a := s.archive
-	if a.cfg.Settled != nil && !a.cfg.Settled() {
-		s.due = nil
+func (q *schedule) look(ctx context.Context) {
+	s := q.sealer
+	if !s.cfg.Ring.Settled() {
+		q.due = nil
 		return
 	}
-	unsealed, err := a.Unsealed(ctx)
+	unsealed, err := s.Unsealed(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
-			a.cfg.Log.Error("look for studies to seal", "err", err)
+			s.cfg.Log.Error("look for studies to seal", "err", err)
 		}
 		return
 	}
-	s.due = s.watch.due(unsealed, a.cfg.Now(), a.cfg.Seal, a.wantsSeal)
-	maps.DeleteFunc(s.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
-		return !slices.ContainsFunc(s.due, func(d catalog.StudyDue) bool { return d.Study == study })
+	q.due = q.watch.due(unsealed, s.cfg.Now(), s.cfg.Policy, s.isUrgent)
+	maps.DeleteFunc(q.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
+		return !slices.ContainsFunc(q.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
 	var versions int64
-	s.backlog, versions = a.dueCost(s.due)
-	a.pace.SetBehind(s.backlog > sealBehindMax || versions > sealBehindVersions)
-	a.pace.SetBusy(s.watch.fresh() > sealBusyBytes)
+	q.backlog, versions = s.dueCost(q.due)
+	s.pace.SetBehind(q.backlog > sealBehindMax || versions > sealBehindVersions)
+	s.pace.SetBusy(q.watch.fresh() > sealBusyBytes)
+}
+
+// isUrgent reports whether a study is to be sealed as soon as nothing comes to it: a commitment
+// waits for it, or a journal copy is lost.
+func (s *Sealer) isUrgent(study string, now time.Time) bool {
+	return s.cfg.Commitments.Wants(study, now) || s.cfg.Endangered(study)
 }
 
 // mayStart reports whether another study may be sealed beside those that are.
-func (s *sealer) mayStart() bool {
+func (q *schedule) mayStart() bool {
 	var taken int64
-	for _, seats := range s.running {
+	for _, seats := range q.running {
 		taken += seats
 	}
-	return taken == 0 || taken < sealSeats && s.backlog > sealAloneMax
+	return taken == 0 || taken < sealSeats && q.backlog > sealAloneMax
 }
 
 // next takes the next study that this node is to seal now.
-func (s *sealer) next() (catalog.StudyDue, bool) {
-	a, now := s.archive, s.archive.cfg.Now()
-	for len(s.due) > 0 {
-		d := s.due[0]
-		s.due = s.due[1:]
-		if s.running[d.Study] > 0 || now.Before(s.retries[d.Study].at) || !a.sealsHere(d.Study) && !a.commitments.wants(d.Study, now) {
+func (q *schedule) next() (catalog.StudyDue, bool) {
+	s, now := q.sealer, q.sealer.cfg.Now()
+	for len(q.due) > 0 {
+		d := q.due[0]
+		q.due = q.due[1:]
+		if q.running[d.Study] > 0 || now.Before(q.retries[d.Study].at) || !s.sealsHere(d.Study) && !s.cfg.Commitments.Wants(d.Study, now) {
 			continue
 		}
 		return d, true
@@ -112,21 +118,21 @@ func (s *sealer) next() (catalog.StudyDue, bool) {
 }
 
 // begin notes that a study is being sealed.
-func (s *sealer) begin(d catalog.StudyDue) { s.running[d.Study] = seatsOf(isSmall(d)) }
+func (q *schedule) begin(d catalog.StudyDue) { q.running[d.Study] = seatsOf(isSmall(d)) }
 
 // settle notes how an attempt ended.
-func (s *sealer) settle(ctx context.Context, e sealEnd) {
-	a, study := s.archive, e.due.Study
-	delete(s.running, study)
+func (q *schedule) settle(ctx context.Context, e sealEnd) {
+	s, study := q.sealer, e.due.Study
+	delete(q.running, study)
 	switch {
 	case e.sealed > 0 && e.err == nil, errors.Is(e.err, catalog.ErrRaced), ctx.Err() != nil:
-		delete(s.retries, study)
+		delete(q.retries, study)
 		return
 	case e.err != nil:
-		a.meter.Stats().SealFailed.Add(1)
-		a.cfg.Log.Warn("study not sealed, will be tried again", "versions", e.due.Unsealed, "err", e.err)
+		s.cfg.Meter.Stats().SealFailed.Add(1)
+		s.cfg.Log.Warn("study not sealed, will be tried again", "versions", e.due.Unsealed, "err", e.err)
 	}
-	s.retries[study] = s.retries[study].next(a.cfg.Now())
+	q.retries[study] = q.retries[study].next(s.cfg.Now())
 }
 
 // sealWatch is what a sealer has seen of the studies that are not sealed. Ring time may be ahead of this node's clock, for as
@@ -150,7 +156,7 @@ func (w sealWatch) fresh() (total int64) {
 // due returns the studies that rest for cfg.Quiet, are older than cfg.Old, or as large as cfg.Bytes, and forgets the ones that
 // are not listed any more. A study that a commitment request waits for, as wanted says, is due at once when nothing comes to it.
 // These come first, then the oldest.
-func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg SealPolicy, wanted func(study string, now time.Time) bool) (due []catalog.StudyDue) {
+func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg Policy, wanted func(study string, now time.Time) bool) (due []catalog.StudyDue) {
 	listed, asked := map[string]bool{}, map[string]bool{}
 	for _, d := range unsealed {
 		listed[d.Study] = true
@@ -187,9 +193,9 @@ func costOf(d catalog.StudyDue) int64 {
 }
 
 // dueCost is the cost and the number of versions of what is due and this node has to seal.
-func (a *Archive) dueCost(due []catalog.StudyDue) (cost, versions int64) {
+func (s *Sealer) dueCost(due []catalog.StudyDue) (cost, versions int64) {
 	for _, d := range due {
-		if a.sealsHere(d.Study) {
+		if s.sealsHere(d.Study) {
 			cost, versions = cost+costOf(d), versions+int64(d.Unsealed)
 		}
 	}

@@ -1,4 +1,4 @@
-package dicomsvc
+package seal
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ func TestSmallStudiesAreSealedSideBySide(t *testing.T) {
 		{"a thousand reports", catalog.StudyDue{Unsealed: 1, UnsealedBytes: 10 << 10}, 1000, sealSeats},
 		{"ten CT studies", catalog.StudyDue{Unsealed: 200, UnsealedBytes: 100 << 20}, 10, sealAtOnceMax},
 	} {
-		s := sealer{running: map[string]int64{}, backlog: tc.waiting * costOf(tc.study)}
+		s := schedule{running: map[string]int64{}, backlog: tc.waiting * costOf(tc.study)}
 		for s.mayStart() {
 			tc.study.Study += "1"
 			s.begin(tc.study)
@@ -41,7 +41,7 @@ func TestWhoWaitsLongestIsSealedFirst(t *testing.T) {
 	}
 	committed := func(study string, _ time.Time) bool { return study == "2" }
 	order := ""
-	for _, d := range (sealWatch{}).due(unsealed, now, SealPolicy{Quiet: time.Minute, Old: time.Hour, Bytes: 1 << 30}, committed) {
+	for _, d := range (sealWatch{}).due(unsealed, now, Policy{Quiet: time.Minute, Old: time.Hour, Bytes: 1 << 30}, committed) {
 		order += d.Study
 	}
 	if order != "2310" {

@@ -1,0 +1,126 @@
+package seal
+
+import (
+	"cmp"
+	"slices"
+
+	"osteon/erasure/place"
+	"osteon/erasure/plant"
+	"osteon/raft/catalog"
+)
+
+// renewal is what an encode replaces, and the plan that was the reason for it.
+type renewal struct {
+	packs []place.PackID
+	plan  place.Plan
+	why   string
+	lazy  bool // it saves space, no more
+	lost  bool // the old pack cannot be read; journals have its instances
+}
+
+// resealJudge decides which packs of a study are worth being sealed anew. Whatever it finds due is not due any more once that is done
+// on the same nodes, so that nothing is sealed over and over.
+type resealJudge struct {
+	nodes []place.Node
+	plan  place.Plan    // of a new pack on the nodes that are up
+	floor place.Survive // that somebody waits for, with the nodes that are up; empty: nobody
+	bytes int64         // what one pack takes
+	hold  bool          // reseals that only save space must wait, because they would make backups stale
+}
+
+// due returns what to do for the packs of a study; nil when they are best left as they are.
+func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
+	r := &renewal{plan: j.plan, lazy: true}
+	room, versions := j.bytes, catalog.MaxPackVersions
+	take := func(p *catalog.StudyPack, why string, lazy bool) {
+		size, left := p.PlainBytes-p.Dead.Bytes, p.Instances-p.Dead.Versions
+		if len(r.packs) > 0 && (size > room || left > versions || len(r.packs) == catalog.MaxReplaced) {
+			return
+		}
+		room, versions = room-size, versions-left
+		r.packs = append(r.packs, p.ID)
+		if r.why == "" || r.lazy && !lazy {
+			r.why = why
+		}
+		r.lazy = r.lazy && lazy
+	}
+	for i := range packs {
+		if why, lazy := j.reason(&packs[i]); why != "" && !(lazy && j.hold) {
+			take(&packs[i], why, lazy)
+		}
+	}
+	if len(r.packs) == 0 && j.floor == "" && !j.hold {
+		for _, p := range j.many(packs) {
+			take(p, "many small packs", true)
+		}
+	}
+	if len(r.packs) == 0 {
+		return nil
+	}
+	return r
+}
+
+// reason says why one pack should be sealed anew, "" when it should not, and whether that can wait.
+func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
+	if j.floor != "" {
+		now := place.Survives(p.Geometry, place.Lost(j.nodes).Strike(p.Placement), func(id place.NodeID) bool {
+			return slices.ContainsFunc(j.nodes, func(n place.Node) bool { return n.ID == id && n.Live })
+		})
+		if !now.Meets(j.floor) && now != place.SurviveLost && j.plan.Survives.Meets(j.floor) {
+			return "a commitment waits for it", false
+		}
+		return "", false
+	}
+	whole := place.Survives(p.Geometry, p.Placement, nil)
+	if !whole.Meets(j.plan.Wanted) && j.plan.Survives.Meets(whole) && j.plan.Survives != whole && !j.spreads(p) {
+		return "it survives less than it should", false
+	}
+	if !j.plan.Survives.Meets(j.plan.Wanted) && !j.plan.Survives.Meets(whole) && !plant.Is(plant.ResealWeaker) {
+		return "", false // nothing is worth being weaker
+	}
+	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.PlainBytes/resealDeadShare {
+		return "part of it was deleted", true
+	}
+	old, new := p.Geometry, j.plan.Geometry
+	if !j.plan.Fallback && 10*new.N()*old.K <= 9*old.N()*new.K {
+		return "it takes more space than it needs", true
+	}
+	return "", false
+}
+
+// spreads reports whether a pack is weak only because nodes that hold two of its shards stand in for others: these come back, or repair
+// moves shards, which costs less than a new pack.
+func (j *resealJudge) spreads(p *catalog.StudyPack) bool {
+	if !slices.ContainsFunc(p.Placement, func(s place.Slot) bool { return place.Held(p.Placement, s.Node) > 1 }) {
+		return false
+	}
+	_, better := place.Better(p.Geometry, p.Placement, j.nodes, j.plan.Wanted, p.ID[:])
+	return better || j.plan.Fallback
+}
+
+// many returns the small packs of a study that are worth being joined: as many as are together no smaller than the largest of them, so
+// that what is joined grows by half at least each time and nothing is written too often.
+func (j *resealJudge) many(packs []catalog.StudyPack) []*catalog.StudyPack {
+	var small []*catalog.StudyPack
+	for i := range packs {
+		whole := place.Survives(packs[i].Geometry, packs[i].Placement, nil)
+		if packs[i].PlainBytes < j.bytes/2 && (j.plan.Survives.Meets(whole) || j.plan.Survives.Meets(j.plan.Wanted)) {
+			small = append(small, &packs[i])
+		}
+	}
+	slices.SortStableFunc(small, func(a, b *catalog.StudyPack) int { return cmp.Compare(a.PlainBytes, b.PlainBytes) })
+	var total int64
+	joined := 0
+	for i, p := range small {
+		if total += p.PlainBytes; total > j.bytes {
+			break
+		}
+		if total >= 2*p.PlainBytes {
+			joined = i + 1
+		}
+	}
+	if joined < resealManyMin {
+		return nil
+	}
+	return small[:joined]
+}

@@ -1,0 +1,304 @@
+package seal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// errNoGain: the nodes changed since it was decided that a new pack would be better than the old ones.
+var errNoGain = errors.New("a new pack would no longer be better than the old ones")
+
+// resealer looks for packs that are due to be sealed anew, one part of the catalog after another. It keeps nothing: after a restart it
+// begins at the first pack.
+type resealer struct {
+	sealer  *Sealer
+	nodes   []place.Node // as they were when last seen to change
+	since   time.Time    // when that was
+	scanned uint32       // number of the pack up to which the catalog was looked through
+	next    time.Time    // when to look on
+	queue   []dueStudy   // found due
+	retries map[string]sealRetry
+}
+
+type dueStudy struct {
+	study string
+	lazy  bool // as in renewal
+}
+
+// resealLoop seals packs anew that are weaker or larger than they need to be.
+func (s *Sealer) resealLoop(ctx context.Context) {
+	r := &resealer{sealer: s, retries: map[string]sealRetry{}}
+	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
+		if err := r.run(ctx); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Error("look for packs to seal anew", "err", err)
+		}
+	}
+}
+
+// run does what is urgent, and else one study or one part of the search.
+func (r *resealer) run(ctx context.Context) error {
+	s := r.sealer
+	now, nodes := s.cfg.Now(), s.cfg.Ring.Nodes()
+	if !sameNodes(nodes, r.nodes) {
+		r.nodes, r.since, r.scanned, r.next, r.queue = slices.Clone(nodes), now, 0, now, nil
+	}
+	if now.Sub(r.since) < min(resealSoon, s.cfg.Policy.Anew) || s.cfg.Store.Ready() != nil { // a new pack takes room before the old ones go
+		return nil
+	}
+	for _, study := range s.cfg.Commitments.WantedAt(now) {
+		if _, err := r.study(ctx, study, s.cfg.Commitments.Floor()); err != nil {
+			return err
+		}
+	}
+	if now.Sub(r.since) < s.cfg.Policy.Anew || now.Before(r.next) || s.pace.IsPressed() {
+		return nil
+	}
+	if len(r.queue) == 0 {
+		return r.search(ctx)
+	}
+	study := r.take(s.cfg.LostShards())
+	if study == "" {
+		return nil
+	}
+	done, err := r.study(ctx, study, "")
+	if done != nil && done.lazy {
+		r.next = s.cfg.Now().Add(resealRest * s.cfg.Now().Sub(now))
+	}
+	return err
+}
+
+// take takes the next study out of the queue; "": none. What only saves space is left out, and found again later, while lost shards are awaited.
+func (r *resealer) take(awaited int) string {
+	for len(r.queue) > 0 {
+		next := r.queue[0]
+		if r.queue = r.queue[1:]; awaited == 0 || !next.lazy {
+			return next.study
+		}
+	}
+	return ""
+}
+
+// search looks through the next packs.
+func (r *resealer) search(ctx context.Context) error {
+	s := r.sealer
+	studies, last, err := s.cfg.Catalog.PackedStudies(ctx, r.scanned, resealScan)
+	if err != nil {
+		return err
+	}
+	if last == r.scanned {
+		now := s.cfg.Now()
+		r.scanned, r.next = 0, now.Add(s.cfg.Policy.Anew)
+		maps.DeleteFunc(r.retries, func(_ string, retry sealRetry) bool { return now.Sub(retry.at) > sealRetryMax })
+		return r.searchLost(ctx)
+	}
+	r.scanned = last
+	for _, packs := range studies {
+		study := packs[0].Study
+		if !s.sealsHere(study) {
+			continue
+		}
+		found, err := s.renewalOf(ctx, study, packs, "")
+		if err != nil {
+			return err
+		}
+		if found != nil {
+			r.queue = append(r.queue, dueStudy{study, found.lazy})
+		}
+	}
+	return nil
+}
+
+// searchLost looks through the lost packs for which this node keeps copies.
+func (r *resealer) searchLost(ctx context.Context) error {
+	s := r.sealer
+	for _, id := range s.weak.some(math.MaxUint64) {
+		p, err := s.cfg.Catalog.Pack(ctx, id)
+		switch {
+		case status.IsNotFound(err):
+		case err != nil:
+			return err
+		case s.isLost(r.nodes, p):
+			r.queue = append(r.queue, dueStudy{study: p.Study})
+		}
+	}
+	return nil
+}
+
+// study seals of one study what is due, and returns what that was: nil for nothing.
+func (r *resealer) study(ctx context.Context, study string, floor place.Survive) (*renewal, error) {
+	s := r.sealer
+	retry := r.retries[study]
+	if s.cfg.Now().Before(retry.at) {
+		return nil, nil
+	}
+	done, err := s.reseal(ctx, study, floor)
+	delete(r.retries, study)
+	if errors.Is(err, catalog.ErrEdition) { // until the ring is upgraded
+		r.retries[study] = sealRetry{at: s.cfg.Now().Add(sealRetryMax)}
+		return nil, nil
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) {
+		r.retries[study] = retry.next(s.cfg.Now())
+		s.cfg.Log.Warn("packs not sealed anew, will be tried again", "err", err)
+	}
+	return done, nil
+}
+
+// Reseal replaces packs of a study on this node until no new pack would be safer or smaller. It
+// returns how many packs it replaced. Its errors are those of SealNow.
+func (s *Sealer) Reseal(ctx context.Context, study string) (replaced int, err error) {
+	defer s.pace.Hurry()()
+	for {
+		done, err := s.reseal(ctx, study, "")
+		if done == nil || err != nil {
+			return replaced, err
+		}
+		replaced += len(done.packs)
+	}
+}
+
+// ResealDue returns how many studies have packs that will be resealed if no node joins or leaves.
+func (s *Sealer) ResealDue(ctx context.Context) (studies int, err error) {
+	for last := uint32(0); ; {
+		found, next, err := s.cfg.Catalog.PackedStudies(ctx, last, resealScan)
+		if err != nil || next == last {
+			return studies, err
+		}
+		last = next
+		for _, packs := range found {
+			due, err := s.renewalOf(ctx, packs[0].Study, packs, "")
+			if err != nil {
+				return studies, err
+			}
+			if due != nil {
+				studies++
+			}
+		}
+	}
+}
+
+// reseal replaces packs of a study by a better one, if there are any that are worth it, and returns which.
+func (s *Sealer) reseal(ctx context.Context, study string, floor place.Survive) (*renewal, error) {
+	packs, err := s.cfg.Catalog.StudyPacks(ctx, study)
+	if err != nil || len(packs) == 0 {
+		return nil, err
+	}
+	found, err := s.renewalOf(ctx, study, packs, floor)
+	if found == nil || err != nil {
+		return nil, err
+	}
+	n, err := s.encodeStudy(ctx, &sealing{study: study, anew: found})
+	if err != nil {
+		return nil, fmt.Errorf("%d packs, because %s: %w", len(found.packs), found.why, err)
+	}
+	if n == 0 { // deleted meanwhile
+		return nil, nil
+	}
+	return found, nil
+}
+
+// renewalOf judges the packs of a study by what can be placed now.
+func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.StudyPack, floor place.Survive) (*renewal, error) {
+	want, err := s.cfg.Ring.Wanted(ctx, study)
+	if err != nil {
+		return nil, err
+	}
+	nodes := s.cfg.Ring.Nodes()
+	plan, err := place.Choose(nodes, want, nil)
+	if errors.Is(err, place.ErrNoNodes) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	j := &resealJudge{nodes: nodes, plan: plan, floor: floor, bytes: s.cfg.Policy.Bytes, hold: !s.cfg.Catalog.Reached(LineageEdition)}
+	var lost, rest []catalog.StudyPack
+	for _, p := range packs {
+		if s.isLost(nodes, &p.Pack) {
+			lost = append(lost, p)
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	if found := j.due(rest); found != nil {
+		return found, nil
+	}
+	return s.sentAgainWhole(ctx, plan, lost)
+}
+
+// isLost reports whether a pack can never be read whole again, whichever nodes come back.
+func (s *Sealer) isLost(nodes []place.Node, p *catalog.Pack) bool {
+	away := func(s place.Slot) bool {
+		return !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == s.Node && n.Live })
+	}
+	if s.cfg.Unrepairable(p) && !slices.ContainsFunc(p.Placement, away) {
+		return true
+	}
+	return place.Survives(p.Geometry, place.Lost(nodes).Strike(p.Placement), func(id place.NodeID) bool {
+		return slices.ContainsFunc(nodes, func(n place.Node) bool { return n.ID == id })
+	}) == place.SurviveLost
+}
+
+// sentAgainWhole returns what to do for a lost pack whose instances were all sent again, or are in hot copies: until they are sealed anew, journals alone
+// have them. This node has to be one that keeps copies for the pack.
+func (s *Sealer) sentAgainWhole(ctx context.Context, plan place.Plan, lost []catalog.StudyPack) (*renewal, error) {
+	for i := range lost {
+		p := &lost[i]
+		if !s.weak.has(p.ID) {
+			continue
+		}
+		if whole, err := s.isReadable(ctx, p); whole || err != nil {
+			return &renewal{packs: []place.PackID{p.ID}, plan: plan, lost: true, why: "its shards are lost or damaged, and journals have its instances"}, err
+		}
+	}
+	return nil, nil
+}
+
+// isReadable reports whether every instance of a pack can be read from somewhere.
+func (s *Sealer) isReadable(ctx context.Context, p *catalog.StudyPack) (bool, error) {
+	for l, err := range s.cfg.Catalog.Versions(ctx, p.Study, "") {
+		if err != nil {
+			return false, err
+		}
+		if l.State != catalog.VersionSealed || l.Pack != p.ID {
+			continue
+		}
+		o, err := s.cfg.Source.Open(ctx, retrieve.NewInstance(l))
+		if err != nil {
+			return false, ctx.Err()
+		}
+		o.Close()
+	}
+	return true, nil
+}
+
+// sameNodes reports whether placement has the same choice among both.
+func sameNodes(a, b []place.Node) bool {
+	return slices.EqualFunc(a, b, place.Node.Like)
+}
+
+// collectAnew takes what is left in the packs that are to be replaced.
+func (t *attempt) collectAnew(ctx context.Context) error {
+	if t.plan.Geometry != t.anew.plan.Geometry || !t.plan.Survives.Meets(t.anew.plan.Survives) {
+		return errNoGain
+	}
+	for l, err := range t.sealer.cfg.Catalog.Versions(ctx, t.study, "") {
+		if err != nil {
+			return err
+		}
+		if l.State == catalog.VersionSealed && slices.Contains(t.anew.packs, l.Pack) {
+			t.versions = append(t.versions, l)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package seal
+
+import (
+	"context"
+	"time"
+
+	"osteon/raft/catalog"
+)
+
+// stableLoop tells the ring which studies have got nothing for a while, once for all nodes: the one that would seal the study does.
+func (s *Sealer) stableLoop(ctx context.Context) {
+	watch := stableWatch{}
+	for range s.cfg.Ring.SettledTicks(ctx, sealTick) {
+		restless, err := s.cfg.Catalog.Restless(ctx)
+		if err != nil {
+			s.cfg.Log.Error("look for studies that are stable", "err", err)
+			continue
+		}
+		var commands []catalog.Command
+		for _, r := range watch.stable(restless, s.cfg.Now(), s.cfg.Policy.Quiet) {
+			if s.sealsHere(r.Study) && len(commands) < stableAtOnce {
+				commands = append(commands, catalog.StudyStable{Study: r.Study, Since: r.Since})
+			}
+		}
+		if len(commands) == 0 {
+			continue
+		}
+		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+		// One to which more came meanwhile is refused, and seen again later.
+		if _, _, err := s.cfg.Catalog.Do(proposing, s.cfg.Ring.AsNode(), commands...); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Warn("stable studies not recorded, will be tried again", "studies", len(commands), "err", err)
+		}
+		cancel()
+	}
+}
+
+// stableWatch is since when, by this node's clock, each restless study has got nothing.
+type stableWatch map[string]restlessSeen
+
+type restlessSeen struct {
+	since uint64
+	at    time.Time
+}
+
+// stable returns the studies that have been quiet for long enough, by this node's clock or by ring time, and forgets those that
+// are not listed any more.
+func (w stableWatch) stable(restless []catalog.Restless, now time.Time, quiet time.Duration) (stable []catalog.Restless) {
+	listed := make(map[string]bool, len(restless))
+	for _, r := range restless {
+		listed[r.Study] = true
+		seen, known := w[r.Study]
+		if !known || seen.since != r.Since {
+			seen = restlessSeen{r.Since, now}
+			w[r.Study] = seen
+		}
+		if max(now.Sub(seen.at), now.Sub(r.At)) >= quiet {
+			stable = append(stable, r)
+		}
+	}
+	for study := range w {
+		if !listed[study] {
+			delete(w, study)
+		}
+	}
+	return stable
+}
