@@ -1,14 +1,5 @@
 package main
 
-import (
-	"context"
-	"fmt"
-	"io"
-	"time"
-
-	"osteon/node"
-)
-
 // backupCmd writes the file that key export writes: keys and decisions belong together.
 type backupCmd struct{ keyExportCmd }
 
@@ -19,36 +10,4 @@ func (backupCmd) Help() string {
 		"osteon rescue needs the backup to read studies from surviving disks. osteon restore creates a new ring from it.\n\n" +
 		"osteon key export writes the same file. A backup stays valid when packs are resealed, repaired or moved. " +
 		"With the automatic key backup, which osteon init and osteon key escrow turn on, every node keeps one and refreshes it at least once an hour."
-}
-
-type restoreCmd struct {
-	Backup string `arg:"" help:"File from osteon backup or osteon key export, or a node's keys.age." type:"path"`
-	initCmd
-	unlockFlags
-}
-
-// Help is shown below the flags.
-func (restoreCmd) Help() string {
-	return "The new ring starts without images. Send it the images from the old disks with osteon rescue --original --store AET@HOST:PORT.\n\n" +
-		"Corrections, holds and rejections apply again as the images arrive. Instances that had been deleted are stored but not served. " +
-		"If an instance has several versions, choose again which one is served (osteon qc)."
-}
-
-func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
-	table, err := openKeys(c.Backup, c.unlockFlags)
-	if err != nil {
-		return err
-	}
-	defer table.Close()
-	return c.found(ctx, g, table)
-}
-
-func printRestored(w io.Writer, r *node.Restored) {
-	if r == nil {
-		return
-	}
-	fmt.Fprintf(w, "Restored %d settings and decisions from the backup of ring %s, written at %s (catalog index %d).\n", r.Decisions, r.Ring, r.Made.Local().Format(time.DateTime), r.Applied)
-	for _, why := range r.Refused {
-		fmt.Fprintf(w, "Not restored: %s\n", why)
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	_ "time/tzdata" // where the machine has no time zones of its own (search.timezone)
 
@@ -203,4 +204,22 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 	}
 	text(escapingWriter{g.stdout})
 	return nil
+}
+
+// admin returns a client of the node that the flags name, else of the one that is installed here.
+func (g *Globals) admin() (*node.Admin, error) {
+	if _, err := os.Stat(g.installed); err == nil && g.Dir == "" && g.File == "" {
+		g.File = g.installed
+	}
+	cfg, faults, err := g.load(listenFlags{})
+	if err != nil {
+		return nil, err
+	}
+	if len(faults) > 0 {
+		return nil, fmt.Errorf("%w: %s", errConfig, strings.Join(faults, "\n"))
+	}
+	if cfg.Dir == "" {
+		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, or its configuration file with --config", errUsage)
+	}
+	return node.Dial(cfg.Dir), nil
 }

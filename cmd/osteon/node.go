@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"osteon/erasure/place"
 	"osteon/node"
 )
 
@@ -204,103 +203,5 @@ func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 	}{r, t}, func(w io.Writer) {
 		printDuty(w, r, "AFTER")
 		fmt.Fprintf(w, "next      on the new machine: osteon join TOKEN --dir DIR --name NAME, with this token, good until %s:\n%s\n", t.Expires.Local().Format(time.DateTime), t.Token)
-	})
-}
-
-type siteCmd struct {
-	Pause    sitePauseCmd    `cmd:"" help:"Start maintenance before you power off a site. No new data is placed there, and its data is not rebuilt elsewhere."`
-	Resume   siteResumeCmd   `cmd:"" help:"End the maintenance of a site."`
-	Timezone siteTimezoneCmd `cmd:"" help:"Show or set the time zone to assume when a site's scanners send dates and times without one."`
-}
-
-type siteTimezoneCmd struct {
-	Site     place.SiteID `arg:"" help:"Name of the site, as shown by osteon node list."`
-	Timezone string       `arg:"" optional:"" help:"Time zone such as Europe/Berlin, or off for none. Omit it to show the current one."`
-}
-
-func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	var s node.SiteTimezone
-	var err error
-	switch c.Timezone {
-	case "":
-		s, err = admin.SiteTimezone(ctx, c.Site)
-	case node.Off:
-		s, err = admin.SetSiteTimezone(ctx, c.Site, "")
-	default:
-		s, err = admin.SetSiteTimezone(ctx, c.Site, c.Timezone)
-	}
-	if err != nil {
-		return err
-	}
-	return g.print(s, func(w io.Writer) {
-		if s.Timezone == "" {
-			fmt.Fprintf(w, "site %s has no time zone: dates and times without an offset from UTC are left as they are\n", s.Site)
-			return
-		}
-		fmt.Fprintf(w, "site %s: dates and times without an offset from UTC are those of %s\n", s.Site, s.Timezone)
-	})
-}
-
-type sitePauseCmd struct {
-	Site place.SiteID  `arg:"" help:"Name of the site, as shown by osteon node list."`
-	For  time.Duration `help:"Maximum length of the maintenance. After that, the ring rebuilds any data that is still unavailable." default:"8h"`
-	Why  string        `help:"Reason to record. Do not include patient details." placeholder:"TEXT"`
-	forceFlag
-	DryRun bool `help:"Show the effect without changing anything."`
-}
-
-func (c sitePauseCmd) Run(ctx context.Context, g *Globals) error {
-	return g.changeSite(ctx, c.Site, "pause", node.DutyRequest{Why: c.Why, For: node.Duration(c.For), Force: c.Force, DryRun: c.DryRun})
-}
-
-type siteResumeCmd struct {
-	Site place.SiteID `arg:"" help:"Name of the site, as shown by osteon node list."`
-}
-
-func (c siteResumeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.changeSite(ctx, c.Site, "resume", node.DutyRequest{})
-}
-
-func (g *Globals) changeSite(ctx context.Context, site place.SiteID, act string, req node.DutyRequest) error {
-	admin, err := g.admin()
-	if err != nil {
-		return err
-	}
-	r, err := admin.ChangeSite(ctx, site, act, req)
-	if err != nil {
-		return err
-	}
-	return g.print(r, func(w io.Writer) { printDuty(w, r, "AFTER") })
-}
-
-type jobCmd struct {
-	List jobListCmd `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time."`
-}
-
-type jobListCmd struct{}
-
-func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Jobs(ctx)
-	if err != nil {
-		return err
-	}
-	return g.print(list, func(w io.Writer) {
-		if len(list) == 0 {
-			fmt.Fprintln(w, "no jobs are running")
-			return
-		}
-		t := newTable(w, "JOB", "WHAT", "SINCE", "LEFT", "BYTES LEFT", "OF", "A SECOND", "REMAINING")
-		defer t.flush()
-		for _, j := range list {
-			remaining := "not known yet"
-			switch {
-			case j.Waits != "":
-				remaining = j.Waits
-			case j.Remaining > 0:
-				remaining = "about " + time.Duration(j.Remaining).String()
-			}
-			t.row(j.Kind, j.What, j.Since.Local().Format(time.DateTime), j.Left,
-				bytesText(j.LeftBytes), bytesText(j.TotalBytes), bytesText(j.Rate), remaining)
-		}
 	})
 }

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/ed25519"
-	"encoding/base64"
-	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -13,14 +11,14 @@ import (
 	"os/exec"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 )
 
 // Approvers sign with the SSH keys that they have: ssh-keygen asks for the passphrase or the agent, on this machine or on another one. What it
 // writes is in OpenSSH's PROTOCOL.sshsig.
-
-const ed25519Name = "ssh-ed25519"
 
 // keyFileBytesMax bounds a file with a public key or a signature.
 const keyFileBytesMax = 64 << 10
@@ -69,29 +67,26 @@ func parseSignature(armoured []byte) ([]byte, error) {
 	if block == nil || block.Type != "SSH SIGNATURE" || !bytes.HasPrefix(block.Bytes, []byte("SSHSIG\x00\x00\x00\x01")) {
 		return nil, fmt.Errorf("%w: signature: %w", errUsage, errSignature)
 	}
-	parts := sshStrings(block.Bytes[10:]) // public key, namespace, reserved, hash, signature
-	if len(parts) != 5 || string(parts[3]) != "sha512" {
+	var envelope struct{ PublicKey, Namespace, Reserved, Hash, Signature string }
+	var signature ssh.Signature
+	if ssh.Unmarshal(block.Bytes[10:], &envelope) != nil || envelope.Hash != "sha512" || ssh.Unmarshal([]byte(envelope.Signature), &signature) != nil ||
+		signature.Format != ssh.KeyAlgoED25519 || len(signature.Blob) != ed25519.SignatureSize || len(signature.Rest) > 0 {
 		return nil, fmt.Errorf("%w: signature: %w", errUsage, errSignature)
 	}
-	inner := sshStrings(parts[4])
-	if len(inner) != 2 || string(inner[0]) != ed25519Name || len(inner[1]) != ed25519.SignatureSize {
-		return nil, fmt.Errorf("%w: signature: %w", errUsage, errSignature)
-	}
-	return inner[1], nil
+	return signature.Blob, nil
 }
 
 // parsePublicKey returns the Ed25519 key of a public key file of SSH.
 func parsePublicKey(line string) ([]byte, error) {
 	fields := strings.Fields(line)
-	if len(fields) < 2 || fields[0] != ed25519Name {
+	if len(fields) < 2 || fields[0] != ssh.KeyAlgoED25519 {
 		return nil, fmt.Errorf("%w: want the public half of an Ed25519 key, such as ~/.ssh/id_ed25519.pub (ssh-keygen -t ed25519)", errUsage)
 	}
-	blob, err := base64.StdEncoding.DecodeString(fields[1])
-	parts := sshStrings(blob)
-	if err != nil || len(parts) != 2 || string(parts[0]) != ed25519Name || len(parts[1]) != ed25519.PublicKeySize {
+	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(fields[0] + " " + fields[1]))
+	if err != nil || key.Type() != ssh.KeyAlgoED25519 {
 		return nil, fmt.Errorf("%w: the public key is cut or damaged", errUsage)
 	}
-	return parts[1], nil
+	return key.(ssh.CryptoPublicKey).CryptoPublicKey().(ed25519.PublicKey), nil
 }
 
 // readPublicKey reads a file with one public key. Empty lines and lines that begin with # are skipped.
@@ -99,7 +94,7 @@ func readPublicKey(path string) ([]byte, error) {
 	text, err := textfile.ReadFile(path, keyFileBytesMax)
 	if errors.As(err, new(*textfile.EncodingError)) {
 		// The key is ASCII, and the comment after it may have any encoding.
-		if raw, rerr := os.ReadFile(path); rerr == nil && bytes.HasPrefix(raw, []byte(ed25519Name)) {
+		if raw, rerr := os.ReadFile(path); rerr == nil && bytes.HasPrefix(raw, []byte(ssh.KeyAlgoED25519)) {
 			text, err = raw, nil
 		}
 	}
@@ -116,17 +111,4 @@ func readPublicKey(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %s holds several keys: give a file with only this approver's key", errUsage, path)
 	}
 	return parsePublicKey(strings.Join(keys, "\n"))
-}
-
-// sshStrings cuts b into the strings of RFC 4251 §5 that it consists of, nil when it does not.
-func sshStrings(b []byte) (parts [][]byte) {
-	for len(b) > 0 {
-		if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
-			return nil
-		}
-		n := 4 + int(binary.BigEndian.Uint32(b))
-		parts = append(parts, b[4:n])
-		b = b[n:]
-	}
-	return parts
 }

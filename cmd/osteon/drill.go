@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"osteon/node"
+)
+
+type drillCmd struct {
+	Run  drillRunCmd  `cmd:"" default:"withargs" help:"Read studies as if a site or some nodes were lost, and check that they match what was received."`
+	List drillListCmd `cmd:"" help:"List past drills."`
+	Show drillShowCmd `cmd:"" help:"Show the report of a drill."`
+}
+
+type drillRunCmd struct {
+	Lose    []string `help:"Parts to treat as lost: site=NAME or node=NAME, separated by commas. Default: the site that has gone longest without a drill." placeholder:"site=B"`
+	Studies int      `help:"Number of studies to read, chosen at random." default:"200" placeholder:"N"`
+}
+
+func (c drillRunCmd) Run(ctx context.Context, g *Globals) error {
+	lose, err := parseDown(c.Lose, "site", "node")
+	if err != nil {
+		return err
+	}
+	admin, err := g.admin()
+	if err != nil {
+		return err
+	}
+	r, err := admin.Drill(ctx, node.DrillRequest{Sites: lose["site"], Nodes: lose["node"], Studies: c.Studies})
+	if err != nil {
+		return err
+	}
+	if err := g.print(r, func(w io.Writer) { printDrill(w, r) }); err != nil {
+		return err
+	}
+	if !r.Good {
+		return fmt.Errorf("%w: %d of %d studies cannot be read without %s", errPartly, r.FailedStudies, r.Studies, strings.Join(r.Asked, ", "))
+	}
+	return nil
+}
+
+type drillListCmd struct{}
+
+func (drillListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	list, err := admin.Drills(ctx)
+	if err != nil {
+		return err
+	}
+	return g.print(list, func(w io.Writer) {
+		t := newTable(w, "DRILL", "AT", "WITHOUT", "STUDIES", "FAILED", "TOOK", "SIGNED BY")
+		defer t.flush()
+		for _, r := range list {
+			t.row(r.ID, r.At.Local().Format(time.DateTime), strings.Join(r.Asked, ", "),
+				r.Studies, r.FailedStudies, time.Duration(r.Took), choose(r.SignedBy != "", r.SignedBy, "NOT VALID"))
+		}
+	})
+}
+
+type drillShowCmd struct {
+	ID string `arg:"" optional:"" help:"ID of the drill, as shown by osteon drill list. Default: the latest drill."`
+}
+
+func (c drillShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	list, err := admin.Drills(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		if c.ID == "" || r.ID == c.ID {
+			return g.print(r, func(w io.Writer) { printDrill(w, r) })
+		}
+	}
+	return fmt.Errorf("%w: no such drill: osteon drill list", node.ErrNotFound)
+}
+
+func printDrill(w io.Writer, r node.DrillReport) {
+	fmt.Fprintf(w, "drill      %s at %s by %s\n", r.ID, r.At.Local().Format(time.DateTime), r.By)
+	fmt.Fprintf(w, "without    %s (%s)\n", strings.Join(r.Asked, ", "), strings.Join(r.Away, ", "))
+	took := time.Duration(r.Took)
+	rate := ""
+	if took > 0 {
+		rate = fmt.Sprintf(", %s a second", bytesText(int64(float64(r.Bytes)/took.Seconds())))
+	}
+	fmt.Fprintf(w, "read       %d studies, %d instances, %s in %s%s\n", r.Studies, r.Instances, bytesText(r.Bytes), took, rate)
+	if r.Good {
+		fmt.Fprintln(w, "result     good: every instance is as it was received")
+	} else {
+		fmt.Fprintf(w, "result     %d instances of %d studies could not be read\n", r.FailedInstances, r.FailedStudies)
+		for _, f := range r.Failures {
+			fmt.Fprintf(w, "  %s  %d instances: %s\n", f.Study, f.Instances, f.Why)
+		}
+	}
+	if r.SignedBy == "" {
+		fmt.Fprintf(w, "signature  NOT VALID: %s\n", r.Unsigned)
+		return
+	}
+	fmt.Fprintf(w, "signature  of node %s\n", r.SignedBy)
+}

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"osteon/dicomsvc/parse"
+	"osteon/erasure/place"
+	"osteon/node"
+)
+
+type initCmd struct {
+	listenFlags
+	Ring    string `help:"Name of the ring, as shown by osteon status." default:"osteon"`
+	Name    string `help:"Name of this node. It must be unique in the ring." default:"a1"`
+	Site    string `help:"Site (data centre) of this node." default:"a"`
+	Survive string `help:"Failure that stored studies must survive: node, site, site+node or two-sites. Default: the strongest level that the ring can meet."`
+
+	SaveRecoveryKey string `help:"File to save the recovery key to, which opens the automatic key backups. Default: recovery.key beside root.key; move it off the machine afterwards." type:"path" placeholder:"FILE"`
+	onceFlag
+}
+
+// onceFlag lets containers give init or join at every start.
+type onceFlag struct {
+	Once bool `help:"Do nothing, and succeed, if the directory already holds a node. Useful in containers."`
+}
+
+// done reports whether there is nothing left to do.
+func (o onceFlag) done(g *Globals, cfg node.Config) bool {
+	if !o.Once || !node.Enrolled(cfg, node.Env{}) {
+		return false
+	}
+	fmt.Fprintf(g.stderr, "%s holds a node already. Nothing was changed.\n", cfg.Dir)
+	return true
+}
+
+func (c initCmd) Run(ctx context.Context, g *Globals) error { return c.found(ctx, g, nil) }
+
+// found founds a ring, from a backup where there is one.
+func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error {
+	cfg, err := g.loadWith(c.listenFlags, func(cfg *node.Config) {
+		if c.Survive != "" {
+			cfg.Survive = place.Survive(c.Survive)
+		}
+	})
+	if err != nil || c.done(g, cfg) {
+		return err
+	}
+	site, err := parse.Site(place.SiteID(c.Site))
+	if err != nil {
+		return fmt.Errorf("%w: --site: %w", errUsage, err)
+	}
+	result, err := node.Init(ctx, cfg, node.Env{}, node.InitRequest{
+		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,
+		Escrow: true, RecoveryKey: c.SaveRecoveryKey,
+	})
+	if err != nil {
+		return err
+	}
+	return g.print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "Created ring %s.\nThis is node %s at site %s. Its data is in %s.\n", result.Ring, result.Name, result.Site, cfg.Dir)
+		printRestored(w, result.Restored)
+		fmt.Fprintf(w, "Root key: %s\n  %s\n", result.RootKey, result.RootKeyNote)
+		if result.RecoveryKey != "" {
+			fmt.Fprintf(w, "Recovery key: %s\n  %s\n", result.RecoveryKey, result.RecoveryKeyNote)
+		} else {
+			fmt.Fprintln(w, "The automatic key backup is on. The old ring's recovery key or identity opens it.")
+		}
+		serve, at := g.next(c.listenFlags)
+		fmt.Fprintf(w, "Next: %s\nTo add a node, create a join token: osteon token create%s --site %s\n", serve, at, result.Site)
+	})
+}
+
+// next returns the command that starts the node which was just made with flags, and those with which others find it: none for that of the package.
+func (g *Globals) next(flags listenFlags) (serve, at string) {
+	given := flags.given(new(node.Config))
+	if g.File == g.installed && g.Dir == "" {
+		for _, o := range given { // the service has no flags
+			serve += fmt.Sprintf("set %s to %s in %s, then ", o.setting, o.value, g.File)
+		}
+		return serve + "sudo systemctl enable --now osteon", ""
+	}
+	if g.File != "" {
+		at = " --config " + g.File
+	}
+	if g.Dir != "" {
+		at += " --dir " + g.Dir
+	}
+	serve = "osteon serve" + at
+	for _, o := range given {
+		serve += " --" + o.flag + " " + o.value
+	}
+	return serve, at
+}

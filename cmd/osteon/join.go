@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/textfile"
+	"osteon/erasure/place"
+	"osteon/node"
+)
+
+type joinCmd struct {
+	listenFlags
+	JoinToken string `arg:"" name:"token" help:"Join token from osteon token create, or @FILE to read it from a file."`
+	Name      string `help:"Name of this node. It must be unique in the ring." required:""`
+	Site      string `help:"Site (data centre) of this node. Default: the site that the token names."`
+	Witness   bool   `help:"Join as a witness: the node votes but stores no images."`
+	onceFlag
+}
+
+func (c joinCmd) Run(ctx context.Context, g *Globals) error {
+	cfg, err := g.loadValid(c.listenFlags)
+	if err != nil || c.done(g, cfg) {
+		return err
+	}
+	word := c.JoinToken
+	if file, ok := strings.CutPrefix(word, "@"); ok {
+		raw, err := textfile.ReadFile(file, secretFileMax)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		}
+		word = string(raw)
+	}
+	token, err := node.ParseToken(parse.Trim(word))
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	result, err := node.Join(ctx, cfg, node.Env{}, node.JoinRequest{
+		Token: token, NodeName: parse.Trim(c.Name), Site: place.SiteID(parse.Trim(c.Site)), Witness: c.Witness,
+	})
+	if err != nil {
+		return err
+	}
+	return g.print(result, func(w io.Writer) {
+		serve, _ := g.next(c.listenFlags)
+		fmt.Fprintf(w, "Node %s at site %s joined ring %s.\nRoot key: %s\n  %s\nNext: %s\n",
+			result.Name, result.Site, result.Ring, result.RootKey, result.RootKeyNote, serve)
+	})
+}

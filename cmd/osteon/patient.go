@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"osteon/node"
+)
+
+type patientCmd struct {
+	List    patientListCmd    `cmd:"" help:"List patients, or find them by name or ID."`
+	Show    patientShowCmd    `cmd:"" help:"Show a patient's studies and corrections."`
+	Merge   patientMergeCmd   `cmd:"" help:"Merge a patient into another, including studies that arrive later. The originals are kept."`
+	Unmerge patientUnmergeCmd `cmd:"" help:"Undo the merge of a patient."`
+	Correct patientCorrectCmd `cmd:"" help:"Correct attributes of a patient. The originals are kept."`
+	Erase   patientEraseCmd   `cmd:"" help:"Request the erasure of all studies of a patient. Two approvers must approve."`
+	Warm    patientWarmCmd    `cmd:"" help:"Cache a patient's studies at a site, so that the site can read them without the others."`
+}
+
+type patientListCmd struct{ patientFilterFlags }
+
+func (c patientListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	list, err := admin.FindPatients(ctx, c.filter())
+	if err != nil {
+		return err
+	}
+	if list.More {
+		defer g.noteCut(c.Limit)
+	}
+	return g.print(list.Patients, func(w io.Writer) {
+		if len(list.Patients) == 0 {
+			fmt.Fprintln(w, "No patient matches.")
+			return
+		}
+		t := newTable(w, "PATIENT ID", "ISSUER", "NAME", "BIRTH DATE", "SEX", "STUDIES")
+		defer t.flush()
+		for _, p := range list.Patients {
+			t.row(p.ID, p.Issuer, p.Name, p.BirthDate, p.Sex, p.Studies)
+		}
+	})
+}
+
+type patientShowCmd struct {
+	Patient string `arg:"" help:"Patient ID, or ID^^^ISSUER."`
+}
+
+func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	p, err := admin.Patient(ctx, c.Patient)
+	if err != nil {
+		return err
+	}
+	return g.print(p, func(w io.Writer) {
+		fmt.Fprintln(w, "patient", escapeText(p.Patient))
+		printValues(w, p.Values)
+		for _, study := range p.Studies {
+			fmt.Fprintln(w, "study  ", escapeText(study))
+		}
+		for _, c := range p.Corrections {
+			printCorrection(w, c)
+		}
+	})
+}
+
+type patientMergeCmd struct {
+	Patient string            `arg:"" help:"Patient to merge away, as ID or ID^^^ISSUER."`
+	Into    string            `arg:"" help:"Patient who receives the studies, as ID or ID^^^ISSUER." kind:"patient"`
+	New     bool              `help:"The receiving ID is not in the archive yet. Use this to give a patient a new ID."`
+	Set     map[string]string `help:"With --new: an attribute to change as well, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
+}
+
+func (c patientMergeCmd) Run(ctx context.Context, g *Globals) error {
+	return g.correct(ctx, node.CorrectionRequest{Kind: "patient merge", Patient: c.Patient, To: c.Into, New: c.New, Values: c.Set}, c.correctionFlags)
+}
+
+type patientUnmergeCmd struct {
+	Patient string `arg:"" help:"Patient that was merged, as ID or ID^^^ISSUER."`
+	Why     string `help:"Reason for the change. It is recorded in the history." required:""`
+}
+
+func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	list, err := admin.Corrections(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range slices.Backward(list) {
+		if m.Kind == "patient merge" && m.Patient == c.Patient && m.UndoneAt == nil {
+			return g.undo(ctx, admin, m.Number, c.Why)
+		}
+	}
+	return fmt.Errorf("%w: the patient was not merged", node.ErrNotFound)
+}
+
+type patientCorrectCmd struct {
+	Patient string            `arg:"" help:"Patient ID, or ID^^^ISSUER."`
+	Set     map[string]string `help:"Attribute and its new value, such as PatientBirthDate=19700131. Repeat for more." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
+}
+
+func (c patientCorrectCmd) Run(ctx context.Context, g *Globals) error {
+	return g.correct(ctx, node.CorrectionRequest{Kind: "patient correct", Patient: c.Patient, Values: c.Set}, c.correctionFlags)
+}

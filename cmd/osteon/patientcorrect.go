@@ -1,0 +1,137 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/node"
+)
+
+// dryRunFlag is the flag of commands that can check a change without making it.
+type dryRunFlag struct {
+	DryRun bool `help:"Check the change and show which patients or studies it affects, but change nothing."`
+}
+
+const dryRunNote = "Dry run: nothing was changed. Run the command without --dry-run to make the change."
+
+// correctionFlags are the flags that all corrections share.
+type correctionFlags struct {
+	Why string `help:"Reason for the change. It is recorded in the history." required:""`
+	dryRunFlag
+}
+
+// correct makes a correction, or only checks it, and prints the patients whom it affects.
+func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest, flags correctionFlags) error {
+	req.Why = flags.Why
+	admin, err := g.admin()
+	if err != nil {
+		return err
+	}
+	if flags.DryRun {
+		return g.previewCorrection(ctx, admin, req)
+	}
+	c, err := admin.Correct(ctx, req)
+	if err != nil {
+		return err
+	}
+	return g.print(c, func(w io.Writer) {
+		printCorrection(w, c)
+		if c.Touched != nil { // an older node does not say
+			printTouched(w, *c.Touched)
+			fmt.Fprintf(w, "Changed %s.\n", studiesText(c.Touched.Studies))
+		}
+		fmt.Fprintf(w, "To undo this: osteon study undo %d --why REASON\n", c.Number)
+	})
+}
+
+func (g *Globals) previewCorrection(ctx context.Context, admin *node.Admin, req node.CorrectionRequest) error {
+	p, err := admin.PreviewCorrection(ctx, req)
+	if err != nil {
+		return err
+	}
+	result := struct {
+		node.CorrectionPreview
+		DryRun bool `json:"dry_run"`
+	}{p, true}
+	return g.print(result, func(w io.Writer) {
+		fmt.Fprintln(w, correctionText(node.Correction{Kind: p.Kind, Patient: p.Patient, Study: p.Study, Series: p.Series, To: p.To, ToUID: p.ToStudy}))
+		printValues(w, p.Values)
+		printTouched(w, p.Touched)
+		fmt.Fprintf(w, "This would change %s.\n%s\n", studiesText(p.Touched.Studies), dryRunNote)
+	})
+}
+
+// printTouched prints the patients of a correction as they were before it.
+func printTouched(w io.Writer, e dicomsvc.CorrectionEffect) {
+	t := newTable(w, "BEFORE", "PATIENT ID", "NAME", "BIRTH DATE", "SEX", "STUDIES")
+	defer t.flush()
+	row := func(role string, p dicomsvc.PatientSummary) {
+		t.row(role, patientID(p.ID, p.Issuer), p.Name, p.BirthDate, p.Sex, p.Studies)
+	}
+	switch {
+	case e.To == nil:
+		row("patient", e.Patient)
+	case e.To.Studies == 0:
+		row("from", e.Patient)
+		row("to (new)", *e.To)
+	default:
+		row("from", e.Patient)
+		row("to", *e.To)
+	}
+}
+
+func studiesText(n int) string {
+	if n == 1 {
+		return "1 study"
+	}
+	return fmt.Sprintf("%d studies", n)
+}
+
+type undoCmd struct {
+	Number uint64 `arg:"" help:"Number of the correction, as shown by osteon qc history."`
+	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
+}
+
+func (c undoCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+	return g.undo(ctx, admin, c.Number, c.Why)
+}
+
+func (g *Globals) undo(ctx context.Context, admin *node.Admin, number uint64, why string) error {
+	c, err := admin.UndoCorrection(ctx, number, why)
+	if err != nil {
+		return err
+	}
+	return g.print(c, func(w io.Writer) { printCorrection(w, c) })
+}
+
+// correctionText says in one line which correction is made to which object.
+func correctionText(c node.Correction) string {
+	text := c.Kind + ":"
+	for _, part := range []struct{ name, text string }{
+		{"patient", c.Patient}, {"study", c.Study}, {"series", c.Series}, {"question", c.Question}, {"to", c.To}, {"to", c.ToUID},
+	} {
+		if part.text != "" {
+			text += " " + part.name + " " + escapeText(part.text)
+		}
+	}
+	return text
+}
+
+func printCorrection(w io.Writer, c node.Correction) {
+	fmt.Fprintf(w, "%d  %s\n   %s, %s: %s\n", c.Number, correctionText(c), c.At.Local().Format(time.DateTime), escapeText(c.By), escapeText(c.Why))
+	printValues(w, c.Values)
+	if c.UndoneAt != nil {
+		fmt.Fprintf(w, "   undone %s, %s: %s\n", c.UndoneAt.Local().Format(time.DateTime), escapeText(c.UndoneBy), escapeText(c.UndoneWhy))
+	}
+}
+
+func printValues(w io.Writer, values map[string]string) {
+	for _, keyword := range slices.Sorted(maps.Keys(values)) {
+		fmt.Fprintf(w, "   %s = %s\n", keyword, escapeText(values[keyword]))
+	}
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"osteon/node"
+)
+
+type serveCmd struct{ listenFlags }
+
+func (c serveCmd) Run(ctx context.Context, g *Globals) error {
+	cfg, err := g.loadValid(c.listenFlags)
+	if err != nil {
+		return err
+	}
+	log, err := node.NewLog(g.stderr, cfg.Log)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errConfig, err)
+	}
+	spareThread()
+	defer paceCollector()()
+	return node.Run(ctx, cfg, node.Env{Log: log})
+}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"osteon/node"
+)
+
+type studyMoveCmd struct {
+	UID     string            `arg:"" help:"Study Instance UID."`
+	Patient string            `help:"Move the study to this patient, given as ID or ID^^^ISSUER." placeholder:"ID"`
+	Into    string            `help:"Move into the study with this UID, including instances that arrive later. The word new creates a study with a new UID." placeholder:"UID" kind:"uid"`
+	Series  string            `help:"With --into: move only this series." placeholder:"UID"`
+	New     bool              `help:"The receiving patient or study is not in the archive yet."`
+	Set     map[string]string `help:"With --new: an attribute of the new patient, such as PatientName=DOE^JANE. Repeat for more." placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
+}
+
+func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
+	req := node.CorrectionRequest{
+		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set,
+	}
+	switch {
+	case c.Into == "" && (c.Patient == "" || c.Series != ""):
+		return fmt.Errorf("%w: name the patient to move the study to with --patient, or the study with --into", errUsage)
+	case strings.EqualFold(c.Into, "new"):
+		req.Kind, req.ToStudy, req.New = "series move", "", true
+	case c.Into != "":
+		req.Kind = "series move"
+	}
+	return g.correct(ctx, req, c.correctionFlags)
+}
+
+type studyCorrectCmd struct {
+	UID    string            `arg:"" help:"Study Instance UID."`
+	Series string            `help:"Correct this series instead of the study." placeholder:"UID"`
+	Set    map[string]string `help:"Attribute and its new value, such as AccessionNumber=A17. Repeat for more." required:"" placeholder:"KEYWORD=VALUE" mapsep:"none"`
+	correctionFlags
+}
+
+func (c studyCorrectCmd) Run(ctx context.Context, g *Globals) error {
+	req := node.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set}
+	if c.Series != "" {
+		req.Kind = "series correct"
+	}
+	return g.correct(ctx, req, c.correctionFlags)
+}
