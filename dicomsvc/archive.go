@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
 	"osteon/erasure"
@@ -120,15 +121,14 @@ type Archive struct {
 
 	tasks       *notify.Runner
 	commitments commitments
-	repairs     repairs
+	repairer    *repair.Repairer
+	scrubber    *repair.Scrubber
 	copier      *offsite.Copier
 	sealer      *seal.Sealer
 	warmer      *seal.Warmer
 
 	stop context.CancelFunc
 	wait sync.WaitGroup
-
-	patrol patrol
 }
 
 // Open replays what this node holds, so that everything it acknowledged is found again, and opens the
@@ -138,13 +138,6 @@ func Open(cfg Config) (*Archive, error) {
 		return nil, errors.New("open archive: Catalog, Store, Topology, Now and Rand are required")
 	}
 	cfg.Seal = cfg.Seal.WithDefaults()
-	cfg.Scrub.setDefaults()
-	if cfg.Repair.Grace == 0 {
-		cfg.Repair.Grace = 10 * time.Minute
-	}
-	if cfg.Repair.Rate == 0 {
-		cfg.Repair.Rate = 16 << 20
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
@@ -169,11 +162,9 @@ func Open(cfg Config) (*Archive, error) {
 	})
 	a.commitments.init()
 	a.poison.init(cfg.Now)
-	a.patrol.init(a)
-	a.patrol.load()
-	a.repairs.init(a)
+	a.scrubber = repair.NewScrubber(a.scrubberConfig())
 	store, err := cfg.Store(Callbacks{
-		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.patrol.note, Arrived: a.meter.Arrive,
+		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.scrubber.NoteDamage, Arrived: a.meter.Arrive,
 	})
 	if err != nil {
 		a.backlog.Close()
@@ -185,10 +176,12 @@ func Open(cfg Config) (*Archive, error) {
 	})
 	a.warmer = seal.NewWarmer(a.warmerConfig())
 	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warmer.NoteRead})
+	a.repairer = repair.New(a.repairConfig())
 	if a.sealer, err = seal.New(context.Background(), a.sealConfig()); err != nil {
 		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())
 	}
+	a.scrubber.Attach(store, a.source, a.sealer, a.repairer)
 	a.copier = offsite.New(a.offsiteConfig())
 	a.backlog.Replay(store, opener{a}, a.sealer.ReleaseFound)
 	return a, nil
@@ -199,8 +192,8 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealer.Run, a.retentionLoop, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubLoop,
-		a.repairLoop, a.warmer.Run, a.contentLoop, backfill{a}.run,
+		a.backlog.Run, a.sealer.Run, a.retentionLoop, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
+		a.repairer.Run, a.warmer.Run, a.contentLoop, backfill{a}.run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it
@@ -241,6 +234,12 @@ func (a *Archive) Sealer() *seal.Sealer { return a.sealer }
 
 // Warmer returns the service that keeps hot copies of sealed studies.
 func (a *Archive) Warmer() *seal.Warmer { return a.warmer }
+
+// Repairer returns the service that rebuilds and moves shards.
+func (a *Archive) Repairer() *repair.Repairer { return a.repairer }
+
+// Scrubber returns the service that verifies this node's shards.
+func (a *Archive) Scrubber() *repair.Scrubber { return a.scrubber }
 
 // Offsite returns the service that keeps the off-ring copy.
 func (a *Archive) Offsite() *offsite.Copier { return a.copier }

@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"context"
+	"time"
 
 	"osteon/raft/catalog"
 )
@@ -44,3 +45,21 @@ func (a *Archive) Warm(ctx context.Context, study string) (here bool, err error)
 
 // Hot is [seal.Warmer.Status].
 func (a *Archive) Hot() HotStatus { return a.warmer.Status() }
+
+// RepairStatus is [repair.Repairer.Status].
+func (a *Archive) RepairStatus() RepairStatus { return a.repairer.Status() }
+
+// Scrubbed is [repair.Scrubber.Status].
+func (a *Archive) Scrubbed() (ScrubStatus, error) { return a.scrubber.Status() }
+
+// ScrubNow is [repair.Scrubber.ScrubNow].
+func (a *Archive) ScrubNow() { a.scrubber.ScrubNow() }
+
+// CompareSoon is [repair.Scrubber.CompareSoon].
+func (a *Archive) CompareSoon() { a.scrubber.CompareSoon() }
+
+// Damaged is [repair.Scrubber.Damaged].
+func (a *Archive) Damaged() int { return a.scrubber.Damaged() }
+
+// OldestRead is [repair.Scrubber.OldestRead].
+func (a *Archive) OldestRead() time.Time { return a.scrubber.OldestRead() }

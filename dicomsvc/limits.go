@@ -13,8 +13,6 @@ const (
 	offerTimeout = 10 * time.Second
 	// offerRetryMax is the longest pause between offers while there is no quorum.
 	offerRetryMax = 2 * time.Second
-	// mendRetry is the pause between two rounds over damage that could not be mended.
-	mendRetry = 30 * time.Second
 	// cataloguedMax bounds the wait for the catalog where an acknowledgement means that too; beyond it the
 	// sender is told to retry (P2: no single fault delays a response by more than 5 s).
 	cataloguedMax = 4 * time.Second
@@ -63,59 +61,6 @@ const (
 	noteLag = 10 * time.Minute
 	// noteReferences is how many instances one note rejects: some 1 MiB.
 	noteReferences = 4096
-	// scrubLook and scrubLookMax are the shortest and the longest time until the patrol looks whether something is due.
-	scrubLook    = time.Second
-	scrubLookMax = time.Minute
-	// scrubPage is how many packs are listed at once; scrubSaveEvery is how often it is written down how far the patrol has come.
-	scrubPage      = 64
-	scrubSaveEvery = 10 * time.Second
-	// clockSlack is how far the beginning of a round may lie ahead before the clock is taken to have been wrong.
-	clockSlack = time.Minute
-	// compareFirst and compareEvery are when the shards on the disk are held against the catalog, compareAgain is when that is tried
-	// again after the ring could not be asked.
-	compareFirst = time.Minute
-	compareEvery = 24 * time.Hour
-	compareAgain = 10 * time.Minute
-	// damagedMax bounds the damaged shards that are remembered; a new round finds the others.
-	damagedMax = 4096
-	// mendAgainMin and mendAgainMax are the shortest and the longest pause before a damaged shard that could not be mended is
-	// tried again.
-	mendAgainMin = 5 * time.Second
-	mendAgainMax = 5 * time.Minute
-	// repairTick is how often the nodes are looked at, and how often all packs are gone through at most while shards wait for repair; that takes one
-	// part in surveyShare of the time. repairIdle is how often it is done otherwise.
-	repairTick  = 2 * time.Second
-	surveyShare = 20
-	repairIdle  = 10 * time.Minute
-	// idleShare: a look through the whole archive that finds nothing takes one part in that many of the time, unless it would be more than idlePauseMax to the next.
-	idleShare    = 100
-	idlePauseMax = 24 * time.Hour
-	// repairSettle is how long a node must be away before anything of it is made again: a process that is started anew costs nothing.
-	repairSettle = 15 * time.Second
-	// repairStall is how long moves wait while not one lost shard is made again: longer than a large one takes at the usual rate. Those that are left then
-	// cannot be made, and may never be.
-	repairStall = 30 * time.Minute
-	// marginSoon is how many shards beyond those that it takes a pack may have left before its repair waits for no grace.
-	marginSoon = 1
-	// repairRound is when the most urgent shards are looked for again, repairJobsMax how many are listed until then, repairsAtOnce how many a
-	// node makes at a time: those of small packs wait for syncs and the ring, not for bytes.
-	repairRound   = 30 * time.Second
-	repairJobsMax = 1024
-	repairsAtOnce = 4
-	// levelMargin is how much emptier than the ring a node must be, as a part of its disk, before old shards move to it: more than the free space
-	// that nodes tell each other is rounded.
-	levelMargin = 0.1
-	// retryMin and retryMax bound the backoff after a shard could not be rebuilt.
-	retryMin = 2 * time.Second
-	retryMax = 5 * time.Minute
-	// repairWaitMax bounds one pause for the sake of the rate.
-	repairWaitMax = 10 * time.Second
-	// relocateTriesMax is how often the move of a shard is proposed while others of its pack move too.
-	relocateTriesMax = 8
-	// strayRest is how long a shard stays whose move the ring may still decide.
-	strayRest = time.Minute
-	// straysMax bounds how many of them are remembered; the next comparison of disk and catalog finds the others.
-	straysMax = 1 << 16
 	// instancesPage is how many instances of a retrieve request are listed at once at first; each further page of a
 	// study has twice as many, up to instancesPageMax, two of which take some 20 MB.
 	instancesPage    = 512

@@ -246,10 +246,10 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 	}
 	away.Store(true)
 	joined.Store(true)
-	eventually(t, "the new node sees that shards are away", func() bool { return fresh.archive.RepairStatus().Resting > 0 })
+	eventually(t, "the new node sees that shards are away", func() bool { return fresh.archive.Repairer().Status().Resting > 0 })
 	began := time.Now()
-	eventually(t, "it looks what to do", func() bool { return fresh.archive.RepairStatus().At.After(began) })
-	if s := fresh.archive.RepairStatus(); s.Resting != studies || s.Here != 0 {
+	eventually(t, "it looks what to do", func() bool { return fresh.archive.Repairer().Status().At.After(began) })
+	if s := fresh.archive.Repairer().Status(); s.Resting != studies || s.Here != 0 {
 		t.Errorf("the new node is to take %d shards while %d are away, want none while %d are", s.Here, s.Resting, studies)
 	}
 	var all int64
@@ -260,7 +260,7 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 	paused.Store(true)
 	away.Store(false)
 	var left dicomsvc.RepairStatus
-	eventually(t, "another node knows what is to move", func() bool { left = c.nodes[1].archive.RepairStatus(); return left.Level > 0 })
+	eventually(t, "another node knows what is to move", func() bool { left = c.nodes[1].archive.Repairer().Status(); return left.Level > 0 })
 	if left.LevelBytes <= 0 || left.LevelBytes > over+shard || left.MostLevelBytes < left.LevelBytes || left.LevelSince.IsZero() {
 		t.Errorf("%+v are to move, want no more than %d bytes", left, over+shard)
 	}
@@ -270,11 +270,11 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 	eventually(t, "shards move to the new node", func() bool { return len(fresh.shardFiles()) >= 1 })
 	eventually(t, "the old node has no shard that the new one has", func() bool { return len(old.shardFiles())+len(fresh.shardFiles()) == studies })
 	eventually(t, "nothing more is to move", func() bool {
-		return fresh.archive.RepairStatus().Here == 0 && c.nodes[1].archive.RepairStatus().Level == 0
+		return fresh.archive.Repairer().Status().Here == 0 && c.nodes[1].archive.Repairer().Status().Level == 0
 	})
 	var moved int64
 	for _, n := range c.nodes {
-		moved += n.archive.RepairStatus().MadeBytes
+		moved += n.archive.Repairer().Status().MadeBytes
 	}
 	if moved == 0 || moved > over+shard {
 		t.Errorf("%d bytes moved, want no more than the %d by which the old node was fuller than the ring, and one shard of %d", moved, over, shard)
@@ -347,11 +347,11 @@ func TestNewDiskTakesOldShards(t *testing.T) {
 	if err := first.archive.Store().AddDisk(second); err != nil {
 		t.Fatal(err)
 	}
-	moved := func() int64 { return first.archive.RepairStatus().MadeBytes }
+	moved := func() int64 { return first.archive.Repairer().Status().MadeBytes }
 	over := first.shardBytes() / 2
 	added.Store(true)
 	eventually(t, "both disks have as much", func() bool { return len(other.shardFiles()) == studies/2 && len(first.shardFiles()) == studies/2 })
-	eventually(t, "nothing more is to move", func() bool { return first.archive.RepairStatus().Here == 0 })
+	eventually(t, "nothing more is to move", func() bool { return first.archive.Repairer().Status().Here == 0 })
 	before := moved()
 	if before == 0 || before > over {
 		t.Errorf("%d bytes moved, want no more than the %d by which the old disk was fuller", before, over)
@@ -359,7 +359,7 @@ func TestNewDiskTakesOldShards(t *testing.T) {
 	held := other.shardBytes()
 	retired.Store(true)
 	eventually(t, "the retired disk is empty", func() bool { return len(other.shardFiles()) == 0 && len(first.shardFiles()) == studies })
-	eventually(t, "nothing is left to move", func() bool { return first.archive.RepairStatus().Here == 0 })
+	eventually(t, "nothing is left to move", func() bool { return first.archive.Repairer().Status().Here == 0 })
 	if after := moved() - before; after == 0 || after > held {
 		t.Errorf("%d bytes moved off the retired disk, which had %d", after, held)
 	}

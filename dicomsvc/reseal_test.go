@@ -379,13 +379,13 @@ func testHotCopiesOfADamagedPackStay(t *testing.T, anew time.Duration) {
 	damaged := c.nodes[0].packsOf("1.2.3")[0].ID
 	for _, m := range c.nodes {
 		flip(t, m.dir+"/shards/*/*", 2_000_000)
-		m.archive.ScrubNow()
+		m.archive.Scrubber().ScrubNow()
 	}
 	if anew < time.Minute {
 		eventually(t, "the image is in a new pack", func() bool { return c.nodes[0].packsOf("1.2.3")[0].ID != damaged })
 	} else {
 		eventually(t, "no copy may be evicted", func() bool {
-			return !slices.ContainsFunc(c.nodes, func(m *member) bool { return m.archive.Damaged() == 0 || hot(m) })
+			return !slices.ContainsFunc(c.nodes, func(m *member) bool { return m.archive.Scrubber().Damaged() == 0 || hot(m) })
 		})
 	}
 	for _, m := range c.nodes {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/load"
 	"osteon/raft/catalog"
 )
 
@@ -97,7 +98,7 @@ func (a *Archive) retentionLoop(ctx context.Context) {
 		began := a.cfg.Now()
 		hidden, deleted, err := a.Expire(ctx)
 		if err == nil && hidden+deleted == 0 { // the rules go by days
-			rest = int(idlePause(a.cfg.Now().Sub(began), retentionTick) / retentionTick)
+			rest = int(load.IdlePause(a.cfg.Now().Sub(began), retentionTick) / retentionTick)
 		}
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Warn("retention rules not enforced, will be tried again", "err", err)

@@ -174,7 +174,7 @@ func (s *scrubbed) mended(when string) {
 	deadline := time.Now().Add(2 * time.Minute) // a busy machine takes its time for all of it
 	for _, m := range s.nodes {
 		for {
-			st, err := m.archive.Scrubbed()
+			st, err := m.archive.Scrubber().Status()
 			if err == nil && !st.Running && st.Waiting == 0 {
 				break
 			}
@@ -223,7 +223,7 @@ func TestF13F14RotInEveryShard(t *testing.T) {
 	}
 	s.served("every shard has a bad block")
 	for _, m := range s.nodes {
-		m.archive.ScrubNow()
+		m.archive.Scrubber().ScrubNow()
 	}
 	s.mended("every shard had a bad block")
 	if n := s.total(func(s *dicomsvc.Stats) int64 { return s.ShardsMended.Load() }); n < int64(len(all)) {
@@ -250,7 +250,7 @@ func TestF13F14RotInEveryShard(t *testing.T) {
 	}
 	s.served("another subset is damaged at each node")
 	for _, m := range s.nodes {
-		m.archive.ScrubNow()
+		m.archive.Scrubber().ScrubNow()
 	}
 	s.mended("another subset was damaged at each node")
 }
@@ -295,7 +295,7 @@ func TestF64ForgedShardIsMended(t *testing.T) {
 	}
 	s.served("forged")
 	for _, m := range s.nodes {
-		m.archive.ScrubNow()
+		m.archive.Scrubber().ScrubNow()
 	}
 	s.mended("forged")
 }
@@ -329,10 +329,10 @@ func TestDamageWaitsForTheOthers(t *testing.T) {
 			s.rot(a, shardHead+100)
 		}
 	}
-	m.archive.ScrubNow()
+	m.archive.Scrubber().ScrubNow()
 	eventually(t, "listed", func() bool {
-		st, err := m.archive.Scrubbed()
-		return err == nil && st.Waiting == 1 && st.Why != "" && m.archive.Damaged() == 1
+		st, err := m.archive.Scrubber().Status()
+		return err == nil && st.Waiting == 1 && st.Why != "" && m.archive.Scrubber().Damaged() == 1
 	})
 	s.separate(m, false)
 	s.mended("the others are back")
@@ -356,7 +356,7 @@ func TestHotCopiesGoOnceTheirPackIsMended(t *testing.T) {
 			s.rot(a, shardHead+100)
 		}
 	}
-	m.archive.ScrubNow()
+	m.archive.Scrubber().ScrubNow()
 	eventually(t, "the copy is kept", func() bool { return !hot() && m.archive.Sealer().Doubts() == 0 })
 	s.separate(m, false)
 	s.mended("the others are back")
@@ -408,9 +408,9 @@ func TestUnknownShardsAreQuarantined(t *testing.T) {
 	}
 	look := func(what string, kept int, strayHere bool) {
 		t.Helper()
-		m.archive.ScrubNow()
+		m.archive.Scrubber().ScrubNow()
 		eventually(t, what, func() bool {
-			st, err := m.archive.Scrubbed()
+			st, err := m.archive.Scrubber().Status()
 			return err == nil && !st.Running && st.Quarantined == kept
 		})
 		if has, err := shard.Exists(disk, dir, h.Encode, 0); has != strayHere || err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
 )
@@ -14,8 +15,8 @@ func (a *Archive) sealConfig() seal.Config {
 	return seal.Config{
 		Policy: a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
 		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: commitDemand{a},
-		Endangered: a.repairs.wantsSeal, Unrepairable: a.patrol.isBeyond,
-		LostShards: func() int { return a.RepairStatus().Awaited },
+		Endangered: a.repairer.IsEndangered, Unrepairable: a.scrubber.IsUnrepairable,
+		LostShards: func() int { return a.repairer.Status().Awaited },
 		Now:        a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
 	}
 }
@@ -27,11 +28,26 @@ func (a *Archive) warmerConfig() seal.WarmerConfig {
 	}
 }
 
+func (a *Archive) repairConfig() repair.Config {
+	return repair.Config{
+		Policy: a.cfg.Repair, Ring: a.ring, Catalog: a.catalog, Store: a.store, Local: a.cfg.Local,
+		ResealAfter: a.cfg.Seal.Anew, Now: a.cfg.Now, Log: a.cfg.Log,
+	}
+}
+
+func (a *Archive) scrubberConfig() repair.ScrubberConfig {
+	return repair.ScrubberConfig{
+		Policy: a.cfg.Scrub, Ring: a.ring, Catalog: a.catalog, Meter: &a.meter, Local: a.cfg.Local,
+		Now: a.cfg.Now, Log: a.cfg.Log,
+	}
+}
+
 func (a *Archive) offsiteConfig() offsite.Config {
 	return offsite.Config{
 		Policy: a.cfg.Copy, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Store: a.store,
 		Meter: &a.meter, Local: a.cfg.Local, Now: a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
-		PackRef: a.source.PackRef, Verify: a.patrol.attend, Rebuilt: a.repairs.madeBytes.Load, Pin: a.sealer.Pin,
+		PackRef: a.source.PackRef, Verify: a.scrubber.Verify, Pin: a.sealer.Pin,
+		Rebuilt: func() int64 { return a.repairer.Status().MadeBytes },
 	}
 }
 

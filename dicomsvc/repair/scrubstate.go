@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"encoding/binary"
@@ -17,11 +17,11 @@ const (
 )
 
 // load takes up what save wrote, or begins.
-func (p *patrol) load() {
-	now := p.archive.cfg.Now()
-	cursor, read, open, err := loadPatrol(p.archive.cfg.Local)
+func (p *Scrubber) load() {
+	now := p.cfg.Now()
+	cursor, read, open, err := loadPatrol(p.cfg.Local)
 	if err != nil {
-		p.archive.cfg.Log.Error("how far shards were read is not known, begun anew", "err", err)
+		p.cfg.Log.Error("how far shards were read is not known, begun anew", "err", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +64,7 @@ func loadPatrol(db *local.DB) (cursor local.ScrubCursor, read [patrolParts]time.
 }
 
 // saveOpen writes down that damaged shards wait, or do no more.
-func (p *patrol) saveOpen() error {
+func (p *Scrubber) saveOpen() error {
 	p.mu.Lock()
 	same := p.openSaved == (len(p.damaged) > 0)
 	p.mu.Unlock()
@@ -75,9 +75,9 @@ func (p *patrol) saveOpen() error {
 }
 
 // save writes how far the patrol has come.
-func (p *patrol) save() error {
-	p.savedAt = p.archive.cfg.Now()
-	db := p.archive.cfg.Local
+func (p *Scrubber) save() error {
+	p.savedAt = p.cfg.Now()
+	db := p.cfg.Local
 	if db == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"errors"
@@ -7,18 +7,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
 )
 
-// patrolAt returns a patrol over nothing whose clock stands at now.
-func patrolAt(now *time.Time, db *local.DB) *patrol {
-	a := &Archive{cfg: Config{Now: func() time.Time { return *now }, Local: db}}
-	a.cfg.Scrub.setDefaults()
-	a.patrol.init(a)
-	a.patrol.load()
-	return &a.patrol
+// patrolAt returns a Scrubber over nothing whose clock stands at now.
+func patrolAt(now *time.Time, db *local.DB) *Scrubber {
+	return NewScrubber(ScrubberConfig{
+		Ring: cluster.New(cluster.Config{}), Meter: new(load.Meter), Local: db, Now: func() time.Time { return *now },
+	})
 }
 
 // Parts fall due one after the other over the round; a restart goes on where the patrol was.
@@ -31,7 +31,7 @@ func TestRoundIsSpreadAndResumed(t *testing.T) {
 	start := time.Date(2026, 12, 18, 0, 0, 0, 0, time.UTC)
 	now := start
 	p := patrolAt(&now, db)
-	every := p.archive.cfg.Scrub.Every
+	every := p.cfg.Policy.Every
 	for part := range 100 {
 		got, at := p.next()
 		if want := start.Add(every / patrolParts * time.Duration(part)); got != part || at.Sub(want).Abs() > time.Millisecond {
@@ -51,7 +51,7 @@ func TestRoundIsSpreadAndResumed(t *testing.T) {
 	if part, _ := p.next(); part != 100 || p.cursor.Pack != (place.PackID{100, 7}) || p.cursor.Round != 1 {
 		t.Errorf("after a restart: part %d, %+v", part, p.cursor)
 	}
-	if oldest := p.archive.OldestRead(); !oldest.Equal(start) {
+	if oldest := p.OldestRead(); !oldest.Equal(start) {
 		t.Errorf("oldest: %v, want %v", oldest, start)
 	}
 	now = start.Add(every / 2)
@@ -69,7 +69,7 @@ func TestRoundIsSpreadAndResumed(t *testing.T) {
 	}
 
 	// Damage that was open when the node ended is looked for at once.
-	p.note(place.PackID{1}, 0)
+	p.NoteDamage(place.PackID{1}, 0)
 	if err := p.saveOpen(); err != nil {
 		t.Fatal(err)
 	}
@@ -87,8 +87,8 @@ func TestRoundAfterClockWasAhead(t *testing.T) {
 	if part, at := p.next(); part != 0 || at.After(now.Add(time.Millisecond)) {
 		t.Errorf("part %d at %v, want the first now", part, at)
 	}
-	if p.archive.OldestRead().After(now) {
-		t.Errorf("read in the future: %v", p.archive.OldestRead())
+	if p.OldestRead().After(now) {
+		t.Errorf("read in the future: %v", p.OldestRead())
 	}
 }
 
@@ -99,7 +99,7 @@ func TestNewRoundForgetsThePartUnderWay(t *testing.T) {
 	part, _ := p.next()
 	before := p.cursor.Round
 	now = now.Add(time.Minute)
-	p.archive.ScrubNow()
+	p.ScrubNow()
 	if err := p.readPack(t.Context(), &catalog.Pack{ID: place.PackID{byte(part), 9}}, before); !errors.Is(err, errNewRound) || !p.cursor.Pack.IsZero() {
 		t.Errorf("a pack read for the round before: %v, the new one begins behind %v", err, p.cursor.Pack)
 	}

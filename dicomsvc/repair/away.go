@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 const awayName = "repair/away"
 
 // awayFor returns for how long a node has been away, 0 for one that is there or has gone just now.
-func (r *repairs) awayFor(id place.NodeID, now time.Time) time.Duration {
+func (r *Repairer) awayFor(id place.NodeID, now time.Time) time.Duration {
 	since, away := r.away[id]
 	if !away {
 		return 0
@@ -24,8 +24,8 @@ func (r *repairs) awayFor(id place.NodeID, now time.Time) time.Duration {
 }
 
 // recallAway takes up what noteAway wrote: those nodes are not waited for once more because this one was started anew.
-func (r *repairs) recallAway() error {
-	db := r.archive.cfg.Local
+func (r *Repairer) recallAway() error {
+	db := r.cfg.Local
 	if db == nil {
 		return nil
 	}
@@ -46,11 +46,11 @@ func (r *repairs) recallAway() error {
 }
 
 // noteAway writes down which nodes have been away for longer than the grace, when these are others than before.
-func (r *repairs) noteAway(now time.Time) error {
-	db := r.archive.cfg.Local
+func (r *Repairer) noteAway(now time.Time) error {
+	db := r.cfg.Local
 	var long []place.NodeID
 	for id := range r.away {
-		if r.awayFor(id, now) >= r.archive.cfg.Repair.Grace {
+		if r.awayFor(id, now) >= r.cfg.Policy.Grace {
 			long = append(long, id)
 		}
 	}

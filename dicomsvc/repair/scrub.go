@@ -1,13 +1,18 @@
-package dicomsvc
+package repair
 
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -15,7 +20,7 @@ import (
 	"osteon/raft/local"
 )
 
-// ScrubPolicy says how this node looks after its shards. The zero value is the default.
+// ScrubPolicy says how often and how fast a node reads its shards. The zero value is the default.
 type ScrubPolicy struct {
 	// Every is the time in which every shard is read once. Default 30 days.
 	Every time.Duration
@@ -37,7 +42,7 @@ func (p *ScrubPolicy) setDefaults() {
 	}
 }
 
-// ScrubStatus is how far a node has come with reading its shards again.
+// ScrubStatus is a node's progress with reading its shards.
 type ScrubStatus struct {
 	Round   uint64    `json:"round"` // the pass under way, or the last one
 	Started time.Time `json:"started"`
@@ -53,13 +58,30 @@ type ScrubStatus struct {
 	QuarantinedBytes int64 `json:"quarantined_bytes"`
 }
 
-// patrol reads this node's shards again, compares them with the catalog and mends what is damaged. All but what mu guards belongs
-// to scrubLoop.
-//
-// Packs are read in the order of their IDs, which are random: the first byte cuts them into parts of equal size, one after
-// the other due over the round.
-type patrol struct {
-	archive   *Archive
+// ScrubberConfig is what a Scrubber needs. Only Local may be nil.
+type ScrubberConfig struct {
+	Policy  ScrubPolicy
+	Ring    *cluster.View
+	Catalog *catalog.Catalog
+	Meter   *load.Meter
+	// Local records the progress of the round. Without it, every start begins a new round.
+	Local *local.DB
+
+	Now func() time.Time
+	Log *slog.Logger
+}
+
+// A Scrubber reads this node's shards at intervals, compares them with the catalog and rebuilds the
+// damaged ones. Packs are read in the order of their random IDs. The first byte of the ID divides
+// them into parts of equal size, which fall due one after another during a round.
+type Scrubber struct {
+	cfg      ScrubberConfig
+	self     place.NodeID
+	store    *erasure.Store
+	source   *retrieve.Source
+	sealer   *seal.Sealer
+	repairer *Repairer
+
 	wake      chan struct{} // cap 1
 	pace      *load.Pace
 	savedAt   time.Time
@@ -92,16 +114,26 @@ type damage struct {
 	beyond  bool // too few other shards could be read to mend it
 }
 
-func (p *patrol) init(a *Archive) {
-	p.archive, p.wake, p.damaged = a, make(chan struct{}, 1), map[shardOf]*damage{}
-	p.busy = map[shardOf]bool{}
-	p.pace = a.meter.Pace(a.cfg.Scrub.Rate)
+// NewScrubber returns a Scrubber that resumes the saved round. It accepts NoteDamage at once,
+// because the store may report damage while it opens. Call Attach before any other method.
+func NewScrubber(cfg ScrubberConfig) *Scrubber {
+	cfg.Policy.setDefaults()
+	p := &Scrubber{
+		cfg: cfg, self: cfg.Ring.Self(), wake: make(chan struct{}, 1), pace: cfg.Meter.Pace(cfg.Policy.Rate),
+		damaged: map[shardOf]*damage{}, busy: map[shardOf]bool{},
+	}
+	p.load()
+	return p
 }
 
-// scrubLoop looks after the shards of this node.
-func (a *Archive) scrubLoop(ctx context.Context) {
-	p := &a.patrol
-	p.compareAt = a.cfg.Now().Add(compareFirst)
+// Attach gives the Scrubber the services that need an open store.
+func (p *Scrubber) Attach(store *erasure.Store, source *retrieve.Source, sealer *seal.Sealer, repairer *Repairer) {
+	p.store, p.source, p.sealer, p.repairer = store, source, sealer, repairer
+}
+
+// Run scrubs until ctx ends.
+func (p *Scrubber) Run(ctx context.Context) {
+	p.compareAt = p.cfg.Now().Add(compareFirst)
 	timer := time.NewTimer(scrubLook)
 	defer timer.Stop()
 	for {
@@ -112,9 +144,9 @@ func (a *Archive) scrubLoop(ctx context.Context) {
 		case <-timer.C:
 		}
 		rest := scrubLook
-		if a.cfg.Settled == nil || a.cfg.Settled() {
+		if p.cfg.Ring.Settled() {
 			if err := p.work(ctx); err != nil && ctx.Err() == nil {
-				a.cfg.Log.Error("shards not looked after, tried again", "err", err)
+				p.cfg.Log.Error("shards not looked after, tried again", "err", err)
 				rest = mendRetry
 			} else {
 				rest = p.rest()
@@ -125,7 +157,7 @@ func (a *Archive) scrubLoop(ctx context.Context) {
 }
 
 // work does what is due.
-func (p *patrol) work(ctx context.Context) error {
+func (p *Scrubber) work(ctx context.Context) error {
 	p.mendDue(ctx)
 	if p.beginCompare() {
 		err := p.compare(ctx)
@@ -133,9 +165,9 @@ func (p *patrol) work(ctx context.Context) error {
 		if err != nil && !errors.Is(err, errBehind) {
 			return err
 		}
-		p.compareAt = p.archive.cfg.Now().Add(compareEvery)
+		p.compareAt = p.cfg.Now().Add(compareEvery)
 		if err != nil {
-			p.compareAt = p.archive.cfg.Now().Add(compareAgain)
+			p.compareAt = p.cfg.Now().Add(compareAgain)
 		}
 	}
 	if err := p.saveOpen(); err != nil {
@@ -143,7 +175,7 @@ func (p *patrol) work(ctx context.Context) error {
 	}
 	for ctx.Err() == nil {
 		part, at := p.next()
-		if p.archive.cfg.Now().Before(at) {
+		if p.cfg.Now().Before(at) {
 			return nil
 		}
 		if err := p.readPart(ctx, part); err != nil && !errors.Is(err, errNewRound) {
@@ -154,23 +186,23 @@ func (p *patrol) work(ctx context.Context) error {
 }
 
 // beginCompare reports whether catalog and disk are to be compared now.
-func (p *patrol) beginCompare() bool {
+func (p *Scrubber) beginCompare() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.comparing = p.asked || !p.archive.cfg.Now().Before(p.compareAt)
+	p.comparing = p.asked || !p.cfg.Now().Before(p.compareAt)
 	p.asked = false
 	return p.comparing
 }
 
-func (p *patrol) endCompare() {
+func (p *Scrubber) endCompare() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.comparing = false
 }
 
 // next returns the part to be read next, and when.
-func (p *patrol) next() (part int, at time.Time) {
-	now, every := p.archive.cfg.Now(), p.archive.cfg.Scrub.Every
+func (p *Scrubber) next() (part int, at time.Time) {
+	now, every := p.cfg.Now(), p.cfg.Policy.Every
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cursor.Started.After(now.Add(clockSlack)) { // the clock was ahead
@@ -198,7 +230,7 @@ func (p *patrol) next() (part int, at time.Time) {
 }
 
 // begin starts a round; mu is held. Everything was read before it.
-func (p *patrol) begin(now time.Time) {
+func (p *Scrubber) begin(now time.Time) {
 	for _, at := range p.read {
 		if !at.Before(now) {
 			now = at.Add(1)
@@ -208,7 +240,7 @@ func (p *patrol) begin(now time.Time) {
 }
 
 // rest is how long there is nothing to do.
-func (p *patrol) rest() time.Duration {
+func (p *Scrubber) rest() time.Duration {
 	_, at := p.next()
 	if p.compareAt.Before(at) {
 		at = p.compareAt
@@ -220,14 +252,14 @@ func (p *patrol) rest() time.Duration {
 			at = d.retryAt
 		}
 	}
-	return min(max(at.Sub(p.archive.cfg.Now()), scrubLook), scrubLookMax)
+	return min(max(at.Sub(p.cfg.Now()), scrubLook), scrubLookMax)
 }
 
 // errNewRound ends the reading of a part of which the new round has to read all.
 var errNewRound = errors.New("a new round was begun")
 
 // readPart reads the shards here of the packs in a part, from where the cursor is. errNewRound when another round began meanwhile.
-func (p *patrol) readPart(ctx context.Context, part int) error {
+func (p *Scrubber) readPart(ctx context.Context, part int) error {
 	p.mu.Lock()
 	last, round := p.cursor.Pack, p.cursor.Round
 	p.mu.Unlock()
@@ -235,7 +267,7 @@ func (p *patrol) readPart(ctx context.Context, part int) error {
 		last = lastBefore(part)
 	}
 	for {
-		packs, err := p.archive.catalog.PacksAfter(ctx, last, scrubPage)
+		packs, err := p.cfg.Catalog.PacksAfter(ctx, last, scrubPage)
 		if err != nil {
 			return err
 		}
@@ -267,13 +299,13 @@ func lastBefore(part int) (id place.PackID) {
 }
 
 // readPack reads the shards of a pack that are here, and mends them.
-func (p *patrol) readPack(ctx context.Context, pack *catalog.Pack, round uint64) error {
+func (p *Scrubber) readPack(ctx context.Context, pack *catalog.Pack, round uint64) error {
 	checked, bad := 0, 0
 	for i, slot := range pack.Placement {
-		if slot.Node != p.archive.cfg.Self || !p.archive.store.Keeps(slot.Disk) || plant.Is(plant.PatrolStopsShort) && i == len(pack.Placement)-1 {
+		if slot.Node != p.self || !p.store.Keeps(slot.Disk) || plant.Is(plant.PatrolStopsShort) && i == len(pack.Placement)-1 {
 			continue
 		}
-		good, err := p.attend(ctx, pack, i, p.paced(ctx))
+		good, err := p.Verify(ctx, pack, i, p.paced(ctx))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -290,23 +322,24 @@ func (p *patrol) readPack(ctx context.Context, pack *catalog.Pack, round uint64)
 	if p.cursor.Round != round {
 		return errNewRound
 	}
-	p.cursor.Pack, p.cursor.Encode, p.cursor.Updated = pack.ID, pack.Encode, p.archive.cfg.Now()
+	p.cursor.Pack, p.cursor.Encode, p.cursor.Updated = pack.ID, pack.Encode, p.cfg.Now()
 	p.cursor.Checked += uint64(checked)
 	p.cursor.Bad += uint64(bad)
 	return nil
 }
 
 // paced returns what holds back reads that nobody waits for. What a reader came upon meanwhile is mended then.
-func (p *patrol) paced(ctx context.Context) func(n int64) error {
+func (p *Scrubber) paced(ctx context.Context) func(n int64) error {
 	return func(n int64) error {
 		p.mendDue(ctx)
 		return p.pace.Wait(ctx, n)
 	}
 }
 
-// attend reads a shard and mends it when it is damaged. It reports whether the shard was good.
-func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace func(n int64) error) (good bool, err error) {
-	a, key := p.archive, shardOf{pack.ID, i}
+// Verify reads shard i of a pack, and rebuilds it if it is damaged. It reports whether the shard
+// was good. pace is called with the size of each read, and may be nil.
+func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace func(n int64) error) (good bool, err error) {
+	key := shardOf{pack.ID, i}
 	p.mu.Lock()
 	p.busy[key] = true
 	p.mu.Unlock()
@@ -318,17 +351,17 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 			p.unlist(key)
 		}
 	}()
-	ref, err := a.packRef(pack)
+	ref, err := p.source.PackRef(pack)
 	if err != nil {
 		return false, err
 	}
-	blocks, err := a.store.CheckShard(ctx, ref, i, pack.Roots[i], pace)
+	blocks, err := p.store.CheckShard(ctx, ref, i, pack.Roots[i], pace)
 	if erasure.IsMissing(err) && p.putBack(pack.Encode, i) {
-		blocks, err = a.store.CheckShard(ctx, ref, i, pack.Roots[i], pace)
+		blocks, err = p.store.CheckShard(ctx, ref, i, pack.Roots[i], pace)
 	}
 	switch {
 	case err == nil:
-		a.meter.Stats().ShardsRead.Add(1)
+		p.cfg.Meter.Stats().ShardsRead.Add(1)
 		return true, nil
 	case !erasure.IsDamage(err):
 		return false, err
@@ -336,22 +369,22 @@ func (p *patrol) attend(ctx context.Context, pack *catalog.Pack, i int, pace fun
 	if wanted, err := p.wanted(ctx, key); err != nil || wanted == nil {
 		return true, err // collected since the pack was looked up
 	}
-	a.meter.Stats().BadBlocks.Add(int64(blocks))
-	a.cfg.Log.Warn("damaged shard found, it is mended from the others", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
-	if err := a.store.Mend(ctx, ref, i, pack.Roots[i], pace); err != nil {
+	p.cfg.Meter.Stats().BadBlocks.Add(int64(blocks))
+	p.cfg.Log.Warn("damaged shard found, it is mended from the others", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
+	if err := p.store.Mend(ctx, ref, i, pack.Roots[i], pace); err != nil {
 		return false, err
 	}
 	if wanted, err := p.wanted(ctx, key); err == nil && wanted == nil { // collected while it was written
-		return true, a.store.RemoveShards(pack.ID, pack.Encode, []int{i})
+		return true, p.store.RemoveShards(pack.ID, pack.Encode, []int{i})
 	}
-	a.meter.Stats().ShardsMended.Add(1)
-	a.cfg.Log.Info("shard mended", "pack", pack.ID, "shard", i)
+	p.cfg.Meter.Stats().ShardsMended.Add(1)
+	p.cfg.Log.Info("shard mended", "pack", pack.ID, "shard", i)
 	return false, nil
 }
 
 // passed books that a part was read in a round.
-func (p *patrol) passed(part int, round uint64) error {
-	now := p.archive.cfg.Now()
+func (p *Scrubber) passed(part int, round uint64) error {
+	now := p.cfg.Now()
 	p.mu.Lock()
 	if p.cursor.Round != round {
 		p.mu.Unlock()
@@ -368,8 +401,8 @@ func (p *patrol) passed(part int, round uint64) error {
 	return nil
 }
 
-// note puts a shard of this node on the list of those to be mended, at once.
-func (p *patrol) note(pack place.PackID, index int) {
+// NoteDamage queues a shard of this node to be rebuilt at once. It does not block.
+func (p *Scrubber) NoteDamage(pack place.PackID, index int) {
 	key := shardOf{pack, index}
 	p.mu.Lock()
 	fresh := p.damaged[key] == nil && !p.busy[key]
@@ -380,13 +413,13 @@ func (p *patrol) note(pack place.PackID, index int) {
 	p.mu.Unlock()
 	switch {
 	case full: // a new round finds it
-		p.archive.ScrubNow()
+		p.ScrubNow()
 	case fresh:
 		p.rouse()
 	}
 }
 
-func (p *patrol) rouse() {
+func (p *Scrubber) rouse() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -394,18 +427,18 @@ func (p *patrol) rouse() {
 }
 
 // put has a shard that could not be mended tried again, ever more rarely. Where that is for want of others, hot copies may be all that there is.
-func (p *patrol) put(ctx context.Context, key shardOf, err error) {
+func (p *Scrubber) put(ctx context.Context, key shardOf, err error) {
 	beyond := errors.Is(err, erasure.ErrUnavailable)
 	p.list(key, err, beyond)
 	if !beyond {
 		return
 	}
-	if err := p.archive.sealer.Retain(ctx, key.pack); err != nil && ctx.Err() == nil {
-		p.archive.cfg.Log.Error("hot copies of a damaged pack not kept, tried again", "pack", key.pack, "err", err)
+	if err := p.sealer.Retain(ctx, key.pack); err != nil && ctx.Err() == nil {
+		p.cfg.Log.Error("hot copies of a damaged pack not kept, tried again", "pack", key.pack, "err", err)
 	}
 }
 
-func (p *patrol) list(key shardOf, err error, beyond bool) {
+func (p *Scrubber) list(key shardOf, err error, beyond bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	d := p.damaged[key]
@@ -416,16 +449,17 @@ func (p *patrol) list(key shardOf, err error, beyond bool) {
 		}
 	}
 	if d.tries == 0 {
-		p.archive.cfg.Log.Error("damaged shard not mended, tried again", "pack", key.pack, "shard", key.index, "err", err)
+		p.cfg.Log.Error("damaged shard not mended, tried again", "pack", key.pack, "shard", key.index, "err", err)
 	}
-	d.retryAt = p.archive.cfg.Now().Add(min(mendAgainMin<<min(d.tries, 16), mendAgainMax))
+	d.retryAt = p.cfg.Now().Add(min(mendAgainMin<<min(d.tries, 16), mendAgainMax))
 	d.tries++
 	d.beyond = beyond
 	p.why = err.Error()
 }
 
-// isBeyond reports whether a pack has a shard here that the others could not mend.
-func (p *patrol) isBeyond(pack *catalog.Pack) bool {
+// IsUnrepairable reports whether a pack has a damaged shard here that the other shards could not
+// rebuild.
+func (p *Scrubber) IsUnrepairable(pack *catalog.Pack) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range pack.Placement {
@@ -437,7 +471,7 @@ func (p *patrol) isBeyond(pack *catalog.Pack) bool {
 }
 
 // mendDue mends the listed shards whose time has come.
-func (p *patrol) mendDue(ctx context.Context) {
+func (p *Scrubber) mendDue(ctx context.Context) {
 	for _, key := range p.due() {
 		err := p.mend(ctx, key)
 		if ctx.Err() != nil {
@@ -454,13 +488,13 @@ func (p *patrol) mendDue(ctx context.Context) {
 }
 
 // unlist notes that a shard needs no mending, so that hot copies may go that were kept for its sake; mu is held.
-func (p *patrol) unlist(key shardOf) {
+func (p *Scrubber) unlist(key shardOf) {
 	delete(p.damaged, key)
-	p.archive.sealer.Doubt(key.pack)
+	p.sealer.Doubt(key.pack)
 }
 
-func (p *patrol) due() (keys []shardOf) {
-	now := p.archive.cfg.Now()
+func (p *Scrubber) due() (keys []shardOf) {
+	now := p.cfg.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for key, d := range p.damaged {
@@ -475,70 +509,68 @@ func (p *patrol) due() (keys []shardOf) {
 }
 
 // mend mends a listed shard, unless the catalog no longer wants it here.
-func (p *patrol) mend(ctx context.Context, key shardOf) error {
+func (p *Scrubber) mend(ctx context.Context, key shardOf) error {
 	pack, err := p.wanted(ctx, key)
 	if pack == nil || err != nil {
 		return err
 	}
-	_, err = p.attend(ctx, pack, key.index, nil)
+	_, err = p.Verify(ctx, pack, key.index, nil)
 	return err
 }
 
 // wanted returns the pack of a shard, nil when the shard does not belong to this node any more.
-func (p *patrol) wanted(ctx context.Context, key shardOf) (*catalog.Pack, error) {
-	pack, err := p.archive.catalog.Pack(ctx, key.pack)
+func (p *Scrubber) wanted(ctx context.Context, key shardOf) (*catalog.Pack, error) {
+	pack, err := p.cfg.Catalog.Pack(ctx, key.pack)
 	switch {
-	case isNotFound(err):
+	case status.IsNotFound(err):
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case key.index >= len(pack.Placement) || pack.Placement[key.index].Node != p.archive.cfg.Self:
+	case key.index >= len(pack.Placement) || pack.Placement[key.index].Node != p.self:
 		return nil, nil
-	case !p.archive.store.Keeps(pack.Placement[key.index].Disk): // repair gives it another place
+	case !p.store.Keeps(pack.Placement[key.index].Disk): // repair gives it another place
 		return nil, nil
 	}
 	return pack, nil
 }
 
-// ScrubNow begins a new round over all shards of this node, which goes on without a pause, unless such a one is under way; and compares
-// what is on the disk with the catalog.
-func (a *Archive) ScrubNow() {
-	p := &a.patrol
+// ScrubNow starts a round that reads all shards of this node without a pause, unless such a round
+// is running. It also calls CompareSoon. It does not wait.
+func (p *Scrubber) ScrubNow() {
 	p.mu.Lock()
 	if !p.hurry {
-		p.begin(a.cfg.Now())
+		p.begin(p.cfg.Now())
 		p.hurry = true
 	}
 	p.mu.Unlock()
-	a.CompareSoon()
+	p.CompareSoon()
 }
 
-// CompareSoon has what is on the disks of this node compared with the catalog soon.
-func (a *Archive) CompareSoon() {
-	a.patrol.mu.Lock()
-	a.patrol.asked = true
-	a.patrol.mu.Unlock()
-	a.patrol.rouse()
+// CompareSoon schedules a comparison of the shard files on this node with the catalog.
+func (p *Scrubber) CompareSoon() {
+	p.mu.Lock()
+	p.asked = true
+	p.mu.Unlock()
+	p.rouse()
 }
 
 // Damaged returns how many shards of this node are known to be damaged or missing and are not mended yet.
-func (a *Archive) Damaged() int {
-	a.patrol.mu.Lock()
-	defer a.patrol.mu.Unlock()
-	return len(a.patrol.damaged)
+func (p *Scrubber) Damaged() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.damaged)
 }
 
-// OldestRead returns a time since which every shard of this node was written or read whole.
-func (a *Archive) OldestRead() time.Time {
-	a.patrol.mu.Lock()
-	defer a.patrol.mu.Unlock()
-	return slices.MinFunc(a.patrol.read[:], time.Time.Compare)
+// OldestRead returns a time since which every shard of this node was written or read in full.
+func (p *Scrubber) OldestRead() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.MinFunc(p.read[:], time.Time.Compare)
 }
 
-// Scrubbed tells how far this node has come with its shards.
-func (a *Archive) Scrubbed() (ScrubStatus, error) {
-	p := &a.patrol
-	kept, err := a.store.Quarantined()
+// Status returns the progress of the round and the size of the quarantine.
+func (p *Scrubber) Status() (ScrubStatus, error) {
+	kept, err := p.store.Quarantined()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := ScrubStatus{

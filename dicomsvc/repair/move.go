@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"cmp"
@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -87,8 +89,8 @@ func (w *awaited) count(lost map[place.NodeID]int, now time.Time) (shards int, a
 
 // work makes shards, a few at a time, until the next survey is due: what has become more urgent comes first then.
 // It reports whether shards were made and others wait for their turn. longest is that of roundOver.
-func (r *repairs) work(ctx context.Context, jobs []repairJob, longest time.Duration) (goOn bool) {
-	began, before := r.archive.cfg.Now(), r.madeBytes.Load()
+func (r *Repairer) work(ctx context.Context, jobs []repairJob, longest time.Duration) (goOn bool) {
+	began, before := r.cfg.Now(), r.madeBytes.Load()
 	var next atomic.Int64
 	var working sync.WaitGroup
 	for range min(repairsAtOnce, len(jobs)) {
@@ -106,47 +108,46 @@ func (r *repairs) work(ctx context.Context, jobs []repairJob, longest time.Durat
 	if r.madeBytes.Load() == before {
 		return false
 	}
-	r.busy.Add(int64(max(0, r.archive.cfg.Now().Sub(began))))
+	r.busy.Add(int64(max(0, r.cfg.Now().Sub(began))))
 	return int(next.Load()) < len(jobs) || len(jobs) >= repairJobsMax
 }
 
 // roundOver reports whether a round of repair is to end. Beyond repairRound it may last up to longest, so that most of the time goes into shards where a survey
 // is long; but not while the jobs may have become the wrong ones.
-func (r *repairs) roundOver(began time.Time, longest time.Duration) bool {
-	cfg := &r.archive.cfg
+func (r *Repairer) roundOver(began time.Time, longest time.Duration) bool {
+	cfg := &r.cfg
 	now := cfg.Now()
 	if passed := now.Sub(began); passed < repairRound || passed >= longest {
 		return passed >= repairRound
 	}
 	for _, since := range r.away { // more of what a node has is to be made again after each of these
-		for _, wait := range []time.Duration{repairSettle, cfg.Repair.Grace} {
+		for _, wait := range []time.Duration{repairSettle, cfg.Policy.Grace} {
 			if at := since.Add(wait); at.After(r.looked) && !at.After(now) {
 				return true
 			}
 		}
 	}
-	nodes := cfg.Topology()
+	nodes := cfg.Ring.Nodes()
 	changed := len(nodes) != len(r.nodes) || slices.ContainsFunc(nodes, func(n place.Node) bool { return !n.Like(r.nodes[n.ID]) })
-	return changed || cfg.Repair.Paused != nil && cfg.Repair.Paused()
+	return changed || cfg.Policy.Paused != nil && cfg.Policy.Paused()
 }
 
 // run makes one shard, if that is still this node's to do.
-func (r *repairs) run(ctx context.Context, job repairJob) {
-	a := r.archive
-	p, err := a.catalog.Pack(ctx, job.pack)
+func (r *Repairer) run(ctx context.Context, job repairJob) {
+	p, err := r.cfg.Catalog.Pack(ctx, job.pack)
 	if err != nil {
 		return // everything in it was deleted, or it was sealed anew
 	}
 	name := shardName{p.Encode, job.index}
-	if r.retries.waits(name, a.cfg.Now()) {
+	if r.retries.waits(name, r.cfg.Now()) {
 		return
 	}
 	v := r.view()
 	plan := r.plan(p, &v)
 	if !job.from.IsZero() && len(plan.moves) == 0 && p.Placement[job.index].Node == job.from {
-		plan.moves = v.lighter(p, job.index, a.cfg.Self)
+		plan.moves = v.lighter(p, job.index, r.self)
 	}
-	if slot := p.Placement[job.index]; !job.disk.IsZero() && len(plan.moves) == 0 && slot.Node == a.cfg.Self && slot.Disk != job.disk {
+	if slot := p.Placement[job.index]; !job.disk.IsZero() && len(plan.moves) == 0 && slot.Node == r.self && slot.Disk != job.disk {
 		plan.moves = []place.Move{{Index: job.index, To: place.Slot{Node: slot.Node, Disk: job.disk, Site: slot.Site}}}
 	}
 	if job.better {
@@ -154,29 +155,29 @@ func (r *repairs) run(ctx context.Context, job repairJob) {
 			plan.moves = []place.Move{m}
 		}
 	}
-	at := slices.IndexFunc(plan.moves, func(m place.Move) bool { return m.Index == job.index && m.To.Node == a.cfg.Self })
+	at := slices.IndexFunc(plan.moves, func(m place.Move) bool { return m.Index == job.index && m.To.Node == r.self })
 	if at < 0 {
 		return
 	}
-	began := a.cfg.Now()
+	began := r.cfg.Now()
 	err = r.move(ctx, p, plan.moves[at], boostOf(&plan))
-	r.retries.note(name, a.cfg.Now(), err)
+	r.retries.note(name, r.cfg.Now(), err)
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
 		r.failed.Add(1)
-		a.cfg.Log.Warn("shard not made here, will be tried again", "pack", p.ID, "shard", job.index, "err", err)
+		r.cfg.Log.Warn("shard not made here, will be tried again", "pack", p.ID, "shard", job.index, "err", err)
 	default:
-		took := a.cfg.Now().Sub(began)
+		took := r.cfg.Now().Sub(began)
 		r.made.Add(1)
 		r.madeBytes.Add(shardBytes(p))
-		a.cfg.Log.Info("shard made here", "pack", p.ID, "shard", job.index, "from", p.Placement[job.index].Node, "margin", plan.margin,
+		r.cfg.Log.Info("shard made here", "pack", p.ID, "shard", job.index, "from", p.Placement[job.index].Node, "margin", plan.margin,
 			"bytes", shardBytes(p), "ms", took.Milliseconds())
 	}
 }
 
-func (r *repairs) wanted(nodes []place.Node) place.Survive {
-	if want := r.archive.cfg.Survive(); want != place.SurviveAuto {
+func (r *Repairer) wanted(nodes []place.Node) place.Survive {
+	if want := r.cfg.Ring.Survive(); want != place.SurviveAuto {
 		return want
 	}
 	return place.Best(nodes)
@@ -196,16 +197,15 @@ func boostOf(p *packPlan) int64 {
 }
 
 // move makes a shard here and tells the ring.
-func (r *repairs) move(ctx context.Context, p *catalog.Pack, m place.Move, boost int64) error {
-	a := r.archive
+func (r *Repairer) move(ctx context.Context, p *catalog.Pack, m place.Move, boost int64) error {
 	was := p.Placement[m.Index]
 	stays := was.Node == m.To.Node // and goes to another disk
 	mine := stray{pack: p.ID, generation: p.Generation + 1}
 	if stays {
 		mine.generation = p.Generation
 	}
-	err := a.store.Rebuild(ctx, erasure.RebuildSpec{
-		Pack: shardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation,
+	err := r.cfg.Store.Rebuild(ctx, erasure.RebuildSpec{
+		Pack: retrieve.ShardsOf(p), Index: m.Index, Root: p.Roots[m.Index], Disk: m.To.Disk, Generation: mine.generation,
 		Pace: func(ctx context.Context, n int) error { return r.pace.wait(ctx, n, boost) },
 	})
 	if errors.Is(err, erasure.ErrBeingMade) {
@@ -218,14 +218,14 @@ func (r *repairs) move(ctx context.Context, p *catalog.Pack, m place.Move, boost
 		return errors.Join(err, r.drop(shardName{p.Encode, m.Index}, mine))
 	}
 	for range relocateTriesMax {
-		err = a.propose(ctx, catalog.Relocate{
+		err = r.cfg.Ring.Propose(ctx, catalog.Relocate{
 			Pack: p.ID, Encode: p.Encode, Generation: p.Generation, Moves: []catalog.ShardMove{{Index: m.Index, To: m.To}},
 		})
 		if !errors.Is(err, catalog.ErrRaced) {
 			break
 		}
 		// Another shard of the pack may have moved meanwhile. That is no reason to make this one again.
-		now, ferr := a.catalog.Pack(ctx, p.ID)
+		now, ferr := r.cfg.Catalog.Pack(ctx, p.ID)
 		if ferr != nil || now.Encode != p.Encode || now.Placement[m.Index] != was ||
 			place.Held(now.Placement, m.To.Node) > place.Held(p.Placement, m.To.Node) {
 			break
@@ -243,7 +243,7 @@ func (r *repairs) move(ctx context.Context, p *catalog.Pack, m place.Move, boost
 	case stays: // two disks have it now: the catalog says later which one keeps it
 		r.noteStray(shardName{p.Encode, m.Index}, mine)
 		return err
-	case errors.Is(err, catalog.ErrRaced), isNotFound(err):
+	case errors.Is(err, catalog.ErrRaced), status.IsNotFound(err):
 		return r.drop(shardName{p.Encode, m.Index}, mine)
 	}
 	r.noteStray(shardName{p.Encode, m.Index}, mine) // nobody knows yet whether the ring has decided it
@@ -251,13 +251,13 @@ func (r *repairs) move(ctx context.Context, p *catalog.Pack, m place.Move, boost
 }
 
 // drop removes a shard that was made here in vain.
-func (r *repairs) drop(name shardName, s stray) error {
-	return r.archive.store.RemoveMoved(s.pack, name.encode, name.index, s.generation)
+func (r *Repairer) drop(name shardName, s stray) error {
+	return r.cfg.Store.RemoveMoved(s.pack, name.encode, name.index, s.generation)
 }
 
 // keepOne removes the files of a shard on other disks of this node than the one that has to have it.
-func (r *repairs) keepOne(on place.DiskID, name shardName) error {
-	err := r.archive.store.KeepOn(on, name.encode, name.index)
+func (r *Repairer) keepOne(on place.DiskID, name shardName) error {
+	err := r.cfg.Store.KeepOn(on, name.encode, name.index)
 	if errors.Is(err, erasure.ErrDiskFailed) || errors.Is(err, erasure.ErrNoDisk) {
 		return nil // it moves on, and needs what there is of it
 	}
@@ -271,20 +271,20 @@ type stray struct {
 	since      time.Time
 }
 
-func (r *repairs) noteStray(name shardName, s stray) {
+func (r *Repairer) noteStray(name shardName, s stray) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.since = r.archive.cfg.Now(); len(r.strays) < straysMax {
+	if s.since = r.cfg.Now(); len(r.strays) < straysMax {
 		r.strays[name] = s
 	}
 }
 
 // recall finds the shards that were made here before this node started and that the catalog does not list here.
-func (r *repairs) recall(ctx context.Context) error {
-	if r.archive.cfg.Local == nil {
+func (r *Repairer) recall(ctx context.Context) error {
+	if r.cfg.Local == nil {
 		return nil
 	}
-	for h, err := range r.archive.cfg.Local.Holders() {
+	for h, err := range r.cfg.Local.Holders() {
 		if err != nil {
 			return err
 		}
@@ -303,30 +303,29 @@ func (r *repairs) recall(ctx context.Context) error {
 }
 
 // listedHere reports whether the catalog has a shard at this node, and on which disk.
-func (r *repairs) listedHere(ctx context.Context, pack place.PackID, name shardName) (on place.DiskID, here bool, err error) {
-	p, err := r.archive.catalog.Pack(ctx, pack)
-	if isNotFound(err) {
+func (r *Repairer) listedHere(ctx context.Context, pack place.PackID, name shardName) (on place.DiskID, here bool, err error) {
+	p, err := r.cfg.Catalog.Pack(ctx, pack)
+	if status.IsNotFound(err) {
 		return on, false, nil
 	}
 	if err != nil || p.Encode != name.encode || name.index >= len(p.Placement) {
 		return on, false, err
 	}
 	slot := p.Placement[name.index]
-	return slot.Disk, slot.Node == r.archive.cfg.Self, nil
+	return slot.Disk, slot.Node == r.self, nil
 }
 
 // clean removes the shards that moved away from here once every live node has applied that, so that nobody reads them here any more, and
 // those that were made here in vain. What lies at a node that is away now may be lost there: it stays here as long.
-func (r *repairs) clean(ctx context.Context) error {
-	a := r.archive
-	left, err := a.catalog.LeftShards(ctx, a.cfg.Self)
+func (r *Repairer) clean(ctx context.Context) error {
+	left, err := r.cfg.Catalog.LeftShards(ctx, r.self)
 	if err != nil {
 		return err
 	}
-	applied := a.catalog.Applied()
+	applied := r.cfg.Catalog.Applied()
 	reached := applied
-	if a.cfg.Repair.Reached != nil && len(left) > 0 {
-		reached = a.cfg.Repair.Reached()
+	if r.cfg.Policy.Reached != nil && len(left) > 0 {
+		reached = r.cfg.Policy.Reached()
 	}
 	var gone []catalog.LeftShard
 	var errs []error
@@ -340,7 +339,7 @@ func (r *repairs) clean(ctx context.Context) error {
 		}
 		generation, replaced, err := r.replaced(ctx, l, &v)
 		if err == nil && replaced {
-			err = a.store.RemoveMoved(l.Pack, l.Encode, l.Index, generation)
+			err = r.cfg.Store.RemoveMoved(l.Pack, l.Encode, l.Index, generation)
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -350,23 +349,23 @@ func (r *repairs) clean(ctx context.Context) error {
 	}
 	r.left = seen
 	if len(gone) > 0 {
-		errs = append(errs, a.propose(ctx, catalog.ForgetShards{Node: a.cfg.Self, Shards: gone}))
+		errs = append(errs, r.cfg.Ring.Propose(ctx, catalog.ForgetShards{Node: r.self, Shards: gone}))
 	}
 	return errors.Join(append(errs, r.cleanStrays(ctx))...)
 }
 
 // replaced reports whether a shard that moved away from here is at a node that is there, or wanted nowhere any more, and the placement
 // generation up to which it may be removed here.
-func (r *repairs) replaced(ctx context.Context, l catalog.LeftShard, v *ringView) (generation uint64, yes bool, err error) {
-	p, err := r.archive.catalog.Pack(ctx, l.Pack)
-	if isNotFound(err) || err == nil && p.Encode != l.Encode {
+func (r *Repairer) replaced(ctx context.Context, l catalog.LeftShard, v *ringView) (generation uint64, yes bool, err error) {
+	p, err := r.cfg.Catalog.Pack(ctx, l.Pack)
+	if status.IsNotFound(err) || err == nil && p.Encode != l.Encode {
 		return math.MaxUint64, true, nil
 	}
 	if err != nil || l.Index >= len(p.Placement) {
 		return 0, false, err
 	}
 	holder := p.Placement[l.Index].Node
-	if holder == r.archive.cfg.Self || !v.live(holder) && !plant.Is(plant.HolderNotAwaited) {
+	if holder == r.self || !v.live(holder) && !plant.Is(plant.HolderNotAwaited) {
 		return 0, false, nil
 	}
 	r.mu.Lock()
@@ -379,8 +378,8 @@ func (r *repairs) replaced(ctx context.Context, l catalog.LeftShard, v *ringView
 }
 
 // cleanStrays decides by the catalog which files stay, of shards that were made here in vain or lie on two disks.
-func (r *repairs) cleanStrays(ctx context.Context) error {
-	now := r.archive.cfg.Now()
+func (r *Repairer) cleanStrays(ctx context.Context) error {
+	now := r.cfg.Now()
 	r.mu.Lock()
 	due := map[shardName]stray{}
 	for name, s := range r.strays {
@@ -406,7 +405,7 @@ func (r *repairs) cleanStrays(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (r *repairs) settle(ctx context.Context, name shardName, s stray) error {
+func (r *Repairer) settle(ctx context.Context, name shardName, s stray) error {
 	on, here, err := r.listedHere(ctx, s.pack, name)
 	if err != nil {
 		return err
@@ -414,19 +413,18 @@ func (r *repairs) settle(ctx context.Context, name shardName, s stray) error {
 	if here {
 		return r.keepOne(on, name)
 	}
-	if left, err := r.archive.catalog.HasLeft(ctx, r.archive.cfg.Self, name.encode, name.index); left || err != nil {
+	if left, err := r.cfg.Catalog.HasLeft(ctx, r.self, name.encode, name.index); left || err != nil {
 		return err // clean removes it when its time has come
 	}
 	return r.drop(name, s)
 }
 
 // forgetRemoved lets the leader strike off what removed nodes will never say to have removed: shards that moved away, and those of dead encodes.
-func (r *repairs) forgetRemoved(ctx context.Context) error {
-	a := r.archive
-	if a.cfg.Leads == nil || !a.cfg.Leads() {
+func (r *Repairer) forgetRemoved(ctx context.Context) error {
+	if !r.cfg.Ring.Leads() {
 		return nil
 	}
-	nodes, err := a.catalog.Nodes(ctx)
+	nodes, err := r.cfg.Catalog.Nodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -434,9 +432,9 @@ func (r *repairs) forgetRemoved(ctx context.Context) error {
 		if n.State != catalog.NodeRemoved {
 			continue
 		}
-		left, err := a.catalog.LeftShards(ctx, n.ID)
+		left, err := r.cfg.Catalog.LeftShards(ctx, n.ID)
 		if err == nil && len(left) > 0 {
-			err = a.propose(ctx, catalog.ForgetShards{Node: n.ID, Shards: left})
+			err = r.cfg.Ring.Propose(ctx, catalog.ForgetShards{Node: n.ID, Shards: left})
 		}
 		if err == nil {
 			err = r.forgetEncodes(ctx, n.ID)
@@ -448,8 +446,8 @@ func (r *repairs) forgetRemoved(ctx context.Context) error {
 	return nil
 }
 
-func (r *repairs) forgetEncodes(ctx context.Context, removed place.NodeID) error {
-	encodes, err := r.archive.catalog.Encodes(ctx)
+func (r *Repairer) forgetEncodes(ctx context.Context, removed place.NodeID) error {
+	encodes, err := r.cfg.Catalog.Encodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -457,7 +455,7 @@ func (r *repairs) forgetEncodes(ctx context.Context, removed place.NodeID) error
 		if e.State == catalog.EncodeBegun || place.Held(e.Placement, removed) == 0 || slices.Contains(e.Forgotten, removed) {
 			continue
 		}
-		if err := r.archive.propose(ctx, catalog.ForgetEncode{Encode: e.Encode, Node: removed}); err != nil {
+		if err := r.cfg.Ring.Propose(ctx, catalog.ForgetEncode{Encode: e.Encode, Node: removed}); err != nil {
 			return err
 		}
 	}

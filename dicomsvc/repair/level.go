@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"context"
@@ -32,7 +32,7 @@ func (l *leveling) add(job repairJob, bytes int64, here bool) {
 
 // level adds shards that nodes take from fuller ones, those of the oldest packs first, when they are much emptier than the ring: they are
 // new, or have larger disks. No more moves than makes them as full as the ring. held is what each node has.
-func (r *repairs) level(ctx context.Context, v *ringView, held map[place.NodeID]int64, moves *leveling) error {
+func (r *Repairer) level(ctx context.Context, v *ringView, held map[place.NodeID]int64, moves *leveling) error {
 	nodes := map[place.NodeID]diskFill{}
 	var ring diskFill
 	for _, n := range v.nodes {
@@ -64,7 +64,7 @@ func (r *repairs) level(ctx context.Context, v *ringView, held map[place.NodeID]
 	if len(light) == 0 {
 		return nil
 	}
-	for p, err := range r.archive.catalog.AllPacks(ctx) {
+	for p, err := range r.cfg.Catalog.AllPacks(ctx) {
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (r *repairs) level(ctx context.Context, v *ringView, held map[place.NodeID]
 		}
 		for i, slot := range p.Placement {
 			if spare[slot.Node] >= size && len(v.lighter(p, i, to)) > 0 {
-				moves.add(repairJob{pack: p.ID, index: i, margin: p.Geometry.M, from: slot.Node}, size, to == r.archive.cfg.Self)
+				moves.add(repairJob{pack: p.ID, index: i, margin: p.Geometry.M, from: slot.Node}, size, to == r.self)
 				spare[slot.Node] -= size
 				want[to] -= size
 				break
@@ -86,8 +86,8 @@ func (r *repairs) level(ctx context.Context, v *ringView, held map[place.NodeID]
 
 // levelDisks returns shards that this node moves from its fuller disks to one that is much emptier, because it was added: the first disk is
 // relieved so too, which the journal needs. Nobody else has a part in that. held is what each disk has.
-func (r *repairs) levelDisks(ctx context.Context, v *ringView, held map[place.DiskID]int64) (jobs []repairJob, err error) {
-	self := v.by[r.archive.cfg.Self]
+func (r *Repairer) levelDisks(ctx context.Context, v *ringView, held map[place.DiskID]int64) (jobs []repairJob, err error) {
+	self := v.by[r.self]
 	if len(self.Disks) < 2 || !self.Live || self.Draining {
 		return nil, nil
 	}
@@ -112,7 +112,7 @@ func (r *repairs) levelDisks(ctx context.Context, v *ringView, held map[place.Di
 		return nil, nil
 	}
 	want := int64(all.part()*float64(disks[to].room)) - disks[to].held
-	for p, err := range r.archive.catalog.AllPacks(ctx) {
+	for p, err := range r.cfg.Catalog.AllPacks(ctx) {
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package dicomsvc
+package repair
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -29,7 +30,7 @@ func TestRepairHurriesByWhatIsLeft(t *testing.T) {
 		{3, repairSettle - 1, false, 0, 1}, {3, repairSettle, false, 3, 0},
 	} {
 		now := time.Unix(1e9, 0)
-		r := repairs{archive: &Archive{cfg: Config{Repair: RepairPolicy{Grace: 10 * time.Minute}}}, away: map[place.NodeID]time.Time{}}
+		r := Repairer{cfg: Config{Policy: Policy{Grace: 10 * time.Minute}}, away: map[place.NodeID]time.Time{}}
 		v := ringView{nodes: append([]place.Node(nil), nodes...), by: map[place.NodeID]place.Node{}, now: now}
 		for i := range v.nodes {
 			if n := &v.nodes[i]; place.Held(p.Placement[:tt.dead], n.ID) > 0 {
@@ -44,7 +45,7 @@ func TestRepairHurriesByWhatIsLeft(t *testing.T) {
 	}
 	// What leaves a node that drains waits for what is lost.
 	now := time.Unix(1e9, 0)
-	r := repairs{archive: &Archive{cfg: Config{}}, away: map[place.NodeID]time.Time{nodes[1].ID: now.Add(-time.Hour)}}
+	r := Repairer{away: map[place.NodeID]time.Time{nodes[1].ID: now.Add(-time.Hour)}}
 	v := ringView{nodes: append([]place.Node(nil), nodes...), by: map[place.NodeID]place.Node{}, now: now}
 	v.nodes[0].Draining, v.nodes[1].Live = true, false
 	for _, n := range v.nodes {
@@ -70,9 +71,7 @@ func TestRepairHurriesByWhatIsLeft(t *testing.T) {
 // All packs are looked through at once when something else is asked of them, not only when a node comes or goes.
 func TestRepairLooksAtOnceWhenMoreIsAsked(t *testing.T) {
 	want := place.SurviveSite
-	r := repairs{away: map[place.NodeID]time.Time{}, archive: archiveOf(Config{
-		Now: time.Now, Topology: func() []place.Node { return ringOf(2, 2, 2) }, Survive: func() place.Survive { return want },
-	})}
+	r := repairerOf(time.Now, func() []place.Node { return ringOf(2, 2, 2) }, func() place.Survive { return want })
 	if first, second := r.look(), r.look(); !first || second {
 		t.Errorf("changed at the first look: %t, at the second: %t", first, second)
 	}
@@ -92,7 +91,7 @@ func TestSurveyPause(t *testing.T) {
 		{time.Millisecond, false, false, repairIdle},
 		{time.Millisecond, true, false, repairTick},
 		{time.Minute, false, false, 100 * time.Minute},
-		{time.Hour, false, false, idlePauseMax},
+		{time.Hour, false, false, load.IdlePauseMax},
 		{5 * time.Second, true, false, 100 * time.Second},
 		{time.Minute, true, false, repairIdle},
 		{time.Minute, true, true, repairTick},
@@ -121,10 +120,8 @@ func TestLongRoundEndsWhenSomethingHappens(t *testing.T) {
 	} {
 		began, nodes := time.Now(), ringOf(2, 2, 2)
 		now := began
-		r := repairs{away: map[place.NodeID]time.Time{}, archive: archiveOf(Config{
-			Now: func() time.Time { return now }, Topology: func() []place.Node { return nodes }, Survive: func() place.Survive { return place.SurviveSite },
-		})}
-		r.archive.cfg.Repair.Grace, r.archive.cfg.Repair.Paused = time.Hour, func() bool { return tt.stopped }
+		r := repairerOf(func() time.Time { return now }, func() []place.Node { return nodes }, func() place.Survive { return place.SurviveSite })
+		r.cfg.Policy.Grace, r.cfg.Policy.Paused = time.Hour, func() bool { return tt.stopped }
 		nodes[0].Live = !tt.wasDown
 		r.look()
 		nodes[0].Live, now = !tt.isDown, began.Add(tt.passed)
@@ -179,6 +176,7 @@ func ringOf(counts ...int) (nodes []place.Node) {
 	return nodes
 }
 
-func archiveOf(cfg Config) *Archive {
-	return &Archive{cfg: cfg, ring: cluster.New(cluster.Config{Survive: cfg.Survive})}
+// repairerOf returns a Repairer of a ring that has no catalog and no store.
+func repairerOf(now func() time.Time, nodes func() []place.Node, want func() place.Survive) *Repairer {
+	return New(Config{Now: now, Ring: cluster.New(cluster.Config{Topology: nodes, Survive: want})})
 }

@@ -1,0 +1,288 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/seal"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// ringView is what is known of the nodes during one survey.
+type ringView struct {
+	nodes []place.Node
+	by    map[place.NodeID]place.Node
+	lost  place.LostDisks
+	now   time.Time
+}
+
+func (r *Repairer) view() ringView {
+	v := ringView{nodes: r.cfg.Ring.Nodes(), by: map[place.NodeID]place.Node{}, now: r.cfg.Now()}
+	for _, n := range v.nodes {
+		v.by[n.ID] = n
+	}
+	v.lost = place.Lost(v.nodes)
+	return v
+}
+
+func (v *ringView) live(id place.NodeID) bool { return v.by[id].Live }
+
+// packPlan is what is to be done about one pack.
+type packPlan struct {
+	margin  int // shards that can be read now beyond those that it takes; negative: it cannot be read
+	urgent  bool
+	hurt    bool // shards are away, or leave their node; false: some only leave a disk that is retired
+	resting int  // shards at nodes that may come back
+	away    int  // shards that have to be made again or moved
+	moves   []place.Move
+}
+
+// plan decides what is to be done about a pack. All nodes that see the same ring decide alike.
+func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
+	var away, soon []int
+	plan.margin = -p.Geometry.K
+	left := v.lost.Strike(p.Placement)
+	for i, slot := range p.Placement {
+		n, listed := v.by[slot.Node]
+		lost := left[i].Node.IsZero()
+		if n.Live && !lost {
+			plan.margin++
+		}
+		gone := r.awayFor(slot.Node, v.now)
+		if n.Live && !lost && !n.Draining {
+			if n.Leaves(slot.Disk) {
+				away = append(away, i)
+			}
+			continue
+		}
+		plan.hurt = true
+		switch {
+		case !listed || n.Draining || lost || !n.Live && !n.Paused && gone >= r.cfg.Policy.Grace:
+			away = append(away, i)
+		case !n.Paused && gone >= repairSettle:
+			soon = append(soon, i)
+			plan.resting++
+		default:
+			plan.resting++
+		}
+	}
+	if len(away) == 0 && len(soon) == 0 {
+		return plan
+	}
+	plan.away = len(away)
+	plan.urgent = plan.hurt && plan.margin >= 0 && !place.Survives(p.Geometry, left, v.live).Meets(place.SurviveNode)
+	if plan.margin < 0 { // only what is still there can go elsewhere
+		away = slices.DeleteFunc(away, func(i int) bool { return !v.live(p.Placement[i].Node) })
+	}
+	if plan.margin < 0 || plan.margin > marginSoon && !plan.urgent {
+		soon = nil
+	}
+	plan.moves = place.Moves(p.Geometry, p.Placement, append(away, soon...), v.nodes, p.ID[:])
+	plan.moves = slices.DeleteFunc(plan.moves, func(m place.Move) bool {
+		return slices.Contains(soon, m.Index) && place.Held(p.Placement, m.To.Node) > 0 // worth no haste
+	})
+	for _, m := range plan.moves {
+		if slices.Contains(soon, m.Index) {
+			plan.resting--
+			plan.away++
+		}
+	}
+	return plan
+}
+
+// repairJob is a shard that this node is to make.
+type repairJob struct {
+	pack   place.PackID
+	index  int
+	margin int
+	whole  bool         // the shard is there, at a node that drains or on a disk that is retired
+	better bool         // the shard is there: the pack survives more with it here
+	from   place.NodeID // not zero: it is there, at a node that is fuller
+	disk   place.DiskID // not zero: it is here, on a disk that is fuller than this one
+}
+
+// canWait reports whether a shard only moves. One without which its pack cannot be read is brought to safety at once.
+func (j repairJob) canWait() bool { return j.whole && j.margin > 0 }
+
+// job is what a move of a shard to its new node takes.
+func (v *ringView) job(p *catalog.Pack, plan *packPlan, m place.Move) repairJob {
+	from := v.lost.Strike(p.Placement)[m.Index].Node
+	return repairJob{pack: p.ID, index: m.Index, margin: plan.margin, whole: !from.IsZero() && v.live(from)}
+}
+
+// survey goes through all packs. It returns the most urgent shards that this node is to make, and whether anything waits or rests anywhere.
+func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err error) {
+	v := r.view()
+	status := Status{At: v.now}
+	want := r.cfg.Ring.Survive()
+	if want == place.SurviveAuto {
+		want = place.Best(v.nodes)
+	}
+	weak, err := seal.NewSurvey(r.cfg.Ring, v.nodes, want)
+	if err != nil {
+		return nil, false, err
+	}
+	var better leveling
+	betters := seal.LayoutCache{} // whether a move betters a layout
+	held, onDisk := map[place.NodeID]int64{}, map[place.DiskID]int64{}
+	lost := map[place.NodeID]int{} // shards, by the node that is to make them again
+	for p, err := range r.cfg.Catalog.AllPacks(ctx) {
+		if err != nil {
+			return nil, false, err
+		}
+		for _, slot := range p.Placement {
+			held[slot.Node] += shardBytes(p)
+			onDisk[slot.Disk] += shardBytes(p)
+		}
+		layout := seal.LayoutOf(p)
+		if anew, err := weak.IsWeak(ctx, p, layout); err != nil {
+			return nil, false, err
+		} else if anew {
+			status.Weak++
+			status.WeakBytes += p.PlainBytes
+		}
+		plan := r.plan(p, &v)
+		status.Resting += plan.resting
+		status.Shards += plan.away
+		status.Bytes += int64(plan.away) * shardBytes(p)
+		status.Stuck += max(0, plan.away-len(plan.moves))
+		if plan.margin < 0 {
+			status.Unreadable++
+		}
+		if plan.urgent {
+			status.Urgent++
+		}
+		for _, m := range plan.moves {
+			job := v.job(p, &plan, m)
+			if !job.whole {
+				lost[m.To.Node]++
+			}
+			if m.To.Node == r.self {
+				jobs = keepUrgent(append(jobs, job))
+				status.Here++
+				if r.retries.unmendable(shardName{p.Encode, m.Index}) {
+					status.Unmendable++
+					status.UnmendableBytes += shardBytes(p)
+				}
+			}
+		}
+		if status.Resting > 0 || status.Shards-status.Stuck > r.await.idle || plan.away > 0 {
+			continue
+		}
+		ok, known := betters[string(layout)]
+		var m place.Move
+		if !known || ok && len(better.jobs) < repairJobsMax {
+			m, ok = place.Better(p.Geometry, p.Placement, v.nodes, want, p.ID[:])
+			betters.Remember(layout, ok)
+		}
+		if ok {
+			better.add(repairJob{pack: p.ID, index: m.Index, margin: plan.margin, better: true}, shardBytes(p), m.To.Node == r.self)
+		}
+	}
+	studies, err := r.endangered(ctx, &v)
+	if err != nil {
+		return nil, false, err
+	}
+	status.Awaited, status.AwaitedAt = r.await.count(lost, v.now)
+	if status.Awaited > 0 {
+		jobs = slices.DeleteFunc(jobs, repairJob.canWait)
+	}
+	if status.Resting == 0 && status.Shards-status.Stuck == r.await.idle { // never while anything waits for repair or leaves its node
+		if len(better.jobs) == 0 {
+			if err = r.level(ctx, &v, held, &better); err != nil {
+				return nil, false, err
+			}
+		}
+		status.Level, status.LevelBytes = better.shards, better.bytes
+		moves := better.jobs
+		if len(moves) == 0 {
+			if moves, err = r.levelDisks(ctx, &v, onDisk); err != nil {
+				return nil, false, err
+			}
+		}
+		jobs = append(jobs, moves...)
+		status.Here += len(moves)
+	}
+	slices.SortStableFunc(jobs, compareJobs)
+	r.mu.Lock()
+	status.HeldAt, status.HeldBytes = r.status.HeldAt, r.status.HeldBytes
+	if status.Awaited > 0 {
+		status.HeldAt, status.HeldBytes = v.now, status.Bytes
+	}
+	if status.Weak > 0 {
+		status.AnewFrom = r.steady.Add(r.cfg.ResealAfter)
+	}
+	status.Since, status.MostBytes = lasting(status.Bytes, status.Shards, r.status.Since, r.status.MostBytes, v.now)
+	status.WeakSince, status.MostWeakBytes = lasting(status.WeakBytes, status.Weak, r.status.WeakSince, r.status.MostWeakBytes, v.now)
+	if v.now.Before(status.AnewFrom) {
+		status.MostWeakBytes = status.WeakBytes // what was done before a node came or went says nothing of the time from then on
+	}
+	status.LevelSince, status.MostLevelBytes = lasting(status.LevelBytes, status.Level, r.status.LevelSince, r.status.MostLevelBytes, v.now)
+	r.status, r.studies = status, studies
+	r.mu.Unlock()
+	return jobs, status.Shards+status.Resting+status.Weak+status.Level+len(jobs)+len(studies) > 0, nil
+}
+
+// lasting returns since when something has waited, and how many bytes it was at most since then; zero when nothing is left of it. since and most are what
+// was returned before.
+func lasting(bytes int64, left int, since time.Time, most int64, now time.Time) (time.Time, int64) {
+	switch {
+	case left == 0:
+		return time.Time{}, 0
+	case since.IsZero():
+		return now, bytes
+	}
+	return since, max(most, bytes)
+}
+
+// compareJobs puts what makes a pack safer before what only moves.
+func compareJobs(a, b repairJob) int {
+	if a.whole != b.whole {
+		if b.whole {
+			return -1
+		}
+		return 1
+	}
+	return cmp.Compare(a.margin, b.margin)
+}
+
+// keepUrgent lets go of the least urgent jobs when there are many: the next survey finds them.
+func keepUrgent(jobs []repairJob) []repairJob {
+	if len(jobs) < 2*repairJobsMax {
+		return jobs
+	}
+	slices.SortStableFunc(jobs, compareJobs)
+	return jobs[:repairJobsMax]
+}
+
+// shardBytes is about how long each shard of a pack is.
+func shardBytes(p *catalog.Pack) int64 { return p.StreamBytes / int64(max(p.Geometry.K, 1)) }
+
+// endangered lists the studies with a journalled version that has one copy left because the node with the other is lost: they are sealed now.
+func (r *Repairer) endangered(ctx context.Context, v *ringView) (map[string]bool, error) {
+	lost := func(id place.NodeID) bool {
+		n, listed := v.by[id]
+		return !listed || n.Draining || !n.Live && !n.Paused && r.awayFor(id, v.now) >= r.cfg.Policy.Grace
+	}
+	studies := map[string]bool{}
+	due, err := r.cfg.Catalog.Unsealed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range due {
+		for l, err := range r.cfg.Catalog.Versions(ctx, d.Study, "") {
+			if err != nil {
+				return nil, err
+			}
+			live := slices.DeleteFunc(slices.Clone(l.Holders), func(id place.NodeID) bool { return !v.live(id) || lost(id) })
+			if l.State == catalog.VersionJournalled && len(live) == 1 && slices.ContainsFunc(l.Holders, lost) {
+				studies[d.Study] = true
+				break
+			}
+		}
+	}
+	return studies, nil
+}
