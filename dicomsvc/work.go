@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
@@ -70,12 +70,5 @@ func (a *Archive) work(ctx context.Context, kind catalog.WorkKind, key string) (
 	return &record, nil
 }
 
-// NewUID returns a UID made of 128 random bits (PS3.5 §B.2).
-func (a *Archive) NewUID() (string, error) {
-	var b [16]byte
-	if _, err := io.ReadFull(a.cfg.Rand, b[:]); err != nil {
-		return "", fmt.Errorf("draw a UID: %w", err)
-	}
-	b[6], b[8] = b[6]&0x0F|0x40, b[8]&0x3F|0x80 // a UUID of version 4
-	return "2.25." + new(big.Int).SetBytes(b[:]).String(), nil
-}
+// NewUID returns a random UID for a step or workitem whose creator named none.
+func (a *Archive) NewUID() (string, error) { return dicom.NewUID(a.cfg.Rand) }

@@ -3,6 +3,7 @@ package dicom
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"math/big"
 	"slices"
 	"strings"
@@ -152,4 +153,14 @@ func DeriveUID(parts ...string) string {
 	b := h.Sum(nil)[:16]
 	b[6], b[8] = b[6]&0x0F|0x80, b[8]&0x3F|0x80 // version 8, RFC 9562 §5.8
 	return "2.25." + new(big.Int).SetBytes(b).String()
+}
+
+// NewUID returns a UID made of 128 random bits (PS3.5 §B.2).
+func NewUID(random io.Reader) (string, error) {
+	var b [16]byte
+	if _, err := io.ReadFull(random, b[:]); err != nil {
+		return "", fmt.Errorf("draw a UID: %w", err)
+	}
+	b[6], b[8] = b[6]&0x0F|0x40, b[8]&0x3F|0x80 // a UUID of version 4
+	return "2.25." + new(big.Int).SetBytes(b[:]).String(), nil
 }
