@@ -155,7 +155,7 @@ func Open(cfg Config) (*Archive, error) {
 		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now,
 	})
 	a.backlog = backlog.New(backlog.Config{
-		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, CatchUp: cfg.CatchUp, Mended: &a.meter.Stats().Mended, Now: cfg.Now, Log: cfg.Log,
+		Ring: a.ring, Catalog: cfg.Catalog, Directory: cfg.Directory, Stats: a.meter.Stats(), Now: cfg.Now, Log: cfg.Log,
 	})
 	a.tasks = notify.New(notify.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Directory: cfg.Directory, Call: cfg.Call, AETitle: cfg.AETitle, Now: cfg.Now, Log: cfg.Log,
@@ -183,7 +183,7 @@ func Open(cfg Config) (*Archive, error) {
 	}
 	a.scrubber.Attach(store, a.source, a.sealer, a.repairer)
 	a.copier = offsite.New(a.offsiteConfig())
-	a.backlog.Replay(store, opener{a}, a.sealer.ReleaseFound)
+	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
 	return a, nil
 }
 

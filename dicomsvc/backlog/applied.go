@@ -3,11 +3,13 @@ package backlog
 import (
 	"context"
 
+	"osteon/dicomsvc/load"
 	"osteon/erasure/place"
 )
 
-// Applied waits until the ring has applied what this node had acknowledged of a study at the call, of any where study is empty, or until ctx ends. It
-// returns the index of the log up to which the catalog here is then.
+// Applied waits until the catalog has applied the instances of a study that this node had
+// acknowledged at the call, or until ctx ends. An empty study means all studies. It returns the log
+// index that the local catalog has reached.
 func (q *Queue) Applied(ctx context.Context, study string) uint64 {
 	if last := q.pending.lastOffered(q.cfg.Now(), study); last != nil {
 		select {
@@ -18,11 +20,12 @@ func (q *Queue) Applied(ctx context.Context, study string) uint64 {
 	return q.catalog.Applied()
 }
 
-// HeldApplied is Applied for all that this node has of a study and another one, which asks, has not: second copies too. What was put off is not waited for.
+// HeldApplied is Applied for all instances of a study that this node holds and asker does not,
+// second copies included. It does not wait for postponed instances.
 func (q *Queue) HeldApplied(ctx context.Context, study string, asker place.NodeID) uint64 {
 	for _, v := range q.pending.beyond(study, asker) {
 		for q.pending.isAboutToGo(v) { // a second copy waits on for a while after the receiver's offer was applied
-			if has, _, err := q.catalog.Has(ctx, v); has || err != nil || pause(ctx, OfferEvery) != nil {
+			if has, _, err := q.catalog.Has(ctx, v); has || err != nil || load.Pause(ctx, OfferEvery) != nil {
 				break
 			}
 		}

@@ -9,9 +9,10 @@ import (
 	"osteon/raft/catalog"
 )
 
-// SettleDeletions makes this node's journal follow what was deleted, here or while this node was away, and what was taken back
-// of that: copies as old as a deletion go, others that the catalog does not know are offered again. What waits for the catalog is looked at
-// again the next time: it may be offered and deleted at once. So is what cannot be read now, which is errReadFailed once the rest is done.
+// SettleDeletions applies the catalog's deletions to this node's journal, including those from
+// while the node was away. It drops copies that are as old as their deletion, and offers other
+// copies again if the catalog does not know them. Waiting and unreadable versions are left for the
+// next call. If one was unreadable, the error is ErrReadFailed after the rest is done.
 func (q *Queue) SettleDeletions(ctx context.Context) error {
 	q.deletions.Lock()
 	defer q.deletions.Unlock()
@@ -45,8 +46,8 @@ func (q *Queue) SettleDeletions(ctx context.Context) error {
 	return unread
 }
 
-// RenewJournal has this node's journal follow every deletion, and moves what is needed out of the segments whose keys a KEK epoch older than
-// before wraps. It returns how many of these are left for now.
+// RenewJournal settles all deletions and then moves live records out of the segments whose keys are
+// wrapped by a KEK epoch older than before. It returns the number of such segments that remain.
 func (q *Queue) RenewJournal(ctx context.Context, before uint32) (left int, err error) {
 	if err := q.SettleDeletions(ctx); err != nil {
 		return 0, err
@@ -54,6 +55,7 @@ func (q *Queue) RenewJournal(ctx context.Context, before uint32) (left int, err 
 	return q.store.Journal().Renew(ctx, before, nil)
 }
 
+// SettleDeletion is SettleDeletions for one version.
 func (q *Queue) SettleDeletion(ctx context.Context, v catalog.VersionID) error {
 	if known, _, err := q.catalog.Has(ctx, v); err != nil || known || q.pending.has(v) { // wanting looks at what waits
 		return err
@@ -86,7 +88,8 @@ func (q *Queue) itemSince(v catalog.VersionID, deleted time.Time) (*catalog.AddI
 	}
 }
 
-// FollowDeletion makes an arrival later than the deletion of its version, as it is, whatever this node's clock says.
+// FollowDeletion sets the time of an arrival to just after the deletion of the same version, if
+// this node's clock would put it earlier.
 func (q *Queue) FollowDeletion(ctx context.Context, in *catalog.Instance) error {
 	at, err := q.catalog.DeletedAt(ctx, in.Version)
 	if !at.IsZero() && !in.ReceivedAt.After(at) {

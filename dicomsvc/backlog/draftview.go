@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -63,7 +64,7 @@ func (v *draftView) run(ctx context.Context) {
 			return
 		case <-v.pending.overflow.opened:
 		}
-		for rest := draftEvery; pause(ctx, rest) == nil && v.pending.overflows(); {
+		for rest := draftEvery; load.Pause(ctx, rest) == nil && v.pending.overflows(); {
 			began := v.now()
 			r, err := v.exact(ctx)
 			rest = max(draftEvery, v.now().Sub(began))

@@ -3,7 +3,7 @@ package backlog
 import "time"
 
 const (
-	// OfferEvery and OfferItemsMax batch the catalog entries of fresh instances (design §4): one Raft
+	// OfferEvery and OfferItemsMax batch the catalog entries of fresh instances: one Raft
 	// entry carries what arrived in that time.
 	OfferEvery    = 50 * time.Millisecond
 	OfferItemsMax = 256

@@ -17,7 +17,7 @@ import (
 )
 
 // Messages are small things that peers are told are done before the ring has decided anything: they are journalled at two
-// nodes as instances are (design P1, P2) and brought to the catalog afterwards, by either holder. The journal's object is a
+// nodes as instances are and brought to the catalog afterwards, by either holder. The journal's object is a
 // log entry of the catalog, its note:
 //
 //	"OM" | version u8 | kind u8 | subject to the end
@@ -30,7 +30,8 @@ const (
 	messageHead    = len(messageMagic) + 2
 )
 
-// MessageKind tells what a message is. Numbers are never given out again: journals hold them.
+// MessageKind identifies the type of a message. Journals store these numbers, so none is ever
+// reused.
 type MessageKind byte
 
 const (
@@ -53,7 +54,7 @@ func parseMessageNote(note []byte) (kind MessageKind, subject string, ok bool) {
 	return MessageKind(note[3]), string(note[messageHead:]), true
 }
 
-// Message is one that waits to be applied; its bytes are in the journal.
+// A Message is a journalled request that waits for the catalog's decision.
 type Message struct {
 	key     journal.Key
 	kind    MessageKind
@@ -187,8 +188,8 @@ func (s *messageSet) settle(m *Message, err error) {
 	}
 }
 
-// JournalMessage makes a message as durable as an acknowledged instance is and begins to bring it to the catalog. near
-// chooses the partner. Errors: ErrResources, ErrFull, ErrDraining.
+// JournalMessage makes a message as durable as an acknowledged instance and queues it for the
+// catalog. near chooses the partner node. Errors: ErrResources, ErrFull, ErrDraining.
 func (q *Queue) JournalMessage(ctx context.Context, kind MessageKind, subject, near string, body []byte) (*Message, error) {
 	if err := q.Ready(); err != nil {
 		return nil, err
@@ -316,7 +317,7 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	results, index, err := q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalNode, Node: q.cfg.Self}, commands...)
+	results, index, err := q.catalog.Do(ctx, q.cfg.Ring.AsNode(), commands...)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -17,9 +19,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// HeldForPeer takes note of an object that this node journalled without acknowledging it itself: for
-// another node, which offers it, or for a sender that was refused or is gone. This node offers it when
-// nobody else has for a while.
+// HeldForPeer queues a record that this node journalled but did not acknowledge itself: a second
+// copy for another node, or the object of a sender that was refused or is gone. This node offers it
+// if no other node has done so after PartnerOfferAfter.
 func (q *Queue) HeldForPeer(key [32]byte, note []byte, _ place.NodeID) {
 	if q.keepMessage(key, note, q.cfg.Now().Add(PartnerOfferAfter)) {
 		return
@@ -29,7 +31,7 @@ func (q *Queue) HeldForPeer(key [32]byte, note []byte, _ place.NodeID) {
 		q.cfg.Log.Error("note of a journalled object is unreadable", "err", err)
 		return
 	}
-	item.Holders = []place.NodeID{q.cfg.Self}
+	item.Holders = []place.NodeID{q.cfg.Ring.Self()}
 	item.Spooled = q.onOneSite(item.Holders)
 	q.pending.add(item, q.cfg.Now().Add(PartnerOfferAfter))
 }
@@ -38,7 +40,7 @@ func (q *Queue) HeldForPeer(key [32]byte, note []byte, _ place.NodeID) {
 // spooled.
 func (q *Queue) onOneSite(holders []place.NodeID) bool {
 	sites, held := map[place.SiteID]bool{}, map[place.SiteID]bool{}
-	for _, n := range q.cfg.Topology() {
+	for _, n := range q.cfg.Ring.Nodes() {
 		if n.Data {
 			sites[n.Site] = true
 		}
@@ -52,7 +54,7 @@ func (q *Queue) onOneSite(holders []place.NodeID) bool {
 // Replay attaches the queue to the opened blob store and queues every journal record for which the
 // catalog does not list this node. Records that were sealed meanwhile go to release. Records that
 // cannot be read now are left to the Upkeep.
-func (q *Queue) Replay(store *erasure.Store, source Opener, release ReleaseFunc) {
+func (q *Queue) Replay(store *erasure.Store, source *retrieve.Source, release ReleaseFunc) {
 	q.store, q.source, q.release = store, source, release
 	some := make([]catalog.VersionID, 0, replayAtOnce)
 	for info := range q.store.Journal().Keys {
@@ -68,7 +70,7 @@ func (q *Queue) Replay(store *erasure.Store, source Opener, release ReleaseFunc)
 func (q *Queue) replaySome(versions []catalog.VersionID) {
 	known := map[catalog.VersionID]bool{}
 	err := q.release(context.Background(), versions, func(l *catalog.Located) {
-		known[l.Instance.Version] = l.State == catalog.VersionSealed || slices.Contains(l.Holders, q.cfg.Self)
+		known[l.Instance.Version] = l.State == catalog.VersionSealed || slices.Contains(l.Holders, q.cfg.Ring.Self())
 	})
 	if err != nil {
 		q.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
@@ -101,8 +103,9 @@ func (q *Queue) replayAgain() {
 	}
 }
 
-// ErrReadFailed says that the journal could not be read, which says nothing of what is in it: the disk may answer the next time, or a descriptor be free.
-// Whoever meets it reads again, until the journal gives the record or calls it damaged (journal.UnreadableMax).
+// ErrReadFailed means that the journal could not be read just now; the record may well be intact.
+// The caller retries until the journal returns the record or declares it damaged (see
+// journal.UnreadableMax).
 var ErrReadFailed = errors.New("read the journal")
 
 // journalItem reads an item back from this node's journal. errMessage for a message, which is brought to the catalog then; errReadFailed where
@@ -122,7 +125,7 @@ func (q *Queue) journalItem(v catalog.VersionID) (catalog.AddItem, error) {
 	if err != nil {
 		return catalog.AddItem{}, err
 	}
-	item.Holders = []place.NodeID{q.cfg.Self}
+	item.Holders = []place.NodeID{q.cfg.Ring.Self()}
 	item.Spooled = q.onOneSite(item.Holders)
 	return item, nil
 }
@@ -222,7 +225,7 @@ func (q *Queue) offer(ctx context.Context) error {
 	}
 }
 
-// copyOut brings what is spooled to a second site before the ring hears of it (design P7), and returns what to offer now. A node that was cut off a moment
+// copyOut brings what is spooled to a second site before the ring hears of it, and returns what to offer now. A node that was cut off a moment
 // ago may hear of the ring before it hears of all nodes: what no other site takes then waits. Later it is offered all the same, and the ring has it sealed.
 func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.AddItem {
 	spooled := func(it catalog.AddItem) bool { return it.Spooled }
@@ -235,12 +238,8 @@ func (q *Queue) copyOut(ctx context.Context, items []catalog.AddItem) []catalog.
 	if !slices.ContainsFunc(items, spooled) {
 		return items
 	}
-	if q.cfg.CatchUp != nil {
-		soon, cancel := context.WithTimeout(ctx, catchUpMax)
-		defer cancel()
-		if err := q.cfg.CatchUp(soon); err != nil { // an offer now might reach the ring at the moment in which other sites do
-			q.awaitSites(copyOutPatience)
-		}
+	if !q.cfg.Ring.TryCatchUp(ctx, catchUpMax) { // an offer now might reach the ring at the moment in which other sites do
+		q.awaitSites(copyOutPatience)
 	}
 	now := q.cfg.Now()
 	if left := q.sitesAwaited.Sub(now); left <= 0 || left > copyOutPatience { // longer than it can be: the clock was ahead
@@ -329,7 +328,7 @@ func (q *Queue) proposeItems(ctx context.Context, items []catalog.AddItem) error
 			q.awaitSites(copyOutLate)
 		}
 	}()
-	results, index, err := q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalNode, Node: q.cfg.Self}, catalog.Add{Items: items})
+	results, index, err := q.catalog.Do(ctx, q.cfg.Ring.AsNode(), catalog.Add{Items: items})
 	if err != nil {
 		return err
 	}
@@ -361,7 +360,7 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 	}
 	l, err := q.catalog.Find(ctx, v)
 	switch {
-	case isNotFound(err):
+	case status.IsNotFound(err):
 		deleted, err := q.catalog.DeletedAt(ctx, v)
 		if err != nil {
 			return nil, err

@@ -310,7 +310,7 @@ func (s *pendingSet) taken(now time.Time) {
 }
 
 // holdBack has a sender wait while the catalog takes offers, but fewer than arrive: what waits would fill the memory, and be unknown to other nodes
-// for ever longer. Without a quorum it returns at once (design P2). It reports whether it waited.
+// for ever longer. Without a quorum it returns at once. It reports whether it waited.
 func (s *pendingSet) holdBack(ctx context.Context, now time.Time) bool {
 	s.mu.Lock()
 	behind, next := len(s.entries) > pendingBehind && now.Sub(s.tookAt).Abs() < holdBackMax, s.took

@@ -2,28 +2,38 @@ package backlog
 
 import (
 	"context"
-	"errors"
-	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
-// Queue tracks what this node has journalled until the catalog has applied it. It is safe for
-// concurrent use.
+// Config is what a Queue is made with. All fields are required.
+type Config struct {
+	Ring      *cluster.View
+	Catalog   *catalog.Catalog
+	Directory access.Directory
+	Stats     *load.Stats
+	Now       func() time.Time
+	Log       *slog.Logger
+}
+
+// A Queue tracks what this node has journalled until the catalog has applied it. It is safe
+// for concurrent use.
 type Queue struct {
 	cfg     Config
 	catalog *catalog.Catalog
 
 	// Replay sets these three.
 	store   *erasure.Store
-	source  Opener
+	source  *retrieve.Source
 	release ReleaseFunc
 
 	pending  pendingSet
@@ -110,43 +120,4 @@ func (q *Queue) AwaitStudy(ctx context.Context, study string) error {
 		}
 	}
 	return nil
-}
-
-// An Opener reads stored bytes for the queue: those of rejection notes, and of records to mend.
-type Opener interface {
-	Open(ctx context.Context, l catalog.Located) (RawReader, error)
-	Wrap(ctx context.Context, l catalog.Located, from erasure.Object) RawReader
-	Charset(in *catalog.Instance) string
-}
-
-// RawReader yields the bytes of a version as they were received. Err is the error of a failed read.
-type RawReader interface {
-	io.ReadCloser
-	Err() error
-}
-
-// Config is what a Queue is made with.
-type Config struct {
-	Self     place.NodeID
-	Catalog  *catalog.Catalog
-	Topology func() []place.Node
-	CatchUp  func(context.Context) error
-	Mended   *atomic.Int64
-	Now      func() time.Time
-	Log      *slog.Logger
-}
-
-func isNotFound(err error) bool {
-	return errors.Is(err, status.ErrNotFound) || errors.Is(err, catalog.ErrNotFound)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -33,8 +33,8 @@ func (o *overlay) covers(generation, applied uint64) bool {
 	return o != nil && o.generation >= generation && o.applied >= applied
 }
 
-// Reader returns the catalog as this node knows it: the local replica plus what this node holds and the
-// ring has not applied (design P6), but for the overflow. The caller calls done when its reads have ended.
+// Reader returns the local catalog plus the items that wait in memory. It leaves out the items that
+// wait on disk; ReaderFor includes them. The caller calls done after its last read.
 func (q *Queue) Reader() (r *catalog.Reader, done func(), err error) {
 	generation, waiting := q.pending.listing()
 	if waiting == 0 {
@@ -52,8 +52,9 @@ func (q *Queue) Reader() (r *catalog.Reader, done func(), err error) {
 	return c.use(c.current)
 }
 
-// ReaderOf returns a reader that has all that this node knows of a subject: that of the applied catalog, which costs nothing, when nothing waits for it. The
-// caller calls done when its reads have ended. ErrUnavailable when the overflow cannot be read.
+// ReaderOf returns a reader that has everything this node knows about a subject. If nothing of the
+// subject waits, that is the plain catalog, which costs nothing. The caller calls done after its
+// last read. The error is ErrUnavailable if the items on disk cannot be read.
 func (q *Queue) ReaderOf(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
 	if !q.pending.concerns(about) {
 		return q.catalog.Reader, func() {}, nil
@@ -61,7 +62,7 @@ func (q *Queue) ReaderOf(ctx context.Context, about Subject) (r *catalog.Reader,
 	return q.ReaderFor(ctx, about)
 }
 
-// ReaderFor is readerOf for a search, which may look beyond its subject, or have none.
+// ReaderFor is ReaderOf for a search, which may look beyond its subject or have none.
 func (q *Queue) ReaderFor(ctx context.Context, about Subject) (r *catalog.Reader, done func(), err error) {
 	if !q.pending.overflows() {
 		return q.Reader()
@@ -146,6 +147,7 @@ func (c *overlayCache) close() {
 	c.replace(nil)
 }
 
+// Located takes the result of a catalog look-up and turns an empty one into status.ErrNotFound.
 func Located(list []catalog.Located, err error) ([]catalog.Located, error) {
 	switch {
 	case errors.Is(err, catalog.ErrNotFound) || err == nil && len(list) == 0:
@@ -155,7 +157,8 @@ func Located(list []catalog.Located, err error) ([]catalog.Located, error) {
 	}
 }
 
-// Study is Study for a subject of one study.
+// Study returns the study that a subject names, with its waiting instances. The subject must name
+// exactly one study. The error wraps status.ErrNotFound if the study is unknown.
 func (q *Queue) Study(ctx context.Context, about Subject) (*catalog.Study, error) {
 	r, done, err := q.ReaderOf(ctx, about)
 	if err != nil {
@@ -163,7 +166,7 @@ func (q *Queue) Study(ctx context.Context, about Subject) (*catalog.Study, error
 	}
 	defer done()
 	s, err := r.Study(ctx, about.Studies[0])
-	if isNotFound(err) {
+	if status.IsNotFound(err) {
 		return nil, fmt.Errorf("study: %w", status.ErrNotFound)
 	}
 	return s, err

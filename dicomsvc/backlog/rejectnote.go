@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -18,7 +19,7 @@ const KeyObjectSelection = "1.2.840.10008.5.1.4.1.1.88.59"
 
 var errNoteUnreadable = errors.New("rejection note unreadable")
 
-// NoteReason returns why an instance, when it is a rejection note, rejects what it names; 0 when it is none.
+// NoteReason returns the reason that a rejection note gives, or 0 if in is not a rejection note.
 func NoteReason(in *catalog.Instance) catalog.Reason {
 	if in.SOPClassUID != KeyObjectSelection {
 		return 0
@@ -34,7 +35,8 @@ func NoteReason(in *catalog.Instance) catalog.Reason {
 	return catalog.ReasonOf(title.Items[0].String(dicom.CodeValue))
 }
 
-// ConcernsOthers reports whether an object of a SOP class may change what becomes of others, so that it counts which is stored first.
+// ConcernsOthers reports whether an object of a SOP class can affect other objects, so that the
+// order of storing matters.
 func ConcernsOthers(class string) bool { return class == KeyObjectSelection }
 
 // enforceNote has the ring apply what a rejection note says, before the note itself is offered: whoever sees the note
@@ -63,18 +65,19 @@ func (q *Queue) enforceNote(ctx context.Context, item *catalog.AddItem) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	_, _, err = q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: item.Instance.CallingAE, Node: q.cfg.Self}, commands...)
+	_, _, err = q.catalog.Do(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: item.Instance.CallingAE, Node: q.cfg.Ring.Self()}, commands...)
 	return err
 }
 
 // readNote returns what a journalled Key Object Selection document refers to: its Current Requested Procedure Evidence
 // Sequence (PS3.3 §C.17.6.2), study by study.
 func (q *Queue) readNote(ctx context.Context, item *catalog.AddItem) ([]catalog.Removal, error) {
-	from, err := q.source.Open(ctx, catalog.Located{Instance: item.Instance, Holders: item.Holders})
+	o, err := q.source.Open(ctx, retrieve.NewInstance(catalog.Located{Instance: item.Instance, Holders: item.Holders}))
 	if err != nil {
 		return nil, err
 	}
-	defer from.Close()
+	defer o.Close()
+	from := o.Raw()
 	header, err := dicom.NewScanner(from, item.Instance.TransferSyntaxUID, dicom.Limits{}).Header()
 	lost := errors.Is(from.Err(), journal.ErrCorrupt) && len(item.Holders) == 1 // no later read gives more; a partner offers its own
 	if from.Err() != nil && !lost {
@@ -86,7 +89,7 @@ func (q *Queue) readNote(ctx context.Context, item *catalog.AddItem) ([]catalog.
 	return Noted(header), nil
 }
 
-// Noted returns what a rejection note names, study by study.
+// Noted returns the instances that a rejection note names, grouped by study.
 func Noted(header *dicom.Dataset) (named []catalog.Removal) {
 	for _, study := range dicom.ItemsOf(header, dicom.CurrentRequestedProcedureEvidenceSequence) {
 		uid := study.String(dicom.StudyInstanceUID)
@@ -108,8 +111,8 @@ func Noted(header *dicom.Dataset) (named []catalog.Removal) {
 	return named
 }
 
-// AwaitNote gives the ring a moment to apply a rejection note, so that who sent it finds its effect. Without a quorum it
-// takes effect later.
+// AwaitNote waits briefly for the ring to apply a rejection note, so that the sender sees its
+// effect. Without a quorum the note takes effect later. Other instances do not wait.
 func (q *Queue) AwaitNote(ctx context.Context, in *catalog.Instance) {
 	if NoteReason(in) == 0 {
 		return

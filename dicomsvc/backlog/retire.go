@@ -10,15 +10,15 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Retire makes Put refuse as Drain does, until Reinstate: this node is to hold nothing any more.
+// Retire makes Ready fail until Reinstate is called. It is for a node that is being emptied.
 func (q *Queue) Retire() { q.retired.Store(true) }
 
 // Reinstate undoes Retire.
 func (q *Queue) Reinstate() { q.retired.Store(false) }
 
-// Owed returns how much of this node's journal the ring still needs: instances that no pack has taken over or that the catalog has not
-// heard of, and messages. What is sealed and kept because its pack survives too little counts too; what is in limbo does not while
-// another node has it.
+// Owed counts the records of this node's journal that the ring still needs: messages, unsealed
+// instances, and sealed ones whose pack is too weak. An instance in limbo does not count while
+// another live node has it.
 func (q *Queue) Owed(ctx context.Context) (int, error) {
 	var versions []catalog.VersionID
 	q.store.Journal().Keys(func(i journal.Info) bool {
@@ -32,7 +32,7 @@ func (q *Queue) Owed(ctx context.Context) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		elsewhere := slices.ContainsFunc(l.Holders, func(id place.NodeID) bool { return id != q.cfg.Self && q.isLive(id) })
+		elsewhere := slices.ContainsFunc(l.Holders, func(id place.NodeID) bool { return id != q.cfg.Ring.Self() && q.cfg.Ring.IsLive(id) })
 		if l.State == catalog.VersionLimbo && elsewhere {
 			owed--
 		}
@@ -40,12 +40,12 @@ func (q *Queue) Owed(ctx context.Context) (int, error) {
 	return owed, nil
 }
 
-// Drain makes Put refuse with ErrDraining; reads go on.
+// Drain makes Ready fail for good. It is for a node that shuts down; reads continue.
 func (q *Queue) Drain() { q.draining.Store(true) }
 
-// Ready returns nil while the archive takes instances, else what Put would refuse them with: ErrDraining,
-// ErrFull while the disk is below its reserve, ErrResources while its journal does not answer. Reads go on
-// in all of these.
+// Ready returns nil while the node accepts instances and messages. Otherwise it returns
+// ErrDraining, ErrFull if the disk is below its reserve, or ErrResources if the journal does not
+// answer. Reads continue in all these states.
 func (q *Queue) Ready() error {
 	if q.draining.Load() || q.retired.Load() {
 		return status.ErrDraining
@@ -54,8 +54,4 @@ func (q *Queue) Ready() error {
 		return status.FromStore(err)
 	}
 	return nil
-}
-
-func (q *Queue) isLive(id place.NodeID) bool {
-	return slices.ContainsFunc(q.cfg.Topology(), func(n place.Node) bool { return n.ID == id && n.Live })
 }

@@ -7,16 +7,18 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Subject is what a read is about: the instances where it names any, else the studies.
+// A Subject says what a read is about: the listed instances, or else the listed studies.
 type Subject struct {
 	Studies, Instances []string
-	// Outline: the read wants to know that the studies are there, and whose, but not all their instances.
-	// It decides what is retrieved or allowed, so an old draft will not do.
+	// Outline means that the read needs only the existence and the patient of each study. Such a
+	// read decides what is retrieved or allowed, so it never uses an outdated draft.
 	Outline bool
 }
 
+// AboutStudy returns the subject of a read that needs all instances of a study.
 func AboutStudy(uid string) Subject { return Subject{Studies: []string{uid}} }
 
+// OutlineOf returns the subject of a read that needs only a study's existence and its patient.
 func OutlineOf(uid string) Subject { return Subject{Studies: []string{uid}, Outline: true} }
 
 // concerns reports whether anything waits of a subject.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
@@ -59,7 +60,7 @@ func (m *Upkeep) Do(ctx context.Context) {
 func (m *Upkeep) damaged(ctx context.Context, v catalog.VersionID) error {
 	l, err := m.queue.catalog.Find(ctx, v)
 	switch {
-	case isNotFound(err):
+	case status.IsNotFound(err):
 		return nil
 	case err != nil:
 		return err
@@ -84,7 +85,7 @@ func (m *Upkeep) compare(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if l.State != catalog.VersionJournalled || !slices.Contains(l.Holders, q.cfg.Self) {
+			if l.State != catalog.VersionJournalled || !slices.Contains(l.Holders, q.cfg.Ring.Self()) {
 				continue
 			}
 			if _, here := q.store.Journal().Stat(journal.Key(l.Instance.Version)); !here && len(missing) < mendItemsMax {
@@ -112,27 +113,28 @@ func (m *Upkeep) refetch(ctx context.Context, l catalog.Located) error {
 	if err != nil {
 		return err
 	}
-	q.cfg.Mended.Add(1)
+	q.cfg.Stats.Mended.Add(1)
 	q.cfg.Log.Info("journal record fetched again from another holder", "version", l.Instance.Version, "bytes", l.Instance.Size)
-	item.Holders = []place.NodeID{q.cfg.Self}
+	item.Holders = []place.NodeID{q.cfg.Ring.Self()}
 	q.pending.add(item, q.cfg.Now())
 	return nil
 }
 
-// JournalAgain writes a known version into this node's journal, its digest checked and its note made anew, and closes from.
+// JournalAgain copies a known version into this node's journal, checks its digest and rebuilds its
+// note. It closes from.
 func (q *Queue) JournalAgain(ctx context.Context, l catalog.Located, from erasure.Object) (item catalog.AddItem, err error) {
-	o := q.source.Wrap(ctx, l, from)
+	o := retrieve.NewObject(ctx, l, from)
 	defer o.Close()
 	to := q.store.Journal().Begin()
 	defer to.Abort()
 	hash := sha256.New()
-	in := io.TeeReader(o, io.MultiWriter(hash, to))
+	in := io.TeeReader(o.Raw(), io.MultiWriter(hash, to))
 	scanner := dicom.NewScanner(in, l.Instance.TransferSyntaxUID, dicom.Limits{})
 	header, err := scanner.Header()
 	if err != nil {
 		return item, fmt.Errorf("read header: %w", err)
 	}
-	dicom.NameCharset(header, q.source.Charset(&l.Instance))
+	dicom.NameCharset(header, q.cfg.Directory.Charset(&l.Instance))
 	facts, err := dicom.ExtractFacts(header)
 	if err != nil {
 		return item, fmt.Errorf("read header: %w", err)
