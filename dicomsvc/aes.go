@@ -1,16 +1,6 @@
 package dicomsvc
 
-import (
-	"context"
-
-	"osteon/erasure"
-	"osteon/raft/catalog"
-)
-
-// degraded is what the policies of a record are to the blob store; the default is the store's own.
-var degraded = [...]erasure.Degraded{
-	catalog.DegradedDefault: "", catalog.DegradedLocal: erasure.AckLocal, catalog.DegradedRefuse: erasure.AckRefuse,
-}
+import "context"
 
 // scope is what a principal sees of the archive: the studies that its view covers. A nil scope covers everything. It belongs
 // to one call.

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
@@ -101,10 +102,14 @@ type Callbacks struct {
 	Arrived func(n int)
 }
 
-type retrieveService = retrieve.Service
+type (
+	retrieveService = retrieve.Service
+	ingestService   = ingest.Service
+)
 
 // Archive stores, finds and reads instances. It is safe for concurrent use.
 type Archive struct {
+	*ingestService
 	*retrieveService
 
 	cfg     Config
@@ -113,8 +118,6 @@ type Archive struct {
 	backlog *backlog.Queue
 	steps   waitingSteps
 	source  *retrieve.Source
-	intakes intakes
-	poison  poison
 	meter   load.Meter
 	guard   *gate.Guard
 	ring    *cluster.View
@@ -161,7 +164,6 @@ func Open(cfg Config) (*Archive, error) {
 		Catalog: cfg.Catalog, Ring: a.ring, Directory: cfg.Directory, Call: cfg.Call, AETitle: cfg.AETitle, Now: cfg.Now, Log: cfg.Log,
 	})
 	a.commitments.init()
-	a.poison.init(cfg.Now)
 	a.scrubber = repair.NewScrubber(a.scrubberConfig())
 	store, err := cfg.Store(Callbacks{
 		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.scrubber.NoteDamage, Arrived: a.meter.Arrive,
@@ -184,6 +186,10 @@ func Open(cfg Config) (*Archive, error) {
 	a.scrubber.Attach(store, a.source, a.sealer, a.repairer)
 	a.copier = offsite.New(a.offsiteConfig())
 	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
+	a.ingestService = ingest.New(ingest.Config{
+		Ring: a.ring, Guard: a.guard, Meter: &a.meter, Catalog: cfg.Catalog, Store: store, Backlog: a.backlog, Source: a.source,
+		Catalogued: cfg.Catalogued, SentAgain: a.sentAgain, Now: cfg.Now, Log: cfg.Log,
+	})
 	return a, nil
 }
 

@@ -3,8 +3,6 @@ package dicomsvc
 import "time"
 
 const (
-	// storeStackBytes is more than half of the stack that a store needs; stacks grow by doubling.
-	storeStackBytes = 16 << 10
 	// StaleAfter is how long a node has not heard of the rest of the ring when its answers say so: an election takes a tenth of it.
 	StaleAfter = 10 * time.Second
 	// offerItemsMax is how many commands go into one entry of the log.
@@ -13,9 +11,6 @@ const (
 	offerTimeout = 10 * time.Second
 	// offerRetryMax is the longest pause between offers while there is no quorum.
 	offerRetryMax = 2 * time.Second
-	// cataloguedMax bounds the wait for the catalog where an acknowledgement means that too; beyond it the
-	// sender is told to retry (P2: no single fault delays a response by more than 5 s).
-	cataloguedMax = 4 * time.Second
 	// performedDecided is how long a message of a performed procedure step waits for the catalog's decision, which tells of
 	// others that were first, before it is acknowledged without.
 	performedDecided = time.Second
@@ -40,16 +35,6 @@ const (
 	eventsAgain    = time.Minute
 	eventsAgainMax = 4096
 	eventsPage     = 64
-	// emptyReadsMax is how many reads in a row may return nothing before a sender is called broken.
-	emptyReadsMax = 100
-	// headerSpillMax bounds what Put holds of an object before it knows the study: the scanner's own
-	// header budget and one read-ahead.
-	headerSpillMax = 17 << 20
-	// earlyBytes is the length of a header at which Put first tries to identify the object and to
-	// pass its bytes on. It is above unsealedHeaderMax, so no header that is kept is cut short.
-	earlyBytes = 512 << 10
-	// earlyKeptMax is the largest buffer for such a beginning that is kept for the next object.
-	earlyKeptMax = 256 << 10
 	// sealTick is how often due studies are looked for.
 	sealTick = time.Second
 	// retentionTick is how often the leader looks for studies whose retention is over; it hides and deletes retentionAtOnce then, so that a
@@ -78,18 +63,12 @@ const (
 	scopeKnownMax = 10000
 	// differenceMax is how many characters of a value are shown to whoever compares two versions.
 	differenceMax = 200
-	// contentWait is how long a sender waits while a stored version is compared with what came under its UID: some GB are read in that time.
-	contentWait = 3 * time.Second
 	// contentTick is how often versions in quality control are compared with what is served, contentAtOnce how many then; contentAgain is when one is tried
 	// again that could not be read. contentKnownMax bounds those of which a node remembers that they differ: some 6 MB.
 	contentTick     = 10 * time.Second
 	contentAtOnce   = 16
 	contentAgain    = 10 * time.Minute
 	contentKnownMax = 100_000
-	// poisonStrikes is how often an object may make this node panic before it is refused at once.
-	poisonStrikes = 3
-	// poisonMax bounds the objects whose strikes are remembered.
-	poisonMax = 1024
 	// commitmentTick is how often open Storage Commitment requests are looked for; one that waits is looked at again after
 	// commitmentLookMin, then ever more rarely up to commitmentLookMax.
 	commitmentTick    = 500 * time.Millisecond

@@ -1,4 +1,4 @@
-package dicomsvc
+package ingest
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"osteon/dicomsvc/status"
 )
 
 // Poisoned is an object that made this node panic while it was stored.
@@ -45,7 +47,7 @@ func (p *poison) watch(req PutRequest) (survived func(), err error) {
 	defer p.mu.Unlock()
 	if known := p.strikes[key]; known != nil && known.Strikes >= poisonStrikes {
 		known.Last = p.now()
-		return nil, fmt.Errorf("put: %w", ErrPoison)
+		return nil, fmt.Errorf("put: %w", status.ErrPoison)
 	}
 	return func() {
 		if v := recover(); v != nil {
@@ -84,8 +86,8 @@ func (p *poison) forget() {
 }
 
 // Poison lists the objects that made this node panic while they were stored.
-func (a *Archive) Poison() []Poisoned {
-	p := &a.poison
+func (s *Service) Poison() []Poisoned {
+	p := &s.poison
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	list := []Poisoned{}

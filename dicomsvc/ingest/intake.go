@@ -1,0 +1,180 @@
+package ingest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"sync"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
+	"osteon/erasure"
+)
+
+// intakes recycles the memory in which headers wait.
+type intakes struct{ buffers sync.Pool }
+
+func (p *intakes) buffer() *bytes.Buffer {
+	if b, ok := p.buffers.Get().(*bytes.Buffer); ok {
+		return b
+	}
+	return new(bytes.Buffer)
+}
+
+// putBuffer takes a buffer back unless an unusual header made it large.
+func (p *intakes) putBuffer(b *bytes.Buffer) {
+	if b.Cap() <= earlyKeptMax {
+		b.Reset()
+		p.buffers.Put(b)
+	}
+}
+
+// intake passes the sender's bytes to the scanner and the same bytes to the hash and, once the study is
+// known, to the journals.
+type intake struct {
+	source  io.Reader
+	hash    hash.Hash
+	content *contentSum // nil: nothing is stored under the UID
+	to      *erasure.Append
+	early   *bytes.Buffer // what came before to was known
+	size    int64
+	meter   *load.Meter // counts for all senders
+	readErr error       // the sender's stream broke
+	putErr  error       // the journal refused
+
+	// spill tries to identify the object before its header has ended, and sets to if it can. It is
+	// called when early passes spillAt, which then doubles.
+	spill   func() error
+	spillAt int
+}
+
+// abandon ends the content digest and gives up the journals' records, unless they were committed.
+func (in *intake) abandon() {
+	if in.content != nil {
+		in.content.stop()
+	}
+	if in.to != nil {
+		in.to.Abort()
+	}
+}
+
+func (in *intake) Read(p []byte) (int, error) {
+	n, err := in.receive(p)
+	if n > 0 {
+		if perr := in.keep(p[:n]); perr != nil {
+			return 0, perr
+		}
+	}
+	return n, err
+}
+
+// Skip implements dicom.Skipper: bulk data go from the sender into the memory of the journals without a copy between.
+func (in *intake) Skip(n int64) (done int64, err error) {
+	if in.to == nil {
+		return io.CopyN(io.Discard, in, n)
+	}
+	fill := func(room []byte) (filled int) {
+		for empty := 0; filled < len(room) && err == nil; {
+			var more int
+			if more, err = in.receive(room[filled:]); more > 0 {
+				filled, empty = filled+more, 0
+			} else if empty++; empty > emptyReadsMax && err == nil {
+				err = io.ErrNoProgress
+			}
+		}
+		return filled
+	}
+	for done < n && err == nil {
+		taken, perr := in.to.Take(n-done, fill, in.digest)
+		if done += int64(taken); perr != nil {
+			in.putErr = status.FromStore(perr)
+			return done, in.putErr
+		}
+	}
+	return done, err
+}
+
+// receive reads from the sender once.
+func (in *intake) receive(p []byte) (int, error) {
+	n, err := in.source.Read(p)
+	in.size += int64(n)
+	in.meter.Arrive(n)
+	if err != nil && err != io.EOF {
+		in.readErr = err
+	}
+	return n, err
+}
+
+// digest gives bytes that the journals have to the digests.
+func (in *intake) digest(p []byte) {
+	in.compare(p)
+	in.hash.Write(p)
+}
+
+func (in *intake) keep(p []byte) error {
+	defer in.hash.Write(p) // last: the journals go to work meanwhile
+	if in.to == nil && in.spill != nil && in.early.Len()+len(p) > in.spillAt {
+		in.spillAt = min(2*in.spillAt, headerSpillMax)
+		if in.putErr = in.spill(); in.putErr != nil {
+			return in.putErr
+		}
+	}
+	if in.to == nil {
+		if in.early.Len()+len(p) > headerSpillMax {
+			in.putErr = fmt.Errorf("%w: more than %d bytes before the study is known", status.ErrLimit, headerSpillMax)
+			return in.putErr
+		}
+		in.early.Write(p)
+		return nil
+	}
+	in.compare(p)
+	if _, err := in.to.Write(p); err != nil {
+		in.putErr = status.FromStore(err)
+		return in.putErr
+	}
+	return nil
+}
+
+// release moves what was held back into the journals.
+func (in *intake) release() error {
+	in.compare(in.early.Bytes())
+	_, err := in.to.Write(in.early.Bytes())
+	return err
+}
+
+// compare gives bytes to the content digest, where one is made; it says itself when it cannot be.
+func (in *intake) compare(p []byte) {
+	if in.content != nil {
+		_, _ = in.content.Write(p)
+	}
+}
+
+// finish reads what the scanner left (a deflated stream may end before its source does).
+func (in *intake) finish() error {
+	var rest [512]byte
+	for {
+		switch _, err := in.Read(rest[:]); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return in.explain(err)
+		}
+	}
+}
+
+// explain tells a broken sender and a refusing journal from a data set that cannot be understood.
+func (in *intake) explain(err error) error {
+	switch {
+	case in.putErr != nil:
+		return in.putErr
+	case in.readErr != nil:
+		return fmt.Errorf("%w: the sender's stream ended early: %w", status.ErrMalformed, in.readErr)
+	case errors.Is(err, dicom.ErrLimit):
+		return fmt.Errorf("%w: %w", status.ErrLimit, err)
+	default:
+		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
+	}
+}

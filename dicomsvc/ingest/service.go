@@ -1,0 +1,49 @@
+package ingest
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/retrieve"
+	"osteon/erasure"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Service is made with. All fields but Catalogued are required.
+type Config struct {
+	Ring    *cluster.View
+	Guard   *access.Guard
+	Meter   *load.Meter
+	Catalog *catalog.Catalog
+	Store   *erasure.Store
+	Backlog *backlog.Queue
+	Source  *retrieve.Source
+	// Catalogued makes Put wait until the local catalog has applied the instance. A sender's AE
+	// record can override it.
+	Catalogued bool
+	// SentAgain is called when the content of a stored version arrives in another encoding. It ends
+	// the version's rejection if sending it again does that.
+	SentAgain func(ctx context.Context, l *catalog.Located, arrival time.Time) error
+	Now       func() time.Time
+	Log       *slog.Logger
+}
+
+// A Service stores the objects that senders bring. It is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	stats   *load.Stats
+	intakes intakes
+	poison  poison
+}
+
+// New returns a Service. The backlog must have been replayed before the first Put.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg, stats: cfg.Meter.Stats()}
+	s.poison.init(cfg.Now)
+	return s
+}
