@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
@@ -105,12 +106,14 @@ type Callbacks struct {
 type (
 	retrieveService = retrieve.Service
 	ingestService   = ingest.Service
+	queryService    = query.Service
 )
 
 // Archive stores, finds and reads instances. It is safe for concurrent use.
 type Archive struct {
 	*ingestService
 	*retrieveService
+	*queryService
 
 	cfg     Config
 	catalog *catalog.Catalog
@@ -118,6 +121,7 @@ type Archive struct {
 	backlog *backlog.Queue
 	steps   waitingSteps
 	source  *retrieve.Source
+	finder  *query.Finder
 	meter   load.Meter
 	guard   *gate.Guard
 	ring    *cluster.View
@@ -179,6 +183,10 @@ func Open(cfg Config) (*Archive, error) {
 	a.warmer = seal.NewWarmer(a.warmerConfig())
 	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warmer.NoteRead})
 	a.repairer = repair.New(a.repairConfig())
+	a.finder = query.NewFinder(a.guard, a.backlog, a.source)
+	a.queryService = query.New(query.Config{
+		Finder: a.finder, Catalog: cfg.Catalog, Ring: a.ring, Meter: &a.meter, LocalTime: cfg.LocalTime, Now: cfg.Now, Log: cfg.Log,
+	})
 	if a.sealer, err = seal.New(context.Background(), a.sealConfig()); err != nil {
 		a.backlog.Close()
 		return nil, errors.Join(fmt.Errorf("open archive: %w", err), store.Close())

@@ -110,7 +110,7 @@ func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
 		return err
 	}
 	var previous string
-	_, err = a.selectedOfStudy(ctx, a.itself(), Selection{Original: true}, uid, func(in *Instance) bool {
+	_, err = a.finder.EachOfStudy(ctx, a.itself(), Selection{Original: true}, uid, func(in *Instance) bool {
 		if err := p.instance(ctx, in, &previous); failed == nil {
 			failed = err
 		}

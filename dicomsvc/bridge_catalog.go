@@ -32,3 +32,9 @@ const NoticeMPPS = catalog.NoticeMPPS
 const NoticeRejection = catalog.NoticeRejection
 const NoticeStudies = catalog.NoticeStudies
 const NoticeCommitment = catalog.NoticeCommitment
+
+// The catalog's words for the change feed that front ends use.
+type (
+	ChangeEntry = catalog.ChangeEntry
+	ChangeKind  = catalog.ChangeKind
+)

@@ -170,7 +170,7 @@ func (a *Archive) oweLoop(ctx context.Context) {
 
 // owe notes a study that an AE's view covers, unless a node has that died before it could say so: the AE may have been sent it since.
 func (a *Archive) owe(ctx context.Context, _ *dimse.Client, ae string, c ChangeEntry) error {
-	covered, err := a.scopeOf(Principal{Kind: PrincipalAE, Name: ae}).study(ctx, c.StudyInstanceUID)
+	covered, err := a.finder.Covers(ctx, Principal{Kind: PrincipalAE, Name: ae}, c.StudyInstanceUID)
 	if err != nil || !covered {
 		return err
 	}

@@ -129,7 +129,7 @@ func (j *retentionJudge) due(ctx context.Context, study string, at time.Time) (d
 		return false, false, err
 	}
 	defer r.Close()
-	q := &Query{Level: LevelStudy, Keys: []Key{{Tag: keyStudy.tag, VR: keyStudy.vr, Values: []string{study}}}}
+	q := &Query{Level: LevelStudy, Keys: []Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
 	for m, err := range r.Search(ctx, j.archive.itself(), q) {
 		if err != nil {
 			return false, false, err

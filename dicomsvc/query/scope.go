@@ -1,27 +1,32 @@
-package dicomsvc
+package query
 
-import "context"
+import (
+	"context"
+
+	"osteon/dicomsvc/backlog"
+	"osteon/raft/catalog"
+)
 
 // scope is what a principal sees of the archive: the studies that its view covers. A nil scope covers everything. It belongs
 // to one call.
 type scope struct {
-	archive *Archive
-	keys    []Key
+	finder  *Finder
+	keys    []catalog.Key
 	nothing bool            // the principal is not known any more, and no study is covered
 	known   map[string]bool // by Study Instance UID
 	hidden  int             // matches that were not given: held back, or before the page asked for
 }
 
 // scopeOf returns the view of a principal: that of an AE under the title that it called, and that of the token by which it, or its user, is known.
-func (a *Archive) scopeOf(p Principal) *scope {
-	keys, known := a.guard.View(p)
+func (f *Finder) scopeOf(p catalog.Principal) *scope {
+	keys, known := f.guard.View(p)
 	if !known {
 		return &scope{nothing: true}
 	}
 	if len(keys) == 0 {
 		return nil
 	}
-	return &scope{archive: a, keys: keys, known: map[string]bool{}}
+	return &scope{finder: f, keys: keys, known: map[string]bool{}}
 }
 
 // study reports whether a study is covered.
@@ -36,7 +41,7 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 	if known {
 		return covered, nil
 	}
-	r, done, err := s.archive.backlog.ReaderOf(ctx, outlineOf(uid))
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.OutlineOf(uid))
 	if err != nil {
 		return false, err
 	}
@@ -48,17 +53,17 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 }
 
 // match reports whether a match may be shown: one of a covered study, or a patient who has one.
-func (s *scope) match(ctx context.Context, m *Match) (bool, error) {
+func (s *scope) match(ctx context.Context, m *catalog.Match) (bool, error) {
 	if uid := m.StudyInstanceUID + m.OnlyStudy; uid != "" || s.nothing { // at most one is set
 		return s.study(ctx, uid)
 	}
-	r, done, err := s.archive.backlog.Reader()
+	r, done, err := s.finder.backlog.Reader()
 	if err != nil {
 		return false, err
 	}
 	defer done()
-	q := &Query{Level: LevelStudy, Keys: []Key{{Tag: keyPatient.tag, VR: keyPatient.vr, Values: []string{m.PatientKey.ID}}}}
-	for study, err := range r.Search(ctx, Principal{}, q) {
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: keyPatient.tag, VR: keyPatient.vr, Values: []string{m.PatientKey.ID}}}}
+	for study, err := range r.Search(ctx, catalog.Principal{}, q) {
 		if err != nil {
 			return false, err
 		}
@@ -82,13 +87,13 @@ func (s *scope) heldBack() int {
 
 // matches lets through what the scope covers of what a search for q yields. It returns the query to search for: the page that q asks for is one of what
 // is covered.
-func (s *scope) matches(ctx context.Context, q *Query, yield func(*Match, error) bool) (*Query, func(*Match, error) bool) {
+func (s *scope) matches(ctx context.Context, q *catalog.Query, yield func(*catalog.Match, error) bool) (*catalog.Query, func(*catalog.Match, error) bool) {
 	if s == nil {
 		return q, yield
 	}
 	all, covered := *q, 0
 	all.Offset, all.Limit, all.Stats = 0, 0, nil
-	return &all, func(m *Match, err error) bool {
+	return &all, func(m *catalog.Match, err error) bool {
 		var shown bool
 		if err == nil {
 			shown, err = s.match(ctx, m)
@@ -112,7 +117,7 @@ func (s *scope) matches(ctx context.Context, q *Query, yield func(*Match, error)
 }
 
 // changes returns the changes of covered studies. One that is deleted is not covered any more.
-func (s *scope) changes(ctx context.Context, all []ChangeEntry) (seen []ChangeEntry, err error) {
+func (s *scope) changes(ctx context.Context, all []catalog.ChangeEntry) (seen []catalog.ChangeEntry, err error) {
 	for _, c := range all {
 		covered, err := s.study(ctx, c.StudyInstanceUID)
 		if err != nil {

@@ -1,25 +1,27 @@
-package dicomsvc
+package query
 
 import (
 	"context"
 	"slices"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
 // headerSearch completes a search for instances that has keys which only their headers answer. It holds the matches of the other keys back
 // until it knows that they are few enough for their headers to be read; too many pass as they are.
 type headerSearch struct {
-	archive *Archive
+	service *Service
 	ctx     context.Context // of the search
-	who     Principal
-	query   *Query
-	keys    []Key // for the headers
-	filters bool  // some of keys have values
-	yield   func(*Match, error) bool
+	who     catalog.Principal
+	query   *catalog.Query
+	keys    []catalog.Key // for the headers
+	filters bool          // some of keys have values
+	yield   func(*catalog.Match, error) bool
 
-	held    []*Match
+	held    []*catalog.Match
 	series  map[string]bool // of held
 	passing bool
 	matched int
@@ -27,10 +29,10 @@ type headerSearch struct {
 }
 
 // byHeaders returns the search that q takes besides the catalog's, nil for none.
-func (a *Archive) byHeaders(ctx context.Context, p Principal, q *Query, yield func(*Match, error) bool) *headerSearch {
-	h := &headerSearch{archive: a, ctx: ctx, who: p, query: q, yield: yield, series: map[string]bool{}}
+func (s *Service) byHeaders(ctx context.Context, p catalog.Principal, q *catalog.Query, yield func(*catalog.Match, error) bool) *headerSearch {
+	h := &headerSearch{service: s, ctx: ctx, who: p, query: q, yield: yield, series: map[string]bool{}}
 	for _, k := range q.Keys {
-		if q.Level == LevelImage && catalog.InHeaders(k.Tag) {
+		if q.Level == catalog.LevelImage && catalog.InHeaders(k.Tag) {
 			h.keys = append(h.keys, k)
 			h.filters = h.filters || len(k.Values)+len(k.Item) > 0
 		}
@@ -43,7 +45,7 @@ func (a *Archive) byHeaders(ctx context.Context, p Principal, q *Query, yield fu
 }
 
 // first returns what to ask the catalog for, and who takes it. The page that was asked for is one of what matches the headers, too.
-func (h *headerSearch) first() (*Query, func(*Match, error) bool) {
+func (h *headerSearch) first() (*catalog.Query, func(*catalog.Match, error) bool) {
 	q := *h.query
 	if h.filters {
 		q.Offset, q.Limit, q.Stats = 0, 0, nil
@@ -51,7 +53,7 @@ func (h *headerSearch) first() (*Query, func(*Match, error) bool) {
 	return &q, h.take
 }
 
-func (h *headerSearch) take(m *Match, err error) bool {
+func (h *headerSearch) take(m *catalog.Match, err error) bool {
 	switch {
 	case err != nil:
 		h.held, h.passing = nil, true
@@ -68,11 +70,11 @@ func (h *headerSearch) take(m *Match, err error) bool {
 func (h *headerSearch) pass() bool {
 	held := h.held
 	h.held, h.passing = nil, true
-	return !slices.ContainsFunc(held, func(m *Match) bool { return !h.give(m) })
+	return !slices.ContainsFunc(held, func(m *catalog.Match) bool { return !h.give(m) })
 }
 
 // give yields a match when it is on the page that was asked for. It returns false behind the last one.
-func (h *headerSearch) give(m *Match) bool {
+func (h *headerSearch) give(m *catalog.Match) bool {
 	if !h.filters {
 		return h.yield(m, nil)
 	}
@@ -101,7 +103,7 @@ func (h *headerSearch) finish() error {
 		return context.Cause(h.ctx)
 	}
 	if err != nil { // other keys can be answered all the same
-		h.archive.cfg.Log.Warn("headers not read for a query", "err", err)
+		h.service.cfg.Log.Warn("headers not read for a query", "err", err)
 		h.pass()
 		return nil
 	}
@@ -129,14 +131,14 @@ func (h *headerSearch) finish() error {
 
 // read returns what the headers of held say for the keys.
 func (h *headerSearch) read() (found []*dicom.Dataset, err error) {
-	for part := range slices.Chunk(h.held, headersAtOnce) {
+	for part := range slices.Chunk(h.held, retrieve.HeadersAtOnce) {
 		var sel Selection
 		for _, m := range part {
 			sel.SOPInstanceUIDs = append(sel.SOPInstanceUIDs, m.SOPInstanceUID)
 		}
-		at := map[string]*Instance{}
-		var list []*Instance
-		err := h.archive.selectedByUID(h.ctx, h.who, sel, nil, func(in *Instance) bool {
+		at := map[string]*retrieve.Instance{}
+		var list []*retrieve.Instance
+		err := h.service.finder.selectedByUID(h.ctx, h.who, sel, nil, func(in *retrieve.Instance) bool {
 			at[in.SOPInstanceUID] = in
 			list = append(list, in)
 			return true
@@ -144,11 +146,11 @@ func (h *headerSearch) read() (found []*dicom.Dataset, err error) {
 		if err != nil {
 			return nil, err
 		}
-		h.archive.source.Prefetch(h.ctx, list)
+		h.service.finder.source.Prefetch(h.ctx, list)
 		for _, m := range part {
 			d := new(dicom.Dataset)
 			if in := at[m.SOPInstanceUID]; in != nil { // else deleted meanwhile
-				header, err := h.archive.source.Header(h.ctx, in, dicom.LeanLimits)
+				header, err := h.service.finder.source.Header(h.ctx, in, dicom.LeanLimits)
 				if err != nil {
 					return nil, err
 				}
@@ -164,7 +166,7 @@ func (h *headerSearch) read() (found []*dicom.Dataset, err error) {
 func (h *headerSearch) answers(header *dicom.Dataset) *dicom.Dataset {
 	d := new(dicom.Dataset)
 	add := func(tag dicom.Tag) {
-		if el := header.Get(tag); el != nil && !HasBulkData(el) {
+		if el := header.Get(tag); el != nil && !transform.HasBulkData(el) {
 			d.Set(*el)
 		}
 	}

@@ -1,0 +1,17 @@
+// Package query finds what is stored. It answers searches (C-FIND, QIDO-RS), lists the instances
+// of a retrieve request, and reads the change feed.
+//
+//	for match, err := range service.Search(ctx, principal, q) {
+//		...
+//	}
+//
+// Every answer comes from the local catalog together with this node's backlog, so a client finds an
+// instance as soon as its store was acknowledged. Before a client's read, the [Service] waits
+// briefly for instances that other nodes have acknowledged.
+//
+// The Service checks the principal, writes the audit record, and hides the studies outside the
+// principal's view. Workers that have no client use the [Finder] below it.
+//
+// The package has no locks and keeps no state between calls. A catalog reader pins a snapshot of
+// the database, so listings read in pages and a long search renews its reader.
+package query

@@ -1,0 +1,87 @@
+package query
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Selection names instances by their unique keys (PS3.4 §C.4.2): every list that is given constrains.
+type Selection struct {
+	PatientIDs, StudyInstanceUIDs, SeriesInstanceUIDs, SOPInstanceUIDs []string
+	// Issuer is who issued PatientIDs; patients of other issuers are not meant, those without one are. Empty: any.
+	Issuer string
+	// Original asks for the instances as they were received, without corrections; they are named as they are served.
+	Original bool
+}
+
+func (s Selection) check() error {
+	n := len(s.PatientIDs) + len(s.StudyInstanceUIDs) + len(s.SeriesInstanceUIDs) + len(s.SOPInstanceUIDs)
+	switch {
+	case n == 0:
+		return fmt.Errorf("%w: a retrieve request needs at least one unique key", status.ErrMalformed)
+	case n > selectionMax:
+		return fmt.Errorf("%w: more than %d unique keys in one request", status.ErrLimit, selectionMax)
+	}
+	return nil
+}
+
+// Instances yields the served versions that sel names, study by study, series by series, by Instance
+// Number. Nothing is yielded when nothing matches. It reads a page at a time and holds no reader while the
+// caller is at work. Errors: ErrDenied, ErrMalformed, ErrLimit, ErrUnavailable when a study changed so that
+// its listing cannot go on.
+func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Instance, error] {
+	return func(yield func(*retrieve.Instance, error) bool) {
+		c, err := s.finder.guard.Begin(p, access.Retrieve)
+		c.Study = only(sel.StudyInstanceUIDs)
+		defer func() { c.End(ctx, err) }()
+		if err == nil {
+			err = sel.check()
+		}
+		if err == nil {
+			view, found := s.finder.scopeOf(c.Who), false
+			visit := func(in *retrieve.Instance) bool {
+				found = true
+				if covered, err := view.study(ctx, in.ShownIn()); err != nil {
+					return yield(nil, err) && false
+				} else if !covered {
+					return true
+				}
+				c.Instances++
+				c.Bytes += in.Size
+				return yield(in, nil)
+			}
+			named := len(sel.SOPInstanceUIDs) > 0
+			if !named { // all there are
+				s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study)
+			}
+			err = s.finder.selected(ctx, c.Who, sel, visit)
+			if named && !found && err == nil && s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study) {
+				err = s.finder.selected(ctx, c.Who, sel, visit)
+			}
+		}
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// Headers yields the headers of the served versions that sel names, in the order of Instances. Sealed
+// instances come from their packs' manifests, one read a series. Of others that were not stored here lately
+// the chunks of the journal with the header are read, a few at a time; never the pixels behind.
+func (s *Service) Headers(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Described, error] {
+	return s.finder.source.Headers(ctx, s.Instances(ctx, p, sel), dicom.Limits{})
+}
+
+// LeanHeaders is Headers with all but the shortest per-frame functional groups left in the object;
+// see dicom.Dataset.Items. Its memory does not grow with the number of frames, and neither does
+// its time once the header is cached.
+func (s *Service) LeanHeaders(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Described, error] {
+	return s.finder.source.Headers(ctx, s.Instances(ctx, p, sel), dicom.LeanLimits)
+}

@@ -1,0 +1,21 @@
+package query
+
+import "time"
+
+const (
+	// instancesPage is how many instances of a retrieve request are listed at once at first; each further page of a
+	// study has twice as many, up to instancesPageMax, two of which take some 20 MB.
+	instancesPage    = 512
+	instancesPageMax = 8192
+	// readerLease is how long a query under way keeps its reader, which holds a snapshot of the database;
+	// then it goes on with a new one.
+	readerLease = 10 * time.Second
+	// headersMatchedMax is how many instances a query looks for in their headers when the catalog does not have an attribute, and headersSeriesMax of
+	// how many series, each of which may take a read from another site: a long CT, or a study. Their matches take some 15 MB.
+	headersMatchedMax = 5000
+	headersSeriesMax  = 20
+	// selectionMax bounds the unique keys of one retrieve request.
+	selectionMax = 10000
+	// scopeKnownMax bounds the studies of which one call remembers whether the caller's view covers them.
+	scopeKnownMax = 10000
+)

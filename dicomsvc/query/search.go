@@ -1,0 +1,138 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Search yields what matches q (PS3.4 §C.2.2.2), in the catalog's stable order, from the local replica
+// and from what this node holds unapplied; at IMAGE level also by the headers, see InHeaders. It stops when ctx ends. A consumer that takes longer than
+// readerLease over it sees the state of a later moment in what follows. Errors: ErrDenied, ErrMalformed for
+// a query that cannot be asked.
+func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Query) iter.Seq2[*catalog.Match, error] {
+	return func(yield func(*catalog.Match, error) bool) {
+		c, err := s.finder.guard.Begin(p, access.Query)
+		c.Study = studyOf(q)
+		defer func() { c.End(ctx, err) }()
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		q, take := s.inLocalTime(q), yield
+		headers := s.byHeaders(ctx, c.Who, q, yield)
+		if headers != nil {
+			q, take = headers.first()
+		}
+		view := s.finder.scopeOf(c.Who)
+		if q.Offset > 0 && q.Level > catalog.LevelStudy && c.Study != "" {
+			// A view covers a study as a whole, so the catalog can find the page by itself.
+			if covered, err := view.study(ctx, c.Study); covered && err == nil {
+				view = nil
+			}
+		}
+		search, seen := view.matches(ctx, q, take)
+		asked := q.Offset > 0 // for the page before
+		if !asked && c.Study != "" && s.cfg.Ring.IsGrowing(ctx, c.Study) {
+			s.cfg.Ring.Gather(ctx, c.Who, c.Study)
+			asked = true
+		}
+		for more := true; more && err == nil; {
+			more, err = s.searchOn(ctx, &c, search, seen)
+			if err == nil && c.Instances == 0 && !asked && s.cfg.Ring.Gather(ctx, c.Who, c.Study) {
+				more, err = s.searchOn(ctx, &c, search, seen)
+			}
+		}
+		c.Instances -= view.heldBack()
+		if headers != nil && err == nil {
+			err = headers.finish()
+			c.Instances -= headers.hidden
+		}
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// inLocalTime returns a query whose matches may be without an offset from UTC of their own.
+func (s *Service) inLocalTime(q *catalog.Query) *catalog.Query {
+	if q.Extended.Zone == "" || s.cfg.LocalTime == nil {
+		return q
+	}
+	local := *q
+	local.Extended.Local = s.cfg.LocalTime()
+	return &local
+}
+
+// searchOn yields matches from the one after those that c counts, as long as the reader's lease lasts; more
+// tells that it ran out before the matches did.
+func (s *Service) searchOn(ctx context.Context, c *access.Call, q *catalog.Query, yield func(*catalog.Match, error) bool) (more bool, err error) {
+	r, done, err := s.finder.backlog.ReaderFor(ctx, subjectOf(q))
+	if err != nil {
+		return false, err
+	}
+	defer done()
+	rest := *q
+	rest.Offset += c.Instances
+	if q.Limit > 0 {
+		if rest.Limit -= c.Instances; rest.Limit <= 0 {
+			return false, nil
+		}
+	}
+	if rest.Stats == nil {
+		rest.Stats = new(catalog.Stats)
+	}
+	defer func() {
+		s.cfg.Meter.Stats().Examined.Add(int64(rest.Stats.Examined))
+		s.cfg.Meter.Stats().Matched.Add(int64(rest.Stats.Matched))
+	}()
+	until := s.cfg.Now().Add(readerLease)
+	for m, err := range s.finder.guard.Reader(r, c.Who).Search(ctx, c.Who, &rest) {
+		if errors.Is(err, catalog.ErrInvalid) {
+			err = fmt.Errorf("%w: %w", status.ErrMalformed, err)
+		}
+		if err != nil {
+			return false, err
+		}
+		c.Instances++
+		if !yield(m, nil) {
+			return false, nil
+		}
+		if s.cfg.Now().After(until) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// studyOf returns the one study that a query names, "" when it names none or several.
+func studyOf(q *catalog.Query) string {
+	for _, k := range q.Keys {
+		if k.Tag == keyStudy.tag {
+			return only(k.Values)
+		}
+	}
+	return ""
+}
+
+// subjectOf returns what a query names by UIDs.
+func subjectOf(q *catalog.Query) (about backlog.Subject) {
+	for _, k := range q.Keys {
+		switch {
+		case slices.Contains(k.Values, "*"):
+		case k.Tag == keyStudy.tag && q.Level != catalog.LevelPatient:
+			about.Studies = k.Values
+		case k.Tag == dicom.SOPInstanceUID && q.Level == catalog.LevelImage:
+			about.Instances = k.Values
+		}
+	}
+	return about
+}

@@ -1,0 +1,33 @@
+package query
+
+import (
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/load"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Service is made with. All fields but LocalTime are required.
+type Config struct {
+	Finder  *Finder
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+	Meter   *load.Meter
+	// LocalTime returns the time zone of stored dates and times that name no offset from UTC. If
+	// it is nil or returns nil, that zone is unknown.
+	LocalTime func() *time.Location
+	Now       func() time.Time
+	Log       *slog.Logger
+}
+
+// A Service answers queries, lists instances and reads the change feed. Every method checks its
+// principal and keeps to the principal's view. It is safe for concurrent use.
+type Service struct {
+	cfg    Config
+	finder *Finder
+}
+
+// New returns a Service.
+func New(cfg Config) *Service { return &Service{cfg: cfg, finder: cfg.Finder} }
