@@ -35,18 +35,20 @@ func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
 	return none{}, err
 }
 
-func (h *storageAPI) scrubStatus(call) (dicomsvc.ScrubStatus, error) { return h.archive.Scrubbed() }
+func (h *storageAPI) scrubStatus(call) (dicomsvc.ScrubStatus, error) {
+	return h.archive.Scrubber().Status()
+}
 
 func (h *storageAPI) scrub(c call) (dicomsvc.ScrubStatus, error) {
 	if !h.member.CaughtUp() {
 		return dicomsvc.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", ErrRing)
 	}
-	h.archive.ScrubNow()
+	h.archive.Scrubber().ScrubNow()
 	return h.scrubStatus(c)
 }
 
 func (h *storageAPI) repairStatus(call) (dicomsvc.RepairStatus, error) {
-	return h.archive.RepairStatus(), nil
+	return h.archive.Repairer().Status(), nil
 }
 
 func (h *storageAPI) pauseRepair(c call) (dicomsvc.RepairStatus, error) {
@@ -62,18 +64,18 @@ func (h *storageAPI) changeRepair(c call, change catalog.Command) (dicomsvc.Repa
 		return dicomsvc.RepairStatus{}, err
 	}
 	err := h.member.Do(c.ctx, c.by, change)
-	return h.archive.RepairStatus(), err
+	return h.archive.Repairer().Status(), err
 }
 
 func (h *storageAPI) restartCopy(c call) (none, error) {
 	if h.copyTo == nil {
 		return none{}, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration", ErrNotFound)
 	}
-	return none{}, h.archive.CopyAnew(c.ctx)
+	return none{}, h.archive.Offsite().Reset(c.ctx)
 }
 
 func (h *storageAPI) copyStatus(c call) (r CopyReport, err error) {
-	status, there := h.archive.Copied()
+	status, there := h.archive.Offsite().Status()
 	if !there {
 		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", ErrNotFound)
 	}

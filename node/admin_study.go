@@ -32,7 +32,7 @@ func (h *studyAPI) seal(c call) (none, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return none{}, err
 	}
-	return none{}, h.archive.SealNow(c.ctx, c.uid())
+	return none{}, h.archive.Sealer().SealNow(c.ctx, c.uid())
 }
 
 // export answers with a tar of Part 10 files, in order of series and instance.

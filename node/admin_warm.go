@@ -122,7 +122,7 @@ func (h *studyAPI) warmAt(ctx context.Context, at place.NodeID, study string) (s
 
 // answerWarm serves the node that an admin asked, which may be this one.
 func (h *studyAPI) answerWarm(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
-	here, err := h.archive.Warm(ctx, req.Warm)
+	here, err := h.archive.Warmer().Warm(ctx, req.Warm)
 	if errors.Is(err, dicomsvc.ErrNotFound) {
 		return nil, refuse(warmUnknown, "there is no such study")
 	}

@@ -18,7 +18,7 @@ const (
 // copyConcerns reports an off-ring copy that is dead, behind or tampered with. It sends no request
 // to the copy: it uses the results of the node's regular checks.
 func copyConcerns(_ context.Context, n *Node) []Finding {
-	status, configured := n.archive.Copied()
+	status, configured := n.archive.Offsite().Status()
 	if !configured {
 		return nil
 	}

@@ -272,7 +272,7 @@ func beforeSeal(ctx context.Context, w *crashWorld) error {
 }
 
 func actSeal(ctx context.Context, w *crashWorld) error {
-	return w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().SealNow(ctx, "2.25.7") })
+	return w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().Sealer().SealNow(ctx, "2.25.7") })
 }
 
 // actRelease seals and waits until the journals have given up what was sealed.
@@ -383,7 +383,7 @@ func actDisks(ctx context.Context, w *crashWorld) error {
 		if err := w.await("offers applied", w.settled); err != nil {
 			return err
 		}
-		err := w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().SealNow(ctx, fmt.Sprintf("2.25.%d", study)) })
+		err := w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().Sealer().SealNow(ctx, fmt.Sprintf("2.25.%d", study)) })
 		if err != nil {
 			return err
 		}

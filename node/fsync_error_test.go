@@ -157,7 +157,7 @@ func (w *crashWorld) fsyncWork(ctx context.Context, victim *nodetest.Node, snaps
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	errs = append(errs, w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().SealNow(ctx, "2.25.7") }))
+	errs = append(errs, w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().Sealer().SealNow(ctx, "2.25.7") }))
 	if snapshot { // only then does the catalog sync
 		errs = append(errs, w.do(victim, func(n *node.Node) error { return n.Ring().Snapshot(ctx) }))
 	}

@@ -140,7 +140,7 @@ func TestServeLeavesNothing(t *testing.T) {
 		}
 		return true
 	})
-	if err := a.Archive().SealNow(ctx, "2.25.1"); err != nil {
+	if err := a.Archive().Sealer().SealNow(ctx, "2.25.1"); err != nil {
 		t.Fatal(err)
 	}
 	b.end(t)

@@ -18,6 +18,6 @@ func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
 		return json.Marshal(a.HeldApplied(ctx, req.Held, from))
 	})
 	m.Handle(member.CallRepair, func(context.Context, place.NodeID, member.Request) ([]byte, error) {
-		return json.Marshal(a.RepairStatus())
+		return json.Marshal(a.Repairer().Status())
 	})
 }

@@ -22,7 +22,7 @@ func (n *Node) repairPolicy() dicomsvc.RepairPolicy {
 
 // ringRepair is the node's RepairStatus with what any node that answers cannot mend: only the one that is to make a shard knows.
 func (n *Node) ringRepair(ctx context.Context) dicomsvc.RepairStatus {
-	s := n.archive.RepairStatus()
+	s := n.archive.Repairer().Status()
 	if s.Shards == 0 {
 		return s
 	}
@@ -69,7 +69,7 @@ func levelJobs(s dicomsvc.RepairStatus, now time.Time) []Job {
 
 // repairNote says in a line what data would not survive; empty when nothing hurries.
 func (n *Node) repairNote() string {
-	switch s := n.archive.RepairStatus(); {
+	switch s := n.archive.Repairer().Status(); {
 	case s.Unreadable > 0:
 		return fmt.Sprintf("%d packs cannot be read until a node comes back, or their studies are sent again: osteon repair", s.Unreadable)
 	case s.Urgent > 0:
@@ -81,7 +81,7 @@ func (n *Node) repairNote() string {
 // repairMetrics adds what waits for repair and what was done here.
 func (n *Node) repairMetrics(counter, gauge func(name, help string, value func() float64)) {
 	show := func(value func(dicomsvc.RepairStatus) float64) func() float64 {
-		return func() float64 { return value(n.archive.RepairStatus()) }
+		return func() float64 { return value(n.archive.Repairer().Status()) }
 	}
 	gauge("osteon_repair_waiting_shards", "Shards in the ring that wait to be made again elsewhere.", show(func(s dicomsvc.RepairStatus) float64 { return float64(s.Shards) }))
 	gauge("osteon_repair_waiting_bytes", "Bytes of these.", show(func(s dicomsvc.RepairStatus) float64 { return float64(s.Bytes) }))

@@ -16,15 +16,15 @@ func (n *Node) scrubMetrics(counter, gauge func(name, help string, value func() 
 	counter("osteon_scrub_bad_blocks_total", "Bad blocks found in shards of this node.", func() float64 { return float64(s.BadBlocks.Load()) })
 	counter("osteon_scrub_mended_shards_total", "Damaged or missing shards of this node written anew.", func() float64 { return float64(s.ShardsMended.Load()) })
 	counter("osteon_scrub_quarantined_shards_total", "Shards put into quarantine because the ring does not know them.", func() float64 { return float64(s.ShardsQuarantined.Load()) })
-	gauge("osteon_scrub_damaged_shards", "Damaged shards of this node that are not mended yet.", func() float64 { return float64(n.archive.Damaged()) })
+	gauge("osteon_scrub_damaged_shards", "Damaged shards of this node that are not mended yet.", func() float64 { return float64(n.archive.Scrubber().Damaged()) })
 	gauge("osteon_scrub_oldest_seconds", "How long ago the shard that was not read for longest was read, at most.", func() float64 {
-		return n.env.Now().Sub(n.archive.OldestRead()).Seconds()
+		return n.env.Now().Sub(n.archive.Scrubber().OldestRead()).Seconds()
 	})
 }
 
 // examineShards tells the doctor what reading the disk again has shown.
 func (n *Node) examineShards(note noting) {
-	s, err := n.archive.Scrubbed()
+	s, err := n.archive.Scrubber().Status()
 	if err != nil {
 		note("shards", HealthUnknown, "Run osteon scrub status for details.", "%v", err)
 		return

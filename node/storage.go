@@ -31,7 +31,7 @@ func (n *Node) openSafety() {
 			return n.archive.Backlog().Versions(ctx, study)
 		},
 		Wanted:     func(ctx context.Context, study string) (place.Survive, error) { return n.archive.Wanted(ctx, study) },
-		RepairRate: func() float64 { return n.archive.RepairStatus().Rate },
+		RepairRate: func() float64 { return n.archive.Repairer().Status().Rate },
 	})
 	n.driller = safety.NewDriller(safety.DrillerConfig{
 		Member: n.mem, Schedule: n.cfg.Drill,
@@ -41,9 +41,9 @@ func (n *Node) openSafety() {
 	})
 	n.diskManager = disks.New(disks.Config{
 		Member: n.mem, Assessor: n.assessor,
-		CompareSoon: func() { n.archive.CompareSoon() },
-		ScrubNow:    func() { n.archive.ScrubNow() },
-		HotBytes:    func() int64 { return n.archive.Hot().Bytes },
+		CompareSoon: func() { n.archive.Scrubber().CompareSoon() },
+		ScrubNow:    func() { n.archive.Scrubber().ScrubNow() },
+		HotBytes:    func() int64 { return n.archive.Warmer().Status().Bytes },
 	})
 }
 

@@ -5,10 +5,10 @@ import "time"
 const (
 	// mendRetry is the pause between two rounds over damage that could not be mended.
 	mendRetry = 30 * time.Second
-	// scrubLook and scrubLookMax are the shortest and the longest time until the patrol looks whether something is due.
+	// scrubLook and scrubLookMax are the shortest and the longest time until the scrubber looks whether something is due.
 	scrubLook    = time.Second
 	scrubLookMax = time.Minute
-	// scrubPage is how many packs are listed at once; scrubSaveEvery is how often it is written down how far the patrol has come.
+	// scrubPage is how many packs are listed at once; scrubSaveEvery is how often it is written down how far the scrubber has come.
 	scrubPage      = 64
 	scrubSaveEvery = 10 * time.Second
 	// clockSlack is how far the beginning of a round may lie ahead before the clock is taken to have been wrong.

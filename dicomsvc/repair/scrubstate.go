@@ -74,7 +74,7 @@ func (p *Scrubber) saveOpen() error {
 	return p.save()
 }
 
-// save writes how far the patrol has come.
+// save writes how far the scrubber has come.
 func (p *Scrubber) save() error {
 	p.savedAt = p.cfg.Now()
 	db := p.cfg.Local

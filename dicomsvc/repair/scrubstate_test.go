@@ -21,7 +21,7 @@ func patrolAt(now *time.Time, db *local.DB) *Scrubber {
 	})
 }
 
-// Parts fall due one after the other over the round; a restart goes on where the patrol was.
+// Parts fall due one after the other over the round; a restart goes on where the scrubber was.
 func TestRoundIsSpreadAndResumed(t *testing.T) {
 	db, err := local.Open(local.Config{FS: vfs.NewMem(), Dir: "local"})
 	if err != nil {
@@ -79,7 +79,7 @@ func TestRoundIsSpreadAndResumed(t *testing.T) {
 	}
 }
 
-// A clock that was ahead does not put the patrol off.
+// A clock that was ahead does not put the scrubber off.
 func TestRoundAfterClockWasAhead(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	p := patrolAt(&now, nil)

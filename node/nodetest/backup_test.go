@@ -44,7 +44,7 @@ func (s *scenario) sealPieces(from, to int) (last *object) {
 		if _, err := putObject(s.Context(), a, last); err != nil {
 			s.Fatal(err)
 		}
-		s.ring.Await("it is sealed", func() bool { return !waiting(s.ring) && a.Archive().SealNow(s.Context(), last.study) == nil })
+		s.ring.Await("it is sealed", func() bool { return !waiting(s.ring) && a.Archive().Sealer().SealNow(s.Context(), last.study) == nil })
 	}
 	return last
 }
@@ -70,7 +70,7 @@ func TestBackupSurvivesReseals(t *testing.T) {
 		reseal := func(why string) {
 			backups = append(backups, s.backup())
 			s.ring.Await(why, func() bool {
-				n, err := a.Archive().Reseal(ctx, "2.25.6001")
+				n, err := a.Archive().Sealer().Reseal(ctx, "2.25.6001")
 				return n > 0 && err == nil
 			})
 		}
@@ -145,14 +145,14 @@ func TestResealsBeforeFinalize(t *testing.T) {
 		s.set(catalog.SettingEdition, "4")
 		study := s.sealPieces(1, 4).study
 		keys := s.backup()
-		if n, err := a.Archive().Reseal(ctx, study); n != 0 || err != nil {
+		if n, err := a.Archive().Sealer().Reseal(ctx, study); n != 0 || err != nil {
 			t.Errorf("%d packs were merged, %v", n, err)
 		}
 		s.awaitConcern("key backup", node.HealthWarn, "finalized")
 		s.ring.Join("b1", "b")
 		s.ring.AwaitReady()
 		s.ring.Await("the study is resealed for two sites", func() bool {
-			n, err := a.Archive().Reseal(ctx, study)
+			n, err := a.Archive().Sealer().Reseal(ctx, study)
 			return n > 0 && err == nil
 		})
 		if l, err := dicomsvc.PackLineage(ctx, a.Archive().Store(), &packOf(t, a, study).Pack); len(l) > 0 || err != nil {

@@ -56,7 +56,7 @@ func (w *Workload) unsettled(sealed bool) error {
 		if err := n.Ready(); err != nil {
 			return fmt.Errorf("%s is not ready: %w", at.Name, err)
 		}
-		if s, err := n.Archive().Scrubbed(); err != nil || s.Running || s.Waiting > 0 {
+		if s, err := n.Archive().Scrubber().Status(); err != nil || s.Running || s.Waiting > 0 {
 			return fmt.Errorf("%s looks after its shards, %d are damaged: %s %v", at.Name, s.Waiting, s.Why, err)
 		}
 		if waiting := n.Archive().Waiting(); waiting > 0 {
@@ -81,7 +81,7 @@ func (w *Workload) unsettled(sealed bool) error {
 		if err := w.shardsUnderWay(n); err != nil {
 			return fmt.Errorf("%s: %w", at.Name, err)
 		}
-		if due, err := n.Archive().ResealDue(context.Background()); err != nil || due > 0 {
+		if due, err := n.Archive().Sealer().ResealDue(context.Background()); err != nil || due > 0 {
 			return fmt.Errorf("%s would seal packs of %d studies anew, %v", at.Name, due, err)
 		}
 	}
@@ -91,7 +91,7 @@ func (w *Workload) unsettled(sealed bool) error {
 // unsealed says which version is not sealed although a node that has it runs.
 func (w *Workload) unsealed(n *node.Node) error {
 	ctx := context.Background()
-	due, err := n.Archive().Unsealed(ctx)
+	due, err := n.Archive().Sealer().Unsealed(ctx)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (w *Workload) shardsUnderWay(n *node.Node) error {
 			return fmt.Errorf("shard %d of pack %s moved away and is still there", l.Index, l.Pack)
 		}
 	}
-	if s := n.Archive().RepairStatus(); s.Here > 0 {
+	if s := n.Archive().Repairer().Status(); s.Here > 0 {
 		return fmt.Errorf("%d shards are to be made here", s.Here)
 	}
 	var nodes []place.Node

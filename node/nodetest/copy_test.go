@@ -79,7 +79,7 @@ func TestOffRingCopy(t *testing.T) {
 		})
 		copied := func() (copies int64) {
 			for _, n := range s.ring.Nodes() {
-				status, there := n.Node().Archive().Copied()
+				status, there := n.Node().Archive().Offsite().Status()
 				if !there || status.Looked.IsZero() || status.Waiting > 0 || status.Why != "" {
 					return -1
 				}
@@ -151,7 +151,7 @@ func TestOffRingCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * keep)
-		if status, _ := s.ring.Nodes()[first].Node().Archive().Copied(); !strings.Contains(status.Why, "another ring") || left() != 1 {
+		if status, _ := s.ring.Nodes()[first].Node().Archive().Offsite().Status(); !strings.Contains(status.Why, "another ring") || left() != 1 {
 			t.Errorf("in the place of another ring %d shards are left, want 1; the node says %q", left(), status.Why)
 		}
 		s.ring.Close()

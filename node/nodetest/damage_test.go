@@ -278,7 +278,7 @@ func newDamageWorld(t *testing.T) (w damageWorld) {
 			study, err := r.Nodes()[0].Node().Archive().Study(t.Context(), fmt.Sprintf("2.25.%d", sealedStudy))
 			return err == nil && study.Instances == damageObjects
 		})
-		if err := r.Nodes()[0].Node().Archive().SealNow(t.Context(), fmt.Sprintf("2.25.%d", sealedStudy)); err != nil {
+		if err := r.Nodes()[0].Node().Archive().Sealer().SealNow(t.Context(), fmt.Sprintf("2.25.%d", sealedStudy)); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range r.Nodes() {

@@ -201,7 +201,7 @@ func TestNodeWantsItsDisks(t *testing.T) {
 		a.Start()
 		s.ring.AwaitReady()
 		s.ring.Await("the ring knows", func() bool { return place.Lost(a.Node().Topology())[id] })
-		s.ring.Await("the packs of a ring of one node are out of reach", func() bool { return a.Node().Archive().RepairStatus().Unreadable > 0 })
+		s.ring.Await("the packs of a ring of one node are out of reach", func() bool { return a.Node().Archive().Repairer().Status().Unreadable > 0 })
 		// It was found again.
 		if err := a.Disk.Mount().Rename("/elsewhere", "/b"); err != nil {
 			t.Fatal(err)

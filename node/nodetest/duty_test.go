@@ -431,7 +431,7 @@ func TestRemainsKnowTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 69, 3, 1, nil)
 		a1, o := s.node("a1"), s.store("a1", false)
-		s.ring.Await("it is sealed", func() bool { return a1.Node().Archive().SealNow(t.Context(), o.study) == nil })
+		s.ring.Await("it is sealed", func() bool { return a1.Node().Archive().Sealer().SealNow(t.Context(), o.study) == nil })
 		known := a1.Node().Catalog().Applied()
 		for _, n := range s.ring.Nodes() {
 			n.PowerCut(0)

@@ -264,7 +264,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 		gone, kept := store(5001, 1, canary), store(5002, 1, other)
 		a := s.node("a1").Node()
 		for _, o := range []*object{gone, kept} {
-			if err := a.Archive().SealNow(t.Context(), o.study); err != nil {
+			if err := a.Archive().Sealer().SealNow(t.Context(), o.study); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -78,7 +78,7 @@ func TestF24IslandComesBack(t *testing.T) {
 
 		brought := s.store("a1", false)
 		s.ring.Await("known", func() bool { return !waiting(s.ring) })
-		if err := main.Node().Archive().SealNow(ctx, brought.study); err != nil {
+		if err := main.Node().Archive().Sealer().SealNow(ctx, brought.study); err != nil {
 			t.Fatal(err)
 		}
 		s.warm(brought.study, "c")

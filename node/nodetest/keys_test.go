@@ -50,7 +50,7 @@ func TestDirectoryWithKeysThatNobodyHas(t *testing.T) {
 		s.ring.Await("b1 is back", func() bool { return s.b.Node() != nil && s.b.Node().Ready() == nil })
 		s.store()
 		s.complete()
-		if err := s.b.Node().Archive().SealNow(ctx, "2.25.1"); err != nil {
+		if err := s.b.Node().Archive().Sealer().SealNow(ctx, "2.25.1"); err != nil {
 			t.Fatal(err)
 		}
 		if _, keys := keyTable(t, a); len(keys) == 0 { // it reports one that does not open

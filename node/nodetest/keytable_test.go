@@ -21,7 +21,7 @@ func TestKeyTableWithoutOneKey(t *testing.T) {
 		a1, ctx := s.node("a1"), t.Context()
 		for range 3 {
 			o := s.store("a1", false)
-			s.ring.Await("it is sealed", func() bool { return a1.Node().Archive().SealNow(ctx, o.study) == nil })
+			s.ring.Await("it is sealed", func() bool { return a1.Node().Archive().Sealer().SealNow(ctx, o.study) == nil })
 		}
 		var packs []*catalog.NumberedPack
 		for p, err := range a1.Node().Catalog().NumberedPacks(ctx) {

@@ -30,7 +30,7 @@ func TestWhatARingSurvives(t *testing.T) {
 			fresh = s.store("a1", false)
 		}
 		s.ring.Await("both are known", func() bool { return !waiting(s.ring) })
-		if err := s.node("b1").Node().Archive().SealNow(ctx, sealed.study); err != nil {
+		if err := s.node("b1").Node().Archive().Sealer().SealNow(ctx, sealed.study); err != nil {
 			t.Fatal(err)
 		}
 		n := s.node("a1").Node()

@@ -54,7 +54,7 @@ func TestReadGoesOnInThePack(t *testing.T) {
 			}
 			return false
 		})
-		if err := ring.Node("a1").Node().Archive().SealNow(context.Background(), o.study); err != nil {
+		if err := ring.Node("a1").Node().Archive().Sealer().SealNow(context.Background(), o.study); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range ring.Nodes() { // another object ends the segment of the first
@@ -130,7 +130,7 @@ func TestDecisionsWaitForASilentNode(t *testing.T) {
 	t.Parallel()
 	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		began := time.Now()
-		if err := leader.SealNow(t.Context(), study); err != nil {
+		if err := leader.Sealer().SealNow(t.Context(), study); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < 500*time.Millisecond {

@@ -81,7 +81,7 @@ func (w *Workload) removal(ctx context.Context, at *Node, r *removed) []func(*di
 		}
 		return nil
 	}
-	seal := func(a *dicomsvc.Archive) error { return a.SealNow(ctx, r.study) }
+	seal := func(a *dicomsvc.Archive) error { return a.Sealer().SealNow(ctx, r.study) }
 	whole := dicomsvc.Removal{Study: r.study}
 	reject := func(a *dicomsvc.Archive) error { return a.Reject(ctx, personPrincipal, whole, "113039") }
 	steps := []func(*dicomsvc.Archive) error{store}

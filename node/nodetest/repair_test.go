@@ -85,7 +85,7 @@ func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 			if left == 0 {
 				break
 			}
-			r := s.node("c2").Node().Archive().RepairStatus()
+			r := s.node("c2").Node().Archive().Repairer().Status()
 			told = told || r.Awaited > 0 && r.AwaitedAt == s.node("a1").Node().ID()
 			if now < held {
 				t.Fatalf("%d of %d shards have left the node that drains while %d are lost", held-now, held, left)

@@ -189,7 +189,7 @@ func (s *simulation) run() {
 		return
 	}
 	for _, n := range s.load.running() { // now that each knows every pack
-		n.Node().Archive().ScrubNow()
+		n.Node().Archive().Scrubber().ScrubNow()
 	}
 	if err := s.load.Settle(false); err != nil {
 		s.t.Error(err)

@@ -383,7 +383,7 @@ func (w *Workload) seal(at *Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	result := "done"
-	if err := n.Archive().SealNow(ctx, study); err != nil {
+	if err := n.Archive().Sealer().SealNow(ctx, study); err != nil {
 		result = err.Error()
 	}
 	if _, now := at.Current(); now != generation {
