@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 
-	"osteon/dicomsvc/rescue"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
@@ -21,11 +19,11 @@ type keyAPI struct {
 }
 
 func (h *keyAPI) exportTable(w *response, c call) error {
-	err := h.WriteKeyTable(c.ctx, w)
+	err := h.keys.WriteTable(c.ctx, w)
 	switch {
 	case err == nil:
 		h.log.Info("key table exported")
-		h.noteExport(c.ctx)
+		h.keys.NoteExport(c.ctx, c.by)
 	case w.started:
 		h.log.Error("export of the key table broke off", "err", err)
 	}
@@ -33,11 +31,11 @@ func (h *keyAPI) exportTable(w *response, c call) error {
 }
 
 func (h *keyAPI) checkTable(c call, table io.Reader) (KeyTableCheck, error) {
-	return h.CheckKeyTable(c.ctx, table)
+	return h.keys.CheckTable(c.ctx, table)
 }
 
 func (h *keyAPI) checkRoot(_ call, copied io.Reader) (RootKeyCheck, error) {
-	return h.checkRootKey(copied)
+	return h.keys.CheckRootKey(copied)
 }
 
 func (h *keyAPI) beginEpoch(c call) (none, error) {
@@ -47,30 +45,19 @@ func (h *keyAPI) beginEpoch(c call) (none, error) {
 	if since, err := h.cat.Uncovered(c.ctx); err != nil || since.IsZero() {
 		return none{}, errors.Join(err, fmt.Errorf("%w: nothing was erased since the keys were changed", ErrUsage))
 	}
-	return none{}, h.BeginKeyEpoch(c.ctx)
+	return none{}, h.keys.BeginEpoch(c.ctx, c.by)
 }
 
-func (h *keyAPI) showEscrow(call) (Escrow, error) { return h.escrow() }
+func (h *keyAPI) showEscrow(call) (Escrow, error) { return h.keys.Escrow() }
 
 func (h *keyAPI) setEscrow(c call, e Escrow) (Escrow, error) {
-	if len(e.Recipients) > 0 {
-		if _, err := rescue.Lock(io.Discard, e.Recipients, ""); err != nil {
-			return e, fmt.Errorf("%w: %w", ErrUsage, err)
-		}
-	}
-	if err := h.member.CheckQuorum(c.ctx); err != nil {
-		return e, err
-	}
-	if err := h.member.Do(c.ctx, c.by, catalog.PutSetting{Key: settingEscrow, Value: []byte(strings.Join(e.Recipients, "\n"))}); err != nil {
-		return e, err
-	}
-	return h.showEscrow(c)
+	return h.keys.SetEscrow(c.ctx, c.by, e.Recipients)
 }
 
 func (h *keyAPI) certificate(c call) (SignedCertificate, error) {
-	return h.Certificate(c.ctx, c.path("id"), c.query.Get("uid"))
+	return h.keys.Certificate(c.ctx, c.path("id"), c.query.Get("uid"))
 }
 
 func (h *keyAPI) verifyCertificate(_ call, s SignedCertificate) (ErasureCertificate, error) {
-	return h.checkCertificate(s.Statement)
+	return h.keys.CheckCertificate(s.Statement)
 }

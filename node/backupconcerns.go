@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/node/keys"
 	"osteon/raft/catalog"
 )
 
@@ -30,7 +31,7 @@ func backupConcerns(ctx context.Context, n *Node) (found []Finding) {
 // examineManualBackup compares the last manual backup with the events that make a backup stale.
 func examineManualBackup(ctx context.Context, n *Node, note noting) {
 	const check = "key backup"
-	written, err := lastTime(n.cat, settingExports)
+	written, err := lastTime(n.cat, keys.SettingExports)
 	if err == nil && written.IsZero() {
 		return
 	}
@@ -58,7 +59,7 @@ func examineManualBackup(ctx context.Context, n *Node, note noting) {
 }
 
 func examineRecoveryKey(n *Node, note noting) {
-	besideRoot, inDir := recoveryKeyPlaces(n.cfg, n.env)
+	besideRoot, inDir := keys.RecoveryKeyPlaces(n.env.FS, n.cfg.Dir)
 	for _, path := range []string{inDir, besideRoot} {
 		if fileExists(n.env.FS, path) {
 			note("recovery key", HealthWarn, "Copy the file to a safe place outside the ring, then delete it here.",
@@ -112,8 +113,8 @@ const (
 // examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
 func (n *Node) examineEscrow(note noting) {
 	const check = "key escrow"
-	fault := n.escrowFault.Load()
-	switch e, err := n.escrow(); {
+	fault := n.keys.EscrowFault()
+	switch e, err := n.keys.Escrow(); {
 	case err != nil:
 		note(check, HealthUnknown, "", "%v", err)
 	case len(e.Recipients) == 0:
@@ -121,7 +122,7 @@ func (n *Node) examineEscrow(note noting) {
 	case n.id.Witness:
 		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
 	case fault != nil:
-		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", *fault)
+		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", fault)
 	case (e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld) && n.env.Now().Sub(n.started) < escrowFirst:
 		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
 	case e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld:
@@ -134,7 +135,7 @@ func (n *Node) examineEscrow(note noting) {
 // unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
 // cannot know where the file is, and it has no key of what was sealed since.
 func (n *Node) unkept() string {
-	if last, err := lastTime(n.cat, settingExports); err == nil && !last.IsZero() {
+	if last, err := lastTime(n.cat, keys.SettingExports); err == nil && !last.IsZero() {
 		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
 			last.Local().Format(time.DateTime))
 	}
@@ -146,7 +147,7 @@ const rootKeyFresh = 30 * 24 * time.Hour
 
 func (n *Node) examineKeys(note noting) {
 	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
-	if at := n.rootKeyRenewed(); !at.IsZero() {
+	if at := n.keys.RootKeyRenewed(); !at.IsZero() {
 		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
 	}
 	if erased := n.archive.Store().Journal().Stats().ErasedFiles; erased > 0 {

@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/disks"
+
+	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/node/safety"
 )
@@ -72,4 +75,25 @@ func (n *Node) AddDisk(ctx context.Context, req disks.DiskRequest) (disks.AddedD
 // RetireDisk is disks.Manager.Retire on behalf of the system.
 func (n *Node) RetireDisk(ctx context.Context, req disks.DiskRequest) (disks.RetiredDisk, error) {
 	return n.diskManager.Retire(ctx, n.mem.System(), req)
+
+}
+
+// BeginKeyEpoch is keys.Keeper.BeginEpoch on behalf of the system.
+func (n *Node) BeginKeyEpoch(ctx context.Context) error {
+	return n.keys.BeginEpoch(ctx, n.mem.System())
+}
+
+// WriteKeyTable is keys.Keeper.WriteTable. It was released with a value receiver.
+func (n Node) WriteKeyTable(ctx context.Context, w io.Writer) error {
+	return n.keys.WriteTable(ctx, w)
+}
+
+// CheckKeyTable is keys.Keeper.CheckTable.
+func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (keys.KeyTableCheck, error) {
+	return n.keys.CheckTable(ctx, r)
+}
+
+// Certificate is keys.Keeper.Certificate.
+func (n *Node) Certificate(ctx context.Context, id, uid string) (keys.SignedCertificate, error) {
+	return n.keys.Certificate(ctx, id, uid)
 }

@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"osteon/dicomsvc"
 	"osteon/erasure/bucket"
+	"osteon/node/keys"
 )
 
 func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
@@ -23,30 +23,13 @@ func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
 
 func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
 	c := &n.cfg.Copy
-	return dicomsvc.CopyPolicy{To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate, Keys: n.putKeys, KeysName: EscrowFile, KeysWritten: func() time.Time {
-		info, err := n.env.FS.Stat(n.path(EscrowFile))
-		if err != nil {
-			return time.Time{}
-		}
-		return info.ModTime()
-	}}
-}
-
-// putKeys puts the key table in escrow beside the off-ring copy; false when there is none.
-func (n *Node) putKeys(ctx context.Context, until time.Time) (done bool, err error) {
-	if !fileExists(n.env.FS, n.path(EscrowFile)) {
-		return false, nil
+	return dicomsvc.CopyPolicy{
+		To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate,
+		Keys: func(ctx context.Context, until time.Time) (bool, error) {
+			return n.keys.CopyEscrow(ctx, n.copyTo, until)
+		},
+		KeysName: keys.EscrowFile, KeysWritten: n.keys.EscrowWritten,
 	}
-	f, err := n.env.FS.Open(n.path(EscrowFile))
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return false, err
-	}
-	return true, n.copyTo.Put(ctx, EscrowFile, info.Size(), f, until)
 }
 
 func (n *Node) copyMetrics(counter, gauge func(name, help string, value func() float64)) {

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"osteon/erasure/place"
+	"osteon/node/keys"
 	"osteon/node/member"
-	"osteon/raft/vault"
 )
 
 // InitRequest names a new ring and its first node.
@@ -41,7 +41,7 @@ type InitResult struct {
 // It leaves nothing running. Errors: ErrUsage for a bad name or backup, ErrNodeExists.
 func Init(ctx context.Context, cfg Config, env Env, req InitRequest) (InitResult, error) {
 	env = env.Filled()
-	from := &seed{req: req}
+	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})
 	self, err := member.Create(ctx, cfg, env, member.CreateRequest{RingName: req.RingName, NodeName: req.NodeName, Site: req.Site, Seed: from})
 	if err != nil {
 		return InitResult{}, err
@@ -49,33 +49,10 @@ func Init(ctx context.Context, cfg Config, env Env, req InitRequest) (InitResult
 	result := InitResult{
 		Ring: self.Ring, Node: self.Node, Name: self.Name, Site: self.Site,
 		RootKey: member.RootKeyPath(env.FS, cfg.Dir), RootKeyNote: member.RootKeyNote,
-		Restored: from.backup.result(), RecoveryKey: from.recoveryKey,
+		Restored: from.Restored(), RecoveryKey: from.RecoveryKey(),
 	}
 	if result.RecoveryKey != "" {
-		result.RecoveryKeyNote = recoveryKeyNote
+		result.RecoveryKeyNote = keys.RecoveryKeyNote
 	}
 	return result, nil
-}
-
-// A seed gives a new ring what its InitRequest asks for: a backup's decisions and a recovery key.
-type seed struct {
-	req         InitRequest
-	backup      *backup
-	recoveryKey string // its path; empty if none was made
-}
-
-func (s *seed) Open() (err error) {
-	s.backup, err = openBackup(s.req.Backup)
-	return err
-}
-
-func (s *seed) CreateVault(cfg vault.Config) (*vault.Vault, error) { return s.backup.keys(cfg) }
-
-func (s *seed) Apply(ctx context.Context, m *member.Member) error {
-	c := coreOf(m, Config{Dir: m.Dir()})
-	err := s.backup.restore(ctx, c)
-	if err == nil && s.req.Escrow {
-		s.recoveryKey, err = beginEscrow(ctx, c, s.req.RecoveryKey)
-	}
-	return err
 }

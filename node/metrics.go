@@ -124,7 +124,7 @@ func (n *Node) nodeMetrics(reg prometheus.Registerer) {
 		return float64(u.TotalBytes)
 	})
 	gauge("osteon_node_root_key_renewed_seconds", "When a change of keys last replaced the node's root.key, in Unix time; 0: never.", nil, func() float64 {
-		return float64(max(0, n.rootKeyRenewed().Unix()))
+		return float64(max(0, n.keys.RootKeyRenewed().Unix()))
 	})
 	gauge("osteon_node_certificate_end_seconds", "When the node's certificate ends, in Unix time; it is renewed 30 days before.", nil,
 		func() float64 { return float64(n.link.CertificateExpiry().Unix()) })

@@ -25,11 +25,11 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/disks"
+	"osteon/node/keys"
 	"osteon/node/listen"
 	"osteon/node/member"
 	"osteon/node/safety"
 	"osteon/raft/ring"
-	"osteon/raft/vault"
 )
 
 // Node is one opened node. Serve runs it; it is closed when Serve returns.
@@ -47,13 +47,8 @@ type Node struct {
 	dialer      *auth.Dialer
 	dimseCert   *auth.KeyPair  // nil: none is configured
 	copyTo      *bucket.Bucket // nil: there is no off-ring copy
+	keys        *keys.Keeper
 	presence    *member.Presence
-	returning   atomic.Bool           // with keys that the others have destroyed
-	outdated    atomic.Bool           // the same, and it seals nothing yet: see followKeys
-	destroyed   uint32                // KEK epoch before which nobody has keys, once a start had to ask
-	beginning   sync.Mutex            // held over BeginKeyEpoch
-	escrowing   sync.Mutex            // held over writeEscrow, which two loops call
-	escrowFault atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
 
 	api     *adminServer
 	servers *listen.Servers
@@ -93,6 +88,15 @@ func open(cfg Config, env Env) (*Node, error) {
 	c := coreOf(m, cfg)
 	n := &Node{core: c, registry: auth.NewRegistry(registryConfig(cfg, env, c.cat))}
 	n.openSafety()
+	n.keys = keys.New(m, keys.Config{
+		RenewJournal: func(ctx context.Context, before uint32) (int, error) {
+			return n.archive.Backlog().RenewJournal(ctx, before)
+		},
+		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error) {
+			return n.archive.CopyRemains(ctx, studies)
+		},
+		Store: func() *erasure.Store { return n.archive.Store() },
+	})
 	n.presence = member.NewPresence(m, member.Announced{
 		DIMSE: func() string { return n.servers.DIMSEAddress() }, HTTP: func() string { return n.servers.HTTPAddress() },
 		Free: n.diskManager.Room, FreeByDisk: n.diskManager.Rooms,
@@ -100,11 +104,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err := n.openAuth(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
-	err = n.openArchive()
-	if errors.Is(err, vault.ErrUnknownEpoch) {
-		err = n.openWithOthersKeys(err)
-	}
-	if err != nil {
+	if err := n.keys.OpenJournal(n.openArchive); err != nil {
 		return nil, errors.Join(m.Mend(err), m.Close())
 	}
 	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.SealNow})
@@ -114,13 +114,14 @@ func open(cfg Config, env Env) (*Node, error) {
 	return n, nil
 }
 
-func (n *Node) openArchive() (err error) {
+func (n *Node) openArchive(destroyed uint32) (err error) {
 	if n.copyTo, err = openCopy(&n.cfg.Copy, n.env); err != nil {
 		return err
 	}
 	n.archive, err = dicomsvc.Open(dicomsvc.Config{
 		Ring: n.id.Ring, Self: n.id.Node, Catalog: n.cat, Vault: n.vault,
-		Store: n.openStore, Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention, RingTime: n.mem.Clocks().Median, Leads: n.ring.IsLeader, CatchUp: n.mem.CatchUpIfLed, Gather: n.mem.Gatherer().Gather, GatherHeld: n.mem.Gatherer().GatherHeld,
+		Store:    func(cb dicomsvc.Callbacks) (*erasure.Store, error) { return n.openStore(cb, destroyed) },
+		Topology: n.topo.placed, Settled: n.caughtUp.Load, Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention, RingTime: n.mem.Clocks().Median, Leads: n.ring.IsLeader, CatchUp: n.mem.CatchUpIfLed, Gather: n.mem.Gatherer().Gather, GatherHeld: n.mem.Gatherer().GatherHeld,
 		CommitFloor: func() place.Survive { return n.policy.Floor(n.topo.placed()) }, Call: n.call, Send: n.send, AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
 		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
 		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
@@ -143,10 +144,10 @@ func (n *Node) openArchive() (err error) {
 	return nil
 }
 
-func (n *Node) openStore(cb dicomsvc.Callbacks) (*erasure.Store, error) {
+func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Store, error) {
 	store, err := erasure.Open(erasure.Config{
 		FS: n.env.FS, Dir: n.cfg.Dir, Ring: n.id.Ring, Self: n.id.Node, Site: n.id.Site, Disk: n.id.Disk,
-		Vault: n.vault, Destroyed: n.destroyed, Mesh: n.link, Shards: n.local,
+		Vault: n.vault, Destroyed: destroyed, Mesh: n.link, Shards: n.local,
 		Ack: erasure.Ack{
 			Wait: time.Duration(n.cfg.Ack.Wait), Degraded: erasure.Degraded(n.cfg.Ack.Degraded), Single: n.cfg.Ack.Single,
 		},
@@ -184,9 +185,9 @@ func (n *Node) Serve(ctx context.Context) error {
 		n.env.Log.Error("gossip not started", "err", err)
 	}
 	n.archive.Run(run)
-	n.spawn(func() { n.mem.Run(run, n.catchUpKeys) })
+	n.spawn(func() { n.mem.Run(run, n.keys.CatchUp) })
 	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run,
-		n.driller.Run, n.escrowLoop, n.diskManager.Run, n.keysLoop, n.assessor.Run} {
+		n.driller.Run, n.diskManager.Run, n.keys.Run, n.assessor.Run} {
 		n.spawn(func() { loop(run) })
 	}
 	front, stopFront := context.WithCancel(run)
@@ -237,13 +238,13 @@ func (n *Node) Ready() error {
 	if err := n.mem.CheckStanding(); err != nil {
 		return err
 	}
-	if n.outdated.Load() {
+	if n.keys.IsOutdated() {
 		return errors.New("this node's keys are from an old backup, and the other nodes have destroyed them; it cannot seal studies until it gets the current keys; check that another node is reachable")
 	}
 	if !n.caughtUp.Load() {
 		return fmt.Errorf("catching up: applied %d of %d log entries; wait for it to finish", n.cat.Applied(), n.ring.CommitIndex())
 	}
-	if n.returning.Load() {
+	if n.keys.IsReturning() {
 		return errors.New("destroying old keys, because studies were erased while this node was down; wait for it to finish")
 	}
 	if n.id.Witness {
@@ -275,3 +276,6 @@ func (n *Node) Archive() *dicomsvc.Archive { return n.archive }
 
 // Member returns the node as a member of its ring.
 func (n *Node) Member() *member.Member { return n.mem }
+
+// Keys returns the keeper of the node's keys.
+func (n *Node) Keys() *keys.Keeper { return n.keys }

@@ -11,6 +11,7 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
@@ -48,9 +49,9 @@ func (r *Remains) Close() error {
 // Applied is the index up to which this node knew what the ring decided.
 func (r *Remains) Applied() uint64 { return r.member.Catalog().Applied() }
 
-// WriteKeyTable is that of Node.
+// WriteKeyTable writes the node's key table in plaintext; see keys.WriteTable.
 func (r *Remains) WriteKeyTable(ctx context.Context, w io.Writer) error {
-	return coreOf(r.member, Config{}).WriteKeyTable(ctx, w)
+	return keys.WriteTable(ctx, r.member, w)
 }
 
 // Journalled yields the instances in this node's journal, apart from what had been deleted. Those that cannot be read are among them, and fail to open.

@@ -93,7 +93,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 		Ring: n.id.Ring, Node: n.id.Node, Name: n.id.Name, Site: n.id.Site,
 		Uptime: n.env.Now().Sub(n.started).Round(time.Second).String(), State: n.ring.State(),
 		Applied: n.cat.Applied(), Commit: n.ring.CommitIndex(), Waiting: n.archive.Waiting(), Poison: n.archive.Poison(), Damaged: n.archive.Damaged(),
-		Repair: n.archive.RepairStatus(), Hot: n.archive.Hot(), RootKeyRenewed: n.rootKeyRenewed(),
+		Repair: n.archive.RepairStatus(), Hot: n.archive.Hot(), RootKeyRenewed: n.keys.RootKeyRenewed(),
 		Endpoints: Endpoints{
 			AET: n.cfg.DIMSE.AET, DIMSE: n.servers.DIMSEAddress(), HTTP: n.servers.HTTPAddress(), Link: n.cfg.Link.Advertise,
 		},

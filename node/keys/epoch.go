@@ -1,4 +1,4 @@
-package node
+package keys
 
 import (
 	"context"
@@ -13,7 +13,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure"
+	"osteon/node/member"
+	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
@@ -56,97 +59,98 @@ const stepsMax = 60
 // databases are the directories with encrypted files of Pebble.
 var databases = []string{"raft", "catalog", "local"}
 
-func (n *Node) keysLoop(ctx context.Context) {
+func (k *Keeper) keysLoop(ctx context.Context) {
 	var work rekeying
-	for range ticks(ctx, keysLook) {
-		if !n.caughtUp.Load() {
+	for range cluster.Ticks(ctx, keysLook) {
+		if !k.m.CaughtUp() {
 			continue
 		}
-		err := n.keysStep(ctx, &work)
+		err := k.keysStep(ctx, &work)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, ring.ErrNoQuorum) && !errors.Is(err, catalog.ErrEdition) {
-			n.env.Log.Warn("old keys not destroyed yet, it is tried again", "err", err)
+			k.env.Log.Warn("old keys not destroyed yet, it is tried again", "err", err)
 		}
 	}
 }
 
 // keysStep does the next step, if there is one.
-func (n *Node) keysStep(ctx context.Context, work *rekeying) error {
-	last, err := n.cat.KeyEpoch(ctx)
+func (k *Keeper) keysStep(ctx context.Context, work *rekeying) error {
+	last, err := k.cat.KeyEpoch(ctx)
 	if err != nil {
 		return err
 	}
-	frozen, err := n.frozen(ctx)
+	frozen, err := k.frozen(ctx)
 	if err != nil {
 		return err
 	}
 	if work.towards != last.Number {
 		work.towards, work.steps, work.unheld = last.Number, 0, 0
 	}
-	if n.ring.IsLeader() && !frozen && work.unheld >= stepsMax && work.steps%stepsMax == 0 { // the KEK was lost with the node that drew it
+	if k.ring.IsLeader() && !frozen && work.unheld >= stepsMax && work.steps%stepsMax == 0 { // the KEK was lost with the node that drew it
 		work.steps++
-		return n.BeginKeyEpoch(ctx)
+		return k.BeginEpoch(ctx, k.m.System())
 	}
 	work.steps++
 	if last.Number == 0 {
 		return nil
 	}
-	if err := n.holdEpoch(ctx, last); err != nil {
+	if err := k.holdEpoch(ctx, last); err != nil {
 		work.unheld++
 		return err
 	}
-	switch e := n.vault.Epochs(); {
+	switch e := k.vault.Epochs(); {
 	case e.Using < last.Number:
-		err = n.useEpoch(ctx, last, work)
+		err = k.useEpoch(ctx, last, work)
 	case e.Oldest < last.Number && !frozen:
-		err = n.leaveEpochs(ctx, last, work)
+		err = k.leaveEpochs(ctx, last, work)
 	}
-	n.returning.Store(n.returning.Load() && n.vault.Epochs().Oldest < last.Number && work.steps < stepsMax && !frozen)
-	return errors.Join(err, n.tellKeys(ctx))
+	k.returning.Store(k.returning.Load() && k.vault.Epochs().Oldest < last.Number && work.steps < stepsMax && !frozen)
+	return errors.Join(err, k.tellKeys(ctx))
 }
 
-func (n *Node) frozen(ctx context.Context) (bool, error) {
-	guard, err := n.cat.Safeguard(ctx)
+func (k *Keeper) frozen(ctx context.Context) (bool, error) {
+	guard, err := k.cat.Safeguard(ctx)
 	return !guard.Frozen.IsZero(), err
 }
 
-// BeginKeyEpoch has the ring begin a KEK epoch, and destroy those before as soon as every node can. It returns at once. It is an error while
-// some member has not destroyed the keys before the last epoch, and while the ring is frozen.
-func (n *Node) BeginKeyEpoch(ctx context.Context) error {
-	n.beginning.Lock()
-	defer n.beginning.Unlock()
-	last, err := n.cat.KeyEpoch(ctx)
+// BeginEpoch has the ring begin a key epoch, and returns at once. Each node destroys its older keys
+// as soon as it can. The ring refuses while it is frozen, and while a member still has keys from
+// before the last epoch.
+func (k *Keeper) BeginEpoch(ctx context.Context, by catalog.Principal) error {
+	k.beginning.Lock()
+	defer k.beginning.Unlock()
+	last, err := k.cat.KeyEpoch(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.noteEpoch(n.vault.Epochs().Using); err != nil {
+	if err := k.noteEpoch(k.vault.Epochs().Using); err != nil {
 		return err
 	}
-	number, err := n.vault.Draw(last.Number)
+	number, err := k.vault.Draw(last.Number)
 	if err != nil {
 		return err
 	}
-	check, _ := n.vault.EpochCheck(number)
-	if err := n.do(ctx, catalog.PutKeyEpoch{Number: number, Check: check}); err != nil {
+	check, _ := k.vault.EpochCheck(number)
+	if err := k.m.Do(ctx, by, catalog.PutKeyEpoch{Number: number, Check: check}); err != nil {
 		return fmt.Errorf("begin key epoch %d: %w", number, err)
 	}
-	n.env.Log.Info("key epoch begun", "epoch", number)
+	k.env.Log.Info("key epoch begun", "epoch", number)
 	return nil
 }
 
 // noteEpoch has the next start wrap new keys by an epoch.
-func (n *Node) noteEpoch(number uint32) error {
-	return n.changeIdentity(func(id *identity) { id.KeyEpoch = number })
+func (k *Keeper) noteEpoch(number uint32) error {
+	return k.m.ChangeIdentity(func(id *member.Identity) { id.KeyEpoch = number })
 }
 
 // holdEpoch takes the KEK of an epoch from a node that has it.
-func (n *Node) holdEpoch(ctx context.Context, last catalog.KeyEpoch) error {
-	if check, ok := n.vault.EpochCheck(last.Number); ok && check == last.Check {
+func (k *Keeper) holdEpoch(ctx context.Context, last catalog.KeyEpoch) error {
+	if check, ok := k.vault.EpochCheck(last.Number); ok && check == last.Check {
 		return nil
 	}
-	if err := n.noteEpoch(n.vault.Epochs().Using); err != nil {
+	if err := k.noteEpoch(k.vault.Epochs().Using); err != nil {
 		return err
 	}
-	err := n.askKeys(ctx, func(bundle []byte) error { return n.vault.Adopt(bundle, last.Number, last.Check) })
+	err := k.askKeys(ctx, func(bundle []byte) error { return k.vault.Adopt(bundle, last.Number, last.Check) })
 	if err != nil {
 		return fmt.Errorf("no node gives the keys of epoch %d: %w", last.Number, err)
 	}
@@ -154,14 +158,14 @@ func (n *Node) holdEpoch(ctx context.Context, last catalog.KeyEpoch) error {
 }
 
 // askKeys asks one node after the other for its keys until take has what it wants.
-func (n *Node) askKeys(ctx context.Context, take func(bundle []byte) error) error {
-	request, err := json.Marshal(peerRequest{Keys: true})
+func (k *Keeper) askKeys(ctx context.Context, take func(bundle []byte) error) error {
+	request, err := json.Marshal(member.Request{Keys: true})
 	if err != nil {
 		return err
 	}
 	causes := []error{errors.New("nobody has what is missing")}
-	for _, id := range n.others() {
-		bundle, err := n.link.Call(ctx, id, link.KindAdmin, request)
+	for _, id := range k.m.Others() {
+		bundle, err := k.link.Call(ctx, id, link.KindAdmin, request)
 		if err == nil {
 			err = take(bundle)
 		}
@@ -175,46 +179,57 @@ func (n *Node) askKeys(ctx context.Context, take func(bundle []byte) error) erro
 
 // followKeys has this node go over to an epoch that the others have, where they have destroyed the one that it uses: an old backup of its directory was
 // put back. Whatever it sealed before nobody else could read.
-func (n *Node) followKeys(ctx context.Context) error {
-	known, err := n.cat.NodeKeys(ctx)
+func (k *Keeper) followKeys(ctx context.Context) error {
+	known, err := k.cat.NodeKeys(ctx)
 	if err != nil {
 		return err
 	}
 	oldest := uint32(0)
-	for _, id := range n.others() {
+	for _, id := range k.m.Others() {
 		oldest = max(oldest, known[id].Oldest)
 	}
-	using := n.vault.Epochs().Using
+	using := k.vault.Epochs().Using
 	if using >= oldest {
-		n.outdated.Store(false)
+		k.outdated.Store(false)
 		return nil
 	}
-	if !n.outdated.Swap(true) {
-		n.env.Log.Error("this node's keys are older than those that the ring still has: it seals nothing before another node has given it the present ones", "epoch", using, "want", oldest)
+	if !k.outdated.Swap(true) {
+		k.env.Log.Error("this node's keys are older than those that the ring still has: it seals nothing before another node has given it the present ones", "epoch", using, "want", oldest)
 	}
-	if _, ok := n.vault.EpochCheck(oldest); !ok {
-		if err := errors.Join(n.noteEpoch(using), n.askKeys(ctx, n.vault.Complete)); err != nil {
+	if _, ok := k.vault.EpochCheck(oldest); !ok {
+		if err := errors.Join(k.noteEpoch(using), k.askKeys(ctx, k.vault.Complete)); err != nil {
 			return err
 		}
 	}
-	if err := n.noteEpoch(oldest); err != nil {
+	if err := k.noteEpoch(oldest); err != nil {
 		return err
 	}
-	n.vault.Use(oldest)
-	n.outdated.Store(false)
-	n.env.Log.Info("this node has the ring's keys again", "epoch", oldest)
+	k.vault.Use(oldest)
+	k.outdated.Store(false)
+	k.env.Log.Info("this node has the ring's keys again", "epoch", oldest)
 	return nil
+}
+
+// OpenJournal calls open, which opens the node's journal. If that fails with vault.ErrUnknownEpoch,
+// OpenJournal asks the other nodes for the missing keys and calls open once more. destroyed is the
+// key epoch before which no node has keys any more, or 0 if that is not known.
+func (k *Keeper) OpenJournal(open func(destroyed uint32) error) error {
+	err := open(0)
+	if errors.Is(err, vault.ErrUnknownEpoch) {
+		return k.openWithOthersKeys(open, err)
+	}
+	return err
 }
 
 // openWithOthersKeys opens the archive when keys are missing here under which the journal was written. Either an older vault was put back, and the others
 // have them; or old segments were, and nobody has: what those held was erased, or renewed before the keys were destroyed.
-func (n *Node) openWithOthersKeys(cause error) error {
+func (k *Keeper) openWithOthersKeys(open func(destroyed uint32) error, cause error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), completePatience)
 	defer cancel()
-	n.env.Log.Error("this node's journal was written under keys that it does not have: the others are asked for them", "err", cause)
-	n.destroyed = min(n.vault.Epochs().Oldest, n.destroyedElsewhere(ctx)) // before it may get older ones
-	asked := errors.Join(n.noteEpoch(n.vault.Epochs().Using), n.askKeys(ctx, n.vault.Complete))
-	err := n.openArchive()
+	k.env.Log.Error("this node's journal was written under keys that it does not have: the others are asked for them", "err", cause)
+	destroyed := min(k.vault.Epochs().Oldest, k.destroyedElsewhere(ctx)) // before it may get older ones
+	asked := errors.Join(k.noteEpoch(k.vault.Epochs().Using), k.askKeys(ctx, k.vault.Complete))
+	err := open(destroyed)
 	if errors.Is(err, vault.ErrUnknownEpoch) {
 		return fmt.Errorf("%w: bring back a newer backup of root.key and vault, or start the other nodes: one of them has the key, or all know that it was destroyed: %w", err, asked)
 	}
@@ -222,10 +237,10 @@ func (n *Node) openWithOthersKeys(cause error) error {
 }
 
 // destroyedElsewhere returns the KEK epoch before which no other node has keys, by what this one or another knows of the ring; 0 when nobody is sure.
-func (n *Node) destroyedElsewhere(ctx context.Context) uint32 {
-	before := n.mem.DestroyedBut(ctx, n.id.Node)
-	for _, id := range n.others() {
-		if facts, err := n.mem.AskFacts(ctx, id); err == nil {
+func (k *Keeper) destroyedElsewhere(ctx context.Context) uint32 {
+	before := k.m.DestroyedBut(ctx, k.self.Node)
+	for _, id := range k.m.Others() {
+		if facts, err := k.m.AskFacts(ctx, id); err == nil {
 			before = max(before, facts.Destroyed)
 		}
 	}
@@ -233,33 +248,33 @@ func (n *Node) destroyedElsewhere(ctx context.Context) uint32 {
 }
 
 // tellKeys tells the ring which epochs this node has, when it does not know.
-func (n *Node) tellKeys(ctx context.Context) error {
-	known, err := n.cat.NodeKeys(ctx)
+func (k *Keeper) tellKeys(ctx context.Context) error {
+	known, err := k.cat.NodeKeys(ctx)
 	if err != nil {
 		return err
 	}
-	if n.clockIsBehind() {
+	if k.m.Clocks().IsBehind() {
 		return nil
 	}
-	last, err := n.cat.KeyEpoch(ctx)
+	last, err := k.cat.KeyEpoch(ctx)
 	if err != nil {
 		return err
 	}
-	e, k := n.vault.Epochs(), known[n.id.Node]
+	e, told := k.vault.Epochs(), known[k.self.Node]
 	e.Newest = min(e.Newest, max(last.Number, e.Using)) // a later one was drawn, and not begun
-	if k.Epochs == e {
+	if told.Epochs == e {
 		return nil
 	}
-	return n.do(ctx, catalog.ReportNode{Node: n.id.Node, At: n.env.Now(), Epochs: e})
+	return k.m.Do(ctx, k.m.System(), catalog.ReportNode{Node: k.self.Node, At: k.env.Now(), Epochs: e})
 }
 
 // all reports whether more than half of the members, and all that are up, have told of their keys what ok wants.
-func (n *Node) all(ctx context.Context, ok func(catalog.NodeKeys) bool) (bool, error) {
-	known, err := n.cat.NodeKeys(ctx)
+func (k *Keeper) all(ctx context.Context, ok func(catalog.NodeKeys) bool) (bool, error) {
+	known, err := k.cat.NodeKeys(ctx)
 	if err != nil {
 		return false, err
 	}
-	members, count := n.topo.placed(), 0
+	members, count := k.m.Topology().Placed(), 0
 	for _, m := range members {
 		if ok(known[m.ID]) {
 			count++
@@ -271,37 +286,37 @@ func (n *Node) all(ctx context.Context, ok func(catalog.NodeKeys) bool) (bool, e
 }
 
 // useEpoch goes over to an epoch once all have it.
-func (n *Node) useEpoch(ctx context.Context, last catalog.KeyEpoch, work *rekeying) error {
-	if ok, err := n.all(ctx, func(k catalog.NodeKeys) bool { return k.Newest >= last.Number }); !ok || err != nil {
+func (k *Keeper) useEpoch(ctx context.Context, last catalog.KeyEpoch, work *rekeying) error {
+	if ok, err := k.all(ctx, func(told catalog.NodeKeys) bool { return told.Newest >= last.Number }); !ok || err != nil {
 		return err
 	}
-	if ok, err := n.turn(ctx, func(k catalog.NodeKeys) bool { return k.Using >= last.Number }); !ok || err != nil {
+	if ok, err := k.turn(ctx, func(told catalog.NodeKeys) bool { return told.Using >= last.Number }); !ok || err != nil {
 		return err
 	}
 	if work.purged != last.Number {
-		if err := n.rewrite(ctx); err != nil {
+		if err := k.rewrite(ctx); err != nil {
 			return err
 		}
 		work.purged = last.Number
 	}
-	if now, err := n.cat.KeyEpoch(ctx); now.Number != last.Number || err != nil {
+	if now, err := k.cat.KeyEpoch(ctx); now.Number != last.Number || err != nil {
 		return err
 	}
-	if err := n.noteEpoch(last.Number); err != nil {
+	if err := k.noteEpoch(last.Number); err != nil {
 		return err
 	}
-	n.vault.Use(last.Number)
+	k.vault.Use(last.Number)
 	return nil
 }
 
 // turn reports whether all live members before this one have done their part: writing databases anew slows a node down, so they take turns.
-func (n *Node) turn(ctx context.Context, done func(catalog.NodeKeys) bool) (bool, error) {
-	known, err := n.cat.NodeKeys(ctx)
+func (k *Keeper) turn(ctx context.Context, done func(catalog.NodeKeys) bool) (bool, error) {
+	known, err := k.cat.NodeKeys(ctx)
 	if err != nil {
 		return false, err
 	}
-	for _, m := range n.topo.placed() {
-		if m.Live && slices.Compare(m.ID[:], n.id.Node[:]) < 0 && !done(known[m.ID]) {
+	for _, m := range k.m.Topology().Placed() {
+		if m.Live && slices.Compare(m.ID[:], k.self.Node[:]) < 0 && !done(known[m.ID]) {
 			return false, nil
 		}
 	}
@@ -309,16 +324,16 @@ func (n *Node) turn(ctx context.Context, done func(catalog.NodeKeys) bool) (bool
 }
 
 // roomToRewrite returns nil when the disk has room for a second copy of the databases, above what is kept free for images.
-func (n *Node) roomToRewrite() error {
+func (k *Keeper) roomToRewrite() error {
 	var size int64
 	for _, part := range databases {
-		bytes, err := sizeOf(n.env.FS, n.path(part))
+		bytes, err := sizeOf(k.env.FS, k.m.Path(part))
 		if err != nil {
 			return err
 		}
 		size += bytes
 	}
-	u, err := n.env.FS.GetDiskUsage(n.cfg.Dir)
+	u, err := k.env.FS.GetDiskUsage(k.m.Dir())
 	if errors.Is(err, vfs.ErrUnsupported) {
 		return nil
 	}
@@ -354,39 +369,39 @@ func sizeOf(fs vfs.FS, dir string) (size int64, err error) {
 }
 
 // rewrite writes all databases anew.
-func (n *Node) rewrite(ctx context.Context) error {
-	if err := n.roomToRewrite(); err != nil {
+func (k *Keeper) rewrite(ctx context.Context) error {
+	if err := k.roomToRewrite(); err != nil {
 		return err
 	}
-	if err := n.cat.Rewrite(ctx); err != nil {
+	if err := k.cat.Rewrite(ctx); err != nil {
 		return err
 	}
-	return errors.Join(n.ring.Purge(ctx), n.local.Rewrite(ctx)) // the snapshot shares the tables of the catalog
+	return errors.Join(k.ring.Purge(ctx), k.local.Rewrite(ctx)) // the snapshot shares the tables of the catalog
 }
 
 // leaveEpochs destroys the epochs before the last one as soon as nothing needs them.
-func (n *Node) leaveEpochs(ctx context.Context, last catalog.KeyEpoch, work *rekeying) error {
-	if n.ring.IsLeader() {
-		if err := n.closeEpochs(ctx, last); err != nil {
+func (k *Keeper) leaveEpochs(ctx context.Context, last catalog.KeyEpoch, work *rekeying) error {
+	if k.ring.IsLeader() {
+		if err := k.closeEpochs(ctx, last); err != nil {
 			return err
 		}
 	}
-	if needed, err := n.ringNeeds(ctx); needed || err != nil {
+	if needed, err := k.ringNeeds(ctx); needed || err != nil {
 		return err
 	}
-	if left, err := n.archive.RenewJournal(ctx, last.Number); left > 0 || err != nil {
+	if left, err := k.cfg.RenewJournal(ctx, last.Number); left > 0 || err != nil {
 		return err
 	}
 	if work.rewritten != last.Number {
-		if ok, err := n.turn(ctx, func(k catalog.NodeKeys) bool { return k.Oldest >= last.Number }); err != nil || !ok && work.steps%stepsMax != 0 {
+		if ok, err := k.turn(ctx, func(told catalog.NodeKeys) bool { return told.Oldest >= last.Number }); err != nil || !ok && work.steps%stepsMax != 0 {
 			return err
 		}
-		if err := n.rewrite(ctx); err != nil {
+		if err := k.rewrite(ctx); err != nil {
 			return err
 		}
 		work.rewritten, work.looks = last.Number, 0
 	}
-	old, err := n.oldFiles(last.Number)
+	old, err := k.oldFiles(last.Number)
 	if err != nil {
 		return err
 	}
@@ -397,83 +412,83 @@ func (n *Node) leaveEpochs(ctx context.Context, last catalog.KeyEpoch, work *rek
 		}
 		return nil
 	}
-	if frozen, err := n.frozen(ctx); frozen || err != nil {
+	if frozen, err := k.frozen(ctx); frozen || err != nil {
 		return err
 	}
-	if fileExists(n.env.FS, n.path(EscrowFile)) { // the one there may still have the keys of what was erased
-		recipients, err := n.cat.Setting(settingEscrow)
+	if statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) { // the one there may still have the keys of what was erased
+		recipients, err := k.cat.Setting(settingEscrow)
 		if err == nil {
-			err = n.writeEscrow(ctx, strings.Fields(string(recipients)))
+			err = k.writeEscrow(ctx, strings.Fields(string(recipients)))
 		}
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err
 		}
 	}
-	if err := n.vault.Forget(last.Number); err != nil {
+	if err := k.vault.Forget(last.Number); err != nil {
 		return err
 	}
-	n.env.Log.Info("old keys destroyed: copies of this node's directory from before cannot be read any more, and a copy of its root.key is to be made anew", "before_epoch", last.Number)
+	k.env.Log.Info("old keys destroyed: copies of this node's directory from before cannot be read any more, and a copy of its root.key is to be made anew", "before_epoch", last.Number)
 	return nil
 }
 
 // closeEpochs ends the use of older epochs in the catalog, once all nodes have gone over to the last.
-func (n *Node) closeEpochs(ctx context.Context, last catalog.KeyEpoch) error {
+func (k *Keeper) closeEpochs(ctx context.Context, last catalog.KeyEpoch) error {
 	if !last.Closed {
-		ok, err := n.all(ctx, func(k catalog.NodeKeys) bool { return k.Using >= last.Number })
+		ok, err := k.all(ctx, func(told catalog.NodeKeys) bool { return told.Using >= last.Number })
 		if !ok || err != nil {
 			return err
 		}
-		if err := n.do(ctx, catalog.PutKeyEpoch{Number: last.Number, Check: last.Check, Closed: true}); err != nil {
+		if err := k.m.Do(ctx, k.m.System(), catalog.PutKeyEpoch{Number: last.Number, Check: last.Check, Closed: true}); err != nil {
 			return err
 		}
 	}
 	var keys []catalog.PackKey
 	var unread error
-	for p, err := range n.cat.PacksBefore(ctx, last.Number) {
+	for p, err := range k.cat.PacksBefore(ctx, last.Number) {
 		if err != nil {
 			return err
 		}
-		wrapped, err := dicomsvc.RewrapPackKey(n.vault, n.id.Ring, &p.Pack)
+		wrapped, err := dicomsvc.RewrapPackKey(k.vault, k.self.Ring, &p.Pack)
 		if err != nil { // the others first; nothing is destroyed while one is left
 			unread = fmt.Errorf("wrap the key of pack %s anew: %w", p.ID, err)
 			continue
 		}
 		if keys = append(keys, catalog.PackKey{Pack: p.ID, Encode: p.Encode, Wrapped: wrapped}); len(keys) == rewrapAtOnce {
-			if err := n.do(ctx, catalog.Rewrap{Keys: keys}); err != nil {
+			if err := k.m.Do(ctx, k.m.System(), catalog.Rewrap{Keys: keys}); err != nil {
 				return err
 			}
 			keys = nil
 		}
 	}
 	if len(keys) > 0 {
-		if err := n.do(ctx, catalog.Rewrap{Keys: keys}); err != nil {
+		if err := k.m.Do(ctx, k.m.System(), catalog.Rewrap{Keys: keys}); err != nil {
 			return err
 		}
 	}
-	return errors.Join(unread, n.mem.ResealCA(ctx, last.Number))
+	return errors.Join(unread, k.m.ResealCA(ctx, last.Number))
 }
 
 // ringNeeds reports whether anything in the catalog is still wrapped by an older epoch, or may yet be.
-func (n *Node) ringNeeds(ctx context.Context) (bool, error) {
-	last, err := n.cat.KeyEpoch(ctx) // the leader may just have closed the others
+func (k *Keeper) ringNeeds(ctx context.Context) (bool, error) {
+	last, err := k.cat.KeyEpoch(ctx) // the leader may just have closed the others
 	if err != nil || !last.Closed {
 		return true, err
 	}
-	epoch, err := n.mem.CAKeyEpoch()
+	epoch, err := k.m.CAKeyEpoch()
 	if err != nil || epoch < last.Number {
 		return true, err
 	}
-	for _, err := range n.cat.PacksBefore(ctx, last.Number) {
+	for _, err := range k.cat.PacksBefore(ctx, last.Number) {
 		return true, err
 	}
 	return false, nil
 }
 
 // oldFiles returns the encrypted files that need an older KEK than that of an epoch. Those that nobody writes are written anew.
-func (c *core) oldFiles(before uint32) (old []string, err error) {
+func (k *Keeper) oldFiles(before uint32) (old []string, err error) {
 	look := func(path string) error {
-		epoch, body, err := c.vault.FileEpoch(path)
-		switch name := c.env.FS.PathBase(path); {
+		epoch, body, err := k.vault.FileEpoch(path)
+		switch name := k.env.FS.PathBase(path); {
 		case oserror.IsNotExist(err), errors.Is(err, vault.ErrTampered): // removed meanwhile; readable with no key
 			return nil
 		case err != nil || !body || epoch >= before:
@@ -482,11 +497,11 @@ func (c *core) oldFiles(before uint32) (old []string, err error) {
 			old = append(old, path)
 			return nil
 		}
-		return c.vault.Renew(path, before)
+		return k.vault.Renew(path, before)
 	}
 	var walk func(dir string) error
 	walk = func(dir string) error {
-		names, err := c.env.FS.List(dir)
+		names, err := k.env.FS.List(dir)
 		if oserror.IsNotExist(err) {
 			return nil
 		}
@@ -495,8 +510,8 @@ func (c *core) oldFiles(before uint32) (old []string, err error) {
 		}
 		slices.Sort(names)
 		for _, name := range names {
-			path := c.env.FS.PathJoin(dir, name)
-			info, err := c.env.FS.Stat(path)
+			path := k.env.FS.PathJoin(dir, name)
+			info, err := k.env.FS.Stat(path)
 			switch {
 			case oserror.IsNotExist(err):
 			case err != nil:
@@ -510,28 +525,28 @@ func (c *core) oldFiles(before uint32) (old []string, err error) {
 				return err
 			}
 		}
-		return syncDir(c.env.FS, dir) // or a power cut brings back files whose keys are gone
+		return statefile.SyncDir(k.env.FS, dir) // or a power cut brings back files whose keys are gone
 	}
 	for _, part := range databases {
-		for _, dir := range []string{part, part + asideSuffix} {
-			if err := walk(c.path(dir)); err != nil {
+		for _, dir := range []string{part, part + member.AsideSuffix} {
+			if err := walk(k.m.Path(dir)); err != nil {
 				return nil, err
 			}
 		}
 	}
-	err = look(c.path("link.key"))
+	err = look(k.m.Path("link.key"))
 	return old, err
 }
 
-// catchUpKeys reports whether this node has the keys that the ring uses, and fetches them if not.
-func (n *Node) catchUpKeys(ctx context.Context) bool {
-	last, err := n.cat.KeyEpoch(ctx)
+// CatchUp reports whether this node has the keys that the ring uses, and fetches them if not.
+func (k *Keeper) CatchUp(ctx context.Context) bool {
+	last, err := k.cat.KeyEpoch(ctx)
 	if err != nil || last.Number == 0 {
 		return err == nil
 	}
-	n.returning.Store(last.Closed && n.vault.Epochs().Using < last.Number)
-	if err := n.holdEpoch(ctx, last); last.Closed { // or what was sealed while it was away could not be read
+	k.returning.Store(last.Closed && k.vault.Epochs().Using < last.Number)
+	if err := k.holdEpoch(ctx, last); last.Closed { // or what was sealed while it was away could not be read
 		return err == nil
 	}
-	return n.followKeys(ctx) == nil
+	return k.followKeys(ctx) == nil
 }

@@ -1,4 +1,4 @@
-package node
+package keys
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
@@ -41,10 +43,10 @@ func openBackup(r io.Reader) (*backup, error) {
 	}
 	table, err := rescue.OpenTable(r)
 	if err != nil {
-		return nil, fmt.Errorf("%w: read the backup: %w", ErrUsage, err)
+		return nil, fmt.Errorf("%w: read the backup: %w", config.ErrUsage, err)
 	}
 	if table.MACKey == nil {
-		return nil, fmt.Errorf("%w: the backup is from an earlier release and has keys only, no settings; create a ring with osteon init and use the backup with osteon rescue", ErrUsage)
+		return nil, fmt.Errorf("%w: the backup is from an earlier release and has keys only, no settings; create a ring with osteon init and use the backup with osteon rescue", config.ErrUsage)
 	}
 	return &backup{table: table, done: Restored{Ring: table.Head.Ring, Applied: table.Head.Applied, Made: table.Head.Made}}, nil
 }
@@ -65,14 +67,14 @@ func (b *backup) result() *Restored {
 }
 
 // restore has the new ring decide as the old one did.
-func (b *backup) restore(ctx context.Context, c *core) error {
+func (b *backup) restore(ctx context.Context, m *member.Member) error {
 	if b.table == nil {
 		return nil
 	}
 	b.table.Decided = func(entry []byte) error {
-		ctx, cancel := context.WithTimeout(ctx, initTimeout)
+		ctx, cancel := context.WithTimeout(ctx, member.CreateTimeout)
 		defer cancel()
-		return b.decide(ctx, c, entry)
+		return b.decide(ctx, m, entry)
 	}
 	for {
 		if _, err := b.table.Next(); errors.Is(err, io.EOF) {
@@ -83,7 +85,7 @@ func (b *backup) restore(ctx context.Context, c *core) error {
 	}
 }
 
-func (b *backup) decide(ctx context.Context, c *core, entry []byte) error {
+func (b *backup) decide(ctx context.Context, m *member.Member, entry []byte) error {
 	batch, err := catalog.DecodeNote(entry)
 	if err != nil {
 		return err
@@ -92,7 +94,7 @@ func (b *backup) decide(ctx context.Context, c *core, entry []byte) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	results, _, err := c.cat.Do(ctx, c.system(), commands...)
+	results, _, err := m.Catalog().Do(ctx, m.System(), commands...)
 	for i, r := range results {
 		if err := r.Err(); err == nil {
 			b.done.Decisions++
@@ -106,5 +108,5 @@ func (b *backup) decide(ctx context.Context, c *core, entry []byte) error {
 // isOwn reports whether a decision is about a ring's own certificates, backups or off-ring copy, which the new one does not take over.
 func isOwn(c catalog.Command) bool {
 	s, ok := c.(catalog.PutSetting)
-	return ok && (s.Key == settingCA || s.Key == settingCAKey || s.Key == settingExports || s.Key == dicomsvc.SettingUnlinked || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
+	return ok && (s.Key == member.SettingCA || s.Key == member.SettingCAKey || s.Key == SettingExports || s.Key == dicomsvc.SettingUnlinked || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
 }

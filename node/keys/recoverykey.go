@@ -1,4 +1,4 @@
-package node
+package keys
 
 import (
 	"cmp"
@@ -10,6 +10,9 @@ import (
 
 	"osteon/dicomsvc/rescue"
 	"osteon/dicomsvc/textfile"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
@@ -19,7 +22,9 @@ const (
 	RecoveryKeyFile = "recovery.key"
 
 	recoveryKeyBytesMax = 64 << 10
-	recoveryKeyNote     = "Move this file off this machine, into a safe or a password manager. It opens the automatic key backups: " +
+
+	// RecoveryKeyNote tells the admin what to do with a new recovery key.
+	RecoveryKeyNote = "Move this file off this machine, into a safe or a password manager. It opens the automatic key backups: " +
 		"give it as --identity to osteon rescue, restore and key verify. The ring does not need it to run."
 )
 
@@ -32,7 +37,7 @@ func SaveRecoveryKey(fs vfs.FS, path string) (recipient string, err error) {
 	}
 	if err = vault.WriteSecret(fs, path, []byte(text)); errors.Is(err, vault.ErrExists) {
 		var kept []byte
-		if kept, err = readFile(fs, path, recoveryKeyBytesMax); err == nil {
+		if kept, err = statefile.Read(fs, path, recoveryKeyBytesMax); err == nil {
 			kept, err = textfile.Decode(kept)
 		}
 		text = string(kept)
@@ -41,33 +46,33 @@ func SaveRecoveryKey(fs vfs.FS, path string) (recipient string, err error) {
 		recipient, err = rescue.RecipientOf(text)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: save the recovery key to %s: %w; choose another file with --save-recovery-key", ErrUsage, path, err)
+		return "", fmt.Errorf("%w: save the recovery key to %s: %w; choose another file with --save-recovery-key", config.ErrUsage, path, err)
 	}
 	return recipient, nil
 }
 
-// recoveryKeyPlaces returns the default paths of the recovery key. The first is beside the root key,
+// RecoveryKeyPlaces returns the default paths of the recovery key. The first is beside the root key,
 // because an admin who keeps the root key off the data disk wants no other key on that disk either.
-func recoveryKeyPlaces(cfg Config, env Env) (besideRoot, inDir string) {
-	return env.FS.PathJoin(env.FS.PathDir(rootKeyPath(cfg, env)), RecoveryKeyFile), env.FS.PathJoin(cfg.Dir, RecoveryKeyFile)
+func RecoveryKeyPlaces(fs vfs.FS, dir string) (besideRoot, inDir string) {
+	return fs.PathJoin(fs.PathDir(member.RootKeyPath(fs, dir)), RecoveryKeyFile), fs.PathJoin(dir, RecoveryKeyFile)
 }
 
 // beginEscrow turns on the automatic key backup of a new ring, and returns the path of its recovery
 // key. A ring that was restored with recipients keeps them, and gets a key only if a path is given.
-func beginEscrow(ctx context.Context, c *core, given string) (path string, err error) {
-	recipients, err := c.cat.Setting(settingEscrow)
+func beginEscrow(ctx context.Context, m *member.Member, given string) (path string, err error) {
+	recipients, err := m.Catalog().Setting(settingEscrow)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return "", err
 	}
 	if len(recipients) > 0 && given == "" {
 		return "", nil
 	}
-	besideRoot, inDir := recoveryKeyPlaces(c.cfg, c.env)
+	besideRoot, inDir := RecoveryKeyPlaces(m.Env().FS, m.Dir())
 	path = cmp.Or(given, besideRoot)
-	recipient, err := SaveRecoveryKey(c.env.FS, path)
+	recipient, err := SaveRecoveryKey(m.Env().FS, path)
 	if err != nil && given == "" { // the root key may be on a read-only mount
 		path = inDir
-		recipient, err = SaveRecoveryKey(c.env.FS, path)
+		recipient, err = SaveRecoveryKey(m.Env().FS, path)
 	}
 	if err != nil {
 		return "", err
@@ -75,7 +80,7 @@ func beginEscrow(ctx context.Context, c *core, given string) (path string, err e
 	if len(recipients) > 0 {
 		recipient = string(recipients) + "\n" + recipient
 	}
-	ctx, cancel := context.WithTimeout(ctx, initTimeout)
+	ctx, cancel := context.WithTimeout(ctx, member.CreateTimeout)
 	defer cancel()
-	return path, c.do(ctx, catalog.PutSetting{Key: settingEscrow, Value: []byte(recipient)})
+	return path, m.Do(ctx, m.System(), catalog.PutSetting{Key: settingEscrow, Value: []byte(recipient)})
 }

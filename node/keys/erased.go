@@ -1,4 +1,4 @@
-package node
+package keys
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/erasure/place"
+	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
@@ -67,40 +68,43 @@ type SignedCertificate struct {
 
 const (
 	erasedLabel = "osteon erasure 1" // what its signature is for
-	// settingExports holds when key tables were exported, one time a line.
-	settingExports = "ring/key-exports"
+	// SettingExports holds when key tables were exported, one time a line.
+	SettingExports = "ring/key-exports"
 	exportsMax     = 1000
 	beyondRing     = "Backups of a node's directory that hold its root.key of that time can still be read; so can files that were exported or sent elsewhere, and packs with the keys of an older keys.age (osteon key escrow). Whoever keeps them has to destroy them."
 )
 
-// noteExport remembers that somebody has the keys of everything that is sealed now.
-func (n *Node) noteExport(ctx context.Context) {
-	now := n.env.Now().UTC().Format(time.RFC3339Nano) // two at once are not the same
-	err := n.cat.UpdateSetting(ctx, n.system(), settingExports, func(was []byte) ([]byte, error) {
+// NoteExport records that the key table was exported, so that certificates of erasure can name the
+// export.
+func (k *Keeper) NoteExport(ctx context.Context, by catalog.Principal) {
+	now := k.env.Now().UTC().Format(time.RFC3339Nano) // two at once are not the same
+	err := k.cat.UpdateSetting(ctx, by, SettingExports, func(was []byte) ([]byte, error) {
 		lines := append(strings.Fields(string(was)), now)
 		return []byte(strings.Join(lines[max(0, len(lines)-exportsMax):], "\n")), nil
 	})
 	if err != nil {
-		n.env.Log.Warn("certificates of erasures will not name this export of the keys", "err", err)
+		k.env.Log.Warn("certificates of erasures will not name this export of the keys", "err", err)
 	}
 }
 
-// Certificate makes and signs the certificate of an erasure, as things are now. uid may name a study to look for. Errors: ErrNotFound.
-func (n *Node) Certificate(ctx context.Context, id, uid string) (s SignedCertificate, err error) {
-	q, err := Request{ID: id, Kind: catalog.EraseStudies.String()}.decode()
-	if err != nil {
-		return s, err
+// Certificate makes and signs the certificate of an erasure, as things are now. uid may name a study to look for. Errors: config.ErrNotFound.
+func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCertificate, err error) {
+	var q catalog.Request
+	raw, err := hex.DecodeString(id)
+	if err != nil || len(raw) != len(q.ID) {
+		return s, fmt.Errorf("%w: %.40q is no ID of a request: want 32 hexadecimal digits", config.ErrUsage, id)
 	}
-	n.hear(ctx)
-	r, err := n.cat.Request(ctx, q.ID)
+	copy(q.ID[:], raw)
+	k.m.TryCatchUp(ctx)
+	r, err := k.cat.Request(ctx, q.ID)
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && (r.Kind != catalog.EraseStudies || r.Ended.IsZero()) {
-		return s, fmt.Errorf("%w: no erasure with this ID has been carried out; osteon erase list", ErrNotFound)
+		return s, fmt.Errorf("%w: no erasure with this ID has been carried out; osteon erase list", config.ErrNotFound)
 	}
 	if err != nil {
 		return s, err
 	}
 	c := ErasureCertificate{
-		Request: id, Ring: n.id.Ring, At: n.env.Now().UTC(), SignedBy: n.id.Name, Asked: r.At, Why: r.Why, Approvals: []Approval{}, Erased: r.Ended,
+		Request: id, Ring: k.self.Ring, At: k.env.Now().UTC(), SignedBy: k.self.Name, Asked: r.At, Why: r.Why, Approvals: []Approval{}, Erased: r.Ended,
 		Studies: []string{}, Instances: r.Instances, Bytes: r.Bytes, Kept: r.Kept, KeptWhy: r.KeptWhy, KeyTables: []time.Time{}, Beyond: beyondRing,
 	}
 	for _, a := range r.Approvals {
@@ -110,19 +114,19 @@ func (n *Node) Certificate(ctx context.Context, id, uid string) (s SignedCertifi
 		c.Studies = append(c.Studies, hex.EncodeToString(hash[:]))
 	}
 	if uid != "" {
-		named := slices.Contains(r.Erased, n.cat.UIDHash(uid))
+		named := slices.Contains(r.Erased, k.cat.UIDHash(uid))
 		c.Named = &named
 	}
-	if c.Nodes, c.Complete, err = n.erasedNodes(ctx, r); err != nil {
+	if c.Nodes, c.Complete, err = k.erasedNodes(ctx, r); err != nil {
 		return s, err
 	}
-	if c.Copies, err = n.archive.CopyRemains(ctx, r.Erased); err != nil {
+	if c.Copies, err = k.cfg.CopyRemains(ctx, r.Erased); err != nil {
 		return s, err
 	}
 	for _, left := range c.Copies { // none: there never was a copy
 		c.Complete = c.Complete && left.Shards == 0 && left.Why == ""
 	}
-	exports, err := n.cat.Setting(settingExports)
+	exports, err := k.cat.Setting(SettingExports)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return s, err
 	}
@@ -135,23 +139,23 @@ func (n *Node) Certificate(ctx context.Context, id, uid string) (s SignedCertifi
 	if err != nil {
 		return s, err
 	}
-	said, err := n.link.State(erasedLabel, body)
+	said, err := k.link.State(erasedLabel, body)
 	return SignedCertificate{Certificate: c, Statement: said.Append(nil)}, err
 }
 
 // erasedNodes tells how far every node is that ever was in the ring.
-func (n *Node) erasedNodes(ctx context.Context, r *catalog.RequestRecord) (nodes []ErasedNode, complete bool, err error) {
-	keys, err := n.cat.NodeKeys(ctx)
+func (k *Keeper) erasedNodes(ctx context.Context, r *catalog.RequestRecord) (nodes []ErasedNode, complete bool, err error) {
+	keys, err := k.cat.NodeKeys(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	all, err := n.cat.Nodes(ctx)
+	all, err := k.cat.Nodes(ctx)
 	complete = r.Epoch > 0
 	for _, m := range all {
-		k, out := keys[m.ID], ErasedNode{Node: m.Name, Site: m.Site, State: "pending"}
+		told, out := keys[m.ID], ErasedNode{Node: m.Name, Site: m.Site, State: "pending"}
 		switch {
-		case r.Epoch > 0 && k.Oldest >= r.Epoch:
-			out.State, out.Since = "destroyed", &k.At
+		case r.Epoch > 0 && told.Oldest >= r.Epoch:
+			out.State, out.Since = "destroyed", &told.At
 		case m.State == catalog.NodeRemoved:
 			out.State = "removed"
 		}
@@ -161,19 +165,20 @@ func (n *Node) erasedNodes(ctx context.Context, r *catalog.RequestRecord) (nodes
 	return nodes, complete, err
 }
 
-// checkCertificate returns what a node of this ring has certified. ErrUsage for anything else.
-func (n *Node) checkCertificate(statement []byte) (c ErasureCertificate, err error) {
+// CheckCertificate verifies that a node of this ring signed the statement, and returns its
+// certificate. Otherwise it returns config.ErrUsage.
+func (k *Keeper) CheckCertificate(statement []byte) (c ErasureCertificate, err error) {
 	said, err := link.ParseStatement(statement)
 	if err == nil {
 		err = json.Unmarshal(said.Body, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("%w: no certificate of an erasure: %w", ErrUsage, err)
+		return c, fmt.Errorf("%w: no certificate of an erasure: %w", config.ErrUsage, err)
 	}
-	peer, err := n.link.Check(erasedLabel, said, c.At)
+	peer, err := k.link.Check(erasedLabel, said, c.At)
 	if err != nil {
-		return c, fmt.Errorf("%w: the certificate is not this ring's: %w", ErrUsage, err)
+		return c, fmt.Errorf("%w: the certificate is not this ring's: %w", config.ErrUsage, err)
 	}
-	c.SignedBy = n.label(peer.Node)
+	c.SignedBy = k.m.Topology().Label(peer.Node)
 	return c, nil
 }

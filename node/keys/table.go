@@ -1,4 +1,4 @@
-package node
+package keys
 
 import (
 	"context"
@@ -11,14 +11,16 @@ import (
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
-// WriteKeyTable writes the keys of all packs in plaintext, with what was deleted and decided, for rescue.Run and Init. A key that does not open keeps
+// WriteTable writes the keys of all packs in plaintext, with what was deleted and decided, for rescue.Run and Init. A key that does not open keeps
 // nothing else from being written: its pack is logged, and listed without one. What w gets must rest nowhere unless encrypted.
-func (c *core) WriteKeyTable(ctx context.Context, w io.Writer) (err error) {
-	head := rescue.TableHead{Ring: c.id.Ring, Applied: c.cat.Applied(), Made: c.env.Now()}
-	now, err := c.cat.With(nil) // one state throughout, as of Applied or a little later
+func WriteTable(ctx context.Context, m *member.Member, w io.Writer) (err error) {
+	head := rescue.TableHead{Ring: m.Self().Ring, Applied: m.Catalog().Applied(), Made: m.Env().Now()}
+	now, err := m.Catalog().With(nil) // one state throughout, as of Applied or a little later
 	if err != nil {
 		return err
 	}
@@ -34,7 +36,7 @@ func (c *core) WriteKeyTable(ctx context.Context, w io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := t.MACKey(c.vault.MACKey()); err != nil {
+	if err := t.MACKey(m.Vault().MACKey()); err != nil {
 		return err
 	}
 	for d, err := range now.DeletedVersions(ctx) {
@@ -57,9 +59,9 @@ func (c *core) WriteKeyTable(ctx context.Context, w io.Writer) (err error) {
 		if err != nil {
 			return err
 		}
-		key, err := dicomsvc.PackKey(c.vault, c.id.Ring, &p.Pack)
+		key, err := dicomsvc.PackKey(m.Vault(), m.Self().Ring, &p.Pack)
 		if err != nil {
-			c.env.Log.Error("a pack is in the key table without its key", "pack", p.ID, "instances", p.Instances, "err", err)
+			m.Env().Log.Error("a pack is in the key table without its key", "pack", p.ID, "instances", p.Instances, "err", err)
 		}
 		if err := t.Pack(rescue.PackEntry{
 			Number: p.Number, Pack: p.ID, Encode: p.Encode, Key: key, Geometry: p.Geometry, Versions: p.Instances,
@@ -101,17 +103,17 @@ type KeyTableCheck struct {
 	KeysChanged time.Time `json:"keys_changed,omitzero"`
 }
 
-// CheckKeyTable compares a key table, in plaintext, with the packs that there are. Errors: ErrUsage for what is no table of this ring.
-func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck, err error) {
+// CheckTable compares a key table, in plaintext, with the packs that there are. Errors: config.ErrUsage for what is no table of this ring.
+func (k *Keeper) CheckTable(ctx context.Context, r io.Reader) (c KeyTableCheck, err error) {
 	t, err := rescue.OpenTable(r)
 	if err != nil {
-		return c, fmt.Errorf("%w: %w", ErrUsage, err)
+		return c, fmt.Errorf("%w: %w", config.ErrUsage, err)
 	}
 	c.Applied, c.Made = t.Head.Applied, t.Head.Made
-	if t.Head.Ring != n.id.Ring {
-		return c, fmt.Errorf("%w: the backup belongs to ring %s, but this is ring %s", ErrUsage, t.Head.Ring, n.id.Ring)
+	if t.Head.Ring != k.self.Ring {
+		return c, fmt.Errorf("%w: the backup belongs to ring %s, but this is ring %s", config.ErrUsage, t.Head.Ring, k.self.Ring)
 	}
-	epoch, err := n.cat.KeyEpoch(ctx)
+	epoch, err := k.cat.KeyEpoch(ctx)
 	if err != nil {
 		return c, err
 	}
@@ -120,7 +122,7 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 	}
 	gone := replacedKeys{}
 	entry, terr := t.Next()
-	for p, err := range n.cat.NumberedPacks(ctx) {
+	for p, err := range k.cat.NumberedPacks(ctx) {
 		if err != nil {
 			return c, err
 		}
@@ -131,12 +133,12 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 		}
 		c.Packs++
 		if terr != nil || entry.Number != p.Number {
-			if err := gone.follow(ctx, n, &p.Pack, &c); err != nil {
+			if err := gone.follow(ctx, k, &p.Pack, &c); err != nil {
 				return c, err
 			}
 			continue
 		}
-		key, err := dicomsvc.PackKey(n.vault, n.id.Ring, &p.Pack)
+		key, err := dicomsvc.PackKey(k.vault, k.self.Ring, &p.Pack)
 		switch {
 		case err != nil:
 			c.Closed++
@@ -153,7 +155,7 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (c KeyTableCheck,
 		c.Gone++
 	}
 	if !errors.Is(terr, io.EOF) {
-		return c, fmt.Errorf("%w: %w", ErrUsage, terr)
+		return c, fmt.Errorf("%w: %w", config.ErrUsage, terr)
 	}
 	return c, nil
 }
@@ -169,20 +171,20 @@ func (k replacedKeys) add(e rescue.PackEntry) {
 }
 
 // follow counts a pack that the table does not list. It reads the lineage from the shards, as a rescue does.
-func (k replacedKeys) follow(ctx context.Context, n *Node, p *catalog.Pack, c *KeyTableCheck) error {
+func (k replacedKeys) follow(ctx context.Context, keeper *Keeper, p *catalog.Pack, c *KeyTableCheck) error {
 	var lineage erasure.Lineage
 	if len(k) > 0 {
 		var err error
-		if lineage, err = dicomsvc.PackLineage(ctx, n.archive.Store(), p); err != nil {
+		if lineage, err = dicomsvc.PackLineage(ctx, keeper.cfg.Store(), p); err != nil {
 			c.Unread++
 		}
 	}
-	derived, found := lineage.Key(n.id.Ring, p.Encode, func(id place.EncodeID) (erasure.PackKey, bool) {
+	derived, found := lineage.Key(keeper.self.Ring, p.Encode, func(id place.EncodeID) (erasure.PackKey, bool) {
 		key, ok := k[id]
 		return key, ok
 	})
 	if found {
-		switch key, err := dicomsvc.PackKey(n.vault, n.id.Ring, p); {
+		switch key, err := dicomsvc.PackKey(keeper.vault, keeper.self.Ring, p); {
 		case err != nil:
 			c.Closed++
 		case derived != erasure.PackKey(key):
@@ -196,3 +198,6 @@ func (k replacedKeys) follow(ctx context.Context, n *Node, p *catalog.Pack, c *K
 	c.Instances += p.Instances
 	return ctx.Err()
 }
+
+// WriteTable is the function WriteTable for this keeper's node.
+func (k *Keeper) WriteTable(ctx context.Context, w io.Writer) error { return WriteTable(ctx, k.m, w) }

@@ -1,0 +1,189 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/rescue"
+	"osteon/erasure/bucket"
+	"osteon/node/config"
+	"osteon/node/statefile"
+	"osteon/raft/catalog"
+)
+
+// Key escrow: every node that keeps shards keeps the key table beside them, encrypted for recipients outside of the ring. Whoever
+// finds any K nodes' disks and has an identity of a recipient can rescue what was sealed until some minutes before, and found a ring that decides
+// as this one did.
+
+const (
+	settingEscrow = "ring/escrow" // recipients, one a line; empty: no escrow
+	// EscrowFile is the name of the encrypted key table in a node's directory.
+	EscrowFile = "keys.age"
+
+	escrowLook  = 10 * time.Second
+	escrowEvery = 30 * time.Second // a table is written at most that often, apart from the first for its recipients
+	escrowShare = 20               // and a large one so rarely that it takes a twentieth of the time
+	escrowAnew  = time.Hour        // what people decided changes a table too
+)
+
+// Escrow is who can open the key tables that the nodes keep, and when this node wrote its own.
+type Escrow struct {
+	Recipients []string `json:"recipients"`
+	File       string   `json:"file,omitempty"`
+	// Written is zero while there is none.
+	Written time.Time `json:"written"`
+}
+
+// escrowed is what the table on the disk stands for.
+type escrowed struct {
+	recipients string
+	pack       uint32
+	deletions  uint64
+	at         time.Time
+	rest       time.Duration // until the next one
+}
+
+// escrowLoop keeps this node's key table up to date.
+func (k *Keeper) escrowLoop(ctx context.Context) {
+	if k.self.Witness {
+		return
+	}
+	var last escrowed
+	for range cluster.Ticks(ctx, escrowLook) {
+		if !k.m.CaughtUp() {
+			continue
+		}
+		if last.recipients != "" && !statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) {
+			last = escrowed{}
+		}
+		now, err := k.escrowDue(ctx, last)
+		switch {
+		case err != nil || now == last && (now.recipients == "" || k.env.Now().Sub(last.at) < escrowAnew):
+		case now.recipients != "":
+			now.at = k.env.Now()
+			err = k.writeEscrow(ctx, strings.Fields(now.recipients))
+			now.rest = max(escrowEvery, escrowShare*k.env.Now().Sub(now.at))
+		case statefile.Exists(k.env.FS, k.m.Path(EscrowFile)):
+			err = k.env.FS.Remove(k.m.Path(EscrowFile))
+		}
+		if err == nil {
+			last = now
+			k.escrowFault.Store(nil)
+		} else if ctx.Err() == nil {
+			k.escrowFault.Store(&err)
+			k.env.Log.Error("key table for escrow not written", "err", err)
+		}
+	}
+}
+
+// escrowDue returns what a table written now would stand for, and last itself while that is good enough.
+func (k *Keeper) escrowDue(ctx context.Context, last escrowed) (now escrowed, err error) {
+	value, err := k.cat.Setting(settingEscrow)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return last, err
+	}
+	now = escrowed{recipients: string(value), at: last.at, rest: last.rest}
+	if now.pack, err = k.cat.LastPack(ctx); err != nil {
+		return last, err
+	}
+	if now.deletions, err = k.cat.Deletions(ctx); err != nil {
+		return last, err
+	}
+	if now.recipients == last.recipients && k.env.Now().Sub(last.at) < last.rest {
+		return last, nil
+	}
+	return now, nil
+}
+
+func (k *Keeper) writeEscrow(ctx context.Context, recipients []string) error {
+	k.escrowing.Lock()
+	defer k.escrowing.Unlock()
+	fs, path := k.env.FS, k.m.Path(EscrowFile)
+	f, err := fs.Create(path+".new", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	locked, err := rescue.Lock(f, recipients, "")
+	if err == nil {
+		err = errors.Join(k.WriteTable(ctx, locked), locked.Close())
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, fs.Remove(path+".new"))
+	}
+	if err := fs.Rename(path+".new", path); err != nil {
+		return err
+	}
+	return statefile.SyncDir(fs, k.m.Dir())
+}
+
+// Escrow returns the recipients of the automatic key backup, and the state of this node's file.
+func (k *Keeper) Escrow() (e Escrow, err error) {
+	value, err := k.cat.Setting(settingEscrow)
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return e, err
+	}
+	e.Recipients = append([]string{}, strings.Fields(string(value))...)
+	if info, err := k.env.FS.Stat(k.m.Path(EscrowFile)); err == nil && len(e.Recipients) > 0 {
+		e.File, e.Written = k.m.Path(EscrowFile), info.ModTime().UTC()
+	}
+	return e, nil
+}
+
+// CopyEscrow puts this node's key backup beside the off-ring copy, locked until the given time. It
+// returns false if the node has no backup.
+func (k *Keeper) CopyEscrow(ctx context.Context, to *bucket.Bucket, until time.Time) (done bool, err error) {
+	if !statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) {
+		return false, nil
+	}
+	f, err := k.env.FS.Open(k.m.Path(EscrowFile))
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return false, err
+	}
+	return true, to.Put(ctx, EscrowFile, info.Size(), f, until)
+}
+
+// SetEscrow has every data node keep a key backup for the recipients. No recipients turn the backup
+// off. Errors: config.ErrUsage for a bad recipient, ring.ErrNoQuorum.
+func (k *Keeper) SetEscrow(ctx context.Context, by catalog.Principal, recipients []string) (Escrow, error) {
+	if len(recipients) > 0 {
+		if _, err := rescue.Lock(io.Discard, recipients, ""); err != nil {
+			return Escrow{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
+		}
+	}
+	if err := k.m.CheckQuorum(ctx); err != nil {
+		return Escrow{}, err
+	}
+	if err := k.m.Do(ctx, by, catalog.PutSetting{Key: settingEscrow, Value: []byte(strings.Join(recipients, "\n"))}); err != nil {
+		return Escrow{}, err
+	}
+	return k.Escrow()
+}
+
+// EscrowFault returns why the last automatic key backup failed, or nil if it did not fail.
+func (k *Keeper) EscrowFault() error {
+	if fault := k.escrowFault.Load(); fault != nil {
+		return *fault
+	}
+	return nil
+}
+
+// EscrowWritten returns when this node's key backup was written, or the zero time if it has none.
+func (k *Keeper) EscrowWritten() time.Time {
+	info, err := k.env.FS.Stat(k.m.Path(EscrowFile))
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}

@@ -1,0 +1,89 @@
+// Package keys looks after the ring's encryption keys once they exist. It has three jobs:
+//
+//   - Key epochs. After an erasure the ring changes its key, and every node destroys the older
+//     keys (epoch.go). A signed certificate says how far that has come (erased.go).
+//   - Key backups. A key table has the key of every pack and the ring's decisions (table.go). Each
+//     data node keeps one, encrypted for recipients outside the ring (escrow.go).
+//   - New rings. A Seed creates a ring from such a table, and makes its recovery key.
+//
+// The door is Keeper:
+//
+//	k := keys.New(m, cfg)
+//	go k.Run(ctx)
+//	err := k.BeginEpoch(ctx, caller)
+//
+// A key is destroyed only after no pack, file or journal segment needs it. Each step follows from
+// the catalog and the vault, so a crash only repeats a step.
+package keys
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"osteon/dicomsvc"
+	"osteon/erasure"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+	"osteon/raft/link"
+	"osteon/raft/local"
+	"osteon/raft/ring"
+	"osteon/raft/vault"
+)
+
+// Config gives a Keeper what it needs of the archive. The functions are not called before Run,
+// CheckTable or Certificate, so the archive may be opened after New.
+type Config struct {
+	// RenewJournal moves live instances out of the journal segments that need a key from before the
+	// given epoch. It returns how many segments are left.
+	RenewJournal func(ctx context.Context, before uint32) (left int, err error)
+	// CopyRemains returns the remains of studies in off-ring copies. Studies are catalog.UIDHash values.
+	CopyRemains func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error)
+	// Store returns the store of shards.
+	Store func() *erasure.Store
+}
+
+// A Keeper runs the key epochs and key backups of one node. It is safe for concurrent use.
+type Keeper struct {
+	cfg   Config
+	m     *member.Member
+	self  member.Self
+	env   config.Env
+	cat   *catalog.Catalog
+	ring  *ring.Ring
+	link  *link.Link
+	local *local.DB
+	vault *vault.Vault
+
+	returning   atomic.Bool           // the node is back with keys that the others have destroyed
+	outdated    atomic.Bool           // the node still seals with such keys: see followKeys
+	escrowFault atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
+
+	beginning sync.Mutex // held over BeginEpoch
+	escrowing sync.Mutex // held over writeEscrow, which two loops call
+}
+
+// New returns the Keeper of an open member.
+func New(m *member.Member, cfg Config) *Keeper {
+	return &Keeper{
+		cfg: cfg, m: m, self: m.Self(), env: m.Env(),
+		cat: m.Catalog(), ring: m.Ring(), link: m.Link(), local: m.Local(), vault: m.Vault(),
+	}
+}
+
+// Run follows the ring's key epochs and keeps the key backup current. It returns when ctx has ended.
+func (k *Keeper) Run(ctx context.Context) {
+	var loops sync.WaitGroup
+	loops.Go(func() { k.escrowLoop(ctx) })
+	loops.Go(func() { k.keysLoop(ctx) })
+	loops.Wait()
+}
+
+// IsOutdated reports whether the node uses keys that the others have destroyed, because its
+// directory came from an old backup. It must not seal until it has the current keys.
+func (k *Keeper) IsOutdated() bool { return k.outdated.Load() }
+
+// IsReturning reports whether the node is still destroying keys that the ring gave up while the
+// node was down.
+func (k *Keeper) IsReturning() bool { return k.returning.Load() }

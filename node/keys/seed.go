@@ -1,0 +1,53 @@
+package keys
+
+import (
+	"context"
+	"io"
+
+	"osteon/node/member"
+	"osteon/raft/vault"
+)
+
+// SeedConfig says what a new ring starts with.
+type SeedConfig struct {
+	// Backup is a key table in plaintext whose decisions the ring takes over. It may be nil.
+	Backup io.Reader
+	// Escrow turns on the automatic key backup, for a new recovery key. RecoveryKey is the file to
+	// save that key to; the default is RecoveryKeyFile beside the root key.
+	Escrow      bool
+	RecoveryKey string
+}
+
+// A Seed is the member.Seed of one new ring.
+type Seed struct {
+	cfg         SeedConfig
+	backup      *backup
+	recoveryKey string
+}
+
+// NewSeed returns a seed for member.Create.
+func NewSeed(cfg SeedConfig) *Seed { return &Seed{cfg: cfg} }
+
+// Open reads the head of the backup. It returns config.ErrUsage if a ring cannot be made from it.
+func (s *Seed) Open() (err error) {
+	s.backup, err = openBackup(s.cfg.Backup)
+	return err
+}
+
+// CreateVault makes the keys of the new ring.
+func (s *Seed) CreateVault(cfg vault.Config) (*vault.Vault, error) { return s.backup.keys(cfg) }
+
+// Apply proposes the backup's decisions, and turns on the automatic key backup if asked to.
+func (s *Seed) Apply(ctx context.Context, m *member.Member) error {
+	err := s.backup.restore(ctx, m)
+	if err == nil && s.cfg.Escrow {
+		s.recoveryKey, err = beginEscrow(ctx, m, s.cfg.RecoveryKey)
+	}
+	return err
+}
+
+// Restored says what Apply took over. It returns nil if there was no backup.
+func (s *Seed) Restored() *Restored { return s.backup.result() }
+
+// RecoveryKey returns the path of the recovery key that Apply saved, or "" if it saved none.
+func (s *Seed) RecoveryKey() string { return s.recoveryKey }
