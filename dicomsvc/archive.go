@@ -12,6 +12,7 @@ import (
 	gate "osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
@@ -106,12 +107,14 @@ type Callbacks struct {
 type (
 	retrieveService = retrieve.Service
 	ingestService   = ingest.Service
+	curateService   = curate.Service
 	queryService    = query.Service
 )
 
 // Archive stores, finds and reads instances. It is safe for concurrent use.
 type Archive struct {
 	*ingestService
+	*curateService
 	*retrieveService
 	*queryService
 
@@ -119,6 +122,7 @@ type Archive struct {
 	catalog *catalog.Catalog
 	store   *erasure.Store
 	backlog *backlog.Queue
+	curator *curate.Worker
 	steps   waitingSteps
 	source  *retrieve.Source
 	finder  *query.Finder
@@ -196,8 +200,16 @@ func Open(cfg Config) (*Archive, error) {
 	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
 	a.ingestService = ingest.New(ingest.Config{
 		Ring: a.ring, Guard: a.guard, Meter: &a.meter, Catalog: cfg.Catalog, Store: store, Backlog: a.backlog, Source: a.source,
-		Catalogued: cfg.Catalogued, SentAgain: a.sentAgain, Now: cfg.Now, Log: cfg.Log,
+		Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
+		SentAgain: func(ctx context.Context, l *catalog.Located, arrival time.Time) error {
+			return a.curator.SentAgain(ctx, l, arrival)
+		},
 	})
+	a.curateService = curate.New(curate.Config{
+		Ring: a.ring, Guard: a.guard, Catalog: cfg.Catalog, Backlog: a.backlog, Source: a.source, Ingest: a.ingestService,
+		Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
+	})
+	a.curator = curate.NewWorker(curate.WorkerConfig{Service: a.curateService, Finder: a.finder, Tasks: a.tasks})
 	return a, nil
 }
 
@@ -206,8 +218,8 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealer.Run, a.retentionLoop, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.rejectionLoop, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
-		a.repairer.Run, a.warmer.Run, a.contentLoop, backfill{a}.run,
+		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
+		a.repairer.Run, a.warmer.Run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it

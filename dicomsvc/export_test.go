@@ -2,9 +2,9 @@ package dicomsvc
 
 import (
 	"context"
-	"time"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
 	"osteon/raft/catalog"
 )
 
@@ -18,7 +18,7 @@ func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*Object, 
 
 // CompareNow does one round of what contentLoop does.
 func (a *Archive) CompareNow(ctx context.Context) error {
-	return a.answerRepeated(ctx, map[catalog.VersionID]time.Time{})
+	return curate.NewWorker(curate.WorkerConfig{Service: a.curateService}).SettleDuplicates(ctx)
 }
 
 // PartsOf returns the parts of a study as Delivery.Sent has them.

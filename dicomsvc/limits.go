@@ -37,23 +37,6 @@ const (
 	eventsPage     = 64
 	// sealTick is how often due studies are looked for.
 	sealTick = time.Second
-	// retentionTick is how often the leader looks for studies whose retention is over; it hides and deletes retentionAtOnce then, so that a
-	// wrong rule or clock is noticed before much is hidden. retentionGrace is how long hidden studies stay.
-	retentionTick   = time.Hour
-	retentionAtOnce = 500
-	retentionGrace  = 30 * 24 * time.Hour
-	// noteLag is how long a rejection note may be in coming after it has taken effect, before it counts as lost.
-	noteLag = 10 * time.Minute
-	// noteReferences is how many instances one note rejects: some 1 MiB.
-	noteReferences = 4096
-	// differenceMax is how many characters of a value are shown to whoever compares two versions.
-	differenceMax = 200
-	// contentTick is how often versions in quality control are compared with what is served, contentAtOnce how many then; contentAgain is when one is tried
-	// again that could not be read. contentKnownMax bounds those of which a node remembers that they differ: some 6 MB.
-	contentTick     = 10 * time.Second
-	contentAtOnce   = 16
-	contentAgain    = 10 * time.Minute
-	contentKnownMax = 100_000
 	// commitmentTick is how often open Storage Commitment requests are looked for; one that waits is looked at again after
 	// commitmentLookMin, then ever more rarely up to commitmentLookMax.
 	commitmentTick    = 500 * time.Millisecond

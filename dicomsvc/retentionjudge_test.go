@@ -90,7 +90,7 @@ func TestLastVisitIsReadOnceForEachPatient(t *testing.T) {
 	for name, expired := range map[string]func(context.Context) int{
 		"list": func(ctx context.Context) int { return len(expiredStudies(ctx, t, a, sinceLastVisit, 10)) },
 		"dry run": func(ctx context.Context) int {
-			n, err := dicomsvc.CountRetention(ctx, a.archive, administrator, sinceLastVisit[0], sinceLastVisit, time.Now().Add(elevenYears))
+			n, err := a.archive.CountRetention(ctx, administrator, sinceLastVisit[0], sinceLastVisit, time.Now().Add(elevenYears))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -106,7 +106,7 @@ func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, erro
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
-	record, effect, err := dicomsvc.ApplyCorrection(c.ctx, h.archive, c.by, d)
+	record, effect, err := h.archive.ApplyCorrection(c.ctx, c.by, d)
 	if err != nil {
 		return Correction{}, err
 	}
@@ -339,6 +339,6 @@ func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPrevie
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return CorrectionPreview{}, err
 	}
-	effect, err := dicomsvc.PreviewCorrection(c.ctx, h.archive, c.by, d)
+	effect, err := h.archive.PreviewCorrection(c.ctx, c.by, d)
 	return CorrectionPreview{CorrectionRequest: req, Touched: effect}, err
 }

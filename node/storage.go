@@ -22,7 +22,7 @@ func (n *Node) openSafety() {
 			return slices.ContainsFunc(n.registry.Entries(), func(ae auth.Entry) bool { return ae.Title == title })
 		},
 		Count: func(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule, others []dicomsvc.SurviveRule) (dicomsvc.SurviveCount, error) {
-			return dicomsvc.CountSurvive(ctx, n.archive, by, rule, others)
+			return n.archive.CountSurvive(ctx, by, rule, others)
 		},
 	})
 	n.assessor = safety.NewAssessor(safety.AssessorConfig{

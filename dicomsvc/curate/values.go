@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"errors"
@@ -11,6 +11,9 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
+	"osteon/raft/catalog"
 )
 
 // multiValued names the attributes of patients, studies and series that may have several values.
@@ -32,11 +35,11 @@ func cleanValues(values map[string]string, now time.Time) (map[string]string, er
 		if tag, known := dicom.LookupKeyword(keyword); known && value != "" {
 			var err error
 			if value, err = cleanValue(tag, value, now); err != nil {
-				return nil, fmt.Errorf("%w: %s: %w", ErrMalformed, keyword, err)
+				return nil, fmt.Errorf("%w: %s: %w", status.ErrMalformed, keyword, err)
 			}
 		}
 		if first, ok := clean[keyword]; ok && first != value {
-			return nil, fmt.Errorf("%w: %.64q is given twice with different values", ErrMalformed, keyword)
+			return nil, fmt.Errorf("%w: %.64q is given twice with different values", status.ErrMalformed, keyword)
 		}
 		clean[keyword] = value
 	}
@@ -89,4 +92,44 @@ func cleanDate(value string, now time.Time) (string, error) {
 		return "", fmt.Errorf("the date is before %d: check the year", earliestYear)
 	}
 	return date.Format(dicomDate), nil
+}
+
+// valuesOf encodes the attributes that a correction sets at a level.
+func valuesOf(level catalog.Level, values map[string]string) ([]byte, error) {
+	if len(values) == 0 {
+		return nil, fmt.Errorf("%w: name the attributes to correct", status.ErrMalformed)
+	}
+	set := &dicom.Dataset{}
+	if err := setValues(set, level, values); err != nil {
+		return nil, err
+	}
+	return set.Encode(nil, dicom.ExplicitVRLittleEndian)
+}
+
+// setValues sets attributes by keyword. Its errors name the attribute, never the value.
+func setValues(set *dicom.Dataset, level catalog.Level, values map[string]string) error {
+	for _, keyword := range slices.Sorted(maps.Keys(values)) {
+		tag, ok := dicom.LookupKeyword(keyword)
+		if !ok {
+			return fmt.Errorf("%w: %.64q is no attribute; write it as PS3.6 does, for instance PatientName", status.ErrMalformed, keyword)
+		}
+		at := catalog.Level(dicom.CorrectableLevel(tag))
+		if at == 0 || dicom.VROf(tag) == dicom.SQ {
+			return fmt.Errorf("%w: %s cannot be corrected: it names something, or belongs to single instances", status.ErrMalformed, keyword)
+		}
+		if at != level {
+			return fmt.Errorf("%w: %s belongs to the level %v", status.ErrMalformed, keyword, at)
+		}
+		var list []string
+		if value := values[keyword]; value != "" {
+			list = strings.Split(value, `\`)
+		}
+		for _, value := range list {
+			if want := transform.WrongValue(dicom.VROf(tag), value); want != "" {
+				return fmt.Errorf("%w: %s: want %s", status.ErrMalformed, keyword, want)
+			}
+		}
+		set.SetStrings(tag, list...)
+	}
+	return nil
 }

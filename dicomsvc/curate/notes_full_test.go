@@ -1,6 +1,6 @@
 //go:build full
 
-package dicomsvc
+package curate
 
 import (
 	"os"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
@@ -17,13 +18,13 @@ import (
 // TestRejectionNoteHasItsForm: dciodvfy finds no fault in a note that is made of a decision about images and a report.
 func TestRejectionNoteHasItsForm(t *testing.T) {
 	set := func(pairs ...any) []byte {
-		b, err := itemWith(pairs...).Encode(nil, dicom.ExplicitVRLittleEndian)
+		b, err := dicom.ItemWith(pairs...).Encode(nil, dicom.ExplicitVRLittleEndian)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return b
 	}
-	about := &Study{
+	about := &catalog.Study{
 		StudyInstanceUID: "1.2.3", PatientAttributes: set(dicom.PatientName, "Doe^Jane", dicom.PatientID, "P1", dicom.PatientSex, "F"),
 		StudyAttributes: set(dicom.StudyInstanceUID, "1.2.3", dicom.StudyDate, "20260102", dicom.StudyTime, "101500", dicom.StudyID, "S1"),
 	}
@@ -37,7 +38,7 @@ func TestRejectionNoteHasItsForm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file, err := note.Encode(dicom.AppendMeta(nil, keyObjectSelection, "1.2.9.1", dicom.ExplicitVRLittleEndian, "1.2.3.4", "", ""), dicom.ExplicitVRLittleEndian)
+	file, err := note.Encode(dicom.AppendMeta(nil, backlog.KeyObjectSelection, "1.2.9.1", dicom.ExplicitVRLittleEndian, "1.2.3.4", "", ""), dicom.ExplicitVRLittleEndian)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +50,7 @@ func TestRejectionNoteHasItsForm(t *testing.T) {
 	if !strings.Contains(string(out), "KeyObjectSelectionDocument") || strings.Contains(string(out), "Error") {
 		t.Errorf("dciodvfy (apt-get install dicom3tools): %v\n%s", err, out)
 	}
-	if n := len(noted(note)); n != 1 {
+	if n := len(backlog.Noted(note)); n != 1 {
 		t.Errorf("the note names %d studies", n)
 	}
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"bytes"
@@ -8,11 +8,16 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
@@ -20,27 +25,28 @@ import (
 // Management). What a person decides without a note gets one for that; what retention rules hide does not: every archive has its own.
 
 // rejectionLoop sends them to those AEs that this node is to tell.
-func (a *Archive) rejectionLoop(ctx context.Context) {
-	a.tasks.Follow(ctx, &notify.Feed{
-		Notices: NoticeRejection, Task: "rejections", Page: a.tasks.Studies(catalog.ChangeRejected, a.sendNotes),
+func (w *Worker) rejectionLoop(ctx context.Context) {
+	w.cfg.Tasks.Follow(ctx, &notify.Feed{
+		Notices: catalog.NoticeRejection, Task: "rejections", Page: w.cfg.Tasks.Studies(catalog.ChangeRejected, w.sendNotes),
 		Contexts: []dul.ProposedContext{
-			{ID: 1, AbstractSyntax: keyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
-			{ID: 3, AbstractSyntax: keyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
+			{ID: 1, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
+			{ID: 3, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
 		},
 	})
 }
 
 // sendNotes sends an AE the notes by which instances of a study are rejected now, but for those that came from it.
-func (a *Archive) sendNotes(ctx context.Context, client *dimse.Client, ae string, c ChangeEntry) error {
-	notes, err := a.catalog.RejectionNotes(ctx, c.StudyInstanceUID)
+func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string, c catalog.ChangeEntry) error {
+	s := w.cfg.Service
+	notes, err := s.catalog.RejectionNotes(ctx, c.StudyInstanceUID)
 	if err != nil {
 		return err
 	}
 	for _, note := range notes {
-		found, err := a.catalog.Locate(ctx, note.SOPInstanceUID)
+		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
 		switch {
-		case len(found) == 0 && (err == nil || isNotFound(err)):
-			if a.cfg.Now().Sub(c.At) < noteLag {
+		case len(found) == 0 && (err == nil || status.IsNotFound(err)):
+			if s.cfg.Now().Sub(c.At) < noteLag {
 				return errors.New("a rejection note takes effect and is not in the catalog yet")
 			}
 			continue // it was lost with its holders, or deleted
@@ -49,15 +55,16 @@ func (a *Archive) sendNotes(ctx context.Context, client *dimse.Client, ae string
 		case found[0].Instance.CallingAE == ae:
 			continue
 		}
-		if err := a.sendNote(ctx, client, ae, newInstance(found[0]), c.At); err != nil {
+		if err := w.sendNote(ctx, client, ae, retrieve.NewInstance(found[0]), c.At); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *Archive) sendNote(ctx context.Context, client *dimse.Client, ae string, note *Instance, at time.Time) error {
-	o, err := a.open(ctx, note)
+func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, note *retrieve.Instance, at time.Time) error {
+	s := w.cfg.Service
+	o, err := s.cfg.Source.Open(ctx, note)
 	if err != nil {
 		return err
 	}
@@ -67,7 +74,7 @@ func (a *Archive) sendNote(ctx context.Context, client *dimse.Client, ae string,
 		if args.Syntax = dicom.ExplicitVRLittleEndian; !client.Accepts(args.SOPClass, args.Syntax) {
 			args.Syntax = dicom.ImplicitVRLittleEndian
 		}
-		rewritten, err := Rewrite(ctx, pixel.Codecs{}, o, note.TransferSyntaxUID, args.Syntax)
+		rewritten, err := transform.Rewrite(ctx, pixel.Codecs{}, o, note.TransferSyntaxUID, args.Syntax)
 		if err != nil {
 			return err
 		}
@@ -77,16 +84,16 @@ func (a *Archive) sendNote(ctx context.Context, client *dimse.Client, ae string,
 	if err != nil {
 		return err
 	}
-	return a.tasks.CheckResponse(ae, "a rejection note", at, dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
+	return w.cfg.Tasks.CheckResponse(ae, "a rejection note", at, dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
 }
 
 // noteDecision makes rejection notes of what a person is about to reject, where AEs are told of rejections, and returns the commands that bring them
 // into force; none where nobody is to be told.
-func (a *Archive) noteDecision(ctx context.Context, p Principal, what Removal, reason catalog.Reason) ([]catalog.Command, error) {
-	if p.Kind == PrincipalSystem || reason == catalog.RejectedAsExpired || len(a.Notified(NoticeRejection)) == 0 {
+func (s *Service) noteDecision(ctx context.Context, p catalog.Principal, what Removal, reason catalog.Reason) ([]catalog.Command, error) {
+	if p.Kind == catalog.PrincipalSystem || reason == catalog.RejectedAsExpired || len(s.cfg.Guard.Directory().Notified(catalog.NoticeRejection)) == 0 {
 		return nil, nil
 	}
-	r, done, err := a.backlog.ReaderOf(ctx, aboutStudy(what.Study))
+	r, done, err := s.cfg.Backlog.ReaderOf(ctx, backlog.AboutStudy(what.Study))
 	if err != nil {
 		return nil, err
 	}
@@ -100,12 +107,12 @@ func (a *Archive) noteDecision(ctx context.Context, p Principal, what Removal, r
 			named = append(named, in)
 		}
 	}
-	return a.putNotes(ctx, p, what.Study, reason, named)
+	return s.putNotes(ctx, p, what.Study, reason, named)
 }
 
 // noteRestored tells the AEs that notes count no longer whose every rejection was ended: by a note that rejects them.
-func (a *Archive) noteRestored(ctx context.Context, p Principal, study string, before []catalog.Note) error {
-	after, err := a.catalog.RejectionNotes(ctx, study)
+func (s *Service) noteRestored(ctx context.Context, p catalog.Principal, study string, before []catalog.Note) error {
+	after, err := s.catalog.RejectionNotes(ctx, study)
 	if err != nil {
 		return err
 	}
@@ -114,36 +121,36 @@ func (a *Archive) noteRestored(ctx context.Context, p Principal, study string, b
 		if note.Revokes || slices.ContainsFunc(after, func(n catalog.Note) bool { return n.SOPInstanceUID == note.SOPInstanceUID }) {
 			continue
 		}
-		found, err := a.catalog.Locate(ctx, note.SOPInstanceUID)
-		if err != nil && !isNotFound(err) {
+		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
+		if err != nil && !status.IsNotFound(err) {
 			return err
 		}
 		if len(found) > 0 {
 			ended = append(ended, found[0].Instance)
 		}
 	}
-	_, err = a.putNotes(ctx, p, study, catalog.RejectedForQuality, ended)
+	_, err = s.putNotes(ctx, p, study, catalog.RejectedForQuality, ended)
 	return err
 }
 
 // putNotes stores notes that reject instances, noteReferences in each, and returns the commands that bring them into force; their holders do that too,
 // a moment later.
-func (a *Archive) putNotes(ctx context.Context, p Principal, study string, reason catalog.Reason, named []catalog.Instance) (commands []catalog.Command, err error) {
+func (s *Service) putNotes(ctx context.Context, p catalog.Principal, study string, reason catalog.Reason, named []catalog.Instance) (commands []catalog.Command, err error) {
 	if len(named) == 0 {
 		return nil, nil
 	}
-	about, err := a.Study(ctx, study)
+	about, err := s.cfg.Backlog.Study(ctx, backlog.AboutStudy(study))
 	if err != nil {
 		return nil, err
 	}
 	for part := range slices.Chunk(named, noteReferences) {
 		var uids [2]string
 		for i := range uids {
-			if uids[i], err = a.newUID(); err != nil {
+			if uids[i], err = s.newUID(); err != nil {
 				return nil, err
 			}
 		}
-		note, err := newNote(about, uids, reason, part, a.cfg.Now())
+		note, err := newNote(about, uids, reason, part, s.cfg.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -151,13 +158,13 @@ func (a *Archive) putNotes(ctx context.Context, p Principal, study string, reaso
 		if err != nil {
 			return nil, err
 		}
-		if _, err := a.Put(ctx, PutRequest{
-			Principal: p, SOPClassUID: keyObjectSelection, SOPInstanceUID: uids[0], TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b),
+		if _, err := s.cfg.Ingest.Put(ctx, ingest.PutRequest{
+			Principal: p, SOPClassUID: backlog.KeyObjectSelection, SOPInstanceUID: uids[0], TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b),
 			Issuer: about.PatientKey.Issuer,
 		}); err != nil {
 			return nil, fmt.Errorf("rejection note for other archives: %w", err)
 		}
-		for _, removal := range noted(note) {
+		for _, removal := range backlog.Noted(note) {
 			commands = append(commands, catalog.Reject{Removal: removal, Reason: reason, Note: uids[0], NoteStudy: study})
 		}
 	}
@@ -165,7 +172,7 @@ func (a *Archive) putNotes(ctx context.Context, p Principal, study string, reaso
 }
 
 // newNote builds a Key Object Selection document (PS3.3 §A.35.4, PS3.16 TID 2010) that rejects instances; uids are its own and that of its series.
-func newNote(about *Study, uids [2]string, reason catalog.Reason, named []catalog.Instance, now time.Time) (*dicom.Dataset, error) {
+func newNote(about *catalog.Study, uids [2]string, reason catalog.Reason, named []catalog.Instance, now time.Time) (*dicom.Dataset, error) {
 	note := new(dicom.Dataset)
 	for _, tag := range []dicom.Tag{ // of type 2: there, if empty
 		dicom.StudyDate, dicom.StudyTime, dicom.AccessionNumber, dicom.ReferringPhysicianName, dicom.StudyID, dicom.PatientName, dicom.PatientID,
@@ -174,19 +181,19 @@ func newNote(about *Study, uids [2]string, reason catalog.Reason, named []catalo
 		note.SetStrings(tag)
 	}
 	for _, known := range [][]byte{about.PatientAttributes, about.StudyAttributes} {
-		set, err := decodeSet(known)
+		set, err := dicom.Decode(known, dicom.ExplicitVRLittleEndian, dicom.Limits{})
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", status.ErrCorrupt, err)
 		}
 		for _, el := range set.Elements {
 			note.Set(el)
 		}
 	}
 	code := func(value, meaning string) *dicom.Dataset {
-		return itemWith(dicom.CodeValue, value, dicom.CodingSchemeDesignator, "DCM", dicom.CodeMeaning, meaning)
+		return dicom.ItemWith(dicom.CodeValue, value, dicom.CodingSchemeDesignator, "DCM", dicom.CodeMeaning, meaning)
 	}
 	for tag, value := range map[dicom.Tag]string{
-		dicom.SpecificCharacterSet: "ISO_IR 192", dicom.SOPClassUID: keyObjectSelection, dicom.SOPInstanceUID: uids[0], dicom.SeriesInstanceUID: uids[1],
+		dicom.SpecificCharacterSet: "ISO_IR 192", dicom.SOPClassUID: backlog.KeyObjectSelection, dicom.SOPInstanceUID: uids[0], dicom.SeriesInstanceUID: uids[1],
 		dicom.StudyInstanceUID: about.StudyInstanceUID, dicom.Modality: "KO", dicom.SeriesNumber: "1", dicom.InstanceNumber: "1",
 		dicom.ContentDate: now.Format("20060102"), dicom.ContentTime: now.Format("150405"), dicom.ValueType: "CONTAINER", dicom.ContinuityOfContent: "SEPARATE",
 	} {
@@ -198,15 +205,15 @@ func newNote(about *Study, uids [2]string, reason catalog.Reason, named []catalo
 		if in := &named[i]; in.PixelOffset > 0 && in.PixelOffset < in.Size {
 			kind = "IMAGE"
 		}
-		item := itemWith(dicom.RelationshipType, "CONTAINS", dicom.ValueType, kind)
-		setItems(item, dicom.ReferencedSOPSequence, reference(&named[i]))
+		item := dicom.ItemWith(dicom.RelationshipType, "CONTAINS", dicom.ValueType, kind)
+		dicom.SetItems(item, dicom.ReferencedSOPSequence, reference(&named[i]))
 		content = append(content, item)
 	}
-	setItems(note, dicom.ReferencedPerformedProcedureStepSequence)
-	setItems(note, dicom.ConceptNameCodeSequence, code(reason.Rule().Code, reason.Rule().Meaning))
-	setItems(note, dicom.ContentTemplateSequence, itemWith(dicom.MappingResource, "DCMR", dicom.TemplateIdentifier, "2010"))
-	setItems(note, dicom.CurrentRequestedProcedureEvidenceSequence, evidence(named)...)
-	setItems(note, dicom.ContentSequence, content...)
+	dicom.SetItems(note, dicom.ReferencedPerformedProcedureStepSequence)
+	dicom.SetItems(note, dicom.ConceptNameCodeSequence, code(reason.Rule().Code, reason.Rule().Meaning))
+	dicom.SetItems(note, dicom.ContentTemplateSequence, dicom.ItemWith(dicom.MappingResource, "DCMR", dicom.TemplateIdentifier, "2010"))
+	dicom.SetItems(note, dicom.CurrentRequestedProcedureEvidenceSequence, evidence(named)...)
+	dicom.SetItems(note, dicom.ContentSequence, content...)
 	return note, nil
 }
 
@@ -218,11 +225,11 @@ func evidence(named []catalog.Instance) (studies []*dicom.Dataset) {
 		if known {
 			return item
 		}
-		item = itemWith(tag, uid)
+		item = dicom.ItemWith(tag, uid)
 		if places[uid] = item; parent == nil {
 			studies = append(studies, item)
 		} else {
-			addItem(parent, sequence, item)
+			dicom.AddItem(parent, sequence, item)
 		}
 		return item
 	}
@@ -230,11 +237,11 @@ func evidence(named []catalog.Instance) (studies []*dicom.Dataset) {
 		in := &named[i]
 		study := below(nil, 0, dicom.StudyInstanceUID, in.StudyInstanceUID)
 		series := below(study, dicom.ReferencedSeriesSequence, dicom.SeriesInstanceUID, in.SeriesInstanceUID)
-		addItem(series, dicom.ReferencedSOPSequence, reference(in))
+		dicom.AddItem(series, dicom.ReferencedSOPSequence, reference(in))
 	}
 	return studies
 }
 
 func reference(in *catalog.Instance) *dicom.Dataset {
-	return itemWith(dicom.ReferencedSOPClassUID, in.SOPClassUID, dicom.ReferencedSOPInstanceUID, in.SOPInstanceUID)
+	return dicom.ItemWith(dicom.ReferencedSOPClassUID, in.SOPClassUID, dicom.ReferencedSOPInstanceUID, in.SOPInstanceUID)
 }

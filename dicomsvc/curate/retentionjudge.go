@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"context"
@@ -17,15 +17,15 @@ const visitRowsMin = 16
 
 // A retentionJudge applies one set of rules to the studies of one pass over the catalog.
 type retentionJudge struct {
-	archive *Archive
+	service *Service
 	rules   []RetentionRule
 	// meant holds, for each rule, the modalities that its text stands for: see parse.MeantModalities.
 	meant  [][]string
 	visits map[catalog.PatientKey]time.Time
 }
 
-func newRetentionJudge(a *Archive, rules []RetentionRule) *retentionJudge {
-	j := &retentionJudge{archive: a, rules: rules, visits: map[catalog.PatientKey]time.Time{}}
+func newRetentionJudge(s *Service, rules []RetentionRule) *retentionJudge {
+	j := &retentionJudge{service: s, rules: rules, visits: map[catalog.PatientKey]time.Time{}}
 	for _, r := range rules {
 		j.meant = append(j.meant, parse.MeantModalities(r.Modality))
 	}
@@ -37,7 +37,7 @@ func newRetentionJudge(a *Archive, rules []RetentionRule) *retentionJudge {
 //
 // Older releases stored a rule's modality as it was typed, such as "MG,CT". Such a rule keeps the
 // studies that it was meant for, but it never lets a study expire that no other rule covers.
-func (j *retentionJudge) expiry(ctx context.Context, m *Match) (e Expired, err error) {
+func (j *retentionJudge) expiry(ctx context.Context, m *catalog.Match) (e Expired, err error) {
 	date, dated := storedDate(m, dicom.StudyDate)
 	modalities := m.Attributes.Strings(dicom.ModalitiesInStudy)
 	if !dated || len(modalities) == 0 {
@@ -55,7 +55,7 @@ func (j *retentionJudge) expiry(ctx context.Context, m *Match) (e Expired, err e
 			return Expired{}, nil
 		}
 	}
-	if date, err = j.archive.taken(ctx, m.StudyInstanceUID, date); err != nil {
+	if date, err = j.service.taken(ctx, m.StudyInstanceUID, date); err != nil {
 		return Expired{}, err
 	}
 	born, hasBirthDate := storedDate(m, dicom.PatientBirthDate)
@@ -84,7 +84,7 @@ func (j *retentionJudge) expiry(ctx context.Context, m *Match) (e Expired, err e
 			e.Rule, e.Until = r.Name, until
 		}
 	}
-	holds, err := j.archive.catalog.HoldsOf(ctx, m.StudyInstanceUID)
+	holds, err := j.service.catalog.HoldsOf(ctx, m.StudyInstanceUID)
 	e.Study, e.Held = m.StudyInstanceUID, len(holds) > 0
 	return e, err
 }
@@ -96,11 +96,11 @@ func (j *retentionJudge) lastVisit(ctx context.Context, patient catalog.PatientK
 	if cached || patient.ID == "" {
 		return last, nil
 	}
-	q := &Query{
-		Level: LevelStudy, Relational: true, Stats: new(catalog.Stats),
-		Keys: []Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{patient.ID}}},
+	q := &catalog.Query{
+		Level: catalog.LevelStudy, Relational: true, Stats: new(catalog.Stats),
+		Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{patient.ID}}},
 	}
-	for m, err := range j.archive.catalog.Search(ctx, j.archive.itself(), q) {
+	for m, err := range j.service.catalog.Search(ctx, j.service.cfg.Ring.AsSystem(), q) {
 		if err != nil {
 			return last, err
 		}
@@ -108,7 +108,7 @@ func (j *retentionJudge) lastVisit(ctx context.Context, patient catalog.PatientK
 			continue
 		}
 		date, _ := storedDate(m, dicom.StudyDate) // without a date, the day of arrival counts
-		if date, err = j.archive.taken(ctx, m.StudyInstanceUID, date); err != nil {
+		if date, err = j.service.taken(ctx, m.StudyInstanceUID, date); err != nil {
 			return last, err
 		}
 		last = laterDay(last, date)
@@ -124,13 +124,13 @@ func (j *retentionJudge) due(ctx context.Context, study string, at time.Time) (d
 	if len(j.rules) == 0 {
 		return false, false, nil
 	}
-	r, err := j.archive.catalog.Restored(study)
+	r, err := j.service.catalog.Restored(study)
 	if err != nil {
 		return false, false, err
 	}
 	defer r.Close()
-	q := &Query{Level: LevelStudy, Keys: []Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
-	for m, err := range r.Search(ctx, j.archive.itself(), q) {
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
+	for m, err := range r.Search(ctx, j.service.cfg.Ring.AsSystem(), q) {
 		if err != nil {
 			return false, false, err
 		}
@@ -143,7 +143,7 @@ func (j *retentionJudge) due(ctx context.Context, study string, at time.Time) (d
 var dateSeparators = strings.NewReplacer("-", "", ".", "")
 
 // storedDate reads a date of a match, also in the forms 1997.03.09 and 1997-03-09 of old devices.
-func storedDate(m *Match, tag dicom.Tag) (time.Time, bool) {
+func storedDate(m *catalog.Match, tag dicom.Tag) (time.Time, bool) {
 	date, err := time.Parse(dicomDate, dateSeparators.Replace(m.Attributes.String(tag)))
 	return date, err == nil
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 // RetentionPreset is a set of rules for one jurisdiction, with the sources that it was made from. It is no legal advice: laws change, and others
 // may ask for longer.

@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"context"
@@ -6,11 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
-// Answer is what a person says to a question of quality control.
+// An Answer is a person's response to a question of quality control.
 type Answer string
 
 const (
@@ -23,14 +27,15 @@ const (
 	AnswerBoth Answer = "both"
 )
 
-// Questions returns what quality control asks, in the order in which it came up. ErrDenied without ActionAdmin.
-func (a *Archive) Questions(ctx context.Context, p Principal) ([]catalog.QCItem, error) {
-	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+// Questions returns the open questions of quality control, oldest first. The principal needs
+// access.Admin.
+func (s *Service) Questions(ctx context.Context, p catalog.Principal) ([]catalog.QCItem, error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return nil, err
 	}
-	_ = a.fresh(ctx) // without a quorum what is known here has to do
+	_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
 	var list []catalog.QCItem
-	for item, err := range a.catalog.QC(ctx) {
+	for item, err := range s.catalog.QC(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -41,52 +46,53 @@ func (a *Archive) Questions(ctx context.Context, p Principal) ([]catalog.QCItem,
 }
 
 // Settle answers a question for the whole ring. UndoCorrection asks it again. Errors are those of Correct.
-func (a *Archive) Settle(ctx context.Context, p Principal, item catalog.QCItem, answer Answer, why string) (*catalog.CorrectionRecord, error) {
-	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (*catalog.CorrectionRecord, error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return nil, err
 	}
 	d := Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
 	var err error
 	switch {
 	case answer != AnswerKeep && answer != AnswerServe && answer != AnswerBoth:
-		err = fmt.Errorf("%w: want keep, serve or both", ErrMalformed)
+		err = fmt.Errorf("%w: want keep, serve or both", status.ErrMalformed)
 	case item.Kind == catalog.QCPatient:
-		err = a.settlePatient(ctx, &d, item, answer)
+		err = s.settlePatient(ctx, &d, item, answer)
 	case answer == AnswerKeep:
 		d.Kind = catalog.KeepVersion
 	case item.Kind == catalog.QCErased:
-		err = fmt.Errorf("%w: what was erased is not served again by quality control; keep leaves it aside", ErrConflict)
+		err = fmt.Errorf("%w: what was erased is not served again by quality control; keep leaves it aside", status.ErrConflict)
 	case answer == AnswerServe:
 		d.Kind = catalog.ServeVersion
 	default:
 		d.Kind = catalog.SplitVersion
-		d.ToUID, err = a.newUID()
+		d.ToUID, err = s.newUID()
 	}
 	if err != nil {
 		return nil, err
 	}
-	return a.Correct(ctx, p, d)
+	return s.Correct(ctx, p, d)
 }
 
-// Discard deletes the version that a question is about for good; what is served stays. Errors: ErrDenied, ErrNotFound, ErrConflict while the study is held,
-// and for a question about the patient, whose objects are served, ErrUnavailable while the ring cannot decide.
-func (a *Archive) Discard(ctx context.Context, p Principal, item catalog.QCItem) error {
+// Discard permanently deletes the version that a question is about. The served version stays.
+// Errors: ErrDenied, ErrNotFound, ErrConflict if the study is held or the question is about the
+// patient, ErrUnavailable without a quorum.
+func (s *Service) Discard(ctx context.Context, p catalog.Principal, item catalog.QCItem) error {
 	if item.Kind == catalog.QCPatient {
-		return fmt.Errorf("%w: the object is served; only what is kept aside is discarded. Answer keep, serve or both, or reject the object", ErrConflict)
+		return fmt.Errorf("%w: the object is served; only what is kept aside is discarded. Answer keep, serve or both, or reject the object", status.ErrConflict)
 	}
-	return a.decideRemoval(ctx, p, ActionDelete, item.StudyInstanceUID, catalog.Discard{Version: item.Version})
+	return s.decideRemoval(ctx, p, access.Delete, item.StudyInstanceUID, catalog.Discard{Version: item.Version})
 }
 
 // settlePatient makes a decision of an answer about whose a study is.
-func (a *Archive) settlePatient(ctx context.Context, d *Decision, item catalog.QCItem, answer Answer) error {
-	if err := a.informed(ctx, a.itself(), ""); err != nil { // the study may have been given to somebody else
+func (s *Service) settlePatient(ctx context.Context, d *Decision, item catalog.QCItem, answer Answer) error {
+	if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil { // the study may have been given to somebody else
 		return err
 	}
-	shown, err := a.catalog.Shown(ctx, item.Version)
+	shown, err := s.catalog.Shown(ctx, item.Version)
 	if err != nil {
 		return decisionError(err)
 	}
-	study, err := a.catalog.Study(ctx, shown.StudyInstanceUID)
+	study, err := s.catalog.Study(ctx, shown.StudyInstanceUID)
 	if err != nil {
 		return decisionError(err)
 	}
@@ -95,25 +101,25 @@ func (a *Archive) settlePatient(ctx context.Context, d *Decision, item catalog.Q
 		d.To, d.PatientAttributes = study.PatientKey, study.PatientAttributes
 		return nil
 	}
-	header, err := a.storedHeader(ctx, newInstance(shown.Located), nil)
+	header, err := s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(shown.Located))
 	if err != nil {
 		return err
 	}
 	facts, err := dicom.ExtractFacts(header)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrMalformed, err)
+		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
 	d.To = shown.Instance.PatientKey
 	if d.PatientAttributes, err = facts.Patient.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil || answer == AnswerServe {
 		return err
 	}
 	// All of the series goes with it; one that mixes patients cannot be told apart so.
-	for l, err := range a.catalog.Served(ctx, shown.StudyInstanceUID, item.SeriesInstanceUID) {
+	for l, err := range s.catalog.Served(ctx, shown.StudyInstanceUID, item.SeriesInstanceUID) {
 		if err != nil {
 			return err
 		}
 		if l.Instance.PatientKey != d.To {
-			return fmt.Errorf("%w: objects of the series name several patients; serve or keep decides for the whole study", ErrConflict)
+			return fmt.Errorf("%w: objects of the series name several patients; serve or keep decides for the whole study", status.ErrConflict)
 		}
 	}
 	d.Kind, d.Series = catalog.MoveSeries, item.SeriesInstanceUID
@@ -127,14 +133,14 @@ type Difference struct {
 }
 
 // Differences compares the headers of the version that a question is about and of the one that is served; for a question about the patient
-// that is the first of the study. Long and binary values are compared by their length. ErrDenied without ActionAdmin.
-func (a *Archive) Differences(ctx context.Context, p Principal, item catalog.QCItem) ([]Difference, error) {
-	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+// that is the first of the study. Long and binary values are compared by their length. ErrDenied without access.Admin.
+func (s *Service) Differences(ctx context.Context, p catalog.Principal, item catalog.QCItem) ([]Difference, error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return nil, err
 	}
 	served := item.Served
 	if item.Kind == catalog.QCPatient {
-		for l, err := range a.catalog.Versions(ctx, item.StudyInstanceUID, "") {
+		for l, err := range s.catalog.Versions(ctx, item.StudyInstanceUID, "") {
 			if err != nil {
 				return nil, err
 			}
@@ -150,11 +156,11 @@ func (a *Archive) Differences(ctx context.Context, p Principal, item catalog.QCI
 		if version == (catalog.VersionID{}) { // erased: there is no other
 			continue
 		}
-		l, err := a.catalog.Find(ctx, version)
+		l, err := s.catalog.Find(ctx, version)
 		if err != nil {
 			return nil, decisionError(err)
 		}
-		if headers[i], err = a.storedHeader(ctx, newInstance(l), nil); err != nil {
+		if headers[i], err = s.cfg.Source.StoredHeader(ctx, retrieve.NewInstance(l)); err != nil {
 			return nil, err
 		}
 	}

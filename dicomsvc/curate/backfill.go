@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"context"
@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -16,6 +19,8 @@ const (
 	backfillStudies = 64
 	// backfillRetry is the pause before studies with unreadable headers are tried again.
 	backfillRetry = 15 * time.Minute
+	// backfillPatience bounds one proposal, an election included.
+	backfillPatience = 5 * time.Second
 	// The backfill works for backfillBurst and then rests for backfillRest.
 	backfillBurst = 50 * time.Millisecond
 	backfillRest  = 200 * time.Millisecond
@@ -24,38 +29,42 @@ const (
 // backfill gives the studies that were stored before edition 5 the attributes that their first object
 // lacked. The ring's leader reads the headers of their instances, once. The catalog records the
 // progress, so another leader or a restarted one continues from there.
-type backfill struct{ archive *Archive }
+type backfill struct {
+	service *Service
+	finder  *query.Finder
+}
 
 // backfillPass is one run of the backfill.
 type backfillPass struct {
-	archive *Archive
+	service *Service
+	finder  *query.Finder
 	rested  time.Time
 }
 
 // run ends when no study is left, or with ctx.
 func (b backfill) run(ctx context.Context) {
-	a := b.archive
+	s := b.service
 	var notBefore time.Time
-	for range a.settledTicks(ctx, backfillTick) {
-		review, err := a.catalog.Review(ctx, "", 1)
+	for range s.cfg.Ring.SettledTicks(ctx, backfillTick) {
+		review, err := s.catalog.Review(ctx, "", 1)
 		switch {
 		case err == nil && review.Begun && !review.Walking && len(review.Next) == 0:
 			return
-		case err == nil && !review.Begun, a.cfg.Leads == nil || !a.cfg.Leads(), a.cfg.Now().Before(notBefore):
+		case err == nil && !review.Begun, !s.cfg.Ring.Leads(), s.cfg.Now().Before(notBefore):
 			continue
 		}
-		pass := backfillPass{archive: a, rested: a.cfg.Now()}
+		pass := backfillPass{service: s, finder: b.finder, rested: s.cfg.Now()}
 		unread, err := pass.all(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			a.cfg.Log.Warn("backfill of study attributes interrupted, will be continued", "err", err)
+			s.cfg.Log.Warn("backfill of study attributes interrupted, will be continued", "err", err)
 		case unread > 0:
-			notBefore = a.cfg.Now().Add(backfillRetry)
-			a.cfg.Log.Warn("backfill of study attributes could not read all headers, will be tried again; run osteon doctor", "studies", unread)
+			notBefore = s.cfg.Now().Add(backfillRetry)
+			s.cfg.Log.Warn("backfill of study attributes could not read all headers, will be tried again; run osteon doctor", "studies", unread)
 		default:
-			a.cfg.Log.Info("backfill of study attributes finished")
+			s.cfg.Log.Info("backfill of study attributes finished")
 		}
 	}
 }
@@ -63,12 +72,12 @@ func (b backfill) run(ctx context.Context) {
 // all walks the remaining studies, and then tries those again that could not be read. It returns how
 // many of these are left.
 func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
-	a := p.archive
+	s := p.service
 	for retried := ""; ; {
-		if a.cfg.Leads != nil && !a.cfg.Leads() {
+		if !s.cfg.Ring.Leads() {
 			return unread, errors.New("this node no longer leads the ring")
 		}
-		review, err := a.catalog.Review(ctx, retried, backfillStudies)
+		review, err := s.catalog.Review(ctx, retried, backfillStudies)
 		if err != nil || !review.Walking && len(review.Next) == 0 {
 			return unread, err
 		}
@@ -83,7 +92,7 @@ func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
 			}
 			if !review.Walking && err != nil {
 				if unread++; unread == 1 {
-					a.cfg.Log.Warn("headers of a study not read for the backfill", "err", err)
+					s.cfg.Log.Warn("headers of a study not read for the backfill", "err", err)
 				}
 			}
 			progress = append(progress, catalog.StudyReviewed{Study: study, Retry: err != nil})
@@ -100,17 +109,17 @@ func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
 // study offers the headers of a study's instances to the catalog. It goes on past an unreadable
 // instance and returns the first error.
 func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
-	a := p.archive
+	s := p.service
 	p.throttle(ctx)
-	s, err := a.catalog.Study(ctx, uid)
-	if isNotFound(err) || err == nil && s.Versions == 1 && s.Instances == 1 && s.First.Equal(s.Last) {
+	study, err := s.catalog.Study(ctx, uid)
+	if status.IsNotFound(err) || err == nil && study.Versions == 1 && study.Instances == 1 && study.First.Equal(study.Last) {
 		return nil // it is gone, or its first object is its only one
 	}
 	if err != nil {
 		return err
 	}
 	var previous string
-	_, err = a.finder.EachOfStudy(ctx, a.itself(), Selection{Original: true}, uid, func(in *Instance) bool {
+	_, err = p.finder.EachOfStudy(ctx, s.cfg.Ring.AsSystem(), query.Selection{Original: true}, uid, func(in *retrieve.Instance) bool {
 		if err := p.instance(ctx, in, &previous); failed == nil {
 			failed = err
 		}
@@ -121,9 +130,9 @@ func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
 }
 
 // instance proposes what an instance adds. previous holds the attributes of the instance before it.
-func (p *backfillPass) instance(ctx context.Context, in *Instance, previous *string) error {
-	a := p.archive
-	header, err := a.storedHeader(ctx, in, nil)
+func (p *backfillPass) instance(ctx context.Context, in *retrieve.Instance, previous *string) error {
+	s := p.service
+	header, err := s.cfg.Source.StoredHeader(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -146,7 +155,7 @@ func (p *backfillPass) instance(ctx context.Context, in *Instance, previous *str
 		return nil
 	}
 	*previous = attributes
-	if adds, err := a.catalog.Completes(ctx, c); !adds || err != nil {
+	if adds, err := s.catalog.Completes(ctx, c); !adds || err != nil {
 		return err
 	}
 	return p.propose(ctx, c)
@@ -154,27 +163,27 @@ func (p *backfillPass) instance(ctx context.Context, in *Instance, previous *str
 
 // propose returns once the commands are applied at this node.
 func (p *backfillPass) propose(ctx context.Context, commands ...catalog.Command) error {
-	a := p.archive
-	ctx, cancel := context.WithTimeout(ctx, workPatience)
+	s := p.service
+	ctx, cancel := context.WithTimeout(ctx, backfillPatience)
 	defer cancel()
-	results, index, err := a.catalog.Do(ctx, a.itself(), commands...)
+	results, index, err := s.catalog.Do(ctx, s.cfg.Ring.AsSystem(), commands...)
 	for _, r := range results {
 		err = errors.Join(err, r.Err())
 	}
 	if err != nil {
 		return err
 	}
-	return a.catalog.WaitApplied(ctx, index)
+	return s.catalog.WaitApplied(ctx, index)
 }
 
 // throttle leaves most of the time to the node's other work.
 func (p *backfillPass) throttle(ctx context.Context) {
-	if p.archive.cfg.Now().Sub(p.rested) < backfillBurst {
+	if p.service.cfg.Now().Sub(p.rested) < backfillBurst {
 		return
 	}
 	select {
 	case <-ctx.Done():
 	case <-time.After(backfillRest):
 	}
-	p.rested = p.archive.cfg.Now()
+	p.rested = p.service.cfg.Now()
 }

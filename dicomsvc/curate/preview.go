@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"context"
@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -27,7 +30,7 @@ type PatientSummary struct {
 }
 
 // SummarizePatient returns the patient of a match at PATIENT level.
-func SummarizePatient(m *Match) PatientSummary { return summarize(m.PatientKey, m.Attributes) }
+func SummarizePatient(m *catalog.Match) PatientSummary { return summarize(m.PatientKey, m.Attributes) }
 
 func summarize(key catalog.PatientKey, d *dicom.Dataset) PatientSummary {
 	studies, _ := strconv.Atoi(d.String(dicom.NumberOfPatientRelatedStudies)) // absent for a new patient
@@ -47,18 +50,19 @@ type CorrectionEffect struct {
 	Studies int `json:"studies"`
 }
 
-// PreviewCorrection checks a correction as Archive.Correct does and changes nothing. Its errors are
+// PreviewCorrection checks a correction as Correct does and changes nothing. Its errors are
 // those of Correct.
-func PreviewCorrection(ctx context.Context, a *Archive, p Principal, d Decision) (effect CorrectionEffect, err error) {
-	call := access{act: ActionAdmin, study: d.Study, outcome: "dry run of " + d.Kind.String(), began: a.cfg.Now()}
-	defer func() { a.record(ctx, &call, err) }()
-	if call.who, err = a.permit(p, ActionAdmin); err != nil {
+func (s *Service) PreviewCorrection(ctx context.Context, p catalog.Principal, d Decision) (effect CorrectionEffect, err error) {
+	call, err := s.cfg.Guard.Begin(p, access.Admin)
+	call.Study, call.Outcome = d.Study, "dry run of "+d.Kind.String()
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
 		return effect, err
 	}
-	if effect, err = prepareCorrection(ctx, a, call.who, &d); err != nil {
+	if effect, err = s.prepareCorrection(ctx, call.Who, &d); err != nil {
 		return effect, err
 	}
-	result, err := a.catalog.Rehearse(call.who, catalog.Correct{Correction: d.Correction})
+	result, err := s.catalog.Rehearse(call.Who, catalog.Correct{Correction: d.Correction})
 	if err != nil {
 		return effect, err
 	}
@@ -67,14 +71,14 @@ func PreviewCorrection(ctx context.Context, a *Archive, p Principal, d Decision)
 
 // correctionEffect describes a completed decision. It does not judge the decision: a patient or
 // study that is missing is left for the catalog to refuse.
-func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e CorrectionEffect, err error) {
+func (s *Service) correctionEffect(ctx context.Context, d *Decision) (e CorrectionEffect, err error) {
 	from, to := d.Patient, d.To
 	var fromSet []byte
 	toSet := d.PatientAttributes
 	ofPatient := d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient
 	if !ofPatient {
-		study, err := a.catalog.Study(ctx, d.Study)
-		if isNotFound(err) {
+		study, err := s.catalog.Study(ctx, d.Study)
+		if status.IsNotFound(err) {
 			return e, nil
 		}
 		if err != nil {
@@ -82,7 +86,7 @@ func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e Correctio
 		}
 		from, fromSet, e.Studies = study.PatientKey, study.PatientAttributes, 1
 	}
-	if e.Patient, err = findPatient(ctx, a, from, fromSet); err != nil {
+	if e.Patient, err = s.findPatient(ctx, from, fromSet); err != nil {
 		return e, err
 	}
 	if ofPatient {
@@ -92,8 +96,8 @@ func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e Correctio
 	case catalog.MergePatient, catalog.MoveStudy:
 	case catalog.MoveSeries:
 		e.Studies = 2
-		into, err := a.catalog.Study(ctx, d.ToUID)
-		if err != nil && !isNotFound(err) {
+		into, err := s.catalog.Study(ctx, d.ToUID)
+		if err != nil && !status.IsNotFound(err) {
 			return e, err
 		}
 		if err == nil && into.Instances > 0 {
@@ -102,21 +106,21 @@ func correctionEffect(ctx context.Context, a *Archive, d *Decision) (e Correctio
 	default:
 		return e, nil
 	}
-	receiver, err := findPatient(ctx, a, to, toSet)
+	receiver, err := s.findPatient(ctx, to, toSet)
 	e.To = &receiver
 	return e, err
 }
 
 // findPatient returns a patient as searches show it, with corrections. A patient who has no study
 // is described by the attribute set fallback. So is a patient without an ID, who has just one study.
-func findPatient(ctx context.Context, a *Archive, key catalog.PatientKey, fallback []byte) (PatientSummary, error) {
+func (s *Service) findPatient(ctx context.Context, key catalog.PatientKey, fallback []byte) (PatientSummary, error) {
 	if key.ID == "" {
 		p, err := summarizeSet(key, fallback)
 		p.Studies = 1
 		return p, err
 	}
-	q := &Query{Level: catalog.LevelPatient, Keys: []Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for m, err := range a.catalog.Search(ctx, a.itself(), q) {
+	q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
+	for m, err := range s.catalog.Search(ctx, s.cfg.Ring.AsSystem(), q) {
 		if err != nil {
 			return PatientSummary{}, decisionError(err)
 		}
@@ -147,9 +151,9 @@ type RetentionCount struct {
 
 // CountRetention counts the studies that rule matches, and those of them that are expired at a time
 // under rules, which include rule. It reads every study. After an error the counts are lower bounds.
-func CountRetention(ctx context.Context, a *Archive, p Principal, rule RetentionRule, rules []RetentionRule, at time.Time) (n RetentionCount, err error) {
-	judge := newRetentionJudge(a, rules)
-	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
+func (s *Service) CountRetention(ctx context.Context, p catalog.Principal, rule RetentionRule, rules []RetentionRule, at time.Time) (n RetentionCount, err error) {
+	judge := newRetentionJudge(s, rules)
+	err = s.eachStudyOfModality(ctx, p, rule.Modality, func(m *catalog.Match) error {
 		n.Matched++
 		e, err := judge.expiry(ctx, m)
 		if err == nil && e.Rule != "" && !e.Until.After(at) {
@@ -174,34 +178,34 @@ type SurviveCount struct {
 // CountSurvive counts the studies that rule applies to; its Survive is not SurviveAuto. A rule
 // without modality, AE and site applies to the instances that none of others fits. It reads every
 // study. After an error the counts are lower bounds.
-func CountSurvive(ctx context.Context, a *Archive, p Principal, rule SurviveRule, others []SurviveRule) (n SurviveCount, err error) {
+func (s *Service) CountSurvive(ctx context.Context, p catalog.Principal, rule cluster.SurviveRule, others []cluster.SurviveRule) (n SurviveCount, err error) {
 	sites := map[place.NodeID]place.SiteID{}
-	for _, node := range a.cfg.Topology() {
+	for _, node := range s.cfg.Ring.Nodes() {
 		sites[node.ID] = node.Site
 	}
-	isDefault := rule == SurviveRule{Survive: rule.Survive}
+	isDefault := rule == cluster.SurviveRule{Survive: rule.Survive}
 	applies := func(o catalog.Origin) bool {
-		fits := func(r SurviveRule) bool { return r.Fits(o, sites[o.ReceivedBy]) }
+		fits := func(r cluster.SurviveRule) bool { return r.Fits(o, sites[o.ReceivedBy]) }
 		if isDefault {
 			return !slices.ContainsFunc(others, fits)
 		}
-		source := SurviveRule{AE: rule.AE, Site: rule.Site}
+		source := cluster.SurviveRule{AE: rule.AE, Site: rule.Site}
 		return fits(source) && (rule.Modality == "" || listsModality(rule.Modality, o.Modality))
 	}
 	needsOrigins := rule.AE != "" || rule.Site != "" || isDefault && len(others) > 0
-	err = eachStudyOfModality(ctx, a, p, rule.Modality, func(m *Match) error {
+	err = s.eachStudyOfModality(ctx, p, rule.Modality, func(m *catalog.Match) error {
 		if needsOrigins {
-			origins, err := a.catalog.Origins(ctx, m.StudyInstanceUID)
+			origins, err := s.catalog.Origins(ctx, m.StudyInstanceUID)
 			if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(origins)), applies) {
 				return err
 			}
 		}
 		n.Matched++
-		packs, err := a.catalog.Packs(ctx, m.StudyInstanceUID)
+		packs, err := s.catalog.Packs(ctx, m.StudyInstanceUID)
 		if slices.ContainsFunc(packs, func(p catalog.Pack) bool { return !place.Survives(p.Geometry, p.Placement, nil).Meets(rule.Survive) }) {
 			n.Weaker++
 		}
-		if isNotFound(err) { // deleted meanwhile
+		if status.IsNotFound(err) { // deleted meanwhile
 			return nil
 		}
 		return err
@@ -215,13 +219,13 @@ func listsModality(list, code string) bool {
 }
 
 // eachStudyOfModality calls visit for every study that has one of the listed modalities, or for every
-// study when modality is empty. The principal needs ActionAdmin.
-func eachStudyOfModality(ctx context.Context, a *Archive, p Principal, modality string, visit func(*Match) error) error {
-	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+// study when modality is empty. The principal needs access.Admin.
+func (s *Service) eachStudyOfModality(ctx context.Context, p catalog.Principal, modality string, visit func(*catalog.Match) error) error {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return err
 	}
 	same := func(have string) bool { return listsModality(modality, have) }
-	for m, err := range a.catalog.Search(ctx, a.itself(), &Query{Level: LevelStudy}) {
+	for m, err := range s.catalog.Search(ctx, s.cfg.Ring.AsSystem(), &catalog.Query{Level: catalog.LevelStudy}) {
 		if err == nil && (modality == "" || slices.ContainsFunc(m.Attributes.Strings(dicom.ModalitiesInStudy), same)) {
 			err = visit(m)
 		}

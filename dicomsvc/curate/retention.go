@@ -1,4 +1,4 @@
-package dicomsvc
+package curate
 
 import (
 	"context"
@@ -8,8 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -25,12 +28,12 @@ type Expired struct {
 }
 
 // Expired yields the studies whose retention is over at a time and that are shown. It changes nothing. Studies without a date never expire.
-func (a *Archive) Expired(ctx context.Context, at time.Time) iter.Seq2[Expired, error] {
-	return a.ExpiredBy(ctx, a.retentionRules(), at)
+func (s *Service) Expired(ctx context.Context, at time.Time) iter.Seq2[Expired, error] {
+	return s.ExpiredBy(ctx, s.retentionRules(), at)
 }
 
 // ExpiredBy is Expired by other rules than the ring's.
-func (a *Archive) ExpiredBy(ctx context.Context, rules []RetentionRule, at time.Time) iter.Seq2[Expired, error] {
+func (s *Service) ExpiredBy(ctx context.Context, rules []RetentionRule, at time.Time) iter.Seq2[Expired, error] {
 	return func(yield func(Expired, error) bool) {
 		if len(rules) == 0 {
 			return
@@ -39,10 +42,10 @@ func (a *Archive) ExpiredBy(ctx context.Context, rules []RetentionRule, at time.
 		for _, r := range rules {
 			shortest = min(shortest, r.Years)
 		}
-		judge := newRetentionJudge(a, rules)
+		judge := newRetentionJudge(s, rules)
 		before := "-" + at.AddDate(-shortest, 0, 0).Format(dicomDate)
-		q := &Query{Level: LevelStudy, Keys: []Key{{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{before}}}}
-		for m, err := range a.catalog.Search(ctx, a.itself(), q) {
+		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{before}}}}
+		for m, err := range s.catalog.Search(ctx, s.cfg.Ring.AsSystem(), q) {
 			var e Expired
 			if err == nil {
 				e, err = judge.expiry(ctx, m)
@@ -59,23 +62,23 @@ func (a *Archive) ExpiredBy(ctx context.Context, rules []RetentionRule, at time.
 
 const dicomDate = "20060102"
 
-func (a *Archive) retentionRules() []RetentionRule {
-	if a.cfg.Retention == nil {
+func (s *Service) retentionRules() []RetentionRule {
+	if s.cfg.Retention == nil {
 		return nil
 	}
-	return a.cfg.Retention()
+	return s.cfg.Retention()
 }
 
 // taken returns the later of the date that a study gives itself and the day on which the ring last got something new of it.
-func (a *Archive) taken(ctx context.Context, study string, date time.Time) (time.Time, error) {
-	s, err := a.catalog.Study(ctx, study)
-	if isNotFound(err) { // deleted meanwhile
+func (s *Service) taken(ctx context.Context, study string, date time.Time) (time.Time, error) {
+	record, err := s.catalog.Study(ctx, study)
+	if status.IsNotFound(err) { // deleted meanwhile
 		return date, nil
 	}
 	if err != nil {
 		return date, err
 	}
-	for _, got := range []time.Time{s.First, s.Last} {
+	for _, got := range []time.Time{record.First, record.Last} {
 		if day := got.UTC().Truncate(24 * time.Hour); day.After(date) {
 			date = day
 		}
@@ -84,27 +87,28 @@ func (a *Archive) taken(ctx context.Context, study string, date time.Time) (time
 }
 
 // retentionLoop enforces the retention rules at the ring's leader.
-func (a *Archive) retentionLoop(ctx context.Context) {
+func (w *Worker) retentionLoop(ctx context.Context) {
+	s := w.cfg.Service
 	rest := 0 // ticks
-	for range ticks(ctx, retentionTick) {
-		if rest = max(0, rest-1); rest > 0 || a.cfg.Leads == nil || !a.cfg.Leads() {
+	for range cluster.Ticks(ctx, retentionTick) {
+		if rest = max(0, rest-1); rest > 0 || !s.cfg.Ring.Leads() {
 			continue
 		}
-		if len(a.retentionRules()) == 0 { // what earlier ones hid is restored
-			if hidden, err := a.catalog.ExpiredBefore(ctx, endOfTime, "", 1); err == nil && len(hidden) == 0 {
+		if len(s.retentionRules()) == 0 { // what earlier ones hid is restored
+			if hidden, err := s.catalog.ExpiredBefore(ctx, endOfTime, "", 1); err == nil && len(hidden) == 0 {
 				continue
 			}
 		}
-		began := a.cfg.Now()
-		hidden, deleted, err := a.Expire(ctx)
+		began := s.cfg.Now()
+		hidden, deleted, err := s.Expire(ctx)
 		if err == nil && hidden+deleted == 0 { // the rules go by days
-			rest = int(load.IdlePause(a.cfg.Now().Sub(began), retentionTick) / retentionTick)
+			rest = int(load.IdlePause(s.cfg.Now().Sub(began), retentionTick) / retentionTick)
 		}
 		if err != nil && ctx.Err() == nil {
-			a.cfg.Log.Warn("retention rules not enforced, will be tried again", "err", err)
+			s.cfg.Log.Warn("retention rules not enforced, will be tried again", "err", err)
 		}
 		if hidden+deleted > 0 {
-			a.cfg.Log.Info("retention rules enforced", "hidden", hidden, "deleted", deleted)
+			s.cfg.Log.Info("retention rules enforced", "hidden", hidden, "deleted", deleted)
 		}
 	}
 }
@@ -119,9 +123,9 @@ const (
 )
 
 // hiddenBy returns by whom a study was hidden because its retention is over; "" when it was not, or restored since.
-func (a *Archive) hiddenBy(study string) (string, error) {
-	by, err := a.catalog.Setting(settingHidden + study)
-	if isNotFound(err) {
+func (s *Service) hiddenBy(study string) (string, error) {
+	by, err := s.catalog.Setting(settingHidden + study)
+	if status.IsNotFound(err) {
 		return "", nil
 	}
 	return string(by), err
@@ -139,53 +143,52 @@ var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 var keptHold = [16]byte([]byte("retention-undone"))
 
 // keep returns the commands by which the rules leave a study alone from now on, until somebody releases it.
-func (a *Archive) keep(p Principal, study, why string) ([]catalog.Command, error) {
+func (s *Service) keep(p catalog.Principal, study, why string) ([]catalog.Command, error) {
 	body, err := json.Marshal(Hold{Reason: why, By: p.Name})
 	return []catalog.Command{catalog.Hold{Target: study, ID: keptHold, Body: body}, markHidden(study, "")}, err
 }
 
 // keepRestored returns what belongs to the restoration of a study: the rules would hide it again within the hour.
-func (a *Archive) keepRestored(ctx context.Context, p Principal, study string) ([]catalog.Command, error) {
-	by, err := a.hiddenBy(study)
+func (s *Service) keepRestored(ctx context.Context, p catalog.Principal, study string) ([]catalog.Command, error) {
+	by, err := s.hiddenBy(study)
 	if err != nil {
 		return nil, err
 	}
 	due := by == hiddenByRule
 	if !due {
-		if due, _, err = newRetentionJudge(a, a.retentionRules()).due(ctx, study, a.cfg.Now()); err != nil {
+		if due, _, err = newRetentionJudge(s, s.retentionRules()).due(ctx, study, s.cfg.Now()); err != nil {
 			return nil, err
 		}
 	}
 	switch {
 	case due:
-		return a.keep(p, study, "restored after its retention was over")
+		return s.keep(p, study, "restored after its retention was over")
 	case by != "":
 		return []catalog.Command{markHidden(study, "")}, nil
 	}
 	return nil, nil
 }
 
-// Expire hides studies whose retention is over, and deletes those that were hidden for that retentionGrace ago and that the rules of today
-// still give no longer time; what these keep is shown again if a rule hid it, and stays as it is if a person did. Until then hidden studies
-// can be restored, and are when they are sent again: a hold keeps them from then on. What is held is left alone. It does up to retentionAtOnce
-// of each, and nothing while the time is in doubt or the ring is frozen.
-func (a *Archive) Expire(ctx context.Context) (hidden, deleted int, err error) {
-	now := a.cfg.Now()
-	if a.cfg.RingTime != nil {
-		if now, err = a.cfg.RingTime(ctx); err != nil {
-			return 0, 0, err
-		}
+// Expire enforces the retention rules once. It hides expired studies. It deletes studies that were
+// hidden at least retentionGrace ago and are still expired under today's rules. If today's rules
+// keep such a study, Expire restores it, unless a person hid it. A hidden study that is restored or
+// sent again gets a hold.
+//
+// Expire skips held studies and handles at most retentionAtOnce studies per step. It does nothing
+// while the ring's time is in doubt or the ring is frozen.
+func (s *Service) Expire(ctx context.Context) (hidden, deleted int, err error) {
+	now, err := s.cfg.Ring.Time(ctx)
+	if err != nil {
+		return 0, 0, err
 	}
-	if a.cfg.CatchUp != nil { // with rules, holds and studies as they are
-		if err := a.cfg.CatchUp(ctx); err != nil {
-			return 0, 0, err
-		}
+	if err := s.cfg.Ring.Wait(ctx); err != nil { // with rules, holds and studies as they are
+		return 0, 0, err
 	}
-	if guard, err := a.catalog.Safeguard(ctx); err != nil || !guard.Frozen.IsZero() {
+	if guard, err := s.catalog.Safeguard(ctx); err != nil || !guard.Frozen.IsZero() {
 		return 0, 0, err
 	}
 	var due []string
-	for e, err := range a.Expired(ctx, now) {
+	for e, err := range s.Expired(ctx, now) {
 		if err != nil {
 			return 0, 0, err
 		}
@@ -198,82 +201,82 @@ func (a *Archive) Expire(ctx context.Context) (hidden, deleted int, err error) {
 	}
 	var errs []error
 	for _, study := range due {
-		hid, err := a.hide(ctx, study)
+		hid, err := s.hide(ctx, study)
 		errs = append(errs, err)
 		if hid {
 			hidden++
 		}
 	}
-	deleted, err = a.deleteExpired(ctx, now)
+	deleted, err = s.deleteExpired(ctx, now)
 	return hidden, deleted, errors.Join(append(errs, err)...)
 }
 
 // hide hides a study whose retention is over, or keeps it from now on when it was hidden before and sent again.
-func (a *Archive) hide(ctx context.Context, study string) (hid bool, err error) {
-	by, err := a.hiddenBy(study)
+func (s *Service) hide(ctx context.Context, study string) (hid bool, err error) {
+	by, err := s.hiddenBy(study)
 	if err != nil {
 		return false, err
 	}
 	if by == "" {
-		err = a.Reject(ctx, a.itself(), Removal{Study: study}, catalog.RejectedAsExpired.Rule().Code)
+		err = s.Reject(ctx, s.cfg.Ring.AsSystem(), Removal{Study: study}, catalog.RejectedAsExpired.Rule().Code)
 		return err == nil, err
 	}
-	commands, err := a.keep(a.itself(), study, "sent again after its retention was over")
+	commands, err := s.keep(s.cfg.Ring.AsSystem(), study, "sent again after its retention was over")
 	if err != nil {
 		return false, err
 	}
-	only, err := a.catalog.ExpiredBefore(ctx, endOfTime, study, 1)
+	only, err := s.catalog.ExpiredBefore(ctx, endOfTime, study, 1)
 	if err != nil {
 		return false, err
 	}
 	if by == hiddenByRule && slices.Equal(only, []string{study}) { // also what was not sent again, unless some is hidden for another reason
 		commands = append(commands, catalog.Restore{Removal: Removal{Study: study}})
 	}
-	return false, a.decideRemoval(ctx, a.itself(), ActionHold, study, commands...)
+	return false, s.decideRemoval(ctx, s.cfg.Ring.AsSystem(), access.Hold, study, commands...)
 }
 
 // deleteExpired deletes what was hidden for long enough and is still due, and restores what is not and was hidden by a rule.
-func (a *Archive) deleteExpired(ctx context.Context, now time.Time) (deleted int, err error) {
+func (s *Service) deleteExpired(ctx context.Context, now time.Time) (deleted int, err error) {
 	var errs []error
 	restored, next := 0, ""
-	judge := newRetentionJudge(a, nil)
+	judge := newRetentionJudge(s, nil)
 	for deleted+restored < retentionAtOnce && ctx.Err() == nil {
-		old, err := a.catalog.ExpiredBefore(ctx, now.Add(-retentionGrace), next, retentionAtOnce-deleted-restored)
+		old, err := s.catalog.ExpiredBefore(ctx, now.Add(-retentionGrace), next, retentionAtOnce-deleted-restored)
 		if err != nil || len(old) == 0 {
 			errs = append(errs, err)
 			break
 		}
 		next = old[len(old)-1] + "\x00" // what sorts behind it
 		for _, study := range old {
-			if rules := a.retentionRules(); !slices.Equal(rules, judge.rules) { // a new rule counts at once
-				judge = newRetentionJudge(a, rules)
+			if rules := s.retentionRules(); !slices.Equal(rules, judge.rules) { // a new rule counts at once
+				judge = newRetentionJudge(s, rules)
 			}
 			due, held, err := judge.due(ctx, study, now)
 			by := ""
 			if err == nil && !due {
-				by, err = a.hiddenBy(study)
+				by, err = s.hiddenBy(study)
 			}
 			switch {
 			case err != nil:
 			case due && !held:
-				if err = a.Delete(ctx, a.itself(), Removal{Study: study}, "its retention is over", false); err == nil {
+				if err = s.Delete(ctx, s.cfg.Ring.AsSystem(), Removal{Study: study}, "its retention is over", false); err == nil {
 					deleted++
 				}
 			case by == hiddenByRule:
-				if err = a.decideRemoval(ctx, a.itself(), ActionRestore, study, catalog.Restore{Removal: Removal{Study: study}}, markHidden(study, "")); err == nil {
+				if err = s.decideRemoval(ctx, s.cfg.Ring.AsSystem(), access.Restore, study, catalog.Restore{Removal: Removal{Study: study}}, markHidden(study, "")); err == nil {
 					restored++
 				}
 			}
 			if errors.Is(err, catalog.ErrLimited) {
 				return deleted, errors.Join(append(errs, err)...)
 			}
-			if !errors.Is(err, ErrConflict) { // held, or something of it is shown
+			if !errors.Is(err, status.ErrConflict) { // held, or something of it is shown
 				errs = append(errs, err)
 			}
 		}
 	}
 	if restored > 0 {
-		a.cfg.Log.Info("studies restored that the retention rules hid and now keep", "studies", restored)
+		s.cfg.Log.Info("studies restored that the retention rules hid and now keep", "studies", restored)
 	}
 	return deleted, errors.Join(errs...)
 }

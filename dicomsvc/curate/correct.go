@@ -1,0 +1,254 @@
+package curate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
+	"osteon/raft/catalog"
+)
+
+// A Decision asks for a correction. The service fills in omitted fields that it can look up.
+type Decision struct {
+	catalog.Correction
+	// Values are attributes by keyword, in UTF-8: what a correction sets, or what is said of a new patient. An empty value empties one.
+	Values map[string]string
+	// New allows a patient or study to move to that is not there yet.
+	New bool
+}
+
+// Correct applies a correction throughout the ring and returns once the local catalog has it. The
+// principal needs access.Admin. Errors: ErrDenied, ErrNotFound, ErrMalformed for invalid values,
+// ErrConflict if another decision contradicts it, and those of the ring.
+func (s *Service) Correct(ctx context.Context, p catalog.Principal, d Decision) (record *catalog.CorrectionRecord, err error) {
+	record, _, err = s.ApplyCorrection(ctx, p, d)
+	return record, err
+}
+
+// ApplyCorrection is Correct that also names the patients whom the correction affected.
+func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d Decision) (record *catalog.CorrectionRecord, effect CorrectionEffect, err error) {
+	c, err := s.cfg.Guard.Begin(p, access.Admin)
+	c.Study, c.Outcome = d.Study, d.Kind.String()
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return nil, effect, err
+	}
+	if effect, err = s.prepareCorrection(ctx, c.Who, &d); err != nil {
+		return nil, effect, err
+	}
+	if err := s.decide(ctx, c.Who, catalog.Correct{Correction: d.Correction}); err != nil {
+		return nil, effect, err
+	}
+	record, err = s.catalog.Correction(ctx, d.ID)
+	return record, effect, err
+}
+
+// prepareCorrection catches up with the ring, completes d and gives it an ID.
+func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, d *Decision) (CorrectionEffect, error) {
+	if err := s.cfg.Ring.PrepareDecision(ctx, who, d.Study); err != nil {
+		return CorrectionEffect{}, err
+	}
+	if err := s.complete(ctx, d); err != nil {
+		return CorrectionEffect{}, err
+	}
+	if _, err := io.ReadFull(s.cfg.Rand, d.ID[:]); err != nil {
+		return CorrectionEffect{}, err
+	}
+	return s.correctionEffect(ctx, d)
+}
+
+// UndoCorrection ends the correction of that number. Errors are those of Correct.
+func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, number uint64, why string) (record *catalog.CorrectionRecord, err error) {
+	c, err := s.cfg.Guard.Begin(p, access.Admin)
+	c.Outcome = "undo"
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return nil, err
+	}
+	if err := s.cfg.Ring.PrepareDecision(ctx, c.Who, ""); err != nil {
+		return nil, err
+	}
+	list, err := s.catalog.Corrections(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(list, func(r *catalog.CorrectionRecord) bool { return r.Number == number })
+	if i < 0 {
+		return nil, fmt.Errorf("correction %d: %w", number, status.ErrNotFound)
+	}
+	c.Study = list[i].Study
+	if err := s.decide(ctx, c.Who, catalog.UndoCorrection{ID: list[i].ID, Why: why}); err != nil {
+		return nil, err
+	}
+	return s.catalog.Correction(ctx, list[i].ID)
+}
+
+// Corrections returns all corrections in the order in which they were decided, undone ones included. ErrDenied without access.Admin.
+func (s *Service) Corrections(ctx context.Context, p catalog.Principal) ([]*catalog.CorrectionRecord, error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+		return nil, err
+	}
+	_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
+	return s.catalog.Corrections(ctx)
+}
+
+// decide proposes a decision of a person and returns once it is applied here.
+func (s *Service) decide(ctx context.Context, who catalog.Principal, command catalog.Command) error {
+	results, index, err := s.catalog.Do(ctx, who, command)
+	if err != nil {
+		return err
+	}
+	if err := s.catalog.WaitApplied(ctx, index); err != nil {
+		return err
+	}
+	return decisionError(results[0].Err())
+}
+
+func decisionError(err error) error {
+	switch {
+	case errors.Is(err, catalog.ErrNotFound):
+		return fmt.Errorf("%w: %w", status.ErrNotFound, err)
+	case errors.Is(err, catalog.ErrRaced), errors.Is(err, catalog.ErrInvalid):
+		return fmt.Errorf("%w: %w", status.ErrConflict, err)
+	}
+	return err
+}
+
+// complete fills in what a decision leaves to the archive.
+func (s *Service) complete(ctx context.Context, d *Decision) (err error) {
+	if (d.Kind == catalog.CorrectPatient || d.Kind == catalog.MergePatient) && d.Patient.ID == "" {
+		return fmt.Errorf("%w: studies without a Patient ID belong to different people; give each study its patient with osteon study move", status.ErrMalformed)
+	}
+	d.To = catalog.PatientKey{ID: parse.Trim(d.To.ID), Issuer: parse.Trim(d.To.Issuer)}
+	if d.Values, err = cleanValues(d.Values, s.cfg.Now()); err != nil {
+		return err
+	}
+	switch d.Kind {
+	case catalog.CorrectPatient:
+		d.PatientAttributes, err = valuesOf(catalog.LevelPatient, d.Values)
+	case catalog.CorrectStudy:
+		d.Attributes, err = valuesOf(catalog.LevelStudy, d.Values)
+	case catalog.CorrectSeries:
+		d.Attributes, err = valuesOf(catalog.LevelSeries, d.Values)
+	case catalog.MergePatient:
+		var from []byte
+		if _, from, err = s.catalog.Patient(ctx, d.Patient); err == nil {
+			err = s.describePatient(ctx, d, from)
+		}
+	case catalog.MoveStudy:
+		err = s.describePatient(ctx, d, nil)
+	case catalog.MoveSeries:
+		err = s.describeStudy(ctx, d)
+	}
+	return decisionError(err)
+}
+
+// describePatient fills in the attributes of the patient To: what is known of him, or for a new one from with the values given.
+func (s *Service) describePatient(ctx context.Context, d *Decision, from []byte) error {
+	if d.To.ID == "" {
+		return fmt.Errorf("%w: a patient needs an ID", status.ErrMalformed)
+	}
+	if want := transform.WrongValue(dicom.LO, d.To.ID); want != "" || strings.Contains(d.To.ID, `\`) {
+		return fmt.Errorf("%w: PatientID: want %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+	}
+	if want := transform.WrongValue(dicom.LO, d.To.Issuer); want != "" || strings.Contains(d.To.Issuer, `\`) {
+		return fmt.Errorf("%w: IssuerOfPatientID: want %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+	}
+	if len(d.PatientAttributes) > 0 {
+		return nil
+	}
+	_, known, err := s.catalog.Patient(ctx, d.To)
+	switch {
+	case err == nil && d.New && d.Kind == catalog.MergePatient:
+		return fmt.Errorf("%w: the receiving ID is not new: a patient has it already; leave out --new if both are the same person", status.ErrConflict)
+	case err == nil && len(d.Values) > 0:
+		return fmt.Errorf("%w: the other patient is there already; correct what is known of him by itself", status.ErrConflict)
+	case err == nil:
+		d.PatientAttributes = known
+		return nil
+	case !status.IsNotFound(err):
+		return err
+	case !d.New:
+		return fmt.Errorf("%w: nobody has the other patient ID; say that the patient is new if that is meant", status.ErrNotFound)
+	case from == nil && d.Values["PatientName"] == "":
+		return fmt.Errorf("%w: a new patient needs a PatientName", status.ErrMalformed)
+	}
+	set, err := dicom.Decode(from, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil {
+		return err
+	}
+	for _, tag := range []dicom.Tag{dicom.PatientID, dicom.IssuerOfPatientID} {
+		set.Remove(tag)
+	}
+	if err := setValues(set, catalog.LevelPatient, d.Values); err != nil {
+		return err
+	}
+	d.PatientAttributes, err = set.Encode(nil, dicom.ExplicitVRLittleEndian)
+	return err
+}
+
+// describeStudy fills in what is said of the study ToUID when that is new: what is said of the one that is moved, unless another patient is
+// named.
+func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
+	if d.ToUID != "" {
+		to, err := s.catalog.Study(ctx, d.ToUID)
+		if err == nil && to.Instances > 0 {
+			return nil
+		}
+		if err != nil && !status.IsNotFound(err) {
+			return err
+		}
+	}
+	if !d.New {
+		return fmt.Errorf("%w: there is no study of the other UID; say that the study is new if that is meant", status.ErrNotFound)
+	}
+	if d.ToUID != "" && !dicom.ValidUID(d.ToUID) {
+		return fmt.Errorf("%w: StudyInstanceUID of the new study: want a UID, or none to have one made", status.ErrMalformed)
+	}
+	from, err := s.catalog.Study(ctx, d.Study)
+	if err != nil {
+		return err
+	}
+	if d.ToUID == "" {
+		if d.ToUID, err = s.newUID(); err != nil {
+			return err
+		}
+	}
+	d.Attributes = from.StudyAttributes
+	if d.To.ID != "" {
+		return s.describePatient(ctx, d, nil)
+	}
+	d.To, d.PatientAttributes = from.PatientKey, from.PatientAttributes
+	return nil
+}
+
+// newUID draws a UID (PS3.5 §B.2).
+func (s *Service) newUID() (string, error) {
+	var b [16]byte
+	if _, err := io.ReadFull(s.cfg.Rand, b[:]); err != nil {
+		return "", err
+	}
+	b[6], b[8] = b[6]&0x0F|0x40, b[8]&0x3F|0x80 // a random UUID
+	return "2.25." + new(big.Int).SetBytes(b[:]).String(), nil
+}
+
+// Patient returns a patient's number of studies and stored attributes, in Explicit VR Little
+// Endian. The principal needs access.Admin. Errors: ErrDenied, ErrNotFound.
+func (s *Service) Patient(ctx context.Context, p catalog.Principal, key catalog.PatientKey) (studies int, attributes []byte, err error) {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+		return 0, nil, err
+	}
+	studies, attributes, err = s.catalog.Patient(ctx, key)
+	return studies, attributes, decisionError(err)
+}

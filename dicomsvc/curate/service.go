@@ -1,0 +1,39 @@
+package curate
+
+import (
+	"io"
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/retrieve"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Service is made with. All fields but Retention are required.
+type Config struct {
+	Ring    *cluster.View
+	Guard   *access.Guard
+	Catalog *catalog.Catalog
+	Backlog *backlog.Queue
+	Source  *retrieve.Source
+	// Ingest stores the rejection notes that the service writes for other archives.
+	Ingest *ingest.Service
+	// Retention returns the ring's retention rules. Without rules, studies are kept for ever.
+	Retention func() []RetentionRule
+	Now       func() time.Time
+	Rand      io.Reader
+	Log       *slog.Logger
+}
+
+// A Service corrects, rejects, deletes and holds stored studies. It is safe for concurrent use.
+type Service struct {
+	cfg     Config
+	catalog *catalog.Catalog
+}
+
+// New returns a Service.
+func New(cfg Config) *Service { return &Service{cfg: cfg, catalog: cfg.Catalog} }
