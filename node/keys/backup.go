@@ -18,7 +18,7 @@ import (
 	"osteon/raft/vault"
 )
 
-// Restored says what a new ring took over from a backup.
+// Restored describes the backup that a new ring was created from.
 type Restored struct {
 	// Ring is the one that the backup is of, Applied the index of its catalog, Made when the backup was written.
 	Ring    place.RingID `json:"ring"`

@@ -46,7 +46,7 @@ type ErasureCertificate struct {
 	Beyond string `json:"beyond"`
 }
 
-// Approval is an approver's.
+// An Approval says who approved an erasure, and when.
 type Approval struct {
 	Approver string    `json:"approver"`
 	At       time.Time `json:"at"`
@@ -87,7 +87,9 @@ func (k *Keeper) NoteExport(ctx context.Context, by catalog.Principal) {
 	}
 }
 
-// Certificate makes and signs the certificate of an erasure, as things are now. uid may name a study to look for. Errors: config.ErrNotFound.
+// Certificate signs a certificate of the erasure with the given request ID, as of now. If uid is
+// set, the certificate says whether that study was among the erased ones. Errors: config.ErrUsage,
+// config.ErrNotFound.
 func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCertificate, err error) {
 	var q catalog.Request
 	raw, err := hex.DecodeString(id)

@@ -10,7 +10,7 @@ import (
 	"osteon/node/member"
 )
 
-// RootKeyCheck says what a copy of a node's root.key is worth.
+// A RootKeyCheck says whether a copy of a node's root.key is still valid.
 type RootKeyCheck struct {
 	Node string `json:"node"`
 	// Opens tells that it opens the keys of this node as they are now.
@@ -19,7 +19,8 @@ type RootKeyCheck struct {
 	Renewed time.Time `json:"renewed,omitzero"`
 }
 
-// RootKeyRenewed returns when a change of keys last replaced this node's root.key: the zero time when none did, or when the file is not there now.
+// RootKeyRenewed returns when a key change last replaced this node's root.key. It returns the zero
+// time if that never happened or the file is missing.
 func (k *Keeper) RootKeyRenewed() time.Time {
 	if k.vault.Epochs().Oldest <= max(1, k.self.FirstKeyEpoch) {
 		return time.Time{}
@@ -45,5 +46,5 @@ func (k *Keeper) CheckRootKey(copied io.Reader) (c RootKeyCheck, err error) {
 	return c, nil
 }
 
-// IsRootKey reports whether a file that begins so is a copy of some root.key.
+// IsRootKey reports whether head is the beginning of a root.key file.
 func IsRootKey(head []byte) bool { return bytes.HasPrefix(head, []byte("OSTVROOT")) }

@@ -16,8 +16,9 @@ import (
 	"osteon/raft/catalog"
 )
 
-// WriteTable writes the keys of all packs in plaintext, with what was deleted and decided, for rescue.Run and Init. A key that does not open keeps
-// nothing else from being written: its pack is logged, and listed without one. What w gets must rest nowhere unless encrypted.
+// WriteTable writes the key table in plaintext: the keys of all packs, the deletions and the ring's
+// decisions. rescue.Run and Seed read it. A pack whose key cannot be opened is logged, and listed
+// without a key. The caller must encrypt the output before it reaches a disk.
 func WriteTable(ctx context.Context, m *member.Member, w io.Writer) (err error) {
 	head := rescue.TableHead{Ring: m.Self().Ring, Applied: m.Catalog().Applied(), Made: m.Env().Now()}
 	now, err := m.Catalog().With(nil) // one state throughout, as of Applied or a little later
@@ -80,7 +81,7 @@ func WriteTable(ctx context.Context, m *member.Member, w io.Writer) (err error) 
 	return t.Close()
 }
 
-// KeyTableCheck is how a key table compares with the packs that there are.
+// A KeyTableCheck compares a key table with the ring's current packs.
 type KeyTableCheck struct {
 	// Applied is the index of the catalog as of which the table was made, at the time Made.
 	Applied uint64    `json:"applied"`
@@ -103,7 +104,8 @@ type KeyTableCheck struct {
 	KeysChanged time.Time `json:"keys_changed,omitzero"`
 }
 
-// CheckTable compares a key table, in plaintext, with the packs that there are. Errors: config.ErrUsage for what is no table of this ring.
+// CheckTable compares a key table, in plaintext, with the ring's current packs. It returns
+// config.ErrUsage if the input is not a table of this ring.
 func (k *Keeper) CheckTable(ctx context.Context, r io.Reader) (c KeyTableCheck, err error) {
 	t, err := rescue.OpenTable(r)
 	if err != nil {

@@ -57,7 +57,7 @@ func openSealed(v *vault.Vault, sealed []byte) ([]byte, error) {
 	return aead.Open(nil, make([]byte, aead.NonceSize()), sealed[n:], []byte(caKeyLabel))
 }
 
-// ResealCA seals the key of the ring's CA anew, if an older epoch than before wraps it.
+// ResealCA encrypts the key of the ring's CA again, if its key epoch is older than before.
 func (m *Member) ResealCA(ctx context.Context, before uint32) error {
 	sealed, err := m.cat.Setting(SettingCAKey)
 	if err != nil || sealedEpoch(sealed) >= before {

@@ -25,7 +25,7 @@ type PeerClock struct {
 // Clocks compares this node's clock with those of the other members. It is safe for concurrent use.
 type Clocks struct{ m *Member }
 
-// Ask asks all peers at once and returns their answers in the same order.
+// Ask compares clocks with all peers at once, and returns the results in the same order.
 func (cl *Clocks) Ask(ctx context.Context, peers []place.Node) []PeerClock {
 	clocks := make([]PeerClock, len(peers))
 	var asking sync.WaitGroup
@@ -86,8 +86,9 @@ func (cl *Clocks) clockLoop(ctx context.Context) {
 	}
 }
 
-// IsBehind reports whether this node's clock shows a time before its certificate was made, as after a start without a battery: once it is set,
-// every delay would seem to be over.
+// IsBehind reports whether this node's clock is earlier than its own certificate, as after a start
+// without a clock battery. Such a time must not be recorded: once the clock is corrected, every
+// delay would seem to be over.
 func (cl *Clocks) IsBehind() bool {
 	return cl.m.env.Now().Before(cl.m.link.CertificateExpiry().Add(-CertificateValidity - 24*time.Hour))
 }

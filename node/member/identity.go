@@ -14,7 +14,8 @@ import (
 	"osteon/node/statefile"
 )
 
-// identity is DIR/node: who this node is. It holds no secret, is written whole and reads:
+// An Identity is the file DIR/node, which says who this node is. It holds no secret and is always
+// written whole:
 //
 //	osteon-node 1
 //	{ JSON }

@@ -53,7 +53,7 @@ type JoinRequest struct {
 	Witness  bool
 }
 
-// JoinResult says what Join made.
+// A JoinResult describes the node that Join enrolled.
 type JoinResult struct {
 	Ring    place.RingID `json:"ring"`
 	Node    place.NodeID `json:"node"`
@@ -64,10 +64,10 @@ type JoinResult struct {
 	RootKeyNote string `json:"root_key_note"`
 }
 
-// Join enrols a new node in cfg.Dir with a token of its ring and returns; serving is a separate step.
-// Errors: config.ErrUsage for a bad name, ErrNodeExists, config.ErrToken with the ring's reason, config.ErrRing when no address
-// of the token answers or the ring has no quorum. When it fails after the ring may have listed the node, the directory keeps its
-// identity: Join in it again goes on where it was.
+// Join enrols a new node in cfg.Dir with a join token. It leaves nothing running. If it fails after
+// the ring may have listed the node, the directory keeps the node's ID, and another Join there
+// resumes. Errors: config.ErrUsage for a bad name, ErrNodeExists, config.ErrToken with the ring's
+// reason, and config.ErrRing if no address in the token answers or the ring has no quorum.
 func Join(ctx context.Context, cfg config.Config, env config.Env, req JoinRequest) (JoinResult, error) {
 	env = env.Filled()
 	if req.Site = place.SiteID(parse.Trim(string(req.Site))); req.Site == "" || strings.EqualFold(string(req.Site), string(req.Token.Site)) {

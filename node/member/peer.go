@@ -13,7 +13,8 @@ import (
 	"osteon/raft/link"
 )
 
-// DestroyedBut returns the KEK epoch before which all members but one have said that they destroyed their keys, by the catalog here; 0 when it lacks one.
+// DestroyedBut returns the key epoch before which every member except one has destroyed its keys,
+// according to the local catalog. It returns 0 if that is not known.
 func (m *Member) DestroyedBut(ctx context.Context, one place.NodeID) uint32 {
 	known, err := m.cat.NodeKeys(ctx)
 	before, listed := uint32(math.MaxUint32), false
@@ -38,7 +39,7 @@ type Request struct {
 	Return      uint64 `json:"return,omitempty"`
 	Address     string `json:"address,omitempty"`
 	Certificate []byte `json:"certificate,omitempty"`
-	// Facts asks for the Facts of the node that answers.
+	// Facts asks the node for its Facts.
 	Facts bool `json:"facts,omitempty"`
 	// Keys asks for its key bundle.
 	Keys bool `json:"keys,omitempty"`

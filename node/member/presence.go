@@ -40,7 +40,7 @@ type Presence struct {
 // NewPresence returns a Presence that has not started.
 func NewPresence(m *Member, own Announced) *Presence { return &Presence{m: m, own: own} }
 
-// Start begins to tell the others about this node and to hear about them.
+// Start opens the gossip. If it fails, Run and Stop do nothing.
 func (p *Presence) Start() error {
 	g, err := gossip.Open(gossip.Config{
 		Link: p.m.link, Self: p.announcement(), Allowed: p.m.topo.allowed, Log: p.m.env.Log,
@@ -141,7 +141,7 @@ func (p *Presence) freeBytesOn(id place.NodeID, disk place.DiskID) int64 {
 	return p.gossip.FreeOn(id, disk)
 }
 
-// LeastApplied returns the last log index that every live node has said to have applied.
+// LeastApplied returns the highest log index that every live node has reported as applied.
 func (p *Presence) LeastApplied() uint64 {
 	least := p.m.cat.Applied()
 	if p.gossip == nil {

@@ -13,7 +13,7 @@ import (
 	"osteon/raft/ring"
 )
 
-// Recovery is what the ring has left when only some nodes do, and what became of it.
+// A Recovery describes the ring that remains on the surviving nodes.
 type Recovery struct {
 	Node string `json:"node"`
 	// Term and Applied are of the last entry that this node has: of the nodes that are left the one with the highest term, and of several the highest entry,
@@ -28,14 +28,16 @@ type Recovery struct {
 	Lost []string `json:"lost"`
 }
 
-// ExamineRecovery says what would be left of the ring if only this node and those named were, as far as this node's log knows. The
-// node must not run. Nothing is changed. Errors: config.ErrUsage for an unknown name, ErrNoNode.
+// ExamineRecovery reports which studies would be lost if only this node and the named survivors
+// remained, according to this node's log. It changes nothing. The node must not be running. Errors:
+// config.ErrUsage for an unknown name, ErrNoNode.
 func ExamineRecovery(ctx context.Context, cfg config.Config, env config.Env, survivors []string) (Recovery, error) {
 	return recovery(ctx, cfg, env, survivors, func(*Member) error { return nil })
 }
 
-// Recover makes this node the ring's only voter with all that it knows, after the majority was lost for good; it must not run. What only
-// the lost nodes had decided is forgotten. Others that are left Follow; nobody else is let in again. Errors: those of ExamineRecovery.
+// Recover makes this node the ring's only voter, after the majority was lost for good. The node
+// must not be running. Entries that only the lost nodes had are forgotten. Other survivors call
+// Follow; all other nodes are refused from then on. Errors: those of ExamineRecovery.
 func Recover(ctx context.Context, cfg config.Config, env config.Env, survivors []string) (Recovery, error) {
 	return recovery(ctx, cfg, env, survivors, func(m *Member) error {
 		return ring.Recover(m.ringConfig(), m.cat, func() error { // a lone voter at the epoch of before would be heard by the others
@@ -164,8 +166,9 @@ func (m *Member) remains(ctx context.Context, survivors []string) (r Recovery, e
 	return r, nil
 }
 
-// Follow makes a node that is left take part in the ring that another one was made to go on with: it gives its log and catalog up for
-// that ring's, and keeps its journal and shards. The node must not run. epoch is what Recover returned there. Errors: ErrNoNode, config.ErrUsage.
+// Follow prepares a surviving node to join a ring that Recover revived on another node. The node
+// gives up its log and catalog, and keeps its journal and shards. It must not be running. epoch is
+// the value that Recover returned. Errors: ErrNoNode, config.ErrUsage.
 func Follow(ctx context.Context, cfg config.Config, env config.Env, epoch uint64) error {
 	cfg.Fill()
 	if err := cfg.Validate(); err != nil {

@@ -76,7 +76,7 @@ func (t *Topology) replace(cat *catalog.Catalog, self Identity) {
 	t.Refresh(context.Background())
 }
 
-// Refresh reads the members again.
+// Refresh reads the members from the catalog now. Run also does that several times a second.
 func (t *Topology) Refresh(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -225,7 +225,8 @@ func (t *Topology) allowed(p link.Peer) error {
 	return t.current.Load().refused[p.Node]
 }
 
-// Find finds a node by its name or ID. Errors: config.ErrNotFound, and config.ErrUsage for a name that two have, since they joined at the same moment.
+// Find returns the member with the given name or ID. Errors: config.ErrNotFound, and
+// config.ErrUsage if two members have the name because they joined at the same moment.
 func (t *Topology) Find(name string) (m catalog.Node, err error) {
 	named := slices.DeleteFunc(slices.Clone(t.Nodes()), func(m catalog.Node) bool {
 		return m.State == catalog.NodeRemoved || m.Name != name && m.ID.String() != name

@@ -45,7 +45,7 @@ func release() string {
 	return cmp.Or(info.Main.Version, "development")
 }
 
-// Release is what a node runs.
+// A Release says which build a node runs.
 type Release struct {
 	Node    string       `json:"node"`
 	Site    place.SiteID `json:"site"`
@@ -64,7 +64,7 @@ type Upgrade struct {
 	Waits []string `json:"waits,omitempty"`
 }
 
-// CheckUpgrade asks every member what it runs.
+// CheckUpgrade asks every member which release it runs.
 func (m *Member) CheckUpgrade(ctx context.Context) Upgrade {
 	u := Upgrade{Edition: m.edition(), Newest: catalog.Edition}
 	members := m.topo.Placed()
@@ -100,8 +100,9 @@ func (m *Member) releaseOf(ctx context.Context, n place.Node) Release {
 	return r
 }
 
-// FinalizeUpgrade lets the ring use all that this release knows, once every member runs it. There is no way back to the old one then.
-// Errors: config.ErrRing, and one that names the nodes that are not there yet.
+// FinalizeUpgrade lets the ring use every command of this release. Afterwards no node can go back
+// to an older release. It fails without a quorum, and while a member is down or runs an older
+// release.
 func (m *Member) FinalizeUpgrade(ctx context.Context, by catalog.Principal) (Upgrade, error) {
 	if err := m.CatchUpTopology(ctx); err != nil {
 		return Upgrade{}, err

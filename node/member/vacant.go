@@ -97,7 +97,8 @@ func finishDir(cfg config.Config, env config.Env) error {
 	return errors.Join(err, statefile.SyncDir(env.FS, cfg.Dir))
 }
 
-// CheckFinished returns ErrNoNode, with what to do, when init or join was interrupted in the directory.
+// CheckFinished returns ErrNoNode, with the next step, if Create or Join was interrupted in the
+// directory.
 func CheckFinished(cfg config.Config, env config.Env) error {
 	path := unfinishedPath(cfg, env)
 	if !statefile.Exists(env.FS, path) {

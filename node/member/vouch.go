@@ -23,7 +23,7 @@ var (
 	ErrSecondProcess = errors.New("another process runs as this node")
 	// ErrRemoved: the ring has removed this node, or refuses its certificate.
 	ErrRemoved = errors.New("this node was removed from the ring, or its certificate revoked")
-	// ErrReopen: the node stopped in order to be opened again; Run does that.
+	// ErrReopen: the node stopped in order to be opened again. node.Run does that.
 	ErrReopen = errors.New("the node must be opened again")
 )
 
