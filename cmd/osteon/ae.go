@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/textfile"
 	"osteon/node"
@@ -82,7 +83,7 @@ func (c aeAddCmd) request() (node.AEAdd, error) {
 		}
 	}
 	if len(add.From) == 0 {
-		return add, fmt.Errorf("%w: from where may %s call? name its IP address or network with --from, or --from any", errUsage, c.Title)
+		return add, fmt.Errorf("%w: from where may %s call? name its IP address or network with --from, or --from any", term.ErrUsage, c.Title)
 	}
 	return add, nil
 }
@@ -156,7 +157,7 @@ type aeLogCmd struct {
 
 func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Since < 0 {
-		return fmt.Errorf("%w: --since %s is negative", errUsage, c.Since)
+		return fmt.Errorf("%w: --since %s is negative", term.ErrUsage, c.Since)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -178,7 +179,7 @@ func printAELog(w io.Writer, l node.AELog) {
 	}
 	for _, other := range l.Others {
 		if other.Error != "" {
-			fmt.Fprintf(w, "the refusals of %s are missing: %s\n", other.Node, escapeText(other.Error))
+			fmt.Fprintf(w, "the refusals of %s are missing: %s\n", other.Node, term.Escape(other.Error))
 		} else if len(l.Events) == 0 {
 			fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", other.Node, other.Kept.Local().Format(time.DateTime))
 		}
@@ -232,7 +233,7 @@ func (c aeTestCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 			fmt.Fprintf(w, "%s at %s answered C-ECHO in %d ms\n", t.Title, t.Address, t.MS)
 			return
 		}
-		fmt.Fprintf(w, "%s at %s: %s failed\n  why: %s\n  do:  %s\n", t.Title, orNone(t.Address), t.Step, escapeText(t.Why), t.Do)
+		fmt.Fprintf(w, "%s at %s: %s failed\n  why: %s\n  do:  %s\n", t.Title, orNone(t.Address), t.Step, term.Escape(t.Why), t.Do)
 	})
 	if err == nil && !t.OK {
 		err = fmt.Errorf("%w: %s failed at %s", errAE, t.Step, t.Title)
@@ -325,7 +326,7 @@ func fingerprint(s string) (string, error) {
 	case os.IsNotExist(err):
 		return s, nil
 	case err != nil:
-		return "", fmt.Errorf("%w: %w", errUsage, err)
+		return "", fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	sum := sha256.Sum256(der)
 	return hex.EncodeToString(sum[:]), nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/remote"
@@ -36,7 +37,7 @@ func (k *archiveKeys) clean(warn io.Writer) (err error) {
 			continue
 		}
 		if *flag.value, err = flag.parse(*flag.value); err != nil {
-			return fmt.Errorf("%w: --%s: %w", errUsage, flag.name, err)
+			return fmt.Errorf("%w: --%s: %w", term.ErrUsage, flag.name, err)
 		}
 	}
 	if k.Modality == "" || strings.ContainsAny(k.Modality, "*?") {
@@ -44,7 +45,7 @@ func (k *archiveKeys) clean(warn io.Writer) (err error) {
 	}
 	codes, err := parse.Modalities(k.Modality)
 	if err != nil {
-		return fmt.Errorf("%w: --modality: %w", errUsage, err)
+		return fmt.Errorf("%w: --modality: %w", term.ErrUsage, err)
 	}
 	for _, code := range codes {
 		if err := parse.CheckModality(code); err != nil { // an old archive may use private codes
@@ -89,7 +90,7 @@ func (k archiveKeys) studies(ctx context.Context, admin *node.Admin, title, date
 const raiseLimit = "raise the other archive's limit on C-FIND results, and repeat the command"
 
 func gapText(gap remote.Gap) string {
-	return escapeText(fmt.Sprintf("the list of studies for %s may be incomplete: %s", cmp.Or(gap.Query, "the whole archive"), gap.Why))
+	return term.Escape(fmt.Sprintf("the list of studies for %s may be incomplete: %s", cmp.Or(gap.Query, "the whole archive"), gap.Why))
 }
 
 type aeFindCmd struct {
@@ -126,7 +127,7 @@ func (c aeFindCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 	if len(gaps) > 1 {
 		more = fmt.Sprintf(" (and so may %d more lists)", len(gaps)-1)
 	}
-	return fmt.Errorf("%w: %s%s; %s", errPartly, gapText(gaps[0]), more, raiseLimit)
+	return fmt.Errorf("%w: %s%s; %s", term.ErrPartly, gapText(gaps[0]), more, raiseLimit)
 }
 
 type aeFetchCmd struct {
@@ -185,13 +186,13 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	if slices.ContainsFunc(c.Key, func(key string) bool { return strings.HasSuffix(parse.Trim(key), "=") || !strings.Contains(key, "=") }) {
-		return fmt.Errorf("%w: a --key without a value matches every study: want KEYWORD=VALUE, or --patient '*' for all", errUsage)
+		return fmt.Errorf("%w: a --key without a value matches every study: want KEYWORD=VALUE, or --patient '*' for all", term.ErrUsage)
 	}
 	if len(c.UID) == 0 && c.isEmpty() {
-		return fmt.Errorf("%w: which studies? name them, or say --date, --patient, --accession, --modality or --key", errUsage)
+		return fmt.Errorf("%w: which studies? name them, or say --date, --patient, --accession, --modality or --key", term.ErrUsage)
 	}
 	if len(c.UID) > 0 && !c.isEmpty() {
-		return fmt.Errorf("%w: name studies, or say which ones match, not both", errUsage)
+		return fmt.Errorf("%w: name studies, or say which ones match, not both", term.ErrUsage)
 	}
 	days, err := daysOf(c.Date, time.Now())
 	if err != nil {
@@ -220,11 +221,11 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 	case err != nil && f.Studies == 0:
 		return err
 	case err != nil:
-		return fmt.Errorf("%w: %w", errPartly, err)
+		return fmt.Errorf("%w: %w", term.ErrPartly, err)
 	case len(f.Failed)+len(f.Lost) > 0:
-		return fmt.Errorf("%w: %d instances and %d studies did not come: the same command asks for what is missing", errPartly, len(f.Failed), len(f.Lost))
+		return fmt.Errorf("%w: %d instances and %d studies did not come: the same command asks for what is missing", term.ErrPartly, len(f.Failed), len(f.Lost))
 	case len(f.Unproven)+len(f.UnprovenLists) > 0:
-		return fmt.Errorf("%w: %d studies and %d lists of studies could not be proven complete: keep the other archive running; %s", errPartly, len(f.Unproven), len(f.UnprovenLists), raiseLimit)
+		return fmt.Errorf("%w: %d studies and %d lists of studies could not be proven complete: keep the other archive running; %s", term.ErrPartly, len(f.Unproven), len(f.UnprovenLists), raiseLimit)
 	}
 	return nil
 }
@@ -242,7 +243,7 @@ func daysOf(date string, now time.Time) (days []string, err error) {
 	first, err := time.Parse(layout, from)
 	last, lerr := time.Parse(layout, to)
 	if err != nil || lerr != nil || last.Before(first) {
-		return nil, fmt.Errorf("%w: --date %.40q: want YYYYMMDD-YYYYMMDD, the earlier one first", errUsage, date)
+		return nil, fmt.Errorf("%w: --date %.40q: want YYYYMMDD-YYYYMMDD, the earlier one first", term.ErrUsage, date)
 	}
 	for day := first; !day.After(last); day = day.AddDate(0, 0, 1) {
 		days = append(days, day.Format(layout))
@@ -326,13 +327,13 @@ func (f *fetching) all(ctx context.Context, uids []string) error {
 
 // one fetches a study, with a bar of its instances.
 func (f *fetching) one(ctx context.Context, uid string) (dicomsvc.Fetched, error) {
-	bar := new(progress)
-	defer func() { bar.done() }()
+	bar := new(term.Progress)
+	defer func() { bar.Done() }()
 	return f.admin.Fetch(ctx, f.cmd.Title, node.FetchRequest{Study: uid, By: f.cmd.By}, func(r dicomsvc.Fetched) {
-		if bar.bar == nil && r.Listed > 0 {
-			bar = newProgress(f.g.stderr, "instances", r.Listed)
+		if !bar.Shown() && r.Listed > 0 {
+			bar = term.NewProgress(f.g.stderr, "instances", r.Listed)
 		}
-		bar.at(r.Here + r.Deleted + r.Received)
+		bar.At(r.Here + r.Deleted + r.Received)
 	})
 }
 
@@ -359,16 +360,16 @@ func (f *fetching) patiently(ctx context.Context, do func() error) error {
 
 func (f *fetching) print(w io.Writer) {
 	for _, uid := range f.Empty {
-		fmt.Fprintf(w, "study %s is empty at the other archive\n", escapeText(uid))
+		fmt.Fprintf(w, "study %s is empty at the other archive\n", term.Escape(uid))
 	}
 	for _, s := range f.Lost {
-		fmt.Fprintln(w, escapeText(fmt.Sprintf("study %s: %s", s.Study, s.Why)))
+		fmt.Fprintln(w, term.Escape(fmt.Sprintf("study %s: %s", s.Study, s.Why)))
 	}
 	for _, in := range f.Failed {
-		fmt.Fprintln(w, escapeText(fmt.Sprintf("instance %s of study %s: %s", in.SOPInstanceUID, in.Study, in.Why)))
+		fmt.Fprintln(w, term.Escape(fmt.Sprintf("instance %s of study %s: %s", in.SOPInstanceUID, in.Study, in.Why)))
 	}
 	for _, s := range f.Unproven {
-		fmt.Fprintln(w, escapeText(fmt.Sprintf("study %s may be incomplete: %s", s.Study, s.Why)))
+		fmt.Fprintln(w, term.Escape(fmt.Sprintf("study %s may be incomplete: %s", s.Study, s.Why)))
 	}
 	for _, gap := range f.UnprovenLists {
 		fmt.Fprintln(w, gapText(gap))

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 )
@@ -32,10 +33,10 @@ type signFlags struct {
 
 func (f signFlags) check() error {
 	if f.As != "" && (f.Key == "") == (f.Signature == "") {
-		return fmt.Errorf("%w: --as needs --key or --signature", errUsage)
+		return fmt.Errorf("%w: --as needs --key or --signature", term.ErrUsage)
 	}
 	if f.As == "" && f.Key+f.Signature != "" {
-		return fmt.Errorf("%w: --key and --signature need --as", errUsage)
+		return fmt.Errorf("%w: --key and --signature need --as", term.ErrUsage)
 	}
 	return nil
 }
@@ -45,7 +46,7 @@ func (f signFlags) sign(ctx context.Context, text []byte) ([]byte, error) {
 	if f.Signature != "" {
 		b, err := textfile.ReadFile(f.Signature, keyFileBytesMax)
 		if err != nil {
-			return nil, fmt.Errorf("%w: --signature: %w", errUsage, err)
+			return nil, fmt.Errorf("%w: --signature: %w", term.ErrUsage, err)
 		}
 		return parseSignature(b)
 	}
@@ -65,13 +66,13 @@ var errSignature = errors.New("want what ssh-keygen -Y sign writes for an Ed2551
 func parseSignature(armoured []byte) ([]byte, error) {
 	block, _ := pem.Decode(armoured)
 	if block == nil || block.Type != "SSH SIGNATURE" || !bytes.HasPrefix(block.Bytes, []byte("SSHSIG\x00\x00\x00\x01")) {
-		return nil, fmt.Errorf("%w: signature: %w", errUsage, errSignature)
+		return nil, fmt.Errorf("%w: signature: %w", term.ErrUsage, errSignature)
 	}
 	var envelope struct{ PublicKey, Namespace, Reserved, Hash, Signature string }
 	var signature ssh.Signature
 	if ssh.Unmarshal(block.Bytes[10:], &envelope) != nil || envelope.Hash != "sha512" || ssh.Unmarshal([]byte(envelope.Signature), &signature) != nil ||
 		signature.Format != ssh.KeyAlgoED25519 || len(signature.Blob) != ed25519.SignatureSize || len(signature.Rest) > 0 {
-		return nil, fmt.Errorf("%w: signature: %w", errUsage, errSignature)
+		return nil, fmt.Errorf("%w: signature: %w", term.ErrUsage, errSignature)
 	}
 	return signature.Blob, nil
 }
@@ -80,11 +81,11 @@ func parseSignature(armoured []byte) ([]byte, error) {
 func parsePublicKey(line string) ([]byte, error) {
 	fields := strings.Fields(line)
 	if len(fields) < 2 || fields[0] != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("%w: want the public half of an Ed25519 key, such as ~/.ssh/id_ed25519.pub (ssh-keygen -t ed25519)", errUsage)
+		return nil, fmt.Errorf("%w: want the public half of an Ed25519 key, such as ~/.ssh/id_ed25519.pub (ssh-keygen -t ed25519)", term.ErrUsage)
 	}
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(fields[0] + " " + fields[1]))
 	if err != nil || key.Type() != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("%w: the public key is cut or damaged", errUsage)
+		return nil, fmt.Errorf("%w: the public key is cut or damaged", term.ErrUsage)
 	}
 	return key.(ssh.CryptoPublicKey).CryptoPublicKey().(ed25519.PublicKey), nil
 }
@@ -99,7 +100,7 @@ func readPublicKey(path string) ([]byte, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	var keys []string
 	for line := range strings.Lines(string(text)) {
@@ -108,7 +109,7 @@ func readPublicKey(path string) ([]byte, error) {
 		}
 	}
 	if len(keys) > 1 && strings.HasPrefix(keys[1], "ssh-") {
-		return nil, fmt.Errorf("%w: %s holds several keys: give a file with only this approver's key", errUsage, path)
+		return nil, fmt.Errorf("%w: %s holds several keys: give a file with only this approver's key", term.ErrUsage, path)
 	}
 	return parsePublicKey(strings.Join(keys, "\n"))
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"osteon/bench"
+	"osteon/cmd/osteon/term"
 )
 
 // benchCmd loads archives and reports what they did.
@@ -45,7 +46,7 @@ type benchTarget struct {
 
 func (t benchTarget) target() (bench.Target, error) {
 	if t.DIMSE == "" == (t.Web == "") {
-		return bench.Target{}, fmt.Errorf("%w: name the archive by --dimse HOST:PORT or by --web URL", errUsage)
+		return bench.Target{}, fmt.Errorf("%w: name the archive by --dimse HOST:PORT or by --web URL", term.ErrUsage)
 	}
 	return bench.Target{Name: t.DIMSE + t.Web, DIMSE: t.DIMSE, AET: t.AET, CallingAE: t.As, Web: strings.TrimSuffix(t.Web, "/"), Token: t.Token, PIDs: t.PID, Metrics: t.Metrics}, nil
 }
@@ -68,7 +69,7 @@ func (d benchData) sources(ctx context.Context, g *Globals) (func(seed uint64) *
 	}
 	p, ok := bench.Profiles[cmp.Or(d.Profile, "ct")]
 	if !ok {
-		return nil, fmt.Errorf("%w: no profile %q: want one of %s", errUsage, d.Profile, strings.Join(slices.Sorted(maps.Keys(bench.Profiles)), ", "))
+		return nil, fmt.Errorf("%w: no profile %q: want one of %s", term.ErrUsage, d.Profile, strings.Join(slices.Sorted(maps.Keys(bench.Profiles)), ", "))
 	}
 	return func(seed uint64) *bench.Source { return bench.NewSource(p, seed) }, nil
 }
@@ -152,7 +153,7 @@ func (l benchLoad) one(g *Globals, result *bench.Result, err error) error {
 		return err
 	}
 	if result.Errors > 0 {
-		return fmt.Errorf("%w: %d operations failed, the first: %s", errPartly, result.Errors, result.FirstError)
+		return fmt.Errorf("%w: %d operations failed, the first: %s", term.ErrPartly, result.Errors, result.FirstError)
 	}
 	return nil
 }
@@ -176,7 +177,7 @@ func (c *benchStoreCmd) Run(ctx context.Context, g *Globals) error {
 		return c.stored(g, result, err)
 	}
 	if c.Window < 0 || c.Window > 1<<10 {
-		return fmt.Errorf("%w: --window %d: want 0 to 1024", errUsage, c.Window)
+		return fmt.Errorf("%w: --window %d: want 0 to 1024", term.ErrUsage, c.Window)
 	}
 	load := c.load(g)
 	load.Window = c.Window
@@ -210,7 +211,7 @@ func (c *benchQueryCmd) Run(ctx context.Context, g *Globals) error {
 	source, err2 := c.source(ctx, g)
 	search, err3 := bench.LookupSearch(c.Search)
 	if err3 != nil {
-		err3 = fmt.Errorf("%w: %w", errUsage, err3)
+		err3 = fmt.Errorf("%w: %w", term.ErrUsage, err3)
 	}
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
@@ -242,7 +243,7 @@ func (c *benchRetrieveCmd) Run(ctx context.Context, g *Globals) error {
 	wanted := bench.Wanted{Series: c.Series, Verify: c.Verify}
 	if c.Move != "" {
 		if target.Web != "" {
-			return fmt.Errorf("%w: --move wants --dimse, not --web", errUsage)
+			return fmt.Errorf("%w: --move wants --dimse, not --web", term.ErrUsage)
 		}
 		receiver, err := bench.Receive(c.Move, c.Receive)
 		if err != nil {
@@ -276,7 +277,7 @@ func (c *benchViewCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	i := slices.IndexFunc(bench.Views, func(v bench.View) bool { return v.Name == c.Of })
 	if i < 0 || target.Web == "" {
-		return fmt.Errorf("%w: want --web URL and --of study-metadata, series-metadata, frame or rendered", errUsage)
+		return fmt.Errorf("%w: want --web URL and --of study-metadata, series-metadata, frame or rendered", term.ErrUsage)
 	}
 	result, err := bench.Look(ctx, target, source, c.Stored, bench.Views[i], c.Verify, c.load(g))
 	return c.one(g, result, err)
@@ -299,11 +300,11 @@ type benchPeersCmd struct {
 
 func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if slices.ContainsFunc(c.Associations, func(n int) bool { return n < 1 }) {
-		return fmt.Errorf("%w: --associations wants numbers from 1 on", errUsage)
+		return fmt.Errorf("%w: --associations wants numbers from 1 on", term.ErrUsage)
 	}
 	stores := func(load string) bool { return load != "reads" && load != "small" }
 	if slices.Contains(c.Loads, "reads") && !slices.ContainsFunc(c.Loads, stores) {
-		return fmt.Errorf("%w: --loads reads asks for what store, window or stow have stored; name one of these too", errUsage)
+		return fmt.Errorf("%w: --loads reads asks for what store, window or stow have stored; name one of these too", term.ErrUsage)
 	}
 	sources, err := c.sources(ctx, g)
 	if err != nil {

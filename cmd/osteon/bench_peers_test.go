@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicomtest/corpus"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestBench(t *testing.T) {
 	t.Parallel()
 	files := corpus.Samples(t)
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"osteon/bench"
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 )
 
@@ -36,7 +37,7 @@ func (c *benchPlanCmd) Run(g *Globals) error {
 	}
 	plan, err := bench.NewPlan(request)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	return g.print(plan, func(w io.Writer) { printPlan(w, c.Sites, plan) })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/bench"
+	"osteon/cmd/osteon/term"
 )
 
 // benchScenarioCmd plays scenarios on rings that it starts itself.
@@ -32,7 +33,7 @@ func (c *benchScenarioCmd) Run(ctx context.Context, g *Globals) (err error) {
 		for _, name := range c.Names {
 			i := slices.IndexFunc(bench.Scenarios, func(s bench.Scenario) bool { return s.Name == name })
 			if i < 0 {
-				return fmt.Errorf("%w: no scenario %q: osteon bench scenario lists them", errUsage, name)
+				return fmt.Errorf("%w: no scenario %q: osteon bench scenario lists them", term.ErrUsage, name)
 			}
 			chosen = append(chosen, bench.Scenarios[i])
 		}
@@ -41,7 +42,7 @@ func (c *benchScenarioCmd) Run(ctx context.Context, g *Globals) (err error) {
 		return listScenarios(g)
 	}
 	if _, ok := bench.Profiles[c.Profile]; c.Profile != "" && !ok {
-		return fmt.Errorf("%w: no profile %q", errUsage, c.Profile)
+		return fmt.Errorf("%w: no profile %q", term.ErrUsage, c.Profile)
 	}
 	ctx, binary, dir, remove, err := benchDir(ctx, g)
 	if err != nil {

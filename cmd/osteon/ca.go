@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -24,7 +25,7 @@ type caAddCmd struct {
 func (c caAddCmd) Run(ctx context.Context, g *Globals) error {
 	der, err := readCertificate(c.Cert)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	admin, err := g.admin()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -94,7 +95,7 @@ func startFleetIn(t testing.TB, dir string, plan []seat) *fleet {
 		f.awaitReady(n)
 	}
 	f.awaitStatus(first.testNode, "sees all votes placed", func(s node.Status) bool {
-		return len(s.Nodes) == len(plan) && votesPlaced(s.Nodes)
+		return len(s.Nodes) == len(plan) && devring.VotesPlaced(s.Nodes)
 	})
 	return f
 }

@@ -809,23 +809,6 @@ func TestDevLeavesNoProcess(t *testing.T) {
 	}
 }
 
-// What a ring has chosen for a node that is down now, no other ring takes.
-func TestPortsAreChosenOnce(t *testing.T) {
-	chosen := map[int]bool{}
-	for range 700 { // of 22,000: some eleven would come again
-		port, err := holdPort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		port.release()
-		defer syscall.Close(port.claim)
-		if chosen[port.number] {
-			t.Errorf("port %d was chosen twice", port.number)
-		}
-		chosen[port.number] = true
-	}
-}
-
 // running reports whether a process exists and is more than an exit code nobody fetched.
 func running(pid int) bool {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/stat", pid))

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/parse"
 	"osteon/node"
 )
@@ -69,12 +70,8 @@ func (f listenFlags) apply(cfg *node.Config) (faults []string) {
 	return faults
 }
 
-// These variables have no setting in the file. The container image and the chart set the first, and
-// osteon dev sets the second for its nodes.
-const (
-	newNodeAuthVariable = "OSTEON_NEW_NODE_HTTP_AUTH"
-	trialVariable       = "OSTEON_TRIAL"
-)
+// newNodeAuthVariable has no setting in the file. The container image and the chart set it.
+const newNodeAuthVariable = "OSTEON_NEW_NODE_HTTP_AUTH"
 
 func applyVariables(cfg *node.Config) (faults []string) {
 	read := func(name string) (on bool) {
@@ -86,7 +83,7 @@ func applyVariables(cfg *node.Config) (faults []string) {
 		}
 		return on
 	}
-	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(trialVariable)
+	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(devring.TrialVariable)
 	return faults
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 	"osteon/node"
@@ -165,7 +166,7 @@ func (d *configDecoder) section(n *yaml.Node, section string, to reflect.Value) 
 	for pair := range slices.Chunk(n.Content, 2) {
 		d.values++
 		if first := keys[pair[0].Value]; first != nil {
-			d.fault(pair[0], escapeText(full(pair[0].Value)), fmt.Sprintf("is already set in line %d: keep one of the two", first.Line))
+			d.fault(pair[0], term.Escape(full(pair[0].Value)), fmt.Sprintf("is already set in line %d: keep one of the two", first.Line))
 			continue
 		}
 		keys[pair[0].Value], unique.Content = pair[0], append(unique.Content, pair...)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -30,7 +31,7 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 		if r.Looked.IsZero() {
 			fmt.Fprintln(w, "this node   has not yet checked which shards to copy")
 		} else {
-			fmt.Fprintf(w, "this node   %d of its %d shards are there, %s wait, as of %s\n", max(0, r.Shards-r.Waiting-r.Missing), r.Shards, bytesText(r.WaitingBytes), r.Looked.Local().Format(time.TimeOnly))
+			fmt.Fprintf(w, "this node   %d of its %d shards are there, %s wait, as of %s\n", max(0, r.Shards-r.Waiting-r.Missing), r.Shards, term.Bytes(r.WaitingBytes), r.Looked.Local().Format(time.TimeOnly))
 		}
 		if !r.Oldest.IsZero() {
 			fmt.Fprintf(w, "behind      since %s\n", r.Oldest.Local().Format(time.DateTime))
@@ -39,16 +40,16 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 			fmt.Fprintln(w, "keys        missing: nobody can read the copy without them; osteon key escrow shows whether the automatic key backup is on")
 		}
 		if r.Why != "" {
-			fmt.Fprintf(w, "failed      %s\n", escapeText(r.Why))
+			fmt.Fprintf(w, "failed      %s\n", term.Escape(r.Why))
 		}
 		for _, f := range findings {
 			if f.Health != node.HealthGood {
-				fmt.Fprintf(w, "alarm       %s\n            %s\n", escapeText(f.Found), f.Remedy)
+				fmt.Fprintf(w, "alarm       %s\n            %s\n", term.Escape(f.Found), f.Remedy)
 			}
 		}
 	})
 	if err == nil && !c.Anew && slices.ContainsFunc(findings, func(f node.Finding) bool { return f.Health == node.HealthBad }) {
-		return fmt.Errorf("%w: the off-ring copy needs attention", errPartly)
+		return fmt.Errorf("%w: the off-ring copy needs attention", term.ErrPartly)
 	}
 	return err
 }

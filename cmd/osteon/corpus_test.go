@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest/corpus"
 	"osteon/dicomsvc/dimse"
@@ -46,14 +47,14 @@ const (
 var corpusUpdate = flag.Bool("corpus-update", false, "write testdata/corpus-outcomes.tsv from what TestCorpus saw")
 
 // realSamples reads the corpus's sample files in the order of their short names.
-func realSamples(t *testing.T) (samples []sample) {
+func realSamples(t *testing.T) (samples []devring.Sample) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(corpus.Samples(t), "*.dcm"))
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("list the samples: %d files, %v", len(paths), err)
 	}
 	for _, path := range paths {
-		s, err := readSample(path)
+		s, err := devring.ReadSample(path)
 		if err != nil {
 			t.Fatalf("read %s: %v", path, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest/corpus"
@@ -49,7 +50,7 @@ func (p *storescp) takesDecoded(f *corpusFile) bool {
 // startStorescp runs storescp until the end of the test.
 func startStorescp(t *testing.T, title string) *storescp {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,13 +175,13 @@ func TestDCMTK(t *testing.T) {
 	for _, n := range r.nodes {
 		dcmtkRun(t, nil, "echoscu", n.target()...)
 	}
-	var sent []sample
+	var sent []devring.Sample
 	for _, s := range samples {
-		proposal, ok := dcmtkProposals[s.syntax]
+		proposal, ok := dcmtkProposals[s.Syntax]
 		if !ok { // DCMTK 3.6 does not know it
 			continue
 		}
-		args := append([]string{"-R", proposal}, append(in.target(), s.path)...)
+		args := append([]string{"-R", proposal}, append(in.target(), s.Path)...)
 		dcmtkRun(t, []string{"TCP_NODELAY=1"}, "storescu", args...)
 		dcmtkRun(t, nil, "storescu", args...) // the same again: nothing new
 		sent = append(sent, s)
@@ -188,8 +189,8 @@ func TestDCMTK(t *testing.T) {
 	if len(sent) < len(samples)-5 {
 		t.Errorf("storescu can send %d of %d samples only", len(sent), len(samples))
 	}
-	for uid, instances := range byStudy(sent) {
-		r.eventually("the study of "+instances[0].path+" found by findscu", func() bool {
+	for uid, instances := range devring.ByStudy(sent) {
+		r.eventually("the study of "+instances[0].Path+" found by findscu", func() bool {
 			args := append([]string{"-v", "-S", "-k", "QueryRetrieveLevel=STUDY", "-k", "StudyInstanceUID=" + uid,
 				"-k", "NumberOfStudyRelatedInstances", "-k", "PatientName"}, find.target()...)
 			answer := dcmtkRun(t, nil, "findscu", args...)
@@ -222,7 +223,7 @@ func checkReencoded(t *testing.T, r *testRing, path string) {
 }
 
 // checkDCMTKRetrieval moves and gets a study and compares what came with WADO-RS's answer.
-func checkDCMTKRetrieval(t *testing.T, n *testNode, peer *storescp, uid string, instances []sample) {
+func checkDCMTKRetrieval(t *testing.T, n *testNode, peer *storescp, uid string, instances []devring.Sample) {
 	t.Helper()
 	want, err := wadoStudy(context.Background(), n, uid)
 	if err != nil || len(want) != len(instances) {
@@ -234,7 +235,7 @@ func checkDCMTKRetrieval(t *testing.T, n *testNode, peer *storescp, uid string, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	compareReceived(t, "movescu, study of "+instances[0].path, moved, want)
+	compareReceived(t, "movescu, study of "+instances[0].Path, moved, want)
 	native := map[string]received{} // getscu proposes uncompressed syntaxes
 	for uid, in := range want {
 		if syntax, ok := dicom.LookupSyntax(in.syntax); ok && !syntax.Encapsulated && !syntax.Deflated {
@@ -250,21 +251,21 @@ func checkDCMTKRetrieval(t *testing.T, n *testNode, peer *storescp, uid string, 
 		}
 		return got
 	}
-	stored := instances[0].syntax // the instances of a sample study are in one syntax
+	stored := instances[0].Syntax // the instances of a sample study are in one syntax
 	if stored == dicom.ExplicitVRLittleEndian || dicomsvc.Convertible(pixel.Codecs{}, stored, dicom.ExplicitVRLittleEndian) {
 		for _, prefer := range []string{"+xy", "+xw", "+xd", "+xb", "+xn"} { // syntaxes that are not encoded here, before the native ones
 			got := getscu(prefer)
 			if len(got) != len(want) {
-				t.Errorf("getscu %s, study of %s: %d of %d instances", prefer, instances[0].path, len(got), len(want))
+				t.Errorf("getscu %s, study of %s: %d of %d instances", prefer, instances[0].Path, len(got), len(want))
 			} else if len(native) == len(want) {
-				compareReceived(t, "getscu "+prefer+", study of "+instances[0].path, got, native)
+				compareReceived(t, "getscu "+prefer+", study of "+instances[0].Path, got, native)
 			}
 		}
 	}
 	if len(native) < len(want) {
 		return
 	}
-	compareReceived(t, "getscu, study of "+instances[0].path, getscu("+xe"), native)
+	compareReceived(t, "getscu, study of "+instances[0].Path, getscu("+xe"), native)
 }
 
 // compareReceived wants the same bytes, or where a program asked for another syntax the same values.

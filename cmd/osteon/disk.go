@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -43,7 +44,7 @@ func printDisks(w io.Writer, list []node.DiskReport) {
 		for _, v := range d.Devices {
 			drives = append(drives, strings.Join(strings.Fields(v.Name+" "+v.Model+" "+v.Serial), " "))
 		}
-		t.row(d.Path, d.Disk, state, d.Holds.Shards, bytesText(d.Holds.Bytes), bytesText(d.Free), bytesText(d.Total),
+		t.row(d.Path, d.Disk, state, d.Holds.Shards, term.Bytes(d.Holds.Bytes), term.Bytes(d.Free), term.Bytes(d.Total),
 			d.Errors, orNone(strings.Join(drives, ", ")))
 	}
 	t.flush()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -38,7 +39,7 @@ func (c drillRunCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	if !r.Good {
-		return fmt.Errorf("%w: %d of %d studies cannot be read without %s", errPartly, r.FailedStudies, r.Studies, strings.Join(r.Asked, ", "))
+		return fmt.Errorf("%w: %d of %d studies cannot be read without %s", term.ErrPartly, r.FailedStudies, r.Studies, strings.Join(r.Asked, ", "))
 	}
 	return nil
 }
@@ -83,9 +84,9 @@ func printDrill(w io.Writer, r node.DrillReport) {
 	took := time.Duration(r.Took)
 	rate := ""
 	if took > 0 {
-		rate = fmt.Sprintf(", %s a second", bytesText(int64(float64(r.Bytes)/took.Seconds())))
+		rate = fmt.Sprintf(", %s a second", term.Bytes(int64(float64(r.Bytes)/took.Seconds())))
 	}
-	fmt.Fprintf(w, "read       %d studies, %d instances, %s in %s%s\n", r.Studies, r.Instances, bytesText(r.Bytes), took, rate)
+	fmt.Fprintf(w, "read       %d studies, %d instances, %s in %s%s\n", r.Studies, r.Instances, term.Bytes(r.Bytes), took, rate)
 	if r.Good {
 		fmt.Fprintln(w, "result     good: every instance is as it was received")
 	} else {

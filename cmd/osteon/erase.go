@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/textfile"
 	"osteon/node"
@@ -39,7 +40,7 @@ func (g *Globals) ask(ctx context.Context, r node.Request, f signFlags) error {
 		return err
 	}
 	if f.Signature != "" {
-		return fmt.Errorf("%w: a new request cannot have a signature yet: create the request first, then run osteon erase approve --signature", errUsage)
+		return fmt.Errorf("%w: a new request cannot have a signature yet: create the request first, then run osteon erase approve --signature", term.ErrUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -255,7 +256,7 @@ type eraseApproveCmd struct {
 
 func (c eraseApproveCmd) Run(ctx context.Context, g *Globals) error {
 	if c.As == "" {
-		return fmt.Errorf("%w: name the approver with --as NAME", errUsage)
+		return fmt.Errorf("%w: name the approver with --as NAME", term.ErrUsage)
 	}
 	if err := c.check(); err != nil {
 		return err
@@ -430,11 +431,11 @@ type eraseVerifyCmd struct {
 func (c eraseVerifyCmd) Run(ctx context.Context, g *Globals) error {
 	text, err := textfile.ReadFile(c.File, erasureCertificateBytesMax)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	var signed node.SignedCertificate
 	if err := json.Unmarshal(text, &signed); err != nil {
-		return fmt.Errorf("%w: %s: %w", errUsage, c.File, err)
+		return fmt.Errorf("%w: %s: %w", term.ErrUsage, c.File, err)
 	}
 	admin, err := g.admin()
 	if err != nil {

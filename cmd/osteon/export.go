@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/rescue"
 	"osteon/node"
 )
@@ -22,7 +23,7 @@ type exportCmd struct {
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if c.All == (c.UID != "") {
-		return fmt.Errorf("%w: want the UID of a study, or --all", errUsage)
+		return fmt.Errorf("%w: want the UID of a study, or --all", term.ErrUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -39,7 +40,7 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	case err != nil && files == 0:
 		return fmt.Errorf("nothing exported: %w", err)
 	case err != nil:
-		return fmt.Errorf("%w: files written to %s: %d: %w", errPartly, c.Out, files, err)
+		return fmt.Errorf("%w: files written to %s: %d: %w", term.ErrPartly, c.Out, files, err)
 	}
 	return g.print(map[string]any{"study": c.UID, "files": files, "dir": c.Out}, func(w io.Writer) {
 		fmt.Fprintf(w, "%d files written to %s\n", files, filepath.Clean(c.Out))
@@ -79,7 +80,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 	r := exported{Dir: c.Out}
 	for uid, err := range admin.AllStudies(ctx) {
 		if err != nil {
-			return fmt.Errorf("%w: %d studies written: %w", errPartly, r.Studies, err)
+			return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
 		}
 		dir := filepath.Join(c.Out, rescue.FileName(uid))
 		if _, err := os.Stat(dir); err == nil {
@@ -91,7 +92,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 		case errors.Is(err, node.ErrNotFound):
 			r.Hidden++
 		case errors.Is(err, errNotWritten), errors.Is(err, node.ErrRing), ctx.Err() != nil:
-			return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", errPartly, r.Studies, err)
+			return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", term.ErrPartly, r.Studies, err)
 		case err != nil:
 			r.Failed++
 			fmt.Fprintf(g.stderr, "osteon: study %s: %v\n", uid, err)
@@ -106,7 +107,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 		return err
 	}
 	if r.Failed > 0 {
-		return fmt.Errorf("%w: %d studies could not be read: the same command tries them again", errPartly, r.Failed)
+		return fmt.Errorf("%w: %d studies could not be read: the same command tries them again", term.ErrPartly, r.Failed)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 )
 
@@ -28,7 +29,7 @@ type dcmqrscp struct {
 
 func newDcmqrscp(t *testing.T, title string) *dcmqrscp {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,13 +82,13 @@ func TestFetchFromOtherArchives(t *testing.T) {
 	n, other := r.nodes[0], r.nodes[1]
 	old.start([]*testNode{other})
 	dcmtk.start(t, other)
-	byName := map[string]sample{}
+	byName := map[string]devring.Sample{}
 	for _, s := range samples {
-		byName[filepath.Base(s.path)] = s
+		byName[filepath.Base(s.Path)] = s
 	}
 	keep := func(names ...string) {
 		for _, name := range names {
-			file, err := os.ReadFile(byName[name].path)
+			file, err := os.ReadFile(byName[name].Path)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +110,7 @@ func TestFetchFromOtherArchives(t *testing.T) {
 	counts("once more", fetched(t, n, exitOK, old.title, "--date", "20180916-20180919"), 1, 4, 4, 0, 0)
 	r.awaitApplied(r.nodes...)
 	for _, name := range []string{"mr-epi-001.dcm", "mr-epi-004.dcm"} {
-		in, err := fileInstance(byName[name].path)
+		in, err := fileInstance(byName[name].Path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,32 +120,32 @@ func TestFetchFromOtherArchives(t *testing.T) {
 	// By C-MOVE, which sends to the other node; what Orthanc cannot send is named.
 	brain, odd := byName["mr-brain-002.dcm"], byName["ct-htj2k.dcm"]
 	keep("mr-brain-002.dcm", "mr-brain-003.dcm", "mr-brain-004.dcm", "ct-htj2k.dcm")
-	counts("by C-MOVE", fetched(t, n, exitOK, old.title, "--by", "move", brain.study), 1, 3, 0, 3, 0)
-	f := fetched(t, n, exitPartly, old.title, odd.study, brain.study)
+	counts("by C-MOVE", fetched(t, n, exitOK, old.title, "--by", "move", brain.Study), 1, 3, 0, 3, 0)
+	f := fetched(t, n, exitPartly, old.title, odd.Study, brain.Study)
 	counts("of which one cannot be sent", f, 2, 4, 3, 0, 1)
-	if f.Failed[0].SOPInstanceUID != odd.instance || f.Failed[0].Study != odd.study || f.Failed[0].Why == "" {
+	if f.Failed[0].SOPInstanceUID != odd.Instance || f.Failed[0].Study != odd.Study || f.Failed[0].Why == "" {
 		t.Errorf("failed: %+v", f.Failed)
 	}
 
 	// DCMTK's archive.
 	host, port, _ := net.SplitHostPort(dcmtk.address)
 	for _, name := range []string{"dx.dcm", "mr-implicit.dcm", "sr-basic.dcm"} {
-		dcmtkRun(t, nil, "storescu", "-aec", dcmtk.title, host, port, byName[name].path)
+		dcmtkRun(t, nil, "storescu", "-aec", dcmtk.title, host, port, byName[name].Path)
 	}
 	counts("by C-GET of dcmqrscp", fetched(t, n, exitOK, dcmtk.title, "--by", "get", "--patient", "123456"), 2, 2, 0, 2, 0)
-	counts("by C-MOVE of dcmqrscp", fetched(t, n, exitOK, dcmtk.title, "--by", "move", byName["sr-basic.dcm"].study), 1, 1, 0, 1, 0)
+	counts("by C-MOVE of dcmqrscp", fetched(t, n, exitOK, dcmtk.title, "--by", "move", byName["sr-basic.dcm"].Study), 1, 1, 0, 1, 0)
 
 	var out, stderr bytes.Buffer
 	if code := run([]string{"ae", "find", dcmtk.title, "--modality", "CT", "--dir", n.Dir}, &out, &stderr); code != exitFailed || !strings.Contains(stderr.String(), "does not search by ModalitiesInStudy") {
 		t.Errorf("a search for what dcmqrscp does not search by: exit code %d, %s%s", code, out.Bytes(), stderr.Bytes())
 	}
 	out.Reset()
-	if code := run([]string{"ae", "find", old.title, "--modality", "MR", "--patients", "--dir", n.Dir}, &out, &stderr); code != exitOK || !strings.Contains(out.String(), brain.study) || strings.Contains(out.String(), odd.study) {
+	if code := run([]string{"ae", "find", old.title, "--modality", "MR", "--patients", "--dir", n.Dir}, &out, &stderr); code != exitOK || !strings.Contains(out.String(), brain.Study) || strings.Contains(out.String(), odd.Study) {
 		t.Errorf("MR studies of Orthanc: exit code %d\n%s%s", code, out.Bytes(), stderr.Bytes())
 	}
 
 	// Over HTTP, as an admin's page does.
-	response, err := http.Post("http://"+n.HTTP+"/admin/v1/ae/"+old.title+"/fetch", "application/json", strings.NewReader(`{"study":"`+byName["ct-small.dcm"].study+`"}`))
+	response, err := http.Post("http://"+n.HTTP+"/admin/v1/ae/"+old.title+"/fetch", "application/json", strings.NewReader(`{"study":"`+byName["ct-small.dcm"].Study+`"}`))
 	if err != nil {
 		t.Fatal(err)
 	}

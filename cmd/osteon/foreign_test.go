@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 )
 
@@ -158,9 +159,9 @@ func TestForeignClients(t *testing.T) {
 	f := &foreign{t: t, js: clientsDir(t)}
 	f.testRing = startRing(t, 3, 1, "--seal-quiet", "2s", "--ae", peer.title+"="+peer.address)
 	peer.start(f.nodes)
-	byName := map[string]sample{}
+	byName := map[string]devring.Sample{}
 	for _, s := range samples {
-		byName[filepath.Base(s.path)] = s
+		byName[filepath.Base(s.Path)] = s
 	}
 	for _, c := range []struct {
 		name string
@@ -187,27 +188,27 @@ func TestForeignClients(t *testing.T) {
 
 // sameObjects wants the instances of samples and no others among what came, with every standard value as it was: programs that are
 // not ours drop group lengths and padding, name another character set, and write private elements anew.
-func sameObjects(t *testing.T, what string, got map[string]received, want ...sample) {
+func sameObjects(t *testing.T, what string, got map[string]received, want ...devring.Sample) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Errorf("%s: %d instances, want %d", what, len(got), len(want))
 	}
 	for _, s := range want {
-		in, err := fileInstance(s.path)
+		in, err := fileInstance(s.Path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, ok := got[s.instance]
+		g, ok := got[s.Instance]
 		if !ok {
-			t.Errorf("%s: %s did not come", what, s.path)
+			t.Errorf("%s: %s did not come", what, s.Path)
 			continue
 		}
 		before, err1 := dicom.Decode(in.data, in.syntax, dicom.Limits{})
 		after, err2 := dicom.Decode(g.data, g.syntax, dicom.Limits{})
 		if err := errors.Join(err1, err2); err != nil {
-			t.Errorf("%s: %s: %v", what, s.path, err)
+			t.Errorf("%s: %s: %v", what, s.Path, err)
 		} else if tag, ok := sameValues(before, after); !ok {
-			t.Errorf("%s: %v of %s is another", what, tag, s.path)
+			t.Errorf("%s: %v of %s is another", what, tag, s.Path)
 		}
 	}
 }
@@ -238,11 +239,11 @@ func sameValues(a, b *dicom.Dataset) (dicom.Tag, bool) {
 	return 0, true
 }
 
-func (f *foreign) orthanc(peer *orthanc, samples map[string]sample) {
+func (f *foreign) orthanc(peer *orthanc, samples map[string]devring.Sample) {
 	t := f.t
-	sent := []sample{samples["mr-brain-002.dcm"], samples["mr-brain-003.dcm"], samples["mr-brain-004.dcm"]}
+	sent := []devring.Sample{samples["mr-brain-002.dcm"], samples["mr-brain-003.dcm"], samples["mr-brain-004.dcm"]}
 	for _, s := range sent {
-		file, err := os.ReadFile(s.path)
+		file, err := os.ReadFile(s.Path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +258,7 @@ func (f *foreign) orthanc(peer *orthanc, samples map[string]sample) {
 
 	// C-FIND at one node, C-MOVE to Orthanc itself at the same, as its interface has it.
 	var query struct{ ID string }
-	peer.must(&query, http.MethodPost, "/modalities/"+f.next().ID+"/query", map[string]any{"Level": "Study", "Query": map[string]string{"StudyInstanceUID": sent[0].study, "PatientName": ""}})
+	peer.must(&query, http.MethodPost, "/modalities/"+f.next().ID+"/query", map[string]any{"Level": "Study", "Query": map[string]string{"StudyInstanceUID": sent[0].Study, "PatientName": ""}})
 	var answers []string
 	if peer.must(&answers, http.MethodGet, "/queries/"+query.ID+"/answers", nil); len(answers) != 1 {
 		t.Fatalf("Orthanc found %d studies, want 1", len(answers))
@@ -268,42 +269,42 @@ func (f *foreign) orthanc(peer *orthanc, samples map[string]sample) {
 
 	// DICOMweb: it retrieves a study from one node and stores it to another.
 	peer.must(nil, http.MethodPost, "/dicom-web/servers/"+f.next().ID+"/retrieve", map[string]any{
-		"Resources": []any{map[string]string{"Study": sent[0].study}}, "Synchronous": true})
+		"Resources": []any{map[string]string{"Study": sent[0].Study}}, "Synchronous": true})
 	sameObjects(t, "WADO-RS to Orthanc", peer.files(), sent...)
 	peer.must(&studies, http.MethodGet, "/studies", nil)
 	peer.must(nil, http.MethodPost, "/dicom-web/servers/"+f.next().ID+"/stow", map[string]any{"Resources": studies, "Synchronous": true})
 	var list []map[string]any
-	peer.must(&list, http.MethodPost, "/dicom-web/servers/"+f.next().ID+"/qido", map[string]any{"Uri": "/studies", "Arguments": map[string]string{"StudyInstanceUID": sent[0].study}})
+	peer.must(&list, http.MethodPost, "/dicom-web/servers/"+f.next().ID+"/qido", map[string]any{"Uri": "/studies", "Arguments": map[string]string{"StudyInstanceUID": sent[0].Study}})
 	if len(list) != 1 {
 		t.Errorf("QIDO-RS by Orthanc: %d studies, want 1", len(list))
 	}
 	peer.clear()
 }
 
-func (f *foreign) dcmjs(peer *orthanc, samples map[string]sample) {
+func (f *foreign) dcmjs(peer *orthanc, samples map[string]devring.Sample) {
 	t := f.t
 	mr, sr, ct := samples["mr-implicit.dcm"], samples["sr-basic.dcm"], samples["ct-small.dcm"]
 	f.dimse("echo")
-	if answers := f.dimse("store", mr.path, sr.path, ct.path); len(answers) != 3 {
+	if answers := f.dimse("store", mr.Path, sr.Path, ct.Path); len(answers) != 3 {
 		t.Errorf("store: %v", answers)
 	}
 	f.awaitApplied(f.nodes...)
-	found := f.dimse("find", "StudyInstanceUID="+ct.study, "PatientName=", "ModalitiesInStudy=", "NumberOfStudyRelatedInstances=")
+	found := f.dimse("find", "StudyInstanceUID="+ct.Study, "PatientName=", "ModalitiesInStudy=", "NumberOfStudyRelatedInstances=")
 	if len(found) != 2 || !strings.Contains(fmt.Sprint(found[0]), "CompressedSamples^CT1") {
 		t.Errorf("find: %v", found)
 	}
-	if got := f.dimse("get", ct.study); len(got) < 2 || got[0]["received"] != ct.instance || got[0]["bytes"] != float64(128*128*2) {
+	if got := f.dimse("get", ct.Study); len(got) < 2 || got[0]["received"] != ct.Instance || got[0]["bytes"] != float64(128*128*2) {
 		t.Errorf("get: %v", got)
 	}
-	f.dimse("move", peer.title, mr.study)
+	f.dimse("move", peer.title, mr.Study)
 	sameObjects(t, "C-MOVE asked for by dcmjs-dimse", peer.files(), mr)
 	peer.clear()
 }
 
-func (f *foreign) dicomweb(samples map[string]sample) {
+func (f *foreign) dicomweb(samples map[string]devring.Sample) {
 	t := f.t
 	us, epi := samples["us-multiframe-jpeg.dcm"], samples["mr-epi-001.dcm"]
-	if answer := fmt.Sprint(f.web("store", us.path, epi.path)); strings.Contains(answer, "00081198") || !strings.Contains(answer, "00081199") {
+	if answer := fmt.Sprint(f.web("store", us.Path, epi.Path)); strings.Contains(answer, "00081198") || !strings.Contains(answer, "00081199") {
 		t.Errorf("store: %s", answer)
 	}
 	f.awaitApplied(f.nodes...)
@@ -311,26 +312,26 @@ func (f *foreign) dicomweb(samples map[string]sample) {
 		list, _ := answer.([]any)
 		return len(list)
 	}
-	if n := count(f.web("studies", "StudyInstanceUID="+us.study)); n != 1 {
+	if n := count(f.web("studies", "StudyInstanceUID="+us.Study)); n != 1 {
 		t.Errorf("%d studies, want 1", n)
 	}
-	if n := count(f.web("series", us.study)); n != 1 {
+	if n := count(f.web("series", us.Study)); n != 1 {
 		t.Errorf("%d series, want 1", n)
 	}
-	if n := count(f.web("instances", us.study)); n != 1 {
+	if n := count(f.web("instances", us.Study)); n != 1 {
 		t.Errorf("%d instances, want 1", n)
 	}
-	if n := count(f.web("metadata", us.study, us.series)); n != 1 {
+	if n := count(f.web("metadata", us.Study, us.Series)); n != 1 {
 		t.Errorf("metadata of %d instances, want 1", n)
 	}
-	if n := count(f.web("frames", us.study, us.series, us.instance, "1,2")); n != 2 {
+	if n := count(f.web("frames", us.Study, us.Series, us.Instance, "1,2")); n != 2 {
 		t.Errorf("%d frames, want 2", n)
 	}
-	if image := f.web("rendered", epi.study, epi.series, epi.instance); image != "PNG" {
+	if image := f.web("rendered", epi.Study, epi.Series, epi.Instance); image != "PNG" {
 		t.Errorf("rendered: %v", image)
 	}
 	dir := t.TempDir()
-	f.web("study", epi.study, dir)
+	f.web("study", epi.Study, dir)
 	got, err := (&storescp{dir: dir}).take()
 	if err != nil {
 		t.Fatal(err)
@@ -338,7 +339,7 @@ func (f *foreign) dicomweb(samples map[string]sample) {
 	sameObjects(t, "study by dicomweb-client", got, epi)
 }
 
-func (f *foreign) odil(samples map[string]sample) {
+func (f *foreign) odil(samples map[string]devring.Sample) {
 	t := f.t
 	dx := samples["dx.dcm"]
 	run := func(operation string, args ...string) string {
@@ -349,19 +350,19 @@ func (f *foreign) odil(samples map[string]sample) {
 		return strings.Join(lines, " ")
 	}
 	run("echo")
-	run("store", dx.path)
+	run("store", dx.Path)
 	f.awaitApplied(f.nodes...)
-	if got := run("find", "StudyInstanceUID="+dx.study); got != dx.study {
+	if got := run("find", "StudyInstanceUID="+dx.Study); got != dx.Study {
 		t.Errorf("find: %q", got)
 	}
-	if got := run("get", dx.study); got != dx.instance {
+	if got := run("get", dx.Study); got != dx.Instance {
 		t.Errorf("get: %q", got)
 	}
 }
 
 // pynetdicom has as many stores in flight on one association as the window lets, and finds what they brought by names that sound alike and
 // by the time of another zone, with extended negotiation and by QIDO-RS.
-func (f *foreign) pynetdicom(samples map[string]sample) {
+func (f *foreign) pynetdicom(samples map[string]devring.Sample) {
 	t := f.t
 	const python = "../../build/pynetdicom/bin/python" // .ci/deps puts it there
 	if _, err := os.Stat(python); err != nil {
@@ -391,7 +392,7 @@ func (f *foreign) pynetdicom(samples map[string]sample) {
 		return answer
 	}
 	const clock = ",StudyDate=20260302,StudyTime=003000,TimezoneOffsetFromUTC=+0100"
-	stores := []string{samples["ct-small.dcm"].path}
+	stores := []string{samples["ct-small.dcm"].Path}
 	for i := range 10 {
 		stores = append(stores, fmt.Sprintf("PatientName=%s^Ann,PatientID=PY%d%s", []string{"Meyer", "Schmidt"}[i%2], i, clock))
 	}
@@ -414,7 +415,7 @@ func (f *foreign) pynetdicom(samples map[string]sample) {
 
 // dciodvfy holds what leaves the ring, as stored and rewritten, against the modules of the standard: it may find no fault that the file did not
 // have when it came.
-func (f *foreign) dciodvfy(samples []sample) {
+func (f *foreign) dciodvfy(samples []devring.Sample) {
 	t := f.t
 	faults := func(path string) []string {
 		out, _ := exec.Command("dciodvfy", path).CombinedOutput()
@@ -431,14 +432,14 @@ func (f *foreign) dciodvfy(samples []sample) {
 		t.Fatalf("dciodvfy is needed: run .ci/deps (apt-get install dicom3tools): %v", err)
 	}
 	for _, s := range samples {
-		stored, err := find(context.Background(), f.nodes[0], "IMAGE", map[dicom.Tag]string{dicom.StudyInstanceUID: s.study, dicom.SeriesInstanceUID: s.series, dicom.SOPInstanceUID: s.instance})
+		stored, err := find(context.Background(), f.nodes[0], "IMAGE", map[dicom.Tag]string{dicom.StudyInstanceUID: s.Study, dicom.SeriesInstanceUID: s.Series, dicom.SOPInstanceUID: s.Instance})
 		if err != nil || len(stored) == 0 {
 			continue // none of the clients took it
 		}
-		before := faults(s.path)
+		before := faults(s.Path)
 		for _, syntax := range []string{"*", dicom.ExplicitVRLittleEndian} {
 			n := f.next()
-			req, _ := http.NewRequest(http.MethodGet, "http://"+n.HTTP+"/dicom-web/studies/"+s.study+"/series/"+s.series+"/instances/"+s.instance, nil)
+			req, _ := http.NewRequest(http.MethodGet, "http://"+n.HTTP+"/dicom-web/studies/"+s.Study+"/series/"+s.Series+"/instances/"+s.Instance, nil)
 			req.Header.Set("Accept", "application/dicom; transfer-syntax="+syntax)
 			response, err := http.DefaultClient.Do(req)
 			if err != nil {
@@ -456,11 +457,11 @@ func (f *foreign) dciodvfy(samples []sample) {
 			response.Body.Close()
 			file.Close()
 			if err != nil || response.StatusCode != http.StatusOK {
-				t.Fatalf("%s at %s: %s, %v", s.path, n.ID, response.Status, err)
+				t.Fatalf("%s at %s: %s, %v", s.Path, n.ID, response.Status, err)
 			}
 			for _, fault := range faults(path) {
 				if !slices.Contains(before, fault) {
-					t.Errorf("%s in %s: %s", s.path, syntax, fault)
+					t.Errorf("%s in %s: %s", s.Path, syntax, fault)
 				}
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dimse"
 )
 
@@ -20,7 +21,7 @@ import (
 func (f *foreign) startTold() (address string, heard func() []map[string]any) {
 	t := f.t
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

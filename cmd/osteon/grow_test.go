@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/node"
@@ -103,7 +104,7 @@ func newServed(t testing.TB, dir, id, site string) *served {
 	t.Helper()
 	s := &served{testNode: testNode{ID: id, Site: site, AET: "OSTEON", Dir: filepath.Join(dir, id)}}
 	for _, listen := range []*string{&s.DIMSE, &s.HTTP, &s.Link} {
-		port, err := freePort()
+		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -455,7 +456,7 @@ func TestTokensAreRefused(t *testing.T) {
 	}
 	word := newToken(t, &a.testNode, "--site", "b")
 	elsewhere := func(token *node.Token) {
-		port, err := freePort()
+		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicomtest"
 )
 
@@ -18,7 +19,7 @@ import (
 // source, and looks whether the servers listen.
 func haproxy(t *testing.T, source string, servers ...string) (address string) {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

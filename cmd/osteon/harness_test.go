@@ -27,6 +27,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -491,7 +492,7 @@ func noiseInstance(study, series, number, size int, seed uint64) instance {
 
 // fileInstance reads a DICOM file; the data set's bytes are kept as they are.
 func fileInstance(path string) (instance, error) {
-	s, err := readSample(path)
+	s, err := devring.ReadSample(path)
 	if err != nil {
 		return instance{}, err
 	}
@@ -499,13 +500,13 @@ func fileInstance(path string) (instance, error) {
 	if err != nil {
 		return instance{}, err
 	}
-	data := raw[s.offset:]
-	if dicom.SyntaxOf(s.syntax).Deflated && len(data)%2 == 1 {
+	data := raw[s.Offset:]
+	if dicom.SyntaxOf(s.Syntax).Deflated && len(data)%2 == 1 {
 		data = append(data, 0) // as readSample digests it
 	}
 	return instance{
-		class: s.class, uid: s.instance, study: s.study, series: s.series, syntax: s.syntax,
-		data: data, digest: s.digest,
+		class: s.Class, uid: s.Instance, study: s.Study, series: s.Series, syntax: s.Syntax,
+		data: data, digest: s.Digest,
 	}, nil
 }
 
@@ -630,7 +631,7 @@ func (r *testRing) checkReadable(n *testNode, in instance) {
 // freeAddress returns an address that nothing listens on.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -675,7 +676,7 @@ func writeDevConfig(t testing.TB, dir, id string, change func(*node.Config)) {
 	t.Helper()
 	cfg := node.Config{Dir: filepath.Join(dir, id)}
 	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
-		port, err := freePort()
+		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"osteon/cmd/osteon/term"
 )
 
 const (
@@ -29,7 +31,7 @@ func (c helpCmd) Run(g *Globals, parser *kong.Kong) error {
 		}
 		next := subcommand(n, word)
 		if next == nil {
-			return withHelpHint(fmt.Errorf("%w: %w", errUsage, unknownCommand(parser, n, word)), n)
+			return withHelpHint(fmt.Errorf("%w: %w", term.ErrUsage, unknownCommand(parser, n, word)), n)
 		}
 		n = next
 	}
@@ -216,7 +218,7 @@ func (e hintedError) Error() string {
 
 // withHelpHint adds the help command of n to a usage error that has none. Other errors pass.
 func withHelpHint(err error, n *kong.Node) error {
-	if !errors.Is(err, errUsage) || errors.As(err, new(hintedError)) {
+	if !errors.Is(err, term.ErrUsage) || errors.As(err, new(hintedError)) {
 		return err
 	}
 	return hintedError{err, helpCommand(n)}
@@ -227,7 +229,7 @@ func withHelpHint(err error, n *kong.Node) error {
 func explainParseError(g *Globals, err error) error {
 	var failed *kong.ParseError
 	if !errors.As(err, &failed) {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	parsed := failed.Context
 	n := selected(parsed)
@@ -242,7 +244,7 @@ func explainParseError(g *Globals, err error) error {
 			fmt.Fprintln(g.stderr)
 		}
 	}
-	return withHelpHint(fmt.Errorf("%w: %w", errUsage, err), n)
+	return withHelpHint(fmt.Errorf("%w: %w", term.ErrUsage, err), n)
 }
 
 // unknownCommand returns kong's error for a word that is no subcommand of group. The error

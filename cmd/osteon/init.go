@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node"
@@ -49,7 +50,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	}
 	site, err := parse.Site(place.SiteID(c.Site))
 	if err != nil {
-		return fmt.Errorf("%w: --site: %w", errUsage, err)
+		return fmt.Errorf("%w: --site: %w", term.ErrUsage, err)
 	}
 	result, err := node.Init(ctx, cfg, node.Env{}, node.InitRequest{
 		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,

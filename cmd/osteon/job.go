@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -36,7 +37,7 @@ func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error 
 				remaining = "about " + time.Duration(j.Remaining).String()
 			}
 			t.row(j.Kind, j.What, j.Since.Local().Format(time.DateTime), j.Left,
-				bytesText(j.LeftBytes), bytesText(j.TotalBytes), bytesText(j.Rate), remaining)
+				term.Bytes(j.LeftBytes), term.Bytes(j.TotalBytes), term.Bytes(j.Rate), remaining)
 		}
 	})
 }

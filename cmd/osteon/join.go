@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 	"osteon/erasure/place"
@@ -30,13 +31,13 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	if file, ok := strings.CutPrefix(word, "@"); ok {
 		raw, err := textfile.ReadFile(file, secretFileMax)
 		if err != nil {
-			return fmt.Errorf("%w: %w", errUsage, err)
+			return fmt.Errorf("%w: %w", term.ErrUsage, err)
 		}
 		word = string(raw)
 	}
 	token, err := node.ParseToken(parse.Trim(word))
 	if err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	result, err := node.Join(ctx, cfg, node.Env{}, node.JoinRequest{
 		Token: token, NodeName: parse.Trim(c.Name), Site: place.SiteID(parse.Trim(c.Site)), Witness: c.Witness,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/rescue"
 	"osteon/dicomsvc/textfile"
@@ -35,13 +36,13 @@ type unlockFlags struct {
 // unlocker reads the files that the flags name, and returns the function that decrypts a backup.
 func (f unlockFlags) unlocker() (unlock func(io.Reader) (io.Reader, error), err error) {
 	if f.Identity == "" && f.PassphraseFile == "" {
-		return nil, fmt.Errorf("%w: the backup is encrypted; give --identity with the recovery key, or --passphrase-file", errUsage)
+		return nil, fmt.Errorf("%w: the backup is encrypted; give --identity with the recovery key, or --passphrase-file", term.ErrUsage)
 	}
 	var keys rescue.Keys
 	if f.Identity != "" {
 		text, err := textfile.ReadFile(f.Identity, secretFileMax)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", errUsage, err)
+			return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 		}
 		for line := range strings.Lines(string(text)) {
 			keys.Identities += parse.Trim(line) + "\n"
@@ -71,7 +72,7 @@ type keyExportCmd struct {
 
 func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if (len(c.To) == 0) == (c.PassphraseFile == "") {
-		return fmt.Errorf("%w: choose how to encrypt the backup: give either --to or --passphrase-file", errUsage)
+		return fmt.Errorf("%w: choose how to encrypt the backup: give either --to or --passphrase-file", term.ErrUsage)
 	}
 	passphrase := ""
 	if c.PassphraseFile != "" {
@@ -128,14 +129,14 @@ func lacking(closed []rescue.PackEntry) error {
 	if len(closed) > named {
 		packs = append(packs, "more in the node's log")
 	}
-	return fmt.Errorf("%w: the file lacks the keys of %d packs, because the node cannot decrypt them: %s; keep your older backups, which may have these keys", errPartly, len(closed), strings.Join(packs, ", "))
+	return fmt.Errorf("%w: the file lacks the keys of %d packs, because the node cannot decrypt them: %s; keep your older backups, which may have these keys", term.ErrPartly, len(closed), strings.Join(packs, ", "))
 }
 
 // exportKeys writes the encrypted key table to w and returns the packs whose keys it lacks.
 func exportKeys(ctx context.Context, admin *node.Admin, w io.Writer, to []string, passphrase string) ([]rescue.PackEntry, error) {
 	locked, err := rescue.Lock(w, to, passphrase)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	table, err := admin.KeyTable(ctx)
 	if err != nil {
@@ -202,14 +203,14 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	if r.Closed > 0 {
 		return fmt.Errorf("%w: the file may lack the keys of %d packs with %d instances; %d of these packs could not be checked, because the node cannot decrypt their keys (see osteon doctor); keep this file and write a new backup to another",
-			errPartly, r.Packs-r.Opened, r.Instances, r.Closed)
+			term.ErrPartly, r.Packs-r.Opened, r.Instances, r.Closed)
 	}
 	if r.Unread > 0 {
 		return fmt.Errorf("%w: the file may lack the keys of %d packs with %d instances; %d of these packs could not be checked, because too few of their shards can be read now (see osteon status); check again later",
-			errPartly, r.Packs-r.Opened, r.Instances, r.Unread)
+			term.ErrPartly, r.Packs-r.Opened, r.Instances, r.Unread)
 	}
 	if r.Opened < r.Packs {
-		return fmt.Errorf("%w: %d packs with %d instances have no key in the file; write a new one with osteon backup", errPartly, r.Packs-r.Opened, r.Instances)
+		return fmt.Errorf("%w: %d packs with %d instances have no key in the file; write a new one with osteon backup", term.ErrPartly, r.Packs-r.Opened, r.Instances)
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 func readHead(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	defer f.Close()
 	return io.ReadAll(io.LimitReader(f, 4<<10))
@@ -244,7 +245,7 @@ func (g *Globals) verifyRootKey(ctx context.Context, file []byte) error {
 	if !r.Renewed.IsZero() {
 		why = "it belongs to another node, or predates the key change on " + r.Renewed.Local().Format(time.DateTime)
 	}
-	return fmt.Errorf("%w: this copy does not open the keys of node %s: %s; copy the root.key that the node has now", errPartly, r.Node, why)
+	return fmt.Errorf("%w: this copy does not open the keys of node %s: %s; copy the root.key that the node has now", term.ErrPartly, r.Node, why)
 }
 
 type keyEscrowCmd struct {
@@ -256,7 +257,7 @@ type keyEscrowCmd struct {
 
 func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Off && (len(c.To) > 0 || c.SaveRecoveryKey != "") {
-		return fmt.Errorf("%w: give either recipients or --off, not both", errUsage)
+		return fmt.Errorf("%w: give either recipients or --off, not both", term.ErrUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -324,7 +325,7 @@ func openKeys(path string, with unlockFlags) (*lockedTable, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUsage, err)
+		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	table, err := unlock(f)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 )
@@ -20,26 +21,26 @@ func readPassphrase(path string) (passphrase, raw string, err error) {
 	from := os.Stdin
 	if path != "-" {
 		if from, err = os.Open(path); err != nil {
-			return "", "", fmt.Errorf("%w: %w", errUsage, err)
+			return "", "", fmt.Errorf("%w: %w", term.ErrUsage, err)
 		}
 		defer from.Close()
 	}
 	data, err := io.ReadAll(io.LimitReader(from, secretFileMax))
 	if err != nil {
-		return "", "", fmt.Errorf("%w: %w", errUsage, err)
+		return "", "", fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	first, _, ended := bytes.Cut(data, []byte("\n"))
 	if !ended && len(data) == secretFileMax {
-		return "", "", fmt.Errorf("%w: the first line of %s is too long for a passphrase; the limit is 64 KiB", errUsage, path)
+		return "", "", fmt.Errorf("%w: the first line of %s is too long for a passphrase; the limit is 64 KiB", term.ErrUsage, path)
 	}
 	raw = strings.TrimSuffix(string(first), "\r")
 	text, err := io.ReadAll(textfile.NewReader(bytes.NewReader(data)))
 	passphrase, _, ended = strings.Cut(string(text), "\n")
 	switch {
 	case err != nil && !ended: // a fault in a later line does not matter
-		return "", raw, fmt.Errorf("%w: %s: %w", errUsage, path, err)
+		return "", raw, fmt.Errorf("%w: %s: %w", term.ErrUsage, path, err)
 	case passphrase == "":
-		return "", raw, fmt.Errorf("%w: the first line of %s is empty; put the passphrase there", errUsage, path)
+		return "", raw, fmt.Errorf("%w: the first line of %s is empty; put the passphrase there", term.ErrUsage, path)
 	}
 	return passphrase, raw, nil
 }
@@ -57,7 +58,7 @@ func recipientsOf(args []string) (recipients []string, err error) {
 		}
 	}
 	if len(args) > 0 && len(recipients) == 0 {
-		return nil, fmt.Errorf("%w: no recipient was found; give a public key (age1...)", errUsage)
+		return nil, fmt.Errorf("%w: no recipient was found; give a public key (age1...)", term.ErrUsage)
 	}
 	return recipients, nil
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -33,8 +34,6 @@ const (
 	exitRing     = 4
 	exitPartly   = 5
 )
-
-var errPartly = errors.New("done in part")
 
 // cli is the command line. Flags may also be set by OSTEON_* variables; a flag wins over the variable, the
 // variable over the configuration file.
@@ -144,7 +143,7 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 	switch {
 	case len(args) == 0:
 		run([]string{"help"}, stdout, stderr)
-		return report(&c.Globals, fmt.Errorf("%w: expected one of the commands above", errUsage))
+		return report(&c.Globals, fmt.Errorf("%w: expected one of the commands above", term.ErrUsage))
 	case len(args) == 2 && args[0] == completeRequest:
 		complete(parser.Model.Node, args[1]).print(stdout)
 		return exitOK
@@ -177,18 +176,16 @@ func report(g *Globals, err error) int {
 	return code
 }
 
-var errUsage = errors.New("usage")
-
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errUsage), errors.Is(err, node.ErrUsage), errors.Is(err, node.ErrNoNode),
+	case errors.Is(err, term.ErrUsage), errors.Is(err, node.ErrUsage), errors.Is(err, node.ErrNoNode),
 		errors.Is(err, node.ErrNodeExists), errors.Is(err, errConfig):
 		return exitUsage
 	case errors.Is(err, node.ErrNotFound):
 		return exitNotFound
 	case errors.Is(err, node.ErrRing):
 		return exitRing
-	case errors.Is(err, errPartly):
+	case errors.Is(err, term.ErrPartly):
 		return exitPartly
 	default:
 		return exitFailed
@@ -219,7 +216,7 @@ func (g *Globals) admin() (*node.Admin, error) {
 		return nil, fmt.Errorf("%w: %s", errConfig, strings.Join(faults, "\n"))
 	}
 	if cfg.Dir == "" {
-		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, or its configuration file with --config", errUsage)
+		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, or its configuration file with --config", term.ErrUsage)
 	}
 	return node.Dial(cfg.Dir), nil
 }

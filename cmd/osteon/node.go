@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -121,7 +122,7 @@ func printDuty(w io.Writer, r node.DutyResult, after string) {
 
 // printPreflight prints what is held, and what is survived without it.
 func printPreflight(w io.Writer, r node.Preflight, after string) {
-	fmt.Fprintf(w, "holds     %d shards, %s; %d instances in journals only\n", r.Shards, bytesText(r.Bytes), r.Copies)
+	fmt.Fprintf(w, "holds     %d shards, %s; %d instances in journals only\n", r.Shards, term.Bytes(r.Bytes), r.Copies)
 	t := newTable(w)
 	t.row(" ", "NOW", after)
 	then := survivalLines(r.After)
@@ -195,7 +196,7 @@ func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 	}
 	t, err := admin.CreateToken(ctx, r.Site, c.Valid)
 	if err != nil {
-		return fmt.Errorf("%w: node %s is removed, but there is no token yet: osteon token create --site %s: %w", errPartly, r.Node, r.Site, err)
+		return fmt.Errorf("%w: node %s is removed, but there is no token yet: osteon token create --site %s: %w", term.ErrPartly, r.Node, r.Site, err)
 	}
 	return g.print(struct {
 		node.DutyResult

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"osteon/cmd/osteon/devring"
 )
 
 // orthancWeb is where Debian's package has the DICOMweb plugin.
@@ -35,9 +37,9 @@ type orthanc struct {
 func newOrthanc(t *testing.T, title string) *orthanc {
 	t.Helper()
 	o := &orthanc{t: t, title: title, dir: t.TempDir()}
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err == nil {
-		o.httpPort, err = freePort()
+		o.httpPort, err = devring.FreePort()
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"filippo.io/age"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -92,7 +93,7 @@ func TestRecipientsFromFiles(t *testing.T) {
 	if err != nil || !slices.Equal(got, []string{"age1a", "age1b", "age1c", "age1d"}) {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, err := recipientsOf([]string{""}); !errors.Is(err, errUsage) {
+	if _, err := recipientsOf([]string{""}); !errors.Is(err, term.ErrUsage) {
 		t.Errorf("an empty recipient: %v", err)
 	}
 }

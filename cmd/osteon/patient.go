@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -52,10 +53,10 @@ func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 		return err
 	}
 	return g.print(p, func(w io.Writer) {
-		fmt.Fprintln(w, "patient", escapeText(p.Patient))
+		fmt.Fprintln(w, "patient", term.Escape(p.Patient))
 		printValues(w, p.Values)
 		for _, study := range p.Studies {
-			fmt.Fprintln(w, "study  ", escapeText(study))
+			fmt.Fprintln(w, "study  ", term.Escape(study))
 		}
 		for _, c := range p.Corrections {
 			printCorrection(w, c)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/node"
 )
@@ -116,22 +117,22 @@ func correctionText(c node.Correction) string {
 		{"patient", c.Patient}, {"study", c.Study}, {"series", c.Series}, {"question", c.Question}, {"to", c.To}, {"to", c.ToUID},
 	} {
 		if part.text != "" {
-			text += " " + part.name + " " + escapeText(part.text)
+			text += " " + part.name + " " + term.Escape(part.text)
 		}
 	}
 	return text
 }
 
 func printCorrection(w io.Writer, c node.Correction) {
-	fmt.Fprintf(w, "%d  %s\n   %s, %s: %s\n", c.Number, correctionText(c), c.At.Local().Format(time.DateTime), escapeText(c.By), escapeText(c.Why))
+	fmt.Fprintf(w, "%d  %s\n   %s, %s: %s\n", c.Number, correctionText(c), c.At.Local().Format(time.DateTime), term.Escape(c.By), term.Escape(c.Why))
 	printValues(w, c.Values)
 	if c.UndoneAt != nil {
-		fmt.Fprintf(w, "   undone %s, %s: %s\n", c.UndoneAt.Local().Format(time.DateTime), escapeText(c.UndoneBy), escapeText(c.UndoneWhy))
+		fmt.Fprintf(w, "   undone %s, %s: %s\n", c.UndoneAt.Local().Format(time.DateTime), term.Escape(c.UndoneBy), term.Escape(c.UndoneWhy))
 	}
 }
 
 func printValues(w io.Writer, values map[string]string) {
 	for _, keyword := range slices.Sorted(maps.Keys(values)) {
-		fmt.Fprintf(w, "   %s = %s\n", keyword, escapeText(values[keyword]))
+		fmt.Fprintf(w, "   %s = %s\n", keyword, term.Escape(values[keyword]))
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/node"
 )
 
@@ -114,7 +115,7 @@ func configureNode(t *testing.T, dir string, set func(*node.Config)) {
 	t.Helper()
 	cfg := node.Config{Dir: dir}
 	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
-		port, err := freePort()
+		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}

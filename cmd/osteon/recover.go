@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -34,7 +35,7 @@ func (c recoverCmd) Run(ctx context.Context, g *Globals) error {
 	serve, _ := g.next(c.listenFlags)
 	if c.Follow > 0 {
 		if c.Unsafe || len(c.With) > 0 {
-			return fmt.Errorf("%w: --follow cannot be combined with --unsafe or --with: use it on the other remaining nodes", errUsage)
+			return fmt.Errorf("%w: --follow cannot be combined with --unsafe or --with: use it on the other remaining nodes", term.ErrUsage)
 		}
 		if err := node.Follow(ctx, cfg, node.Env{}, c.Follow); err != nil {
 			return err

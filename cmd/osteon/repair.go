@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/node"
 )
@@ -47,7 +48,7 @@ func (g *Globals) repair(ask func(*node.Admin) (dicomsvc.RepairStatus, error)) e
 	return g.print(s, func(w io.Writer) {
 		fmt.Fprintln(w, repairLine(s))
 		if s.Made > 0 {
-			fmt.Fprintf(w, "this node made %d shards, %s, at %s/s\n", s.Made, bytesText(s.MadeBytes), bytesText(int64(s.Rate)))
+			fmt.Fprintf(w, "this node made %d shards, %s, at %s/s\n", s.Made, term.Bytes(s.MadeBytes), term.Bytes(int64(s.Rate)))
 		}
 		if !s.At.IsZero() {
 			fmt.Fprintf(w, "as of %s\n", s.At.Local().Format(time.DateTime))
@@ -65,13 +66,13 @@ func repairLine(s dicomsvc.RepairStatus) string {
 	}
 	add(s.Unreadable, "%d packs cannot be read until a node comes back, or their studies are sent again", s.Unreadable)
 	add(s.Urgent, "%d packs would not survive the loss of one more node", s.Urgent)
-	add(s.Shards, "%d shards (%s) must be rebuilt on other nodes", s.Shards, bytesText(s.Bytes))
+	add(s.Shards, "%d shards (%s) must be rebuilt on other nodes", s.Shards, term.Bytes(s.Bytes))
 	add(s.Stuck, "%d of them have no node to go to: add one", s.Stuck)
 	add(s.Resting, "%d shards are at nodes that may come back", s.Resting)
 	if len(parts) == 0 {
 		parts = append(parts, "every shard is in its place")
 	}
-	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, bytesText(s.WeakBytes))
+	add(s.Weak, "%d packs (%s) survive less than they should until they are resealed: osteon job list", s.Weak, term.Bytes(s.WeakBytes))
 	if s.Paused {
 		parts = append(parts, "PAUSED: run osteon repair resume to continue")
 	}

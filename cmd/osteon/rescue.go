@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
 	"osteon/node"
@@ -47,7 +48,7 @@ func (c rescueCmd) places() (dirs []string, copies []*bucket.Bucket, err error) 
 		}
 		b, err := bucket.Open(bucket.Config{To: at, Endpoint: c.Endpoint, Region: c.Region, Credentials: c.Credentials})
 		if err != nil {
-			return nil, nil, fmt.Errorf("%w: %w", errUsage, err)
+			return nil, nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 		}
 		copies = append(copies, b)
 	}
@@ -106,10 +107,10 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	if r.LostPacks == 0 && !r.Whole() {
-		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", errPartly, r.Unread)
+		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", term.ErrPartly, r.Unread)
 	}
 	if !r.Whole() {
-		return fmt.Errorf("%w: %d packs with %d instances were not rescued; see report.json, and add more directories to --shards if you have any", errPartly, r.LostPacks, r.LostInstances)
+		return fmt.Errorf("%w: %d packs with %d instances were not rescued; see report.json, and add more directories to --shards if you have any", term.ErrPartly, r.LostPacks, r.LostInstances)
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (c rescueCmd) table(ctx context.Context, nodes []*node.Remains, dirs []stri
 		return newestKeys(ctx, dirs, copies, c.unlockFlags, log)
 	}
 	if len(nodes) == 0 {
-		return nil, fmt.Errorf("%w: no keys found, because none of the directories can be opened with its own root.key; give a backup with --keys, and --identity or --passphrase-file", errUsage)
+		return nil, fmt.Errorf("%w: no keys found, because none of the directories can be opened with its own root.key; give a backup with --keys, and --identity or --passphrase-file", term.ErrUsage)
 	}
 	newest := slices.MaxFunc(nodes, func(a, b *node.Remains) int { return cmp.Compare(a.Applied(), b.Applied()) })
 	r, w := io.Pipe()
@@ -206,7 +207,7 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 	case len(left) > 0:
 		return nil, errors.Join(left...)
 	}
-	return nil, fmt.Errorf("%w: no %s was found beside the shards; give a backup with --keys", errUsage, node.EscrowFile)
+	return nil, fmt.Errorf("%w: no %s was found beside the shards; give a backup with --keys", term.ErrUsage, node.EscrowFile)
 }
 
 // readTable reads a key table to its end and returns the index of the catalog that it agrees with.
@@ -257,7 +258,7 @@ func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, 
 }
 
 func printRescue(w io.Writer, r *rescue.Report, dir string) {
-	fmt.Fprintf(w, "rescued     %d instances, %s, from %d packs, to %s\n", r.Instances, bytesText(r.Bytes), r.Packs, dir)
+	fmt.Fprintf(w, "rescued     %d instances, %s, from %d packs, to %s\n", r.Instances, term.Bytes(r.Bytes), r.Packs, dir)
 	fmt.Fprintf(w, "as of       %s, catalog index %d\n", r.Made.Local().Format(time.DateTime), r.Applied)
 	for _, line := range []struct {
 		n    int
@@ -285,6 +286,6 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		fmt.Fprintf(w, "%11d newer packs have too few readable shards; they may be reseals of the lost packs\n", r.Untraced)
 	}
 	for _, l := range r.Lost {
-		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, escapeText(l.Why))
+		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, term.Escape(l.Why))
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/devring"
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/rescue"
@@ -23,17 +25,17 @@ const (
 // storing stores rescued instances at an AE, one after the other on one association.
 type storing struct {
 	aet, address string
-	client       *dimse.Client // nil: there is none now
-	pairs        []sample      // of a class and a syntax: what it is opened for
+	client       *dimse.Client    // nil: there is none now
+	pairs        []devring.Sample // of a class and a syntax: what it is opened for
 }
 
 // newStoring reads AET@HOST:PORT and asks whether the AE is there.
 func newStoring(ctx context.Context, to string) (*storing, error) {
 	aet, address, ok := strings.Cut(to, "@")
 	if _, _, err := net.SplitHostPort(address); !ok || aet == "" || err != nil {
-		return nil, fmt.Errorf("%w: --store %s: want AET@HOST:PORT", errUsage, to)
+		return nil, fmt.Errorf("%w: --store %s: want AET@HOST:PORT", term.ErrUsage, to)
 	}
-	s := &storing{aet: aet, address: address, pairs: []sample{{class: dimse.VerificationClass, syntax: "1.2.840.10008.1.2"}}}
+	s := &storing{aet: aet, address: address, pairs: []devring.Sample{{Class: dimse.VerificationClass, Syntax: "1.2.840.10008.1.2"}}}
 	err := s.open(ctx)
 	if err == nil {
 		err = s.client.Echo(ctx)
@@ -54,7 +56,7 @@ func (s *storing) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	contexts, _ := contextsOf(s.pairs)
+	contexts, _ := devring.ContextsOf(s.pairs)
 	s.client, err = dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{CallingAE: rescueAET, CalledAE: s.aet, Contexts: contexts}})
 	return err
 }
@@ -75,7 +77,7 @@ func (s *storing) drop() {
 
 // store is a rescue.Config.Store.
 func (s *storing) store(ctx context.Context, in *rescue.Given) error {
-	if pair := (sample{class: in.SOPClassUID, syntax: in.TransferSyntaxUID}); !slices.Contains(s.pairs, pair) {
+	if pair := (devring.Sample{Class: in.SOPClassUID, Syntax: in.TransferSyntaxUID}); !slices.Contains(s.pairs, pair) {
 		if len(s.pairs) == rescuePairsMax {
 			s.pairs = nil
 		}

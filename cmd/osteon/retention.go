@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
 	"osteon/node"
@@ -150,7 +151,7 @@ func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
 	if c.At != "" {
 		var err error
 		if day, err = parse.Date(c.At); err != nil {
-			return fmt.Errorf("%w: --at: %w", errUsage, err)
+			return fmt.Errorf("%w: --at: %w", term.ErrUsage, err)
 		}
 	}
 	admin, err := g.admin()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc"
 	"osteon/node"
 )
@@ -49,7 +50,7 @@ func (c scrubNowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 		return err
 	}
 	if c.Wait && s.Waiting > 0 {
-		return fmt.Errorf("%w: %d damaged shards are not mended yet: %s", errPartly, s.Waiting, s.Why)
+		return fmt.Errorf("%w: %d damaged shards are not mended yet: %s", term.ErrPartly, s.Waiting, s.Why)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -57,7 +58,7 @@ func printStatus(w io.Writer, s node.Status) {
 	if h := s.Hot; h.Instances > 0 {
 		size := ""
 		if h.Bytes > 0 {
-			size = " (" + bytesText(h.Bytes) + ")"
+			size = " (" + term.Bytes(h.Bytes) + ")"
 		}
 		fmt.Fprintf(w, "cache     %d sealed instances%s can be read here without other nodes\n", h.Instances, size)
 	}
@@ -81,10 +82,10 @@ func printStatus(w io.Writer, s node.Status) {
 	}
 	for _, p := range s.Poison {
 		fmt.Fprintf(w, "poison    instance %s from %s made this node fail %d times, last at %s; keep the object for a bug report\n",
-			escapeText(p.SOPInstanceUID), escapeText(p.Caller), p.Strikes, p.Last.Local().Format(time.DateTime))
+			term.Escape(p.SOPInstanceUID), term.Escape(p.Caller), p.Strikes, p.Last.Local().Format(time.DateTime))
 	}
 	for _, c := range s.Concerns {
-		fmt.Fprintf(w, "%-9s %s: %s. %s\n", c.Health, c.Check, escapeText(c.Found), escapeText(c.Remedy))
+		fmt.Fprintf(w, "%-9s %s: %s. %s\n", c.Health, c.Check, term.Escape(c.Found), term.Escape(c.Remedy))
 	}
 	printNodes(w, s.Nodes)
 }
@@ -125,19 +126,6 @@ func printNodes(w io.Writer, nodes []node.NodeStatus) {
 		if !n.Live {
 			live = "down"
 		}
-		t.row(n.Name, n.Site, live, vote, n.Role, n.State, n.Address, bytesText(n.Free))
-	}
-}
-
-func bytesText(n int64) string {
-	switch {
-	case n <= 0:
-		return "-"
-	case n >= 1e9:
-		return fmt.Sprintf("%.1f GB", float64(n)/1e9)
-	case n >= 1e6:
-		return fmt.Sprintf("%.1f MB", float64(n)/1e6)
-	default:
-		return fmt.Sprintf("%d B", n)
+		t.row(n.Name, n.Site, live, vote, n.Role, n.State, n.Address, term.Bytes(n.Free))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -105,16 +106,16 @@ func (c studyShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 }
 
 func printStudy(w io.Writer, r node.StudyReport) {
-	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, bytesText(r.Bytes))
+	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, term.Bytes(r.Bytes))
 	for _, h := range r.Holds {
-		fmt.Fprintf(w, "held      %s: %s\n", h.ID, escapeText(h.Reason))
+		fmt.Fprintf(w, "held      %s: %s\n", h.ID, term.Escape(h.Reason))
 	}
 	printSurvivalUnder(w, "now", r.Survives)
 	if r.Wanted != "" {
 		fmt.Fprintf(w, "wanted    %s: the study will be resealed when the ring can meet this level\n", r.Wanted.Phrase())
 	}
 	for _, p := range r.Packs {
-		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, bytesText(p.Bytes), survivalText(p.Survives, outOfReach))
+		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, term.Bytes(p.Bytes), survivalText(p.Survives, outOfReach))
 		for i, s := range p.Shards {
 			state := ""
 			switch {
@@ -138,7 +139,7 @@ func printStudy(w io.Writer, r node.StudyReport) {
 		if v.Pack != "" {
 			where = "pack " + v.Pack
 		}
-		fmt.Fprintf(w, "version   %s  %s, %s, %s: %s\n", escapeText(v.SOPInstanceUID), served, v.State, bytesText(v.Bytes), where)
+		fmt.Fprintf(w, "version   %s  %s, %s, %s: %s\n", term.Escape(v.SOPInstanceUID), served, v.State, term.Bytes(v.Bytes), where)
 	}
 }
 
@@ -152,13 +153,13 @@ func (c studyVerifyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 		return err
 	}
 	err = g.print(r, func(w io.Writer) {
-		fmt.Fprintf(w, "%d of %d instances good, %s read\n", r.Good, r.Instances, bytesText(r.Bytes))
+		fmt.Fprintf(w, "%d of %d instances good, %s read\n", r.Good, r.Instances, term.Bytes(r.Bytes))
 		for _, f := range r.Faults {
 			fmt.Fprintln(w, f)
 		}
 	})
 	if err == nil && r.Good < r.Instances {
-		err = fmt.Errorf("%w: %d of %d instances are not readable", errPartly, r.Instances-r.Good, r.Instances)
+		err = fmt.Errorf("%w: %d of %d instances are not readable", term.ErrPartly, r.Instances-r.Good, r.Instances)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -24,7 +25,7 @@ func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	switch {
 	case c.Into == "" && (c.Patient == "" || c.Series != ""):
-		return fmt.Errorf("%w: name the patient to move the study to with --patient, or the study with --into", errUsage)
+		return fmt.Errorf("%w: name the patient to move the study to with --patient, or the study with --into", term.ErrUsage)
 	case strings.EqualFold(c.Into, "new"):
 		req.Kind, req.ToStudy, req.New = "series move", "", true
 	case c.Into != "":

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -81,7 +82,7 @@ type studyReleaseCmd struct {
 func (c studyReleaseCmd) Run(ctx context.Context, g *Globals) error {
 	if c.asks() {
 		if c.Hold != "" {
-			return fmt.Errorf("%w: approvers end all holds of a study, not one: leave --hold out", errUsage)
+			return fmt.Errorf("%w: approvers end all holds of a study, not one: leave --hold out", term.ErrUsage)
 		}
 		return g.ask(ctx, node.Request{Kind: "release", Studies: []string{c.UID}, Why: c.Reason}, c.signFlags)
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -40,7 +41,7 @@ func printSurvive(w io.Writer, r node.SurviveReport) {
 		fmt.Fprintln(w)
 		t := newTable(w, "STORED DATA", "PACKS", "NOT SEALED YET", "INSTANCES", "SIZE")
 		for _, c := range r.Stored {
-			t.row(survivalText(c.Survives, outOfReach), c.Packs, c.Journalled, c.Instances, bytesText(c.Bytes))
+			t.row(survivalText(c.Survives, outOfReach), c.Packs, c.Journalled, c.Instances, term.Bytes(c.Bytes))
 		}
 		t.flush()
 	}

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode"
-	"unicode/utf8"
+
+	"osteon/cmd/osteon/term"
 )
 
 // A tableWriter prints rows in aligned columns. It escapes every cell, so text from a DICOM object
@@ -28,28 +27,12 @@ func newTable(w io.Writer, headings ...any) tableWriter {
 func (t tableWriter) row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
-		texts[i] = cmp.Or(escapeText(fmt.Sprint(cell)), "-")
+		texts[i] = cmp.Or(term.Escape(fmt.Sprint(cell)), "-")
 	}
 	fmt.Fprintln(t.w, strings.Join(texts, "\t"))
 }
 
 func (t tableWriter) flush() { t.w.Flush() }
-
-// escapeText replaces control characters, line separators, marks that change the direction of text
-// and invalid UTF-8 by Go escapes such as \n and \x1b. Letters of every script stay as they are.
-func escapeText(s string) string {
-	var b strings.Builder
-	for len(s) > 0 {
-		r, size := utf8.DecodeRuneInString(s)
-		text := s[:size]
-		if r == utf8.RuneError && size == 1 || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) {
-			text = strings.Trim(strconv.QuoteToASCII(text), `"`)
-		}
-		b.WriteString(text)
-		s = s[size:]
-	}
-	return b.String()
-}
 
 // An escapingWriter escapes all that escapeText does, except line breaks and tabs. It keeps
 // commands to the terminal out of text that is not printed through a table.
@@ -60,10 +43,10 @@ func (e escapingWriter) Write(p []byte) (int, error) {
 	for rest := string(p); rest != ""; {
 		end := strings.IndexAny(rest, "\n\t")
 		if end < 0 {
-			b.WriteString(escapeText(rest))
+			b.WriteString(term.Escape(rest))
 			break
 		}
-		b.WriteString(escapeText(rest[:end]) + rest[end:end+1])
+		b.WriteString(term.Escape(rest[:end]) + rest[end:end+1])
 		rest = rest[end+1:]
 	}
 	if _, err := io.WriteString(e.w, b.String()); err != nil {

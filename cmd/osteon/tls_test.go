@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/node"
 )
@@ -96,7 +97,7 @@ func securePair(t *testing.T, keys authority, origin string) (r *testRing, nodes
 	r = &testRing{t: t, dir: keys.dir}
 	for i, id := range []string{"a1", "b1"} {
 		s := newServed(t, keys.dir, id, id[:1])
-		port, err := freePort()
+		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -268,7 +269,7 @@ func TestDICOMOverTLS(t *testing.T) {
 // secureStorescp runs DCMTK's storescp over TLS with a certificate; what it gets is in received.
 func secureStorescp(t *testing.T, keys authority, name string) (address string) {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
 )
@@ -32,11 +33,11 @@ type tokenCreateCmd struct {
 func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 	switch {
 	case c.HTTP && c.Site != "":
-		return fmt.Errorf("%w: --site is for join tokens, not for --http", errUsage)
+		return fmt.Errorf("%w: --site is for join tokens, not for --http", term.ErrUsage)
 	case c.HTTP && (c.Name == "" || len(c.Role) == 0):
-		return fmt.Errorf("%w: an HTTP token needs --name and --role read, store or admin", errUsage)
+		return fmt.Errorf("%w: an HTTP token needs --name and --role read, store or admin", term.ErrUsage)
 	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View) > 0):
-		return fmt.Errorf("%w: --name, --role and --view are for HTTP tokens: add --http", errUsage)
+		return fmt.Errorf("%w: --name, --role and --view are for HTTP tokens: add --http", term.ErrUsage)
 	}
 	admin, err := g.admin()
 	if err != nil {
@@ -60,7 +61,7 @@ func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, admin *node.
 	request := node.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
-			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", errUsage, *c.Valid)
+			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)
 		}
 		request.Valid = node.Duration(*c.Valid)
 	}

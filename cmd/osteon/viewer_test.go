@@ -24,6 +24,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
+
+	"osteon/cmd/osteon/devring"
 )
 
 var viewerShot = flag.String("viewer.shot", "", "where TestForeignClients writes what its viewer shows")
@@ -44,18 +46,18 @@ const viewerConfig = `window.config = {
 
 // viewer opens a study in OHIF, in headless Chromium, where the node that received it is dead, and wants its slices on the screen. Each request goes to
 // another of the nodes that are left.
-func (f *foreign) viewer(samples []sample) {
+func (f *foreign) viewer(samples []devring.Sample) {
 	t := f.t
 	receiver := f.next()
 	study := ""
 	for _, s := range samples {
-		if strings.HasPrefix(filepath.Base(s.path), "mr-epi-") {
-			in, err := fileInstance(s.path)
+		if strings.HasPrefix(filepath.Base(s.Path), "mr-epi-") {
+			in, err := fileInstance(s.Path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			f.mustStore(receiver, in)
-			study = s.study
+			study = s.Study
 		}
 	}
 	f.awaitApplied(f.nodes...)

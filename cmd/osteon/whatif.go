@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/node"
 )
@@ -38,7 +39,7 @@ func parseDown(words []string, kinds ...string) (map[string][]string, error) {
 		kind, name, _ := strings.Cut(word, "=")
 		kind, name = strings.ToLower(parse.Trim(kind)), parse.Trim(name)
 		if name == "" || !slices.Contains(kinds, kind) {
-			return nil, fmt.Errorf("%w: %q: want %s=NAME", errUsage, word, strings.Join(kinds, "=NAME or "))
+			return nil, fmt.Errorf("%w: %q: want %s=NAME", term.ErrUsage, word, strings.Join(kinds, "=NAME or "))
 		}
 		down[kind] = append(down[kind], name)
 	}
@@ -58,9 +59,9 @@ func printWhatIf(w io.Writer, r node.WhatIfReport) {
 	if len(r.DownAlready) > 0 {
 		fmt.Fprintf(w, "down now    %s\n", strings.Join(r.DownAlready, ", "))
 	}
-	fmt.Fprintf(w, "readable    %d studies, %d instances, %s\n", r.Readable.Studies, r.Readable.Instances, bytesText(r.Readable.Bytes))
+	fmt.Fprintf(w, "readable    %d studies, %d instances, %s\n", r.Readable.Studies, r.Readable.Instances, term.Bytes(r.Readable.Bytes))
 	if r.Unreadable.Instances > 0 {
-		fmt.Fprintf(w, "unreadable  %d studies, %d instances, %s until nodes are back\n", r.Unreadable.Studies, r.Unreadable.Instances, bytesText(r.Unreadable.Bytes))
+		fmt.Fprintf(w, "unreadable  %d studies, %d instances, %s until nodes are back\n", r.Unreadable.Studies, r.Unreadable.Instances, term.Bytes(r.Unreadable.Bytes))
 		for _, s := range r.UnreadableStudies {
 			fmt.Fprintf(w, "            %s\n", s)
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dicom"
 	"osteon/node"
 )
@@ -65,7 +66,7 @@ func (c worklistAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 	for done, name := range c.Files {
 		entries, err := readWorkEntries(name)
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w (%d of %d files added)", errUsage, name, err, done, len(c.Files))
+			return fmt.Errorf("%w: %s: %w (%d of %d files added)", term.ErrUsage, name, err, done, len(c.Files))
 		}
 		for i, entry := range entries {
 			line, err := admin.AddWork(ctx, entry)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node"
 )
 
@@ -21,7 +22,7 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 		return worklistSources(ctx, g, admin)
 	}
 	if c.Every < 0 || c.Stop && c.Every > 0 || c.Every > 0 && c.Date != "" {
-		return fmt.Errorf("%w: --every, --stop and --date do not go together", errUsage)
+		return fmt.Errorf("%w: --every, --stop and --date do not go together", term.ErrUsage)
 	}
 	r, err := admin.FetchWorklist(ctx, c.Title, node.WorklistFetch{Date: c.Date, Every: node.Duration(c.Every), Stop: c.Stop})
 	if err != nil {
@@ -43,10 +44,10 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 		return err
 	}
 	if r.Unproven != "" {
-		return fmt.Errorf("%w: the worklist may lack entries: %s; raise the limit on C-FIND results at %s", errPartly, r.Unproven, c.Title)
+		return fmt.Errorf("%w: the worklist may lack entries: %s; raise the limit on C-FIND results at %s", term.ErrPartly, r.Unproven, c.Title)
 	}
 	if r.Refused > 0 {
-		return fmt.Errorf("%w: %d entries are not good for modalities, the first because %s", errPartly, r.Refused, r.Why)
+		return fmt.Errorf("%w: %d entries are not good for modalities, the first because %s", term.ErrPartly, r.Refused, r.Why)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/node"
@@ -27,7 +28,7 @@ type ris struct {
 
 func startRIS(t *testing.T, title string) *ris {
 	t.Helper()
-	port, err := freePort()
+	port, err := devring.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}

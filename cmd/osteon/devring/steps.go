@@ -1,4 +1,4 @@
-package main
+package devring
 
 import (
 	"context"
@@ -9,14 +9,15 @@ import (
 	"slices"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
 )
 
 const demoPatience = 60 * time.Second
 
-// demoResult describes a demo in which every stored instance came back unchanged.
-type demoResult struct {
+// DemoResult describes a demo in which every stored instance came back unchanged.
+type DemoResult struct {
 	Event     string        `json:"event"` // always "demo"
 	Ring      place.RingID  `json:"ring"`
 	Nodes     []*devNode    `json:"nodes"`
@@ -27,15 +28,15 @@ type demoResult struct {
 	ReadAt    []string      `json:"read_at"` // the nodes that each returned every instance
 	Skipped   []skippedFile `json:"skipped"`
 
-	example sample // a stored instance for the suggested commands
+	example Sample // a stored instance for the suggested commands
 }
 
 // demo stores the files at different nodes, kills a site, reads everything back at each remaining
 // node, and restarts the site.
-func (r *devRing) demo(ctx context.Context, files sampleSet) (demoResult, error) {
-	result := demoResult{Event: "demo", Ring: r.Ring, Nodes: r.Nodes}
-	r.say("\n1. Store %s over DIMSE. The nodes take turns to receive a study.", numberOf(len(files.samples), "instance", "instances"))
-	stored, refused, err := r.storeAll(ctx, byStudy(files.samples))
+func (r *devRing) demo(ctx context.Context, files sampleSet) (DemoResult, error) {
+	result := DemoResult{Event: "demo", Ring: r.Ring, Nodes: r.Nodes}
+	r.say("\n1. Store %s over DIMSE. The nodes take turns to receive a study.", term.NumberOf(len(files.Samples), "instance", "instances"))
+	stored, refused, err := r.storeAll(ctx, ByStudy(files.Samples))
 	r.saySkipped(refused)
 	if err != nil {
 		return result, err
@@ -43,9 +44,9 @@ func (r *devRing) demo(ctx context.Context, files sampleSet) (demoResult, error)
 	if len(stored) == 0 {
 		return result, fmt.Errorf("the archive refused every file, for example %s", refused[0])
 	}
-	studies := byStudy(stored)
+	studies := ByStudy(stored)
 	result.Studies, result.Instances = len(studies), len(stored)
-	result.Skipped = append(append([]skippedFile{}, files.skipped...), refused...)
+	result.Skipped = append(append([]skippedFile{}, files.Skipped...), refused...)
 	result.example = exampleOf(studies)
 	if err := r.showStudies(ctx, studies, "stored", func(s node.StudyReport) bool { return r.cmd.Sites == 1 || s.State != "spooled" }); err != nil {
 		return result, err
@@ -89,28 +90,28 @@ func (r *devRing) demo(ctx context.Context, files sampleSet) (demoResult, error)
 }
 
 // conclude prints the result, as a summary or as one line of JSON.
-func (r *devRing) conclude(result demoResult) {
+func (r *devRing) conclude(result DemoResult) {
 	if r.g.JSON {
 		r.out.Lock()
 		defer r.out.Unlock()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		json.NewEncoder(r.g.stdout).Encode(result)
+		json.NewEncoder(r.g.Out).Encode(result)
 		return
 	}
 	without := ""
 	if result.LostSite != "" {
 		without = " while site " + result.LostSite + " was down"
 	}
-	r.say("\nRead back %d of %s%s. Every digest was equal.", result.Instances, numberOf(result.Instances, "stored instance", "stored instances"), without)
+	r.say("\nRead back %d of %s%s. Every digest was equal.", result.Instances, term.NumberOf(result.Instances, "stored instance", "stored instances"), without)
 	if len(result.Skipped) > 0 {
 		r.say("Not stored: %s. The files are named above.", countSkipped(result.Skipped))
 	}
 }
 
 // exampleOf picks an instance near the middle of the largest study.
-func exampleOf(studies map[string][]sample) sample {
-	var largest []sample
+func exampleOf(studies map[string][]Sample) Sample {
+	var largest []Sample
 	for _, uid := range slices.Sorted(maps.Keys(studies)) {
 		if len(studies[uid]) > len(largest) {
 			largest = studies[uid]
@@ -120,19 +121,19 @@ func exampleOf(studies map[string][]sample) sample {
 }
 
 // storeAll sends each study to the next node in turn.
-func (r *devRing) storeAll(ctx context.Context, studies map[string][]sample) (stored []sample, refused []skippedFile, err error) {
+func (r *devRing) storeAll(ctx context.Context, studies map[string][]Sample) (stored []Sample, refused []skippedFile, err error) {
 	total := 0
 	for _, samples := range studies {
 		total += len(samples)
 	}
 	bar := r.bar("storing", total)
-	defer bar.done()
+	defer bar.Done()
 	for i, uid := range slices.Sorted(maps.Keys(studies)) {
 		n := r.Nodes[i%len(r.Nodes)]
-		err := storeSamples(ctx, n, studies[uid], func(s sample, refusal string) {
-			bar.step()
+		err := storeSamples(ctx, n, studies[uid], func(s Sample, refusal string) {
+			bar.Step()
 			if refusal != "" {
-				refused = append(refused, skippedFile{s.path, skipRefused, refusal})
+				refused = append(refused, skippedFile{s.Path, skipRefused, refusal})
 				return
 			}
 			stored = append(stored, s)
@@ -145,21 +146,21 @@ func (r *devRing) storeAll(ctx context.Context, studies map[string][]sample) (st
 }
 
 // sealAll seals every study now instead of after its quiet time.
-func (r *devRing) sealAll(ctx context.Context, studies map[string][]sample) error {
+func (r *devRing) sealAll(ctx context.Context, studies map[string][]Sample) error {
 	bar := r.bar("sealing", len(studies))
-	defer bar.done()
+	defer bar.Done()
 	for _, uid := range slices.Sorted(maps.Keys(studies)) {
 		if err := node.Dial(r.Nodes[0].Dir).Seal(ctx, uid); err != nil {
 			return fmt.Errorf("seal: %w", err)
 		}
-		bar.step()
+		bar.Step()
 	}
 	return nil
 }
 
 // showStudies waits until the last node reports every study as ok. It then prints how many studies
 // survive which loss.
-func (r *devRing) showStudies(ctx context.Context, studies map[string][]sample, what string, ok func(node.StudyReport) bool) error {
+func (r *devRing) showStudies(ctx context.Context, studies map[string][]Sample, what string, ok func(node.StudyReport) bool) error {
 	admin := node.Dial(r.Nodes[len(r.Nodes)-1].Dir)
 	counts := map[string]int{}
 	for uid, samples := range studies {
@@ -170,7 +171,7 @@ func (r *devRing) showStudies(ctx context.Context, studies map[string][]sample, 
 		counts[string(report.Survives.Data)]++
 	}
 	for _, loss := range slices.Sorted(maps.Keys(counts)) {
-		r.say("   %s %s. The data survives the loss of %s.", numberOf(counts[loss], "study is", "studies are"), what, demoLoss(place.Survive(loss)))
+		r.say("   %s %s. The data survives the loss of %s.", term.NumberOf(counts[loss], "study is", "studies are"), what, demoLoss(place.Survive(loss)))
 	}
 	return nil
 }
@@ -213,9 +214,9 @@ func (r *devRing) awaitStudy(ctx context.Context, admin *node.Admin, uid, what s
 
 // readAll finds every study at one node by C-FIND, retrieves it by C-GET, and compares the digests.
 // It returns the number of bytes read.
-func (r *devRing) readAll(ctx context.Context, n *devNode, studies map[string][]sample) (total int64, err error) {
+func (r *devRing) readAll(ctx context.Context, n *devNode, studies map[string][]Sample) (total int64, err error) {
 	bar := r.bar("reading at "+n.ID, len(studies))
-	defer bar.done()
+	defer bar.Done()
 	began, count := time.Now(), 0
 	for uid, samples := range studies {
 		if err := findStudy(ctx, n, uid); err != nil {
@@ -227,10 +228,10 @@ func (r *devRing) readAll(ctx context.Context, n *devNode, studies map[string][]
 		}
 		total += size
 		count += len(samples)
-		bar.step()
+		bar.Step()
 	}
-	bar.done()
-	r.say("   Node %s returned %s (%s) in %.1f s, every digest equal.", n.ID, numberOf(count, "instance", "instances"), bytesText(total), time.Since(began).Seconds())
+	bar.Done()
+	r.say("   Node %s returned %s (%s) in %.1f s, every digest equal.", n.ID, term.NumberOf(count, "instance", "instances"), term.Bytes(total), time.Since(began).Seconds())
 	return total, nil
 }
 

@@ -1,4 +1,4 @@
-package main
+package term
 
 import (
 	"io"
@@ -10,43 +10,46 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 )
 
-// progress shows how far a long step is: a bar on a terminal, nothing elsewhere, where the plain lines of
+// Progress shows how far a long step is: a bar on a terminal, nothing elsewhere, where the plain lines of
 // the steps themselves are enough.
-type progress struct {
+type Progress struct {
 	container *mpb.Progress
 	bar       *mpb.Bar
 }
 
 const progressRefresh = 100 * time.Millisecond
 
-// newProgress begins a bar of total steps on w. The caller ends it with done.
-func newProgress(w io.Writer, what string, total int) *progress {
+// NewProgress begins a bar of total steps on w. The caller ends it with done.
+func NewProgress(w io.Writer, what string, total int) *Progress {
 	f, ok := w.(*os.File)
 	if !ok || !isTerminal(f) {
-		return &progress{}
+		return &Progress{}
 	}
-	p := &progress{container: mpb.New(mpb.WithOutput(f), mpb.WithWidth(48), mpb.WithRefreshRate(progressRefresh))}
+	p := &Progress{container: mpb.New(mpb.WithOutput(f), mpb.WithWidth(48), mpb.WithRefreshRate(progressRefresh))}
 	p.bar = p.container.New(int64(total), mpb.BarStyle(), mpb.BarRemoveOnComplete(),
 		mpb.PrependDecorators(decor.Name("   "+what+" ")), mpb.AppendDecorators(decor.CountersNoUnit("%d of %d")))
 	return p
 }
 
-// step says that one more is done.
-func (p *progress) step() {
+// Shown reports whether a bar is on the terminal now.
+func (p *Progress) Shown() bool { return p.bar != nil }
+
+// Step says that one more is done.
+func (p *Progress) Step() {
 	if p.bar != nil {
 		p.bar.Increment()
 	}
 }
 
-// at says how many are done.
-func (p *progress) at(done int) {
+// At says how many are done.
+func (p *Progress) At(done int) {
 	if p.bar != nil {
 		p.bar.SetCurrent(int64(done))
 	}
 }
 
-// done takes the bar away, complete or not; a second call does nothing.
-func (p *progress) done() {
+// Done takes the bar away, complete or not; a second call does nothing.
+func (p *Progress) Done() {
 	if p.bar == nil {
 		return
 	}

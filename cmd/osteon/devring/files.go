@@ -1,4 +1,4 @@
-package main
+package devring
 
 import (
 	"context"
@@ -11,23 +11,22 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/phantom"
 )
 
-const dicomdirClass = "1.2.840.10008.1.3.10"
+const DICOMDIRClass = "1.2.840.10008.1.3.10"
 
-// sample is one DICOM file that the demonstration stores.
-type sample struct {
-	path                  string
-	class, instance       string
-	study, series, syntax string
-	offset                int64 // where the data set begins in the file
-	digest                [sha256.Size]byte
+// Sample is one DICOM file that the demonstration stores.
+type Sample struct {
+	Path                  string
+	Class, Instance       string
+	Study, Series, Syntax string
+	Offset                int64 // where the data set begins in the file
+	Digest                [sha256.Size]byte
 }
 
 // A skippedFile is a file that the demo did not store.
@@ -39,9 +38,9 @@ type skippedFile struct {
 
 // The kinds of skipped files.
 const (
-	skipNotDICOM   = "not DICOM"
-	skipDICOMDIR   = "DICOMDIR"
-	skipDuplicate  = "duplicate"
+	SkipNotDICOM   = "not DICOM"
+	SkipDICOMDIR   = "DICOMDIR"
+	SkipDuplicate  = "duplicate"
 	skipLink       = "linked directory"
 	skipUnreadable = "unreadable"
 	skipRefused    = "refused"
@@ -49,13 +48,13 @@ const (
 
 func (f skippedFile) String() string {
 	if f.Reason == "" {
-		return fmt.Sprintf("%s (%s)", terminalSafe(f.Path), f.Kind)
+		return fmt.Sprintf("%s (%s)", term.Quote(f.Path), f.Kind)
 	}
-	return fmt.Sprintf("%s (%s: %s)", terminalSafe(f.Path), f.Kind, terminalSafe(f.Reason))
+	return fmt.Sprintf("%s (%s: %s)", term.Quote(f.Path), f.Kind, term.Quote(f.Reason))
 }
 
-// failedFiles returns the skipped files that may hold an instance which the archive now lacks.
-func failedFiles(skipped []skippedFile) []skippedFile {
+// FailedFiles returns the skipped files that may hold an instance which the archive now lacks.
+func FailedFiles(skipped []skippedFile) []skippedFile {
 	return slices.DeleteFunc(slices.Clone(skipped), func(f skippedFile) bool { return f.Kind != skipUnreadable && f.Kind != skipRefused })
 }
 
@@ -66,7 +65,7 @@ func countSkipped(skipped []skippedFile) string {
 		counts[f.Kind]++
 	}
 	var parts []string
-	for _, kind := range []string{skipNotDICOM, skipDICOMDIR, skipDuplicate, skipLink, skipUnreadable, skipRefused} {
+	for _, kind := range []string{SkipNotDICOM, SkipDICOMDIR, SkipDuplicate, skipLink, skipUnreadable, skipRefused} {
 		if counts[kind] > 0 {
 			parts = append(parts, fmt.Sprint(counts[kind], " ", kind))
 		}
@@ -76,20 +75,20 @@ func countSkipped(skipped []skippedFile) string {
 
 // A sampleSet accounts for every file under a directory. No two samples share a SOP Instance UID.
 type sampleSet struct {
-	samples []sample
-	skipped []skippedFile
+	Samples []Sample
+	Skipped []skippedFile
 }
 
 // findFiles scans a directory and reports what it found.
 func (r *devRing) findFiles(ctx context.Context, dir string) (sampleSet, error) {
-	r.say("Looking for DICOM files in %s.", terminalSafe(dir))
-	set, err := scanSamples(ctx, dir)
+	r.say("Looking for DICOM files in %s.", term.Quote(dir))
+	set, err := ScanSamples(ctx, dir)
 	if ctx.Err() != nil {
 		return set, errDemoInterrupted
 	}
-	r.saySkipped(set.skipped)
+	r.saySkipped(set.Skipped)
 	if err == nil {
-		r.say("   Found %s in %s.", numberOf(len(set.samples), "instance", "instances"), numberOf(len(byStudy(set.samples)), "study", "studies"))
+		r.say("   Found %s in %s.", term.NumberOf(len(set.Samples), "instance", "instances"), term.NumberOf(len(ByStudy(set.Samples)), "study", "studies"))
 	}
 	return set, err
 }
@@ -100,8 +99,8 @@ func (r *devRing) saySkipped(skipped []skippedFile) {
 	}
 }
 
-// scanSamples recognises the DICOM files under dir by their content. It fails if there is none.
-func scanSamples(ctx context.Context, dir string) (sampleSet, error) {
+// ScanSamples recognises the DICOM files under dir by their content. It fails if there is none.
+func ScanSamples(ctx context.Context, dir string) (sampleSet, error) {
 	var set sampleSet
 	first := map[string]int{} // index into set.samples, by SOP Instance UID
 	// The trailing separator makes WalkDir follow dir itself if it is a symbolic link.
@@ -113,28 +112,28 @@ func scanSamples(ctx context.Context, dir string) (sampleSet, error) {
 		if err == nil && d.IsDir() {
 			return nil
 		}
-		var s sample
+		var s Sample
 		if err == nil {
-			s, err = readSample(path)
+			s, err = ReadSample(path)
 		}
 		if err != nil {
-			set.skipped = append(set.skipped, skipFor(path, err))
-		} else if i, seen := first[s.instance]; !seen {
-			first[s.instance] = len(set.samples)
-			set.samples = append(set.samples, s)
-		} else if set.samples[i].digest == s.digest {
-			set.skipped = append(set.skipped, skippedFile{path, skipDuplicate, "a copy of " + set.samples[i].path})
+			set.Skipped = append(set.Skipped, skipFor(path, err))
+		} else if i, seen := first[s.Instance]; !seen {
+			first[s.Instance] = len(set.Samples)
+			set.Samples = append(set.Samples, s)
+		} else if set.Samples[i].Digest == s.Digest {
+			set.Skipped = append(set.Skipped, skippedFile{path, SkipDuplicate, "a copy of " + set.Samples[i].Path})
 		} else {
-			set.skipped = append(set.skipped, skippedFile{path, skipDuplicate, "other bytes under the SOP Instance UID of " + set.samples[i].path})
+			set.Skipped = append(set.Skipped, skippedFile{path, SkipDuplicate, "other bytes under the SOP Instance UID of " + set.Samples[i].Path})
 		}
 		return ctx.Err()
 	})
-	if err == nil && len(set.samples) == 0 {
+	if err == nil && len(set.Samples) == 0 {
 		found := "it has no files"
-		if len(set.skipped) > 0 {
-			found = "skipped: " + countSkipped(set.skipped)
+		if len(set.Skipped) > 0 {
+			found = "skipped: " + countSkipped(set.Skipped)
 		}
-		err = fmt.Errorf("%w: no DICOM file to store in %s (%s); choose a directory with DICOM files, and unpack any archives first", errUsage, terminalSafe(dir), found)
+		err = fmt.Errorf("%w: no DICOM file to store in %s (%s); choose a directory with DICOM files, and unpack any archives first", term.ErrUsage, term.Quote(dir), found)
 	}
 	return set, err
 }
@@ -149,9 +148,9 @@ func skipFor(path string, err error) skippedFile {
 	var pathError *fs.PathError
 	switch {
 	case errors.Is(err, dicom.ErrNotDICOM):
-		return skippedFile{Path: path, Kind: skipNotDICOM}
+		return skippedFile{Path: path, Kind: SkipNotDICOM}
 	case errors.Is(err, errDICOMDIR):
-		return skippedFile{Path: path, Kind: skipDICOMDIR}
+		return skippedFile{Path: path, Kind: SkipDICOMDIR}
 	case errors.Is(err, errLinkedDirectory):
 		return skippedFile{path, skipLink, err.Error()}
 	case errors.As(err, &pathError):
@@ -160,9 +159,9 @@ func skipFor(path string, err error) skippedFile {
 	return skippedFile{path, skipUnreadable, err.Error()}
 }
 
-// readSample reads a file's identifiers and digests its data set. It keeps only the header in memory.
-func readSample(path string) (sample, error) {
-	s := sample{path: path}
+// ReadSample reads a file's identifiers and digests its data set. It keeps only the header in memory.
+func ReadSample(path string) (Sample, error) {
+	s := Sample{Path: path}
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -181,7 +180,7 @@ func readSample(path string) (sample, error) {
 	if err != nil {
 		return s, err
 	}
-	if meta.String(dicom.MediaStorageSOPClassUID) == dicomdirClass {
+	if meta.String(dicom.MediaStorageSOPClassUID) == DICOMDIRClass {
 		return s, errDICOMDIR
 	}
 	digest := &sizedHash{Hash: sha256.New()}
@@ -199,12 +198,12 @@ func readSample(path string) (sample, error) {
 	if _, err := io.Copy(digest, body); err != nil {
 		return s, err
 	}
-	s.class, s.instance, s.study, s.series = facts.SOPClassUID, facts.SOPInstanceUID, facts.StudyInstanceUID, facts.SeriesInstanceUID
-	s.syntax, s.offset = syntax, info.Size()-digest.size
+	s.Class, s.Instance, s.Study, s.Series = facts.SOPClassUID, facts.SOPInstanceUID, facts.StudyInstanceUID, facts.SeriesInstanceUID
+	s.Syntax, s.Offset = syntax, info.Size()-digest.size
 	if dicom.SyntaxOf(syntax).Deflated && digest.size%2 == 1 {
 		digest.Write([]byte{0}) // DIMSE carries an even number of bytes: the pad of PS3.5 §A.5
 	}
-	digest.Sum(s.digest[:0])
+	digest.Sum(s.Digest[:0])
 	return s, nil
 }
 
@@ -223,14 +222,14 @@ func (h *sizedHash) Write(p []byte) (int, error) {
 func (r *devRing) generate(ctx context.Context, dir string) (sampleSet, error) {
 	objects := phantom.Objects()
 	bar := r.bar("generating", len(objects))
-	defer bar.done()
+	defer bar.Done()
 	for _, o := range objects {
 		if err := errors.Join(ctx.Err(), writePhantom(o, filepath.Join(dir, filepath.FromSlash(o.Name)))); err != nil {
 			return sampleSet{}, err
 		}
-		bar.step()
+		bar.Step()
 	}
-	return scanSamples(ctx, dir)
+	return ScanSamples(ctx, dir)
 }
 
 func writePhantom(o phantom.Object, path string) error {
@@ -244,26 +243,10 @@ func writePhantom(o phantom.Object, path string) error {
 	return errors.Join(o.Write(f), f.Close())
 }
 
-func byStudy(samples []sample) map[string][]sample {
-	out := map[string][]sample{}
+func ByStudy(samples []Sample) map[string][]Sample {
+	out := map[string][]Sample{}
 	for _, s := range samples {
-		out[s.study] = append(out[s.study], s)
+		out[s.Study] = append(out[s.Study], s)
 	}
 	return out
-}
-
-// numberOf returns a count with its noun, such as "1 study" or "2 studies".
-func numberOf(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
-}
-
-// terminalSafe quotes text that holds control characters or is not UTF-8.
-func terminalSafe(s string) string {
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(c rune) bool { return !strconv.IsPrint(c) }) {
-		return strconv.Quote(s)
-	}
-	return s
 }

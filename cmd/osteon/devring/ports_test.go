@@ -1,13 +1,18 @@
 //go:build linux
 
-package main
+package devring
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"osteon/node"
 )
 
 // A ring that is started again has the ports that it had, and its nodes take them only seconds later. No other ring is to choose one meanwhile.
@@ -22,7 +27,11 @@ func TestRingStartedAgainClaimsItsPorts(t *testing.T) {
 	if err := os.WriteFile(dir+".yaml", fmt.Appendf(nil, "dimse: {listen: \"127.0.0.1:%d\"}\n", port.number), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := &devRing{cmd: &devCmd{Level: "info"}, held: map[string][]*heldPort{}}
+	read := func(path string, into *node.Config) error {
+		text, err := os.ReadFile(path)
+		return errors.Join(err, yaml.Unmarshal(text, into))
+	}
+	r := &devRing{g: Options{ReadConfig: read}, cmd: &Dev{Level: "info"}, held: map[string][]*heldPort{}}
 	if _, err := r.config("a1", dir); err != nil {
 		t.Fatal(err)
 	}

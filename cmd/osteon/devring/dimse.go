@@ -1,4 +1,4 @@
-package main
+package devring
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 
+	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -27,20 +28,20 @@ func dial(ctx context.Context, n *devNode, contexts []dul.ProposedContext, roles
 	}})
 }
 
-// contextsOf proposes one context for each class and syntax of the samples.
-func contextsOf(samples []sample) (contexts []dul.ProposedContext, roles []dul.Role) {
+// ContextsOf proposes one context for each class and syntax of the samples.
+func ContextsOf(samples []Sample) (contexts []dul.ProposedContext, roles []dul.Role) {
 	type pair struct{ class, syntax string }
 	seen, classes := map[pair]bool{}, map[string]bool{}
 	for _, s := range samples {
-		if p := (pair{s.class, s.syntax}); !seen[p] {
+		if p := (pair{s.Class, s.Syntax}); !seen[p] {
 			seen[p] = true
 			contexts = append(contexts, dul.ProposedContext{
-				ID: byte(2*len(contexts) + 1), AbstractSyntax: s.class, TransferSyntaxes: []string{s.syntax},
+				ID: byte(2*len(contexts) + 1), AbstractSyntax: s.Class, TransferSyntaxes: []string{s.Syntax},
 			})
 		}
-		if !classes[s.class] {
-			classes[s.class] = true
-			roles = append(roles, dul.Role{SOPClass: s.class, SCU: false, SCP: true})
+		if !classes[s.Class] {
+			classes[s.Class] = true
+			roles = append(roles, dul.Role{SOPClass: s.Class, SCU: false, SCP: true})
 		}
 	}
 	return contexts, roles
@@ -48,8 +49,8 @@ func contextsOf(samples []sample) (contexts []dul.ProposedContext, roles []dul.R
 
 // storeSamples sends samples to a node over one association. It calls done for each sample, with
 // the node's reason if the node refused it.
-func storeSamples(ctx context.Context, n *devNode, samples []sample, done func(s sample, refusal string)) error {
-	contexts, _ := contextsOf(samples)
+func storeSamples(ctx context.Context, n *devNode, samples []Sample, done func(s Sample, refusal string)) error {
+	contexts, _ := ContextsOf(samples)
 	client, err := dial(ctx, n, contexts, nil)
 	if err != nil {
 		return err
@@ -58,26 +59,26 @@ func storeSamples(ctx context.Context, n *devNode, samples []sample, done func(s
 	for _, s := range samples {
 		refusal, err := storeSample(ctx, client, s)
 		if err != nil {
-			return fmt.Errorf("%s: %w", terminalSafe(s.path), err)
+			return fmt.Errorf("%s: %w", term.Quote(s.Path), err)
 		}
 		done(s, refusal)
 	}
 	return client.Release(ctx)
 }
 
-func storeSample(ctx context.Context, client *dimse.Client, s sample) (refusal string, err error) {
-	f, err := os.Open(s.path)
+func storeSample(ctx context.Context, client *dimse.Client, s Sample) (refusal string, err error) {
+	f, err := os.Open(s.Path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	if _, err := f.Seek(s.offset, io.SeekStart); err != nil {
+	if _, err := f.Seek(s.Offset, io.SeekStart); err != nil {
 		return "", err
 	}
-	response, err := client.Store(ctx, dimse.StoreArgs{SOPClass: s.class, SOPInstance: s.instance, Syntax: s.syntax, Data: f})
+	response, err := client.Store(ctx, dimse.StoreArgs{SOPClass: s.Class, SOPInstance: s.Instance, Syntax: s.Syntax, Data: f})
 	switch {
 	case errors.Is(err, dul.ErrContext):
-		return fmt.Sprintf("SOP class %s is not accepted in transfer syntax %s", s.class, s.syntax), nil
+		return fmt.Sprintf("SOP class %s is not accepted in transfer syntax %s", s.Class, s.Syntax), nil
 	case err == nil && !dimse.IsSuccess(response.Status):
 		return fmt.Sprintf("status %04XH %s", response.Status, response.ErrorComment), nil
 	}
@@ -109,8 +110,8 @@ func findStudy(ctx context.Context, n *devNode, uid string) error {
 }
 
 // getStudy retrieves a study and compares every instance with what was sent; it returns the bytes.
-func getStudy(ctx context.Context, n *devNode, uid string, samples []sample) (total int64, err error) {
-	contexts, roles := contextsOf(samples)
+func getStudy(ctx context.Context, n *devNode, uid string, samples []Sample) (total int64, err error) {
+	contexts, roles := ContextsOf(samples)
 	contexts = append(contexts, dul.ProposedContext{
 		ID: byte(2*len(contexts) + 1), AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian},
 	})
@@ -119,9 +120,9 @@ func getStudy(ctx context.Context, n *devNode, uid string, samples []sample) (to
 		return 0, err
 	}
 	defer client.Close()
-	want := map[string]sample{}
+	want := map[string]Sample{}
 	for _, s := range samples {
-		want[s.instance] = s
+		want[s.Instance] = s
 	}
 	id := new(dicom.Dataset)
 	id.SetStrings(dicom.QueryRetrieveLevel, "STUDY")
@@ -139,10 +140,10 @@ func getStudy(ctx context.Context, n *devNode, uid string, samples []sample) (to
 			switch {
 			case !ok:
 				differ = errors.New("an instance came that was not sent, or came twice")
-			case sub.Syntax != s.syntax:
-				differ = fmt.Errorf("%s came in transfer syntax %s, not %s", terminalSafe(s.path), sub.Syntax, s.syntax)
-			case [sha256.Size]byte(hash.Sum(nil)) != s.digest:
-				differ = fmt.Errorf("%s came with other bytes than were sent (%d)", terminalSafe(s.path), size)
+			case sub.Syntax != s.Syntax:
+				differ = fmt.Errorf("%s came in transfer syntax %s, not %s", term.Quote(s.Path), sub.Syntax, s.Syntax)
+			case [sha256.Size]byte(hash.Sum(nil)) != s.Digest:
+				differ = fmt.Errorf("%s came with other bytes than were sent (%d)", term.Quote(s.Path), size)
 			}
 			delete(want, sub.SOPInstance)
 			return dimse.StoreResponse{Status: dimse.StatusSuccess}
