@@ -55,11 +55,11 @@ type ringAPI struct {
 	cat    *catalog.Catalog
 }
 
-func (h *ringAPI) status(c call) (Status, error) { return h.Status(c.ctx) }
+func (h *ringAPI) status(c call) (Status, error) { return h.Health().Status(c.ctx) }
 
-func (h *ringAPI) jobs(c call) ([]Job, error) { return h.Node.jobs(c.ctx) }
+func (h *ringAPI) jobs(c call) ([]Job, error) { return h.Health().Jobs(c.ctx) }
 
-func (h *ringAPI) doctor(c call) (Checkup, error) { return h.Doctor(c.ctx), nil }
+func (h *ringAPI) doctor(c call) (Checkup, error) { return h.Health().Doctor(c.ctx), nil }
 
 func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.member.Ring().Snapshot(c.ctx) }
 

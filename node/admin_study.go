@@ -20,9 +20,11 @@ type studyAPI struct {
 	log    *slog.Logger
 }
 
-func (h *studyAPI) show(c call) (StudyReport, error) { return h.Study(c.ctx, c.uid()) }
+func (h *studyAPI) show(c call) (StudyReport, error) { return h.Health().Study(c.ctx, c.uid()) }
 
-func (h *studyAPI) verify(c call) (VerifyReport, error) { return h.Verify(c.ctx, c.by, c.uid()) }
+func (h *studyAPI) verify(c call) (VerifyReport, error) {
+	return h.Health().Verify(c.ctx, c.by, c.uid())
+}
 
 func (h *studyAPI) page(c call) ([]string, error) {
 	return h.cat.StudiesAfter(c.ctx, c.query.Get("uid"), studiesPage)

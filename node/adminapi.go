@@ -18,9 +18,9 @@ func (n *Node) openAdmin() listen.Routes {
 	})
 	socket := http.NewServeMux()
 	n.api.Mount(socket, func(*http.Request) catalog.Principal { return n.admin() })
-	n.healthRoutes(socket)
+	n.health.Routes(socket)
 	debugRoutes(socket)
-	routes := listen.Routes{Socket: socket, Monitor: n.healthRoutes}
+	routes := listen.Routes{Socket: socket, Monitor: n.health.Routes}
 	if web := n.servers.DICOMweb(); web != nil {
 		routes.Admin = n.api.Port(web)
 	}
@@ -28,10 +28,6 @@ func (n *Node) openAdmin() listen.Routes {
 }
 
 func (n *Node) admin() dicomsvc.Principal { return SocketCaller(n.id.Node) }
-
-func (n *Node) showAE(title string) (ListedAE, error) { return n.api.handlers.ae.showAE(title) }
-
-func (n *Node) cas() []CA { return n.api.handlers.ae.cas() }
 
 // Warm has one node of a site keep hot copies of studies. It does not wait for them. Errors:
 // ErrNotFound, ErrUsage, ErrRing when no node of the site is up, and those of the node.

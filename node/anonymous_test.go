@@ -36,7 +36,7 @@ func askHTTP(t *testing.T, n *running, method, path string, header ...string) (i
 }
 
 func accessHealth(t *testing.T, n *running, check string) Health {
-	for _, f := range accessConcerns(t.Context(), n.Node) {
+	for _, f := range n.health.Doctor(t.Context()).Findings {
 		if f.Check == check {
 			return f.Health
 		}
@@ -70,7 +70,7 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 				t.Errorf("%s gives %d", path, status)
 			}
 		}
-		if got := accessHealth(t, n, checkHTTPAuth); (got == HealthWarn) == createdByImage {
+		if got := accessHealth(t, n, "http auth"); (got == HealthWarn) == createdByImage {
 			t.Errorf("created by the image %t: the check says %q", createdByImage, got)
 		}
 		n.end(t)
@@ -90,7 +90,7 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 	askHTTP(t, n, "GET", "/readyz", "X-Forwarded-For", "192.0.2.1")
 	askHTTP(t, n, "OPTIONS", "/dicom-web/studies", "X-Forwarded-For", "192.0.2.1")
 	askHTTP(t, n, "GET", "/dicom-web/studies", "X-Forwarded-For", "192.0.2.1", "Authorization", "Bearer "+token.Token)
-	if auth, proxy := accessHealth(t, n, checkHTTPAuth), accessHealth(t, n, checkHTTPProxy); auth != "" || proxy != HealthGood {
+	if auth, proxy := accessHealth(t, n, "http auth"), accessHealth(t, n, "http proxy"); auth != "" || proxy != HealthGood {
 		t.Fatalf("after harmless requests, a trial node says %q and %q", auth, proxy)
 	}
 	want := 0
@@ -126,8 +126,8 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 	if _, metrics := askHTTP(t, n, "GET", "/metrics"); !strings.Contains(metrics, `osteon_node_concern{check="http proxy"} 2`) {
 		t.Error("the metric does not raise the alarm")
 	}
-	n.ahead.Add(int64(forwardedAlarm + time.Minute))
-	if got := accessHealth(t, n, checkHTTPProxy); got != HealthGood {
+	n.ahead.Add(int64(24*time.Hour + time.Minute))
+	if got := accessHealth(t, n, "http proxy"); got != HealthGood {
 		t.Errorf("a day later the check says %q", got)
 	}
 }

@@ -8,10 +8,11 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/disks"
-
+	"osteon/node/health"
 	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/node/safety"
+	"osteon/raft/catalog"
 )
 
 // CreateToken is member.Member.CreateToken on behalf of the system.
@@ -96,4 +97,20 @@ func (n *Node) CheckKeyTable(ctx context.Context, r io.Reader) (keys.KeyTableChe
 // Certificate is keys.Keeper.Certificate.
 func (n *Node) Certificate(ctx context.Context, id, uid string) (keys.SignedCertificate, error) {
 	return n.keys.Certificate(ctx, id, uid)
+}
+
+// Status is health.Reporter.Status.
+func (n *Node) Status(ctx context.Context) (health.Status, error) { return n.health.Status(ctx) }
+
+// Doctor is health.Reporter.Doctor.
+func (n *Node) Doctor(ctx context.Context) health.Checkup { return n.health.Doctor(ctx) }
+
+// Study is health.Reporter.Study.
+func (n *Node) Study(ctx context.Context, uid string) (health.StudyReport, error) {
+	return n.health.Study(ctx, uid)
+}
+
+// Verify is health.Reporter.Verify.
+func (n *Node) Verify(ctx context.Context, p catalog.Principal, uid string) (health.VerifyReport, error) {
+	return n.health.Verify(ctx, p, uid)
 }

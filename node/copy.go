@@ -31,27 +31,3 @@ func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
 		KeysName: keys.EscrowFile, KeysWritten: n.keys.EscrowWritten,
 	}
 }
-
-func (n *Node) copyMetrics(counter, gauge func(name, help string, value func() float64)) {
-	if n.copyTo == nil {
-		return
-	}
-	of := func(f func(dicomsvc.CopyStatus) float64) func() float64 {
-		return func() float64 {
-			s, _ := n.archive.Copied()
-			return f(s)
-		}
-	}
-	counter("osteon_copy_bytes_total", "Bytes of shards that this node put into the off-ring copy.", of(func(s dicomsvc.CopyStatus) float64 { return float64(s.CopiedBytes) }))
-	gauge("osteon_copy_waiting_bytes", "Bytes of shards of this node that are not in the off-ring copy yet.", of(func(s dicomsvc.CopyStatus) float64 { return float64(s.WaitingBytes) }))
-	gauge("osteon_copy_lag_seconds", "Age of the oldest pack that this node has yet to copy, or how long the copy has been failing if that is longer; 0: up to date.", of(func(s dicomsvc.CopyStatus) float64 {
-		return copyLag(s, n.env.Now()).Seconds()
-	}))
-}
-
-// CopyReport is how far the off-ring copy is, as one node sees it.
-type CopyReport struct {
-	dicomsvc.CopyStatus
-	// Keys are in the copy too, where the ring keeps them in escrow.
-	Keys bool `json:"keys"`
-}

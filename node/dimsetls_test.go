@@ -184,7 +184,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}
-	if status, err := s.Status(t.Context()); err != nil || status.Obsolete != obsolete {
+	if status, err := s.Health().Status(t.Context()); err != nil || status.Obsolete != obsolete {
 		t.Errorf("the status marks %q, %v", status.Obsolete, err)
 	}
 	if err := s.call("MR1", modern, with(s.mr)); err != nil {
@@ -255,7 +255,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 func TestF60DoctorTellsWhichCertificatesEnd(t *testing.T) {
 	s := newSecuredNode(t, func(*Config) {})
 	found := map[string]Health{}
-	for _, f := range s.Doctor(t.Context()).Findings {
+	for _, f := range s.Health().Doctor(t.Context()).Findings {
 		found[f.Check] = f.Health
 	}
 	for _, check := range []string{"dimse.tls.cert", "CA hospital"} { // for an hour

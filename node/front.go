@@ -42,6 +42,7 @@ func (n *Node) openServers() (err error) {
 	if err != nil {
 		return err
 	}
+	n.health = n.newReporter()
 	n.servers.Handle(n.openAdmin())
 	return nil
 }

@@ -37,7 +37,7 @@ func refusesStores(m *nodetest.Node) error {
 	if n == nil {
 		return fmt.Errorf("ended: %w", m.Fenced())
 	}
-	s, err := n.Status(context.Background())
+	s, err := n.Health().Status(context.Background())
 	if err != nil {
 		return err
 	}

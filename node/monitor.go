@@ -1,38 +1,11 @@
 package node
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/pprof"
-)
 
-// healthRoutes answers what load balancers and monitors ask; none of it names a patient.
-func (n *Node) healthRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := n.ring.Err(); err != nil {
-			http.Error(w, "fenced: "+err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := n.Ready(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-		if note := n.commitmentNote(r.Context()); note != "" {
-			fmt.Fprintln(w, note)
-		}
-		if note := n.deliveryNote(r.Context()); note != "" {
-			fmt.Fprintln(w, note)
-		}
-		if note := n.repairNote(); note != "" {
-			fmt.Fprintln(w, note)
-		}
-	})
-	mux.Handle("GET /metrics", n.metricsHandler())
-}
+	"osteon/node/health"
+)
 
 // debugRoutes belong on the admin socket only.
 func debugRoutes(mux *http.ServeMux) {
@@ -42,3 +15,21 @@ func debugRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 }
+
+// newReporter wires the Reporter to the jobs that it reports on.
+func (n *Node) newReporter() *health.Reporter {
+	a := n.archive
+	return health.New(health.Config{
+		Member: n.mem, AETitle: n.cfg.DIMSE.AET, LinkAddress: n.cfg.Link.Advertise, Trial: n.cfg.HTTP.Trial,
+		Ready: n.Ready, Storing: n.storing,
+		Policy: n.policy, Assessor: n.assessor, Driller: n.driller, Disks: n.diskManager, Keys: n.keys,
+		Registry: n.registry, Users: n.users, Servers: n.servers,
+		Store: a.Store(), Stats: a.Stats(), Backlog: a.Backlog(),
+		Ring: a.Ring(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(), Copier: a.Offsite(),
+		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.OldestCommitment, CountDeliveries: a.CountDeliveries,
+		Instances: a.Instances, Open: a.Open,
+	})
+}
+
+// Health returns the job that reports on the node and its ring.
+func (n *Node) Health() *health.Reporter { return n.health }

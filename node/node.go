@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc"
@@ -25,6 +24,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/disks"
+	"osteon/node/health"
 	"osteon/node/keys"
 	"osteon/node/listen"
 	"osteon/node/member"
@@ -42,7 +42,7 @@ type Node struct {
 	driller     *safety.Driller
 	duties      *safety.Duties
 	diskManager *disks.Manager
-	lastOwed    atomic.Pointer[owedCount]
+	health      *health.Reporter
 	users       *auth.Users
 	dialer      *auth.Dialer
 	dimseCert   *auth.KeyPair  // nil: none is configured

@@ -73,6 +73,6 @@ func leads(m *nodetest.Node) bool {
 	if n == nil {
 		return false
 	}
-	s, err := n.Status(context.Background())
+	s, err := n.Health().Status(context.Background())
 	return err == nil && s.State == "leader"
 }

@@ -30,7 +30,9 @@ func (n *Node) openSafety() {
 		Versions: func(ctx context.Context, study string) iter.Seq2[catalog.Located, error] {
 			return n.archive.Backlog().Versions(ctx, study)
 		},
-		Wanted:     func(ctx context.Context, study string) (place.Survive, error) { return n.archive.Wanted(ctx, study) },
+		Wanted: func(ctx context.Context, study string) (place.Survive, error) {
+			return n.archive.Ring().Wanted(ctx, study)
+		},
 		RepairRate: func() float64 { return n.archive.Repairer().Status().Rate },
 	})
 	n.driller = safety.NewDriller(safety.DrillerConfig{

@@ -53,7 +53,7 @@ func (s *scenario) sealPieces(from, to int) (last *object) {
 func (s *scenario) awaitConcern(check string, health node.Health, words string) {
 	s.Helper()
 	s.ring.Await(check+" is "+string(health)+": "+words, func() bool {
-		return slices.ContainsFunc(s.node("a1").Node().Doctor(s.Context()).Findings, func(f node.Finding) bool {
+		return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(s.Context()).Findings, func(f node.Finding) bool {
 			return f.Check == check && f.Health == health && strings.Contains(f.Found, words)
 		})
 	})

@@ -41,7 +41,7 @@ func (s *scenario) disk(name, path string) node.DiskReport {
 // wantFailedDisks wants a node to tell people of these disks.
 func (s *scenario) wantFailedDisks(name string, paths ...string) {
 	s.Helper()
-	if got, err := s.node(name).Node().Status(s.Context()); err != nil || !slices.Equal(got.FailedDisks, paths) {
+	if got, err := s.node(name).Node().Health().Status(s.Context()); err != nil || !slices.Equal(got.FailedDisks, paths) {
 		s.Errorf("failed disks of %s: %q, %v; want %q", name, got.FailedDisks, err, paths)
 	}
 }
@@ -111,7 +111,7 @@ func TestDisksComeAndGo(t *testing.T) {
 			objects = append(objects, s.sealSome(1)...)
 		}
 		s.ring.Await("what the broken disk had is elsewhere", func() bool { return s.disk("a1", "/broken").Holds.Shards == 0 })
-		if found := s.node("a1").Node().Doctor(t.Context()).Findings; !slices.ContainsFunc(found, func(f node.Finding) bool { return f.Check == "disk /broken" && f.Health == node.HealthWarn }) {
+		if found := s.node("a1").Node().Health().Doctor(t.Context()).Findings; !slices.ContainsFunc(found, func(f node.Finding) bool { return f.Check == "disk /broken" && f.Health == node.HealthWarn }) {
 			t.Errorf("the doctor does not know of the broken disk: %+v", found)
 		}
 		s.wantSound(objects)

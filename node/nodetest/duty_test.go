@@ -28,7 +28,7 @@ func (s *scenario) change(at, name, act string, req node.DutyRequest) (node.Duty
 
 // stateOf is what a node's status says of another; empty: not listed.
 func (s *scenario) stateOf(at, name string) string {
-	status, err := s.node(at).Node().Status(s.Context())
+	status, err := s.node(at).Node().Health().Status(s.Context())
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 66, 3, 1, nil)
 		healthOf := func(check string) node.Health {
-			for _, f := range s.node("a1").Node().Doctor(t.Context()).Findings {
+			for _, f := range s.node("a1").Node().Health().Doctor(t.Context()).Findings {
 				if f.Check == check {
 					if f.Health != node.HealthGood && f.Remedy == "" {
 						t.Errorf("%s is %s, and nothing is said that helps", check, f.Health)
@@ -306,7 +306,7 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.ring.Await("the last backup is told", func() bool {
-			return slices.ContainsFunc(s.node("a1").Node().Doctor(t.Context()).Findings, func(f node.Finding) bool {
+			return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f node.Finding) bool {
 				return f.Check == "key escrow" && f.Health == node.HealthWarn && strings.Contains(f.Found, "2002-03-04")
 			})
 		})
@@ -321,11 +321,11 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		}
 		s.node("a1").Clock.Set(0)
 		s.ring.Net.Change("b1", "a1", func(p *Path) { p.Delay = 150 * time.Millisecond })
-		slow := slices.IndexFunc(s.node("a1").Node().Doctor(t.Context()).Findings, func(f node.Finding) bool {
+		slow := slices.IndexFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f node.Finding) bool {
 			return f.Check == "link to b1" && f.Health == node.HealthWarn && !strings.Contains(f.Remedy, "ack.") // far less than ack.wait
 		})
 		if slow < 0 {
-			t.Errorf("a slow line is not told, or settings are blamed for it: %+v", s.node("a1").Node().Doctor(t.Context()).Findings)
+			t.Errorf("a slow line is not told, or settings are blamed for it: %+v", s.node("a1").Node().Health().Doctor(t.Context()).Findings)
 		}
 		s.node("c1").Kill()
 		if got := healthOf("link to c1"); got != node.HealthBad {

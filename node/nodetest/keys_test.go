@@ -86,11 +86,11 @@ func TestOlderVaultIsPutBack(t *testing.T) {
 		if held := s.b.Node().Archive().Store().Journal().Stats(); held.DamagedFiles > 0 {
 			t.Errorf("the journal of b1 has %d unreadable segments", held.DamagedFiles)
 		}
-		joined, err := s.ring.Join("d1", "a").Node().Status(t.Context())
+		joined, err := s.ring.Join("d1", "a").Node().Health().Status(t.Context())
 		if err != nil || !joined.RootKeyRenewed.IsZero() { // its root.key is the first that it had
 			t.Errorf("a node that joined after the change says that its root.key was renewed on %s, %v", joined.RootKeyRenewed, err)
 		}
-		if here, err := s.a.Node().Status(t.Context()); err != nil || here.RootKeyRenewed.IsZero() {
+		if here, err := s.a.Node().Health().Status(t.Context()); err != nil || here.RootKeyRenewed.IsZero() {
 			t.Errorf("a1 does not say that its root.key was renewed: %v", err)
 		}
 	})

@@ -59,7 +59,7 @@ func TestKeyTableWithoutOneKey(t *testing.T) {
 			t.Errorf("check of the table: got %+v, %v", check, err)
 		}
 		named := false
-		for _, f := range a1.Node().Doctor(ctx).Findings {
+		for _, f := range a1.Node().Health().Doctor(ctx).Findings {
 			named = named || f.Health == node.HealthBad && strings.Contains(f.Found, bad.ID.String())
 		}
 		if !named {

@@ -137,7 +137,7 @@ func TestNodeStartsWithAWrongClock(t *testing.T) {
 				b.Clock.Set(0)
 				ring.AwaitReady()
 				time.Sleep(6 * time.Minute)
-				for _, f := range b.Node().Doctor(t.Context()).Findings {
+				for _, f := range b.Node().Health().Doctor(t.Context()).Findings {
 					if f.Check == "certificate" && f.Found != "the node's certificate is valid for 89 more days" {
 						t.Errorf("its certificate is %s", f.Found) // one that is good for longer has the node take its clock for one that is behind
 					}

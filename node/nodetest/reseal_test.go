@@ -46,7 +46,7 @@ func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 			return err == nil && len(due) == 0
 		})
 		told := func() string {
-			r, err := s.node(left+"1").Node().Study(t.Context(), other.study)
+			r, err := s.node(left+"1").Node().Health().Study(t.Context(), other.study)
 			if err != nil {
 				t.Fatal(err)
 			}

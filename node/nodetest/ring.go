@@ -184,7 +184,7 @@ func (r *Ring) Node(name string) *Node {
 func (r *Ring) Leader() *Node {
 	for _, n := range r.Nodes() {
 		if serving := n.Node(); serving != nil {
-			if s, err := serving.Status(context.Background()); err == nil && s.State == "leader" {
+			if s, err := serving.Health().Status(context.Background()); err == nil && s.State == "leader" {
 				return n
 			}
 		}

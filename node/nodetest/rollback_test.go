@@ -73,7 +73,7 @@ func (s *stored) voters(from *Node) (names []string) {
 	if serving == nil {
 		return nil
 	}
-	status, err := serving.Status(s.t.Context())
+	status, err := serving.Health().Status(s.t.Context())
 	if err != nil {
 		return nil
 	}

@@ -30,7 +30,7 @@ func statusOfALargeArchive(t *testing.T) {
 	n := first.Node()
 	as := n.Assessor()
 	status := func() seen {
-		got, err := n.Status(t.Context())
+		got, err := n.Health().Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

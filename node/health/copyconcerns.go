@@ -1,11 +1,11 @@
-package node
+package health
 
 import (
 	"context"
 	"fmt"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 )
 
 const (
@@ -17,22 +17,32 @@ const (
 
 // copyConcerns reports an off-ring copy that is dead, behind or tampered with. It sends no request
 // to the copy: it uses the results of the node's regular checks.
-func copyConcerns(_ context.Context, n *Node) []Finding {
-	status, configured := n.archive.Offsite().Status()
+func (rep *Reporter) copyConcerns(_ context.Context) []Finding {
+	status, configured := rep.cfg.Copier.Status()
 	if !configured {
 		return nil
 	}
-	return CopyReport{CopyStatus: status}.Findings(n.env.Now())
+	return CopyReport{CopyStatus: status}.Findings(rep.env.Now())
 }
 
 // copyLag returns how long the copy has been behind or failing.
-func copyLag(s dicomsvc.CopyStatus, now time.Time) (lag time.Duration) {
+func copyLag(s offsite.Status, now time.Time) (lag time.Duration) {
 	for _, since := range []time.Time{s.Oldest, s.FailingSince} {
 		if !since.IsZero() {
 			lag = max(lag, now.Sub(since))
 		}
 	}
 	return lag
+}
+
+// CopyStatus names the field that CopyReport embeds.
+type CopyStatus = offsite.Status
+
+// CopyReport is how far the off-ring copy is, as one node sees it.
+type CopyReport struct {
+	CopyStatus
+	// Keys are in the copy too, where the ring keeps them in escrow.
+	Keys bool `json:"keys"`
 }
 
 // Findings judges the state of the copy as osteon doctor does.

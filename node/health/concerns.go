@@ -1,4 +1,4 @@
-package node
+package health
 
 import (
 	"context"
@@ -14,13 +14,13 @@ const concernsTimeout = 2 * time.Second
 // concerns runs the checks whose failure nobody would notice in daily work, such as a stale backup.
 // Doctor, status and the metrics all report them, so each check must be quick. A finding's Check
 // becomes a metric label: it is a fixed word and names no patient.
-func concerns(ctx context.Context, n *Node) []Finding {
-	return slices.Concat(backupConcerns(ctx, n), copyConcerns(ctx, n), accessConcerns(ctx, n), ruleConcerns(ctx, n))
+func (rep *Reporter) concerns(ctx context.Context) []Finding {
+	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx))
 }
 
 // openConcerns returns the concerns that an admin must act on.
-func openConcerns(ctx context.Context, n *Node) []Finding {
-	return slices.DeleteFunc(concerns(ctx, n), func(f Finding) bool { return concernLevel[f.Health] == 0 })
+func (rep *Reporter) openConcerns(ctx context.Context) []Finding {
+	return slices.DeleteFunc(rep.concerns(ctx), func(f Finding) bool { return concernLevel[f.Health] == 0 })
 }
 
 var concernLevel = map[Health]float64{HealthWarn: 1, HealthBad: 2}
@@ -29,7 +29,7 @@ var concernDesc = prometheus.NewDesc("osteon_node_concern",
 	"Result of a check that osteon doctor explains: 0 is ok, 1 a warning, 2 bad.", []string{"check"}, nil)
 
 // concernMetrics exports the worst finding of each check.
-type concernMetrics struct{ n *Node }
+type concernMetrics struct{ rep *Reporter }
 
 func (concernMetrics) Describe(to chan<- *prometheus.Desc) { to <- concernDesc }
 
@@ -37,7 +37,7 @@ func (m concernMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), concernsTimeout)
 	defer cancel()
 	worst := map[string]float64{}
-	for _, f := range concerns(ctx, m.n) {
+	for _, f := range m.rep.concerns(ctx) {
 		worst[f.Check] = max(worst[f.Check], concernLevel[f.Health])
 	}
 	for check, level := range worst {

@@ -1,4 +1,4 @@
-package node
+package health
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -20,20 +21,20 @@ const privateModalityTimeout = 500 * time.Millisecond
 // ruleConcerns reports stored retention and survive rules that can match no study, a German preset
 // without its rules for nuclear medicine, and sites whose names differ only in case. Older releases
 // accepted all of these.
-func ruleConcerns(ctx context.Context, n *Node) []Finding {
+func (rep *Reporter) ruleConcerns(ctx context.Context) []Finding {
 	search, cancel := context.WithTimeout(ctx, privateModalityTimeout)
 	defer cancel()
-	return slices.Concat(retentionConcerns(ctx, search, n), surviveConcerns(ctx, search, n), siteConcerns(n.topo.placed()))
+	return slices.Concat(rep.retentionConcerns(ctx, search), rep.surviveConcerns(ctx, search), siteConcerns(rep.topo.Placed()))
 }
 
 // matchesNoModality reports whether no study can have a rule's modality. A search that runs out of
 // time has found no such study.
-func matchesNoModality(search context.Context, n *Node, text string) bool {
+func (rep *Reporter) matchesNoModality(search context.Context, text string) bool {
 	if text == "" {
 		return false
 	}
 	code, err := parse.Modality(text)
-	return err != nil || !strings.EqualFold(code, text) || checkRuleModality(search, n, code) != nil
+	return err != nil || !strings.EqualFold(code, text) || typed.CheckModality(search, rep.cat, rep.member.System(), code) != nil
 }
 
 // meantModality returns the value of --modality that a stored text probably stands for.
@@ -44,14 +45,14 @@ func meantModality(text string) string {
 	return "CODE"
 }
 
-func retentionConcerns(ctx, search context.Context, n *Node) (found []Finding) {
+func (rep *Reporter) retentionConcerns(ctx, search context.Context) (found []Finding) {
 	const check = "retention rules"
-	rules, err := n.policy.ReadRetention(ctx)
+	rules, err := rep.cfg.Policy.ReadRetention(ctx)
 	if err != nil {
 		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon retention list"}}
 	}
 	for _, r := range rules {
-		if !matchesNoModality(search, n, r.Modality) {
+		if !rep.matchesNoModality(search, r.Modality) {
 			continue
 		}
 		health, effect := HealthBad, "so the studies that it was meant for may expire too early"
@@ -91,18 +92,18 @@ func lacksNuclearMedicine(rules []dicomsvc.RetentionRule) bool {
 		})
 }
 
-func surviveConcerns(ctx, search context.Context, n *Node) (found []Finding) {
+func (rep *Reporter) surviveConcerns(ctx, search context.Context) (found []Finding) {
 	const check = "survive rules"
-	rules, err := n.policy.ReadRules(ctx)
+	rules, err := rep.cfg.Policy.ReadRules(ctx)
 	if err != nil {
 		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon survive rules"}}
 	}
 	for _, r := range rules {
-		fault := n.policy.CheckAE(r.AE)
+		fault := rep.cfg.Policy.CheckAE(r.AE)
 		switch {
-		case matchesNoModality(search, n, r.Modality):
+		case rep.matchesNoModality(search, r.Modality):
 			fault = fmt.Errorf("%+q is not a modality code", r.Modality)
-		case r.Site != "" && !slices.ContainsFunc(n.topo.nodes(), func(m catalog.Node) bool { return m.Site == r.Site }):
+		case r.Site != "" && !slices.ContainsFunc(rep.topo.Nodes(), func(m catalog.Node) bool { return m.Site == r.Site }):
 			fault = errors.New("no node is at its site")
 		case fault == nil:
 			continue

@@ -1,13 +1,16 @@
-package node
+package health
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/repair"
 	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -23,8 +26,8 @@ type Job struct {
 	TotalBytes int64 `json:"total_bytes"`
 	// Rate is in bytes a second since the beginning, or since the job last waited, and Remaining how long the rest takes at that rate; both 0
 	// while nothing is done by which to tell.
-	Rate      int64    `json:"bytes_per_second,omitempty"`
-	Remaining Duration `json:"remaining,omitempty"`
+	Rate      int64           `json:"bytes_per_second,omitempty"`
+	Remaining config.Duration `json:"remaining,omitempty"`
 	// Waits says what keeps it from going on, and what to do; empty: nothing. There is no Remaining then.
 	Waits string `json:"waits,omitempty"`
 }
@@ -36,44 +39,45 @@ func (j *Job) estimate(now time.Time) {
 		return
 	}
 	if j.Rate = int64(float64(done) / took.Seconds()); j.Rate > 0 {
-		j.Remaining = Duration((time.Duration(j.LeftBytes/j.Rate) * time.Second).Round(time.Second))
+		j.Remaining = config.Duration((time.Duration(j.LeftBytes/j.Rate) * time.Second).Round(time.Second))
 	}
 }
 
 // estimateHeld is estimate for a job that had to wait until s.HeldAt: by what all jobs have done together since then.
-func (j *Job) estimateHeld(s dicomsvc.RepairStatus, now time.Time) {
+func (j *Job) estimateHeld(s repair.Status, now time.Time) {
 	together := Job{Since: s.HeldAt, TotalBytes: s.HeldBytes, LeftBytes: s.Bytes}
 	together.estimate(now)
 	j.Rate, j.Remaining = together.Rate, together.Remaining
 }
 
-// jobs returns what goes on. Another kind of work adds a function that returns its own.
-func (n *Node) jobs(ctx context.Context) ([]Job, error) {
+// Jobs lists the long-running work of the ring: drains, retirements, repair, levelling and
+// resealing.
+func (rep *Reporter) Jobs(ctx context.Context) ([]Job, error) {
 	all := []Job{}
-	for _, of := range []func(context.Context) ([]Job, error){n.drains, n.retirements} {
+	for _, of := range []func(context.Context) ([]Job, error){rep.drains, rep.retirements} {
 		some, err := of(ctx)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, some...)
 	}
-	s := n.ringRepair(ctx)
-	all = slices.Concat(all, repairJobs(s, n.env.Now()), levelJobs(s, n.env.Now()))
+	s := rep.ringRepair(ctx)
+	all = slices.Concat(all, repairJobs(s, rep.env.Now()), levelJobs(s, rep.env.Now()))
 	for i := range all { // repair does all of it
 		if all[i].Waits != "" {
 			continue
 		}
-		if all[i].Waits = repairWaits(s, all[i].Kind, n.topo.name(s.AwaitedAt)); all[i].Waits != "" {
+		if all[i].Waits = repairWaits(s, all[i].Kind, rep.topo.Name(s.AwaitedAt)); all[i].Waits != "" {
 			all[i].Remaining = 0
 		} else if all[i].Kind != "repair" && s.HeldAt.After(all[i].Since) {
-			all[i].estimateHeld(s, n.env.Now())
+			all[i].estimateHeld(s, rep.env.Now())
 		}
 	}
-	return append(all, sealAnewJobs(s, n.env.Now())...), nil
+	return append(all, sealAnewJobs(s, rep.env.Now())...), nil
 }
 
 // sealAnewJobs returns the sealing anew of packs that survive less than they should, for which repair can do nothing.
-func sealAnewJobs(s dicomsvc.RepairStatus, now time.Time) []Job {
+func sealAnewJobs(s repair.Status, now time.Time) []Job {
 	if s.Weak == 0 {
 		return nil
 	}
@@ -95,7 +99,7 @@ func sealAnewJobs(s dicomsvc.RepairStatus, now time.Time) []Job {
 }
 
 // repairWaits says what keeps repair from going on with a job. at is the node that is to make most of the shards that come first.
-func repairWaits(s dicomsvc.RepairStatus, kind, at string) string {
+func repairWaits(s repair.Status, kind, at string) string {
 	switch {
 	case s.Paused:
 		return "paused: osteon repair resume lets it go on"
@@ -110,43 +114,90 @@ func repairWaits(s dicomsvc.RepairStatus, kind, at string) string {
 }
 
 // drains are the nodes that drain.
-func (n *Node) drains(ctx context.Context) (all []Job, err error) {
-	for _, m := range n.topo.nodes() {
-		d := n.topo.duty(m.ID)
+func (rep *Reporter) drains(ctx context.Context) (all []Job, err error) {
+	for _, m := range rep.topo.Nodes() {
+		d := rep.topo.Duty(m.ID)
 		if d.Duty != catalog.DutyDraining || m.State == catalog.NodeRemoved {
 			continue
 		}
-		held, err := n.assessor.Holdings(ctx, m.ID)
+		held, err := rep.cfg.Assessor.Holdings(ctx, m.ID)
 		if err != nil {
 			return nil, err
 		}
 		j := Job{Kind: "drain", What: m.Name, Since: d.Since, Why: d.Why, Left: held.Shards, LeftBytes: held.Bytes, TotalBytes: max(d.Held, held.Bytes)}
-		j.estimate(n.env.Now())
+		j.estimate(rep.env.Now())
 		all = append(all, j)
 	}
 	return all, nil
 }
 
 // retirements are the disks that are emptied.
-func (n *Node) retirements(ctx context.Context) (all []Job, err error) {
-	disks, err := n.cat.Disks(ctx)
+func (rep *Reporter) retirements(ctx context.Context) (all []Job, err error) {
+	disks, err := rep.cat.Disks(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range disks {
-		if d.State != catalog.DiskRetiring || n.topo.name(d.Node) == "" {
+		if d.State != catalog.DiskRetiring || rep.topo.Name(d.Node) == "" {
 			continue
 		}
-		held, err := n.assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == d.Disk })
+		held, err := rep.cfg.Assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == d.Disk })
 		if err != nil {
 			return nil, err
 		}
 		j := Job{
-			Kind: "retire", What: "disk " + d.Disk.String() + " of " + n.topo.name(d.Node), Since: d.Since, Why: d.Why,
+			Kind: "retire", What: "disk " + d.Disk.String() + " of " + rep.topo.Name(d.Node), Since: d.Since, Why: d.Why,
 			Left: held.Shards, LeftBytes: held.Bytes, TotalBytes: max(d.Held, held.Bytes),
 		}
-		j.estimate(n.env.Now())
+		j.estimate(rep.env.Now())
 		all = append(all, j)
 	}
 	return all, nil
+}
+
+// ringRepair is the node's RepairStatus with what any node that answers cannot mend: only the one that is to make a shard knows.
+func (rep *Reporter) ringRepair(ctx context.Context) repair.Status {
+	s := rep.cfg.Repairer.Status()
+	if s.Shards == 0 {
+		return s
+	}
+	ctx, cancel := context.WithTimeout(ctx, member.QuorumTimeout)
+	defer cancel()
+	rep.member.Gatherer().AskLive(ctx, member.Request{Repair: true}, func(answer []byte) {
+		var other repair.Status
+		if json.Unmarshal(answer, &other) == nil {
+			s.Unmendable += other.Unmendable
+			s.UnmendableBytes += other.UnmendableBytes
+		}
+	})
+	s.Unmendable, s.UnmendableBytes = min(s.Unmendable, s.Shards), min(s.UnmendableBytes, s.Bytes) // they looked at other times
+	return s
+}
+
+const waitsUnmendable = "cannot be mended from what is reachable; tried again"
+
+// repairJobs returns the repair that goes on, and apart from it what cannot be mended; what leaves nodes that drain is counted there too.
+func repairJobs(s repair.Status, now time.Time) (jobs []Job) {
+	if left := s.Shards - s.Unmendable; left > 0 {
+		j := Job{Kind: "repair", Since: s.Since, Left: left, LeftBytes: s.Bytes - s.UnmendableBytes, TotalBytes: s.MostBytes - s.UnmendableBytes}
+		j.estimate(now)
+		jobs = append(jobs, j)
+	}
+	if s.Unmendable > 0 {
+		jobs = append(jobs, Job{
+			Kind: "repair", What: "damaged shards", Since: s.Since, Left: s.Unmendable, LeftBytes: s.UnmendableBytes, TotalBytes: s.UnmendableBytes,
+			Waits: waitsUnmendable,
+		})
+	}
+	return jobs
+}
+
+// levelJobs returns the moving of shards to nodes that joined, came back or have larger disks.
+func levelJobs(s repair.Status, now time.Time) []Job {
+	if s.Level == 0 {
+		return nil
+	}
+	j := Job{Kind: "level", What: "safe shards that emptier nodes take", Since: s.LevelSince, Left: s.Level, LeftBytes: s.LevelBytes, TotalBytes: s.MostLevelBytes}
+	j.estimate(now)
+	return []Job{j}
 }

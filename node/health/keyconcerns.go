@@ -1,4 +1,4 @@
-package node
+package health
 
 import (
 	"cmp"
@@ -9,48 +9,57 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
 	"osteon/node/keys"
+	"osteon/node/statefile"
 	"osteon/raft/catalog"
+)
+
+const (
+	escrowFirst = 2 * time.Minute // after its start, a node has that long to write a table
+	escrowOld   = 24 * time.Hour  // something keeps this node from writing a table
+	// rootKeyFresh is for how long a node reminds of copies of its root.key after it was renewed.
+	rootKeyFresh = 30 * 24 * time.Hour
 )
 
 // backupConcerns reports whether the keys would survive the loss of the nodes: the state of the
 // automatic backup, a manual backup that has gone stale, and a recovery key that is still on the node.
-func backupConcerns(ctx context.Context, n *Node) (found []Finding) {
+func (rep *Reporter) backupConcerns(ctx context.Context) (found []Finding) {
 	note := func(check string, h Health, remedy, text string, args ...any) {
 		if h == HealthGood {
 			remedy = ""
 		}
 		found = append(found, Finding{Check: check, Health: h, Found: fmt.Sprintf(text, args...), Remedy: remedy})
 	}
-	n.examineEscrow(note)
-	examineManualBackup(ctx, n, note)
-	examineRecoveryKey(n, note)
+	rep.examineEscrow(note)
+	rep.examineManualBackup(ctx, note)
+	rep.examineRecoveryKey(note)
 	return found
 }
 
 // examineManualBackup compares the last manual backup with the events that make a backup stale.
-func examineManualBackup(ctx context.Context, n *Node, note noting) {
+func (rep *Reporter) examineManualBackup(ctx context.Context, note noting) {
 	const check = "key backup"
-	written, err := lastTime(n.cat, keys.SettingExports)
+	written, err := lastTime(rep.cat, keys.SettingExports)
 	if err == nil && written.IsZero() {
 		return
 	}
-	unlinked, uerr := lastTime(n.cat, dicomsvc.SettingUnlinked)
-	epoch, eerr := n.cat.KeyEpoch(ctx)
+	unlinked, uerr := lastTime(rep.cat, dicomsvc.SettingUnlinked)
+	epoch, eerr := rep.cat.KeyEpoch(ctx)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
 	switch err := errors.Join(err, uerr, eerr); {
 	case err != nil:
 		note(check, HealthUnknown, "", "%v", err)
 	case unlinked.After(written):
 		remedy := "Write a new backup with osteon backup."
-		if !n.cat.Reached(dicomsvc.LineageEdition) {
+		if !rep.cat.Reached(dicomsvc.LineageEdition) {
 			remedy = "Run osteon upgrade finalize, then write a new backup with osteon backup."
 		}
 		note(check, HealthBad, remedy, "the last manual backup, of %s, is stale: it may not open packs that were resealed up to %s", local(written), local(unlinked))
 	case epoch.At.After(written):
 		note(check, HealthWarn, "Write a new backup with osteon backup, and destroy the older ones.",
 			"the last manual backup, of %s, is stale: it predates osteon erase finish on %s, so it may still open erased studies in old copies of the shards", local(written), local(epoch.At))
-	case !n.cat.Reached(dicomsvc.LineageEdition):
+	case !rep.cat.Reached(dicomsvc.LineageEdition):
 		note(check, HealthWarn, "Run osteon upgrade finalize when all nodes run this release. Then check your backup with osteon key verify.",
 			"until the upgrade is finalized, a reseal makes manual backups stale; reseals that only save space are held back")
 	default:
@@ -58,10 +67,10 @@ func examineManualBackup(ctx context.Context, n *Node, note noting) {
 	}
 }
 
-func examineRecoveryKey(n *Node, note noting) {
-	besideRoot, inDir := keys.RecoveryKeyPlaces(n.env.FS, n.cfg.Dir)
+func (rep *Reporter) examineRecoveryKey(note noting) {
+	besideRoot, inDir := keys.RecoveryKeyPlaces(rep.env.FS, rep.member.Dir())
 	for _, path := range []string{inDir, besideRoot} {
-		if fileExists(n.env.FS, path) {
+		if statefile.Exists(rep.env.FS, path) {
 			note("recovery key", HealthWarn, "Copy the file to a safe place outside the ring, then delete it here.",
 				"%s is still on this node, where it would be lost or stolen together with the data", path)
 			return
@@ -82,17 +91,60 @@ func lastTime(cat *catalog.Catalog, setting string) (time.Time, error) {
 	return time.Parse(time.RFC3339, times[len(times)-1])
 }
 
+// examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
+func (rep *Reporter) examineEscrow(note noting) {
+	const check = "key escrow"
+	fault := rep.cfg.Keys.EscrowFault()
+	switch e, err := rep.cfg.Keys.Escrow(); {
+	case err != nil:
+		note(check, HealthUnknown, "", "%v", err)
+	case len(e.Recipients) == 0:
+		note(check, HealthWarn, "Turn on the automatic key backup with osteon key escrow --save-recovery-key FILE, and keep that file outside the ring.", "%s", rep.unkept())
+	case rep.id.Witness:
+		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
+	case fault != nil:
+		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", fault)
+	case (e.Written.IsZero() || rep.env.Now().Sub(e.Written) > escrowOld) && rep.env.Now().Sub(rep.member.Started()) < escrowFirst:
+		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
+	case e.Written.IsZero() || rep.env.Now().Sub(e.Written) > escrowOld:
+		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", rep.member.Path(keys.EscrowFile))
+	default:
+		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
+	}
+}
+
+// unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
+// cannot know where the file is, and it has no key of what was sealed since.
+func (rep *Reporter) unkept() string {
+	if last, err := lastTime(rep.cat, keys.SettingExports); err == nil && !last.IsZero() {
+		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
+			last.Local().Format(time.DateTime))
+	}
+	return "no key backup is configured; if the nodes' root keys are lost, no image can be read"
+}
+
+func (rep *Reporter) examineKeys(note noting) {
+	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
+	if at := rep.cfg.Keys.RootKeyRenewed(); !at.IsZero() {
+		note("root key", worse(rep.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
+	}
+	if erased := rep.cfg.Store.Journal().Stats().ErasedFiles; erased > 0 {
+		note("journal", HealthWarn, "Do not restore old copies of journal/. The node fetches missing data from the other nodes.",
+			"%d old segments were removed at startup, because every node has destroyed their keys", erased)
+	}
+}
+
 // examinePackKeys finds packs that nobody can read, nor a backup give back, although their shards are there.
-func (n *Node) examinePackKeys(ctx context.Context, note noting) {
+func (rep *Reporter) examinePackKeys(ctx context.Context, note noting) {
 	const check = "pack keys"
 	packs, closed, such := 0, 0, ""
-	for p, err := range n.cat.NumberedPacks(ctx) {
+	for p, err := range rep.cat.NumberedPacks(ctx) {
 		if err != nil {
 			note(check, HealthUnknown, "", "%v", err)
 			return
 		}
 		packs++
-		if _, err := dicomsvc.PackKey(n.vault, n.id.Ring, &p.Pack); err != nil {
+		if _, err := retrieve.PackKey(rep.member.Vault(), rep.id.Ring, &p.Pack); err != nil {
 			closed++
 			such = cmp.Or(such, err.Error())
 		}
@@ -103,55 +155,4 @@ func (n *Node) examinePackKeys(ctx context.Context, note noting) {
 		return
 	}
 	note(check, HealthGood, "", "all %d can be decrypted", packs)
-}
-
-const (
-	escrowFirst = 2 * time.Minute // after its start, a node has that long to write a table
-	escrowOld   = 24 * time.Hour  // something keeps this node from writing a table
-)
-
-// examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
-func (n *Node) examineEscrow(note noting) {
-	const check = "key escrow"
-	fault := n.keys.EscrowFault()
-	switch e, err := n.keys.Escrow(); {
-	case err != nil:
-		note(check, HealthUnknown, "", "%v", err)
-	case len(e.Recipients) == 0:
-		note(check, HealthWarn, "Turn on the automatic key backup with osteon key escrow --save-recovery-key FILE, and keep that file outside the ring.", "%s", n.unkept())
-	case n.id.Witness:
-		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
-	case fault != nil:
-		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", fault)
-	case (e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld) && n.env.Now().Sub(n.started) < escrowFirst:
-		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
-	case e.Written.IsZero() || n.env.Now().Sub(e.Written) > escrowOld:
-		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", n.path(EscrowFile))
-	default:
-		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
-	}
-}
-
-// unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
-// cannot know where the file is, and it has no key of what was sealed since.
-func (n *Node) unkept() string {
-	if last, err := lastTime(n.cat, keys.SettingExports); err == nil && !last.IsZero() {
-		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
-			last.Local().Format(time.DateTime))
-	}
-	return "no key backup is configured; if the nodes' root keys are lost, no image can be read"
-}
-
-// rootKeyFresh is for how long a node reminds of copies of its root.key after it was renewed.
-const rootKeyFresh = 30 * 24 * time.Hour
-
-func (n *Node) examineKeys(note noting) {
-	const remedy = "Replace your copies of this node's root.key, and check each with osteon key verify FILE."
-	if at := n.keys.RootKeyRenewed(); !at.IsZero() {
-		note("root key", worse(n.env.Now().Sub(at) < rootKeyFresh, false), remedy, "replaced on %s by a key change; older copies of root.key are useless", at.Local().Format(time.DateOnly))
-	}
-	if erased := n.archive.Store().Journal().Stats().ErasedFiles; erased > 0 {
-		note("journal", HealthWarn, "Do not restore old copies of journal/. The node fetches missing data from the other nodes.",
-			"%d old segments were removed at startup, because every node has destroyed their keys", erased)
-	}
 }

@@ -1,0 +1,85 @@
+package health
+
+import (
+	"context"
+	"iter"
+	"sync/atomic"
+	"time"
+
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/erasure"
+	"osteon/node/auth"
+	"osteon/node/config"
+	"osteon/node/disks"
+	"osteon/node/keys"
+	"osteon/node/listen"
+	"osteon/node/member"
+	"osteon/node/safety"
+	"osteon/raft/catalog"
+)
+
+// Config is the input of New. It names every job that the Reporter reports on.
+type Config struct {
+	Member *member.Member
+	// AETitle, LinkAddress and Trial are the settings dimse.aet, link.advertise and http.trial.
+	AETitle, LinkAddress string
+	Trial                bool
+	// Ready returns why the node is not ready, and Storing why it refuses stores.
+	Ready, Storing func() error
+
+	Policy   *safety.Policy
+	Assessor *safety.Assessor
+	Driller  *safety.Driller
+	Disks    *disks.Manager
+	Keys     *keys.Keeper
+	Registry *auth.Registry
+	Users    *auth.Users
+	Servers  *listen.Servers
+
+	Store    *erasure.Store
+	Stats    *load.Stats
+	Backlog  *backlog.Queue
+	Ring     *cluster.View
+	Warmer   *seal.Warmer
+	Repairer *repair.Repairer
+	Scrubber *repair.Scrubber
+	Copier   *offsite.Copier
+
+	// Poison lists the objects that made this node fail, and Holds the legal holds on a study.
+	Poison func() []ingest.Poisoned
+	Holds  func(ctx context.Context, study string) ([]curate.Hold, error)
+	// OldestCommitment counts the open Storage Commitment requests, and CountDeliveries the studies
+	// that AEs are owed. Both also return the time of the oldest.
+	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
+	// Instances and Open read a study for Verify. They check the caller's permissions.
+	Instances func(context.Context, catalog.Principal, query.Selection) iter.Seq2[*retrieve.Instance, error]
+	Open      func(context.Context, catalog.Principal, *retrieve.Instance) (*retrieve.Object, error)
+}
+
+// A Reporter describes the state of one node and of the ring as that node sees it. It is safe for
+// concurrent use.
+type Reporter struct {
+	cfg    Config
+	member *member.Member
+	cat    *catalog.Catalog
+	topo   *member.Topology
+	env    config.Env
+	id     member.Self
+
+	lastOwed atomic.Pointer[owedCount]
+}
+
+// New returns the Reporter of a node whose archive and servers are open.
+func New(cfg Config) *Reporter {
+	m := cfg.Member
+	return &Reporter{cfg: cfg, member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self()}
+}
