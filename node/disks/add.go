@@ -17,7 +17,7 @@ import (
 )
 
 // Add starts to keep shards on another disk. It also takes back a disk of this node that was being
-// retired or had failed. Errors: config.ErrUsage with the next step, config.ErrRing, catalog.ErrEdition.
+// retired or had failed. Errors: ErrUsage with the next step, ErrRing, catalog.ErrEdition.
 func (mg *Manager) Add(ctx context.Context, by catalog.Principal, req DiskRequest) (r AddedDisk, err error) {
 	if mg.id.Witness {
 		return r, fmt.Errorf("%w: this node only votes and keeps no shards", config.ErrUsage)

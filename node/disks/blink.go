@@ -14,7 +14,7 @@ import (
 const blinkMax = 10 * time.Minute
 
 // Blink writes to a disk in bursts, every other half second, so that its activity light blinks. It
-// returns after length. Errors: config.ErrNotFound, config.ErrUsage.
+// returns after length. Errors: ErrNotFound, ErrUsage.
 func (mg *Manager) Blink(ctx context.Context, disk place.DiskID, length time.Duration) error {
 	if length <= 0 || length > blinkMax {
 		return fmt.Errorf("%w: blink for %s: want up to %s", config.ErrUsage, length, blinkMax)

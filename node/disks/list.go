@@ -123,7 +123,7 @@ func (mg *Manager) diskReport(ctx context.Context, disk place.DiskID) (DiskRepor
 	return list[at], nil
 }
 
-// findDisk finds a disk of this node by its ID or path, where the last one counts that was mounted there. config.ErrNotFound.
+// findDisk finds a disk of this node by its ID or path, where the last one counts that was mounted there. ErrNotFound.
 func findDisk(name string, entries []member.DiskEntry) (member.DiskEntry, error) {
 	for _, e := range slices.Backward(entries) {
 		if e.Disk.String() == name || e.Path == filepath.Clean(name) {

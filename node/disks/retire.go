@@ -18,7 +18,7 @@ import (
 )
 
 // Retire assesses the ring without a disk of this node. It then has the disk's shards moved away,
-// or rebuilt if the disk is lost. Errors: config.ErrNotFound, config.ErrUsage, catalog.ErrRaced, config.ErrRing, and
+// or rebuilt if the disk is lost. Errors: ErrNotFound, ErrUsage, catalog.ErrRaced, ErrRing, and
 // others that give the obstacle.
 func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskRequest) (r RetiredDisk, err error) {
 	if req.Disk == mg.id.Disk.String() || filepath.Clean(req.Disk) == filepath.Clean(mg.member.Dir()) {
@@ -131,7 +131,7 @@ func (mg *Manager) roomElsewhere(disk place.DiskID) (room int64) {
 var ErrServed = errors.New("the node is running")
 
 // LoseDisk records that a disk of a stopped node is lost. The node then starts without the disk,
-// and the ring rebuilds its shards. Errors: ErrServed, config.ErrNotFound, config.ErrUsage, ErrNoNode.
+// and the ring rebuilds its shards. Errors: ErrServed, ErrNotFound, ErrUsage, ErrNoNode.
 func LoseDisk(cfg config.Config, env config.Env, req DiskRequest) (r AddedDisk, err error) {
 	env = env.Filled()
 	if _, err = member.LoadIdentity(env.FS, cfg.Dir); err != nil {

@@ -3,6 +3,7 @@ package disks
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -79,4 +80,4 @@ type listOf struct {
 	disks []member.DiskEntry
 }
 
-func (l listOf) Disks() []member.DiskEntry { return l.disks }
+func (l listOf) Disks() []member.DiskEntry { return slices.Clone(l.disks) }

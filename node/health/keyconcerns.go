@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
 	"osteon/node/keys"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
@@ -44,7 +44,7 @@ func (rep *Reporter) examineManualBackup(ctx context.Context, note noting) {
 	if err == nil && written.IsZero() {
 		return
 	}
-	unlinked, uerr := lastTime(rep.cat, dicomsvc.SettingUnlinked)
+	unlinked, uerr := lastTime(rep.cat, seal.SettingUnlinked)
 	epoch, eerr := rep.cat.KeyEpoch(ctx)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
 	switch err := errors.Join(err, uerr, eerr); {
@@ -52,14 +52,14 @@ func (rep *Reporter) examineManualBackup(ctx context.Context, note noting) {
 		note(check, HealthUnknown, "", "%v", err)
 	case unlinked.After(written):
 		remedy := "Write a new backup with osteon backup."
-		if !rep.cat.Reached(dicomsvc.LineageEdition) {
+		if !rep.cat.Reached(seal.LineageEdition) {
 			remedy = "Run osteon upgrade finalize, then write a new backup with osteon backup."
 		}
 		note(check, HealthBad, remedy, "the last manual backup, of %s, is stale: it may not open packs that were resealed up to %s", local(written), local(unlinked))
 	case epoch.At.After(written):
 		note(check, HealthWarn, "Write a new backup with osteon backup, and destroy the older ones.",
 			"the last manual backup, of %s, is stale: it predates osteon erase finish on %s, so it may still open erased studies in old copies of the shards", local(written), local(epoch.At))
-	case !rep.cat.Reached(dicomsvc.LineageEdition):
+	case !rep.cat.Reached(seal.LineageEdition):
 		note(check, HealthWarn, "Run osteon upgrade finalize when all nodes run this release. Then check your backup with osteon key verify.",
 			"until the upgrade is finalized, a reseal makes manual backups stale; reseals that only save space are held back")
 	default:

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/typed"
@@ -73,7 +73,7 @@ func (rep *Reporter) retentionConcerns(ctx, search context.Context) (found []Fin
 	return found
 }
 
-func retentionCommand(r dicomsvc.RetentionRule) string {
+func retentionCommand(r curate.RetentionRule) string {
 	command := fmt.Sprintf("osteon retention set %s --years %d --modality %s", r.Name, r.Years, meantModality(r.Modality))
 	if r.LastVisit {
 		command += " --last-visit"
@@ -85,9 +85,9 @@ func retentionCommand(r dicomsvc.RetentionRule) string {
 }
 
 // lacksNuclearMedicine reports whether the German preset is in force and nobody has decided on NM.
-func lacksNuclearMedicine(rules []dicomsvc.RetentionRule) bool {
-	return slices.ContainsFunc(rules, func(r dicomsvc.RetentionRule) bool { return r.Name == "de-images" }) &&
-		!slices.ContainsFunc(rules, func(r dicomsvc.RetentionRule) bool {
+func lacksNuclearMedicine(rules []curate.RetentionRule) bool {
+	return slices.ContainsFunc(rules, func(r curate.RetentionRule) bool { return r.Name == "de-images" }) &&
+		!slices.ContainsFunc(rules, func(r curate.RetentionRule) bool {
 			return r.Name == "de-NM" || r.Years >= 30 && (r.Modality == "" || strings.EqualFold(r.Modality, "NM"))
 		})
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
@@ -65,7 +65,7 @@ type ShardReport struct {
 }
 
 // Study reports where a study is stored and which losses it survives now. Errors:
-// dicomsvc.ErrNotFound.
+// status.ErrNotFound.
 func (rep *Reporter) Study(ctx context.Context, uid string) (StudyReport, error) {
 	r := StudyReport{Study: uid, State: "sealed", Versions: []VersionReport{}, Packs: []PackReport{}}
 	study, err := rep.cfg.Backlog.Study(ctx, backlog.AboutStudy(uid))
@@ -201,7 +201,7 @@ func (rep *Reporter) Verify(ctx context.Context, p catalog.Principal, uid string
 		r.Good++
 	}
 	if r.Instances == 0 {
-		return r, dicomsvc.ErrNotFound
+		return r, status.ErrNotFound
 	}
 	return r, nil
 }

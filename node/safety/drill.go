@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -79,7 +79,7 @@ type DrillerConfig struct {
 	Member   *member.Member
 	Schedule config.DrillConfig
 	// ReadWithout reads and checks a study without the nodes for which away is true.
-	ReadWithout func(ctx context.Context, study string, away func(place.NodeID) bool) (dicomsvc.Survivors, error)
+	ReadWithout func(ctx context.Context, study string, away func(place.NodeID) bool) (retrieve.Survivors, error)
 }
 
 // A Driller proves that real studies can be read without a site or a node. The catalog keeps its
@@ -87,7 +87,7 @@ type DrillerConfig struct {
 type Driller struct {
 	view
 	schedule    config.DrillConfig
-	readWithout func(context.Context, string, func(place.NodeID) bool) (dicomsvc.Survivors, error)
+	readWithout func(context.Context, string, func(place.NodeID) bool) (retrieve.Survivors, error)
 }
 
 // NewDriller returns a Driller. Call Run for the scheduled drills.
@@ -96,7 +96,7 @@ func NewDriller(cfg DrillerConfig) *Driller {
 }
 
 // Drill reads studies chosen at random as if the named sites and nodes had been lost, and records what it found in the ring, signed by
-// this node. Errors: config.ErrUsage; ring.ErrNoQuorum when it cannot be recorded.
+// this node. Errors: ErrUsage; ring.ErrNoQuorum when it cannot be recorded.
 func (dr *Driller) Drill(ctx context.Context, by catalog.Principal, req DrillRequest) (DrillReport, error) {
 	return dr.drill(ctx, by, req, false)
 }

@@ -91,7 +91,7 @@ func (as *Assessor) rebuildRate() float64 {
 	return as.repairRate() * float64(max(1, live-1))
 }
 
-// Durability solves the durability model for every way in which packs lie over the sites now. Errors: config.ErrUsage for assumptions out
+// Durability solves the durability model for every way in which packs lie over the sites now. Errors: ErrUsage for assumptions out
 // of bounds.
 func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport, error) {
 	r := DurabilityReport{Applied: as.cat.Applied(), Stored: []DurabilityGroup{}, NotModelled: notModelled}

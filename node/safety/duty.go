@@ -84,8 +84,8 @@ var duties = map[string]catalog.Duty{
 }
 
 // ChangeNode assesses an action on a node and then applies it. name is the node's name or ID. act
-// is cordon, uncordon, drain, remove or revoke; restart-check only assesses. Errors: config.ErrNotFound,
-// config.ErrUsage, catalog.ErrRaced, config.ErrRing, and others that say what would be lost.
+// is cordon, uncordon, drain, remove or revoke; restart-check only assesses. Errors: ErrNotFound,
+// ErrUsage, catalog.ErrRaced, ErrRing, and others that say what would be lost.
 func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, act string, req DutyRequest) (r DutyResult, err error) {
 	if err := du.member.CatchUpTopology(ctx); err != nil {
 		return r, err

@@ -7,7 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	"osteon/erasure/place"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -21,7 +22,7 @@ type PolicyConfig struct {
 	// Registered reports whether an AE has the title.
 	Registered func(title string) bool
 	// Count counts the studies that rule applies to, given the other rules.
-	Count func(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule, others []dicomsvc.SurviveRule) (dicomsvc.SurviveCount, error)
+	Count func(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule, others []cluster.SurviveRule) (curate.SurviveCount, error)
 }
 
 // A Policy says which losses studies must survive, and for how long the ring keeps them. It reads
@@ -30,7 +31,7 @@ type Policy struct {
 	view
 	configured, floor place.Survive
 	registered        func(title string) bool
-	count             func(context.Context, catalog.Principal, dicomsvc.SurviveRule, []dicomsvc.SurviveRule) (dicomsvc.SurviveCount, error)
+	count             func(context.Context, catalog.Principal, cluster.SurviveRule, []cluster.SurviveRule) (curate.SurviveCount, error)
 }
 
 // NewPolicy returns the policy of a member's ring.
@@ -77,26 +78,26 @@ func (pol *Policy) promise() place.Survive {
 }
 
 // ReadRetention returns the retention rules, sorted by name.
-func (pol *Policy) ReadRetention(ctx context.Context) ([]dicomsvc.RetentionRule, error) {
+func (pol *Policy) ReadRetention(ctx context.Context) ([]curate.RetentionRule, error) {
 	settings, err := pol.cat.Settings(ctx, catalog.SettingRetention)
 	if err != nil {
 		return nil, err
 	}
-	rules := []dicomsvc.RetentionRule{}
+	rules := []curate.RetentionRule{}
 	for name, value := range settings {
-		var rule dicomsvc.RetentionRule
+		var rule curate.RetentionRule
 		if err := json.Unmarshal(value, &rule); err != nil {
 			return nil, fmt.Errorf("setting %s: %w", name, err)
 		}
 		rules = append(rules, rule)
 	}
-	slices.SortFunc(rules, func(a, b dicomsvc.RetentionRule) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(rules, func(a, b curate.RetentionRule) int { return cmp.Compare(a.Name, b.Name) })
 	return rules, nil
 }
 
 // Retention is ReadRetention for the archive. It logs an error and returns no rules, so that
 // nothing expires.
-func (pol *Policy) Retention() []dicomsvc.RetentionRule {
+func (pol *Policy) Retention() []curate.RetentionRule {
 	rules, err := pol.ReadRetention(context.Background())
 	if err != nil {
 		pol.env.Log.Error("read retention rules; nothing expires", "err", err)

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -29,8 +30,8 @@ type SurvivePolicy struct {
 	Survive place.Survive `json:"survive"`
 	Best    place.Survive `json:"best"`
 	// Configured is what this node's configuration says instead; empty: nothing.
-	Configured place.Survive          `json:"configured,omitempty"`
-	Rules      []dicomsvc.SurviveRule `json:"rules"`
+	Configured place.Survive         `json:"configured,omitempty"`
+	Rules      []cluster.SurviveRule `json:"rules"`
 	// Uncommitted says for which studies Storage Commitment cannot succeed, because they are to survive less than it wants.
 	Uncommitted []string `json:"uncommitted,omitempty"`
 }
@@ -38,19 +39,19 @@ type SurvivePolicy struct {
 // Show returns the ring's setting, its rules, and the rules that are too weak for Storage
 // Commitment.
 func (pol *Policy) Show(ctx context.Context) (SurvivePolicy, error) {
-	p := SurvivePolicy{Best: place.Best(pol.topo.Placed()), Configured: pol.configured, Rules: []dicomsvc.SurviveRule{}}
+	p := SurvivePolicy{Best: place.Best(pol.topo.Placed()), Configured: pol.configured, Rules: []cluster.SurviveRule{}}
 	if value, err := pol.cat.Setting(member.SettingSurvive); err == nil {
 		p.Survive = place.Survive(value)
 	}
 	rules, err := pol.ReadRules(ctx)
 	p.Rules = append(p.Rules, rules...)
 	nodes := pol.topo.Placed()
-	p.Uncommitted = uncommitted(nodes, pol.Floor(nodes), append(rules, dicomsvc.SurviveRule{Survive: pol.Survive()}))
+	p.Uncommitted = uncommitted(nodes, pol.Floor(nodes), append(rules, cluster.SurviveRule{Survive: pol.Survive()}))
 	return p, err
 }
 
 // uncommitted names the rules whose packs do not survive the floor of commitment with all nodes up. They may survive more than the rule asks for.
-func uncommitted(nodes []place.Node, floor place.Survive, rules []dicomsvc.SurviveRule) (list []string) {
+func uncommitted(nodes []place.Node, floor place.Survive, rules []cluster.SurviveRule) (list []string) {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
 		nodes[i].Live, nodes[i].Paused = true, false
@@ -68,26 +69,26 @@ func uncommitted(nodes []place.Node, floor place.Survive, rules []dicomsvc.Survi
 }
 
 // ReadRules returns the rules for classes of studies, sorted by name.
-func (pol *Policy) ReadRules(ctx context.Context) ([]dicomsvc.SurviveRule, error) {
+func (pol *Policy) ReadRules(ctx context.Context) ([]cluster.SurviveRule, error) {
 	settings, err := pol.cat.Settings(ctx, settingSurviveRules)
 	if err != nil {
 		return nil, err
 	}
-	var rules []dicomsvc.SurviveRule
+	var rules []cluster.SurviveRule
 	for name, value := range settings {
-		var rule dicomsvc.SurviveRule
+		var rule cluster.SurviveRule
 		if err := json.Unmarshal(value, &rule); err != nil {
 			return nil, fmt.Errorf("setting %s: %w", name, err)
 		}
 		rules = append(rules, rule)
 	}
-	slices.SortFunc(rules, func(a, b dicomsvc.SurviveRule) int { return cmp.Compare(surviveRuleName(a), surviveRuleName(b)) })
+	slices.SortFunc(rules, func(a, b cluster.SurviveRule) int { return cmp.Compare(surviveRuleName(a), surviveRuleName(b)) })
 	return rules, nil
 }
 
 // Rules is ReadRules for the sealer. It logs an error and returns no rules, so that the ring's
 // setting applies.
-func (pol *Policy) Rules() []dicomsvc.SurviveRule {
+func (pol *Policy) Rules() []cluster.SurviveRule {
 	rules, err := pol.ReadRules(context.Background())
 	if err != nil {
 		pol.env.Log.Error("read what classes of studies shall survive; the ring's setting counts", "err", err)
@@ -95,13 +96,13 @@ func (pol *Policy) Rules() []dicomsvc.SurviveRule {
 	return rules
 }
 
-func surviveRuleName(r dicomsvc.SurviveRule) string {
+func surviveRuleName(r cluster.SurviveRule) string {
 	return settingSurviveRules + strings.Join([]string{r.Modality, r.AE, string(r.Site)}, `\`)
 }
 
 // Set records what the ring, or a class of studies, must survive. The level "auto" removes a rule.
 // Set refuses a level that the ring cannot meet with every node up, and the error says what to add.
-func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) error {
+func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) error {
 	commands, err := pol.surviveSettings(ctx, by, rule)
 	if err != nil {
 		return err
@@ -114,7 +115,7 @@ func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule dicomsvc.
 }
 
 // cleanSurviveRule returns a typed rule with its fields in their clean form.
-func cleanSurviveRule(nodes []place.Node, rule dicomsvc.SurviveRule) (_ dicomsvc.SurviveRule, err error) {
+func cleanSurviveRule(nodes []place.Node, rule cluster.SurviveRule) (_ cluster.SurviveRule, err error) {
 	rule.Modality = typed.Modalities(rule.Modality)
 	rule.AE = cmp.Or(parse.Trim(rule.AE), rule.AE) // a blank title must not stand for every AE
 	rule.Site, err = typed.Site(nodes, rule.Site)
@@ -136,7 +137,7 @@ func (pol *Policy) CheckAE(title string) error {
 
 // surviveSettings checks a rule against the ring and returns the commands that record it. Each
 // modality of a list becomes a rule of its own, which older releases read too.
-func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) (commands []catalog.Command, err error) {
+func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) (commands []catalog.Command, err error) {
 	if !rule.Survive.Valid() {
 		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", config.ErrUsage, rule.Survive)
 	}
@@ -156,7 +157,7 @@ func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, ru
 			commands = append(commands, catalog.PutSetting{Key: surviveRuleName(old)})
 		}
 	}
-	if rule == (dicomsvc.SurviveRule{Survive: rule.Survive}) {
+	if rule == (cluster.SurviveRule{Survive: rule.Survive}) {
 		return append(commands, catalog.PutSetting{Key: member.SettingSurvive, Value: []byte(rule.Survive)}), place.Check(nodes, rule.Survive)
 	}
 	if rule.Survive == place.SurviveAuto && len(commands) > 0 { // a faulty rule can be removed too
@@ -180,14 +181,14 @@ func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, ru
 
 // replacesSurviveRule reports whether a clean rule names the same studies as a stored rule, which an
 // older release may have stored as it was typed.
-func replacesSurviveRule(rule, old dicomsvc.SurviveRule) bool {
+func replacesSurviveRule(rule, old cluster.SurviveRule) bool {
 	modality := parse.Trim(typed.Modalities(old.Modality))
 	return old.Site == rule.Site && parse.Trim(old.AE) == rule.AE &&
 		(strings.EqualFold(modality, rule.Modality) || slices.Contains(strings.Split(rule.Modality, ","), modality))
 }
 
 // checkSurviveRule returns the modalities of a clean rule, or the reason why the ring refuses it.
-func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) ([]string, error) {
+func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) ([]string, error) {
 	for _, field := range []string{rule.AE, string(rule.Site)} {
 		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
 			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", config.ErrUsage, surviveRuleMax)
@@ -208,14 +209,14 @@ func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, r
 }
 
 // Check returns the error that Set would return, and changes nothing.
-func (pol *Policy) Check(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) error {
+func (pol *Policy) Check(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) error {
 	_, err := pol.surviveSettings(ctx, by, rule)
 	return err
 }
 
 // SurviveEffect counts the studies of a survive rule.
 type SurviveEffect struct {
-	dicomsvc.SurviveCount
+	curate.SurviveCount
 	// Survive is the rule's level, with "auto" resolved.
 	Survive place.Survive `json:"survive"`
 	// Uncommitted is set when Storage Commitment cannot succeed at that level.
@@ -225,7 +226,7 @@ type SurviveEffect struct {
 }
 
 // Count counts the studies that a rule would apply to. It reads every study.
-func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule) (e SurviveEffect, err error) {
+func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) (e SurviveEffect, err error) {
 	others, err := pol.ReadRules(ctx)
 	if err != nil {
 		return e, err
@@ -234,9 +235,9 @@ func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule dicomsv
 	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
 		return e, err
 	}
-	e.Uncommitted = uncommitted(nodes, pol.Floor(nodes), []dicomsvc.SurviveRule{rule})
+	e.Uncommitted = uncommitted(nodes, pol.Floor(nodes), []cluster.SurviveRule{rule})
 	switch {
-	case rule == dicomsvc.SurviveRule{Survive: place.SurviveAuto}:
+	case rule == cluster.SurviveRule{Survive: place.SurviveAuto}:
 		rule.Survive = place.Best(nodes)
 	case rule.Survive == place.SurviveAuto:
 		rule.Survive = pol.Wanted(nodes)

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/erasure/place"
 	"osteon/node/nodetest"
 	"osteon/node/safety"
@@ -89,7 +89,7 @@ func put(ctx context.Context, at *nodetest.Node, number int) error {
 	if err != nil {
 		return err
 	}
-	_, err = at.Node().Archive().Put(ctx, dicomsvc.PutRequest{
+	_, err = at.Node().Archive().Put(ctx, ingest.PutRequest{
 		Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"},
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data),
 	})

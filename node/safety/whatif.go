@@ -48,7 +48,7 @@ type Amount struct {
 const examplesMax = 10
 
 // WhatIf reports the state of the ring without the named sites, nodes and disks. A disk is named by
-// its ID, or by its path if it belongs to this node. An unknown name is config.ErrUsage.
+// its ID, or by its path if it belongs to this node. An unknown name is ErrUsage.
 func (as *Assessor) WhatIf(ctx context.Context, sites, names, disks []string) (WhatIfReport, error) {
 	lost, err := as.pickDisks(ctx, disks)
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
@@ -63,7 +62,7 @@ func CheckModality(ctx context.Context, cat *catalog.Catalog, by catalog.Princip
 	if unknown == nil {
 		return nil
 	}
-	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Limit: 1, Keys: []dicomsvc.Key{{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: []string{code}}}}
+	q := &catalog.Query{Level: catalog.LevelStudy, Limit: 1, Keys: []catalog.Key{{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: []string{code}}}}
 	for _, err := range cat.Search(ctx, by, q) {
 		return err
 	}
