@@ -7,9 +7,10 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
-type SurviveRule = cluster.SurviveRule
+type SurviveRule = setting.SurviveRule
 
 const decideTimeout = cluster.DecideTimeout
 const freshPatience = cluster.CatchUpTimeout

@@ -12,7 +12,6 @@ type SealPolicy = seal.Policy
 type HotStatus = seal.HotStatus
 
 const LineageEdition = seal.LineageEdition
-const SettingUnlinked = seal.SettingUnlinked
 
 func PackLineage(ctx context.Context, store *erasure.Store, p *catalog.Pack) (erasure.Lineage, error) {
 	return seal.PackLineage(ctx, store, p)

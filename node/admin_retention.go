@@ -1,7 +1,6 @@
 package node
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 func (h *removalAPI) retentionRules(c call) ([]dicomsvc.RetentionRule, error) {
@@ -45,8 +45,7 @@ func retentionSetting(rule dicomsvc.RetentionRule) (catalog.PutSetting, error) {
 	if rule.Years < 1 || rule.Years > 200 || rule.UntilAge < 0 || rule.UntilAge > 200 || len(rule.Modality) > catalog.MaxTitleBytes {
 		return catalog.PutSetting{}, errRetentionRange
 	}
-	value, err := json.Marshal(rule)
-	return catalog.PutSetting{Key: catalog.SettingRetention + rule.Name, Value: value}, err
+	return setting.Retention.Key(rule.Name).Put(rule), nil
 }
 
 func (h *removalAPI) setRetention(c call, rule dicomsvc.RetentionRule) (dicomsvc.RetentionRule, error) {

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // modalityMark joins a rule's name and one of its modalities. A stored rule has at most one
@@ -107,7 +108,7 @@ func (p retentionPlan) commands() (all, risky []catalog.Command, err error) {
 		all, risky = append(all, set), append(risky, set)
 	}
 	for _, old := range p.remove {
-		remove := catalog.PutSetting{Key: catalog.SettingRetention + old.Name}
+		remove := setting.Retention.Key(old.Name).Remove()
 		all = append(all, remove)
 		if !slices.ContainsFunc(p.set, func(r dicomsvc.RetentionRule) bool { return supersedes(r, old) }) {
 			risky = append(risky, remove)

@@ -8,6 +8,7 @@ import (
 	"osteon/node/member"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // SiteTimezone is the time zone of stored dates and times that tell none, for the nodes of a site whose configuration names no other.
@@ -32,7 +33,7 @@ func (h *ringAPI) setTimezone(c call, req SiteTimezone) (_ SiteTimezone, err err
 	if _, err := zoneNamed(req.Timezone); err != nil {
 		return req, fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	return req, h.member.Do(c.ctx, c.by, catalog.PutSetting{Key: settingTimezone + string(req.Site), Value: []byte(req.Timezone)})
+	return req, h.member.Do(c.ctx, c.by, setting.Timezone.Key(string(req.Site)).Put(req.Timezone))
 }
 
 // siteNamed returns a site of the ring. ErrNotFound when no node is there.

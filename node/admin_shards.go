@@ -12,6 +12,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // storageAPI serves the node's disks and the background work on shards.
@@ -52,11 +53,11 @@ func (h *storageAPI) repairStatus(call) (dicomsvc.RepairStatus, error) {
 }
 
 func (h *storageAPI) pauseRepair(c call) (dicomsvc.RepairStatus, error) {
-	return h.changeRepair(c, catalog.PutSetting{Key: settingRepairPaused, Value: []byte{1}})
+	return h.changeRepair(c, setting.RepairPaused.Put(true))
 }
 
 func (h *storageAPI) resumeRepair(c call) (dicomsvc.RepairStatus, error) {
-	return h.changeRepair(c, catalog.PutSetting{Key: settingRepairPaused})
+	return h.changeRepair(c, setting.RepairPaused.Remove())
 }
 
 func (h *storageAPI) changeRepair(c call, change catalog.Command) (dicomsvc.RepairStatus, error) {

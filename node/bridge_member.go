@@ -46,11 +46,6 @@ const certificateValidity = member.CertificateValidity
 const quorumPatience = member.QuorumTimeout
 const asideSuffix = member.AsideSuffix
 const initTimeout = member.CreateTimeout
-const settingCA = member.SettingCA
-const settingCAKey = member.SettingCAKey
-const settingSurvive = member.SettingSurvive
-const settingTimezone = member.SettingTimezone
-const settingName = member.SettingName
 
 func Join(ctx context.Context, cfg Config, env Env, req JoinRequest) (JoinResult, error) {
 	return member.Join(ctx, cfg, env, req)

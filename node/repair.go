@@ -4,15 +4,13 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/raft/setting"
 )
-
-// settingRepairPaused is set while an admin has stopped repairs in the whole ring.
-const settingRepairPaused = "repair/paused"
 
 func (n *Node) repairPolicy() dicomsvc.RepairPolicy {
 	return dicomsvc.RepairPolicy{
 		Grace: time.Duration(n.cfg.Repair.Grace), Rate: n.cfg.Repair.Rate,
-		Paused:  func() bool { _, err := n.cat.Setting(settingRepairPaused); return err == nil },
+		Paused:  func() bool { paused, _ := setting.RepairPaused.Get(n.cat); return paused },
 		Reached: n.presence.LeastApplied,
 	}
 }

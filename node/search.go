@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/raft/setting"
 )
 
 // localTime returns the time zone of this node's configuration, else that of its site, nil when there is none.
@@ -20,11 +21,11 @@ func (n *Node) localTime() *time.Location {
 }
 
 func (n *Node) siteTimezone(site place.SiteID) string {
-	value, err := n.cat.Setting(settingTimezone + string(site))
+	value, err := setting.Timezone.Key(string(site)).Get(n.cat)
 	if err != nil {
 		return ""
 	}
-	return string(value)
+	return value
 }
 
 // behind returns for how long this node may have missed what the ring decided; the longest duration while it catches up after a start.

@@ -59,6 +59,7 @@ var rooms = map[string]int{
 	"dicomsvc/access":              6,
 	"dicomsvc/load":                6,
 	"dicomsvc/status":              5,
+	"raft/setting":                 5,
 
 	"erasure":      4,
 	"raft/catalog": 4,

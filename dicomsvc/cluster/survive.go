@@ -2,31 +2,18 @@ package cluster
 
 import (
 	"context"
-	"strings"
 
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
-
-// SurviveRule says what a class of studies shall survive. An empty field fits everything.
-type SurviveRule struct {
-	Modality string        `json:"modality,omitempty"`
-	AE       string        `json:"ae,omitempty"`   // that sent it
-	Site     place.SiteID  `json:"site,omitempty"` // that received it
-	Survive  place.Survive `json:"survive"`
-}
-
-// Fits reports whether the rule applies to instances of an origin that were received at site.
-func (r *SurviveRule) Fits(o catalog.Origin, site place.SiteID) bool {
-	return (r.Modality == "" || strings.EqualFold(r.Modality, o.Modality)) && (r.AE == "" || r.AE == o.CallingAE) && (r.Site == "" || r.Site == site)
-}
 
 // Wanted returns the failure that packs of a study must survive. Each origin of its instances gets
 // the strongest rule that fits, or the ring's setting if none does. A pack mixes origins, so the
 // strongest of these results applies.
 func (v *View) Wanted(ctx context.Context, study string) (place.Survive, error) {
 	want := v.cfg.Survive()
-	var rules []SurviveRule
+	var rules []setting.SurviveRule
 	if v.cfg.SurviveRules != nil {
 		rules = v.cfg.SurviveRules()
 	}
@@ -48,7 +35,7 @@ func (v *View) Wanted(ctx context.Context, study string) (place.Survive, error) 
 	return strongestWanted(rules, origins, sites, want), nil
 }
 
-func strongestWanted(rules []SurviveRule, origins map[catalog.Origin]bool, sites map[place.NodeID]place.SiteID, ring place.Survive) place.Survive {
+func strongestWanted(rules []setting.SurviveRule, origins map[catalog.Origin]bool, sites map[place.NodeID]place.SiteID, ring place.Survive) place.Survive {
 	all := place.SurviveNone
 	for o := range origins {
 		one := place.SurviveAuto

@@ -8,6 +8,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Config is what a View needs. Catalog, Topology and Now are required.
@@ -30,7 +31,7 @@ type Config struct {
 	// Survive returns the failure that new packs must survive. SurviveRules returns the exceptions
 	// for classes of studies, and may be nil.
 	Survive      func() place.Survive
-	SurviveRules func() []SurviveRule
+	SurviveRules func() []setting.SurviveRule
 	// RingTime returns the time by most nodes' clocks. nil: Now.
 	RingTime func(context.Context) (time.Time, error)
 	Now      func() time.Time

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // This file finds out which patients and studies an admin's change affects. It only reads.
@@ -178,18 +178,18 @@ type SurviveCount struct {
 // CountSurvive counts the studies that rule applies to; its Survive is not SurviveAuto. A rule
 // without modality, AE and site applies to the instances that none of others fits. It reads every
 // study. After an error the counts are lower bounds.
-func (s *Service) CountSurvive(ctx context.Context, p catalog.Principal, rule cluster.SurviveRule, others []cluster.SurviveRule) (n SurviveCount, err error) {
+func (s *Service) CountSurvive(ctx context.Context, p catalog.Principal, rule setting.SurviveRule, others []setting.SurviveRule) (n SurviveCount, err error) {
 	sites := map[place.NodeID]place.SiteID{}
 	for _, node := range s.cfg.Ring.Nodes() {
 		sites[node.ID] = node.Site
 	}
-	isDefault := rule == cluster.SurviveRule{Survive: rule.Survive}
+	isDefault := rule == setting.SurviveRule{Survive: rule.Survive}
 	applies := func(o catalog.Origin) bool {
-		fits := func(r cluster.SurviveRule) bool { return r.Fits(o, sites[o.ReceivedBy]) }
+		fits := func(r setting.SurviveRule) bool { return r.Fits(o, sites[o.ReceivedBy]) }
 		if isDefault {
 			return !slices.ContainsFunc(others, fits)
 		}
-		source := cluster.SurviveRule{AE: rule.AE, Site: rule.Site}
+		source := setting.SurviveRule{AE: rule.AE, Site: rule.Site}
 		return fits(source) && (rule.Modality == "" || listsModality(rule.Modality, o.Modality))
 	}
 	needsOrigins := rule.AE != "" || rule.Site != "" || isDefault && len(others) > 0

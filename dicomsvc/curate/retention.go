@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // RetentionRule says how long studies are kept at least.
@@ -113,10 +114,6 @@ func (w *Worker) retentionLoop(ctx context.Context) {
 	}
 }
 
-// settingHidden begins the names of the settings that say of a study that it was hidden because its retention is over, and by whom. One that
-// is shown all the same was sent again.
-const settingHidden = "retention/hidden/"
-
 const (
 	hiddenByRule   = "rule"
 	hiddenByPerson = "person"
@@ -124,16 +121,16 @@ const (
 
 // hiddenBy returns by whom a study was hidden because its retention is over; "" when it was not, or restored since.
 func (s *Service) hiddenBy(study string) (string, error) {
-	by, err := s.catalog.Setting(settingHidden + study)
+	by, err := setting.Hidden.Key(study).Get(s.catalog)
 	if status.IsNotFound(err) {
 		return "", nil
 	}
-	return string(by), err
+	return by, err
 }
 
 // markHidden notes by whom a study is hidden; "": by nobody any more.
 func markHidden(study, by string) catalog.Command {
-	return catalog.PutSetting{Key: settingHidden + study, Value: []byte(by)}
+	return setting.Hidden.Key(study).Put(by)
 }
 
 // endOfTime is later than every decision.

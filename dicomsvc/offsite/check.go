@@ -17,6 +17,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // A copyChecker compares the off-ring copy with the catalog and renews locks. It runs beside the
@@ -112,14 +113,14 @@ type lockProbe struct {
 // run needs no marker in the copy: it touches only shards that the catalog names.
 func (p *copyPass) run(ctx context.Context) error {
 	c := p.copies
-	want, err := c.cfg.Catalog.Setting(c.setting())
+	want, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog)
 	if status.IsNotFound(err) || err == nil && len(want) == 0 {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	p.marker, p.id = string(want), copyID(want)
+	p.marker, p.id = want, copyID([]byte(want))
 	if err := p.checkShards(ctx); err != nil {
 		return err
 	}

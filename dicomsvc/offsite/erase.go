@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -15,13 +14,11 @@ import (
 	"osteon/erasure/plant"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // The off-ring copy keeps for a while what the ring has given up, lest that was a mistake. What two approvers had erased it gives up as soon as
 // the bucket allows it. The catalog lists of which packs the copy may still have shards (catalog.LeftInCopy), and whose study they were.
-
-// settingListed tells, behind it as behind SettingCopy, that all is on that list which a copy has and the ring does not.
-const settingListed = catalog.SettingOfCopy + "listed/"
 
 // Remains describes the shards of erased studies that an off-ring copy still holds.
 type Remains struct {
@@ -36,7 +33,7 @@ type Remains struct {
 // Remains looks for shards of erased studies in every copy that the ring has started. Each study is
 // given by its catalog.UIDHash.
 func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, error) {
-	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
+	places, err := setting.CopyPlace.All(ctx, c.cfg.Catalog)
 	if len(places) == 0 || err != nil {
 		return nil, err
 	}
@@ -46,21 +43,21 @@ func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, er
 	}
 	left = slices.DeleteFunc(left, func(l catalog.LeftInCopy) bool { return !slices.Contains(studies, l.Study) })
 	var all []Remains
-	for _, key := range slices.Sorted(maps.Keys(places)) {
-		own := c.policy.To != nil && c.setting() == key
+	for _, p := range places {
+		own := c.policy.To != nil && c.placeID() == p.ID
 		r := Remains{Place: "a place that copy.to of this node does not name"}
 		if own {
 			r.Place = c.policy.To.String()
 		}
-		switch listed, err := c.cfg.Catalog.Setting(listedOf(key)); {
+		switch listed, err := setting.CopyListed.Key(p.ID).Get(c.cfg.Catalog); {
 		case err != nil && !status.IsNotFound(err):
 			return nil, err
-		case len(listed) == 0:
+		case !listed:
 			r.Why = "not known before the ring has gone through it once more"
 		case len(left) > 0 && !own:
 			r.Why = "ask a node that is set to it; where that copy was destroyed, osteon copy --anew says so to the ring"
 		case len(left) > 0:
-			if err := c.remains(ctx, string(places[key]), left, &r); err != nil {
+			if err := c.remains(ctx, string(p.Stored), left, &r); err != nil {
 				r.Why = err.Error()
 			}
 		}
@@ -68,8 +65,6 @@ func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, er
 	}
 	return all, nil
 }
-
-func listedOf(place string) string { return settingListed + place[len(catalog.SettingCopy):] }
 
 // remains counts what is there of packs that were given up, in the place that has a marker.
 func (c *Copier) remains(ctx context.Context, marker string, left []catalog.LeftInCopy, r *Remains) error {
@@ -163,7 +158,7 @@ func (c *Copier) eraseShards(ctx context.Context, l *catalog.LeftInCopy) (locked
 // forgetLeft takes encodes off the list that were final before the copy was looked through, which has nothing of them. With a copy in another place
 // besides, which nobody looks after, all stay.
 func (c *Copier) forgetLeft(ctx context.Context, free []catalog.LeftInCopy) error {
-	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
+	places, err := setting.CopyPlace.All(ctx, c.cfg.Catalog)
 	if len(free) == 0 || len(places) != 1 || err != nil {
 		return err
 	}

@@ -12,12 +12,12 @@ import (
 
 	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
-	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
-func (c *Copier) setting() string {
+func (c *Copier) placeID() string {
 	sum := sha256.Sum256([]byte(c.policy.To.String()))
-	return fmt.Sprintf("%s%x", catalog.SettingCopy, sum[:8])
+	return fmt.Sprintf("%x", sum[:8])
 }
 
 // marker returns the text of the marker, or "" if there is none. A version that begins with want
@@ -51,19 +51,19 @@ var errNotBegun = errors.New("another node has to begin the copy: is copy.to in 
 // begin finds the place where the ring's copy is, by the marker in it, or takes an empty one. What is away, unmounted or another ring's is left alone.
 func (c *Copier) begin(ctx context.Context) error {
 	to := c.policy.To
-	want, err := c.cfg.Catalog.Setting(c.setting())
+	want, err := setting.CopyPlace.Key(c.placeID()).Get(c.cfg.Catalog)
 	if err != nil && !status.IsNotFound(err) {
 		return err
 	}
-	c.id = copyID(want)
-	have, err := c.marker(ctx, cmp.Or(string(want), c.cfg.RingID.String()+" "))
+	c.id = copyID([]byte(want))
+	have, err := c.marker(ctx, cmp.Or(want, c.cfg.RingID.String()+" "))
 	own := strings.HasPrefix(have, c.cfg.RingID.String()+" ")
 	switch {
 	case err != nil:
 		return err
 	case have != "" && !own:
 		return fmt.Errorf("the copy of another ring is in %s: give this one a place of its own", to)
-	case len(want) > 0 && have != string(want):
+	case len(want) > 0 && have != want:
 		return fmt.Errorf("this ring's copy is not in %s: is the volume mounted? Where it is lost for good, osteon copy --anew begins it again", to)
 	case len(want) > 0:
 		if have != c.marked { // another copy, which has nothing yet
@@ -83,7 +83,7 @@ func (c *Copier) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: c.setting(), Value: []byte(have)}); err != nil {
+	if err := c.cfg.Ring.Propose(ctx, setting.CopyPlace.Key(c.placeID()).Put(have)); err != nil {
 		return err
 	}
 	return c.begin(ctx)
@@ -92,9 +92,9 @@ func (c *Copier) begin(ctx context.Context) error {
 // Reset makes the ring forget all of its off-ring copies. The ring then starts a new copy at the
 // configured place.
 func (c *Copier) Reset(ctx context.Context) error {
-	places, err := c.cfg.Catalog.Settings(ctx, catalog.SettingCopy)
-	for key := range places {
-		err = errors.Join(err, c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: listedOf(key)}), c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: key}))
+	places, err := setting.CopyPlace.All(ctx, c.cfg.Catalog)
+	for _, p := range places {
+		err = errors.Join(err, c.cfg.Ring.Propose(ctx, setting.CopyListed.Key(p.ID).Remove()), c.cfg.Ring.Propose(ctx, p.Remove()))
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"osteon/erasure/bucket"
 	"osteon/erasure/shard"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // sweepDue goes through the copy when it is time, also in the middle of a long copy. Until a sweep that failed has
@@ -192,9 +193,9 @@ func (c *Copier) settle(ctx context.Context, listed []catalog.LeftInCopy, givenU
 	for name := range givenUp {
 		whole = whole && known[name]
 	}
-	if key := listedOf(c.setting()); whole {
-		if _, err := c.cfg.Catalog.Setting(key); status.IsNotFound(err) {
-			err = c.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: key, Value: []byte{1}})
+	if key := setting.CopyListed.Key(c.placeID()); whole {
+		if _, err := key.Get(c.cfg.Catalog); status.IsNotFound(err) {
+			err = c.cfg.Ring.Propose(ctx, key.Put(true))
 			if err != nil {
 				return err
 			}

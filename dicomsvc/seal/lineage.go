@@ -10,14 +10,13 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 const (
 	// LineageEdition is the edition from which a resealed pack carries a lineage. Older releases
 	// cannot read such a pack.
 	LineageEdition = 5
-	// SettingUnlinked holds the time, in RFC 3339, of the last reseal that earlier backups cannot follow.
-	SettingUnlinked = "ring/resealed-unlinked"
 )
 
 // PackLineage reads the lineage of a pack from its shards. Errors are those of erasure.Store.Lineage.
@@ -70,8 +69,7 @@ func (t *attempt) noteUnlinked(ctx context.Context) error {
 	}
 	s := t.sealer
 	s.cfg.Log.Warn("earlier backups may not open the resealed pack; write a new one with osteon backup", "pack", t.pack, "why", t.unlinked)
-	now := s.cfg.Now().UTC().Format(time.RFC3339Nano)
-	if err := s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: SettingUnlinked, Value: []byte(now)}); err != nil {
+	if err := s.cfg.Ring.Propose(ctx, setting.Unlinked.Put([]time.Time{s.cfg.Now()})); err != nil {
 		return fmt.Errorf("record that backups are stale: %w", err)
 	}
 	return nil

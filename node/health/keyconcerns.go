@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/retrieve"
@@ -13,6 +12,7 @@ import (
 	"osteon/node/keys"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 const (
@@ -40,11 +40,11 @@ func (rep *Reporter) backupConcerns(ctx context.Context) (found []Finding) {
 // examineManualBackup compares the last manual backup with the events that make a backup stale.
 func (rep *Reporter) examineManualBackup(ctx context.Context, note noting) {
 	const check = "key backup"
-	written, err := lastTime(rep.cat, keys.SettingExports)
+	written, err := lastTime(rep.cat, setting.KeyExports)
 	if err == nil && written.IsZero() {
 		return
 	}
-	unlinked, uerr := lastTime(rep.cat, seal.SettingUnlinked)
+	unlinked, uerr := lastTime(rep.cat, setting.Unlinked)
 	epoch, eerr := rep.cat.KeyEpoch(ctx)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
 	switch err := errors.Join(err, uerr, eerr); {
@@ -79,16 +79,15 @@ func (rep *Reporter) examineRecoveryKey(note noting) {
 }
 
 // lastTime returns the last of the times that a setting lists, or the zero time if there is none.
-func lastTime(cat *catalog.Catalog, setting string) (time.Time, error) {
-	value, err := cat.Setting(setting)
+func lastTime(cat *catalog.Catalog, key setting.Key[[]time.Time]) (time.Time, error) {
+	times, err := key.Get(cat)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return time.Time{}, err
 	}
-	times := strings.Fields(string(value))
 	if len(times) == 0 {
 		return time.Time{}, nil
 	}
-	return time.Parse(time.RFC3339, times[len(times)-1])
+	return times[len(times)-1], nil
 }
 
 // examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
@@ -116,7 +115,7 @@ func (rep *Reporter) examineEscrow(note noting) {
 // unkept says what could not be read without the nodes' root keys where there is no escrow. An export of the keys does not make that good: the ring
 // cannot know where the file is, and it has no key of what was sealed since.
 func (rep *Reporter) unkept() string {
-	if last, err := lastTime(rep.cat, keys.SettingExports); err == nil && !last.IsZero() {
+	if last, err := lastTime(rep.cat, setting.KeyExports); err == nil && !last.IsZero() {
 		return fmt.Sprintf("the last manual backup was written to a file on %s; if the nodes' root keys are lost, newer studies cannot be read, and older ones need that file, so keep it outside the ring",
 			last.Local().Format(time.DateTime))
 	}

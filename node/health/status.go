@@ -11,9 +11,9 @@ import (
 	"osteon/dicomsvc/seal"
 	"osteon/erasure/place"
 	"osteon/node/config"
-	"osteon/node/member"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Status is what one node says of itself and of the ring as seen from it.
@@ -110,8 +110,8 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 	if at := rep.cfg.Servers.ObsoleteAddress(); at != config.Off {
 		s.Obsolete = at
 	}
-	if name, err := rep.cat.Setting(member.SettingName); err == nil {
-		s.RingName = string(name)
+	if name, err := setting.RingName.Get(rep.cat); err == nil {
+		s.RingName = name
 	}
 	if err := rep.cfg.Ready(); err != nil {
 		s.NotReady = err.Error()

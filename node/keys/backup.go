@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -108,5 +108,6 @@ func (b *backup) decide(ctx context.Context, m *member.Member, entry []byte) err
 // isOwn reports whether a decision is about a ring's own certificates, backups or off-ring copy, which the new one does not take over.
 func isOwn(c catalog.Command) bool {
 	s, ok := c.(catalog.PutSetting)
-	return ok && (s.Key == member.SettingCA || s.Key == member.SettingCAKey || s.Key == SettingExports || s.Key == dicomsvc.SettingUnlinked || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
+	own := []string{setting.CA.Name(), setting.CAKey.Name(), setting.KeyExports.Name(), setting.Unlinked.Name()}
+	return ok && (slices.Contains(own, s.Key) || strings.HasPrefix(s.Key, catalog.SettingOfCopy))
 }

@@ -20,6 +20,7 @@ import (
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/ring"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -416,9 +417,9 @@ func (k *Keeper) leaveEpochs(ctx context.Context, last catalog.KeyEpoch, work *r
 		return err
 	}
 	if statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) { // the one there may still have the keys of what was erased
-		recipients, err := k.cat.Setting(settingEscrow)
+		recipients, err := setting.Escrow.Get(k.cat)
 		if err == nil {
-			err = k.writeEscrow(ctx, strings.Fields(string(recipients)))
+			err = k.writeEscrow(ctx, recipients)
 		}
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 			return err

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc"
@@ -15,6 +14,7 @@ import (
 	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 )
 
 // ErasureCertificate says what was erased, when and by whom, and where it could still be read from old copies.
@@ -68,19 +68,18 @@ type SignedCertificate struct {
 
 const (
 	erasedLabel = "osteon erasure 1" // what its signature is for
-	// SettingExports holds when key tables were exported, one time a line.
-	SettingExports = "ring/key-exports"
-	exportsMax     = 1000
-	beyondRing     = "Backups of a node's directory that hold its root.key of that time can still be read; so can files that were exported or sent elsewhere, and packs with the keys of an older keys.age (osteon key escrow). Whoever keeps them has to destroy them."
+	exportsMax  = 1000
+	beyondRing  = "Backups of a node's directory that hold its root.key of that time can still be read; so can files that were exported or sent elsewhere, and packs with the keys of an older keys.age (osteon key escrow). Whoever keeps them has to destroy them."
 )
 
 // NoteExport records that the key table was exported, so that certificates of erasure can name the
 // export.
 func (k *Keeper) NoteExport(ctx context.Context, by catalog.Principal) {
-	now := k.env.Now().UTC().Format(time.RFC3339Nano) // two at once are not the same
-	err := k.cat.UpdateSetting(ctx, by, SettingExports, func(was []byte) ([]byte, error) {
-		lines := append(strings.Fields(string(was)), now)
-		return []byte(strings.Join(lines[max(0, len(lines)-exportsMax):], "\n")), nil
+	now := k.env.Now() // two at once are not the same
+	err := k.cat.UpdateSetting(ctx, by, setting.KeyExports.Name(), func(was []byte) ([]byte, error) {
+		times, _ := setting.KeyExports.Decode(was) // a line that is no time must not hide this export
+		times = append(times, now)
+		return setting.KeyExports.Put(times[max(0, len(times)-exportsMax):]).Value, nil
 	})
 	if err != nil {
 		k.env.Log.Warn("certificates of erasures will not name this export of the keys", "err", err)
@@ -128,12 +127,12 @@ func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCerti
 	for _, left := range c.Copies { // none: there never was a copy
 		c.Complete = c.Complete && left.Shards == 0 && left.Why == ""
 	}
-	exports, err := k.cat.Setting(SettingExports)
+	exports, err := setting.KeyExports.Get(k.cat)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return s, err
 	}
-	for _, line := range strings.Fields(string(exports)) {
-		if at, err := time.Parse(time.RFC3339, line); err == nil && !at.After(r.Ended) {
+	for _, at := range exports {
+		if !at.After(r.Ended) {
 			c.KeyTables = append(c.KeyTables, at)
 		}
 	}

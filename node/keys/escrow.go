@@ -16,6 +16,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Key escrow: every node that keeps shards keeps the key table beside them, encrypted for recipients outside of the ring. Whoever
@@ -23,7 +24,6 @@ import (
 // as this one did.
 
 const (
-	settingEscrow = "ring/escrow" // recipients, one a line; empty: no escrow
 	// EscrowFile is the name of the encrypted key table in a node's directory.
 	EscrowFile = "keys.age"
 
@@ -85,11 +85,11 @@ func (k *Keeper) escrowLoop(ctx context.Context) {
 
 // escrowDue returns what a table written now would stand for, and last itself while that is good enough.
 func (k *Keeper) escrowDue(ctx context.Context, last escrowed) (now escrowed, err error) {
-	value, err := k.cat.Setting(settingEscrow)
+	value, err := setting.Escrow.Get(k.cat)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return last, err
 	}
-	now = escrowed{recipients: string(value), at: last.at, rest: last.rest}
+	now = escrowed{recipients: strings.Join(value, "\n"), at: last.at, rest: last.rest}
 	if now.pack, err = k.cat.LastPack(ctx); err != nil {
 		return last, err
 	}
@@ -125,11 +125,11 @@ func (k *Keeper) writeEscrow(ctx context.Context, recipients []string) error {
 
 // Escrow returns the recipients of the automatic key backup, and the state of this node's file.
 func (k *Keeper) Escrow() (e Escrow, err error) {
-	value, err := k.cat.Setting(settingEscrow)
+	value, err := setting.Escrow.Get(k.cat)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return e, err
 	}
-	e.Recipients = append([]string{}, strings.Fields(string(value))...)
+	e.Recipients = append([]string{}, value...)
 	if info, err := k.env.FS.Stat(k.m.Path(EscrowFile)); err == nil && len(e.Recipients) > 0 {
 		e.File, e.Written = k.m.Path(EscrowFile), info.ModTime().UTC()
 	}
@@ -165,7 +165,7 @@ func (k *Keeper) SetEscrow(ctx context.Context, by catalog.Principal, recipients
 	if err := k.m.CheckQuorum(ctx); err != nil {
 		return Escrow{}, err
 	}
-	if err := k.m.Do(ctx, by, catalog.PutSetting{Key: settingEscrow, Value: []byte(strings.Join(recipients, "\n"))}); err != nil {
+	if err := k.m.Do(ctx, by, setting.Escrow.Put(recipients)); err != nil {
 		return Escrow{}, err
 	}
 	return k.Escrow()

@@ -43,7 +43,7 @@ func TestExportsOfKeysAreAllNoted(t *testing.T) {
 		all.Go(func() { k.NoteExport(t.Context(), k.m.System()) })
 	}
 	all.Wait()
-	if noted, err := k.cat.Setting(SettingExports); err != nil || len(strings.Fields(string(noted))) != exports {
+	if noted, err := k.cat.Setting("ring/key-exports"); err != nil || len(strings.Fields(string(noted))) != exports {
 		t.Errorf("%d of %d exports are noted: %v", len(strings.Fields(string(noted))), exports, err)
 	}
 }

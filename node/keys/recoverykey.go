@@ -14,6 +14,7 @@ import (
 	"osteon/node/member"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -60,7 +61,7 @@ func RecoveryKeyPlaces(fs vfs.FS, dir string) (besideRoot, inDir string) {
 // beginEscrow turns on the automatic key backup of a new ring, and returns the path of its recovery
 // key. A ring that was restored with recipients keeps them, and gets a key only if a path is given.
 func beginEscrow(ctx context.Context, m *member.Member, given string) (path string, err error) {
-	recipients, err := m.Catalog().Setting(settingEscrow)
+	recipients, err := setting.Escrow.Get(m.Catalog())
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return "", err
 	}
@@ -77,10 +78,7 @@ func beginEscrow(ctx context.Context, m *member.Member, given string) (path stri
 	if err != nil {
 		return "", err
 	}
-	if len(recipients) > 0 {
-		recipient = string(recipients) + "\n" + recipient
-	}
 	ctx, cancel := context.WithTimeout(ctx, member.CreateTimeout)
 	defer cancel()
-	return path, m.Do(ctx, m.System(), catalog.PutSetting{Key: settingEscrow, Value: []byte(recipient)})
+	return path, m.Do(ctx, m.System(), setting.Escrow.Put(append(recipients, recipient)))
 }

@@ -6,18 +6,18 @@ import (
 	"errors"
 	"fmt"
 
-	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
 // ca opens the ring's CA, whose key is sealed in the catalog.
 func (m *Member) ca(ctx context.Context) (*link.CA, error) {
-	certificate, err := m.cat.Setting(SettingCA)
+	certificate, err := setting.CA.Get(m.cat)
 	if err != nil {
 		return nil, fmt.Errorf("read the ring's CA: %w", err)
 	}
-	sealed, err := m.cat.Setting(SettingCAKey)
+	sealed, err := setting.CAKey.Get(m.cat)
 	if err != nil {
 		return nil, fmt.Errorf("read the ring's CA: %w", err)
 	}
@@ -59,7 +59,7 @@ func openSealed(v *vault.Vault, sealed []byte) ([]byte, error) {
 
 // ResealCA encrypts the key of the ring's CA again, if its key epoch is older than before.
 func (m *Member) ResealCA(ctx context.Context, before uint32) error {
-	sealed, err := m.cat.Setting(SettingCAKey)
+	sealed, err := setting.CAKey.Get(m.cat)
 	if err != nil || sealedEpoch(sealed) >= before {
 		return err
 	}
@@ -70,7 +70,7 @@ func (m *Member) ResealCA(ctx context.Context, before uint32) error {
 	if err != nil {
 		return fmt.Errorf("seal the ring's CA key anew: %w", err)
 	}
-	return m.Do(ctx, m.System(), catalog.PutSetting{Key: SettingCAKey, Value: sealed})
+	return m.Do(ctx, m.System(), setting.CAKey.Put(sealed))
 }
 
 // sealedEpoch returns the epoch that wraps the key of a sealed value.
@@ -84,6 +84,6 @@ func sealedEpoch(sealed []byte) uint32 {
 
 // CAKeyEpoch returns the key epoch that wraps the key of the ring's CA.
 func (m *Member) CAKeyEpoch() (uint32, error) {
-	sealed, err := m.cat.Setting(SettingCAKey)
+	sealed, err := setting.CAKey.Get(m.cat)
 	return sealedEpoch(sealed), err
 }

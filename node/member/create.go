@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"osteon/erasure/place"
@@ -12,6 +11,7 @@ import (
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -117,11 +117,11 @@ func found(ctx context.Context, cfg config.Config, env config.Env, req CreateReq
 	beginning, cancelBeginning := context.WithTimeout(ctx, CreateTimeout)
 	defer cancelBeginning()
 	err := m.Do(beginning, m.System(),
-		catalog.PutSetting{Key: SettingName, Value: []byte(req.RingName)},
-		catalog.PutSetting{Key: SettingCA, Value: m.id.CA},
-		catalog.PutSetting{Key: SettingCAKey, Value: sealedKey},
-		catalog.PutSetting{Key: SettingSurvive, Value: []byte(cfg.Survive)},
-		catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(strconv.Itoa(catalog.Edition))},
+		setting.RingName.Put(req.RingName),
+		setting.CA.Put(m.id.CA),
+		setting.CAKey.Put(sealedKey),
+		setting.Survive.Put(cfg.Survive),
+		setting.Edition.Put(catalog.Edition),
 		catalog.PutNode{Node: m.record()},
 	)
 	if err == nil {

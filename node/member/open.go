@@ -21,15 +21,8 @@ import (
 	"osteon/raft/vault"
 )
 
-// Settings of the catalog that the node reads and writes.
-const (
-	SettingCA       = "ring/ca"        // certificate, DER
-	SettingCAKey    = "ring/ca-key"    // private key sealed under caKeyLabel
-	SettingSurvive  = "ring/survive"   // place.Survive as set at init; empty: automatic
-	SettingTimezone = "site/timezone/" // and a site: a name such as Europe/Berlin
-	SettingName     = "ring/name"      // for people
-	caKeyLabel      = "osteon ca key"  // associated data of the sealed CA key
-)
+// caKeyLabel is the associated data of the sealed CA key.
+const caKeyLabel = "osteon ca key"
 
 func vaultConfig(dir string, env config.Env, ringID place.RingID, root vault.RootKey) vault.Config {
 	return vault.Config{FS: env.FS, Dir: env.FS.PathJoin(dir, "vault"), Ring: ringID, Root: root, Rand: env.Rand}

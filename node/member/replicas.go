@@ -13,11 +13,10 @@ import (
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 )
 
 const (
-	// settingReplicas keeps the last [Replicas].
-	settingReplicas = "ring/replicas"
 	// replicasEvery is how often the leader has the catalogs compared, replicasLook how often it looks whether that is due.
 	replicasEvery = 24 * time.Hour
 	replicasLook  = 10 * time.Minute
@@ -112,7 +111,7 @@ func (c *comparer) hasPeer() bool {
 
 // Replicas returns the last comparison; the zero value: there was none.
 func (m *Member) Replicas() (r Replicas, err error) {
-	raw, err := m.cat.Setting(settingReplicas)
+	raw, err := setting.Replicas.Get(m.cat)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return r, nil
 	}
@@ -130,7 +129,7 @@ func (c *comparer) keepReplicas(ctx context.Context, r Replicas) error {
 	if err != nil {
 		return err
 	}
-	return c.m.Do(ctx, c.m.System(), catalog.PutSetting{Key: settingReplicas, Value: raw})
+	return c.m.Do(ctx, c.m.System(), setting.Replicas.Put(raw))
 }
 
 // ReplicasRemedy tells an admin what to do about a node whose catalog differs.

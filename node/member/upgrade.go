@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"sync"
 
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/setting"
 )
 
 // Nodes are upgraded one after the other. Until all run the new release, and an admin says so, nothing is written to the catalog that
@@ -20,11 +20,7 @@ import (
 
 // edition is which commands the ring has agreed to use.
 func (m *Member) edition() int {
-	value, err := m.cat.Setting(catalog.SettingEdition)
-	if err != nil {
-		return 1
-	}
-	edition, err := strconv.Atoi(string(value))
+	edition, err := setting.Edition.Get(m.cat)
 	if err != nil {
 		return 1
 	}
@@ -114,7 +110,7 @@ func (m *Member) FinalizeUpgrade(ctx context.Context, by catalog.Principal) (Upg
 	if len(u.Waits) > 0 {
 		return u, fmt.Errorf("node %s is down or runs an older release: upgrade and start it, or remove it from the ring (osteon upgrade check lists all)", u.Waits[0])
 	}
-	if err := m.Do(ctx, by, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte(strconv.Itoa(catalog.Edition))}); err != nil {
+	if err := m.Do(ctx, by, setting.Edition.Put(catalog.Edition)); err != nil {
 		return u, err
 	}
 	u.Edition = catalog.Edition

@@ -3,15 +3,13 @@ package safety
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
 	"osteon/erasure/place"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // PolicyConfig is the input of NewPolicy.
@@ -22,7 +20,7 @@ type PolicyConfig struct {
 	// Registered reports whether an AE has the title.
 	Registered func(title string) bool
 	// Count counts the studies that rule applies to, given the other rules.
-	Count func(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule, others []cluster.SurviveRule) (curate.SurviveCount, error)
+	Count func(ctx context.Context, by catalog.Principal, rule setting.SurviveRule, others []setting.SurviveRule) (curate.SurviveCount, error)
 }
 
 // A Policy says which losses studies must survive, and for how long the ring keeps them. It reads
@@ -31,7 +29,7 @@ type Policy struct {
 	view
 	configured, floor place.Survive
 	registered        func(title string) bool
-	count             func(context.Context, catalog.Principal, cluster.SurviveRule, []cluster.SurviveRule) (curate.SurviveCount, error)
+	count             func(context.Context, catalog.Principal, setting.SurviveRule, []setting.SurviveRule) (curate.SurviveCount, error)
 }
 
 // NewPolicy returns the policy of a member's ring.
@@ -45,11 +43,11 @@ func (pol *Policy) Survive() place.Survive {
 	if pol.configured != "" {
 		return pol.configured
 	}
-	value, err := pol.cat.Setting(member.SettingSurvive)
+	value, err := setting.Survive.Get(pol.cat)
 	if err != nil {
 		return ""
 	}
-	return place.Survive(value)
+	return value
 }
 
 // Wanted is Survive with "automatic" resolved for the given nodes.
@@ -79,15 +77,15 @@ func (pol *Policy) promise() place.Survive {
 
 // ReadRetention returns the retention rules, sorted by name.
 func (pol *Policy) ReadRetention(ctx context.Context) ([]curate.RetentionRule, error) {
-	settings, err := pol.cat.Settings(ctx, catalog.SettingRetention)
+	settings, err := setting.Retention.All(ctx, pol.cat)
 	if err != nil {
 		return nil, err
 	}
 	rules := []curate.RetentionRule{}
-	for name, value := range settings {
-		var rule curate.RetentionRule
-		if err := json.Unmarshal(value, &rule); err != nil {
-			return nil, fmt.Errorf("setting %s: %w", name, err)
+	for _, s := range settings {
+		rule, err := s.Value()
+		if err != nil {
+			return nil, err
 		}
 		rules = append(rules, rule)
 	}

@@ -3,23 +3,18 @@ package safety
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/config"
-	"osteon/node/member"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
-
-// settingSurviveRules begins the names of the settings that hold a rule each, so that admins at two nodes do not overwrite each other's.
-const settingSurviveRules = "ring/survive/"
 
 // surviveRuleMax bounds a field of a rule: AE titles and modalities have up to 16 characters, sites are named by people.
 const surviveRuleMax = 64
@@ -31,7 +26,7 @@ type SurvivePolicy struct {
 	Best    place.Survive `json:"best"`
 	// Configured is what this node's configuration says instead; empty: nothing.
 	Configured place.Survive         `json:"configured,omitempty"`
-	Rules      []cluster.SurviveRule `json:"rules"`
+	Rules      []setting.SurviveRule `json:"rules"`
 	// Uncommitted says for which studies Storage Commitment cannot succeed, because they are to survive less than it wants.
 	Uncommitted []string `json:"uncommitted,omitempty"`
 }
@@ -39,19 +34,19 @@ type SurvivePolicy struct {
 // Show returns the ring's setting, its rules, and the rules that are too weak for Storage
 // Commitment.
 func (pol *Policy) Show(ctx context.Context) (SurvivePolicy, error) {
-	p := SurvivePolicy{Best: place.Best(pol.topo.Placed()), Configured: pol.configured, Rules: []cluster.SurviveRule{}}
-	if value, err := pol.cat.Setting(member.SettingSurvive); err == nil {
-		p.Survive = place.Survive(value)
+	p := SurvivePolicy{Best: place.Best(pol.topo.Placed()), Configured: pol.configured, Rules: []setting.SurviveRule{}}
+	if value, err := setting.Survive.Get(pol.cat); err == nil {
+		p.Survive = value
 	}
 	rules, err := pol.ReadRules(ctx)
 	p.Rules = append(p.Rules, rules...)
 	nodes := pol.topo.Placed()
-	p.Uncommitted = uncommitted(nodes, pol.Floor(nodes), append(rules, cluster.SurviveRule{Survive: pol.Survive()}))
+	p.Uncommitted = uncommitted(nodes, pol.Floor(nodes), append(rules, setting.SurviveRule{Survive: pol.Survive()}))
 	return p, err
 }
 
 // uncommitted names the rules whose packs do not survive the floor of commitment with all nodes up. They may survive more than the rule asks for.
-func uncommitted(nodes []place.Node, floor place.Survive, rules []cluster.SurviveRule) (list []string) {
+func uncommitted(nodes []place.Node, floor place.Survive, rules []setting.SurviveRule) (list []string) {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
 		nodes[i].Live, nodes[i].Paused = true, false
@@ -69,26 +64,26 @@ func uncommitted(nodes []place.Node, floor place.Survive, rules []cluster.Surviv
 }
 
 // ReadRules returns the rules for classes of studies, sorted by name.
-func (pol *Policy) ReadRules(ctx context.Context) ([]cluster.SurviveRule, error) {
-	settings, err := pol.cat.Settings(ctx, settingSurviveRules)
+func (pol *Policy) ReadRules(ctx context.Context) ([]setting.SurviveRule, error) {
+	settings, err := setting.SurviveRules.All(ctx, pol.cat)
 	if err != nil {
 		return nil, err
 	}
-	var rules []cluster.SurviveRule
-	for name, value := range settings {
-		var rule cluster.SurviveRule
-		if err := json.Unmarshal(value, &rule); err != nil {
-			return nil, fmt.Errorf("setting %s: %w", name, err)
+	var rules []setting.SurviveRule
+	for _, s := range settings {
+		rule, err := s.Value()
+		if err != nil {
+			return nil, err
 		}
 		rules = append(rules, rule)
 	}
-	slices.SortFunc(rules, func(a, b cluster.SurviveRule) int { return cmp.Compare(surviveRuleName(a), surviveRuleName(b)) })
+	slices.SortFunc(rules, func(a, b setting.SurviveRule) int { return cmp.Compare(surviveRuleName(a), surviveRuleName(b)) })
 	return rules, nil
 }
 
 // Rules is ReadRules for the sealer. It logs an error and returns no rules, so that the ring's
 // setting applies.
-func (pol *Policy) Rules() []cluster.SurviveRule {
+func (pol *Policy) Rules() []setting.SurviveRule {
 	rules, err := pol.ReadRules(context.Background())
 	if err != nil {
 		pol.env.Log.Error("read what classes of studies shall survive; the ring's setting counts", "err", err)
@@ -96,13 +91,13 @@ func (pol *Policy) Rules() []cluster.SurviveRule {
 	return rules
 }
 
-func surviveRuleName(r cluster.SurviveRule) string {
-	return settingSurviveRules + strings.Join([]string{r.Modality, r.AE, string(r.Site)}, `\`)
+func surviveRuleName(r setting.SurviveRule) string {
+	return strings.Join([]string{r.Modality, r.AE, string(r.Site)}, `\`)
 }
 
 // Set records what the ring, or a class of studies, must survive. The level "auto" removes a rule.
 // Set refuses a level that the ring cannot meet with every node up, and the error says what to add.
-func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) error {
+func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) error {
 	commands, err := pol.surviveSettings(ctx, by, rule)
 	if err != nil {
 		return err
@@ -115,7 +110,7 @@ func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule cluster.S
 }
 
 // cleanSurviveRule returns a typed rule with its fields in their clean form.
-func cleanSurviveRule(nodes []place.Node, rule cluster.SurviveRule) (_ cluster.SurviveRule, err error) {
+func cleanSurviveRule(nodes []place.Node, rule setting.SurviveRule) (_ setting.SurviveRule, err error) {
 	rule.Modality = typed.Modalities(rule.Modality)
 	rule.AE = cmp.Or(parse.Trim(rule.AE), rule.AE) // a blank title must not stand for every AE
 	rule.Site, err = typed.Site(nodes, rule.Site)
@@ -137,7 +132,7 @@ func (pol *Policy) CheckAE(title string) error {
 
 // surviveSettings checks a rule against the ring and returns the commands that record it. Each
 // modality of a list becomes a rule of its own, which older releases read too.
-func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) (commands []catalog.Command, err error) {
+func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) (commands []catalog.Command, err error) {
 	if !rule.Survive.Valid() {
 		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", config.ErrUsage, rule.Survive)
 	}
@@ -154,11 +149,11 @@ func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, ru
 	}
 	for _, old := range stored {
 		if replacesSurviveRule(rule, old) {
-			commands = append(commands, catalog.PutSetting{Key: surviveRuleName(old)})
+			commands = append(commands, setting.SurviveRules.Key(surviveRuleName(old)).Remove())
 		}
 	}
-	if rule == (cluster.SurviveRule{Survive: rule.Survive}) {
-		return append(commands, catalog.PutSetting{Key: member.SettingSurvive, Value: []byte(rule.Survive)}), place.Check(nodes, rule.Survive)
+	if rule == (setting.SurviveRule{Survive: rule.Survive}) {
+		return append(commands, setting.Survive.Put(rule.Survive)), place.Check(nodes, rule.Survive)
 	}
 	if rule.Survive == place.SurviveAuto && len(commands) > 0 { // a faulty rule can be removed too
 		return commands, nil
@@ -168,11 +163,10 @@ func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, ru
 		return nil, err
 	}
 	for _, rule.Modality = range codes {
-		set := catalog.PutSetting{Key: surviveRuleName(rule)}
+		key := setting.SurviveRules.Key(surviveRuleName(rule))
+		set := key.Remove()
 		if rule.Survive != place.SurviveAuto {
-			if set.Value, err = json.Marshal(rule); err != nil {
-				return nil, err
-			}
+			set = key.Put(rule)
 		}
 		commands = append(commands, set)
 	}
@@ -181,14 +175,14 @@ func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, ru
 
 // replacesSurviveRule reports whether a clean rule names the same studies as a stored rule, which an
 // older release may have stored as it was typed.
-func replacesSurviveRule(rule, old cluster.SurviveRule) bool {
+func replacesSurviveRule(rule, old setting.SurviveRule) bool {
 	modality := parse.Trim(typed.Modalities(old.Modality))
 	return old.Site == rule.Site && parse.Trim(old.AE) == rule.AE &&
 		(strings.EqualFold(modality, rule.Modality) || slices.Contains(strings.Split(rule.Modality, ","), modality))
 }
 
 // checkSurviveRule returns the modalities of a clean rule, or the reason why the ring refuses it.
-func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) ([]string, error) {
+func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) ([]string, error) {
 	for _, field := range []string{rule.AE, string(rule.Site)} {
 		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
 			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", config.ErrUsage, surviveRuleMax)
@@ -209,7 +203,7 @@ func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, r
 }
 
 // Check returns the error that Set would return, and changes nothing.
-func (pol *Policy) Check(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) error {
+func (pol *Policy) Check(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) error {
 	_, err := pol.surviveSettings(ctx, by, rule)
 	return err
 }
@@ -226,7 +220,7 @@ type SurviveEffect struct {
 }
 
 // Count counts the studies that a rule would apply to. It reads every study.
-func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule cluster.SurviveRule) (e SurviveEffect, err error) {
+func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) (e SurviveEffect, err error) {
 	others, err := pol.ReadRules(ctx)
 	if err != nil {
 		return e, err
@@ -235,9 +229,9 @@ func (pol *Policy) Count(ctx context.Context, by catalog.Principal, rule cluster
 	if rule, err = cleanSurviveRule(nodes, rule); err != nil {
 		return e, err
 	}
-	e.Uncommitted = uncommitted(nodes, pol.Floor(nodes), []cluster.SurviveRule{rule})
+	e.Uncommitted = uncommitted(nodes, pol.Floor(nodes), []setting.SurviveRule{rule})
 	switch {
-	case rule == cluster.SurviveRule{Survive: place.SurviveAuto}:
+	case rule == setting.SurviveRule{Survive: place.SurviveAuto}:
 		rule.Survive = place.Best(nodes)
 	case rule.Survive == place.SurviveAuto:
 		rule.Survive = pol.Wanted(nodes)
