@@ -449,7 +449,7 @@ func TestUnmendableShardIsToldApart(t *testing.T) {
 		s.rot(a, shardHead+100)
 	}
 	drains.Store(true)
-	status := s.nodes[3].archive.RepairStatus
+	status := s.nodes[3].archive.Repairer().Status
 	eventually(t, "the node that is to make it says that it cannot", func() bool {
 		st := status()
 		return st.Shards == 1 && st.Unmendable == 1 && st.UnmendableBytes == st.Bytes

@@ -98,7 +98,7 @@ func TestSlideBeyondWhatIsHeld(t *testing.T) {
 	slide := slideOf(t, frames, dicom.ExplicitVRLittleEndian)
 	stored := allocatedBy(func() { putSlide(t, a, slide, dicom.ExplicitVRLittleEndian) })
 	sealed := allocatedBy(func() {
-		if err := a.SealNow(t.Context(), "1.2"); err != nil {
+		if err := a.Sealer().SealNow(t.Context(), "1.2"); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -123,7 +123,7 @@ func TestStreamedGroupsAreServed(t *testing.T) {
 		slide := slideOf(t, frames, dicom.ExplicitVRLittleEndian)
 		putSlide(t, a, slide, dicom.ExplicitVRLittleEndian)
 		if frames == 500 {
-			if err := a.SealNow(t.Context(), "1.2"); err != nil {
+			if err := a.Sealer().SealNow(t.Context(), "1.2"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -167,7 +167,7 @@ func TestFrameCostDoesNotGrowWithFrames(t *testing.T) {
 				}
 			}
 			if state == "journalled" {
-				if err := a.SealNow(t.Context(), "1.2"); err != nil {
+				if err := a.Sealer().SealNow(t.Context(), "1.2"); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -206,7 +206,7 @@ func TestIrregularUIDsAreStoredFoundAndRetrieved(t *testing.T) {
 			t.Fatal(err)
 		}
 		putSlide(t, a, b, dicom.ExplicitVRLittleEndian)
-		if err := a.SealNow(t.Context(), study); err != nil {
+		if err := a.Sealer().SealNow(t.Context(), study); err != nil {
 			t.Fatal(err)
 		}
 		if list := s.get(t, "/series?SeriesInstanceUID="+series).want(t, 200).list(t); len(list) != 1 || list[0].first("0020000E") != series {
