@@ -11,7 +11,7 @@ import (
 func (a *Archive) Copied() (CopyStatus, bool) { return a.copier.Status() }
 
 // CopyAnew is [offsite.Copier.Reset].
-func (a *Archive) CopyAnew(ctx context.Context) error { return a.copier.Reset(ctx) }
+func (a *Archive) CopyAnew(ctx context.Context) error { return a.copier.Reset(ctx, a.ring.AsNode()) }
 
 // CopyRemains is [offsite.Copier.Remains].
 func (a *Archive) CopyRemains(ctx context.Context, studies [][32]byte) ([]CopyRemains, error) {

@@ -293,7 +293,7 @@ func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
 	round("nothing new", 3, 3)
 	c.ahead.Add(int64(2 * time.Hour))
 	round("all again", 3, 3)
-	if err := errors.Join(fs.RemoveAll("share/shards"), fs.Remove("share/ring"), c.nodes[0].archive.Offsite().Reset(t.Context())); err != nil {
+	if err := errors.Join(fs.RemoveAll("share/shards"), fs.Remove("share/ring"), c.nodes[0].archive.Offsite().Reset(t.Context(), c.nodes[0].archive.Ring().AsNode())); err != nil {
 		t.Fatal(err)
 	}
 	c.seal("1.2.4")

@@ -29,7 +29,6 @@ type AETest struct {
 
 // aeAPI serves the registry of AEs and of the CAs that prove them.
 type aeAPI struct {
-	*Node
 	member   *member.Member
 	registry *auth.Registry
 	dialer   *auth.Dialer

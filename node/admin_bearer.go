@@ -77,7 +77,6 @@ type HTTPTokenRequest struct {
 
 // tokenAPI issues HTTP tokens and join tokens.
 type tokenAPI struct {
-	*Node
 	member *member.Member
 	cat    *catalog.Catalog
 	now    func() time.Time

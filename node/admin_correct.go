@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/query"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
@@ -84,9 +86,10 @@ type Answer struct {
 
 // correctionAPI serves corrections and the questions of quality control.
 type correctionAPI struct {
-	*Node
 	member *member.Member
 	cat    *catalog.Catalog
+	query  *query.Service
+	curate *curate.Service
 }
 
 func kindOf(word string) (catalog.CorrectionKind, error) {
@@ -106,7 +109,7 @@ func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, erro
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
-	record, effect, err := h.archive.ApplyCorrection(c.ctx, c.by, d)
+	record, effect, err := h.curate.ApplyCorrection(c.ctx, c.by, d)
 	if err != nil {
 		return Correction{}, err
 	}
@@ -141,7 +144,7 @@ func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
-	record, err := h.archive.UndoCorrection(c.ctx, c.by, number, req.Why)
+	record, err := h.curate.UndoCorrection(c.ctx, c.by, number, req.Why)
 	if err != nil {
 		return Correction{}, err
 	}
@@ -149,7 +152,7 @@ func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
 }
 
 func (h *correctionAPI) list(c call) ([]Correction, error) {
-	records, err := h.archive.Corrections(c.ctx, c.by)
+	records, err := h.curate.Corrections(c.ctx, c.by)
 	list := make([]Correction, len(records))
 	for i, r := range records {
 		list[i] = h.correction(r)
@@ -221,14 +224,14 @@ func (h *correctionAPI) patient(c call) (Patient, error) {
 	}
 	text := patientText(key)
 	report := Patient{Patient: text, Studies: []string{}, Corrections: []Correction{}}
-	_, set, err := h.archive.Patient(c.ctx, c.by, key)
+	_, set, err := h.curate.Patient(c.ctx, c.by, key)
 	if err != nil && !errors.Is(err, dicomsvc.ErrNotFound) {
 		return Patient{}, err
 	}
 	report.Values = valuesText(set)
 	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	related := map[string]bool{}
-	for m, err := range h.archive.Search(c.ctx, c.by, q) {
+	for m, err := range h.query.Search(c.ctx, c.by, q) {
 		if err != nil {
 			return Patient{}, err
 		}
@@ -265,7 +268,7 @@ func questionOf(item catalog.QCItem) Question {
 }
 
 func (h *correctionAPI) questions(c call) ([]Question, error) {
-	list, err := h.archive.Questions(c.ctx, c.by)
+	list, err := h.curate.Questions(c.ctx, c.by)
 	questions := make([]Question, len(list))
 	for i, item := range list {
 		questions[i] = questionOf(item)
@@ -274,7 +277,7 @@ func (h *correctionAPI) questions(c call) ([]Question, error) {
 }
 
 func (h *correctionAPI) question(c call) (catalog.QCItem, error) {
-	list, err := h.archive.Questions(c.ctx, c.by)
+	list, err := h.curate.Questions(c.ctx, c.by)
 	if err != nil {
 		return catalog.QCItem{}, err
 	}
@@ -292,7 +295,7 @@ func (h *correctionAPI) showQuestion(c call) (Question, error) {
 		return Question{}, err
 	}
 	q := questionOf(item)
-	q.Differences, err = h.archive.Differences(c.ctx, c.by, item)
+	q.Differences, err = h.curate.Differences(c.ctx, c.by, item)
 	return q, err
 }
 
@@ -307,7 +310,7 @@ func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
 	}
-	record, err := h.archive.Settle(c.ctx, c.by, item, req.Answer, req.Why)
+	record, err := h.curate.Settle(c.ctx, c.by, item, req.Answer, req.Why)
 	if err != nil {
 		return Correction{}, err
 	}
@@ -322,7 +325,7 @@ func (h *correctionAPI) discard(c call) (Question, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Question{}, err
 	}
-	return questionOf(item), h.archive.Discard(c.ctx, c.by, item)
+	return questionOf(item), h.curate.Discard(c.ctx, c.by, item)
 }
 
 // CorrectionPreview is the result of a dry run of a correction.
@@ -339,6 +342,6 @@ func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPrevie
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return CorrectionPreview{}, err
 	}
-	effect, err := h.archive.PreviewCorrection(c.ctx, c.by, d)
+	effect, err := h.curate.PreviewCorrection(c.ctx, c.by, d)
 	return CorrectionPreview{CorrectionRequest: req, Touched: effect}, err
 }

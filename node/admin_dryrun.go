@@ -78,6 +78,6 @@ func (h *removalAPI) countRetention(c call, rule dicomsvc.RetentionRule) (e Rete
 		return e, err
 	}
 	rule.Modality = typed.Modalities(rule.Modality)
-	e.RetentionCount, err = h.archive.CountRetention(c.ctx, c.by, rule, plan.after, h.now())
+	e.RetentionCount, err = h.curate.CountRetention(c.ctx, c.by, rule, plan.after, h.now())
 	return e, err
 }

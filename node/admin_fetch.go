@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/remote"
@@ -45,11 +46,12 @@ type FetchRequest struct {
 
 // exchangeAPI finds and fetches studies at other archives, and lists what waits to be sent to them.
 type exchangeAPI struct {
-	*Node
-	member *member.Member
-	issuer string
-	now    func() time.Time
-	log    *slog.Logger
+	member  *member.Member
+	archive *dicomsvc.Archive
+	backlog *backlog.Queue
+	issuer  string
+	now     func() time.Time
+	log     *slog.Logger
 }
 
 func (h *exchangeAPI) find(c call, req FindRequest) ([]RemoteStudy, error) {
@@ -124,7 +126,7 @@ func (h *exchangeAPI) remoteStudy(ctx context.Context, found *dicom.Dataset) (Re
 	}
 	s.Series, _ = found.Int(dicom.NumberOfStudyRelatedSeries)
 	s.Instances, _ = found.Int(dicom.NumberOfStudyRelatedInstances)
-	known, err := h.archive.Study(ctx, s.Study)
+	known, err := h.backlog.Study(ctx, backlog.AboutStudy(s.Study))
 	if errors.Is(err, dicomsvc.ErrNotFound) {
 		return s, nil
 	}

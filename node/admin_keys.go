@@ -6,15 +6,16 @@ import (
 	"io"
 	"log/slog"
 
+	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
 // keyAPI serves key backups, key epochs and certificates of erasure.
 type keyAPI struct {
-	*Node
 	member *member.Member
 	cat    *catalog.Catalog
+	keys   *keys.Keeper
 	log    *slog.Logger
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
@@ -102,7 +103,7 @@ func (h *studyAPI) findStudies(c call, f StudyFilter) (StudyList, error) {
 	}
 	list := StudyList{Studies: make([]StudyLine, len(matches)), More: more}
 	for i, m := range matches {
-		study, err := h.archive.Study(c.ctx, m.StudyInstanceUID)
+		study, err := h.backlog.Study(c.ctx, backlog.AboutStudy(m.StudyInstanceUID))
 		if err != nil {
 			return StudyList{}, err
 		}
@@ -154,7 +155,7 @@ func (h *studyAPI) search(c call, q dicomsvc.Query, f PatientFilter, keep func(*
 	keys := append(q.Keys, dicomsvc.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
 	for _, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
 		q.Keys = append(keys, dicomsvc.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
-		for m, err := range h.archive.Search(c.ctx, c.by, &q) {
+		for m, err := range h.query.Search(c.ctx, c.by, &q) {
 			switch {
 			case err != nil:
 				return nil, false, err

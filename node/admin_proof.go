@@ -7,12 +7,15 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
 	"osteon/node/member"
+	"osteon/node/safety"
 )
 
 // safetyAPI reports which failures the ring survives, proves it by drills and sets the rules.
 type safetyAPI struct {
-	*Node
-	member *member.Member
+	member   *member.Member
+	assessor *safety.Assessor
+	policy   *safety.Policy
+	driller  *safety.Driller
 }
 
 func (h *safetyAPI) survive(c call) (SurviveReport, error) {
@@ -20,7 +23,7 @@ func (h *safetyAPI) survive(c call) (SurviveReport, error) {
 	if err != nil || weakest < 0 || weakest > weakestMax {
 		return SurviveReport{}, fmt.Errorf("%w: number of studies to name: want 0 to %d", ErrUsage, weakestMax)
 	}
-	return h.Assessor().Survive(c.ctx, int(weakest))
+	return h.assessor.Survive(c.ctx, int(weakest))
 }
 
 func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
@@ -28,10 +31,10 @@ func (h *safetyAPI) whatIf(c call) (WhatIfReport, error) {
 	if err != nil {
 		return WhatIfReport{}, err
 	}
-	return h.Assessor().WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
+	return h.assessor.WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
 }
 
-func (h *safetyAPI) drills(c call) ([]DrillReport, error) { return h.Driller().Drills(c.ctx) }
+func (h *safetyAPI) drills(c call) ([]DrillReport, error) { return h.driller.Drills(c.ctx) }
 
 func (h *safetyAPI) drill(c call, req DrillRequest) (r DrillReport, err error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
@@ -40,7 +43,7 @@ func (h *safetyAPI) drill(c call, req DrillRequest) (r DrillReport, err error) {
 	if req.Sites, err = typedSites(h.member.Topology().Placed(), req.Sites); err != nil {
 		return r, err
 	}
-	return h.Driller().Drill(c.ctx, c.by, req)
+	return h.driller.Drill(c.ctx, c.by, req)
 }
 
 func (h *safetyAPI) rules(c call) (SurvivePolicy, error) { return h.policy.Show(c.ctx) }
@@ -87,5 +90,5 @@ func (h *safetyAPI) durability(c call) (DurabilityReport, error) {
 			}
 		}
 	}
-	return h.Assessor().Durability(c.ctx, a)
+	return h.assessor.Durability(c.ctx, a)
 }

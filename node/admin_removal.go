@@ -6,7 +6,10 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
 	"osteon/node/member"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -30,12 +33,14 @@ func (r RemovalRequest) of(study string) dicomsvc.Removal {
 
 // removalAPI serves rejection, deletion, retention and the requests that need two approvers.
 type removalAPI struct {
-	*Node
-	member *member.Member
-	cat    *catalog.Catalog
-	guard  *access.Guard
-	now    func() time.Time
-	log    *slog.Logger
+	member  *member.Member
+	cat     *catalog.Catalog
+	guard   *access.Guard
+	policy  *safety.Policy
+	backlog *backlog.Queue
+	curate  *curate.Service
+	now     func() time.Time
+	log     *slog.Logger
 }
 
 // withQuorum runs act unless the ring has no quorum.
@@ -47,29 +52,29 @@ func (h *removalAPI) withQuorum(c call, act func() error) error {
 }
 
 func (h *removalAPI) reject(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.archive.Reject(c.ctx, c.by, r.of(c.uid()), r.Code) })
+	return none{}, h.withQuorum(c, func() error { return h.curate.Reject(c.ctx, c.by, r.of(c.uid()), r.Code) })
 }
 
 func (h *removalAPI) restore(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.archive.Restore(c.ctx, c.by, r.of(c.uid())) })
+	return none{}, h.withQuorum(c, func() error { return h.curate.Restore(c.ctx, c.by, r.of(c.uid())) })
 }
 
 func (h *removalAPI) delete(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.archive.Delete(c.ctx, c.by, r.of(c.uid()), r.Reason, r.Force) })
+	return none{}, h.withQuorum(c, func() error { return h.curate.Delete(c.ctx, c.by, r.of(c.uid()), r.Reason, r.Force) })
 }
 
 func (h *removalAPI) readmit(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.archive.Readmit(c.ctx, c.by, r.of(c.uid())) })
+	return none{}, h.withQuorum(c, func() error { return h.curate.Readmit(c.ctx, c.by, r.of(c.uid())) })
 }
 
 func (h *removalAPI) release(c call, r RemovalRequest) (none, error) {
-	return none{}, h.withQuorum(c, func() error { return h.archive.Release(c.ctx, c.by, c.uid(), r.Hold) })
+	return none{}, h.withQuorum(c, func() error { return h.curate.Release(c.ctx, c.by, c.uid(), r.Hold) })
 }
 
 func (h *removalAPI) hold(c call, r RemovalRequest) (dicomsvc.Hold, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return dicomsvc.Hold{}, err
 	}
-	id, err := h.archive.Hold(c.ctx, c.by, c.uid(), r.Reason)
+	id, err := h.curate.Hold(c.ctx, c.by, c.uid(), r.Reason)
 	return dicomsvc.Hold{ID: id, Reason: r.Reason}, err
 }

@@ -115,7 +115,7 @@ func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
 			}
 		}
 		q.Studies = typedUIDs(q.Studies)
-		return h.archive.Request(c.ctx, c.by, q)
+		return h.curate.Request(c.ctx, c.by, q)
 	})
 }
 
@@ -129,13 +129,13 @@ func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error
 		if copy(a.Signature[:], req.Signature); !req.Withdraw && len(req.Signature) != len(a.Signature) {
 			return fmt.Errorf("%w: a signature of %d bytes: want Ed25519", ErrUsage, len(req.Signature))
 		}
-		return h.archive.AnswerRequest(c.ctx, c.by, a)
+		return h.curate.AnswerRequest(c.ctx, c.by, a)
 	})
 }
 
 func (h *removalAPI) freeze(c call, req Request) (Safeguards, error) {
 	return h.decide(c, func() error {
-		return h.archive.Freeze(c.ctx, c.by, req.Why)
+		return h.curate.Freeze(c.ctx, c.by, req.Why)
 	})
 }
 
@@ -157,7 +157,7 @@ func (h *removalAPI) patientStudies(c call) ([]string, error) {
 	}
 	soon, cancel := context.WithTimeout(c.ctx, quorumPatience)
 	defer cancel()
-	h.archive.Applied(soon, "")
+	h.backlog.Applied(soon, "")
 	h.member.Gatherer().Gather(soon, "", false)
 	uids, err := h.cat.StudiesOfPatient(c.ctx, key, catalog.MaxErasedStudies)
 	switch {

@@ -101,7 +101,7 @@ func (h *removalAPI) expired(c call, rules []dicomsvc.RetentionRule) ([]dicomsvc
 		return nil, fmt.Errorf("%w: at: %w", ErrUsage, err)
 	}
 	list := []dicomsvc.Expired{}
-	for e, err := range h.archive.ExpiredBy(c.ctx, rules, at) {
+	for e, err := range h.curate.ExpiredBy(c.ctx, rules, at) {
 		if err != nil {
 			return nil, err
 		}

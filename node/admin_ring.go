@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/node/health"
 	"osteon/node/member"
+	"osteon/node/safety"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -20,7 +22,11 @@ type SiteTimezone struct {
 
 func (h *ringAPI) timezone(c call) (SiteTimezone, error) {
 	site, err := h.siteNamed(c.path("site"))
-	return SiteTimezone{Site: site, Timezone: h.Node.siteTimezone(site)}, err
+	if err != nil {
+		return SiteTimezone{}, err
+	}
+	zone, _ := setting.Timezone.Key(string(site)).Get(h.cat) // a site need not have one
+	return SiteTimezone{Site: site, Timezone: zone}, nil
 }
 
 func (h *ringAPI) setTimezone(c call, req SiteTimezone) (_ SiteTimezone, err error) {
@@ -51,16 +57,17 @@ func (h *ringAPI) siteNamed(name string) (place.SiteID, error) {
 
 // ringAPI serves the state of the ring, its nodes and its sites.
 type ringAPI struct {
-	*Node
 	member *member.Member
 	cat    *catalog.Catalog
+	health *health.Reporter
+	duties *safety.Duties
 }
 
-func (h *ringAPI) status(c call) (Status, error) { return h.Health().Status(c.ctx) }
+func (h *ringAPI) status(c call) (Status, error) { return h.health.Status(c.ctx) }
 
-func (h *ringAPI) jobs(c call) ([]Job, error) { return h.Health().Jobs(c.ctx) }
+func (h *ringAPI) jobs(c call) ([]Job, error) { return h.health.Jobs(c.ctx) }
 
-func (h *ringAPI) doctor(c call) (Checkup, error) { return h.Health().Doctor(c.ctx), nil }
+func (h *ringAPI) doctor(c call) (Checkup, error) { return h.health.Doctor(c.ctx), nil }
 
 func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.member.Ring().Snapshot(c.ctx) }
 
@@ -71,11 +78,11 @@ func (h *ringAPI) finalizeUpgrade(c call) (Upgrade, error) {
 }
 
 func (h *ringAPI) changeNode(c call, req DutyRequest) (DutyResult, error) {
-	return h.Duties().ChangeNode(c.ctx, c.by, c.path("node"), c.path("act"), req)
+	return h.duties.ChangeNode(c.ctx, c.by, c.path("node"), c.path("act"), req)
 }
 
 func (h *ringAPI) changeSite(c call, req DutyRequest) (DutyResult, error) {
-	return h.Duties().ChangeSite(c.ctx, c.by, place.SiteID(c.path("site")), c.path("act"), req)
+	return h.duties.ChangeSite(c.ctx, c.by, place.SiteID(c.path("site")), c.path("act"), req)
 }
 
 // StateReport is the node's whole catalog in one number.

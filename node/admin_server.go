@@ -7,12 +7,25 @@ import (
 	"net/url"
 	"slices"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node/auth"
+	"osteon/node/disks"
+	"osteon/node/health"
+	"osteon/node/keys"
 	"osteon/node/member"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -23,14 +36,42 @@ type adminServer struct {
 	routes   []Route
 }
 
+// adminConfig names the services that the routes call. Every field but CopyTo is required.
 type adminConfig struct {
-	Node            *Node
-	Member          *member.Member
-	Guard           *access.Guard
-	Registry        *auth.Registry
-	Dialer          *auth.Dialer
-	Refusals        *refusal.Log
-	AETitle, Issuer string
+	// Guard authorizes each request.
+	Guard *access.Guard
+
+	// The node's services.
+	Member   *member.Member
+	Health   *health.Reporter
+	Assessor *safety.Assessor
+	Policy   *safety.Policy
+	Driller  *safety.Driller
+	Duties   *safety.Duties
+	Disks    *disks.Manager
+	Keys     *keys.Keeper
+	Registry *auth.Registry
+	Dialer   *auth.Dialer
+	Refusals *refusal.Log
+
+	// The archive's services.
+	Archive  *dicomsvc.Archive
+	Backlog  *backlog.Queue
+	Query    *query.Service
+	Retrieve *retrieve.Service
+	Curate   *curate.Service
+	Sealer   *seal.Sealer
+	Warmer   *seal.Warmer
+	Repairer *repair.Repairer
+	Scrubber *repair.Scrubber
+	Copier   *offsite.Copier
+
+	// CopyTo is the place of the off-ring copy, or nil if there is none.
+	CopyTo *bucket.Bucket
+	// AETitle is the title under which this node calls an AE.
+	AETitle string
+	// Issuer is the configured issuer of patient IDs, for fetched studies.
+	Issuer string
 }
 
 // newAdmin returns a Server. From then on the node answers the calls that other nodes make for their
@@ -38,23 +79,32 @@ type adminConfig struct {
 func newAdmin(cfg adminConfig) *adminServer {
 	m, env := cfg.Member, cfg.Member.Env()
 	h := handlers{
-		ring:    &ringAPI{Node: cfg.Node, member: m, cat: m.Catalog()},
-		storage: &storageAPI{Node: cfg.Node, member: m},
-		safe:    &safetyAPI{Node: cfg.Node, member: m},
-		study:   &studyAPI{Node: cfg.Node, member: m, cat: m.Catalog(), log: env.Log},
-		fix:     &correctionAPI{Node: cfg.Node, member: m, cat: m.Catalog()},
+		ring: &ringAPI{member: m, cat: m.Catalog(), health: cfg.Health, duties: cfg.Duties},
+		storage: &storageAPI{
+			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
+			copier: cfg.Copier, copyTo: cfg.CopyTo,
+		},
+		safe: &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
+		study: &studyAPI{
+			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
+			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,
+		},
+		fix: &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
 		removal: &removalAPI{
-			Node: cfg.Node, member: m, cat: m.Catalog(), guard: cfg.Guard, now: env.Now,
+			member: m, cat: m.Catalog(), guard: cfg.Guard, policy: cfg.Policy, backlog: cfg.Backlog,
+			curate: cfg.Curate, now: env.Now, log: env.Log,
+		},
+		key:   &keyAPI{member: m, cat: m.Catalog(), keys: cfg.Keys, log: env.Log},
+		token: &tokenAPI{member: m, cat: m.Catalog(), now: env.Now, log: env.Log},
+		ae: &aeAPI{
+			member: m, registry: cfg.Registry, dialer: cfg.Dialer, refusals: cfg.Refusals,
+			title: cfg.AETitle, now: env.Now, log: env.Log,
+		},
+		peer: &exchangeAPI{
+			member: m, archive: cfg.Archive, backlog: cfg.Backlog, issuer: cfg.Issuer, now: env.Now,
 			log: env.Log,
 		},
-		key:   &keyAPI{Node: cfg.Node, member: m, cat: m.Catalog(), log: env.Log},
-		token: &tokenAPI{Node: cfg.Node, member: m, cat: m.Catalog(), now: env.Now, log: env.Log},
-		ae: &aeAPI{
-			Node: cfg.Node, member: m, registry: cfg.Registry, dialer: cfg.Dialer,
-			refusals: cfg.Refusals, title: cfg.AETitle, now: env.Now, log: env.Log,
-		},
-		peer: &exchangeAPI{Node: cfg.Node, member: m, issuer: cfg.Issuer, now: env.Now, log: env.Log},
-		work: &workAPI{Node: cfg.Node, member: m},
+		work: &workAPI{member: m, archive: cfg.Archive},
 	}
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/repair"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
+	"osteon/node/disks"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -17,39 +20,42 @@ import (
 
 // storageAPI serves the node's disks and the background work on shards.
 type storageAPI struct {
-	*Node
-	member *member.Member
+	member   *member.Member
+	disks    *disks.Manager
+	repairer *repair.Repairer
+	scrubber *repair.Scrubber
+	copier   *offsite.Copier
+	copyTo   *bucket.Bucket
 }
 
-func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.Disks().List(c.ctx) }
+func (h *storageAPI) listDisks(c call) ([]DiskReport, error) { return h.disks.List(c.ctx) }
 
 func (h *storageAPI) addDisk(c call, req DiskRequest) (AddedDisk, error) {
-	return h.Disks().Add(c.ctx, c.by, req)
+	return h.disks.Add(c.ctx, c.by, req)
 }
 
 func (h *storageAPI) retireDisk(c call, req DiskRequest) (RetiredDisk, error) {
-	return h.Disks().Retire(c.ctx, c.by, req)
+	return h.disks.Retire(c.ctx, c.by, req)
 }
 
 func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
-	err := h.diskManager.Blink(c.ctx, req.Disk, time.Duration(req.For))
-	return none{}, err
+	return none{}, h.disks.Blink(c.ctx, req.Disk, time.Duration(req.For))
 }
 
 func (h *storageAPI) scrubStatus(call) (dicomsvc.ScrubStatus, error) {
-	return h.archive.Scrubber().Status()
+	return h.scrubber.Status()
 }
 
 func (h *storageAPI) scrub(c call) (dicomsvc.ScrubStatus, error) {
 	if !h.member.CaughtUp() {
 		return dicomsvc.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", ErrRing)
 	}
-	h.archive.Scrubber().ScrubNow()
+	h.scrubber.ScrubNow()
 	return h.scrubStatus(c)
 }
 
 func (h *storageAPI) repairStatus(call) (dicomsvc.RepairStatus, error) {
-	return h.archive.Repairer().Status(), nil
+	return h.repairer.Status(), nil
 }
 
 func (h *storageAPI) pauseRepair(c call) (dicomsvc.RepairStatus, error) {
@@ -65,18 +71,18 @@ func (h *storageAPI) changeRepair(c call, change catalog.Command) (dicomsvc.Repa
 		return dicomsvc.RepairStatus{}, err
 	}
 	err := h.member.Do(c.ctx, c.by, change)
-	return h.archive.Repairer().Status(), err
+	return h.repairer.Status(), err
 }
 
 func (h *storageAPI) restartCopy(c call) (none, error) {
 	if h.copyTo == nil {
 		return none{}, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration", ErrNotFound)
 	}
-	return none{}, h.archive.Offsite().Reset(c.ctx)
+	return none{}, h.copier.Reset(c.ctx, c.by)
 }
 
 func (h *storageAPI) copyStatus(c call) (r CopyReport, err error) {
-	status, there := h.archive.Offsite().Status()
+	status, there := h.copier.Status()
 	if !there {
 		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", ErrNotFound)
 	}

@@ -6,24 +6,34 @@ import (
 	"log/slog"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/node/health"
 	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
 // studyAPI finds, shows, verifies and exports studies.
 type studyAPI struct {
-	*Node
-	member *member.Member
-	cat    *catalog.Catalog
-	log    *slog.Logger
+	member   *member.Member
+	cat      *catalog.Catalog
+	health   *health.Reporter
+	backlog  *backlog.Queue
+	query    *query.Service
+	retrieve *retrieve.Service
+	sealer   *seal.Sealer
+	warmer   *seal.Warmer
+	log      *slog.Logger
 }
 
-func (h *studyAPI) show(c call) (StudyReport, error) { return h.Health().Study(c.ctx, c.uid()) }
+func (h *studyAPI) show(c call) (StudyReport, error) { return h.health.Study(c.ctx, c.uid()) }
 
 func (h *studyAPI) verify(c call) (VerifyReport, error) {
-	return h.Health().Verify(c.ctx, c.by, c.uid())
+	return h.health.Verify(c.ctx, c.by, c.uid())
 }
 
 func (h *studyAPI) page(c call) ([]string, error) {
@@ -34,7 +44,7 @@ func (h *studyAPI) seal(c call) (none, error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return none{}, err
 	}
-	return none{}, h.archive.Sealer().SealNow(c.ctx, c.uid())
+	return none{}, h.sealer.SealNow(c.ctx, c.uid())
 }
 
 // export answers with a tar of Part 10 files, in order of series and instance.
@@ -42,7 +52,7 @@ func (h *studyAPI) export(w *response, c call) error {
 	sel := dicomsvc.Selection{StudyInstanceUIDs: []string{c.uid()}, Original: c.query.Has("original")}
 	out := tar.NewWriter(w)
 	count := 0
-	for in, err := range h.archive.Instances(c.ctx, c.by, sel) {
+	for in, err := range h.query.Instances(c.ctx, c.by, sel) {
 		if err == nil {
 			count++
 			err = h.exportInstance(c, out, in, count)
@@ -61,7 +71,7 @@ func (h *studyAPI) export(w *response, c call) error {
 }
 
 func (h *studyAPI) exportInstance(c call, out *tar.Writer, in *dicomsvc.Instance, number int) error {
-	o, err := h.archive.Open(c.ctx, c.by, in)
+	o, err := h.retrieve.Open(c.ctx, c.by, in)
 	if err != nil {
 		return err
 	}

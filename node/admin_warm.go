@@ -85,7 +85,7 @@ func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err
 		return nil, err
 	}
 	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
-	for m, err := range h.archive.Search(c.ctx, c.by, q) {
+	for m, err := range h.query.Search(c.ctx, c.by, q) {
 		if err != nil {
 			return nil, err
 		}
@@ -122,7 +122,7 @@ func (h *studyAPI) warmAt(ctx context.Context, at place.NodeID, study string) (s
 
 // answerWarm serves the node that an admin asked, which may be this one.
 func (h *studyAPI) answerWarm(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
-	here, err := h.archive.Warmer().Warm(ctx, req.Warm)
+	here, err := h.warmer.Warm(ctx, req.Warm)
 	if errors.Is(err, dicomsvc.ErrNotFound) {
 		return nil, refuse(warmUnknown, "there is no such study")
 	}

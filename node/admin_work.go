@@ -36,8 +36,8 @@ type PerformedLine struct {
 
 // workAPI serves the Modality Worklist and performed procedure steps.
 type workAPI struct {
-	*Node
-	member *member.Member
+	member  *member.Member
+	archive *dicomsvc.Archive
 }
 
 func (h *workAPI) remove(c call) (none, error) {

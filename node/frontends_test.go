@@ -161,7 +161,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 	yes := true
 	n, admin := registryNode(t, func(c *Config) { c.HTTP.Auth = &yes })
 	tokens := map[string]string{}
-	for _, role := range roles {
+	for _, role := range []string{"read", "store", "admin"} {
 		made, err := admin.CreateHTTPToken(t.Context(), HTTPTokenRequest{Name: role, Roles: []string{role}})
 		if err != nil {
 			t.Fatal(err)
@@ -256,7 +256,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 			case method != "GET", path == "/dicom-web/subscribers/1":
 				role = "store"
 			}
-			for _, has := range roles {
+			for _, has := range []string{"read", "store", "admin"} {
 				status := answer(method, path, "Authorization", tokens[has])
 				if refused := status == http.StatusForbidden; refused != (has != role && has != "admin") || status == http.StatusUnauthorized {
 					t.Errorf("%s %s with the role %s: %d; it takes %s", method, path, has, status, role)

@@ -148,7 +148,7 @@ func TestServeLeavesNothing(t *testing.T) {
 
 	a, b = startNode(t, first), startNode(t, second)
 	await(t, "both ready again", func() bool { return a.Ready() == nil && b.Ready() == nil })
-	if r, err := b.Health().Verify(ctx, b.admin(), "2.25.1"); err != nil || r.Good != 2 {
+	if r, err := b.Health().Verify(ctx, b.socketCaller(), "2.25.1"); err != nil || r.Good != 2 {
 		t.Errorf("verify after the restart: %+v, %v", r, err)
 	}
 	a.end(t)

@@ -153,11 +153,11 @@ func TestHTTPTokensOfTheRing(t *testing.T) {
 		set.SetStrings(dicom.InputReadinessState, "READY")
 		set.SetStrings(dicom.ScheduledProcedureStepPriority, "HIGH")
 		set.SetStrings(dicom.ProcedureStepLabel, "Segment")
-		if _, err := n.archive.CreateWorkitem(ctx, n.admin(), "", set); err != nil {
+		if _, err := n.archive.CreateWorkitem(ctx, n.socketCaller(), "", set); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := n.archive.SubscribeWorkitems(ctx, n.admin(), "AE", dicomsvc.AllWorkitems, false, nil); err != nil {
+	if err := n.archive.SubscribeWorkitems(ctx, n.socketCaller(), "AE", dicomsvc.AllWorkitems, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	plan()

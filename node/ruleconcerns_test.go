@@ -2,9 +2,7 @@ package node
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -71,16 +69,4 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 }
 
 func TestSitesThatDifferInCase(t *testing.T) {
-}
-
-func TestRequestsAreReadAsText(t *testing.T) {
-	for body, want := range map[string]string{
-		"\ufeff\"a\"": "<nil>", "\"M\xfcller\"": "not UTF-8", `"` + strings.Repeat("a", 20) + `"`: "the limit is 16 bytes",
-	} {
-		var text string
-		err := readRequest(io.NopCloser(strings.NewReader(body)), 16, &text)
-		if !strings.Contains(fmt.Sprint(err), want) || err != nil && !errors.Is(err, ErrUsage) {
-			t.Errorf("%q: got %v, want %s", body, err, want)
-		}
-	}
 }

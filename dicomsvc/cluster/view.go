@@ -107,7 +107,12 @@ func (v *View) AsNode() catalog.Principal {
 // Propose proposes a command as this node and waits until the local catalog has applied it. If the
 // catalog refused the command, Propose returns the refusal.
 func (v *View) Propose(ctx context.Context, c catalog.Command) error {
-	results, index, err := v.cfg.Catalog.Do(ctx, v.AsNode(), c)
+	return v.ProposeAs(ctx, v.AsNode(), c)
+}
+
+// ProposeAs is Propose on behalf of a caller.
+func (v *View) ProposeAs(ctx context.Context, by catalog.Principal, c catalog.Command) error {
+	results, index, err := v.cfg.Catalog.Do(ctx, by, c)
 	if err != nil {
 		return err
 	}

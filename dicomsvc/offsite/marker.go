@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc/status"
 	"osteon/erasure/bucket"
+	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
 
@@ -91,10 +92,10 @@ func (c *Copier) begin(ctx context.Context) error {
 
 // Reset makes the ring forget all of its off-ring copies. The ring then starts a new copy at the
 // configured place.
-func (c *Copier) Reset(ctx context.Context) error {
+func (c *Copier) Reset(ctx context.Context, by catalog.Principal) error {
 	places, err := setting.CopyPlace.All(ctx, c.cfg.Catalog)
 	for _, p := range places {
-		err = errors.Join(err, c.cfg.Ring.Propose(ctx, setting.CopyListed.Key(p.ID).Remove()), c.cfg.Ring.Propose(ctx, p.Remove()))
+		err = errors.Join(err, c.cfg.Ring.ProposeAs(ctx, by, setting.CopyListed.Key(p.ID).Remove()), c.cfg.Ring.ProposeAs(ctx, by, p.Remove()))
 	}
 	return err
 }

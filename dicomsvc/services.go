@@ -1,0 +1,16 @@
+package dicomsvc
+
+import (
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+)
+
+// Curation returns the service that corrects, rejects and deletes.
+func (a *Archive) Curation() *curate.Service { return a.curateService }
+
+// Queries returns the service that searches the catalog.
+func (a *Archive) Queries() *query.Service { return a.queryService }
+
+// Retrieval returns the service that reads instances.
+func (a *Archive) Retrieval() *retrieve.Service { return a.retrieveService }
