@@ -22,6 +22,7 @@ import (
 	"osteon/erasure/bucket"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/node/admin"
 	"osteon/node/auth"
 	"osteon/node/disks"
 	"osteon/node/health"
@@ -50,7 +51,7 @@ type Node struct {
 	keys        *keys.Keeper
 	presence    *member.Presence
 
-	api     *adminServer
+	api     *admin.Server
 	servers *listen.Servers
 	wait    sync.WaitGroup
 }

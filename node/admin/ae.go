@@ -1,0 +1,198 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/refusal"
+	"osteon/node/auth"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+)
+
+// AETest is what `ae test` prints.
+type AETest struct {
+	Title   string `json:"title"`
+	Address string `json:"address"`
+	OK      bool   `json:"ok"`
+	// Step is the one that failed: registry, connect, associate, echo or release; empty when all is well.
+	Step string `json:"step,omitempty"`
+	Why  string `json:"why,omitempty"`
+	Do   string `json:"do,omitempty"`
+	MS   int64  `json:"ms"`
+}
+
+// aeAPI serves the registry of AEs and of the CAs that prove them.
+type aeAPI struct {
+	member   *member.Member
+	registry *auth.Registry
+	dialer   *auth.Dialer
+	refusals *refusal.Log
+	title    string
+	now      func() time.Time
+	log      *slog.Logger
+}
+
+func (h *aeAPI) list(call) ([]ListedAE, error) { return h.aes(), nil }
+
+func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c.path("title")) }
+
+// ListedAE is an AE and where it is recorded.
+type ListedAE struct {
+	config.AE
+	// Source is ring, for the registry that all nodes share, or file, for the configuration of this node.
+	Source string `json:"source"`
+	// Shadowed: the ring has a record of this title, which counts instead.
+	Shadowed bool `json:"shadowed,omitempty"`
+}
+
+// The sources of AEs.
+const (
+	SourceRing = "ring"
+	SourceFile = "file"
+)
+
+// aes lists the AEs that this node knows, the ring's first.
+func (h *aeAPI) aes() []ListedAE {
+	list, seen := []ListedAE{}, map[string]bool{}
+	for _, ae := range h.registry.Entries() {
+		l := ListedAE{AE: config.AEFromRecord(ae.AE), Source: SourceRing, Shadowed: seen[ae.Title]}
+		if seen[ae.Title] = true; ae.FromFile {
+			l.Source = SourceFile
+		}
+		list = append(list, l)
+	}
+	return list
+}
+
+// showAE returns the record of a title that counts.
+func (h *aeAPI) showAE(title string) (ListedAE, error) {
+	for _, ae := range h.aes() {
+		if ae.Title == title {
+			return ae, nil
+		}
+	}
+	return ListedAE{}, fmt.Errorf("%w: no AE of the title %.20q is registered; osteon ae list shows those there are", config.ErrNotFound, title)
+}
+
+// AEAdd is what `ae add` asks for.
+type AEAdd struct {
+	config.AE
+	// Replace takes the place of a record of the same title.
+	Replace bool `json:"replace"`
+}
+
+func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
+	if err := cleanViews(req.Views); err != nil {
+		return ListedAE{}, fmt.Errorf("%w: views: %w", config.ErrUsage, err)
+	}
+	record, err := req.Record()
+	if err != nil {
+		return ListedAE{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
+	}
+	if err := h.member.CatchUp(c.ctx); err != nil {
+		return ListedAE{}, err
+	}
+	if err := h.knownCAs(record); err != nil {
+		return ListedAE{}, err
+	}
+	known, err := h.showAE(req.Title)
+	if err == nil && known.Source == SourceRing && !req.Replace {
+		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", config.ErrUsage, req.Title, req.Title)
+	}
+	if err := h.member.Do(c.ctx, c.by, catalog.PutAE{AE: record}); err != nil {
+		return ListedAE{}, fmt.Errorf("register the AE: %w", err)
+	}
+	h.log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", config.ServiceNames(record.Services))
+	return h.showAE(req.Title)
+}
+
+// remove removes a record of the ring.
+func (h *aeAPI) remove(c call) (none, error) {
+	title := c.path("title")
+	if err := h.member.CatchUp(c.ctx); err != nil {
+		return none{}, err
+	}
+	known, err := h.showAE(title)
+	switch {
+	case err != nil:
+		return none{}, err
+	case known.Source == SourceFile:
+		return none{}, fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", config.ErrUsage, title)
+	}
+	if err := h.member.Do(c.ctx, c.by, catalog.RemoveAE{Title: title}); err != nil {
+		return none{}, fmt.Errorf("remove the AE: %w", err)
+	}
+	h.log.Info("AE removed", "title", title)
+	return none{}, nil
+}
+
+// test calls an AE with C-ECHO, at each of its addresses until one answers, and says at which step that fails.
+func (h *aeAPI) test(c call) (AETest, error) {
+	title := c.path("title")
+	t := AETest{Title: title}
+	addresses := h.registry.Addresses(title)
+	if len(addresses) == 0 {
+		addresses = []string{""}
+	}
+	began := h.now()
+	var err error
+	for _, t.Address = range addresses {
+		if t.Step, err = h.echo(c.ctx, title, t.Address); err == nil {
+			break
+		}
+	}
+	if err != nil {
+		t.Why, t.Do = err.Error(), aeRemedies[t.Step]
+	} else {
+		t.OK = true
+	}
+	t.MS = h.now().Sub(began).Milliseconds()
+	return t, nil
+}
+
+// aeRemedies is what to do when a step of a test fails.
+var aeRemedies = map[string]string{
+	"registry":  "register the AE with its address: osteon ae add TITLE --address HOST:PORT",
+	"connect":   "see that the AE is up, that its address is right, and that no firewall is between",
+	"associate": "register this node's title and address at the AE, and check the AE's own title",
+	"echo":      "see the log of the AE",
+	"release":   "see the log of the AE",
+}
+
+// echo runs the steps of a C-ECHO and returns the one that failed.
+func (h *aeAPI) echo(ctx context.Context, title, address string) (step string, err error) {
+	if address == "" {
+		return "registry", errors.New("no AE of this title with an address is registered")
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*aeTestPatience)
+	defer cancel()
+	connecting, stop := context.WithTimeout(ctx, aeTestPatience)
+	defer stop()
+	conn, err := h.dialer.Dial(connecting, title, address)
+	if err != nil {
+		return "connect", err
+	}
+	client, err := dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
+		CallingAE: h.title, CalledAE: title,
+		Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.VerificationClass, TransferSyntaxes: []string{dimse.ImplicitLittleEndian}}},
+		Timers:   dul.Timers{ARTIM: aeTestPatience, Idle: aeTestPatience, Linger: time.Second},
+	}})
+	if err != nil {
+		return "associate", err
+	}
+	defer client.Close()
+	if err := client.Echo(ctx); err != nil {
+		return "echo", err
+	}
+	if err := client.Release(ctx); err != nil {
+		return "release", err
+	}
+	return "", nil
+}

@@ -1,0 +1,117 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"osteon/node/config"
+	"osteon/node/listen"
+)
+
+var (
+
+	// ErrOlderNode is returned by a call to a route that the node does not have.
+	ErrOlderNode = errors.New("the node runs an older release that cannot do this; upgrade and restart the node")
+)
+
+// A Client calls the admin socket of one node. It is safe for concurrent use.
+type Client struct {
+	ringClient
+	studyClient
+	curationClient
+	keyClient
+	aeClient
+}
+
+// A conn sends requests to one admin socket.
+type conn struct{ http *http.Client }
+
+// Dial returns a client of the node that serves dir. Nothing is connected yet.
+func Dial(dir string) *Client {
+	c := conn{http: &http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true, // nobody closes a Client: a connection left idle would hold a descriptor here and at the node
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			conn, err := (&net.Dialer{}).DialContext(ctx, "unix", listen.AdminSocket(dir))
+			if errors.Is(err, fs.ErrPermission) {
+				return nil, fmt.Errorf("%w: %s is for the user as whom the node runs: run this as that user, as with sudo -u osteon", config.ErrRing, listen.AdminSocket(dir))
+			}
+			if err != nil {
+				return nil, fmt.Errorf("%w: no node answers on %s (is osteon serve running there?): %w", config.ErrRing, listen.AdminSocket(dir), err)
+			}
+			return conn, nil
+		},
+	}}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}}
+}
+
+func (a conn) call(ctx context.Context, method, path string, body, into any) error {
+	response, err := a.open(ctx, method, path, body)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if err := json.NewDecoder(response.Body).Decode(into); err != nil {
+		return fmt.Errorf("read the node's answer: %w", err)
+	}
+	return nil
+}
+
+func (a conn) open(ctx context.Context, method, path string, body any) (*http.Response, error) {
+	var payload io.Reader
+	if body != nil {
+		encoded, err := json.Marshal(body)
+		if err != nil {
+			return nil, err
+		}
+		payload = bytes.NewReader(encoded)
+	}
+	return a.send(ctx, method, path, payload)
+}
+
+// send is open for a body that is no JSON.
+func (a conn) send(ctx context.Context, method, path string, payload io.Reader) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://node"+path, payload)
+	if err != nil {
+		return nil, err
+	}
+	response, err := a.http.Do(request)
+	if failed := new(url.Error); errors.As(err, &failed) && errors.Is(err, config.ErrRing) {
+		return nil, failed.Err // the URL means nothing to an admin
+	}
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode == http.StatusOK {
+		return response, nil
+	}
+	defer response.Body.Close()
+	var failure adminError
+	if err := json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&failure); err != nil {
+		if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
+			return nil, fmt.Errorf("the node answered %s: %w", response.Status, ErrOlderNode)
+		}
+		return nil, fmt.Errorf("the node answered %s", response.Status)
+	}
+	again := func(err error) error {
+		return fmt.Errorf("%w: %s", err, strings.TrimPrefix(failure.Error, err.Error()+": "))
+	}
+	switch failure.Code {
+	case "not-found":
+		return nil, again(config.ErrNotFound)
+	case "usage":
+		return nil, again(config.ErrUsage)
+	case "ring":
+		return nil, again(config.ErrRing)
+	default:
+		return nil, errors.New(failure.Error)
+	}
+}

@@ -1,0 +1,348 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+)
+
+// CorrectionRequest asks for a correction. Patients are written ID or ID^^^ISSUER.
+type CorrectionRequest struct {
+	// Kind is "patient correct", "patient merge", "study correct", "study move", "series correct" or "series move".
+	Kind    string `json:"kind"`
+	Patient string `json:"patient,omitempty"`
+	Study   string `json:"study,omitempty"`
+	Series  string `json:"series,omitempty"`
+	// To is the patient that it goes to, ToStudy the study; New allows one that is not there yet.
+	To      string `json:"to,omitempty"`
+	ToStudy string `json:"toStudy,omitempty"`
+	New     bool   `json:"new,omitempty"`
+	// Values are attributes by keyword.
+	Values map[string]string `json:"values,omitempty"`
+	Why    string            `json:"why"`
+}
+
+// Correction is a correction as lists show it.
+type Correction struct {
+	Number  uint64            `json:"number"`
+	Kind    string            `json:"kind"`
+	Patient string            `json:"patient,omitempty"`
+	Study   string            `json:"study,omitempty"`
+	Series  string            `json:"series,omitempty"`
+	To      string            `json:"to,omitempty"`
+	ToUID   string            `json:"toUID,omitempty"`
+	Values  map[string]string `json:"values,omitempty"`
+	// Question is the one of quality control that it answered.
+	Question  string     `json:"question,omitempty"`
+	Why       string     `json:"why"`
+	By        string     `json:"by"`
+	At        time.Time  `json:"at"`
+	UndoneBy  string     `json:"undoneBy,omitempty"`
+	UndoneAt  *time.Time `json:"undoneAt,omitempty"`
+	UndoneWhy string     `json:"undoneWhy,omitempty"`
+	// Touched names the affected patients. It is set only in the answer to a new correction.
+	Touched *curate.CorrectionEffect `json:"touched,omitempty"`
+}
+
+// Patient is what is known of a patient.
+type Patient struct {
+	Patient string            `json:"patient"`
+	Studies []string          `json:"studies"`
+	Values  map[string]string `json:"values,omitempty"`
+	// Corrections are those that name the patient, or a study of his, undone ones included.
+	Corrections []Correction `json:"corrections"`
+}
+
+// Question is one of quality control.
+type Question struct {
+	ID             string    `json:"id"`
+	Kind           string    `json:"kind"`
+	SOPInstanceUID string    `json:"sopInstanceUID"`
+	Study          string    `json:"study"`
+	Series         string    `json:"series"`
+	ServedStudy    string    `json:"servedStudy,omitempty"`
+	At             time.Time `json:"at"`
+	// Differences are in the answer about one question.
+	Differences []curate.Difference `json:"differences,omitempty"`
+}
+
+// Answer is what `qc resolve` sends.
+type Answer struct {
+	Answer curate.Answer `json:"answer"`
+	Why    string        `json:"why"`
+}
+
+// correctionAPI serves corrections and the questions of quality control.
+type correctionAPI struct {
+	member *member.Member
+	cat    *catalog.Catalog
+	query  *query.Service
+	curate *curate.Service
+}
+
+func kindOf(word string) (catalog.CorrectionKind, error) {
+	for k := catalog.CorrectPatient; k <= catalog.MoveSeries; k++ {
+		if k.String() == word {
+			return k, nil
+		}
+	}
+	return 0, fmt.Errorf("%w: kind %.20q: want patient, study or series with correct, merge or move", config.ErrUsage, word)
+}
+
+func (h *correctionAPI) correct(c call, req CorrectionRequest) (Correction, error) {
+	d, err := req.decision()
+	if err != nil {
+		return Correction{}, err
+	}
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return Correction{}, err
+	}
+	record, effect, err := h.curate.ApplyCorrection(c.ctx, c.by, d)
+	if err != nil {
+		return Correction{}, err
+	}
+	made := h.correction(record)
+	made.Touched = &effect
+	return made, nil
+}
+
+func (req CorrectionRequest) decision() (curate.Decision, error) {
+	kind, err := kindOf(req.Kind)
+	if err != nil {
+		return curate.Decision{}, err
+	}
+	if strings.TrimSpace(req.Why) == "" {
+		return curate.Decision{}, errNoReason
+	}
+	c := catalog.Correction{Kind: kind, Study: typedUID(req.Study), Series: typedUID(req.Series), ToUID: typedUID(req.ToStudy), Why: req.Why}
+	if req.Patient != "" || kind == catalog.CorrectPatient || kind == catalog.MergePatient {
+		c.Patient, err = typedPatient(req.Patient)
+	}
+	if err == nil && req.To != "" {
+		c.To, err = typedPatient(req.To)
+	}
+	return curate.Decision{Correction: c, Values: req.Values, New: req.New}, err
+}
+
+func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
+	number, err := strconv.ParseUint(parse.Trim(c.path("number")), 10, 64)
+	if err != nil {
+		return Correction{}, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", config.ErrUsage)
+	}
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return Correction{}, err
+	}
+	record, err := h.curate.UndoCorrection(c.ctx, c.by, number, req.Why)
+	if err != nil {
+		return Correction{}, err
+	}
+	return h.correction(record), nil
+}
+
+func (h *correctionAPI) list(c call) ([]Correction, error) {
+	records, err := h.curate.Corrections(c.ctx, c.by)
+	list := make([]Correction, len(records))
+	for i, r := range records {
+		list[i] = h.correction(r)
+	}
+	return list, err
+}
+
+func (h *correctionAPI) correction(r *catalog.CorrectionRecord) Correction {
+	c := Correction{
+		Number: r.Number, Kind: r.Kind.String(), Patient: patientText(r.Patient), Study: r.Study, Series: r.Series, To: patientText(r.To), ToUID: r.ToUID,
+		Values: valuesText(r.PatientAttributes, r.Attributes), Why: r.Why, By: byText(h.cat, r.By), At: r.At,
+	}
+	if r.QC != 0 {
+		c.Question = questionID(r.QC, r.Version)
+	}
+	if r.Undone() {
+		c.UndoneBy, c.UndoneAt, c.UndoneWhy = byText(h.cat, r.UndoneBy), &r.UndoneAt, r.UndoneWhy
+	}
+	return c
+}
+
+// byText says who decided, and at which node.
+func byText(cat *catalog.Catalog, p catalog.Principal) string {
+	at := p.Node.String()
+	nodes, _ := cat.Nodes(context.Background()) // without the list, the node's ID has to do
+	for _, node := range nodes {
+		if node.ID == p.Node {
+			at = node.Name
+		}
+	}
+	return strings.TrimSpace(p.Name + " at " + at)
+}
+
+func valuesText(sets ...[]byte) map[string]string {
+	values := map[string]string{}
+	for _, set := range sets {
+		d, err := dicom.Decode(set, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+		if err != nil {
+			continue // it was checked when it was decided
+		}
+		for i := range d.Elements {
+			if el := &d.Elements[i]; el.VR != dicom.SQ && el.Tag != dicom.SpecificCharacterSet {
+				values[el.Tag.Keyword()] = strings.Join(d.Strings(el.Tag), `\`)
+			}
+		}
+	}
+	return values
+}
+
+// issuerMark stands between ID and issuer, as in HL7's CX: ID^^^ISSUER.
+const issuerMark = "^^^"
+
+func parsePatient(text string) catalog.PatientKey {
+	id, issuer, _ := strings.Cut(text, issuerMark)
+	return catalog.PatientKey{ID: id, Issuer: issuer}
+}
+
+func patientText(k catalog.PatientKey) string {
+	if k.Issuer == "" {
+		return k.ID
+	}
+	return k.ID + issuerMark + k.Issuer
+}
+
+func (h *correctionAPI) patient(c call) (Patient, error) {
+	key, err := typedPatient(c.query.Get("id"))
+	if err != nil {
+		return Patient{}, err
+	}
+	text := patientText(key)
+	report := Patient{Patient: text, Studies: []string{}, Corrections: []Correction{}}
+	_, set, err := h.curate.Patient(c.ctx, c.by, key)
+	if err != nil && !errors.Is(err, status.ErrNotFound) {
+		return Patient{}, err
+	}
+	report.Values = valuesText(set)
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
+	related := map[string]bool{}
+	for m, err := range h.query.Search(c.ctx, c.by, q) {
+		if err != nil {
+			return Patient{}, err
+		}
+		if m.PatientKey == key {
+			report.Studies = append(report.Studies, m.StudyInstanceUID)
+			related[m.StudyInstanceUID] = true
+		}
+	}
+	all, err := h.list(c)
+	if err != nil {
+		return Patient{}, err
+	}
+	for _, made := range all {
+		if made.Patient == text || made.To == text || related[made.Study] || related[made.ToUID] {
+			report.Corrections = append(report.Corrections, made)
+		}
+	}
+	if len(report.Studies)+len(report.Corrections) == 0 {
+		return Patient{}, fmt.Errorf("patient: %w", config.ErrNotFound)
+	}
+	return report, nil
+}
+
+// questionID names a question on the command line: its kind and the beginning of the version that it is about.
+func questionID(kind catalog.QCKind, v catalog.VersionID) string {
+	return kind.String() + "-" + hex.EncodeToString(v[:8])
+}
+
+func questionOf(item catalog.QCItem) Question {
+	return Question{
+		ID: questionID(item.Kind, item.Version), Kind: item.Kind.String(), SOPInstanceUID: item.SOPInstanceUID, Study: item.StudyInstanceUID,
+		Series: item.SeriesInstanceUID, ServedStudy: item.ServedStudy, At: item.At,
+	}
+}
+
+func (h *correctionAPI) questions(c call) ([]Question, error) {
+	list, err := h.curate.Questions(c.ctx, c.by)
+	questions := make([]Question, len(list))
+	for i, item := range list {
+		questions[i] = questionOf(item)
+	}
+	return questions, err
+}
+
+func (h *correctionAPI) question(c call) (catalog.QCItem, error) {
+	list, err := h.curate.Questions(c.ctx, c.by)
+	if err != nil {
+		return catalog.QCItem{}, err
+	}
+	for _, item := range list {
+		if questionID(item.Kind, item.Version) == strings.ToLower(parse.Trim(c.path("id"))) {
+			return item, nil
+		}
+	}
+	return catalog.QCItem{}, fmt.Errorf("%w: quality control asks no such question; osteon qc list", config.ErrNotFound)
+}
+
+func (h *correctionAPI) showQuestion(c call) (Question, error) {
+	item, err := h.question(c)
+	if err != nil {
+		return Question{}, err
+	}
+	q := questionOf(item)
+	q.Differences, err = h.curate.Differences(c.ctx, c.by, item)
+	return q, err
+}
+
+func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
+	item, err := h.question(c)
+	if err != nil {
+		return Correction{}, err
+	}
+	if strings.TrimSpace(req.Why) == "" {
+		return Correction{}, fmt.Errorf("%w: say why", config.ErrUsage)
+	}
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return Correction{}, err
+	}
+	record, err := h.curate.Settle(c.ctx, c.by, item, req.Answer, req.Why)
+	if err != nil {
+		return Correction{}, err
+	}
+	return h.correction(record), nil
+}
+
+func (h *correctionAPI) discard(c call) (Question, error) {
+	item, err := h.question(c)
+	if err != nil {
+		return Question{}, err
+	}
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return Question{}, err
+	}
+	return questionOf(item), h.curate.Discard(c.ctx, c.by, item)
+}
+
+// CorrectionPreview is the result of a dry run of a correction.
+type CorrectionPreview struct {
+	CorrectionRequest
+	Touched curate.CorrectionEffect `json:"touched"`
+}
+
+func (h *correctionAPI) preview(c call, req CorrectionRequest) (CorrectionPreview, error) {
+	d, err := req.decision()
+	if err != nil {
+		return CorrectionPreview{}, err
+	}
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return CorrectionPreview{}, err
+	}
+	effect, err := h.curate.PreviewCorrection(c.ctx, c.by, d)
+	return CorrectionPreview{CorrectionRequest: req, Touched: effect}, err
+}

@@ -1,0 +1,228 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/node/config"
+	"osteon/raft/catalog"
+)
+
+// StudyLine is one study in `study list`.
+type StudyLine struct {
+	Study       string `json:"study"`
+	Date        string `json:"date"`
+	Modality    string `json:"modalities"`
+	Series      int    `json:"series"`
+	Instances   int    `json:"instances"`
+	State       string `json:"state"`
+	PatientID   string `json:"patient_id"`
+	Issuer      string `json:"issuer"`
+	PatientName string `json:"patient_name"`
+	Accession   string `json:"accession"`
+	Description string `json:"description"`
+}
+
+// PatientFilter selects patients. An empty field matches every patient.
+type PatientFilter struct {
+	// Patient is an ID, which matches with any issuer, or ID^^^ISSUER. The ID may hold * and ?.
+	Patient string `json:"patient,omitempty"`
+	// Name is words in any order and case. Each word must begin a word of the patient's name. When
+	// no name matches that way, the words may stand anywhere inside the words of the name.
+	Name string `json:"name,omitempty"`
+	// Limit is the most results to return, 1 to 10,000.
+	Limit int `json:"limit"`
+}
+
+// StudyFilter selects studies. An empty field matches every study.
+type StudyFilter struct {
+	PatientFilter
+	// Accession is an accession number; it may hold * and ?.
+	Accession string `json:"accession,omitempty"`
+	// Date is a day, as 20240131 or 2024-01-31, or a range of days joined by ".." or "-".
+	Date string `json:"date,omitempty"`
+	// Modality is one or more codes in any case, separated by commas.
+	Modality string `json:"modality,omitempty"`
+	// Description is a part of the study description, in any case.
+	Description string `json:"description,omitempty"`
+}
+
+// StudyList holds the studies that match a filter, newest first.
+type StudyList struct {
+	Studies []StudyLine `json:"studies"`
+	// More is set when further studies match.
+	More bool `json:"more"`
+}
+
+// PatientList holds the patients who match a filter, in order of their names.
+type PatientList struct {
+	Patients []curate.PatientSummary `json:"patients"`
+	// More is set when further patients match.
+	More bool `json:"more"`
+}
+
+func (h *studyAPI) list(c call) ([]StudyLine, error) {
+	text := cmp.Or(c.query.Get("limit"), strconv.Itoa(listDefault))
+	limit, err := parse.Number(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: limit %.20q: want 1 to %d", config.ErrUsage, text, studiesMax)
+	}
+	list, err := h.findStudies(c, StudyFilter{PatientFilter: PatientFilter{Limit: int(limit)}})
+	return list.Studies, err
+}
+
+func (h *studyAPI) findStudies(c call, f StudyFilter) (StudyList, error) {
+	dates, err := parseDateRange(f.Date)
+	if err != nil {
+		return StudyList{}, err
+	}
+	if f.Accession, err = filterID("accession", f.Accession); err != nil {
+		return StudyList{}, err
+	}
+	modalities, err := filterModalities(f.Modality)
+	if err != nil {
+		return StudyList{}, err
+	}
+	q := catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{
+		{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{f.Accession}},
+		{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{dates}},
+		{Tag: dicom.ModalitiesInStudy, VR: dicom.CS, Values: modalities},
+	}}
+	description := strings.ToLower(parse.Trim(f.Description)) // DICOM matching would mind the case
+	matches, more, err := h.search(c, q, f.PatientFilter, func(m *catalog.Match) bool {
+		return strings.Contains(strings.ToLower(m.Attributes.String(dicom.StudyDescription)), description)
+	})
+	if err != nil {
+		return StudyList{}, err
+	}
+	list := StudyList{Studies: make([]StudyLine, len(matches)), More: more}
+	for i, m := range matches {
+		study, err := h.backlog.Study(c.ctx, backlog.AboutStudy(m.StudyInstanceUID))
+		if err != nil {
+			return StudyList{}, err
+		}
+		list.Studies[i] = studyLine(m, study)
+	}
+	slices.SortStableFunc(list.Studies, func(a, b StudyLine) int { return cmp.Compare(b.Date, a.Date) })
+	return list, nil
+}
+
+func studyLine(m *catalog.Match, study *catalog.Study) StudyLine {
+	line := StudyLine{
+		Study: m.StudyInstanceUID, Date: m.Attributes.String(dicom.StudyDate), Modality: strings.Join(study.Modalities, "/"),
+		Series: study.Series, Instances: study.Instances, State: "sealed",
+		PatientID: m.PatientKey.ID, Issuer: m.PatientKey.Issuer, PatientName: m.Attributes.String(dicom.PatientName),
+		Accession: m.Attributes.String(dicom.AccessionNumber), Description: m.Attributes.String(dicom.StudyDescription),
+	}
+	switch {
+	case study.Spooled > 0:
+		line.State = "spooled"
+	case study.Unsealed > 0:
+		line.State = "journalled"
+	}
+	return line
+}
+
+func (h *studyAPI) findPatients(c call, f PatientFilter) (PatientList, error) {
+	matches, more, err := h.search(c, catalog.Query{Level: catalog.LevelPatient}, f, func(*catalog.Match) bool { return true })
+	list := PatientList{Patients: make([]curate.PatientSummary, len(matches)), More: more}
+	for i, m := range matches {
+		list.Patients[i] = curate.SummarizePatient(m)
+	}
+	slices.SortStableFunc(list.Patients, func(a, b curate.PatientSummary) int {
+		return cmp.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
+	})
+	return list, err
+}
+
+// search returns up to f.Limit matches of q that f and keep accept, and whether there are more.
+func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*catalog.Match) bool) (matches []*catalog.Match, more bool, err error) {
+	if f.Limit < 1 || f.Limit > studiesMax {
+		return nil, false, fmt.Errorf("%w: limit %d: want 1 to %d", config.ErrUsage, f.Limit, studiesMax)
+	}
+	if f.Patient, err = filterID("patient", f.Patient); err != nil {
+		return nil, false, err
+	}
+	id, issuer, hasIssuer := strings.Cut(f.Patient, issuerMark)
+	id, issuer = parse.Trim(id), parse.Trim(issuer)
+	q.Extended.Names = catalog.NamesByPrefix
+	keys := append(q.Keys, catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
+	for _, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
+		q.Keys = append(keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
+		for m, err := range h.query.Search(c.ctx, c.by, &q) {
+			switch {
+			case err != nil:
+				return nil, false, err
+			case hasIssuer && m.PatientKey.Issuer != issuer, !keep(m):
+			case len(matches) == f.Limit:
+				return matches, true, nil
+			default:
+				matches = append(matches, m)
+			}
+		}
+		if len(matches) > 0 {
+			break
+		}
+	}
+	return matches, false, nil
+}
+
+// namePatterns returns the keys to try in turn for a typed name. The first is answered from the
+// index of words. The second matches inside words, and reads every name.
+func namePatterns(name string) []string {
+	words := strings.FieldsFunc(name, func(r rune) bool { return r == ' ' || r == ',' || r == '^' })
+	if len(words) == 0 {
+		return []string{name}
+	}
+	return []string{name, "*" + strings.Join(words, "* *") + "*"}
+}
+
+// parseDateRange turns a typed day or range of days into a DICOM range (PS3.4 §C.2.2.2.5). An empty
+// text stays empty. Errors: ErrUsage.
+func parseDateRange(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	dates, err := parse.DateRange(text)
+	if err != nil {
+		return "", fmt.Errorf("%w: date: %w", config.ErrUsage, err)
+	}
+	return dates, nil
+}
+
+// filterModalities reads the modalities of a filter. A code may be private or hold * and ?, but an
+// everyday name such as Mammo is refused.
+func filterModalities(text string) ([]string, error) {
+	if text == "" || strings.ContainsAny(text, "*?") {
+		return parse.List(strings.ReplaceAll(strings.ToUpper(text), "/", ",")), nil
+	}
+	codes, err := parse.Modalities(text)
+	for _, code := range codes {
+		if err == nil && len(parse.MeantModalities(code)) > 0 {
+			err = parse.CheckModality(code)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", config.ErrUsage, err)
+	}
+	return codes, nil
+}
+
+// filterID cleans the ID in a filter. An empty text stays empty, and a blank one is refused.
+func filterID(name, text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	id, err := parse.ID(text)
+	if err != nil {
+		return "", fmt.Errorf("%w: %s: %w", config.ErrUsage, name, err)
+	}
+	return id, nil
+}

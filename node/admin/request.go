@@ -1,0 +1,227 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/curate"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+)
+
+// Request asks for something that two approvers must want.
+type Request struct {
+	ID string `json:"id"` // 32 hexadecimal digits, drawn by whoever asks
+	// Kind is "erase", "unfreeze", "add approver", "remove approver", "set limits", "release" (all holds on studies, as of now) or "set retention".
+	Kind     string          `json:"kind"`
+	Studies  []string        `json:"studies,omitempty"` // to erase or release, in order; of a record those that are still there
+	Approver string          `json:"approver,omitempty"`
+	Key      string          `json:"key,omitempty"` // Ed25519 public key of a new approver, 64 hexadecimal digits
+	Delay    config.Duration `json:"delay,omitempty"`
+	PerDay   int             `json:"per_day,omitempty"`
+	// Rules are set; one without years removes that of its name.
+	Rules []curate.RetentionRule `json:"rules,omitempty"`
+	Why   string                 `json:"why"`
+}
+
+func (r Request) decode() (q catalog.Request, err error) {
+	q = catalog.Request{
+		Studies: r.Studies, Approver: catalog.Approver{Name: r.Approver}, Why: r.Why,
+		Limits: catalog.Limits{Delay: time.Duration(r.Delay), PerDay: r.PerDay}, Rules: r.Rules,
+	}
+	if n, err := hex.Decode(q.ID[:], []byte(r.ID[:min(len(r.ID), 2*len(q.ID))])); err != nil || n != len(q.ID) || len(r.ID) != 2*n {
+		return q, fmt.Errorf("%w: %.40q is no ID of a request: want 32 hexadecimal digits", config.ErrUsage, r.ID)
+	}
+	if n, err := hex.Decode(q.Approver.Key[:], []byte(r.Key[:min(len(r.Key), 2*len(q.Approver.Key))])); err != nil || r.Key != "" && len(r.Key) != 2*len(q.Approver.Key) {
+		return q, fmt.Errorf("%w: a key of %d bytes: want Ed25519", config.ErrUsage, n)
+	}
+	for k := catalog.EraseStudies; k <= catalog.SetRetention; k++ {
+		if k.String() == r.Kind {
+			q.Kind = k
+			return q, nil
+		}
+	}
+	return q, fmt.Errorf("%w: nothing of the kind %.20q can be asked for", config.ErrUsage, r.Kind)
+}
+
+// Text returns what approvers sign, for the ring of that tag. ErrUsage for what is no request.
+func (r Request) Text(ring string) ([]byte, error) {
+	q, err := r.decode()
+	return q.Text(ring), err
+}
+
+// RequestRecord is a request and what became of it.
+type RequestRecord struct {
+	Request
+	State     string     `json:"state"` // open, approved, done or withdrawn
+	By        string     `json:"by"`    // through whom it came in
+	At        time.Time  `json:"at"`
+	Approvals []string   `json:"approvals"` // names of approvers
+	Ends      *time.Time `json:"ends,omitempty"`
+	Ended     *time.Time `json:"ended,omitempty"`
+
+	// Of an erasure: how much is gone, and what was kept.
+	Erased    int    `json:"erased,omitempty"`
+	Instances int    `json:"instances,omitempty"`
+	Bytes     int64  `json:"bytes,omitempty"`
+	Kept      int    `json:"kept,omitempty"`
+	KeptWhy   string `json:"kept_why,omitempty"`
+}
+
+// Safeguards are what bounds deletions, and what waits.
+type Safeguards struct {
+	// Ring is the tag by which signed texts name the ring.
+	Ring      string          `json:"ring_tag"`
+	Frozen    *time.Time      `json:"frozen,omitempty"`
+	FrozenBy  string          `json:"frozen_by,omitempty"`
+	FrozenWhy string          `json:"frozen_why,omitempty"`
+	Delay     config.Duration `json:"delay"`
+	PerDay    int             `json:"per_day"`
+	// Today is how much was deleted since the day began.
+	Today     int             `json:"today"`
+	Approvers []string        `json:"approvers"`
+	Requests  []RequestRecord `json:"requests"` // the oldest first
+}
+
+// decide runs act, tells the ring this node's time for any new delay, and reports the new state.
+func (h *removalAPI) decide(c call, act func() error) (Safeguards, error) {
+	if err := h.withQuorum(c, act); err != nil {
+		return Safeguards{}, err
+	}
+	if err := h.member.Clocks().Report(c.ctx); err != nil { // the loop tells it again
+		h.log.Debug("the ring has not heard this node's time", "err", err)
+	}
+	return h.requests(c)
+}
+
+func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
+	return h.decide(c, func() error {
+		q, err := req.decode()
+		if err == nil && strings.TrimSpace(req.Why) == "" {
+			err = fmt.Errorf("%w: say why", config.ErrUsage)
+		}
+		if err != nil {
+			return err
+		}
+		if len(q.Rules) > 0 {
+			if err := h.member.CatchUp(c.ctx); err != nil {
+				return err
+			}
+			if q.Rules, err = h.planRequest(c, q.Rules); err != nil {
+				return err
+			}
+		}
+		q.Studies = typedUIDs(q.Studies)
+		return h.curate.Request(c.ctx, c.by, q)
+	})
+}
+
+func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error) {
+	return h.decide(c, func() error {
+		q, err := Request{ID: c.path("id"), Kind: catalog.EraseStudies.String()}.decode()
+		if err != nil {
+			return err
+		}
+		a := catalog.AnswerRequest{ID: q.ID, Withdraw: req.Withdraw, Approver: req.Approver}
+		if copy(a.Signature[:], req.Signature); !req.Withdraw && len(req.Signature) != len(a.Signature) {
+			return fmt.Errorf("%w: a signature of %d bytes: want Ed25519", config.ErrUsage, len(req.Signature))
+		}
+		return h.curate.AnswerRequest(c.ctx, c.by, a)
+	})
+}
+
+func (h *removalAPI) freeze(c call, req Request) (Safeguards, error) {
+	return h.decide(c, func() error {
+		return h.curate.Freeze(c.ctx, c.by, req.Why)
+	})
+}
+
+// RequestAnswer approves a request, with an approver's signature over its text, or withdraws it.
+type RequestAnswer struct {
+	Withdraw  bool   `json:"withdraw,omitempty"`
+	Approver  string `json:"approver,omitempty"`
+	Signature []byte `json:"signature,omitempty"`
+}
+
+// patientStudies lists all studies of a patient, hidden ones too, and those that any node has acknowledged by now.
+func (h *removalAPI) patientStudies(c call) ([]string, error) {
+	if err := h.guard.Authorize(c.ctx, c.by, access.Erase); err != nil {
+		return nil, err
+	}
+	key, err := typedPatient(c.query.Get("id"))
+	if err != nil {
+		return nil, err
+	}
+	soon, cancel := context.WithTimeout(c.ctx, member.QuorumTimeout)
+	defer cancel()
+	h.backlog.Applied(soon, "")
+	h.member.Gatherer().Gather(soon, "", false)
+	uids, err := h.cat.StudiesOfPatient(c.ctx, key, catalog.MaxErasedStudies)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(uids) == 0:
+		return nil, fmt.Errorf("patient: %w", config.ErrNotFound)
+	case len(uids) > catalog.MaxErasedStudies:
+		return nil, fmt.Errorf("%w: the patient has more than %d studies; name them in parts (osteon study erase)", config.ErrUsage, catalog.MaxErasedStudies)
+	}
+	return uids, nil
+}
+
+// requests returns what bounds deletions in the ring; without a quorum, as this node knows it.
+func (h *removalAPI) requests(c call) (s Safeguards, err error) {
+	h.member.TryCatchUp(c.ctx)
+	g, err := h.cat.Safeguard(c.ctx)
+	if err != nil {
+		return s, err
+	}
+	s = Safeguards{
+		Ring: h.cat.RingTag(), Frozen: whenSet(g.Frozen), FrozenBy: g.FrozenBy, FrozenWhy: g.FrozenWhy,
+		Delay: config.Duration(g.Limits.Delay), PerDay: g.Limits.PerDay, Today: g.Spent, Approvers: []string{}, Requests: []RequestRecord{},
+	}
+	approvers, err := h.cat.Approvers(c.ctx)
+	if err != nil {
+		return s, err
+	}
+	for _, a := range approvers {
+		s.Approvers = append(s.Approvers, a.Name)
+	}
+	requests, err := h.cat.Requests(c.ctx)
+	for _, r := range requests {
+		s.Requests = append(s.Requests, h.requestRecord(r))
+	}
+	return s, err
+}
+
+func (h *removalAPI) requestRecord(r *catalog.RequestRecord) RequestRecord {
+	out := RequestRecord{
+		Request: Request{
+			ID: hex.EncodeToString(r.ID[:]), Kind: r.Kind.String(), Studies: r.Studies, Approver: r.Approver.Name,
+			Delay: config.Duration(r.Limits.Delay), PerDay: r.Limits.PerDay, Rules: r.Rules, Why: r.Why,
+		},
+		State: r.State.String(), By: byText(h.cat, r.By), At: r.At, Approvals: []string{}, Ended: whenSet(r.Ended),
+		Erased: len(r.Erased), Instances: r.Instances, Bytes: r.Bytes, Kept: r.Kept, KeptWhy: r.KeptWhy,
+	}
+	if r.Approver.Key != (catalog.Approver{}).Key {
+		out.Key = hex.EncodeToString(r.Approver.Key[:])
+	}
+	if r.Ended.IsZero() {
+		out.Ends = whenSet(r.Ends)
+	}
+	for _, a := range r.Approvals {
+		out.Approvals = append(out.Approvals, a.Approver)
+	}
+	return out
+}
+
+func whenSet(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return &t
+}

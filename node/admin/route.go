@@ -1,0 +1,168 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"reflect"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/textfile"
+	"osteon/node/config"
+	"osteon/raft/catalog"
+)
+
+// A Route is one operation of the API.
+type Route struct {
+	Method string
+	// Path is a pattern of http.ServeMux. A segment in braces is a parameter.
+	Path string
+	// Action is the permission that the caller needs.
+	Action access.Action
+	// Summary describes the operation in one sentence.
+	Summary string
+	Handler
+}
+
+// A Handler serves a route and describes its request and answer. The description is derived from
+// the signature of the function that does the work, so the two cannot differ.
+type Handler struct {
+	Request, Answer Body
+	// RequestBytesMax bounds a request in JSON.
+	RequestBytesMax int64
+	// Query names the query parameters. The handler sees no others.
+	Query []string
+	// OnPort is set when the HTTP port serves the route too, under /admin.
+	OnPort bool
+
+	serve func(*response, call) error
+}
+
+// A Body describes the body of a request or an answer. The zero value means that there is none.
+type Body struct {
+	Format Format
+	// Type is the Go type of the JSON value, or of each line. It is nil for other formats.
+	Type reflect.Type
+}
+
+// A Format is the encoding of a Body.
+type Format string
+
+// The formats of bodies.
+const (
+	FormatJSON  Format = "json"  // one JSON value
+	FormatLines Format = "lines" // one JSON value on each line
+	FormatBytes Format = "bytes" // a stream that the route's summary describes
+)
+
+// A call is one authorized request. It lives only as long as the request does.
+type call struct {
+	ctx context.Context
+	// by is the caller. A handler passes it to every operation and proposal.
+	by    catalog.Principal
+	path  func(name string) string
+	query url.Values
+	body  io.ReadCloser
+}
+
+// uid returns the path parameter uid in its clean form.
+func (c call) uid() string { return typedUID(c.path("uid")) }
+
+// none is the answer of a route that reports only success.
+type none = struct{}
+
+// answer makes a handler that reads no body and answers in JSON.
+func answer[A any](f func(call) (A, error)) Handler {
+	return Handler{Answer: Body{FormatJSON, reflect.TypeFor[A]()}, serve: func(w *response, c call) error {
+		value, err := f(c)
+		if err != nil {
+			return err
+		}
+		w.Header().Set("Content-Type", "application/json")
+		json.NewEncoder(w).Encode(value) // a client that went away is nobody's fault
+		return nil
+	}}
+}
+
+// answerTo is answer for requests whose body, of max bytes at most, is a Q in JSON.
+func answerTo[Q, A any](max int64, f func(call, Q) (A, error)) Handler {
+	h := answer(func(c call) (a A, err error) {
+		var req Q
+		if err := readRequest(c.body, max, &req); err != nil {
+			return a, err
+		}
+		return f(c, req)
+	})
+	h.Request, h.RequestBytesMax = Body{FormatJSON, reflect.TypeFor[Q]()}, max
+	return h
+}
+
+// upload is answer for requests whose body is a stream. f must bound what it reads.
+func upload[A any](f func(call, io.Reader) (A, error)) Handler {
+	h := answer(func(c call) (A, error) { return f(c, c.body) })
+	h.Request = Body{Format: FormatBytes}
+	return h
+}
+
+// download makes a handler that answers with a stream of bytes.
+func download(f func(*response, call) error) Handler {
+	return Handler{Answer: Body{Format: FormatBytes}, serve: f}
+}
+
+// linesTo is answerTo for answers that consist of lines of JSON, each an L.
+func linesTo[Q, L any](max int64, f func(lines[L], call, Q) error) Handler {
+	return Handler{
+		Request: Body{FormatJSON, reflect.TypeFor[Q]()}, RequestBytesMax: max, Answer: Body{FormatLines, reflect.TypeFor[L]()},
+		serve: func(w *response, c call) error {
+			var req Q
+			if err := readRequest(c.body, max, &req); err != nil {
+				return err
+			}
+			return f(lines[L]{w}, c, req)
+		},
+	}
+}
+
+func (h Handler) withQuery(names ...string) Handler {
+	h.Query = names
+	return h
+}
+
+func (h Handler) onPort() Handler {
+	h.OnPort = true
+	return h
+}
+
+// A response remembers whether any part of the answer has been written.
+type response struct {
+	http.ResponseWriter
+	started bool
+}
+
+func (w *response) Write(p []byte) (int, error) {
+	w.started = true
+	return w.ResponseWriter.Write(p)
+}
+
+// lines writes an answer line by line. It ignores write errors, because the request's context ends
+// when the client goes away.
+type lines[L any] struct{ *response }
+
+func (w lines[L]) send(line L) { json.NewEncoder(w).Encode(line) }
+
+func (w lines[L]) flush() { http.NewResponseController(w.ResponseWriter).Flush() }
+
+func readRequest(body io.ReadCloser, max int64, into any) error {
+	err := json.NewDecoder(textfile.NewReader(http.MaxBytesReader(nil, body, max))).Decode(into)
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return fmt.Errorf("%w: the request is too large: the limit is %d bytes", config.ErrUsage, max)
+	case err != nil:
+		return fmt.Errorf("%w: %w", config.ErrUsage, err)
+	}
+	return nil
+}

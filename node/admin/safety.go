@@ -1,0 +1,95 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"osteon/dicomsvc/parse"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/safety"
+	"osteon/raft/setting"
+)
+
+// safetyAPI reports which failures the ring survives, proves it by drills and sets the rules.
+type safetyAPI struct {
+	member   *member.Member
+	assessor *safety.Assessor
+	policy   *safety.Policy
+	driller  *safety.Driller
+}
+
+func (h *safetyAPI) survive(c call) (safety.SurviveReport, error) {
+	weakest, err := parse.Number(c.query.Get("weakest"))
+	if err != nil || weakest < 0 || weakest > weakestMax {
+		return safety.SurviveReport{}, fmt.Errorf("%w: number of studies to name: want 0 to %d", config.ErrUsage, weakestMax)
+	}
+	return h.assessor.Survive(c.ctx, int(weakest))
+}
+
+func (h *safetyAPI) whatIf(c call) (safety.WhatIfReport, error) {
+	sites, err := typedSites(h.member.Topology().Placed(), c.query["site"])
+	if err != nil {
+		return safety.WhatIfReport{}, err
+	}
+	return h.assessor.WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
+}
+
+func (h *safetyAPI) drills(c call) ([]safety.DrillReport, error) { return h.driller.Drills(c.ctx) }
+
+func (h *safetyAPI) drill(c call, req safety.DrillRequest) (r safety.DrillReport, err error) {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return r, err
+	}
+	if req.Sites, err = typedSites(h.member.Topology().Placed(), req.Sites); err != nil {
+		return r, err
+	}
+	return h.driller.Drill(c.ctx, c.by, req)
+}
+
+func (h *safetyAPI) rules(c call) (safety.SurvivePolicy, error) { return h.policy.Show(c.ctx) }
+
+func (h *safetyAPI) setRule(c call, rule setting.SurviveRule) (safety.SurvivePolicy, error) {
+	if err := h.policy.Set(c.ctx, c.by, rule); err != nil {
+		return safety.SurvivePolicy{}, err
+	}
+	return h.rules(c)
+}
+
+func (h *safetyAPI) previewRule(c call, rule setting.SurviveRule) (safety.SurviveEffect, error) {
+	if err := h.policy.Check(c.ctx, c.by, rule); err != nil {
+		return safety.SurviveEffect{}, err
+	}
+	return h.policy.Count(c.ctx, c.by, rule)
+}
+
+func (h *safetyAPI) countRule(c call, rule setting.SurviveRule) (safety.SurviveEffect, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
+	defer cancel()
+	e, err := h.policy.Count(ctx, c.by, rule)
+	if e.Partial = err != nil && ctx.Err() != nil; e.Partial {
+		return e, nil
+	}
+	return e, err
+}
+
+func (h *safetyAPI) durability(c call) (safety.DurabilityReport, error) {
+	var a safety.Assumed
+	for name, into := range map[string]*float64{"node-loss": &a.NodeLoss, "site-loss": &a.SiteLoss} {
+		if text := c.query.Get(name); text != "" {
+			v, err := parse.Decimal(text)
+			if err != nil {
+				return safety.DurabilityReport{}, fmt.Errorf("%w: %s %.20q: want a chance such as 0.04", config.ErrUsage, name, text)
+			}
+			*into = v
+		}
+	}
+	for name, into := range map[string]*config.Duration{"node-repair": &a.NodeRepair, "site-rebuild": &a.SiteRebuild} {
+		if text := c.query.Get(name); text != "" {
+			if err := into.UnmarshalText([]byte(text)); err != nil {
+				return safety.DurabilityReport{}, fmt.Errorf("%w: %s: %w", config.ErrUsage, name, err)
+			}
+		}
+	}
+	return h.assessor.Durability(c.ctx, a)
+}

@@ -1,0 +1,180 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/erasure/bucket"
+	"osteon/erasure/place"
+	"osteon/node/auth"
+	"osteon/node/disks"
+	"osteon/node/health"
+	"osteon/node/keys"
+	"osteon/node/member"
+	"osteon/node/safety"
+	"osteon/raft/catalog"
+)
+
+// A Server serves the admin API of one node. It is safe for concurrent use.
+type Server struct {
+	guard    *access.Guard
+	handlers handlers
+	routes   []Route
+}
+
+// Config names the services that the routes call. Every field but CopyTo is required.
+type Config struct {
+	// Guard authorizes each request.
+	Guard *access.Guard
+
+	// The node's services.
+	Member   *member.Member
+	Health   *health.Reporter
+	Assessor *safety.Assessor
+	Policy   *safety.Policy
+	Driller  *safety.Driller
+	Duties   *safety.Duties
+	Disks    *disks.Manager
+	Keys     *keys.Keeper
+	Registry *auth.Registry
+	Dialer   *auth.Dialer
+	Refusals *refusal.Log
+
+	// The archive's services.
+	Archive  *dicomsvc.Archive
+	Backlog  *backlog.Queue
+	Query    *query.Service
+	Retrieve *retrieve.Service
+	Curate   *curate.Service
+	Sealer   *seal.Sealer
+	Warmer   *seal.Warmer
+	Repairer *repair.Repairer
+	Scrubber *repair.Scrubber
+	Copier   *offsite.Copier
+
+	// CopyTo is the place of the off-ring copy, or nil if there is none.
+	CopyTo *bucket.Bucket
+	// AETitle is the title under which this node calls an AE.
+	AETitle string
+	// Issuer is the configured issuer of patient IDs, for fetched studies.
+	Issuer string
+}
+
+// New returns a Server. From then on the node answers the calls that other nodes make for their
+// admins: for hot copies, and for its refused callers.
+func New(cfg Config) *Server {
+	m, env := cfg.Member, cfg.Member.Env()
+	h := handlers{
+		ring: &ringAPI{member: m, cat: m.Catalog(), health: cfg.Health, duties: cfg.Duties},
+		storage: &storageAPI{
+			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
+			copier: cfg.Copier, copyTo: cfg.CopyTo,
+		},
+		safe: &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
+		study: &studyAPI{
+			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
+			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,
+		},
+		fix: &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
+		removal: &removalAPI{
+			member: m, cat: m.Catalog(), guard: cfg.Guard, policy: cfg.Policy, backlog: cfg.Backlog,
+			curate: cfg.Curate, now: env.Now, log: env.Log,
+		},
+		key:   &keyAPI{member: m, cat: m.Catalog(), keys: cfg.Keys, log: env.Log},
+		token: &tokenAPI{member: m, cat: m.Catalog(), now: env.Now, log: env.Log},
+		ae: &aeAPI{
+			member: m, registry: cfg.Registry, dialer: cfg.Dialer, refusals: cfg.Refusals,
+			title: cfg.AETitle, now: env.Now, log: env.Log,
+		},
+		peer: &exchangeAPI{
+			member: m, archive: cfg.Archive, backlog: cfg.Backlog, issuer: cfg.Issuer, now: env.Now,
+			log: env.Log,
+		},
+		work: &workAPI{member: m, archive: cfg.Archive},
+	}
+	m.Handle(member.CallWarm, h.study.answerWarm)
+	m.Handle(member.CallRefusals, h.ae.answerRefusals)
+	return &Server{guard: cfg.Guard, handlers: h, routes: table(h)}
+}
+
+// Warm has a site keep hot copies of studies, as POST /v1/warm does.
+func (s *Server) Warm(ctx context.Context, by catalog.Principal, req WarmRequest) ([]WarmStudy, error) {
+	return s.handlers.study.warm(call{ctx: ctx, by: by}, req)
+}
+
+// PatientStudies lists all studies of a patient, as GET /v1/patient/studies does.
+func (s *Server) PatientStudies(ctx context.Context, by catalog.Principal, patient string) ([]string, error) {
+	return s.handlers.removal.patientStudies(call{ctx: ctx, by: by, query: url.Values{"id": {patient}}})
+}
+
+// Safeguards reports the limits on deletion and the requests, as GET /v1/requests does.
+func (s *Server) Safeguards(ctx context.Context, by catalog.Principal) (Safeguards, error) {
+	return s.handlers.removal.requests(call{ctx: ctx, by: by})
+}
+
+// SocketCaller returns the principal of whoever opens the admin socket of a node.
+func SocketCaller(node place.NodeID) catalog.Principal {
+	return catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin socket", Node: node}
+}
+
+// Routes returns the table of routes.
+func (s *Server) Routes() []Route { return slices.Clone(s.routes) }
+
+// Mount adds every route to mux. caller names the principal who sent a request.
+func (s *Server) Mount(mux *http.ServeMux, caller func(*http.Request) catalog.Principal) {
+	for _, route := range s.routes {
+		mux.Handle(route.Method+" "+route.Path, s.dispatch(route, caller))
+	}
+}
+
+// Port returns the handler of /admin/ on the HTTP port. It serves the routes that are marked OnPort.
+// web authenticates the caller, who needs the action admin as well as the action of the route.
+func (s *Server) Port(web *dicomweb.Server) http.Handler {
+	type callerKey struct{}
+	caller := func(r *http.Request) catalog.Principal { return r.Context().Value(callerKey{}).(catalog.Principal) }
+	mux := http.NewServeMux()
+	for _, route := range s.routes {
+		if route.OnPort {
+			mux.Handle(route.Method+" "+route.Path, s.dispatch(route, caller))
+		}
+	}
+	return web.Guard(access.Admin, func(w http.ResponseWriter, r *http.Request, p catalog.Principal) {
+		http.StripPrefix("/admin", mux).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, p)))
+	})
+}
+
+// dispatch is the only way to a handler. It authorizes the caller before any of the body is read.
+func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		permit, err := s.guard.Begin(caller(r), route.Action)
+		if err != nil { // only a denial is recorded here: the services record their own calls
+			permit.End(r.Context(), err)
+			writeAdminError(w, err)
+			return
+		}
+		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body}
+		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
+		out := &response{ResponseWriter: w}
+		switch err := route.serve(out, c); {
+		case err == nil:
+		case out.started:
+			panic(http.ErrAbortHandler) // a part must not pass for the whole
+		default:
+			writeAdminError(w, err)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/repair"
+	"osteon/erasure/bucket"
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/disks"
+	"osteon/node/health"
+	"osteon/node/keys"
+	"osteon/node/member"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// storageAPI serves the node's disks and the background work on shards.
+type storageAPI struct {
+	member   *member.Member
+	disks    *disks.Manager
+	repairer *repair.Repairer
+	scrubber *repair.Scrubber
+	copier   *offsite.Copier
+	copyTo   *bucket.Bucket
+}
+
+func (h *storageAPI) listDisks(c call) ([]disks.DiskReport, error) { return h.disks.List(c.ctx) }
+
+func (h *storageAPI) addDisk(c call, req disks.DiskRequest) (disks.AddedDisk, error) {
+	return h.disks.Add(c.ctx, c.by, req)
+}
+
+func (h *storageAPI) retireDisk(c call, req disks.DiskRequest) (disks.RetiredDisk, error) {
+	return h.disks.Retire(c.ctx, c.by, req)
+}
+
+func (h *storageAPI) blinkDisk(c call, req blinkRequest) (none, error) {
+	return none{}, h.disks.Blink(c.ctx, req.Disk, time.Duration(req.For))
+}
+
+func (h *storageAPI) scrubStatus(call) (repair.ScrubStatus, error) {
+	return h.scrubber.Status()
+}
+
+func (h *storageAPI) scrub(c call) (repair.ScrubStatus, error) {
+	if !h.member.CaughtUp() {
+		return repair.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", config.ErrRing)
+	}
+	h.scrubber.ScrubNow()
+	return h.scrubStatus(c)
+}
+
+func (h *storageAPI) repairStatus(call) (repair.Status, error) {
+	return h.repairer.Status(), nil
+}
+
+func (h *storageAPI) pauseRepair(c call) (repair.Status, error) {
+	return h.changeRepair(c, setting.RepairPaused.Put(true))
+}
+
+func (h *storageAPI) resumeRepair(c call) (repair.Status, error) {
+	return h.changeRepair(c, setting.RepairPaused.Remove())
+}
+
+func (h *storageAPI) changeRepair(c call, change catalog.Command) (repair.Status, error) {
+	if err := h.member.CheckQuorum(c.ctx); err != nil {
+		return repair.Status{}, err
+	}
+	err := h.member.Do(c.ctx, c.by, change)
+	return h.repairer.Status(), err
+}
+
+func (h *storageAPI) restartCopy(c call) (none, error) {
+	if h.copyTo == nil {
+		return none{}, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration", config.ErrNotFound)
+	}
+	return none{}, h.copier.Reset(c.ctx, c.by)
+}
+
+func (h *storageAPI) copyStatus(c call) (r health.CopyReport, err error) {
+	status, there := h.copier.Status()
+	if !there {
+		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", config.ErrNotFound)
+	}
+	r.CopyStatus = status
+	ctx, cancel := context.WithTimeout(c.ctx, copyAnswerWait)
+	defer cancel()
+	_, err = h.copyTo.Size(ctx, keys.EscrowFile)
+	if r.Keys = err == nil; errors.Is(err, bucket.ErrNotFound) {
+		var hidden []bucket.Version
+		hidden, err = h.copyTo.Versions(ctx, keys.EscrowFile)
+		r.Keys = len(bucket.WithContent(hidden)) > 0
+	}
+	if err != nil {
+		r.Dead, r.Why = true, cmp.Or(r.Why, err.Error())
+	}
+	return r, nil
+}
+
+type blinkRequest struct {
+	Disk place.DiskID    `json:"disk"`
+	For  config.Duration `json:"for"`
+}

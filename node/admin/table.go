@@ -1,0 +1,203 @@
+package admin
+
+import "osteon/dicomsvc/access"
+
+// handlers holds one group of handlers for each subject of the API.
+type handlers struct {
+	ring    *ringAPI
+	storage *storageAPI
+	safe    *safetyAPI
+	study   *studyAPI
+	fix     *correctionAPI
+	removal *removalAPI
+	key     *keyAPI
+	token   *tokenAPI
+	ae      *aeAPI
+	peer    *exchangeAPI
+	work    *workAPI
+}
+
+// table lists every route.
+//
+// A dry run has a route of its own and is never a parameter of the real route. An older node would
+// ignore the parameter and make the change; it answers an unknown route with an error.
+func table(h handlers) []Route {
+	return []Route{
+		// The ring and its nodes.
+		{"GET", "/v1/status", access.Observe, "Report the state of the node and the ring.", answer(h.ring.status)},
+		{"GET", "/v1/state", access.Observe, "Hash the node's whole catalog.", answer(h.ring.state)},
+		{"GET", "/v1/jobs", access.Observe, "List the long-running jobs of the ring.", answer(h.ring.jobs)},
+		{"POST", "/v1/doctor", access.Observe, "Run the node's health checks.", answer(h.ring.doctor)},
+		{"POST", "/v1/snapshot", access.Operate, "Take a Raft snapshot.", answer(h.ring.snapshot)},
+		{"GET", "/v1/upgrade", access.Observe, "Report the release that each node runs.", answer(h.ring.checkUpgrade)},
+		{"POST", "/v1/upgrade", access.Operate, "Let the ring use the formats of the new release.",
+			answer(h.ring.finalizeUpgrade)},
+		{"POST", "/v1/nodes/{node}/{act}", access.Operate, "Cordon, uncordon, drain, remove or revoke a node, or check its restart.",
+			answerTo(ringBytesMax, h.ring.changeNode)},
+		{"POST", "/v1/sites/{site}/{act}", access.Operate, "Pause or resume a site.",
+			answerTo(ringBytesMax, h.ring.changeSite)},
+		{"GET", "/v1/sites/{site}/timezone", access.Observe, "Show the time zone of a site.", answer(h.ring.timezone)},
+		{"POST", "/v1/sites/{site}/timezone", access.Operate, "Set the time zone of a site.",
+			answerTo(ringBytesMax, h.ring.setTimezone)},
+
+		// Disks and shards.
+		{"GET", "/v1/disks", access.Observe, "List the node's disks.", answer(h.storage.listDisks)},
+		{"POST", "/v1/disks/add", access.Operate, "Add a disk to the node.", answerTo(ringBytesMax, h.storage.addDisk)},
+		{"POST", "/v1/disks/retire", access.Operate, "Empty a disk and stop using it.",
+			answerTo(ringBytesMax, h.storage.retireDisk)},
+		{"POST", "/v1/disks/blink", access.Operate, "Make the activity light of a disk blink.",
+			answerTo(ringBytesMax, h.storage.blinkDisk)},
+		{"GET", "/v1/scrub", access.Observe, "Report the progress of the scrubber.", answer(h.storage.scrubStatus)},
+		{"POST", "/v1/scrub", access.Operate, "Start to read all shards of the node.", answer(h.storage.scrub)},
+		{"GET", "/v1/repair", access.Observe, "Report the shards that wait for repair.", answer(h.storage.repairStatus)},
+		{"POST", "/v1/repair/pause", access.Operate, "Pause repairs in the whole ring.", answer(h.storage.pauseRepair)},
+		{"POST", "/v1/repair/resume", access.Operate, "Resume repairs.", answer(h.storage.resumeRepair)},
+		{"GET", "/v1/copy", access.Observe, "Report the progress of the off-ring copy.", answer(h.storage.copyStatus)},
+		{"POST", "/v1/copy/anew", access.Operate, "Start the off-ring copy from the beginning.",
+			answer(h.storage.restartCopy)},
+
+		// The failures that the ring survives. The first two routes name studies.
+		{"GET", "/v1/survive", access.Query, "Report what the ring survives, and its weakest studies.",
+			answer(h.safe.survive).withQuery("weakest")},
+		{"GET", "/v1/whatif", access.Query, "Report the effect of losing sites, nodes or disks.",
+			answer(h.safe.whatIf).withQuery("site", "node", "disk")},
+		{"GET", "/v1/durability", access.Observe, "Estimate the chance of losing data.",
+			answer(h.safe.durability).withQuery("node-loss", "site-loss", "node-repair", "site-rebuild")},
+		{"GET", "/v1/drills", access.Observe, "List past drills.", answer(h.safe.drills)},
+		{"POST", "/v1/drills", access.Operate, "Read studies as if sites or nodes were lost.",
+			answerTo(ringBytesMax, h.safe.drill)},
+		{"GET", "/v1/survive/rules", access.Observe, "Show what new packs must survive.", answer(h.safe.rules)},
+		{"POST", "/v1/survive/rules", access.Operate, "Set or remove a survive rule.",
+			answerTo(ruleBytesMax, h.safe.setRule)},
+		{"POST", "/v1/dry-run/survive", access.Operate, "Check a survive rule and count its studies.",
+			answerTo(ruleBytesMax, h.safe.previewRule)},
+		{"POST", "/v1/count/survive", access.Observe, "Count the studies of a survive rule.",
+			answerTo(ruleBytesMax, h.safe.countRule)},
+
+		// Studies and patients. Filters have their own routes, because an older node would ignore them
+		// on GET /v1/studies and answer with the studies of other patients.
+		{"GET", "/v1/studies", access.Query, "List studies.", answer(h.study.list).withQuery("limit")},
+		{"POST", "/v1/search/studies", access.Query, "List the studies that match a filter.",
+			answerTo(filterBytesMax, h.study.findStudies)},
+		{"POST", "/v1/search/patients", access.Query, "List the patients who match a filter.",
+			answerTo(filterBytesMax, h.study.findPatients)},
+		{"GET", "/v1/studies-after", access.Curate, "List a page of study UIDs, hidden studies included.",
+			answer(h.study.page).withQuery("uid")},
+		{"GET", "/v1/studies/{uid}", access.Query, "Report where a study is stored.", answer(h.study.show)},
+		{"POST", "/v1/studies/{uid}/verify", access.Retrieve, "Read a study and compare its digests.",
+			answer(h.study.verify)},
+		{"GET", "/v1/studies/{uid}/export", access.Retrieve, "Download a study as a tar of Part 10 files.",
+			download(h.study.export).withQuery("original")},
+		{"POST", "/v1/studies/{uid}/seal", access.Operate, "Seal a study now.", answer(h.study.seal)},
+		{"POST", "/v1/warm", access.Retrieve, "Keep hot copies of studies at a site.",
+			answerTo(correctionBytesMax, h.study.warm)},
+
+		// Corrections and quality control.
+		{"GET", "/v1/corrections", access.Curate, "List all corrections.", answer(h.fix.list).onPort()},
+		{"POST", "/v1/corrections", access.Curate, "Correct, merge or move a patient, study or series.",
+			answerTo(correctionBytesMax, h.fix.correct).onPort()},
+		{"POST", "/v1/corrections/{number}/undo", access.Curate, "Undo a correction.",
+			answerTo(correctionBytesMax, h.fix.undo).onPort()},
+		{"POST", "/v1/dry-run/corrections", access.Curate, "Check a correction and report its effect.",
+			answerTo(correctionBytesMax, h.fix.preview)},
+		{"GET", "/v1/patient", access.Curate, "Show a patient's attributes, studies and corrections.",
+			answer(h.fix.patient).withQuery("id").onPort()},
+		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.fix.questions).onPort()},
+		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
+			answer(h.fix.showQuestion).onPort()},
+		{"POST", "/v1/qc/{id}", access.Curate, "Answer a question.", answerTo(correctionBytesMax, h.fix.settle).onPort()},
+		{"DELETE", "/v1/qc/{id}", access.Curate, "Delete the version that a question is about.",
+			answer(h.fix.discard).onPort()},
+
+		// Rejection, deletion and retention.
+		{"POST", "/v1/studies/{uid}/reject", access.Curate, "Hide instances of a study.",
+			answerTo(removalBytesMax, h.removal.reject)},
+		{"POST", "/v1/studies/{uid}/restore", access.Curate, "Show rejected instances again.",
+			answerTo(removalBytesMax, h.removal.restore)},
+		{"POST", "/v1/studies/{uid}/delete", access.Curate, "Delete instances for good.",
+			answerTo(removalBytesMax, h.removal.delete)},
+		{"POST", "/v1/studies/{uid}/readmit", access.Curate, "Accept instances that were sent again after their deletion.",
+			answerTo(removalBytesMax, h.removal.readmit)},
+		{"POST", "/v1/studies/{uid}/hold", access.Curate, "Protect a study from deletion.",
+			answerTo(removalBytesMax, h.removal.hold)},
+		{"POST", "/v1/studies/{uid}/release", access.Curate, "End holds on a study.",
+			answerTo(removalBytesMax, h.removal.release)},
+		{"GET", "/v1/patient/studies", access.Curate, "List a patient's studies, hidden ones included.",
+			answer(h.removal.patientStudies).withQuery("id")},
+		{"POST", "/v1/freeze", access.Curate, "Stop every deletion and erasure.",
+			answerTo(requestBytesMax, h.removal.freeze)},
+		{"GET", "/v1/retention", access.Observe, "List the retention rules.", answer(h.removal.retentionRules)},
+		{"POST", "/v1/retention", access.Curate, "Set a retention rule.", answerTo(ruleBytesMax, h.removal.setRetention)},
+		{"DELETE", "/v1/retention/{name}", access.Curate, "Remove a retention rule.", answer(h.removal.removeRetention)},
+		{"GET", "/v1/retention/due", access.Curate, "List the studies that have expired by a day.",
+			answer(h.removal.due).withQuery("at")},
+		{"POST", "/v1/retention/due", access.Curate, "List the studies that would have expired under other rules.",
+			answerTo(ruleListBytesMax, h.removal.dueUnder).withQuery("at")},
+		{"POST", "/v1/dry-run/retention", access.Curate, "Check a retention rule and count its studies.",
+			answerTo(ruleBytesMax, h.removal.previewRetention)},
+		{"POST", "/v1/count/retention", access.Curate, "Count the studies of a retention rule.",
+			answerTo(ruleBytesMax, h.removal.countRule)},
+
+		// Approvers, keys and tokens.
+		{"GET", "/v1/requests", access.Admin, "List the approvers, the limits on deletion and the requests.",
+			answer(h.removal.requests)},
+		{"POST", "/v1/requests", access.Admin, "Ask for a change that needs two approvers.",
+			answerTo(requestBytesMax, h.removal.request)},
+		{"POST", "/v1/requests/{id}", access.Admin, "Approve or withdraw a request.",
+			answerTo(requestBytesMax, h.removal.answerRequest)},
+		{"GET", "/v1/requests/{id}/certificate", access.Admin, "Issue the certificate of an erasure.",
+			answer(h.key.certificate).withQuery("uid")},
+		{"POST", "/v1/certificate/verify", access.Admin, "Verify the certificate of an erasure.",
+			answerTo(requestBytesMax, h.key.verifyCertificate)},
+		{"GET", "/v1/keys", access.Admin, "Download the key table in plaintext.", download(h.key.exportTable)},
+		{"POST", "/v1/keys/verify", access.Admin, "Compare an uploaded key table with the ring's packs.",
+			upload(h.key.checkTable)},
+		{"POST", "/v1/keys/root", access.Admin, "Check an uploaded copy of the node's root key.", upload(h.key.checkRoot)},
+		{"POST", "/v1/keys/epoch", access.Admin, "Start to destroy the keys of erased studies.", answer(h.key.beginEpoch)},
+		{"GET", "/v1/keys/escrow", access.Admin, "List the recipients of the key backup.", answer(h.key.showEscrow)},
+		{"PUT", "/v1/keys/escrow", access.Admin, "Set the recipients of the key backup.",
+			answerTo(escrowBytesMax, h.key.setEscrow)},
+		{"POST", "/v1/tokens", access.Admin, "Create a token with which a node joins the ring.",
+			answerTo(tokenBytesMax, h.token.createJoinToken)},
+		{"GET", "/v1/http-tokens", access.Admin, "List the HTTP tokens.", answer(h.token.list)},
+		{"POST", "/v1/http-tokens", access.Admin, "Create an HTTP token.", answerTo(aeBytesMax, h.token.create)},
+		{"DELETE", "/v1/http-tokens/{name}", access.Admin, "Revoke an HTTP token.", answer(h.token.revoke)},
+
+		// Registered AEs. A change to an AE or a CA grants or ends access to patient data.
+		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},
+		{"POST", "/v1/ae", access.Admin, "Register or replace an AE.", answerTo(aeBytesMax, h.ae.add)},
+		{"GET", "/v1/ae/{title}", access.Observe, "Show an AE.", answer(h.ae.show)},
+		{"DELETE", "/v1/ae/{title}", access.Admin, "Remove an AE.", answer(h.ae.remove)},
+		{"POST", "/v1/ae/{title}/test", access.Operate, "Call an AE with C-ECHO.", answer(h.ae.test)},
+		{"GET", "/v1/ae-log", access.Observe, "List the callers that the nodes refused.",
+			answer(h.ae.refused).withQuery("since", "ae")},
+		{"GET", "/v1/cas", access.Observe, "List the CAs that prove AEs.", answer(h.ae.listCAs)},
+		{"POST", "/v1/cas", access.Admin, "Register a CA.", answerTo(caBytesMax, h.ae.addCA)},
+		{"DELETE", "/v1/cas/{name}", access.Admin, "Remove a CA.", answer(h.ae.removeCA)},
+
+		// Exchange with other archives.
+		{"POST", "/v1/ae/{title}/find", access.Curate, "List the matching studies of another archive.",
+			answerTo(fetchRequestMax, h.peer.find).onPort()},
+		{"POST", "/v1/ae/{title}/studies", access.Curate, "Stream the matching studies of another archive.",
+			linesTo(fetchRequestMax, h.peer.streamStudies).onPort()},
+		{"POST", "/v1/ae/{title}/fetch", access.Curate, "Fetch a study from another archive.",
+			linesTo(fetchRequestMax, h.peer.fetch).onPort()},
+		{"GET", "/v1/owed", access.Query, "List the studies that are queued for delivery.", answer(h.peer.owed)},
+		{"GET", "/v1/commitments", access.Observe, "List the open Storage Commitment requests.", answer(h.peer.commitments)},
+
+		// Scheduled and performed work.
+		{"GET", "/v1/worklist", access.Schedule, "List the Modality Worklist.",
+			answer(h.work.list).withQuery("limit", "date", "all")},
+		{"POST", "/v1/worklist", access.Schedule, "Add or replace a worklist entry.",
+			answerTo(worklistBytesMax, h.work.add)},
+		{"DELETE", "/v1/worklist/{study}/{step}", access.Schedule, "Remove a worklist entry.", answer(h.work.remove)},
+		{"GET", "/v1/worklist-sources", access.Observe, "List the AEs whose worklists are fetched regularly.",
+			answer(h.work.sources)},
+		{"POST", "/v1/ae/{title}/worklist", access.Schedule, "Fetch the worklist of an AE, once or regularly.",
+			answerTo(fetchRequestMax, h.work.fetch)},
+		{"GET", "/v1/mpps", access.Query, "List the latest performed procedure steps.",
+			answer(h.work.performedSteps).withQuery("limit")},
+		{"GET", "/v1/mpps/{uid}", access.Query, "Show a performed procedure step as DICOM JSON.",
+			answer(h.work.performedStep)},
+	}
+}
