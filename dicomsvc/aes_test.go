@@ -73,7 +73,7 @@ func TestViewsOfTokens(t *testing.T) {
 	for i, x := range []struct{ institution, modality string }{{"SOUTH", "CT"}, {"NORTH", "CT"}, {"SOUTH", "MR"}, {"NORTH", "CT"}, {"SOUTH WING", "CT"}} {
 		m.mustPut(instanceAt(t, fmt.Sprintf("1.2.%d", i+1), "P1", x.institution, x.modality))
 	}
-	eventually(t, "everything is in the catalog", func() bool { return m.archive.Waiting() == 0 })
+	eventually(t, "everything is in the catalog", func() bool { return m.archive.Backlog().Waiting() == 0 })
 	south := dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "south"}
 	ward := aePrincipal("WARD", "OSTEON")
 	ward.User = "south"

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/erasure"
@@ -270,7 +271,7 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 		t.Fatalf("seal: %v", err)
 	}
 	check("sealed")
-	study, err := s.archive.Study(context.Background(), "1.2.3")
+	study, err := s.archive.Backlog().Study(context.Background(), backlog.AboutStudy("1.2.3"))
 	if err != nil || study.Unsealed != 0 || len(study.Packs) == 0 { // more than one when offers were applied in pieces
 		t.Fatalf("study after seal: %+v %v", study, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/raft/catalog"
@@ -64,7 +65,7 @@ func TestDecisionsAtANodeThatIsBehind(t *testing.T) {
 		{"answer a question",
 			func(*dicomsvc.Archive) error {
 				_, err := ahead.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 200, "P1"))
-				eventually(t, "the ring has both versions", func() bool { return ahead.archive.Waiting() == 0 })
+				eventually(t, "the ring has both versions", func() bool { return ahead.archive.Backlog().Waiting() == 0 })
 				return err
 			},
 			func(a *dicomsvc.Archive) error {
@@ -108,7 +109,7 @@ func TestPatientIsKeptAtANodeThatIsBehind(t *testing.T) {
 	if _, err := behind.archive.Settle(ctx, administrator, questions[0], dicomsvc.AnswerKeep, "test"); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := ahead.archive.Study(ctx, "1.2.3"); err != nil || s.PatientKey != to {
+	if s, err := ahead.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.3")); err != nil || s.PatientKey != to {
 		t.Errorf("the study was given to another patient before, and is of %v now: %v", s.PatientKey, err)
 	}
 }
@@ -190,7 +191,7 @@ func newGathering(t *testing.T) (c *cluster, slow *atomic.Pointer[member]) {
 		cfg.Catalog.SetProposer(waiting{proposer{m}, slow})
 		cfg.Gather = func(ctx context.Context, study string, _ bool) bool {
 			if from := slow.Swap(nil); from != nil {
-				from.archive.Applied(ctx, study)
+				from.archive.Backlog().Applied(ctx, study)
 			}
 			return true
 		}

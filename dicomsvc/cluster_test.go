@@ -468,7 +468,7 @@ func (c *cluster) settled() {
 	c.t.Helper()
 	eventually(c.t, "every offer applied", func() bool {
 		for _, m := range c.nodes {
-			if m.isUp() && m.archive.Waiting() > 0 {
+			if m.isUp() && m.archive.Backlog().Waiting() > 0 {
 				return false
 			}
 		}

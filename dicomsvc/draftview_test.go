@@ -60,7 +60,7 @@ func TestBacklogMeetsWhatTheMajorityDid(t *testing.T) {
 			if got, want := island.tally(t, "P1"), (tally{3, 3, 8}); got != want {
 				t.Errorf("on the island: %+v, want %+v", got, want)
 			}
-			eventually(t, "the other holder has offered everything", func() bool { return other.archive.Waiting() == 0 })
+			eventually(t, "the other holder has offered everything", func() bool { return other.archive.Backlog().Waiting() == 0 })
 			if err := other.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.1"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +112,7 @@ func TestCountsHoldWhileTheBacklogDrains(t *testing.T) {
 		go func() {
 			defer readers.Done()
 			for more := true; more && !t.Failed(); {
-				more = m.archive.Waiting() > 0
+				more = m.archive.Backlog().Waiting() > 0
 				if got, want := m.tally(t, "P1"), (tally{6, 6, 60}); got != want {
 					t.Errorf("%+v, want %+v", got, want)
 				}

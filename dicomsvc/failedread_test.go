@@ -58,7 +58,7 @@ func TestRejectionNoteOutlastsAFailedRead(t *testing.T) {
 	m.mustPut(rejectionNote(t, "113037", "1.2", "1.2.1", "1.2.99.1", "1.2.1.1"))
 	eventually(t, "nothing waits", func() bool {
 		ahead.Add(int64(time.Second))
-		return m.archive.Waiting() == 0
+		return m.archive.Backlog().Waiting() == 0
 	})
 	if _, err := m.fetch("1.2.1.1"); err == nil {
 		t.Error("the rejected instance is given")

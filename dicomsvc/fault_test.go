@@ -79,7 +79,7 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 			if took := time.Since(began); judgeTime && took > 10*time.Second {
 				t.Errorf("refused after %v, want some 3 s, of the 5 s that P2 allows", took)
 			}
-			if m.archive.Ready() == nil {
+			if m.archive.Backlog().Ready() == nil {
 				t.Error("ready although the disk stalls")
 			}
 			began = time.Now()
@@ -90,7 +90,7 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 				t.Errorf("read while the disk stalls: %v", err)
 			}
 			gate.mu.Unlock()
-			eventually(t, "ready again", func() bool { return m.archive.Ready() == nil })
+			eventually(t, "ready again", func() bool { return m.archive.Backlog().Ready() == nil })
 			if !tt.writes {
 				eventually(t, "what was committed late is listed", func() bool {
 					got, err := m.fetch("1.2.3.1.1")
@@ -122,7 +122,7 @@ func TestFullDiskRefusesBeforeBytesAreTaken(t *testing.T) {
 	mu.Lock()
 	free = 49
 	mu.Unlock()
-	eventually(t, "not ready", func() bool { return errors.Is(full.archive.Ready(), dicomsvc.ErrFull) })
+	eventually(t, "not ready", func() bool { return errors.Is(full.archive.Backlog().Ready(), dicomsvc.ErrFull) })
 	body := bytes.NewReader(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
 	size := body.Len()
 	_, err := full.archive.Put(context.Background(), dicomsvc.PutRequest{

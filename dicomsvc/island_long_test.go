@@ -61,7 +61,7 @@ func TestLongIsland(t *testing.T) {
 		runtime.GC()
 		var stats runtime.MemStats
 		runtime.ReadMemStats(&stats)
-		t.Logf("%s: %d wait, heap %.1f MB", when, m.archive.Waiting(), float64(stats.HeapAlloc)/1e6)
+		t.Logf("%s: %d wait, heap %.1f MB", when, m.archive.Backlog().Waiting(), float64(stats.HeapAlloc)/1e6)
 		return int(stats.HeapAlloc)
 	}
 	timed("store the first half", func() { store(0, studies/2) })
@@ -76,10 +76,10 @@ func TestLongIsland(t *testing.T) {
 	check("restarted", studies)
 	c.setQuorum(true)
 	timed("heal", func() {
-		for left := m.archive.Waiting(); left > 0; {
-			eventually(t, "the backlog shrinks", func() bool { return m.archive.Waiting() < left })
+		for left := m.archive.Backlog().Waiting(); left > 0; {
+			eventually(t, "the backlog shrinks", func() bool { return m.archive.Backlog().Waiting() < left })
 			before := left
-			if left = m.archive.Waiting(); before > studies*perStudy/2 && left <= studies*perStudy/2 {
+			if left = m.archive.Backlog().Waiting(); before > studies*perStudy/2 && left <= studies*perStudy/2 {
 				check("healing", studies)
 			}
 		}

@@ -91,7 +91,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 		put(syntax, append(b, 0xFE, 0xFF, 0xDD, 0xE0, 0, 0, 0, 0))
 		put(dicom.ExplicitVRLittleEndian, encoded(t, underUID(d, "1.2.3.1.99"), dicom.ExplicitVRLittleEndian)) // without pixel data
 	}
-	eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	move := dicomsvc.Decision{
 		Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: "1.2.3", To: catalog.PatientKey{ID: "RIGHT", Issuer: "H"}, Why: "test"},
 		Values:     map[string]string{"PatientName": "Žižka^Jan", "PatientBirthDate": "19800102"},
@@ -224,7 +224,7 @@ func TestDocumentsFollowMovedSeries(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	referred := func(original bool) (d *dicom.Dataset, study string) {
 		t.Helper()
 		got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.99.1"}, Original: original})
@@ -290,7 +290,7 @@ func correctedSamplesLeave(t *testing.T, dir string) {
 		}
 		studies[r.StudyInstanceUID] = true
 	}
-	eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	for study := range studies {
 		before := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{study}})
 		_, err := s.archive.Correct(ctx, adminPerson, dicomsvc.Decision{

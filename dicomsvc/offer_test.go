@@ -24,7 +24,7 @@ func TestOffersGatherWhileInstancesArrive(t *testing.T) {
 			s.put(object(t, "1.2.3", "1.2.3.1", fmt.Sprintf("1.2.3.1.%d", stored+1), 1000, "P1"))
 			time.Sleep(2 * time.Millisecond)
 		}
-		eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Waiting() == 0 })
+		eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Backlog().Waiting() == 0 })
 		most := uint64(time.Since(began)/backlog.OfferEvery) + 1
 		if entries := s.cat.Applied() - before; entries > most {
 			t.Errorf("%d entries for %d instances in %v, want at most %d", entries, stored, time.Since(began), most)
@@ -175,7 +175,7 @@ func TestIdenticalPuts(t *testing.T) {
 	}
 	c.settled()
 	n := 0
-	for _, err := range c.nodes[1].archive.Versions(context.Background(), "1.2.3") {
+	for _, err := range c.nodes[1].archive.Backlog().Versions(context.Background(), "1.2.3") {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -195,7 +195,7 @@ func TestDeletedStaysAway(t *testing.T) {
 	key := journal.Key(l.Instance.Version)
 	clean := func() bool {
 		for _, m := range c.nodes {
-			if _, held := m.archive.Store().Journal().Stat(key); held || m.archive.Waiting() > 0 || shardsAt(t, m) > 0 {
+			if _, held := m.archive.Store().Journal().Stat(key); held || m.archive.Backlog().Waiting() > 0 || shardsAt(t, m) > 0 {
 				return false
 			}
 		}
@@ -264,7 +264,7 @@ func TestDeletedWhileItIsOffered(t *testing.T) {
 	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.archive.RenewJournal(context.Background(), 0); err != nil { // which follows deletions
+	if _, err := m.archive.Backlog().RenewJournal(context.Background(), 0); err != nil { // which follows deletions
 		t.Fatal(err)
 	}
 	m.archive.Probe().SetWaiting(version, false)
@@ -278,7 +278,7 @@ func TestSentAgainAfterDeletionAtOtherHolder(t *testing.T) {
 	m, partner, b := c.nodes[0], c.nodes[1], object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 	partner.lag(true)
 	m.mustPut(b)
-	eventually(t, "the catalog has it", func() bool { return m.archive.Waiting() == 0 })
+	eventually(t, "the catalog has it", func() bool { return m.archive.Backlog().Waiting() == 0 })
 	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
@@ -320,7 +320,7 @@ func TestSentAgainWhileDeletionIsSettled(t *testing.T) {
 	sendAgain := func() { _, again = m.put(b) }
 	onRead.Store(&sendAgain)
 	m.archive.Probe().SetWaiting(version, false)
-	if _, err := m.archive.RenewJournal(context.Background(), 0); err != nil || again != nil || onRead.Load() != nil { // which follows deletions
+	if _, err := m.archive.Backlog().RenewJournal(context.Background(), 0); err != nil || again != nil || onRead.Load() != nil { // which follows deletions
 		t.Fatalf("settle deletions: %v; sent again: %v, read: %t", err, again, onRead.Load() == nil)
 	}
 	c.settled()
@@ -358,12 +358,12 @@ func TestFailedReadDoesNotSettleADeletion(t *testing.T) {
 			}
 			failing.Store(true)
 			m.archive.Probe().SetWaiting(version, false)
-			if _, err := m.archive.RenewJournal(t.Context(), 0); !errors.Is(err, syscall.EIO) || len(m.journalled()) != 1 {
+			if _, err := m.archive.Backlog().RenewJournal(t.Context(), 0); !errors.Is(err, syscall.EIO) || len(m.journalled()) != 1 {
 				t.Fatalf("while reads fail: %v and %d copies, want EIO and the one there was", err, len(m.journalled()))
 			}
 			failing.Store(false)
-			if _, err := m.archive.RenewJournal(t.Context(), 0); err != nil || len(m.journalled()) != want || m.archive.Waiting() != want {
-				t.Errorf("afterwards: %v, %d copies and %d waiting, want %d", err, len(m.journalled()), m.archive.Waiting(), want)
+			if _, err := m.archive.Backlog().RenewJournal(t.Context(), 0); err != nil || len(m.journalled()) != want || m.archive.Backlog().Waiting() != want {
+				t.Errorf("afterwards: %v, %d copies and %d waiting, want %d", err, len(m.journalled()), m.archive.Backlog().Waiting(), want)
 			}
 		})
 	}
@@ -463,7 +463,7 @@ func TestSentAgainToANodeThatIsBehindItsDeletion(t *testing.T) {
 			ahead, behind, b := c.nodes[0], c.nodes[1], object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 			behind.lag(!listed)
 			ahead.mustPut(b)
-			eventually(t, "the ring lists the first copy", func() bool { return ahead.archive.Waiting() == 0 && (!listed || behind.archive.Waiting() == 0) })
+			eventually(t, "the ring lists the first copy", func() bool { return ahead.archive.Backlog().Waiting() == 0 && (!listed || behind.archive.Backlog().Waiting() == 0) })
 			behind.lag(true)
 			if err := ahead.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
 				t.Fatal(err)

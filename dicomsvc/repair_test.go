@@ -100,7 +100,7 @@ func TestMovedShardsStayUntilAllKnow(t *testing.T) {
 
 	reader.lag(true)
 	other.mustPut(object(t, "1.2.4", "1.2.4.1", "1.2.4.1.1", 1000, "P2")) // something that reader does not know
-	eventually(t, "the offer is applied", func() bool { return other.archive.Waiting() == 0 })
+	eventually(t, "the offer is applied", func() bool { return other.archive.Backlog().Waiting() == 0 })
 	away.start()
 	eventually(t, "the node looks twice whether it may remove its copy", func() bool {
 		mu.Lock()

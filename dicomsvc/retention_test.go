@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
 	"osteon/raft/catalog"
@@ -125,7 +126,7 @@ func TestRetention(t *testing.T) {
 	if a.shown(anyone, "1.2.2") != 1 {
 		t.Error("a restored study is hidden again")
 	}
-	if _, err := a.archive.Study(ctx, "1.2.1"); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if _, err := a.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.1")); !errors.Is(err, dicomsvc.ErrNotFound) {
 		t.Errorf("what was deleted: %v, want ErrNotFound", err)
 	}
 }
@@ -176,7 +177,7 @@ func TestRetentionJudgesAgain(t *testing.T) {
 			t.Errorf("%s: %d instances are shown, want %d", study, n, want)
 		}
 	}
-	if _, err := a.archive.Study(ctx, byHand); err != nil {
+	if _, err := a.archive.Backlog().Study(ctx, backlog.AboutStudy(byHand)); err != nil {
 		t.Errorf("what a person hid and no rule covers: %v", err)
 	}
 	expire("once more", 0, 0, nil)

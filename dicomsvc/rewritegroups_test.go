@@ -30,7 +30,7 @@ func TestCorrectionReachesStreamedGroups(t *testing.T) {
 		if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(encoded(t, d, syntax))}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+		eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 		change := catalog.Correction{Kind: catalog.CorrectPatient, Patient: catalog.PatientKey{ID: "P1"}, Why: "test"}
 		if _, err := s.archive.Correct(t.Context(), adminPerson, dicomsvc.Decision{New: true, Correction: change, Values: map[string]string{"PatientName": "Żak^Jane"}}); err != nil {
 			t.Fatal(err)

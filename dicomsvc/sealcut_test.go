@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/raft/catalog"
 )
 
@@ -35,7 +36,10 @@ func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	s := newSolo(t)
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 100_000, "P1")
 	s.put(b)
-	eventually(t, "applied", func() bool { known, err := s.archive.Study(ctx, "1.2.3"); return err == nil && known.Instances == 1 })
+	eventually(t, "applied", func() bool {
+		known, err := s.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.3"))
+		return err == nil && known.Instances == 1
+	})
 	s.quorum.mu.Lock()
 	s.quorum.cut = true
 	s.quorum.mu.Unlock()

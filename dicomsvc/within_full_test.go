@@ -104,7 +104,7 @@ func TestReferencesFollowMovedSeries(t *testing.T) {
 			}
 			put(stored.Bytes(), syntax)
 			put(object(t, study, images, "1.2.3.4.5", 1000, id), dicom.ExplicitVRLittleEndian)
-			eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+			eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 			now := func() []byte {
 				t.Helper()
 				got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{sop}})

@@ -48,7 +48,7 @@ func TestNestedIdentityIsCorrected(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "everything is in the catalog", func() bool { return s.archive.Waiting() == 0 })
+	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	correct := func(c catalog.Correction, values map[string]string) *dicom.Dataset {
 		t.Helper()
 		c.Why = "test"

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/raft/link"
 )
 
@@ -106,7 +107,7 @@ func TestB26MemberThatIsWrong(t *testing.T) {
 	}
 	await(t, "both nodes know both instances", func() bool {
 		for _, n := range []*running{a, b} {
-			if s, err := n.Archive().Study(ctx, "2.25.1"); err != nil || s.Instances != 2 {
+			if s, err := n.Archive().Backlog().Study(ctx, backlog.AboutStudy("2.25.1")); err != nil || s.Instances != 2 {
 				return false
 			}
 		}

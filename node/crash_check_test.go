@@ -53,7 +53,7 @@ func (w *crashWorld) check(ctx context.Context) error {
 func (w *crashWorld) settled() error {
 	first := uint64(0)
 	return w.running(func(_ string, n *node.Node) error {
-		if left := n.Archive().Waiting(); left > 0 {
+		if left := n.Archive().Backlog().Waiting(); left > 0 {
 			return fmt.Errorf("waits for the catalog to take %d instances", left)
 		}
 		at := n.Catalog().Applied()

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -75,7 +76,7 @@ func TestIssuerOfTheSite(t *testing.T) {
 	post("application/dicom+json", fmt.Appendf(nil, `[{"00080016":{"vr":"UI","Value":[%q]},"00080018":{"vr":"UI","Value":["2.25.14.1.1"]},`+
 		`"00100020":{"vr":"LO","Value":["P"]},"0020000D":{"vr":"UI","Value":["2.25.14"]},"0020000E":{"vr":"UI","Value":["2.25.14.1"]}}]`, class))
 	for study, want := range map[string]string{"2.25.11": "HOSPITAL", "2.25.12": "LAB", "2.25.13": "HOSPITAL", "2.25.14": "HOSPITAL"} {
-		if got, err := n.Archive().Study(t.Context(), study); err != nil || got.PatientKey.Issuer != want {
+		if got, err := n.Archive().Backlog().Study(t.Context(), backlog.AboutStudy(study)); err != nil || got.PatientKey.Issuer != want {
 			t.Errorf("study %s: issuer %q, %v; want %q", study, got.PatientKey.Issuer, err, want)
 		}
 	}

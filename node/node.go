@@ -140,7 +140,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 	n.archived.Store(n.archive)
 	answerFromArchive(n.mem, n.archive)
 	if n.id.Witness { // it votes and keeps nothing
-		n.archive.Retire()
+		n.archive.Backlog().Retire()
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
 	stopFront() // closes the DIMSE listener; what is open goes on
 	n.mem.HandOver(ctx)
 	n.servers.Shutdown()
-	n.archive.Drain()
+	n.archive.Backlog().Drain()
 	n.mem.HandOver(ctx) // it may have been elected again
 	n.presence.Stop()
 	stopWork()
@@ -256,7 +256,7 @@ func (n *Node) Ready() error {
 
 // storing returns nil when the node takes stores, with a quorum or without, else why not.
 func (n *Node) storing() error {
-	if err := n.archive.Ready(); err != nil {
+	if err := n.archive.Backlog().Ready(); err != nil {
 		return fmt.Errorf("stores are refused, but reads still work: %w", err)
 	}
 	if !n.cfg.Ack.Single && lacksPartner(n.topo.placed(), n.id.Node) {

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 )
 
@@ -134,7 +135,7 @@ func TestServeLeavesNothing(t *testing.T) {
 	}
 	await(t, "both nodes know both instances", func() bool {
 		for _, n := range []*running{a, b} {
-			if s, err := n.Archive().Study(ctx, "2.25.1"); err != nil || s.Instances != 2 {
+			if s, err := n.Archive().Backlog().Study(ctx, backlog.AboutStudy("2.25.1")); err != nil || s.Instances != 2 {
 				return false
 			}
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // pendingSet holds the catalog entries of journalled instances until the ring has applied them. It
-// serves reads of this node's own and its partners' fresh instances (design P2: read-your-writes at both
+// serves reads of this node's own and its partners' fresh instances (read-your-writes at both
 // holders) and the offers.
 //
 // An island's backlog would not fit into memory. The set keeps the oldest itemsMax entries there,

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"slices"
 	"strings"
 
@@ -221,7 +220,7 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 		return err
 	}
 	if d.ToUID == "" {
-		if d.ToUID, err = s.newUID(); err != nil {
+		if d.ToUID, err = dicom.NewUID(s.cfg.Rand); err != nil {
 			return err
 		}
 	}
@@ -231,16 +230,6 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 	}
 	d.To, d.PatientAttributes = from.PatientKey, from.PatientAttributes
 	return nil
-}
-
-// newUID draws a UID (PS3.5 §B.2).
-func (s *Service) newUID() (string, error) {
-	var b [16]byte
-	if _, err := io.ReadFull(s.cfg.Rand, b[:]); err != nil {
-		return "", err
-	}
-	b[6], b[8] = b[6]&0x0F|0x40, b[8]&0x3F|0x80 // a random UUID
-	return "2.25." + new(big.Int).SetBytes(b[:]).String(), nil
 }
 
 // Patient returns a patient's number of studies and stored attributes, in Explicit VR Little

@@ -146,7 +146,7 @@ func (s *Service) putNotes(ctx context.Context, p catalog.Principal, study strin
 	for part := range slices.Chunk(named, noteReferences) {
 		var uids [2]string
 		for i := range uids {
-			if uids[i], err = s.newUID(); err != nil {
+			if uids[i], err = dicom.NewUID(s.cfg.Rand); err != nil {
 				return nil, err
 			}
 		}

@@ -65,7 +65,7 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.
 		d.Kind = catalog.ServeVersion
 	default:
 		d.Kind = catalog.SplitVersion
-		d.ToUID, err = s.newUID()
+		d.ToUID, err = dicom.NewUID(s.cfg.Rand)
 	}
 	if err != nil {
 		return nil, err

@@ -176,7 +176,7 @@ func (s *Service) Holds(ctx context.Context, study string) ([]Hold, error) {
 	return holds, nil
 }
 
-// mayDecide authorizes p, who is about to decide over a study by what this node knows then: see informed.
+// mayDecide authorizes p and brings the local catalog up to date for a decision about a study.
 func (s *Service) mayDecide(ctx context.Context, p catalog.Principal, act access.Action, study string) error {
 	if err := s.cfg.Guard.Authorize(ctx, p, act); err != nil {
 		return err

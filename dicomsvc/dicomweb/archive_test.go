@@ -188,7 +188,7 @@ func TestRealArchive(t *testing.T) {
 		}
 	}
 	check("sealed")
-	a.Drain()
+	a.Backlog().Drain()
 	for _, f := range files {
 		s.stow(t, "/studies", multipartBody("XX", f)).want(t, 503)
 		break

@@ -123,6 +123,8 @@ type object interface {
 // opened makes Open of a dicomsvc.Archive return the interface.
 type opened struct{ *dicomsvc.Archive }
 
+func (o opened) Ready() error { return o.Backlog().Ready() }
+
 func (o opened) Open(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (object, error) {
 	obj, err := o.Archive.Open(ctx, p, in)
 	if err != nil {

@@ -103,7 +103,7 @@ func TestBehaviour03And04TitlesAndRejections(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
 		}
 	}
-	s.archive.Drain()
+	s.archive.Backlog().Drain()
 	_, err := s.associate(nil, []string{dimse.VerificationClass, implicit})
 	var got *dul.Rejection
 	if !errors.As(err, &got) || !got.Transient() {

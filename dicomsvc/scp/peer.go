@@ -74,7 +74,7 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 	}
 	called := func(title string) bool { return s.sameTitle(title, r.CalledAE) }
 	switch {
-	case errors.Is(s.cfg.Archive.Ready(), dicomsvc.ErrDraining): // a full disk refuses objects, not reads
+	case errors.Is(s.cfg.Archive.Backlog().Ready(), dicomsvc.ErrDraining): // a full disk refuses objects, not reads
 		return reject(dul.RejectCongestion(), dicomsvc.ErrDraining.Error(), dicomsvc.Remedy(dicomsvc.ErrDraining))
 	case s.cfg.StrictCalled && !called(s.cfg.AETitle) && !slices.ContainsFunc(p.Aliases, called):
 		return reject(dul.RejectCalledAE(), "the called title is not this node's",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -160,7 +161,7 @@ func TestIssuerOfTheCaller(t *testing.T) {
 		if r, err := c.Store(t.Context(), dimse.StoreArgs{SOPClass: ctStorage, SOPInstance: sop, Syntax: explicit, Data: bytes.NewReader(data)}); err != nil || r.Status != 0 {
 			t.Fatalf("store: %04X, %v", r.Status, err)
 		}
-		got, err := s.archive.Study(t.Context(), study)
+		got, err := s.archive.Backlog().Study(t.Context(), backlog.AboutStudy(study))
 		if err != nil || got.PatientKey.Issuer != want {
 			t.Errorf("study %s: issuer %q, %v; want %q", study, got.PatientKey.Issuer, err, want)
 		}

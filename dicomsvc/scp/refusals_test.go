@@ -130,7 +130,7 @@ func TestRefusals(t *testing.T) {
 			_, err := s.spoilt(func(b []byte) { copy(b[bytes.Index(b, []byte(dul.ApplicationContext)):], "9.9.840") })
 			return rejectedWith(err)
 		}, what: "association", code: "1/1/2", why: "none that this node can take"},
-		{name: "draining", change: func(c *Config) { c.Archive.Drain() }, do: calling(nil),
+		{name: "draining", change: func(c *Config) { c.Archive.Backlog().Drain() }, do: calling(nil),
 			what: "association", code: "2/3/1", why: "shutting down"},
 		{name: "too many of one title", change: func(c *Config) { c.PerAEMax = 1 }, do: func(s *service) answered {
 			s.client([]string{ctStorage, explicit})

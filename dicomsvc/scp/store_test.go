@@ -132,7 +132,7 @@ func TestBehaviour19And21StoreStatuses(t *testing.T) {
 		t.Errorf("%d instances visible, want 1", len(list))
 	}
 	c = s.client([]string{ctStorage, explicit})
-	s.archive.Drain()
+	s.archive.Backlog().Drain()
 	if r := store(t, c, ctStorage, "1.2.3.1.2", explicit, encode(t, image("1.2.3", "1.2.3.1", "1.2.3.1.2", 10), explicit)); r.Status != dimse.StatusOutOfResources {
 		t.Errorf("draining: status %04X, want A700", r.Status)
 	}

@@ -174,7 +174,7 @@ func (c *chaos) killLeader(ctx context.Context) {
 // noteOutstanding notes that instances wait for the catalog now.
 func (c *chaos) noteOutstanding() {
 	for _, n := range c.ring.Nodes() {
-		if running := n.Node(); running != nil && running.Archive().Waiting() > 0 {
+		if running := n.Node(); running != nil && running.Archive().Backlog().Waiting() > 0 {
 			c.ring.Sometimes("leader lost with proposals outstanding")
 			return
 		}

@@ -59,7 +59,7 @@ func (w *Workload) unsettled(sealed bool) error {
 		if s, err := n.Archive().Scrubber().Status(); err != nil || s.Running || s.Waiting > 0 {
 			return fmt.Errorf("%s looks after its shards, %d are damaged: %s %v", at.Name, s.Waiting, s.Why, err)
 		}
-		if waiting := n.Archive().Waiting(); waiting > 0 {
+		if waiting := n.Archive().Backlog().Waiting(); waiting > 0 {
 			return fmt.Errorf("%s has %d instances that the catalog does not know", at.Name, waiting)
 		}
 		now := n.Catalog().Applied()
@@ -96,7 +96,7 @@ func (w *Workload) unsealed(n *node.Node) error {
 		return err
 	}
 	for _, d := range due {
-		for l, err := range n.Archive().Versions(ctx, d.Study) {
+		for l, err := range n.Archive().Backlog().Versions(ctx, d.Study) {
 			if err != nil {
 				return err
 			}

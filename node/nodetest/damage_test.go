@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/node"
 	"osteon/raft/ring"
@@ -275,7 +276,7 @@ func newDamageWorld(t *testing.T) (w damageWorld) {
 			r.Await("stored", func() bool { return putDamageObject(n.Node(), damageObject(sealedStudy, i)) == nil })
 		}
 		r.Await("known at a1", func() bool {
-			study, err := r.Nodes()[0].Node().Archive().Study(t.Context(), fmt.Sprintf("2.25.%d", sealedStudy))
+			study, err := r.Nodes()[0].Node().Archive().Backlog().Study(t.Context(), backlog.AboutStudy(fmt.Sprintf("2.25.%d", sealedStudy)))
 			return err == nil && study.Instances == damageObjects
 		})
 		if err := r.Nodes()[0].Node().Archive().Sealer().SealNow(t.Context(), fmt.Sprintf("2.25.%d", sealedStudy)); err != nil {

@@ -376,7 +376,7 @@ func TestF38TwoSitesLostForGood(t *testing.T) {
 		s.wantReadable("a1", held)
 		s.wantReadable("a2", held)
 		s.store("a2", true)
-		s.ring.Await("the ring decides again", func() bool { return a1.Node().Archive().Waiting()+a2.Node().Archive().Waiting() == 0 })
+		s.ring.Await("the ring decides again", func() bool { return a1.Node().Archive().Backlog().Waiting()+a2.Node().Archive().Backlog().Waiting() == 0 })
 		if lost := len(done.Lost) > 0; lost == (s.readable("a1", gone) == "read "+gone.version.String()) {
 			t.Errorf("%d studies are said to be lost, and the instance of site b: %s", len(done.Lost), s.readable("a1", gone))
 		}
@@ -408,7 +408,7 @@ func TestRecoveryIsExaminedByTheLog(t *testing.T) {
 		s := newScenario(t, 68, 3, 1, nil)
 		a1 := s.node("a1")
 		s.store("a1", false)
-		s.ring.Await("it is listed", func() bool { return a1.Node().Archive().Waiting() == 0 })
+		s.ring.Await("it is listed", func() bool { return a1.Node().Archive().Backlog().Waiting() == 0 })
 		known := a1.Node().Catalog().Applied()
 		for _, n := range s.ring.Nodes() {
 			n.PowerCut(0)

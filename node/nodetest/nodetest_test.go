@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/node"
 )
@@ -50,7 +51,7 @@ func TestRingSurvivesPowerCuts(t *testing.T) {
 		}
 		complete := func() bool {
 			for _, n := range ring.Nodes() {
-				if s, err := n.Node().Archive().Study(t.Context(), "2.25.1"); err != nil || s.Instances != stored {
+				if s, err := n.Node().Archive().Backlog().Study(t.Context(), backlog.AboutStudy("2.25.1")); err != nil || s.Instances != stored {
 					return false
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/node"
 )
 
@@ -61,7 +62,7 @@ func (s *stored) complete() {
 			if n.Node() == nil {
 				return n.Fenced() == nil || !errors.Is(n.Fenced(), node.ErrReopen)
 			}
-			study, err := n.Node().Archive().Study(s.t.Context(), "2.25.1")
+			study, err := n.Node().Archive().Backlog().Study(s.t.Context(), backlog.AboutStudy("2.25.1"))
 			return err == nil && study.Instances == s.count && n.Node().Ready() == nil
 		})
 	}

@@ -177,7 +177,7 @@ func isRaftLog(name string) bool { return strings.Contains(name, "/raft/") }
 // waiting reports whether a node holds instances that its catalog does not know.
 func waiting(r *Ring) bool {
 	for _, n := range r.Nodes() {
-		if running := n.Node(); running != nil && running.Archive().Waiting() > 0 {
+		if running := n.Node(); running != nil && running.Archive().Backlog().Waiting() > 0 {
 			return true
 		}
 	}
