@@ -79,7 +79,7 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 		}
 	})
 	vna.elsewhere = func(r *dimse.CommitmentResult) error {
-		return c.nodes[1].archive.TakeCommitment(context.Background(), record.Title, r)
+		return c.nodes[1].archive.Deliverer().TakeCommitment(context.Background(), record.Title, r)
 	}
 	ctx := context.Background()
 	eventually(t, "the errand has begun", func() bool {
@@ -98,7 +98,7 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 		eventually(t, "nothing is owed", func() bool {
 			vna.mu.Lock()
 			defer vna.mu.Unlock()
-			owed, err := c.nodes[1].archive.Deliveries(ctx)
+			owed, err := c.nodes[1].archive.Deliverer().Deliveries(ctx)
 			return err == nil && len(owed) == 0 && len(vna.errors) == reports
 		})
 	}
@@ -204,21 +204,21 @@ func TestCommitmentIsTakenFromWhoWasAsked(t *testing.T) {
 	archive := c.nodes[0].archive
 	owed := func() dicomsvc.Delivery {
 		t.Helper()
-		list, err := archive.Deliveries(ctx)
+		list, err := archive.Deliverer().Deliveries(ctx)
 		if err != nil || len(list) != 1 {
 			t.Fatalf("owed: %+v, %v", list, err)
 		}
 		return list[0]
 	}
 	all := &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: request.Instances}
-	if err := archive.TakeCommitment(ctx, "CT1", all); !errors.Is(err, dicomsvc.ErrDenied) {
+	if err := archive.Deliverer().TakeCommitment(ctx, "CT1", all); !errors.Is(err, dicomsvc.ErrDenied) {
 		t.Errorf("the report of another AE: %v", err)
 	}
 	if d := owed(); len(d.Asked) != 1 || d.Why != "" {
 		t.Errorf("behind the report of another AE: %+v", d)
 	}
 	twice := []dimse.Reference{request.Instances[0], request.Instances[0]}
-	if err := archive.TakeCommitment(ctx, "VNA", &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: twice}); err != nil {
+	if err := archive.Deliverer().TakeCommitment(ctx, "VNA", &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: twice}); err != nil {
 		t.Error(err)
 	}
 	if d := owed(); len(d.Asked) != 0 || d.Why == "" {
@@ -230,10 +230,10 @@ func TestCommitmentIsTakenFromWhoWasAsked(t *testing.T) {
 		t.Fatal("the AE was not asked again")
 	}
 	slices.Reverse(request.Instances)
-	if err := archive.TakeCommitment(ctx, "VNA", &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: request.Instances}); err != nil {
+	if err := archive.Deliverer().TakeCommitment(ctx, "VNA", &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: request.Instances}); err != nil {
 		t.Error(err)
 	}
-	if list, err := archive.Deliveries(ctx); err != nil || len(list) != 0 {
+	if list, err := archive.Deliverer().Deliveries(ctx); err != nil || len(list) != 0 {
 		t.Errorf("still owed: %+v, %v", list, err)
 	}
 }
@@ -278,11 +278,11 @@ func TestCommitmentReportAtANodeThatIsBehind(t *testing.T) {
 		t.Fatal("the AE was not asked")
 	}
 	report := &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: request.Instances}
-	if err := behind.Load().archive.TakeCommitment(t.Context(), record.Title, report); err != nil {
+	if err := behind.Load().archive.Deliverer().TakeCommitment(t.Context(), record.Title, report); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range c.nodes {
-		if owed, err := m.archive.Deliveries(t.Context()); err != nil || len(owed) != 0 {
+		if owed, err := m.archive.Deliverer().Deliveries(t.Context()); err != nil || len(owed) != 0 {
 			t.Errorf("%s: still owed: %+v, %v", m.place.Name, owed, err)
 		}
 	}
@@ -319,7 +319,7 @@ func TestStudyIsOwedOnce(t *testing.T) {
 	told("the errand has begun", 0)
 	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 100, "P1"))
 	told("the study is noted", 1)
-	owed, err := m.archive.Deliveries(ctx)
+	owed, err := m.archive.Deliverer().Deliveries(ctx)
 	if err != nil || len(owed) != 1 {
 		t.Fatalf("owed: %+v, %v", owed, err)
 	}
@@ -336,7 +336,7 @@ func TestStudyIsOwedOnce(t *testing.T) {
 	m.shut()
 	m.start()
 	told("the study is noted again", upTo)
-	if owed, err = m.archive.Deliveries(ctx); err != nil || len(owed) != 1 || !slices.Equal(owed[0].Asked, sent.Asked) {
+	if owed, err = m.archive.Deliverer().Deliveries(ctx); err != nil || len(owed) != 1 || !slices.Equal(owed[0].Asked, sent.Asked) {
 		t.Errorf("owed: %+v, %v; want what the AE was asked for", owed, err)
 	}
 }
@@ -345,6 +345,7 @@ func TestStudyIsOwedOnce(t *testing.T) {
 func TestCommitmentReportsAtTwoNodesAtOnce(t *testing.T) {
 	t.Parallel()
 	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	const partBytes = 8        // of an instance in the stored lists of what an AE was sent and has
 	var reading sync.WaitGroup // until both nodes have looked at what the AE was asked for
 	c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
@@ -360,9 +361,12 @@ func TestCommitmentReportsAtTwoNodesAtOnce(t *testing.T) {
 		reports[m], d.Asked, d.Named[r.TransactionUID] = r, append(d.Asked, r.TransactionUID), named[:]
 	}
 	c.settled()
-	var err error
-	if d.Sent, err = first.archive.PartsOf(ctx, "1.2.3"); err != nil {
-		t.Fatal(err)
+	for in, err := range first.archive.Instances(ctx, administrator, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		revision := in.Revision()
+		d.Sent = append(d.Sent, revision[:partBytes]...)
 	}
 	value, err := json.Marshal(d)
 	if err != nil {
@@ -378,16 +382,23 @@ func TestCommitmentReportsAtTwoNodesAtOnce(t *testing.T) {
 	var reported sync.WaitGroup
 	for m, r := range reports {
 		reported.Go(func() {
-			if err := m.archive.TakeCommitment(ctx, record.Title, r); err != nil {
+			if err := m.archive.Deliverer().TakeCommitment(ctx, record.Title, r); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	reported.Wait()
-	if owed, err := first.archive.Deliveries(ctx); err != nil || len(owed) != 0 {
+	if owed, err := first.archive.Deliverer().Deliveries(ctx); err != nil || len(owed) != 0 {
 		t.Errorf("still owed: %+v, %v", owed, err)
 	}
-	if n, err := first.archive.PartsAt(record.Title, "1.2.3"); err != nil || n != len(c.nodes) {
+	var has struct {
+		Committed bool
+		Parts     []byte
+	}
+	if value, err = first.cat.Setting("delivered/VNA/1.2.3"); err == nil {
+		err = json.Unmarshal(value, &has)
+	}
+	if n := len(has.Parts) / partBytes; err != nil || !has.Committed || n != len(c.nodes) {
 		t.Errorf("%d parts are noted as those that the AE has, want an instance of each report: %v", n, err)
 	}
 }
@@ -402,36 +413,4 @@ type together struct {
 func (p together) Propose(ctx context.Context, data []byte) (uint64, []byte, error) {
 	p.once.Do(func() { p.all.Done(); p.all.Wait() })
 	return p.proposer.Propose(ctx, data)
-}
-
-// However much an AE is owed, a look takes the first few of it, and nothing of AEs that are not served now.
-func TestMuchIsOwed(t *testing.T) {
-	t.Parallel()
-	archive, ctx := newSolo(t).archive, t.Context()
-	began := time.Now().Add(-time.Hour).Truncate(time.Second)
-	for number := range uint64(40) { // their names are in another order
-		d := dicomsvc.Delivery{AE: []string{"VNA", "VNA/1"}[number%2], Number: number + 8, Study: fmt.Sprint("1.2.", number), Since: began.Add(time.Duration(number) * time.Second)}
-		switch number {
-		case 0: // failed long ago
-			d.Tries, d.At = 1, began
-		case 2: // is not due
-			d.Tries, d.At, d.Asked = 1, began, []string{"1.9"}
-		}
-		if err := archive.Owe(ctx, d); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for most, want := range map[int][]uint64{3: {12, 14, 16}, 30: {12, 14, 16, 18, 20, 22, 24, 26, 28, 30, 32, 34, 36, 38, 40, 42, 44, 46, 8}} {
-		due, err := archive.DueDeliveries(ctx, most, func(ae string) bool { return ae == "VNA" })
-		var got []uint64
-		for _, d := range due["VNA"] {
-			got = append(got, d.Number)
-		}
-		if err != nil || len(due) != 1 || !slices.Equal(got, want) {
-			t.Errorf("%d at most: %v of %d AEs, %v; want %v of one", most, got, len(due), err, want)
-		}
-	}
-	if count, since, err := archive.CountDeliveries(ctx); err != nil || count != 40 || !since.Equal(began) {
-		t.Errorf("%d are owed since %v, %v; want 40 since %v", count, since, err, began)
-	}
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package exchange
 
 import (
 	"cmp"
@@ -8,10 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -63,7 +66,7 @@ func (w *wholeFetch) run(ctx context.Context, takes map[string]bool) (err error)
 		}
 	}
 	if w.result.By == "" {
-		return fmt.Errorf("%w: the AE does not take %s", ErrUnsupported, cmp.Or(w.By, "C-GET or C-MOVE"))
+		return fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(w.By, "C-GET or C-MOVE"))
 	}
 	w.summarize(wrong)
 	expected := max(w.contents.Count, w.total)
@@ -84,14 +87,14 @@ func (w *wholeFetch) look(ctx context.Context) (err error) {
 	if w.missing, _, err = w.compare(ctx, w.listed); err != nil {
 		return err
 	}
-	r, done, err := w.archive.backlog.ReaderOf(ctx, aboutStudy(w.StudyInstanceUID))
+	r, done, err := w.cfg.Backlog.ReaderOf(ctx, backlog.AboutStudy(w.StudyInstanceUID))
 	if err != nil {
 		return err
 	}
 	defer done()
 	w.here = map[string]string{}
 	for l, err := range r.Versions(ctx, w.StudyInstanceUID, "") {
-		if isNotFound(err) {
+		if status.IsNotFound(err) {
 			break
 		}
 		if err != nil {
@@ -117,7 +120,7 @@ func (w *wholeFetch) look(ctx context.Context) (err error) {
 }
 
 func (w *wholeFetch) isErased(ctx context.Context, uid string) (bool, error) {
-	return w.archive.catalog.Erased(ctx, uid)
+	return w.cfg.Catalog.Erased(ctx, uid)
 }
 
 // countsAgree reports whether the ring has exactly as many instances as the archive counts, in the
@@ -166,15 +169,15 @@ func (w *wholeFetch) summarize(wrong error) {
 
 // retrieveStudy asks for the whole study. failure is what the AE answered other than success.
 func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err error) {
-	call := Call{Title: w.AE, Patience: fetchPatience}
-	query := dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: itemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, w.StudyInstanceUID)}
+	call := notify.Call{Title: w.AE, Patience: fetchPatience}
+	query := dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, w.StudyInstanceUID)}
 	if by == FetchByGet {
 		call.Contexts, call.Roles = fetchContexts(w.expectedClasses())
 	} else {
-		query.SOPClass, query.Destination = dimse.StudyRootMove, w.archive.cfg.AETitle
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
+		query.SOPClass, query.Destination = dimse.StudyRootMove, w.cfg.AETitle
+		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: PlainSyntaxes}}
 	}
-	client, err := w.archive.cfg.Call(ctx, call)
+	client, err := w.cfg.Call(ctx, call)
 	if err != nil {
 		return nil, err
 	}
@@ -222,8 +225,8 @@ func (w *wholeFetch) expectedClasses() []listedInstance {
 
 // await looks at the ring until it has n instances, since another node may have received them.
 func (w *wholeFetch) await(ctx context.Context, n int) error {
-	for late := w.archive.cfg.Now().Add(fetchSettle); ; {
-		if err := w.look(ctx); err != nil || len(w.here)+len(w.deleted) >= n || !w.archive.cfg.Now().Before(late) {
+	for late := w.cfg.Now().Add(fetchSettle); ; {
+		if err := w.look(ctx); err != nil || len(w.here)+len(w.deleted) >= n || !w.cfg.Now().Before(late) {
 			return err
 		}
 		select {
@@ -239,7 +242,7 @@ func (w *wholeFetch) takeUnlessDeleted(ctx context.Context, r *dimse.StoreReques
 	if !w.beside[r.SOPInstance] {
 		erased, err := w.isErased(ctx, r.SOPInstance)
 		if err != nil {
-			return dimse.StoreResponse{Status: DIMSEStatus(err)}
+			return dimse.StoreResponse{Status: status.DIMSE(err)}
 		}
 		if erased || w.deleted[r.SOPInstance] {
 			w.deleted[r.SOPInstance], w.beside[r.SOPInstance] = true, true

@@ -1,4 +1,4 @@
-package dicomsvc
+package exchange
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -30,12 +32,12 @@ type delivered struct {
 // part stands for an instance as it leaves, with its corrections, or for all that there are of a series.
 type part [8]byte
 
-func partOf(in *Instance) part {
+func partOf(in *retrieve.Instance) part {
 	revision := in.Revision()
 	return part(revision[:])
 }
 
-func partOfSeries(list []*Instance) part {
+func partOfSeries(list []*retrieve.Instance) part {
 	var parts []part
 	for _, in := range list {
 		parts = append(parts, partOf(in))
@@ -48,8 +50,8 @@ func partOfSeries(list []*Instance) part {
 	return part(h.Sum(nil))
 }
 
-func bySeries(list []*Instance) map[string][]*Instance {
-	series := map[string][]*Instance{}
+func bySeries(list []*retrieve.Instance) map[string][]*retrieve.Instance {
+	series := map[string][]*retrieve.Instance{}
 	for _, in := range list {
 		series[in.SeriesInstanceUID] = append(series[in.SeriesInstanceUID], in)
 	}
@@ -57,7 +59,7 @@ func bySeries(list []*Instance) map[string][]*Instance {
 }
 
 // studyParts returns the parts of a study: its series, and its instances unless they are many; none for what has more series than are noted.
-func studyParts(list []*Instance) (parts []part) {
+func studyParts(list []*retrieve.Instance) (parts []part) {
 	for _, series := range bySeries(list) {
 		parts = append(parts, partOfSeries(series))
 	}
@@ -90,20 +92,20 @@ func separated(b []byte) map[part]bool {
 }
 
 // missing returns what the AE does not have of a study.
-func (d *delivered) missing(list []*Instance) []*Instance {
+func (d *delivered) missing(list []*retrieve.Instance) []*retrieve.Instance {
 	has, whole := separated(d.Parts), map[string]bool{}
 	for uid, series := range bySeries(list) {
 		whole[uid] = has[partOfSeries(series)]
 	}
-	return slices.DeleteFunc(slices.Clone(list), func(in *Instance) bool { return whole[in.SeriesInstanceUID] || has[partOf(in)] })
+	return slices.DeleteFunc(slices.Clone(list), func(in *retrieve.Instance) bool { return whole[in.SeriesInstanceUID] || has[partOf(in)] })
 }
 
 func deliveredSetting(d *Delivery) string { return settingDelivered + d.AE + "/" + d.Study }
 
 // delivered returns what the AE has of a study that it is owed. What it was only sent does not count where it is to take charge.
-func (a *Archive) delivered(d *Delivery, committed bool) (has delivered, err error) {
-	value, err := a.catalog.Setting(deliveredSetting(d))
-	if err != nil && !isNotFound(err) {
+func (s *Deliverer) delivered(d *Delivery, committed bool) (has delivered, err error) {
+	value, err := s.cfg.Catalog.Setting(deliveredSetting(d))
+	if err != nil && !status.IsNotFound(err) {
 		return has, err
 	}
 	return decodeDelivered(value, committed)
@@ -114,7 +116,7 @@ func decodeDelivered(value []byte, committed bool) (has delivered, err error) {
 		return has, nil
 	}
 	if err := json.Unmarshal(value, &has); err != nil {
-		return has, fmt.Errorf("%w: what an AE has of a study: %w", ErrCorrupt, err)
+		return has, fmt.Errorf("%w: what an AE has of a study: %w", status.ErrCorrupt, err)
 	}
 	if committed && !has.Committed {
 		return delivered{}, nil
@@ -123,61 +125,61 @@ func decodeDelivered(value []byte, committed bool) (has delivered, err error) {
 }
 
 // noteDelivered notes parts that the AE has besides those known.
-func (a *Archive) noteDelivered(ctx context.Context, d *Delivery, committed bool, parts []part) error {
+func (s *Deliverer) noteDelivered(ctx context.Context, d *Delivery, committed bool, parts []part) error {
 	if len(parts) == 0 {
 		return nil
 	}
-	return a.updateSetting(ctx, deliveredSetting(d), func(was []byte) ([]byte, error) {
+	return s.updateSetting(ctx, deliveredSetting(d), func(was []byte) ([]byte, error) {
 		has, err := decodeDelivered(was, committed)
 		if err != nil {
 			return nil, err
 		}
 		known := separated(has.Parts)
 		more := slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return known[p] })
-		has.At, has.Committed, has.Parts = a.cfg.Now(), committed, append(has.Parts, joined(more)...)
+		has.At, has.Committed, has.Parts = s.cfg.Now(), committed, append(has.Parts, joined(more)...)
 		return json.Marshal(has)
 	})
 }
 
 // noteCommitted notes what an AE says that it took charge of, as far as it was sent that.
-func (a *Archive) noteCommitted(ctx context.Context, d *Delivery, said []dimse.Reference) error {
-	list, err := a.deliverable(ctx, d)
+func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse.Reference) error {
+	list, err := s.deliverable(ctx, d)
 	if err != nil {
 		return err
 	}
-	has, err := a.delivered(d, true)
+	has, err := s.delivered(d, true)
 	if err != nil {
 		return err
 	}
-	named, refused := map[string]bool{}, map[*Instance]bool{}
+	named, refused := map[string]bool{}, map[*retrieve.Instance]bool{}
 	for _, r := range said {
 		named[r.SOPInstance] = true
 	}
 	for _, in := range has.missing(list) {
 		refused[in] = !named[in.SOPInstanceUID]
 	}
-	list = slices.DeleteFunc(list, func(in *Instance) bool { return refused[in] })
+	list = slices.DeleteFunc(list, func(in *retrieve.Instance) bool { return refused[in] })
 	sent := separated(d.Sent)
-	return a.noteDelivered(ctx, d, true, slices.DeleteFunc(studyParts(list), func(p part) bool { return !sent[p] }))
+	return s.noteDelivered(ctx, d, true, slices.DeleteFunc(studyParts(list), func(p part) bool { return !sent[p] }))
 }
 
 // forgetDelivered removes what was noted long ago.
-func (a *Archive) forgetDelivered(ctx context.Context) error {
-	if !a.runsHere(settingDelivered, place.NodeID{}) {
+func (s *Deliverer) forgetDelivered(ctx context.Context) error {
+	if !s.cfg.Ring.Owns(settingDelivered, place.NodeID{}) {
 		return nil
 	}
 	var old []string // their values have kilobytes
-	for s, err := range a.catalog.EachSetting(ctx, settingDelivered) {
+	for setting, err := range s.cfg.Catalog.EachSetting(ctx, settingDelivered) {
 		if err != nil {
 			return err
 		}
 		var has delivered
-		if json.Unmarshal(s.Value, &has) != nil || a.cfg.Now().Sub(has.At) >= deliveredKept {
-			old = append(old, s.Name)
+		if json.Unmarshal(setting.Value, &has) != nil || s.cfg.Now().Sub(has.At) >= deliveredKept {
+			old = append(old, setting.Name)
 		}
 	}
 	for _, name := range old {
-		if err := a.propose(ctx, catalog.PutSetting{Key: name}); err != nil {
+		if err := s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: name}); err != nil {
 			return err
 		}
 	}

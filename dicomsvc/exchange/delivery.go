@@ -1,4 +1,4 @@
-package dicomsvc
+package exchange
 
 import (
 	"bytes"
@@ -8,7 +8,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
+	"log/slog"
 	"math"
 	"slices"
 	"strconv"
@@ -16,9 +18,15 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -30,7 +38,39 @@ import (
 // meanwhile is owed anew.
 const settingOwed = "owed/"
 
-// Delivery is a study that an AE is owed.
+// DelivererConfig is what a Deliverer is made with.
+type DelivererConfig struct {
+	Catalog   *catalog.Catalog
+	Ring      *cluster.View
+	Directory access.Directory
+	Tasks     *notify.Runner
+	Queries   *query.Service
+	Finder    *query.Finder
+	// Call opens an association to an AE, and Send sends instances to one by C-STORE. An error of
+	// Send means that the AE has not taken all of them. If either is nil, nothing is sent.
+	Call notify.Dialer
+	Send func(ctx context.Context, ae string, list []dimse.Reference) error
+	Now  func() time.Time
+	Rand io.Reader
+	Log  *slog.Logger
+}
+
+// A Deliverer sends every stable study to the AEs that subscribe to studies. It is safe for
+// concurrent use.
+type Deliverer struct{ cfg DelivererConfig }
+
+// NewDeliverer returns a Deliverer. Call Run to start it.
+func NewDeliverer(cfg DelivererConfig) *Deliverer { return &Deliverer{cfg: cfg} }
+
+// Run queues stable studies and sends them, until ctx ends. It returns when all sends have ended.
+func (s *Deliverer) Run(ctx context.Context) {
+	var queuing sync.WaitGroup
+	defer queuing.Wait()
+	queuing.Go(func() { s.oweLoop(ctx) })
+	s.deliveryLoop(ctx)
+}
+
+// A Delivery is a study that is queued for an AE.
 type Delivery struct {
 	AE     string `json:"-"`
 	Number uint64 `json:"-"`
@@ -49,7 +89,7 @@ type Delivery struct {
 	Sent []byte `json:"sent,omitempty"`
 }
 
-// ErrNotTaken: an AE was reached and does not take what it is sent. It may take other studies.
+// ErrNotTaken means that an AE was reached and refused a study. It may accept other studies.
 var ErrNotTaken = errors.New("the AE does not take it")
 
 func (d *Delivery) setting() string {
@@ -61,11 +101,11 @@ func namedDelivery(key string) (d Delivery, err error) {
 	parts := strings.Split(key[len(settingOwed):], "/")
 	n := len(parts)
 	if n < 3 {
-		return d, fmt.Errorf("%w: what an AE is owed: not three parts in its name", ErrCorrupt)
+		return d, fmt.Errorf("%w: what an AE is owed: not three parts in its name", status.ErrCorrupt)
 	}
 	d.AE, d.Study = strings.Join(parts[:n-2], "/"), parts[n-1]
 	if d.Number, err = strconv.ParseUint(parts[n-2], 10, 64); err != nil {
-		return d, fmt.Errorf("%w: what an AE is owed: %w", ErrCorrupt, err)
+		return d, fmt.Errorf("%w: what an AE is owed: %w", status.ErrCorrupt, err)
 	}
 	return d, nil
 }
@@ -77,7 +117,7 @@ func newDelivery(key string, value []byte) (Delivery, error) {
 		return d, err
 	}
 	if err := json.Unmarshal(value, &d); err != nil {
-		return d, fmt.Errorf("%w: what an AE is owed: %w", ErrCorrupt, err)
+		return d, fmt.Errorf("%w: what an AE is owed: %w", status.ErrCorrupt, err)
 	}
 	return d, nil
 }
@@ -95,18 +135,18 @@ func (d *Delivery) due(now time.Time) bool {
 
 // eachDelivery yields what AEs are owed, as far as wanted takes it by its name and its encoded value. One that has been away for a year is owed a million
 // studies, and decoding is most of what these cost.
-func (a *Archive) eachDelivery(ctx context.Context, wanted func(named *Delivery, value []byte) bool) iter.Seq2[Delivery, error] {
+func (s *Deliverer) eachDelivery(ctx context.Context, wanted func(named *Delivery, value []byte) bool) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		var d Delivery
-		for s, err := range a.catalog.EachSetting(ctx, settingOwed) {
+		for setting, err := range s.cfg.Catalog.EachSetting(ctx, settingOwed) {
 			if err == nil {
-				d, err = namedDelivery(s.Name)
+				d, err = namedDelivery(setting.Name)
 			}
-			if err == nil && !wanted(&d, s.Value) {
+			if err == nil && !wanted(&d, setting.Value) {
 				continue
 			}
 			if err == nil {
-				d, err = newDelivery(s.Name, s.Value)
+				d, err = newDelivery(setting.Name, setting.Value)
 			}
 			if !yield(d, err) || err != nil {
 				return
@@ -115,9 +155,9 @@ func (a *Archive) eachDelivery(ctx context.Context, wanted func(named *Delivery,
 	}
 }
 
-// Deliveries returns what AEs are owed, by their titles, the oldest first.
-func (a *Archive) Deliveries(ctx context.Context) (list []Delivery, err error) {
-	for d, err := range a.eachDelivery(ctx, func(*Delivery, []byte) bool { return true }) {
+// Deliveries returns the queue, sorted by AE title and then oldest first.
+func (s *Deliverer) Deliveries(ctx context.Context) (list []Delivery, err error) {
+	for d, err := range s.eachDelivery(ctx, func(*Delivery, []byte) bool { return true }) {
 		if err != nil {
 			return nil, err
 		}
@@ -129,14 +169,15 @@ func (a *Archive) Deliveries(ctx context.Context) (list []Delivery, err error) {
 	return list, nil
 }
 
-// CountDeliveries returns how many Deliveries there are, and when the oldest became stable: the zero time without any.
-func (a *Archive) CountDeliveries(ctx context.Context) (count int, since time.Time, err error) {
+// CountDeliveries returns the length of the queue, and when its oldest study became stable. The
+// time is zero if the queue is empty.
+func (s *Deliverer) CountDeliveries(ctx context.Context) (count int, since time.Time, err error) {
 	first := uint64(math.MaxUint64)
 	older := func(d *Delivery, _ []byte) bool {
 		count++
 		return d.Number < first
 	}
-	for d, err := range a.eachDelivery(ctx, older) {
+	for d, err := range s.eachDelivery(ctx, older) {
 		if err != nil {
 			return 0, time.Time{}, err
 		}
@@ -145,37 +186,37 @@ func (a *Archive) CountDeliveries(ctx context.Context) (count int, since time.Ti
 	return count, since, nil
 }
 
-func (a *Archive) saveDelivery(ctx context.Context, d *Delivery) error {
+func (s *Deliverer) saveDelivery(ctx context.Context, d *Delivery) error {
 	value, err := json.Marshal(d)
 	if err != nil {
 		return err
 	}
-	return a.setDelivery(ctx, d, value)
+	return s.setDelivery(ctx, d, value)
 }
 
-func (a *Archive) endDelivery(ctx context.Context, d *Delivery) error {
-	return a.setDelivery(ctx, d, nil)
+func (s *Deliverer) endDelivery(ctx context.Context, d *Delivery) error {
+	return s.setDelivery(ctx, d, nil)
 }
 
-func (a *Archive) setDelivery(ctx context.Context, d *Delivery, value []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
+func (s *Deliverer) setDelivery(ctx context.Context, d *Delivery, value []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	return a.propose(ctx, catalog.PutSetting{Key: d.setting(), Value: value})
+	return s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: d.setting(), Value: value})
 }
 
 // oweLoop notes what AEs are to be sent.
-func (a *Archive) oweLoop(ctx context.Context) {
-	a.tasks.Follow(ctx, &notify.Feed{Notices: NoticeStudies, Task: "studies", Page: a.tasks.Studies(catalog.ChangeStable, a.owe)})
+func (s *Deliverer) oweLoop(ctx context.Context) {
+	s.cfg.Tasks.Follow(ctx, &notify.Feed{Notices: catalog.NoticeStudies, Task: "studies", Page: s.cfg.Tasks.Studies(catalog.ChangeStable, s.owe)})
 }
 
 // owe notes a study that an AE's view covers, unless a node has that died before it could say so: the AE may have been sent it since.
-func (a *Archive) owe(ctx context.Context, _ *dimse.Client, ae string, c ChangeEntry) error {
-	covered, err := a.finder.Covers(ctx, Principal{Kind: PrincipalAE, Name: ae}, c.StudyInstanceUID)
+func (s *Deliverer) owe(ctx context.Context, _ *dimse.Client, ae string, c catalog.ChangeEntry) error {
+	covered, err := s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, c.StudyInstanceUID)
 	if err != nil || !covered {
 		return err
 	}
 	d := &Delivery{AE: ae, Number: c.Number, Study: c.StudyInstanceUID, Since: c.At}
-	return a.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
+	return s.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
 		if len(was) > 0 {
 			return nil, catalog.ErrUnchanged
 		}
@@ -184,42 +225,42 @@ func (a *Archive) owe(ctx context.Context, _ *dimse.Client, ae string, c ChangeE
 }
 
 // deliveryLoop sends AEs what they are owed, those that this node looks after.
-func (a *Archive) deliveryLoop(ctx context.Context) {
-	if a.cfg.Send == nil || a.cfg.Call == nil {
+func (s *Deliverer) deliveryLoop(ctx context.Context) {
+	if s.cfg.Send == nil || s.cfg.Call == nil {
 		return
 	}
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	var rests aeRests
-	looked, rest := a.cfg.Now(), 0
-	for range a.settledTicks(ctx, sealTick) {
-		if now := a.cfg.Now(); now.Sub(looked) >= deliveredLook {
+	looked, rest := s.cfg.Now(), 0
+	for range s.cfg.Ring.SettledTicks(ctx, deliveryTick) {
+		if now := s.cfg.Now(); now.Sub(looked) >= deliveredLook {
 			looked = now
-			if err := a.forgetDelivered(ctx); err != nil && ctx.Err() == nil {
-				a.cfg.Log.Warn("what AEs were sent long ago is still noted", "err", err)
+			if err := s.forgetDelivered(ctx); err != nil && ctx.Err() == nil {
+				s.cfg.Log.Warn("what AEs were sent long ago is still noted", "err", err)
 			}
 		}
 		if rest--; rest >= 0 {
 			continue
 		}
-		began := a.cfg.Now()
-		due, err := a.dueDeliveries(ctx, deliveriesAtOnce, func(ae string) bool {
-			return !rests.until(ae).After(began) && a.runsHere(deliveryErrand(ae), place.NodeID{}) && !a.tasks.IsRunning(deliveryErrand(ae))
+		began := s.cfg.Now()
+		due, err := s.dueDeliveries(ctx, deliveriesAtOnce, func(ae string) bool {
+			return !rests.until(ae).After(began) && s.cfg.Ring.Owns(deliveryErrand(ae), place.NodeID{}) && !s.cfg.Tasks.IsRunning(deliveryErrand(ae))
 		})
 		if err != nil && ctx.Err() == nil {
-			a.cfg.Log.Error("not known what AEs are owed", "err", err)
+			s.cfg.Log.Error("not known what AEs are owed", "err", err)
 		}
-		rest = int(min(deliveryLookShare*a.cfg.Now().Sub(began), deliveryLookMax) / sealTick)
+		rest = int(min(deliveryLookShare*s.cfg.Now().Sub(began), deliveryLookMax) / deliveryTick)
 		for ae, list := range due {
 			name := deliveryErrand(ae)
-			if !a.tasks.Enter(name) {
+			if !s.cfg.Tasks.Enter(name) {
 				continue
 			}
 			sending.Add(1)
 			go func() { // ends with its list or ctx; the loop waits for it
 				defer sending.Done()
-				defer a.tasks.Leave(name)
-				rests.note(ae, a.cfg.Now, a.deliverAll(ctx, list))
+				defer s.cfg.Tasks.Leave(name)
+				rests.note(ae, s.cfg.Now, s.deliverAll(ctx, list))
 			}()
 		}
 	}
@@ -229,7 +270,7 @@ func deliveryErrand(ae string) string { return "deliveries " + ae }
 
 // dueDeliveries returns what is to be sent now to the AEs that are served, so many to each at most: the oldest first, but behind them those that failed
 // before, since one on which the AE breaks down would keep all others from it.
-func (a *Archive) dueDeliveries(ctx context.Context, most int, served func(ae string) bool) (map[string][]Delivery, error) {
+func (s *Deliverer) dueDeliveries(ctx context.Context, most int, served func(ae string) bool) (map[string][]Delivery, error) {
 	first := func(list []Delivery) []Delivery {
 		slices.SortFunc(list, func(x, y Delivery) int { return cmp.Or(cmp.Compare(x.Tries, y.Tries), cmp.Compare(x.Number, y.Number)) })
 		return list[:min(most, len(list))]
@@ -241,8 +282,8 @@ func (a *Archive) dueDeliveries(ctx context.Context, most int, served func(ae st
 		}
 		return asked[d.AE]
 	}
-	due, now := map[string][]Delivery{}, a.cfg.Now()
-	for d, err := range a.eachDelivery(ctx, wanted) {
+	due, now := map[string][]Delivery{}, s.cfg.Now()
+	for d, err := range s.eachDelivery(ctx, wanted) {
 		if err != nil {
 			return nil, err
 		}
@@ -260,7 +301,7 @@ func (a *Archive) dueDeliveries(ctx context.Context, most int, served func(ae st
 }
 
 // deliverAll sends an AE studies, one after the other. It returns an error when the AE cannot be reached.
-func (a *Archive) deliverAll(ctx context.Context, list []Delivery) error {
+func (s *Deliverer) deliverAll(ctx context.Context, list []Delivery) error {
 	latest := map[string]uint64{}
 	for _, d := range list {
 		latest[d.Study] = max(latest[d.Study], d.Number)
@@ -268,12 +309,12 @@ func (a *Archive) deliverAll(ctx context.Context, list []Delivery) error {
 	for i := range list {
 		d := &list[i]
 		if d.Number < latest[d.Study] { // it is sent with what came later
-			_ = a.endDelivery(ctx, d) // or else sent twice
+			_ = s.endDelivery(ctx, d) // or else sent twice
 			continue
 		}
-		err := a.deliver(ctx, d)
+		err := s.deliver(ctx, d)
 		if err != nil && ctx.Err() == nil {
-			a.cfg.Log.Warn("study not delivered, will be tried again", "ae", d.AE, "tries", d.Tries, "err", err)
+			s.cfg.Log.Warn("study not delivered, will be tried again", "ae", d.AE, "tries", d.Tries, "err", err)
 		}
 		var refused *dimse.StatusError
 		if err != nil && !errors.Is(err, ErrNotTaken) && !errors.As(err, &refused) {
@@ -316,17 +357,17 @@ func (r *aeRests) note(ae string, now func() time.Time, err error) {
 }
 
 // deliver sends what an AE does not have of a study, and asks for its commitment where the AE's record says so.
-func (a *Archive) deliver(ctx context.Context, d *Delivery) error {
-	ae, _ := a.AE(d.AE)
-	if ae.Notices&NoticeStudies == 0 { // it is not wanted any more
-		return a.endDelivery(ctx, d)
+func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
+	ae, _ := s.cfg.Directory.Lookup(d.AE)
+	if ae.Notices&catalog.NoticeStudies == 0 { // it is not wanted any more
+		return s.endDelivery(ctx, d)
 	}
-	committed := ae.Notices&NoticeCommitment != 0
-	all, err := a.deliverable(ctx, d)
+	committed := ae.Notices&catalog.NoticeCommitment != 0
+	all, err := s.deliverable(ctx, d)
 	if err != nil {
 		return err
 	}
-	has, err := a.delivered(d, committed)
+	has, err := s.delivered(d, committed)
 	if err != nil {
 		return err
 	}
@@ -335,36 +376,36 @@ func (a *Archive) deliver(ctx context.Context, d *Delivery) error {
 		list = append(list, dimse.Reference{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID})
 	}
 	if len(list) == 0 {
-		return a.endDelivery(ctx, d)
+		return s.endDelivery(ctx, d)
 	}
-	d.Tries, d.At, d.Why, d.Asked, d.Named, d.Sent = d.Tries+1, a.cfg.Now(), "", nil, nil, joined(studyParts(all))
-	if err := a.saveDelivery(ctx, d); err != nil { // an island would send it again and again
+	d.Tries, d.At, d.Why, d.Asked, d.Named, d.Sent = d.Tries+1, s.cfg.Now(), "", nil, nil, joined(studyParts(all))
+	if err := s.saveDelivery(ctx, d); err != nil { // an island would send it again and again
 		return err
 	}
 	for part := range slices.Chunk(list, deliveryPart) {
-		if err = a.cfg.Send(ctx, d.AE, part); err != nil {
+		if err = s.cfg.Send(ctx, d.AE, part); err != nil {
 			break
 		}
 	}
 	switch {
 	case err == nil && !committed:
-		return errors.Join(a.noteDelivered(ctx, d, false, studyParts(all)), a.endDelivery(ctx, d))
+		return errors.Join(s.noteDelivered(ctx, d, false, studyParts(all)), s.endDelivery(ctx, d))
 	case err == nil:
-		err = a.askCommitment(ctx, d, list)
+		err = s.askCommitment(ctx, d, list)
 	}
 	if err == nil {
 		return nil
 	}
 	if d.Tries == deliveryTriesMax {
-		a.cfg.Log.Error("an AE does not take a study that it is owed; tried once a day from now on", "ae", d.AE, "err", err)
+		s.cfg.Log.Error("an AE does not take a study that it is owed; tried once a day from now on", "ae", d.AE, "err", err)
 	}
 	d.Why, d.Asked, d.Named = notify.Reason(err), nil, nil
-	return errors.Join(err, a.saveDelivery(ctx, d))
+	return errors.Join(err, s.saveDelivery(ctx, d))
 }
 
 // deliverable lists what is shown of a study, but for what came from the AE itself.
-func (a *Archive) deliverable(ctx context.Context, d *Delivery) (list []*Instance, err error) {
-	for in, err := range a.Instances(ctx, Principal{Kind: PrincipalSystem}, Selection{StudyInstanceUIDs: []string{d.Study}}) {
+func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (list []*retrieve.Instance, err error) {
+	for in, err := range s.cfg.Queries.Instances(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{d.Study}}) {
 		if err != nil {
 			return nil, err
 		}
@@ -377,11 +418,11 @@ func (a *Archive) deliverable(ctx context.Context, d *Delivery) (list []*Instanc
 
 // askCommitment asks an AE to take charge of what it was sent (PS3.4 §J.3.2). What is asked is written down first: the report may come to any node, and before the
 // AE has answered the request.
-func (a *Archive) askCommitment(ctx context.Context, d *Delivery, list []dimse.Reference) error {
+func (s *Deliverer) askCommitment(ctx context.Context, d *Delivery, list []dimse.Reference) error {
 	var requests []*dimse.CommitmentRequest
 	d.Named = map[string][]byte{}
 	for part := range slices.Chunk(list, commitmentReferences) {
-		uid, err := a.NewUID()
+		uid, err := dicom.NewUID(s.cfg.Rand)
 		if err != nil {
 			return err
 		}
@@ -389,16 +430,16 @@ func (a *Archive) askCommitment(ctx context.Context, d *Delivery, list []dimse.R
 		d.Asked = append(d.Asked, uid)
 		d.Named[uid] = digestOfNamed(part)
 	}
-	if err := a.saveDelivery(ctx, d); err != nil {
+	if err := s.saveDelivery(ctx, d); err != nil {
 		return err
 	}
 	open := len(requests)
-	client, err := a.cfg.Call(ctx, Call{Title: d.AE, Contexts: []dul.ProposedContext{dimse.CommitmentContext(1)}, Notify: func(ctx context.Context, r *dimse.NRequest) dimse.NResponse {
+	client, err := s.cfg.Call(ctx, notify.Call{Title: d.AE, Contexts: []dul.ProposedContext{dimse.CommitmentContext(1)}, Notify: func(ctx context.Context, r *dimse.NRequest) dimse.NResponse {
 		result, err := dimse.ParseCommitmentResult(r.Dataset)
 		if r.Field != dimse.NEventRQ || err != nil {
 			return dimse.NResponse{Status: dimse.StatusInvalidArgument}
 		}
-		if err := a.TakeCommitment(ctx, d.AE, result); err != nil {
+		if err := s.TakeCommitment(ctx, d.AE, result); err != nil {
 			return dimse.NResponse{Status: dimse.StatusProcessingFailure}
 		}
 		open--
@@ -418,7 +459,7 @@ func (a *Archive) askCommitment(ctx context.Context, d *Delivery, list []dimse.R
 	}
 	for looks := commitmentStay / commitmentStayLook; open > 0 && looks > 0; looks-- { // some report on the same association, and at once
 		arrived, err := client.Listen(ctx, commitmentStayLook)
-		if err != nil || !arrived && !a.awaitsReport(d) {
+		if err != nil || !arrived && !s.awaitsReport(d) {
 			break
 		}
 	}
@@ -427,8 +468,8 @@ func (a *Archive) askCommitment(ctx context.Context, d *Delivery, list []dimse.R
 }
 
 // awaitsReport reports whether an AE that was asked to take charge of a study has not answered yet, at any node.
-func (a *Archive) awaitsReport(d *Delivery) bool {
-	value, err := a.catalog.Setting(d.setting())
+func (s *Deliverer) awaitsReport(d *Delivery) bool {
+	value, err := s.cfg.Catalog.Setting(d.setting())
 	now, derr := newDelivery(d.setting(), value)
 	return err == nil && derr == nil && len(now.Asked) > 0
 }
@@ -444,38 +485,40 @@ func digestOfNamed(list []dimse.Reference) []byte {
 	return sum[:]
 }
 
-// TakeCommitment takes the report of an AE that was asked for Storage Commitment; from is the title under which it called, or was called. What it did not take charge
-// of it is sent again, and everything where it did not name what it was asked for. A transaction that nobody waits for is not looked at: its report may have come
-// twice. ErrDenied when another AE was asked; an error, too, without a quorum, as it could not be noted.
-func (a *Archive) TakeCommitment(ctx context.Context, from string, r *dimse.CommitmentResult) error {
-	if err := a.fresh(ctx); err != nil { // the request may not be known here yet
+// TakeCommitment records the Storage Commitment report of the AE with the title from. Instances
+// that the AE did not commit are sent again, and the whole study if the report names other
+// instances than the request. A report of an unknown transaction is ignored, because it may be a
+// repeat. The error wraps status.ErrDenied if another AE was asked. Without a quorum the report
+// cannot be recorded, which is also an error.
+func (s *Deliverer) TakeCommitment(ctx context.Context, from string, r *dimse.CommitmentResult) error {
+	if err := s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil { // the request may not be known here yet
 		return err
 	}
-	d, err := a.askedIn(ctx, r.TransactionUID)
+	d, err := s.askedIn(ctx, r.TransactionUID)
 	if d == nil {
 		return err
 	}
 	if d.AE != from {
-		return fmt.Errorf("%w: another AE was asked for this Storage Commitment", ErrDenied)
+		return fmt.Errorf("%w: another AE was asked for this Storage Commitment", status.ErrDenied)
 	}
 	why := ""
 	switch {
 	case len(r.Failed) > 0:
 		why = fmt.Sprintf("it did not take charge of %d instances (%04XH)", len(r.Failed), r.Failed[0].Reason)
-		a.cfg.Log.Warn("AE did not take charge of some instances, they are sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Failed), "reason", fmt.Sprintf("%04X", r.Failed[0].Reason))
+		s.cfg.Log.Warn("AE did not take charge of some instances, they are sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Failed), "reason", fmt.Sprintf("%04X", r.Failed[0].Reason))
 	case !bytes.Equal(digestOfNamed(r.Committed), d.Named[r.TransactionUID]):
-		a.cfg.Log.Warn("AE reported Storage Commitment of other instances than it was asked for, the study is sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Committed))
-		return a.noteReport(ctx, d, r.TransactionUID, "its Storage Commitment report does not name the instances that it was asked for")
+		s.cfg.Log.Warn("AE reported Storage Commitment of other instances than it was asked for, the study is sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Committed))
+		return s.noteReport(ctx, d, r.TransactionUID, "its Storage Commitment report does not name the instances that it was asked for")
 	}
-	if err := a.noteCommitted(ctx, d, r.Committed); err != nil {
+	if err := s.noteCommitted(ctx, d, r.Committed); err != nil {
 		return err
 	}
-	return a.noteReport(ctx, d, r.TransactionUID, why)
+	return s.noteReport(ctx, d, r.TransactionUID, why)
 }
 
 // askedIn returns the delivery that waits for the report of a transaction, nil when none does.
-func (a *Archive) askedIn(ctx context.Context, transaction string) (*Delivery, error) {
-	for d, err := range a.eachDelivery(ctx, func(_ *Delivery, value []byte) bool { return bytes.Contains(value, []byte(transaction)) }) {
+func (s *Deliverer) askedIn(ctx context.Context, transaction string) (*Delivery, error) {
+	for d, err := range s.eachDelivery(ctx, func(_ *Delivery, value []byte) bool { return bytes.Contains(value, []byte(transaction)) }) {
 		if err != nil {
 			return nil, err
 		}
@@ -488,8 +531,8 @@ func (a *Archive) askedIn(ctx context.Context, transaction string) (*Delivery, e
 
 // noteReport notes that an AE has reported a transaction, and why a study is to be sent again; "": it is not for that. With the last one the AE is owed nothing.
 // Reports of the others may come to other nodes at the same time.
-func (a *Archive) noteReport(ctx context.Context, d *Delivery, transaction, why string) error {
-	return a.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
+func (s *Deliverer) noteReport(ctx context.Context, d *Delivery, transaction, why string) error {
+	return s.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
 		if len(was) == 0 {
 			return nil, catalog.ErrUnchanged
 		}
@@ -500,7 +543,7 @@ func (a *Archive) noteReport(ctx context.Context, d *Delivery, transaction, why 
 		case !slices.Contains(now.Asked, transaction):
 			return nil, catalog.ErrUnchanged
 		case why != "":
-			now.Asked, now.Named, now.At, now.Why = nil, nil, a.cfg.Now(), why
+			now.Asked, now.Named, now.At, now.Why = nil, nil, s.cfg.Now(), why
 			return json.Marshal(now)
 		}
 		now.Asked = slices.DeleteFunc(now.Asked, func(uid string) bool { return uid == transaction })
@@ -511,9 +554,9 @@ func (a *Archive) noteReport(ctx context.Context, d *Delivery, transaction, why 
 	})
 }
 
-// updateSetting is catalog.UpdateSetting within offerTimeout.
-func (a *Archive) updateSetting(ctx context.Context, key string, change func(was []byte) ([]byte, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
+// updateSetting is catalog.UpdateSetting within proposeTimeout.
+func (s *Deliverer) updateSetting(ctx context.Context, key string, change func(was []byte) ([]byte, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	return a.catalog.UpdateSetting(ctx, Principal{Kind: PrincipalNode, Node: a.cfg.Self}, key, change)
+	return s.cfg.Catalog.UpdateSetting(ctx, s.cfg.Ring.AsNode(), key, change)
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package exchange
 
 import (
 	"cmp"
@@ -8,38 +8,62 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
 // Studies come from other archives by C-GET, or by C-MOVE to this ring where the other one takes no C-GET. Which instances there are it is asked first, so that
 // only what is missing is sent, and what came is looked up here and not believed to a counter.
 
+// FetcherConfig is what a Fetcher is made with.
+type FetcherConfig struct {
+	Guard   *access.Guard
+	Catalog *catalog.Catalog
+	Backlog *backlog.Queue
+	Ingest  *ingest.Service
+	Call    notify.Dialer
+	// AETitle is the title under which other archives know this ring as a C-MOVE destination.
+	AETitle string
+	Now     func() time.Time
+}
+
+// A Fetcher searches other archives and copies studies from them. Every method requires the
+// principal to be an admin, and writes an audit record. It is safe for concurrent use.
+type Fetcher struct{ cfg FetcherConfig }
+
+// NewFetcher returns a Fetcher.
+func NewFetcher(cfg FetcherConfig) *Fetcher { return &Fetcher{cfg: cfg} }
+
 // callArchive opens an association on which another archive can be asked what it has and told to send it.
-func (a *Archive) callArchive(ctx context.Context, ae string) (*dimse.Client, error) {
-	call := Call{Title: ae, Patience: fetchPatience}
+func (s *Fetcher) callArchive(ctx context.Context, ae string) (*dimse.Client, error) {
+	call := notify.Call{Title: ae, Patience: fetchPatience}
 	for i, class := range []string{dimse.StudyRootFind, dimse.StudyRootGet, dimse.StudyRootMove} {
-		call.Contexts = append(call.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: class, TransferSyntaxes: plainSyntaxes})
+		call.Contexts = append(call.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: class, TransferSyntaxes: PlainSyntaxes})
 	}
-	client, err := a.cfg.Call(ctx, call)
+	client, err := s.cfg.Call(ctx, call)
 	if err != nil {
 		return nil, err
 	}
 	if !client.Accepts(dimse.StudyRootFind, "") {
 		client.Close()
-		return nil, fmt.Errorf("%w: the AE answers no C-FIND at the Study Root", ErrUnsupported)
+		return nil, fmt.Errorf("%w: the AE answers no C-FIND at the Study Root", status.ErrUnsupported)
 	}
 	return client, nil
 }
 
-var plainSyntaxes = []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}
+var PlainSyntaxes = []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}
 
 // FetchRequest asks for a study of another archive.
 type FetchRequest struct {
-	Principal        Principal
+	Principal        catalog.Principal
 	AE               string // title of its record
 	StudyInstanceUID string
 	// By is FetchByGet or FetchByMove; empty: the first of them that the AE takes.
@@ -75,26 +99,31 @@ type NotFetched struct {
 	Why            string `json:"why"`
 }
 
-// Fetch brings what is missing here of a study from another archive, through the same door as what that would store itself: its record has to let it store. It
-// may be repeated at any time. progress, if not nil, is told how far it is. Errors: ErrDenied, ErrNotFound when the AE has no such study or no address,
-// ErrUnsupported, ErrLimit, those of Ready and of Config.Call, *dimse.StatusError; what becomes of single instances is in the result.
-func (a *Archive) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (result Fetched, err error) {
-	c := access{act: ActionAdmin, study: r.StudyInstanceUID, outcome: "fetch from " + r.AE, began: a.cfg.Now()}
+// Fetch copies the missing instances of a study from another archive. The AE's record must allow it
+// to store. progress, if not nil, is called as instances arrive. Failures of single instances are
+// in the result.
+//
+// Errors: status.ErrDenied; status.ErrNotFound if the AE has no such study or no address;
+// status.ErrUnsupported; status.ErrLimit; those of backlog.Queue.Ready and of the dialer;
+// *dimse.StatusError.
+func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (result Fetched, err error) {
+	c, err := s.cfg.Guard.Begin(r.Principal, access.Admin)
+	c.Study, c.Outcome = r.StudyInstanceUID, "fetch from "+r.AE
 	defer func() {
-		c.instances = result.Received
-		a.record(ctx, &c, err)
+		c.Instances = result.Received
+		c.End(ctx, err)
 	}()
-	f := &fetch{archive: a, FetchRequest: r, progress: progress, result: Fetched{Study: r.StudyInstanceUID}, refused: map[string]string{}, beside: map[string]bool{}}
-	if c.who, err = a.permit(r.Principal, ActionAdmin); err != nil {
+	f := &fetch{cfg: &s.cfg, FetchRequest: r, progress: progress, result: Fetched{Study: r.StudyInstanceUID}, refused: map[string]string{}, beside: map[string]bool{}}
+	if err != nil {
 		return f.result, err
 	}
 	if !dicom.UsableUID(r.StudyInstanceUID) {
-		return f.result, fmt.Errorf("%w: the study is not named by a UID", ErrMalformed)
+		return f.result, fmt.Errorf("%w: the study is not named by a UID", status.ErrMalformed)
 	}
-	if err := a.Ready(); err != nil { // the other archive would send all for nothing
+	if err := s.cfg.Backlog.Ready(); err != nil { // the other archive would send all for nothing
 		return f.result, err
 	}
-	conn := queryConn(a, r.AE)
+	conn := s.queryConn(r.AE)
 	defer conn.Close(ctx)
 	client, err := conn.Client(ctx)
 	if err != nil {
@@ -103,7 +132,7 @@ func (a *Archive) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 	takes := map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
 	contents, err := remote.ContentsOf(ctx, conn, r.StudyInstanceUID)
 	if err != nil {
-		return f.result, listingError(err)
+		return f.result, ListingError(err)
 	}
 	conn.Close(ctx)
 	for _, in := range contents.Instances {
@@ -133,7 +162,7 @@ func (a *Archive) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 		}
 	}
 	if len(f.missing) > 0 && f.result.By == "" {
-		err = fmt.Errorf("%w: the AE does not take %s", ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
+		err = fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
 	}
 	return f.result, err
 }
@@ -141,7 +170,7 @@ func (a *Archive) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 // fetch is a study on its way here.
 type fetch struct {
 	FetchRequest
-	archive  *Archive
+	cfg      *FetcherConfig
 	progress func(Fetched)
 	listed   []listedInstance
 	missing  []listedInstance
@@ -157,14 +186,14 @@ type listedInstance struct{ series, class, uid string }
 
 // compare returns those of the instances that are neither here nor deleted, and how many were deleted.
 func (f *fetch) compare(ctx context.Context, list []listedInstance) (missing []listedInstance, deleted int, err error) {
-	r, done, err := f.archive.backlog.ReaderOf(ctx, aboutStudy(f.StudyInstanceUID))
+	r, done, err := f.cfg.Backlog.ReaderOf(ctx, backlog.AboutStudy(f.StudyInstanceUID))
 	if err != nil {
 		return nil, 0, err
 	}
 	defer done()
 	for _, in := range list {
 		versions, err := r.Locate(ctx, in.uid)
-		if err != nil && !isNotFound(err) {
+		if err != nil && !status.IsNotFound(err) {
 			return nil, 0, err
 		}
 		if slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.State != catalog.VersionLimbo }) {
@@ -186,13 +215,13 @@ func (f *fetch) compare(ctx context.Context, list []listedInstance) (missing []l
 // units are the identifiers by which all that is missing is asked for: the study where nothing of it is here, else each series that is not whole.
 func (f *fetch) units() (units []*dicom.Dataset) {
 	if len(f.missing) == len(f.listed) {
-		return []*dicom.Dataset{itemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, f.StudyInstanceUID)}
+		return []*dicom.Dataset{dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, f.StudyInstanceUID)}
 	}
 	last := ""
 	for _, in := range f.missing { // in the order of their series
 		if in.series != last {
 			last = in.series
-			units = append(units, itemWith(dicom.QueryRetrieveLevel, "SERIES", dicom.StudyInstanceUID, f.StudyInstanceUID, dicom.SeriesInstanceUID, last))
+			units = append(units, dicom.ItemWith(dicom.QueryRetrieveLevel, "SERIES", dicom.StudyInstanceUID, f.StudyInstanceUID, dicom.SeriesInstanceUID, last))
 		}
 	}
 	return units
@@ -201,13 +230,13 @@ func (f *fetch) units() (units []*dicom.Dataset) {
 // retrieve asks for unit after unit and returns the first thing that went wrong; what the AE could not send of one is no reason not to ask for the next.
 func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	f.sent = 0
-	call := Call{Title: f.AE, Patience: fetchPatience}
+	call := notify.Call{Title: f.AE, Patience: fetchPatience}
 	if f.result.By == FetchByGet {
 		call.Contexts, call.Roles = fetchContexts(f.missing)
 	} else {
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
+		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: PlainSyntaxes}}
 	}
-	client, err := f.archive.cfg.Call(ctx, call)
+	client, err := f.cfg.Call(ctx, call)
 	if err != nil {
 		return err
 	}
@@ -228,7 +257,7 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 }
 
 func (f *fetch) unknownDestination() error {
-	return fmt.Errorf("it does not know this ring as a destination (%04XH): register the title %s there, with the address of a node", dimse.StatusUnknownDestination, f.archive.cfg.AETitle)
+	return fmt.Errorf("it does not know this ring as a destination (%04XH): register the title %s there, with the address of a node", dimse.StatusUnknownDestination, f.cfg.AETitle)
 }
 
 // unit has what an identifier names sent here: on the same association, or as to any AE to the node at which the other archive knows this ring.
@@ -241,7 +270,7 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, keys *dicom.Data
 		f.came(before + int(r.Counters.Completed) + int(r.Counters.Warning))
 		return true
 	}
-	r, err := client.Move(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.archive.cfg.AETitle}, count)
+	r, err := client.Move(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle}, count)
 	count(r)
 	return r, err
 }
@@ -252,14 +281,14 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 		f.came(f.sent + 1)
 		return dimse.StoreResponse{}
 	}
-	sender := Principal{Kind: PrincipalAE, Name: f.AE}
-	_, err := f.archive.Put(ctx, PutRequest{
+	sender := catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}
+	_, err := f.cfg.Ingest.Put(ctx, ingest.PutRequest{
 		Principal: sender, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance, TransferSyntaxUID: r.Syntax, Body: r.Data,
-		CallingAE: f.AE, Issuer: cmp.Or(f.archive.sender(sender).Issuer, f.Issuer),
+		CallingAE: f.AE, Issuer: cmp.Or(f.cfg.Guard.Directory().Sender(sender).Issuer, f.Issuer),
 	})
 	if err != nil {
-		f.refused[r.SOPInstance] = "this node did not take it: " + Kind(err) + "; " + Remedy(err)
-		return dimse.StoreResponse{Status: DIMSEStatus(err)}
+		f.refused[r.SOPInstance] = "this node did not take it: " + status.Kind(err) + "; " + status.Remedy(err)
+		return dimse.StoreResponse{Status: status.DIMSE(err)}
 	}
 	f.came(f.sent + 1)
 	return dimse.StoreResponse{}
@@ -277,7 +306,7 @@ func (f *fetch) came(sent int) {
 
 // conclude says what is here now, whatever went wrong. What another node of the ring took is known here a moment later.
 func (f *fetch) conclude(ctx context.Context, wrong error) error {
-	asked, late, beside := f.missing, f.archive.cfg.Now().Add(fetchSettle), -len(f.missing)
+	asked, late, beside := f.missing, f.cfg.Now().Add(fetchSettle), -len(f.missing)
 	series := map[string]bool{} // asked for whole
 	for _, in := range asked {
 		series[in.series] = true
@@ -293,7 +322,7 @@ func (f *fetch) conclude(ctx context.Context, wrong error) error {
 			return errors.Join(wrong, err)
 		}
 		f.missing, f.result.Received = missing, len(asked)-len(missing)
-		if len(missing) == 0 || f.result.By == FetchByGet || f.result.Received+beside >= f.sent || !f.archive.cfg.Now().Before(late) {
+		if len(missing) == 0 || f.result.By == FetchByGet || f.result.Received+beside >= f.sent || !f.cfg.Now().Before(late) {
 			break
 		}
 		select {
@@ -340,7 +369,7 @@ func fetchContexts(list []listedInstance) (contexts []dul.ProposedContext, roles
 	}
 	const room = 127 // of 128 contexts (PS3.8 §9.3.2.2), one is for C-GET
 	classes = classes[:min(len(classes), room)]
-	contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: plainSyntaxes}}
+	contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: PlainSyntaxes}}
 	for _, class := range classes {
 		roles = append(roles, dul.Role{SOPClass: class, SCP: true})
 		rest := fetchSyntaxes

@@ -1,4 +1,4 @@
-package dicomsvc
+package exchange
 
 import (
 	"context"
@@ -7,9 +7,12 @@ import (
 	"iter"
 	"strings"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
 )
 
 // An UnprovenError follows the last study of a list that may be incomplete. Its text names no patient.
@@ -26,16 +29,16 @@ var errStopped = errors.New("the caller wants no more studies")
 // If that fails, the last error is an *UnprovenError.
 //
 // An archive may ignore a key that it does not support (PS3.4 §C.2.2.1.3) and answer with
-// everything: that is ErrUnsupported. Other errors: ErrDenied, ErrLimit, those of Config.Call,
+// everything: that is ErrUnsupported. Other errors: ErrDenied, ErrLimit, those of the dialer,
 // *dimse.StatusError.
-func (a *Archive) FindAt(ctx context.Context, p Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
+func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
-		c := access{act: ActionAdmin, outcome: "find at " + ae, began: a.cfg.Now()}
-		var err error
-		defer func() { a.record(ctx, &c, err) }()
-		conn := queryConn(a, ae)
+		c, err := s.cfg.Guard.Begin(p, access.Admin)
+		c.Outcome = "find at " + ae
+		defer func() { c.End(ctx, err) }()
+		conn := s.queryConn(ae)
 		defer conn.Close(ctx)
-		if c.who, err = a.permit(p, ActionAdmin); err == nil {
+		if err == nil {
 			_, err = conn.Client(ctx)
 		}
 		if err != nil {
@@ -46,7 +49,7 @@ func (a *Archive) FindAt(ctx context.Context, p Principal, ae string, keys *dico
 			if wanted, err := searched(keys, study); !wanted {
 				return err
 			}
-			if c.instances++; !yield(study, nil) {
+			if c.Instances++; !yield(study, nil) {
 				return errStopped
 			}
 			return nil
@@ -57,7 +60,7 @@ func (a *Archive) FindAt(ctx context.Context, p Principal, ae string, keys *dico
 		if errors.Is(err, errStopped) {
 			err = nil
 		} else if err != nil {
-			yield(nil, fmt.Errorf("search at %s: %w", ae, listingError(err)))
+			yield(nil, fmt.Errorf("search at %s: %w", ae, ListingError(err)))
 		}
 	}
 }
@@ -81,23 +84,23 @@ func searched(keys, study *dicom.Dataset) (wanted bool, err error) {
 				continue
 			}
 		}
-		return false, fmt.Errorf("%w: the AE does not search by %s: leave it out", ErrUnsupported, key.Tag.Keyword())
+		return false, fmt.Errorf("%w: the AE does not search by %s: leave it out", status.ErrUnsupported, key.Tag.Keyword())
 	}
 	return wanted, nil
 }
 
 // queryConn returns a connection for queries at the Study Root of an AE. It dials when it is first used.
-func queryConn(a *Archive, ae string) *remote.Conn {
-	return remote.NewConn(func(ctx context.Context) (*dimse.Client, error) { return a.callArchive(ctx, ae) }, dimse.StudyRootFind)
+func (s *Fetcher) queryConn(ae string) *remote.Conn {
+	return remote.NewConn(func(ctx context.Context) (*dimse.Client, error) { return s.callArchive(ctx, ae) }, dimse.StudyRootFind)
 }
 
-// listingError gives an error of package remote the kind that this package's callers test for.
-func listingError(err error) error {
+// ListingError gives an error of package remote the kind that this package's callers test for.
+func ListingError(err error) error {
 	switch {
 	case errors.Is(err, remote.ErrNoStudy):
-		return fmt.Errorf("%w: %w", ErrNotFound, err)
+		return fmt.Errorf("%w: %w", status.ErrNotFound, err)
 	case errors.Is(err, remote.ErrTooMany):
-		return fmt.Errorf("%w: %w", ErrLimit, err)
+		return fmt.Errorf("%w: %w", status.ErrLimit, err)
 	}
 	return err
 }
