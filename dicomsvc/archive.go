@@ -12,6 +12,7 @@ import (
 	gate "osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/ingest"
@@ -131,7 +132,7 @@ type Archive struct {
 	ring    *cluster.View
 
 	tasks       *notify.Runner
-	commitments commitments
+	commitments *commitment.Service
 	repairer    *repair.Repairer
 	scrubber    *repair.Scrubber
 	copier      *offsite.Copier
@@ -171,7 +172,6 @@ func Open(cfg Config) (*Archive, error) {
 	a.tasks = notify.New(notify.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Directory: cfg.Directory, Call: cfg.Call, AETitle: cfg.AETitle, Now: cfg.Now, Log: cfg.Log,
 	})
-	a.commitments.init()
 	a.scrubber = repair.NewScrubber(a.scrubberConfig())
 	store, err := cfg.Store(Callbacks{
 		Held: a.backlog.HeldForPeer, BadShard: a.badShard, Damaged: a.scrubber.NoteDamage, Arrived: a.meter.Arrive,
@@ -183,6 +183,10 @@ func Open(cfg Config) (*Archive, error) {
 	a.store = store
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
+	})
+	a.commitments = commitment.New(commitment.Config{
+		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Meter: &a.meter, Backlog: a.backlog, Source: a.source, Tasks: a.tasks,
+		Call: cfg.Call, Floor: cfg.CommitFloor, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.warmer = seal.NewWarmer(a.warmerConfig())
 	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warmer.NoteRead})
@@ -218,7 +222,7 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workLoop, a.commitmentLoop, a.tasks.AnnounceStudies, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
+		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workLoop, a.commitments.Run, a.tasks.AnnounceStudies, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
 		a.repairer.Run, a.warmer.Run,
 	} {
 		a.wait.Add(1)
@@ -269,6 +273,9 @@ func (a *Archive) Scrubber() *repair.Scrubber { return a.scrubber }
 
 // Offsite returns the service that keeps the off-ring copy.
 func (a *Archive) Offsite() *offsite.Copier { return a.copier }
+
+// Commitment returns the service that answers Storage Commitment requests.
+func (a *Archive) Commitment() *commitment.Service { return a.commitments }
 
 // Store returns the blob store, for the node's own status.
 func (a *Archive) Store() *erasure.Store { return a.store }

@@ -150,7 +150,7 @@ const ctClass = "1.2.840.10008.5.1.4.1.1.2"
 // ask sends a request at a node as the front end does; report as for RequestCommitment.
 func (m *member) ask(transaction string, report func(context.Context, *dimse.CommitmentResult) error, refs ...dimse.Reference) {
 	m.t.Helper()
-	answered, err := m.archive.RequestCommitment(context.Background(), dicomsvc.CommitmentRequest{
+	answered, err := m.archive.Commitment().Accept(context.Background(), dicomsvc.CommitmentRequest{
 		Principal: anyone, CallingAE: "CT1", CalledAE: "OSTEON",
 		CommitmentRequest: dimse.CommitmentRequest{TransactionUID: transaction, Instances: refs},
 	})
@@ -220,7 +220,7 @@ func TestCommitment(t *testing.T) {
 		t.Error("the modality was called although its association was there")
 	}
 	eventually(t, "every request answered", func() bool {
-		open, _, err := c.nodes[0].archive.OldestCommitment(context.Background())
+		open, _, err := c.nodes[0].archive.Commitment().Oldest(context.Background())
 		return err == nil && open == 0
 	})
 	if n := peer.reports(); n != 1 {
@@ -255,7 +255,7 @@ func TestCommitmentWaitsForQualityControl(t *testing.T) {
 	c.nodes[1].ask("1.9.8", nil, refs("1", "3")...)
 	waiting := func(n int) func() bool {
 		return func() bool {
-			list, err := archive.Commitments(ctx)
+			list, err := archive.Commitment().List(ctx)
 			if err != nil || len(list) != n {
 				return false
 			}
@@ -269,7 +269,7 @@ func TestCommitmentWaitsForQualityControl(t *testing.T) {
 	}
 	eventually(t, "both requests wait", waiting(2))
 	clock.jump(2 * time.Hour)
-	if open, oldest, err := archive.OldestCommitment(ctx); err != nil || open != 2 || clock.now().Sub(oldest) < 2*time.Hour {
+	if open, oldest, err := archive.Commitment().Oldest(ctx); err != nil || open != 2 || clock.now().Sub(oldest) < 2*time.Hour {
 		t.Errorf("%d requests, the oldest of %v, %v", open, oldest, err)
 	}
 	questions, err := archive.Questions(ctx, adminPerson)
@@ -316,7 +316,7 @@ func TestCommitmentWaitsForWhatIsLive(t *testing.T) {
 	c.nodes[2].shut()
 	c.nodes[0].ask("1.9.3", nil, dimse.Reference{SOPClass: ctClass, SOPInstance: "1.2.3.1.1"})
 	eventually(t, "the request waits for nodes", func() bool {
-		list, err := c.nodes[0].archive.Commitments(context.Background())
+		list, err := c.nodes[0].archive.Commitment().List(context.Background())
 		return err == nil && len(list) == 1 && list[0].State == "sealing" && list[0].Why != ""
 	})
 	clock.jump(time.Minute)
@@ -345,7 +345,7 @@ func TestCommitmentWaitsForLostDisks(t *testing.T) {
 	c.nodes[2].diskLost.Store(true)
 	c.nodes[0].ask("1.9.6", nil, dimse.Reference{SOPClass: ctClass, SOPInstance: "1.2.3.1.1"})
 	eventually(t, "the request waits", func() bool {
-		list, err := c.nodes[0].archive.Commitments(context.Background())
+		list, err := c.nodes[0].archive.Commitment().List(context.Background())
 		return err == nil && len(list) == 1 && list[0].State == "sealing" && list[0].Why != ""
 	})
 }
@@ -386,7 +386,7 @@ func TestF09CommitmentOutlivesItsNode(t *testing.T) {
 	eventually(t, "another node calls the modality", func() bool { return peer.calls.Load() > 0 })
 	eventually(t, "the failure is known at every node", func() bool {
 		for _, m := range c.nodes[1:] {
-			list, err := m.archive.Commitments(context.Background())
+			list, err := m.archive.Commitment().List(context.Background())
 			if err != nil || len(list) != 1 || list[0].State != "failing" {
 				return false
 			}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"osteon/dicomsvc/commitment"
+	"osteon/dicomsvc/dimse"
 	"osteon/raft/catalog"
 )
 
@@ -63,3 +65,18 @@ func (a *Archive) Damaged() int { return a.scrubber.Damaged() }
 
 // OldestRead is [repair.Scrubber.OldestRead].
 func (a *Archive) OldestRead() time.Time { return a.scrubber.OldestRead() }
+
+// RequestCommitment calls [commitment.Service.Accept].
+func (a *Archive) RequestCommitment(ctx context.Context, r commitment.Request) (answered func(report func(context.Context, *dimse.CommitmentResult) error), err error) {
+	return a.commitments.Accept(ctx, r)
+}
+
+// Commitments calls [commitment.Service.List].
+func (a *Archive) Commitments(ctx context.Context) ([]commitment.OpenRequest, error) {
+	return a.commitments.List(ctx)
+}
+
+// OldestCommitment calls [commitment.Service.Oldest].
+func (a *Archive) OldestCommitment(ctx context.Context) (open int, oldest time.Time, err error) {
+	return a.commitments.Oldest(ctx)
+}

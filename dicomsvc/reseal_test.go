@@ -225,7 +225,7 @@ func TestCommitmentOfWhatWasSealedWithoutASite(t *testing.T) {
 	}
 	c.nodes[0].ask("1.9.3", nil, dimse.Reference{SOPClass: ctClass, SOPInstance: "1.2.3.1.1"})
 	eventually(t, "the request waits", func() bool {
-		list, err := c.nodes[0].archive.Commitments(context.Background())
+		list, err := c.nodes[0].archive.Commitment().List(context.Background())
 		return err == nil && len(list) == 1 && list[0].State == "sealing" && list[0].Why != ""
 	})
 	c.nodes[2].start()

@@ -1,12 +1,9 @@
 package dicomsvc
 
 import (
-	"time"
-
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/seal"
-	"osteon/erasure/place"
 )
 
 // This file wires the background services that look after stored data.
@@ -14,7 +11,7 @@ import (
 func (a *Archive) sealConfig() seal.Config {
 	return seal.Config{
 		Policy: a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
-		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: commitDemand{a},
+		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: a.commitments,
 		Endangered: a.repairer.IsEndangered, Unrepairable: a.scrubber.IsUnrepairable,
 		LostShards: func() int { return a.repairer.Status().Awaited },
 		Now:        a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
@@ -50,13 +47,3 @@ func (a *Archive) offsiteConfig() offsite.Config {
 		Rebuilt: func() int64 { return a.repairer.Status().MadeBytes },
 	}
 }
-
-// commitDemand is the archive's seal.Commitments.
-type commitDemand struct{ a *Archive }
-
-func (d commitDemand) Wants(study string, now time.Time) bool {
-	return d.a.commitments.wants(study, now)
-}
-func (d commitDemand) WantedAt(now time.Time) []string { return d.a.commitments.wantedAt(now) }
-func (d commitDemand) Floor() place.Survive            { return d.a.commitFloor() }
-func (d commitDemand) Sealed()                         { d.a.commitments.somethingSealed() }

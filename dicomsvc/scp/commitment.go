@@ -33,7 +33,7 @@ func (s *Server) commitment(ctx context.Context, r *dimse.NRequest) dimse.NRespo
 		return refuse(dimse.StatusInvalidArgument, printable(err.Error()), dicom.TransactionUID, dicom.ReferencedSOPSequence)
 	}
 	from := callerOf(r.Session)
-	answered, err := s.cfg.Archive.RequestCommitment(ctx, dicomsvc.CommitmentRequest{
+	answered, err := s.cfg.Archive.Commitment().Accept(ctx, dicomsvc.CommitmentRequest{
 		Principal: from.principal, CallingAE: from.title, CalledAE: r.Session.Request().CalledAE, CommitmentRequest: *asked,
 	})
 	switch {

@@ -15,7 +15,7 @@ type CommitmentLine struct {
 }
 
 func (h *exchangeAPI) commitments(c call) ([]CommitmentLine, error) {
-	open, err := h.archive.Commitments(c.ctx)
+	open, err := h.archive.Commitment().List(c.ctx)
 	if err != nil {
 		return nil, err
 	}

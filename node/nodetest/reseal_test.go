@@ -54,7 +54,7 @@ func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 		}
 		s.ring.Await("people are told that a study sealed at one site is to survive more", func() bool { return told() != "" })
 		reports := make(chan *dimse.CommitmentResult, 1)
-		answered, err := archive.RequestCommitment(t.Context(), dicomsvc.CommitmentRequest{
+		answered, err := archive.Commitment().Accept(t.Context(), dicomsvc.CommitmentRequest{
 			Principal: storePrincipal, CallingAE: "TEST", CalledAE: "OSTEON", CommitmentRequest: dimse.CommitmentRequest{
 				TransactionUID: "2.25.1", Instances: []dimse.Reference{{SOPClass: objectClass, SOPInstance: wanted.uid}},
 			},

@@ -1,4 +1,4 @@
-package dicomsvc
+package commitment
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ import (
 // commitmentErrand names the errand of reporting to an AE.
 func commitmentErrand(ae string) string { return "commitment " + ae }
 
-// commitmentLoop looks after the open requests that are this node's, and reports those that are decided.
-func (a *Archive) commitmentLoop(ctx context.Context) {
+// Run assesses the open requests that this node owns and reports their results, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(commitmentTick)
 	defer tick.Stop()
 	var reporting sync.WaitGroup
@@ -31,31 +31,31 @@ func (a *Archive) commitmentLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-a.commitments.wake:
+		case <-s.commitments.wake:
 		}
-		if a.cfg.Settled != nil && !a.cfg.Settled() {
+		if !s.cfg.Ring.Settled() {
 			continue
 		}
-		open, err := a.openCommitments(ctx)
+		open, err := s.openCommitments(ctx)
 		if err != nil {
-			a.cfg.Log.Error("read commitment requests", "err", err)
+			s.cfg.Log.Error("read commitment requests", "err", err)
 			continue
 		}
-		for ae, ready := range a.decided(ctx, open) {
-			if !a.tasks.Enter(commitmentErrand(ae)) {
+		for ae, ready := range s.decided(ctx, open) {
+			if !s.cfg.Tasks.Enter(commitmentErrand(ae)) {
 				continue
 			}
 			reporting.Add(1)
 			go func() { // ends with its errand, which has a time limit; the loop waits for it
 				defer reporting.Done()
-				defer a.tasks.Leave(commitmentErrand(ae))
+				defer s.cfg.Tasks.Leave(commitmentErrand(ae))
 				select {
 				case places <- struct{}{}:
 					defer func() { <-places }()
 				case <-ctx.Done():
 					return
 				}
-				a.report(ctx, ae, ready, open)
+				s.report(ctx, ae, ready, open)
 			}()
 		}
 	}
@@ -63,18 +63,18 @@ func (a *Archive) commitmentLoop(ctx context.Context) {
 
 // decided assesses what is due of the requests that this node looks after, has studies sealed that stand in the way, and returns
 // the requests with a result, by AE, in the order in which they came.
-func (a *Archive) decided(ctx context.Context, open map[[16]byte]*commitment) map[string][]*commitment {
+func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) map[string][]*commitment {
 	ready := map[string][]*commitment{}
-	now, sealed := a.cfg.Now(), a.commitments.takeSealed()
+	now, sealed := s.cfg.Now(), s.commitments.takeSealed()
 	for id, c := range open {
-		if !a.runsHere(c.AE, c.Node) || now.Before(a.commitments.heldOf(id).until) {
+		if !s.cfg.Ring.Owns(c.AE, c.Node) || now.Before(s.commitments.heldOf(id).until) {
 			continue
 		}
-		if a.tasks.IsRunning(commitmentErrand(c.AE)) { // its requests are in other hands
+		if s.cfg.Tasks.IsRunning(commitmentErrand(c.AE)) { // its requests are in other hands
 			continue
 		}
 		if c.result == nil && (!now.Before(c.look) || sealed && c.refused == 0) { // a result is looked at again when it can be told
-			a.lookAt(ctx, c, open)
+			s.lookAt(ctx, c, open)
 		}
 		if c.result != nil {
 			ready[c.AE] = append(ready[c.AE], c)
@@ -87,23 +87,23 @@ func (a *Archive) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 }
 
 // lookAt assesses a request.
-func (a *Archive) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*commitment) {
-	now := a.cfg.Now()
+func (s *Service) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*commitment) {
+	now := s.cfg.Now()
 	c.pause = min(max(2*c.pause, commitmentLookMin), commitmentLookMax)
 	c.look = now.Add(c.pause)
 	if c.result = duplicate(c, open); c.result != nil {
 		return
 	}
-	found, err := a.assess(ctx, c.commitmentRecord, c.seen)
+	found, err := s.assess(ctx, c.commitmentRecord, c.seen)
 	if err != nil {
 		if ctx.Err() == nil {
-			a.cfg.Log.Warn("commitment request not assessed, will be tried again", "err", err)
+			s.cfg.Log.Warn("commitment request not assessed, will be tried again", "err", err)
 		}
 		return
 	}
 	c.result = found.result
 	for _, study := range found.wait {
-		a.commitments.want(study, now.Add(2*commitmentLookMax))
+		s.commitments.want(study, now.Add(2*commitmentLookMax))
 	}
 }
 
@@ -124,30 +124,30 @@ func duplicate(c *commitment, open map[[16]byte]*commitment) *dimse.CommitmentRe
 }
 
 // report runs the errand of telling an AE about its requests, which are among the open ones.
-func (a *Archive) report(ctx context.Context, ae string, ready []*commitment, open map[[16]byte]*commitment) {
+func (s *Service) report(ctx context.Context, ae string, ready []*commitment, open map[[16]byte]*commitment) {
 	news := ready[0].seen
 	for _, c := range ready {
 		if c.seen.After(news) {
 			news = c.seen
 		}
 	}
-	err := a.tasks.Do(ctx, commitmentErrand(ae), news, func(ctx context.Context, done uint64) (uint64, []catalog.Command, error) {
-		told, err := a.reportAll(ctx, ae, ready, open)
+	err := s.cfg.Tasks.Do(ctx, commitmentErrand(ae), news, func(ctx context.Context, done uint64) (uint64, []catalog.Command, error) {
+		told, err := s.reportAll(ctx, ae, ready, open)
 		var answered []catalog.Command
 		for _, c := range told {
 			answered = append(answered, catalog.CommitmentRequest{ID: c.id})
 		}
-		a.meter.Stats().CommitmentsReported.Add(int64(len(told)))
+		s.cfg.Meter.Stats().CommitmentsReported.Add(int64(len(told)))
 		return done + uint64(len(told)), answered, err
 	})
 	if err != nil && ctx.Err() == nil {
-		a.cfg.Log.Warn("commitments not reported, will be tried again", "ae", ae, "requests", len(ready), "err", err)
+		s.cfg.Log.Warn("commitments not reported, will be tried again", "ae", ae, "requests", len(ready), "err", err)
 	}
 }
 
 // reportAll tells an AE the results, each on the association that its request came by if that is still there, the others
 // together on one of ours. A result that has waited for the AE is made anew first. It returns the requests that are answered.
-func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment, open map[[16]byte]*commitment) (told []*commitment, err error) {
+func (s *Service) reportAll(ctx context.Context, ae string, ready []*commitment, open map[[16]byte]*commitment) (told []*commitment, err error) {
 	var client *dimse.Client
 	calling := ""
 	defer func() {
@@ -156,12 +156,12 @@ func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment,
 		}
 	}()
 	for _, c := range ready {
-		if !a.cfg.Now().Before(c.look) {
-			if a.lookAt(ctx, c, open); c.result == nil {
+		if !s.cfg.Now().Before(c.look) {
+			if s.lookAt(ctx, c, open); c.result == nil {
 				continue
 			}
 		}
-		if a.reportDirectly(ctx, c) {
+		if s.reportDirectly(ctx, c) {
 			told = append(told, c)
 			continue
 		}
@@ -169,7 +169,7 @@ func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment,
 			if client != nil {
 				client.Release(ctx)
 			}
-			if client, err = a.callForCommitment(ctx, ae, c.CalledAE); err != nil {
+			if client, err = s.callForCommitment(ctx, ae, c.CalledAE); err != nil {
 				return told, err
 			}
 			calling = c.CalledAE
@@ -179,10 +179,10 @@ func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment,
 		switch {
 		case errors.As(err, &refused):
 			if c.refused++; c.refused < commitmentRefusedMax {
-				c.result, c.look = nil, a.cfg.Now().Add(notify.Backoff(c.refused))
+				c.result, c.look = nil, s.cfg.Now().Add(notify.Backoff(c.refused))
 				continue
 			}
-			a.cfg.Log.Warn("the AE does not want the report of a commitment it asked for; given up", "ae", ae, "status", refused.Status)
+			s.cfg.Log.Warn("the AE does not want the report of a commitment it asked for; given up", "ae", ae, "status", refused.Status)
 		case err != nil:
 			return told, err
 		}
@@ -195,23 +195,23 @@ func (a *Archive) reportAll(ctx context.Context, ae string, ready []*commitment,
 }
 
 // reportDirectly reports on the association that a request came by, once; false when that is gone or was not fit for it.
-func (a *Archive) reportDirectly(ctx context.Context, c *commitment) bool {
-	h := a.commitments.heldOf(c.id)
+func (s *Service) reportDirectly(ctx context.Context, c *commitment) bool {
+	h := s.commitments.heldOf(c.id)
 	if h.report == nil {
 		return false
 	}
-	a.commitments.release(c.id)
+	s.commitments.release(c.id)
 	ctx, cancel := context.WithTimeout(ctx, directReportMax)
 	defer cancel()
 	return h.report(ctx, c.result) == nil
 }
 
 // callForCommitment opens an association on which this side is the SCP.
-func (a *Archive) callForCommitment(ctx context.Context, ae, calling string) (*dimse.Client, error) {
-	if a.cfg.Call == nil {
+func (s *Service) callForCommitment(ctx context.Context, ae, calling string) (*dimse.Client, error) {
+	if s.cfg.Call == nil {
 		return nil, errors.New("this node calls nobody")
 	}
-	client, err := a.cfg.Call(ctx, Call{
+	client, err := s.cfg.Call(ctx, notify.Call{
 		Title: ae, Calling: calling, Commitment: true,
 		Contexts: []dul.ProposedContext{dimse.CommitmentContext(1)}, Roles: []dul.Role{dimse.CommitmentSCPRole()},
 	})
@@ -225,8 +225,8 @@ func (a *Archive) callForCommitment(ctx context.Context, ae, calling string) (*d
 	return client, nil
 }
 
-// OpenCommitment is an open request, for an admin.
-type OpenCommitment struct {
+// An OpenRequest describes an unanswered request to an administrator.
+type OpenRequest struct {
 	AE          string       `json:"ae"`
 	Transaction string       `json:"transaction"`
 	At          time.Time    `json:"at"`
@@ -238,20 +238,20 @@ type OpenCommitment struct {
 	Failures int    `json:"failures,omitempty"` // calls to the AE in a row that failed
 }
 
-// Commitments lists the open requests, the oldest first.
-func (a *Archive) Commitments(ctx context.Context) ([]OpenCommitment, error) {
-	open, err := a.openCommitments(ctx)
+// List returns the open requests, oldest first.
+func (s *Service) List(ctx context.Context) ([]OpenRequest, error) {
+	open, err := s.openCommitments(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := []OpenCommitment{}
+	list := []OpenRequest{}
 	for _, c := range open {
-		one := OpenCommitment{AE: c.AE, Transaction: c.TransactionUID, At: c.At, Node: c.Node, Instances: len(c.Instances)}
-		found, err := a.assess(ctx, c.commitmentRecord, c.seen)
+		one := OpenRequest{AE: c.AE, Transaction: c.TransactionUID, At: c.At, Node: c.Node, Instances: len(c.Instances)}
+		found, err := s.assess(ctx, c.commitmentRecord, c.seen)
 		if err != nil {
 			return nil, err
 		}
-		e, err := a.catalog.Errand(ctx, commitmentErrand(c.AE))
+		e, err := s.cfg.Catalog.Errand(ctx, commitmentErrand(c.AE))
 		if err != nil {
 			return nil, err
 		}
@@ -265,15 +265,15 @@ func (a *Archive) Commitments(ctx context.Context) ([]OpenCommitment, error) {
 		}
 		list = append(list, one)
 	}
-	slices.SortFunc(list, func(x, y OpenCommitment) int {
+	slices.SortFunc(list, func(x, y OpenRequest) int {
 		return cmp.Or(x.At.Compare(y.At), strings.Compare(x.Transaction, y.Transaction))
 	})
 	return list, nil
 }
 
-// OldestCommitment returns how many requests are open and since when the oldest is; zero when none is.
-func (a *Archive) OldestCommitment(ctx context.Context) (open int, oldest time.Time, err error) {
-	all, err := a.openCommitments(ctx)
+// Oldest returns the number of open requests and the time of the oldest, which is zero if none is open.
+func (s *Service) Oldest(ctx context.Context) (open int, oldest time.Time, err error) {
+	all, err := s.openCommitments(ctx)
 	for _, c := range all {
 		if oldest.IsZero() || c.At.Before(oldest) {
 			oldest = c.At

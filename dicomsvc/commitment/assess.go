@@ -1,4 +1,4 @@
-package dicomsvc
+package commitment
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
@@ -22,9 +23,9 @@ type assessment struct {
 	why    string                  // what it waits for, in words for an admin, without a UID
 }
 
-// assessor decides over the instances of one request: design P3.
+// assessor decides over the instances of one request.
 type assessor struct {
-	archive *Archive
+	service *Service
 	live    map[place.NodeID]bool
 	lost    place.LostDisks
 	floor   place.Survive
@@ -41,26 +42,26 @@ type assessedPack struct {
 }
 
 // assess looks at every instance of a request. known is since when the ring has known the request.
-func (a *Archive) assess(ctx context.Context, r *commitmentRecord, known time.Time) (assessment, error) {
-	now := a.cfg.Now()
-	s := &assessor{
-		archive: a, live: map[place.NodeID]bool{}, floor: a.commitFloor(), packs: map[place.PackID]*assessedPack{},
+func (s *Service) assess(ctx context.Context, r *commitmentRecord, known time.Time) (assessment, error) {
+	now := s.cfg.Now()
+	judge := &assessor{
+		service: s, live: map[place.NodeID]bool{}, floor: s.Floor(), packs: map[place.PackID]*assessedPack{},
 		patient: now.Sub(known) < commitmentUnknownMax, late: now.Sub(r.At) >= commitmentPatience,
 	}
-	nodes := a.cfg.Topology()
+	nodes := s.cfg.Ring.Nodes()
 	for _, n := range nodes {
-		s.live[n.ID] = n.Live
+		judge.live[n.ID] = n.Live
 	}
-	s.lost = place.Lost(nodes)
+	judge.lost = place.Lost(nodes)
 	result := &dimse.CommitmentResult{TransactionUID: r.TransactionUID, RetrieveAE: r.CalledAE}
 	var out assessment
 	waiting := 0
 	for _, ref := range r.Instances {
-		reason, study, why, err := s.instance(ctx, ref)
+		reason, study, why, err := judge.instance(ctx, ref)
 		switch {
 		case err != nil:
 			return out, err
-		case why != "" && !s.late:
+		case why != "" && !judge.late:
 			waiting++
 			out.why = why
 			if study != "" && !slices.Contains(out.wait, study) {
@@ -87,14 +88,14 @@ func (a *Archive) assess(ctx context.Context, r *commitmentRecord, known time.Ti
 // sealed for it.
 func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason uint16, study, why string, err error) {
 	// What was rejected is committed where its rule says so, which is where the quality view goes on showing it.
-	versions, err := s.archive.catalog.Quality().Locate(ctx, ref.SOPInstance)
-	if isNotFound(err) && !storable(ref.SOPClass) {
+	versions, err := s.service.cfg.Catalog.Quality().Locate(ctx, ref.SOPInstance)
+	if status.IsNotFound(err) && !storable(ref.SOPClass) {
 		return dimse.ReasonClassNotSupported, "", "", nil
 	}
-	if isNotFound(err) && s.patient {
+	if status.IsNotFound(err) && s.patient {
 		return 0, "", "not known to the ring yet", nil
 	}
-	if isNotFound(err) {
+	if status.IsNotFound(err) {
 		return dimse.ReasonNoSuchInstance, "", "", nil
 	}
 	if err != nil {
@@ -128,7 +129,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 		return 0, study, pack.why, err
 	}
 	if digest, listed := pack.digests[l.Instance.Version]; !listed || digest != l.Instance.Digest {
-		s.archive.cfg.Log.Error("pack and catalog disagree over an instance; it is not committed", "pack", l.Pack, "version", l.Instance.Version)
+		s.service.cfg.Log.Error("pack and catalog disagree over an instance; it is not committed", "pack", l.Pack, "version", l.Instance.Version)
 		return dimse.ReasonProcessingFailure, "", "", nil
 	}
 	return 0, "", "", nil
@@ -154,7 +155,7 @@ func storable(class string) bool {
 // disputed reports whether quality control has still to decide over one of the versions.
 func (s *assessor) disputed(ctx context.Context, versions []catalog.Located) (bool, error) {
 	for _, l := range versions {
-		open, err := s.archive.catalog.InQC(ctx, l.Instance.Version)
+		open, err := s.service.cfg.Catalog.InQC(ctx, l.Instance.Version)
 		if open || err != nil {
 			return open, err
 		}
@@ -168,7 +169,7 @@ func (s *assessor) pack(ctx context.Context, id place.PackID) (*assessedPack, er
 	if known := s.packs[id]; known != nil {
 		return known, nil
 	}
-	p, err := s.archive.catalog.Pack(ctx, id)
+	p, err := s.service.cfg.Catalog.Pack(ctx, id)
 	if err != nil {
 		return &assessedPack{}, err
 	}
@@ -180,23 +181,23 @@ func (s *assessor) pack(ctx context.Context, id place.PackID) (*assessedPack, er
 		out.why = fmt.Sprintf("sealed, but with the nodes that are up it survives %s, and has to survive %s", survives.Phrase(), s.floor.Phrase())
 		return out, nil
 	}
-	out.digests, err = s.archive.sealedDigests(ctx, id)
-	if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrCorrupt) {
+	out.digests, err = s.service.sealedDigests(ctx, id)
+	if errors.Is(err, status.ErrUnavailable) || errors.Is(err, status.ErrCorrupt) {
 		out.why, err = "sealed, but the pack cannot be read now", nil
 	}
 	return out, err
 }
 
 // sealedDigests reads from a pack's manifest what was sealed.
-func (a *Archive) sealedDigests(ctx context.Context, id place.PackID) (map[catalog.VersionID][32]byte, error) {
-	pack, err := a.openPack(ctx, id)
+func (s *Service) sealedDigests(ctx context.Context, id place.PackID) (map[catalog.VersionID][32]byte, error) {
+	pack, err := s.cfg.Source.OpenPack(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	defer pack.Close()
 	manifest, err := pack.Manifest(ctx)
 	if err != nil {
-		return nil, readError(err)
+		return nil, status.FromRead(err)
 	}
 	digests := make(map[catalog.VersionID][32]byte, len(manifest.Instances))
 	for i := range manifest.Instances {

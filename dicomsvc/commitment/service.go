@@ -1,26 +1,62 @@
-package dicomsvc
+package commitment
 
 import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
-// Storage Commitment (PS3.4 Annex J; design P3). A request is a message: answered once it is in two journals, known to the ring
-// soon after. The node that took it looks after it while it is alive, then another: it has the studies sealed that the request
-// speaks of, and reports when every instance is decided.
+// Config is what a Service needs.
+type Config struct {
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+	Guard   *access.Guard
+	Meter   *load.Meter
+	Backlog *backlog.Queue
+	Source  *retrieve.Source
+	Tasks   *notify.Runner
+	// Call opens the associations for reports. nil: a report can only use the request's association.
+	Call notify.Dialer
+	// Floor returns the failure that a pack must survive, on the nodes that are up, before its
+	// instances are committed. nil: the pack only has to be readable.
+	Floor func() place.Survive
+	Now   func() time.Time
+	Rand  io.Reader
+	Log   *slog.Logger
+}
 
-// CommitmentRequest is what an AE asks for.
-type CommitmentRequest struct {
-	Principal Principal
+// A Service answers Storage Commitment requests. It is safe for concurrent use.
+type Service struct {
+	cfg         Config
+	commitments commitments
+}
+
+// New returns a Service. It accepts requests at once, and reports while Run runs.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg}
+	s.commitments.init()
+	return s
+}
+
+// A Request is an AE's request for Storage Commitment.
+type Request struct {
+	Principal catalog.Principal
 	CallingAE string
 	CalledAE  string // the title that it called, which the report comes from
 	dimse.CommitmentRequest
@@ -62,8 +98,9 @@ func (c *commitments) init() {
 	c.wake = make(chan struct{}, 1)
 }
 
-// somethingSealed has requests that wait looked at again.
-func (c *commitments) somethingSealed() {
+// Sealed makes the service assess waiting requests again, because a pack was sealed.
+func (s *Service) Sealed() {
+	c := &s.commitments
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.sealed = len(c.open) > 0; c.sealed {
@@ -86,41 +123,43 @@ func (c *commitments) signal() {
 	}
 }
 
-// RequestCommitment takes a request once it is durable like an instance, without a leader. The caller answers the peer and then
-// calls answered, with what reports on the same association or nil: no report leaves before. Errors: ErrDenied, ErrLimit for a
-// request with too many instances, and those of Put that speak of resources.
-func (a *Archive) RequestCommitment(ctx context.Context, r CommitmentRequest) (answered func(report func(context.Context, *dimse.CommitmentResult) error), err error) {
-	c := access{act: ActionCommit, instances: len(r.Instances), outcome: "requested", began: a.cfg.Now()}
-	defer func() { a.record(ctx, &c, err) }()
-	if c.who, err = a.permit(r.Principal, ActionCommit); err != nil {
+// Accept makes a request as durable as a stored instance; it needs no quorum. The caller responds
+// to the AE and then calls answered, before which no report is sent. report sends the result on the
+// request's association, and may be nil. Errors: status.ErrDenied, status.ErrLimit for too many
+// instances, and those of a store that lacks resources.
+func (s *Service) Accept(ctx context.Context, r Request) (answered func(report func(context.Context, *dimse.CommitmentResult) error), err error) {
+	c, err := s.cfg.Guard.Begin(r.Principal, access.Commit)
+	c.Instances, c.Outcome = len(r.Instances), "requested"
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
 		return nil, err
 	}
-	record := commitmentRecord{AE: r.CallingAE, CalledAE: r.CalledAE, CommitmentRequest: r.CommitmentRequest, Node: a.cfg.Self, At: a.cfg.Now()}
+	record := commitmentRecord{AE: r.CallingAE, CalledAE: r.CalledAE, CommitmentRequest: r.CommitmentRequest, Node: s.cfg.Ring.Self(), At: s.cfg.Now()}
 	command := catalog.CommitmentRequest{}
 	if command.Body, err = record.encode(); err != nil {
 		return nil, err
 	}
-	if _, err := io.ReadFull(a.cfg.Rand, command.ID[:]); err != nil {
+	if _, err := io.ReadFull(s.cfg.Rand, command.ID[:]); err != nil {
 		return nil, fmt.Errorf("draw an ID: %w", err)
 	}
-	a.commitments.hold(command.ID, held{at: record.At, until: record.At.Add(commitmentAnswerMax)})
-	if err = a.journalCommitment(ctx, r.CallingAE, command); err != nil {
-		a.commitments.release(command.ID)
+	s.commitments.hold(command.ID, held{at: record.At, until: record.At.Add(commitmentAnswerMax)})
+	if err = s.journalCommitment(ctx, r.CallingAE, command); err != nil {
+		s.commitments.release(command.ID)
 		return nil, err
 	}
 	return func(report func(context.Context, *dimse.CommitmentResult) error) {
-		a.commitments.hold(command.ID, held{at: record.At, report: report})
-		a.commitments.signal()
+		s.commitments.hold(command.ID, held{at: record.At, report: report})
+		s.commitments.signal()
 	}, nil
 }
 
 // journalCommitment makes a request durable, as the log entry that the ring gets.
-func (a *Archive) journalCommitment(ctx context.Context, ae string, c catalog.CommitmentRequest) error {
+func (s *Service) journalCommitment(ctx context.Context, ae string, c catalog.CommitmentRequest) error {
 	entry, err := catalog.Encode(catalog.Batch{Commands: []catalog.Command{c}})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrLimit, err)
+		return fmt.Errorf("%w: %w", status.ErrLimit, err)
 	}
-	_, err = a.backlog.JournalMessage(ctx, messageCommitment, "", ae, entry)
+	_, err = s.cfg.Backlog.JournalMessage(ctx, backlog.MessageCommitment, "", ae, entry)
 	return err
 }
 
@@ -142,21 +181,24 @@ func (c *commitments) heldOf(id [16]byte) held {
 	return c.held[id]
 }
 
-// want asks for a study to be sealed soon; wants reports whether that was asked for.
+// want asks for a study to be sealed soon.
 func (c *commitments) want(study string, until time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wanted[study] = until
 }
 
-func (c *commitments) wants(study string, now time.Time) bool {
+// Wants reports whether a request is waiting for a study to be sealed.
+func (s *Service) Wants(study string, now time.Time) bool {
+	c := &s.commitments
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return now.Before(c.wanted[study])
 }
 
-// wantedAt returns the studies that were asked for.
-func (c *commitments) wantedAt(now time.Time) (studies []string) {
+// WantedAt returns, sorted, the studies that requests are waiting for.
+func (s *Service) WantedAt(now time.Time) (studies []string) {
+	c := &s.commitments
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for study, until := range c.wanted {
@@ -169,13 +211,13 @@ func (c *commitments) wantedAt(now time.Time) (studies []string) {
 }
 
 // openCommitments brings open in line with the catalog and returns a copy of it.
-func (a *Archive) openCommitments(ctx context.Context) (map[[16]byte]*commitment, error) {
-	c := &a.commitments
-	version, err := a.catalog.CommitmentsVersion(ctx)
+func (s *Service) openCommitments(ctx context.Context) (map[[16]byte]*commitment, error) {
+	c := &s.commitments
+	version, err := s.cfg.Catalog.CommitmentsVersion(ctx)
 	if err != nil {
 		return nil, err
 	}
-	now := a.cfg.Now()
+	now := s.cfg.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock() // held over the read, so that a change is read once
 	maps.DeleteFunc(c.wanted, func(_ string, until time.Time) bool { return !now.Before(until) })
@@ -183,7 +225,7 @@ func (a *Archive) openCommitments(ctx context.Context) (map[[16]byte]*commitment
 		return maps.Clone(c.open), nil
 	}
 	listed := map[[16]byte]bool{}
-	for r, err := range a.catalog.CommitmentRequests(ctx) {
+	for r, err := range s.cfg.Catalog.CommitmentRequests(ctx) {
 		if err != nil {
 			return nil, err
 		}
@@ -193,7 +235,7 @@ func (a *Archive) openCommitments(ctx context.Context) (map[[16]byte]*commitment
 		}
 		record, err := decodeCommitmentRecord(r.Body)
 		if err != nil {
-			a.cfg.Log.Error("commitment request unreadable: run a newer program", "err", err)
+			s.cfg.Log.Error("commitment request unreadable: run a newer program", "err", err)
 			continue
 		}
 		c.open[r.ID] = &commitment{id: r.ID, commitmentRecord: record, seen: now}
@@ -209,10 +251,10 @@ func (a *Archive) openCommitments(ctx context.Context) (map[[16]byte]*commitment
 	return maps.Clone(c.open), nil
 }
 
-// commitFloor is what a pack has to survive before anything in it is committed.
-func (a *Archive) commitFloor() place.Survive {
-	if a.cfg.CommitFloor == nil {
+// Floor returns the failure that a pack must survive before its instances are committed.
+func (s *Service) Floor() place.Survive {
+	if s.cfg.Floor == nil {
 		return place.SurviveNone
 	}
-	return a.cfg.CommitFloor()
+	return s.cfg.Floor()
 }

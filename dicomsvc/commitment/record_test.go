@@ -1,4 +1,4 @@
-package dicomsvc
+package commitment
 
 import (
 	"encoding/hex"
