@@ -94,7 +94,7 @@ func open(cfg Config, env Env) (*Node, error) {
 			return n.archive.Backlog().RenewJournal(ctx, before)
 		},
 		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error) {
-			return n.archive.CopyRemains(ctx, studies)
+			return n.archive.Offsite().Remains(ctx, studies)
 		},
 		Store: func() *erasure.Store { return n.archive.Store() },
 	})
@@ -108,7 +108,7 @@ func open(cfg Config, env Env) (*Node, error) {
 	if err := n.keys.OpenJournal(n.openArchive); err != nil {
 		return nil, errors.Join(m.Mend(err), m.Close())
 	}
-	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.SealNow})
+	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow})
 	if err := n.openServers(); err != nil {
 		return nil, errors.Join(err, n.archive.Close(), m.Close())
 	}

@@ -183,7 +183,7 @@ func TestRealArchive(t *testing.T) {
 	}
 	check("journalled")
 	for study := range studies {
-		if err := a.SealNow(t.Context(), study); err != nil {
+		if err := a.Sealer().SealNow(t.Context(), study); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -251,7 +251,7 @@ func TestSeriesMetadataReadsNoPixels(t *testing.T) {
 		body.part([]byte(meta), "Content-Type", mediaDICOMJSON).part(noise, "Content-Location", "a")
 		s.stowMixed(t, "/studies", mediaDICOMJSON, body.end()).want(t, 200)
 	}
-	if err := a.SealNow(t.Context(), "1.2"); err != nil {
+	if err := a.Sealer().SealNow(t.Context(), "1.2"); err != nil {
 		t.Fatal(err)
 	}
 	read.Store(0)
@@ -293,7 +293,7 @@ func TestMetadataOfLongHeaders(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := a.SealNow(t.Context(), "1.2"); err != nil {
+	if err := a.Sealer().SealNow(t.Context(), "1.2"); err != nil {
 		t.Fatal(err)
 	}
 	read.Store(0)

@@ -42,7 +42,7 @@ func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 		}
 		archive := s.node(left + "1").Node().Archive()
 		s.ring.Await("both studies are sealed", func() bool {
-			due, err := archive.Unsealed(t.Context())
+			due, err := archive.Sealer().Unsealed(t.Context())
 			return err == nil && len(due) == 0
 		})
 		told := func() string {
@@ -79,7 +79,7 @@ func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 		case <-time.After(2 * time.Minute):
 			t.Error("not committed two minutes after the site came back")
 		}
-		weak := func() int { return s.node(left + "1").Node().Archive().RepairStatus().Weak }
+		weak := func() int { return s.node(left + "1").Node().Archive().Repairer().Status().Weak }
 		s.ring.Await("the other study, at least, is told to be weak until it is sealed anew", func() bool { return weak() > 0 })
 		s.ring.Await("nothing is weak any more", func() bool { return weak() == 0 })
 		if got := told(); got != "" {
