@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	gate "osteon/dicomsvc/access"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/commitment"
@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/workflow"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -114,6 +115,7 @@ type (
 
 // Archive stores, finds and reads instances. It is safe for concurrent use.
 type Archive struct {
+	*workflowService
 	*ingestService
 	*curateService
 	*retrieveService
@@ -124,11 +126,10 @@ type Archive struct {
 	store   *erasure.Store
 	backlog *backlog.Queue
 	curator *curate.Worker
-	steps   waitingSteps
 	source  *retrieve.Source
 	finder  *query.Finder
 	meter   load.Meter
-	guard   *gate.Guard
+	guard   *access.Guard
 	ring    *cluster.View
 
 	tasks       *notify.Runner
@@ -142,6 +143,8 @@ type Archive struct {
 	stop context.CancelFunc
 	wait sync.WaitGroup
 }
+
+type workflowService = workflow.Service
 
 // Open replays what this node holds, so that everything it acknowledged is found again, and opens the
 // blob store. Call Run to begin the background work and Close to end it.
@@ -157,9 +160,9 @@ func Open(cfg Config) (*Archive, error) {
 		cfg.Audit = cfg.Log
 	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
-	a.guard = gate.New(gate.Config{
+	a.guard = access.New(access.Config{
 		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Now: cfg.Now,
-		Recorder: gate.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash},
+		Recorder: access.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash},
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,
@@ -183,6 +186,10 @@ func Open(cfg Config) (*Archive, error) {
 	a.store = store
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
+	})
+	a.workflowService = workflow.New(workflow.Config{
+		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,
+		Call: cfg.Call, LocalTime: cfg.LocalTime, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.commitments = commitment.New(commitment.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Meter: &a.meter, Backlog: a.backlog, Source: a.source, Tasks: a.tasks,
@@ -222,7 +229,7 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workLoop, a.commitments.Run, a.tasks.AnnounceStudies, a.forwardLoop, a.oweLoop, a.deliveryLoop, a.worklistLoop, a.scrubber.Run,
+		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.oweLoop, a.deliveryLoop, a.scrubber.Run,
 		a.repairer.Run, a.warmer.Run,
 	} {
 		a.wait.Add(1)
@@ -251,7 +258,7 @@ func (a *Archive) Close() error {
 func (a *Archive) Stats() *Stats { return a.meter.Stats() }
 
 // Guard returns the door through which every operation asks for permission and is recorded.
-func (a *Archive) Guard() *gate.Guard { return a.guard }
+func (a *Archive) Guard() *access.Guard { return a.guard }
 
 // Ring returns the ring as this node sees it.
 func (a *Archive) Ring() *cluster.View { return a.ring }

@@ -21,9 +21,6 @@ type Fetched = exchange.Fetched
 type NotFetched = exchange.NotFetched
 type UnprovenError = exchange.UnprovenError
 
-var listingError = exchange.ListingError
-var plainSyntaxes = exchange.PlainSyntaxes
-
 // Delete these once Open makes the Fetcher and the Deliverer, and Run starts the Deliverer.
 
 func (a *Archive) oweLoop(context.Context)          {} // part of Deliverer.Run

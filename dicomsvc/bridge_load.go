@@ -3,5 +3,3 @@ package dicomsvc
 import "osteon/dicomsvc/load"
 
 type Stats = load.Stats
-
-var pause = load.Pause

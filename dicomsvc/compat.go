@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/dimse"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -79,4 +81,25 @@ func (a *Archive) Commitments(ctx context.Context) ([]commitment.OpenRequest, er
 // OldestCommitment calls [commitment.Service.Oldest].
 func (a *Archive) OldestCommitment(ctx context.Context) (open int, oldest time.Time, err error) {
 	return a.commitments.Oldest(ctx)
+}
+
+// Permits calls [access.Guard.Permits].
+func (a *Archive) Permits(p catalog.Principal, act access.Action) bool {
+	return a.guard.Permits(p, act)
+}
+
+// Authorize calls [access.Guard.Authorize].
+func (a *Archive) Authorize(ctx context.Context, p catalog.Principal, act access.Action) error {
+	return a.guard.Authorize(ctx, p, act)
+}
+
+// AE calls [access.Directory.Lookup].
+func (a *Archive) AE(title string) (catalog.AE, bool) { return a.cfg.Directory.Lookup(title) }
+
+// Notified calls [access.Directory.Notified].
+func (a *Archive) Notified(kind catalog.Notices) []catalog.AE { return a.cfg.Directory.Notified(kind) }
+
+// Wanted calls [cluster.View.Wanted].
+func (a *Archive) Wanted(ctx context.Context, study string) (place.Survive, error) {
+	return a.ring.Wanted(ctx, study)
 }

@@ -125,6 +125,10 @@ type opened struct{ *dicomsvc.Archive }
 
 func (o opened) Ready() error { return o.Backlog().Ready() }
 
+func (o opened) Authorize(ctx context.Context, p dicomsvc.Principal, act dicomsvc.Action) error {
+	return o.Guard().Authorize(ctx, p, act)
+}
+
 func (o opened) Open(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (object, error) {
 	obj, err := o.Archive.Open(ctx, p, in)
 	if err != nil {

@@ -100,7 +100,7 @@ func (s *Server) permitted(p dicomsvc.Principal) func(dicomsvc.Action) bool {
 	return func(act dicomsvc.Action) bool {
 		may, asked := known[act]
 		if !asked {
-			may = s.cfg.Archive.Permits(p, act)
+			may = s.cfg.Archive.Guard().Permits(p, act)
 			known[act] = may
 		}
 		return may

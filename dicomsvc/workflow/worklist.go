@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"context"
@@ -10,7 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -42,14 +46,13 @@ var (
 // reads the local replica, with what modalities told this node of steps they perform, so it answers in an island too. Steps that are completed or
 // discontinued are left out unless a key asks for Scheduled Procedure Step Status. how says what matches beyond the baseline: names, empty and multiple
 // values, and the offset from UTC of dates and times. The data sets belong to the caller. Errors: ErrDenied, ErrMalformed.
-func (a *Archive) Worklist(ctx context.Context, p Principal, keys []Key, how Extended) iter.Seq2[*dicom.Dataset, error] {
+func (svc *Service) Worklist(ctx context.Context, p catalog.Principal, keys []catalog.Key, how catalog.Extended) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
-		c := access{act: ActionWorklist, began: a.cfg.Now()}
-		var err error
-		defer func() { a.record(ctx, &c, err) }()
-		if c.who, err = a.permit(p, ActionWorklist); err == nil {
-			err = a.worklist(ctx, keys, how, func(item *dicom.Dataset) bool {
-				c.instances++
+		c, err := svc.cfg.Guard.Begin(p, access.Worklist)
+		defer func() { c.End(ctx, err) }()
+		if err == nil {
+			err = svc.worklist(ctx, keys, how, func(item *dicom.Dataset) bool {
+				c.Instances++
 				return yield(item, nil)
 			})
 		}
@@ -60,35 +63,35 @@ func (a *Archive) Worklist(ctx context.Context, p Principal, keys []Key, how Ext
 }
 
 // WorklistItem returns one entry, whatever its status. ErrNotFound when there is none.
-func (a *Archive) WorklistItem(ctx context.Context, p Principal, item WorklistItem) (set *dicom.Dataset, err error) {
-	c := access{act: ActionWorklist, began: a.cfg.Now()}
-	defer func() { a.record(ctx, &c, err) }()
-	if c.who, err = a.permit(p, ActionWorklist); err != nil {
+func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem) (set *dicom.Dataset, err error) {
+	c, err := svc.cfg.Guard.Begin(p, access.Worklist)
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
 		return nil, err
 	}
-	_ = a.fresh(ctx) // without a quorum what is known here has to do
-	record, err := a.work(ctx, catalog.WorkScheduled, item.key())
+	svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
+	record, err := svc.work(ctx, catalog.WorkScheduled, item.key())
 	switch {
 	case err != nil:
 		return nil, err
 	case record == nil:
-		return nil, fmt.Errorf("%w: no such worklist item", ErrNotFound)
+		return nil, fmt.Errorf("%w: no such worklist item", status.ErrNotFound)
 	}
-	waiting, err := a.steps.get(ctx, a)
+	waiting, err := svc.steps.get(ctx, svc)
 	if err != nil {
 		return nil, err
 	}
-	return a.worklistEntry(ctx, waiting, record.Body)
+	return svc.worklistEntry(ctx, waiting, record.Body)
 }
 
 // worklistEntry decodes an entry and puts the status of its step into it.
-func (a *Archive) worklistEntry(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, body []byte) (*dicom.Dataset, error) {
+func (svc *Service) worklistEntry(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, body []byte) (*dicom.Dataset, error) {
 	item, err := decodeSet(body)
 	if err != nil {
 		return nil, err
 	}
 	step := item.Get(dicom.ScheduledProcedureStepSequence).Items[0]
-	state, err := a.stepState(ctx, waiting, catalog.StepID{StudyInstanceUID: item.String(dicom.StudyInstanceUID), ID: step.String(dicom.ScheduledProcedureStepID)})
+	state, err := svc.stepState(ctx, waiting, catalog.StepID{StudyInstanceUID: item.String(dicom.StudyInstanceUID), ID: step.String(dicom.ScheduledProcedureStepID)})
 	if word := stepStatus(state); word != "" {
 		step.SetStrings(dicom.ScheduledProcedureStepStatus, word)
 	} else if step.String(dicom.ScheduledProcedureStepStatus) == "" {
@@ -97,26 +100,26 @@ func (a *Archive) worklistEntry(ctx context.Context, waiting map[catalog.StepID]
 	return item, err
 }
 
-func (a *Archive) worklist(ctx context.Context, keys []Key, how Extended, yield func(*dicom.Dataset) bool) error {
-	keys, status, date := splitWorklistKeys(keys)
+func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalog.Extended, yield func(*dicom.Dataset) bool) error {
+	keys, statusKeys, date := splitWorklistKeys(keys)
 	keys, period := splitPeriod(withoutPlaceholders(keys))
-	filter, err := a.newWorkFilter(keys, how)
+	filter, err := svc.newWorkFilter(keys, how)
 	if err != nil {
 		return err
 	}
 	filter.filter = filter.filter.Optional(selectsEntry)
-	byStatus, err := catalog.NewFilter(status)
+	byStatus, err := catalog.NewFilter(statusKeys)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrMalformed, err)
+		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
-	performed, err := a.steps.get(ctx, a)
+	performed, err := svc.steps.get(ctx, svc)
 	if err != nil {
 		return err
 	}
 	low, high := filter.bounds(date)
-	for record, err := range a.catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
 		if err != nil {
-			return fmt.Errorf("%w: %w", ErrResources, err)
+			return fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
 		if ok, err := filter.match(record.Body); !ok || err != nil {
 			if err != nil {
@@ -124,7 +127,7 @@ func (a *Archive) worklist(ctx context.Context, keys []Key, how Extended, yield 
 			}
 			continue
 		}
-		item, err := a.worklistEntry(ctx, performed, record.Body)
+		item, err := svc.worklistEntry(ctx, performed, record.Body)
 		if err != nil {
 			return err
 		}
@@ -134,7 +137,7 @@ func (a *Archive) worklist(ctx context.Context, keys []Key, how Extended, yield 
 			continue
 		}
 		word := step.String(dicom.ScheduledProcedureStepStatus)
-		if len(status) == 0 && (word == stepCompleted || word == stepDiscontinued) || !byStatus.MatchText(dicom.ScheduledProcedureStepStatus, word) {
+		if len(statusKeys) == 0 && (word == stepCompleted || word == stepDiscontinued) || !byStatus.MatchText(dicom.ScheduledProcedureStepStatus, word) {
 			continue
 		}
 		if !yield(item) {
@@ -158,13 +161,13 @@ func stepStatus(state catalog.PerformedState) string {
 
 // splitWorklistKeys takes the status of the step, which the entry itself does not know, out of the keys, and returns the
 // values of its start date, by which entries are found.
-func splitWorklistKeys(keys []Key) (others, status []Key, date []string) {
+func splitWorklistKeys(keys []catalog.Key) (others, status []catalog.Key, date []string) {
 	others = slices.Clone(keys)
 	for i := range others {
 		if others[i].Tag != dicom.ScheduledProcedureStepSequence {
 			continue
 		}
-		var step []Key
+		var step []catalog.Key
 		for _, k := range others[i].Item {
 			switch k.Tag {
 			case dicom.ScheduledProcedureStepStatus:
@@ -185,16 +188,16 @@ func splitWorklistKeys(keys []Key) (others, status []Key, date []string) {
 // workFilter finds planned work.
 type workFilter struct {
 	filter *catalog.Filter
-	how    Extended
+	how    catalog.Extended
 }
 
-func (a *Archive) newWorkFilter(keys []Key, how Extended) (*workFilter, error) {
-	if how.Zone != "" && a.cfg.LocalTime != nil {
-		how.Local = a.cfg.LocalTime()
+func (svc *Service) newWorkFilter(keys []catalog.Key, how catalog.Extended) (*workFilter, error) {
+	if how.Zone != "" && svc.cfg.LocalTime != nil {
+		how.Local = svc.cfg.LocalTime()
 	}
 	filter, err := catalog.NewExtendedFilter(keys, how)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+		return nil, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
 	return &workFilter{filter, how}, nil
 }
@@ -249,10 +252,10 @@ func plainDate(s string) string { return strings.ReplaceAll(strings.Trim(s, " \x
 // PutWorklistItem adds an entry to the Modality Worklist or takes the place of the one with the same Study Instance UID and
 // Scheduled Procedure Step ID; where these are missing they are made up. It needs a quorum. Errors: *AttributeFault,
 // ErrDenied, ErrLimit, ErrResources.
-func (a *Archive) PutWorklistItem(ctx context.Context, p Principal, set *dicom.Dataset) (item WorklistItem, created bool, err error) {
-	err = a.schedule(ctx, p, func(p Principal) error {
+func (svc *Service) PutWorklistItem(ctx context.Context, p catalog.Principal, set *dicom.Dataset) (item WorklistItem, created bool, err error) {
+	err = svc.schedule(ctx, p, func(p catalog.Principal) error {
 		set := set.Clone()
-		step, err := a.completeWorklistItem(set)
+		step, err := svc.completeWorklistItem(set)
 		if err != nil {
 			return err
 		}
@@ -261,7 +264,7 @@ func (a *Archive) PutWorklistItem(ctx context.Context, p Principal, set *dicom.D
 		if err != nil {
 			return err
 		}
-		return a.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 			if created = known == nil; !created && string(known.Body) == string(body) {
 				return catalog.PutWork{}, errUnchanged
 			}
@@ -272,7 +275,7 @@ func (a *Archive) PutWorklistItem(ctx context.Context, p Principal, set *dicom.D
 }
 
 // completeWorklistItem checks an entry and fills in what can be made up. It returns its one scheduled step.
-func (a *Archive) completeWorklistItem(set *dicom.Dataset) (step *dicom.Dataset, err error) {
+func (svc *Service) completeWorklistItem(set *dicom.Dataset) (step *dicom.Dataset, err error) {
 	if err := required(set, worklistRequired, ""); err != nil {
 		return nil, err
 	}
@@ -288,7 +291,7 @@ func (a *Archive) completeWorklistItem(set *dicom.Dataset) (step *dicom.Dataset,
 		return nil, err
 	}
 	if set.String(dicom.StudyInstanceUID) == "" {
-		uid, err := a.NewUID()
+		uid, err := svc.NewUID()
 		if err != nil {
 			return nil, err
 		}
@@ -305,7 +308,7 @@ func (a *Archive) completeWorklistItem(set *dicom.Dataset) (step *dicom.Dataset,
 		tag dicom.Tag
 	}{{set, dicom.RequestedProcedureID}, {step, dicom.ScheduledProcedureStepID}} {
 		if id.in.String(id.tag) == "" {
-			text, err := a.newShortID()
+			text, err := svc.newShortID()
 			if err != nil {
 				return nil, err
 			}
@@ -326,17 +329,17 @@ func required(set *dicom.Dataset, tags []dicom.Tag, where string) error {
 }
 
 // newShortID returns a random identifier that fits VR SH.
-func (a *Archive) newShortID() (string, error) {
-	uid, err := a.NewUID()
+func (svc *Service) newShortID() (string, error) {
+	uid, err := svc.NewUID()
 	return uid[max(0, len(uid)-16):], err
 }
 
 // RemoveWorklistItem takes an entry off the Modality Worklist. Errors: ErrNotFound, ErrDenied, ErrResources.
-func (a *Archive) RemoveWorklistItem(ctx context.Context, p Principal, item WorklistItem) error {
-	return a.schedule(ctx, p, func(p Principal) error {
-		return a.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+func (svc *Service) RemoveWorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem) error {
+	return svc.schedule(ctx, p, func(p catalog.Principal) error {
+		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 			if known == nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: no such worklist item", ErrNotFound)
+				return catalog.PutWork{}, fmt.Errorf("%w: no such worklist item", status.ErrNotFound)
 			}
 			return catalog.PutWork{}, nil
 		})
@@ -344,13 +347,12 @@ func (a *Archive) RemoveWorklistItem(ctx context.Context, p Principal, item Work
 }
 
 // schedule is the door of whatever plans work: who may, and the record of it.
-func (a *Archive) schedule(ctx context.Context, p Principal, do func(Principal) error) error {
-	c := access{act: ActionSchedule, began: a.cfg.Now()}
-	var err error
-	if c.who, err = a.permit(p, ActionSchedule); err == nil {
-		err = do(c.who)
+func (svc *Service) schedule(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+	c, err := svc.cfg.Guard.Begin(p, access.Schedule)
+	if err == nil {
+		err = do(c.Who)
 	}
-	a.record(ctx, &c, err)
+	c.End(ctx, err)
 	return err
 }
 
@@ -363,8 +365,8 @@ type waitingSteps struct {
 }
 
 // get returns the states; the map is not changed any more.
-func (w *waitingSteps) get(ctx context.Context, a *Archive) (map[catalog.StepID]catalog.PerformedState, error) {
-	generation, subjects := a.backlog.MessageSubjects(messagePerformed)
+func (w *waitingSteps) get(ctx context.Context, svc *Service) (map[catalog.StepID]catalog.PerformedState, error) {
+	generation, subjects := svc.cfg.Backlog.MessageSubjects(backlog.MessagePerformed)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.generation == generation {
@@ -372,7 +374,7 @@ func (w *waitingSteps) get(ctx context.Context, a *Archive) (map[catalog.StepID]
 	}
 	states := map[catalog.StepID]catalog.PerformedState{}
 	for _, uid := range subjects {
-		list, err := a.performedMessages(ctx, uid)
+		list, err := svc.performedMessages(ctx, uid)
 		if err != nil {
 			return nil, err
 		}
@@ -391,13 +393,13 @@ func (w *waitingSteps) get(ctx context.Context, a *Archive) (map[catalog.StepID]
 }
 
 // stepState returns what has become of a scheduled step.
-func (a *Archive) stepState(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, step catalog.StepID) (catalog.PerformedState, error) {
+func (svc *Service) stepState(ctx context.Context, waiting map[catalog.StepID]catalog.PerformedState, step catalog.StepID) (catalog.PerformedState, error) {
 	if state, known := waiting[step]; known {
 		return state, nil
 	}
-	state, _, err := a.catalog.StepStatus(ctx, step)
+	state, _, err := svc.cfg.Catalog.StepStatus(ctx, step)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return state, fmt.Errorf("%w: %w", ErrResources, err)
+		return state, fmt.Errorf("%w: %w", status.ErrResources, err)
 	}
 	return state, nil
 }

@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"context"
@@ -7,11 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -59,15 +62,15 @@ var (
 // show it to us, would else take every patient from the modalities, who do without entries worse than with some too many. It may be repeated at any time. Errors: ErrDenied, ErrUnsupported, those of Config.Call, *dimse.StatusError, ErrResources without a quorum.
 //
 // A query whose answer the AE limits is split until the parts fit, and then removes nothing either.
-func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date string) (result FetchedWorklist, err error) {
-	if err := a.Authorize(ctx, p, ActionSchedule); err != nil {
+func (svc *Service) FetchWorklist(ctx context.Context, p catalog.Principal, ae, date string) (result FetchedWorklist, err error) {
+	if err := svc.cfg.Guard.Authorize(ctx, p, access.Schedule); err != nil {
 		return result, err
 	}
 	if date == "" {
-		date = a.today() + "-"
+		date = svc.today() + "-"
 	}
 	conn := remote.NewConn(func(ctx context.Context) (*dimse.Client, error) {
-		return a.cfg.Call(ctx, Call{Title: ae, Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.ModalityWorklistFind, TransferSyntaxes: plainSyntaxes}}})
+		return svc.cfg.Call(ctx, notify.Call{Title: ae, Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.ModalityWorklistFind, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}}}})
 	}, dimse.ModalityWorklistFind)
 	defer conn.Close(ctx)
 	client, err := conn.Client(ctx)
@@ -75,7 +78,7 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 		return result, err
 	}
 	if !client.Accepts(dimse.ModalityWorklistFind, "") {
-		return result, fmt.Errorf("%w: the AE has no Modality Worklist", ErrUnsupported)
+		return result, fmt.Errorf("%w: the AE has no Modality Worklist", status.ErrUnsupported)
 	}
 	keys, step := new(dicom.Dataset), new(dicom.Dataset)
 	for _, tag := range worklistAsked {
@@ -85,17 +88,20 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 		askFor(step, tag)
 	}
 	step.SetStrings(dicom.ScheduledProcedureStepStartDate, date)
-	setItems(keys, dicom.ScheduledProcedureStepSequence, step)
+	dicom.SetItems(keys, dicom.ScheduledProcedureStepSequence, step)
 	var entries []*dicom.Dataset
 	report, err := remote.Worklist(ctx, conn, keys, func(entry *dicom.Dataset) error {
 		if len(entries) == worklistFetchMax {
-			return fmt.Errorf("%w: it has more than %d entries: ask for fewer days", ErrLimit, worklistFetchMax)
+			return fmt.Errorf("%w: it has more than %d entries: ask for fewer days", status.ErrLimit, worklistFetchMax)
 		}
 		entries = append(entries, entry)
 		return nil
 	})
+	if errors.Is(err, remote.ErrTooMany) {
+		err = fmt.Errorf("%w: %w", status.ErrLimit, err)
+	}
 	if err != nil {
-		return result, fmt.Errorf("worklist of %s: %w", ae, listingError(err))
+		return result, fmt.Errorf("worklist of %s: %w", ae, err)
 	}
 	conn.Close(ctx)
 	if result.Limited = report.Limited; len(report.Gaps) > 0 {
@@ -106,7 +112,7 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 		result.Listed++
 		nameEntry(ae, entry)
 		listed[itemOf(entry)] = true // also where it is refused now: what was here before is better than nothing
-		_, created, err := a.PutWorklistItem(ctx, p, entry)
+		_, created, err := svc.PutWorklistItem(ctx, p, entry)
 		var fault *AttributeFault
 		switch {
 		case errors.As(err, &fault):
@@ -119,13 +125,13 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 			result.New++
 		}
 	}
-	gone, err := a.unlisted(ctx, p, ae, date, listed)
+	gone, err := svc.unlisted(ctx, p, ae, date, listed)
 	if err != nil || len(listed) == 0 || result.Limited || result.Unproven != "" {
 		result.Kept = len(gone)
 		return result, err
 	}
 	for _, item := range gone {
-		if err := a.RemoveWorklistItem(ctx, p, item); err != nil && !isNotFound(err) {
+		if err := svc.RemoveWorklistItem(ctx, p, item); err != nil && !status.IsNotFound(err) {
 			return result, err
 		}
 		result.Removed++
@@ -134,12 +140,12 @@ func (a *Archive) FetchWorklist(ctx context.Context, p Principal, ae, date strin
 }
 
 // unlisted returns the entries of a date that came from an AE and are not among those that it lists now, but for those that a modality is at.
-func (a *Archive) unlisted(ctx context.Context, p Principal, ae, date string, listed map[WorklistItem]bool) (gone []WorklistItem, err error) {
-	keys := []Key{
+func (svc *Service) unlisted(ctx context.Context, p catalog.Principal, ae, date string, listed map[WorklistItem]bool) (gone []WorklistItem, err error) {
+	keys := []catalog.Key{
 		{Tag: dicom.WorklistLabel, VR: dicom.LO, Values: []string{ae}},
-		{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ, Item: []Key{{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{date}}}},
+		{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ, Item: []catalog.Key{{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{date}}}},
 	}
-	for entry, err := range a.Worklist(ctx, p, keys, Extended{}) {
+	for entry, err := range svc.Worklist(ctx, p, keys, catalog.Extended{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -154,17 +160,17 @@ func (a *Archive) unlisted(ctx context.Context, p Principal, ae, date string, li
 // itemOf returns the identifiers of an entry.
 func itemOf(entry *dicom.Dataset) WorklistItem {
 	item := WorklistItem{StudyInstanceUID: entry.String(dicom.StudyInstanceUID)}
-	if steps := itemsOf(entry, dicom.ScheduledProcedureStepSequence); len(steps) > 0 {
+	if steps := dicom.ItemsOf(entry, dicom.ScheduledProcedureStepSequence); len(steps) > 0 {
 		item.ScheduledProcedureStepID = steps[0].String(dicom.ScheduledProcedureStepID)
 	}
 	return item
 }
 
 // today is the date where this node is.
-func (a *Archive) today() string {
-	now := a.cfg.Now()
-	if a.cfg.LocalTime != nil {
-		if zone := a.cfg.LocalTime(); zone != nil {
+func (svc *Service) today() string {
+	now := svc.cfg.Now()
+	if svc.cfg.LocalTime != nil {
+		if zone := svc.cfg.LocalTime(); zone != nil {
 			now = now.In(zone)
 		}
 	}
@@ -174,7 +180,7 @@ func (a *Archive) today() string {
 // askFor adds a return key.
 func askFor(keys *dicom.Dataset, tag dicom.Tag) {
 	if dicom.VROf(tag) == dicom.SQ {
-		setItems(keys, tag)
+		dicom.SetItems(keys, tag)
 		return
 	}
 	keys.SetStrings(tag)
@@ -185,18 +191,18 @@ func nameEntry(ae string, entry *dicom.Dataset) {
 	entry.SetStrings(dicom.WorklistLabel, ae)
 	about := []string{"worklist", ae, entry.String(dicom.PatientID), entry.String(dicom.AccessionNumber), entry.String(dicom.RequestedProcedureID)}
 	if entry.String(dicom.StudyInstanceUID) == "" {
-		entry.SetStrings(dicom.StudyInstanceUID, uidFor(about...))
+		entry.SetStrings(dicom.StudyInstanceUID, dicom.DeriveUID(about...))
 	}
 	if steps := entry.Get(dicom.ScheduledProcedureStepSequence); steps != nil && len(steps.Items) == 1 && steps.Items[0].String(dicom.ScheduledProcedureStepID) == "" {
 		step := steps.Items[0]
-		uid := uidFor(append(about, step.String(dicom.Modality), step.String(dicom.ScheduledStationAETitle), step.String(dicom.ScheduledProcedureStepStartDate))...)
+		uid := dicom.DeriveUID(append(about, step.String(dicom.Modality), step.String(dicom.ScheduledStationAETitle), step.String(dicom.ScheduledProcedureStepStartDate))...)
 		step.SetStrings(dicom.ScheduledProcedureStepID, uid[len(uid)-16:])
 	}
 }
 
 // WorklistSources returns whose worklists are fetched regularly, and how often.
-func (a *Archive) WorklistSources(ctx context.Context) (map[string]time.Duration, error) {
-	settings, err := a.catalog.Settings(ctx, settingWorklist)
+func (svc *Service) WorklistSources(ctx context.Context) (map[string]time.Duration, error) {
+	settings, err := svc.cfg.Catalog.Settings(ctx, settingWorklist)
 	sources := map[string]time.Duration{}
 	for name, value := range settings {
 		if every, derr := time.ParseDuration(string(value)); derr == nil {
@@ -207,52 +213,52 @@ func (a *Archive) WorklistSources(ctx context.Context) (map[string]time.Duration
 }
 
 // FollowWorklist has the worklist of an AE fetched again and again, at whichever node is up; 0 ends that.
-func (a *Archive) FollowWorklist(ctx context.Context, p Principal, ae string, every time.Duration) error {
-	if err := a.Authorize(ctx, p, ActionAdmin); err != nil {
+func (svc *Service) FollowWorklist(ctx context.Context, p catalog.Principal, ae string, every time.Duration) error {
+	if err := svc.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return err
 	}
 	set := catalog.PutSetting{Key: settingWorklist + ae}
 	if every > 0 {
 		set.Value = []byte(max(every, worklistEveryMin).String())
 	}
-	return a.propose(ctx, set)
+	return svc.cfg.Ring.Propose(ctx, set)
 }
 
 // worklistLoop fetches those worklists that this node looks after, from today on.
-func (a *Archive) worklistLoop(ctx context.Context) {
-	if a.cfg.Call == nil {
+func (svc *Service) worklistLoop(ctx context.Context) {
+	if svc.cfg.Call == nil {
 		return
 	}
 	fetched, empty, limited := map[string]time.Time{}, map[string]bool{}, map[string]bool{}
-	for range ticks(ctx, worklistLook) {
-		sources, err := a.WorklistSources(ctx)
+	for range cluster.Ticks(ctx, worklistLook) {
+		sources, err := svc.WorklistSources(ctx)
 		if err != nil {
-			a.cfg.Log.Error("not known whose worklists are to be fetched", "err", err)
+			svc.cfg.Log.Error("not known whose worklists are to be fetched", "err", err)
 		}
 		for ae, every := range sources {
-			now := a.cfg.Now()
-			if now.Sub(fetched[ae]) < every || !a.runsHere("worklist "+ae, place.NodeID{}) {
+			now := svc.cfg.Now()
+			if now.Sub(fetched[ae]) < every || !svc.cfg.Ring.Owns("worklist "+ae, place.NodeID{}) {
 				continue
 			}
 			fetched[ae] = now
 			fetching, cancel := context.WithTimeout(ctx, notify.Timeout)
-			result, err := a.FetchWorklist(fetching, Principal{Kind: PrincipalSystem}, ae, "")
+			result, err := svc.FetchWorklist(fetching, catalog.Principal{Kind: catalog.PrincipalSystem}, ae, "")
 			cancel()
 			if result.Kept > 0 && result.Listed == 0 && !empty[ae] {
-				a.cfg.Log.Warn("an AE whose worklist is fetched lists nothing any more; what came from it stays until it lists others", "ae", ae, "entries", result.Kept)
+				svc.cfg.Log.Warn("an AE whose worklist is fetched lists nothing any more; what came from it stays until it lists others", "ae", ae, "entries", result.Kept)
 			}
 			if result.Limited && !limited[ae] {
-				a.cfg.Log.Warn("an AE limits its worklist answers, so cancelled entries are not removed: raise its limit", "ae", ae)
+				svc.cfg.Log.Warn("an AE limits its worklist answers, so cancelled entries are not removed: raise its limit", "ae", ae)
 			}
 			empty[ae], limited[ae] = result.Kept > 0 && result.Listed == 0, result.Limited
 			if result.Unproven != "" {
-				a.cfg.Log.Warn("a fetched worklist may lack entries: raise the AE's limit on C-FIND results", "ae", ae, "why", result.Unproven)
+				svc.cfg.Log.Warn("a fetched worklist may lack entries: raise the AE's limit on C-FIND results", "ae", ae, "why", result.Unproven)
 			}
 			switch {
 			case err != nil && ctx.Err() == nil:
-				a.cfg.Log.Warn("worklist not fetched, will be tried again", "ae", ae, "err", err)
+				svc.cfg.Log.Warn("worklist not fetched, will be tried again", "ae", ae, "err", err)
 			case result.Refused > 0:
-				a.cfg.Log.Warn("some entries of a worklist are not good for modalities", "ae", ae, "refused", result.Refused, "why", result.Why)
+				svc.cfg.Log.Warn("some entries of a worklist are not good for modalities", "ae", ae, "refused", result.Refused, "why", result.Why)
 			}
 		}
 	}

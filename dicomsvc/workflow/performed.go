@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"cmp"
@@ -10,7 +10,11 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
@@ -41,13 +45,13 @@ type AttributeFault struct {
 func (e *AttributeFault) Error() string { return fmt.Sprintf("%v %s", e.Tag, e.Text) }
 
 // Is makes every fault one of a malformed object.
-func (e *AttributeFault) Is(target error) bool { return target == ErrMalformed }
+func (e *AttributeFault) Is(target error) bool { return target == status.ErrMalformed }
 
 // CreatePerformed takes an N-CREATE (PS3.4 §F.7.2.1). When it returns without error the step is as durable as an
 // acknowledged instance, also without a quorum. The same message again changes nothing. Errors: *AttributeFault,
 // ErrDuplicate when there is another step under the UID, ErrDenied, ErrLimit, and those of Put for want of resources.
-func (a *Archive) CreatePerformed(ctx context.Context, p Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return a.performed(ctx, p, func(p Principal) error {
+func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
+	return svc.performed(ctx, p, func(p catalog.Principal) error {
 		steps, err := checkPerformed(set)
 		if err != nil {
 			return err
@@ -57,23 +61,23 @@ func (a *Archive) CreatePerformed(ctx context.Context, p Principal, sopInstanceU
 			return err
 		}
 		c.ID = messageID(&c, [32]byte{})
-		known, err := a.performedMessages(ctx, sopInstanceUID)
+		known, err := svc.performedMessages(ctx, sopInstanceUID)
 		switch {
 		case err != nil:
 			return err
 		case len(known) > 0 && known[0].Create && known[0].ID == c.ID:
-			return a.takeAgain(ctx, p, c)
+			return svc.takeAgain(ctx, p, c)
 		case len(known) > 0 && known[0].Create:
-			return fmt.Errorf("%w: another performed procedure step has this UID", ErrDuplicate)
+			return fmt.Errorf("%w: another performed procedure step has this UID", status.ErrDuplicate)
 		}
-		return a.takePerformed(ctx, p, c)
+		return svc.takePerformed(ctx, p, c)
 	})
 }
 
 // SetPerformed takes an N-SET (PS3.4 §F.7.2.2), as CreatePerformed takes an N-CREATE. Besides its errors: ErrFinal when the
 // step is completed or discontinued, ErrNotFound when no node of the ring knows it.
-func (a *Archive) SetPerformed(ctx context.Context, p Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return a.performed(ctx, p, func(p Principal) error {
+func (svc *Service) SetPerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
+	return svc.performed(ctx, p, func(p catalog.Principal) error {
 		c := catalog.AddPerformed{SOPInstanceUID: sopInstanceUID}
 		if set.Get(dicom.PerformedProcedureStepStatus) != nil {
 			status := set.String(dicom.PerformedProcedureStepStatus)
@@ -81,7 +85,7 @@ func (a *Archive) SetPerformed(ctx context.Context, p Principal, sopInstanceUID 
 				return &AttributeFault{Tag: dicom.PerformedProcedureStepStatus, Text: "is not IN PROGRESS, DISCONTINUED or COMPLETED"}
 			}
 		}
-		known, err := a.awaitPerformed(ctx, sopInstanceUID)
+		known, err := svc.awaitPerformed(ctx, sopInstanceUID)
 		if err != nil {
 			return err
 		}
@@ -94,24 +98,23 @@ func (a *Archive) SetPerformed(ctx context.Context, p Principal, sopInstanceUID 
 		}
 		if n := len(known); n > 0 && !known[n-1].Create && string(known[n-1].Body) == string(c.Body) {
 			c.ID = last
-			return a.takeAgain(ctx, p, c)
+			return svc.takeAgain(ctx, p, c)
 		}
 		if state.Final() {
-			return fmt.Errorf("%w: the performed procedure step is %s", ErrFinal, state)
+			return fmt.Errorf("%w: the performed procedure step is %s", status.ErrFinal, state)
 		}
 		c.ID = messageID(&c, last)
-		return a.takePerformed(ctx, p, c)
+		return svc.takePerformed(ctx, p, c)
 	})
 }
 
 // performed is the door of these services: who may use them, and the record of it.
-func (a *Archive) performed(ctx context.Context, p Principal, do func(Principal) error) error {
-	c := access{act: ActionMPPS, began: a.cfg.Now()}
-	var err error
-	if c.who, err = a.permit(p, ActionMPPS); err == nil {
-		err = do(c.who)
+func (svc *Service) performed(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+	c, err := svc.cfg.Guard.Begin(p, access.MPPS)
+	if err == nil {
+		err = do(c.Who)
 	}
-	a.record(ctx, &c, err)
+	c.End(ctx, err)
 	return err
 }
 
@@ -149,9 +152,9 @@ func encodeSet(set *dicom.Dataset) ([]byte, error) {
 	b, err := set.Encode(nil, dicom.ExplicitVRLittleEndian)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+		return nil, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	case len(b) > catalog.MaxWorkBytes:
-		return nil, fmt.Errorf("%w: the data set has %d bytes; at most %d are taken", ErrLimit, len(b), catalog.MaxWorkBytes)
+		return nil, fmt.Errorf("%w: the data set has %d bytes; at most %d are taken", status.ErrLimit, len(b), catalog.MaxWorkBytes)
 	}
 	return b, nil
 }
@@ -159,7 +162,7 @@ func encodeSet(set *dicom.Dataset) ([]byte, error) {
 func decodeSet(b []byte) (*dicom.Dataset, error) {
 	set, err := dicom.Decode(b, dicom.ExplicitVRLittleEndian, dicom.Limits{})
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: %w", status.ErrCorrupt, err)
 	}
 	return set, nil
 }
@@ -179,13 +182,13 @@ func messageID(c *catalog.AddPerformed, before [32]byte) [32]byte {
 
 // takePerformed journals a message and waits a moment for the catalog, which hears of others that were first. Without a
 // quorum the message is taken all the same.
-func (a *Archive) takePerformed(ctx context.Context, p Principal, c catalog.AddPerformed) error {
-	c.At, c.CallingAE = a.cfg.Now(), p.Name
+func (svc *Service) takePerformed(ctx context.Context, p catalog.Principal, c catalog.AddPerformed) error {
+	c.At, c.CallingAE = svc.cfg.Now(), p.Name
 	body, err := catalog.EncodePerformed(c)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrLimit, err)
+		return fmt.Errorf("%w: %w", status.ErrLimit, err)
 	}
-	m, err := a.backlog.JournalMessage(ctx, messagePerformed, c.SOPInstanceUID, c.SOPInstanceUID, body)
+	m, err := svc.cfg.Backlog.JournalMessage(ctx, backlog.MessagePerformed, c.SOPInstanceUID, c.SOPInstanceUID, body)
 	if err != nil {
 		return err
 	}
@@ -200,44 +203,44 @@ func (a *Archive) takePerformed(ctx context.Context, p Principal, c catalog.AddP
 	}
 	switch {
 	case errors.Is(m.Err(), catalog.ErrRaced) && c.Create:
-		return fmt.Errorf("%w: another performed procedure step has this UID", ErrDuplicate)
+		return fmt.Errorf("%w: another performed procedure step has this UID", status.ErrDuplicate)
 	case errors.Is(m.Err(), catalog.ErrRaced):
-		return fmt.Errorf("%w: another message completed the performed procedure step", ErrFinal)
+		return fmt.Errorf("%w: another message completed the performed procedure step", status.ErrFinal)
 	case errors.Is(m.Err(), catalog.ErrInvalid):
-		return fmt.Errorf("%w: %w", ErrLimit, m.Err())
+		return fmt.Errorf("%w: %w", status.ErrLimit, m.Err())
 	case errors.Is(m.Err(), catalog.ErrExpired): // one that has just come: this node's clock is far behind, or ring time ahead
-		return fmt.Errorf("%w: by the ring's time the message is too old: compare the nodes' clocks (osteon doctor)", ErrResources)
+		return fmt.Errorf("%w: by the ring's time the message is too old: compare the nodes' clocks (osteon doctor)", status.ErrResources)
 	}
 	return nil
 }
 
 // takeAgain answers a message that was sent again. Unless the ring has it, it is journalled anew: the copy that waits here may be the
 // only one, of a message that was refused for want of a partner.
-func (a *Archive) takeAgain(ctx context.Context, p Principal, c catalog.AddPerformed) error {
-	applied, err := a.catalog.HasPerformed(ctx, c.SOPInstanceUID, c.ID)
+func (svc *Service) takeAgain(ctx context.Context, p catalog.Principal, c catalog.AddPerformed) error {
+	applied, err := svc.cfg.Catalog.HasPerformed(ctx, c.SOPInstanceUID, c.ID)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrResources, err)
+		return fmt.Errorf("%w: %w", status.ErrResources, err)
 	case applied:
 		return nil
 	}
-	return a.takePerformed(ctx, p, c)
+	return svc.takePerformed(ctx, p, c)
 }
 
 // performedMessages returns what this node knows of a step: the applied messages, the N-CREATE first, then those that wait
 // here.
-func (a *Archive) performedMessages(ctx context.Context, sopInstanceUID string) ([]catalog.AddPerformed, error) {
-	waiting := a.backlog.MessagesAbout(messagePerformed, sopInstanceUID) // first: what is applied meanwhile is in both
-	applied, err := a.catalog.Performed(ctx, sopInstanceUID)
+func (svc *Service) performedMessages(ctx context.Context, sopInstanceUID string) ([]catalog.AddPerformed, error) {
+	waiting := svc.cfg.Backlog.MessagesAbout(backlog.MessagePerformed, sopInstanceUID) // first: what is applied meanwhile is in both
+	applied, err := svc.cfg.Catalog.Performed(ctx, sopInstanceUID)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-		return nil, fmt.Errorf("%w: %w", ErrResources, err)
+		return nil, fmt.Errorf("%w: %w", status.ErrResources, err)
 	}
 	list := make([]catalog.AddPerformed, 0, len(applied)+len(waiting))
 	for _, m := range applied {
 		list = append(list, m.AddPerformed)
 	}
 	for _, key := range waiting {
-		c, err := a.waitingPerformed(key)
+		c, err := svc.waitingPerformed(key)
 		if err != nil {
 			return nil, err
 		}
@@ -258,17 +261,17 @@ func (a *Archive) performedMessages(ctx context.Context, sopInstanceUID string) 
 }
 
 // waitingPerformed reads a message that waits here; nil when it has gone since.
-func (a *Archive) waitingPerformed(key journal.Key) (*catalog.AddPerformed, error) {
-	body, err := a.backlog.ReadMessage(key)
+func (svc *Service) waitingPerformed(key journal.Key) (*catalog.AddPerformed, error) {
+	body, err := svc.cfg.Backlog.ReadMessage(key)
 	if errors.Is(err, journal.ErrNotFound) || errors.Is(err, journal.ErrCorrupt) {
 		return nil, nil // applied and evicted; or offered by its other holder
 	}
 	if err != nil {
-		return nil, storeError(err)
+		return nil, status.FromStore(err)
 	}
 	c, err := catalog.DecodePerformed(body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: %w", status.ErrCorrupt, err)
 	}
 	return &c, nil
 }
@@ -276,19 +279,19 @@ func (a *Archive) waitingPerformed(key journal.Key) (*catalog.AddPerformed, erro
 // awaitPerformed is performedMessages for a step that must have been created, with what the modality told other nodes. Its N-CREATE may be
 // on its way from one, which may have died since: then its partner brings it in a moment. ErrNotFound when the ring does not have it;
 // nothing, and no error, when the ring cannot tell.
-func (a *Archive) awaitPerformed(ctx context.Context, sopInstanceUID string) ([]catalog.AddPerformed, error) {
-	until := a.cfg.Now().Add(performedPatience)
+func (svc *Service) awaitPerformed(ctx context.Context, sopInstanceUID string) ([]catalog.AddPerformed, error) {
+	until := svc.cfg.Now().Add(performedPatience)
 	for {
-		fresh := a.fresh(ctx)
-		list, err := a.performedMessages(ctx, sopInstanceUID)
+		fresh := svc.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout)
+		list, err := svc.performedMessages(ctx, sopInstanceUID)
 		if err != nil || len(list) > 0 && list[0].Create {
 			return list, err
 		}
-		if a.cfg.Now().After(until) {
+		if svc.cfg.Now().After(until) {
 			if fresh != nil {
 				return list, nil
 			}
-			return nil, fmt.Errorf("%w: no such performed procedure step", ErrNotFound)
+			return nil, fmt.Errorf("%w: no such performed procedure step", status.ErrNotFound)
 		}
 		select {
 		case <-ctx.Done():
@@ -300,15 +303,15 @@ func (a *Archive) awaitPerformed(ctx context.Context, sopInstanceUID string) ([]
 
 // Performed returns a performed procedure step. ErrNotFound when the ring has none under the UID; without a quorum, when
 // this node has none.
-func (a *Archive) Performed(ctx context.Context, p Principal, sopInstanceUID string) (step *PerformedStep, err error) {
-	err = a.performed(ctx, p, func(Principal) error {
-		_ = a.fresh(ctx) // without a quorum what is known here has to do
-		list, err := a.performedMessages(ctx, sopInstanceUID)
+func (svc *Service) Performed(ctx context.Context, p catalog.Principal, sopInstanceUID string) (step *PerformedStep, err error) {
+	err = svc.performed(ctx, p, func(catalog.Principal) error {
+		svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
+		list, err := svc.performedMessages(ctx, sopInstanceUID)
 		if err != nil {
 			return err
 		}
 		if len(list) == 0 {
-			return fmt.Errorf("%w: no such performed procedure step", ErrNotFound)
+			return fmt.Errorf("%w: no such performed procedure step", status.ErrNotFound)
 		}
 		step, err = foldPerformed(list)
 		return err
@@ -349,8 +352,8 @@ type PerformedLine struct {
 }
 
 // PerformedSteps lists the performed procedure steps that began last, the latest first, at most max.
-func (a *Archive) PerformedSteps(ctx context.Context, p Principal, max int) (lines []PerformedLine, err error) {
-	err = a.performed(ctx, p, func(Principal) error {
+func (svc *Service) PerformedSteps(ctx context.Context, p catalog.Principal, max int) (lines []PerformedLine, err error) {
+	err = svc.performed(ctx, p, func(catalog.Principal) error {
 		seen := map[string]bool{}
 		add := func(uid, status string, began time.Time, steps []catalog.StepID) {
 			line := PerformedLine{SOPInstanceUID: uid, Status: status, Began: began}
@@ -361,9 +364,9 @@ func (a *Archive) PerformedSteps(ctx context.Context, p Principal, max int) (lin
 			}
 			lines, seen[uid] = append(lines, line), true
 		}
-		_, waiting := a.backlog.MessageSubjects(messagePerformed)
+		_, waiting := svc.cfg.Backlog.MessageSubjects(backlog.MessagePerformed)
 		for _, uid := range waiting {
-			list, err := a.performedMessages(ctx, uid)
+			list, err := svc.performedMessages(ctx, uid)
 			if err != nil {
 				return err
 			}
@@ -376,7 +379,7 @@ func (a *Archive) PerformedSteps(ctx context.Context, p Principal, max int) (lin
 			}
 			add(step.SOPInstanceUID, step.Status, step.Began, list[0].Steps)
 		}
-		for step, err := range a.catalog.PerformedSteps(ctx) {
+		for step, err := range svc.cfg.Catalog.PerformedSteps(ctx) {
 			if err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"bytes"

@@ -1,6 +1,9 @@
-package dicomsvc
+package workflow
 
-import "osteon/dicomsvc/dicom"
+import (
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/transform"
+)
 
 // checkValues returns a fault for the first date, time or UID in set, its items included, that is none: nobody would find what is planned by it,
 // and modalities refuse a whole answer for it.
@@ -17,7 +20,7 @@ func checkValues(set *dicom.Dataset) error {
 			continue
 		}
 		for _, value := range set.Strings(el.Tag) {
-			if want := wrongValue(vr, value); value != "" && want != "" {
+			if want := transform.WrongValue(vr, value); value != "" && want != "" {
 				return &AttributeFault{Tag: el.Tag, Text: el.Tag.Keyword() + " is not " + want}
 			}
 		}

@@ -1,11 +1,11 @@
-package dicomsvc_test
+package workflow_test
 
 import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/workflow"
 )
 
 func TestTidyWritten(t *testing.T) {
@@ -18,18 +18,18 @@ func TestTidyWritten(t *testing.T) {
 		{"00200013", `"1.5"`, "", "not a whole number"},
 		{"00081030", `"Knee, left"`, "Knee, left", ""},
 	} {
-		set, err := dicomsvc.ParseWrittenJSON([]byte(`[{"00400100":{"Value":[{"` + tt.tag + `":{"Value":[` + tt.value + `]}}]}}]`))
+		set, err := workflow.ParseWrittenJSON([]byte(`[{"00400100":{"Value":[{"` + tt.tag + `":{"Value":[` + tt.value + `]}}]}}]`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = dicomsvc.TidyWritten(set)
+		err = workflow.TidyWritten(set)
 		tag, _ := dicom.ParseTag(tt.tag)
 		got := set.Get(dicom.ScheduledProcedureStepSequence).Items[0].String(tag)
 		if tt.fault == "" && (err != nil || got != tt.want) || tt.fault != "" && (err == nil || !strings.Contains(err.Error(), tt.fault)) {
 			t.Errorf("%+v: got %q, %v", tt, got, err)
 		}
 	}
-	if _, err := dicomsvc.ParseWrittenJSON([]byte("[{},{}]")); err == nil || !strings.Contains(err.Error(), "2 data sets") {
+	if _, err := workflow.ParseWrittenJSON([]byte("[{},{}]")); err == nil || !strings.Contains(err.Error(), "2 data sets") {
 		t.Errorf("two data sets: %v", err)
 	}
 }

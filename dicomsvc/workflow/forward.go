@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"context"
@@ -13,21 +13,23 @@ import (
 
 // forwardLoop passes Modality Performed Procedure Steps on to the AEs whose records ask for them (`--notify mpps`), message by message as the ring applied
 // them.
-func (a *Archive) forwardLoop(ctx context.Context) {
-	a.tasks.Follow(ctx, &notify.Feed{
-		Notices: NoticeMPPS, Task: "performed steps", Page: a.stepsFeed,
+func (svc *Service) forwardLoop(ctx context.Context) {
+	svc.cfg.Tasks.Follow(ctx, &notify.Feed{
+		Notices: catalog.NoticeMPPS, Task: "performed steps", Page: svc.stepsFeed,
 		Contexts: []dul.ProposedContext{{
 			ID: 1, AbstractSyntax: dimse.ModalityPerformedStep, TransferSyntaxes: []string{dimse.ExplicitLittleEndian, dimse.ImplicitLittleEndian},
 		}},
 	})
 }
 
-func (a *Archive) stepsFeed(ctx context.Context, since uint64) (entries []notify.Entry, last uint64, err error) {
-	events, last, err := a.catalog.WorkEvents(ctx, since, eventsPage)
+func (svc *Service) stepsFeed(ctx context.Context, since uint64) (entries []notify.Entry, last uint64, err error) {
+	events, last, err := svc.cfg.Catalog.WorkEvents(ctx, since, eventsPage)
 	for _, e := range events {
 		entry := notify.Entry{Number: e.Number}
 		if e.Performed != "" {
-			entry.Send = func(ctx context.Context, client *dimse.Client, ae string) error { return a.forward(ctx, client, ae, e) }
+			entry.Send = func(ctx context.Context, client *dimse.Client, ae string) error {
+				return svc.forward(ctx, client, ae, e)
+			}
 		}
 		entries = append(entries, entry)
 	}
@@ -35,8 +37,8 @@ func (a *Archive) stepsFeed(ctx context.Context, since uint64) (entries []notify
 }
 
 // forward sends the message of an event; with an N-CREATE also what was applied before it, which was held back until then.
-func (a *Archive) forward(ctx context.Context, client *dimse.Client, ae string, e catalog.WorkEvent) error {
-	list, err := a.catalog.Performed(ctx, e.Performed)
+func (svc *Service) forward(ctx context.Context, client *dimse.Client, ae string, e catalog.WorkEvent) error {
+	list, err := svc.cfg.Catalog.Performed(ctx, e.Performed)
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && !list[0].Create {
 		return nil // forgotten since, or its N-CREATE is still to come
 	}
@@ -49,7 +51,7 @@ func (a *Archive) forward(ctx context.Context, client *dimse.Client, ae string, 
 		if m.ID != e.Message && !late || m.ID == e.Message && m.Number < created {
 			continue
 		}
-		if err := a.sendPerformed(ctx, client, ae, m, e.At); err != nil {
+		if err := svc.sendPerformed(ctx, client, ae, m, e.At); err != nil {
 			return err
 		}
 	}
@@ -57,7 +59,7 @@ func (a *Archive) forward(ctx context.Context, client *dimse.Client, ae string, 
 }
 
 // sendPerformed sends one message as it came.
-func (a *Archive) sendPerformed(ctx context.Context, client *dimse.Client, ae string, m catalog.PerformedMessage, at time.Time) error {
+func (svc *Service) sendPerformed(ctx context.Context, client *dimse.Client, ae string, m catalog.PerformedMessage, at time.Time) error {
 	set, err := decodeSet(m.Body)
 	if err != nil {
 		return err
@@ -70,5 +72,5 @@ func (a *Archive) sendPerformed(ctx context.Context, client *dimse.Client, ae st
 	if err != nil {
 		return err
 	}
-	return a.tasks.CheckResponse(ae, "a performed procedure step", at, rsp)
+	return svc.cfg.Tasks.CheckResponse(ae, "a performed procedure step", at, rsp)
 }

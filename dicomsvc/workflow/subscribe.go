@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"bytes"
@@ -10,7 +10,10 @@ import (
 	"iter"
 	"slices"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -92,16 +95,16 @@ func (s *subscriber) follows(w *workitem) (subscribed, lock bool) {
 func decodeSubscriber(b []byte) (*subscriber, error) {
 	s := new(subscriber)
 	if err := json.Unmarshal(b, s); err != nil || s.Version != subscriberVersion {
-		return nil, fmt.Errorf("%w: a subscription cannot be read", ErrCorrupt)
+		return nil, fmt.Errorf("%w: a subscription cannot be read", status.ErrCorrupt)
 	}
 	return s, nil
 }
 
 // subscriptions returns those of an AE, of all where none is named.
-func (a *Archive) subscriptions(ctx context.Context, ae string) (list []*subscriber, err error) {
-	for record, err := range a.catalog.WorkBetween(ctx, catalog.WorkSubscription, "", "") {
+func (svc *Service) subscriptions(ctx context.Context, ae string) (list []*subscriber, err error) {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkSubscription, "", "") {
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrResources, err)
+			return nil, fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
 		if ae != "" && record.Key != ae {
 			continue
@@ -118,14 +121,14 @@ func (a *Archive) subscriptions(ctx context.Context, ae string) (list []*subscri
 // SubscribeWorkitems subscribes an AE to events of a workitem, of AllWorkitems, or of FilteredWorkitems that match filter (PS3.4
 // §CC.2.3, PS3.18 §11.10). With lock, what it is subscribed to stays until it unsubscribes. It is told the present state of a workitem
 // that it names, and with a lock that of all. Errors: WorkitemUnknown, ErrDenied, ErrMalformed, ErrResources.
-func (a *Archive) SubscribeWorkitems(ctx context.Context, p Principal, ae, uid string, lock bool, filter []Key) error {
+func (svc *Service) SubscribeWorkitems(ctx context.Context, p catalog.Principal, ae, uid string, lock bool, filter []catalog.Key) error {
 	if uid == AllWorkitems {
 		filter = nil
 	}
 	if _, err := catalog.NewFilter(filter); err != nil {
-		return fmt.Errorf("%w: %w", ErrMalformed, err)
+		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
-	return a.changeSubscriber(ctx, p, ae, func(s *subscriber, now uint64) (events [][]byte, err error) {
+	return svc.changeSubscriber(ctx, p, ae, func(s *subscriber, now uint64) (events [][]byte, err error) {
 		if uid == AllWorkitems || uid == FilteredWorkitems {
 			s.end(now)
 			s.Spans = append(s.Spans, span{Lock: lock, Filter: filter})
@@ -137,9 +140,9 @@ func (a *Archive) SubscribeWorkitems(ctx context.Context, p Principal, ae, uid s
 			if !lock {
 				return nil, nil
 			}
-			return a.stateReports(ctx, s)
+			return svc.stateReports(ctx, s)
 		}
-		record, err := a.work(ctx, catalog.WorkItem, uid)
+		record, err := svc.work(ctx, catalog.WorkItem, uid)
 		if err != nil {
 			return nil, err
 		}
@@ -169,8 +172,8 @@ func (s *subscriber) end(now uint64) {
 }
 
 // stateReports tells a new subscriber of everything that it follows, the latest first, as far as one change may say.
-func (a *Archive) stateReports(ctx context.Context, s *subscriber) (events [][]byte, err error) {
-	err = a.workitems(ctx, nil, Extended{}, func(w *workitem) bool {
+func (svc *Service) stateReports(ctx context.Context, s *subscriber) (events [][]byte, err error) {
+	err = svc.workitems(ctx, nil, catalog.Extended{}, func(w *workitem) bool {
 		var event []byte
 		if subscribed, _ := s.follows(w); subscribed {
 			if event, err = w.stateReport(s.AE); err != nil {
@@ -184,13 +187,13 @@ func (a *Archive) stateReports(ctx context.Context, s *subscriber) (events [][]b
 }
 
 // UnsubscribeWorkitems ends a subscription; that to AllWorkitems ends all of the AE's, with their deletion locks.
-func (a *Archive) UnsubscribeWorkitems(ctx context.Context, p Principal, ae, uid string) error {
-	return a.changeSubscriber(ctx, p, ae, func(s *subscriber, _ uint64) ([][]byte, error) {
+func (svc *Service) UnsubscribeWorkitems(ctx context.Context, p catalog.Principal, ae, uid string) error {
+	return svc.changeSubscriber(ctx, p, ae, func(s *subscriber, _ uint64) ([][]byte, error) {
 		if uid == AllWorkitems || uid == FilteredWorkitems {
 			s.Spans, s.Items = nil, nil
 			return nil, nil
 		}
-		record, err := a.work(ctx, catalog.WorkItem, uid)
+		record, err := svc.work(ctx, catalog.WorkItem, uid)
 		if err == nil && record == nil {
 			err = WorkitemUnknown
 		}
@@ -200,21 +203,21 @@ func (a *Archive) UnsubscribeWorkitems(ctx context.Context, p Principal, ae, uid
 }
 
 // SuspendWorkitems keeps an AE from being subscribed to what is created from now on; it goes on to hear of what there is.
-func (a *Archive) SuspendWorkitems(ctx context.Context, p Principal, ae string) error {
-	return a.changeSubscriber(ctx, p, ae, func(s *subscriber, now uint64) ([][]byte, error) {
+func (svc *Service) SuspendWorkitems(ctx context.Context, p catalog.Principal, ae string) error {
+	return svc.changeSubscriber(ctx, p, ae, func(s *subscriber, now uint64) ([][]byte, error) {
 		s.end(now)
 		return nil, nil
 	})
 }
 
 // changeSubscriber changes what an AE wants to hear of; change gets the number of the last change of planned work.
-func (a *Archive) changeSubscriber(ctx context.Context, p Principal, ae string, change func(s *subscriber, now uint64) ([][]byte, error)) error {
+func (svc *Service) changeSubscriber(ctx context.Context, p catalog.Principal, ae string, change func(s *subscriber, now uint64) ([][]byte, error)) error {
 	if ae == "" || len(ae) > catalog.MaxTitleBytes {
 		return &AttributeFault{Tag: dicom.ReceivingAE, Text: "is not an AE title"}
 	}
-	return a.perform(ctx, p, func(p Principal) error {
+	return svc.perform(ctx, p, func(p catalog.Principal) error {
 		var later [][]byte
-		err := a.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+		err := svc.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
 			s := &subscriber{Version: subscriberVersion, AE: ae}
 			if known != nil {
 				if s, err = decodeSubscriber(known.Body); err != nil {
@@ -224,9 +227,9 @@ func (a *Archive) changeSubscriber(ctx context.Context, p Principal, ae string, 
 			if s.Items == nil {
 				s.Items = map[string]following{}
 			}
-			now, err := a.catalog.WorkNumber()
+			now, err := svc.cfg.Catalog.WorkNumber()
 			if err != nil {
-				return c, fmt.Errorf("%w: %w", ErrResources, err)
+				return c, fmt.Errorf("%w: %w", status.ErrResources, err)
 			}
 			events, err := change(s, now)
 			if err != nil {
@@ -244,7 +247,7 @@ func (a *Archive) changeSubscriber(ctx context.Context, p Principal, ae string, 
 		})
 		for len(later) > 0 && err == nil {
 			n := min(len(later), eventsAtOnce)
-			err = a.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+			err = svc.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 				if known == nil {
 					return catalog.PutWork{}, errUnchanged
 				}
@@ -328,7 +331,7 @@ func encodeEvent(uid string, kind uint16, to string, set *dicom.Dataset) ([]byte
 }
 
 func decodeEvent(number uint64, b []byte) (*WorkitemEvent, error) {
-	damaged := fmt.Errorf("%w: an event cannot be read", ErrCorrupt)
+	damaged := fmt.Errorf("%w: an event cannot be read", status.ErrCorrupt)
 	if len(b) < 4 || b[0] != eventVersion {
 		return nil, damaged
 	}
@@ -347,24 +350,24 @@ func decodeEvent(number uint64, b []byte) (*WorkitemEvent, error) {
 
 // WorkitemEvents yields the events that an AE is subscribed to, as this node applies them, until ctx ends: those of the last
 // eventsAgain first, so that who subscribes and then connects, or connects anew, misses nothing. Errors: ErrDenied, ErrResources.
-func (a *Archive) WorkitemEvents(ctx context.Context, p Principal, ae string) iter.Seq2[*WorkitemEvent, error] {
+func (svc *Service) WorkitemEvents(ctx context.Context, p catalog.Principal, ae string) iter.Seq2[*WorkitemEvent, error] {
 	return func(yield func(*WorkitemEvent, error) bool) {
-		if err := a.perform(ctx, p, func(Principal) error { return nil }); err != nil {
+		if err := svc.perform(ctx, p, func(catalog.Principal) error { return nil }); err != nil {
 			yield(nil, err)
 			return
 		}
-		since := a.cfg.Now().Add(-eventsAgain)
-		_, last, err := a.catalog.WorkEvents(ctx, 0, 0)
+		since := svc.cfg.Now().Add(-eventsAgain)
+		_, last, err := svc.cfg.Catalog.WorkEvents(ctx, 0, 0)
 		at := last - min(last, eventsAgainMax)
 		for err == nil {
-			applied := a.catalog.Applied()
+			applied := svc.cfg.Catalog.Applied()
 			var events []catalog.WorkEvent
-			if events, _, err = a.catalog.WorkEvents(ctx, at, eventsPage); err != nil {
+			if events, _, err = svc.cfg.Catalog.WorkEvents(ctx, at, eventsPage); err != nil {
 				break
 			}
 			for _, e := range events {
 				at = e.Number
-				event, err := a.eventFor(ctx, ae, e)
+				event, err := svc.eventFor(ctx, ae, e)
 				if err != nil {
 					yield(nil, err)
 					return
@@ -372,7 +375,7 @@ func (a *Archive) WorkitemEvents(ctx context.Context, p Principal, ae string) it
 				if event == nil || e.At.Before(since) {
 					continue
 				}
-				if err := a.Authorize(ctx, p, ActionPerform); err != nil { // it may have ended since the last event
+				if err := svc.cfg.Guard.Authorize(ctx, p, access.Perform); err != nil { // it may have ended since the last event
 					yield(nil, err)
 					return
 				}
@@ -381,17 +384,17 @@ func (a *Archive) WorkitemEvents(ctx context.Context, p Principal, ae string) it
 				}
 			}
 			if len(events) == 0 {
-				err = a.catalog.WaitApplied(ctx, applied+1)
+				err = svc.cfg.Catalog.WaitApplied(ctx, applied+1)
 			}
 		}
 		if ctx.Err() == nil {
-			yield(nil, fmt.Errorf("%w: %w", ErrResources, err))
+			yield(nil, fmt.Errorf("%w: %w", status.ErrResources, err))
 		}
 	}
 }
 
 // eventFor returns an event of the feed if the AE is to hear of it, else nil.
-func (a *Archive) eventFor(ctx context.Context, ae string, e catalog.WorkEvent) (*WorkitemEvent, error) {
+func (svc *Service) eventFor(ctx context.Context, ae string, e catalog.WorkEvent) (*WorkitemEvent, error) {
 	if e.Performed != "" {
 		return nil, nil
 	}
@@ -402,11 +405,11 @@ func (a *Archive) eventFor(ctx context.Context, ae string, e catalog.WorkEvent) 
 		}
 		return event, err
 	}
-	list, err := a.subscriptions(ctx, ae)
+	list, err := svc.subscriptions(ctx, ae)
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	record, err := a.work(ctx, catalog.WorkItem, event.SOPInstance)
+	record, err := svc.work(ctx, catalog.WorkItem, event.SOPInstance)
 	if record == nil || err != nil {
 		return nil, err
 	}
@@ -421,10 +424,10 @@ func (a *Archive) eventFor(ctx context.Context, ae string, e catalog.WorkEvent) 
 }
 
 // workLoop forgets old work.
-func (a *Archive) workLoop(ctx context.Context) {
-	for range ticks(ctx, forgetWorkEvery) {
-		if err := a.forgetWork(ctx); err != nil && ctx.Err() == nil {
-			a.cfg.Log.Warn("old work not forgotten, will be tried again", "err", err)
+func (svc *Service) workLoop(ctx context.Context) {
+	for range cluster.Ticks(ctx, forgetWorkEvery) {
+		if err := svc.forgetWork(ctx); err != nil && ctx.Err() == nil {
+			svc.cfg.Log.Warn("old work not forgotten, will be tried again", "err", err)
 		}
 	}
 }

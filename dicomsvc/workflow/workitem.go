@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"context"
@@ -9,7 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -63,13 +66,13 @@ func (s WorkitemStatus) Error() string { return workitemWords[s] }
 func (s WorkitemStatus) Is(target error) bool {
 	switch s {
 	case WorkitemUnknown:
-		return target == ErrNotFound
+		return target == status.ErrNotFound
 	case WorkitemFinal, WorkitemCompleted:
-		return target == ErrFinal
+		return target == status.ErrFinal
 	case WorkitemNotScheduled, WorkitemNotReady:
-		return target == ErrMalformed
+		return target == status.ErrMalformed
 	}
-	return target == ErrConflict
+	return target == status.ErrConflict
 }
 
 // workitem is a workitem as it is kept: version u8 | born | Transaction UID, each as its length and bytes | data set.
@@ -96,7 +99,7 @@ func (w *workitem) encode() ([]byte, error) {
 // splitWorkitem returns what stands before the data set of a kept workitem, and the data set.
 func splitWorkitem(uid string, b []byte) (w workitem, set []byte, err error) {
 	w.uid = uid
-	damaged := fmt.Errorf("%w: a workitem cannot be read", ErrCorrupt)
+	damaged := fmt.Errorf("%w: a workitem cannot be read", status.ErrCorrupt)
 	if len(b) == 0 || b[0] != workitemVersion {
 		return w, nil, damaged
 	}
@@ -131,14 +134,14 @@ var workitemRequired = []dicom.Tag{dicom.ScheduledProcedureStepStartDateTime, di
 
 // CreateWorkitem creates a workitem (PS3.4 §CC.2.5, PS3.18 §11.4) and returns its UID, made up where none is given. Errors:
 // *AttributeFault, WorkitemNotScheduled, ErrDuplicate, ErrDenied, ErrLimit, ErrResources without a quorum.
-func (a *Archive) CreateWorkitem(ctx context.Context, p Principal, uid string, set *dicom.Dataset) (string, error) {
-	err := a.schedule(ctx, p, func(p Principal) (err error) {
+func (svc *Service) CreateWorkitem(ctx context.Context, p catalog.Principal, uid string, set *dicom.Dataset) (string, error) {
+	err := svc.schedule(ctx, p, func(p catalog.Principal) (err error) {
 		set := set.Clone()
 		if uid == "" {
 			uid = set.String(dicom.SOPInstanceUID)
 		}
 		if uid == "" {
-			if uid, err = a.NewUID(); err != nil {
+			if uid, err = svc.NewUID(); err != nil {
 				return err
 			}
 		}
@@ -158,14 +161,14 @@ func (a *Archive) CreateWorkitem(ctx context.Context, p Principal, uid string, s
 		set.SetStrings(dicom.SOPClassUID, WorkitemClass)
 		set.SetStrings(dicom.SOPInstanceUID, uid)
 		set.SetStrings(dicom.ProcedureStepState, StateScheduled)
-		set.SetStrings(dicom.ScheduledProcedureStepModificationDateTime, a.dicomNow())
+		set.SetStrings(dicom.ScheduledProcedureStepModificationDateTime, svc.dicomNow())
 		w := &workitem{uid: uid, set: set}
-		return a.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 			if known != nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: another workitem has this UID", ErrDuplicate)
+				return catalog.PutWork{}, fmt.Errorf("%w: another workitem has this UID", status.ErrDuplicate)
 			}
-			if w.born, err = a.catalog.WorkNumber(); err != nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: %w", ErrResources, err)
+			if w.born, err = svc.cfg.Catalog.WorkNumber(); err != nil {
+				return catalog.PutWork{}, fmt.Errorf("%w: %w", status.ErrResources, err)
 			}
 			return w.put(nil)
 		})
@@ -184,12 +187,12 @@ func (w *workitem) put(before *dicom.Dataset) (c catalog.PutWork, err error) {
 	return c, err
 }
 
-func (a *Archive) dicomNow() string { return a.cfg.Now().UTC().Format("20060102150405") + "+0000" }
+func (svc *Service) dicomNow() string { return svc.cfg.Now().UTC().Format("20060102150405") + "+0000" }
 
 // changeWorkitem changes a workitem that is there. change may set what differs and return a status as an error; errUnchanged
 // ends it in peace.
-func (a *Archive) changeWorkitem(ctx context.Context, p Principal, uid string, change func(w *workitem) error) error {
-	return a.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+func (svc *Service) changeWorkitem(ctx context.Context, p catalog.Principal, uid string, change func(w *workitem) error) error {
+	return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
 		if known == nil {
 			return c, WorkitemUnknown
 		}
@@ -210,14 +213,14 @@ var workitemFixed = []dicom.Tag{dicom.SOPClassUID, dicom.SOPInstanceUID, dicom.P
 
 // UpdateWorkitem sets attributes of a workitem (PS3.4 §CC.2.6, PS3.18 §11.6): of one IN PROGRESS with its Transaction UID,
 // of one SCHEDULED without. Errors: *AttributeFault, WorkitemStatus, ErrDenied, ErrLimit, ErrResources.
-func (a *Archive) UpdateWorkitem(ctx context.Context, p Principal, uid, transaction string, set *dicom.Dataset) error {
-	return a.perform(ctx, p, func(p Principal) error {
+func (svc *Service) UpdateWorkitem(ctx context.Context, p catalog.Principal, uid, transaction string, set *dicom.Dataset) error {
+	return svc.perform(ctx, p, func(p catalog.Principal) error {
 		set := set.Clone()
 		set.ToUTF8()
 		if err := checkValues(set); err != nil {
 			return err
 		}
-		return a.changeWorkitem(ctx, p, uid, func(w *workitem) error {
+		return svc.changeWorkitem(ctx, p, uid, func(w *workitem) error {
 			switch {
 			case w.final():
 				return WorkitemFinal
@@ -231,7 +234,7 @@ func (a *Archive) UpdateWorkitem(ctx context.Context, p Principal, uid, transact
 					w.set.Set(el)
 				}
 			}
-			w.set.SetStrings(dicom.ScheduledProcedureStepModificationDateTime, a.dicomNow())
+			w.set.SetStrings(dicom.ScheduledProcedureStepModificationDateTime, svc.dicomNow())
 			return nil
 		})
 	})
@@ -239,9 +242,9 @@ func (a *Archive) UpdateWorkitem(ctx context.Context, p Principal, uid, transact
 
 // ChangeWorkitemState claims, completes or cancels a workitem (PS3.4 §CC.2.1, PS3.18 §11.7). The Transaction UID with which it is
 // claimed is the lock: whoever knows it performs the work. remark is zero, or says that the workitem was in that state already. Errors: WorkitemStatus, ErrDenied, ErrResources.
-func (a *Archive) ChangeWorkitemState(ctx context.Context, p Principal, uid, transaction, state string) (remark WorkitemStatus, err error) {
-	err = a.perform(ctx, p, func(p Principal) error {
-		return a.changeWorkitem(ctx, p, uid, func(w *workitem) error {
+func (svc *Service) ChangeWorkitemState(ctx context.Context, p catalog.Principal, uid, transaction, state string) (remark WorkitemStatus, err error) {
+	err = svc.perform(ctx, p, func(p catalog.Principal) error {
+		return svc.changeWorkitem(ctx, p, uid, func(w *workitem) error {
 			remark = 0
 			status := w.allow(transaction, state)
 			if status == WorkitemAlreadyCanceled || status == WorkitemAlreadyCompleted {
@@ -254,7 +257,7 @@ func (a *Archive) ChangeWorkitemState(ctx context.Context, p Principal, uid, tra
 			if state == StateInProgress {
 				w.transaction = transaction
 			}
-			a.enter(w, state)
+			svc.enter(w, state)
 			return nil
 		})
 	})
@@ -301,7 +304,7 @@ func (w *workitem) performed() bool {
 }
 
 // enter puts a workitem into a state. One that is canceled says when (final state code X).
-func (a *Archive) enter(w *workitem, state string) {
+func (svc *Service) enter(w *workitem, state string) {
 	w.set.SetStrings(dicom.ProcedureStepState, state)
 	if state != StateCanceled {
 		return
@@ -312,15 +315,15 @@ func (a *Archive) enter(w *workitem, state string) {
 		progress = w.set.Get(dicom.ProcedureStepProgressInformationSequence)
 	}
 	if !progress.Items[0].Has(dicom.ProcedureStepCancellationDateTime) {
-		progress.Items[0].SetStrings(dicom.ProcedureStepCancellationDateTime, a.dicomNow())
+		progress.Items[0].SetStrings(dicom.ProcedureStepCancellationDateTime, svc.dicomNow())
 	}
 }
 
 // CancelWorkitem asks for the cancellation of a workitem (PS3.4 §CC.2.2, PS3.18 §11.8): one that nobody has claimed is canceled,
 // of one IN PROGRESS whoever performs it is told, with the reasons in set. remark is zero, or says that it is canceled already. Errors: WorkitemStatus, ErrDenied, ErrResources.
-func (a *Archive) CancelWorkitem(ctx context.Context, p Principal, uid, requestingAE string, set *dicom.Dataset) (remark WorkitemStatus, err error) {
-	err = a.schedule(ctx, p, func(p Principal) error {
-		return a.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+func (svc *Service) CancelWorkitem(ctx context.Context, p catalog.Principal, uid, requestingAE string, set *dicom.Dataset) (remark WorkitemStatus, err error) {
+	err = svc.schedule(ctx, p, func(p catalog.Principal) error {
+		return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
 			remark = 0
 			if known == nil {
 				return c, WorkitemUnknown
@@ -340,13 +343,13 @@ func (a *Archive) CancelWorkitem(ctx context.Context, p Principal, uid, requesti
 				return catalog.PutWork{Index: known.Index, Body: known.Body, Events: [][]byte{event}}, err
 			}
 			before := w.set.Clone()
-			a.enter(w, StateInProgress)
+			svc.enter(w, StateInProgress)
 			claimed, err := w.differences(before)
 			if err != nil {
 				return c, err
 			}
 			before = w.set.Clone()
-			a.enter(w, StateCanceled)
+			svc.enter(w, StateCanceled)
 			addReasons(w.set.Get(dicom.ProcedureStepProgressInformationSequence).Items[0], set)
 			c, err = w.put(before)
 			c.Events = append(claimed, c.Events...)
@@ -373,31 +376,30 @@ func addReasons(to, from *dicom.Dataset) {
 }
 
 // perform is the door of whoever does planned work.
-func (a *Archive) perform(ctx context.Context, p Principal, do func(Principal) error) error {
-	c := access{act: ActionPerform, began: a.cfg.Now()}
-	var err error
-	if c.who, err = a.permit(p, ActionPerform); err == nil {
-		err = do(c.who)
+func (svc *Service) perform(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+	c, err := svc.cfg.Guard.Begin(p, access.Perform)
+	if err == nil {
+		err = do(c.Who)
 	}
-	a.record(ctx, &c, err)
+	c.End(ctx, err)
 	return err
 }
 
 // Workitem returns a workitem without its Transaction UID, which is a lock and no attribute to be read (PS3.4 §CC.2.7). Errors:
 // WorkitemUnknown, ErrDenied.
-func (a *Archive) Workitem(ctx context.Context, p Principal, uid string) (set *dicom.Dataset, err error) {
-	c := access{act: ActionWorklist, began: a.cfg.Now()}
-	defer func() { a.record(ctx, &c, err) }()
-	if c.who, err = a.permit(p, ActionWorklist); err != nil {
+func (svc *Service) Workitem(ctx context.Context, p catalog.Principal, uid string) (set *dicom.Dataset, err error) {
+	c, err := svc.cfg.Guard.Begin(p, access.Worklist)
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
 		return nil, err
 	}
-	stale := a.fresh(ctx) // without a quorum what is known here has to do
-	record, err := a.work(ctx, catalog.WorkItem, uid)
+	stale := svc.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
+	record, err := svc.work(ctx, catalog.WorkItem, uid)
 	switch {
 	case err != nil:
 		return nil, err
 	case record == nil && stale != nil:
-		return nil, fmt.Errorf("%w: this node does not know the workitem, and the ring cannot tell now", ErrUnavailable)
+		return nil, fmt.Errorf("%w: this node does not know the workitem, and the ring cannot tell now", status.ErrUnavailable)
 	case record == nil:
 		return nil, WorkitemUnknown
 	}
@@ -410,15 +412,14 @@ func (a *Archive) Workitem(ctx context.Context, p Principal, uid string) (set *d
 
 // Workitems yields the workitems that match all keys, by start date, in UTF-8 and without their Transaction UIDs. how is as for Worklist. Errors:
 // ErrDenied, ErrMalformed.
-func (a *Archive) Workitems(ctx context.Context, p Principal, keys []Key, how Extended) iter.Seq2[*dicom.Dataset, error] {
+func (svc *Service) Workitems(ctx context.Context, p catalog.Principal, keys []catalog.Key, how catalog.Extended) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
-		c := access{act: ActionWorklist, began: a.cfg.Now()}
-		var err error
-		defer func() { a.record(ctx, &c, err) }()
-		if c.who, err = a.permit(p, ActionWorklist); err == nil {
-			_ = a.fresh(ctx) // without a quorum what is known here has to do
-			err = a.workitems(ctx, keys, how, func(w *workitem) bool {
-				c.instances++
+		c, err := svc.cfg.Guard.Begin(p, access.Worklist)
+		defer func() { c.End(ctx, err) }()
+		if err == nil {
+			svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
+			err = svc.workitems(ctx, keys, how, func(w *workitem) bool {
+				c.Instances++
 				return yield(w.set, nil)
 			})
 		}
@@ -428,9 +429,9 @@ func (a *Archive) Workitems(ctx context.Context, p Principal, keys []Key, how Ex
 	}
 }
 
-func (a *Archive) workitems(ctx context.Context, keys []Key, how Extended, yield func(*workitem) bool) error {
-	keys = slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return k.Tag == dicom.TransactionUID })
-	filter, err := a.newWorkFilter(keys, how)
+func (svc *Service) workitems(ctx context.Context, keys []catalog.Key, how catalog.Extended, yield func(*workitem) bool) error {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(k catalog.Key) bool { return k.Tag == dicom.TransactionUID })
+	filter, err := svc.newWorkFilter(keys, how)
 	if err != nil {
 		return err
 	}
@@ -443,9 +444,9 @@ func (a *Archive) workitems(ctx context.Context, keys []Key, how Extended, yield
 			}
 		}
 	}
-	for record, err := range a.catalog.WorkBetween(ctx, catalog.WorkItem, low, high) {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkItem, low, high) {
 		if err != nil {
-			return fmt.Errorf("%w: %w", ErrResources, err)
+			return fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
 		w, set, err := splitWorkitem(record.Key, record.Body)
 		if err != nil {
@@ -470,27 +471,27 @@ func (a *Archive) workitems(ctx context.Context, keys []Key, how Extended, yield
 
 // forgetWork removes what is over and kept long enough: performed procedure steps, worklist items, and workitems on which
 // nobody has a deletion lock (PS3.4 §CC.2.1.3). The leader does it, now and then.
-func (a *Archive) forgetWork(ctx context.Context) error {
-	if a.cfg.Leads == nil || !a.cfg.Leads() {
+func (svc *Service) forgetWork(ctx context.Context) error {
+	if !svc.cfg.Ring.Leads() {
 		return nil
 	}
-	now := a.cfg.Now()
+	now := svc.cfg.Now()
 	var errs []error
-	for step, err := range a.catalog.PerformedSteps(ctx) {
+	for step, err := range svc.cfg.Catalog.PerformedSteps(ctx) {
 		if err != nil {
 			return err
 		}
 		if now.Sub(step.First) > catalog.PerformedKept+time.Hour {
-			errs = append(errs, a.propose(ctx, catalog.ForgetPerformed{SOPInstanceUID: step.SOPInstanceUID}))
+			errs = append(errs, svc.cfg.Ring.Propose(ctx, catalog.ForgetPerformed{SOPInstanceUID: step.SOPInstanceUID}))
 		}
 	}
-	subscriptions, err := a.subscriptions(ctx, "")
+	subscriptions, err := svc.subscriptions(ctx, "")
 	if err != nil {
 		return err
 	}
-	system := Principal{Kind: PrincipalSystem, Node: a.cfg.Self}
+	system := svc.cfg.Ring.AsSystem()
 	remove := func(kind catalog.WorkKind, key string, number uint64) {
-		errs = append(errs, a.changeWork(ctx, system, kind, key, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		errs = append(errs, svc.changeWork(ctx, system, kind, key, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 			if known == nil || known.Number != number {
 				return catalog.PutWork{}, errUnchanged
 			}
@@ -498,13 +499,13 @@ func (a *Archive) forgetWork(ctx context.Context) error {
 		}))
 	}
 	before := now.Add(-worklistKept).Format("20060102")
-	for record, err := range a.catalog.WorkBetween(ctx, catalog.WorkScheduled, "0", before) {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, "0", before) {
 		if err != nil {
 			return err
 		}
 		remove(record.Kind, record.Key, record.Number)
 	}
-	for record, err := range a.catalog.WorkBetween(ctx, catalog.WorkItem, "", "") {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkItem, "", "") {
 		if err != nil {
 			return err
 		}

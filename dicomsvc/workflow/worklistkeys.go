@@ -1,4 +1,4 @@
-package dicomsvc
+package workflow
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
 )
 
 // This file holds the rules by which worklist queries differ from queries for studies.
@@ -24,9 +25,9 @@ func selectsEntry(tag dicom.Tag) bool {
 }
 
 // withoutPlaceholders drops the keys whose value means "unknown".
-func withoutPlaceholders(keys []Key) []Key {
-	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool {
-		n, err := strconv.ParseFloat(strings.TrimSpace(only(k.Values)), 64)
+func withoutPlaceholders(keys []catalog.Key) []catalog.Key {
+	return slices.DeleteFunc(slices.Clone(keys), func(k catalog.Key) bool {
+		n, err := strconv.ParseFloat(strings.TrimSpace(onlyValue(k)), 64)
 		switch k.Tag {
 		case dicom.PatientWeight, dicom.PatientSize:
 			return err == nil && n == 0
@@ -43,20 +44,20 @@ type startPeriod struct{ from, until string }
 
 // splitPeriod takes a range of start times out of the keys when they also have a range of start dates.
 // Together they are one period (PS3.4 Table K.6-1). The key of the date stays.
-func splitPeriod(keys []Key) (others []Key, period startPeriod) {
-	at := slices.IndexFunc(keys, func(k Key) bool { return k.Tag == dicom.ScheduledProcedureStepSequence })
+func splitPeriod(keys []catalog.Key) (others []catalog.Key, period startPeriod) {
+	at := slices.IndexFunc(keys, func(k catalog.Key) bool { return k.Tag == dicom.ScheduledProcedureStepSequence })
 	if at < 0 {
 		return keys, period
 	}
 	var dates, times string
-	var rest []Key
+	var rest []catalog.Key
 	for _, k := range keys[at].Item {
 		switch k.Tag {
 		case dicom.ScheduledProcedureStepStartTime:
-			times = only(k.Values)
+			times = onlyValue(k)
 			continue
 		case dicom.ScheduledProcedureStepStartDate:
-			dates = only(k.Values)
+			dates = onlyValue(k)
 		}
 		rest = append(rest, k)
 	}
@@ -86,4 +87,12 @@ func (p startPeriod) holds(step *dicom.Dataset) bool {
 // timeDigits returns a TM value without its separators and padding.
 func timeDigits(s string) string {
 	return strings.ReplaceAll(plainDate(s), ":", "")
+}
+
+// onlyValue returns the value of a key, or "" if it has none or several.
+func onlyValue(k catalog.Key) string {
+	if len(k.Values) == 1 {
+		return k.Values[0]
+	}
+	return ""
 }

@@ -1,0 +1,39 @@
+package workflow
+
+import (
+	"time"
+
+	"osteon/dicomsvc/backlog"
+)
+
+const (
+	// performedDecided is how long a message of a performed procedure step waits for the catalog's decision, which tells of
+	// others that were first, before it is acknowledged without.
+	performedDecided = time.Second
+	// performedPatience is how long an N-SET waits for the N-CREATE before it, which its partner brings partnerOfferAfter when
+	// the node that took it has died; performedLook is how often it looks.
+	performedPatience = 2 * backlog.PartnerOfferAfter
+	performedLook     = 100 * time.Millisecond
+	// workTriesMax is how often a change of planned work is tried when others are first.
+	workTriesMax = 32
+	// workPatience bounds one change of planned work, an election included.
+	workPatience = 5 * time.Second
+	// worklistKept is how long worklist items stay after the day for which they were planned, workitemKept how long workitems
+	// stay once they are completed or canceled, unless somebody has a deletion lock; forgetWorkEvery is how often the leader looks.
+	worklistKept    = 90 * 24 * time.Hour
+	workitemKept    = 30 * 24 * time.Hour
+	forgetWorkEvery = time.Hour
+	// spansMax bounds the global subscriptions of an AE that are remembered, eventsAtOnce the events of one change.
+	spansMax     = 16
+	eventsAtOnce = 16
+	// eventsAgain is how old events may be that a subscriber gets when it connects, and eventsAgainMax how many are looked at;
+	// eventsPage is how many are read at once.
+	eventsAgain    = time.Minute
+	eventsAgainMax = 4096
+	eventsPage     = 64
+	// worklistFetchMax bounds the entries of another worklist that are held in memory, worklistEveryMin how often it is asked, and worklistLook is when it is
+	// looked whether one is due.
+	worklistFetchMax = 10_000
+	worklistEveryMin = 10 * time.Second
+	worklistLook     = 5 * time.Second
+)
