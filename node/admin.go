@@ -1,8 +1,8 @@
 package node
 
 import (
-	"context"
 	"net/http"
+	"net/http/pprof"
 
 	"osteon/node/admin"
 	"osteon/node/listen"
@@ -13,7 +13,7 @@ import (
 func (n *Node) openAdmin() listen.Routes {
 	a := n.archive
 	n.api = admin.New(admin.Config{
-		Guard: a.Guard(), Member: n.mem, Health: n.health, Disks: n.diskManager, Keys: n.keys,
+		Guard: a.Guard(), Member: n.member, Health: n.health, Disks: n.disks, Keys: n.keys,
 		Assessor: n.assessor, Policy: n.policy, Driller: n.driller, Duties: n.duties,
 		Registry: n.registry, Dialer: n.dialer, Refusals: n.servers.Refusals(),
 		Archive: a,
@@ -33,20 +33,13 @@ func (n *Node) openAdmin() listen.Routes {
 }
 
 // socketCaller is the principal of the admin socket, and of the released methods that take none.
-func (n *Node) socketCaller() catalog.Principal { return admin.SocketCaller(n.id.Node) }
+func (n *Node) socketCaller() catalog.Principal { return admin.SocketCaller(n.member.Self().Node) }
 
-// Warm has one node of a site keep hot copies of studies. It does not wait for them. Errors:
-// ErrNotFound, ErrUsage, ErrRing when no node of the site is up, and those of the node.
-func (n *Node) Warm(ctx context.Context, req admin.WarmRequest) ([]admin.WarmStudy, error) {
-	return n.api.Warm(ctx, n.socketCaller(), req)
-}
-
-// PatientStudies lists all studies of a patient, hidden ones too.
-func (n *Node) PatientStudies(ctx context.Context, patient string) ([]string, error) {
-	return n.api.PatientStudies(ctx, n.socketCaller(), patient)
-}
-
-// Safeguards returns the limits on deletion; without a quorum, as this node knows them.
-func (n *Node) Safeguards(ctx context.Context) (admin.Safeguards, error) {
-	return n.api.Safeguards(ctx, n.socketCaller())
+// debugRoutes belong on the admin socket only.
+func debugRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 }

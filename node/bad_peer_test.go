@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/node/member"
 	"osteon/raft/link"
 )
 
@@ -61,7 +62,7 @@ func TestB26MemberThatIsWrong(t *testing.T) {
 			}
 		}
 	})
-	all := badMessages(rand.New(rand.NewPCG(26, 26)), a.id.Incarnation)
+	all := badMessages(rand.New(rand.NewPCG(26, 26)), a.member.Identity().Incarnation)
 	var sending sync.WaitGroup
 	places := make(chan struct{}, 48)
 	for _, m := range all {
@@ -69,7 +70,7 @@ func TestB26MemberThatIsWrong(t *testing.T) {
 			places <- struct{}{}
 			sending.Go(func() {
 				defer func() { <-places }()
-				if err := sendBad(ctx, b.link, a, m); err != nil {
+				if err := sendBad(ctx, b.member.Link(), a, m); err != nil {
 					t.Errorf("%s: %v", m.name, err)
 				}
 			})
@@ -77,7 +78,7 @@ func TestB26MemberThatIsWrong(t *testing.T) {
 	}
 	for _, d := range badDatagrams() {
 		for range 16 {
-			if err := b.link.SendDatagram(a.id.Node, d); err != nil {
+			if err := b.member.Link().SendDatagram(a.member.Self().Node, d); err != nil {
 				t.Errorf("datagram: %v", err)
 			}
 		}
@@ -91,14 +92,17 @@ func TestB26MemberThatIsWrong(t *testing.T) {
 		t.Logf("%d messages, at most %d MiB more in memory", len(all), grown>>20)
 	}
 	for _, n := range []*running{a, b} {
-		if p := n.link.Stats().Panics; p != 0 {
+		if p := n.member.Link().Stats().Panics; p != 0 {
 			t.Errorf("%d handlers panicked", p)
 		}
 	}
 	// The ring goes on: it commits, both nodes are listed where they are, and both store.
-	await(t, "the ring commits", func() bool { _, err := a.CreateToken(ctx, "b", time.Hour); return err == nil })
-	for _, m := range a.topo.nodes() {
-		if want := map[bool]string{true: a.cfg.Link.Advertise, false: b.cfg.Link.Advertise}[m.ID == a.id.Node]; m.Address != want {
+	await(t, "the ring commits", func() bool {
+		_, err := a.Member().CreateToken(ctx, a.Member().System(), "b", time.Hour)
+		return err == nil
+	})
+	for _, m := range a.member.Topology().Nodes() {
+		if want := map[bool]string{true: a.cfg.Link.Advertise, false: b.cfg.Link.Advertise}[m.ID == a.member.Self().Node]; m.Address != want {
 			t.Errorf("node %s is listed at %q, want %q", m.Name, m.Address, want)
 		}
 	}
@@ -127,7 +131,7 @@ func startPair(t *testing.T) (a, b *running) {
 	}
 	a = startNode(t, first)
 	await(t, "first node ready", func() bool { return a.Ready() == nil })
-	token, err := a.CreateToken(t.Context(), "b", time.Hour)
+	token, err := a.Member().CreateToken(t.Context(), a.Member().System(), "b", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +151,7 @@ func heap() uint64 {
 
 // sendBad says m to a node and waits for the end of the stream, whichever it is.
 func sendBad(ctx context.Context, from *link.Link, to *running, m badMessage) error {
-	s, err := from.OpenStream(ctx, to.id.Node, m.class, m.kind)
+	s, err := from.OpenStream(ctx, to.ID(), m.class, m.kind)
 	if err != nil {
 		return fmt.Errorf("not opened: %w", err)
 	}
@@ -311,11 +315,11 @@ func TestB26ReturnIsChecked(t *testing.T) {
 	a, b := startPair(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
-	for _, r := range []peerRequest{
+	for _, r := range []member.Request{
 		{Return: 1},
 		{Return: 1, Address: b.cfg.Link.Advertise},
-		{Return: 1, Address: "nowhere", Certificate: b.mem.Identity().Certificate},
-		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: a.mem.Identity().Certificate},
+		{Return: 1, Address: "nowhere", Certificate: b.member.Identity().Certificate},
+		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: a.member.Identity().Certificate},
 		{Return: 1, Address: b.cfg.Link.Advertise, Certificate: []byte("none")},
 	} {
 		request, err := json.Marshal(r)
@@ -323,16 +327,16 @@ func TestB26ReturnIsChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 		var refused *link.RemoteError
-		if _, err := b.link.Call(ctx, a.id.Node, link.KindAdmin, request); !errors.As(err, &refused) || refused.Code != joinRefused {
+		if _, err := b.member.Link().Call(ctx, a.member.Self().Node, link.KindAdmin, request); !errors.As(err, &refused) || refused.Code != member.CodeRefused {
 			t.Errorf("%.60q: got %v, want a refusal", request, err)
 		}
 	}
-	nodes, err := a.cat.Nodes(ctx)
+	nodes, err := a.member.Catalog().Nodes(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range nodes {
-		if m.ID == b.id.Node && (m.Address != b.cfg.Link.Advertise || m.CertFingerprint != sha256.Sum256(b.mem.Identity().Certificate)) {
+		if m.ID == b.member.Self().Node && (m.Address != b.cfg.Link.Advertise || m.CertFingerprint != sha256.Sum256(b.member.Identity().Certificate)) {
 			t.Errorf("the returning node is listed at %q", m.Address)
 		}
 	}

@@ -108,7 +108,7 @@ func actJoin(ctx context.Context, w *crashWorld) error {
 
 func (w *crashWorld) newToken(ctx context.Context) error {
 	return w.do(w.nodes[0], func(n *node.Node) (err error) {
-		w.token, err = n.CreateToken(ctx, "", time.Hour)
+		w.token, err = n.Member().CreateToken(ctx, n.Member().System(), "", time.Hour)
 		return err
 	})
 }
@@ -294,7 +294,7 @@ func actRelease(ctx context.Context, w *crashWorld) error {
 }
 
 func actRenew(ctx context.Context, w *crashWorld) error {
-	if err := w.do(w.nodes[1], func(n *node.Node) error { return n.Renew(ctx) }); err != nil {
+	if err := w.do(w.nodes[1], func(n *node.Node) error { return n.Member().RenewCertificate(ctx) }); err != nil {
 		return err
 	}
 	return w.await("offers applied", w.settled)

@@ -219,7 +219,7 @@ func (w *crashWorld) build(ctx context.Context) error {
 	}
 	for i, n := range w.nodes {
 		if i > 0 {
-			token, err := w.nodes[0].Node().CreateToken(ctx, "", time.Hour)
+			token, err := w.nodes[0].Node().Member().CreateToken(ctx, w.nodes[0].Node().Member().System(), "", time.Hour)
 			if err != nil {
 				return err
 			}

@@ -36,7 +36,7 @@ func (n *Node) openServers() (err error) {
 		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
 		Archive: n.archive, Registry: n.registry, Users: n.users, Dialer: n.dialer, Certificate: n.dimseCert,
-		Behind: n.behind, Settled: n.caughtUp.Load, SpareDescriptors: n.link.SpareLines,
+		Behind: n.member.Lag, Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
 		Env: n.env,
 	})
 	if err != nil {

@@ -108,20 +108,20 @@ func TestTimezoneOfTheSite(t *testing.T) {
 		}
 	}
 	want("no time zone", "12")
-	if s, err := admin.SetSiteTimezone(t.Context(), n.id.Site, "Europe/Berlin"); err != nil || s.Timezone != "Europe/Berlin" || s.Site != n.id.Site {
+	if s, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, "Europe/Berlin"); err != nil || s.Timezone != "Europe/Berlin" || s.Site != n.member.Self().Site {
 		t.Fatalf("got %+v, %v", s, err)
 	}
 	want("that of the site", "11")
 	n.cfg.Search.Timezone = "Asia/Tokyo"
 	want("its own", "03")
 	n.cfg.Search.Timezone = ""
-	if _, err := admin.SetSiteTimezone(t.Context(), n.id.Site, "Berlin"); !errors.Is(err, ErrUsage) {
+	if _, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, "Berlin"); !errors.Is(err, ErrUsage) {
 		t.Errorf("a city for a time zone: %v", err)
 	}
 	if _, err := admin.SetSiteTimezone(t.Context(), "nowhere", "Europe/Berlin"); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a site that is not there: %v", err)
 	}
-	if _, err := admin.SetSiteTimezone(t.Context(), n.id.Site, ""); err != nil {
+	if _, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, ""); err != nil {
 		t.Fatal(err)
 	}
 	want("taken away", "12")

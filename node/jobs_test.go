@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/node/member"
 )
 
 // Only the node that is to make a shard knows that it cannot, so the others ask it.
@@ -14,7 +15,7 @@ func TestOthersTellTheirRepair(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
 	told := 0
-	a.askLive(ctx, peerRequest{Repair: true}, nil, func(answer []byte) {
+	a.member.Gatherer().AskLive(ctx, member.Request{Repair: true}, func(answer []byte) {
 		var s dicomsvc.RepairStatus
 		if err := json.Unmarshal(answer, &s); err != nil {
 			t.Errorf("%.60q: %v", answer, err)

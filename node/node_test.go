@@ -118,7 +118,7 @@ func TestServeLeavesNothing(t *testing.T) {
 	}
 	a := startNode(t, first)
 	await(t, "first node ready", func() bool { return a.Ready() == nil })
-	token, err := a.CreateToken(ctx, "b", time.Hour)
+	token, err := a.Member().CreateToken(ctx, a.Member().System(), "b", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -136,7 +136,7 @@ func TestHTTPTokensOfTheRing(t *testing.T) {
 	if !may("short", dicomsvc.ActionQuery) || may("short", dicomsvc.ActionStore) || !may("long", dicomsvc.ActionRetrieve) || !may("config-0", dicomsvc.ActionStore) || may("nobody", dicomsvc.ActionQuery) {
 		t.Error("not what the roles say")
 	}
-	recorded, err := n.cat.Bearers(ctx)
+	recorded, err := n.member.Catalog().Bearers(ctx)
 	if want := dicomweb.NewToken("", long.Token).Hash; err != nil || len(recorded) != 2 || recorded[0].Hash != want || recorded[0].Roles != catalog.RoleStore|catalog.RoleAdmin {
 		t.Errorf("recorded %+v, %v", recorded, err)
 	}

@@ -31,7 +31,7 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 	store := func(key string, rule any) {
 		value, err := json.Marshal(rule)
 		check(err)
-		check(n.do(ctx, catalog.PutSetting{Key: key, Value: value}))
+		check(n.member.Do(ctx, n.member.System(), catalog.PutSetting{Key: key, Value: value}))
 	}
 	for _, r := range []dicomsvc.RetentionRule{
 		{Name: "list", Modality: "MG,CT", Years: 30}, {Name: "space", Modality: " MG", Years: 30}, {Name: "word", Modality: "BRUST", Years: 30},

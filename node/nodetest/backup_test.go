@@ -21,7 +21,7 @@ import (
 func (s *scenario) backup() []byte {
 	s.Helper()
 	var keys bytes.Buffer
-	if err := s.node("a1").Node().WriteKeyTable(s.Context(), &keys); err != nil {
+	if err := s.node("a1").Node().Keys().WriteTable(s.Context(), &keys); err != nil {
 		s.Fatal(err)
 	}
 	s.set("ring/key-exports", s.node("a1").Env().Now().UTC().Format(time.RFC3339Nano))
@@ -113,7 +113,7 @@ func TestBackupSurvivesReseals(t *testing.T) {
 			copies = append(copies, b)
 		}
 		for i, keys := range backups {
-			check, err := a.CheckKeyTable(ctx, bytes.NewReader(keys))
+			check, err := a.Keys().CheckTable(ctx, bytes.NewReader(keys))
 			if err != nil || check.Packs != 1 || check.Opened != 1 || check.Resealed != 1 {
 				t.Errorf("check of backup %d: %+v, %v", i, check, err)
 			}
@@ -125,7 +125,7 @@ func TestBackupSurvivesReseals(t *testing.T) {
 			}
 		}
 		s.awaitConcern("key backup", node.HealthGood, "")
-		if err := a.BeginKeyEpoch(ctx); err != nil {
+		if err := a.Keys().BeginEpoch(ctx, a.Member().System()); err != nil {
 			t.Fatal(err)
 		}
 		s.awaitConcern("key backup", node.HealthWarn, "erase finish")
@@ -158,7 +158,7 @@ func TestResealsBeforeFinalize(t *testing.T) {
 		if l, err := dicomsvc.PackLineage(ctx, a.Archive().Store(), &packOf(t, a, study).Pack); len(l) > 0 || err != nil {
 			t.Errorf("the pack has %d links, %v", len(l), err)
 		}
-		if check, err := a.CheckKeyTable(ctx, bytes.NewReader(keys)); err != nil || check.Opened != 0 || check.Instances != 4 {
+		if check, err := a.Keys().CheckTable(ctx, bytes.NewReader(keys)); err != nil || check.Opened != 0 || check.Instances != 4 {
 			t.Errorf("check of the backup: %+v, %v", check, err)
 		}
 		s.awaitConcern("key backup", node.HealthBad, "stale")

@@ -101,7 +101,7 @@ func TestOffRingCopy(t *testing.T) {
 
 		main = s.node("a1").Node() // it may have been the leader
 		var keys bytes.Buffer
-		if err := s.node("b1").Node().WriteKeyTable(ctx, &keys); err != nil {
+		if err := s.node("b1").Node().Keys().WriteTable(ctx, &keys); err != nil {
 			t.Fatal(err)
 		}
 		out := vfs.NewMem()
@@ -203,7 +203,7 @@ func TestErasedStudyLeavesTheCopy(t *testing.T) {
 		}
 		q := catalog.Request{ID: [16]byte{1}, Kind: catalog.EraseStudies, Studies: []string{gone.study}, Why: "asked for"}
 		certificate := func() node.ErasureCertificate {
-			c, err := n.Certificate(ctx, hex.EncodeToString(q.ID[:]), "")
+			c, err := n.Keys().Certificate(ctx, hex.EncodeToString(q.ID[:]), "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -213,7 +213,7 @@ func TestErasedStudyLeavesTheCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.outcome("a1", q.ID)
-		if err := n.BeginKeyEpoch(ctx); err != nil {
+		if err := n.Keys().BeginEpoch(ctx, n.Member().System()); err != nil {
 			t.Fatal(err)
 		}
 		if c := certificate(); c.Complete || len(c.Copies) != 1 || c.Copies[0].Shards != 1 {

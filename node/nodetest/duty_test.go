@@ -260,7 +260,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 		}
 		s.store("c1", false) // everything else goes on
 		s.node("c1").Kill()
-		if u, err := a.FinalizeUpgrade(t.Context()); err == nil || !slices.Equal(u.Waits, []string{"c1"}) {
+		if u, err := a.Member().FinalizeUpgrade(t.Context(), a.Member().System()); err == nil || !slices.Equal(u.Waits, []string{"c1"}) {
 			t.Errorf("finalized while c1 is down: %+v, %v", u, err)
 		}
 		s.ring.Await("b1 is said to stop the ring while c1 is down", func() bool {
@@ -269,7 +269,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 		})
 		s.node("c1").Start()
 		s.ring.AwaitReady()
-		if u, err := a.FinalizeUpgrade(t.Context()); err != nil || u.Edition != catalog.Edition {
+		if u, err := a.Member().FinalizeUpgrade(t.Context(), a.Member().System()); err != nil || u.Edition != catalog.Edition {
 			t.Fatalf("finalize: %+v, %v", u, err)
 		}
 		if _, err := s.change("b1", "c1", "cordon", node.DutyRequest{}); err != nil {
@@ -376,7 +376,9 @@ func TestF38TwoSitesLostForGood(t *testing.T) {
 		s.wantReadable("a1", held)
 		s.wantReadable("a2", held)
 		s.store("a2", true)
-		s.ring.Await("the ring decides again", func() bool { return a1.Node().Archive().Backlog().Waiting()+a2.Node().Archive().Backlog().Waiting() == 0 })
+		s.ring.Await("the ring decides again", func() bool {
+			return a1.Node().Archive().Backlog().Waiting()+a2.Node().Archive().Backlog().Waiting() == 0
+		})
 		if lost := len(done.Lost) > 0; lost == (s.readable("a1", gone) == "read "+gone.version.String()) {
 			t.Errorf("%d studies are said to be lost, and the instance of site b: %s", len(done.Lost), s.readable("a1", gone))
 		}

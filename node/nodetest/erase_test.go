@@ -268,7 +268,7 @@ func TestErasureIsKnownEverywhere(t *testing.T) {
 				}
 			}
 			for _, n := range s.ring.Nodes() {
-				if _, err := n.Node().Certificate(t.Context(), id, ""); err != nil {
+				if _, err := n.Node().Keys().Certificate(t.Context(), id, ""); err != nil {
 					t.Errorf("erased as %s knows, not as %s does: %v", at, n.Name, err)
 				}
 			}

@@ -177,7 +177,7 @@ func journalled(v *vault.Vault, ring place.RingID, b []byte) (plain []byte) {
 func keyTable(t *testing.T, n *node.Node) (place.RingID, map[place.PackID]vault.Key) {
 	t.Helper()
 	var b bytes.Buffer
-	if err := n.WriteKeyTable(t.Context(), &b); err != nil {
+	if err := n.Keys().WriteTable(t.Context(), &b); err != nil {
 		t.Fatal(err)
 	}
 	table, err := rescue.OpenTable(&b)
@@ -296,11 +296,11 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.outcome("b1", q.ID)
-		if err := a.BeginKeyEpoch(t.Context()); err != nil {
+		if err := a.Keys().BeginEpoch(t.Context(), a.Member().System()); err != nil {
 			t.Fatal(err)
 		}
 		certificate := func() node.ErasureCertificate {
-			c, err := a.Certificate(t.Context(), hex.EncodeToString(q.ID[:]), gone.study)
+			c, err := a.Keys().Certificate(t.Context(), hex.EncodeToString(q.ID[:]), gone.study)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -374,7 +374,7 @@ func TestF62KeysChangeThroughPowerCuts(t *testing.T) {
 			}
 			s.ring.Await("an epoch begins", func() bool {
 				for _, n := range s.ring.Nodes() {
-					if err := n.Node().BeginKeyEpoch(t.Context()); err == nil {
+					if err := n.Node().Keys().BeginEpoch(t.Context(), n.Node().Member().System()); err == nil {
 						return true
 					}
 				}

@@ -13,7 +13,7 @@ import (
 // renew has the ring change its keys and waits until every node that runs has destroyed those before the epoch.
 func (s *stored) renew(epoch uint32) {
 	s.t.Helper()
-	s.ring.Await("a key epoch begins", func() bool { return s.a.Node().BeginKeyEpoch(s.t.Context()) == nil })
+	s.ring.Await("a key epoch begins", func() bool { return s.a.Node().Keys().BeginEpoch(s.t.Context(), s.a.Node().Member().System()) == nil })
 	s.awaitDestroyed(epoch, len(s.ring.Nodes()))
 }
 
@@ -42,7 +42,7 @@ func TestDirectoryWithKeysThatNobodyHas(t *testing.T) {
 		s.b.Kill()
 		s.b.Disk.Restore(old)
 		ctx, a := t.Context(), s.a.Node()
-		s.ring.Await("a key epoch begins", func() bool { return a.BeginKeyEpoch(ctx) == nil })
+		s.ring.Await("a key epoch begins", func() bool { return a.Keys().BeginEpoch(ctx, a.Member().System()) == nil })
 		if err := a.Archive().Freeze(ctx, personPrincipal, "so that it does not end"); err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestSegmentsUnderDestroyedKeys(t *testing.T) {
 		s.complete()
 		old := s.b.Disk.Copy().Mount()
 		s.c.Kill()
-		s.ring.Await("a key epoch begins", func() bool { return s.a.Node().BeginKeyEpoch(t.Context()) == nil })
+		s.ring.Await("a key epoch begins", func() bool { return s.a.Node().Keys().BeginEpoch(t.Context(), s.a.Node().Member().System()) == nil })
 		s.awaitDestroyed(2, 2)
 		s.b.Stop()
 		now := s.b.Disk.Mount()

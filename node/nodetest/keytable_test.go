@@ -39,7 +39,7 @@ func TestKeyTableWithoutOneKey(t *testing.T) {
 		}
 
 		var keys bytes.Buffer
-		if err := a1.Node().WriteKeyTable(ctx, &keys); err != nil {
+		if err := a1.Node().Keys().WriteTable(ctx, &keys); err != nil {
 			t.Fatal(err)
 		}
 		out := vfs.NewMem()
@@ -54,7 +54,7 @@ func TestKeyTableWithoutOneKey(t *testing.T) {
 		if err != nil || report.Instances != len(packs)-1 || report.Whole() || len(report.Lost) != 1 || report.Lost[0].Pack != bad.ID || report.DamagedShards > 0 {
 			t.Errorf("rescue: got %+v, %v; want all but the instance of pack %s", report, err, bad.ID)
 		}
-		check, err := a1.Node().CheckKeyTable(ctx, bytes.NewReader(keys.Bytes()))
+		check, err := a1.Node().Keys().CheckTable(ctx, bytes.NewReader(keys.Bytes()))
 		if err != nil || check.Opened != len(packs)-1 || check.Closed != 1 || check.Instances != 1 {
 			t.Errorf("check of the table: got %+v, %v", check, err)
 		}

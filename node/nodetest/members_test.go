@@ -189,14 +189,14 @@ func TestJoinAfterAClockWasAhead(t *testing.T) {
 		defer ring.Close()
 		a := ring.Found("a1", "a")
 		a.Clock.Set(365 * 24 * time.Hour)
-		if _, err := a.Node().CreateToken(t.Context(), "b", time.Hour); err != nil {
+		if _, err := a.Node().Member().CreateToken(t.Context(), a.Node().Member().System(), "b", time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		a.Clock.Set(0)
 		if _, err := ring.TryJoin(t.Context(), "b1", "b"); err != nil {
 			t.Error(err)
 		}
-		token, err := a.Node().CreateToken(t.Context(), "c", time.Minute)
+		token, err := a.Node().Member().CreateToken(t.Context(), a.Node().Member().System(), "c", time.Minute)
 		if err != nil || time.Until(token.Expires) > time.Minute {
 			t.Fatalf("a token until %s, %v", token.Expires, err)
 		}

@@ -135,7 +135,7 @@ func (r *Ring) token(ctx context.Context, site place.SiteID) (token node.Token, 
 	for _, n := range r.Nodes() {
 		if serving := n.Node(); serving != nil {
 			asked, cancel := context.WithTimeout(ctx, 10*time.Second) // it may be killed meanwhile
-			token, err = serving.CreateToken(asked, site, time.Hour)
+			token, err = serving.Member().CreateToken(asked, serving.Member().System(), site, time.Hour)
 			cancel()
 			if err == nil {
 				return token, nil

@@ -17,7 +17,7 @@ import (
 // funcs, because it does not exist yet.
 func (n *Node) openSafety() {
 	n.policy = safety.NewPolicy(safety.PolicyConfig{
-		Member: n.mem, Survive: n.cfg.Survive, Floor: n.cfg.Commit.Floor,
+		Member: n.member, Survive: n.cfg.Survive, Floor: n.cfg.Commit.Floor,
 		Registered: func(title string) bool {
 			return slices.ContainsFunc(n.registry.Entries(), func(ae auth.Entry) bool { return ae.Title == title })
 		},
@@ -26,7 +26,7 @@ func (n *Node) openSafety() {
 		},
 	})
 	n.assessor = safety.NewAssessor(safety.AssessorConfig{
-		Member: n.mem, Policy: n.policy, Ack: n.cfg.Ack,
+		Member: n.member, Policy: n.policy, Ack: n.cfg.Ack,
 		Versions: func(ctx context.Context, study string) iter.Seq2[catalog.Located, error] {
 			return n.archive.Backlog().Versions(ctx, study)
 		},
@@ -36,27 +36,15 @@ func (n *Node) openSafety() {
 		RepairRate: func() float64 { return n.archive.Repairer().Status().Rate },
 	})
 	n.driller = safety.NewDriller(safety.DrillerConfig{
-		Member: n.mem, Schedule: n.cfg.Drill,
+		Member: n.member, Schedule: n.cfg.Drill,
 		ReadWithout: func(ctx context.Context, study string, away func(place.NodeID) bool) (dicomsvc.Survivors, error) {
 			return n.archive.ReadWithout(ctx, study, away)
 		},
 	})
-	n.diskManager = disks.New(disks.Config{
-		Member: n.mem, Assessor: n.assessor,
+	n.disks = disks.New(disks.Config{
+		Member: n.member, Assessor: n.assessor,
 		CompareSoon: func() { n.archive.Scrubber().CompareSoon() },
 		ScrubNow:    func() { n.archive.Scrubber().ScrubNow() },
 		HotBytes:    func() int64 { return n.archive.Warmer().Status().Bytes },
 	})
 }
-
-// Assessor returns the job that works out which losses the ring survives.
-func (n *Node) Assessor() *safety.Assessor { return n.assessor }
-
-// Driller returns the job that runs drills.
-func (n *Node) Driller() *safety.Driller { return n.driller }
-
-// Duties returns the job that takes nodes and sites out of service.
-func (n *Node) Duties() *safety.Duties { return n.duties }
-
-// Disks returns the job that looks after the node's disks.
-func (n *Node) Disks() *disks.Manager { return n.diskManager }

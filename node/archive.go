@@ -1,0 +1,158 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/notify"
+	"osteon/erasure"
+	"osteon/erasure/bucket"
+	"osteon/erasure/journal"
+	"osteon/erasure/place"
+	"osteon/node/config"
+	"osteon/node/keys"
+	"osteon/node/member"
+	"osteon/raft/setting"
+)
+
+func (n *Node) openArchive(destroyed uint32) (err error) {
+	if n.copyTo, err = openCopy(&n.cfg.Copy, n.env); err != nil {
+		return err
+	}
+	m, self := n.member, n.member.Self()
+	n.archive, err = dicomsvc.Open(dicomsvc.Config{
+		Ring: self.Ring, Self: self.Node, Catalog: m.Catalog(), Vault: m.Vault(),
+		Store: func(cb dicomsvc.Callbacks) (*erasure.Store, error) { return n.openStore(cb, destroyed) },
+
+		Topology: m.Topology().Placed, Settled: m.CaughtUp, Leads: m.Ring().IsLeader, RingTime: m.Clocks().Median,
+		CatchUp: m.CatchUpIfLed, Gather: m.Gatherer().Gather, GatherHeld: m.Gatherer().GatherHeld,
+
+		Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention,
+		CommitFloor: func() place.Survive { return n.policy.Floor(m.Topology().Placed()) },
+
+		AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
+		Call: func(ctx context.Context, c notify.Call) (*dimse.Client, error) {
+			return n.dialer.Call(ctx, n.cfg.DIMSE.AET, c)
+		},
+		Send: func(ctx context.Context, ae string, list []dimse.Reference) error {
+			return n.servers.SCP().Send(ctx, ae, list)
+		},
+
+		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
+		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
+		Seal: dicomsvc.SealPolicy{
+			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,
+			Anew: time.Duration(n.cfg.Seal.Anew),
+		},
+		Repair: n.repairPolicy(),
+		Scrub:  scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
+		Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
+	})
+	if err != nil {
+		return fmt.Errorf("open archive: %w", err)
+	}
+	answerFromArchive(n.member, n.archive)
+	if self.Witness { // it votes and keeps nothing
+		n.archive.Backlog().Retire()
+	}
+	return nil
+}
+
+func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Store, error) {
+	self := n.member.Self()
+	store, err := erasure.Open(erasure.Config{
+		FS: n.env.FS, Dir: n.cfg.Dir, Ring: self.Ring, Self: self.Node, Site: self.Site, Disk: self.Disk,
+		Vault: n.member.Vault(), Destroyed: destroyed, Mesh: n.member.Link(), Shards: n.member.Local(),
+		Ack: erasure.Ack{
+			Wait: time.Duration(n.cfg.Ack.Wait), Degraded: erasure.Degraded(n.cfg.Ack.Degraded), Single: n.cfg.Ack.Single,
+		},
+		Journal:  erasure.JournalLimits{SegmentBytes: n.cfg.Journal.SegmentBytes, HotBytes: n.cfg.Journal.HotBytes, HotInstances: n.cfg.Journal.HotInstances, HotAge: time.Duration(n.cfg.Journal.HotAge)},
+		Topology: n.member.Topology().Placed, Settled: n.member.CaughtUp,
+		Held: func(key journal.Key, note []byte, from place.NodeID) {
+			cb.Held([32]byte(key), note, from)
+		},
+		BadShard: cb.BadShard, Damaged: cb.Damaged, Arrived: cb.Arrived,
+		DiskFailed: func(place.DiskID, error) { n.disks.Wake() },
+		Now:        n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := n.disks.Use(store); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
+}
+
+func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
+	if c.To == "" {
+		return nil, nil
+	}
+	b, err := bucket.Open(bucket.Config{To: c.To, Endpoint: c.Endpoint, Region: c.Region, Credentials: c.Credentials, FS: env.FS})
+	if err != nil {
+		return nil, fmt.Errorf("copy.to: %w", err)
+	}
+	return b, nil
+}
+
+func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
+	c := &n.cfg.Copy
+	return dicomsvc.CopyPolicy{
+		To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate,
+		Keys: func(ctx context.Context, until time.Time) (bool, error) {
+			return n.keys.CopyEscrow(ctx, n.copyTo, until)
+		},
+		KeysName: keys.EscrowFile, KeysWritten: n.keys.EscrowWritten,
+	}
+}
+
+func (n *Node) repairPolicy() dicomsvc.RepairPolicy {
+	return dicomsvc.RepairPolicy{
+		Grace: time.Duration(n.cfg.Repair.Grace), Rate: n.cfg.Repair.Rate,
+		Paused:  func() bool { paused, _ := setting.RepairPaused.Get(n.member.Catalog()); return paused },
+		Reached: n.presence.LeastApplied,
+	}
+}
+
+func scrubPolicy(c *Config) dicomsvc.ScrubPolicy {
+	return dicomsvc.ScrubPolicy{Every: time.Duration(c.Scrub.Every), Rate: c.Scrub.Rate, Keep: time.Duration(c.Quarantine.Keep)}
+}
+
+// localTime returns the time zone of this node's configuration, else that of its site, nil when there is none.
+func (n *Node) localTime() *time.Location {
+	name := n.cfg.Search.Timezone
+	if name == "" {
+		name = n.siteTimezone(n.member.Self().Site)
+	}
+	at, err := config.LoadZone(name)
+	if err != nil {
+		n.env.Log.Error("time zone of the site not known here: run the program of the other nodes", "err", err)
+	}
+	return at
+}
+
+func (n *Node) siteTimezone(site place.SiteID) string {
+	value, err := setting.Timezone.Key(string(site)).Get(n.member.Catalog())
+	if err != nil {
+		return ""
+	}
+	return value
+}
+
+// answerFromArchive lets other nodes ask what this node's archive has acknowledged.
+func answerFromArchive(m *member.Member, a *dicomsvc.Archive) {
+	m.Handle(member.CallApplied, func(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
+		return json.Marshal(a.Backlog().Applied(ctx, *req.Applied))
+	})
+	m.Handle(member.CallHeld, func(ctx context.Context, from place.NodeID, req member.Request) ([]byte, error) {
+		return json.Marshal(a.Backlog().HeldApplied(ctx, req.Held, from))
+	})
+	m.Handle(member.CallRepair, func(context.Context, place.NodeID, member.Request) ([]byte, error) {
+		return json.Marshal(a.Repairer().Status())
+	})
+}

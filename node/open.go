@@ -1,0 +1,80 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"osteon/dicomsvc"
+	"osteon/erasure"
+	"osteon/node/auth"
+	"osteon/node/disks"
+	"osteon/node/keys"
+	"osteon/node/member"
+	"osteon/node/safety"
+)
+
+// Open opens the node that cfg.Dir holds: keys, catalog, Raft, journal and shards; its listeners begin with
+// Serve. Errors: ErrNoNode when the directory holds none.
+func Open(cfg Config, env Env) (n *Node, err error) {
+	for range opensMax {
+		if n, err = open(cfg, env); !errors.Is(err, ErrReopen) {
+			break
+		}
+	}
+	return n, err
+}
+
+// opensMax bounds how often one Open tries, each time without one more damaged part.
+const opensMax = 3
+
+func open(cfg Config, env Env) (*Node, error) {
+	cfg.Fill()
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("configuration: %w", err)
+	}
+	env = env.Filled()
+	if err := member.CheckFinished(cfg, env); err != nil {
+		return nil, err
+	}
+	if err := disks.Check(cfg.Dir, env); err != nil {
+		return nil, err
+	}
+	m, err := member.Open(cfg, env)
+	if err != nil {
+		return nil, err
+	}
+	n := &Node{cfg: cfg, env: env, member: m, registry: auth.NewRegistry(registryConfig(cfg, env, m.Catalog()))}
+	n.openSafety()
+	n.keys, n.presence = n.newKeeper(), n.newPresence()
+	if err := n.openAuth(); err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	if err := n.keys.OpenJournal(n.openArchive); err != nil {
+		return nil, errors.Join(m.Mend(err), m.Close())
+	}
+	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow})
+	if err := n.openServers(); err != nil {
+		return nil, errors.Join(err, n.archive.Close(), m.Close())
+	}
+	return n, nil
+}
+
+func (n *Node) newKeeper() *keys.Keeper {
+	return keys.New(n.member, keys.Config{
+		RenewJournal: func(ctx context.Context, before uint32) (int, error) {
+			return n.archive.Backlog().RenewJournal(ctx, before)
+		},
+		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error) {
+			return n.archive.Offsite().Remains(ctx, studies)
+		},
+		Store: func() *erasure.Store { return n.archive.Store() },
+	})
+}
+
+func (n *Node) newPresence() *member.Presence {
+	return member.NewPresence(n.member, member.Announced{
+		DIMSE: func() string { return n.servers.DIMSEAddress() }, HTTP: func() string { return n.servers.HTTPAddress() },
+		Free: n.disks.Room, FreeByDisk: n.disks.Rooms,
+	})
+}

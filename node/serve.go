@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"osteon/raft/ring"
+)
+
+// reopenPause keeps a node that finds the same damage again and again from doing nothing else.
+const reopenPause = time.Second
+
+// Run opens the node that cfg.Dir holds and serves it until ctx ends. A node that has to begin anew with a part of its
+// directory is opened again; any other end is Run's.
+func Run(ctx context.Context, cfg Config, env Env) error {
+	for {
+		n, err := Open(cfg, env)
+		if err != nil {
+			return err
+		}
+		if err = n.Serve(ctx); !errors.Is(err, ErrReopen) || ctx.Err() != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(reopenPause):
+		}
+	}
+}
+
+const (
+	// deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
+	deadDiskPatience = 5 * time.Second
+)
+
+// Serve runs the node until ctx ends, then drains: leadership is handed over, new associations and
+// requests are refused while open ones finish, and everything is closed. It returns nil after an orderly
+// stop, and ErrReopen when it stopped in order to begin anew with a damaged or outdated part of its directory: see Run.
+func (n *Node) Serve(ctx context.Context) error {
+	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	failed := make(chan error, 1)
+	if err := n.presence.Start(); err != nil {
+		n.env.Log.Error("gossip not started", "err", err)
+	}
+	n.archive.Run(run)
+	var loops sync.WaitGroup // windDown ends them and waits
+	loops.Go(func() { n.member.Run(run, n.keys.CatchUp) })
+	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.disks.Run, n.keys.Run, n.assessor.Run} {
+		loops.Go(func() { loop(run) })
+	}
+	stopWork := func() {
+		cancel()
+		loops.Wait()
+	}
+	front, stopFront := context.WithCancel(run)
+	defer stopFront()
+	n.servers.Start(front, failed)
+	n.env.Log.Info("node serving", "node", n.member.Self().Node, "name", n.member.Self().Name, "site", n.member.Self().Site,
+		"dimse", n.servers.DIMSEAddress(), "callers", n.registry.Callers(), "http", n.servers.HTTPAddress(), "link", n.member.Link().Addr().String())
+	err := n.member.AwaitEnd(ctx, failed)
+	windDown := func() error { return n.windDown(ctx, stopFront, stopWork) }
+	if !errors.Is(err, ring.ErrDisk) {
+		return errors.Join(err, windDown())
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- windDown() }() // ends when the disk answers again; else the process ends over it
+	select {
+	case cerr := <-closed:
+		return errors.Join(err, cerr)
+	case <-time.After(deadDiskPatience):
+		return fmt.Errorf("%w; nothing was closed in order, because the disk does not answer", err)
+	}
+}
+
+// windDown ends what Serve began: the front doors first, then the background work, then what is open.
+func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
+	n.env.Log.Info("node draining")
+	stopFront() // closes the DIMSE listener; what is open goes on
+	n.member.HandOver(ctx)
+	n.servers.Shutdown()
+	n.archive.Backlog().Drain()
+	n.member.HandOver(ctx) // it may have been elected again
+	n.presence.Stop()
+	stopWork()
+	err := n.archive.Close()
+	return errors.Join(err, n.member.Close())
+}
