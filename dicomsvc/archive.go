@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
@@ -111,6 +112,7 @@ type (
 	ingestService   = ingest.Service
 	curateService   = curate.Service
 	queryService    = query.Service
+	fetchService    = exchange.Fetcher
 )
 
 // Archive stores, finds and reads instances. It is safe for concurrent use.
@@ -120,6 +122,7 @@ type Archive struct {
 	*curateService
 	*retrieveService
 	*queryService
+	*fetchService
 
 	cfg     Config
 	catalog *catalog.Catalog
@@ -134,6 +137,7 @@ type Archive struct {
 
 	tasks       *notify.Runner
 	commitments *commitment.Service
+	deliverer   *exchange.Deliverer
 	repairer    *repair.Repairer
 	scrubber    *repair.Scrubber
 	copier      *offsite.Copier
@@ -221,6 +225,8 @@ func Open(cfg Config) (*Archive, error) {
 		Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.curator = curate.NewWorker(curate.WorkerConfig{Service: a.curateService, Finder: a.finder, Tasks: a.tasks})
+	a.fetchService = exchange.NewFetcher(a.fetcherConfig())
+	a.deliverer = exchange.NewDeliverer(a.delivererConfig())
 	return a, nil
 }
 
@@ -229,7 +235,7 @@ func (a *Archive) Run(ctx context.Context) {
 	ctx, a.stop = context.WithCancel(ctx)
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
-		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.oweLoop, a.deliveryLoop, a.scrubber.Run,
+		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.deliverer.Run, a.scrubber.Run,
 		a.repairer.Run, a.warmer.Run,
 	} {
 		a.wait.Add(1)
@@ -283,6 +289,15 @@ func (a *Archive) Offsite() *offsite.Copier { return a.copier }
 
 // Commitment returns the service that answers Storage Commitment requests.
 func (a *Archive) Commitment() *commitment.Service { return a.commitments }
+
+// Source returns the reader of stored instances that checks no principal.
+func (a *Archive) Source() *retrieve.Source { return a.source }
+
+// Fetcher returns the service that searches other archives and copies studies from them.
+func (a *Archive) Fetcher() *exchange.Fetcher { return a.fetchService }
+
+// Deliverer returns the sender of studies to subscribed AEs.
+func (a *Archive) Deliverer() *exchange.Deliverer { return a.deliverer }
 
 // Store returns the blob store, for the node's own status.
 func (a *Archive) Store() *erasure.Store { return a.store }

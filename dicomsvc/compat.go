@@ -103,3 +103,23 @@ func (a *Archive) Notified(kind catalog.Notices) []catalog.AE { return a.cfg.Dir
 func (a *Archive) Wanted(ctx context.Context, study string) (place.Survive, error) {
 	return a.ring.Wanted(ctx, study)
 }
+
+// ReadWithout is [retrieve.Source.ReadWithout].
+func (a *Archive) ReadWithout(ctx context.Context, study string, away func(place.NodeID) bool) (Survivors, error) {
+	return a.source.ReadWithout(ctx, study, away)
+}
+
+// Deliveries is [exchange.Deliverer.Deliveries].
+func (a *Archive) Deliveries(ctx context.Context) ([]Delivery, error) {
+	return a.deliverer.Deliveries(ctx)
+}
+
+// CountDeliveries is [exchange.Deliverer.CountDeliveries].
+func (a *Archive) CountDeliveries(ctx context.Context) (count int, since time.Time, err error) {
+	return a.deliverer.CountDeliveries(ctx)
+}
+
+// TakeCommitment is [exchange.Deliverer.TakeCommitment].
+func (a *Archive) TakeCommitment(ctx context.Context, from string, r *dimse.CommitmentResult) error {
+	return a.deliverer.TakeCommitment(ctx, from, r)
+}

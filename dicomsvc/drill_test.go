@@ -38,7 +38,7 @@ func TestReadWithoutNodes(t *testing.T) {
 	check := func(when string, want dicomsvc.Survivors, ids ...place.NodeID) {
 		t.Helper()
 		for _, m := range c.nodes {
-			got, err := m.archive.ReadWithout(ctx, "1.2.3", away(ids...))
+			got, err := m.archive.Source().ReadWithout(ctx, "1.2.3", away(ids...))
 			why := got.Why
 			got.Why = nil
 			if err != nil || got != want || want.Failed > 0 && !errors.Is(why, dicomsvc.ErrUnavailable) {
@@ -58,7 +58,7 @@ func TestReadWithoutNodes(t *testing.T) {
 		check("sealed, without "+id.String(), whole, id)
 	}
 	check("sealed, without two", lost, ids[:2]...)
-	if got, err := c.nodes[0].archive.ReadWithout(ctx, "9.9", away()); err != nil || got.Versions != 0 {
+	if got, err := c.nodes[0].archive.Source().ReadWithout(ctx, "9.9", away()); err != nil || got.Versions != 0 {
 		t.Errorf("an unknown study: got %+v, %v", got, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
 
@@ -13,7 +14,7 @@ func (a *Archive) Arrived() int64 { return a.meter.Arrived() }
 
 // OpenVersion opens any version of an instance, also one that is kept and not served.
 func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*Object, error) {
-	return a.open(ctx, newInstance(l))
+	return a.source.Open(ctx, retrieve.NewInstance(l))
 }
 
 // CompareNow does one round of what contentLoop does.

@@ -2,6 +2,7 @@ package dicomsvc
 
 import (
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/workflow"
@@ -18,3 +19,17 @@ func (a *Archive) Retrieval() *retrieve.Service { return a.retrieveService }
 
 // Workflow returns the service for worklists, performed steps and workitems.
 func (a *Archive) Workflow() *workflow.Service { return a.workflowService }
+
+func (a *Archive) delivererConfig() exchange.DelivererConfig {
+	return exchange.DelivererConfig{
+		Catalog: a.catalog, Ring: a.ring, Directory: a.cfg.Directory, Tasks: a.tasks, Queries: a.queryService, Finder: a.finder,
+		Call: a.cfg.Call, Send: a.cfg.Send, Now: a.cfg.Now, Rand: a.cfg.Rand, Log: a.cfg.Log,
+	}
+}
+
+func (a *Archive) fetcherConfig() exchange.FetcherConfig {
+	return exchange.FetcherConfig{
+		Guard: a.guard, Catalog: a.catalog, Backlog: a.backlog, Ingest: a.ingestService,
+		Call: a.cfg.Call, AETitle: a.cfg.AETitle, Now: a.cfg.Now,
+	}
+}

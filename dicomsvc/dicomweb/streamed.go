@@ -11,7 +11,7 @@ import (
 
 // Headers leaves long per-frame groups in the stored object, so that no request holds them.
 func (o opened) Headers(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Described, error] {
-	return dicomsvc.LeanHeaders(ctx, o.Archive, p, sel)
+	return o.Archive.LeanHeaders(ctx, p, sel)
 }
 
 // lazyObject opens a stored object when its first section is read. Close it.

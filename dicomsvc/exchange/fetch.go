@@ -46,7 +46,7 @@ func NewFetcher(cfg FetcherConfig) *Fetcher { return &Fetcher{cfg: cfg} }
 func (s *Fetcher) callArchive(ctx context.Context, ae string) (*dimse.Client, error) {
 	call := notify.Call{Title: ae, Patience: fetchPatience}
 	for i, class := range []string{dimse.StudyRootFind, dimse.StudyRootGet, dimse.StudyRootMove} {
-		call.Contexts = append(call.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: class, TransferSyntaxes: PlainSyntaxes})
+		call.Contexts = append(call.Contexts, dul.ProposedContext{ID: byte(2*i + 1), AbstractSyntax: class, TransferSyntaxes: plainSyntaxes})
 	}
 	client, err := s.cfg.Call(ctx, call)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Fetcher) callArchive(ctx context.Context, ae string) (*dimse.Client, er
 	return client, nil
 }
 
-var PlainSyntaxes = []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}
+var plainSyntaxes = []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}
 
 // FetchRequest asks for a study of another archive.
 type FetchRequest struct {
@@ -132,7 +132,7 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 	takes := map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
 	contents, err := remote.ContentsOf(ctx, conn, r.StudyInstanceUID)
 	if err != nil {
-		return f.result, ListingError(err)
+		return f.result, listingError(err)
 	}
 	conn.Close(ctx)
 	for _, in := range contents.Instances {
@@ -234,7 +234,7 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	if f.result.By == FetchByGet {
 		call.Contexts, call.Roles = fetchContexts(f.missing)
 	} else {
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: PlainSyntaxes}}
+		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
 	}
 	client, err := f.cfg.Call(ctx, call)
 	if err != nil {
@@ -369,7 +369,7 @@ func fetchContexts(list []listedInstance) (contexts []dul.ProposedContext, roles
 	}
 	const room = 127 // of 128 contexts (PS3.8 §9.3.2.2), one is for C-GET
 	classes = classes[:min(len(classes), room)]
-	contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: PlainSyntaxes}}
+	contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootGet, TransferSyntaxes: plainSyntaxes}}
 	for _, class := range classes {
 		roles = append(roles, dul.Role{SOPClass: class, SCP: true})
 		rest := fetchSyntaxes

@@ -175,7 +175,7 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 		call.Contexts, call.Roles = fetchContexts(w.expectedClasses())
 	} else {
 		query.SOPClass, query.Destination = dimse.StudyRootMove, w.cfg.AETitle
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: PlainSyntaxes}}
+		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
 	}
 	client, err := w.cfg.Call(ctx, call)
 	if err != nil {

@@ -60,7 +60,7 @@ func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, ke
 		if errors.Is(err, errStopped) {
 			err = nil
 		} else if err != nil {
-			yield(nil, fmt.Errorf("search at %s: %w", ae, ListingError(err)))
+			yield(nil, fmt.Errorf("search at %s: %w", ae, listingError(err)))
 		}
 	}
 }
@@ -94,8 +94,8 @@ func (s *Fetcher) queryConn(ae string) *remote.Conn {
 	return remote.NewConn(func(ctx context.Context) (*dimse.Client, error) { return s.callArchive(ctx, ae) }, dimse.StudyRootFind)
 }
 
-// ListingError gives an error of package remote the kind that this package's callers test for.
-func ListingError(err error) error {
+// listingError gives an error of package remote the kind that this package's callers test for.
+func listingError(err error) error {
 	switch {
 	case errors.Is(err, remote.ErrNoStudy):
 		return fmt.Errorf("%w: %w", status.ErrNotFound, err)

@@ -79,6 +79,8 @@ func correctDeflated(ctx context.Context, o *Object) (*corrected, error) {
 	return c, err
 }
 
+var _ transform.Correctable = (*Object)(nil)
+
 // Uncorrected returns the object as it was received, and the correction that WriteTo applies to
 // it, or nil if there is none. The result is valid until o is closed.
 func (o *Object) Uncorrected() (transform.Stored, *transform.Correction) {

@@ -70,7 +70,7 @@ func (s *Server) commitmentReport(ctx context.Context, r *dimse.NRequest) dimse.
 	if err != nil {
 		return dimse.NResponse{Status: dimse.StatusInvalidArgument, ErrorComment: printable(err.Error())}
 	}
-	err = s.cfg.Archive.TakeCommitment(ctx, callerOf(r.Session).title, result)
+	err = s.cfg.Archive.Deliverer().TakeCommitment(ctx, callerOf(r.Session).title, result)
 	if errors.Is(err, dicomsvc.ErrDenied) {
 		s.cfg.Log.Warn("commitment report refused", "session", r.Session.ID, "err", err)
 		return dimse.NResponse{Status: dimse.StatusNotAuthorized, ErrorComment: comment(err), Advice: dimse.Advice{

@@ -26,9 +26,9 @@ type Stored interface {
 	Section(off, n int64) io.Reader
 }
 
-// correctable is a Stored whose WriteTo may write a corrected header, while its Section reads the
+// A Correctable is a Stored whose WriteTo may write a corrected header, while its Section reads the
 // bytes as received. Rewrite starts from the received bytes and applies the correction itself.
-type correctable interface {
+type Correctable interface {
 	Uncorrected() (Stored, *Correction)
 }
 
@@ -431,7 +431,7 @@ func (s *Swapper) Flush() error {
 
 // uncorrected returns a stored object as it was received, and what corrections do to its data set.
 func uncorrected(o Stored) (Stored, func(*dicom.Dataset) error) {
-	if c, ok := o.(correctable); ok {
+	if c, ok := o.(Correctable); ok {
 		if received, correction := c.Uncorrected(); correction != nil {
 			return received, correction.Apply
 		}
