@@ -38,7 +38,7 @@ func (n *Node) openSafety() {
 	n.driller = safety.NewDriller(safety.DrillerConfig{
 		Member: n.member, Schedule: n.cfg.Drill,
 		ReadWithout: func(ctx context.Context, study string, away func(place.NodeID) bool) (dicomsvc.Survivors, error) {
-			return n.archive.ReadWithout(ctx, study, away)
+			return n.archive.Source().ReadWithout(ctx, study, away)
 		},
 	})
 	n.disks = disks.New(disks.Config{
