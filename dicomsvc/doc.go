@@ -17,9 +17,9 @@
 //     a pack is recorded only after every shard was fsynced, read back and verified.
 //   - No byte is freed before an applied Seal lists its version.
 //   - Whole objects leave with their SHA-256 checked: the last bytes are withheld when it differs.
-//   - Every call carries a Principal; who may do what is decided in policy.go and nowhere else.
+//   - Every call carries a Principal; who may do what is decided in package access and nowhere else.
 //
-// Front ends never see shards, journals or Raft. Status codes of both protocols are chosen in status.go, and
+// Front ends never see shards, journals or Raft. Status codes of both protocols are chosen in package status, and
 // objects are turned from one native transfer syntax into another in rewrite.go. CONFORMANCE.md states what
 // peers may rely on.
 package dicomsvc

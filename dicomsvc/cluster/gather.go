@@ -12,7 +12,7 @@ import (
 // studies. Gather reports whether the catalog advanced. A node that hangs delays it by gatherMax
 // at most. Only clients wait; the archive's own reads do not.
 func (v *View) Gather(ctx context.Context, p catalog.Principal, study string) bool {
-	if !IsClient(p) {
+	if !isClient(p) {
 		return false
 	}
 	before := v.cfg.Catalog.Applied()
@@ -23,7 +23,7 @@ func (v *View) Gather(ctx context.Context, p catalog.Principal, study string) bo
 // GatherWhole is Gather for a retrieval, whose client assumes that it gets the whole study. It also
 // waits for an election, and for instances whose receiver died just after acknowledging them.
 func (v *View) GatherWhole(ctx context.Context, p catalog.Principal, study string) bool {
-	if !IsClient(p) {
+	if !isClient(p) {
 		return false
 	}
 	before := v.cfg.Catalog.Applied()
@@ -42,7 +42,7 @@ func (v *View) PrepareDecision(ctx context.Context, p catalog.Principal, study s
 	if err := v.AwaitCatchUp(waiting); err != nil {
 		return status.Undecided(err)
 	}
-	if study != "" && IsClient(p) {
+	if study != "" && isClient(p) {
 		v.GatherAll(ctx, study)
 	}
 	return nil
@@ -55,8 +55,8 @@ func (v *View) IsGrowing(ctx context.Context, study string) bool {
 	return err == nil && s.Unsealed > 0
 }
 
-// IsClient reports whether p is a caller from outside the ring.
-func IsClient(p catalog.Principal) bool {
+// isClient reports whether p is a caller from outside the ring.
+func isClient(p catalog.Principal) bool {
 	return p.Kind != catalog.PrincipalSystem && p.Kind != catalog.PrincipalNode
 }
 

@@ -107,7 +107,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 		return dimse.ReasonNoSuchInstance, "", "", nil
 	case l.Instance.SOPClassUID != ref.SOPClass:
 		return dimse.ReasonClassConflict, "", "", nil
-	case len(versions) > 1: // which of them the peer means is for quality control to decide (design P5)
+	case len(versions) > 1: // which of them the peer means is for quality control to decide
 		disputed, err := s.disputed(ctx, versions[1:])
 		switch {
 		case err != nil:
