@@ -14,11 +14,11 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
-// A study that gets more after an AE was sent it is sent without what the AE has. That is a setting of the ring for deliveredKept, too; the title of
-// the AE and the study's UID end its name. Without it the study is sent whole.
-const settingDelivered = "delivered/"
+// When a delivered study grows, only the new instances are sent. setting.Delivered records what the
+// AE has, for deliveredKept. Without that record the study is sent whole.
 
 // delivered is what an AE has of a study.
 type delivered struct {
@@ -100,11 +100,13 @@ func (d *delivered) missing(list []*retrieve.Instance) []*retrieve.Instance {
 	return slices.DeleteFunc(slices.Clone(list), func(in *retrieve.Instance) bool { return whole[in.SeriesInstanceUID] || has[partOf(in)] })
 }
 
-func deliveredSetting(d *Delivery) string { return settingDelivered + d.AE + "/" + d.Study }
+func deliveredSetting(d *Delivery) setting.Key[json.RawMessage] {
+	return setting.Delivered.Key(d.AE + "/" + d.Study)
+}
 
 // delivered returns what the AE has of a study that it is owed. What it was only sent does not count where it is to take charge.
 func (s *Deliverer) delivered(d *Delivery, committed bool) (has delivered, err error) {
-	value, err := s.cfg.Catalog.Setting(deliveredSetting(d))
+	value, err := deliveredSetting(d).Get(s.cfg.Catalog)
 	if err != nil && !status.IsNotFound(err) {
 		return has, err
 	}
@@ -129,7 +131,7 @@ func (s *Deliverer) noteDelivered(ctx context.Context, d *Delivery, committed bo
 	if len(parts) == 0 {
 		return nil
 	}
-	return s.updateSetting(ctx, deliveredSetting(d), func(was []byte) ([]byte, error) {
+	return s.updateSetting(ctx, deliveredSetting(d).Name(), func(was []byte) ([]byte, error) {
 		has, err := decodeDelivered(was, committed)
 		if err != nil {
 			return nil, err
@@ -165,21 +167,21 @@ func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse
 
 // forgetDelivered removes what was noted long ago.
 func (s *Deliverer) forgetDelivered(ctx context.Context) error {
-	if !s.cfg.Ring.Owns(settingDelivered, place.NodeID{}) {
+	if !s.cfg.Ring.Owns(setting.Delivered.Prefix(), place.NodeID{}) {
 		return nil
 	}
-	var old []string // their values have kilobytes
-	for setting, err := range s.cfg.Catalog.EachSetting(ctx, settingDelivered) {
+	var old []catalog.Command // their values have kilobytes
+	for e, err := range setting.Delivered.Each(ctx, s.cfg.Catalog) {
 		if err != nil {
 			return err
 		}
 		var has delivered
-		if json.Unmarshal(setting.Value, &has) != nil || s.cfg.Now().Sub(has.At) >= deliveredKept {
-			old = append(old, setting.Name)
+		if json.Unmarshal(e.Stored, &has) != nil || s.cfg.Now().Sub(has.At) >= deliveredKept {
+			old = append(old, e.Remove())
 		}
 	}
-	for _, name := range old {
-		if err := s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: name}); err != nil {
+	for _, remove := range old {
+		if err := s.cfg.Ring.Propose(ctx, remove); err != nil {
 			return err
 		}
 	}

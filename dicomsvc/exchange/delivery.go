@@ -29,14 +29,11 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // AEs whose records ask for it (--notify studies) are sent every study once it is stable. What an AE is owed is a setting of the ring for each study, so another
 // node goes on where one died. An AE that is to take charge of what it gets (--notify commitment) is owed a study until it has said so.
-
-// settingOwed begins the names of these settings; the AE's title, the number of the change that made the study stable and its UID follow. So one that gets more
-// meanwhile is owed anew.
-const settingOwed = "owed/"
 
 // DelivererConfig is what a Deliverer is made with.
 type DelivererConfig struct {
@@ -92,13 +89,13 @@ type Delivery struct {
 // ErrNotTaken means that an AE was reached and refused a study. It may accept other studies.
 var ErrNotTaken = errors.New("the AE does not take it")
 
-func (d *Delivery) setting() string {
-	return fmt.Sprintf("%s%s/%d/%s", settingOwed, d.AE, d.Number, d.Study)
+func (d *Delivery) setting() setting.Key[json.RawMessage] {
+	return setting.Owed.Key(fmt.Sprintf("%s/%d/%s", d.AE, d.Number, d.Study))
 }
 
 // namedDelivery reads the name of such a setting. Titles may have slashes.
 func namedDelivery(key string) (d Delivery, err error) {
-	parts := strings.Split(key[len(settingOwed):], "/")
+	parts := strings.Split(key[len(setting.Owed.Prefix()):], "/")
 	n := len(parts)
 	if n < 3 {
 		return d, fmt.Errorf("%w: what an AE is owed: not three parts in its name", status.ErrCorrupt)
@@ -138,15 +135,15 @@ func (d *Delivery) due(now time.Time) bool {
 func (s *Deliverer) eachDelivery(ctx context.Context, wanted func(named *Delivery, value []byte) bool) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		var d Delivery
-		for setting, err := range s.cfg.Catalog.EachSetting(ctx, settingOwed) {
+		for e, err := range setting.Owed.Each(ctx, s.cfg.Catalog) {
 			if err == nil {
-				d, err = namedDelivery(setting.Name)
+				d, err = namedDelivery(e.Name())
 			}
-			if err == nil && !wanted(&d, setting.Value) {
+			if err == nil && !wanted(&d, e.Stored) {
 				continue
 			}
 			if err == nil {
-				d, err = newDelivery(setting.Name, setting.Value)
+				d, err = newDelivery(e.Name(), e.Stored)
 			}
 			if !yield(d, err) || err != nil {
 				return
@@ -201,7 +198,7 @@ func (s *Deliverer) endDelivery(ctx context.Context, d *Delivery) error {
 func (s *Deliverer) setDelivery(ctx context.Context, d *Delivery, value []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	return s.cfg.Ring.Propose(ctx, catalog.PutSetting{Key: d.setting(), Value: value})
+	return s.cfg.Ring.Propose(ctx, d.setting().Put(value))
 }
 
 // oweLoop notes what AEs are to be sent.
@@ -216,7 +213,7 @@ func (s *Deliverer) owe(ctx context.Context, _ *dimse.Client, ae string, c catal
 		return err
 	}
 	d := &Delivery{AE: ae, Number: c.Number, Study: c.StudyInstanceUID, Since: c.At}
-	return s.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
+	return s.updateSetting(ctx, d.setting().Name(), func(was []byte) ([]byte, error) {
 		if len(was) > 0 {
 			return nil, catalog.ErrUnchanged
 		}
@@ -469,8 +466,8 @@ func (s *Deliverer) askCommitment(ctx context.Context, d *Delivery, list []dimse
 
 // awaitsReport reports whether an AE that was asked to take charge of a study has not answered yet, at any node.
 func (s *Deliverer) awaitsReport(d *Delivery) bool {
-	value, err := s.cfg.Catalog.Setting(d.setting())
-	now, derr := newDelivery(d.setting(), value)
+	value, err := d.setting().Get(s.cfg.Catalog)
+	now, derr := newDelivery(d.setting().Name(), value)
 	return err == nil && derr == nil && len(now.Asked) > 0
 }
 
@@ -532,11 +529,11 @@ func (s *Deliverer) askedIn(ctx context.Context, transaction string) (*Delivery,
 // noteReport notes that an AE has reported a transaction, and why a study is to be sent again; "": it is not for that. With the last one the AE is owed nothing.
 // Reports of the others may come to other nodes at the same time.
 func (s *Deliverer) noteReport(ctx context.Context, d *Delivery, transaction, why string) error {
-	return s.updateSetting(ctx, d.setting(), func(was []byte) ([]byte, error) {
+	return s.updateSetting(ctx, d.setting().Name(), func(was []byte) ([]byte, error) {
 		if len(was) == 0 {
 			return nil, catalog.ErrUnchanged
 		}
-		now, err := newDelivery(d.setting(), was)
+		now, err := newDelivery(d.setting().Name(), was)
 		switch {
 		case err != nil:
 			return nil, err

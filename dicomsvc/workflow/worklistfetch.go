@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -17,13 +16,10 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Entries of another system's worklist become entries of ours, so that modalities get them from any node, also while that system or the line to it is down.
-
-// settingWorklist begins the names of the settings that say whose worklists are fetched regularly; the AE's title follows. The value is the time between, as
-// time.Duration has it.
-const settingWorklist = "worklist/from/"
 
 // FetchedWorklist says what became of the entries that another system gave.
 type FetchedWorklist struct {
@@ -202,11 +198,11 @@ func nameEntry(ae string, entry *dicom.Dataset) {
 
 // WorklistSources returns whose worklists are fetched regularly, and how often.
 func (svc *Service) WorklistSources(ctx context.Context) (map[string]time.Duration, error) {
-	settings, err := svc.cfg.Catalog.Settings(ctx, settingWorklist)
+	settings, err := setting.WorklistFrom.All(ctx, svc.cfg.Catalog)
 	sources := map[string]time.Duration{}
-	for name, value := range settings {
-		if every, derr := time.ParseDuration(string(value)); derr == nil {
-			sources[strings.TrimPrefix(name, settingWorklist)] = every
+	for _, s := range settings {
+		if every, derr := s.Value(); derr == nil {
+			sources[s.ID] = every
 		}
 	}
 	return sources, err
@@ -217,9 +213,10 @@ func (svc *Service) FollowWorklist(ctx context.Context, p catalog.Principal, ae 
 	if err := svc.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
 		return err
 	}
-	set := catalog.PutSetting{Key: settingWorklist + ae}
+	key := setting.WorklistFrom.Key(ae)
+	set := key.Remove()
 	if every > 0 {
-		set.Value = []byte(max(every, worklistEveryMin).String())
+		set = key.Put(max(every, worklistEveryMin))
 	}
 	return svc.cfg.Ring.Propose(ctx, set)
 }
