@@ -2,6 +2,8 @@ package main
 
 import (
 	"go/ast"
+	"go/types"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,10 +18,17 @@ func TestJourneysNameRealFunctions(t *testing.T) {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
 				declared[d.Name.Name] = true
+				if d.Recv != nil && filepath.Base(s.path) != "compat.go" {
+					receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(d.Recv.List[0].Type), "*"), "[")
+					declared[receiver+"."+d.Name.Name] = true
+				} else if filepath.Base(s.path) != "compat.go" {
+					declared[s.file.Name.Name+"."+d.Name.Name] = true
+				}
 			case *ast.GenDecl:
 				for _, spec := range d.Specs {
 					if named, ok := spec.(*ast.TypeSpec); ok {
 						declared[named.Name.Name] = true
+						declared[s.file.Name.Name+"."+named.Name.Name] = filepath.Base(s.path) != "compat.go"
 					}
 				}
 			}
@@ -38,7 +47,8 @@ func TestJourneysNameRealFunctions(t *testing.T) {
 			t.Fatalf("%s: only %d names in the journeys", page, len(names))
 		}
 		for _, n := range names {
-			name := n[1][strings.LastIndexByte(n[1], '.')+1:]
+			parts := strings.Split(n[1], ".")
+			name := strings.Join(parts[max(0, len(parts)-2):], ".") // with its type or package
 			if !declared[name] {
 				t.Errorf("%s names %s: no function or type %s", page, n[1], name)
 			}
