@@ -37,8 +37,9 @@ type InitResult struct {
 	Restored *Restored `json:"restored,omitempty"`
 }
 
-// Init founds a ring in cfg.Dir, which must hold no node: ring UUID, root key, keys, CA, the first voter.
-// It leaves nothing running. Errors: ErrUsage for a bad name or backup, ErrNodeExists.
+// Init creates a ring in cfg.Dir, which must hold no node. It makes the ring ID, the root key, the
+// vault and the CA, with this node as the only voter. It leaves nothing running. Errors:
+// config.ErrUsage for a bad name or backup, member.ErrNodeExists.
 func Init(ctx context.Context, cfg Config, env Env, req InitRequest) (InitResult, error) {
 	env = env.Filled()
 	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})

@@ -14,8 +14,8 @@ import (
 	"osteon/node/safety"
 )
 
-// Open opens the node that cfg.Dir holds: keys, catalog, Raft, journal and shards; its listeners begin with
-// Serve. Errors: ErrNoNode when the directory holds none.
+// Open opens the node that cfg.Dir holds and binds its ports. The ports answer once Serve is
+// called. Errors: those of member.Open.
 func Open(cfg Config, env Env) (n *Node, err error) {
 	for range opensMax {
 		if n, err = open(cfg, env); !errors.Is(err, ErrReopen) {

@@ -13,8 +13,8 @@ import (
 // reopenPause keeps a node that finds the same damage again and again from doing nothing else.
 const reopenPause = time.Second
 
-// Run opens the node that cfg.Dir holds and serves it until ctx ends. A node that has to begin anew with a part of its
-// directory is opened again; any other end is Run's.
+// Run opens the node that cfg.Dir holds and serves it until ctx ends. It opens the node again
+// whenever Serve returns member.ErrReopen, and returns any other error.
 func Run(ctx context.Context, cfg Config, env Env) error {
 	for {
 		n, err := Open(cfg, env)
@@ -32,14 +32,13 @@ func Run(ctx context.Context, cfg Config, env Env) error {
 	}
 }
 
-const (
-	// deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
-	deadDiskPatience = 5 * time.Second
-)
+// deadDiskPatience is how long a node waits for its own orderly end after its disk stopped to answer.
+const deadDiskPatience = 5 * time.Second
 
-// Serve runs the node until ctx ends, then drains: leadership is handed over, new associations and
-// requests are refused while open ones finish, and everything is closed. It returns nil after an orderly
-// stop, and ErrReopen when it stopped in order to begin anew with a damaged or outdated part of its directory: see Run.
+// Serve runs the node until ctx ends, then drains it: the node hands over its leadership, refuses
+// new associations and requests, lets open ones finish, and closes everything. Serve returns nil
+// after an orderly stop. It returns member.ErrReopen if a part of the directory is damaged or
+// outdated; see Run.
 func (n *Node) Serve(ctx context.Context) error {
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
