@@ -24,6 +24,9 @@
 //	curate    correct, reject, delete and fetch studies, and see hidden ones
 //	admin     manage keys, tokens, approvers, AEs and CAs
 //
+// The status and the reports of drills name the UIDs of objects that failed, and nothing else of
+// them. A caller's view limits searches and retrievals, but not reports such as the one on a study.
+//
 // A service of the archive checks its own action as well. For example, a deletion needs both curate
 // and delete, and a correction needs both curate and admin.
 //

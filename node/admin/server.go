@@ -113,16 +113,25 @@ func New(cfg Config) *Server {
 
 // Warm has a site keep hot copies of studies, as POST /v1/warm does.
 func (s *Server) Warm(ctx context.Context, by catalog.Principal, req WarmRequest) ([]WarmStudy, error) {
+	if err := s.guard.Authorize(ctx, by, access.Retrieve); err != nil {
+		return nil, err
+	}
 	return s.handlers.study.warm(call{ctx: ctx, by: by}, req)
 }
 
 // PatientStudies lists all studies of a patient, as GET /v1/patient/studies does.
 func (s *Server) PatientStudies(ctx context.Context, by catalog.Principal, patient string) ([]string, error) {
+	if err := s.guard.Authorize(ctx, by, access.Curate); err != nil {
+		return nil, err
+	}
 	return s.handlers.removal.patientStudies(call{ctx: ctx, by: by, query: url.Values{"id": {patient}}})
 }
 
 // Safeguards reports the limits on deletion and the requests, as GET /v1/requests does.
 func (s *Server) Safeguards(ctx context.Context, by catalog.Principal) (Safeguards, error) {
+	if err := s.guard.Authorize(ctx, by, access.Admin); err != nil {
+		return Safeguards{}, err
+	}
 	return s.handlers.removal.requests(call{ctx: ctx, by: by})
 }
 
@@ -157,7 +166,7 @@ func (s *Server) Port(web *dicomweb.Server) http.Handler {
 	})
 }
 
-// dispatch is the only way to a handler. It authorizes the caller before any of the body is read.
+// dispatch serves one route. It authorizes the caller before any of the body is read.
 func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		permit, err := s.guard.Begin(caller(r), route.Action)
