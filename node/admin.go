@@ -16,7 +16,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Guard: a.Guard(), Member: n.member, Health: n.health, Disks: n.disks, Keys: n.keys,
 		Assessor: n.assessor, Policy: n.policy, Driller: n.driller, Duties: n.duties,
 		Registry: n.registry, Dialer: n.dialer, Refusals: n.servers.Refusals(),
-		Archive: a,
+		Fetcher: a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
 		Backlog: a.Backlog(), Query: a.Queries(), Retrieve: a.Retrieval(), Curate: a.Curation(),
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,

@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/remote"
+	"osteon/dicomsvc/workflow"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -103,7 +104,7 @@ func (a aeClient) StudiesAt(ctx context.Context, title string, req FindRequest) 
 }
 
 // Fetch has the node bring what is missing of a study from another archive; progress is told how far it is. What could not be had of a study is in the result.
-func (a aeClient) Fetch(ctx context.Context, title string, req FetchRequest, progress func(dicomsvc.Fetched)) (result dicomsvc.Fetched, err error) {
+func (a aeClient) Fetch(ctx context.Context, title string, req FetchRequest, progress func(exchange.Fetched)) (result exchange.Fetched, err error) {
 	response, err := a.open(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/fetch", req)
 	if err != nil {
 		return result, err
@@ -178,6 +179,6 @@ func (a aeClient) WorklistSources(ctx context.Context) (list []WorklistSource, e
 }
 
 // FetchWorklist has the node take over the worklist of a registered AE.
-func (a aeClient) FetchWorklist(ctx context.Context, title string, req WorklistFetch) (r dicomsvc.FetchedWorklist, err error) {
+func (a aeClient) FetchWorklist(ctx context.Context, title string, req WorklistFetch) (r workflow.FetchedWorklist, err error) {
 	return r, a.call(ctx, "POST", "/v1/ae/"+url.PathEscape(title)+"/worklist", req, &r)
 }

@@ -7,9 +7,10 @@ import (
 	"log/slog"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
@@ -48,12 +49,14 @@ type FetchRequest struct {
 
 // exchangeAPI finds and fetches studies at other archives, and lists what waits to be sent to them.
 type exchangeAPI struct {
-	member  *member.Member
-	archive *dicomsvc.Archive
-	backlog *backlog.Queue
-	issuer  string
-	now     func() time.Time
-	log     *slog.Logger
+	member     *member.Member
+	backlog    *backlog.Queue
+	fetcher    *exchange.Fetcher
+	deliverer  *exchange.Deliverer
+	commitment *commitment.Service
+	issuer     string
+	now        func() time.Time
+	log        *slog.Logger
 }
 
 func (h *exchangeAPI) find(c call, req FindRequest) ([]RemoteStudy, error) {
@@ -78,7 +81,7 @@ func (h *exchangeAPI) findAt(c call, req FindRequest, each func(RemoteStudy)) er
 		}
 		keys.SetStrings(tag, values...)
 	}
-	for found, err := range h.archive.FindAt(c.ctx, c.by, c.path("title"), keys) {
+	for found, err := range h.fetcher.FindAt(c.ctx, c.by, c.path("title"), keys) {
 		if err != nil {
 			return err
 		}
@@ -107,7 +110,7 @@ type studiesLine struct {
 func (h *exchangeAPI) streamStudies(out lines[studiesLine], c call, req FindRequest) error {
 	out.Header().Set("Content-Type", "application/x-ndjson")
 	err := h.findAt(c, req, func(s RemoteStudy) { out.send(studiesLine{Study: &s}) })
-	var unproven *dicomsvc.UnprovenError
+	var unproven *exchange.UnprovenError
 	switch {
 	case err == nil:
 		out.send(studiesLine{End: true})
@@ -140,13 +143,13 @@ func (h *exchangeAPI) remoteStudy(ctx context.Context, found *dicom.Dataset) (Re
 
 // fetchLine is one line of the answer to a fetch: how far it is; the last is its end, or why there is none.
 type fetchLine struct {
-	dicomsvc.Fetched
+	exchange.Fetched
 	Error string `json:"error,omitempty"`
 }
 
 // fetch answers with a line of JSON now and then, so that whoever waits sees that it goes on.
 func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) error {
-	by, known := map[string]string{"": "", "get": dicomsvc.FetchByGet, "move": dicomsvc.FetchByMove}[req.By]
+	by, known := map[string]string{"": "", "get": exchange.FetchByGet, "move": exchange.FetchByMove}[req.By]
 	if !known {
 		return fmt.Errorf("%w: by %.20q: want get or move", config.ErrUsage, req.By)
 	}
@@ -155,9 +158,9 @@ func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) erro
 	}
 	told := h.now()
 	title := c.path("title")
-	result, err := h.archive.Fetch(c.ctx, dicomsvc.FetchRequest{
+	result, err := h.fetcher.Fetch(c.ctx, exchange.FetchRequest{
 		Principal: c.by, AE: title, StudyInstanceUID: req.Study, By: by, Issuer: h.issuer,
-	}, func(f dicomsvc.Fetched) {
+	}, func(f exchange.Fetched) {
 		if now := h.now(); now.Sub(told) >= fetchTold {
 			told = now
 			out.send(fetchLine{Fetched: f})

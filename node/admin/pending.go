@@ -3,19 +3,23 @@ package admin
 import (
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/commitment"
+	"osteon/dicomsvc/exchange"
 	"osteon/erasure/place"
 )
 
+// OpenCommitment gives the embedded field of CommitmentLine the name that programs use.
+type OpenCommitment = commitment.OpenRequest
+
 // CommitmentLine is one open request in `commitment list`.
 type CommitmentLine struct {
-	dicomsvc.OpenCommitment
+	OpenCommitment
 	// Node is the name of the node that took it.
 	Node string `json:"node"`
 }
 
 func (h *exchangeAPI) commitments(c call) ([]CommitmentLine, error) {
-	open, err := h.archive.Commitment().List(c.ctx)
+	open, err := h.commitment.List(c.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +45,7 @@ type OwedStudy struct {
 	Why   string `json:"why,omitempty"`
 }
 
-func owedStudy(d dicomsvc.Delivery) OwedStudy {
+func owedStudy(d exchange.Delivery) OwedStudy {
 	s := OwedStudy{AE: d.AE, Study: d.Study, Since: d.Since, Tries: d.Tries, State: "waiting", Why: d.Why}
 	switch {
 	case d.Why != "":
@@ -54,7 +58,7 @@ func owedStudy(d dicomsvc.Delivery) OwedStudy {
 
 func (h *exchangeAPI) owed(c call) ([]OwedStudy, error) {
 	lines := []OwedStudy{}
-	all, err := h.archive.Deliveries(c.ctx)
+	all, err := h.deliverer.Deliveries(c.ctx)
 	for _, d := range all {
 		lines = append(lines, owedStudy(d))
 	}

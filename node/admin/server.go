@@ -7,17 +7,19 @@ import (
 	"net/url"
 	"slices"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/workflow"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node/auth"
@@ -55,16 +57,19 @@ type Config struct {
 	Refusals *refusal.Log
 
 	// The archive's services.
-	Archive  *dicomsvc.Archive
-	Backlog  *backlog.Queue
-	Query    *query.Service
-	Retrieve *retrieve.Service
-	Curate   *curate.Service
-	Sealer   *seal.Sealer
-	Warmer   *seal.Warmer
-	Repairer *repair.Repairer
-	Scrubber *repair.Scrubber
-	Copier   *offsite.Copier
+	Backlog    *backlog.Queue
+	Query      *query.Service
+	Retrieve   *retrieve.Service
+	Curate     *curate.Service
+	Sealer     *seal.Sealer
+	Warmer     *seal.Warmer
+	Repairer   *repair.Repairer
+	Scrubber   *repair.Scrubber
+	Copier     *offsite.Copier
+	Fetcher    *exchange.Fetcher
+	Deliverer  *exchange.Deliverer
+	Commitment *commitment.Service
+	Workflow   *workflow.Service
 
 	// CopyTo is the place of the off-ring copy, or nil if there is none.
 	CopyTo *bucket.Bucket
@@ -101,10 +106,10 @@ func New(cfg Config) *Server {
 			title: cfg.AETitle, now: env.Now, log: env.Log,
 		},
 		peer: &exchangeAPI{
-			member: m, archive: cfg.Archive, backlog: cfg.Backlog, issuer: cfg.Issuer, now: env.Now,
-			log: env.Log,
+			member: m, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
+			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
 		},
-		work: &workAPI{member: m, archive: cfg.Archive},
+		work: &workAPI{member: m, workflow: cfg.Workflow},
 	}
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/workflow"
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -38,17 +38,17 @@ type PerformedLine struct {
 
 // workAPI serves the Modality Worklist and performed procedure steps.
 type workAPI struct {
-	member  *member.Member
-	archive *dicomsvc.Archive
+	member   *member.Member
+	workflow *workflow.Service
 }
 
 func (h *workAPI) remove(c call) (none, error) {
-	item := dicomsvc.WorklistItem{StudyInstanceUID: c.path("study"), ScheduledProcedureStepID: c.path("step")}
-	return none{}, h.archive.RemoveWorklistItem(c.ctx, c.by, item)
+	item := workflow.WorklistItem{StudyInstanceUID: c.path("study"), ScheduledProcedureStepID: c.path("step")}
+	return none{}, h.workflow.RemoveWorklistItem(c.ctx, c.by, item)
 }
 
 func (h *workAPI) performedStep(c call) (json.RawMessage, error) {
-	step, err := h.archive.Performed(c.ctx, c.by, c.path("uid"))
+	step, err := h.workflow.Performed(c.ctx, c.by, c.path("uid"))
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (h *workAPI) list(c call) ([]WorklistLine, error) {
 		step.Item = append(step.Item, catalog.Key{Tag: dicom.ScheduledProcedureStepStatus, VR: dicom.CS, Values: []string{"*"}})
 	}
 	lines := []WorklistLine{}
-	for item, err := range h.archive.Worklist(c.ctx, c.by, []catalog.Key{step}, catalog.Extended{}) {
+	for item, err := range h.workflow.Worklist(c.ctx, c.by, []catalog.Key{step}, catalog.Extended{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -112,20 +112,20 @@ func (h *workAPI) add(c call, file []byte) (WorklistLine, error) {
 		err = fmt.Errorf("the file is neither DICOM nor DICOM JSON nor DICOM XML: %w", err)
 	}
 	if err == nil {
-		err = dicomsvc.TidyWritten(set)
+		err = workflow.TidyWritten(set)
 	}
 	if err != nil {
 		return WorklistLine{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
 	}
-	item, _, err := h.archive.PutWorklistItem(c.ctx, c.by, set)
-	var fault *dicomsvc.AttributeFault
+	item, _, err := h.workflow.PutWorklistItem(c.ctx, c.by, set)
+	var fault *workflow.AttributeFault
 	if errors.As(err, &fault) {
 		return WorklistLine{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
 	}
 	if err != nil {
 		return WorklistLine{}, err
 	}
-	found, err := h.archive.WorklistItem(c.ctx, c.by, item)
+	found, err := h.workflow.WorklistItem(c.ctx, c.by, item)
 	if err != nil {
 		return WorklistLine{}, err
 	}
@@ -136,7 +136,7 @@ func (h *workAPI) add(c call, file []byte) (WorklistLine, error) {
 func parseWork(file []byte) (*dicom.Dataset, error) {
 	switch dicom.TextForm(file) {
 	case "json":
-		return dicomsvc.ParseWrittenJSON(file)
+		return workflow.ParseWrittenJSON(file)
 	case "xml":
 		return dicom.ParseXML(file, dicom.Limits{})
 	}
@@ -156,7 +156,7 @@ func (h *workAPI) performedSteps(c call) ([]PerformedLine, error) {
 	if err != nil {
 		return nil, err
 	}
-	steps, err := h.archive.PerformedSteps(c.ctx, c.by, limit)
+	steps, err := h.workflow.PerformedSteps(c.ctx, c.by, limit)
 	lines := []PerformedLine{}
 	for _, s := range steps {
 		lines = append(lines, PerformedLine{UID: s.SOPInstanceUID, Status: s.Status, Began: s.Began, Studies: s.StudyInstanceUIDs})

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/workflow"
 	"osteon/node/config"
 )
 
@@ -27,7 +27,7 @@ type WorklistSource struct {
 }
 
 func (h *workAPI) sources(c call) ([]WorklistSource, error) {
-	sources, err := h.archive.WorklistSources(c.ctx)
+	sources, err := h.workflow.WorklistSources(c.ctx)
 	list := []WorklistSource{}
 	for ae, every := range sources {
 		list = append(list, WorklistSource{ae, config.Duration(every)})
@@ -36,26 +36,26 @@ func (h *workAPI) sources(c call) ([]WorklistSource, error) {
 	return list, err
 }
 
-func (h *workAPI) fetch(c call, req WorklistFetch) (dicomsvc.FetchedWorklist, error) {
+func (h *workAPI) fetch(c call, req WorklistFetch) (workflow.FetchedWorklist, error) {
 	title := c.path("title")
 	if req.Stop {
-		return dicomsvc.FetchedWorklist{}, h.archive.FollowWorklist(c.ctx, c.by, title, 0)
+		return workflow.FetchedWorklist{}, h.workflow.FollowWorklist(c.ctx, c.by, title, 0)
 	}
 	if req.Date != "" {
 		var err error
 		if req.Date, err = parse.DateRange(req.Date); err != nil {
-			return dicomsvc.FetchedWorklist{}, fmt.Errorf("%w: date: %w", config.ErrUsage, err)
+			return workflow.FetchedWorklist{}, fmt.Errorf("%w: date: %w", config.ErrUsage, err)
 		}
 	}
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
-		return dicomsvc.FetchedWorklist{}, err
+		return workflow.FetchedWorklist{}, err
 	}
-	result, err := h.archive.FetchWorklist(c.ctx, c.by, title, req.Date)
+	result, err := h.workflow.FetchWorklist(c.ctx, c.by, title, req.Date)
 	if err == nil && req.Every > 0 {
-		err = h.archive.FollowWorklist(c.ctx, c.by, title, time.Duration(req.Every))
+		err = h.workflow.FollowWorklist(c.ctx, c.by, title, time.Duration(req.Every))
 	}
 	if err != nil {
-		return dicomsvc.FetchedWorklist{}, fmt.Errorf("fetch the worklist: %w", err)
+		return workflow.FetchedWorklist{}, fmt.Errorf("fetch the worklist: %w", err)
 	}
 	return result, nil
 }
