@@ -21,10 +21,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/direct"
 	"osteon/raft/vault"
 )
@@ -195,7 +196,7 @@ func (b *bare) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) di
 	b.mu.Unlock()
 	series, counters := r.Identifier.String(dicom.SeriesInstanceUID), new(dimse.Counters)
 	held = slices.DeleteFunc(held, func(in bareInstance) bool { return series != "" && !strings.HasPrefix(in.uid, series+".") })
-	for d := range dicomsvc.Ahead(ctx, slices.Values(held), b.fetch, (*bareData).drop) {
+	for d := range retrieve.Ahead(ctx, slices.Values(held), b.fetch, (*bareData).drop) {
 		status, err := g.Store(dimse.StoreArgs{SOPClass: d.class, SOPInstance: d.uid, Syntax: d.syntax, From: d})
 		d.drop()
 		if err != nil || status != dimse.StatusSuccess {
@@ -233,7 +234,7 @@ func (d *bareData) read(i int) {
 		return
 	}
 	if d.sum.Write(d.piece); i == len(d.pieces)-1 && !bytes.Equal(d.sum.Sum(nil), d.digest) {
-		d.err = dicomsvc.ErrCorrupt
+		d.err = status.ErrCorrupt
 	}
 }
 

@@ -13,28 +13,34 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
 
 // knows makes an archive know AEs.
-func knows(aes ...dicomsvc.AE) dicomsvc.Directory {
-	return dicomsvc.Directory{
-		AE: func(title string) (dicomsvc.AE, bool) {
-			i := slices.IndexFunc(aes, func(ae dicomsvc.AE) bool { return ae.Title == title })
+func knows(aes ...catalog.AE) access.Directory {
+	return access.Directory{
+		AE: func(title string) (catalog.AE, bool) {
+			i := slices.IndexFunc(aes, func(ae catalog.AE) bool { return ae.Title == title })
 			if i < 0 {
-				return dicomsvc.AE{}, false
+				return catalog.AE{}, false
 			}
 			return aes[i], true
 		},
-		All: func() []dicomsvc.AE { return aes },
+		All: func() []catalog.AE { return aes },
 	}
 }
 
-func aePrincipal(title, called string) dicomsvc.Principal {
-	return dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: title, Called: called}
+func aePrincipal(title, called string) catalog.Principal {
+	return catalog.Principal{Kind: catalog.PrincipalAE, Name: title, Called: called}
 }
 
 // study encodes an instance of a study with an institution.
@@ -57,28 +63,28 @@ func instanceAt(t *testing.T, study, patient, institution, modality string) []by
 // sees what both see.
 func TestViewsOfTokens(t *testing.T) {
 	t.Parallel()
-	key := func(tag dicom.Tag, values ...string) dicomsvc.Key { return dicomsvc.Key{Tag: tag, Values: values} }
+	key := func(tag dicom.Tag, values ...string) catalog.Key { return catalog.Key{Tag: tag, Values: values} }
 	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "WARD", Views: []catalog.View{{Keys: []dicomsvc.Key{key(dicom.Modality, "CT")}}}})
-		d.Directory.View = func(token string) ([]dicomsvc.Key, bool) {
+		d.Directory = knows(catalog.AE{Title: "WARD", Views: []catalog.View{{Keys: []catalog.Key{key(dicom.Modality, "CT")}}}})
+		d.Directory.View = func(token string) ([]catalog.Key, bool) {
 			if token != "south" {
 				return nil, token != "revoked"
 			}
-			return []dicomsvc.Key{key(dicom.InstitutionName, "SOUTH*")}, true
+			return []catalog.Key{key(dicom.InstitutionName, "SOUTH*")}, true
 		}
 		var asked atomic.Bool
-		d.Policy.Allow = func(p dicomsvc.Principal, _ dicomsvc.Action) bool { return p.Name != "leaving" || !asked.Swap(true) }
+		d.Policy.Allow = func(p catalog.Principal, _ access.Action) bool { return p.Name != "leaving" || !asked.Swap(true) }
 	})
 	m, ctx := c.nodes[0], context.Background()
 	for i, x := range []struct{ institution, modality string }{{"SOUTH", "CT"}, {"NORTH", "CT"}, {"SOUTH", "MR"}, {"NORTH", "CT"}, {"SOUTH WING", "CT"}} {
 		m.mustPut(instanceAt(t, fmt.Sprintf("1.2.%d", i+1), "P1", x.institution, x.modality))
 	}
 	eventually(t, "everything is in the catalog", func() bool { return m.archive.Backlog().Waiting() == 0 })
-	south := dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "south"}
+	south := catalog.Principal{Kind: catalog.PrincipalToken, Name: "south"}
 	ward := aePrincipal("WARD", "OSTEON")
 	ward.User = "south"
 	for _, tt := range []struct {
-		who           dicomsvc.Principal
+		who           catalog.Principal
 		offset, limit int
 		studies       []string
 		matched       int
@@ -87,13 +93,13 @@ func TestViewsOfTokens(t *testing.T) {
 		{south, 0, 2, []string{"1.2.1", "1.2.3"}, 2},
 		{south, 2, 2, []string{"1.2.5"}, 3},
 		{south, math.MaxInt, 0, nil, 3},
-		{dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "all"}, 1, 3, []string{"1.2.2", "1.2.3", "1.2.4"}, 4},
+		{catalog.Principal{Kind: catalog.PrincipalToken, Name: "all"}, 1, 3, []string{"1.2.2", "1.2.3", "1.2.4"}, 4},
 		{ward, 0, 0, []string{"1.2.1", "1.2.5"}, 2},
-		{dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "revoked"}, 0, 0, nil, 0},
+		{catalog.Principal{Kind: catalog.PrincipalToken, Name: "revoked"}, 0, 0, nil, 0},
 	} {
 		var got []string
-		var stats dicomsvc.QueryStats
-		q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Offset: tt.offset, Limit: tt.limit, Stats: &stats, Keys: []dicomsvc.Key{key(dicom.StudyInstanceUID, "1.2.1", "1.2.2", "1.2.3", "1.2.4", "1.2.5")}}
+		var stats catalog.Stats
+		q := &catalog.Query{Level: catalog.LevelStudy, Offset: tt.offset, Limit: tt.limit, Stats: &stats, Keys: []catalog.Key{key(dicom.StudyInstanceUID, "1.2.1", "1.2.2", "1.2.3", "1.2.4", "1.2.5")}}
 		for match, err := range m.archive.Search(ctx, tt.who, q) {
 			if err != nil {
 				t.Fatal(err)
@@ -123,8 +129,8 @@ func TestViewsOfTokens(t *testing.T) {
 	if got := slices.Compact(heard); !slices.Equal(got, []string{"1.2.1", "1.2.3", "1.2.5"}) {
 		t.Errorf("the token hears of %q", got)
 	}
-	leaving := dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "leaving"} // revoked once its request is let in
-	if changes, _, err := m.archive.Changes(ctx, leaving, 0, 2, time.Minute); !errors.Is(err, dicomsvc.ErrDenied) {
+	leaving := catalog.Principal{Kind: catalog.PrincipalToken, Name: "leaving"} // revoked once its request is let in
+	if changes, _, err := m.archive.Changes(ctx, leaving, 0, 2, time.Minute); !errors.Is(err, status.ErrDenied) {
 		t.Errorf("revoked while it waited, a token hears of %v, %v", changes, err)
 	}
 }
@@ -133,11 +139,11 @@ func TestViewsOfTokens(t *testing.T) {
 // that it called decides.
 func TestViewsOfAEs(t *testing.T) {
 	t.Parallel()
-	key := func(tag dicom.Tag, values ...string) dicomsvc.Key { return dicomsvc.Key{Tag: tag, Values: values} }
+	key := func(tag dicom.Tag, values ...string) catalog.Key { return catalog.Key{Tag: tag, Values: values} }
 	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "VIEWER", Views: []catalog.View{
-			{Alias: "OLDPACS", Keys: []dicomsvc.Key{key(dicom.InstitutionName, "NORTH*")}},
-			{Keys: []dicomsvc.Key{key(dicom.Modality, "CT", "MR"), key(dicom.InstitutionName, "SOUTH")}},
+		d.Directory = knows(catalog.AE{Title: "VIEWER", Views: []catalog.View{
+			{Alias: "OLDPACS", Keys: []catalog.Key{key(dicom.InstitutionName, "NORTH*")}},
+			{Keys: []catalog.Key{key(dicom.Modality, "CT", "MR"), key(dicom.InstitutionName, "SOUTH")}},
 		}})
 	})
 	m, ctx := c.nodes[0], context.Background()
@@ -154,23 +160,23 @@ func TestViewsOfAEs(t *testing.T) {
 		{"OTHER", "OSTEON", []string{"1.2.1", "1.2.2", "1.2.3"}, 2},
 	} {
 		who := aePrincipal(tt.title, tt.called)
-		found := map[dicomsvc.Level][]string{}
-		for level := dicomsvc.LevelPatient; level <= dicomsvc.LevelImage; level++ {
-			for match, err := range m.archive.Search(ctx, who, &dicomsvc.Query{Level: level, Relational: true}) {
+		found := map[catalog.Level][]string{}
+		for level := catalog.LevelPatient; level <= catalog.LevelImage; level++ {
+			for match, err := range m.archive.Search(ctx, who, &catalog.Query{Level: level, Relational: true}) {
 				if err != nil {
 					t.Fatal(err)
 				}
 				found[level] = append(found[level], match.StudyInstanceUID)
 			}
 			slices.Sort(found[level])
-			if level > dicomsvc.LevelPatient && !slices.Equal(found[level], tt.studies) {
+			if level > catalog.LevelPatient && !slices.Equal(found[level], tt.studies) {
 				t.Errorf("%+v: at %v level %q", tt, level, found[level])
 			}
 		}
-		if n := len(found[dicomsvc.LevelPatient]); n != tt.patients {
+		if n := len(found[catalog.LevelPatient]); n != tt.patients {
 			t.Errorf("%+v: %d patients", tt, n)
 		}
-		for _, sel := range []dicomsvc.Selection{
+		for _, sel := range []query.Selection{
 			{StudyInstanceUIDs: []string{"1.2.1", "1.2.2", "1.2.3"}}, {PatientIDs: []string{"P1", "P2"}},
 			{SeriesInstanceUIDs: []string{"1.2.1.1", "1.2.2.1", "1.2.3.1"}}, {SOPInstanceUIDs: []string{"1.2.1.1.1", "1.2.2.1.1", "1.2.3.1.1"}},
 		} {
@@ -193,7 +199,7 @@ func TestViewsOfAEs(t *testing.T) {
 func TestCharacterSetOfTheSender(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "CYRILLIC", CharacterSet: "ISO_IR 144"})
+		d.Directory = knows(catalog.AE{Title: "CYRILLIC", CharacterSet: "ISO_IR 144"})
 	})
 	m := c.nodes[0]
 	for i, title := range []string{"CYRILLIC", "OTHER"} {
@@ -210,10 +216,10 @@ func TestCharacterSetOfTheSender(t *testing.T) {
 			t.Fatal(err)
 		}
 		who := aePrincipal(title, "OSTEON")
-		if _, err := m.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: who, CallingAE: title, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b)}); err != nil {
+		if _, err := m.archive.Put(t.Context(), ingest.PutRequest{Principal: who, CallingAE: title, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b)}); err != nil {
 			t.Fatal(err)
 		}
-		q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, Values: []string{uid}}}}
+		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, Values: []string{uid}}}}
 		for match, err := range m.archive.Search(t.Context(), who, q) {
 			if err != nil {
 				t.Fatal(err)
@@ -231,7 +237,7 @@ func TestCharacterSetOfTheSender(t *testing.T) {
 func TestCharacterSetOfTheSenderInQualityControl(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "CYRILLIC", CharacterSet: "ISO_IR 144"})
+		d.Directory = knows(catalog.AE{Title: "CYRILLIC", CharacterSet: "ISO_IR 144"})
 	})
 	m := c.nodes[0]
 	m.mustPut(object(t, "1.2.1", "1.2.1.1", "1.2.1.1.1", 100, "P1"))
@@ -239,7 +245,7 @@ func TestCharacterSetOfTheSenderInQualityControl(t *testing.T) {
 	d := decoded(t, object(t, "1.2.1", "1.2.1.2", "1.2.1.2.1", 100, "P2"), dicom.ExplicitVRLittleEndian)
 	d.Remove(dicom.PixelData)
 	d.Set(dicom.Element{Tag: dicom.PatientName, VR: dicom.PN, Value: []byte("\xb8\xd2\xd0\xdd")}) // Иван
-	_, err := m.archive.Put(t.Context(), dicomsvc.PutRequest{
+	_, err := m.archive.Put(t.Context(), ingest.PutRequest{
 		Principal: aePrincipal("CYRILLIC", "OSTEON"), CallingAE: "CYRILLIC", TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
 		Body: bytes.NewReader(encoded(t, d, dicom.ExplicitVRLittleEndian)),
 	})
@@ -251,10 +257,10 @@ func TestCharacterSetOfTheSenderInQualityControl(t *testing.T) {
 	if err != nil || len(questions) != 1 || questions[0].Kind != catalog.QCPatient {
 		t.Fatalf("got %+v, %v", questions, err)
 	}
-	if _, err := m.archive.Settle(t.Context(), administrator, questions[0], dicomsvc.AnswerServe, "test"); err != nil {
+	if _, err := m.archive.Settle(t.Context(), administrator, questions[0], curate.AnswerServe, "test"); err != nil {
 		t.Fatal(err)
 	}
-	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, Values: []string{"1.2.1"}}}}
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, Values: []string{"1.2.1"}}}}
 	for match, err := range m.archive.Search(t.Context(), administrator, q) {
 		if err != nil {
 			t.Fatal(err)
@@ -269,13 +275,13 @@ func TestCharacterSetOfTheSenderInQualityControl(t *testing.T) {
 func checkCharsetCorrected(t *testing.T, m *member, study string, known bool) {
 	t.Helper()
 	m.c.settled()
-	_, err := m.archive.Correct(t.Context(), administrator, dicomsvc.Decision{
+	_, err := m.archive.Correct(t.Context(), administrator, curate.Decision{
 		Correction: catalog.Correction{Kind: catalog.CorrectStudy, Study: study, Why: "test"}, Values: map[string]string{"ReferringPhysicianName": "Žižka^Jan"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for in, err := range m.archive.Instances(t.Context(), administrator, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+	for in, err := range m.archive.Instances(t.Context(), administrator, query.Selection{StudyInstanceUIDs: []string{study}}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -288,7 +294,7 @@ func checkCharsetCorrected(t *testing.T, m *member, study string, known bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		implicit, err := dicomsvc.Rewrite(t.Context(), pixel.Codecs{}, o, in.TransferSyntaxUID, dicom.ImplicitVRLittleEndian)
+		implicit, err := transform.Rewrite(t.Context(), pixel.Codecs{}, o, in.TransferSyntaxUID, dicom.ImplicitVRLittleEndian)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -315,12 +321,12 @@ func TestAckPolicyOfTheSender(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, []string{"a", "a", "b"}, func(d *dicomsvc.Config, e *erasure.Config) {
-			d.Directory = knows(dicomsvc.AE{Title: "STRICT", Degraded: catalog.DegradedRefuse}, dicomsvc.AE{Title: "SURE", Ack: catalog.AckCatalogued})
+			d.Directory = knows(catalog.AE{Title: "STRICT", Degraded: catalog.DegradedRefuse}, catalog.AE{Title: "SURE", Ack: catalog.AckCatalogued})
 			e.Ack.Wait = 20 * time.Second // bounds a failure only
 		})
 		m := c.nodes[0]
-		put := func(ctx context.Context, title, uid string) (dicomsvc.PutResult, error) {
-			return m.archive.Put(ctx, dicomsvc.PutRequest{
+		put := func(ctx context.Context, title, uid string) (ingest.PutResult, error) {
+			return m.archive.Put(ctx, ingest.PutRequest{
 				Principal: aePrincipal(title, "OSTEON"), TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(object(t, uid, uid+".1", uid+".1.1", 100, "P1")),
 			})
 		}
@@ -331,7 +337,7 @@ func TestAckPolicyOfTheSender(t *testing.T) {
 		if r, err := put(t.Context(), "OTHER", "1.2.2"); err != nil || !r.Spooled {
 			t.Errorf("local, without the other site: %+v, %v", r, err)
 		}
-		if _, err := put(t.Context(), "STRICT", "1.2.3"); !errors.Is(err, dicomsvc.ErrResources) && !errors.Is(err, dicomsvc.ErrUnavailable) {
+		if _, err := put(t.Context(), "STRICT", "1.2.3"); !errors.Is(err, status.ErrResources) && !errors.Is(err, status.ErrUnavailable) {
 			t.Errorf("refuse, without the other site: %v", err)
 		}
 		if _, err := put(t.Context(), "SURE", "1.2.4"); err != nil {
@@ -346,7 +352,7 @@ func TestAckPolicyOfTheSender(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if _, err := put(ctx, "SURE", "1.2.6"); !errors.Is(err, dicomsvc.ErrResources) {
+		if _, err := put(ctx, "SURE", "1.2.6"); !errors.Is(err, status.ErrResources) {
 			t.Errorf("catalogued, without a quorum: %v", err)
 		}
 	})

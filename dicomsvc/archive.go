@@ -29,6 +29,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/local"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -47,16 +48,16 @@ type Config struct {
 	Settled func() bool
 	// Survive returns what new packs shall survive, and SurviveRules what those of some classes of studies shall instead. nil: no rules.
 	Survive      func() place.Survive
-	SurviveRules func() []SurviveRule
+	SurviveRules func() []setting.SurviveRule
 	// Retention returns how long studies are kept. nil or none: for ever.
-	Retention func() []RetentionRule
+	Retention func() []curate.RetentionRule
 	// RingTime returns the time by most nodes' clocks, by which retention ends, and an error when that cannot be had now. nil: Now.
 	RingTime func(context.Context) (time.Time, error)
 	// CommitFloor returns what a pack has to survive, on the nodes that are up, before instances in it are committed (design P3).
 	// nil: that it can be read.
 	CommitFloor func() place.Survive
 	// Call opens an association to a registered AE; ErrNotFound when there is none with an address. nil: nobody is called.
-	Call func(ctx context.Context, c Call) (*dimse.Client, error)
+	Call func(ctx context.Context, c notify.Call) (*dimse.Client, error)
 	// Send sends instances to a registered AE (C-STORE). An error means that it has not taken all of them. nil: studies are sent to nobody.
 	Send func(ctx context.Context, ae string, list []dimse.Reference) error
 	// LocalTime tells the time zone of stored dates and times that tell no offset from UTC, for queries that name one; nil, also as what it
@@ -77,17 +78,17 @@ type Config struct {
 	// that cannot be hoped for soon. It may be nil.
 	GatherHeld func(ctx context.Context, study string)
 	// Policy decides who may do what. The zero value allows everything to everybody.
-	Policy Policy
+	Policy access.Policy
 	// Directory tells what is recorded of AEs.
-	Directory Directory
+	Directory access.Directory
 	// Catalogued makes Put wait until the catalog applied the instance here (ack: catalogued).
 	Catalogued bool
-	Seal       SealPolicy
-	Scrub      ScrubPolicy
+	Seal       seal.Policy
+	Scrub      repair.ScrubPolicy
 	// Local keeps which shards this node has, and how far it has come with reading them again; nil: that is forgotten at its end.
 	Local  *local.DB
-	Repair RepairPolicy
-	Copy   CopyPolicy
+	Repair repair.Policy
+	Copy   offsite.Policy
 
 	Now  func() time.Time
 	Rand io.Reader
@@ -261,7 +262,7 @@ func (a *Archive) Close() error {
 }
 
 // Stats returns the live counters.
-func (a *Archive) Stats() *Stats { return a.meter.Stats() }
+func (a *Archive) Stats() *load.Stats { return a.meter.Stats() }
 
 // Guard returns the door through which every operation asks for permission and is recorded.
 func (a *Archive) Guard() *access.Guard { return a.guard }

@@ -18,6 +18,10 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -83,12 +87,12 @@ type solo struct {
 	cat     *catalog.Catalog
 	quorum  *soloRing
 	archive *dicomsvc.Archive
-	seal    dicomsvc.SealPolicy
+	seal    seal.Policy
 }
 
 func newSolo(t testing.TB) *solo {
 	t.Helper()
-	s := &solo{t: t, dir: t.TempDir(), seal: dicomsvc.SealPolicy{Quiet: time.Hour, Old: time.Hour}}
+	s := &solo{t: t, dir: t.TempDir(), seal: seal.Policy{Quiet: time.Hour, Old: time.Hour}}
 	s.ring, _ = place.NewRingID(rand.Reader)
 	id, _ := place.NewNodeID(rand.Reader)
 	disk, _ := place.NewDiskID(rand.Reader)
@@ -152,7 +156,7 @@ func (s *solo) reopen() {
 	s.open()
 }
 
-var anyone = dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
+var anyone = catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"}
 
 // object builds a small data set; frames of noise make it size bytes or more.
 func object(t testing.TB, study, series, sop string, size int, patient string) []byte {
@@ -176,9 +180,9 @@ func object(t testing.TB, study, series, sop string, size int, patient string) [
 	return b
 }
 
-func (s *solo) put(b []byte) dicomsvc.PutResult {
+func (s *solo) put(b []byte) ingest.PutResult {
 	s.t.Helper()
-	r, err := s.archive.Put(context.Background(), dicomsvc.PutRequest{
+	r, err := s.archive.Put(context.Background(), ingest.PutRequest{
 		Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b), CallingAE: "TEST",
 	})
 	if err != nil {
@@ -188,7 +192,7 @@ func (s *solo) put(b []byte) dicomsvc.PutResult {
 }
 
 // get returns the served bytes of the instances that sel names.
-func (s *solo) get(sel dicomsvc.Selection) [][]byte {
+func (s *solo) get(sel query.Selection) [][]byte {
 	s.t.Helper()
 	ctx := context.Background()
 	var out [][]byte
@@ -212,10 +216,10 @@ func (s *solo) get(sel dicomsvc.Selection) [][]byte {
 	return out
 }
 
-func (s *solo) count(level dicomsvc.Level, keys ...dicomsvc.Key) int {
+func (s *solo) count(level catalog.Level, keys ...catalog.Key) int {
 	s.t.Helper()
 	n := 0
-	for _, err := range s.archive.Search(context.Background(), anyone, &dicomsvc.Query{Level: level, Keys: keys, Relational: true}) {
+	for _, err := range s.archive.Search(context.Background(), anyone, &catalog.Query{Level: level, Keys: keys, Relational: true}) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -231,16 +235,16 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 	for i, size := range []int{100, 5000, 600_000, 3_000_000} {
 		b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1."+string(rune('1'+i)), size, "P1")
 		sent = append(sent, b)
-		if r := s.put(b); r.Outcome != dicomsvc.OutcomeStored {
+		if r := s.put(b); r.Outcome != ingest.OutcomeStored {
 			t.Errorf("put %d: outcome %d, want stored", i, r.Outcome)
 		}
 	}
 	check := func(when string) {
 		t.Helper()
-		if n := s.count(dicomsvc.LevelImage); n != len(sent) {
+		if n := s.count(catalog.LevelImage); n != len(sent) {
 			t.Errorf("%s: found %d instances, want %d", when, n, len(sent))
 		}
-		got := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}})
+		got := s.get(query.Selection{StudyInstanceUIDs: []string{"1.2.3"}})
 		if len(got) != len(sent) {
 			t.Fatalf("%s: retrieved %d instances, want %d", when, len(got), len(sent))
 		}
@@ -249,7 +253,7 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 				t.Errorf("%s: instance %d is not what was sent", when, i)
 			}
 		}
-		for d, err := range s.archive.Headers(context.Background(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		for d, err := range s.archive.Headers(context.Background(), anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 			if err != nil {
 				t.Fatalf("%s: headers: %v", when, err)
 			}
@@ -277,11 +281,11 @@ func TestStoreFindGetOnOneNode(t *testing.T) {
 	}
 	s.reopen()
 	check("sealed, after restart")
-	if r := s.put(sent[1]); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := s.put(sent[1]); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("sent again: outcome %d, want identical", r.Outcome)
 	}
 	other := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 5000, "P1")
-	if r := s.put(other); r.Outcome != dicomsvc.OutcomeFurtherVersion || r.Comment == "" {
+	if r := s.put(other); r.Outcome != ingest.OutcomeFurtherVersion || r.Comment == "" {
 		t.Errorf("other bytes: outcome %d %q, want further version", r.Outcome, r.Comment)
 	}
 	check("with a further version")
@@ -305,11 +309,11 @@ func nativePixelsInACompressedSyntax(t *testing.T, path string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: body})
+		r, err := s.archive.Put(t.Context(), ingest.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: body})
 		if err != nil || r.Outcome.Warns() {
 			t.Fatalf("named %s: %v, %v", syntax, r.Outcome, err)
 		}
-		for in, err := range s.archive.Instances(t.Context(), anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{r.SOPInstanceUID}}) {
+		for in, err := range s.archive.Instances(t.Context(), anyone, query.Selection{SOPInstanceUIDs: []string{r.SOPInstanceUID}}) {
 			if err != nil || in.TransferSyntaxUID != dicom.ExplicitVRLittleEndian {
 				t.Errorf("named %s: served in %s, %v, want Explicit VR Little Endian", syntax, in.TransferSyntaxUID, err)
 			}
@@ -323,22 +327,22 @@ func TestPutRefusals(t *testing.T) {
 	good := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 100, "P1")
 	for _, tt := range []struct {
 		name string
-		req  dicomsvc.PutRequest
+		req  ingest.PutRequest
 		want error
 	}{
-		{"instance of the command differs", dicomsvc.PutRequest{SOPInstanceUID: "1.9", Body: bytes.NewReader(good)}, dicomsvc.ErrMismatch},
-		{"class of the command differs", dicomsvc.PutRequest{SOPClassUID: "1.9", Body: bytes.NewReader(good)}, dicomsvc.ErrMismatch},
-		{"study of the request differs", dicomsvc.PutRequest{StudyInstanceUID: "1.9", Body: bytes.NewReader(good)}, dicomsvc.ErrMismatch},
-		{"cut short", dicomsvc.PutRequest{Body: bytes.NewReader(good[:len(good)-10])}, dicomsvc.ErrMalformed},
-		{"empty", dicomsvc.PutRequest{Body: bytes.NewReader(nil)}, dicomsvc.ErrMalformed},
-		{"sender breaks off", dicomsvc.PutRequest{Body: io.MultiReader(bytes.NewReader(good[:50]), broken{})}, dicomsvc.ErrMalformed},
+		{"instance of the command differs", ingest.PutRequest{SOPInstanceUID: "1.9", Body: bytes.NewReader(good)}, status.ErrMismatch},
+		{"class of the command differs", ingest.PutRequest{SOPClassUID: "1.9", Body: bytes.NewReader(good)}, status.ErrMismatch},
+		{"study of the request differs", ingest.PutRequest{StudyInstanceUID: "1.9", Body: bytes.NewReader(good)}, status.ErrMismatch},
+		{"cut short", ingest.PutRequest{Body: bytes.NewReader(good[:len(good)-10])}, status.ErrMalformed},
+		{"empty", ingest.PutRequest{Body: bytes.NewReader(nil)}, status.ErrMalformed},
+		{"sender breaks off", ingest.PutRequest{Body: io.MultiReader(bytes.NewReader(good[:50]), broken{})}, status.ErrMalformed},
 	} {
 		tt.req.TransferSyntaxUID, tt.req.Principal = dicom.ExplicitVRLittleEndian, anyone
 		if _, err := s.archive.Put(context.Background(), tt.req); !errors.Is(err, tt.want) {
 			t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
 		}
 	}
-	if n := s.count(dicomsvc.LevelImage); n != 0 {
+	if n := s.count(catalog.LevelImage); n != 0 {
 		t.Errorf("%d instances visible after refusals", n)
 	}
 }
@@ -353,14 +357,14 @@ func TestReadsAndStoresWithoutQuorum(t *testing.T) {
 	s.quorum.down = true
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 	s.put(b)
-	if n := s.count(dicomsvc.LevelStudy); n != 1 {
+	if n := s.count(catalog.LevelStudy); n != 1 {
 		t.Errorf("found %d studies without a quorum, want 1", n)
 	}
-	if got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
+	if got := s.get(query.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
 		t.Error("instance not readable without a quorum")
 	}
 	s.reopen()
-	if n := s.count(dicomsvc.LevelStudy); n != 1 {
+	if n := s.count(catalog.LevelStudy); n != 1 {
 		t.Errorf("found %d studies after a restart without the entry applied, want 1", n)
 	}
 }
@@ -375,7 +379,7 @@ func TestReadAfterCloseLetsTheCatalogClose(t *testing.T) {
 	if err := s.archive.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if n := s.count(dicomsvc.LevelStudy); n != 1 {
+	if n := s.count(catalog.LevelStudy); n != 1 {
 		t.Errorf("found %d studies, want 1", n)
 	}
 	s.archive = nil
@@ -397,8 +401,8 @@ func TestPutOfHalfAnImage(t *testing.T) {
 	whole := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1<<20, "P1")
 	for name, rest := range map[string]io.Reader{"ends": bytes.NewReader(nil), "breaks": broken{}, "stands still": mute{}} {
 		body := io.MultiReader(bytes.NewReader(whole[:len(whole)/2]), rest)
-		_, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body})
-		if !errors.Is(err, dicomsvc.ErrMalformed) || s.count(dicomsvc.LevelImage) != 0 {
+		_, err := s.archive.Put(t.Context(), ingest.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body})
+		if !errors.Is(err, status.ErrMalformed) || s.count(catalog.LevelImage) != 0 {
 			t.Errorf("a stream that %s: %v", name, err)
 		}
 	}

@@ -35,7 +35,7 @@ func TestBackfillCompletesOlderStudies(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := func() (n int) {
-		q := &dicomsvc.Query{Level: dicomsvc.LevelSeries, Relational: true, Keys: []dicomsvc.Key{
+		q := &catalog.Query{Level: catalog.LevelSeries, Relational: true, Keys: []catalog.Key{
 			{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{"ACC4711"}}, {Tag: dicom.SeriesDescription, VR: dicom.LO, Values: []string{"axial"}},
 		}}
 		for _, err := range a.archive.Search(ctx, anyone, q) {

@@ -11,7 +11,10 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -44,7 +47,7 @@ func TestDecisionsAtANodeThatIsBehind(t *testing.T) {
 	}
 	c.settled()
 	move := func(a *dicomsvc.Archive, study string, values map[string]string) error {
-		_, err := a.Correct(ctx, administrator, dicomsvc.Decision{
+		_, err := a.Correct(ctx, administrator, curate.Decision{
 			Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: study, To: catalog.PatientKey{ID: "P2"}, Why: "test"}, Values: values, New: values != nil,
 		})
 		return err
@@ -101,12 +104,12 @@ func TestPatientIsKeptAtANodeThatIsBehind(t *testing.T) {
 	}
 	behind.lag(true)
 	to := catalog.PatientKey{ID: "P3"}
-	if _, err := ahead.archive.Correct(ctx, administrator, dicomsvc.Decision{
+	if _, err := ahead.archive.Correct(ctx, administrator, curate.Decision{
 		Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: "1.2.3", To: to, Why: "test"}, Values: map[string]string{"PatientName": "RIGHT"}, New: true,
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := behind.archive.Settle(ctx, administrator, questions[0], dicomsvc.AnswerKeep, "test"); err != nil {
+	if _, err := behind.archive.Settle(ctx, administrator, questions[0], curate.AnswerKeep, "test"); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := ahead.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.3")); err != nil || s.PatientKey != to {
@@ -159,7 +162,7 @@ func TestWorklistItemAtANodeThatIsBehind(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, []string{"a", "b"}, promptly)
 	ctx, ahead, behind := t.Context(), c.nodes[0].archive, c.nodes[1]
-	item := dicomsvc.WorklistItem{StudyInstanceUID: "1.2", ScheduledProcedureStepID: "S"}
+	item := workflow.WorklistItem{StudyInstanceUID: "1.2", ScheduledProcedureStepID: "S"}
 	for _, date := range []string{"20260301", "20260302"} {
 		if _, _, err := ahead.PutWorklistItem(ctx, anyone, scheduled("1.2", "S", "CT", date)); err != nil {
 			t.Fatal(err)
@@ -176,7 +179,7 @@ func TestWorklistItemAtANodeThatIsBehind(t *testing.T) {
 	if err := ahead.RemoveWorklistItem(ctx, anyone, item); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := behind.archive.WorklistItem(ctx, anyone, item); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if _, err := behind.archive.WorklistItem(ctx, anyone, item); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("removed, and looked for: %v", err)
 	}
 }
@@ -214,7 +217,7 @@ func TestRejectionAtAnotherNodeThanTheStore(t *testing.T) {
 	other := c.nodes[slices.IndexFunc(c.nodes, func(m *member) bool { return !slices.Contains(first.Holders, m.place.ID) })]
 	slow.Store(store)
 	store.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 100, "P1"))
-	if err := other.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "113037"); err != nil {
+	if err := other.archive.Reject(t.Context(), administrator, curate.Removal{Study: "1.2.3"}, "113037"); err != nil {
 		t.Fatal(err)
 	}
 	slow.Store(nil)

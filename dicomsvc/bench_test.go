@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
 )
 
 // withUID returns a copy of an object made with SOP Instance UID 1.2.3.1.100000000 that has number n in it.
@@ -114,7 +114,7 @@ func BenchmarkSearchWhileStoring(b *testing.B) {
 }
 
 func queryOne(b *testing.B, m *member) {
-	q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P1"}}}}
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P1"}}}}
 	for _, err := range m.archive.Search(context.Background(), anyone, q) {
 		if err != nil {
 			b.Fatal(err)

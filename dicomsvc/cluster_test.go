@@ -17,6 +17,10 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -126,7 +130,7 @@ func (m *member) start() {
 	cfg := dicomsvc.Config{
 		Ring: m.c.ring, Self: m.place.ID, Catalog: m.cat, Vault: m.vault, Topology: m.topology,
 		Survive: func() place.Survive { return "" },
-		Seal:    dicomsvc.SealPolicy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
+		Seal:    seal.Policy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
 	}
 	ecfg := erasure.Config{
 		FS: m.fs, Dir: m.dir, Ring: m.c.ring, Self: m.place.ID, Site: m.place.Site, Disk: m.place.Disk, Vault: m.vault,
@@ -407,14 +411,14 @@ func (h *half) until(t time.Time) {
 }
 
 // put stores b at the node.
-func (m *member) put(b []byte) (dicomsvc.PutResult, error) {
-	return m.archive.Put(context.Background(), dicomsvc.PutRequest{
+func (m *member) put(b []byte) (ingest.PutResult, error) {
+	return m.archive.Put(context.Background(), ingest.PutRequest{
 		Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b), CallingAE: "TEST",
 	})
 }
 
 // mustPut stores b at the node or fails the test.
-func (m *member) mustPut(b []byte) dicomsvc.PutResult {
+func (m *member) mustPut(b []byte) ingest.PutResult {
 	m.t.Helper()
 	r, err := m.put(b)
 	if err != nil {
@@ -426,7 +430,7 @@ func (m *member) mustPut(b []byte) dicomsvc.PutResult {
 // fetch returns the served bytes of one instance as the node gives them.
 func (m *member) fetch(sop string) ([]byte, error) {
 	ctx := context.Background()
-	for in, err := range m.archive.Instances(ctx, anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{sop}}) {
+	for in, err := range m.archive.Instances(ctx, anyone, query.Selection{SOPInstanceUIDs: []string{sop}}) {
 		if err != nil {
 			return nil, err
 		}
@@ -439,7 +443,7 @@ func (m *member) fetch(sop string) ([]byte, error) {
 		_, err = o.WriteTo(&b)
 		return b.Bytes(), err
 	}
-	return nil, dicomsvc.ErrNotFound
+	return nil, status.ErrNotFound
 }
 
 // located returns the one applied version of an instance.

@@ -14,11 +14,16 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/commitment"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/notify"
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 // modality is an AE that gets reports and notifications on a port of its own.
@@ -85,7 +90,7 @@ func (m *modality) Notify(_ context.Context, r *dimse.NRequest) dimse.NResponse 
 }
 
 // call is what the archives of a test open associations with.
-func (m *modality) call(ctx context.Context, c dicomsvc.Call) (*dimse.Client, error) {
+func (m *modality) call(ctx context.Context, c notify.Call) (*dimse.Client, error) {
 	m.calls.Add(1)
 	if m.away.Load() {
 		return nil, errors.New("connection refused")
@@ -138,8 +143,8 @@ func (j *jumping) jump(d time.Duration) { j.ahead.Add(int64(d)) }
 func committing(t *testing.T, m *modality, clock *jumping, sites ...string) *cluster {
 	return newCluster(t, sites, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Now, cfg.Call, cfg.AETitle = clock.now, m.call, "OSTEON"
-		cfg.Directory.All = func() []dicomsvc.AE {
-			return []dicomsvc.AE{{Title: "CT1"}, {Title: "PACS2", Notices: dicomsvc.NoticeIAN}}
+		cfg.Directory.All = func() []catalog.AE {
+			return []catalog.AE{{Title: "CT1"}, {Title: "PACS2", Notices: catalog.NoticeIAN}}
 		}
 		cfg.CommitFloor = func() place.Survive { return place.SurviveSite }
 	})
@@ -150,7 +155,7 @@ const ctClass = "1.2.840.10008.5.1.4.1.1.2"
 // ask sends a request at a node as the front end does; report as for RequestCommitment.
 func (m *member) ask(transaction string, report func(context.Context, *dimse.CommitmentResult) error, refs ...dimse.Reference) {
 	m.t.Helper()
-	answered, err := m.archive.Commitment().Accept(context.Background(), dicomsvc.CommitmentRequest{
+	answered, err := m.archive.Commitment().Accept(context.Background(), commitment.Request{
 		Principal: anyone, CallingAE: "CT1", CalledAE: "OSTEON",
 		CommitmentRequest: dimse.CommitmentRequest{TransactionUID: transaction, Instances: refs},
 	})
@@ -180,10 +185,10 @@ func TestCommitment(t *testing.T) {
 	}
 	erased := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.5", 10_000, "P1")
 	c.nodes[0].mustPut(erased)
-	if err := c.nodes[0].archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.5"}}, "test", true); err != nil {
+	if err := c.nodes[0].archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.5"}}, "test", true); err != nil {
 		t.Fatal(err)
 	}
-	if r := c.nodes[0].mustPut(erased); r.Outcome != dicomsvc.OutcomeLimbo || !r.Outcome.Warns() || r.Comment == "" {
+	if r := c.nodes[0].mustPut(erased); r.Outcome != ingest.OutcomeLimbo || !r.Outcome.Warns() || r.Comment == "" {
 		t.Errorf("sent again after its deletion: outcome %v %q, want limbo, and the sender told", r.Outcome, r.Comment)
 	}
 	ref := func(class string, i int) dimse.Reference {
@@ -282,7 +287,7 @@ func TestCommitmentWaitsForQualityControl(t *testing.T) {
 			continue
 		}
 		answered++
-		if _, err := archive.Settle(ctx, adminPerson, q, dicomsvc.AnswerKeep, "test"); err != nil {
+		if _, err := archive.Settle(ctx, adminPerson, q, curate.AnswerKeep, "test"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -360,7 +365,7 @@ func TestCommitmentReportIsFresh(t *testing.T) {
 	c.settled()
 	c.nodes[0].ask("1.9.5", nil, dimse.Reference{SOPClass: ctClass, SOPInstance: "1.2.3.1.1"})
 	eventually(t, "the modality is called", func() bool { return peer.calls.Load() > 0 })
-	if err := c.nodes[0].archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := c.nodes[0].archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	clock.jump(time.Minute)

@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
@@ -71,14 +72,14 @@ func (t Table) markdown() string {
 
 func statusesTable() Table {
 	t := Table{Name: "statuses", Head: []string{"why", "DIMSE", "HTTP"}, Rows: [][]string{
-		{"stored, found, sent", fmt.Sprintf("%04X", StatusSuccess), "200"},
-		{"kept, but another version is served; some sub-operations failed or warned", fmt.Sprintf("%04X", StatusCoerced), "202"},
+		{"stored, found, sent", fmt.Sprintf("%04X", status.Success), "200"},
+		{"kept, but another version is served; some sub-operations failed or warned", fmt.Sprintf("%04X", status.Coerced), "202"},
 	}}
 	for _, kind := range status.Kinds() {
 		if strings.HasPrefix(kind.Error(), "context ") {
 			continue // of the program's own making
 		}
-		t.Rows = append(t.Rows, []string{kind.Error(), fmt.Sprintf("%04X", DIMSEStatus(kind)), fmt.Sprint(HTTPStatus(kind))})
+		t.Rows = append(t.Rows, []string{kind.Error(), fmt.Sprintf("%04X", status.DIMSE(kind)), fmt.Sprint(status.HTTP(kind))})
 	}
 	return t
 }
@@ -90,11 +91,11 @@ func syntaxesTable() Table {
 	for s := range dicom.TransferSyntaxes {
 		as := "-"
 		switch {
-		case Rewritable(s.UID, dicom.ExplicitVRLittleEndian), Rewritable(s.UID, dicom.ImplicitVRLittleEndian):
+		case transform.Rewritable(s.UID, dicom.ExplicitVRLittleEndian), transform.Rewritable(s.UID, dicom.ImplicitVRLittleEndian):
 			as = "rewritten in another native one"
-		case Convertible(here, s.UID, dicom.ExplicitVRLittleEndian):
+		case transform.Convertible(here, s.UID, dicom.ExplicitVRLittleEndian):
 			as = "decoded"
-		case Convertible(worker, s.UID, dicom.ExplicitVRLittleEndian):
+		case transform.Convertible(worker, s.UID, dicom.ExplicitVRLittleEndian):
 			as = "decoded where `osteon-codec` is"
 		}
 		t.Rows = append(t.Rows, []string{s.Name, s.UID, as})
@@ -122,8 +123,8 @@ func rejectionsTable() Table {
 			commitment = "succeeds"
 		}
 		again := [...]string{
-			catalog.ResendHidden:  fmt.Sprintf("kept out of sight, %04X", StatusCoerced),
-			catalog.ResendRefused: fmt.Sprintf("refused, %04X", DIMSEStatus(ErrRejected)), catalog.ResendRestores: "shown again",
+			catalog.ResendHidden:  fmt.Sprintf("kept out of sight, %04X", status.Coerced),
+			catalog.ResendRefused: fmt.Sprintf("refused, %04X", status.DIMSE(status.ErrRejected)), catalog.ResendRestores: "shown again",
 		}[r.Resend]
 		t.Rows = append(t.Rows, []string{r.Code + " " + r.Meaning, view, commitment, again})
 	}

@@ -17,6 +17,11 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -65,10 +70,10 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 	sent := 0
 	vna := new(keeper)
 	call := serveAE(t, vna)
-	record := dicomsvc.AE{Title: "VNA/1", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	record := catalog.AE{Title: "VNA/1", Notices: catalog.NoticeStudies | catalog.NoticeCommitment}
 	c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{record} }
+		cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
 		cfg.Call = call
 		cfg.Seal.Quiet = time.Second
 		cfg.Send = func(_ context.Context, ae string, list []dimse.Reference) error {
@@ -89,7 +94,7 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 	for _, uid := range []string{"1.2.3.1.1", "1.2.3.1.2"} {
 		c.nodes[0].mustPut(object(t, "1.2.3", "1.2.3.1", uid, 100, "P1"))
 	}
-	own := dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, CallingAE: record.Title, Body: bytes.NewReader(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.3", 100, "P1"))}
+	own := ingest.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, CallingAE: record.Title, Body: bytes.NewReader(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.3", 100, "P1"))}
 	if _, err := c.nodes[0].archive.Put(ctx, own); err != nil {
 		t.Fatal(err)
 	}
@@ -123,11 +128,11 @@ func TestAEOutOfReachRests(t *testing.T) {
 		var mu sync.Mutex
 		var calls []time.Time
 		got := map[string]bool{}
-		record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies}
+		record := catalog.AE{Title: "VNA", Notices: catalog.NoticeStudies}
 		c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-			cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-			cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
-			cfg.Call = func(context.Context, dicomsvc.Call) (*dimse.Client, error) {
+			cfg.Directory.All = func() []catalog.AE { return []catalog.AE{record} }
+			cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
+			cfg.Call = func(context.Context, notify.Call) (*dimse.Client, error) {
 				return nil, errors.New("connection refused")
 			}
 			cfg.Seal.Quiet = time.Second
@@ -179,10 +184,10 @@ func TestCommitmentIsTakenFromWhoWasAsked(t *testing.T) {
 	t.Parallel()
 	vna := &asked{requests: make(chan *dimse.CommitmentRequest, 8)}
 	call := serveAE(t, vna)
-	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	record := catalog.AE{Title: "VNA", Notices: catalog.NoticeStudies | catalog.NoticeCommitment}
 	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{record} }
+		cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
 		cfg.Call = call
 		cfg.Seal.Quiet = time.Second
 		cfg.Send = func(context.Context, string, []dimse.Reference) error { return nil }
@@ -202,7 +207,7 @@ func TestCommitmentIsTakenFromWhoWasAsked(t *testing.T) {
 		t.Fatal("the AE was not asked")
 	}
 	archive := c.nodes[0].archive
-	owed := func() dicomsvc.Delivery {
+	owed := func() exchange.Delivery {
 		t.Helper()
 		list, err := archive.Deliverer().Deliveries(ctx)
 		if err != nil || len(list) != 1 {
@@ -211,7 +216,7 @@ func TestCommitmentIsTakenFromWhoWasAsked(t *testing.T) {
 		return list[0]
 	}
 	all := &dimse.CommitmentResult{TransactionUID: request.TransactionUID, Committed: request.Instances}
-	if err := archive.Deliverer().TakeCommitment(ctx, "CT1", all); !errors.Is(err, dicomsvc.ErrDenied) {
+	if err := archive.Deliverer().TakeCommitment(ctx, "CT1", all); !errors.Is(err, status.ErrDenied) {
 		t.Errorf("the report of another AE: %v", err)
 	}
 	if d := owed(); len(d.Asked) != 1 || d.Why != "" {
@@ -243,13 +248,13 @@ func TestCommitmentReportAtANodeThatIsBehind(t *testing.T) {
 	t.Parallel()
 	vna := &asked{requests: make(chan *dimse.CommitmentRequest, 8)}
 	call := serveAE(t, vna)
-	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	record := catalog.AE{Title: "VNA", Notices: catalog.NoticeStudies | catalog.NoticeCommitment}
 	var c *cluster
 	var behind atomic.Pointer[member]
 	c = newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		self := cfg.Self
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{record} }
+		cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
 		cfg.Call = call
 		cfg.Seal.Quiet = time.Second
 		cfg.Send = func(context.Context, string, []dimse.Reference) error { // by either node, before it writes down what it asks for
@@ -291,11 +296,11 @@ func TestCommitmentReportAtANodeThatIsBehind(t *testing.T) {
 // TestStudyIsOwedOnce: a node that dies while it notes what AEs are owed leaves that to another, which begins anew. What the AE was asked for meanwhile still counts.
 func TestStudyIsOwedOnce(t *testing.T) {
 	t.Parallel()
-	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	record := catalog.AE{Title: "VNA", Notices: catalog.NoticeStudies | catalog.NoticeCommitment}
 	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{record} }
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
-		cfg.Call = func(context.Context, dicomsvc.Call) (*dimse.Client, error) {
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{record} }
+		cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
+		cfg.Call = func(context.Context, notify.Call) (*dimse.Client, error) {
 			return nil, errors.New("nobody is called here")
 		}
 		cfg.Seal.Quiet = time.Second
@@ -344,14 +349,14 @@ func TestStudyIsOwedOnce(t *testing.T) {
 // TestCommitmentReportsAtTwoNodesAtOnce: an AE is asked for a large study in several transactions, and may report them to different nodes at the same time. All count.
 func TestCommitmentReportsAtTwoNodesAtOnce(t *testing.T) {
 	t.Parallel()
-	record := dicomsvc.AE{Title: "VNA", Notices: dicomsvc.NoticeStudies | dicomsvc.NoticeCommitment}
+	record := catalog.AE{Title: "VNA", Notices: catalog.NoticeStudies | catalog.NoticeCommitment}
 	const partBytes = 8        // of an instance in the stored lists of what an AE was sent and has
 	var reading sync.WaitGroup // until both nodes have looked at what the AE was asked for
 	c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.AE = func(title string) (dicomsvc.AE, bool) { return record, title == record.Title }
+		cfg.Directory.AE = func(title string) (catalog.AE, bool) { return record, title == record.Title }
 	})
 	ctx, first := t.Context(), c.nodes[0]
-	d := dicomsvc.Delivery{Since: time.Now(), At: time.Now(), Tries: 1, Named: map[string][]byte{}}
+	d := exchange.Delivery{Since: time.Now(), At: time.Now(), Tries: 1, Named: map[string][]byte{}}
 	reports := map[*member]*dimse.CommitmentResult{}
 	for i, m := range c.nodes {
 		in := dimse.Reference{SOPClass: "1.2.840.10008.5.1.4.1.1.2", SOPInstance: fmt.Sprintf("1.2.3.1.%d", i)}
@@ -361,7 +366,7 @@ func TestCommitmentReportsAtTwoNodesAtOnce(t *testing.T) {
 		reports[m], d.Asked, d.Named[r.TransactionUID] = r, append(d.Asked, r.TransactionUID), named[:]
 	}
 	c.settled()
-	for in, err := range first.archive.Instances(ctx, administrator, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+	for in, err := range first.archive.Instances(ctx, administrator, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 		if err != nil {
 			t.Fatal(err)
 		}

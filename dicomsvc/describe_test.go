@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/erasure"
 	"osteon/erasure/direct"
 )
@@ -34,7 +35,7 @@ func TestHeadersAtOnce(t *testing.T) {
 		go func() {
 			defer wg.Done()
 			n := 0
-			for d, err := range c.nodes[i%2].archive.Headers(context.Background(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+			for d, err := range c.nodes[i%2].archive.Headers(context.Background(), anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 				if err != nil {
 					t.Error(err)
 					return
@@ -116,7 +117,7 @@ func TestHeadersLeavePixelsAlone(t *testing.T) {
 		t.Helper()
 		bytes, reads = disk.bytes.Load(), disk.reads.Load()
 		n := 0
-		for d, err := range m.archive.Headers(context.Background(), anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		for d, err := range m.archive.Headers(context.Background(), anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +139,7 @@ func TestHeadersLeavePixelsAlone(t *testing.T) {
 		t.Errorf("at a node that has nothing of them: %d bytes read, want %d at most", bytes, most)
 	}
 	read := disk.bytes.Load()
-	for in, err := range c.nodes[1].archive.Instances(context.Background(), anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{fmt.Sprintf("1.2.3.0.%d", slices+long)}}) {
+	for in, err := range c.nodes[1].archive.Instances(context.Background(), anyone, query.Selection{SOPInstanceUIDs: []string{fmt.Sprintf("1.2.3.0.%d", slices+long)}}) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,8 +6,10 @@ import (
 	"sync"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/raft/catalog"
 )
 
 // fill stores one series of a study.
@@ -61,24 +63,24 @@ func TestBacklogMeetsWhatTheMajorityDid(t *testing.T) {
 				t.Errorf("on the island: %+v, want %+v", got, want)
 			}
 			eventually(t, "the other holder has offered everything", func() bool { return other.archive.Backlog().Waiting() == 0 })
-			if err := other.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.1"}, "test", true); err != nil {
+			if err := other.archive.Delete(t.Context(), administrator, curate.Removal{Study: "1.1"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
 			island.lag(false)
 			island.catchUp()
 			island.fill(t, "1.4", "P2", 1)
-			if got := len(island.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P2")); got != 1 {
+			if got := len(island.matches(t, catalog.LevelStudy, dicom.PatientID, "P2")); got != 1 {
 				t.Errorf("limit %d: %d new studies are listed, want 1", exact, got)
 			}
 			if exact < 100 { // lists may lag, until a retrieval by patient has a new draft made
-				if got, err := island.retrievesFor(anyone, dicomsvc.Selection{PatientIDs: []string{"P2"}}); got != 1 || err != nil {
+				if got, err := island.retrievesFor(anyone, query.Selection{PatientIDs: []string{"P2"}}); got != 1 || err != nil {
 					t.Errorf("by patient: %d instances, %v; want 1", got, err)
 				}
 			}
 			if got, want := island.tally(t, "P1"), (tally{2, 2, 6}); got != want {
 				t.Errorf("limit %d, after the deletion: %+v, want %+v", exact, got, want)
 			}
-			if err := other.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2", Instances: []string{"1.2.1.4"}}, "113037"); err != nil {
+			if err := other.archive.Reject(t.Context(), administrator, curate.Removal{Study: "1.2", Instances: []string{"1.2.1.4"}}, "113037"); err != nil {
 				t.Fatal(err)
 			}
 			for _, when := range []string{"while the backlog waits", "afterwards"} {

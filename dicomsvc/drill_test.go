@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
 )
@@ -35,18 +37,18 @@ func TestReadWithoutNodes(t *testing.T) {
 			return false
 		}
 	}
-	check := func(when string, want dicomsvc.Survivors, ids ...place.NodeID) {
+	check := func(when string, want retrieve.Survivors, ids ...place.NodeID) {
 		t.Helper()
 		for _, m := range c.nodes {
 			got, err := m.archive.Source().ReadWithout(ctx, "1.2.3", away(ids...))
 			why := got.Why
 			got.Why = nil
-			if err != nil || got != want || want.Failed > 0 && !errors.Is(why, dicomsvc.ErrUnavailable) {
+			if err != nil || got != want || want.Failed > 0 && !errors.Is(why, status.ErrUnavailable) {
 				t.Errorf("%s, at %s: got %+v, %v, %v; want %+v", when, m.place.Name, got, why, err, want)
 			}
 		}
 	}
-	whole, lost := dicomsvc.Survivors{Versions: 1, Bytes: l.Instance.Size}, dicomsvc.Survivors{Failed: 1}
+	whole, lost := retrieve.Survivors{Versions: 1, Bytes: l.Instance.Size}, retrieve.Survivors{Failed: 1}
 	check("without one holder", whole, l.Holders[0])
 	check("without the other", whole, l.Holders[1])
 	check("without both", lost, l.Holders...)

@@ -14,7 +14,10 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -101,9 +104,9 @@ func TestF53ResentThousandTimesAtFiveNodes(t *testing.T) {
 					switch {
 					case err != nil:
 						t.Errorf("put at %s: %v", m.place.Name, err)
-					case r.Outcome == dicomsvc.OutcomeStored:
+					case r.Outcome == ingest.OutcomeStored:
 						stored.Add(1)
-					case r.Outcome == dicomsvc.OutcomeIdentical:
+					case r.Outcome == ingest.OutcomeIdentical:
 						identical.Add(1)
 					default:
 						t.Errorf("put at %s: %v", m.place.Name, r.Outcome)
@@ -132,7 +135,7 @@ func TestF53ResentThousandTimesAtFiveNodes(t *testing.T) {
 			t.Errorf("node %s: %d bytes, %v", m.place.Name, len(got), err)
 		}
 	}
-	if r := c.nodes[3].mustPut(b); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := c.nodes[3].mustPut(b); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("sent again after sealing: %v", r.Outcome)
 	}
 }
@@ -152,7 +155,7 @@ func TestF54OtherBytesUnderOneUIDAtFiveNodes(t *testing.T) {
 			sent[sha256.Sum256(b)] = b
 			wait.Go(func() {
 				r, err := m.put(b)
-				if err != nil || r.Outcome != dicomsvc.OutcomeStored && r.Outcome != dicomsvc.OutcomeFurtherVersion || r.Digest != sha256.Sum256(b) {
+				if err != nil || r.Outcome != ingest.OutcomeStored && r.Outcome != ingest.OutcomeFurtherVersion || r.Digest != sha256.Sum256(b) {
 					t.Errorf("put at %s: %v, %v", m.place.Name, r.Outcome, err)
 				}
 			})
@@ -160,7 +163,7 @@ func TestF54OtherBytesUnderOneUIDAtFiveNodes(t *testing.T) {
 	}
 	wait.Wait()
 	first := c.checkVersions(uid, sent, nil)
-	if r := c.nodes[2].mustPut(object(t, "1.2.3", "1.2.3.1", uid, 30_000, "P1")); r.Outcome != dicomsvc.OutcomeFurtherVersion || r.Comment == "" {
+	if r := c.nodes[2].mustPut(object(t, "1.2.3", "1.2.3.1", uid, 30_000, "P1")); r.Outcome != ingest.OutcomeFurtherVersion || r.Comment == "" {
 		t.Errorf("a further one later: %v %q, want a further version with a comment", r.Outcome, r.Comment)
 	}
 	c.nodes[4].shut()
@@ -257,7 +260,7 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 	}
 	check("stored", 1)
 	for i, m := range c.nodes {
-		if r := m.mustPut(padded(2 * i)); r.Outcome != dicomsvc.OutcomeIdentical || r.Comment == "" {
+		if r := m.mustPut(padded(2 * i)); r.Outcome != ingest.OutcomeIdentical || r.Comment == "" {
 			t.Errorf("padded at node %s: %v %q", m.place.Name, r.Outcome, r.Comment)
 		}
 	}
@@ -266,7 +269,7 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 	lost := c.nodes[slices.IndexFunc(c.nodes, func(m *member) bool { return m.place.ID == holders[0] })]
 	other := c.nodes[slices.IndexFunc(c.nodes, func(m *member) bool { return !slices.Contains(holders, m.place.ID) })]
 	lost.shut()
-	if r := other.mustPut(padded(20)); r.Outcome != dicomsvc.OutcomeFurtherVersion {
+	if r := other.mustPut(padded(20)); r.Outcome != ingest.OutcomeFurtherVersion {
 		t.Errorf("while one node alone has the first: %v, want both kept", r.Outcome)
 	}
 	lost.start()
@@ -295,7 +298,7 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 	if err := other.archive.Sealer().SealNow(context.Background(), "1.2.3"); err != nil {
 		t.Fatal(err)
 	}
-	if r := lost.mustPut(padded(22)); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := lost.mustPut(padded(22)); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("padded once the first is sealed: %v", r.Outcome)
 	}
 	check("sealed", 3)
@@ -306,7 +309,7 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 			down = append(down, m)
 		}
 	}
-	if r := lost.mustPut(padded(24)); r.Outcome != dicomsvc.OutcomeFurtherVersion {
+	if r := lost.mustPut(padded(24)); r.Outcome != ingest.OutcomeFurtherVersion {
 		t.Errorf("while the pack survives no further loss: %v, want both kept", r.Outcome)
 	}
 	for _, m := range down {
@@ -314,10 +317,10 @@ func TestSameContentInAnotherEncoding(t *testing.T) {
 	}
 	behind.Store(lost)
 	lost.lag(true)
-	if err := other.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := other.archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
-	if r := lost.mustPut(padded(26)); r.Outcome != dicomsvc.OutcomeLimbo {
+	if r := lost.mustPut(padded(26)); r.Outcome != ingest.OutcomeLimbo {
 		t.Errorf("deleted, of which the node has not heard: %v, want it kept aside", r.Outcome)
 	}
 }
@@ -348,15 +351,15 @@ func TestSentAgainInAnotherEncodingAfterItsRetention(t *testing.T) {
 		name  string
 		cut   bool
 		send  []byte
-		want  dicomsvc.Outcome
+		want  ingest.Outcome
 		shown bool
 	}{
-		{"the same", false, padded(2), dicomsvc.OutcomeIdentical, true},
-		{"the same, compared later", true, padded(4), dicomsvc.OutcomeFurtherVersion, true},
-		{"other content", false, object(t, "1.2.3", "1.2.3.1", uid, 30_000, "P1"), dicomsvc.OutcomeFurtherVersion, false},
+		{"the same", false, padded(2), ingest.OutcomeIdentical, true},
+		{"the same, compared later", true, padded(4), ingest.OutcomeFurtherVersion, true},
+		{"other content", false, object(t, "1.2.3", "1.2.3.1", uid, 30_000, "P1"), ingest.OutcomeFurtherVersion, false},
 	} {
 		c.settled()
-		if err := a.archive.Reject(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "113039"); err != nil {
+		if err := a.archive.Reject(t.Context(), administrator, curate.Removal{Study: "1.2.3"}, "113039"); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
 		cut.Store(step.cut)
@@ -368,7 +371,7 @@ func TestSentAgainInAnotherEncodingAfterItsRetention(t *testing.T) {
 		if err := a.archive.CompareNow(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := a.fetch(uid); step.shown && !bytes.Equal(got, b) || !step.shown && !errors.Is(err, dicomsvc.ErrNotFound) {
+		if got, err := a.fetch(uid); step.shown && !bytes.Equal(got, b) || !step.shown && !errors.Is(err, status.ErrNotFound) {
 			t.Errorf("%s: shown are %d bytes, %v", step.name, len(got), err)
 		}
 	}
@@ -405,12 +408,12 @@ func TestF55ConflictsAreListedAndNotMerged(t *testing.T) {
 		object(t, "1.2.3", "1.2.3.2", "1.2.3.1.1", 1000, "P1"), // another series
 		object(t, "1.2.4", "1.2.4.1", "1.2.3.1.1", 1000, "P1"), // another study
 	} {
-		if r := c.nodes[1+i].mustPut(o); r.Outcome != dicomsvc.OutcomeFurtherVersion {
+		if r := c.nodes[1+i].mustPut(o); r.Outcome != ingest.OutcomeFurtherVersion {
 			t.Errorf("the UID elsewhere: %v", r.Outcome)
 		}
 	}
 	for i, issuer := range []string{"HOSPITAL-A", "HOSPITAL-B"} { // one ID, two people
-		if r := c.nodes[3+i].mustPut(patientObject(t, fmt.Sprint("1.2.5.", i), fmt.Sprint("1.2.5.1.", i), "4711", issuer)); r.Outcome != dicomsvc.OutcomeStored {
+		if r := c.nodes[3+i].mustPut(patientObject(t, fmt.Sprint("1.2.5.", i), fmt.Sprint("1.2.5.1.", i), "4711", issuer)); r.Outcome != ingest.OutcomeStored {
 			t.Errorf("issuer %s: %v", issuer, r.Outcome)
 		}
 	}
@@ -422,7 +425,7 @@ func TestF55ConflictsAreListedAndNotMerged(t *testing.T) {
 			t.Errorf("node %s serves other bytes than the first: %d, %v", m.place.Name, len(got), err)
 		}
 		patients := 0
-		q := &dicomsvc.Query{Level: dicomsvc.LevelPatient, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"4711"}}}}
+		q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"4711"}}}}
 		for _, err := range m.archive.Search(context.Background(), anyone, q) {
 			if err != nil {
 				t.Fatal(err)

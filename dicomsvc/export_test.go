@@ -13,7 +13,7 @@ import (
 func (a *Archive) Arrived() int64 { return a.meter.Arrived() }
 
 // OpenVersion opens any version of an instance, also one that is kept and not served.
-func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*Object, error) {
+func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*retrieve.Object, error) {
 	return a.source.Open(ctx, retrieve.NewInstance(l))
 }
 

@@ -14,6 +14,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 )
 
@@ -73,7 +75,7 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 			gate.mu.Lock()
 			began := time.Now()
 			_, err := m.put(b)
-			if !errors.Is(err, dicomsvc.ErrResources) || dicomsvc.DIMSEStatus(err) != 0xA700 {
+			if !errors.Is(err, status.ErrResources) || status.DIMSE(err) != 0xA700 {
 				t.Errorf("got %v, want ErrResources", err)
 			}
 			if took := time.Since(began); judgeTime && took > 10*time.Second {
@@ -83,7 +85,7 @@ func TestStalledDiskRefusesInTime(t *testing.T) {
 				t.Error("ready although the disk stalls")
 			}
 			began = time.Now()
-			if _, err := m.put(b); !errors.Is(err, dicomsvc.ErrResources) || judgeTime && time.Since(began) > 2500*time.Millisecond {
+			if _, err := m.put(b); !errors.Is(err, status.ErrResources) || judgeTime && time.Since(began) > 2500*time.Millisecond {
 				t.Errorf("next: got %v after %v, want ErrResources at once", err, time.Since(began))
 			}
 			if got, err := m.fetch("1.2.3.1.9"); err != nil || !bytes.Equal(got, first) {
@@ -122,19 +124,19 @@ func TestFullDiskRefusesBeforeBytesAreTaken(t *testing.T) {
 	mu.Lock()
 	free = 49
 	mu.Unlock()
-	eventually(t, "not ready", func() bool { return errors.Is(full.archive.Backlog().Ready(), dicomsvc.ErrFull) })
+	eventually(t, "not ready", func() bool { return errors.Is(full.archive.Backlog().Ready(), status.ErrFull) })
 	body := bytes.NewReader(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
 	size := body.Len()
-	_, err := full.archive.Put(context.Background(), dicomsvc.PutRequest{
+	_, err := full.archive.Put(context.Background(), ingest.PutRequest{
 		Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body,
 	})
-	if !errors.Is(err, dicomsvc.ErrFull) || body.Len() != size {
+	if !errors.Is(err, status.ErrFull) || body.Len() != size {
 		t.Errorf("got %v with %d bytes taken, want ErrFull with none", err, size-body.Len())
 	}
 	if got, err := full.fetch("1.2.3.1.1"); err != nil || !bytes.Equal(got, b) {
 		t.Errorf("read from a full node: %v", err)
 	}
-	if _, err := c.nodes[1].put(b[:len(b):len(b)]); !errors.Is(err, dicomsvc.ErrResources) {
+	if _, err := c.nodes[1].put(b[:len(b):len(b)]); !errors.Is(err, status.ErrResources) {
 		t.Errorf("a full node took a copy: %v", err)
 	}
 }
@@ -145,8 +147,8 @@ func TestRefusedCopyIsOffered(t *testing.T) {
 	c := newCluster(t, []string{"a", "b"}, func(_ *dicomsvc.Config, e *erasure.Config) { e.Ack.Degraded = erasure.AckRefuse })
 	c.nodes[1].shut()
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
-	if _, err := c.nodes[0].put(b); dicomsvc.DIMSEStatus(err) != dicomsvc.StatusOutOfResources || !strings.Contains(dicomsvc.Kind(err), "no other node") {
-		t.Fatalf("got %v, of the kind %q; want A700, and that no other node takes a copy", err, dicomsvc.Kind(err))
+	if _, err := c.nodes[0].put(b); status.DIMSE(err) != status.OutOfResources || !strings.Contains(status.Kind(err), "no other node") {
+		t.Fatalf("got %v, of the kind %q; want A700, and that no other node takes a copy", err, status.Kind(err))
 	}
 	c.settled()
 	l, err := c.nodes[0].located("1.2.3.1.1")
@@ -154,7 +156,7 @@ func TestRefusedCopyIsOffered(t *testing.T) {
 		t.Errorf("got %+v, %v; want one holder, spooled", l.Holders, err)
 	}
 	c.nodes[1].start()
-	if r := c.nodes[0].mustPut(b); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := c.nodes[0].mustPut(b); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("sent again: outcome %d", r.Outcome)
 	}
 	c.settled()
@@ -171,7 +173,7 @@ func TestCloseInTheMiddleOfAnObject(t *testing.T) {
 	r, w := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := c.nodes[0].archive.Put(context.Background(), dicomsvc.PutRequest{
+		_, err := c.nodes[0].archive.Put(context.Background(), ingest.PutRequest{
 			Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: r,
 		})
 		r.Close() // what is still sent finds nobody

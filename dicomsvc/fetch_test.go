@@ -8,9 +8,12 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 )
 
@@ -90,12 +93,12 @@ func TestFetchCountsEveryInstance(t *testing.T) {
 	m.mustPut(former.objects["1.2.3.1.1"])
 	m.mustPut(former.objects["1.2.3.1.2"])
 	c.settled()
-	if err := m.archive.Delete(ctx, administrator, dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.2"}}, "test", true); err != nil {
+	if err := m.archive.Delete(ctx, administrator, curate.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.2"}}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	fetch := func(received int, why string) {
 		t.Helper()
-		got, err := m.archive.Fetch(ctx, dicomsvc.FetchRequest{Principal: administrator, AE: "FORMER", StudyInstanceUID: "1.2.3"}, nil)
+		got, err := m.archive.Fetch(ctx, exchange.FetchRequest{Principal: administrator, AE: "FORMER", StudyInstanceUID: "1.2.3"}, nil)
 		if err != nil || got.Listed != 4 || got.Here != 2-received || got.Deleted != 1 || got.Received != received || len(got.Failed) != 1 {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -103,7 +106,7 @@ func TestFetchCountsEveryInstance(t *testing.T) {
 			t.Errorf("%+v, want the reason %q", f, why)
 		}
 	}
-	fetch(1, dicomsvc.ErrMismatch.Error())
+	fetch(1, status.ErrMismatch.Error())
 	if got, err := m.fetch("1.2.3.1.3"); err != nil || !bytes.Equal(got, former.objects["1.2.3.1.3"]) {
 		t.Errorf("what came is read as %d bytes, %v", len(got), err)
 	}

@@ -6,8 +6,9 @@ import (
 	"sync"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/raft/catalog"
 )
 
 // The first objects of a study, sent over many associations at once at two nodes, make one patient, one study and one
@@ -21,7 +22,7 @@ func TestFirstObjectsMakeOneStudy(t *testing.T) {
 	for i := range senders {
 		b := object(t, "1.2.70", "1.2.70.1", fmt.Sprint("1.2.70.1.", i+1), 1000, "P70")
 		wg.Go(func() {
-			if r, err := c.nodes[i%len(c.nodes)].put(b); err != nil || r.Outcome != dicomsvc.OutcomeStored {
+			if r, err := c.nodes[i%len(c.nodes)].put(b); err != nil || r.Outcome != ingest.OutcomeStored {
 				t.Errorf("sender %d: outcome %d, %v", i, r.Outcome, err)
 			}
 		})
@@ -29,9 +30,9 @@ func TestFirstObjectsMakeOneStudy(t *testing.T) {
 	wg.Wait()
 	c.settled()
 	for _, m := range c.nodes {
-		for level, want := range map[dicomsvc.Level]int{dicomsvc.LevelPatient: 1, dicomsvc.LevelStudy: 1, dicomsvc.LevelSeries: 1, dicomsvc.LevelImage: senders} {
+		for level, want := range map[catalog.Level]int{catalog.LevelPatient: 1, catalog.LevelStudy: 1, catalog.LevelSeries: 1, catalog.LevelImage: senders} {
 			n := 0
-			q := &dicomsvc.Query{Level: level, Relational: true, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P70"}}}}
+			q := &catalog.Query{Level: level, Relational: true, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P70"}}}}
 			for _, err := range m.archive.Search(context.Background(), anyone, q) {
 				if err != nil {
 					t.Fatal(err)

@@ -13,7 +13,9 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/notify"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // manager is an AE that takes Modality Performed Procedure Steps.
@@ -50,7 +52,7 @@ func (m *manager) told() []string {
 }
 
 // serveAE serves an AE until the archives of the test are closed, and returns how it is called.
-func serveAE(t *testing.T, h dimse.Handler) func(context.Context, dicomsvc.Call) (*dimse.Client, error) {
+func serveAE(t *testing.T, h dimse.Handler) func(context.Context, notify.Call) (*dimse.Client, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +66,7 @@ func serveAE(t *testing.T, h dimse.Handler) func(context.Context, dicomsvc.Call)
 			t.Error(err)
 		}
 	})
-	return func(ctx context.Context, call dicomsvc.Call) (*dimse.Client, error) {
+	return func(ctx context.Context, call notify.Call) (*dimse.Client, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
 		if err != nil {
 			return nil, err
@@ -80,7 +82,7 @@ func TestPerformedStepsArePassedOn(t *testing.T) {
 	ris := &manager{busy: true}
 	call := serveAE(t, ris)
 	c := newCluster(t, []string{"a", "b", "c"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{{Title: "RIS", Notices: dicomsvc.NoticeMPPS}} }
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{{Title: "RIS", Notices: catalog.NoticeMPPS}} }
 		cfg.Call = call
 	})
 	eventually(t, "the errand has begun", func() bool {

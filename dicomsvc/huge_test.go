@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -53,7 +53,7 @@ func TestF57StudyOfHundredThousandInstances(t *testing.T) {
 				Attributes: set(dicom.SOPInstanceUID, uid(n), dicom.InstanceNumber, fmt.Sprint(n)),
 			}})
 		}
-		results, _, err := s.cat.Do(ctx, dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}, catalog.Add{Items: items})
+		results, _, err := s.cat.Do(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, catalog.Add{Items: items})
 		if err != nil || results[0].Err() != nil {
 			t.Fatalf("add from %d: %v, %v", from, err, results)
 		}
@@ -98,7 +98,7 @@ func listBoth(t *testing.T, s *solo, study, series string, check func(what strin
 	t.Helper()
 	ctx := context.Background()
 	check("retrieval", func(yield func(string, error) bool) {
-		for in, err := range s.archive.Instances(ctx, anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+		for in, err := range s.archive.Instances(ctx, anyone, query.Selection{StudyInstanceUIDs: []string{study}}) {
 			if err != nil {
 				yield("", err)
 				return
@@ -109,7 +109,7 @@ func listBoth(t *testing.T, s *solo, study, series string, check func(what strin
 		}
 	})
 	check("query", func(yield func(string, error) bool) {
-		q := &dicomsvc.Query{Level: dicomsvc.LevelImage, Keys: []dicomsvc.Key{
+		q := &catalog.Query{Level: catalog.LevelImage, Keys: []catalog.Key{
 			{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}},
 			{Tag: dicom.SeriesInstanceUID, VR: dicom.UI, Values: []string{series}},
 		}}

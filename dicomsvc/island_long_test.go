@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
 )
 
 var islandInstances = flag.Int("island", 100_000, "instances that wait in TestLongIsland")
@@ -48,7 +48,7 @@ func TestLongIsland(t *testing.T) {
 	}
 	check := func(when string, studies int) (heap int) {
 		each := studies / patients
-		timed(when+": first list", func() { m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P0") })
+		timed(when+": first list", func() { m.matches(t, catalog.LevelStudy, dicom.PatientID, "P0") })
 		timed(when+": four levels of a patient, and a study", func() {
 			if got, want := m.tally(t, fmt.Sprint("P", patients-1)), (tally{each, each * perStudy / perSeries, each * perStudy}); got != want {
 				t.Errorf("%s: %+v, want %+v", when, got, want)

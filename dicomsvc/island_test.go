@@ -22,15 +22,17 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
 
 // matches returns what a node answers to a relational query with one key.
-func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, values ...string) (found []*dicomsvc.Match) {
+func (m *member) matches(t *testing.T, level catalog.Level, tag dicom.Tag, values ...string) (found []*catalog.Match) {
 	t.Helper()
-	q := &dicomsvc.Query{Level: level, Relational: true, Keys: []dicomsvc.Key{{Tag: tag, VR: dicom.VROf(tag), Values: values}}}
+	q := &catalog.Query{Level: level, Relational: true, Keys: []catalog.Key{{Tag: tag, VR: dicom.VROf(tag), Values: values}}}
 	for match, err := range m.archive.Search(t.Context(), anyone, q) {
 		if err != nil {
 			t.Fatal(err)
@@ -43,14 +45,14 @@ func (m *member) matches(t *testing.T, level dicomsvc.Level, tag dicom.Tag, valu
 // retrieves returns how many instances a node has for the retrieval of a study, of patients where any are given.
 func (m *member) retrieves(t *testing.T, study string, patients ...string) (count int) {
 	t.Helper()
-	count, err := m.retrievesFor(anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}, PatientIDs: patients})
+	count, err := m.retrievesFor(anyone, query.Selection{StudyInstanceUIDs: []string{study}, PatientIDs: patients})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return count
 }
 
-func (m *member) retrievesFor(who dicomsvc.Principal, s dicomsvc.Selection) (count int, err error) {
+func (m *member) retrievesFor(who catalog.Principal, s query.Selection) (count int, err error) {
 	for _, err := range m.archive.Instances(context.Background(), who, s) {
 		if err != nil {
 			return count, err
@@ -98,7 +100,7 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	whole := func(when string) {
 		t.Helper()
 		for i, m := range c.nodes {
-			if got := len(m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "P1")); got != studies || m.archive.Unlisted() != 0 {
+			if got := len(m.matches(t, catalog.LevelStudy, dicom.PatientID, "P1")); got != studies || m.archive.Unlisted() != 0 {
 				t.Errorf("%s, node %d lists %d studies and not %d series, want %d and 0", when, i, got, m.archive.Unlisted(), studies)
 			}
 			if got, want := m.tally(t, "P1"), (tally{studies, studies * series, len(sent)}); got != want {
@@ -107,22 +109,22 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 			retrieved, queried := 0, 0
 			for study := range studies {
 				retrieved += m.retrieves(t, fmt.Sprint("1.", 1+study))
-				queried += len(m.matches(t, dicomsvc.LevelImage, dicom.StudyInstanceUID, fmt.Sprint("1.", 1+study)))
+				queried += len(m.matches(t, catalog.LevelImage, dicom.StudyInstanceUID, fmt.Sprint("1.", 1+study)))
 			}
 			if retrieved != len(sent) || queried != len(sent) {
 				t.Errorf("%s, node %d retrieves %d instances and finds %d, want %d", when, i, retrieved, queried, len(sent))
 			}
-			if got := len(m.matches(t, dicomsvc.LevelImage, dicom.StudyInstanceUID, "1.1", "1.2", "1.3", "1.4")); got != len(sent) {
+			if got := len(m.matches(t, catalog.LevelImage, dicom.StudyInstanceUID, "1.1", "1.2", "1.3", "1.4")); got != len(sent) {
 				t.Errorf("%s, node %d finds %d instances of a list of studies", when, i, got)
 			}
-			if got := len(m.matches(t, dicomsvc.LevelImage, dicom.SOPInstanceUID, slices.Collect(maps.Keys(sent))...)); got != len(sent) {
+			if got := len(m.matches(t, catalog.LevelImage, dicom.SOPInstanceUID, slices.Collect(maps.Keys(sent))...)); got != len(sent) {
 				t.Errorf("%s, node %d finds %d of a list of instances", when, i, got)
 			}
 			if own, other := m.retrieves(t, "1.4", "P1"), m.retrieves(t, "1.4", "P2"); own != series*instances || other != 0 {
 				t.Errorf("%s, node %d retrieves %d instances of the last study for its patient and %d for another", when, i, own, other)
 			}
 			for uid, want := range sent {
-				if got, err := m.fetch(uid); err != nil || !bytes.Equal(got, want) || len(m.matches(t, dicomsvc.LevelImage, dicom.SOPInstanceUID, uid)) != 1 {
+				if got, err := m.fetch(uid); err != nil || !bytes.Equal(got, want) || len(m.matches(t, catalog.LevelImage, dicom.SOPInstanceUID, uid)) != 1 {
 					t.Errorf("%s, node %d does not give or find %s: %v", when, i, uid, err)
 				}
 			}
@@ -131,10 +133,10 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	whole("on the island")
 
 	put(3, 2, 9) // to a study that was read a moment ago
-	if got := c.nodes[0].mustPut(sent["1.4.2.3"]).Outcome; got != dicomsvc.OutcomeIdentical {
+	if got := c.nodes[0].mustPut(sent["1.4.2.3"]).Outcome; got != ingest.OutcomeIdentical {
 		t.Errorf("an instance on disk that comes again is %v", got)
 	}
-	if got := c.nodes[0].mustPut(object(t, "1.4", "1.4.2", "1.4.2.3", 2000, "P1")).Outcome; got != dicomsvc.OutcomeFurtherVersion {
+	if got := c.nodes[0].mustPut(object(t, "1.4", "1.4.2", "1.4.2.3", 2000, "P1")).Outcome; got != ingest.OutcomeFurtherVersion {
 		t.Errorf("other content under the UID of an instance on disk is %v", got)
 	}
 	c.nodes[0].mustPut(object(t, "1.2", "1.2.1", "1.4.1.3", 1000, "P1")) // under a UID of another study, which keeps it
@@ -229,7 +231,7 @@ func TestIslandKeepsOneDraft(t *testing.T) {
 			if got := m.retrieves(t, study); got != round+1 {
 				t.Fatalf("study %d has %d instances, want %d", i, got, round+1)
 			}
-			if got := len(m.matches(t, dicomsvc.LevelStudy, dicom.PatientID, "SECRET-PATIENT")); got != max(i+1, 35*round) {
+			if got := len(m.matches(t, catalog.LevelStudy, dicom.PatientID, "SECRET-PATIENT")); got != max(i+1, 35*round) {
 				t.Fatalf("round %d: %d studies are listed after study %d", round, got, i)
 			}
 		}
@@ -314,19 +316,19 @@ func TestLargeWaitingStudyIsGivenWhole(t *testing.T) {
 func TestViewsHoldOnAnIsland(t *testing.T) {
 	t.Parallel()
 	m := overflowingIsland(t, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Directory = knows(dicomsvc.AE{Title: "WARD", Views: []catalog.View{{Keys: []dicomsvc.Key{{Tag: dicom.InstitutionName, Values: []string{"SOUTH"}}}}}})
+		d.Directory = knows(catalog.AE{Title: "WARD", Views: []catalog.View{{Keys: []catalog.Key{{Tag: dicom.InstitutionName, Values: []string{"SOUTH"}}}}}})
 	})
 	m.mustPut(instanceAt(t, "1.1", "P1", "SOUTH", "CT"))
 	m.mustPut(instanceAt(t, "1.2", "P1", "NORTH", "CT"))
 	ward := aePrincipal("WARD", "OSTEON")
 	for study, want := range map[string]int{"1.1": 1, "1.2": 0} {
-		for _, s := range []dicomsvc.Selection{{StudyInstanceUIDs: []string{study}}, {SOPInstanceUIDs: []string{study + ".1.1"}}} {
+		for _, s := range []query.Selection{{StudyInstanceUIDs: []string{study}}, {SOPInstanceUIDs: []string{study + ".1.1"}}} {
 			if got, err := m.retrievesFor(ward, s); got != want || err != nil {
 				t.Errorf("%+v: %d instances, %v; want %d", s, got, err, want)
 			}
 		}
 		found := 0
-		for _, err := range m.archive.Search(t.Context(), ward, &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, Values: []string{study}}}}) {
+		for _, err := range m.archive.Search(t.Context(), ward, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, Values: []string{study}}}}) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -11,14 +11,19 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 	"osteon/raft/catalog"
 )
 
-var adminPerson = dicomsvc.Principal{Kind: dicomsvc.PrincipalPerson, Name: "admin"}
+var adminPerson = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin"}
 
 // decoded reads an object of any size that is held in memory, pixel data included.
 func decoded(t testing.TB, b []byte, syntax string) *dicom.Dataset {
@@ -59,7 +64,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 	}
 	objects := map[string]sent{}
 	put := func(syntax string, data []byte) {
-		r, err := s.archive.Put(ctx, dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(data), CallingAE: "TEST"})
+		r, err := s.archive.Put(ctx, ingest.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(data), CallingAE: "TEST"})
 		if err != nil {
 			t.Fatalf("%s: %v", syntax, err)
 		}
@@ -92,11 +97,11 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 		put(dicom.ExplicitVRLittleEndian, encoded(t, underUID(d, "1.2.3.1.99"), dicom.ExplicitVRLittleEndian)) // without pixel data
 	}
 	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
-	move := dicomsvc.Decision{
+	move := curate.Decision{
 		Correction: catalog.Correction{Kind: catalog.MoveStudy, Study: "1.2.3", To: catalog.PatientKey{ID: "RIGHT", Issuer: "H"}, Why: "test"},
 		Values:     map[string]string{"PatientName": "Žižka^Jan", "PatientBirthDate": "19800102"},
 	}
-	if _, err := s.archive.Correct(ctx, adminPerson, move); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if _, err := s.archive.Correct(ctx, adminPerson, move); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("to a patient who is not there: %v", err)
 	}
 	move.New = true
@@ -104,7 +109,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 		{Kind: catalog.MoveStudy, Study: "1.2.3", To: catalog.PatientKey{ID: `A\B`}, Why: "test"},
 		{Kind: catalog.MoveSeries, Study: "1.2.3", Series: "1.2.3.1", ToUID: "no-uid", Why: "test"},
 	} {
-		if _, err := s.archive.Correct(ctx, adminPerson, dicomsvc.Decision{Correction: wrong, New: true, Values: move.Values}); !errors.Is(err, dicomsvc.ErrMalformed) {
+		if _, err := s.archive.Correct(ctx, adminPerson, curate.Decision{Correction: wrong, New: true, Values: move.Values}); !errors.Is(err, status.ErrMalformed) {
 			t.Errorf("%v to %q %q: %v", wrong.Kind, wrong.To.ID, wrong.ToUID, err)
 		}
 	}
@@ -118,7 +123,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 			}
 		}
 		n := 0
-		for in, err := range s.archive.Instances(ctx, anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		for in, err := range s.archive.Instances(ctx, anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -129,7 +134,7 @@ func TestCorrectedObjectsLeave(t *testing.T) {
 			t.Errorf("%d of %d instances leave", n, len(objects))
 		}
 		for uid, o := range objects {
-			if got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{uid}, Original: true}); len(got) != 1 || !bytes.Equal(got[0], o.data) {
+			if got := s.get(query.Selection{SOPInstanceUIDs: []string{uid}, Original: true}); len(got) != 1 || !bytes.Equal(got[0], o.data) {
 				t.Errorf("%s, sealed %t: the original is not what was received", dicom.SyntaxOf(o.syntax).Name, sealed)
 			}
 		}
@@ -147,7 +152,7 @@ func underUID(d *dicom.Dataset, uid string) *dicom.Dataset {
 	return d
 }
 
-func checkMoved(t *testing.T, s *solo, in *dicomsvc.Instance, stored []byte, sealed bool) {
+func checkMoved(t *testing.T, s *solo, in *retrieve.Instance, stored []byte, sealed bool) {
 	t.Helper()
 	what := fmt.Sprintf("%s, sealed %t", dicom.SyntaxOf(in.TransferSyntaxUID).Name, sealed)
 	o, err := s.archive.Open(context.Background(), anyone, in)
@@ -190,7 +195,7 @@ func checkMoved(t *testing.T, s *solo, in *dicomsvc.Instance, stored []byte, sea
 		t.Errorf("%s: pixel data changed", what)
 	}
 	if slices.Contains([]string{dicom.ImplicitVRLittleEndian, dicom.DeflatedExplicitVRLittleEndian}, in.TransferSyntaxUID) {
-		r, err := dicomsvc.Rewrite(t.Context(), pixel.Codecs{}, o, in.TransferSyntaxUID, dicom.ExplicitVRLittleEndian)
+		r, err := transform.Rewrite(t.Context(), pixel.Codecs{}, o, in.TransferSyntaxUID, dicom.ExplicitVRLittleEndian)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -204,7 +209,7 @@ func checkMoved(t *testing.T, s *solo, in *dicomsvc.Instance, stored []byte, sea
 	}
 }
 
-func pixelsOf2(t testing.TB, b []byte, in *dicomsvc.Instance) []byte {
+func pixelsOf2(t testing.TB, b []byte, in *retrieve.Instance) []byte {
 	if in.PixelOffset == in.Size && in.TransferSyntaxUID != dicom.DeflatedExplicitVRLittleEndian {
 		return nil
 	}
@@ -220,21 +225,21 @@ func TestDocumentsFollowMovedSeries(t *testing.T) {
 		object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"), object(t, "1.2.3", "1.2.3.2", "1.2.3.2.1", 1000, "P1"),
 		rejectionNote(t, "113000", "1.2.3", "1.2.3.1", "1.2.3.99.1", "1.2.3.1.1"), // of interest: it rejects nothing
 	} {
-		if _, err := s.archive.Put(ctx, dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data)}); err != nil {
+		if _, err := s.archive.Put(ctx, ingest.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data)}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	referred := func(original bool) (d *dicom.Dataset, study string) {
 		t.Helper()
-		got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.99.1"}, Original: original})
+		got := s.get(query.Selection{SOPInstanceUIDs: []string{"1.2.3.99.1"}, Original: original})
 		if len(got) != 1 {
 			t.Fatalf("%d documents", len(got))
 		}
 		d = decoded(t, got[0], dicom.ExplicitVRLittleEndian)
 		return d, d.Get(dicom.CurrentRequestedProcedureEvidenceSequence).Items[0].String(dicom.StudyInstanceUID)
 	}
-	move := dicomsvc.Decision{New: true, Correction: catalog.Correction{Kind: catalog.MoveSeries, Study: "1.2.3", Series: "1.2.3.2", ToUID: "1.2.8", Why: "test"}}
+	move := curate.Decision{New: true, Correction: catalog.Correction{Kind: catalog.MoveSeries, Study: "1.2.3", Series: "1.2.3.2", ToUID: "1.2.8", Why: "test"}}
 	if _, err := s.archive.Correct(ctx, adminPerson, move); err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +289,7 @@ func correctedSamplesLeave(t *testing.T, dir string) {
 		if err != nil {
 			t.Fatal(file, err)
 		}
-		r, err := s.archive.Put(ctx, dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: body})
+		r, err := s.archive.Put(ctx, ingest.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: body})
 		if err != nil {
 			t.Fatal(file, err)
 		}
@@ -292,19 +297,19 @@ func correctedSamplesLeave(t *testing.T, dir string) {
 	}
 	eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 	for study := range studies {
-		before := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{study}})
-		_, err := s.archive.Correct(ctx, adminPerson, dicomsvc.Decision{
+		before := s.get(query.Selection{StudyInstanceUIDs: []string{study}})
+		_, err := s.archive.Correct(ctx, adminPerson, curate.Decision{
 			Correction: catalog.Correction{Kind: catalog.CorrectStudy, Study: study, Why: "test"}, Values: map[string]string{"AccessionNumber": "CORRECTED"},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		i := 0
-		for in, err := range s.archive.Instances(ctx, anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+		for in, err := range s.archive.Instances(ctx, anyone, query.Selection{StudyInstanceUIDs: []string{study}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			after := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{in.SOPInstanceUID}})[0]
+			after := s.get(query.Selection{SOPInstanceUIDs: []string{in.SOPInstanceUID}})[0]
 			old, now := decoded(t, before[i], in.TransferSyntaxUID), decoded(t, after, in.TransferSyntaxUID)
 			i++
 			if now.String(dicom.AccessionNumber) != "CORRECTED" {

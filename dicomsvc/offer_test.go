@@ -8,8 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/ingest"
+	"osteon/raft/catalog"
 )
 
 // While a scanner sends, the ring hears of what arrives in batches: each entry costs every node two syncs of its disk.
@@ -24,7 +25,7 @@ func TestOffersGatherWhileInstancesArrive(t *testing.T) {
 			s.put(object(t, "1.2.3", "1.2.3.1", fmt.Sprintf("1.2.3.1.%d", stored+1), 1000, "P1"))
 			time.Sleep(2 * time.Millisecond)
 		}
-		eventually(t, "the catalog has all", func() bool { return s.count(dicomsvc.LevelImage) == stored && s.archive.Backlog().Waiting() == 0 })
+		eventually(t, "the catalog has all", func() bool { return s.count(catalog.LevelImage) == stored && s.archive.Backlog().Waiting() == 0 })
 		most := uint64(time.Since(began)/backlog.OfferEvery) + 1
 		if entries := s.cat.Applied() - before; entries > most {
 			t.Errorf("%d entries for %d instances in %v, want at most %d", entries, stored, time.Since(began), most)
@@ -122,7 +123,7 @@ func TestOutcomesOfConcurrentPuts(t *testing.T) {
 	c := newCluster(t, []string{"a"}, nil)
 	const senders = 8
 	var wg sync.WaitGroup
-	outcomes := make([]dicomsvc.Outcome, senders)
+	outcomes := make([]ingest.Outcome, senders)
 	bodies := make([][]byte, senders)
 	for i := range bodies {
 		bodies[i] = object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
@@ -142,13 +143,13 @@ func TestOutcomesOfConcurrentPuts(t *testing.T) {
 	served := 0
 	for i, o := range outcomes {
 		switch o {
-		case dicomsvc.OutcomeStored:
+		case ingest.OutcomeStored:
 			served++
 			c.settled()
 			if got, err := c.nodes[0].fetch("1.2.3.1.1"); err != nil || string(got) != string(bodies[i]) {
 				t.Errorf("sender %d was told that its version is served, %v", i, err)
 			}
-		case dicomsvc.OutcomeFurtherVersion:
+		case ingest.OutcomeFurtherVersion:
 		default:
 			t.Errorf("sender %d: outcome %d", i, o)
 		}
@@ -163,14 +164,14 @@ func TestIdenticalPuts(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, []string{"a", "b"}, nil)
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
-	if r := c.nodes[0].mustPut(b); r.Outcome != dicomsvc.OutcomeStored {
+	if r := c.nodes[0].mustPut(b); r.Outcome != ingest.OutcomeStored {
 		t.Errorf("first: outcome %d", r.Outcome)
 	}
-	if r := c.nodes[0].mustPut(b); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := c.nodes[0].mustPut(b); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("again, perhaps before it is applied: outcome %d", r.Outcome)
 	}
 	c.settled()
-	if r := c.nodes[1].mustPut(b); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := c.nodes[1].mustPut(b); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("at the other node: outcome %d", r.Outcome)
 	}
 	c.settled()

@@ -22,6 +22,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure"
 	"osteon/erasure/bucket"
 	"osteon/raft/catalog"
@@ -39,7 +40,7 @@ func (c *copied) now() time.Time {
 	return time.Now().Add(time.Duration(c.ahead.Load() + c.wrong.Load()))
 }
 
-func newCopied(t *testing.T, policy dicomsvc.CopyPolicy) *copied {
+func newCopied(t *testing.T, policy offsite.Policy) *copied {
 	t.Helper()
 	c := &copied{}
 	notes, err := local.Open(local.Config{FS: vfs.NewMem(), Dir: "local"})
@@ -165,7 +166,7 @@ func TestErasedStudyIsLockedInTheCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c = newCopied(t, dicomsvc.CopyPolicy{To: to, Keep: keep, Lock: true})
+	c = newCopied(t, offsite.Policy{To: to, Keep: keep, Lock: true})
 	c.admitApprovers()
 	ctx, a := t.Context(), c.nodes[0].archive
 	c.seal("1.2.1")
@@ -175,7 +176,7 @@ func TestErasedStudyIsLockedInTheCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	remains := func() dicomsvc.CopyRemains {
+	remains := func() offsite.Remains {
 		t.Helper()
 		left, err := a.Offsite().Remains(ctx, [][32]byte{c.nodes[0].cat.UIDHash("1.2.1")})
 		if err != nil || len(left) != 1 || left[0].Why != "" {
@@ -234,9 +235,9 @@ func openShare(t *testing.T, fs vfs.FS) *bucket.Bucket {
 func TestFailedCopyIsNotDone(t *testing.T) {
 	t.Parallel()
 	fs := &brokenFS{FS: vfs.NewMem()}
-	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
+	c := newCopied(t, offsite.Policy{To: openShare(t, fs)})
 	c.seal("1.2.1")
-	round := func() (dicomsvc.CopyStatus, error) {
+	round := func() (offsite.Status, error) {
 		err := c.nodes[0].archive.CopyNow(t.Context())
 		status, _ := c.nodes[0].archive.Offsite().Status()
 		return status, err
@@ -277,7 +278,7 @@ func TestFailedCopyIsNotDone(t *testing.T) {
 func TestCopyGoesOnBehindTheLastPack(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
-	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
+	c := newCopied(t, offsite.Policy{To: openShare(t, fs)})
 	round := func(what string, shards int, copied int64) {
 		t.Helper()
 		err := c.nodes[0].archive.CopyNow(t.Context())
@@ -332,7 +333,7 @@ func TestDamagedCopyIsWrittenAgain(t *testing.T) {
 	t.Parallel()
 	fs := &rottenFS{FS: vfs.NewMem()}
 	to := openShare(t, fs)
-	c := newCopied(t, dicomsvc.CopyPolicy{To: to})
+	c := newCopied(t, offsite.Policy{To: to})
 	c.seal("1.2.1")
 	fs.bad.Store(true)
 	if err := c.nodes[0].archive.CopyNow(t.Context()); err == nil {
@@ -368,7 +369,7 @@ func TestDamagedCopyIsWrittenAgain(t *testing.T) {
 func TestCopyKeepsByMostClocks(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
-	c := newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})
+	c := newCopied(t, offsite.Policy{To: openShare(t, fs)})
 	c.seal("1.2.1")
 	for _, tt := range []struct {
 		when         string
@@ -436,7 +437,7 @@ func TestCopyRemainsWhatWasNotSeen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := newCopied(t, dicomsvc.CopyPolicy{To: to})
+		c := newCopied(t, offsite.Policy{To: to})
 		ctx, a, cat := t.Context(), c.nodes[0].archive, c.nodes[0].cat
 		c.seal("1.2.1")
 		if err := a.CopyNow(ctx); err != nil {

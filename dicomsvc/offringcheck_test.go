@@ -19,7 +19,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure/bucket"
 	"osteon/raft/catalog"
 )
@@ -85,7 +85,7 @@ func newLockedCopy(t *testing.T, studies int) (c *lockedCopy, shards []bucket.Ve
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.copied = newCopied(t, dicomsvc.CopyPolicy{To: c.to, Keep: lockedKeep, Lock: true, KeysName: "keys.age",
+	c.copied = newCopied(t, offsite.Policy{To: c.to, Keep: lockedKeep, Lock: true, KeysName: "keys.age",
 		Keys: func(ctx context.Context, until time.Time) (bool, error) {
 			return true, c.to.Put(ctx, "keys.age", 4, strings.NewReader("keys"), until)
 		}})
@@ -106,7 +106,7 @@ func newLockedCopy(t *testing.T, studies int) (c *lockedCopy, shards []bucket.Ve
 }
 
 // round sets the clock forward, copies and checks. The status has the error.
-func (c *lockedCopy) round(later time.Duration) dicomsvc.CopyStatus {
+func (c *lockedCopy) round(later time.Duration) offsite.Status {
 	c.ahead.Add(int64(later))
 	c.serving.Lock()
 	clear(c.requests)
@@ -302,7 +302,7 @@ func TestCopyErasesHiddenVersions(t *testing.T) {
 func TestCopyNoticesDeletedFile(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
-	c := &lockedCopy{copied: newCopied(t, dicomsvc.CopyPolicy{To: openShare(t, fs)})}
+	c := &lockedCopy{copied: newCopied(t, offsite.Policy{To: openShare(t, fs)})}
 	c.seal("1.2.1")
 	c.round(0)
 	if err := fs.RemoveAll("share/shards"); err != nil {
@@ -317,7 +317,7 @@ func TestCopyNoticesDeletedFile(t *testing.T) {
 func TestChangedKeysAreCopiedSoon(t *testing.T) {
 	t.Parallel()
 	written, puts := time.Now(), 0
-	c := &lockedCopy{copied: newCopied(t, dicomsvc.CopyPolicy{
+	c := &lockedCopy{copied: newCopied(t, offsite.Policy{
 		To: openShare(t, vfs.NewMem()), KeysWritten: func() time.Time { return written },
 		Keys: func(context.Context, time.Time) (bool, error) { puts++; return true, nil },
 	})}

@@ -10,7 +10,7 @@ import (
 )
 
 // CheckCopyAsAnother checks the off-ring copy once, as a node that holds none of its shards.
-func (a *Archive) CheckCopyAsAnother(ctx context.Context) (CopyStatus, error) {
+func (a *Archive) CheckCopyAsAnother(ctx context.Context) (offsite.Status, error) {
 	cfg := a.offsiteConfig()
 	cfg.Local = nil
 	cfg.Ring = cluster.New(cluster.Config{Self: place.NodeID{1}, Catalog: a.catalog, Topology: a.cfg.Topology, Now: a.cfg.Now})

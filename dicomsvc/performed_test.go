@@ -9,6 +9,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -41,14 +43,14 @@ func TestPerformedStep(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
 	ctx, a := t.Context(), s.archive
-	var fault *dicomsvc.AttributeFault
+	var fault *workflow.AttributeFault
 	if err := a.CreatePerformed(ctx, anyone, "1.2.1", performedSet("COMPLETED", "1.2", "S")); !errors.As(err, &fault) || fault.Tag != dicom.PerformedProcedureStepStatus || fault.Missing {
 		t.Errorf("created COMPLETED: %v", err)
 	}
 	if err := a.CreatePerformed(ctx, anyone, "1.2.1", performedSet("IN PROGRESS", "", "")); !errors.As(err, &fault) || fault.Tag != dicom.ScheduledStepAttributesSequence || !fault.Missing {
 		t.Errorf("created for no study: %v", err)
 	}
-	if err := a.SetPerformed(ctx, anyone, "1.2.1", performedSet("COMPLETED", "", "")); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if err := a.SetPerformed(ctx, anyone, "1.2.1", performedSet("COMPLETED", "", "")); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("N-SET of an unknown step: %v", err)
 	}
 	created := performedSet("IN PROGRESS", "1.2", "S")
@@ -57,7 +59,7 @@ func TestPerformedStep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := a.CreatePerformed(ctx, anyone, "1.2.1", performedSet("IN PROGRESS", "1.3", "S")); !errors.Is(err, dicomsvc.ErrDuplicate) {
+	if err := a.CreatePerformed(ctx, anyone, "1.2.1", performedSet("IN PROGRESS", "1.3", "S")); !errors.Is(err, status.ErrDuplicate) {
 		t.Errorf("another step under the UID: %v", err)
 	}
 	for _, comment := range []string{"a", "b", "a", "a"} { // back to an earlier value, and that again
@@ -76,7 +78,7 @@ func TestPerformedStep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := a.SetPerformed(ctx, anyone, "1.2.1", performedSet("COMPLETED", "", "")); !errors.Is(err, dicomsvc.ErrFinal) {
+	if err := a.SetPerformed(ctx, anyone, "1.2.1", performedSet("COMPLETED", "", "")); !errors.Is(err, status.ErrFinal) {
 		t.Errorf("changed after it was final: %v", err)
 	}
 	s.close()
@@ -108,7 +110,7 @@ func TestPerformedStepInAnIsland(t *testing.T) {
 	if got := worklist(t, a.archive); len(got) != 0 {
 		t.Errorf("the worklist still has the step that was completed here: %v", got)
 	}
-	if got := worklist(t, a.archive, dicomsvc.Key{Tag: dicom.ScheduledProcedureStepStatus, VR: dicom.CS, Values: []string{"COMPLETED"}}); len(got) != 1 {
+	if got := worklist(t, a.archive, catalog.Key{Tag: dicom.ScheduledProcedureStepStatus, VR: dicom.CS, Values: []string{"COMPLETED"}}); len(got) != 1 {
 		t.Errorf("asked for by its status: %v", got)
 	}
 	a.shut() // for good: its partners have both messages
@@ -140,7 +142,7 @@ func TestPerformedStepSentAgain(t *testing.T) {
 	} {
 		c.separate(a, true)
 		for range 2 {
-			if err := send(); !errors.Is(err, dicomsvc.ErrResources) {
+			if err := send(); !errors.Is(err, status.ErrResources) {
 				t.Errorf("with one copy: %v", err)
 			}
 		}
@@ -174,9 +176,9 @@ func scheduled(study, step, modality, date string) *dicom.Dataset {
 }
 
 // worklist asks for entries whose scheduled step matches keys and returns their Scheduled Procedure Step IDs.
-func worklist(t *testing.T, a *dicomsvc.Archive, keys ...dicomsvc.Key) (ids []string) {
+func worklist(t *testing.T, a *dicomsvc.Archive, keys ...catalog.Key) (ids []string) {
 	t.Helper()
-	for item, err := range a.Worklist(context.Background(), anyone, []dicomsvc.Key{{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ, Item: keys}}, dicomsvc.Extended{}) {
+	for item, err := range a.Worklist(context.Background(), anyone, []catalog.Key{{Tag: dicom.ScheduledProcedureStepSequence, VR: dicom.SQ, Item: keys}}, catalog.Extended{}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -200,8 +202,8 @@ func TestWorklistItems(t *testing.T) {
 	if _, created, err := a.PutWorklistItem(ctx, anyone, scheduled("1.2", "S2", "CT", "20260305")); err != nil || created {
 		t.Fatalf("created %v, %v", created, err)
 	}
-	date := func(value string) dicomsvc.Key {
-		return dicomsvc.Key{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{value}}
+	date := func(value string) catalog.Key {
+		return catalog.Key{Tag: dicom.ScheduledProcedureStepStartDate, VR: dicom.DA, Values: []string{value}}
 	}
 	if got := worklist(t, a, date("20260301")); len(got) != 0 {
 		t.Errorf("a step that was put off is found at its old date: %v", got)
@@ -209,7 +211,7 @@ func TestWorklistItems(t *testing.T) {
 	if got := worklist(t, a, date("20260301-20260305")); len(got) != 2 || got[1] != "S2" {
 		t.Errorf("got %v", got)
 	}
-	var fault *dicomsvc.AttributeFault
+	var fault *workflow.AttributeFault
 	lacking := scheduled("1.2", "S3", "CT", "")
 	if _, _, err := a.PutWorklistItem(ctx, anyone, lacking); !errors.As(err, &fault) || fault.Tag != dicom.ScheduledProcedureStepStartDate {
 		t.Errorf("an item without a date: %v", err)
@@ -235,7 +237,7 @@ func TestWorklistItems(t *testing.T) {
 	if err := a.RemoveWorklistItem(ctx, anyone, item); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.RemoveWorklistItem(ctx, anyone, item); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if err := a.RemoveWorklistItem(ctx, anyone, item); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("removed twice: %v", err)
 	}
 	if got := worklist(t, a); len(got) != 1 {
@@ -253,7 +255,7 @@ func TestPerformedStepThatTheRingRefuses(t *testing.T) {
 	if _, _, err := a.cat.Do(t.Context(), catalog.Principal{}, catalog.PutSetting{Key: "x", Value: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.archive.CreatePerformed(t.Context(), anyone, "1.2.1", performedSet("IN PROGRESS", "1.2", "S")); !errors.Is(err, dicomsvc.ErrResources) {
+	if err := a.archive.CreatePerformed(t.Context(), anyone, "1.2.1", performedSet("IN PROGRESS", "1.2", "S")); !errors.Is(err, status.ErrResources) {
 		t.Errorf("got %v, want ErrResources", err)
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"io"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
 )
 
 // explosive is a data set on which whoever reads it panics, as a decoder with a fault does.
@@ -28,8 +30,8 @@ func (e *explosive) Read(p []byte) (int, error) {
 // putExplosive stores an object that makes the archive panic and says whether it did.
 func putExplosive(s *solo, from, claimed string) (panicked bool, err error) {
 	defer func() { panicked = recover() != nil }()
-	_, err = s.archive.Put(context.Background(), dicomsvc.PutRequest{
-		Principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: from}, ClaimedUID: claimed,
+	_, err = s.archive.Put(context.Background(), ingest.PutRequest{
+		Principal: catalog.Principal{Kind: catalog.PrincipalAE, Name: from}, ClaimedUID: claimed,
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
 		Body:              &explosive{data: bytes.NewReader(object(s.t, "1.2.3", "1.2.3.1", claimed, 1000, "P1"))},
 	})
@@ -47,8 +49,8 @@ func TestF56PoisonIsRefusedAfterThreeStrikes(t *testing.T) {
 		}
 	}
 	panicked, err := putExplosive(s, "CT1", "6.6.6")
-	if panicked || !errors.Is(err, dicomsvc.ErrPoison) || dicomsvc.DIMSEStatus(err) != 0xC0F0 {
-		t.Errorf("fourth time: panicked %v, error %v, status %04X; want ErrPoison, C0F0", panicked, err, dicomsvc.DIMSEStatus(err))
+	if panicked || !errors.Is(err, status.ErrPoison) || status.DIMSE(err) != 0xC0F0 {
+		t.Errorf("fourth time: panicked %v, error %v, status %04X; want ErrPoison, C0F0", panicked, err, status.DIMSE(err))
 	}
 	list := s.archive.Poison()
 	if len(list) != 1 || list[0].Caller != "CT1" || list[0].SOPInstanceUID != "6.6.6" || list[0].Strikes != 3 || !list[0].Refused {
@@ -57,11 +59,11 @@ func TestF56PoisonIsRefusedAfterThreeStrikes(t *testing.T) {
 	if panicked, _ := putExplosive(s, "MR1", "6.6.6"); !panicked {
 		t.Error("another sender is refused for it")
 	}
-	if got := s.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")); got.Outcome != dicomsvc.OutcomeStored {
+	if got := s.put(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")); got.Outcome != ingest.OutcomeStored {
 		t.Errorf("a good object: %v", got.Outcome)
 	}
-	if _, err := s.archive.Put(context.Background(), dicomsvc.PutRequest{
-		Principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "CT1"}, ClaimedUID: "1.2.3.1.2",
+	if _, err := s.archive.Put(context.Background(), ingest.PutRequest{
+		Principal: catalog.Principal{Kind: catalog.PrincipalAE, Name: "CT1"}, ClaimedUID: "1.2.3.1.2",
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1")),
 	}); err != nil {
 		t.Errorf("a good object of the same sender: %v", err)

@@ -10,47 +10,52 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // Every store, query and retrieve call leaves one record, and none of them names a patient or a UID.
 func TestAuditRecords(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	denied := dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: "viewer"}
+	denied := catalog.Principal{Kind: catalog.PrincipalToken, Name: "viewer"}
 	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
 		d.Audit = slog.New(slog.NewJSONHandler(&out, nil))
-		d.Policy.Allow = func(p dicomsvc.Principal, act dicomsvc.Action) bool {
+		d.Policy.Allow = func(p catalog.Principal, act access.Action) bool {
 			if p.Node != d.Self {
 				t.Errorf("%s: the principal's node is not filled in", act)
 			}
-			return p.Name != denied.Name || act == dicomsvc.ActionQuery
+			return p.Name != denied.Name || act == access.Query
 		}
 	})
 	m, ctx := c.nodes[0], context.Background()
 	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "PATIENT7")
 	m.mustPut(b)
 	m.mustPut(b)
-	if _, err := m.put(b[:len(b)-10]); !errors.Is(err, dicomsvc.ErrMalformed) {
+	if _, err := m.put(b[:len(b)-10]); !errors.Is(err, status.ErrMalformed) {
 		t.Errorf("cut short: %v", err)
 	}
-	_, err := m.archive.Put(ctx, dicomsvc.PutRequest{Principal: denied, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b)})
-	if !errors.Is(err, dicomsvc.ErrDenied) {
+	_, err := m.archive.Put(ctx, ingest.PutRequest{Principal: denied, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b)})
+	if !errors.Is(err, status.ErrDenied) {
 		t.Errorf("denied store: %v", err)
 	}
-	for _, err := range m.archive.Search(ctx, denied, &dicomsvc.Query{Level: dicomsvc.LevelStudy}) {
+	for _, err := range m.archive.Search(ctx, denied, &catalog.Query{Level: catalog.LevelStudy}) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
-	for _, err := range m.archive.Instances(ctx, anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+	for _, err := range m.archive.Instances(ctx, anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 		if err != nil {
 			t.Error(err)
 		}
 	}
-	for _, err := range m.archive.Instances(ctx, denied, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
-		if !errors.Is(err, dicomsvc.ErrDenied) {
+	for _, err := range m.archive.Instances(ctx, denied, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+		if !errors.Is(err, status.ErrDenied) {
 			t.Errorf("denied retrieve: %v", err)
 		}
 	}

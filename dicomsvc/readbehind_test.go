@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 )
@@ -36,8 +38,8 @@ func TestReadAtANodeThatIsBehindTheSeal(t *testing.T) {
 			}
 			at := slices.IndexFunc(c.nodes, func(m *member) bool { return !slices.Contains(l.Holders, m.place.ID) })
 			reader.Store(c.nodes[at])
-			open := func() *dicomsvc.Object {
-				for in, err := range c.nodes[at].archive.Instances(t.Context(), anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{uid}}) {
+			open := func() *retrieve.Object {
+				for in, err := range c.nodes[at].archive.Instances(t.Context(), anyone, query.Selection{SOPInstanceUIDs: []string{uid}}) {
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -50,7 +52,7 @@ func TestReadAtANodeThatIsBehindTheSeal(t *testing.T) {
 				t.Fatal("not found")
 				return nil
 			}
-			var o *dicomsvc.Object
+			var o *retrieve.Object
 			if before {
 				o = open()
 			}

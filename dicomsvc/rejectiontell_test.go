@@ -11,9 +11,13 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // otherArchive is an AE that takes rejection notes and notes what they reject.
@@ -51,7 +55,7 @@ func TestOtherArchivesLearnOfRejections(t *testing.T) {
 	other := new(otherArchive)
 	call := serveAE(t, other)
 	c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Directory.All = func() []dicomsvc.AE { return []dicomsvc.AE{{Title: "OTHER", Notices: dicomsvc.NoticeRejection}} }
+		cfg.Directory.All = func() []catalog.AE { return []catalog.AE{{Title: "OTHER", Notices: catalog.NoticeRejection}} }
 		cfg.Call = call
 	})
 	m, ctx := c.nodes[0], context.Background()
@@ -62,7 +66,7 @@ func TestOtherArchivesLearnOfRejections(t *testing.T) {
 	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1"))
 	m.mustPut(object(t, "1.2.3", "1.2.3.1", "1.2.3.1.2", 1000, "P1"))
 	m.mustPut(object(t, "1.2.3", "1.2.3.2", "1.2.3.2.1", 1000, "P1"))
-	series := dicomsvc.Removal{Study: "1.2.3", Series: "1.2.3.1"}
+	series := curate.Removal{Study: "1.2.3", Series: "1.2.3.1"}
 	if err := m.archive.Reject(ctx, administrator, series, "113037"); err != nil {
 		t.Fatal(err)
 	}
@@ -88,11 +92,11 @@ func TestOtherArchivesLearnOfRejections(t *testing.T) {
 	if got := heard(2)[1]; !strings.HasSuffix(got, " 113001 "+uid) {
 		t.Errorf("the other archive heard %q, want that %s is revoked", got, uid)
 	}
-	if err := m.archive.Reject(ctx, administrator, dicomsvc.Removal{Study: "1.2.99"}, "113037"); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if err := m.archive.Reject(ctx, administrator, curate.Removal{Study: "1.2.99"}, "113037"); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("nothing was rejected: %v", err)
 	}
 	own := rejectionNote(t, "113038", "1.2.3", "1.2.3.2", "1.2.3.99.6", "1.2.3.2.1")
-	if _, err := m.archive.Put(ctx, dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(own), CallingAE: "OTHER"}); err != nil {
+	if _, err := m.archive.Put(ctx, ingest.PutRequest{Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(own), CallingAE: "OTHER"}); err != nil {
 		t.Fatal(err)
 	}
 	m.mustPut(rejectionNote(t, "113038", "1.2.3", "1.2.3.2", "1.2.3.99.7", "1.2.3.2.1"))

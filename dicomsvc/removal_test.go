@@ -18,7 +18,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -56,11 +60,11 @@ func rejectionNote(t testing.TB, code, study, series, sop string, refs ...string
 	return b
 }
 
-var administrator = dicomsvc.Principal{Kind: dicomsvc.PrincipalPerson, Name: "admin"}
+var administrator = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin"}
 
 // shown returns how many instances of the study p is given, by retrieval and by query alike. The two are read one after the other, so
 // they may differ for as long as the catalog changes.
-func (m *member) shown(p dicomsvc.Principal, study string) (retrieved int) {
+func (m *member) shown(p catalog.Principal, study string) (retrieved int) {
 	m.t.Helper()
 	eventually(m.t, m.place.Name+" retrieves as many instances as it finds", func() bool {
 		retrieved = m.retrieved(p, study)
@@ -69,9 +73,9 @@ func (m *member) shown(p dicomsvc.Principal, study string) (retrieved int) {
 	return retrieved
 }
 
-func (m *member) retrieved(p dicomsvc.Principal, study string) (n int) {
+func (m *member) retrieved(p catalog.Principal, study string) (n int) {
 	m.t.Helper()
-	for _, err := range m.archive.Instances(context.Background(), p, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+	for _, err := range m.archive.Instances(context.Background(), p, query.Selection{StudyInstanceUIDs: []string{study}}) {
 		if err != nil {
 			m.t.Fatal(err)
 		}
@@ -80,9 +84,9 @@ func (m *member) retrieved(p dicomsvc.Principal, study string) (n int) {
 	return n
 }
 
-func (m *member) found(p dicomsvc.Principal, study string) (n int) {
+func (m *member) found(p catalog.Principal, study string) (n int) {
 	m.t.Helper()
-	q := &dicomsvc.Query{Level: dicomsvc.LevelImage, Relational: true, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
+	q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
 	for _, err := range m.archive.Search(context.Background(), p, q) {
 		if err != nil {
 			m.t.Fatal(err)
@@ -95,9 +99,9 @@ func (m *member) found(p dicomsvc.Principal, study string) (n int) {
 // A rejection note is stored like any object and counts at every node at once, for what is sealed and what is not.
 func TestRejectionNote(t *testing.T) {
 	t.Parallel()
-	viewer := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "QUALITY"}
+	viewer := catalog.Principal{Kind: catalog.PrincipalAE, Name: "QUALITY"}
 	c := newCluster(t, []string{"a", "b", "c"}, func(d *dicomsvc.Config, _ *erasure.Config) {
-		d.Policy.Quality = func(p dicomsvc.Principal) bool { return p.Name == viewer.Name }
+		d.Policy.Quality = func(p catalog.Principal) bool { return p.Name == viewer.Name }
 	})
 	a, b := c.nodes[0], c.nodes[1]
 	first := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
@@ -111,13 +115,13 @@ func TestRejectionNote(t *testing.T) {
 		code           string
 		quality        int // instances and notes; those of the first case stay to be seen
 		again          error
-		outcome        dicomsvc.Outcome
+		outcome        ingest.Outcome
 		shownWhenAgain int
 	}{
-		{"113001", 3, nil, dicomsvc.OutcomeRejected, 0},
-		{"113037", 2, dicomsvc.ErrRejected, 0, 0},
-		{"113038", 2, dicomsvc.ErrRejected, 0, 0},
-		{"113039", 2, nil, dicomsvc.OutcomeIdentical, 1},
+		{"113001", 3, nil, ingest.OutcomeRejected, 0},
+		{"113037", 2, status.ErrRejected, 0, 0},
+		{"113038", 2, status.ErrRejected, 0, 0},
+		{"113039", 2, nil, ingest.OutcomeIdentical, 1},
 	} {
 		note := "1.2.3.99." + string(rune('1'+i))
 		b.mustPut(rejectionNote(t, test.code, "1.2.3", "1.2.3.1", note, "1.2.3.1.1", "1.2.3.1.2"))
@@ -172,15 +176,15 @@ func TestDeletedStaysAway(t *testing.T) {
 	}
 	away.shut()
 	for _, study := range []string{"1.2.3", "1.2.4"} {
-		what := dicomsvc.Removal{Study: study}
-		if err := here.archive.Delete(ctx, administrator, what, "test", false); !errors.Is(err, dicomsvc.ErrConflict) {
+		what := curate.Removal{Study: study}
+		if err := here.archive.Delete(ctx, administrator, what, "test", false); !errors.Is(err, status.ErrConflict) {
 			t.Errorf("delete before it was rejected: got %v", err)
 		}
 		hold, err := here.archive.Hold(ctx, administrator, study, "lawsuit")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := here.archive.Delete(ctx, administrator, what, "test", true); !errors.Is(err, dicomsvc.ErrConflict) || !strings.Contains(err.Error(), "hold") {
+		if err := here.archive.Delete(ctx, administrator, what, "test", true); !errors.Is(err, status.ErrConflict) || !strings.Contains(err.Error(), "hold") {
 			t.Errorf("delete while held: got %v", err)
 		}
 		for _, err := range []error{
@@ -206,7 +210,7 @@ func TestDeletedStaysAway(t *testing.T) {
 	away.start()
 	eventually(t, "the same after a restart", clean)
 	for _, b := range [][]byte{sealed, fresh} {
-		if r := away.mustPut(b); r.Outcome != dicomsvc.OutcomeLimbo {
+		if r := away.mustPut(b); r.Outcome != ingest.OutcomeLimbo {
 			t.Errorf("sent again: %s, want limbo", r.Outcome)
 		}
 	}
@@ -219,7 +223,7 @@ func TestDeletedStaysAway(t *testing.T) {
 	if left := limboAt(t, here); left != 2 {
 		t.Errorf("%d instances are in limbo, want 2", left)
 	}
-	if err := here.archive.Readmit(ctx, administrator, dicomsvc.Removal{Study: "1.2.4"}); err != nil {
+	if err := here.archive.Readmit(ctx, administrator, curate.Removal{Study: "1.2.4"}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the study that is readmitted", func() bool { return here.shown(anyone, "1.2.4") == 1 && away.shown(anyone, "1.2.4") == 1 })
@@ -237,7 +241,7 @@ func TestSentAgainAfterDeletionByLateClock(t *testing.T) {
 	m, b := c.nodes[0], object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 	m.mustPut(b)
 	c.settled()
-	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := m.archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	m.shut()
@@ -261,7 +265,7 @@ func TestDeletedWhileItIsOffered(t *testing.T) {
 	}
 	version := m.journalled()[0]
 	m.archive.Probe().SetWaiting(version, true)
-	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := m.archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.archive.Backlog().RenewJournal(context.Background(), 0); err != nil { // which follows deletions
@@ -279,7 +283,7 @@ func TestSentAgainAfterDeletionAtOtherHolder(t *testing.T) {
 	partner.lag(true)
 	m.mustPut(b)
 	eventually(t, "the catalog has it", func() bool { return m.archive.Backlog().Waiting() == 0 })
-	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := m.archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	c.setQuorum(false)
@@ -313,7 +317,7 @@ func TestSentAgainWhileDeletionIsSettled(t *testing.T) {
 	c.settled()
 	version := m.journalled()[0]
 	m.archive.Probe().SetWaiting(version, true)
-	if err := m.archive.Delete(context.Background(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := m.archive.Delete(context.Background(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	var again error
@@ -349,7 +353,7 @@ func TestFailedReadDoesNotSettleADeletion(t *testing.T) {
 			m.c.settled()
 			version := m.journalled()[0]
 			m.archive.Probe().SetWaiting(version, true)
-			if err := m.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+			if err := m.archive.Delete(t.Context(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
 			m.c.setQuorum(false)
@@ -430,7 +434,7 @@ func TestDeleteWhileStoring(t *testing.T) {
 	<-began
 	for _, m := range c.nodes[:2] {
 		all.Go(func() {
-			if err := m.archive.Delete(ctx, administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil && !errors.Is(err, dicomsvc.ErrNotFound) {
+			if err := m.archive.Delete(ctx, administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil && !errors.Is(err, status.ErrNotFound) {
 				t.Errorf("delete at %s: %v", m.place.Name, err)
 			}
 		})
@@ -442,7 +446,7 @@ func TestDeleteWhileStoring(t *testing.T) {
 			t.Errorf("%s shows %d instances of a deleted study", m.place.Name, n)
 		}
 	}
-	if err := c.nodes[2].archive.Readmit(ctx, administrator, dicomsvc.Removal{Study: "1.2.3"}); err != nil && !errors.Is(err, dicomsvc.ErrNotFound) {
+	if err := c.nodes[2].archive.Readmit(ctx, administrator, curate.Removal{Study: "1.2.3"}); err != nil && !errors.Is(err, status.ErrNotFound) {
 		t.Error(err)
 	}
 }
@@ -463,12 +467,14 @@ func TestSentAgainToANodeThatIsBehindItsDeletion(t *testing.T) {
 			ahead, behind, b := c.nodes[0], c.nodes[1], object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 1000, "P1")
 			behind.lag(!listed)
 			ahead.mustPut(b)
-			eventually(t, "the ring lists the first copy", func() bool { return ahead.archive.Backlog().Waiting() == 0 && (!listed || behind.archive.Backlog().Waiting() == 0) })
+			eventually(t, "the ring lists the first copy", func() bool {
+				return ahead.archive.Backlog().Waiting() == 0 && (!listed || behind.archive.Backlog().Waiting() == 0)
+			})
 			behind.lag(true)
-			if err := ahead.archive.Delete(t.Context(), administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+			if err := ahead.archive.Delete(t.Context(), administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 				t.Fatal(err)
 			}
-			if r := behind.mustPut(b); r.Outcome != dicomsvc.OutcomeLimbo {
+			if r := behind.mustPut(b); r.Outcome != ingest.OutcomeLimbo {
 				t.Errorf("sent again: %s, want limbo", r.Outcome)
 			}
 			behind.lag(false)
@@ -495,12 +501,12 @@ func TestRecordOfAnArrivalAfterDeletionIsNotReleased(t *testing.T) {
 	}
 	l, lerr := m.located("1.2.3.1.1")
 	packs, _, err := m.cat.SealedAfter(ctx, 0, 1)
-	what := dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.1"}}
+	what := curate.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.1"}}
 	err = errors.Join(err, lerr, m.archive.Reject(ctx, administrator, what, "113039"), m.archive.Delete(ctx, administrator, what, "test", false))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := m.mustPut(first); r.Outcome != dicomsvc.OutcomeLimbo {
+	if r := m.mustPut(first); r.Outcome != ingest.OutcomeLimbo {
 		t.Fatalf("sent again: %s, want limbo", r.Outcome)
 	}
 	c.settled()

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/repair"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -181,7 +183,7 @@ func TestRemovedNodesForgetDeadEncodes(t *testing.T) {
 	}
 	gone := c.nodes[2]
 	gone.shut()
-	if err := a.archive.Delete(ctx, administrator, dicomsvc.Removal{Study: "1.2.3"}, "test", true); err != nil {
+	if err := a.archive.Delete(ctx, administrator, curate.Removal{Study: "1.2.3"}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	waits := func(nodes int) func() bool {
@@ -192,7 +194,7 @@ func TestRemovedNodesForgetDeadEncodes(t *testing.T) {
 	}
 	eventually(t, "the nodes that are up have removed their shards", waits(2))
 	node := catalog.PutNode{Node: catalog.Node{ID: gone.place.ID, Name: gone.place.Name, Site: gone.place.Site, State: catalog.NodeRemoved}}
-	if _, _, err := a.cat.Do(ctx, dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}, node); err != nil {
+	if _, _, err := a.cat.Do(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, node); err != nil {
 		t.Fatal(err)
 	}
 	removed.Store(true)
@@ -259,7 +261,7 @@ func TestNewNodeTakesOldShards(t *testing.T) {
 	over, shard := old.shardBytes()-all/int64(len(c.nodes)), all/(3*studies)
 	paused.Store(true)
 	away.Store(false)
-	var left dicomsvc.RepairStatus
+	var left repair.Status
 	eventually(t, "another node knows what is to move", func() bool { left = c.nodes[1].archive.Repairer().Status(); return left.Level > 0 })
 	if left.LevelBytes <= 0 || left.LevelBytes > over+shard || left.MostLevelBytes < left.LevelBytes || left.LevelSince.IsZero() {
 		t.Errorf("%+v are to move, want no more than %d bytes", left, over+shard)

@@ -11,11 +11,15 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // packsOf returns the packs of a study as the node's catalog lists them.
@@ -72,8 +76,8 @@ func TestSealedAnewWhenASiteIsBack(t *testing.T) {
 	weak := c.nodes[0].packsOf("1.2.3")
 	c.nodes[2].start()
 	reader := c.nodes[0]
-	var open *dicomsvc.Object
-	for in, err := range reader.archive.Instances(ctx, anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}) {
+	var open *retrieve.Object
+	for in, err := range reader.archive.Instances(ctx, anyone, query.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +144,7 @@ func TestReadGoesOnInTheNewPack(t *testing.T) {
 			t.Errorf("%d packs replaced, %v; want 1", n, err)
 		}
 	}}
-	for in, err := range c.nodes[0].archive.Instances(t.Context(), anyone, dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}) {
+	for in, err := range c.nodes[0].archive.Instances(t.Context(), anyone, query.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,7 +172,7 @@ func TestSealedAnewWithoutWhatWasDeleted(t *testing.T) {
 	c := newCluster(t, []string{"a", "b", "c"}, nil)
 	a, ctx := c.nodes[0], context.Background()
 	edition := catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte("2")} // what was deleted is counted
-	if _, _, err := a.cat.Do(ctx, dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}, edition); err != nil {
+	if _, _, err := a.cat.Do(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, edition); err != nil {
 		t.Fatal(err)
 	}
 	kept := map[string][]byte{}
@@ -188,7 +192,7 @@ func TestSealedAnewWithoutWhatWasDeleted(t *testing.T) {
 	}
 	c.wantShards(4 * 3)
 	_, before := c.shardFiles()
-	if err := a.archive.Delete(ctx, administrator, dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.0"}}, "test", true); err != nil {
+	if err := a.archive.Delete(ctx, administrator, curate.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.0"}}, "test", true); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := a.archive.Sealer().Reseal(ctx, "1.2.3"); n != 5 || err != nil { // the pack with the deletion, and then what that made with the others
@@ -237,12 +241,12 @@ func TestCommitmentOfWhatWasSealedWithoutASite(t *testing.T) {
 // Classes of studies get what was said for them; where several rules fit, the strongest counts.
 func TestSurviveRules(t *testing.T) {
 	t.Parallel()
-	rules := []dicomsvc.SurviveRule{
+	rules := []setting.SurviveRule{
 		{Modality: "CT", Survive: place.SurviveNode}, {AE: "TEST", Modality: "ct", Site: "b", Survive: place.SurviveTwoSites}, {Modality: "MR", Survive: place.SurviveTwoSites},
 	}
 	c := newCluster(t, []string{"a", "b", "c"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Survive = func() place.Survive { return place.SurviveSite }
-		cfg.SurviveRules = func() []dicomsvc.SurviveRule { return rules }
+		cfg.SurviveRules = func() []setting.SurviveRule { return rules }
 	})
 	for i, want := range []place.Survive{place.SurviveSite, place.SurviveTwoSites} { // a node's loss is a site's here
 		study := fmt.Sprint("1.2.", i)
@@ -333,7 +337,7 @@ func testSentAgainAfterItsPackWasLost(t *testing.T, all bool) {
 		c.nodes[0].mustPut(b)
 	}
 	if !all {
-		what := dicomsvc.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.9"}}
+		what := curate.Removal{Study: "1.2.3", Instances: []string{"1.2.3.1.9"}}
 		if err := c.nodes[0].archive.Delete(t.Context(), administrator, what, "lost", true); err != nil {
 			t.Fatal(err)
 		}

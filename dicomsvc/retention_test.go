@@ -10,7 +10,9 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -52,12 +54,12 @@ const elevenYears = 11 * 366 * 24 * time.Hour
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	clock := &jumping{}
-	rules := []dicomsvc.RetentionRule{
+	rules := []curate.RetentionRule{
 		{Name: "all", Modality: "CT", Years: 10, LastVisit: true, UntilAge: 28}, {Name: "breasts", Modality: "MG", Years: 10},
 		{Name: "mammograms", Modality: "mg", Years: 30}, // as somebody typed it
 	}
 	c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Now, cfg.Retention = clock.now, func() []dicomsvc.RetentionRule { return rules }
+		cfg.Now, cfg.Retention = clock.now, func() []curate.RetentionRule { return rules }
 	})
 	a, ctx := c.nodes[0], context.Background()
 	year := func(ago int) string { return time.Now().AddDate(-ago, 0, -1).Format("20060102") }
@@ -116,7 +118,7 @@ func TestRetention(t *testing.T) {
 	}
 	a.jumpRing(clock, 31*24*time.Hour)
 	expire("a month later", 0, 1)
-	if err := a.archive.Restore(ctx, administrator, dicomsvc.Removal{Study: "1.2.2"}); err != nil || a.shown(anyone, "1.2.2") != 1 {
+	if err := a.archive.Restore(ctx, administrator, curate.Removal{Study: "1.2.2"}); err != nil || a.shown(anyone, "1.2.2") != 1 {
 		t.Errorf("what was held in time is gone: %v", err)
 	}
 	if err := a.archive.Release(ctx, administrator, "1.2.2", hold); err != nil {
@@ -126,7 +128,7 @@ func TestRetention(t *testing.T) {
 	if a.shown(anyone, "1.2.2") != 1 {
 		t.Error("a restored study is hidden again")
 	}
-	if _, err := a.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.1")); !errors.Is(err, dicomsvc.ErrNotFound) {
+	if _, err := a.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.1")); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("what was deleted: %v, want ErrNotFound", err)
 	}
 }
@@ -138,8 +140,8 @@ func TestRetentionJudgesAgain(t *testing.T) {
 	var asked error
 	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
 		cfg.Now, cfg.RingTime = clock.now, func(context.Context) (time.Time, error) { return clock.now(), asked }
-		cfg.Retention = func() []dicomsvc.RetentionRule {
-			return []dicomsvc.RetentionRule{{Name: "all", Modality: "CT", Years: 10, LastVisit: true}}
+		cfg.Retention = func() []curate.RetentionRule {
+			return []curate.RetentionRule{{Name: "all", Modality: "CT", Years: 10, LastVisit: true}}
 		}
 	})
 	a, ctx := c.nodes[0], context.Background()
@@ -160,7 +162,7 @@ func TestRetentionJudgesAgain(t *testing.T) {
 	asked = doubt
 	expire("in doubt", 0, 0, doubt)
 	asked = nil
-	if err := a.archive.Reject(ctx, administrator, dicomsvc.Removal{Study: byHand}, "113039"); err != nil {
+	if err := a.archive.Reject(ctx, administrator, curate.Removal{Study: byHand}, "113039"); err != nil {
 		t.Fatal(err)
 	}
 	expire("at first", 3, 0, nil)
@@ -186,9 +188,9 @@ func TestRetentionJudgesAgain(t *testing.T) {
 // A study that has nothing but series of another one is hidden, restored and deleted by the rules like any other.
 func TestRetentionOfMovedSeries(t *testing.T) {
 	t.Parallel()
-	clock, rule := &jumping{}, dicomsvc.RetentionRule{Name: "all", Modality: "CT", Years: 10}
+	clock, rule := &jumping{}, curate.RetentionRule{Name: "all", Modality: "CT", Years: 10}
 	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
-		cfg.Now, cfg.Retention = clock.now, func() []dicomsvc.RetentionRule { return []dicomsvc.RetentionRule{rule} }
+		cfg.Now, cfg.Retention = clock.now, func() []curate.RetentionRule { return []curate.RetentionRule{rule} }
 	})
 	a, ctx := c.nodes[0], context.Background()
 	if _, _, err := a.cat.Do(ctx, administrator, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte("3")}); err != nil {
@@ -198,7 +200,7 @@ func TestRetentionOfMovedSeries(t *testing.T) {
 	c.settled()
 	const study = "1.2.9"
 	move := catalog.Correction{Kind: catalog.MoveSeries, Study: "1.2.1", Series: "1.2.1.1", ToUID: study, Why: "test"}
-	if _, err := a.archive.Correct(ctx, administrator, dicomsvc.Decision{New: true, Correction: move}); err != nil {
+	if _, err := a.archive.Correct(ctx, administrator, curate.Decision{New: true, Correction: move}); err != nil {
 		t.Fatal(err)
 	}
 	a.jumpRing(clock, elevenYears)

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 )
 
-func expiredStudies(ctx context.Context, t testing.TB, m *member, rules []dicomsvc.RetentionRule, years int) (list []string) {
+func expiredStudies(ctx context.Context, t testing.TB, m *member, rules []curate.RetentionRule, years int) (list []string) {
 	t.Helper()
 	for e, err := range m.archive.ExpiredBy(ctx, rules, time.Now().AddDate(years, 0, 2)) {
 		if err != nil {
@@ -32,7 +32,7 @@ func TestRetentionRulesStoredAsTyped(t *testing.T) {
 	a.mustPut(dated(t, 2, "P2", "", "20200101", "MR"))
 	c.settled()
 	for _, typed := range []string{"MG,CT", " MG", "MAMMO", `CT\MG`} {
-		rules := []dicomsvc.RetentionRule{{Name: "all", Years: 10}, {Name: "m", Years: 30, Modality: typed}}
+		rules := []curate.RetentionRule{{Name: "all", Years: 10}, {Name: "m", Years: 30, Modality: typed}}
 		if got := expiredStudies(t.Context(), t, a, rules, 10); !slices.Equal(got, []string{"1.2.2"}) {
 			t.Errorf("%q: expired after 10 years are %q, want only the MR study", typed, got)
 		}
@@ -53,7 +53,7 @@ func TestStudiesWithoutPatientIDHaveTheirOwnLastVisit(t *testing.T) {
 		a.mustPut(dated(t, i+1, s[0], "", s[1], "CT"))
 	}
 	c.settled()
-	rules := []dicomsvc.RetentionRule{{Name: "all", Years: 10, LastVisit: true}}
+	rules := []curate.RetentionRule{{Name: "all", Years: 10, LastVisit: true}}
 	if got := expiredStudies(t.Context(), t, a, rules, 10); !slices.Equal(got, []string{"1.2.1"}) {
 		t.Errorf("expired are %q, want 1.2.1", got)
 	}
@@ -71,7 +71,7 @@ func (c *readCounter) Err() error {
 	return c.Context.Err()
 }
 
-var sinceLastVisit = []dicomsvc.RetentionRule{{Name: "all", Years: 10, LastVisit: true}}
+var sinceLastVisit = []curate.RetentionRule{{Name: "all", Years: 10, LastVisit: true}}
 
 // frequentPatient returns a node that has that many studies of one patient.
 func frequentPatient(t testing.TB, studies int) *member {

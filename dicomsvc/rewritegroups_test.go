@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -27,15 +29,15 @@ func TestCorrectionReachesStreamedGroups(t *testing.T) {
 			groups[i].Set(dicom.Element{Tag: dicom.FrameComments, VR: dicom.LT, Value: []byte("Sch\xe4del ")})
 		}
 		d.Set(dicom.Element{Tag: dicom.PerFrameFunctionalGroupsSequence, VR: dicom.SQ, Items: groups})
-		if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(encoded(t, d, syntax))}); err != nil {
+		if _, err := s.archive.Put(t.Context(), ingest.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(encoded(t, d, syntax))}); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 		change := catalog.Correction{Kind: catalog.CorrectPatient, Patient: catalog.PatientKey{ID: "P1"}, Why: "test"}
-		if _, err := s.archive.Correct(t.Context(), adminPerson, dicomsvc.Decision{New: true, Correction: change, Values: map[string]string{"PatientName": "Żak^Jane"}}); err != nil {
+		if _, err := s.archive.Correct(t.Context(), adminPerson, curate.Decision{New: true, Correction: change, Values: map[string]string{"PatientName": "Żak^Jane"}}); err != nil {
 			t.Fatal(err)
 		}
-		got := decoded(t, s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}})[0], syntax).Get(dicom.PerFrameFunctionalGroupsSequence).Items
+		got := decoded(t, s.get(query.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}})[0], syntax).Get(dicom.PerFrameFunctionalGroupsSequence).Items
 		if len(got) != frames {
 			t.Fatalf("%s: %d items", syntax, len(got))
 		}

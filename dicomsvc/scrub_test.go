@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
@@ -191,7 +192,7 @@ func (s *scrubbed) mended(when string) {
 	}
 }
 
-func (s *scrubbed) total(count func(*dicomsvc.Stats) int64) (n int64) {
+func (s *scrubbed) total(count func(*load.Stats) int64) (n int64) {
 	for _, m := range s.nodes {
 		n += count(m.archive.Stats())
 	}
@@ -226,7 +227,7 @@ func TestF13F14RotInEveryShard(t *testing.T) {
 		m.archive.Scrubber().ScrubNow()
 	}
 	s.mended("every shard had a bad block")
-	if n := s.total(func(s *dicomsvc.Stats) int64 { return s.ShardsMended.Load() }); n < int64(len(all)) {
+	if n := s.total(func(s *load.Stats) int64 { return s.ShardsMended.Load() }); n < int64(len(all)) {
 		t.Errorf("%d shards were mended, %d were damaged", n, len(all))
 	}
 

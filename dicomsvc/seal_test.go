@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -58,7 +60,7 @@ func TestLostVersionDoesNotBlockItsStudy(t *testing.T) {
 	rest[0].mustPut(kept)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := rest[1].archive.Sealer().SealNow(ctx, "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
+	if err := rest[1].archive.Sealer().SealNow(ctx, "1.2.3"); !errors.Is(err, status.ErrUnavailable) {
 		t.Errorf("seal: got %v, want ErrUnavailable for what is lost", err)
 	}
 	if sealed, unsealed := rest[1].sealedAt("1.2.3"); sealed != 1 || unsealed != 1 {
@@ -109,7 +111,7 @@ func TestRacingSealers(t *testing.T) {
 	}
 	further := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 500, "P1")
 	c.settled()
-	if r := c.nodes[1].mustPut(further); r.Outcome != dicomsvc.OutcomeFurtherVersion {
+	if r := c.nodes[1].mustPut(further); r.Outcome != ingest.OutcomeFurtherVersion {
 		t.Errorf("other content: outcome %d", r.Outcome)
 	}
 	c.settled()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -21,7 +23,7 @@ func TestSealNeverSurvivesLessThanTheJournalCopies(t *testing.T) {
 	c.nodes[0].mustPut(b)
 	c.settled()
 	c.separate(c.nodes[0], true)
-	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); !errors.Is(err, dicomsvc.ErrUnavailable) {
+	if err := c.nodes[0].archive.Sealer().SealNow(context.Background(), "1.2.3"); !errors.Is(err, status.ErrUnavailable) {
 		t.Errorf("seal at a node that reaches no other: %v, want ErrUnavailable", err)
 	}
 	if l, err := c.nodes[0].located("1.2.3.1.1"); err != nil || l.State != catalog.VersionJournalled {
@@ -76,7 +78,7 @@ func TestSealInsteadOfALostHolder(t *testing.T) {
 	for _, m := range c.nodes[1:] {
 		m.diskLost.Store(true)
 	}
-	if r := c.nodes[1].mustPut(b); r.Outcome != dicomsvc.OutcomeIdentical {
+	if r := c.nodes[1].mustPut(b); r.Outcome != ingest.OutcomeIdentical {
 		t.Errorf("sent again: %v", r.Outcome)
 	}
 	c.settled()

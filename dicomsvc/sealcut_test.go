@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -46,7 +46,7 @@ func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err == nil {
 		t.Fatal("sealed without a quorum")
 	}
-	if got := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
+	if got := s.get(query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
 		t.Fatal("the instance cannot be read after the seal that failed")
 	}
 	encodes, err := s.cat.Encodes(ctx)
@@ -65,7 +65,7 @@ func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
 		t.Error(err)
 	}
-	if got := s.get(dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
+	if got := s.get(query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
 		t.Error("the instance cannot be read after the seal")
 	}
 }

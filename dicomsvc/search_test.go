@@ -10,7 +10,9 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // A study of more than one page is listed whole, once and in order while more of it arrives and some of it
@@ -36,7 +38,7 @@ func TestInstancesInPages(t *testing.T) {
 	wg.Wait()
 	seen := map[string]bool{}
 	series := ""
-	for in, err := range m.archive.Instances(ctx, anyone, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
+	for in, err := range m.archive.Instances(ctx, anyone, query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +73,7 @@ func TestSearchBeyondItsLease(t *testing.T) {
 	}
 	for _, limit := range []int{0, 5} {
 		seen := map[string]bool{}
-		q := &dicomsvc.Query{Level: dicomsvc.LevelImage, Relational: true, Offset: 1, Limit: limit}
+		q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Offset: 1, Limit: limit}
 		for match, err := range m.archive.Search(context.Background(), anyone, q) {
 			if err != nil {
 				t.Fatal(err)
@@ -98,7 +100,7 @@ func TestQueriesAreCounted(t *testing.T) {
 	}
 	stats := m.archive.Stats()
 	for range 2 {
-		q := &dicomsvc.Query{Level: dicomsvc.LevelStudy, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P1"}}}}
+		q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{"P1"}}}}
 		for _, err := range m.archive.Search(context.Background(), anyone, q) {
 			if err != nil {
 				t.Fatal(err)
@@ -133,8 +135,8 @@ func TestSearchInHeaders(t *testing.T) {
 		{"1.2.3.4", "80", 0, 0, true, 3, 3}, {"1.2.3.4", "80", 1, 1, true, 1, 2}, {"1.2.3.4", "70-", 0, 0, true, 0, 0}, {"1.2.3.4", "", 0, 0, true, 5, 5},
 		{"", "80", 0, 0, false, 25, 25}, {"", "80", 20, 2, false, 2, 22}, {"", "", 3, 2, true, 2, 5},
 	} {
-		var stats dicomsvc.QueryStats
-		q := &dicomsvc.Query{Level: dicomsvc.LevelImage, Relational: true, Offset: tt.offset, Limit: tt.limit, Stats: &stats, Keys: []dicomsvc.Key{
+		var stats catalog.Stats
+		q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Offset: tt.offset, Limit: tt.limit, Stats: &stats, Keys: []catalog.Key{
 			{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{"1.2.3"}}, {Tag: dicom.SeriesInstanceUID, VR: dicom.UI}, {Tag: dicom.KVP, VR: dicom.DS},
 		}}
 		for i, value := range []string{tt.series, tt.kvp} {

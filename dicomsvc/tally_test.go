@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
 )
 
 type tally struct{ studies, series, instances int }
@@ -14,10 +14,10 @@ type tally struct{ studies, series, instances int }
 // the counts at every level agree with the matches at the levels below.
 func (m *member) tally(t *testing.T, patient string) tally {
 	t.Helper()
-	ask := func(level dicomsvc.Level, counts ...dicom.Tag) (matches int, sums [3]int) {
-		q := &dicomsvc.Query{Level: level, Relational: true, Keys: []dicomsvc.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{patient}}}}
+	ask := func(level catalog.Level, counts ...dicom.Tag) (matches int, sums [3]int) {
+		q := &catalog.Query{Level: level, Relational: true, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{patient}}}}
 		for _, tag := range counts {
-			q.Keys = append(q.Keys, dicomsvc.Key{Tag: tag, VR: dicom.IS})
+			q.Keys = append(q.Keys, catalog.Key{Tag: tag, VR: dicom.IS})
 		}
 		for match, err := range m.archive.Search(t.Context(), anyone, q) {
 			if err != nil {
@@ -31,10 +31,10 @@ func (m *member) tally(t *testing.T, patient string) tally {
 		}
 		return matches, sums
 	}
-	_, ofPatient := ask(dicomsvc.LevelPatient, dicom.NumberOfPatientRelatedInstances, dicom.NumberOfPatientRelatedSeries, dicom.NumberOfPatientRelatedStudies)
-	studies, ofStudies := ask(dicomsvc.LevelStudy, dicom.NumberOfStudyRelatedInstances, dicom.NumberOfStudyRelatedSeries)
-	series, ofSeries := ask(dicomsvc.LevelSeries, dicom.NumberOfSeriesRelatedInstances)
-	images, _ := ask(dicomsvc.LevelImage)
+	_, ofPatient := ask(catalog.LevelPatient, dicom.NumberOfPatientRelatedInstances, dicom.NumberOfPatientRelatedSeries, dicom.NumberOfPatientRelatedStudies)
+	studies, ofStudies := ask(catalog.LevelStudy, dicom.NumberOfStudyRelatedInstances, dicom.NumberOfStudyRelatedSeries)
+	series, ofSeries := ask(catalog.LevelSeries, dicom.NumberOfSeriesRelatedInstances)
+	images, _ := ask(catalog.LevelImage)
 	if ofPatient != [3]int{images, series, studies} || ofStudies != [3]int{images, series} || ofSeries != [3]int{images} {
 		t.Errorf("%d images in %d series of %d studies; the patient counts %v, the studies %v, the series %v", images, series, studies, ofPatient, ofStudies, ofSeries)
 	}

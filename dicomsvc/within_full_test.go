@@ -13,9 +13,11 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest/corpus"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -98,7 +100,7 @@ func TestReferencesFollowMovedSeries(t *testing.T) {
 			}
 			put := func(b []byte, syntax string) {
 				t.Helper()
-				if _, err := s.archive.Put(ctx, dicomsvc.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(b)}); err != nil {
+				if _, err := s.archive.Put(ctx, ingest.PutRequest{Principal: anyone, TransferSyntaxUID: syntax, Body: bytes.NewReader(b)}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -107,7 +109,7 @@ func TestReferencesFollowMovedSeries(t *testing.T) {
 			eventually(t, "everything is in the catalog", func() bool { return s.archive.Backlog().Waiting() == 0 })
 			now := func() []byte {
 				t.Helper()
-				got := s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{sop}})
+				got := s.get(query.Selection{SOPInstanceUIDs: []string{sop}})
 				if len(got) != 1 {
 					t.Fatalf("%d objects", len(got))
 				}
@@ -116,7 +118,7 @@ func TestReferencesFollowMovedSeries(t *testing.T) {
 			correct := func(c catalog.Correction, values map[string]string) {
 				t.Helper()
 				c.Why = "test"
-				if _, err := s.archive.Correct(ctx, adminPerson, dicomsvc.Decision{New: true, Correction: c, Values: values}); err != nil {
+				if _, err := s.archive.Correct(ctx, adminPerson, curate.Decision{New: true, Correction: c, Values: values}); err != nil {
 					t.Fatal(err)
 				}
 			}

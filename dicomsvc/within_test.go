@@ -5,8 +5,10 @@ import (
 	"context"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -43,7 +45,7 @@ func TestNestedIdentityIsCorrected(t *testing.T) {
 	} {
 		d.Set(dicom.Element{Tag: tag, VR: dicom.SQ, Items: items})
 	}
-	if _, err := s.archive.Put(ctx, dicomsvc.PutRequest{
+	if _, err := s.archive.Put(ctx, ingest.PutRequest{
 		Principal: anyone, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(encoded(t, d, dicom.ExplicitVRLittleEndian)),
 	}); err != nil {
 		t.Fatal(err)
@@ -52,10 +54,10 @@ func TestNestedIdentityIsCorrected(t *testing.T) {
 	correct := func(c catalog.Correction, values map[string]string) *dicom.Dataset {
 		t.Helper()
 		c.Why = "test"
-		if _, err := s.archive.Correct(ctx, adminPerson, dicomsvc.Decision{New: true, Correction: c, Values: values}); err != nil {
+		if _, err := s.archive.Correct(ctx, adminPerson, curate.Decision{New: true, Correction: c, Values: values}); err != nil {
 			t.Fatal(err)
 		}
-		return decoded(t, s.get(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}})[0], dicom.ExplicitVRLittleEndian)
+		return decoded(t, s.get(query.Selection{SOPInstanceUIDs: []string{"1.2.3.1.1"}})[0], dicom.ExplicitVRLittleEndian)
 	}
 	at := func(d *dicom.Dataset, tag dicom.Tag, n int, of dicom.Tag) string {
 		t.Helper()

@@ -11,6 +11,9 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
+	"osteon/raft/catalog"
 )
 
 // workitemSet is what a workitem is created with.
@@ -58,7 +61,7 @@ func TestWorkitemValues(t *testing.T) {
 		set.SetStrings(tt.tag, tt.value)
 		_, created := s.archive.CreateWorkitem(t.Context(), anyone, "", set)
 		for what, err := range map[string]error{"created": created, "updated": s.archive.UpdateWorkitem(t.Context(), anyone, uid, "", set)} {
-			var fault *dicomsvc.AttributeFault
+			var fault *workflow.AttributeFault
 			if tt.ok != (err == nil) || !tt.ok && (!errors.As(err, &fault) || fault.Tag != tt.tag) {
 				t.Errorf("%s with %s %q: %v", what, tt.tag.Keyword(), tt.value, err)
 			}
@@ -76,7 +79,7 @@ func TestWorkitemStates(t *testing.T) {
 	var steps = map[string]func(uid string) error{
 		"SCHEDULED": func(string) error { return nil },
 		"IN PROGRESS": func(uid string) error {
-			_, err := a.ChangeWorkitemState(ctx, anyone, uid, right, dicomsvc.StateInProgress)
+			_, err := a.ChangeWorkitemState(ctx, anyone, uid, right, workflow.StateInProgress)
 			return errors.Join(err, a.UpdateWorkitem(ctx, anyone, uid, right, performedWork()))
 		},
 	}
@@ -89,33 +92,33 @@ func TestWorkitemStates(t *testing.T) {
 	}
 	requests := []struct {
 		name string
-		do   func(uid string) (dicomsvc.WorkitemStatus, error)
+		do   func(uid string) (workflow.WorkitemStatus, error)
 	}{
-		{"claim", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, right, dicomsvc.StateInProgress)
+		{"claim", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, right, workflow.StateInProgress)
 		}},
-		{"claim without", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, "", dicomsvc.StateInProgress)
+		{"claim without", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, "", workflow.StateInProgress)
 		}},
-		{"reschedule", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, right, dicomsvc.StateScheduled)
+		{"reschedule", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, right, workflow.StateScheduled)
 		}},
-		{"complete", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, right, dicomsvc.StateCompleted)
+		{"complete", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, right, workflow.StateCompleted)
 		}},
-		{"complete, wrong", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, wrong, dicomsvc.StateCompleted)
+		{"complete, wrong", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, wrong, workflow.StateCompleted)
 		}},
-		{"cancel", func(uid string) (dicomsvc.WorkitemStatus, error) {
-			return a.ChangeWorkitemState(ctx, anyone, uid, right, dicomsvc.StateCanceled)
+		{"cancel", func(uid string) (workflow.WorkitemStatus, error) {
+			return a.ChangeWorkitemState(ctx, anyone, uid, right, workflow.StateCanceled)
 		}},
-		{"ask to cancel", func(uid string) (dicomsvc.WorkitemStatus, error) {
+		{"ask to cancel", func(uid string) (workflow.WorkitemStatus, error) {
 			return a.CancelWorkitem(ctx, anyone, uid, "ME", nil)
 		}},
-		{"update", func(uid string) (dicomsvc.WorkitemStatus, error) {
+		{"update", func(uid string) (workflow.WorkitemStatus, error) {
 			return 0, a.UpdateWorkitem(ctx, anyone, uid, right, performedWork())
 		}},
-		{"update without", func(uid string) (dicomsvc.WorkitemStatus, error) {
+		{"update without", func(uid string) (workflow.WorkitemStatus, error) {
 			return 0, a.UpdateWorkitem(ctx, anyone, uid, "", performedWork())
 		}},
 	}
@@ -135,7 +138,7 @@ func TestWorkitemStates(t *testing.T) {
 			}
 			remark, err := request.do(uid)
 			got := int(remark)
-			var status dicomsvc.WorkitemStatus
+			var status workflow.WorkitemStatus
 			if errors.As(err, &status) {
 				got = int(status)
 			} else if err != nil {
@@ -146,7 +149,7 @@ func TestWorkitemStates(t *testing.T) {
 			}
 		}
 	}
-	for set := range a.Workitems(ctx, anyone, nil, dicomsvc.Extended{}) {
+	for set := range a.Workitems(ctx, anyone, nil, catalog.Extended{}) {
 		if set.Has(dicom.TransactionUID) {
 			t.Fatal("a Transaction UID was returned")
 		}
@@ -160,19 +163,19 @@ func TestWorkitemIsNotCompletedUnperformed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.archive.ChangeWorkitemState(t.Context(), anyone, uid, "1.2.9", dicomsvc.StateInProgress); err != nil {
+	if _, err := s.archive.ChangeWorkitemState(t.Context(), anyone, uid, "1.2.9", workflow.StateInProgress); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.archive.ChangeWorkitemState(t.Context(), anyone, uid, "1.2.9", dicomsvc.StateCompleted); !errors.Is(err, dicomsvc.WorkitemNotReady) {
+	if _, err := s.archive.ChangeWorkitemState(t.Context(), anyone, uid, "1.2.9", workflow.StateCompleted); !errors.Is(err, workflow.WorkitemNotReady) {
 		t.Errorf("got %v", err)
 	}
 	lacking := workitemSet()
 	lacking.Remove(dicom.ProcedureStepLabel)
-	var fault *dicomsvc.AttributeFault
+	var fault *workflow.AttributeFault
 	if _, err := s.archive.CreateWorkitem(t.Context(), anyone, "", lacking); !errors.As(err, &fault) || fault.Tag != dicom.ProcedureStepLabel {
 		t.Errorf("created without a label: %v", err)
 	}
-	if _, err := s.archive.CreateWorkitem(t.Context(), anyone, uid, workitemSet()); !errors.Is(err, dicomsvc.ErrDuplicate) {
+	if _, err := s.archive.CreateWorkitem(t.Context(), anyone, uid, workitemSet()); !errors.Is(err, status.ErrDuplicate) {
 		t.Errorf("created twice: %v", err)
 	}
 }
@@ -190,7 +193,7 @@ func TestOneClaimIsGranted(t *testing.T) {
 		errs := make([]error, 12)
 		for i := range errs {
 			wait.Go(func() {
-				_, errs[i] = c.nodes[i%3].archive.ChangeWorkitemState(context.Background(), anyone, uid, fmt.Sprintf("1.3.%d", i+1), dicomsvc.StateInProgress)
+				_, errs[i] = c.nodes[i%3].archive.ChangeWorkitemState(context.Background(), anyone, uid, fmt.Sprintf("1.3.%d", i+1), workflow.StateInProgress)
 			})
 		}
 		wait.Wait()
@@ -198,7 +201,7 @@ func TestOneClaimIsGranted(t *testing.T) {
 		for _, err := range errs {
 			if err == nil {
 				granted++
-			} else if !errors.Is(err, dicomsvc.WorkitemWrongTransaction) {
+			} else if !errors.Is(err, workflow.WorkitemWrongTransaction) {
 				t.Errorf("refused with %v", err)
 			}
 		}
@@ -256,15 +259,15 @@ func TestWorkitemSubscriptions(t *testing.T) {
 	}
 	create("1.1", "x")
 	must(a.SubscribeWorkitems(ctx, anyone, "ONE", "1.1", false, nil))
-	must(a.SubscribeWorkitems(ctx, anyone, "ALL", dicomsvc.AllWorkitems, false, nil))
-	must(a.SubscribeWorkitems(ctx, anyone, "SOME", dicomsvc.FilteredWorkitems, false, []dicomsvc.Key{{Tag: dicom.ProcedureStepLabel, VR: dicom.LO, Values: []string{"y"}}}))
-	must(a.SubscribeWorkitems(ctx, anyone, "UNTIL", dicomsvc.AllWorkitems, false, nil))
+	must(a.SubscribeWorkitems(ctx, anyone, "ALL", workflow.AllWorkitems, false, nil))
+	must(a.SubscribeWorkitems(ctx, anyone, "SOME", workflow.FilteredWorkitems, false, []catalog.Key{{Tag: dicom.ProcedureStepLabel, VR: dicom.LO, Values: []string{"y"}}}))
+	must(a.SubscribeWorkitems(ctx, anyone, "UNTIL", workflow.AllWorkitems, false, nil))
 	create("1.2", "y")
 	must(a.SuspendWorkitems(ctx, anyone, "UNTIL"))
 	must(a.UnsubscribeWorkitems(ctx, anyone, "ALL", "1.1"))
 	create("1.3", "x")
 	for _, uid := range []string{"1.1", "1.2", "1.3"} {
-		_, err := a.ChangeWorkitemState(ctx, anyone, uid, "1.9", dicomsvc.StateInProgress)
+		_, err := a.ChangeWorkitemState(ctx, anyone, uid, "1.9", workflow.StateInProgress)
 		must(err)
 	}
 	for ae, want := range map[string][]string{
@@ -284,11 +287,11 @@ func TestWorkitemSubscriptions(t *testing.T) {
 			t.Errorf("%s heard %q, want %q", ae, got, want)
 		}
 	}
-	must(a.UnsubscribeWorkitems(ctx, anyone, "ALL", dicomsvc.AllWorkitems))
+	must(a.UnsubscribeWorkitems(ctx, anyone, "ALL", workflow.AllWorkitems))
 	if got := heard(t, a, "ALL"); len(got) != 0 {
 		t.Errorf("after it unsubscribed: %q", got)
 	}
-	if err := a.SubscribeWorkitems(ctx, anyone, "ONE", "1.77", false, nil); !errors.Is(err, dicomsvc.WorkitemUnknown) {
+	if err := a.SubscribeWorkitems(ctx, anyone, "ONE", "1.77", false, nil); !errors.Is(err, workflow.WorkitemUnknown) {
 		t.Errorf("subscribed to nothing: %v", err)
 	}
 }

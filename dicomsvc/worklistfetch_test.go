@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/workflow"
 	"osteon/erasure"
 )
 
@@ -38,7 +39,7 @@ func TestFetchedEntryThatWentWrongStays(t *testing.T) {
 	ris := &planner{entry: scheduled("1.2", "S1", "CT", "20260301")}
 	call := serveAE(t, ris)
 	a := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) { cfg.Call = call }).nodes[0].archive
-	for _, want := range []dicomsvc.FetchedWorklist{{Listed: 1, New: 1}, {Listed: 1, Refused: 1}} {
+	for _, want := range []workflow.FetchedWorklist{{Listed: 1, New: 1}, {Listed: 1, Refused: 1}} {
 		got, err := a.FetchWorklist(t.Context(), administrator, "RIS", "20260301")
 		if got.Why = ""; err != nil || got != want {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
@@ -58,10 +59,10 @@ func TestEmptyWorklistRemovesNothing(t *testing.T) {
 	a := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) { cfg.Call = call }).nodes[0].archive
 	for i, step := range []struct {
 		entry *dicom.Dataset
-		want  dicomsvc.FetchedWorklist
+		want  workflow.FetchedWorklist
 	}{
-		{ris.entry, dicomsvc.FetchedWorklist{Listed: 1, New: 1}}, {nil, dicomsvc.FetchedWorklist{Kept: 1}},
-		{scheduled("1.3", "S2", "CT", "20260301"), dicomsvc.FetchedWorklist{Listed: 1, New: 1, Removed: 1}},
+		{ris.entry, workflow.FetchedWorklist{Listed: 1, New: 1}}, {nil, workflow.FetchedWorklist{Kept: 1}},
+		{scheduled("1.3", "S2", "CT", "20260301"), workflow.FetchedWorklist{Listed: 1, New: 1, Removed: 1}},
 	} {
 		ris.entry = step.entry
 		if got, err := a.FetchWorklist(t.Context(), administrator, "RIS", "20260301"); err != nil || got != step.want {

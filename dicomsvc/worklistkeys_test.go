@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
 )
 
 func TestWorklistKeysAsModalitiesSendThem(t *testing.T) {
@@ -26,14 +26,14 @@ func TestWorklistKeysAsModalitiesSendThem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	type keys = []dicomsvc.Key
-	key := func(tag dicom.Tag, values ...string) dicomsvc.Key {
-		return dicomsvc.Key{Tag: tag, VR: dicom.VROf(tag), Values: values}
+	type keys = []catalog.Key
+	key := func(tag dicom.Tag, values ...string) catalog.Key {
+		return catalog.Key{Tag: tag, VR: dicom.VROf(tag), Values: values}
 	}
-	within := func(tag dicom.Tag, item ...dicomsvc.Key) dicomsvc.Key {
-		return dicomsvc.Key{Tag: tag, VR: dicom.SQ, Item: item}
+	within := func(tag dicom.Tag, item ...catalog.Key) catalog.Key {
+		return catalog.Key{Tag: tag, VR: dicom.SQ, Item: item}
 	}
-	step := func(item ...dicomsvc.Key) keys { return keys{within(dicom.ScheduledProcedureStepSequence, item...)} }
+	step := func(item ...catalog.Key) keys { return keys{within(dicom.ScheduledProcedureStepSequence, item...)} }
 	starts := func(dates, times string) keys {
 		return step(key(dicom.ScheduledProcedureStepStartDate, dates), key(dicom.ScheduledProcedureStepStartTime, times))
 	}
@@ -62,7 +62,7 @@ func TestWorklistKeysAsModalitiesSendThem(t *testing.T) {
 		{"", step(key(dicom.ScheduledPerformingPhysicianName, "Weber*"))},
 	} {
 		var got strings.Builder
-		for entry, err := range a.Worklist(t.Context(), anyone, tc.keys, dicomsvc.Extended{}) {
+		for entry, err := range a.Worklist(t.Context(), anyone, tc.keys, catalog.Extended{}) {
 			if err != nil {
 				t.Fatal(err)
 			}

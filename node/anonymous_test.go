@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"osteon/node/admin"
 	"osteon/node/auth"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 // askHTTP sends a request to the node's HTTP listener, and returns the status and the body.
@@ -35,7 +38,7 @@ func askHTTP(t *testing.T, n *running, method, path string, header ...string) (i
 	return response.StatusCode, string(body)
 }
 
-func accessHealth(t *testing.T, n *running, check string) Health {
+func accessHealth(t *testing.T, n *running, check string) health.Health {
 	for _, f := range n.health.Doctor(t.Context()).Findings {
 		if f.Check == check {
 			return f.Health
@@ -50,11 +53,11 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 	for _, createdByImage := range []bool{true, false} {
 		cfg := testConfig(t, filepath.Join(t.TempDir(), "a1"))
 		cfg.HTTP.AuthForNewNode = createdByImage
-		if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+		if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 			t.Fatal(err)
 		}
 		cfg.HTTP.AuthForNewNode = true
-		if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err == nil {
+		if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err == nil {
 			t.Fatal("a second init succeeded")
 		}
 		n := startNode(t, cfg)
@@ -70,19 +73,19 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 				t.Errorf("%s gives %d", path, status)
 			}
 		}
-		if got := accessHealth(t, n, "http auth"); (got == HealthWarn) == createdByImage {
+		if got := accessHealth(t, n, "http auth"); (got == health.HealthWarn) == createdByImage {
 			t.Errorf("created by the image %t: the check says %q", createdByImage, got)
 		}
 		n.end(t)
-		if cfg.HTTP.Auth = &no; auth.RequiresToken(cfg, Env{}.Filled()) {
+		if cfg.HTTP.Auth = &no; auth.RequiresToken(cfg, config.Env{}.Filled()) {
 			t.Error("http.auth: false does not override the directory")
 		}
 	}
 }
 
 func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
-	n, admin := registryNode(t, func(c *Config) { c.HTTP.Trial = true })
-	token, err := admin.CreateHTTPToken(t.Context(), HTTPTokenRequest{Name: "viewer", Roles: []string{"read"}})
+	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Trial = true })
+	token, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "viewer", Roles: []string{"read"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +93,7 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 	askHTTP(t, n, "GET", "/readyz", "X-Forwarded-For", "192.0.2.1")
 	askHTTP(t, n, "OPTIONS", "/dicom-web/studies", "X-Forwarded-For", "192.0.2.1")
 	askHTTP(t, n, "GET", "/dicom-web/studies", "X-Forwarded-For", "192.0.2.1", "Authorization", "Bearer "+token.Token)
-	if auth, proxy := accessHealth(t, n, "http auth"), accessHealth(t, n, "http proxy"); auth != "" || proxy != HealthGood {
+	if auth, proxy := accessHealth(t, n, "http auth"), accessHealth(t, n, "http proxy"); auth != "" || proxy != health.HealthGood {
 		t.Fatalf("after harmless requests, a trial node says %q and %q", auth, proxy)
 	}
 	want := 0
@@ -127,7 +130,7 @@ func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
 		t.Error("the metric does not raise the alarm")
 	}
 	n.ahead.Add(int64(24*time.Hour + time.Minute))
-	if got := accessHealth(t, n, "http proxy"); got != HealthGood {
+	if got := accessHealth(t, n, "http proxy"); got != health.HealthGood {
 		t.Errorf("a day later the check says %q", got)
 	}
 }

@@ -8,8 +8,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/seal"
 	"osteon/erasure"
 	"osteon/erasure/bucket"
 	"osteon/erasure/journal"
@@ -43,9 +47,9 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 			return n.servers.SCP().Send(ctx, ae, list)
 		},
 
-		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: dicomsvc.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
-		Directory: dicomsvc.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
-		Seal: dicomsvc.SealPolicy{
+		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: access.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
+		Directory: access.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
+		Seal: seal.Policy{
 			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,
 			Anew: time.Duration(n.cfg.Seal.Anew),
 		},
@@ -89,7 +93,7 @@ func (n *Node) openStore(cb dicomsvc.Callbacks, destroyed uint32) (*erasure.Stor
 	return store, nil
 }
 
-func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
+func openCopy(c *config.CopyConfig, env config.Env) (*bucket.Bucket, error) {
 	if c.To == "" {
 		return nil, nil
 	}
@@ -100,9 +104,9 @@ func openCopy(c *CopyConfig, env Env) (*bucket.Bucket, error) {
 	return b, nil
 }
 
-func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
+func (n *Node) copyPolicy() offsite.Policy {
 	c := &n.cfg.Copy
-	return dicomsvc.CopyPolicy{
+	return offsite.Policy{
 		To: n.copyTo, Keep: time.Duration(c.Keep), Lock: c.Lock, Rate: c.Rate,
 		Keys: func(ctx context.Context, until time.Time) (bool, error) {
 			return n.keys.CopyEscrow(ctx, n.copyTo, until)
@@ -111,16 +115,16 @@ func (n *Node) copyPolicy() dicomsvc.CopyPolicy {
 	}
 }
 
-func (n *Node) repairPolicy() dicomsvc.RepairPolicy {
-	return dicomsvc.RepairPolicy{
+func (n *Node) repairPolicy() repair.Policy {
+	return repair.Policy{
 		Grace: time.Duration(n.cfg.Repair.Grace), Rate: n.cfg.Repair.Rate,
 		Paused:  func() bool { paused, _ := setting.RepairPaused.Get(n.member.Catalog()); return paused },
 		Reached: n.presence.LeastApplied,
 	}
 }
 
-func scrubPolicy(c *Config) dicomsvc.ScrubPolicy {
-	return dicomsvc.ScrubPolicy{Every: time.Duration(c.Scrub.Every), Rate: c.Scrub.Rate, Keep: time.Duration(c.Quarantine.Keep)}
+func scrubPolicy(c *config.Config) repair.ScrubPolicy {
+	return repair.ScrubPolicy{Every: time.Duration(c.Scrub.Every), Rate: c.Scrub.Rate, Keep: time.Duration(c.Quarantine.Keep)}
 }
 
 // localTime returns the time zone of this node's configuration, else that of its site, nil when there is none.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/link"
 )
@@ -126,7 +127,7 @@ func startPair(t *testing.T) (a, b *running) {
 	t.Helper()
 	root := t.TempDir()
 	first, second := testConfig(t, filepath.Join(root, "a1")), testConfig(t, filepath.Join(root, "b1"))
-	if _, err := Init(t.Context(), first, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+	if _, err := Init(t.Context(), first, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a = startNode(t, first)
@@ -135,7 +136,7 @@ func startPair(t *testing.T) (a, b *running) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Join(t.Context(), second, Env{}, JoinRequest{Token: token, NodeName: "b1"}); err != nil {
+	if _, err := member.Join(t.Context(), second, config.Env{}, member.JoinRequest{Token: token, NodeName: "b1"}); err != nil {
 		t.Fatal(err)
 	}
 	b = startNode(t, second)

@@ -3,18 +3,225 @@ package node
 import (
 	"context"
 	"io"
+	"log/slog"
 	"time"
 
 	"osteon/erasure/place"
 	"osteon/node/admin"
 	"osteon/node/config"
 	"osteon/node/disks"
+	"osteon/node/gossip"
 	"osteon/node/health"
 	"osteon/node/keys"
+	"osteon/node/listen"
 	"osteon/node/member"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
+
+// This file keeps the names of release 33c290f for programs that were written against it. Each
+// name forwards to the package that has the job now. Our own code may not use this file.
+
+type (
+	AEAdd             = admin.AEAdd
+	AELog             = admin.AELog
+	AETest            = admin.AETest
+	Admin             = admin.Client
+	Answer            = admin.Answer
+	CA                = admin.CA
+	CAAdd             = admin.CAAdd
+	CommitmentLine    = admin.CommitmentLine
+	Correction        = admin.Correction
+	CorrectionRequest = admin.CorrectionRequest
+	FetchRequest      = admin.FetchRequest
+	FindRequest       = admin.FindRequest
+	HTTPToken         = admin.HTTPToken
+	HTTPTokenRequest  = admin.HTTPTokenRequest
+	ListedAE          = admin.ListedAE
+	NewHTTPToken      = admin.NewHTTPToken
+	OwedStudy         = admin.OwedStudy
+	Patient           = admin.Patient
+	PerformedLine     = admin.PerformedLine
+	Question          = admin.Question
+	RemoteStudy       = admin.RemoteStudy
+	RemovalRequest    = admin.RemovalRequest
+	Request           = admin.Request
+	RequestAnswer     = admin.RequestAnswer
+	RequestRecord     = admin.RequestRecord
+	Safeguards        = admin.Safeguards
+	SiteTimezone      = admin.SiteTimezone
+	StateReport       = admin.StateReport
+	StudyLine         = admin.StudyLine
+	TokenResult       = admin.TokenResult
+	WarmRequest       = admin.WarmRequest
+	WarmStudy         = admin.WarmStudy
+	WorklistFetch     = admin.WorklistFetch
+	WorklistLine      = admin.WorklistLine
+	WorklistSource    = admin.WorklistSource
+
+	AE                 = config.AE
+	AETLS              = config.AETLS
+	AEView             = config.AEView
+	AckConfig          = config.AckConfig
+	CatalogConfig      = config.CatalogConfig
+	CodecConfig        = config.CodecConfig
+	CommitConfig       = config.CommitConfig
+	Config             = config.Config
+	CopyConfig         = config.CopyConfig
+	DIMSEConfig        = config.DIMSEConfig
+	DIMSETLSConfig     = config.DIMSETLSConfig
+	DrillConfig        = config.DrillConfig
+	Duration           = config.Duration
+	Env                = config.Env
+	HTTPConfig         = config.HTTPConfig
+	JournalConfig      = config.JournalConfig
+	LinkConfig         = config.LinkConfig
+	LogConfig          = config.LogConfig
+	QuarantineConfig   = config.QuarantineConfig
+	RepairConfig       = config.RepairConfig
+	ScrubConfig        = config.ScrubConfig
+	SealConfig         = config.SealConfig
+	SearchConfig       = config.SearchConfig
+	Token              = config.Token
+	UserIdentityConfig = config.UserIdentityConfig
+
+	AddedDisk   = disks.AddedDisk
+	DiskReport  = disks.DiskReport
+	DiskRequest = disks.DiskRequest
+	RetiredDisk = disks.RetiredDisk
+
+	DiskRoom        = gossip.DiskRoom
+	Gossip          = gossip.Gossip
+	GossipConfig    = gossip.Config
+	GossipEvent     = gossip.Event
+	GossipEventKind = gossip.EventKind
+	GossipInfo      = gossip.Info
+	GossipMember    = gossip.Member
+
+	Checkup       = health.Checkup
+	CopyReport    = health.CopyReport
+	Endpoints     = health.Endpoints
+	Finding       = health.Finding
+	Health        = health.Health
+	Job           = health.Job
+	NodeStatus    = health.NodeStatus
+	PackReport    = health.PackReport
+	ShardReport   = health.ShardReport
+	Status        = health.Status
+	StudyReport   = health.StudyReport
+	VerifyReport  = health.VerifyReport
+	VersionReport = health.VersionReport
+
+	Approval           = keys.Approval
+	ErasedNode         = keys.ErasedNode
+	ErasureCertificate = keys.ErasureCertificate
+	Escrow             = keys.Escrow
+	KeyTableCheck      = keys.KeyTableCheck
+	Restored           = keys.Restored
+	RootKeyCheck       = keys.RootKeyCheck
+	SignedCertificate  = keys.SignedCertificate
+
+	Device      = member.Device
+	JoinRequest = member.JoinRequest
+	JoinResult  = member.JoinResult
+	Recovery    = member.Recovery
+	Release     = member.Release
+	Replicas    = member.Replicas
+	Upgrade     = member.Upgrade
+
+	Amount           = safety.Amount
+	Assumed          = safety.Assumed
+	DrillFailure     = safety.DrillFailure
+	DrillReport      = safety.DrillReport
+	DrillRequest     = safety.DrillRequest
+	DurabilityGroup  = safety.DurabilityGroup
+	DurabilityReport = safety.DurabilityReport
+	DutyRequest      = safety.DutyRequest
+	DutyResult       = safety.DutyResult
+	Holdings         = safety.Holdings
+	Preflight        = safety.Preflight
+	StoredClass      = safety.StoredClass
+	Survival         = safety.Survival
+	SurvivePolicy    = safety.SurvivePolicy
+	SurviveReport    = safety.SurviveReport
+	WeakStudy        = safety.WeakStudy
+	WhatIfReport     = safety.WhatIfReport
+)
+
+const (
+	SourceFile = admin.SourceFile
+	SourceRing = admin.SourceRing
+
+	Off = config.Off
+
+	GossipChanged = gossip.Changed
+	GossipDown    = gossip.Down
+	GossipUp      = gossip.Up
+
+	HealthBad     = health.HealthBad
+	HealthGood    = health.HealthGood
+	HealthUnknown = health.HealthUnknown
+	HealthWarn    = health.HealthWarn
+
+	EscrowFile = keys.EscrowFile
+
+	SurviveUnknown = safety.SurviveUnknown
+)
+
+var (
+	ErrNotFound = config.ErrNotFound
+	ErrRing     = config.ErrRing
+	ErrToken    = config.ErrToken
+	ErrUsage    = config.ErrUsage
+
+	ErrServed = disks.ErrServed
+
+	ErrNoNode        = member.ErrNoNode
+	ErrNodeExists    = member.ErrNodeExists
+	ErrRemoved       = member.ErrRemoved
+	ErrReopen        = member.ErrReopen
+	ErrRolledBack    = member.ErrRolledBack
+	ErrSecondProcess = member.ErrSecondProcess
+)
+
+func Dial(dir string) *Admin { return admin.Dial(dir) }
+
+func NewLog(w io.Writer, cfg LogConfig) (*slog.Logger, error) { return config.NewLog(w, cfg) }
+
+func ParseToken(s string) (Token, error) { return config.ParseToken(s) }
+
+func LoseDisk(cfg Config, env Env, req DiskRequest) (AddedDisk, error) {
+	return disks.LoseDisk(cfg, env, req)
+}
+
+func BucketFree(b uint8) int64 { return gossip.BucketFree(b) }
+
+func FreeBucket(free int64) uint8 { return gossip.FreeBucket(free) }
+
+func OpenGossip(cfg GossipConfig) (*Gossip, error) { return gossip.Open(cfg) }
+
+func IsRootKey(head []byte) bool { return keys.IsRootKey(head) }
+
+// AdminSocket returns the path of the admin socket of the node in dir.
+func AdminSocket(dir string) string { return listen.AdminSocket(dir) }
+
+func Join(ctx context.Context, cfg Config, env Env, req JoinRequest) (JoinResult, error) {
+	return member.Join(ctx, cfg, env, req)
+}
+
+func Enrolled(cfg Config, env Env) bool { return member.Enrolled(cfg, env) }
+
+func ExamineRecovery(ctx context.Context, cfg Config, env Env, survivors []string) (Recovery, error) {
+	return member.ExamineRecovery(ctx, cfg, env, survivors)
+}
+
+func Recover(ctx context.Context, cfg Config, env Env, survivors []string) (Recovery, error) {
+	return member.Recover(ctx, cfg, env, survivors)
+}
+
+func Follow(ctx context.Context, cfg Config, env Env, epoch uint64) error {
+	return member.Follow(ctx, cfg, env, epoch)
+}
 
 // CreateToken is member.Member.CreateToken on behalf of the system.
 func (n *Node) CreateToken(ctx context.Context, site place.SiteID, valid time.Duration) (config.Token, error) {

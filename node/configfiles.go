@@ -10,12 +10,13 @@ import (
 	"strings"
 
 	"osteon/node/auth"
+	"osteon/node/config"
 )
 
 // CheckFiles reports each file that a filled Config names and that this process cannot use. Every
 // fault is one line that starts with the setting. Validate reads no files, because a node may be
 // enrolled before its certificates exist.
-func CheckFiles(c *Config) error {
+func CheckFiles(c *config.Config) error {
 	var faults []error
 	check := func(setting, path string, load func(path string) error) bool {
 		if path == "" {
@@ -37,7 +38,7 @@ func CheckFiles(c *Config) error {
 			}
 		}
 	}
-	if c.HTTP.Listen != Off {
+	if c.HTTP.Listen != config.Off {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)

@@ -9,7 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/node"
@@ -74,9 +75,9 @@ func (w *crashWorld) readAll(ctx context.Context) (visible map[string]bool, err 
 		for uid, s := range w.sent {
 			got, err := read(ctx, n, uid)
 			switch {
-			case errors.Is(err, dicomsvc.ErrNotFound) && s.acked:
+			case errors.Is(err, status.ErrNotFound) && s.acked:
 				return fmt.Errorf("instance %s was acknowledged and is not there", uid)
-			case errors.Is(err, dicomsvc.ErrNotFound):
+			case errors.Is(err, status.ErrNotFound):
 			case err != nil:
 				return fmt.Errorf("read instance %s (acknowledged: %t): %w", uid, s.acked, err)
 			case !bytes.Equal(got, s.data):
@@ -100,7 +101,7 @@ func (w *crashWorld) readAll(ctx context.Context) (visible map[string]bool, err 
 func read(ctx context.Context, n *node.Node, uid string) ([]byte, error) {
 	var out bytes.Buffer
 	found := 0
-	for in, err := range n.Archive().Instances(ctx, crashPrincipal, dicomsvc.Selection{SOPInstanceUIDs: []string{uid}}) {
+	for in, err := range n.Archive().Instances(ctx, crashPrincipal, query.Selection{SOPInstanceUIDs: []string{uid}}) {
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +118,7 @@ func read(ctx context.Context, n *node.Node, uid string) ([]byte, error) {
 		}
 	}
 	if found == 0 {
-		return nil, dicomsvc.ErrNotFound
+		return nil, status.ErrNotFound
 	}
 	return out.Bytes(), nil
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"osteon/node"
+	"osteon/node/disks"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
@@ -75,7 +77,7 @@ func reviveFounder(ctx context.Context, w *crashWorld) error {
 	}
 	initErr := w.found(ctx)
 	switch {
-	case openErr == nil && !errors.Is(initErr, node.ErrNodeExists):
+	case openErr == nil && !errors.Is(initErr, member.ErrNodeExists):
 		return fmt.Errorf("init over a whole node: %v", initErr)
 	case openErr != nil && initErr != nil:
 		return fmt.Errorf("neither open (%v) nor init again works: %w", openErr, initErr)
@@ -115,7 +117,7 @@ func (w *crashWorld) newToken(ctx context.Context) error {
 
 func (w *crashWorld) join(ctx context.Context, name string) error {
 	n := w.nodes[2]
-	_, err := node.Join(ctx, n.Config(), n.Env(), node.JoinRequest{Token: w.token, NodeName: name, Site: n.Site})
+	_, err := member.Join(ctx, n.Config(), n.Env(), member.JoinRequest{Token: w.token, NodeName: name, Site: n.Site})
 	return err
 }
 
@@ -354,13 +356,13 @@ func beforeDisks(ctx context.Context, w *crashWorld) error {
 
 func (w *crashWorld) addDisk(ctx context.Context) error {
 	return w.do(w.nodes[0], func(n *node.Node) error {
-		_, err := n.Disks().Add(ctx, operator, node.DiskRequest{Path: crashDisk, SameFileSystem: true})
+		_, err := n.Disks().Add(ctx, operator, disks.DiskRequest{Path: crashDisk, SameFileSystem: true})
 		return err
 	})
 }
 
 // disk returns what the first node says of its last disk.
-func (w *crashWorld) disk(ctx context.Context) (d node.DiskReport, err error) {
+func (w *crashWorld) disk(ctx context.Context) (d disks.DiskReport, err error) {
 	err = w.do(w.nodes[0], func(n *node.Node) error {
 		list, err := n.Disks().List(ctx)
 		if err == nil {
@@ -395,7 +397,7 @@ func actDisks(ctx context.Context, w *crashWorld) error {
 		}
 	}
 	err := w.do(w.nodes[0], func(n *node.Node) error {
-		_, err := n.Disks().Retire(ctx, operator, node.DiskRequest{Disk: crashDisk})
+		_, err := n.Disks().Retire(ctx, operator, disks.DiskRequest{Disk: crashDisk})
 		return err
 	})
 	if err != nil {

@@ -12,11 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
 	"osteon/node/nodetest"
+	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
@@ -27,7 +29,7 @@ type crashWorld struct {
 	rng   *rand.Rand
 	ring  *nodetest.Ring
 	nodes []*nodetest.Node
-	token node.Token // of the scenario join
+	token config.Token // of the scenario join
 
 	loss  loss
 	power bool // every node dies, not only the one whose disk is counted
@@ -80,9 +82,9 @@ func newCrashWorld(t *testing.T, seed uint64, disks []*nodetest.Disk) *crashWorl
 }
 
 // crashConfig makes segments so small that a few instances fill one, and seals nothing by itself.
-func crashConfig(_ string, cfg *node.Config) {
+func crashConfig(_ string, cfg *config.Config) {
 	cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 64<<10, 1
-	cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(24*time.Hour), node.Duration(24*time.Hour)
+	cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(24*time.Hour), config.Duration(24*time.Hour)
 }
 
 // crashRaft takes no snapshot by itself, and lets one leave little of the log.
@@ -183,7 +185,7 @@ func dataset(study, instance, size int) (uid string, data []byte, err error) {
 	return uid, append(data, pixels...), nil
 }
 
-var crashPrincipal = dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
+var crashPrincipal = catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"}
 
 var errDown = errors.New("node is down")
 
@@ -202,7 +204,7 @@ func (w *crashWorld) store(ctx context.Context, n *nodetest.Node, study, instanc
 	if running == nil {
 		return errDown
 	}
-	_, err = running.Archive().Put(ctx, dicomsvc.PutRequest{
+	_, err = running.Archive().Put(ctx, ingest.PutRequest{
 		Principal: crashPrincipal, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data),
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"osteon/node"
+	"osteon/node/member"
 	"osteon/node/nodetest"
 )
 
@@ -223,7 +224,7 @@ func (w *crashWorld) build(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if _, err := node.Join(ctx, n.Config(), n.Env(), node.JoinRequest{Token: token, NodeName: n.Name, Site: n.Site}); err != nil {
+			if _, err := member.Join(ctx, n.Config(), n.Env(), member.JoinRequest{Token: token, NodeName: n.Name, Site: n.Site}); err != nil {
 				return err
 			}
 		}

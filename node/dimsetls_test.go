@@ -15,7 +15,10 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/admin"
 	"osteon/node/auth/authtest"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 // securedNode is a node with both TLS ports, a CA of its ring and the AEs CT1, whose certificates are of that CA and name ct1, and MR1, which may call
@@ -23,38 +26,38 @@ import (
 type securedNode struct {
 	*running
 	t        *testing.T
-	admin    *Admin
+	admin    *admin.Client
 	hospital *authtest.CA
 	mr       tls.Certificate
 }
 
-func newSecuredNode(t *testing.T, change func(*Config)) *securedNode {
+func newSecuredNode(t *testing.T, change func(*config.Config)) *securedNode {
 	s := &securedNode{t: t, hospital: authtest.NewCA(t, "hospital")}
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	own := s.hospital.IssueRSA("osteon")
 	authtest.WritePair(t, own, cert, key)
 	no := false
-	s.running, s.admin = registryNode(t, func(c *Config) {
+	s.running, s.admin = registryNode(t, func(c *config.Config) {
 		c.Promiscuous = &no
-		c.DIMSE.TLS = DIMSETLSConfig{Listen: "127.0.0.1:0", Legacy: "127.0.0.1:0", Obsolete: "127.0.0.1:0", Cert: cert, Key: key}
+		c.DIMSE.TLS = config.DIMSETLSConfig{Listen: "127.0.0.1:0", Legacy: "127.0.0.1:0", Obsolete: "127.0.0.1:0", Cert: cert, Key: key}
 		change(c)
 	})
 	s.mr = authtest.SelfSigned(t)
-	if _, err := s.admin.AddCA(t.Context(), CAAdd{Name: "hospital", Certificate: s.hospital.Cert.Raw}); err != nil {
+	if _, err := s.admin.AddCA(t.Context(), admin.CAAdd{Name: "hospital", Certificate: s.hospital.Cert.Raw}); err != nil {
 		t.Fatal(err)
 	}
 	pin := func(c tls.Certificate) []string {
 		sum := sha256.Sum256(c.Certificate[0])
 		return []string{hex.EncodeToString(sum[:])}
 	}
-	for _, ae := range []AE{
-		{Title: "CT1", TLS: &AETLS{CAs: []string{"hospital"}, Names: []string{"ct1"}}},
-		{Title: "MR1", TLS: &AETLS{Required: true, Certificates: pin(s.mr)}},
-		{Title: "OSTEON", Address: s.servers.TLSAddresses()[0], TLS: &AETLS{Dial: true, Certificates: pin(own)}},
-		{Title: "IMPOSTOR", Address: s.servers.TLSAddresses()[0], TLS: &AETLS{Dial: true, Certificates: pin(s.mr)}},
+	for _, ae := range []config.AE{
+		{Title: "CT1", TLS: &config.AETLS{CAs: []string{"hospital"}, Names: []string{"ct1"}}},
+		{Title: "MR1", TLS: &config.AETLS{Required: true, Certificates: pin(s.mr)}},
+		{Title: "OSTEON", Address: s.servers.TLSAddresses()[0], TLS: &config.AETLS{Dial: true, Certificates: pin(own)}},
+		{Title: "IMPOSTOR", Address: s.servers.TLSAddresses()[0], TLS: &config.AETLS{Dial: true, Certificates: pin(s.mr)}},
 	} {
-		if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: ae}); err != nil {
+		if _, err := s.admin.AddAE(t.Context(), admin.AEAdd{AE: ae}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -109,8 +112,8 @@ func (s *securedNode) refusedWith(name, says string) {
 // registered with are refused, each with its reason in the log; the same callers as they should be are let in.
 // Behaviour 4.
 func TestB02WhoMayCall(t *testing.T) {
-	s := newSecuredNode(t, func(*Config) {})
-	if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: AE{Title: "US1", From: []string{"127.0.0.2"}}}); err != nil {
+	s := newSecuredNode(t, func(*config.Config) {})
+	if _, err := s.admin.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "US1", From: []string{"127.0.0.2"}}}); err != nil {
 		t.Fatal(err)
 	}
 	plain, modern := s.servers.DIMSEAddress(), s.servers.TLSAddresses()[0]
@@ -150,7 +153,7 @@ func TestB02WhoMayCall(t *testing.T) {
 // 3DES and RC4 are refused too, and the oldest another one that the status marks. Without TLS only AEs of the registry may call, at one address.
 // Behaviours 4, 16.
 func TestB27DICOMOverTLS(t *testing.T) {
-	s := newSecuredNode(t, func(*Config) {})
+	s := newSecuredNode(t, func(*config.Config) {})
 	modern, legacy, obsolete, plain := s.servers.TLSAddresses()[0], s.servers.TLSAddresses()[1], s.servers.TLSAddresses()[2], s.servers.DIMSEAddress()
 	ct := s.hospital.IssueRSA("ct1")
 	with := func(c tls.Certificate, change ...func(*tls.Config)) *tls.Config {
@@ -246,21 +249,21 @@ func TestB27DICOMOverTLS(t *testing.T) {
 	if test, err := s.admin.TestAE(t.Context(), "IMPOSTOR"); err != nil || test.Step != "connect" || !strings.Contains(test.Why, "neither pinned nor signed") {
 		t.Errorf("a call of an AE with another certificate than its record: %+v, %v", test, err)
 	}
-	if err := s.admin.RemoveCA(t.Context(), "hospital"); !errors.Is(err, ErrUsage) {
+	if err := s.admin.RemoveCA(t.Context(), "hospital"); !errors.Is(err, config.ErrUsage) {
 		t.Errorf("a CA in use is removed: %v", err)
 	}
 }
 
 // Nobody but people renews what a node shows to callers, and the CAs of AEs: the doctor says when one is about to end.
 func TestF60DoctorTellsWhichCertificatesEnd(t *testing.T) {
-	s := newSecuredNode(t, func(*Config) {})
-	found := map[string]Health{}
+	s := newSecuredNode(t, func(*config.Config) {})
+	found := map[string]health.Health{}
 	for _, f := range s.Health().Doctor(t.Context()).Findings {
 		found[f.Check] = f.Health
 	}
 	for _, check := range []string{"dimse.tls.cert", "CA hospital"} { // for an hour
-		if found[check] != HealthBad {
-			t.Errorf("%s: %q, want %q", check, found[check], HealthBad)
+		if found[check] != health.HealthBad {
+			t.Errorf("%s: %q, want %q", check, found[check], health.HealthBad)
 		}
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/node/nodetest"
 )
 
@@ -87,10 +88,10 @@ func refusesUnread(ctx context.Context, m *nodetest.Node) error {
 	}
 	body := &untouched{Reader: *bytes.NewReader(data)}
 	n := m.Node()
-	_, err = n.Archive().Put(ctx, dicomsvc.PutRequest{
+	_, err = n.Archive().Put(ctx, ingest.PutRequest{
 		Principal: crashPrincipal, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body,
 	})
-	if !errors.Is(err, dicomsvc.ErrFull) || body.reads > 0 {
+	if !errors.Is(err, status.ErrFull) || body.reads > 0 {
 		return fmt.Errorf("%s, full: %v after %d reads", m.Name, err, body.reads)
 	}
 	if n.Ready() == nil {

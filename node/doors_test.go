@@ -11,6 +11,8 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // associate opens an association over a connection.
@@ -26,7 +28,7 @@ func associate(t *testing.T, conn net.Conn, title string) (*dimse.Client, error)
 // title of one without its certificate gets none.
 func TestReserveIsForWhoProvesHimself(t *testing.T) {
 	yes := true
-	s := newSecuredNode(t, func(c *Config) { c.Promiscuous, c.DIMSE.AssociationsMax = &yes, 20 })
+	s := newSecuredNode(t, func(c *config.Config) { c.Promiscuous, c.DIMSE.AssociationsMax = &yes, 20 })
 	dial := func(name string) net.Conn {
 		conn, err := tls.Dial("tcp", s.servers.TLSAddresses()[0], &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA(name)}})
 		if err != nil {
@@ -64,8 +66,8 @@ func TestReserveIsForWhoProvesHimself(t *testing.T) {
 // TestCallersBehindAProxy: an AE that is registered for its own address is let in through a configured proxy, in plain and over TLS, and is elsewhere for
 // this node where nobody says otherwise.
 func TestCallersBehindAProxy(t *testing.T) {
-	s := newSecuredNode(t, func(c *Config) { c.Proxies = []string{"127.0.0.2"} })
-	if _, err := s.admin.AddAE(t.Context(), AEAdd{AE: AE{Title: "US1", From: []string{"192.0.2.7"}}}); err != nil {
+	s := newSecuredNode(t, func(c *config.Config) { c.Proxies = []string{"127.0.0.2"} })
+	if _, err := s.admin.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "US1", From: []string{"192.0.2.7"}}}); err != nil {
 		t.Fatal(err)
 	}
 	dial := func(from string, to string, header []byte) net.Conn {

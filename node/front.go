@@ -4,12 +4,13 @@ import (
 	"fmt"
 
 	"osteon/node/auth"
+	"osteon/node/config"
 	"osteon/node/listen"
 	"osteon/raft/catalog"
 )
 
 // registryConfig picks the settings that say who may call.
-func registryConfig(cfg Config, env Env, cat *catalog.Catalog) auth.RegistryConfig {
+func registryConfig(cfg config.Config, env config.Env, cat *catalog.Catalog) auth.RegistryConfig {
 	return auth.RegistryConfig{
 		Catalog: cat, AEs: cfg.AEs, Tokens: cfg.HTTP.Tokens, Promiscuous: cfg.AllowsUnknownAEs(), LaxTitles: cfg.DIMSE.LaxTitles,
 		Now: env.Now, Log: env.Log,

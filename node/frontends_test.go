@@ -16,16 +16,18 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // TestIssuerOfTheSite: a patient ID that comes without an issuer, over DIMSE or HTTP, is the site's, unless its AE has an issuer of its own.
 func TestIssuerOfTheSite(t *testing.T) {
-	n, _ := registryNode(t, func(c *Config) { c.Issuer, c.AEs = "HOSPITAL", []AE{{Title: "LAB1", Issuer: "LAB"}} })
+	n, _ := registryNode(t, func(c *config.Config) { c.Issuer, c.AEs = "HOSPITAL", []config.AE{{Title: "LAB1", Issuer: "LAB"}} })
 	encoded := func(study string) []byte {
 		d := object(1)
 		d.SetStrings(dicom.StudyInstanceUID, study)
@@ -84,7 +86,7 @@ func TestIssuerOfTheSite(t *testing.T) {
 
 // TestTimezoneOfTheSite: times that were sent without an offset from UTC are those of the site, unless the node has a time zone of its own.
 func TestTimezoneOfTheSite(t *testing.T) {
-	n, admin := registryNode(t, func(*Config) {})
+	n, client := registryNode(t, func(*config.Config) {})
 	d := object(1)
 	d.SetStrings(dicom.StudyDate, "20260102")
 	d.SetStrings(dicom.StudyTime, "120000")
@@ -92,7 +94,7 @@ func TestTimezoneOfTheSite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.Archive().Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data)}); err != nil {
+	if _, err := n.Archive().Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data)}); err != nil {
 		t.Fatal(err)
 	}
 	want := func(what, hour string) {
@@ -108,20 +110,20 @@ func TestTimezoneOfTheSite(t *testing.T) {
 		}
 	}
 	want("no time zone", "12")
-	if s, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, "Europe/Berlin"); err != nil || s.Timezone != "Europe/Berlin" || s.Site != n.member.Self().Site {
+	if s, err := client.SetSiteTimezone(t.Context(), n.member.Self().Site, "Europe/Berlin"); err != nil || s.Timezone != "Europe/Berlin" || s.Site != n.member.Self().Site {
 		t.Fatalf("got %+v, %v", s, err)
 	}
 	want("that of the site", "11")
 	n.cfg.Search.Timezone = "Asia/Tokyo"
 	want("its own", "03")
 	n.cfg.Search.Timezone = ""
-	if _, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, "Berlin"); !errors.Is(err, ErrUsage) {
+	if _, err := client.SetSiteTimezone(t.Context(), n.member.Self().Site, "Berlin"); !errors.Is(err, config.ErrUsage) {
 		t.Errorf("a city for a time zone: %v", err)
 	}
-	if _, err := admin.SetSiteTimezone(t.Context(), "nowhere", "Europe/Berlin"); !errors.Is(err, ErrNotFound) {
+	if _, err := client.SetSiteTimezone(t.Context(), "nowhere", "Europe/Berlin"); !errors.Is(err, config.ErrNotFound) {
 		t.Errorf("a site that is not there: %v", err)
 	}
-	if _, err := admin.SetSiteTimezone(t.Context(), n.member.Self().Site, ""); err != nil {
+	if _, err := client.SetSiteTimezone(t.Context(), n.member.Self().Site, ""); err != nil {
 		t.Fatal(err)
 	}
 	want("taken away", "12")
@@ -160,10 +162,10 @@ var registered = regexp.MustCompile(`"(GET|POST|PUT|DELETE) (/[^"]*)"|mux\.Handl
 // DICOMweb service says of itself, and for the rest every pattern in the sources of this package.
 func TestB01EveryRouteAsksForAToken(t *testing.T) {
 	yes := true
-	n, admin := registryNode(t, func(c *Config) { c.HTTP.Auth = &yes })
+	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth = &yes })
 	tokens := map[string]string{}
 	for _, role := range []string{"read", "store", "admin"} {
-		made, err := admin.CreateHTTPToken(t.Context(), HTTPTokenRequest{Name: role, Roles: []string{role}})
+		made, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: role, Roles: []string{role}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -269,7 +271,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 
 // TestLongPollIsAnswered: a request for changes waits where there are none, and has the next one when it comes.
 func TestLongPollIsAnswered(t *testing.T) {
-	n, _ := registryNode(t, func(*Config) {})
+	n, _ := registryNode(t, func(*config.Config) {})
 	waits := make(chan struct{})
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { close(waits) }})
 	request, err := http.NewRequestWithContext(ctx, "GET", "http://"+n.servers.HTTPAddress()+"/changes?since=0&wait=60", nil)

@@ -18,6 +18,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
+
+	"osteon/node/config"
 )
 
 // quicFixes are the floods and frames that only quic-go itself can meet, since no client of its own can send them, and the version that met each.
@@ -57,7 +59,7 @@ func TestF49QUICHasItsFixes(t *testing.T) {
 // TestF49HTTP3Abuse: heads and trailers of requests that a few bytes make large, requests that are reset as soon as they are sent, more streams than
 // allowed, and a connection that tries one way after the other are refused or cost nothing that stays; others are served meanwhile and afterwards.
 func TestF49HTTP3Abuse(t *testing.T) {
-	n, trust := webNode(t, func(*Config) {})
+	n, trust := webNode(t, func(*config.Config) {})
 	address := n.servers.HTTPAddress()
 	neighbour := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}, Timeout: testPatience}
 	served := func(when string) {

@@ -13,13 +13,14 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
 
+	"osteon/node/config"
 	"osteon/node/listen"
 )
 
 // TestF49HTTPVersions: HTTP/1.1, 2 and 3 are served on one port over TLS, the third is announced by the others, takes places of the same limits and
 // asks for the same tokens; what is open does not hold up the end.
 func TestF49HTTPVersions(t *testing.T) {
-	n, trust := webNode(t, func(c *Config) { c.HTTP.ConnectionsPerHost = 3 })
+	n, trust := webNode(t, func(c *config.Config) { c.HTTP.ConnectionsPerHost = 3 })
 	if err := put(n.Node, 1); err != nil {
 		t.Fatal(err)
 	}

@@ -16,18 +16,19 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"osteon/node/auth/authtest"
+	"osteon/node/config"
 )
 
 // webToken opens everything that a webNode serves.
 const webToken = "0123456789abcdef"
 
 // webNode is a running node that serves HTTP over TLS, and what its clients trust.
-func webNode(t *testing.T, change func(*Config)) (*running, *tls.Config) {
+func webNode(t *testing.T, change func(*config.Config)) (*running, *tls.Config) {
 	t.Helper()
 	ca, dir := authtest.NewCA(t, "hospital"), t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	authtest.WritePair(t, ca.Issue(func(*x509.Certificate) {}), cert, key)
-	n, _ := registryNode(t, func(c *Config) {
+	n, _ := registryNode(t, func(c *config.Config) {
 		c.HTTP.TLSCert, c.HTTP.TLSKey, c.HTTP.Tokens = cert, key, []string{webToken}
 		change(c)
 	})
@@ -78,7 +79,7 @@ func (c *h2) head(path string, more ...string) []byte {
 // TestF48HTTP2Abuse: a client that resets each request as soon as it is sent, and one that never ends the head of its request, are cut off or cost
 // nothing that stays; others are served meanwhile and afterwards.
 func TestF48HTTP2Abuse(t *testing.T) {
-	n, trust := webNode(t, func(*Config) {})
+	n, trust := webNode(t, func(*config.Config) {})
 	neighbour := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}, Timeout: testPatience}
 	served := func(when string) {
 		t.Helper()

@@ -10,13 +10,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"osteon/node/config"
 )
 
 // The head of a request may have httpHeaderBytesMax bytes, and the 4096 that net/http reads ahead; one byte more is refused by 431.
 func TestBudgetHTTPHeaderBytes(t *testing.T) {
 	const httpHeaderBytesMax, readAhead = 64 << 10, 4096
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "a1"))
-	if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	n := startNode(t, cfg)

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
 	"osteon/node/keys"
 	"osteon/node/member"
 )
@@ -34,13 +35,13 @@ type InitResult struct {
 	RecoveryKey     string `json:"recovery_key,omitempty"`
 	RecoveryKeyNote string `json:"recovery_key_note,omitempty"`
 	// Restored is set where there was a backup.
-	Restored *Restored `json:"restored,omitempty"`
+	Restored *keys.Restored `json:"restored,omitempty"`
 }
 
 // Init creates a ring in cfg.Dir, which must hold no node. It makes the ring ID, the root key, the
 // vault and the CA, with this node as the only voter. It leaves nothing running. Errors:
 // config.ErrUsage for a bad name or backup, member.ErrNodeExists.
-func Init(ctx context.Context, cfg Config, env Env, req InitRequest) (InitResult, error) {
+func Init(ctx context.Context, cfg config.Config, env config.Env, req InitRequest) (InitResult, error) {
 	env = env.Filled()
 	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})
 	self, err := member.Create(ctx, cfg, env, member.CreateRequest{RingName: req.RingName, NodeName: req.NodeName, Site: req.Site, Seed: from})

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/repair"
 	"osteon/node/member"
 )
 
@@ -16,7 +16,7 @@ func TestOthersTellTheirRepair(t *testing.T) {
 	defer cancel()
 	told := 0
 	a.member.Gatherer().AskLive(ctx, member.Request{Repair: true}, func(answer []byte) {
-		var s dicomsvc.RepairStatus
+		var s repair.Status
 		if err := json.Unmarshal(answer, &s); err != nil {
 			t.Errorf("%.60q: %v", answer, err)
 		}

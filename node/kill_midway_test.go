@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/node/nodetest"
 )
 
@@ -60,7 +61,7 @@ func (w *crashWorld) killMidway(ctx context.Context) error {
 		return err
 	}
 	body := &fatalBody{Reader: bytes.NewReader(data), left: w.rng.IntN(len(data)), die: func() { w.crash(receiver) }}
-	_, _ = receiver.Node().Archive().Put(ctx, dicomsvc.PutRequest{ // nobody hears what a dead node says
+	_, _ = receiver.Node().Archive().Put(ctx, ingest.PutRequest{ // nobody hears what a dead node says
 		Principal: crashPrincipal, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body,
 	})
 	if body.die != nil {
@@ -74,7 +75,7 @@ func (w *crashWorld) killMidway(ctx context.Context) error {
 		return err
 	}
 	for _, m := range w.nodes {
-		if _, err := read(ctx, m.Node(), uid); !errors.Is(err, dicomsvc.ErrNotFound) {
+		if _, err := read(ctx, m.Node(), uid); !errors.Is(err, status.ErrNotFound) {
 			return fmt.Errorf("%s: read what was cut: %v", m.Name, err)
 		}
 	}

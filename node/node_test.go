@@ -14,17 +14,20 @@ import (
 
 	"go.uber.org/goleak"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/catalog"
 )
 
 const testPatience = 60 * time.Second
 
 // testConfig is a node of its own directory on ports that are free now.
-func testConfig(t *testing.T, dir string) Config {
+func testConfig(t *testing.T, dir string) config.Config {
 	t.Helper()
-	cfg := Config{Dir: dir}
+	cfg := config.Config{Dir: dir}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen = "127.0.0.1:0", "127.0.0.1:0"
 	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -46,10 +49,10 @@ type running struct {
 	ended chan error
 }
 
-func startNode(t *testing.T, cfg Config) *running {
+func startNode(t *testing.T, cfg config.Config) *running {
 	t.Helper()
 	ahead := new(atomic.Int64)
-	n, err := Open(cfg, Env{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
+	n, err := Open(cfg, config.Env{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,8 +102,8 @@ func put(n *Node, number int) error {
 	if err != nil {
 		return err
 	}
-	_, err = n.Archive().Put(context.Background(), dicomsvc.PutRequest{
-		Principal:         dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"},
+	_, err = n.Archive().Put(context.Background(), ingest.PutRequest{
+		Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"},
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data),
 	})
 	return err
@@ -113,7 +116,7 @@ func TestServeLeavesNothing(t *testing.T) {
 	defer cancel()
 	root := t.TempDir()
 	first := testConfig(t, filepath.Join(root, "a1"))
-	if _, err := Init(ctx, first, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+	if _, err := Init(ctx, first, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a := startNode(t, first)
@@ -123,7 +126,7 @@ func TestServeLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := testConfig(t, filepath.Join(root, "b1"))
-	if _, err := Join(ctx, second, Env{}, JoinRequest{Token: token, NodeName: "b1"}); err != nil {
+	if _, err := member.Join(ctx, second, config.Env{}, member.JoinRequest{Token: token, NodeName: "b1"}); err != nil {
 		t.Fatal(err)
 	}
 	b := startNode(t, second)
@@ -161,21 +164,21 @@ func TestOpenRefusals(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	dir := t.TempDir()
 	cfg := testConfig(t, dir)
-	if _, err := Open(cfg, Env{}); !errors.Is(err, ErrNoNode) {
+	if _, err := Open(cfg, config.Env{}); !errors.Is(err, member.ErrNoNode) {
 		t.Errorf("open of an empty directory: %v, want ErrNoNode", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("open left %v in an empty directory (%v)", left, err)
 	}
-	if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); !errors.Is(err, ErrNodeExists) {
+	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); !errors.Is(err, member.ErrNodeExists) {
 		t.Errorf("init again: %v, want ErrNodeExists", err)
 	}
 	moved := cfg
 	moved.Link.Advertise = "127.0.0.1:9"
-	if _, err := Open(moved, Env{}); !errors.Is(err, ErrUsage) {
+	if _, err := Open(moved, config.Env{}); !errors.Is(err, config.ErrUsage) {
 		t.Errorf("open with another link address: %v, want ErrUsage", err)
 	}
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -185,16 +188,16 @@ func TestOpenRefusals(t *testing.T) {
 	defer taken.Close()
 	busy := cfg
 	busy.DIMSE.Listen = taken.Addr().String()
-	if _, err := Open(busy, Env{}); err == nil {
+	if _, err := Open(busy, config.Env{}); err == nil {
 		t.Error("open on a port that is taken: no error")
 	}
 	if err := os.Rename(filepath.Join(dir, "node"), filepath.Join(dir, "elsewhere")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(cfg, Env{}); !errors.Is(err, ErrNoNode) {
+	if _, err := Open(cfg, config.Env{}); !errors.Is(err, member.ErrNoNode) {
 		t.Errorf("open without the node's file: %v, want ErrNoNode", err)
 	}
-	if _, err := Init(t.Context(), cfg, Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); !errors.Is(err, ErrNodeExists) {
+	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); !errors.Is(err, member.ErrNodeExists) {
 		t.Errorf("init over the remains of a node: %v, want ErrNodeExists", err)
 	}
 }
@@ -202,15 +205,15 @@ func TestOpenRefusals(t *testing.T) {
 // TestB03FreshNodeListensOnLoopbackOnly: a node of which only the directory was set opens no socket that another machine reaches. What it takes to
 // open one is in the tests beside this one.
 func TestB03FreshNodeListensOnLoopbackOnly(t *testing.T) {
-	cfg := Config{Dir: filepath.Join(t.TempDir(), "a1")}
+	cfg := config.Config{Dir: filepath.Join(t.TempDir(), "a1")}
 	cfg.Fill()
-	system := Env{}.Filled()
+	system := config.Env{}.Filled()
 	var asked []string
 	note := func(address string) string {
 		asked = append(asked, address)
 		return "127.0.0.1:0" // the ports may be taken here
 	}
-	env := Env{
+	env := config.Env{
 		Listen: func(network, address string) (net.Listener, error) {
 			if network == "unix" {
 				return system.Listen(network, address)
@@ -235,7 +238,7 @@ func TestB03FreshNodeListensOnLoopbackOnly(t *testing.T) {
 		t.Errorf("it listens at %v", asked)
 	}
 	for _, address := range asked {
-		if !loopback(address) {
+		if !config.IsLoopback(address) {
 			t.Errorf("it listens at %s", address)
 		}
 	}

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure"
 	"osteon/node/auth"
+	"osteon/node/config"
 	"osteon/node/disks"
 	"osteon/node/keys"
 	"osteon/node/member"
@@ -16,9 +17,9 @@ import (
 
 // Open opens the node that cfg.Dir holds and binds its ports. The ports answer once Serve is
 // called. Errors: those of member.Open.
-func Open(cfg Config, env Env) (n *Node, err error) {
+func Open(cfg config.Config, env config.Env) (n *Node, err error) {
 	for range opensMax {
-		if n, err = open(cfg, env); !errors.Is(err, ErrReopen) {
+		if n, err = open(cfg, env); !errors.Is(err, member.ErrReopen) {
 			break
 		}
 	}
@@ -28,7 +29,7 @@ func Open(cfg Config, env Env) (n *Node, err error) {
 // opensMax bounds how often one Open tries, each time without one more damaged part.
 const opensMax = 3
 
-func open(cfg Config, env Env) (*Node, error) {
+func open(cfg config.Config, env config.Env) (*Node, error) {
 	cfg.Fill()
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
@@ -65,7 +66,7 @@ func (n *Node) newKeeper() *keys.Keeper {
 		RenewJournal: func(ctx context.Context, before uint32) (int, error) {
 			return n.archive.Backlog().RenewJournal(ctx, before)
 		},
-		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error) {
+		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error) {
 			return n.archive.Offsite().Remains(ctx, studies)
 		},
 		Store: func() *erasure.Store { return n.archive.Store() },

@@ -11,6 +11,7 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/node/config"
 	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -25,7 +26,7 @@ type Remains struct {
 
 // OpenRemains opens the directory of a node that no process serves. As at a start of the node, files in it change: work on a copy where
 // they must not. The caller closes it. Errors: ErrNoNode, and others that say which part cannot be opened.
-func OpenRemains(dir string, env Env) (r *Remains, err error) {
+func OpenRemains(dir string, env config.Env) (r *Remains, err error) {
 	env = env.Filled()
 	m, err := member.OpenOffline(dir, env)
 	if err != nil {

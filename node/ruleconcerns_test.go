@@ -7,15 +7,17 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/erasure/place"
+	"osteon/node/config"
 	"osteon/node/health"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Rules that an older release stored as they were typed are reported until they are set again.
 func TestRulesThatMatchNothingAreReported(t *testing.T) {
-	n, admin := registryNode(t, func(*Config) {})
+	n, client := registryNode(t, func(*config.Config) {})
 	ctx := t.Context()
 	check := func(err error) {
 		t.Helper()
@@ -33,13 +35,13 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 		check(err)
 		check(n.member.Do(ctx, n.member.System(), catalog.PutSetting{Key: key, Value: value}))
 	}
-	for _, r := range []dicomsvc.RetentionRule{
+	for _, r := range []curate.RetentionRule{
 		{Name: "list", Modality: "MG,CT", Years: 30}, {Name: "space", Modality: " MG", Years: 30}, {Name: "word", Modality: "BRUST", Years: 30},
 		{Name: "fine", Modality: "mg", Years: 30}, {Name: "de-images", Years: 10},
 	} {
 		store(catalog.SettingRetention+r.Name, r)
 	}
-	for _, r := range []dicomsvc.SurviveRule{{Modality: "MG,CT"}, {AE: "CT1 "}, {Modality: "Röntgen"}, {Modality: "mr"}} {
+	for _, r := range []setting.SurviveRule{{Modality: "MG,CT"}, {AE: "CT1 "}, {Modality: "Röntgen"}, {Modality: "mr"}} {
 		r.Survive = place.SurviveNone
 		store("ring/survive/"+r.Modality+`\`+r.AE+`\`, r)
 	}
@@ -54,10 +56,10 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 	}
 
 	for name, modality := range map[string]string{"list": "MG,CT", "space": " MG", "word": "mg", "de-NM": "NM"} {
-		check(admin.SetRetention(ctx, dicomsvc.RetentionRule{Name: name, Modality: modality, Years: 30}))
+		check(client.SetRetention(ctx, curate.RetentionRule{Name: name, Modality: modality, Years: 30}))
 	}
-	for _, r := range []dicomsvc.SurviveRule{{Modality: "MG,CT", Survive: place.SurviveNone}, {AE: "CT1"}, {Modality: "Röntgen"}} {
-		_, err := admin.SetSurvive(ctx, r)
+	for _, r := range []setting.SurviveRule{{Modality: "MG,CT", Survive: place.SurviveNone}, {AE: "CT1"}, {Modality: "Röntgen"}} {
+		_, err := client.SetSurvive(ctx, r)
 		check(err)
 	}
 	if found := ruleFindings(); len(found) != 0 {

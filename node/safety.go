@@ -5,12 +5,14 @@ import (
 	"iter"
 	"slices"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/place"
 	"osteon/node/auth"
 	"osteon/node/disks"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // openSafety makes the jobs that the archive needs while it opens. They reach the archive through
@@ -21,7 +23,7 @@ func (n *Node) openSafety() {
 		Registered: func(title string) bool {
 			return slices.ContainsFunc(n.registry.Entries(), func(ae auth.Entry) bool { return ae.Title == title })
 		},
-		Count: func(ctx context.Context, by catalog.Principal, rule dicomsvc.SurviveRule, others []dicomsvc.SurviveRule) (dicomsvc.SurviveCount, error) {
+		Count: func(ctx context.Context, by catalog.Principal, rule setting.SurviveRule, others []setting.SurviveRule) (curate.SurviveCount, error) {
 			return n.archive.CountSurvive(ctx, by, rule, others)
 		},
 	})
@@ -37,7 +39,7 @@ func (n *Node) openSafety() {
 	})
 	n.driller = safety.NewDriller(safety.DrillerConfig{
 		Member: n.member, Schedule: n.cfg.Drill,
-		ReadWithout: func(ctx context.Context, study string, away func(place.NodeID) bool) (dicomsvc.Survivors, error) {
+		ReadWithout: func(ctx context.Context, study string, away func(place.NodeID) bool) (retrieve.Survivors, error) {
 			return n.archive.Source().ReadWithout(ctx, study, away)
 		},
 	})

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/ring"
 )
 
@@ -15,13 +17,13 @@ const reopenPause = time.Second
 
 // Run opens the node that cfg.Dir holds and serves it until ctx ends. It opens the node again
 // whenever Serve returns member.ErrReopen, and returns any other error.
-func Run(ctx context.Context, cfg Config, env Env) error {
+func Run(ctx context.Context, cfg config.Config, env config.Env) error {
 	for {
 		n, err := Open(cfg, env)
 		if err != nil {
 			return err
 		}
-		if err = n.Serve(ctx); !errors.Is(err, ErrReopen) || ctx.Err() != nil {
+		if err = n.Serve(ctx); !errors.Is(err, member.ErrReopen) || ctx.Err() != nil {
 			return err
 		}
 		select {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"osteon/erasure/place"
+	"osteon/node/config"
 )
 
 // ringOf returns sites x nodes live data nodes; their IDs begin with site and number.
@@ -35,7 +36,7 @@ func votersOf(nodes []place.Node, names ...string) map[place.NodeID]bool {
 
 // Nothing is committed without a quorum, so nobody is told that commitment survives what the quorum does not.
 func TestCommitmentEndsWithTheQuorum(t *testing.T) {
-	n, _ := registryNode(t, func(*Config) {})
+	n, _ := registryNode(t, func(*config.Config) {})
 	nodes := ringOf(3, 2)
 	for want, voters := range map[place.Survive][]string{
 		place.SurviveSite: {"a1", "a2", "b1", "b2", "c1"}, place.SurviveNone: {"a1"}, place.SurviveLost: {},

@@ -17,11 +17,14 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/admin"
 	"osteon/node/auth"
 	"osteon/node/auth/authtest"
+	"osteon/node/config"
+	"osteon/raft/catalog"
 )
 
 // TestUserIdentities: a passcode is a token of the ring, a JSON Web Token has to be signed by a configured key for this archive and now; what cannot be
@@ -37,10 +40,10 @@ func TestUserIdentities(t *testing.T) {
 	if err := os.WriteFile(keys, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n, admin := registryNode(t, func(c *Config) {
-		c.DIMSE.Users = UserIdentityConfig{JWTKeys: keys, JWTIssuer: "https://idp", JWTAudience: "osteon"}
+	n, client := registryNode(t, func(c *config.Config) {
+		c.DIMSE.Users = config.UserIdentityConfig{JWTKeys: keys, JWTIssuer: "https://idp", JWTAudience: "osteon"}
 	})
-	made, err := admin.CreateHTTPToken(t.Context(), HTTPTokenRequest{Name: "reader", Roles: []string{"read"}})
+	made, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "reader", Roles: []string{"read"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +97,7 @@ func TestUserIdentities(t *testing.T) {
 			t.Errorf("%s: user %q, %v; want %q, %q", tt.name, user, err, tt.user, tt.says)
 		}
 	}
-	ignoring, err := auth.NewUsers(n.registry, UserIdentityConfig{Ignore: true})
+	ignoring, err := auth.NewUsers(n.registry, config.UserIdentityConfig{Ignore: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,14 +106,14 @@ func TestUserIdentities(t *testing.T) {
 			t.Errorf("type %d, to be ignored: %v", kind, err)
 		}
 	}
-	may := func(user string, act dicomsvc.Action) bool {
-		return n.registry.Allow(dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "CT1", User: user}, act)
+	may := func(user string, act access.Action) bool {
+		return n.registry.Allow(catalog.Principal{Kind: catalog.PrincipalAE, Name: "CT1", User: user}, act)
 	}
-	if !may("", dicomsvc.ActionStore) || !may("jwt:jane", dicomsvc.ActionStore) || !may("reader", dicomsvc.ActionQuery) || may("reader", dicomsvc.ActionStore) {
+	if !may("", access.Store) || !may("jwt:jane", access.Store) || !may("reader", access.Query) || may("reader", access.Store) {
 		t.Error("a user may not do what his token and his AE may")
 	}
-	south := HTTPTokenRequest{Name: "south", Roles: []string{"read"}, View: []string{"InstitutionName=SOUTH*"}}
-	if token, err := admin.CreateHTTPToken(t.Context(), south); err != nil || !slices.Equal(token.View, south.View) {
+	south := admin.HTTPTokenRequest{Name: "south", Roles: []string{"read"}, View: []string{"InstitutionName=SOUTH*"}}
+	if token, err := client.CreateHTTPToken(t.Context(), south); err != nil || !slices.Equal(token.View, south.View) {
 		t.Errorf("a token with a view: %+v, %v", token.HTTPToken, err)
 	}
 	for token, want := range map[string]struct {
@@ -121,13 +124,13 @@ func TestUserIdentities(t *testing.T) {
 			t.Errorf("the view of %s: %v, known %v; want %+v", token, keys, known, want)
 		}
 	}
-	if !may("south", dicomsvc.ActionQuery) || may("south", dicomsvc.ActionWorklist) {
+	if !may("south", access.Query) || may("south", access.Worklist) {
 		t.Error("who sees some studies only finds them, and no worklists")
 	}
-	if _, err := admin.CreateHTTPToken(t.Context(), HTTPTokenRequest{Name: "both", Roles: []string{"admin"}, View: south.View}); !errors.Is(err, ErrUsage) {
+	if _, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "both", Roles: []string{"admin"}, View: south.View}); !errors.Is(err, config.ErrUsage) {
 		t.Errorf("an admin with a view: %v", err)
 	}
-	if err := admin.RevokeHTTPToken(t.Context(), "reader"); err != nil || may("reader", dicomsvc.ActionQuery) {
+	if err := client.RevokeHTTPToken(t.Context(), "reader"); err != nil || may("reader", access.Query) {
 		t.Errorf("revoked, and the user goes on: %v", err)
 	}
 }
@@ -138,7 +141,7 @@ func TestKerberosTicketWithAddressesIsForThoseCallers(t *testing.T) {
 	if err := os.WriteFile(path, keys, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n, _ := registryNode(t, func(c *Config) { c.DIMSE.Users.KerberosKeytab = path })
+	n, _ := registryNode(t, func(c *config.Config) { c.DIMSE.Users.KerberosKeytab = path })
 	for address, accepted := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false} {
 		_, request := authtest.KerberosRequest(t, "secret", net.ParseIP("2001:db8::1"), net.ParseIP(address))
 		conn, err := net.Dial("tcp", n.servers.DIMSEAddress())

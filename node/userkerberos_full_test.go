@@ -19,6 +19,8 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // kdc runs MIT's Kerberos server for a realm with the user jane and the service dicom/a1, until the end of the test. It returns the keytab of the
@@ -114,8 +116,8 @@ print(context.complete, flush=True)
 // Behaviour 15.
 func TestUserOfKerberos(t *testing.T) {
 	keytab, env := kdc(t)
-	n, admin := registryNode(t, func(c *Config) { c.DIMSE.Users.KerberosKeytab = keytab })
-	if _, err := admin.AddAE(t.Context(), AEAdd{AE: AE{Title: "WARD", UserRequired: true}}); err != nil {
+	n, client := registryNode(t, func(c *config.Config) { c.DIMSE.Users.KerberosKeytab = keytab })
+	if _, err := client.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "WARD", UserRequired: true}}); err != nil {
 		t.Fatal(err)
 	}
 	call := func(id *dul.UserIdentity) ([]byte, error) {

@@ -17,7 +17,8 @@ import (
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/textfile"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type aeCmd struct {
@@ -49,11 +50,11 @@ func (c aeAddCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	ae, err := admin.AddAE(ctx, add)
+	ae, err := client.AddAE(ctx, add)
 	if err != nil {
 		return err
 	}
@@ -63,8 +64,8 @@ func (c aeAddCmd) Run(ctx context.Context, g *Globals) error {
 // anywhere as the value of --from binds a title to no address.
 const anywhere = "any"
 
-func (c aeAddCmd) request() (node.AEAdd, error) {
-	add := node.AEAdd{Replace: c.Replace, AE: node.AE{
+func (c aeAddCmd) request() (admin.AEAdd, error) {
+	add := admin.AEAdd{Replace: c.Replace, AE: config.AE{
 		Title: c.Title, From: c.From, Services: c.Allow, Aliases: c.Alias, Issuer: c.Issuer, Commitment: c.Commitment,
 	}}
 	if err := c.aeMoreFlags.apply(&add.AE); err != nil {
@@ -88,7 +89,7 @@ func (c aeAddCmd) request() (node.AEAdd, error) {
 	return add, nil
 }
 
-func printAE(w io.Writer, ae node.ListedAE) {
+func printAE(w io.Writer, ae admin.ListedAE) {
 	t := newTable(w)
 	defer t.flush()
 	addresses := "none: nothing can be sent to it"
@@ -110,18 +111,18 @@ func printAE(w io.Writer, ae node.ListedAE) {
 	t.row("recorded in", sourceText(ae))
 }
 
-func fromText(ae node.AE) string {
+func fromText(ae config.AE) string {
 	if len(ae.From) == 0 {
 		return "anywhere"
 	}
 	return strings.Join(ae.From, ", ")
 }
 
-func sourceText(ae node.ListedAE) string {
+func sourceText(ae admin.ListedAE) string {
 	switch {
 	case ae.Shadowed:
 		return "this node's configuration; the ring's record counts instead"
-	case ae.Source == node.SourceFile:
+	case ae.Source == admin.SourceFile:
 		return "this node's configuration"
 	}
 	return "the ring"
@@ -131,8 +132,8 @@ type aeShowCmd struct {
 	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
-func (c aeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	ae, err := admin.AE(ctx, c.Title)
+func (c aeShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	ae, err := client.AE(ctx, c.Title)
 	if err != nil {
 		return err
 	}
@@ -143,8 +144,8 @@ type aeRemoveCmd struct {
 	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
-func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.RemoveAE(ctx, c.Title); err != nil {
+func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.RemoveAE(ctx, c.Title); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"title": c.Title, "state": "removed"}, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Title) })
@@ -159,18 +160,18 @@ func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Since < 0 {
 		return fmt.Errorf("%w: --since %s is negative", term.ErrUsage, c.Since)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	l, err := admin.AELog(ctx, c.Since, c.AE)
+	l, err := client.AELog(ctx, c.Since, c.AE)
 	if err != nil {
 		return err
 	}
 	return g.print(l, func(w io.Writer) { printAELog(w, l) })
 }
 
-func printAELog(w io.Writer, l node.AELog) {
+func printAELog(w io.Writer, l admin.AELog) {
 	for _, e := range l.Events {
 		printRefusal(w, e)
 	}
@@ -203,8 +204,8 @@ func printRefusal(w io.Writer, e refusal.Event) {
 
 type aeListCmd struct{}
 
-func (aeListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.AEs(ctx)
+func (aeListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.AEs(ctx)
 	if err != nil {
 		return err
 	}
@@ -223,8 +224,8 @@ type aeTestCmd struct {
 
 var errAE = errors.New("the AE did not answer as it should")
 
-func (c aeTestCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	t, err := admin.TestAE(ctx, c.Title)
+func (c aeTestCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	t, err := client.TestAE(ctx, c.Title)
 	if err != nil {
 		return err
 	}
@@ -243,8 +244,8 @@ func (c aeTestCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 
 type aeOwedCmd struct{}
 
-func (aeOwedCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Owed(ctx)
+func (aeOwedCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Owed(ctx)
 	if err != nil {
 		return err
 	}
@@ -279,7 +280,7 @@ type aeMoreFlags struct {
 	CertificateName []string `help:"DNS name, IP address or Common Name that a certificate from --ca must contain. Default: any name." placeholder:"NAME"`
 }
 
-func (f aeMoreFlags) apply(ae *node.AE) error {
+func (f aeMoreFlags) apply(ae *config.AE) error {
 	ae.CommitmentTitle, ae.Notices, ae.Ack, ae.Degraded, ae.CharacterSet = f.CommitmentTitle, f.Notify, f.Ack, f.Degraded, f.CharacterSet
 	ae.UserRequired = f.UserRequired
 	for _, key := range f.View {
@@ -288,7 +289,7 @@ func (f aeMoreFlags) apply(ae *node.AE) error {
 	if !f.TLSRequired && !f.TLSDial && len(f.Certificate)+len(f.CA)+len(f.CertificateName) == 0 {
 		return nil
 	}
-	ae.TLS = &node.AETLS{Required: f.TLSRequired, Dial: f.TLSDial, CAs: f.CA, Names: f.CertificateName}
+	ae.TLS = &config.AETLS{Required: f.TLSRequired, Dial: f.TLSDial, CAs: f.CA, Names: f.CertificateName}
 	for _, c := range f.Certificate {
 		pin, err := fingerprint(c)
 		if err != nil {
@@ -300,7 +301,7 @@ func (f aeMoreFlags) apply(ae *node.AE) error {
 }
 
 // addKey puts ALIAS:KEYWORD=VALUE or KEYWORD=VALUE into the view of its alias.
-func addKey(views []node.AEView, key string) []node.AEView {
+func addKey(views []config.AEView, key string) []config.AEView {
 	keyword, value, _ := strings.Cut(key, "=")
 	alias, word, ofAlias := strings.Cut(keyword, ":")
 	if !ofAlias {
@@ -313,7 +314,7 @@ func addKey(views []node.AEView, key string) []node.AEView {
 			return views
 		}
 	}
-	return append(views, node.AEView{Alias: alias, Keys: []string{key}})
+	return append(views, config.AEView{Alias: alias, Keys: []string{key}})
 }
 
 // certificateBytesMax bounds a file with certificates.
@@ -352,7 +353,7 @@ func readCertificate(path string) ([]byte, error) {
 }
 
 // printMore shows the settings of an AE that few have.
-func printMore(w tableWriter, ae node.AE) {
+func printMore(w tableWriter, ae config.AE) {
 	lines := [][2]string{
 		{"commitment title", ae.CommitmentTitle}, {"is sent", strings.Join(ae.Notices, ", ")}, {"acknowledged when", ae.Ack},
 		{"without other sites", ae.Degraded}, {"character set", ae.CharacterSet},

@@ -18,7 +18,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // newConfigured is newServed with a configuration file.
@@ -138,7 +138,7 @@ aes:
 	var shown ran
 	r.eventually("every event is in ae log", func() bool {
 		shown = at("ae", "log", "--json")
-		var l node.AELog
+		var l admin.AELog
 		json.Unmarshal([]byte(shown.out), &l)
 		return len(l.Events) >= 11
 	})
@@ -148,7 +148,7 @@ aes:
 			t.Errorf("names a patient, an instance or holds an escape: %s", text)
 		}
 	}
-	var l node.AELog
+	var l admin.AELog
 	if err := json.Unmarshal([]byte(shown.out), &l); err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ aes:
 		step string
 	}{"OSTEON": {exitOK, ""}, "OTHER": {exitFailed, "associate"}, "GONE": {exitFailed, "connect"}, "NOBODY": {exitFailed, "registry"}, "CT1": {exitFailed, "registry"}} {
 		got := at("ae", "test", title, "--json")
-		var test node.AETest
+		var test admin.AETest
 		if err := json.Unmarshal([]byte(got.out), &test); err != nil || got.code != c.code || test.Step != c.step || test.OK != (c.step == "") || !test.OK && (test.Why == "" || test.Do == "") {
 			t.Errorf("ae test %s: exit code %d, %+v, %v; want %d at step %q", title, got.code, test, err, c.code, c.step)
 		}

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/remote"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // archiveKeys say which studies of another archive are meant.
@@ -62,17 +63,17 @@ func (k archiveKeys) isEmpty() bool {
 
 // studies lists the studies of one date or range of dates. It asks for each modality by itself,
 // because few archives match a list of modalities.
-func (k archiveKeys) studies(ctx context.Context, admin *node.Admin, title, date string, patients bool) (list []node.RemoteStudy, gaps []remote.Gap, err error) {
-	list, seen := []node.RemoteStudy{}, map[string]bool{}
+func (k archiveKeys) studies(ctx context.Context, client *admin.Client, title, date string, patients bool) (list []admin.RemoteStudy, gaps []remote.Gap, err error) {
+	list, seen := []admin.RemoteStudy{}, map[string]bool{}
 	for _, modality := range strings.Split(k.Modality, `\`) {
-		r := node.FindRequest{Patients: patients}
+		r := admin.FindRequest{Patients: patients}
 		for _, key := range [][2]string{{"PatientID", k.Patient}, {"AccessionNumber", k.Accession}, {"StudyDate", date}, {"ModalitiesInStudy", modality}} {
 			if key[1] != "" {
 				r.Keys = append(r.Keys, key[0]+"="+key[1])
 			}
 		}
 		r.Keys = append(r.Keys, k.Key...)
-		found, more, err := admin.StudiesAt(ctx, title, r)
+		found, more, err := client.StudiesAt(ctx, title, r)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -99,11 +100,11 @@ type aeFindCmd struct {
 	Patients bool `help:"Also show patient IDs and names."`
 }
 
-func (c aeFindCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c aeFindCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if err := c.clean(g.stderr); err != nil {
 		return err
 	}
-	list, gaps, err := c.studies(ctx, admin, c.Title, c.Date, c.Patients)
+	list, gaps, err := c.studies(ctx, client, c.Title, c.Date, c.Patients)
 	if err != nil {
 		return err
 	}
@@ -163,7 +164,7 @@ type fetching struct {
 	UnprovenLists []remote.Gap `json:"unproven_lists"`
 
 	g     *Globals
-	admin *node.Admin
+	admin *admin.Client
 	cmd   *aeFetchCmd
 	tries int
 	lost  int // in a row
@@ -173,7 +174,7 @@ type fetching struct {
 
 type failedInstance struct {
 	Study string `json:"study"`
-	dicomsvc.NotFetched
+	exchange.NotFetched
 }
 
 type lostStudy struct {
@@ -198,12 +199,12 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
 	f := &fetching{
-		g: g, admin: admin, cmd: &c, tries: 1, asked: map[string]bool{},
+		g: g, admin: client, cmd: &c, tries: 1, asked: map[string]bool{},
 		Failed: []failedInstance{}, Lost: []lostStudy{}, Empty: []string{}, Unproven: []lostStudy{}, UnprovenLists: []remote.Gap{},
 	}
 	if len(days) > 1 {
@@ -254,7 +255,7 @@ func daysOf(date string, now time.Time) (days []string, err error) {
 // days fetches what matches of each day. Those that are whole here cost queries only, so that the same command goes on where it was broken off.
 func (f *fetching) days(ctx context.Context, days []string) error {
 	for _, day := range days {
-		var found []node.RemoteStudy
+		var found []admin.RemoteStudy
 		var gaps []remote.Gap
 		if err := f.patiently(ctx, func() (err error) {
 			found, gaps, err = f.cmd.studies(ctx, f.admin, f.cmd.Title, day, false)
@@ -292,7 +293,7 @@ func (f *fetching) stopped(day string, err error) error {
 // all fetches studies one after the other.
 func (f *fetching) all(ctx context.Context, uids []string) error {
 	for _, uid := range uids {
-		var r dicomsvc.Fetched
+		var r exchange.Fetched
 		err := f.patiently(ctx, func() (err error) {
 			r, err = f.one(ctx, uid)
 			return err
@@ -326,10 +327,10 @@ func (f *fetching) all(ctx context.Context, uids []string) error {
 }
 
 // one fetches a study, with a bar of its instances.
-func (f *fetching) one(ctx context.Context, uid string) (dicomsvc.Fetched, error) {
+func (f *fetching) one(ctx context.Context, uid string) (exchange.Fetched, error) {
 	bar := new(term.Progress)
 	defer func() { bar.Done() }()
-	return f.admin.Fetch(ctx, f.cmd.Title, node.FetchRequest{Study: uid, By: f.cmd.By}, func(r dicomsvc.Fetched) {
+	return f.admin.Fetch(ctx, f.cmd.Title, admin.FetchRequest{Study: uid, By: f.cmd.By}, func(r exchange.Fetched) {
 		if !bar.Shown() && r.Listed > 0 {
 			bar = term.NewProgress(f.g.stderr, "instances", r.Listed)
 		}
@@ -339,7 +340,7 @@ func (f *fetching) one(ctx context.Context, uid string) (dicomsvc.Fetched, error
 
 // isAnswer reports whether err is about the request, and no sign that the other archive is down.
 func isAnswer(err error) bool {
-	return errors.Is(err, node.ErrUsage) || errors.Is(err, node.ErrNotFound)
+	return errors.Is(err, config.ErrUsage) || errors.Is(err, config.ErrNotFound)
 }
 
 // patiently repeats what fails, where it may be another thing later.

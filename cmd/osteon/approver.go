@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type approverCmd struct {
@@ -17,8 +17,8 @@ type approverCmd struct {
 
 type approverListCmd struct{}
 
-func (approverListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (approverListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (c approverAddCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	return g.ask(ctx, node.Request{Kind: "add approver", Approver: c.Name, Key: hex.EncodeToString(key), Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "add approver", Approver: c.Name, Key: hex.EncodeToString(key), Why: c.Reason}, c.signFlags)
 }
 
 type approverRemoveCmd struct {
@@ -54,5 +54,5 @@ type approverRemoveCmd struct {
 }
 
 func (c approverRemoveCmd) Run(ctx context.Context, g *Globals) error {
-	return g.ask(ctx, node.Request{Kind: "remove approver", Approver: c.Name, Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "remove approver", Approver: c.Name, Why: c.Reason}, c.signFlags)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type caCmd struct {
@@ -27,11 +27,11 @@ func (c caAddCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	ca, err := admin.AddCA(ctx, node.CAAdd{Name: c.Name, Certificate: der})
+	ca, err := client.AddCA(ctx, admin.CAAdd{Name: c.Name, Certificate: der})
 	if err != nil {
 		return err
 	}
@@ -42,8 +42,8 @@ func (c caAddCmd) Run(ctx context.Context, g *Globals) error {
 
 type caListCmd struct{}
 
-func (caListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.CAs(ctx)
+func (caListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.CAs(ctx)
 	if err != nil {
 		return err
 	}
@@ -60,8 +60,8 @@ type caRemoveCmd struct {
 	Name string `arg:"" help:"Name of the CA, as shown by osteon ca list."`
 }
 
-func (c caRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.RemoveCA(ctx, c.Name); err != nil {
+func (c caRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.RemoveCA(ctx, c.Name); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "removed"}, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Name) })

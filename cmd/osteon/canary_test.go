@@ -352,11 +352,11 @@ func (r *testRing) queries(ctx context.Context, sent []instance) {
 		}
 		r.http("DELETE", n, "/dicom-web/studies/"+canaryFamily, "", nil)
 		for _, uid := range []string{canaryGiven, canaryID + "/" + canaryGiven} {
-			admin := n.admin()
-			_, showErr := admin.Study(ctx, uid)
-			_, verifyErr := admin.Verify(ctx, uid)
-			_, exportErr := admin.Export(ctx, uid)
-			if showErr == nil || verifyErr == nil || exportErr == nil || admin.Seal(ctx, uid) == nil {
+			client := n.admin()
+			_, showErr := client.Study(ctx, uid)
+			_, verifyErr := client.Verify(ctx, uid)
+			_, exportErr := client.Export(ctx, uid)
+			if showErr == nil || verifyErr == nil || exportErr == nil || client.Seal(ctx, uid) == nil {
 				r.t.Errorf("the admin socket of %s knows a study %q", n.ID, uid)
 			}
 		}

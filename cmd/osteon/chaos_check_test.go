@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/node"
+	"osteon/node/health"
 )
 
 // checkHealed holds all nodes against the ledger and against each other once a fault is over: everything that was
@@ -30,7 +30,7 @@ func (l *load) checkHealed(t *testing.T) {
 	t.Helper()
 	r := l.ring
 	for _, n := range r.nodes {
-		r.awaitStatus(n, "is ready and has nothing waiting", func(s node.Status) bool { return s.Ready && s.Waiting == 0 })
+		r.awaitStatus(n, "is ready and has nothing waiting", func(s health.Status) bool { return s.Ready && s.Waiting == 0 })
 	}
 	r.awaitSameState(r.nodes...)
 	sent, acked := l.ledger.count()

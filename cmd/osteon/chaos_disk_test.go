@@ -19,7 +19,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // ballast fills a file system.
@@ -68,7 +68,7 @@ func TestChaosF18FullDisks(t *testing.T) {
 	for i := range plan[1:] {
 		id := plan[i+1].id
 		volumes[id] = newVolume(t, filepath.Join(dir, id))
-		plan[i+1].configure = func(c *node.Config, _ *host) { c.Journal.SegmentBytes = 8 << 20 }
+		plan[i+1].configure = func(c *config.Config, _ *host) { c.Journal.SegmentBytes = 8 << 20 }
 	}
 	f := startFleetIn(t, dir, plan)
 	f.row(t, 0, func(r *fault) {

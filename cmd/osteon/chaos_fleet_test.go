@@ -19,7 +19,8 @@ import (
 
 	"osteon/cmd/osteon/devring"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 // fleet is a ring whose nodes this process starts itself, each in a network namespace of its own, where `osteon dev`
@@ -47,7 +48,7 @@ type fleetNode struct {
 type seat struct {
 	id, site string
 	// configure changes the node's configuration before it is written.
-	configure func(*node.Config, *host)
+	configure func(*config.Config, *host)
 	cgroup    string
 }
 
@@ -94,7 +95,7 @@ func startFleetIn(t testing.TB, dir string, plan []seat) *fleet {
 	for _, n := range f.nodes {
 		f.awaitReady(n)
 	}
-	f.awaitStatus(first.testNode, "sees all votes placed", func(s node.Status) bool {
+	f.awaitStatus(first.testNode, "sees all votes placed", func(s health.Status) bool {
 		return len(s.Nodes) == len(plan) && devring.VotesPlaced(s.Nodes)
 	})
 	return f
@@ -108,11 +109,11 @@ func (f *fleet) enrolConfig(s seat) {
 		ID: s.id, Site: s.site, AET: "OSTEON", DIMSE: "127.0.0.1:11112", HTTP: "127.0.0.1:8104",
 		Link: net.JoinHostPort(h.address, "7400"), Dir: filepath.Join(f.dir, s.id), dialer: h.dial, web: h.client(), space: h,
 	}}
-	cfg := node.Config{Dir: m.Dir}
+	cfg := config.Config{Dir: m.Dir}
 	cfg.DIMSE.Listen, cfg.HTTP.Listen, cfg.Link.Listen = m.DIMSE, m.HTTP, m.Link
 	any := false
 	cfg.DIMSE.StrictCalled = &any
-	cfg.Seal.Quiet = node.Duration(10 * time.Minute)
+	cfg.Seal.Quiet = config.Duration(10 * time.Minute)
 	if s.configure != nil {
 		s.configure(&cfg, h)
 		m.DIMSE = cfg.DIMSE.Listen

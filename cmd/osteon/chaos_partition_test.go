@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // Bounds of the fault table.
@@ -332,7 +332,7 @@ func threeWaySplit(r *fault) {
 
 // decidesNothing wants a node that has no quorum to say so when it is asked to change something.
 func (r *fault) decidesNothing(n *testNode) {
-	if _, err := n.admin().CreateToken(context.Background(), "", time.Hour); !errors.Is(err, node.ErrRing) {
+	if _, err := n.admin().CreateToken(context.Background(), "", time.Hour); !errors.Is(err, config.ErrRing) {
 		r.t.Errorf("a token made at %s without a quorum: %v", n.ID, err)
 	}
 }

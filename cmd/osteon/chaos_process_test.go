@@ -21,7 +21,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // F20, its process side: a node that stands still (SIGSTOP) while it leads, or is a partner, costs the others no request;
@@ -360,9 +360,9 @@ func limitDescriptors(t testing.TB, pid int, n uint64) {
 func TestChaosF50HalfOpenAssociation(t *testing.T) {
 	parallelInCI(t)
 	plan := seats(3, 1)
-	plan[0].configure = func(c *node.Config, h *host) {
+	plan[0].configure = func(c *config.Config, h *host) {
 		c.DIMSE.Listen = net.JoinHostPort(h.address, "11112")
-		c.AEs = []node.AE{{Title: "TEST"}, {Title: "DCMTK"}}
+		c.AEs = []config.AE{{Title: "TEST"}, {Title: "DCMTK"}}
 	}
 	f := startFleet(t, plan)
 	modality := f.lan.attach()

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // The recipes of deploy/scanners.md for scanners that know one address or one name: the node that takes a study is killed, the scanner sends it again to the
@@ -23,9 +23,9 @@ func TestChaosScannersFindAnotherNode(t *testing.T) {
 	parallelInCI(t)
 	plan := []seat{{id: "a1", site: "a"}, {id: "a2", site: "a"}, {id: "b1", site: "b"}}
 	for i := range plan {
-		plan[i].configure = func(c *node.Config, _ *host) {
+		plan[i].configure = func(c *config.Config, _ *host) {
 			c.DIMSE.Listen = "0.0.0.0:11112" // as in deploy/osteon.yaml
-			c.AEs = []node.AE{{Title: "TEST"}, {Title: "DCMTK"}}
+			c.AEs = []config.AE{{Title: "TEST"}, {Title: "DCMTK"}}
 		}
 	}
 	f := startFleet(t, plan)

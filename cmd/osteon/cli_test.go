@@ -19,12 +19,17 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/repair"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/keys"
+	"osteon/node/member"
+	"osteon/node/safety"
 )
 
 var update = flag.Bool("update", false, "write the golden files of JSON outputs instead of comparing them")
@@ -229,9 +234,9 @@ func TestAdminFindsTheInstalledNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, g := range map[string]*Globals{dir: {installed: file}, other: {installed: file, Dir: other}, "--dir": {installed: file + ".not"}} {
-		admin, err := g.admin()
+		client, err := g.admin()
 		if err == nil {
-			_, err = admin.Status(t.Context())
+			_, err = client.Status(t.Context())
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v; want an error about %s", g, err, want)
@@ -242,7 +247,7 @@ func TestAdminFindsTheInstalledNode(t *testing.T) {
 // Who decides about two versions that differ in their encoding alone is told so, and how to decide.
 func TestQuestionWithoutDifferences(t *testing.T) {
 	var out strings.Builder
-	printQuestion(&out, node.Question{ID: "digest-1", Kind: "digest"})
+	printQuestion(&out, admin.Question{ID: "digest-1", Kind: "digest"})
 	if got := out.String(); strings.Contains(got, "ATTRIBUTE") || !strings.Contains(got, "encoded") || !strings.Contains(got, "osteon qc resolve digest-1 keep") {
 		t.Errorf("qc show prints\n%s", got)
 	}
@@ -251,7 +256,7 @@ func TestQuestionWithoutDifferences(t *testing.T) {
 // Who looks at a study that was sealed weaker than wanted is told so.
 func TestWeakStudyIsTold(t *testing.T) {
 	var out strings.Builder
-	printStudy(&out, node.StudyReport{Wanted: place.SurviveSite})
+	printStudy(&out, health.StudyReport{Wanted: place.SurviveSite})
 	if got := out.String(); !strings.Contains(got, "wanted    the loss of any one site: the study will be resealed") {
 		t.Errorf("study show prints\n%s", got)
 	}
@@ -260,7 +265,7 @@ func TestWeakStudyIsTold(t *testing.T) {
 // Nobody waits for a node that was removed for good.
 func TestShardsOfRemovedNodes(t *testing.T) {
 	var out strings.Builder
-	printStudy(&out, node.StudyReport{Packs: []node.PackReport{{Shards: []node.ShardReport{{Node: "a1", Live: true}, {Node: "a2"}, {Node: "a3", Removed: true}}}}})
+	printStudy(&out, health.StudyReport{Packs: []health.PackReport{{Shards: []health.ShardReport{{Node: "a1", Live: true}, {Node: "a2"}, {Node: "a3", Removed: true}}}}})
 	for _, want := range []string{"at a1\n", "at a2 (down)\n", "at a3 (removed for good)\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("study show prints\n%swant %q", out.String(), want)
@@ -364,7 +369,7 @@ func TestFoundingSaysWhatComesNext(t *testing.T) {
 			t.Errorf("init: exit code %d, %s%s\nwant %q", made.code, made.out, made.err, want)
 		}
 	}
-	token := node.Token{Addresses: []string{"127.0.0.1:1"}, Expires: time.Now().Add(time.Hour)}
+	token := config.Token{Addresses: []string{"127.0.0.1:1"}, Expires: time.Now().Add(time.Hour)}
 	for site, want := range map[string]string{"": "--site", "berlin": "a1 of site berlin"} {
 		token.Site = place.SiteID(site)
 		if got := osteon(t, "join", token.String(), "--config", file, "--name", "a2"); got.code != exitUsage || !strings.Contains(got.err, want) {
@@ -375,14 +380,14 @@ func TestFoundingSaysWhatComesNext(t *testing.T) {
 
 // A request that was withdrawn does not keep the studies that it named.
 func TestWithdrawnErasureNamesNoNumber(t *testing.T) {
-	if got := whatOf(node.RequestRecord{Request: node.Request{Kind: "erase"}, State: "withdrawn"}); got != "erase studies" {
+	if got := whatOf(admin.RequestRecord{Request: admin.Request{Kind: "erase"}, State: "withdrawn"}); got != "erase studies" {
 		t.Errorf("got %q", got)
 	}
 }
 
 // Which nodes are old is said whatever their builds are called, also when one is left although the ring uses what is new.
 func TestUpgradeNamesOlderNodes(t *testing.T) {
-	u := node.Upgrade{Edition: 4, Newest: 5, Nodes: []node.Release{{Node: "a1", Release: "(devel)", Edition: 5}, {Node: "b1", Release: "(devel)", Edition: 4}}, Waits: []string{"b1"}}
+	u := member.Upgrade{Edition: 4, Newest: 5, Nodes: []member.Release{{Node: "a1", Release: "(devel)", Edition: 5}, {Node: "b1", Release: "(devel)", Edition: 4}}, Waits: []string{"b1"}}
 	for edition, want := range map[int]string{4: "next: upgrade and start b1;", 5: "node b1 runs an older release than the ring uses"} {
 		var out strings.Builder
 		u.Edition = edition
@@ -460,7 +465,7 @@ func TestFrozenAndResumed(t *testing.T) {
 			t.Errorf("osteon %s: exit code %d, %s%s\nwant %q", c[0], got.code, got.out, got.err, c[1])
 		}
 	}
-	var before, after node.DutyResult
+	var before, after safety.DutyResult
 	must(t, &before, "site", "pause", site, "--force", "--dir", a.Dir)
 	if must(t, &after, "site", "resume", site, "--dir", a.Dir); after.After.Commitment != before.Now.Commitment {
 		t.Errorf("site resume: after it commitment survives %s; want %s, as before the pause", after.After.Commitment, before.Now.Commitment)
@@ -475,7 +480,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 	at := func(args ...string) ran { return osteon(t, append(args, "--dir", a.Dir)...) }
 	made := osteon(t, append([]string{"init", "--name", "a1", "--site", "a", "--json"}, a.flags()...)...)
 	golden(t, "init", made.out)
-	if err := os.Remove(filepath.Join(a.Dir, node.RecoveryKeyFile)); err != nil { // as init advises
+	if err := os.Remove(filepath.Join(a.Dir, keys.RecoveryKeyFile)); err != nil { // as init advises
 		t.Fatal(err)
 	}
 	if again := osteon(t, append([]string{"init"}, a.flags()...)...); again.code != exitUsage || !strings.Contains(again.err, "a node is here already") {
@@ -547,7 +552,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		t.Errorf("export over a file: exit code %d: %s", got.code, got.err)
 	}
 	checkSamples(t, r, a, at)
-	var scrubbed dicomsvc.ScrubStatus
+	var scrubbed repair.ScrubStatus
 	if got := at("scrub", "now", "--wait", "--json"); got.code != exitOK || json.Unmarshal([]byte(got.out), &scrubbed) != nil || scrubbed.Percent != 100 || scrubbed.Checked < 2 || scrubbed.Bad != 0 {
 		t.Errorf("scrub: exit code %d, %s%s", got.code, got.out, got.err)
 	}
@@ -685,7 +690,7 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 		nodes = append(nodes, s)
 	}
 	for _, s := range nodes {
-		r.awaitStatus(&s.testNode, "sees all vote", func(s node.Status) bool { return len(votersBySite(s.Nodes)) == len(sites) })
+		r.awaitStatus(&s.testNode, "sees all vote", func(s health.Status) bool { return len(votersBySite(s.Nodes)) == len(sites) })
 	}
 	return r, nodes
 }
@@ -694,7 +699,7 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 // elsewhere fails, and the process ends with 0.
 func TestSIGTERMDrains(t *testing.T) {
 	r, nodes := foundRing(t, t.TempDir(), "a", "b", "c")
-	leader := r.awaitStatus(&nodes[0].testNode, "has a leader", func(s node.Status) bool { return s.Leader != "" }).Leader
+	leader := r.awaitStatus(&nodes[0].testNode, "has a leader", func(s health.Status) bool { return s.Leader != "" }).Leader
 	var victim *served
 	var others []*testNode
 	for _, s := range nodes {
@@ -733,7 +738,7 @@ func TestSIGTERMDrains(t *testing.T) {
 	for _, in := range sent[5:10] {
 		send(in)
 	}
-	r.awaitStatus(others[0], "follows another leader", func(s node.Status) bool { return s.Leader != "" && s.Leader != leader })
+	r.awaitStatus(others[0], "follows another leader", func(s health.Status) bool { return s.Leader != "" && s.Leader != leader })
 	handed := time.Since(began)
 	for _, in := range sent[10:] {
 		send(in)

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type commitmentCmd struct {
@@ -15,8 +15,8 @@ type commitmentCmd struct {
 
 type commitmentListCmd struct{}
 
-func (commitmentListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Commitments(ctx)
+func (commitmentListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Commitments(ctx)
 	if err != nil {
 		return err
 	}

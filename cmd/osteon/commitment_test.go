@@ -18,7 +18,7 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // committed has Orthanc ask a node for a commitment and returns the status of the report that it got.
@@ -155,7 +155,7 @@ func TestStorageCommitmentOfTheRing(t *testing.T) {
 	}
 	r.kill(b)
 	r.eventually("the others call the modality in vain", func() bool {
-		var list []node.CommitmentLine
+		var list []admin.CommitmentLine
 		must(t, &list, "commitment", "list", "--dir", c.Dir)
 		return len(list) == 1 && list[0].State == "failing" && list[0].AE == "CT1" && list[0].OpenCommitment.Instances == 1
 	})

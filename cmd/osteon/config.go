@@ -12,6 +12,7 @@ import (
 	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/parse"
 	"osteon/node"
+	"osteon/node/config"
 )
 
 var errConfig = errors.New("configuration")
@@ -34,7 +35,7 @@ type override struct {
 }
 
 // given returns the flags that were given, with their places in cfg.
-func (f listenFlags) given(cfg *node.Config) []override {
+func (f listenFlags) given(cfg *config.Config) []override {
 	text := func(to *string) func(string) error {
 		return func(value string) error {
 			*to = value
@@ -59,7 +60,7 @@ func (f listenFlags) given(cfg *node.Config) []override {
 
 // apply lays the flags over cfg. It drops spaces around a value, as YAML does: a file of variables
 // from Windows leaves a carriage return there.
-func (f listenFlags) apply(cfg *node.Config) (faults []string) {
+func (f listenFlags) apply(cfg *config.Config) (faults []string) {
 	for _, o := range f.given(cfg) {
 		if value := parse.Trim(o.value); value != "" {
 			if err := o.set(value); err != nil {
@@ -73,7 +74,7 @@ func (f listenFlags) apply(cfg *node.Config) (faults []string) {
 // newNodeAuthVariable has no setting in the file. The container image and the chart set it.
 const newNodeAuthVariable = "OSTEON_NEW_NODE_HTTP_AUTH"
 
-func applyVariables(cfg *node.Config) (faults []string) {
+func applyVariables(cfg *config.Config) (faults []string) {
 	read := func(name string) (on bool) {
 		if value := os.Getenv(name); value != "" {
 			var err error
@@ -90,7 +91,7 @@ func applyVariables(cfg *node.Config) (faults []string) {
 // load reads the configuration file, if one is named, lays flags over it and fills in defaults. faults
 // are what is wrong in the file, each with its line; the rest of it is read all the same. The caller
 // validates.
-func (g *Globals) load(flags listenFlags) (cfg node.Config, faults []string, err error) {
+func (g *Globals) load(flags listenFlags) (cfg config.Config, faults []string, err error) {
 	if g.File != "" {
 		faults, err = readConfig(g.File, &cfg)
 		if errors.Is(err, fs.ErrPermission) {
@@ -109,12 +110,12 @@ func (g *Globals) load(flags listenFlags) (cfg node.Config, faults []string, err
 }
 
 // loadValid is load and Validate; every fault is in the error, one a line.
-func (g *Globals) loadValid(flags listenFlags) (node.Config, error) {
-	return g.loadWith(flags, func(*node.Config) {})
+func (g *Globals) loadValid(flags listenFlags) (config.Config, error) {
+	return g.loadWith(flags, func(*config.Config) {})
 }
 
 // loadWith is loadValid with a command's own settings laid over the rest.
-func (g *Globals) loadWith(flags listenFlags, change func(*node.Config)) (node.Config, error) {
+func (g *Globals) loadWith(flags listenFlags, change func(*config.Config)) (config.Config, error) {
 	cfg, faults, err := g.load(flags)
 	if err != nil {
 		return cfg, err
@@ -126,7 +127,7 @@ func (g *Globals) loadWith(flags listenFlags, change func(*node.Config)) (node.C
 	return cfg, nil
 }
 
-func validate(cfg node.Config) []string {
+func validate(cfg config.Config) []string {
 	if err := cfg.Validate(); err != nil {
 		return strings.Split(err.Error(), "\n")
 	}

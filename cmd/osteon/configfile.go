@@ -18,7 +18,7 @@ import (
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 const (
@@ -34,7 +34,7 @@ func (e *unreadableConfig) Error() string { return e.fault }
 
 // readConfig reads a configuration file into cfg. Each fault names its line and its setting, and
 // the other settings are still read. Errors: *unreadableConfig, and those of opening the file.
-func readConfig(path string, cfg *node.Config) (faults []string, err error) {
+func readConfig(path string, cfg *config.Config) (faults []string, err error) {
 	text, err := textfile.ReadFile(path, configBytesMax)
 	if errors.As(err, new(*textfile.EncodingError)) || errors.Is(err, textfile.ErrTooLarge) {
 		return nil, &unreadableConfig{err.Error()}
@@ -51,7 +51,7 @@ func readConfig(path string, cfg *node.Config) (faults []string, err error) {
 	return faults, nil
 }
 
-func decodeConfig(text []byte, cfg *node.Config) (faults []string, err error) {
+func decodeConfig(text []byte, cfg *config.Config) (faults []string, err error) {
 	var d configDecoder
 	documents := yaml.NewDecoder(bytes.NewReader(text))
 	for hasSettings := false; ; {
@@ -219,7 +219,7 @@ func unknownSetting(section, name string) string {
 
 func setScalar(n *yaml.Node, setting string, to reflect.Value) error {
 	switch {
-	case to.Type() == reflect.TypeFor[node.Duration]():
+	case to.Type() == reflect.TypeFor[config.Duration]():
 		d, err := parse.Duration(n.Value)
 		to.SetInt(int64(d))
 		return err

@@ -12,11 +12,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // checkConfigText runs osteon config check on a file with this text.
-func checkConfigText(t *testing.T, text string, flags ...string) (cfg node.Config, faults []string) {
+func checkConfigText(t *testing.T, text string, flags ...string) (cfg config.Config, faults []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "osteon.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -25,7 +25,7 @@ func checkConfigText(t *testing.T, text string, flags ...string) (cfg node.Confi
 	var out, stderr bytes.Buffer
 	code := run(append([]string{"config", "check", "--json", "--config", path}, flags...), &out, &stderr)
 	var report struct {
-		Config node.Config
+		Config config.Config
 		Faults []string
 	}
 	if err := json.Unmarshal(out.Bytes(), &report); err != nil || (code == exitOK) != (len(report.Faults) == 0) {
@@ -108,7 +108,7 @@ func TestConfigFaultsNameTheSetting(t *testing.T) {
 
 // Anchors, merge keys, empty entries and a file that the program wrote mean what they mean in YAML.
 func TestConfigDecoderAgreesWithYAML(t *testing.T) {
-	var filled node.Config
+	var filled config.Config
 	filled.Fill()
 	written, err := yaml.Marshal(filled)
 	if err != nil {
@@ -123,7 +123,7 @@ aes:
   - &ct {title: CT1, from: *nets, tls: {required: yes}}
   - {<<: *ct, title: CT2}
 `} {
-		var got, want node.Config
+		var got, want config.Config
 		if err := yaml.Unmarshal([]byte(text), &want); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +150,7 @@ func FuzzConfigFile(f *testing.F) {
 	f.Add([]byte("dir: a\nrepair: {rate: 1e3, grace: 2d}\naes: [&a {title: A}, {<<: *a}]\n---\nlog:\n\tlevel: x"))
 	f.Add([]byte("journal:\n  hot_bytes: 1.5 GiB\nhttp: {auth: on, origins: [a]}\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		faults, _ := decodeConfig(text, new(node.Config))
+		faults, _ := decodeConfig(text, new(config.Config))
 		for _, fault := range faults {
 			if !strings.HasPrefix(fault, "line ") || strings.Contains(fault, "\n") {
 				t.Errorf("the fault %q is not one line with its place", fault)

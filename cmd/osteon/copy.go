@@ -8,20 +8,21 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/health"
 )
 
 type copyCmd struct {
 	Anew bool `help:"Start a new copy at the configured location. Use this only if the old copy is permanently lost."`
 }
 
-func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c copyCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if c.Anew {
-		if err := admin.CopyAnew(ctx); err != nil {
+		if err := client.CopyAnew(ctx); err != nil {
 			return err
 		}
 	}
-	r, err := admin.Copied(ctx)
+	r, err := client.Copied(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,12 +44,12 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 			fmt.Fprintf(w, "failed      %s\n", term.Escape(r.Why))
 		}
 		for _, f := range findings {
-			if f.Health != node.HealthGood {
+			if f.Health != health.HealthGood {
 				fmt.Fprintf(w, "alarm       %s\n            %s\n", term.Escape(f.Found), f.Remedy)
 			}
 		}
 	})
-	if err == nil && !c.Anew && slices.ContainsFunc(findings, func(f node.Finding) bool { return f.Health == node.HealthBad }) {
+	if err == nil && !c.Anew && slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Health == health.HealthBad }) {
 		return fmt.Errorf("%w: the off-ring copy needs attention", term.ErrPartly)
 	}
 	return err

@@ -16,7 +16,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // TestCorrectionsOfTheRing: a study stored under the wrong patient is moved at node a and, with DCMTK, found and retrieved corrected at b; c has
@@ -32,7 +32,7 @@ func TestCorrectionsOfTheRing(t *testing.T) {
 	r.mustStore(a, right)
 	r.awaitApplied(r.nodes...)
 
-	var move node.Correction
+	var move admin.Correction
 	must(t, &move, "study", "move", in.study, "--patient", "P2", "--why", "wrong worklist entry", "--dir", a.Dir)
 	r.awaitApplied(r.nodes...)
 	checkCorrected(t, b, in, "P2", "Test^Study2")
@@ -54,7 +54,7 @@ func TestCorrectionsOfTheRing(t *testing.T) {
 	checkPatients(t, r, in)
 	checkFurtherVersion(t, r, in)
 	r.eventually("the catalogs are the same", func() bool {
-		states := map[node.StateReport]bool{}
+		states := map[admin.StateReport]bool{}
 		for _, n := range r.nodes {
 			state, err := n.admin().State(context.Background())
 			if err != nil {
@@ -76,7 +76,7 @@ func checkPatients(t *testing.T, r *testRing, in instance) {
 	must(t, nil, "patient", "unmerge", "P1", "--why", "twins", "--dir", a.Dir)
 	r.awaitApplied(r.nodes...)
 	checkCorrected(t, c, in, "P1", "Test^Study1")
-	var renamed node.Correction
+	var renamed admin.Correction
 	must(t, &renamed, "patient", "correct", "P1", "--set", "PatientName=Test^Married", "--why", "married", "--dir", a.Dir)
 	r.awaitApplied(r.nodes...)
 	checkCorrected(t, b, in, "P1", "Test^Married")
@@ -142,7 +142,7 @@ func checkFurtherVersion(t *testing.T, r *testRing, in instance) {
 		t.Fatalf("a further version: %04X, %v", response.Status, err)
 	}
 	r.awaitApplied(r.nodes...)
-	var questions []node.Question
+	var questions []admin.Question
 	if must(t, &questions, "qc", "list", "--dir", b.Dir); len(questions) != 1 {
 		t.Fatalf("quality control asks %+v", questions)
 	}
@@ -161,7 +161,7 @@ func checkFurtherVersion(t *testing.T, r *testRing, in instance) {
 	if must(t, &questions, "qc", "list", "--dir", b.Dir); len(questions) != 1 {
 		t.Fatalf("it came again, and quality control asks %+v", questions)
 	}
-	var kept node.Correction
+	var kept admin.Correction
 	must(t, &kept, "qc", "resolve", questions[0].ID, "keep", "--why", "sent by mistake", "--dir", a.Dir)
 	r.awaitApplied(r.nodes...)
 	if must(t, &questions, "qc", "list", "--dir", b.Dir); len(questions) != 0 {
@@ -173,7 +173,7 @@ func checkFurtherVersion(t *testing.T, r *testRing, in instance) {
 		t.Fatalf("the decision is undone, and quality control asks %+v", questions)
 	}
 	// Over HTTP, as an admin's page does.
-	body, _ := json.Marshal(node.Answer{Answer: "both", Why: "two slices"})
+	body, _ := json.Marshal(admin.Answer{Answer: "both", Why: "two slices"})
 	response, err := http.Post("http://"+b.HTTP+"/admin/v1/qc/"+questions[0].ID, "application/json", bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/devring"
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest/corpus"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/transform"
 )
 
 // dcmtkPath finds a program of DCMTK, which the tests need.
@@ -44,7 +44,7 @@ func (p *storescp) takes(f *corpusFile) bool { return p.accepts[f.syntax] && len
 
 // takesDecoded reports whether storescp takes an instance with its pixels decoded, whose syntax it does not know.
 func (p *storescp) takesDecoded(f *corpusFile) bool {
-	return !p.accepts[f.syntax] && dicomsvc.Convertible(pixel.Codecs{}, f.syntax, dicom.ExplicitVRLittleEndian)
+	return !p.accepts[f.syntax] && transform.Convertible(pixel.Codecs{}, f.syntax, dicom.ExplicitVRLittleEndian)
 }
 
 // startStorescp runs storescp until the end of the test.
@@ -252,7 +252,7 @@ func checkDCMTKRetrieval(t *testing.T, n *testNode, peer *storescp, uid string, 
 		return got
 	}
 	stored := instances[0].Syntax // the instances of a sample study are in one syntax
-	if stored == dicom.ExplicitVRLittleEndian || dicomsvc.Convertible(pixel.Codecs{}, stored, dicom.ExplicitVRLittleEndian) {
+	if stored == dicom.ExplicitVRLittleEndian || transform.Convertible(pixel.Codecs{}, stored, dicom.ExplicitVRLittleEndian) {
 		for _, prefer := range []string{"+xy", "+xw", "+xd", "+xb", "+xn"} { // syntaxes that are not encoded here, before the native ones
 			got := getscu(prefer)
 			if len(got) != len(want) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicomtest"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // TestStudiesAreDelivered: an AE whose record asks for it gets every study, and is asked to take charge of it. Orthanc reports that to another node than
@@ -33,7 +33,7 @@ func TestStudiesAreDelivered(t *testing.T) {
 		vna.must(&studies, http.MethodGet, "/studies", nil)
 		return len(studies) == 1
 	})
-	var owed []node.OwedStudy
+	var owed []admin.OwedStudy
 	r.eventually("it has taken charge of it, and the other one has not", func() bool {
 		must(t, &owed, "ae", "owed", "--dir", r.nodes[1].Dir)
 		return len(owed) == 1 && owed[0].State == "failing"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"osteon/cmd/osteon/devring"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 type devCmd struct{ devring.Dev }
@@ -14,7 +14,7 @@ type devCmd struct{ devring.Dev }
 func (c *devCmd) Run(ctx context.Context, g *Globals) error { return c.Dev.Run(ctx, g.devOptions()) }
 
 func (g *Globals) devOptions() devring.Options {
-	return devring.Options{Dir: g.Dir, JSON: g.JSON, Out: g.stdout, ReadConfig: func(path string, into *node.Config) error {
+	return devring.Options{Dir: g.Dir, JSON: g.JSON, Out: g.stdout, ReadConfig: func(path string, into *config.Config) error {
 		faults, err := readConfig(path, into)
 		if err != nil {
 			return fmt.Errorf("%w: %w", errConfig, err)

@@ -13,7 +13,11 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/disks"
+	"osteon/node/member"
+	"osteon/node/safety"
 )
 
 type diskCmd struct {
@@ -25,15 +29,15 @@ type diskCmd struct {
 
 type diskListCmd struct{}
 
-func (diskListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Disks(ctx)
+func (diskListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Disks(ctx)
 	if err != nil {
 		return err
 	}
 	return g.print(list, func(w io.Writer) { printDisks(w, list) })
 }
 
-func printDisks(w io.Writer, list []node.DiskReport) {
+func printDisks(w io.Writer, list []disks.DiskReport) {
 	t := newTable(w, "PATH", "DISK", "STATE", "SHARDS", "HOLD", "FREE", "OF", "ERRORS", "DRIVES")
 	for _, d := range list {
 		state := d.State
@@ -61,12 +65,12 @@ type diskAddCmd struct {
 	DryRun         bool   `help:"Only check whether the disk can be added."`
 }
 
-func (c diskAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c diskAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	path, err := filepath.Abs(c.Path)
 	if err != nil {
 		return err
 	}
-	r, err := admin.AddDisk(ctx, node.DiskRequest{Path: path, SameFileSystem: c.SameFileSystem, DutyRequest: node.DutyRequest{DryRun: c.DryRun}})
+	r, err := client.AddDisk(ctx, disks.DiskRequest{Path: path, SameFileSystem: c.SameFileSystem, DutyRequest: safety.DutyRequest{DryRun: c.DryRun}})
 	if err != nil {
 		return err
 	}
@@ -90,19 +94,19 @@ type diskRetireCmd struct {
 	DryRun bool `help:"Show the effect without changing anything."`
 }
 
-func (c diskRetireCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c diskRetireCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	disk, err := diskName(c.Disk)
 	if err != nil {
 		return err
 	}
-	req := node.DiskRequest{Disk: disk, Lost: c.Lost, DutyRequest: node.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun}}
+	req := disks.DiskRequest{Disk: disk, Lost: c.Lost, DutyRequest: safety.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun}}
 	if c.Lost {
 		cfg, _, err := g.load(listenFlags{})
 		if err != nil {
 			return err
 		}
-		r, err := node.LoseDisk(cfg, node.Env{}, req)
-		if !errors.Is(err, node.ErrServed) {
+		r, err := disks.LoseDisk(cfg, config.Env{}, req)
+		if !errors.Is(err, disks.ErrServed) {
 			if err != nil {
 				return err
 			}
@@ -111,7 +115,7 @@ func (c diskRetireCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 			})
 		}
 	}
-	r, err := admin.RetireDisk(ctx, req)
+	r, err := client.RetireDisk(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -141,8 +145,8 @@ type diskLocateCmd struct {
 	Blink time.Duration `help:"Blink the drive's light for this long. Uses ledctl if it is installed and permitted; otherwise writes to the disk in bursts." placeholder:"30s"`
 }
 
-func (c diskLocateCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Disks(ctx)
+func (c diskLocateCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Disks(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,13 +156,13 @@ func (c diskLocateCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 	}
 	for _, d := range slices.Backward(list) { // the last one that was mounted there
 		if d.Disk.String() == name || d.Path == name {
-			return c.locate(ctx, g, admin, d)
+			return c.locate(ctx, g, client, d)
 		}
 	}
-	return fmt.Errorf("%w: this node has no disk %s; osteon disk list names them", node.ErrNotFound, c.Disk)
+	return fmt.Errorf("%w: this node has no disk %s; osteon disk list names them", config.ErrNotFound, c.Disk)
 }
 
-func (c diskLocateCmd) locate(ctx context.Context, g *Globals, admin *node.Admin, d node.DiskReport) error {
+func (c diskLocateCmd) locate(ctx context.Context, g *Globals, client *admin.Client, d disks.DiskReport) error {
 	err := g.print(d, func(w io.Writer) {
 		fmt.Fprintf(w, "disk      %s at %s, %s\n", d.Disk, d.Path, d.State)
 		for _, v := range d.Devices {
@@ -181,11 +185,11 @@ func (c diskLocateCmd) locate(ctx context.Context, g *Globals, admin *node.Admin
 		return nil
 	}
 	fmt.Fprintf(g.stderr, "no locate light can be switched on here; its light for activity goes on and off each second for %s, if the drive has one and nobody else uses it\n", c.Blink)
-	return admin.BlinkDisk(ctx, d.Disk, c.Blink)
+	return client.BlinkDisk(ctx, d.Disk, c.Blink)
 }
 
 // light switches the locate lights of drives.
-func light(ctx context.Context, drives []node.Device, how string) error {
+func light(ctx context.Context, drives []member.Device, how string) error {
 	if len(drives) == 0 {
 		return errors.New("no drive is known")
 	}

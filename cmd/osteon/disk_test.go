@@ -8,7 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/disks"
+	"osteon/node/safety"
 )
 
 // The disks of a real node on real file systems, by the command line: one that is not mounted is refused, one that is takes shards at once, and gives them
@@ -25,13 +26,13 @@ func TestDisksByCommand(t *testing.T) {
 	if got := osteon(t, "disk", "add", t.TempDir(), "--dir", a1.Dir); got.code != exitUsage || !strings.Contains(got.err, "is the disk mounted?") {
 		t.Errorf("a directory of the machine's own disk: exit code %d, %s", got.code, got.err)
 	}
-	var added node.AddedDisk
+	var added disks.AddedDisk
 	must(t, &added, "disk", "add", memory, "--dir", a1.Dir)
 	if !added.Done || added.State != "active" || added.Total == 0 {
 		t.Fatalf("added: %+v", added)
 	}
-	disk := func() node.DiskReport {
-		var list []node.DiskReport
+	disk := func() disks.DiskReport {
+		var list []disks.DiskReport
 		must(t, &list, "disk", "list", "--dir", a1.Dir)
 		if len(list) != 2 || !list[0].First || list[1].Disk != added.Disk {
 			t.Fatalf("got %+v, want the first disk and the one that was added", list)
@@ -46,7 +47,7 @@ func TestDisksByCommand(t *testing.T) {
 		studies = append(studies, in.study)
 	}
 	for _, name := range []string{memory, disk().Disk.String()} {
-		var without node.WhatIfReport
+		var without safety.WhatIfReport
 		if must(t, &without, "whatif", "--down", "disk="+name, "--dir", a1.Dir); without.Unreadable.Studies != disk().Holds.Shards || !without.Quorum || len(without.Away) != 1 {
 			t.Errorf("without disk %s: %+v", name, without)
 		}
@@ -54,7 +55,7 @@ func TestDisksByCommand(t *testing.T) {
 	if got := osteon(t, "whatif", "--down", "disk=/nowhere", "--dir", a1.Dir); got.code != exitUsage || !strings.Contains(got.err, "osteon disk list") {
 		t.Errorf("without a disk that is not there: exit code %d: %s", got.code, got.err)
 	}
-	var retired node.RetiredDisk
+	var retired disks.RetiredDisk
 	must(t, &retired, "disk", "retire", memory, "--dir", a1.Dir)
 	if !retired.Done || retired.Preflight.Shards == 0 || retired.Lost > 0 {
 		t.Errorf("retire: %+v", retired)

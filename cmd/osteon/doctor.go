@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/health"
 )
 
 type doctorCmd struct{}
 
-func (doctorCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	c, err := admin.Doctor(ctx)
+func (doctorCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	c, err := client.Doctor(ctx)
 	if err != nil {
 		return err
 	}
@@ -31,7 +32,7 @@ func (doctorCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
 	})
 	bad := 0
 	for _, f := range c.Findings {
-		if f.Health == node.HealthBad {
+		if f.Health == health.HealthBad {
 			bad++
 		}
 	}

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/safety"
 )
 
 type drillCmd struct {
@@ -27,11 +29,11 @@ func (c drillRunCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.Drill(ctx, node.DrillRequest{Sites: lose["site"], Nodes: lose["node"], Studies: c.Studies})
+	r, err := client.Drill(ctx, safety.DrillRequest{Sites: lose["site"], Nodes: lose["node"], Studies: c.Studies})
 	if err != nil {
 		return err
 	}
@@ -46,8 +48,8 @@ func (c drillRunCmd) Run(ctx context.Context, g *Globals) error {
 
 type drillListCmd struct{}
 
-func (drillListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Drills(ctx)
+func (drillListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Drills(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,8 +67,8 @@ type drillShowCmd struct {
 	ID string `arg:"" optional:"" help:"ID of the drill, as shown by osteon drill list. Default: the latest drill."`
 }
 
-func (c drillShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Drills(ctx)
+func (c drillShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Drills(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,10 +77,10 @@ func (c drillShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 			return g.print(r, func(w io.Writer) { printDrill(w, r) })
 		}
 	}
-	return fmt.Errorf("%w: no such drill: osteon drill list", node.ErrNotFound)
+	return fmt.Errorf("%w: no such drill: osteon drill list", config.ErrNotFound)
 }
 
-func printDrill(w io.Writer, r node.DrillReport) {
+func printDrill(w io.Writer, r safety.DrillReport) {
 	fmt.Fprintf(w, "drill      %s at %s by %s\n", r.ID, r.At.Local().Format(time.DateTime), r.By)
 	fmt.Fprintf(w, "without    %s (%s)\n", strings.Join(r.Asked, ", "), strings.Join(r.Away, ", "))
 	took := time.Duration(r.Took)

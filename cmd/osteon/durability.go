@@ -6,7 +6,9 @@ import (
 	"io"
 	"time"
 
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/safety"
 )
 
 type durabilityCmd struct {
@@ -16,9 +18,9 @@ type durabilityCmd struct {
 	SiteRebuild time.Duration `help:"Time to rebuild a lost site's data. Default: 336h (14 days)." placeholder:"TIME"`
 }
 
-func (c durabilityCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Durability(ctx, node.Assumed{
-		NodeLoss: c.NodeLoss, NodeRepair: node.Duration(c.NodeRepair), SiteLoss: c.SiteLoss, SiteRebuild: node.Duration(c.SiteRebuild),
+func (c durabilityCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.Durability(ctx, safety.Assumed{
+		NodeLoss: c.NodeLoss, NodeRepair: config.Duration(c.NodeRepair), SiteLoss: c.SiteLoss, SiteRebuild: config.Duration(c.SiteRebuild),
 	})
 	if err != nil {
 		return err
@@ -26,7 +28,7 @@ func (c durabilityCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 	return g.print(r, func(w io.Writer) { printDurability(w, r) })
 }
 
-func printDurability(w io.Writer, r node.DurabilityReport) {
+func printDurability(w io.Writer, r safety.DurabilityReport) {
 	a := r.Assumed
 	fmt.Fprintln(w, "assumed")
 	fmt.Fprintf(w, "  a node loses its disk with chance %.3g a year and is whole again after %s (%s)\n", a.NodeLoss, time.Duration(a.NodeRepair),
@@ -35,7 +37,7 @@ func printDurability(w io.Writer, r node.DurabilityReport) {
 	fmt.Fprintln(w, "  what is out of reach now counts as lost; nodes and sites fail independently of each other")
 	fmt.Fprintln(w)
 	t := newTable(w, "STORED AS", "AWAY", "PACKS", "NOT SEALED YET", "LOST IN 1 YEAR", "IN 30 YEARS", "MOSTLY BY")
-	line := func(name string, g node.DurabilityGroup) {
+	line := func(name string, g safety.DurabilityGroup) {
 		if g.Unsolved != "" {
 			t.row(name, g.Away, g.Packs, g.Journalled, "", "", g.Unsolved)
 			return

@@ -14,9 +14,11 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/textfile"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/keys"
 )
 
 type eraseCmd struct {
@@ -35,14 +37,14 @@ type eraseCmd struct {
 }
 
 // ask records a request and, where flags say as whom, approves it.
-func (g *Globals) ask(ctx context.Context, r node.Request, f signFlags) error {
+func (g *Globals) ask(ctx context.Context, r admin.Request, f signFlags) error {
 	if err := f.check(); err != nil {
 		return err
 	}
 	if f.Signature != "" {
 		return fmt.Errorf("%w: a new request cannot have a signature yet: create the request first, then run osteon erase approve --signature", term.ErrUsage)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
@@ -51,9 +53,9 @@ func (g *Globals) ask(ctx context.Context, r node.Request, f signFlags) error {
 		return err
 	}
 	r.ID = hex.EncodeToString(id[:])
-	s, err := admin.Request(ctx, r)
+	s, err := client.Request(ctx, r)
 	if err == nil && f.As != "" {
-		s, err = approve(ctx, admin, s, r.ID, f)
+		s, err = approve(ctx, client, s, r.ID, f)
 	}
 	if err != nil {
 		return err
@@ -62,7 +64,7 @@ func (g *Globals) ask(ctx context.Context, r node.Request, f signFlags) error {
 }
 
 // approve signs the text of a request as this program has it from the node, after it was shown.
-func approve(ctx context.Context, admin *node.Admin, s node.Safeguards, id string, f signFlags) (node.Safeguards, error) {
+func approve(ctx context.Context, client *admin.Client, s admin.Safeguards, id string, f signFlags) (admin.Safeguards, error) {
 	r, err := findRequest(s, id)
 	if err != nil {
 		return s, err
@@ -78,11 +80,11 @@ func approve(ctx context.Context, admin *node.Admin, s node.Safeguards, id strin
 	if err != nil {
 		return s, err
 	}
-	return admin.AnswerRequest(ctx, r.ID, node.RequestAnswer{Approver: f.As, Signature: signature})
+	return client.AnswerRequest(ctx, r.ID, admin.RequestAnswer{Approver: f.As, Signature: signature})
 }
 
 // findRequest finds a request by the beginning of its ID.
-func findRequest(s node.Safeguards, id string) (found node.RequestRecord, err error) {
+func findRequest(s admin.Safeguards, id string) (found admin.RequestRecord, err error) {
 	n := 0
 	for _, r := range s.Requests {
 		if id != "" && strings.HasPrefix(r.ID, strings.ToLower(id)) {
@@ -91,12 +93,12 @@ func findRequest(s node.Safeguards, id string) (found node.RequestRecord, err er
 		}
 	}
 	if n != 1 {
-		return found, fmt.Errorf("%w: %d requests have an ID that begins with %.40q; osteon erase list shows them", node.ErrNotFound, n, id)
+		return found, fmt.Errorf("%w: %d requests have an ID that begins with %.40q; osteon erase list shows them", config.ErrNotFound, n, id)
 	}
 	return found, nil
 }
 
-func (g *Globals) printRequest(s node.Safeguards, id string) error {
+func (g *Globals) printRequest(s admin.Safeguards, id string) error {
 	r, err := findRequest(s, id)
 	if err != nil {
 		return err
@@ -105,7 +107,7 @@ func (g *Globals) printRequest(s node.Safeguards, id string) error {
 }
 
 // nextOf says what a request waits for, or what became of it.
-func nextOf(r node.RequestRecord, s node.Safeguards) string {
+func nextOf(r admin.RequestRecord, s admin.Safeguards) string {
 	until := "its delay of " + dayText(s.Delay) + " is counted from now on"
 	if r.Ends != nil {
 		until = "on " + r.Ends.Local().Format(time.DateTime)
@@ -132,11 +134,11 @@ func nextOf(r node.RequestRecord, s node.Safeguards) string {
 	return fmt.Sprintf("%d of 2 approvals: osteon erase approve %s --as NAME --key FILE", len(r.Approvals), r.ID[:8])
 }
 
-func tooFewApprovers(s node.Safeguards) string {
+func tooFewApprovers(s admin.Safeguards) string {
 	return fmt.Sprintf("two approvers have to agree, and the ring has %d: osteon approver add; once there are studies, a new one counts after 7 days", len(s.Approvers))
 }
 
-func dayText(d node.Duration) string {
+func dayText(d config.Duration) string {
 	if days := time.Duration(d) / (24 * time.Hour); time.Duration(d) == days*24*time.Hour && days > 0 {
 		return fmt.Sprintf("%d days", days)
 	}
@@ -164,7 +166,7 @@ type studyEraseCmd struct {
 
 func (c studyEraseCmd) Run(ctx context.Context, g *Globals) error {
 	slices.Sort(c.UID)
-	return g.ask(ctx, node.Request{Kind: "erase", Studies: slices.Compact(c.UID), Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "erase", Studies: slices.Compact(c.UID), Why: c.Reason}, c.signFlags)
 }
 
 type patientEraseCmd struct {
@@ -173,18 +175,18 @@ type patientEraseCmd struct {
 	signFlags
 }
 
-func (c patientEraseCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	uids, err := admin.PatientStudies(ctx, c.Patient)
+func (c patientEraseCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	uids, err := client.PatientStudies(ctx, c.Patient)
 	if err != nil {
 		return err
 	}
-	return g.ask(ctx, node.Request{Kind: "erase", Studies: uids, Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "erase", Studies: uids, Why: c.Reason}, c.signFlags)
 }
 
 type eraseListCmd struct{}
 
-func (eraseListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (eraseListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,7 +206,7 @@ func (eraseListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) erro
 	})
 }
 
-func whatOf(r node.RequestRecord) string {
+func whatOf(r admin.RequestRecord) string {
 	switch {
 	case r.Kind == "erase" && len(r.Studies) == 1:
 		return "erase " + r.Studies[0]
@@ -233,8 +235,8 @@ type requestArg struct {
 
 type eraseTextCmd struct{ requestArg }
 
-func (c eraseTextCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (c eraseTextCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -261,11 +263,11 @@ func (c eraseApproveCmd) Run(ctx context.Context, g *Globals) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	s, err := admin.Safeguards(ctx)
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -273,7 +275,7 @@ func (c eraseApproveCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	if s, err = approve(ctx, admin, s, r.ID, c.signFlags); err != nil {
+	if s, err = approve(ctx, client, s, r.ID, c.signFlags); err != nil {
 		return err
 	}
 	return g.printRequest(s, r.ID)
@@ -281,8 +283,8 @@ func (c eraseApproveCmd) Run(ctx context.Context, g *Globals) error {
 
 type eraseWithdrawCmd struct{ requestArg }
 
-func (c eraseWithdrawCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (c eraseWithdrawCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -290,7 +292,7 @@ func (c eraseWithdrawCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 	if err != nil {
 		return err
 	}
-	if s, err = admin.AnswerRequest(ctx, r.ID, node.RequestAnswer{Withdraw: true}); err != nil {
+	if s, err = client.AnswerRequest(ctx, r.ID, admin.RequestAnswer{Withdraw: true}); err != nil {
 		return err
 	}
 	return g.printRequest(s, r.ID)
@@ -298,8 +300,8 @@ func (c eraseWithdrawCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 
 type eraseFreezeCmd struct{ reasonFlag }
 
-func (c eraseFreezeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Freeze(ctx, c.Reason)
+func (c eraseFreezeCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Freeze(ctx, c.Reason)
 	if err != nil {
 		return err
 	}
@@ -317,7 +319,7 @@ type eraseUnfreezeCmd struct {
 }
 
 func (c eraseUnfreezeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.ask(ctx, node.Request{Kind: "unfreeze", Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "unfreeze", Why: c.Reason}, c.signFlags)
 }
 
 type eraseLimitsCmd struct {
@@ -327,14 +329,14 @@ type eraseLimitsCmd struct {
 	signFlags
 }
 
-func (c eraseLimitsCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (c eraseLimitsCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
-	r := node.Request{Kind: "set limits", Delay: s.Delay, PerDay: s.PerDay, Why: c.Reason}
+	r := admin.Request{Kind: "set limits", Delay: s.Delay, PerDay: s.PerDay, Why: c.Reason}
 	if c.Delay != nil {
-		r.Delay = node.Duration(*c.Delay)
+		r.Delay = config.Duration(*c.Delay)
 	}
 	if c.PerDay != nil {
 		r.PerDay = *c.PerDay
@@ -344,8 +346,8 @@ func (c eraseLimitsCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 
 type eraseFinishCmd struct{}
 
-func (eraseFinishCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.BeginKeyEpoch(ctx); err != nil {
+func (eraseFinishCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.BeginKeyEpoch(ctx); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"state": "begun"}, func(w io.Writer) {
@@ -359,8 +361,8 @@ type eraseCertificateCmd struct {
 	Out string `help:"Save the certificate to this file, for osteon erase verify." type:"path" placeholder:"FILE"`
 }
 
-func (c eraseCertificateCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Safeguards(ctx)
+func (c eraseCertificateCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Safeguards(ctx)
 	if err != nil {
 		return err
 	}
@@ -368,7 +370,7 @@ func (c eraseCertificateCmd) Run(ctx context.Context, g *Globals, admin *node.Ad
 	if err != nil {
 		return err
 	}
-	signed, err := admin.Certificate(ctx, r.ID, c.UID)
+	signed, err := client.Certificate(ctx, r.ID, c.UID)
 	if err != nil {
 		return err
 	}
@@ -384,7 +386,7 @@ func (c eraseCertificateCmd) Run(ctx context.Context, g *Globals, admin *node.Ad
 	return g.print(signed, func(w io.Writer) { printCertificate(w, signed.Certificate) })
 }
 
-func printCertificate(w io.Writer, c node.ErasureCertificate) {
+func printCertificate(w io.Writer, c keys.ErasureCertificate) {
 	var names []string
 	for _, a := range c.Approvals {
 		names = append(names, a.Approver)
@@ -409,7 +411,7 @@ func printCertificate(w io.Writer, c node.ErasureCertificate) {
 }
 
 // leftText says what an off-ring copy has of what was erased.
-func leftText(left dicomsvc.CopyRemains) string {
+func leftText(left offsite.Remains) string {
 	switch {
 	case left.Why != "":
 		return "what it has of this is unknown: " + left.Why
@@ -433,15 +435,15 @@ func (c eraseVerifyCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
-	var signed node.SignedCertificate
+	var signed keys.SignedCertificate
 	if err := json.Unmarshal(text, &signed); err != nil {
 		return fmt.Errorf("%w: %s: %w", term.ErrUsage, c.File, err)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	certificate, err := admin.VerifyCertificate(ctx, signed)
+	certificate, err := client.VerifyCertificate(ctx, signed)
 	if err != nil {
 		return err
 	}

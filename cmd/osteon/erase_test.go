@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // Two people with keys of ssh-keygen erase a study, one of them by a signature made elsewhere; no admin deletes alone any more, and a
@@ -32,7 +32,7 @@ func TestErasingByTwoPeople(t *testing.T) {
 		}
 		must(t, nil, "approver", "add", name, keys[name]+".pub", "--reason", "test", "--dir", a.Dir)
 	}
-	ask := func(words ...string) (r node.RequestRecord) {
+	ask := func(words ...string) (r admin.RequestRecord) {
 		t.Helper()
 		must(t, &r, append(words, "--reason", "test", "--as", "anna", "--key", keys["anna"], "--dir", a.Dir)...)
 		if r.State != "open" || len(r.Approvals) != 1 {
@@ -40,7 +40,7 @@ func TestErasingByTwoPeople(t *testing.T) {
 		}
 		return r
 	}
-	approve := func(id string, how ...string) (r node.RequestRecord) {
+	approve := func(id string, how ...string) (r admin.RequestRecord) {
 		t.Helper()
 		must(t, &r, append([]string{"erase", "approve", id[:8], "--as", "bernd", "--dir", a.Dir}, how...)...)
 		return r

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // An erasure that the limit of the day has stopped half-way says so.
 func TestErasureThatWaitsForTomorrow(t *testing.T) {
-	r := node.RequestRecord{Request: node.Request{Kind: "erase", Studies: []string{"1.2", "1.3"}}, State: "approved", Erased: 1}
-	if got := nextOf(r, node.Safeguards{PerDay: 3, Today: 3}); !strings.HasPrefix(got, "1 studies erased, 2 wait: the ring deletes 3 a day") {
+	r := admin.RequestRecord{Request: admin.Request{Kind: "erase", Studies: []string{"1.2", "1.3"}}, State: "approved", Erased: 1}
+	if got := nextOf(r, admin.Safeguards{PerDay: 3, Today: 3}); !strings.HasPrefix(got, "1 studies erased, 2 wait: the ring deletes 3 a day") {
 		t.Error(got)
 	}
 }

@@ -10,7 +10,8 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/rescue"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type exportCmd struct {
@@ -25,7 +26,7 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if c.All == (c.UID != "") {
 		return fmt.Errorf("%w: want the UID of a study, or --all", term.ErrUsage)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
@@ -33,9 +34,9 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 		if err := os.MkdirAll(c.Out, 0o700); err != nil {
 			return err
 		}
-		return c.exportAll(ctx, g, admin)
+		return c.exportAll(ctx, g, client)
 	}
-	files, err := c.study(ctx, admin, c.UID, c.Out)
+	files, err := c.study(ctx, client, c.UID, c.Out)
 	switch {
 	case err != nil && files == 0:
 		return fmt.Errorf("nothing exported: %w", err)
@@ -48,10 +49,10 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 // study writes the files of one study to dir, which is made when there is such a study, and returns how many are whole.
-func (c exportCmd) study(ctx context.Context, admin *node.Admin, uid, dir string) (files int, err error) {
-	export := admin.Export
+func (c exportCmd) study(ctx context.Context, client *admin.Client, uid, dir string) (files int, err error) {
+	export := client.Export
 	if c.Original {
-		export = admin.ExportOriginal
+		export = client.ExportOriginal
 	}
 	body, err := export(ctx, uid)
 	if err != nil {
@@ -76,9 +77,9 @@ type exported struct {
 }
 
 // exportAll goes on where an earlier one ended: a study's directory gets its name when it is whole.
-func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Client) error {
 	r := exported{Dir: c.Out}
-	for uid, err := range admin.AllStudies(ctx) {
+	for uid, err := range client.AllStudies(ctx) {
 		if err != nil {
 			return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
 		}
@@ -87,11 +88,11 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 			r.There++
 			continue
 		}
-		files, err := c.whole(ctx, admin, uid, dir)
+		files, err := c.whole(ctx, client, uid, dir)
 		switch {
-		case errors.Is(err, node.ErrNotFound):
+		case errors.Is(err, config.ErrNotFound):
 			r.Hidden++
-		case errors.Is(err, errNotWritten), errors.Is(err, node.ErrRing), ctx.Err() != nil:
+		case errors.Is(err, errNotWritten), errors.Is(err, config.ErrRing), ctx.Err() != nil:
 			return fmt.Errorf("%w: %d studies written, run the same command again to continue: %w", term.ErrPartly, r.Studies, err)
 		case err != nil:
 			r.Failed++
@@ -116,12 +117,12 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, admin *node.Admin)
 var errNotWritten = errors.New("cannot write")
 
 // whole exports a study to dir, which is there afterwards with all of it or not at all.
-func (c exportCmd) whole(ctx context.Context, admin *node.Admin, uid, dir string) (files int, err error) {
+func (c exportCmd) whole(ctx context.Context, client *admin.Client, uid, dir string) (files int, err error) {
 	part := dir + ".part"
 	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
 		return 0, fmt.Errorf("%w: %w", errNotWritten, err)
 	}
-	files, err = c.study(ctx, admin, uid, part)
+	files, err = c.study(ctx, client, uid, part)
 	var disk *os.PathError
 	if errors.As(err, &disk) {
 		err = fmt.Errorf("%w: %w", errNotWritten, err)

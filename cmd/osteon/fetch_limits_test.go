@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/dicomsvc/workflow"
+	"osteon/node/admin"
 )
 
 // oldPACS is an archive and RIS that searches by nothing but exact UIDs, and has no IMAGE level.
@@ -130,7 +130,7 @@ func TestFetchFromAnAwkwardArchive(t *testing.T) {
 	if out := at(exitOK, nil, "ae", "find", "OLD", "--patients").out; strings.Contains(out, "\x1b") || strings.Count(out, "\n") != 9 {
 		t.Errorf("names are not escaped: %q", out)
 	}
-	var whole, limited dicomsvc.FetchedWorklist
+	var whole, limited workflow.FetchedWorklist
 	if at(exitOK, &whole, "worklist", "fetch", "OLD"); whole.New != 8 {
 		t.Errorf("worklist: %+v", whole)
 	}
@@ -169,7 +169,7 @@ func TestAELogCoversTheRing(t *testing.T) {
 	if client, err := callFrom(t.Context(), b, "", "CT1", b.AET, []dul.ProposedContext{{ID: 1, AbstractSyntax: "1.2.3", TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}}}); err == nil {
 		client.Close()
 	}
-	var l node.AELog
+	var l admin.AELog
 	r.eventually("the other node's refusal is listed", func() bool {
 		must(t, &l, "ae", "log", "--ae", "CT1", "--dir", a.Dir)
 		return len(l.Events) > 0

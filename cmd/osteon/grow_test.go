@@ -20,7 +20,10 @@ import (
 	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/member"
 )
 
 // ran is what one run of the program did.
@@ -74,15 +77,15 @@ func must(t testing.TB, value any, args ...string) {
 // newToken makes a join token at a node.
 func newToken(t testing.TB, n *testNode, flags ...string) string {
 	t.Helper()
-	var made node.TokenResult
+	var made admin.TokenResult
 	must(t, &made, append([]string{"token", "create", "--dir", n.Dir}, flags...)...)
 	return made.Token
 }
 
 // reforge changes a token and makes it whole again, as a forger would.
-func reforge(t testing.TB, word string, change func(*node.Token)) string {
+func reforge(t testing.TB, word string, change func(*config.Token)) string {
 	t.Helper()
-	token, err := node.ParseToken(word)
+	token, err := config.ParseToken(word)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,23 +172,23 @@ func (s *served) terminate(t testing.TB) (code int, took time.Duration) {
 	return s.process.ProcessState.ExitCode(), time.Since(began)
 }
 
-func nodeList(t testing.TB, n *testNode) []node.NodeStatus {
+func nodeList(t testing.TB, n *testNode) []health.NodeStatus {
 	t.Helper()
-	var list []node.NodeStatus
+	var list []health.NodeStatus
 	must(t, &list, "node", "list", "--dir", n.Dir)
 	return list
 }
 
-func member(list []node.NodeStatus, name string) (node.NodeStatus, bool) {
-	i := slices.IndexFunc(list, func(n node.NodeStatus) bool { return n.Name == name })
+func ringMember(list []health.NodeStatus, name string) (health.NodeStatus, bool) {
+	i := slices.IndexFunc(list, func(n health.NodeStatus) bool { return n.Name == name })
 	if i < 0 {
-		return node.NodeStatus{}, false
+		return health.NodeStatus{}, false
 	}
 	return list[i], true
 }
 
 // votersBySite counts the votes of each site.
-func votersBySite(list []node.NodeStatus) map[string]int {
+func votersBySite(list []health.NodeStatus) map[string]int {
 	out := map[string]int{}
 	for _, n := range list {
 		if n.Voter {
@@ -345,19 +348,19 @@ func TestSitesJoinUnderLoad(t *testing.T) {
 	joined := func(s *served) {
 		t.Helper()
 		word := newToken(t, first)
-		var result node.JoinResult
+		var result member.JoinResult
 		must(t, &result, append([]string{"join", word, "--name", s.ID, "--site", s.Site}, s.flags()...)...)
 		if result.Name != s.ID || string(result.Site) != s.Site || result.Ring.IsZero() {
 			t.Errorf("join printed %+v", result)
 		}
-		if m, ok := member(nodeList(t, first), s.ID); !ok || m.Voter {
+		if m, ok := ringMember(nodeList(t, first), s.ID); !ok || m.Voter {
 			t.Errorf("enrolled, not started: %+v, want listed and without a vote", m)
 		}
 		s.serve(t)
 		r.awaitReady(&s.testNode)
 	}
 	joined(d)
-	r.awaitStatus(first, "sees the new node", func(s node.Status) bool { m, _ := member(s.Nodes, "d1"); return m.Live })
+	r.awaitStatus(first, "sees the new node", func(s health.Status) bool { m, _ := ringMember(s.Nodes, "d1"); return m.Live })
 	if votes := votersBySite(nodeList(t, first)); len(votes) != 3 || votes["d"] != 0 {
 		t.Errorf("votes by site with four nodes: %v, want one at each of a, b and c", votes)
 	}
@@ -374,7 +377,7 @@ func TestSitesJoinUnderLoad(t *testing.T) {
 				continue
 			}
 			for _, p := range report.Packs {
-				if slices.ContainsFunc(p.Shards, func(s node.ShardReport) bool { return s.Node == "d1" && s.Live }) {
+				if slices.ContainsFunc(p.Shards, func(s health.ShardReport) bool { return s.Node == "d1" && s.Live }) {
 					return true
 				}
 			}
@@ -455,7 +458,7 @@ func TestTokensAreRefused(t *testing.T) {
 		return osteon(t, append(append([]string{"join", word, "--name", s.ID}, s.flags()...), flags...)...)
 	}
 	word := newToken(t, &a.testNode, "--site", "b")
-	elsewhere := func(token *node.Token) {
+	elsewhere := func(token *config.Token) {
 		port, err := devring.FreePort()
 		if err != nil {
 			t.Fatal(err)
@@ -474,9 +477,9 @@ func TestTokensAreRefused(t *testing.T) {
 		{"name taken", join(&taken, word), exitFailed, "a node named a1 is in the ring already"},
 		{"bad name", join(b, word, "--site", "b/c"), exitUsage, "want letters"},
 		{"expired", join(b, newToken(t, &a.testNode, "--valid", "1ns"), "--site", "b"), exitFailed, "it has expired"},
-		{"secret changed", join(b, reforge(t, word, func(t *node.Token) { t.Secret[0] ^= 1 })), exitFailed, "this ring did not issue it"},
-		{"fingerprint changed", join(b, reforge(t, word, func(t *node.Token) { t.CA[0] ^= 1 })), exitFailed, "fingerprint"},
-		{"another ring", join(b, reforge(t, word, func(t *node.Token) { t.Ring[0] ^= 1 })), exitFailed, "the token is of another ring"},
+		{"secret changed", join(b, reforge(t, word, func(t *config.Token) { t.Secret[0] ^= 1 })), exitFailed, "this ring did not issue it"},
+		{"fingerprint changed", join(b, reforge(t, word, func(t *config.Token) { t.CA[0] ^= 1 })), exitFailed, "fingerprint"},
+		{"another ring", join(b, reforge(t, word, func(t *config.Token) { t.Ring[0] ^= 1 })), exitFailed, "the token is of another ring"},
 		{"nobody there", join(b, reforge(t, word, elsewhere)), exitRing, "no node of the ring let this one join"},
 		{"word cut short", join(b, word[:len(word)-4]), exitUsage, "is not whole"},
 		{"another word", join(b, "hello"), exitUsage, "copy the whole word"},
@@ -502,7 +505,7 @@ func TestTokensAreRefused(t *testing.T) {
 	if r := join(b, newToken(t, &a.testNode), "--site", "b"); r.code != exitUsage || !strings.Contains(r.err, "a node is here already") {
 		t.Errorf("join into the directory of a node: exit code %d: %s", r.code, r.err)
 	}
-	token, err := node.ParseToken(word)
+	token, err := config.ParseToken(word)
 	if err != nil || len(token.Addresses) == 0 || token.CA == [32]byte{} || !token.Expires.After(time.Now()) {
 		t.Errorf("token carries %d addresses, fingerprint %x, expiry %s, %v", len(token.Addresses), token.CA, token.Expires, err)
 	}

@@ -31,7 +31,9 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 // The tests of this package run the built program: rings of real child processes started by `osteon dev`,
@@ -364,17 +366,17 @@ func (r *testRing) start(nodes ...*testNode) {
 	}
 }
 
-func (n *testNode) admin() *node.Admin { return node.Dial(n.Dir) }
+func (n *testNode) admin() *admin.Client { return admin.Dial(n.Dir) }
 
-func (r *testRing) awaitReady(n *testNode) node.Status {
+func (r *testRing) awaitReady(n *testNode) health.Status {
 	r.t.Helper()
-	return r.awaitStatus(n, "ready", func(s node.Status) bool { return s.Ready })
+	return r.awaitStatus(n, "ready", func(s health.Status) bool { return s.Ready })
 }
 
 // awaitStatus polls a node until its status is as wanted.
-func (r *testRing) awaitStatus(n *testNode, what string, ok func(node.Status) bool) node.Status {
+func (r *testRing) awaitStatus(n *testNode, what string, ok func(health.Status) bool) health.Status {
 	r.t.Helper()
-	var last node.Status
+	var last health.Status
 	var lastErr error
 	r.eventually("node "+n.ID+" "+what, func() bool {
 		last, lastErr = n.admin().Status(context.Background())
@@ -421,11 +423,11 @@ func (p *patience) over() bool {
 func (r *testRing) awaitApplied(nodes ...*testNode) {
 	r.t.Helper()
 	for _, n := range nodes { // what is acknowledged may still be on its way into the log
-		r.awaitStatus(n, "has nothing to offer", func(s node.Status) bool { return s.Waiting == 0 })
+		r.awaitStatus(n, "has nothing to offer", func(s health.Status) bool { return s.Waiting == 0 })
 	}
-	want := r.awaitStatus(nodes[0], "answers", func(node.Status) bool { return true }).Applied
+	want := r.awaitStatus(nodes[0], "answers", func(health.Status) bool { return true }).Applied
 	for _, n := range nodes[1:] {
-		r.awaitStatus(n, fmt.Sprintf("applied %d", want), func(s node.Status) bool { return s.Applied >= want })
+		r.awaitStatus(n, fmt.Sprintf("applied %d", want), func(s health.Status) bool { return s.Applied >= want })
 	}
 }
 
@@ -433,7 +435,7 @@ func (r *testRing) awaitApplied(nodes ...*testNode) {
 func (r *testRing) awaitSeen(nodes ...*testNode) {
 	r.t.Helper()
 	for _, n := range nodes {
-		r.awaitStatus(n, "sees everybody", func(s node.Status) bool {
+		r.awaitStatus(n, "sees everybody", func(s health.Status) bool {
 			live := 0
 			for _, m := range s.Nodes {
 				if m.Live {
@@ -639,7 +641,7 @@ func freeAddress(t *testing.T) string {
 }
 
 // awaitStudy waits until a node's catalog knows the study.
-func (r *testRing) awaitStudy(n *testNode, study string) (report node.StudyReport) {
+func (r *testRing) awaitStudy(n *testNode, study string) (report health.StudyReport) {
 	r.t.Helper()
 	r.eventually("study known at "+n.ID, func() bool {
 		var err error
@@ -652,7 +654,7 @@ func (r *testRing) awaitStudy(n *testNode, study string) (report node.StudyRepor
 // awaitSameState waits until all nodes have applied the same entries, and wants their catalogs to be equal then.
 func (r *testRing) awaitSameState(nodes ...*testNode) {
 	r.t.Helper()
-	var states []node.StateReport
+	var states []admin.StateReport
 	r.eventually("all nodes at one index", func() bool {
 		states = states[:0]
 		for _, n := range nodes {
@@ -662,7 +664,7 @@ func (r *testRing) awaitSameState(nodes ...*testNode) {
 			}
 			states = append(states, s)
 		}
-		return !slices.ContainsFunc(states, func(s node.StateReport) bool { return s.Applied != states[0].Applied })
+		return !slices.ContainsFunc(states, func(s admin.StateReport) bool { return s.Applied != states[0].Applied })
 	})
 	for i, s := range states {
 		if s.Hash != states[0].Hash {
@@ -672,9 +674,9 @@ func (r *testRing) awaitSameState(nodes ...*testNode) {
 }
 
 // writeDevConfig writes the configuration that `osteon dev` finds for one of its nodes.
-func writeDevConfig(t testing.TB, dir, id string, change func(*node.Config)) {
+func writeDevConfig(t testing.TB, dir, id string, change func(*config.Config)) {
 	t.Helper()
-	cfg := node.Config{Dir: filepath.Join(dir, id)}
+	cfg := config.Config{Dir: filepath.Join(dir, id)}
 	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
 		port, err := devring.FreePort()
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 type initCmd struct {
@@ -28,8 +30,8 @@ type onceFlag struct {
 }
 
 // done reports whether there is nothing left to do.
-func (o onceFlag) done(g *Globals, cfg node.Config) bool {
-	if !o.Once || !node.Enrolled(cfg, node.Env{}) {
+func (o onceFlag) done(g *Globals, cfg config.Config) bool {
+	if !o.Once || !member.Enrolled(cfg, config.Env{}) {
 		return false
 	}
 	fmt.Fprintf(g.stderr, "%s holds a node already. Nothing was changed.\n", cfg.Dir)
@@ -40,7 +42,7 @@ func (c initCmd) Run(ctx context.Context, g *Globals) error { return c.found(ctx
 
 // found founds a ring, from a backup where there is one.
 func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error {
-	cfg, err := g.loadWith(c.listenFlags, func(cfg *node.Config) {
+	cfg, err := g.loadWith(c.listenFlags, func(cfg *config.Config) {
 		if c.Survive != "" {
 			cfg.Survive = place.Survive(c.Survive)
 		}
@@ -52,7 +54,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 	if err != nil {
 		return fmt.Errorf("%w: --site: %w", term.ErrUsage, err)
 	}
-	result, err := node.Init(ctx, cfg, node.Env{}, node.InitRequest{
+	result, err := node.Init(ctx, cfg, config.Env{}, node.InitRequest{
 		RingName: parse.Trim(c.Ring), NodeName: parse.Trim(c.Name), Site: site, Backup: backup,
 		Escrow: true, RecoveryKey: c.SaveRecoveryKey,
 	})
@@ -75,7 +77,7 @@ func (c initCmd) found(ctx context.Context, g *Globals, backup io.Reader) error 
 
 // next returns the command that starts the node which was just made with flags, and those with which others find it: none for that of the package.
 func (g *Globals) next(flags listenFlags) (serve, at string) {
-	given := flags.given(new(node.Config))
+	given := flags.given(new(config.Config))
 	if g.File == g.installed && g.Dir == "" {
 		for _, o := range given { // the service has no flags
 			serve += fmt.Sprintf("set %s to %s in %s, then ", o.setting, o.value, g.File)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type jobCmd struct {
@@ -16,8 +16,8 @@ type jobCmd struct {
 
 type jobListCmd struct{}
 
-func (jobListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Jobs(ctx)
+func (jobListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Jobs(ctx)
 	if err != nil {
 		return err
 	}

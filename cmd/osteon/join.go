@@ -10,7 +10,8 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/textfile"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 type joinCmd struct {
@@ -35,11 +36,11 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 		}
 		word = string(raw)
 	}
-	token, err := node.ParseToken(parse.Trim(word))
+	token, err := config.ParseToken(parse.Trim(word))
 	if err != nil {
 		return fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
-	result, err := node.Join(ctx, cfg, node.Env{}, node.JoinRequest{
+	result, err := member.Join(ctx, cfg, config.Env{}, member.JoinRequest{
 		Token: token, NodeName: parse.Trim(c.Name), Site: place.SiteID(parse.Trim(c.Site)), Witness: c.Witness,
 	})
 	if err != nil {

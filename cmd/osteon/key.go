@@ -18,7 +18,8 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/rescue"
 	"osteon/dicomsvc/textfile"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/keys"
 )
 
 type keyCmd struct {
@@ -83,7 +84,7 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if c.To, err = recipientsOf(c.To); err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	var closed []rescue.PackEntry
 	go func() { // ends when the table is written, or writeNew gave up and closed the pipe
 		var err error
-		closed, err = exportKeys(ctx, admin, w, c.To, passphrase)
+		closed, err = exportKeys(ctx, client, w, c.To, passphrase)
 		w.CloseWithError(err)
 		done <- err
 	}()
@@ -133,12 +134,12 @@ func lacking(closed []rescue.PackEntry) error {
 }
 
 // exportKeys writes the encrypted key table to w and returns the packs whose keys it lacks.
-func exportKeys(ctx context.Context, admin *node.Admin, w io.Writer, to []string, passphrase string) ([]rescue.PackEntry, error) {
+func exportKeys(ctx context.Context, client *admin.Client, w io.Writer, to []string, passphrase string) ([]rescue.PackEntry, error) {
 	locked, err := rescue.Lock(w, to, passphrase)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
-	table, err := admin.KeyTable(ctx)
+	table, err := client.KeyTable(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +174,7 @@ type keyVerifyCmd struct {
 }
 
 func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
-	if head, err := readHead(c.File); err != nil || node.IsRootKey(head) {
+	if head, err := readHead(c.File); err != nil || keys.IsRootKey(head) {
 		return cmp.Or(err, g.verifyRootKey(ctx, head))
 	}
 	table, err := openKeys(c.File, c.unlockFlags)
@@ -181,11 +182,11 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	defer table.Close()
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.CheckKeyTable(ctx, table)
+	r, err := client.CheckKeyTable(ctx, table)
 	if err != nil {
 		return err
 	}
@@ -226,11 +227,11 @@ func readHead(path string) ([]byte, error) {
 }
 
 func (g *Globals) verifyRootKey(ctx context.Context, file []byte) error {
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.CheckRootKey(ctx, bytes.NewReader(file))
+	r, err := client.CheckRootKey(ctx, bytes.NewReader(file))
 	if err != nil {
 		return err
 	}
@@ -259,7 +260,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Off && (len(c.To) > 0 || c.SaveRecoveryKey != "") {
 		return fmt.Errorf("%w: give either recipients or --off, not both", term.ErrUsage)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
@@ -267,7 +268,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	e, err := admin.Escrow(ctx)
+	e, err := client.Escrow(ctx)
 	if err != nil {
 		return err
 	}
@@ -275,7 +276,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 		if len(to) == 0 {
 			to = slices.Clone(e.Recipients)
 		}
-		recipient, err := node.SaveRecoveryKey(vfs.Default, c.SaveRecoveryKey)
+		recipient, err := keys.SaveRecoveryKey(vfs.Default, c.SaveRecoveryKey)
 		if err != nil {
 			return err
 		}
@@ -286,7 +287,7 @@ func (c keyEscrowCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	if c.Off || len(to) > 0 {
 		before := e.Recipients
-		if e, err = admin.SetEscrow(ctx, to); err != nil {
+		if e, err = client.SetEscrow(ctx, to); err != nil {
 			return err
 		}
 		for _, was := range before {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"osteon/node"
+	"osteon/node/config"
 )
 
 var (
@@ -201,7 +201,7 @@ func (k *killRound) seal() <-chan struct{} {
 		ctx, cancel := context.WithTimeout(context.Background(), ringPatience)
 		defer cancel()
 		err := by.admin().Seal(ctx, k.study(0))
-		for errors.Is(err, node.ErrNotFound) && k.sealing == sealBefore && k.load.pause(20*time.Millisecond) {
+		for errors.Is(err, config.ErrNotFound) && k.sealing == sealBefore && k.load.pause(20*time.Millisecond) {
 			err = by.admin().Seal(ctx, k.study(0)) // nothing of it has come there yet
 		}
 		if err != nil && slices.Contains(k.alive, by) && k.sealing == sealBefore {

@@ -160,6 +160,7 @@ type source struct {
 	path, pkg string
 	test      bool
 	file      *ast.File
+	fset      *token.FileSet
 	generator bool
 }
 
@@ -194,7 +195,7 @@ func readModule(t *testing.T) []source {
 		}
 		out = append(out, source{
 			path: rel, pkg: filepath.ToSlash(filepath.Dir(rel)),
-			test: strings.HasSuffix(rel, "_test.go"), file: file, generator: generator,
+			test: strings.HasSuffix(rel, "_test.go"), file: file, fset: fset, generator: generator,
 		})
 		return nil
 	})

@@ -22,7 +22,9 @@ import (
 	"github.com/alecthomas/kong"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 // Exit codes (design §7).
@@ -178,12 +180,12 @@ func report(g *Globals, err error) int {
 
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, term.ErrUsage), errors.Is(err, node.ErrUsage), errors.Is(err, node.ErrNoNode),
-		errors.Is(err, node.ErrNodeExists), errors.Is(err, errConfig):
+	case errors.Is(err, term.ErrUsage), errors.Is(err, config.ErrUsage), errors.Is(err, member.ErrNoNode),
+		errors.Is(err, member.ErrNodeExists), errors.Is(err, errConfig):
 		return exitUsage
-	case errors.Is(err, node.ErrNotFound):
+	case errors.Is(err, config.ErrNotFound):
 		return exitNotFound
-	case errors.Is(err, node.ErrRing):
+	case errors.Is(err, config.ErrRing):
 		return exitRing
 	case errors.Is(err, term.ErrPartly):
 		return exitPartly
@@ -204,7 +206,7 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 }
 
 // admin returns a client of the node that the flags name, else of the one that is installed here.
-func (g *Globals) admin() (*node.Admin, error) {
+func (g *Globals) admin() (*admin.Client, error) {
 	if _, err := os.Stat(g.installed); err == nil && g.Dir == "" && g.File == "" {
 		g.File = g.installed
 	}
@@ -218,5 +220,5 @@ func (g *Globals) admin() (*node.Admin, error) {
 	if cfg.Dir == "" {
 		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, or its configuration file with --config", term.ErrUsage)
 	}
-	return node.Dial(cfg.Dir), nil
+	return admin.Dial(cfg.Dir), nil
 }

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // settingTexts is the prose of the configuration reference. Keys, types, flags and the defaults
@@ -37,7 +37,7 @@ func TestConfigurationReferenceGolden(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(readPage(t, source)), &texts); err != nil {
 		t.Fatal(err)
 	}
-	var cfg node.Config
+	var cfg config.Config
 	cfg.Fill()
 	flags := settingFlags()
 
@@ -108,7 +108,7 @@ func listSettings(key string, v reflect.Value) (out []documentedSetting) {
 // settingTypeAndDefault returns an empty default where the zero value stands for another value.
 func settingTypeAndDefault(s documentedSetting) (kind, initial string) {
 	switch v := s.value.Interface().(type) {
-	case node.Duration:
+	case config.Duration:
 		kind, initial = "duration", strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(time.Duration(v).String())
 	case int, int64:
 		kind, initial = "integer", fmt.Sprint(v)
@@ -142,7 +142,7 @@ func settingFlags() map[string]string {
 	for i := range reflect.TypeFor[listenFlags]().NumField() {
 		var given listenFlags
 		reflect.ValueOf(&given).Elem().Field(i).SetString("set")
-		for _, o := range given.given(new(node.Config)) {
+		for _, o := range given.given(new(config.Config)) {
 			out[o.setting] = sentence(o.flag, reflect.TypeOf(given).Field(i))
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"os"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/health"
+	"osteon/node/safety"
 )
 
 // TestF37NodesLeaveUnderLoad: while a ring of three sites stores, one node is drained and removed, and another dies for good with its
@@ -27,16 +29,16 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 	if got := osteon(t, "node", "remove", "c2", "--dir", a1.Dir); got.code != exitFailed {
 		t.Errorf("a node that is up was removed: exit code %d\n%s", got.code, got.out)
 	}
-	var change node.DutyResult
+	var change safety.DutyResult
 	must(t, &change, "node", "drain", "c2", "--dir", a1.Dir, "--why", "old machine")
 	if !change.Done || change.Shards == 0 || len(change.Stops) > 0 {
 		t.Errorf("drain: %+v, want it done and some shards to be moved", change)
 	}
 	r.eventually("c2 drained", func() bool {
-		m, _ := member(nodeList(t, b1), "c2")
+		m, _ := ringMember(nodeList(t, b1), "c2")
 		return m.State == "drained"
 	})
-	change = node.DutyResult{}
+	change = safety.DutyResult{}
 	r.eventually("c2 removed", func() bool { // refused while a copy that was under way when c2 was drained is in no pack yet
 		got := osteon(t, "node", "remove", "c2", "--dir", b1.Dir, "--json")
 		return got.code == exitOK && json.Unmarshal([]byte(got.out), &change) == nil
@@ -51,10 +53,10 @@ func TestF37NodesLeaveUnderLoad(t *testing.T) {
 	if err := os.RemoveAll(a2.Dir); err != nil {
 		t.Fatal(err)
 	}
-	r.awaitStatus(a1, "sees a2 down", func(s node.Status) bool { m, ok := member(s.Nodes, "a2"); return ok && !m.Live })
+	r.awaitStatus(a1, "sees a2 down", func(s health.Status) bool { m, ok := ringMember(s.Nodes, "a2"); return ok && !m.Live })
 	var replaced struct {
-		node.DutyResult
-		Token node.TokenResult
+		safety.DutyResult
+		Token admin.TokenResult
 	}
 	must(t, &replaced, "node", "replace", "a2", "--dir", a1.Dir)
 	if !replaced.Done || replaced.Token.Site != "a" {

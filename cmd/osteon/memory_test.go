@@ -23,7 +23,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 var bigBytes = flag.Int64("bigbytes", 2<<30, "bytes of each of the two objects of TestMemoryStaysBounded in the long form")
@@ -271,7 +271,7 @@ func TestMemoryStaysBounded(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for _, id := range []string{"a1", "b1", "c1"} { // only what the test asks for is sealed
-		writeDevConfig(t, dir, id, func(c *node.Config) { c.Seal.Bytes = 1 << 40 })
+		writeDevConfig(t, dir, id, func(c *config.Config) { c.Seal.Bytes = 1 << 40 })
 	}
 	r := startRingIn(t, dir, 3, 1, "--seal-quiet", "1h")
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)

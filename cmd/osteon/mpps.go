@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type mppsCmd struct {
@@ -21,8 +21,8 @@ type mppsListCmd struct {
 	Limit int `help:"Maximum number of entries to list." default:"100"`
 }
 
-func (c mppsListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, more, err := listUpTo(c.Limit, func(limit int) ([]node.PerformedLine, error) { return admin.PerformedSteps(ctx, limit) })
+func (c mppsListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, more, err := listUpTo(c.Limit, func(limit int) ([]admin.PerformedLine, error) { return client.PerformedSteps(ctx, limit) })
 	if err != nil {
 		return err
 	}
@@ -42,8 +42,8 @@ type mppsShowCmd struct {
 	UID string `arg:"" help:"SOP Instance UID of the step, as shown by osteon mpps list."`
 }
 
-func (c mppsShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	set, err := admin.PerformedStep(ctx, c.UID)
+func (c mppsShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	set, err := client.PerformedStep(ctx, c.UID)
 	if err != nil {
 		return err
 	}

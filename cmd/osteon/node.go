@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/safety"
 )
 
 type nodeCmd struct {
@@ -25,8 +28,8 @@ type nodeCmd struct {
 
 type nodeListCmd struct{}
 
-func (nodeListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Status(ctx)
+func (nodeListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -85,11 +88,11 @@ func (c nodeRevokeCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force bool) error {
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.ChangeNode(ctx, f.Node, act, node.DutyRequest{Why: f.Why, Force: force, DryRun: f.DryRun})
+	r, err := client.ChangeNode(ctx, f.Node, act, safety.DutyRequest{Why: f.Why, Force: force, DryRun: f.DryRun})
 	if err != nil {
 		return err
 	}
@@ -105,7 +108,7 @@ func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force
 }
 
 // printDuty prints what a change does, or did; after heads what is survived then.
-func printDuty(w io.Writer, r node.DutyResult, after string) {
+func printDuty(w io.Writer, r safety.DutyResult, after string) {
 	what := "node " + r.Node
 	if r.Node == "" {
 		what = "site " + string(r.Site)
@@ -121,7 +124,7 @@ func printDuty(w io.Writer, r node.DutyResult, after string) {
 }
 
 // printPreflight prints what is held, and what is survived without it.
-func printPreflight(w io.Writer, r node.Preflight, after string) {
+func printPreflight(w io.Writer, r safety.Preflight, after string) {
 	fmt.Fprintf(w, "holds     %d shards, %s; %d instances in journals only\n", r.Shards, term.Bytes(r.Bytes), r.Copies)
 	t := newTable(w)
 	t.row(" ", "NOW", after)
@@ -139,35 +142,35 @@ type nodeShowCmd struct {
 	Node string `arg:"" help:"Name or ID of the node, as shown by osteon node list."`
 }
 
-func (c nodeShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.ChangeNode(ctx, c.Node, "restart-check", node.DutyRequest{DryRun: true})
+func (c nodeShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.ChangeNode(ctx, c.Node, "restart-check", safety.DutyRequest{DryRun: true})
 	if err != nil {
 		return err
 	}
-	s, err := admin.Status(ctx)
+	s, err := client.Status(ctx)
 	if err != nil {
 		return err
 	}
 	for _, m := range s.Nodes {
 		if m.Name == r.Node {
 			return g.print(struct {
-				node.NodeStatus
-				Without node.DutyResult `json:"without"`
+				health.NodeStatus
+				Without safety.DutyResult `json:"without"`
 			}{m, r}, func(w io.Writer) {
-				printNodes(w, []node.NodeStatus{m})
+				printNodes(w, []health.NodeStatus{m})
 				printDuty(w, r, "WHILE IT IS AWAY")
 			})
 		}
 	}
-	return fmt.Errorf("%w: node %s left the ring meanwhile", node.ErrNotFound, c.Node)
+	return fmt.Errorf("%w: node %s left the ring meanwhile", config.ErrNotFound, c.Node)
 }
 
 type nodeRestartCmd struct {
 	Node string `arg:"" help:"Name or ID of the node, as shown by osteon node list."`
 }
 
-func (c nodeRestartCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.ChangeNode(ctx, c.Node, "restart-check", node.DutyRequest{DryRun: true})
+func (c nodeRestartCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.ChangeNode(ctx, c.Node, "restart-check", safety.DutyRequest{DryRun: true})
 	if err != nil {
 		return err
 	}
@@ -186,21 +189,21 @@ type nodeReplaceCmd struct {
 	Valid time.Duration `help:"How long the join token is valid." default:"24h"`
 }
 
-func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.ChangeNode(ctx, c.Node, "remove", node.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun})
+func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.ChangeNode(ctx, c.Node, "remove", safety.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun})
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
 		return g.print(r, func(w io.Writer) { printDuty(w, r, "AFTER") })
 	}
-	t, err := admin.CreateToken(ctx, r.Site, c.Valid)
+	t, err := client.CreateToken(ctx, r.Site, c.Valid)
 	if err != nil {
 		return fmt.Errorf("%w: node %s is removed, but there is no token yet: osteon token create --site %s: %w", term.ErrPartly, r.Node, r.Site, err)
 	}
 	return g.print(struct {
-		node.DutyResult
-		Token node.TokenResult `json:"token"`
+		safety.DutyResult
+		Token admin.TokenResult `json:"token"`
 	}{r, t}, func(w io.Writer) {
 		printDuty(w, r, "AFTER")
 		fmt.Fprintf(w, "next      on the new machine: osteon join TOKEN --dir DIR --name NAME, with this token, good until %s:\n%s\n", t.Expires.Local().Format(time.DateTime), t.Token)

@@ -15,6 +15,7 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/node"
+	"osteon/node/keys"
 )
 
 func savedAs(t *testing.T, content string) string {
@@ -111,7 +112,7 @@ func TestInitHandsOverARecoveryKey(t *testing.T) {
 	a.serve(t)
 	r := &testRing{t: t, dir: dir}
 	r.awaitReady(&a.testNode)
-	warned := func() bool { return strings.Contains(osteon(t, "status", "--dir", a.Dir).out, node.RecoveryKeyFile) }
+	warned := func() bool { return strings.Contains(osteon(t, "status", "--dir", a.Dir).out, keys.RecoveryKeyFile) }
 	if !warned() {
 		t.Error("status does not say that the recovery key is on the node")
 	}
@@ -124,7 +125,7 @@ func TestInitHandsOverARecoveryKey(t *testing.T) {
 	}
 	first := savedAs(t, inUTF16(binary.LittleEndian, strings.ReplaceAll(string(text), "\n", "\r\n")))
 	second, backup := filepath.Join(dir, "second.key"), filepath.Join(dir, "backup")
-	var escrow node.Escrow
+	var escrow keys.Escrow
 	must(t, &escrow, "key", "escrow", "--save-recovery-key", second, "--dir", a.Dir)
 	must(t, nil, "backup", backup, "--to", strings.Join(escrow.Recipients, ","), "--dir", a.Dir)
 	for _, key := range []string{first, second} {

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type patientCmd struct {
@@ -22,8 +23,8 @@ type patientCmd struct {
 
 type patientListCmd struct{ patientFilterFlags }
 
-func (c patientListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.FindPatients(ctx, c.filter())
+func (c patientListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.FindPatients(ctx, c.filter())
 	if err != nil {
 		return err
 	}
@@ -47,8 +48,8 @@ type patientShowCmd struct {
 	Patient string `arg:"" help:"Patient ID, or ID^^^ISSUER."`
 }
 
-func (c patientShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	p, err := admin.Patient(ctx, c.Patient)
+func (c patientShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	p, err := client.Patient(ctx, c.Patient)
 	if err != nil {
 		return err
 	}
@@ -73,7 +74,7 @@ type patientMergeCmd struct {
 }
 
 func (c patientMergeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.correct(ctx, node.CorrectionRequest{Kind: "patient merge", Patient: c.Patient, To: c.Into, New: c.New, Values: c.Set}, c.correctionFlags)
+	return g.correct(ctx, admin.CorrectionRequest{Kind: "patient merge", Patient: c.Patient, To: c.Into, New: c.New, Values: c.Set}, c.correctionFlags)
 }
 
 type patientUnmergeCmd struct {
@@ -81,17 +82,17 @@ type patientUnmergeCmd struct {
 	Why     string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
-func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Corrections(ctx)
+func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Corrections(ctx)
 	if err != nil {
 		return err
 	}
 	for _, m := range slices.Backward(list) {
 		if m.Kind == "patient merge" && m.Patient == c.Patient && m.UndoneAt == nil {
-			return g.undo(ctx, admin, m.Number, c.Why)
+			return g.undo(ctx, client, m.Number, c.Why)
 		}
 	}
-	return fmt.Errorf("%w: the patient was not merged", node.ErrNotFound)
+	return fmt.Errorf("%w: the patient was not merged", config.ErrNotFound)
 }
 
 type patientCorrectCmd struct {
@@ -101,5 +102,5 @@ type patientCorrectCmd struct {
 }
 
 func (c patientCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	return g.correct(ctx, node.CorrectionRequest{Kind: "patient correct", Patient: c.Patient, Values: c.Set}, c.correctionFlags)
+	return g.correct(ctx, admin.CorrectionRequest{Kind: "patient correct", Patient: c.Patient, Values: c.Set}, c.correctionFlags)
 }

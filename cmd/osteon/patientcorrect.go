@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/curate"
+	"osteon/node/admin"
 )
 
 // dryRunFlag is the flag of commands that can check a change without making it.
@@ -27,16 +27,16 @@ type correctionFlags struct {
 }
 
 // correct makes a correction, or only checks it, and prints the patients whom it affects.
-func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest, flags correctionFlags) error {
+func (g *Globals) correct(ctx context.Context, req admin.CorrectionRequest, flags correctionFlags) error {
 	req.Why = flags.Why
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
 	if flags.DryRun {
-		return g.previewCorrection(ctx, admin, req)
+		return g.previewCorrection(ctx, client, req)
 	}
-	c, err := admin.Correct(ctx, req)
+	c, err := client.Correct(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -50,17 +50,17 @@ func (g *Globals) correct(ctx context.Context, req node.CorrectionRequest, flags
 	})
 }
 
-func (g *Globals) previewCorrection(ctx context.Context, admin *node.Admin, req node.CorrectionRequest) error {
-	p, err := admin.PreviewCorrection(ctx, req)
+func (g *Globals) previewCorrection(ctx context.Context, client *admin.Client, req admin.CorrectionRequest) error {
+	p, err := client.PreviewCorrection(ctx, req)
 	if err != nil {
 		return err
 	}
 	result := struct {
-		node.CorrectionPreview
+		admin.CorrectionPreview
 		DryRun bool `json:"dry_run"`
 	}{p, true}
 	return g.print(result, func(w io.Writer) {
-		fmt.Fprintln(w, correctionText(node.Correction{Kind: p.Kind, Patient: p.Patient, Study: p.Study, Series: p.Series, To: p.To, ToUID: p.ToStudy}))
+		fmt.Fprintln(w, correctionText(admin.Correction{Kind: p.Kind, Patient: p.Patient, Study: p.Study, Series: p.Series, To: p.To, ToUID: p.ToStudy}))
 		printValues(w, p.Values)
 		printTouched(w, p.Touched)
 		fmt.Fprintf(w, "This would change %s.\n%s\n", studiesText(p.Touched.Studies), dryRunNote)
@@ -68,10 +68,10 @@ func (g *Globals) previewCorrection(ctx context.Context, admin *node.Admin, req 
 }
 
 // printTouched prints the patients of a correction as they were before it.
-func printTouched(w io.Writer, e dicomsvc.CorrectionEffect) {
+func printTouched(w io.Writer, e curate.CorrectionEffect) {
 	t := newTable(w, "BEFORE", "PATIENT ID", "NAME", "BIRTH DATE", "SEX", "STUDIES")
 	defer t.flush()
-	row := func(role string, p dicomsvc.PatientSummary) {
+	row := func(role string, p curate.PatientSummary) {
 		t.row(role, patientID(p.ID, p.Issuer), p.Name, p.BirthDate, p.Sex, p.Studies)
 	}
 	switch {
@@ -98,12 +98,12 @@ type undoCmd struct {
 	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
-func (c undoCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	return g.undo(ctx, admin, c.Number, c.Why)
+func (c undoCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	return g.undo(ctx, client, c.Number, c.Why)
 }
 
-func (g *Globals) undo(ctx context.Context, admin *node.Admin, number uint64, why string) error {
-	c, err := admin.UndoCorrection(ctx, number, why)
+func (g *Globals) undo(ctx context.Context, client *admin.Client, number uint64, why string) error {
+	c, err := client.UndoCorrection(ctx, number, why)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (g *Globals) undo(ctx context.Context, admin *node.Admin, number uint64, wh
 }
 
 // correctionText says in one line which correction is made to which object.
-func correctionText(c node.Correction) string {
+func correctionText(c admin.Correction) string {
 	text := c.Kind + ":"
 	for _, part := range []struct{ name, text string }{
 		{"patient", c.Patient}, {"study", c.Study}, {"series", c.Series}, {"question", c.Question}, {"to", c.To}, {"to", c.ToUID},
@@ -123,7 +123,7 @@ func correctionText(c node.Correction) string {
 	return text
 }
 
-func printCorrection(w io.Writer, c node.Correction) {
+func printCorrection(w io.Writer, c admin.Correction) {
 	fmt.Fprintf(w, "%d  %s\n   %s, %s: %s\n", c.Number, correctionText(c), c.At.Local().Format(time.DateTime), term.Escape(c.By), term.Escape(c.Why))
 	printValues(w, c.Values)
 	if c.UndoneAt != nil {

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"osteon/cmd/osteon/devring"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // The tests of this file take the power away: from all processes at once, and from the file systems
@@ -34,7 +34,7 @@ func TestF16PowerCut(t *testing.T) {
 	volumes := map[string]*volume{}
 	for _, id := range []string{"a1", "b1", "c1"} {
 		volumes[id] = newVolume(t, filepath.Join(dir, id))
-		configureNode(t, filepath.Join(dir, id), func(cfg *node.Config) {
+		configureNode(t, filepath.Join(dir, id), func(cfg *config.Config) {
 			// No hot copies: what is sealed is soon nowhere but in its shards.
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 1<<20, 1
 		})
@@ -111,9 +111,9 @@ func (r *testRing) sealedStudies() (sealed int) {
 
 // configureNode writes the configuration of a node that osteon dev is to start, with ports that are free
 // now and what set changes.
-func configureNode(t *testing.T, dir string, set func(*node.Config)) {
+func configureNode(t *testing.T, dir string, set func(*config.Config)) {
 	t.Helper()
-	cfg := node.Config{Dir: dir}
+	cfg := config.Config{Dir: dir}
 	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
 		port, err := devring.FreePort()
 		if err != nil {

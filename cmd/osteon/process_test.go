@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/listen"
 )
 
 // peakRSS returns the most that a process had resident since resetRSS.
@@ -63,7 +63,7 @@ func (r *testRing) keepHeap(n *testNode, what string) {
 func adminHTTP(n *testNode) *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", node.AdminSocket(n.Dir))
+			return (&net.Dialer{}).DialContext(ctx, "unix", listen.AdminSocket(n.Dir))
 		},
 	}}
 }

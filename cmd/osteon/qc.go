@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/curate"
+	"osteon/node/admin"
 )
 
 type qcCmd struct {
@@ -22,8 +22,8 @@ type qcCmd struct {
 
 type qcListCmd struct{}
 
-func (qcListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Questions(ctx)
+func (qcListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Questions(ctx)
 	if err != nil {
 		return err
 	}
@@ -52,15 +52,15 @@ var asked = map[string]string{
 	"erased":  "the object has the UID of an erased instance; it is stored but not served",
 }
 
-func (c qcShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	q, err := admin.Question(ctx, c.ID)
+func (c qcShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	q, err := client.Question(ctx, c.ID)
 	if err != nil {
 		return err
 	}
 	return g.print(q, func(w io.Writer) { printQuestion(w, q) })
 }
 
-func printQuestion(w io.Writer, q node.Question) {
+func printQuestion(w io.Writer, q admin.Question) {
 	fmt.Fprintf(w, "%s: %s\ninstance  %s\nstudy     %s\nseries    %s\n", q.ID, asked[q.Kind], q.SOPInstanceUID, q.Study, q.Series)
 	if q.ServedStudy != "" {
 		fmt.Fprintln(w, "served in", q.ServedStudy)
@@ -85,8 +85,8 @@ type qcResolveCmd struct {
 	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
-func (c qcResolveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	decided, err := admin.Settle(ctx, c.ID, node.Answer{Answer: dicomsvc.Answer(c.Answer), Why: c.Why})
+func (c qcResolveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	decided, err := client.Settle(ctx, c.ID, admin.Answer{Answer: curate.Answer(c.Answer), Why: c.Why})
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,8 @@ type qcDiscardCmd struct {
 	ID string `arg:"" help:"ID of the question, as shown by osteon qc list."`
 }
 
-func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	q, err := admin.Discard(ctx, c.ID)
+func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	q, err := client.Discard(ctx, c.ID)
 	if err != nil {
 		return err
 	}
@@ -109,8 +109,8 @@ func (c qcDiscardCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) er
 
 type qcHistoryCmd struct{}
 
-func (qcHistoryCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Corrections(ctx)
+func (qcHistoryCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Corrections(ctx)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,8 @@ import (
 	"io"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 type recoverCmd struct {
@@ -37,18 +38,18 @@ func (c recoverCmd) Run(ctx context.Context, g *Globals) error {
 		if c.Unsafe || len(c.With) > 0 {
 			return fmt.Errorf("%w: --follow cannot be combined with --unsafe or --with: use it on the other remaining nodes", term.ErrUsage)
 		}
-		if err := node.Follow(ctx, cfg, node.Env{}, c.Follow); err != nil {
+		if err := member.Follow(ctx, cfg, config.Env{}, c.Follow); err != nil {
 			return err
 		}
 		return g.print(map[string]uint64{"epoch": c.Follow}, func(w io.Writer) {
 			fmt.Fprintf(w, "this node follows ring epoch %d\nNext: %s\n", c.Follow, serve)
 		})
 	}
-	act := node.ExamineRecovery
+	act := member.ExamineRecovery
 	if c.Unsafe {
-		act = node.Recover
+		act = member.Recover
 	}
-	r, err := act(ctx, cfg, node.Env{}, c.With)
+	r, err := act(ctx, cfg, config.Env{}, c.With)
 	if err != nil {
 		return err
 	}

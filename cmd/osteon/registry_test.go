@@ -17,7 +17,7 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // trustedProxy is where load balancers call strictPair's nodes from.
@@ -110,7 +110,7 @@ func TestAERegistryOfTheRing(t *testing.T) {
 	if out, err := run("storescu", "-aet", "CT1", "-aec", "OLDPACS", host, port, sample); err != nil {
 		t.Fatalf("storescu: %v\n%s", err, out)
 	}
-	var list []node.StudyLine
+	var list []admin.StudyLine
 	if must(t, &list, "study", "list", "--dir", b.Dir); len(list) != 1 {
 		t.Fatalf("%d studies are stored, want 1", len(list))
 	}
@@ -183,7 +183,7 @@ func checkHTTPTokens(t *testing.T, r *testRing, a, b *served) {
 	}
 	words := map[string]string{}
 	for _, role := range []string{"read", "store", "admin"} {
-		var made node.NewHTTPToken
+		var made admin.NewHTTPToken
 		got := create(a, "--http", "--name", role+"er", "--role", role)
 		if err := json.Unmarshal([]byte(got.out), &made); err != nil || made.Token == "" {
 			t.Fatalf("token create: %v: %s%s", err, got.out, got.err)

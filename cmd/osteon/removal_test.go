@@ -8,7 +8,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/health"
 )
 
 // request sends a request without a body to a node and returns the status.
@@ -67,7 +67,7 @@ func TestRejectRestoreDelete(t *testing.T) {
 	expect("a series is rejected", "1", a, b, c)
 	must(t, nil, "study", "reject", sealed.study, "--for", "expired", "--dir", a.Dir)
 	expect("all is rejected", "none", a, b, c)
-	var report node.StudyReport
+	var report health.StudyReport
 	if must(t, &report, "study", "show", sealed.study, "--dir", b.Dir); report.State != "rejected" || len(report.Versions) != 2 || report.Versions[0].Rejected == "" {
 		t.Errorf("study show: %+v", report)
 	}

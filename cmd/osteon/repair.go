@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/repair"
+	"osteon/node/admin"
 )
 
 type repairCmd struct {
@@ -21,27 +21,27 @@ type repairCmd struct {
 type repairStatusCmd struct{}
 
 func (repairStatusCmd) Run(ctx context.Context, g *Globals) error {
-	return g.repair(func(a *node.Admin) (dicomsvc.RepairStatus, error) { return a.Repair(ctx) })
+	return g.repair(func(a *admin.Client) (repair.Status, error) { return a.Repair(ctx) })
 }
 
 type repairPauseCmd struct{}
 
 func (repairPauseCmd) Run(ctx context.Context, g *Globals) error {
-	return g.repair(func(a *node.Admin) (dicomsvc.RepairStatus, error) { return a.PauseRepair(ctx) })
+	return g.repair(func(a *admin.Client) (repair.Status, error) { return a.PauseRepair(ctx) })
 }
 
 type repairResumeCmd struct{}
 
 func (repairResumeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.repair(func(a *node.Admin) (dicomsvc.RepairStatus, error) { return a.ResumeRepair(ctx) })
+	return g.repair(func(a *admin.Client) (repair.Status, error) { return a.ResumeRepair(ctx) })
 }
 
-func (g *Globals) repair(ask func(*node.Admin) (dicomsvc.RepairStatus, error)) error {
-	admin, err := g.admin()
+func (g *Globals) repair(ask func(*admin.Client) (repair.Status, error)) error {
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	s, err := ask(admin)
+	s, err := ask(client)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (g *Globals) repair(ask func(*node.Admin) (dicomsvc.RepairStatus, error)) e
 }
 
 // repairLine says in one line how much is not where it should be.
-func repairLine(s dicomsvc.RepairStatus) string {
+func repairLine(s repair.Status) string {
 	var parts []string
 	add := func(n int, format string, args ...any) {
 		if n > 0 {

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/health"
 )
 
 // A node of six is lost with its directory. Once its grace is over the others have made what it held, `osteon repair` says so, and then another node may go and
@@ -36,8 +36,8 @@ func TestLostNodeIsMadeUpFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := r.nodes[0]
-	r.awaitStatus(left, "says that a node is down", func(s node.Status) bool {
-		m, ok := member(s.Nodes, lost.ID)
+	r.awaitStatus(left, "says that a node is down", func(s health.Status) bool {
+		m, ok := ringMember(s.Nodes, lost.ID)
 		return ok && !m.Live
 	})
 	r.eventually("no shard is at the lost node any more", func() bool { return sealed(left) })

@@ -20,6 +20,9 @@ import (
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/keys"
+	"osteon/node/member"
 )
 
 type rescueCmd struct {
@@ -69,7 +72,7 @@ func (rescueCmd) Help() string {
 }
 
 func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
-	log, err := node.NewLog(g.stderr, node.LogConfig{Level: "warn"})
+	log, err := config.NewLog(g.stderr, config.LogConfig{Level: "warn"})
 	if err != nil {
 		return err
 	}
@@ -118,11 +121,11 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 // openRemains opens those of the directories that are whole nodes with their root keys.
 func openRemains(dirs []string, log *slog.Logger) (nodes []*node.Remains) {
 	for _, dir := range dirs {
-		n, err := node.OpenRemains(dir, node.Env{Log: log})
+		n, err := node.OpenRemains(dir, config.Env{Log: log})
 		switch {
 		case err == nil:
 			nodes = append(nodes, n)
-		case !errors.Is(err, node.ErrNoNode):
+		case !errors.Is(err, member.ErrNoNode):
 			log.Warn("node directory cannot be opened; using only its shards", "dir", dir, "err", err)
 		}
 	}
@@ -163,13 +166,13 @@ func journalsOf(ctx context.Context, nodes []*node.Remains) iter.Seq2[*rescue.Jo
 func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, with unlockFlags, log *slog.Logger) (io.ReadCloser, error) {
 	var all []func() (*lockedTable, error)
 	for _, dir := range dirs {
-		path := filepath.Join(dir, node.EscrowFile)
+		path := filepath.Join(dir, keys.EscrowFile)
 		if _, err := os.Stat(path); err == nil {
 			all = append(all, func() (*lockedTable, error) { return openKeys(path, with) })
 		}
 	}
 	for _, from := range copies {
-		versions, err := from.Versions(ctx, node.EscrowFile)
+		versions, err := from.Versions(ctx, keys.EscrowFile)
 		if err != nil {
 			return nil, err
 		}
@@ -207,7 +210,7 @@ func newestKeys(ctx context.Context, dirs []string, copies []*bucket.Bucket, wit
 	case len(left) > 0:
 		return nil, errors.Join(left...)
 	}
-	return nil, fmt.Errorf("%w: no %s was found beside the shards; give a backup with --keys", term.ErrUsage, node.EscrowFile)
+	return nil, fmt.Errorf("%w: no %s was found beside the shards; give a backup with --keys", term.ErrUsage, keys.EscrowFile)
 }
 
 // readTable reads a key table to its end and returns the index of the catalog that it agrees with.
@@ -252,7 +255,7 @@ func openCopiedKeys(ctx context.Context, from *bucket.Bucket, v bucket.Version, 
 	}
 	table, err := unlock(io.NewSectionReader(outageWatch{f, outage}, 0, f.Size()))
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s in %s: %w", node.EscrowFile, from, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%s in %s: %w", keys.EscrowFile, from, err), f.Close())
 	}
 	return &lockedTable{table, f, from.String()}, nil
 }

@@ -13,6 +13,8 @@ import (
 
 	"osteon/dicomsvc/rescue"
 	"osteon/node"
+	"osteon/node/keys"
+	"osteon/node/safety"
 )
 
 // TestRescueWithoutARing: a ring says what it survives and proves it by a drill; its keys are exported and kept in escrow; then every node ends and a
@@ -39,19 +41,19 @@ func TestRescueWithoutARing(t *testing.T) {
 	r.awaitApplied(r.nodes...)
 	r.awaitSeen(r.nodes...)
 
-	var now node.SurviveReport
+	var now safety.SurviveReport
 	if must(t, &now, "survive", "--dir", a.Dir); now.Survives.Data != "site" || now.Wanted != "site" || len(now.Weakest) != 0 {
 		t.Errorf("survive: got %+v", now)
 	}
-	var left node.WhatIfReport
+	var left safety.WhatIfReport
 	if must(t, &left, "whatif", "--down", "site="+r.nodes[1].Site, "--dir", a.Dir); left.Unreadable.Instances != 0 || left.Readable.Studies != 3 || !left.Quorum {
 		t.Errorf("whatif: got %+v", left)
 	}
-	var likely node.DurabilityReport
+	var likely safety.DurabilityReport
 	if must(t, &likely, "durability", "--dir", a.Dir); len(likely.Stored) != 1 || likely.Stored[0].Packs != 3 || !(likely.Stored[0].Year > 0) || likely.Stored[0].Year > 0.001 {
 		t.Errorf("durability: got %+v", likely)
 	}
-	var drill node.DrillReport
+	var drill safety.DrillReport
 	if must(t, &drill, "drill", "--lose", "site="+r.nodes[1].Site, "--studies", "50", "--dir", a.Dir); !drill.Good || drill.Studies != 3 || drill.Instances != len(stored) {
 		t.Errorf("drill: got %+v", drill)
 	}
@@ -59,7 +61,7 @@ func TestRescueWithoutARing(t *testing.T) {
 		t.Errorf("the metric says that the last good drill was at %v, %v", last, err)
 	}
 	r.awaitApplied(r.nodes...)
-	var shown node.DrillReport
+	var shown safety.DrillReport
 	if must(t, &shown, "drill", "show", drill.ID, "--dir", r.nodes[2].Dir); shown.SignedBy != a.ID || !shown.Good {
 		t.Errorf("drill show at another node: got %+v", shown)
 	}
@@ -77,7 +79,7 @@ func TestRescueWithoutARing(t *testing.T) {
 	if must(t, &gone, "export", "--all", "--out", every, "--dir", a.Dir); gone.There != 3 || gone.Studies != 0 {
 		t.Errorf("export --all again: got %+v", gone)
 	}
-	identity, keys, out := filepath.Join(dir, "identity"), filepath.Join(dir, "keys.age"), filepath.Join(dir, "out")
+	identity, keyFile, out := filepath.Join(dir, "identity"), filepath.Join(dir, "keys.age"), filepath.Join(dir, "out")
 	pair, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -95,12 +97,12 @@ func TestRescueWithoutARing(t *testing.T) {
 	}
 	must(t, nil, "study", "hold", stored[len(stored)-1].study, "--reason", "test", "--dir", a.Dir)
 	must(t, nil, "key", "escrow", pair.Recipient().String(), "--dir", a.Dir)
-	must(t, nil, "backup", keys, "--to", pair.Recipient().String(), "--dir", a.Dir)
-	var check node.KeyTableCheck
-	if must(t, &check, "key", "verify", keys, "--identity", identity, "--dir", r.nodes[2].Dir); check.Packs != 3 || check.Opened != 3 {
+	must(t, nil, "backup", keyFile, "--to", pair.Recipient().String(), "--dir", a.Dir)
+	var check keys.KeyTableCheck
+	if must(t, &check, "key", "verify", keyFile, "--identity", identity, "--dir", r.nodes[2].Dir); check.Packs != 3 || check.Opened != 3 {
 		t.Errorf("key verify: got %+v", check)
 	}
-	var root node.RootKeyCheck
+	var root keys.RootKeyCheck
 	if must(t, &root, "key", "verify", filepath.Join(a.Dir, "root.key"), "--dir", a.Dir); !root.Opens {
 		t.Errorf("key verify of the node's root.key: got %+v", root)
 	}
@@ -108,7 +110,7 @@ func TestRescueWithoutARing(t *testing.T) {
 		t.Errorf("key verify of another node's root.key: exit code %d: %s", got.code, got.err)
 	}
 	r.eventually("every node keeps the keys in escrow", func() bool {
-		kept, _ := filepath.Glob(filepath.Join(r.dir, "*", node.EscrowFile))
+		kept, _ := filepath.Glob(filepath.Join(r.dir, "*", keys.EscrowFile))
 		return len(kept) == len(r.nodes)
 	})
 	fresh := noiseInstance(7100, 1, 1, 50_000, 9)
@@ -156,11 +158,11 @@ func TestRescueWithoutARing(t *testing.T) {
 
 	var founded node.InitResult
 	next := newServed(t, dir, "new", "n")
-	must(t, &founded, append([]string{"restore", keys, "--identity", identity, "--name", "new", "--site", "n"}, next.flags()...)...)
+	must(t, &founded, append([]string{"restore", keyFile, "--identity", identity, "--name", "new", "--site", "n"}, next.flags()...)...)
 	if r := founded.Restored; r == nil || r.Decisions < 5 || len(r.Refused) > 0 || r.Applied == 0 {
 		t.Errorf("restore: got %+v", founded.Restored)
 	}
-	if again := osteon(t, "restore", keys, "--identity", identity, "--dir", filepath.Join(dir, "new")); again.code != exitUsage {
+	if again := osteon(t, "restore", keyFile, "--identity", identity, "--dir", filepath.Join(dir, "new")); again.code != exitUsage {
 		t.Errorf("restore where a node is: exit code %d: %s", again.code, again.err)
 	}
 	next.serve(t)
@@ -177,7 +179,7 @@ func TestRescueWithoutARing(t *testing.T) {
 	if err != nil || !bytes.Contains(got, []byte("CORRECTED")) {
 		t.Errorf("the new ring serves what was corrected in the old one without its correction: %d bytes, %v", len(got), err)
 	}
-	if got := osteon(t, "rescue", "--shards", a.Dir, "--keys", keys, "--identity", identity, "--out", filepath.Join(dir, "one")); got.code != exitPartly ||
+	if got := osteon(t, "rescue", "--shards", a.Dir, "--keys", keyFile, "--identity", identity, "--out", filepath.Join(dir, "one")); got.code != exitPartly ||
 		!strings.Contains(got.err, "3 packs") {
 		t.Errorf("rescue from one node of three: exit code %d: %s", got.code, got.err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/keys"
 	"osteon/raft/vault"
 )
 
@@ -58,7 +58,7 @@ func TestNewestKeysThatOpen(t *testing.T) {
 	}
 	keep := func(content []byte) (dir string) {
 		dir = t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, node.EscrowFile), content, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, keys.EscrowFile), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return dir

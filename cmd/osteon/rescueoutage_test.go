@@ -20,7 +20,7 @@ import (
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/keys"
 	"osteon/raft/vault"
 )
 
@@ -48,7 +48,7 @@ func TestBrokenDownloadTakesNoOlderKeys(t *testing.T) {
 	}))
 	defer server.Close()
 	credentials, identity := filepath.Join(t.TempDir(), "credentials"), filepath.Join(t.TempDir(), "key")
-	recipient, err := node.SaveRecoveryKey(vfs.Default, identity)
+	recipient, err := keys.SaveRecoveryKey(vfs.Default, identity)
 	must(err, backend.CreateBucket("copies"),
 		backend.SetVersioningConfiguration("copies", gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}),
 		os.WriteFile(credentials, []byte("[default]\naws_access_key_id = osteon\naws_secret_access_key = not a secret\n"), 0o600))
@@ -61,7 +61,7 @@ func TestBrokenDownloadTakesNoOlderKeys(t *testing.T) {
 		w, err := rescue.NewTableWriter(locked, rescue.TableHead{Ring: place.RingID{1}, Applied: applied})
 		must(err)
 		must(w.MACKey(vault.Key{1}), w.Close(), locked.Close())
-		must(to.Put(t.Context(), node.EscrowFile, int64(b.Len()), &b, time.Time{}))
+		must(to.Put(t.Context(), keys.EscrowFile, int64(b.Len()), &b, time.Time{}))
 	}
 	cut.Store(true)
 	file, err := newestKeys(t.Context(), nil, []*bucket.Bucket{to}, unlockFlags{Identity: identity}, slog.New(slog.DiscardHandler))

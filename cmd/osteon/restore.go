@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"osteon/node"
+	"osteon/node/keys"
 )
 
 type restoreCmd struct {
@@ -31,7 +31,7 @@ func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
 	return c.found(ctx, g, table)
 }
 
-func printRestored(w io.Writer, r *node.Restored) {
+func printRestored(w io.Writer, r *keys.Restored) {
 	if r == nil {
 		return
 	}

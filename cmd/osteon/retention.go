@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/parse"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type retentionCmd struct {
@@ -32,23 +32,23 @@ type retentionSetCmd struct {
 
 // retentionResult is the JSON of retention set.
 type retentionResult struct {
-	dicomsvc.RetentionRule
-	DryRun  bool                  `json:"dry_run,omitempty"`
-	Touched *node.RetentionEffect `json:"touched,omitempty"`
+	curate.RetentionRule
+	DryRun  bool                   `json:"dry_run,omitempty"`
+	Touched *admin.RetentionEffect `json:"touched,omitempty"`
 }
 
-func (c retentionSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	rule := dicomsvc.RetentionRule{Name: c.Name, Modality: c.Modality, Years: c.Years, LastVisit: c.LastVisit, UntilAge: c.UntilAge}
+func (c retentionSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	rule := curate.RetentionRule{Name: c.Name, Modality: c.Modality, Years: c.Years, LastVisit: c.LastVisit, UntilAge: c.UntilAge}
 	if c.DryRun {
-		return c.preview(ctx, g, admin, rule)
+		return c.preview(ctx, g, client, rule)
 	}
 	if c.asks() {
-		return g.ask(ctx, node.Request{Kind: "set retention", Rules: []dicomsvc.RetentionRule{rule}, Why: c.Reason}, c.signFlags)
+		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: []curate.RetentionRule{rule}, Why: c.Reason}, c.signFlags)
 	}
-	if err := admin.SetRetention(ctx, rule); err != nil {
+	if err := client.SetRetention(ctx, rule); err != nil {
 		return err
 	}
-	effect, err := admin.CountRetention(ctx, rule)
+	effect, err := client.CountRetention(ctx, rule)
 	result := retentionResult{RetentionRule: rule, Touched: counted(g, effect, err)}
 	return g.print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "Rule %s is set.\n", rule.Name)
@@ -61,22 +61,22 @@ func (c retentionSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin)
 	})
 }
 
-func (c retentionSetCmd) preview(ctx context.Context, g *Globals, admin *node.Admin, rule dicomsvc.RetentionRule) error {
+func (c retentionSetCmd) preview(ctx context.Context, g *Globals, client *admin.Client, rule curate.RetentionRule) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	effect, err := admin.PreviewRetention(ctx, node.RetentionChange{Rule: rule, Ask: c.asks(), Why: c.Reason})
+	effect, err := client.PreviewRetention(ctx, admin.RetentionChange{Rule: rule, Ask: c.asks(), Why: c.Reason})
 	if err != nil {
 		return err
 	}
 	return g.print(retentionResult{RetentionRule: rule, DryRun: true, Touched: &effect}, func(w io.Writer) {
-		printRules(w, []dicomsvc.RetentionRule{rule})
+		printRules(w, []curate.RetentionRule{rule})
 		printRetentionEffect(w, effect)
 		fmt.Fprintln(w, dryRunNote)
 	})
 }
 
-func printRetentionEffect(w io.Writer, e node.RetentionEffect) {
+func printRetentionEffect(w io.Writer, e admin.RetentionEffect) {
 	fmt.Fprintf(w, "The rule matches %s. Expired today with this rule: %d", studiesText(e.Matched), e.Expired)
 	if e.Held > 0 {
 		fmt.Fprintf(w, ", of which a hold keeps %d", e.Held)
@@ -101,8 +101,8 @@ func counted[T any](g *Globals, count T, err error) *T {
 
 type retentionListCmd struct{}
 
-func (retentionListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.Retention(ctx)
+func (retentionListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Retention(ctx)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (retentionListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) 
 	})
 }
 
-func printRules(w io.Writer, list []dicomsvc.RetentionRule) {
+func printRules(w io.Writer, list []curate.RetentionRule) {
 	t := newTable(w, "NAME", "MODALITY", "YEARS", "AFTER", "UNTIL AGE")
 	defer t.flush()
 	for _, r := range list {
@@ -132,11 +132,11 @@ type retentionRemoveCmd struct {
 	askFlags
 }
 
-func (c retentionRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c retentionRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if c.asks() {
-		return g.ask(ctx, node.Request{Kind: "set retention", Rules: []dicomsvc.RetentionRule{{Name: c.Name}}, Why: c.Reason}, c.signFlags)
+		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: []curate.RetentionRule{{Name: c.Name}}, Why: c.Reason}, c.signFlags)
 	}
-	if err := admin.RemoveRetention(ctx, c.Name); err != nil {
+	if err := client.RemoveRetention(ctx, c.Name); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "removed"}, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Name) })
@@ -154,18 +154,18 @@ func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
 			return fmt.Errorf("%w: --at: %w", term.ErrUsage, err)
 		}
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	list, err := admin.Expired(ctx, day)
+	list, err := client.Expired(ctx, day)
 	if err != nil {
 		return err
 	}
 	return g.print(list, func(w io.Writer) { printExpired(w, list) })
 }
 
-func printExpired(w io.Writer, list []dicomsvc.Expired) {
+func printExpired(w io.Writer, list []curate.Expired) {
 	t := newTable(w, "STUDY", "RULE", "KEPT UNTIL", "HELD")
 	defer t.flush()
 	for _, e := range list {

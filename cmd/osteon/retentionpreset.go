@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/curate"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type retentionPresetCmd struct {
@@ -23,7 +24,7 @@ const noAdvice = "This is not legal advice. Have the person responsible check th
 type presetListCmd struct{}
 
 func (presetListCmd) Run(g *Globals) error {
-	list := dicomsvc.RetentionPresets()
+	list := curate.RetentionPresets()
 	return g.print(list, func(w io.Writer) {
 		t := newTable(w, "NAME", "WHERE", "YEARS")
 		for _, p := range list {
@@ -39,11 +40,11 @@ type presetArg struct {
 	Name string `arg:"" help:"Name of the preset, as shown by osteon retention preset list."`
 }
 
-func (c presetArg) find() (dicomsvc.RetentionPreset, error) {
-	list := dicomsvc.RetentionPresets()
-	i := slices.IndexFunc(list, func(p dicomsvc.RetentionPreset) bool { return strings.EqualFold(p.Name, c.Name) })
+func (c presetArg) find() (curate.RetentionPreset, error) {
+	list := curate.RetentionPresets()
+	i := slices.IndexFunc(list, func(p curate.RetentionPreset) bool { return strings.EqualFold(p.Name, c.Name) })
 	if i < 0 {
-		return dicomsvc.RetentionPreset{}, fmt.Errorf("%w: no preset is named %.40q; run osteon retention preset list", node.ErrNotFound, c.Name)
+		return curate.RetentionPreset{}, fmt.Errorf("%w: no preset is named %.40q; run osteon retention preset list", config.ErrNotFound, c.Name)
 	}
 	return list[i], nil
 }
@@ -76,18 +77,18 @@ func (c presetApplyCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		return c.dryRun(ctx, g, admin, p)
+		return c.dryRun(ctx, g, client, p)
 	}
 	if c.asks() {
-		return g.ask(ctx, node.Request{Kind: "set retention", Rules: p.Rules, Why: c.Reason}, c.signFlags)
+		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: p.Rules, Why: c.Reason}, c.signFlags)
 	}
 	for _, rule := range p.Rules {
-		if err := admin.SetRetention(ctx, rule); err != nil {
+		if err := client.SetRetention(ctx, rule); err != nil {
 			return err
 		}
 	}
@@ -96,15 +97,15 @@ func (c presetApplyCmd) Run(ctx context.Context, g *Globals) error {
 	})
 }
 
-func (c presetApplyCmd) dryRun(ctx context.Context, g *Globals, admin *node.Admin, p dicomsvc.RetentionPreset) error {
-	rules, err := admin.Retention(ctx)
+func (c presetApplyCmd) dryRun(ctx context.Context, g *Globals, client *admin.Client, p curate.RetentionPreset) error {
+	rules, err := client.Retention(ctx)
 	if err != nil {
 		return err
 	}
-	rules = slices.DeleteFunc(rules, func(r dicomsvc.RetentionRule) bool {
-		return slices.ContainsFunc(p.Rules, func(n dicomsvc.RetentionRule) bool { return n.Name == r.Name })
+	rules = slices.DeleteFunc(rules, func(r curate.RetentionRule) bool {
+		return slices.ContainsFunc(p.Rules, func(n curate.RetentionRule) bool { return n.Name == r.Name })
 	})
-	list, err := admin.ExpiredBy(ctx, append(rules, p.Rules...), time.Now())
+	list, err := client.ExpiredBy(ctx, append(rules, p.Rules...), time.Now())
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/health"
 )
 
 // A node that lost its Raft log must not vote with an empty one: it comes back as a new incarnation, is
@@ -27,7 +27,7 @@ func TestNodeWithoutItsRaftLogReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.start(victim)
-	r.awaitStatus(victim, "has its vote again", func(s node.Status) bool {
+	r.awaitStatus(victim, "has its vote again", func(s health.Status) bool {
 		for _, n := range s.Nodes {
 			if n.Name == "b1" && n.Voter {
 				return true

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/repair"
+	"osteon/node/admin"
 )
 
 type scrubCmd struct {
@@ -18,8 +18,8 @@ type scrubCmd struct {
 
 type scrubStatusCmd struct{}
 
-func (scrubStatusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Scrubbed(ctx)
+func (scrubStatusCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Scrubbed(ctx)
 	if err != nil {
 		return err
 	}
@@ -33,15 +33,15 @@ type scrubNowCmd struct {
 // scrubPoll is how often a command that waits asks the node.
 const scrubPoll = 500 * time.Millisecond
 
-func (c scrubNowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	s, err := admin.Scrub(ctx)
+func (c scrubNowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	s, err := client.Scrub(ctx)
 	for c.Wait && err == nil && s.Running {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(scrubPoll):
 		}
-		s, err = admin.Scrubbed(ctx)
+		s, err = client.Scrubbed(ctx)
 	}
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (c scrubNowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) err
 	return nil
 }
 
-func printScrub(w io.Writer, s dicomsvc.ScrubStatus) {
+func printScrub(w io.Writer, s repair.ScrubStatus) {
 	pace := "spread over the period set in scrub.every"
 	if s.Running {
 		pace = "without a pause"

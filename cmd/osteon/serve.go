@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"osteon/node"
+	"osteon/node/config"
 )
 
 type serveCmd struct{ listenFlags }
@@ -14,11 +15,11 @@ func (c serveCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	log, err := node.NewLog(g.stderr, cfg.Log)
+	log, err := config.NewLog(g.stderr, cfg.Log)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errConfig, err)
 	}
 	spareThread()
 	defer paceCollector()()
-	return node.Run(ctx, cfg, node.Env{Log: log})
+	return node.Run(ctx, cfg, config.Env{Log: log})
 }

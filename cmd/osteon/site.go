@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/safety"
 )
 
 type siteCmd struct {
@@ -21,16 +23,16 @@ type siteTimezoneCmd struct {
 	Timezone string       `arg:"" optional:"" help:"Time zone such as Europe/Berlin, or off for none. Omit it to show the current one."`
 }
 
-func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	var s node.SiteTimezone
+func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	var s admin.SiteTimezone
 	var err error
 	switch c.Timezone {
 	case "":
-		s, err = admin.SiteTimezone(ctx, c.Site)
-	case node.Off:
-		s, err = admin.SetSiteTimezone(ctx, c.Site, "")
+		s, err = client.SiteTimezone(ctx, c.Site)
+	case config.Off:
+		s, err = client.SetSiteTimezone(ctx, c.Site, "")
 	default:
-		s, err = admin.SetSiteTimezone(ctx, c.Site, c.Timezone)
+		s, err = client.SetSiteTimezone(ctx, c.Site, c.Timezone)
 	}
 	if err != nil {
 		return err
@@ -53,7 +55,7 @@ type sitePauseCmd struct {
 }
 
 func (c sitePauseCmd) Run(ctx context.Context, g *Globals) error {
-	return g.changeSite(ctx, c.Site, "pause", node.DutyRequest{Why: c.Why, For: node.Duration(c.For), Force: c.Force, DryRun: c.DryRun})
+	return g.changeSite(ctx, c.Site, "pause", safety.DutyRequest{Why: c.Why, For: config.Duration(c.For), Force: c.Force, DryRun: c.DryRun})
 }
 
 type siteResumeCmd struct {
@@ -61,15 +63,15 @@ type siteResumeCmd struct {
 }
 
 func (c siteResumeCmd) Run(ctx context.Context, g *Globals) error {
-	return g.changeSite(ctx, c.Site, "resume", node.DutyRequest{})
+	return g.changeSite(ctx, c.Site, "resume", safety.DutyRequest{})
 }
 
-func (g *Globals) changeSite(ctx context.Context, site place.SiteID, act string, req node.DutyRequest) error {
-	admin, err := g.admin()
+func (g *Globals) changeSite(ctx context.Context, site place.SiteID, act string, req safety.DutyRequest) error {
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.ChangeSite(ctx, site, act, req)
+	r, err := client.ChangeSite(ctx, site, act, req)
 	if err != nil {
 		return err
 	}

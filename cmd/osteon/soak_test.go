@@ -21,7 +21,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 var soakTime = flag.Duration("soak", 0, "how long TestSoak lasts; 0: not at all (make soak)")
@@ -103,9 +104,9 @@ func TestSoak(t *testing.T) {
 	})
 	plan := seats(3, 1)
 	for i := range plan {
-		plan[i].configure = func(c *node.Config, _ *host) {
-			c.Seal.Quiet, c.Seal.Old, c.Seal.Anew = node.Duration(10*time.Second), node.Duration(time.Minute), node.Duration(time.Minute)
-			c.Scrub.Every = node.Duration(10 * time.Minute)
+		plan[i].configure = func(c *config.Config, _ *host) {
+			c.Seal.Quiet, c.Seal.Old, c.Seal.Anew = config.Duration(10*time.Second), config.Duration(time.Minute), config.Duration(time.Minute)
+			c.Scrub.Every = config.Duration(10 * time.Minute)
 			c.Journal.SegmentBytes, c.Journal.HotBytes = 32<<20, 256<<20
 		}
 	}
@@ -302,8 +303,8 @@ func (s *soak) delete(studies []string) {
 	for _, study := range studies {
 		n := s.nodes[s.rng.IntN(len(s.nodes))]
 		s.eventually("a study is deleted at "+n.ID, func() bool {
-			err := n.admin().Delete(context.Background(), study, node.RemovalRequest{Reason: "soak", Force: true})
-			return err == nil || errors.Is(err, node.ErrNotFound)
+			err := n.admin().Delete(context.Background(), study, admin.RemovalRequest{Reason: "soak", Force: true})
+			return err == nil || errors.Is(err, config.ErrNotFound)
 		})
 		s.deleted++
 	}
@@ -353,7 +354,7 @@ func (s *soak) listedShards() (map[string]int, error) {
 	counts, seen := map[string]int{}, map[place.PackID]bool{}
 	for _, study := range slices.Concat(s.load.ledger.studyUIDs(), s.retired) {
 		report, err := s.nodes[0].admin().Study(context.Background(), study)
-		if err != nil && !errors.Is(err, node.ErrNotFound) {
+		if err != nil && !errors.Is(err, config.ErrNotFound) {
 			return nil, err
 		}
 		for _, p := range report.Packs {

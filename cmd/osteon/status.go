@@ -9,7 +9,9 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 // statusPatience is how long osteon status waits: a node knows the answer without asking anybody.
@@ -20,12 +22,12 @@ type statusCmd struct {
 	Stores bool `help:"Exit with code 4 if the node refuses new images. Use this as a load balancer check: a node can accept images without a quorum."`
 }
 
-func (c statusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c statusCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	waiting, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()
-	s, err := admin.Status(waiting)
+	s, err := client.Status(waiting)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: the node has not answered for %s; check whether its process is suspended, its disk hangs or the machine is overloaded", node.ErrRing, statusPatience)
+		return fmt.Errorf("%w: the node has not answered for %s; check whether its process is suspended, its disk hangs or the machine is overloaded", config.ErrRing, statusPatience)
 	}
 	if err != nil {
 		return err
@@ -34,15 +36,15 @@ func (c statusCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error
 		return err
 	}
 	if c.Ready && !s.Ready {
-		return fmt.Errorf("%w: %s", node.ErrRing, s.NotReady)
+		return fmt.Errorf("%w: %s", config.ErrRing, s.NotReady)
 	}
 	if c.Stores && s.NotStoring != "" {
-		return fmt.Errorf("%w: %s", node.ErrRing, s.NotStoring)
+		return fmt.Errorf("%w: %s", config.ErrRing, s.NotStoring)
 	}
 	return nil
 }
 
-func printStatus(w io.Writer, s node.Status) {
+func printStatus(w io.Writer, s health.Status) {
 	fmt.Fprintf(w, "ring      %s %s\n", s.RingName, s.Ring)
 	fmt.Fprintf(w, "node      %s at site %s, up %s, %s\n", s.Name, s.Site, s.Uptime, readiness(s))
 	fmt.Fprintf(w, "listens   DIMSE %s (AE %s), HTTP %s, link %s\n", s.DIMSE, s.AET, s.HTTP, s.Link)
@@ -97,7 +99,7 @@ func targetText(s place.Survive) string {
 	return "new studies must survive " + s.Phrase()
 }
 
-func readiness(s node.Status) string {
+func readiness(s health.Status) string {
 	if s.Ready {
 		return "ready"
 	}
@@ -111,7 +113,7 @@ func orNone(s string) string {
 	return s
 }
 
-func printNodes(w io.Writer, nodes []node.NodeStatus) {
+func printNodes(w io.Writer, nodes []health.NodeStatus) {
 	t := newTable(w, "NODE", "SITE", "LIVE", "VOTE", "ROLE", "STATE", "LINK", "FREE")
 	defer t.flush()
 	for _, n := range nodes {

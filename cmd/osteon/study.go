@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/health"
 )
 
 type studyCmd struct {
@@ -38,8 +39,8 @@ type patientFilterFlags struct {
 	Limit   int    `help:"Show at most this many, up to 10000." default:"100"`
 }
 
-func (f patientFilterFlags) filter() node.PatientFilter {
-	return node.PatientFilter{Patient: f.Patient, Name: f.Name, Limit: f.Limit}
+func (f patientFilterFlags) filter() admin.PatientFilter {
+	return admin.PatientFilter{Patient: f.Patient, Name: f.Name, Limit: f.Limit}
 }
 
 // noteCut says that the limit cut a list. With --json the note goes to standard error.
@@ -59,12 +60,12 @@ type studyListCmd struct {
 	Description string `help:"Only studies whose description contains this text, in any case." placeholder:"TEXT"`
 }
 
-func (c studyListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	filter := node.StudyFilter{PatientFilter: c.filter(), Accession: c.Accession, Date: c.Date, Modality: c.Modality, Description: c.Description}
-	unfiltered := filter == node.StudyFilter{PatientFilter: node.PatientFilter{Limit: c.Limit}}
-	list, err := admin.FindStudies(ctx, filter)
-	if errors.Is(err, node.ErrOlderNode) && unfiltered {
-		list.Studies, err = admin.Studies(ctx, c.Limit)
+func (c studyListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	filter := admin.StudyFilter{PatientFilter: c.filter(), Accession: c.Accession, Date: c.Date, Modality: c.Modality, Description: c.Description}
+	unfiltered := filter == admin.StudyFilter{PatientFilter: admin.PatientFilter{Limit: c.Limit}}
+	list, err := client.FindStudies(ctx, filter)
+	if errors.Is(err, admin.ErrOlderNode) && unfiltered {
+		list.Studies, err = client.Studies(ctx, c.Limit)
 		list.More = len(list.Studies) == c.Limit
 	}
 	if err != nil {
@@ -97,15 +98,15 @@ type studyShowCmd struct {
 	UID string `arg:"" help:"Study Instance UID."`
 }
 
-func (c studyShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Study(ctx, c.UID)
+func (c studyShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.Study(ctx, c.UID)
 	if err != nil {
 		return err
 	}
 	return g.print(r, func(w io.Writer) { printStudy(w, r) })
 }
 
-func printStudy(w io.Writer, r node.StudyReport) {
+func printStudy(w io.Writer, r health.StudyReport) {
 	fmt.Fprintf(w, "study     %s\nstate     %s, %d instances in %d series, %s\n", r.Study, r.State, r.Instances, r.Series, term.Bytes(r.Bytes))
 	for _, h := range r.Holds {
 		fmt.Fprintf(w, "held      %s: %s\n", h.ID, term.Escape(h.Reason))
@@ -147,8 +148,8 @@ type studyVerifyCmd struct {
 	UID string `arg:"" help:"Study Instance UID."`
 }
 
-func (c studyVerifyCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Verify(ctx, c.UID)
+func (c studyVerifyCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.Verify(ctx, c.UID)
 	if err != nil {
 		return err
 	}
@@ -168,8 +169,8 @@ type studySealCmd struct {
 	UID string `arg:"" help:"Study Instance UID."`
 }
 
-func (c studySealCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.Seal(ctx, c.UID); err != nil {
+func (c studySealCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.Seal(ctx, c.UID); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"study": c.UID, "state": "sealed"}, func(w io.Writer) { fmt.Fprintln(w, "sealed") })

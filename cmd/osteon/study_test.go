@@ -15,10 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/listen"
+	"osteon/raft/setting"
 )
 
 // clinic is a ring of one node in this process.
@@ -37,7 +42,7 @@ func newEmptyClinic(t *testing.T) *clinic {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := node.Env{Now: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }}
+	env := config.Env{Now: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }}
 	if _, err := node.Init(t.Context(), cfg, env, node.InitRequest{RingName: "clinic", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +86,7 @@ func newClinic(t *testing.T) *clinic {
 		}
 		r.mustStore(c.node, in)
 	}
-	r.awaitStatus(c.node, "has indexed every instance", func(s node.Status) bool { return s.Waiting == 0 })
+	r.awaitStatus(c.node, "has indexed every instance", func(s health.Status) bool { return s.Waiting == 0 })
 	return c
 }
 
@@ -125,7 +130,7 @@ func TestFindStudiesAndPatients(t *testing.T) {
 		"--modality=ct": "31", "--modality=MR,US": "24", "--description=head": "31", "--description=knee|--limit=1": "2",
 		"--name=doe|--modality=CT|--date=2024-01-01..": "1",
 	} {
-		var list []node.StudyLine
+		var list []admin.StudyLine
 		c.decode(&list, append([]string{"study", "list"}, strings.Split(filter, "|")...)...)
 		got := ""
 		for _, s := range list {
@@ -139,9 +144,9 @@ func TestFindStudiesAndPatients(t *testing.T) {
 	c.says("study list --name nobody", "No study matches")
 	c.says("patient list --name doe", "P1 NORTH DOE^JANE 19700131 - 2 P2 - Doe^John 19800229 - 1")
 
-	var patients []dicomsvc.PatientSummary
+	var patients []curate.PatientSummary
 	c.decode(&patients, "patient", "list", "--name", "jorg")
-	if want := []dicomsvc.PatientSummary{{ID: "P1", Issuer: "SOUTH", Name: "Müller^Jörg", BirthDate: "19551224", Studies: 1}}; !slices.Equal(patients, want) {
+	if want := []curate.PatientSummary{{ID: "P1", Issuer: "SOUTH", Name: "Müller^Jörg", BirthDate: "19551224", Studies: 1}}; !slices.Equal(patients, want) {
 		t.Errorf("patient list: got %+v, want %+v", patients, want)
 	}
 	for command, cut := range map[string]bool{
@@ -159,7 +164,7 @@ func TestFindStudiesAndPatients(t *testing.T) {
 
 // decisions returns the corrections, the rules and the studies as text.
 func (c *clinic) decisions() string {
-	var studies []node.StudyLine
+	var studies []admin.StudyLine
 	c.decode(&studies, "study", "list")
 	for i := range studies {
 		studies[i].State = "" // the node seals by itself
@@ -218,8 +223,8 @@ func TestDryRuns(t *testing.T) {
 	}
 
 	c.says("study seal 2.25.1000003", "sealed")
-	effect, err := node.Dial(c.dir).CountSurvive(t.Context(), dicomsvc.SurviveRule{Modality: "CT", Survive: place.SurviveSite})
-	if want := (dicomsvc.SurviveCount{Matched: 2, Weaker: 1}); effect.SurviveCount != want || err != nil {
+	effect, err := admin.Dial(c.dir).CountSurvive(t.Context(), setting.SurviveRule{Modality: "CT", Survive: place.SurviveSite})
+	if want := (curate.SurviveCount{Matched: 2, Weaker: 1}); effect.SurviveCount != want || err != nil {
 		t.Errorf("studies to reseal for a site: got %+v, %v; want %+v", effect, err, want)
 	}
 
@@ -240,8 +245,8 @@ func TestRetentionDryRunWithApprovers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		add := node.Request{ID: fmt.Sprintf("%032x", i+1), Kind: "add approver", Approver: fmt.Sprint("approver", i), Key: hex.EncodeToString(key), Why: "x"}
-		if _, err := node.Dial(c.dir).Request(t.Context(), add); err != nil {
+		add := admin.Request{ID: fmt.Sprintf("%032x", i+1), Kind: "add approver", Approver: fmt.Sprint("approver", i), Key: hex.EncodeToString(key), Why: "x"}
+		if _, err := admin.Dial(c.dir).Request(t.Context(), add); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -264,7 +269,7 @@ func TestOlderNodeRefusesDryRunsAndFilters(t *testing.T) {
 		mux.HandleFunc(route, func(http.ResponseWriter, *http.Request) { t.Errorf("a dry run called %s", route) })
 	}
 	mux.HandleFunc("GET /v1/studies", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `[{"study":"1.2.3"}]`) })
-	listener, err := net.Listen("unix", node.AdminSocket(c.dir))
+	listener, err := net.Listen("unix", listen.AdminSocket(c.dir))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type studyMoveCmd struct {
@@ -20,7 +20,7 @@ type studyMoveCmd struct {
 }
 
 func (c studyMoveCmd) Run(ctx context.Context, g *Globals) error {
-	req := node.CorrectionRequest{
+	req := admin.CorrectionRequest{
 		Kind: "study move", Study: c.UID, To: c.Patient, Series: c.Series, ToStudy: c.Into, New: c.New, Values: c.Set,
 	}
 	switch {
@@ -42,7 +42,7 @@ type studyCorrectCmd struct {
 }
 
 func (c studyCorrectCmd) Run(ctx context.Context, g *Globals) error {
-	req := node.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set}
+	req := admin.CorrectionRequest{Kind: "study correct", Study: c.UID, Series: c.Series, Values: c.Set}
 	if c.Series != "" {
 		req.Kind = "series correct"
 	}

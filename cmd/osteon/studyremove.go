@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // removalFlags name a study, or a part of it.
@@ -16,8 +16,8 @@ type removalFlags struct {
 	Instance []string `help:"Apply to these instances only: SOP Instance UIDs, separated by commas." placeholder:"UID"`
 }
 
-func (f removalFlags) request() node.RemovalRequest {
-	return node.RemovalRequest{Series: f.Series, Instances: f.Instance}
+func (f removalFlags) request() admin.RemovalRequest {
+	return admin.RemovalRequest{Series: f.Series, Instances: f.Instance}
 }
 
 // rejections are the words for the codes of DCM that reject.
@@ -31,19 +31,19 @@ type studyRejectCmd struct {
 func (c studyRejectCmd) Run(ctx context.Context, g *Globals) error {
 	r := c.request()
 	r.Code = rejections[c.For]
-	return g.removed(c.UID, "rejected", func(a *node.Admin) error { return a.Reject(ctx, c.UID, r) })
+	return g.removed(c.UID, "rejected", func(a *admin.Client) error { return a.Reject(ctx, c.UID, r) })
 }
 
 type studyRestoreCmd struct{ removalFlags }
 
 func (c studyRestoreCmd) Run(ctx context.Context, g *Globals) error {
-	return g.removed(c.UID, "restored", func(a *node.Admin) error { return a.Restore(ctx, c.UID, c.request()) })
+	return g.removed(c.UID, "restored", func(a *admin.Client) error { return a.Restore(ctx, c.UID, c.request()) })
 }
 
 type studyReadmitCmd struct{ removalFlags }
 
 func (c studyReadmitCmd) Run(ctx context.Context, g *Globals) error {
-	return g.removed(c.UID, "readmitted", func(a *node.Admin) error { return a.Readmit(ctx, c.UID, c.request()) })
+	return g.removed(c.UID, "readmitted", func(a *admin.Client) error { return a.Readmit(ctx, c.UID, c.request()) })
 }
 
 type studyDeleteCmd struct {
@@ -55,7 +55,7 @@ type studyDeleteCmd struct {
 func (c studyDeleteCmd) Run(ctx context.Context, g *Globals) error {
 	r := c.request()
 	r.Reason, r.Force = c.Reason, c.Force
-	return g.removed(c.UID, "deleted", func(a *node.Admin) error { return a.Delete(ctx, c.UID, r) })
+	return g.removed(c.UID, "deleted", func(a *admin.Client) error { return a.Delete(ctx, c.UID, r) })
 }
 
 type studyHoldCmd struct {
@@ -63,8 +63,8 @@ type studyHoldCmd struct {
 	Reason string `help:"Reason to record. Do not include patient details." required:""`
 }
 
-func (c studyHoldCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	id, err := admin.Hold(ctx, c.UID, node.RemovalRequest{Reason: c.Reason})
+func (c studyHoldCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	id, err := client.Hold(ctx, c.UID, admin.RemovalRequest{Reason: c.Reason})
 	if err != nil {
 		return err
 	}
@@ -84,19 +84,19 @@ func (c studyReleaseCmd) Run(ctx context.Context, g *Globals) error {
 		if c.Hold != "" {
 			return fmt.Errorf("%w: approvers end all holds of a study, not one: leave --hold out", term.ErrUsage)
 		}
-		return g.ask(ctx, node.Request{Kind: "release", Studies: []string{c.UID}, Why: c.Reason}, c.signFlags)
+		return g.ask(ctx, admin.Request{Kind: "release", Studies: []string{c.UID}, Why: c.Reason}, c.signFlags)
 	}
-	return g.removed(c.UID, "released", func(a *node.Admin) error {
-		return a.Release(ctx, c.UID, node.RemovalRequest{Hold: c.Hold})
+	return g.removed(c.UID, "released", func(a *admin.Client) error {
+		return a.Release(ctx, c.UID, admin.RemovalRequest{Hold: c.Hold})
 	})
 }
 
-func (g *Globals) removed(study, state string, act func(*node.Admin) error) error {
-	admin, err := g.admin()
+func (g *Globals) removed(study, state string, act func(*admin.Client) error) error {
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	if err := act(admin); err != nil {
+	if err := act(client); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"study": study, "state": state}, func(w io.Writer) { fmt.Fprintln(w, state) })

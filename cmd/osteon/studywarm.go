@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 type studyWarmCmd struct {
@@ -15,7 +15,7 @@ type studyWarmCmd struct {
 }
 
 func (c studyWarmCmd) Run(ctx context.Context, g *Globals) error {
-	return g.warm(ctx, node.WarmRequest{Study: c.UID, Site: place.SiteID(c.Site)})
+	return g.warm(ctx, admin.WarmRequest{Study: c.UID, Site: place.SiteID(c.Site)})
 }
 
 type patientWarmCmd struct {
@@ -24,16 +24,16 @@ type patientWarmCmd struct {
 }
 
 func (c patientWarmCmd) Run(ctx context.Context, g *Globals) error {
-	return g.warm(ctx, node.WarmRequest{Patient: c.Patient, Site: place.SiteID(c.Site)})
+	return g.warm(ctx, admin.WarmRequest{Patient: c.Patient, Site: place.SiteID(c.Site)})
 }
 
 // warm has studies brought to a site and says how far that is.
-func (g *Globals) warm(ctx context.Context, req node.WarmRequest) error {
-	admin, err := g.admin()
+func (g *Globals) warm(ctx context.Context, req admin.WarmRequest) error {
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	list, err := admin.Warm(ctx, req)
+	list, err := client.Warm(ctx, req)
 	if err != nil {
 		return err
 	}

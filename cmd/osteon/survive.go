@@ -8,7 +8,8 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/safety"
 )
 
 // surviveCmd says what the ring survives.
@@ -23,15 +24,15 @@ type surviveShowCmd struct {
 	Weakest int `help:"List up to this many studies that are protected less than required." default:"10" placeholder:"N"`
 }
 
-func (c surviveShowCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	r, err := admin.Survive(ctx, c.Weakest)
+func (c surviveShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	r, err := client.Survive(ctx, c.Weakest)
 	if err != nil {
 		return err
 	}
 	return g.print(r, func(w io.Writer) { printSurvive(w, r) })
 }
 
-func printSurvive(w io.Writer, r node.SurviveReport) {
+func printSurvive(w io.Writer, r safety.SurviveReport) {
 	fmt.Fprintf(w, "wanted      %s\n", r.Wanted.Phrase())
 	printSurvival(w, r.Survives)
 	if len(r.Down) > 0 {
@@ -55,14 +56,14 @@ func printSurvive(w io.Writer, r node.SurviveReport) {
 	}
 }
 
-func printSurvival(w io.Writer, s node.Survival) {
+func printSurvival(w io.Writer, s safety.Survival) {
 	for _, line := range survivalLines(s) {
 		fmt.Fprintf(w, "%-11s %s\n", line.what, line.text)
 	}
 }
 
 // printSurvivalUnder prints the same with a label before the first line, as wide as those of status.
-func printSurvivalUnder(w io.Writer, label string, s node.Survival) {
+func printSurvivalUnder(w io.Writer, label string, s safety.Survival) {
 	for _, line := range survivalLines(s) {
 		fmt.Fprintf(w, "%-9s %-11s %s\n", label, line.what, line.text)
 		label = ""
@@ -72,7 +73,7 @@ func printSurvivalUnder(w io.Writer, label string, s node.Survival) {
 type survivalLine struct{ what, text string }
 
 // survivalLines are the words of every command for what a ring survives.
-func survivalLines(s node.Survival) []survivalLine {
+func survivalLines(s safety.Survival) []survivalLine {
 	return []survivalLine{
 		{"data", survivalText(s.Data, "partly "+outOfReach)},
 		{"stores", survivalText(s.Stores, "stopped: new images are refused")},
@@ -91,7 +92,7 @@ func survivalText(s place.Survive, ended string) string {
 		return ended
 	case place.SurviveNone:
 		return "would not survive another failure"
-	case node.SurviveUnknown:
+	case safety.SurviveUnknown:
 		return "not known yet: the node is still counting; run osteon survive to wait for the result"
 	}
 	return "survives " + s.Phrase()

@@ -6,14 +6,15 @@ import (
 	"testing"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/health"
+	"osteon/node/safety"
 )
 
 // What has stopped, what the next loss would stop, and what is only away are told apart, in the same words by every command.
 func TestWordsForWhatIsSurvived(t *testing.T) {
 	t.Parallel()
-	all := func(s place.Survive) node.Survival {
-		return node.Survival{Data: s, Stores: s, Commitment: s, Quorum: s}
+	all := func(s place.Survive) safety.Survival {
+		return safety.Survival{Data: s, Stores: s, Commitment: s, Quorum: s}
 	}
 	for _, tc := range []struct {
 		survives place.Survive
@@ -28,10 +29,10 @@ func TestWordsForWhatIsSurvived(t *testing.T) {
 	} {
 		s := all(tc.survives)
 		var status, survive, study, change bytes.Buffer
-		printStatus(&status, node.Status{Survives: s})
-		printSurvive(&survive, node.SurviveReport{Survives: s})
-		printStudy(&study, node.StudyReport{Survives: s})
-		printPreflight(&change, node.Preflight{Now: all(place.SurviveNode), After: s}, "AFTER")
+		printStatus(&status, health.Status{Survives: s})
+		printSurvive(&survive, safety.SurviveReport{Survives: s})
+		printStudy(&study, health.StudyReport{Survives: s})
+		printPreflight(&change, safety.Preflight{Now: all(place.SurviveNode), After: s}, "AFTER")
 		for name, out := range map[string]*bytes.Buffer{"status": &status, "survive": &survive, "study show": &study, "node remove": &change} {
 			for what, want := range tc.want {
 				said := false

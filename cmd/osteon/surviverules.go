@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 
-	"osteon/dicomsvc"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/safety"
+	"osteon/raft/setting"
 )
 
 type surviveSetCmd struct {
@@ -18,22 +19,22 @@ type surviveSetCmd struct {
 	dryRunFlag
 }
 
-func (c surviveSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	rule := dicomsvc.SurviveRule{Modality: c.Modality, AE: c.AE, Site: place.SiteID(c.Site), Survive: place.Survive(c.Survive)}
+func (c surviveSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	rule := setting.SurviveRule{Modality: c.Modality, AE: c.AE, Site: place.SiteID(c.Site), Survive: place.Survive(c.Survive)}
 	if c.Survive == "auto" {
 		rule.Survive = place.SurviveAuto
 	}
 	if c.DryRun {
-		return previewSurvive(ctx, g, admin, rule)
+		return previewSurvive(ctx, g, client, rule)
 	}
-	policy, err := admin.SetSurvive(ctx, rule)
+	policy, err := client.SetSurvive(ctx, rule)
 	if err != nil {
 		return err
 	}
-	effect, err := admin.CountSurvive(ctx, rule)
+	effect, err := client.CountSurvive(ctx, rule)
 	result := struct {
-		node.SurvivePolicy
-		Touched *node.SurviveEffect `json:"touched,omitempty"`
+		safety.SurvivePolicy
+		Touched *safety.SurviveEffect `json:"touched,omitempty"`
 	}{policy, counted(g, effect, err)}
 	return g.print(result, func(w io.Writer) {
 		printSurvivePolicy(w, policy)
@@ -44,15 +45,15 @@ func (c surviveSetCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) e
 	})
 }
 
-func previewSurvive(ctx context.Context, g *Globals, admin *node.Admin, rule dicomsvc.SurviveRule) error {
-	effect, err := admin.PreviewSurvive(ctx, rule)
+func previewSurvive(ctx context.Context, g *Globals, client *admin.Client, rule setting.SurviveRule) error {
+	effect, err := client.PreviewSurvive(ctx, rule)
 	if err != nil {
 		return err
 	}
 	result := struct {
-		Rule    dicomsvc.SurviveRule `json:"rule"`
+		Rule    setting.SurviveRule  `json:"rule"`
 		DryRun  bool                 `json:"dry_run"`
-		Touched node.SurviveEffect   `json:"touched"`
+		Touched safety.SurviveEffect `json:"touched"`
 	}{rule, true, effect}
 	return g.print(result, func(w io.Writer) {
 		printSurviveEffect(w, effect)
@@ -61,7 +62,7 @@ func previewSurvive(ctx context.Context, g *Globals, admin *node.Admin, rule dic
 	})
 }
 
-func printSurviveEffect(w io.Writer, e node.SurviveEffect) {
+func printSurviveEffect(w io.Writer, e safety.SurviveEffect) {
 	fmt.Fprintf(w, "The rule applies to %s.\n", studiesText(e.Matched))
 	if e.Weaker > 0 {
 		fmt.Fprintf(w, "%s must be resealed to survive %s.\n", studiesText(e.Weaker), e.Survive.Phrase())
@@ -79,15 +80,15 @@ func printUncommitted(w io.Writer, rules []string) {
 
 type surviveRulesCmd struct{}
 
-func (surviveRulesCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	policy, err := admin.SurvivePolicy(ctx)
+func (surviveRulesCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	policy, err := client.SurvivePolicy(ctx)
 	if err != nil {
 		return err
 	}
 	return g.print(policy, func(w io.Writer) { printSurvivePolicy(w, policy) })
 }
 
-func printSurvivePolicy(w io.Writer, p node.SurvivePolicy) {
+func printSurvivePolicy(w io.Writer, p safety.SurvivePolicy) {
 	defer printUncommitted(w, p.Uncommitted)
 	t := newTable(w, "MODALITY", "AE", "SITE", "SURVIVES THE LOSS OF")
 	defer t.flush()

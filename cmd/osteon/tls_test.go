@@ -21,7 +21,7 @@ import (
 
 	"osteon/cmd/osteon/devring"
 	"osteon/dicomsvc/dicomtest"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // authority makes certificates with openssl, as an admin would.
@@ -177,7 +177,7 @@ func TestDICOMOverTLS(t *testing.T) {
 	if out, err := store(ports[1], append(keys.options("ct1"), "+px")...); err != nil {
 		t.Errorf("storescu with the BCP 195 profile: %v\n%s", err, out)
 	}
-	var list []node.StudyLine
+	var list []admin.StudyLine
 	r.eventually("the study is at the other node", func() bool {
 		must(t, &list, "study", "list", "--dir", b.Dir)
 		return len(list) == 1
@@ -222,7 +222,7 @@ func TestDICOMOverTLS(t *testing.T) {
 		role string
 		ok   bool
 	}{{"store", true}, {"read", false}} {
-		var made node.NewHTTPToken
+		var made admin.NewHTTPToken
 		must(t, &made, "token", "create", "--http", "--name", tt.role+"er", "--role", tt.role, "--dir", a.Dir)
 		out, err := store(ports[0], append(keys.options("ct1"), "-usr", made.Name, "-pwd", made.Token, "-rsp")...)
 		if (err == nil) != tt.ok {

@@ -9,7 +9,8 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type tokenCmd struct {
@@ -39,33 +40,33 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View) > 0):
 		return fmt.Errorf("%w: --name, --role and --view are for HTTP tokens: add --http", term.ErrUsage)
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
 	if c.HTTP {
-		return c.createHTTP(ctx, g, admin)
+		return c.createHTTP(ctx, g, client)
 	}
 	valid := joinValidity
 	if c.Valid != nil {
 		valid = *c.Valid
 	}
-	t, err := admin.CreateToken(ctx, place.SiteID(c.Site), valid)
+	t, err := client.CreateToken(ctx, place.SiteID(c.Site), valid)
 	if err != nil {
 		return err
 	}
 	return g.print(t, func(w io.Writer) { fmt.Fprintln(w, t.Token) })
 }
 
-func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, admin *node.Admin) error {
-	request := node.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View}
+func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admin.Client) error {
+	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
 			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)
 		}
-		request.Valid = node.Duration(*c.Valid)
+		request.Valid = config.Duration(*c.Valid)
 	}
-	t, err := admin.CreateHTTPToken(ctx, request)
+	t, err := client.CreateHTTPToken(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -74,8 +75,8 @@ func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, admin *node.
 
 type tokenListCmd struct{}
 
-func (tokenListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.HTTPTokens(ctx)
+func (tokenListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.HTTPTokens(ctx)
 	if err != nil {
 		return err
 	}
@@ -100,8 +101,8 @@ type tokenRevokeCmd struct {
 	Name string `arg:"" help:"Name of the HTTP token, as shown by osteon token list."`
 }
 
-func (c tokenRevokeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.RevokeHTTPToken(ctx, c.Name); err != nil {
+func (c tokenRevokeCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.RevokeHTTPToken(ctx, c.Name); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "revoked"}, func(w io.Writer) { fmt.Fprintf(w, "%s revoked\n", c.Name) })

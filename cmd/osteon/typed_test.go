@@ -12,8 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/curate"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 // parseWords parses a command line whose words are separated by |.
@@ -98,9 +99,9 @@ func (c *clinic) refuses(line, want string) {
 func TestTypedValuesReachTheRing(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
-	admin, ctx := node.Dial(c.dir), t.Context()
+	client, ctx := admin.Dial(c.dir), t.Context()
 	expired := func(years int) int {
-		var due []dicomsvc.Expired
+		var due []curate.Expired
 		c.decode(&due, "retention", "due", "--at", time.Now().AddDate(years, 0, 2).Format("02.01.2006"))
 		return len(due)
 	}
@@ -116,7 +117,7 @@ func TestTypedValuesReachTheRing(t *testing.T) {
 	}
 	c.says("retention set m --years 30 --modality MR --modality CR", "matches 2 studies")
 	c.says("retention remove m", "removed")
-	if rules, err := admin.Retention(ctx); err != nil || len(rules) != 1 {
+	if rules, err := client.Retention(ctx); err != nil || len(rules) != 1 {
 		t.Errorf("left are %v, %v; want only the rule all", rules, err)
 	}
 	c.refuses("retention|set|m|--years=30|--modality=Mammo", "write MG")
@@ -138,21 +139,21 @@ func TestTypedValuesReachTheRing(t *testing.T) {
 	c.says("patient show P3", `Eve\a^X`)
 
 	// The node cleans values too, for callers other than the command line.
-	if _, err := admin.Correct(ctx, node.CorrectionRequest{Kind: "study move", Study: " 2.25.1000005", To: "P2 ", New: true, Why: "t",
+	if _, err := client.Correct(ctx, admin.CorrectionRequest{Kind: "study move", Study: " 2.25.1000005", To: "P2 ", New: true, Why: "t",
 		Values: map[string]string{"PatientName": "Other^Otto"}}); err == nil || !strings.Contains(err.Error(), "there already") {
 		t.Errorf("a second patient P2: %v", err)
 	}
-	if p, err := admin.Patient(ctx, "\u00a0P2 "); err != nil || len(p.Studies) != 1 {
+	if p, err := client.Patient(ctx, "\u00a0P2 "); err != nil || len(p.Studies) != 1 {
 		t.Errorf("patient P2 with spaces: %+v, %v", p, err)
 	}
-	if _, err := admin.Study(ctx, " 2.25.1000004 "); err != nil {
+	if _, err := client.Study(ctx, " 2.25.1000004 "); err != nil {
 		t.Errorf("a UID with spaces: %v", err)
 	}
-	if _, err := admin.PatientStudies(ctx, " "); !errors.Is(err, node.ErrUsage) {
+	if _, err := client.PatientStudies(ctx, " "); !errors.Is(err, config.ErrUsage) {
 		t.Errorf("the studies of a blank ID: %v, want ErrUsage", err)
 	}
 
-	token, err := admin.CreateToken(ctx, "", time.Hour)
+	token, err := client.CreateToken(ctx, "", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +190,7 @@ func TestRuleForSeveralModalitiesNeedsApproval(t *testing.T) {
 	if after := c.run("retention", "list"); after != before {
 		t.Errorf("the rules changed from\n%s to\n%s", before.out, after.out)
 	}
-	var request node.RequestRecord
+	var request admin.RequestRecord
 	c.decode(&request, "retention", "set", "m", "--years=30", "--modality=MG,MR", "--reason=t")
 	if got := fmt.Sprint(request.Rules); got != "[{m:MG MG 30 false 0} {m:MR MR 30 false 0} {m:CT  0 false 0}]" {
 		t.Errorf("the request has the rules %s", got)

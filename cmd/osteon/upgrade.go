@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/member"
 )
 
 type upgradeCmd struct {
@@ -17,21 +18,21 @@ type upgradeCmd struct {
 
 type upgradeCheckCmd struct{}
 
-func (upgradeCheckCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	u, err := admin.CheckUpgrade(ctx)
+func (upgradeCheckCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	u, err := client.CheckUpgrade(ctx)
 	if err != nil {
 		return err
 	}
 	return g.print(u, func(w io.Writer) { printUpgrade(w, u) })
 }
 
-func printUpgrade(w io.Writer, u node.Upgrade) {
+func printUpgrade(w io.Writer, u member.Upgrade) {
 	t := newTable(w, "NODE", "SITE", "RELEASE")
 	for _, r := range u.Nodes {
 		t.row(r.Node, r.Site, strings.TrimSpace(r.Release+" "+compared(r, u.Newest)))
 	}
 	t.flush()
-	left := slices.IndexFunc(u.Nodes, func(r node.Release) bool { return r.Edition > 0 && r.Edition < u.Edition })
+	left := slices.IndexFunc(u.Nodes, func(r member.Release) bool { return r.Edition > 0 && r.Edition < u.Edition })
 	switch {
 	case left >= 0:
 		fmt.Fprintf(w, "node %s runs an older release than the ring uses, and may have decided otherwise than the others: upgrade it now, then drain and remove it, and join it anew\n", u.Nodes[left].Node)
@@ -45,7 +46,7 @@ func printUpgrade(w io.Writer, u node.Upgrade) {
 }
 
 // compared says how a node's release differs from the one that answers, which knows newest: names of builds need not tell.
-func compared(r node.Release, newest int) string {
+func compared(r member.Release, newest int) string {
 	switch {
 	case r.Edition == 0:
 		return r.Why
@@ -59,8 +60,8 @@ func compared(r node.Release, newest int) string {
 
 type upgradeFinalizeCmd struct{}
 
-func (upgradeFinalizeCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	u, err := admin.FinalizeUpgrade(ctx)
+func (upgradeFinalizeCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	u, err := client.FinalizeUpgrade(ctx)
 	if err != nil {
 		return err
 	}

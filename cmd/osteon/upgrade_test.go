@@ -16,7 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -95,7 +96,7 @@ func TestUpgradeFrom(t *testing.T) {
 		t.Helper()
 		install(t, with, program)
 		r.eventually(n.ID+" may be stopped", func() bool {
-			_, err := n.admin().ChangeNode(ctx, n.ID, "restart-check", node.DutyRequest{})
+			_, err := n.admin().ChangeNode(ctx, n.ID, "restart-check", safety.DutyRequest{})
 			return err == nil
 		})
 		l.study.Add(studiesAtOnce)
@@ -133,7 +134,7 @@ func TestUpgradeFrom(t *testing.T) {
 	}
 	r.eventually("the upgrade is finalized", func() bool {
 		done, err = last.admin().FinalizeUpgrade(ctx)
-		return !errors.Is(err, node.ErrRing) // else there was no leader for a moment
+		return !errors.Is(err, config.ErrRing) // else there was no leader for a moment
 	})
 	if err != nil || done.Edition != catalog.Edition {
 		t.Errorf("finalize: %+v, %v", done, err)

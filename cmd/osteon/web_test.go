@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicomtest"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // webPage stores a file at one node and gives back the study as the other node has it.
@@ -70,7 +70,7 @@ func newWebSite(t *testing.T) *webSite {
 // webVersions: what is stored at one node is found and retrieved at the other over each version of HTTP on the one port, with tokens: 1.1 and 2 by curl, 3 by a
 // page of another origin in Chromium, which may use nothing else.
 func webVersions(t *testing.T, r *testRing, keys authority, nodes [2]*served, site *webSite) {
-	var token node.NewHTTPToken
+	var token admin.NewHTTPToken
 	must(t, &token, "token", "create", "--http", "--name", "web", "--role", "read,store", "--dir", nodes[0].Dir)
 	roots := [2]string{"https://" + nodes[0].HTTP + "/dicom-web", "https://" + nodes[1].HTTP + "/dicom-web"}
 	sample := func(name string) (path string, in instance) {

@@ -9,7 +9,7 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
-	"osteon/node"
+	"osteon/node/safety"
 )
 
 type whatifCmd struct {
@@ -21,11 +21,11 @@ func (c whatifCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	admin, err := g.admin()
+	client, err := g.admin()
 	if err != nil {
 		return err
 	}
-	r, err := admin.WhatIf(ctx, down["site"], down["node"], down["disk"])
+	r, err := client.WhatIf(ctx, down["site"], down["node"], down["disk"])
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ var storesPhrase = map[string]string{
 	"refused":   "refused",
 }
 
-func printWhatIf(w io.Writer, r node.WhatIfReport) {
+func printWhatIf(w io.Writer, r safety.WhatIfReport) {
 	fmt.Fprintf(w, "without     %s\n", strings.Join(r.Away, ", "))
 	if len(r.DownAlready) > 0 {
 		fmt.Fprintf(w, "down now    %s\n", strings.Join(r.DownAlready, ", "))

@@ -21,7 +21,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/node"
+	"osteon/node/admin"
 )
 
 // TestWorkOfTheRing: planned and performed work on a ring of three sites, each step at another node than the last.
@@ -43,7 +43,7 @@ func worklistOfTheRing(t *testing.T, r *testRing) {
 	if err := os.WriteFile(file, []byte(worklistEntry), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var added []node.WorklistLine
+	var added []admin.WorklistLine
 	if must(t, &added, "worklist", "add", file, "--dir", a.Dir); len(added) != 1 || added[0].Step != "SPS7" {
 		t.Fatalf("worklist add printed %+v", added)
 	}
@@ -94,7 +94,7 @@ func worklistOfTheRing(t *testing.T, r *testRing) {
 	if got := notify(b, dimse.NSetRQ, status("COMPLETED")); got.Status != dimse.StatusSuccess {
 		t.Fatalf("N-SET at another node than the one that died: %04X %s", got.Status, got.ErrorComment)
 	}
-	var steps []node.PerformedLine
+	var steps []admin.PerformedLine
 	r.eventually("the step is completed at the third node", func() bool {
 		must(t, &steps, "mpps", "list", "--dir", c.Dir)
 		return len(steps) == 1 && steps[0].Status == "COMPLETED"

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"osteon/node"
+	"osteon/node/config"
 )
 
 func TestReadWorkEntries(t *testing.T) {
@@ -27,7 +27,7 @@ func TestListUpTo(t *testing.T) {
 	}{{2, 3, false}, {3, 3, false}, {4, 3, true}, {20, 10, true}} {
 		got, more, err := listUpTo(tt.limit, func(limit int) ([]int, error) {
 			if limit > 10 {
-				return nil, node.ErrUsage
+				return nil, config.ErrUsage
 			}
 			return make([]int, min(limit, tt.have)), nil
 		})

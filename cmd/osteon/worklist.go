@@ -9,7 +9,8 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/dicom"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type worklistCmd struct {
@@ -25,8 +26,8 @@ type worklistListCmd struct {
 	All   bool   `help:"Include completed and discontinued steps."`
 }
 
-func (c worklistListCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, more, err := listUpTo(c.Limit, func(limit int) ([]node.WorklistLine, error) { return admin.Worklist(ctx, limit, c.Date, c.All) })
+func (c worklistListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, more, err := listUpTo(c.Limit, func(limit int) ([]admin.WorklistLine, error) { return client.Worklist(ctx, limit, c.Date, c.All) })
 	if err != nil {
 		return err
 	}
@@ -43,13 +44,13 @@ func listUpTo[T any](limit int, list func(limit int) ([]T, error)) (entries []T,
 		return entries, false, err
 	}
 	longer, err := list(limit + 1)
-	if errors.Is(err, node.ErrUsage) {
+	if errors.Is(err, config.ErrUsage) {
 		return entries, true, nil
 	}
 	return entries, len(longer) > limit, err
 }
 
-func printWorklist(w io.Writer, list []node.WorklistLine) {
+func printWorklist(w io.Writer, list []admin.WorklistLine) {
 	t := newTable(w, "START", "MODALITY", "STATION", "ACCESSION", "STATUS", "STEP", "STUDY")
 	defer t.flush()
 	for _, l := range list {
@@ -61,15 +62,15 @@ type worklistAddCmd struct {
 	Files []string `arg:"" help:"Files with one entry each, or with a JSON array of entries. Use - for standard input." placeholder:"FILE"`
 }
 
-func (c worklistAddCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	var added []node.WorklistLine
+func (c worklistAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	var added []admin.WorklistLine
 	for done, name := range c.Files {
 		entries, err := readWorkEntries(name)
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w (%d of %d files added)", term.ErrUsage, name, err, done, len(c.Files))
 		}
 		for i, entry := range entries {
-			line, err := admin.AddWork(ctx, entry)
+			line, err := client.AddWork(ctx, entry)
 			if err != nil && len(entries) > 1 {
 				err = fmt.Errorf("entry %d of %d: %w; the entries before it were added", i+1, len(entries), err)
 			}
@@ -116,8 +117,8 @@ type worklistRemoveCmd struct {
 	Step  string `arg:"" help:"Scheduled Procedure Step ID."`
 }
 
-func (c worklistRemoveCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
-	if err := admin.RemoveWork(ctx, c.Study, c.Step); err != nil {
+func (c worklistRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.RemoveWork(ctx, c.Study, c.Step); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"study": c.Study, "step": c.Step, "state": "removed"}, func(w io.Writer) {

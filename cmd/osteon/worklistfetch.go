@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type worklistFetchCmd struct {
@@ -17,14 +18,14 @@ type worklistFetchCmd struct {
 	Stop  bool          `help:"Stop the regular fetch. Entries that were already fetched are kept."`
 }
 
-func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin) error {
+func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if c.Title == "" {
-		return worklistSources(ctx, g, admin)
+		return worklistSources(ctx, g, client)
 	}
 	if c.Every < 0 || c.Stop && c.Every > 0 || c.Every > 0 && c.Date != "" {
 		return fmt.Errorf("%w: --every, --stop and --date do not go together", term.ErrUsage)
 	}
-	r, err := admin.FetchWorklist(ctx, c.Title, node.WorklistFetch{Date: c.Date, Every: node.Duration(c.Every), Stop: c.Stop})
+	r, err := client.FetchWorklist(ctx, c.Title, admin.WorklistFetch{Date: c.Date, Every: config.Duration(c.Every), Stop: c.Stop})
 	if err != nil {
 		return err
 	}
@@ -52,8 +53,8 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, admin *node.Admin
 	return nil
 }
 
-func worklistSources(ctx context.Context, g *Globals, admin *node.Admin) error {
-	list, err := admin.WorklistSources(ctx)
+func worklistSources(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.WorklistSources(ctx)
 	if err != nil {
 		return err
 	}

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/devring"
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
-	"osteon/node"
+	"osteon/dicomsvc/workflow"
+	"osteon/node/admin"
 )
 
 // ris is DCMTK's worklist server.
@@ -81,14 +81,14 @@ func TestWorklistOfARIS(t *testing.T) {
 		entry.Remove(dicom.StudyInstanceUID)
 		step.Remove(dicom.ScheduledProcedureStepID)
 	})
-	for _, want := range []dicomsvc.FetchedWorklist{{Listed: 2, New: 2}, {Listed: 2}} {
-		var got dicomsvc.FetchedWorklist
+	for _, want := range []workflow.FetchedWorklist{{Listed: 2, New: 2}, {Listed: 2}} {
+		var got workflow.FetchedWorklist
 		if must(t, &got, "worklist", "fetch", s.title, "--date", "20260301", "--dir", a.Dir); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 	r.awaitApplied(r.nodes...)
-	var list []node.WorklistLine
+	var list []admin.WorklistLine
 	if must(t, &list, "worklist", "list", "--date", "20260301", "--dir", b.Dir); len(list) != 2 || list[0].Station != "CT1" || list[0].Accession != "ACC7" {
 		t.Errorf("worklist at the other node: %+v", list)
 	}
@@ -102,8 +102,8 @@ func TestWorklistOfARIS(t *testing.T) {
 	if err := os.Remove(filepath.Join(s.dir, "1.wl")); err != nil {
 		t.Fatal(err)
 	}
-	var got dicomsvc.FetchedWorklist
-	if must(t, &got, "worklist", "fetch", s.title, "--date", "20260301", "--dir", a.Dir); got != (dicomsvc.FetchedWorklist{Listed: 1, Removed: 1}) {
+	var got workflow.FetchedWorklist
+	if must(t, &got, "worklist", "fetch", s.title, "--date", "20260301", "--dir", a.Dir); got != (workflow.FetchedWorklist{Listed: 1, Removed: 1}) {
 		t.Errorf("after one was cancelled: %+v", got)
 	}
 	if must(t, &list, "worklist", "list", "--date", "20260301", "--dir", a.Dir); len(list) != 2 || list[0].Study == "2.25.77" || list[1].Study == "2.25.77" {
@@ -120,7 +120,7 @@ func TestWorklistOfARIS(t *testing.T) {
 		must(t, &list, "worklist", "list", "--date", today, "--dir", b.Dir)
 		return len(list) == 1 && list[0].Study == "2.25.78"
 	})
-	var sources []node.WorklistSource
+	var sources []admin.WorklistSource
 	if must(t, &sources, "worklist", "fetch", "--dir", b.Dir); len(sources) != 1 || sources[0].AE != s.title {
 		t.Errorf("fetched regularly: %+v", sources)
 	}

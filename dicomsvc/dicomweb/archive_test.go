@@ -19,7 +19,10 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/seal"
+	"osteon/dicomsvc/transform"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -81,7 +84,7 @@ func newRealServiceOn(t testing.TB, fs vfs.FS) (*service, *dicomsvc.Archive) {
 				BadShard: cb.BadShard, Now: time.Now, Rand: rand.Reader,
 			})
 		},
-		Seal: dicomsvc.SealPolicy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
+		Seal: seal.Policy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -289,7 +292,7 @@ func TestMetadataOfLongHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
+		if _, err := a.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -312,5 +315,5 @@ func TestMetadataOfLongHeaders(t *testing.T) {
 
 // explicitable tells whether an instance in the syntax is sent in Explicit VR Little Endian: it is in that, or rewritten without loss.
 func explicitable(syntax string) bool {
-	return syntax == dicom.ExplicitVRLittleEndian || !dicom.SyntaxOf(syntax).Lossy() && dicomsvc.Convertible(pixel.Codecs{}, syntax, dicom.ExplicitVRLittleEndian)
+	return syntax == dicom.ExplicitVRLittleEndian || !dicom.SyntaxOf(syntax).Lossy() && transform.Convertible(pixel.Codecs{}, syntax, dicom.ExplicitVRLittleEndian)
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
 )
 
 // An assembly is an instance that arrives as metadata and bulk data (PS3.18 §10.5.1.4): the data set of the metadata, and
@@ -73,7 +73,7 @@ func (a *assembly) find(d *dicom.Dataset) error {
 		el := &d.Elements[i]
 		if el.Bulk != nil {
 			if el.Bulk.URI == "" {
-				return fmt.Errorf("%w: %v names no bulk data", dicomsvc.ErrMalformed, el.Tag)
+				return fmt.Errorf("%w: %v names no bulk data", status.ErrMalformed, el.Tag)
 			}
 			a.needs = append(a.needs, &need{of: a, owner: d, tag: el.Tag, uri: strings.TrimSpace(el.Bulk.URI), want: 1})
 		}
@@ -241,20 +241,20 @@ func (a *assembly) pixelSyntax(first *bulkPart) (string, error) {
 	case syntax == dicom.ImplicitVRLittleEndian || syntax == dicom.ExplicitVRLittleEndian:
 		return dicom.ExplicitVRLittleEndian, nil
 	case !dicom.UsableUID(syntax) || !known.Encapsulated:
-		return "", fmt.Errorf("%w: pixel data in a media type or transfer syntax that is none of PS3.18 §8.7.3", dicomsvc.ErrUnsupported)
+		return "", fmt.Errorf("%w: pixel data in a media type or transfer syntax that is none of PS3.18 §8.7.3", status.ErrUnsupported)
 	case a.set.Has(dicom.Rows) && a.set.Has(dicom.Columns) && a.set.Has(dicom.BitsAllocated):
 		return syntax, nil
 	case first.media.kind == "image/jpeg":
 		return syntax, a.describe(first)
 	}
-	return "", fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, which are read out of no compressed pixel data but image/jpeg here", dicomsvc.ErrMalformed)
+	return "", fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, which are read out of no compressed pixel data but image/jpeg here", status.ErrMalformed)
 }
 
 // describe adds to the metadata what they do not say of a JPEG image.
 func (a *assembly) describe(image *bulkPart) error {
 	about, err := pixel.AboutJPEG(image.front())
 	if err != nil {
-		return fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, and the image does not tell: %w", dicomsvc.ErrMalformed, err)
+		return fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, and the image does not tell: %w", status.ErrMalformed, err)
 	}
 	for _, el := range about.Elements {
 		if !a.set.Has(el.Tag) {
@@ -306,15 +306,15 @@ func (a *assembly) nativeHead(dst []byte, first *bulkPart) ([]byte, error) {
 	}
 	if a.stream.want > 1 { // frame by frame
 		if first.size = a.nativeBytes(); first.size < 0 {
-			return nil, fmt.Errorf("%w: frames of native pixel data whose length the metadata do not tell", dicomsvc.ErrMalformed)
+			return nil, fmt.Errorf("%w: frames of native pixel data whose length the metadata do not tell", status.ErrMalformed)
 		}
 	}
 	if first.size < 0 {
-		return nil, fmt.Errorf("%w: the length of %v is not known; send Content-Length in the header of its part", dicomsvc.ErrMalformed, a.stream.tag)
+		return nil, fmt.Errorf("%w: the length of %v is not known; send Content-Length in the header of its part", status.ErrMalformed, a.stream.tag)
 	}
 	size := first.size + first.size%2
 	if size >= math.MaxUint32 {
-		return nil, fmt.Errorf("%w: a value of 4 GiB", dicomsvc.ErrLimit)
+		return nil, fmt.Errorf("%w: a value of 4 GiB", status.ErrLimit)
 	}
 	return dicom.AppendElementHeader(dst, true, false, a.stream.tag, vr, uint32(size)), nil
 }
@@ -405,7 +405,7 @@ func (v *streamValue) begin() {
 		return
 	}
 	if part.size < 0 || part.size >= math.MaxUint32-1 {
-		v.err = fmt.Errorf("%w: a fragment of unknown length or of 4 GiB", dicomsvc.ErrLimit)
+		v.err = fmt.Errorf("%w: a fragment of unknown length or of 4 GiB", status.ErrLimit)
 		return
 	}
 	v.left, v.odd = part.size, part.size%2 == 1
@@ -428,4 +428,4 @@ func (v *streamValue) end() {
 	}
 }
 
-var errPartLength = fmt.Errorf("%w: a bulk data part is not as long as its Content-Length or the image attributes say", dicomsvc.ErrMalformed)
+var errPartLength = fmt.Errorf("%w: a bulk data part is not as long as its Content-Length or the image attributes say", status.ErrMalformed)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 )
 
 // Token is a bearer token (RFC 6750) by its hash; the secret itself is not kept.
@@ -75,16 +76,16 @@ func (s *Server) bearer(r *http.Request) (dicomsvc.Principal, *problem) {
 // authorize refuses, before a body is read, what the archive's policy does not let who do (RFC 6750 §3.1). Methods
 // that no resource has are answered later.
 func (s *Server) authorize(r *http.Request, who dicomsvc.Principal, t target) *problem {
-	act := dicomsvc.ActionRetrieve
+	act := access.Retrieve
 	switch {
 	case t.resource == resReject:
-		act = dicomsvc.ActionReject
+		act = access.Reject
 	case r.Method == http.MethodDelete && t.deletable():
-		act = dicomsvc.ActionDelete
+		act = access.Delete
 	case r.Method == http.MethodPost:
-		act = dicomsvc.ActionStore
+		act = access.Store
 	case t.resource == resStudies || t.resource == resSeries || t.resource == resInstances || t.resource == resChanges:
-		act = dicomsvc.ActionQuery
+		act = access.Query
 	}
 	if planned, is := workAction(r, t); is {
 		act = planned

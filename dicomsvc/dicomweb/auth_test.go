@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 )
 
 // TestRegisteredTokens: tokens of a registry come and go while the server runs; a token that is shown is looked at over
@@ -38,10 +39,10 @@ func TestRegisteredTokens(t *testing.T) {
 // TestWrongRoleIsForbidden: a token that is known and not good for what is asked is 403 with the scope named as the fault (RFC
 // 6750 §3.1), before the body is read; the archive is asked nothing.
 func TestWrongRoleIsForbidden(t *testing.T) {
-	var asked []dicomsvc.Action
+	var asked []access.Action
 	s := newService(t, func(c *Config, a *fakeArchive) {
 		c.Tokens = []Token{NewToken("viewer", "secret-1")}
-		a.deny = func(p dicomsvc.Principal, act dicomsvc.Action) bool {
+		a.deny = func(p dicomsvc.Principal, act access.Action) bool {
 			if p.Name != "viewer" {
 				t.Errorf("asked about %+v", p)
 			}
@@ -52,11 +53,11 @@ func TestWrongRoleIsForbidden(t *testing.T) {
 	in := s.load(t, fileCT1)[0]
 	for _, tt := range []struct {
 		method, path string
-		act          dicomsvc.Action
+		act          access.Action
 	}{
-		{"POST", "/studies", dicomsvc.ActionStore}, {"POST", "/studies/1.2", dicomsvc.ActionStore}, {"GET", "/studies", dicomsvc.ActionQuery},
-		{"GET", "/studies/1.2/series", dicomsvc.ActionQuery}, {"HEAD", "/instances", dicomsvc.ActionQuery}, {"GET", "/studies/1.2", dicomsvc.ActionRetrieve},
-		{"GET", "/studies/1.2/metadata", dicomsvc.ActionRetrieve}, {"GET", urlOf(in) + "/frames/1", dicomsvc.ActionRetrieve},
+		{"POST", "/studies", access.Store}, {"POST", "/studies/1.2", access.Store}, {"GET", "/studies", access.Query},
+		{"GET", "/studies/1.2/series", access.Query}, {"HEAD", "/instances", access.Query}, {"GET", "/studies/1.2", access.Retrieve},
+		{"GET", "/studies/1.2/metadata", access.Retrieve}, {"GET", urlOf(in) + "/frames/1", access.Retrieve},
 	} {
 		asked = nil
 		r := s.do(t, tt.method, tt.path, nil, "Authorization", "Bearer secret-1").want(t, http.StatusForbidden)

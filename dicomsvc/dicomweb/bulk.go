@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 )
 
 // bulkdata answers with one bulk value (PS3.18 §10.4.1.1.5), named as metadata names it. It is never said to
@@ -50,7 +50,7 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 		return err
 	}}
 	if el.Bulk != nil {
-		obj, err := s.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(in))
+		obj, err := s.archive.Open(r.Context(), r.who, retrieve.AsReceived(in))
 		if err != nil {
 			return failure(err)
 		}
@@ -89,7 +89,7 @@ func (s *Server) bulkPayload(obj object, el *dicom.Element, syntax string) paylo
 	}}
 }
 
-func (s *Server) sendBulkPart(w http.ResponseWriter, r *request, in *dicomsvc.Instance, body payload) *problem {
+func (s *Server) sendBulkPart(w http.ResponseWriter, r *request, in *retrieve.Instance, body payload) *problem {
 	if notModified(w, r, weak(etagOf(revision(in), "bulk-"+pathTag(r.path)))) {
 		return nil
 	}

@@ -8,8 +8,9 @@ import (
 	"iter"
 	"net/http"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 )
 
 // bulkAll answers for all bulk values of a study, series or instance (PS3.18 §10.4.1.1.5), or for the pixel data of a study or series
@@ -45,7 +46,7 @@ type bulkValue struct {
 }
 
 // valuesIn yields what is sent of an instance, in the order of the data set.
-func (b *bulkList) valuesIn(found *dicomsvc.Described) iter.Seq2[bulkValue, error] {
+func (b *bulkList) valuesIn(found *retrieve.Described) iter.Seq2[bulkValue, error] {
 	return func(yield func(bulkValue, error) bool) {
 		name, stored := bulkNames(b.r.root, found.Instance), b.server.lazyObject(b.r, found.Instance)
 		defer stored.Close()
@@ -155,7 +156,7 @@ func (b *bulkList) write(w io.Writer, parts *partWriter) error {
 	return b.gaps.end(b.server, parts)
 }
 
-func (b *bulkList) instance(w io.Writer, parts *partWriter, found *dicomsvc.Described) error {
+func (b *bulkList) instance(w io.Writer, parts *partWriter, found *retrieve.Described) error {
 	in := found.Instance
 	var obj object
 	for v, err := range b.valuesIn(found) {
@@ -175,7 +176,7 @@ func (b *bulkList) instance(w io.Writer, parts *partWriter, found *dicomsvc.Desc
 		if v.el.Bulk != nil {
 			if obj == nil {
 				var err error
-				if obj, err = b.server.archive.Open(b.r.Context(), b.r.who, dicomsvc.AsReceived(in)); err != nil {
+				if obj, err = b.server.archive.Open(b.r.Context(), b.r.who, retrieve.AsReceived(in)); err != nil {
 					return err
 				}
 				defer obj.Close()
@@ -193,10 +194,10 @@ func (b *bulkList) instance(w io.Writer, parts *partWriter, found *dicomsvc.Desc
 }
 
 // writeFrames sends the pixel data of in, a part for each frame.
-func (b *bulkList) writeFrames(w io.Writer, parts *partWriter, in *dicomsvc.Instance) error {
+func (b *bulkList) writeFrames(w io.Writer, parts *partWriter, in *retrieve.Instance) error {
 	form, ok := b.frames[in.TransferSyntaxUID]
 	if !ok {
-		return fmt.Errorf("%w: an instance in another syntax arrived meanwhile", dicomsvc.ErrConflict)
+		return fmt.Errorf("%w: an instance in another syntax arrived meanwhile", status.ErrConflict)
 	}
 	one := *b.r
 	one.study, one.series, one.instance = in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID
@@ -209,7 +210,7 @@ func (b *bulkList) writeFrames(w io.Writer, parts *partWriter, in *dicomsvc.Inst
 	case bad.cause != nil:
 		return bad.cause
 	default:
-		return fmt.Errorf("%w: %s", dicomsvc.ErrUnavailable, bad.what)
+		return fmt.Errorf("%w: %s", status.ErrUnavailable, bad.what)
 	}
 	defer p.obj.Close()
 	return p.writeFrames(w, &one, parts, form, nil, p.table.Len(), b.gaps)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
 )
 
 // TestCapabilitiesAreServed asks for everything that Retrieve Capabilities says, in every media type, of an instance that has it.
@@ -31,7 +31,7 @@ func TestCapabilitiesAreServed(t *testing.T) {
 	}
 	s.do(t, http.MethodOptions, "/", nil, "Accept", "image/png").want(t, 406)
 	s.get(t, "/").want(t, 404)
-	fill := func(path string, in *dicomsvc.Instance) string {
+	fill := func(path string, in *retrieve.Instance) string {
 		if path == "wado" {
 			path += "?requestType=WADO&studyUID={study}&seriesUID={series}&objectUID={instance}"
 		}
@@ -48,7 +48,7 @@ func TestCapabilitiesAreServed(t *testing.T) {
 			for _, media := range m.Response.Out {
 				path := path
 				if strings.Contains(m.ID, "Document") {
-					path = fill(resource.Path, map[bool]*dicomsvc.Instance{true: pdf, false: report}[media.Type == mediaPDF])
+					path = fill(resource.Path, map[bool]*retrieve.Instance{true: pdf, false: report}[media.Type == mediaPDF])
 				}
 				s.get(t, path, "Accept", media.Type).want(t, 200)
 				if resource.Path != "wado" {

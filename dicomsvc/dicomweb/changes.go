@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/status"
 )
 
 // The change feed is not of the standard: GET /changes?since=N&limit=&wait= says what happened to studies after number N, in
@@ -125,7 +126,7 @@ func (s *Server) changesBehind(r *request, p position) (changeList, *problem) {
 	if err != nil && ctx.Err() != nil && r.Context().Err() == nil { // draining: the client goes on at another node
 		found, last, err = nil, p.since, nil
 	}
-	if errors.Is(err, dicomsvc.ErrGone) {
+	if errors.Is(err, status.ErrGone) {
 		return changeList{}, newProblem(http.StatusGone, "what followed this number is no longer kept",
 			"list the studies anew, and go on with since="+strconv.FormatUint(last, 10))
 	}

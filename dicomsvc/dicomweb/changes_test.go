@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 )
 
 // TestChanges asks a feed of five changes, of which the first two are forgotten.
@@ -43,7 +44,7 @@ func TestChanges(t *testing.T) {
 		s.get(t, "/changes"+query).want(t, 400)
 	}
 	s.get(t, "/changes", "Accept", "image/png").want(t, 406)
-	s.archive.deny = func(_ dicomsvc.Principal, act dicomsvc.Action) bool { return act == dicomsvc.ActionQuery }
+	s.archive.deny = func(_ dicomsvc.Principal, act access.Action) bool { return act == access.Query }
 	s.get(t, "/changes").want(t, 403)
 }
 

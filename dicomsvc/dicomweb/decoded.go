@@ -4,9 +4,11 @@ import (
 	"errors"
 	"io"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // recodes lists the syntaxes besides the stored one in which the frames can be sent: native first, then compressed, but not what was lossy before.
@@ -20,7 +22,7 @@ func (p *pixels) recodes() (list []string) {
 		syntaxes = append(syntaxes, codecs.Encodings()...)
 	}
 	for _, syntax := range syntaxes {
-		if dicomsvc.Convertible(codecs, p.syntax, syntax) {
+		if transform.Convertible(codecs, p.syntax, syntax) {
 			list = append(list, syntax)
 		}
 	}
@@ -67,7 +69,7 @@ func (p *pixels) body(r *request, form offer, n int) (payload, error) {
 
 // headerOf returns the header of the instance.
 func (p *pixels) headerOf(r *request) (*dicom.Dataset, error) {
-	only := dicomsvc.Selection{ // the path may name its study alone
+	only := query.Selection{ // the path may name its study alone
 		StudyInstanceUIDs: []string{p.in.StudyInstanceUID}, SeriesInstanceUIDs: []string{p.in.SeriesInstanceUID},
 		SOPInstanceUIDs: []string{p.in.SOPInstanceUID},
 	}
@@ -77,7 +79,7 @@ func (p *pixels) headerOf(r *request) (*dicom.Dataset, error) {
 		}
 		return found.Header, nil
 	}
-	return nil, dicomsvc.ErrNotFound
+	return nil, status.ErrNotFound
 }
 
 // recoded decodes frame n when its turn has come, and encodes it in the syntax.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 )
 
 // ours is the markup of reports.
@@ -67,7 +67,7 @@ func checkRenderedDocuments(t *testing.T, more ...reportCase) {
 	evil.Set(dicom.Element{Tag: dicom.ContentSequence, VR: dicom.SQ, Items: []*dicom.Dataset{deep, text.Clone()}})
 	body, err := evil.Encode(nil, dicom.ExplicitVRLittleEndian)
 	if err == nil {
-		_, err = s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)})
+		_, err = s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -9,8 +9,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 )
 
 // events opens the channel on which an AE hears of workitems (PS3.18 §11.13): a WebSocket that carries one DICOM JSON object
@@ -41,7 +42,7 @@ func (s *Server) events(w http.ResponseWriter, r *request) *problem {
 	go s.keepAlive(ctx, cancel, conn) // ends with ctx
 	number := 0
 	for event, err := range s.cfg.Archive.WorkitemEvents(ctx, r.who, r.ae) {
-		if errors.Is(err, dicomsvc.ErrDenied) { // as when its token was revoked
+		if errors.Is(err, status.ErrDenied) { // as when its token was revoked
 			conn.Close(websocket.StatusPolicyViolation, "connect with a token that may follow workitems")
 			return nil
 		}
@@ -98,7 +99,7 @@ const (
 	eventTypeID            dicom.Tag = 0x0000_1002
 )
 
-func (s *Server) sendEvent(ctx context.Context, conn *websocket.Conn, event *dicomsvc.WorkitemEvent, number int) error {
+func (s *Server) sendEvent(ctx context.Context, conn *websocket.Conn, event *workflow.WorkitemEvent, number int) error {
 	set := event.Attributes
 	short := func(tag dicom.Tag, n uint16) {
 		set.Set(dicom.Element{Tag: tag, VR: dicom.US, Value: []byte{byte(n), byte(n >> 8)}})
@@ -106,7 +107,7 @@ func (s *Server) sendEvent(ctx context.Context, conn *websocket.Conn, event *dic
 	text := func(tag dicom.Tag, uid string) {
 		set.Set(dicom.Element{Tag: tag, VR: dicom.UI, Value: []byte(uid)})
 	}
-	text(affectedSOPClassUID, dicomsvc.WorkitemClass)
+	text(affectedSOPClassUID, workflow.WorkitemClass)
 	short(messageID, uint16(number))
 	text(affectedSOPInstanceUID, event.SOPInstance)
 	short(eventTypeID, event.Type)

@@ -3,7 +3,7 @@ package dicomweb
 import (
 	"io"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/transform"
 )
 
 // copySwapped copies n bytes of src to w and reverses every word of the given width on the way.
@@ -11,7 +11,7 @@ func (s *Server) copySwapped(w io.Writer, src io.Reader, n int64, width int) err
 	if width == 1 {
 		return s.copyExact(w, src, n)
 	}
-	swap := dicomsvc.NewSwapper(w, width)
+	swap := transform.NewSwapper(w, width)
 	if err := s.copyExact(swap, src, n); err != nil {
 		return err
 	}

@@ -17,7 +17,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 )
 
 // fakeArchive holds objects in memory; its hooks put faults where a real archive has none to order.
@@ -33,7 +38,7 @@ type fakeArchive struct {
 	lost      string            // UID of an instance that cannot be opened
 	cut       int64             // WriteTo and Section of every object end here with ErrCorrupt; 0: never
 	search    func(n int) error // before the n-th match
-	deny      func(dicomsvc.Principal, dicomsvc.Action) bool
+	deny      func(dicomsvc.Principal, access.Action) bool
 	principal []dicomsvc.Principal // of every call
 	puts      int
 	changes   []dicomsvc.ChangeEntry // the feed
@@ -42,7 +47,7 @@ type fakeArchive struct {
 }
 
 type fakeItem struct {
-	in      *dicomsvc.Instance
+	in      *retrieve.Instance
 	data    []byte
 	set     *dicom.Dataset
 	frames  *dicom.FrameTable
@@ -55,7 +60,7 @@ func (a *fakeArchive) Ready() error { return a.ready }
 func (a *fakeArchive) Changes(ctx context.Context, _ dicomsvc.Principal, since uint64, limit int, wait time.Duration) ([]dicomsvc.ChangeEntry, uint64, error) {
 	last, _ := a.LastChange(ctx, dicomsvc.Principal{})
 	if since < a.forgotten {
-		return nil, last, dicomsvc.ErrGone
+		return nil, last, status.ErrGone
 	}
 	if wait > 0 && since >= last {
 		<-ctx.Done()
@@ -72,9 +77,9 @@ func (a *fakeArchive) LastChange(context.Context, dicomsvc.Principal) (last uint
 	return last, nil
 }
 
-func (a *fakeArchive) Authorize(_ context.Context, p dicomsvc.Principal, act dicomsvc.Action) error {
+func (a *fakeArchive) Authorize(_ context.Context, p dicomsvc.Principal, act access.Action) error {
 	if a.deny != nil && a.deny(p, act) {
-		return fmt.Errorf("%s: %w", act, dicomsvc.ErrDenied)
+		return fmt.Errorf("%s: %w", act, status.ErrDenied)
 	}
 	return nil
 }
@@ -85,9 +90,9 @@ func (a *fakeArchive) saw(p dicomsvc.Principal) {
 	a.principal = append(a.principal, p)
 }
 
-func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsvc.PutResult, error) {
+func (a *fakeArchive) Put(ctx context.Context, req ingest.PutRequest) (ingest.PutResult, error) {
 	a.saw(req.Principal)
-	var result dicomsvc.PutResult
+	var result ingest.PutResult
 	var data bytes.Buffer
 	body := io.Reader(io.TeeReader(req.Body, &data))
 	if a.discard {
@@ -96,18 +101,18 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 	scanner := dicom.NewScanner(body, req.TransferSyntaxUID, dicom.Limits{})
 	header, err := scanner.Header()
 	if err != nil {
-		return result, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+		return result, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
 	facts, err := dicom.ExtractFacts(header)
 	if err != nil {
-		return result, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+		return result, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
-	result = dicomsvc.PutResult{
+	result = ingest.PutResult{
 		SOPClassUID: facts.SOPClassUID, SOPInstanceUID: facts.SOPInstanceUID,
 		StudyInstanceUID: facts.StudyInstanceUID, SeriesInstanceUID: facts.SeriesInstanceUID,
 	}
 	if req.StudyInstanceUID != "" && req.StudyInstanceUID != facts.StudyInstanceUID {
-		return result, fmt.Errorf("%w: Study Instance UID differs", dicomsvc.ErrMismatch)
+		return result, fmt.Errorf("%w: Study Instance UID differs", status.ErrMismatch)
 	}
 	if req.Identified != nil {
 		req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
@@ -122,7 +127,7 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 		}
 	}
 	if err := scanner.Rest(); err != nil {
-		return result, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+		return result, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	}
 	if a.syncing != nil {
 		a.syncing(facts.SOPInstanceUID)
@@ -132,15 +137,15 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 	defer a.mu.Unlock()
 	for _, it := range a.items {
 		if it.in.SOPInstanceUID == facts.SOPInstanceUID {
-			result.Outcome = dicomsvc.OutcomeFurtherVersion
+			result.Outcome = ingest.OutcomeFurtherVersion
 			if it.in.Digest == result.Digest {
-				result.Outcome = dicomsvc.OutcomeIdentical
+				result.Outcome = ingest.OutcomeIdentical
 			}
 			return result, nil
 		}
 	}
 	a.items = append(a.items, &fakeItem{
-		in: &dicomsvc.Instance{
+		in: &retrieve.Instance{
 			SOPInstanceUID: facts.SOPInstanceUID, SOPClassUID: facts.SOPClassUID,
 			StudyInstanceUID: facts.StudyInstanceUID, SeriesInstanceUID: facts.SeriesInstanceUID,
 			TransferSyntaxUID: req.TransferSyntaxUID, Size: result.Size, Digest: result.Digest, Frames: facts.Frames,
@@ -150,7 +155,7 @@ func (a *fakeArchive) Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsv
 	return result, nil
 }
 
-func (a *fakeArchive) chosen(sel dicomsvc.Selection) []*fakeItem {
+func (a *fakeArchive) chosen(sel query.Selection) []*fakeItem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	in := func(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
@@ -164,9 +169,9 @@ func (a *fakeArchive) chosen(sel dicomsvc.Selection) []*fakeItem {
 	return out
 }
 
-func (a *fakeArchive) Instances(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Instance, error] {
+func (a *fakeArchive) Instances(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error] {
 	a.saw(p)
-	return func(yield func(*dicomsvc.Instance, error) bool) {
+	return func(yield func(*retrieve.Instance, error) bool) {
 		for _, it := range a.chosen(sel) {
 			if !yield(it.in, nil) {
 				return
@@ -175,30 +180,30 @@ func (a *fakeArchive) Instances(ctx context.Context, p dicomsvc.Principal, sel d
 	}
 }
 
-func (a *fakeArchive) Headers(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Described, error] {
+func (a *fakeArchive) Headers(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	a.saw(p)
-	return func(yield func(*dicomsvc.Described, error) bool) {
+	return func(yield func(*retrieve.Described, error) bool) {
 		for _, it := range a.chosen(sel) {
-			if !yield(&dicomsvc.Described{Instance: it.in, Header: it.set}, nil) {
+			if !yield(&retrieve.Described{Instance: it.in, Header: it.set}, nil) {
 				return
 			}
 		}
 	}
 }
 
-func (a *fakeArchive) item(in *dicomsvc.Instance) *fakeItem {
+func (a *fakeArchive) item(in *retrieve.Instance) *fakeItem {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.items[slices.IndexFunc(a.items, func(it *fakeItem) bool { return it.in.SOPInstanceUID == in.SOPInstanceUID })]
 }
 
-func (a *fakeArchive) Frames(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (*dicom.FrameTable, error) {
+func (a *fakeArchive) Frames(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (*dicom.FrameTable, error) {
 	return a.item(in).frames, nil
 }
 
-func (a *fakeArchive) Open(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (object, error) {
+func (a *fakeArchive) Open(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (object, error) {
 	if in.SOPInstanceUID == a.lost {
-		return nil, dicomsvc.ErrUnavailable
+		return nil, status.ErrUnavailable
 	}
 	return &fakeObject{item: a.item(in), cut: a.cut}, nil
 }
@@ -220,7 +225,7 @@ func (zeros) Read(p []byte) (int, error) {
 
 type failing struct{}
 
-func (failing) Read([]byte) (int, error) { return 0, dicomsvc.ErrCorrupt }
+func (failing) Read([]byte) (int, error) { return 0, status.ErrCorrupt }
 
 func (o *fakeObject) limited(r io.Reader, n int64) io.Reader {
 	if o.cut > 0 && n > o.cut {
@@ -258,7 +263,7 @@ func (a *fakeArchive) Search(ctx context.Context, p dicomsvc.Principal, q *dicom
 	return func(yield func(*dicomsvc.Match, error) bool) {
 		seen := map[string]bool{}
 		skip, n := q.Offset, 0
-		items := a.chosen(dicomsvc.Selection{})
+		items := a.chosen(query.Selection{})
 		slices.SortStableFunc(items, func(x, y *fakeItem) int {
 			return cmp.Compare(x.in.StudyInstanceUID+x.in.SeriesInstanceUID, y.in.StudyInstanceUID+y.in.SeriesInstanceUID)
 		})
@@ -357,19 +362,19 @@ func newService(t testing.TB, change func(*Config, *fakeArchive)) *service {
 }
 
 // load puts fixtures into the fake archive without going through HTTP.
-func (s *service) load(t testing.TB, names ...string) []*dicomsvc.Instance {
+func (s *service) load(t testing.TB, names ...string) []*retrieve.Instance {
 	t.Helper()
-	var out []*dicomsvc.Instance
+	var out []*retrieve.Instance
 	for _, name := range names {
 		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		res, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body})
+		res, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body})
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		out = append(out, s.archive.item(&dicomsvc.Instance{SOPInstanceUID: res.SOPInstanceUID}).in)
+		out = append(out, s.archive.item(&retrieve.Instance{SOPInstanceUID: res.SOPInstanceUID}).in)
 	}
 	return out
 }

@@ -6,15 +6,15 @@ import (
 	"net/http"
 	"strconv"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/retrieve"
 )
 
 // pixels is the pixel data of one instance, ready to be sent frame by frame.
 type pixels struct {
 	server *Server
-	in     *dicomsvc.Instance
+	in     *retrieve.Instance
 	table  *dicom.FrameTable
 	obj    object
 	syntax string       // in which frames are sent
@@ -24,7 +24,7 @@ type pixels struct {
 }
 
 // find returns the instance that the path names.
-func (s *Server) find(r *request) (*dicomsvc.Instance, *problem) {
+func (s *Server) find(r *request) (*retrieve.Instance, *problem) {
 	for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
 		if err != nil {
 			return nil, failure(err)
@@ -46,7 +46,7 @@ func (s *Server) header(r *request) (*dicom.Dataset, *problem) {
 }
 
 // openPixels opens the pixel data of in. The caller closes obj.
-func (s *Server) openPixels(r *request, in *dicomsvc.Instance) (*pixels, *problem) {
+func (s *Server) openPixels(r *request, in *retrieve.Instance) (*pixels, *problem) {
 	table, err := s.archive.Frames(r.Context(), r.who, in)
 	switch {
 	case err != nil:
@@ -72,7 +72,7 @@ func (s *Server) openPixels(r *request, in *dicomsvc.Instance) (*pixels, *proble
 			p.width = el.VR.Width()
 		}
 	}
-	if p.obj, err = s.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(in)); err != nil {
+	if p.obj, err = s.archive.Open(r.Context(), r.who, retrieve.AsReceived(in)); err != nil {
 		return nil, failure(err)
 	}
 	return p, nil

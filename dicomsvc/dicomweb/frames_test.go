@@ -16,6 +16,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
 )
 
@@ -181,7 +182,7 @@ func TestPackedFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newService(t, nil)
-	if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
+	if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
 		t.Fatal(err)
 	}
 	in := s.archive.items[0].in

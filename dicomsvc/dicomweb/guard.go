@@ -5,11 +5,12 @@ import (
 	"net/http"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 )
 
 // Guard returns a handler that passes on the requests of callers who may act, authenticated like those of the DICOMweb resources. What changes
 // something has to be JSON, which no page of another origin can make a browser send unasked.
-func (s *Server) Guard(act dicomsvc.Action, next func(http.ResponseWriter, *http.Request, dicomsvc.Principal)) http.Handler {
+func (s *Server) Guard(act access.Action, next func(http.ResponseWriter, *http.Request, dicomsvc.Principal)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/retrieve"
 )
 
 // putDamaged stores an instance in the study of picture.put whose frames say to be RLE; of two frames the second decodes.
-func putDamaged(t *testing.T, s *service, number int) *dicomsvc.Instance {
+func putDamaged(t *testing.T, s *service, number int) *retrieve.Instance {
 	t.Helper()
 	d := &dicom.Dataset{}
 	uid := fmt.Sprintf("1.2.826.0.1.3680043.2.1125.9.%d", number)
@@ -40,10 +41,10 @@ func putDamaged(t *testing.T, s *service, number int) *dicomsvc.Instance {
 		b = append(b, frame...)
 	}
 	b = dicom.AppendElementHeader(b, true, false, dicom.SequenceDelimitationItem, 0, 0)
-	if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.RLELossless, Body: bytes.NewReader(b)}); err != nil {
+	if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.RLELossless, Body: bytes.NewReader(b)}); err != nil {
 		t.Fatal(err)
 	}
-	return s.archive.item(&dicomsvc.Instance{SOPInstanceUID: uid}).in
+	return s.archive.item(&retrieve.Instance{SOPInstanceUID: uid}).in
 }
 
 // TestDamagedFrameInStudy: a frame that does not decode is left out of the answer for its study, or comes as it is stored to who takes that; all others come.
@@ -54,7 +55,7 @@ func TestDamagedFrameInStudy(t *testing.T) {
 		var lines said
 		s := newService(t, func(c *Config, _ *fakeArchive) { c.Log = slog.New(slog.NewTextHandler(&lines, nil)) })
 		large := picture{300, 300, 1, "MONOCHROME2", "", func(_, x, y int) uint8 { return uint8(x * y * 7) }} // more than is held back of an answer
-		var damaged *dicomsvc.Instance
+		var damaged *retrieve.Instance
 		if first {
 			damaged = putDamaged(t, s, 1)
 		}

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 )
 
 // metadata answers with the data sets of a study, series or instance without their bulk values
@@ -103,7 +103,7 @@ func (s *Server) writeMetadata(w io.Writer, r *request, docs documents) error {
 
 // describedSet makes out the data set that is sent for one instance: its own, with the transfer syntax in which
 // it is stored (PS3.18 §10.4.3.3.2), and the character set in which it is sent.
-func describedSet(out *dicom.Dataset, found *dicomsvc.Described) *dicom.Dataset {
+func describedSet(out *dicom.Dataset, found *retrieve.Described) *dicom.Dataset {
 	set := found.Header
 	*out = dicom.Dataset{Elements: append(out.Elements[:0], set.Elements...)}
 	if set.Get(dicom.AvailableTransferSyntaxUID) == nil {
@@ -113,7 +113,7 @@ func describedSet(out *dicom.Dataset, found *dicomsvc.Described) *dicom.Dataset 
 }
 
 // bulkNames returns what names the bulk values of in, and the binary values too long to be sent inline.
-func bulkNames(root string, in *dicomsvc.Instance) bulkURI {
+func bulkNames(root string, in *retrieve.Instance) bulkURI {
 	base := instanceURL(root, in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID) + "/bulkdata/"
 	return func(path []dicom.PathStep, el *dicom.Element) string {
 		if el.Bulk == nil && len(el.Value) <= inlineBytesMax {

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
 )
 
 // payload is a body of known length that is read in place: a frame or a bulk value.
@@ -25,7 +25,7 @@ func etagOf(digest []byte, representation string) string {
 }
 
 // revision names what an instance leaves as, for its entity tag.
-func revision(in *dicomsvc.Instance) []byte {
+func revision(in *retrieve.Instance) []byte {
 	r := in.Revision()
 	return r[:]
 }

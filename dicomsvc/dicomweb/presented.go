@@ -9,14 +9,15 @@ import (
 	"strconv"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 )
 
 // presentation is a presentation state that an image is shown by.
 type presentation struct {
-	in     *dicomsvc.Instance
+	in     *retrieve.Instance
 	header *dicom.Dataset
 }
 
@@ -62,7 +63,7 @@ func (s *Server) presentationOf(r *request, q map[string]string) (*presentation,
 		return nil, newProblem(http.StatusBadRequest, "the presentation state is not named by two UIDs, or there is a region or window besides",
 			"give presentationSeriesUID and presentationUID, and leave region, windowCenter and windowWidth out")
 	}
-	only := dicomsvc.Selection{StudyInstanceUIDs: []string{r.study}, SeriesInstanceUIDs: []string{q["presentationSeriesUID"]}, SOPInstanceUIDs: []string{q["presentationUID"]}}
+	only := query.Selection{StudyInstanceUIDs: []string{r.study}, SeriesInstanceUIDs: []string{q["presentationSeriesUID"]}, SOPInstanceUIDs: []string{q["presentationUID"]}}
 	for found, err := range s.archive.Headers(r.Context(), r.who, only) {
 		if err != nil {
 			return nil, failure(err)

@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 )
 
 // searchQuery is a search request (PS3.18 §8.3.4, §10.6.1) in the words of the archive.
@@ -103,7 +104,7 @@ func (q *searchQuery) wantHeaders() {
 		return
 	}
 	for tag := range q.include {
-		if dicomsvc.InHeaders(tag) && !slices.ContainsFunc(q.query.Keys, func(k dicomsvc.Key) bool { return k.Tag == tag }) {
+		if query.InHeaders(tag) && !slices.ContainsFunc(q.query.Keys, func(k dicomsvc.Key) bool { return k.Tag == tag }) {
 			q.query.Keys = append(q.query.Keys, dicomsvc.Key{Tag: tag, VR: dicom.VROf(tag)})
 		}
 	}
@@ -146,7 +147,7 @@ func (q *searchQuery) readZone(p parameter) *problem {
 	if len(zone) == 4 {
 		zone = "+" + zone // a plus sign that was not encoded has come as a space
 	}
-	if p.value != "" && !dicomsvc.ValidZone(zone) {
+	if p.value != "" && !query.ValidZone(zone) {
 		return newProblem(http.StatusBadRequest, "parameter "+p.name+" is no offset from UTC", "give it like %2B0100 or -0500")
 	}
 	if p.value != "" {
@@ -185,8 +186,8 @@ func (s *Server) warnStale(q *searchQuery) {
 func (q *searchQuery) warnIgnored(described bool) {
 	var ignored []string
 	for _, key := range q.query.Keys {
-		matched, _ := dicomsvc.Supports(key.Tag, q.query.Level)
-		if matched = matched || described && dicomsvc.InHeaders(key.Tag); !matched && len(key.Values)+len(key.Item) > 0 {
+		matched, _ := query.Supports(key.Tag, q.query.Level)
+		if matched = matched || described && query.InHeaders(key.Tag); !matched && len(key.Values)+len(key.Item) > 0 {
 			ignored = append(ignored, cmp.Or(key.Tag.Keyword(), key.Tag.Hex()))
 		}
 	}

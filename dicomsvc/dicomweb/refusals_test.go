@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/status"
 )
 
 // said is a log that is read while it is written.
@@ -79,7 +80,7 @@ func TestRefusals(t *testing.T) {
 		{name: "a limit that is no number", path: "/studies?limit=many", status: 400, what: "QIDO-RS", why: "is not a number"},
 		{name: "a media type that is not sent", path: "/studies", header: []string{"Accept", "image/png"}, status: 406, what: "QIDO-RS", why: "media types"},
 		{name: "a query that fails", archive: func(a *fakeArchive) {
-			a.search = func(int) error { return fmt.Errorf("catalog: %w", dicomsvc.ErrResources) }
+			a.search = func(int) error { return fmt.Errorf("catalog: %w", status.ErrResources) }
 		}, path: "/studies", status: 503, what: "QIDO-RS", why: "out of resources"},
 		{name: "a body of another type", method: "POST", path: "/studies", body: []byte(canary), header: []string{"Content-Type", "text/plain"},
 			status: 415, what: "STOW-RS", why: "objects are stored from application/dicom"},
@@ -87,20 +88,20 @@ func TestRefusals(t *testing.T) {
 			status: 400, what: "STOW-RS", why: "the request holds no object"},
 		{name: "a compressed body", method: "POST", path: "/studies", header: []string{"Content-Type", related, "Content-Encoding", "gzip"},
 			status: 415, what: "STOW-RS", why: "a compressed request body"},
-		{name: "draining", archive: func(a *fakeArchive) { a.ready = dicomsvc.ErrDraining }, method: "POST", path: "/studies",
+		{name: "draining", archive: func(a *fakeArchive) { a.ready = status.ErrDraining }, method: "POST", path: "/studies",
 			body: multipartBody("XX", sample), header: []string{"Content-Type", related}, status: 503, what: "STOW-RS", why: "shutting down"},
 		{name: "junk for an object", method: "POST", path: "/studies", body: multipartBody("XX", []byte(canary)),
 			header: []string{"Content-Type", related}, status: 400, what: "STOW-RS", code: "C000", why: "the object cannot be understood"},
 		{name: "metadata without their bulk data", method: "POST", path: "/studies", body: []byte("[" + imageJSON("1.1", bulk("7FE00010", "OW", canary)) + "]"),
 			header: []string{"Content-Type", mediaDICOMJSON}, status: 400, what: "STOW-RS", code: "C000", why: "the object cannot be understood"},
 		{name: "de-identification", path: "/wado?requestType=WADO&studyUID=1.2&seriesUID=1.2&objectUID=1.2&anonymize=" + canary, status: 400, what: "WADO-URI", why: "not de-identified"},
-		put("no space", dicomsvc.ErrFull, 507, "A700"),
-		put("no resources", dicomsvc.ErrResources, 503, "A700"),
-		put("no partner", dicomsvc.ErrUnavailable, 503, "A700"),
-		put("not allowed", dicomsvc.ErrDenied, 403, "0124"),
-		put("another study", dicomsvc.ErrMismatch, 409, "A900"),
-		put("beyond a limit", dicomsvc.ErrLimit, 400, "C000"),
-		put("set aside", dicomsvc.ErrPoison, 409, "C0F0"),
+		put("no space", status.ErrFull, 507, "A700"),
+		put("no resources", status.ErrResources, 503, "A700"),
+		put("no partner", status.ErrUnavailable, 503, "A700"),
+		put("not allowed", status.ErrDenied, 403, "0124"),
+		put("another study", status.ErrMismatch, 409, "A900"),
+		put("beyond a limit", status.ErrLimit, 400, "C000"),
+		put("set aside", status.ErrPoison, 409, "C0F0"),
 	}
 	for _, tt := range rows {
 		t.Run(tt.name, func(t *testing.T) {
@@ -109,7 +110,7 @@ func TestRefusals(t *testing.T) {
 			s := newService(t, func(c *Config, a *fakeArchive) {
 				c.Refusals, c.Tokens = log, tt.tokens
 				_, syntax, body, _ := dicom.ReadPart10(bytes.NewReader(sample))
-				a.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body})
+				a.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body})
 				if tt.archive != nil {
 					tt.archive(a)
 				}

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strconv"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/status"
 )
 
 // What is refused here or fails is noted for this node's admin, without anything of the request but its kind.
@@ -60,15 +60,15 @@ func (s *Server) noteProblem(r *http.Request, t target, bad *problem) {
 
 // noteObject notes an object of a store request that was not stored.
 func (s *Server) noteObject(r *request, err error) {
-	s.note(r.Request, "STOW-RS", fmt.Sprintf("%04X", dicomsvc.DIMSEStatus(err)), dicomsvc.Kind(err), reason(err), dicomsvc.Remedy(err))
+	s.note(r.Request, "STOW-RS", fmt.Sprintf("%04X", status.DIMSE(err)), status.Kind(err), reason(err), status.Remedy(err))
 }
 
 // reason is why an object was refused, in words that do not differ from one object to the next.
 func reason(err error) string {
-	if element, what := dicomsvc.Fault(err); element != "" {
-		return dicomsvc.Kind(err) + ": " + element + ": " + what
+	if element, what := status.Fault(err); element != "" {
+		return status.Kind(err) + ": " + element + ": " + what
 	}
-	return dicomsvc.Kind(err)
+	return status.Kind(err)
 }
 
 func (s *Server) note(r *http.Request, what, code, words, why, do string) {

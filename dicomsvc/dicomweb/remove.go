@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 )
 
 // remover is what an archive decides over stored instances.
 type remover interface {
-	Reject(ctx context.Context, p dicomsvc.Principal, what dicomsvc.Removal, code string) error
-	Restore(ctx context.Context, p dicomsvc.Principal, what dicomsvc.Removal) error
-	Delete(ctx context.Context, p dicomsvc.Principal, what dicomsvc.Removal, why string, shown bool) error
+	Reject(ctx context.Context, p dicomsvc.Principal, what curate.Removal, code string) error
+	Restore(ctx context.Context, p dicomsvc.Principal, what curate.Removal) error
+	Delete(ctx context.Context, p dicomsvc.Principal, what curate.Removal, why string, shown bool) error
 }
 
 // revokeCode ends rejections in place of making one; clients of dcm4chee send it.
@@ -24,8 +25,8 @@ func (t target) deletable() bool {
 	return t.resource == resStudy || t.resource == resOneSeries || t.resource == resInstance
 }
 
-func (t target) removal() dicomsvc.Removal {
-	what := dicomsvc.Removal{Study: t.study, Series: t.series}
+func (t target) removal() curate.Removal {
+	what := curate.Removal{Study: t.study, Series: t.series}
 	if t.instance != "" {
 		what.Instances = []string{t.instance}
 	}

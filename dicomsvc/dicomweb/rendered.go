@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"strconv"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/retrieve"
 )
 
 // Media types of rendered images (PS3.18 Table 8.7.4-1).
@@ -25,7 +25,7 @@ const (
 // rendering is one instance on its way to images.
 type rendering struct {
 	server *Server
-	in     *dicomsvc.Instance
+	in     *retrieve.Instance
 	header *dicom.Dataset
 	img    *pixel.Image // nil for a video and for a document
 	table  *dicom.FrameTable
@@ -104,7 +104,7 @@ func (g *rendering) openPixels(r *request, header *dicom.Dataset) *problem {
 	if err != nil {
 		return failure(err)
 	}
-	obj, err := g.server.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(g.in))
+	obj, err := g.server.archive.Open(r.Context(), r.who, retrieve.AsReceived(g.in))
 	if err != nil {
 		return failure(err)
 	}

@@ -12,8 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/retrieve"
 )
 
 // picture is a made up image of 8-bit pixels.
@@ -24,7 +25,7 @@ type picture struct {
 }
 
 // put stores the picture as the instance of the given number.
-func (p picture) put(t *testing.T, s *service, number int) *dicomsvc.Instance {
+func (p picture) put(t *testing.T, s *service, number int) *retrieve.Instance {
 	t.Helper()
 	d := &dicom.Dataset{}
 	uid := fmt.Sprintf("1.2.826.0.1.3680043.2.1125.9.%d", number)
@@ -59,10 +60,10 @@ func (p picture) put(t *testing.T, s *service, number int) *dicomsvc.Instance {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
+	if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body)}); err != nil {
 		t.Fatal(err)
 	}
-	return s.archive.item(&dicomsvc.Instance{SOPInstanceUID: uid}).in
+	return s.archive.item(&retrieve.Instance{SOPInstanceUID: uid}).in
 }
 
 func ramp(_, x, y int) uint8 { return uint8(8*y + x) }

@@ -8,7 +8,8 @@ import (
 	"net/http"
 	"strconv"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 )
 
 // renderedList is what is rendered of a study or series while it is sent.
@@ -69,7 +70,7 @@ func (a *renderedList) images() iter.Seq2[*rendering, *problem] {
 	}
 }
 
-func (a *renderedList) image(found *dicomsvc.Described, yield func(*rendering, *problem) bool) bool {
+func (a *renderedList) image(found *retrieve.Described, yield func(*rendering, *problem) bool) bool {
 	g := &rendering{server: a.server, in: found.Instance, look: a.look}
 	if bad := g.openPixels(a.r, found.Header); bad != nil {
 		return yield(nil, bad)
@@ -121,9 +122,9 @@ func (a *renderedList) write(w io.Writer, parts *partWriter, gaps *leftOut) erro
 		case bad.cause != nil:
 			return bad.cause
 		case !unseen(bad):
-			return fmt.Errorf("%w: %s", dicomsvc.ErrUnavailable, bad.what)
+			return fmt.Errorf("%w: %s", status.ErrUnavailable, bad.what)
 		case a.status == http.StatusOK:
-			return fmt.Errorf("%w: an instance that cannot be shown arrived meanwhile", dicomsvc.ErrConflict)
+			return fmt.Errorf("%w: an instance that cannot be shown arrived meanwhile", status.ErrConflict)
 		}
 	}
 	return gaps.end(a.server, parts)

@@ -15,6 +15,9 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // plan is how the instances of a retrieve request will be sent.
@@ -23,7 +26,7 @@ type plan struct {
 	single bool             // one instance, not in a multipart
 	zip    bool             // files in a ZIP
 	count  int
-	first  *dicomsvc.Instance
+	first  *retrieve.Instance
 	etag   string
 	refuse map[string]int // instances that cannot be sent, by stored syntax
 }
@@ -89,7 +92,7 @@ func (r *request) instanceForm(codecs pixel.Codecs, stored string, zipped bool) 
 		offers = append(offers, o)
 		o.lossy = false
 		for _, o.syntax = range others {
-			if dicomsvc.Convertible(codecs, stored, o.syntax) {
+			if transform.Convertible(codecs, stored, o.syntax) {
 				offers = append(offers, o)
 			}
 		}
@@ -135,29 +138,29 @@ func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 		return s.retrieveZIP(w, r, p)
 	}
 	return s.sendMultipart(w, r, http.StatusOK, mediaDICOM, func(w io.Writer, parts *partWriter) error {
-		return s.sendInstances(r, p, func(in *dicomsvc.Instance, form offer, size int64) (io.Writer, error) {
+		return s.sendInstances(r, p, func(in *retrieve.Instance, form offer, size int64) (io.Writer, error) {
 			return w, parts.part(w, form.contentType(), instanceURL(r.root, in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID), size)
 		})
 	})
 }
 
 // sendInstances writes every instance as a PS3.10 file to where next says.
-func (s *Server) sendInstances(r *request, p *plan, next func(in *dicomsvc.Instance, form offer, size int64) (io.Writer, error)) error {
+func (s *Server) sendInstances(r *request, p *plan, next func(in *retrieve.Instance, form offer, size int64) (io.Writer, error)) error {
 	var failed error
-	found := func(yield func(*dicomsvc.Instance) bool) {
+	found := func(yield func(*retrieve.Instance) bool) {
 		for in, err := range s.archive.Instances(r.Context(), r.who, r.selection()) {
 			if failed = err; err != nil || !yield(in) {
 				return
 			}
 		}
 	}
-	ready := func(ctx context.Context, in *dicomsvc.Instance) *file {
+	ready := func(ctx context.Context, in *retrieve.Instance) *file {
 		form, ok := p.forms[in.TransferSyntaxUID]
 		if !ok {
-			return &file{err: fmt.Errorf("%w: an instance in another syntax arrived meanwhile", dicomsvc.ErrConflict)}
+			return &file{err: fmt.Errorf("%w: an instance in another syntax arrived meanwhile", status.ErrConflict)}
 		}
 		f := s.openFile(ctx, r.who, in, form)
-		if errors.Is(f.err, dicomsvc.ErrUnsupported) && form.syntax != in.TransferSyntaxUID {
+		if errors.Is(f.err, status.ErrUnsupported) && form.syntax != in.TransferSyntaxUID {
 			// One that cannot be converted comes as it is stored, which its part says, rather than end the answer.
 			f.Close()
 			form.syntax = in.TransferSyntaxUID
@@ -165,7 +168,7 @@ func (s *Server) sendInstances(r *request, p *plan, next func(in *dicomsvc.Insta
 		}
 		return f
 	}
-	for f := range dicomsvc.Ahead(r.Context(), found, ready, (*file).Close) {
+	for f := range retrieve.Ahead(r.Context(), found, ready, (*file).Close) {
 		err := f.send(func(size int64) (io.Writer, error) { return next(f.in, f.form, size) })
 		f.Close()
 		if err != nil {
@@ -224,13 +227,13 @@ func (s *Server) retrieveStored(w http.ResponseWriter, r *request, p *plan, form
 }
 
 // fileMeta is what a PS3.10 file has in front of the data set.
-func fileMeta(in *dicomsvc.Instance, form offer) []byte {
+func fileMeta(in *retrieve.Instance, form offer) []byte {
 	return dicom.AppendMeta(nil, in.SOPClassUID, in.SOPInstanceUID, form.syntax, implementationClassUID, implementationVersion, "")
 }
 
 // file is one instance that is ready to be sent as a PS3.10 file, or why it is not.
 type file struct {
-	in     *dicomsvc.Instance
+	in     *retrieve.Instance
 	form   offer
 	object object
 	data   interface {
@@ -241,13 +244,13 @@ type file struct {
 }
 
 // openFile makes an instance ready. The caller closes the file.
-func (s *Server) openFile(ctx context.Context, who dicomsvc.Principal, in *dicomsvc.Instance, form offer) *file {
+func (s *Server) openFile(ctx context.Context, who dicomsvc.Principal, in *retrieve.Instance, form offer) *file {
 	f := &file{in: in, form: form}
 	if f.object, f.err = s.archive.Open(ctx, who, in); f.err != nil {
 		return f
 	}
 	if form.syntax != in.TransferSyntaxUID {
-		f.data, f.err = dicomsvc.Rewrite(ctx, s.cfg.Codecs, f.object, in.TransferSyntaxUID, form.syntax)
+		f.data, f.err = transform.Rewrite(ctx, s.cfg.Codecs, f.object, in.TransferSyntaxUID, form.syntax)
 	} else {
 		f.data, f.err = f.object, f.object.Fetch()
 	}

@@ -12,12 +12,13 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/retrieve"
 )
 
-func urlOf(in *dicomsvc.Instance) string {
+func urlOf(in *retrieve.Instance) string {
 	return instanceURL("", in.StudyInstanceUID, in.SeriesInstanceUID, in.SOPInstanceUID)
 }
 
@@ -218,7 +219,7 @@ func checkRetrieveExplicit(t *testing.T, files []string) {
 			continue
 		}
 		s.archive.items = nil
-		if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
+		if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
 			continue
 		}
 		it := s.archive.items[0]
@@ -363,7 +364,7 @@ func checkMetadataResolves(t *testing.T, files []string) {
 			continue
 		}
 		s.archive.items = nil
-		if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
+		if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
 			continue
 		}
 		it := s.archive.items[0]

@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 )
 
 // returned are the attributes of each level that a search answers with unasked (PS3.18 Tables 10.6.3-3
@@ -139,7 +140,7 @@ func (s *Server) search(w http.ResponseWriter, r *request) *problem {
 // searchFailure is failure for a search, where a query that cannot be asked is the client's mistake.
 func searchFailure(err error) *problem {
 	p := failure(err)
-	if errors.Is(err, dicomsvc.ErrMalformed) || errors.Is(err, dicomsvc.ErrLimit) {
+	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrLimit) {
 		p.status = http.StatusBadRequest
 	}
 	return p

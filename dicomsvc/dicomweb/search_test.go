@@ -16,6 +16,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 )
 
 // Behaviours 55, 56, 58.
@@ -315,7 +317,7 @@ func manyMatches(a *fakeArchive, n int) {
 		facts := dicom.Facts{Patient: &dicom.Dataset{}, Study: &dicom.Dataset{}, Series: &dicom.Dataset{}, Instance: &dicom.Dataset{}}
 		facts.Study.SetStrings(dicom.StudyInstanceUID, uid)
 		a.items = append(a.items, &fakeItem{
-			in:    &dicomsvc.Instance{StudyInstanceUID: uid, SeriesInstanceUID: uid + ".1", SOPInstanceUID: uid + ".1.1"},
+			in:    &retrieve.Instance{StudyInstanceUID: uid, SeriesInstanceUID: uid + ".1", SOPInstanceUID: uid + ".1.1"},
 			facts: facts,
 		})
 	}
@@ -346,7 +348,7 @@ func TestSearchFailures(t *testing.T) {
 		manyMatches(a, 5000)
 		a.search = func(n int) error {
 			if n == 10 {
-				return fmt.Errorf("search: %w", dicomsvc.ErrUnavailable)
+				return fmt.Errorf("search: %w", status.ErrUnavailable)
 			}
 			return nil
 		}
@@ -456,7 +458,7 @@ func TestFailuresKeepTheirSecrets(t *testing.T) {
 	if r := s.get(t, "/studies").want(t, 500); strings.Contains(string(r.body), "secret") || !strings.Contains(log.String(), "secret") {
 		t.Errorf("body %s, log %s", r.body, log.String())
 	}
-	failure = fmt.Errorf("%w: a key twice", dicomsvc.ErrMalformed)
+	failure = fmt.Errorf("%w: a key twice", status.ErrMalformed)
 	if r := s.get(t, "/studies").want(t, 400); !strings.Contains(string(r.body), "a key twice") {
 		t.Errorf("body %s", r.body)
 	}

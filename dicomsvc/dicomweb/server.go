@@ -21,9 +21,14 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 )
 
 // Config is what a Server is made of.
@@ -99,13 +104,13 @@ func (c Config) check() (faults []error) {
 // archive is what the handlers need of dicomsvc.Archive; tests put faults behind it.
 type archive interface {
 	Ready() error
-	Authorize(ctx context.Context, p dicomsvc.Principal, act dicomsvc.Action) error
-	Put(ctx context.Context, req dicomsvc.PutRequest) (dicomsvc.PutResult, error)
+	Authorize(ctx context.Context, p dicomsvc.Principal, act access.Action) error
+	Put(ctx context.Context, req ingest.PutRequest) (ingest.PutResult, error)
 	Search(ctx context.Context, p dicomsvc.Principal, q *dicomsvc.Query) iter.Seq2[*dicomsvc.Match, error]
-	Instances(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Instance, error]
-	Open(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (object, error)
-	Headers(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Described, error]
-	Frames(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (*dicom.FrameTable, error)
+	Instances(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error]
+	Open(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (object, error)
+	Headers(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error]
+	Frames(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (*dicom.FrameTable, error)
 	Changes(ctx context.Context, p dicomsvc.Principal, since uint64, limit int, wait time.Duration) ([]dicomsvc.ChangeEntry, uint64, error)
 	LastChange(ctx context.Context, p dicomsvc.Principal) (uint64, error)
 	remover
@@ -125,11 +130,11 @@ type opened struct{ *dicomsvc.Archive }
 
 func (o opened) Ready() error { return o.Backlog().Ready() }
 
-func (o opened) Authorize(ctx context.Context, p dicomsvc.Principal, act dicomsvc.Action) error {
+func (o opened) Authorize(ctx context.Context, p dicomsvc.Principal, act access.Action) error {
 	return o.Guard().Authorize(ctx, p, act)
 }
 
-func (o opened) Open(ctx context.Context, p dicomsvc.Principal, in *dicomsvc.Instance) (object, error) {
+func (o opened) Open(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (object, error) {
 	obj, err := o.Archive.Open(ctx, p, in)
 	if err != nil {
 		return nil, err
@@ -199,8 +204,8 @@ type request struct {
 }
 
 // selection names what the path names.
-func (r *request) selection() dicomsvc.Selection {
-	sel := dicomsvc.Selection{Original: slices.ContainsFunc(r.params, func(p parameter) bool { return p.name == "original" && p.value != "false" })}
+func (r *request) selection() query.Selection {
+	sel := query.Selection{Original: slices.ContainsFunc(r.params, func(p parameter) bool { return p.name == "original" && p.value != "false" })}
 	for _, level := range []struct {
 		to  *[]string
 		uid string
@@ -349,15 +354,15 @@ func failure(err error) *problem {
 	if undecodable(err) { // found only when frames were decoded
 		return newProblem(http.StatusNotAcceptable, err.Error(), "ask for transfer-syntax=* to get what is stored")
 	}
-	status := dicomsvc.HTTPStatus(err)
-	p := newProblem(status, err.Error(), remedyFor(status))
-	switch status {
+	code := status.HTTP(err)
+	p := newProblem(code, err.Error(), remedyFor(code))
+	switch code {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:
 		p.with("Retry-After", strconv.Itoa(retryAfterSeconds))
 	case http.StatusInternalServerError:
 		p.cause, p.what = err, "the request could not be answered"
-		if errors.Is(err, dicomsvc.ErrCorrupt) {
-			p.what = dicomsvc.ErrCorrupt.Error()
+		if errors.Is(err, status.ErrCorrupt) {
+			p.what = status.ErrCorrupt.Error()
 		}
 	}
 	return p

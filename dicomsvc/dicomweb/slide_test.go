@@ -16,6 +16,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 )
 
 const slideURL = "/studies/1.2/series/1.2.3/instances/1.2.3.4"
@@ -78,7 +79,7 @@ func slideOf(t testing.TB, frames int, syntax string) []byte {
 
 func putSlide(t testing.TB, a *dicomsvc.Archive, slide []byte, syntax string) {
 	t.Helper()
-	if _, err := a.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: bytes.NewReader(slide)}); err != nil {
+	if _, err := a.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: bytes.NewReader(slide)}); err != nil {
 		t.Fatal(err)
 	}
 }

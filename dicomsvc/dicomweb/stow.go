@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 )
 
 // outcome is what became of one part of a store request.
@@ -169,11 +170,11 @@ func (s *Server) storeParts(r *request, parts *partReader) *stored {
 		case err == io.EOF:
 			return &b.stored
 		case errors.Is(err, errPartHeader):
-			b.skip(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
+			b.skip(unknown(status.CannotUnderstand, http.StatusBadRequest))
 		case err != nil:
 			b.broken = err
 		case !isObject(p.header):
-			b.skip(unknown(dicomsvc.StatusNotSupported, http.StatusUnsupportedMediaType))
+			b.skip(unknown(status.NotSupported, http.StatusUnsupportedMediaType))
 		default:
 			b.take(p)
 		}
@@ -190,7 +191,7 @@ func unknown(status uint16, code int) outcome {
 
 // exhausted tells whether the archive cannot store anything at present.
 func exhausted(err error) bool {
-	return errors.Is(err, dicomsvc.ErrFull) || errors.Is(err, dicomsvc.ErrDraining) || errors.Is(err, dicomsvc.ErrDenied)
+	return errors.Is(err, status.ErrFull) || errors.Is(err, status.ErrDraining) || errors.Is(err, status.ErrDenied)
 }
 
 // isObject tells whether a part says that it is a DICOM object, or does not say what it is, and is not
@@ -222,11 +223,11 @@ func encoded(header map[string]string) bool {
 func (s *Server) put(r *request, body io.Reader, identified func(class, instance string)) (outcome, error) {
 	meta, syntax, data, err := dicom.ReadPart10(body)
 	if err != nil {
-		err = fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err)
+		err = fmt.Errorf("%w: %w", status.ErrMalformed, err)
 		s.noteObject(r, err)
-		return failed(dicomsvc.PutResult{}, meta, err), err
+		return failed(ingest.PutResult{}, meta, err), err
 	}
-	result, err := s.archive.Put(r.Context(), dicomsvc.PutRequest{
+	result, err := s.archive.Put(r.Context(), ingest.PutRequest{
 		Principal: r.who, StudyInstanceUID: r.study, TransferSyntaxUID: syntax, Body: data,
 		ClaimedUID: meta.String(dicom.MediaStorageSOPInstanceUID), Issuer: s.cfg.Issuer, Identified: identified,
 	})
@@ -238,24 +239,24 @@ func (s *Server) put(r *request, body io.Reader, identified func(class, instance
 }
 
 // accepted is the outcome of an object that was stored.
-func accepted(result dicomsvc.PutResult) outcome {
+func accepted(result ingest.PutResult) outcome {
 	o := outcome{
 		classUID: result.SOPClassUID, instanceUID: result.SOPInstanceUID,
 		study: result.StudyInstanceUID, series: result.SeriesInstanceUID,
 	}
 	if result.Outcome.Warns() {
-		o.status = dicomsvc.StatusCoerced
+		o.status = status.Coerced
 	}
 	return o
 }
 
 // failed is the outcome of an object that was not stored, under the UIDs that it was known by.
-func failed(result dicomsvc.PutResult, meta *dicom.Dataset, err error) outcome {
+func failed(result ingest.PutResult, meta *dicom.Dataset, err error) outcome {
 	o := outcome{
 		classUID: result.SOPClassUID, instanceUID: result.SOPInstanceUID,
-		failed: true, status: dicomsvc.DIMSEStatus(err), http: dicomsvc.HTTPStatus(err), why: reason(err),
+		failed: true, status: status.DIMSE(err), http: status.HTTP(err), why: reason(err),
 	}
-	if errors.Is(err, dicomsvc.ErrMalformed) || errors.Is(err, dicomsvc.ErrLimit) {
+	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrLimit) {
 		o.http = http.StatusBadRequest
 	}
 	if o.instanceUID == "" && meta != nil {

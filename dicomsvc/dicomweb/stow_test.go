@@ -14,8 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 )
 
 func TestStoreAndRetrieveEveryFixture(t *testing.T) {
@@ -285,7 +286,7 @@ func TestStoreWhenNothingCanBeStored(t *testing.T) {
 	for _, tt := range []struct {
 		err    error
 		status int
-	}{{dicomsvc.ErrFull, 507}, {dicomsvc.ErrResources, 503}, {dicomsvc.ErrDraining, 503}, {dicomsvc.ErrDenied, 403}} {
+	}{{status.ErrFull, 507}, {status.ErrResources, 503}, {status.ErrDraining, 503}, {status.ErrDenied, 403}} {
 		s := newService(t, func(_ *Config, a *fakeArchive) {
 			a.put = func(int) error { return fmt.Errorf("put: %w", tt.err) }
 		})
@@ -297,7 +298,7 @@ func TestStoreWhenNothingCanBeStored(t *testing.T) {
 	s := newService(t, func(_ *Config, a *fakeArchive) {
 		a.put = func(n int) error {
 			if n == 1 {
-				return dicomsvc.ErrResources
+				return status.ErrResources
 			}
 			return nil
 		}
@@ -307,7 +308,7 @@ func TestStoreWhenNothingCanBeStored(t *testing.T) {
 		t.Errorf("failure reason %s, want A700", got)
 	}
 	// Not ready: told before the body is sent (F18).
-	s = newService(t, func(_ *Config, a *fakeArchive) { a.ready = dicomsvc.ErrFull })
+	s = newService(t, func(_ *Config, a *fakeArchive) { a.ready = status.ErrFull })
 	conn, err := net.Dial("tcp", s.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -340,7 +341,7 @@ func TestStoreAbortedConnection(t *testing.T) {
 		io.ReadAll(conn)
 		conn.Close()
 	}
-	if n := len(s.archive.chosen(dicomsvc.Selection{})); n != 0 {
+	if n := len(s.archive.chosen(query.Selection{})); n != 0 {
 		t.Errorf("%d instances stored from bodies that were cut off", n)
 	}
 }

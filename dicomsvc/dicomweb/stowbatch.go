@@ -4,7 +4,7 @@ import (
 	"io"
 	"slices"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/refusal"
 )
 
@@ -51,7 +51,7 @@ func (f *flight) identified(class, uid string) {
 	for _, other := range f.before {
 		select {
 		case <-other.known:
-			if other.uid == uid || dicomsvc.ConcernsOthers(other.class) || dicomsvc.ConcernsOthers(class) {
+			if other.uid == uid || backlog.ConcernsOthers(other.class) || backlog.ConcernsOthers(class) {
 				<-other.done
 			}
 		case <-other.done:

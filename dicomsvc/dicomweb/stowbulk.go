@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 )
 
 // bulkStore stores instances whose metadata and bulk data come in parts of their own. The parts are taken in the order in which
@@ -41,8 +42,8 @@ type arrival struct {
 }
 
 var (
-	errNoBulk  = fmt.Errorf("%w: bulk data that its metadata name are not in the request", dicomsvc.ErrMalformed)
-	errTooMuch = fmt.Errorf("%w: more bulk data of incomplete instances than can be held; send the parts of an instance together, pixel data last, each with Content-Length", dicomsvc.ErrLimit)
+	errNoBulk  = fmt.Errorf("%w: bulk data that its metadata name are not in the request", status.ErrMalformed)
+	errTooMuch = fmt.Errorf("%w: more bulk data of incomplete instances than can be held; send the parts of an instance together, pixel data last, each with Content-Length", status.ErrLimit)
 	errBroken  = errors.New("the request broke off")
 )
 
@@ -88,7 +89,7 @@ func (b *bulkStore) advance() (*arrival, error) {
 		case err == io.EOF:
 			return nil, io.EOF
 		case errors.Is(err, errPartHeader):
-			b.result.add(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
+			b.result.add(unknown(status.CannotUnderstand, http.StatusBadRequest))
 			continue
 		case err != nil:
 			b.result.broken = err
@@ -97,7 +98,7 @@ func (b *bulkStore) advance() (*arrival, error) {
 		media, ok := parseMedia(p.header["content-type"])
 		switch {
 		case encoded(p.header), p.header["content-type"] != "" && !ok:
-			b.result.add(unknown(dicomsvc.StatusNotSupported, http.StatusUnsupportedMediaType))
+			b.result.add(unknown(status.NotSupported, http.StatusUnsupportedMediaType))
 		case metadataKind(media.kind) == b.meta:
 			b.metadata(p)
 		default:
@@ -151,7 +152,7 @@ func (b *bulkStore) metadata(r io.Reader) {
 	case err != nil:
 		return // the next part cannot be read either, and is told of
 	case int64(len(text)) > left:
-		b.unreadable(fmt.Errorf("%w: more than %d bytes of metadata; send fewer instances in a request", dicomsvc.ErrLimit, metadataBytesMax))
+		b.unreadable(fmt.Errorf("%w: more than %d bytes of metadata; send fewer instances in a request", status.ErrLimit, metadataBytesMax))
 		return
 	case b.meta == mediaDICOMXML:
 		b.object(dicom.ParseXML(text, dicom.Limits{}))
@@ -165,8 +166,8 @@ func (b *bulkStore) metadata(r io.Reader) {
 			b.result.syntax = syntax
 		}
 		if !syntax.Complete { // how many instances are lost is unknown
-			b.server.noteObject(b.r, fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err))
-			b.result.add(unknown(dicomsvc.StatusCannotUnderstand, http.StatusBadRequest))
+			b.server.noteObject(b.r, fmt.Errorf("%w: %w", status.ErrMalformed, err))
+			b.result.add(unknown(status.CannotUnderstand, http.StatusBadRequest))
 		}
 	case err != nil:
 		b.object(nil, err)
@@ -177,13 +178,13 @@ func (b *bulkStore) metadata(r io.Reader) {
 func (b *bulkStore) object(set *dicom.Dataset, err error) {
 	switch b.objects++; {
 	case errors.Is(err, dicom.ErrLimit):
-		b.unreadable(fmt.Errorf("%w: %w", dicomsvc.ErrLimit, err))
+		b.unreadable(fmt.Errorf("%w: %w", status.ErrLimit, err))
 		return
 	case err != nil:
-		b.unreadable(fmt.Errorf("%w: %w", dicomsvc.ErrMalformed, err))
+		b.unreadable(fmt.Errorf("%w: %w", status.ErrMalformed, err))
 		return
 	case b.objects > partsMax:
-		b.unreadable(fmt.Errorf("%w: more than %d instances in a request", dicomsvc.ErrLimit, partsMax))
+		b.unreadable(fmt.Errorf("%w: more than %d instances in a request", status.ErrLimit, partsMax))
 		return
 	}
 	a, err := newAssembly(set)
@@ -203,12 +204,12 @@ func (b *bulkStore) object(set *dicom.Dataset, err error) {
 // unreadable reports metadata whose instance is not known.
 func (b *bulkStore) unreadable(err error) {
 	b.server.noteObject(b.r, err)
-	o := failed(dicomsvc.PutResult{}, nil, err)
+	o := failed(ingest.PutResult{}, nil, err)
 	var parse *dicom.ParseError
 	if errors.As(err, &parse) && parse.Tag == 0 {
 		o.why += ": " + parse.What
 	}
-	if errors.Is(err, dicomsvc.ErrLimit) {
+	if errors.Is(err, status.ErrLimit) {
 		o.http = http.StatusRequestEntityTooLarge
 	}
 	b.result.add(o)
@@ -258,7 +259,7 @@ func (b *bulkStore) measure(p *bulkPart) error {
 	data, err := io.ReadAll(io.LimitReader(p.body, room+1))
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: the request broke off within a part: %w", dicomsvc.ErrMalformed, err)
+		return fmt.Errorf("%w: the request broke off within a part: %w", status.ErrMalformed, err)
 	case int64(len(data)) > room:
 		return errTooMuch
 	case p.size >= 0 && p.size != int64(len(data)):
@@ -323,7 +324,7 @@ func (b *bulkStore) put(a *assembly, first *bulkPart, next func() (*bulkPart, er
 		b.fail(a, err)
 		return
 	}
-	result, err := b.server.archive.Put(b.r.Context(), dicomsvc.PutRequest{
+	result, err := b.server.archive.Put(b.r.Context(), ingest.PutRequest{
 		Principal: b.r.who, StudyInstanceUID: b.r.study, TransferSyntaxUID: syntax, Body: body,
 		ClaimedUID: a.set.String(dicom.SOPInstanceUID), Issuer: b.server.cfg.Issuer,
 	})
@@ -342,7 +343,7 @@ func (b *bulkStore) put(a *assembly, first *bulkPart, next func() (*bulkPart, er
 // fail reports an instance that was not stored.
 func (b *bulkStore) fail(a *assembly, err error) {
 	b.server.noteObject(b.r, err)
-	o := failed(dicomsvc.PutResult{SOPClassUID: a.set.String(dicom.SOPClassUID), SOPInstanceUID: a.set.String(dicom.SOPInstanceUID)}, nil, err)
+	o := failed(ingest.PutResult{SOPClassUID: a.set.String(dicom.SOPClassUID), SOPInstanceUID: a.set.String(dicom.SOPInstanceUID)}, nil, err)
 	if errors.Is(err, errTooMuch) {
 		o.http = http.StatusRequestEntityTooLarge
 	}

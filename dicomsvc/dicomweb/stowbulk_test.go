@@ -14,8 +14,10 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 )
 
 // mixed writes the body of a store request of metadata and bulk data.
@@ -74,14 +76,14 @@ func TestStoreMetadataOfEveryFixture(t *testing.T) {
 
 func checkStoreMetadata(t *testing.T, files []string, refused int) {
 	from := newService(t, nil)
-	var all []*dicomsvc.Instance
+	var all []*retrieve.Instance
 	for _, name := range files {
 		_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(fixture(t, name)))
 		if err != nil {
 			continue
 		}
-		if res, err := from.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body}); err == nil && res.Outcome == dicomsvc.OutcomeStored {
-			all = append(all, from.archive.item(&dicomsvc.Instance{SOPInstanceUID: res.SOPInstanceUID}).in)
+		if res, err := from.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body}); err == nil && res.Outcome == ingest.OutcomeStored {
+			all = append(all, from.archive.item(&retrieve.Instance{SOPInstanceUID: res.SOPInstanceUID}).in)
 		}
 	}
 	for _, meta := range []string{mediaDICOMJSON, mediaDICOMXML} {
@@ -253,7 +255,7 @@ func TestStoreMetadataOutcomes(t *testing.T) {
 		if strays := tt.name == "a part that nobody names"; strays != (r.Header.Get("Warning") != "") && tt.status == 200 {
 			t.Errorf("%s: Warning %q", tt.name, r.Header.Get("Warning"))
 		}
-		items := s.archive.chosen(dicomsvc.Selection{})
+		items := s.archive.chosen(query.Selection{})
 		if len(items) != tt.good {
 			t.Errorf("%s: %d instances in the archive", tt.name, len(items))
 		}
@@ -262,7 +264,7 @@ func TestStoreMetadataOutcomes(t *testing.T) {
 		}
 		it := items[0]
 		if tt.name == "two frames with another part between" {
-			it = s.archive.chosen(dicomsvc.Selection{SOPInstanceUIDs: []string{"1.1"}})[0]
+			it = s.archive.chosen(query.Selection{SOPInstanceUIDs: []string{"1.1"}})[0]
 		}
 		if tt.syntax != "" && it.in.TransferSyntaxUID != tt.syntax {
 			t.Errorf("%s: stored in %s, want %s", tt.name, it.in.TransferSyntaxUID, tt.syntax)

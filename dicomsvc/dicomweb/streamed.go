@@ -7,10 +7,12 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 )
 
 // Headers leaves long per-frame groups in the stored object, so that no request holds them.
-func (o opened) Headers(ctx context.Context, p dicomsvc.Principal, sel dicomsvc.Selection) iter.Seq2[*dicomsvc.Described, error] {
+func (o opened) Headers(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
 	return o.Archive.LeanHeaders(ctx, p, sel)
 }
 
@@ -20,9 +22,9 @@ type lazyObject struct {
 	obj  object
 }
 
-func (s *Server) lazyObject(r *request, in *dicomsvc.Instance) *lazyObject {
+func (s *Server) lazyObject(r *request, in *retrieve.Instance) *lazyObject {
 	return &lazyObject{open: func() (object, error) {
-		return s.archive.Open(r.Context(), r.who, dicomsvc.AsReceived(in))
+		return s.archive.Open(r.Context(), r.who, retrieve.AsReceived(in))
 	}}
 }
 
@@ -55,7 +57,7 @@ func hasStreamed(header *dicom.Dataset) bool {
 }
 
 // streamDocument sends the metadata of one instance while it reads the per-frame groups.
-func (s *Server) streamDocument(w io.Writer, r *request, docs documents, in *dicomsvc.Instance, d *dicom.Dataset) error {
+func (s *Server) streamDocument(w io.Writer, r *request, docs documents, in *retrieve.Instance, d *dicom.Dataset) error {
 	stored, uri := s.lazyObject(r, in), bulkNames(r.root, in)
 	defer stored.Close()
 	if parts, ok := docs.(*partWriter); ok {

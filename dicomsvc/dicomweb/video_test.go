@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 )
 
 // TestRenderedVideo: a video leaves as it is stored, in ranges too, to who takes its media type; nothing is made of it for others.
@@ -17,7 +17,7 @@ func TestRenderedVideo(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newService(t, nil)
-	if _, err := s.archive.Put(t.Context(), dicomsvc.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
+	if _, err := s.archive.Put(t.Context(), ingest.PutRequest{TransferSyntaxUID: syntax, Body: body}); err != nil {
 		t.Fatal(err)
 	}
 	url := urlOf(s.archive.items[0].in) + "/rendered"

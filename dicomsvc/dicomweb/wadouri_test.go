@@ -7,15 +7,15 @@ import (
 	"net/http"
 	"testing"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 )
 
 // Behaviour 53.
 func TestWADOURI(t *testing.T) {
 	s := newService(t, nil)
 	j2k := s.load(t, fileOther)[0]
-	stored := []*dicomsvc.Instance{s.load(t, fileCT1)[0], j2k, s.load(t, filePDF)[0], s.load(t, fileReport)[0], s.load(t, fileState)[0], s.load(t, fileSmallCT)[0]}
+	stored := []*retrieve.Instance{s.load(t, fileCT1)[0], j2k, s.load(t, filePDF)[0], s.load(t, fileReport)[0], s.load(t, fileState)[0], s.load(t, fileSmallCT)[0]}
 	state := "&presentationSeriesUID=" + stored[4].SeriesInstanceUID + "&presentationUID=" + stored[4].SOPInstanceUID
 	at := func(i int) string {
 		in := stored[i]

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/workflow"
 )
 
 // Resources of planned work: the Modality Worklist and Unified Procedure Steps (PS3.18 §11 and §14).
@@ -22,39 +24,39 @@ const (
 type workService struct {
 	methods []string
 	// act is the action that a method is, for the policy; others are readings of the worklist.
-	act   map[string]dicomsvc.Action
+	act   map[string]access.Action
 	serve func(*Server, http.ResponseWriter, *request) *problem
 }
 
 var workServices = map[resource]workService{
 	resWorklist: {methods: []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodOptions},
-		act: map[string]dicomsvc.Action{http.MethodPost: dicomsvc.ActionSchedule}, serve: (*Server).worklist},
+		act: map[string]access.Action{http.MethodPost: access.Schedule}, serve: (*Server).worklist},
 	resWorklistItem: {methods: []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodDelete, http.MethodOptions},
-		act:   map[string]dicomsvc.Action{http.MethodPut: dicomsvc.ActionSchedule, http.MethodDelete: dicomsvc.ActionSchedule},
+		act:   map[string]access.Action{http.MethodPut: access.Schedule, http.MethodDelete: access.Schedule},
 		serve: (*Server).worklistItem},
 	resWorkitems: {methods: []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodOptions},
-		act: map[string]dicomsvc.Action{http.MethodPost: dicomsvc.ActionSchedule}, serve: (*Server).workitems},
+		act: map[string]access.Action{http.MethodPost: access.Schedule}, serve: (*Server).workitems},
 	resWorkitem: {methods: []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodOptions},
-		act: map[string]dicomsvc.Action{http.MethodPost: dicomsvc.ActionPerform}, serve: (*Server).workitem},
+		act: map[string]access.Action{http.MethodPost: access.Perform}, serve: (*Server).workitem},
 	resState:       {methods: []string{http.MethodPut, http.MethodOptions}, act: performing, serve: (*Server).workitemState},
-	resCancel:      {methods: []string{http.MethodPost, http.MethodOptions}, act: map[string]dicomsvc.Action{http.MethodPost: dicomsvc.ActionSchedule}, serve: (*Server).cancelWorkitem},
+	resCancel:      {methods: []string{http.MethodPost, http.MethodOptions}, act: map[string]access.Action{http.MethodPost: access.Schedule}, serve: (*Server).cancelWorkitem},
 	resSubscriber:  {methods: []string{http.MethodPost, http.MethodDelete, http.MethodOptions}, act: performing, serve: (*Server).subscriber},
 	resSuspension:  {methods: []string{http.MethodPost, http.MethodOptions}, act: performing, serve: (*Server).suspension},
 	resEventStream: {methods: []string{http.MethodGet, http.MethodOptions}, act: performing, serve: (*Server).events},
 }
 
 // performing are the methods of whoever performs or follows workitems.
-var performing = map[string]dicomsvc.Action{
-	http.MethodGet: dicomsvc.ActionPerform, http.MethodPut: dicomsvc.ActionPerform, http.MethodPost: dicomsvc.ActionPerform, http.MethodDelete: dicomsvc.ActionPerform,
+var performing = map[string]access.Action{
+	http.MethodGet: access.Perform, http.MethodPut: access.Perform, http.MethodPost: access.Perform, http.MethodDelete: access.Perform,
 }
 
 // workAction returns the action that a request for planned work is; false: it is for something else.
-func workAction(r *http.Request, t target) (dicomsvc.Action, bool) {
+func workAction(r *http.Request, t target) (access.Action, bool) {
 	service, is := workServices[t.resource]
 	if act := service.act[r.Method]; act != "" {
 		return act, true
 	}
-	return dicomsvc.ActionWorklist, is
+	return access.Worklist, is
 }
 
 // work serves a request for planned work.
@@ -102,14 +104,14 @@ func readSet(r *request) (*dicom.Dataset, *problem) {
 	case mediaDICOMXML, "application/xml", "text/xml":
 		set, err = dicom.ParseXML(body, dicom.Limits{})
 	case mediaDICOMJSON, mediaJSON, "":
-		set, err = dicomsvc.ParseWrittenJSON(body)
+		set, err = workflow.ParseWrittenJSON(body)
 	default:
 		return nil, newProblem(http.StatusUnsupportedMediaType, "the body is neither DICOM JSON nor DICOM XML", "send "+mediaDICOMJSON+" or "+mediaDICOMXML)
 	}
 	if err != nil {
 		return nil, newProblem(http.StatusBadRequest, "the body is not one data set: "+err.Error(), "see PS3.18 Annex F for how one is written")
 	}
-	if err := dicomsvc.TidyWritten(set); err != nil {
+	if err := workflow.TidyWritten(set); err != nil {
 		return nil, newProblem(http.StatusBadRequest, err.Error(), "correct the value and send the request again")
 	}
 	return set, nil

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/workflow"
 )
 
 // Resources of the Worklist Service, UPS-RS (PS3.18 §11.1.1).
@@ -134,7 +134,7 @@ func (s *Server) workitemState(w http.ResponseWriter, r *request) *problem {
 }
 
 // remark tells in a Warning field what is remarkable about a request that was done.
-func (s *Server) remark(w http.ResponseWriter, r *request, remark dicomsvc.WorkitemStatus) {
+func (s *Server) remark(w http.ResponseWriter, r *request, remark workflow.WorkitemStatus) {
 	if remark != 0 {
 		w.Header().Set("Warning", warning(r, remark.Error()))
 	}
@@ -216,8 +216,8 @@ func (s *Server) subscriber(w http.ResponseWriter, r *request) *problem {
 
 // suspension keeps an AE from being subscribed to new workitems (PS3.18 §11.11).
 func (s *Server) suspension(w http.ResponseWriter, r *request) *problem {
-	if r.instance != dicomsvc.AllWorkitems && r.instance != dicomsvc.FilteredWorkitems {
-		return refuseWorkitem(r, dicomsvc.WorkitemNotAppropriate)
+	if r.instance != workflow.AllWorkitems && r.instance != workflow.FilteredWorkitems {
+		return refuseWorkitem(r, workflow.WorkitemNotAppropriate)
 	}
 	if err := s.cfg.Archive.SuspendWorkitems(r.Context(), r.who, r.ae); err != nil {
 		return refuseWorkitem(r, err)
@@ -229,22 +229,22 @@ func (s *Server) suspension(w http.ResponseWriter, r *request) *problem {
 // refuseWorkitem answers with the status codes and the Warning fields of PS3.18 §11.
 func refuseWorkitem(r *request, err error) *problem {
 	bad := refuseWork(err)
-	var status dicomsvc.WorkitemStatus
+	var status workflow.WorkitemStatus
 	if !errors.As(err, &status) {
 		return bad
 	}
 	text := "The submitted request is inconsistent with the current state of the Workitem."
 	switch status {
-	case dicomsvc.WorkitemWrongTransaction:
+	case workflow.WorkitemWrongTransaction:
 		bad.status, text = http.StatusBadRequest, "The Transaction UID is missing or incorrect."
-	case dicomsvc.WorkitemFinal:
+	case workflow.WorkitemFinal:
 		if r.resource == resWorkitem {
 			bad.status = http.StatusBadRequest
 		}
-	case dicomsvc.WorkitemNotReady:
+	case workflow.WorkitemNotReady:
 		bad.status = http.StatusConflict
 		bad.remedy = "update the workitem first: what was performed, by which station, and when it began and ended (PS3.4 Table CC.2.5-3)"
-	case dicomsvc.WorkitemUnknown:
+	case workflow.WorkitemUnknown:
 		return bad
 	}
 	return bad.with("Warning", warning(r, text))

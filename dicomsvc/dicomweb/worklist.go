@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/workflow"
 )
 
 // worklist answers GET with the entries of the Modality Worklist that match (PS3.18 §14.4), each whole, and POST with the
@@ -42,7 +42,7 @@ func (s *Server) putWorklistItem(w http.ResponseWriter, r *request, set *dicom.D
 
 // worklistItem serves one entry by its Study Instance UID and Scheduled Procedure Step ID.
 func (s *Server) worklistItem(w http.ResponseWriter, r *request) *problem {
-	item := dicomsvc.WorklistItem{StudyInstanceUID: r.study, ScheduledProcedureStepID: r.step}
+	item := workflow.WorklistItem{StudyInstanceUID: r.study, ScheduledProcedureStepID: r.step}
 	switch r.Method {
 	case http.MethodDelete:
 		if err := s.cfg.Archive.RemoveWorklistItem(r.Context(), r.who, item); err != nil {
@@ -68,6 +68,6 @@ func (s *Server) worklistItem(w http.ResponseWriter, r *request) *problem {
 	return s.sendSets(w, r, http.StatusOK, found)
 }
 
-func (s *Server) findWorklistItem(r *request, item dicomsvc.WorklistItem) (*dicom.Dataset, error) {
+func (s *Server) findWorklistItem(r *request, item workflow.WorklistItem) (*dicom.Dataset, error) {
 	return s.cfg.Archive.WorklistItem(r.Context(), r.who, item)
 }

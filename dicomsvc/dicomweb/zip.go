@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/retrieve"
 )
 
 const mediaZIP = "application/zip"
@@ -60,7 +60,7 @@ func (f *fileSet) create(name ...string) (io.Writer, error) {
 }
 
 // next begins the file of an instance.
-func (f *fileSet) next(in *dicomsvc.Instance, form offer, _ int64) (io.Writer, error) {
+func (f *fileSet) next(in *retrieve.Instance, form offer, _ int64) (io.Writer, error) {
 	if in.SeriesInstanceUID != f.last {
 		f.last = in.SeriesInstanceUID
 		f.series++

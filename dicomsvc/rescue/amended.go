@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/raft/catalog"
 )
@@ -145,9 +145,9 @@ func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestIns
 	if !amended || r.cfg.Original {
 		return out, nil
 	}
-	stored := dicomsvc.Instance{TransferSyntaxUID: in.TransferSyntaxUID, Size: in.Size, PixelOffset: in.PixelOffset, Digest: in.Digest}
+	stored := retrieve.Instance{TransferSyntaxUID: in.TransferSyntaxUID, Size: in.Size, PixelOffset: in.PixelOffset, Digest: in.Digest}
 	source := &watched{Object: from}
-	o, err := dicomsvc.Corrected(ctx, source, stored, shownIn, uid, change)
+	o, err := retrieve.Corrected(ctx, source, stored, shownIn, uid, change)
 	sum := sha256.New()
 	if err == nil {
 		_, err = o.WriteTo(sum)

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/status"
 )
 
 // commitment answers a Storage Commitment request (N-ACTION, PS3.4 §J.3.2) once it is as safe as an instance that was
@@ -33,18 +34,18 @@ func (s *Server) commitment(ctx context.Context, r *dimse.NRequest) dimse.NRespo
 		return refuse(dimse.StatusInvalidArgument, printable(err.Error()), dicom.TransactionUID, dicom.ReferencedSOPSequence)
 	}
 	from := callerOf(r.Session)
-	answered, err := s.cfg.Archive.Commitment().Accept(ctx, dicomsvc.CommitmentRequest{
+	answered, err := s.cfg.Archive.Commitment().Accept(ctx, commitment.Request{
 		Principal: from.principal, CallingAE: from.title, CalledAE: r.Session.Request().CalledAE, CommitmentRequest: *asked,
 	})
 	switch {
-	case errors.Is(err, dicomsvc.ErrDenied):
+	case errors.Is(err, status.ErrDenied):
 		return refuse(dimse.StatusNotAuthorized, comment(err))
-	case errors.Is(err, dicomsvc.ErrLimit):
+	case errors.Is(err, status.ErrLimit):
 		return refuse(dimse.StatusResourceLimitation, "too many instances in one request; split it")
 	case err != nil:
 		s.cfg.Log.Warn("commitment request refused", "session", r.Session.ID, "err", err)
 		response := refuse(dimse.StatusResourceLimitation, comment(err))
-		response.Advice = dimse.Advice{Why: comment(err), Do: dicomsvc.Remedy(err)}
+		response.Advice = dimse.Advice{Why: comment(err), Do: status.Remedy(err)}
 		return response
 	}
 	return dimse.NResponse{Sent: func() {
@@ -71,7 +72,7 @@ func (s *Server) commitmentReport(ctx context.Context, r *dimse.NRequest) dimse.
 		return dimse.NResponse{Status: dimse.StatusInvalidArgument, ErrorComment: printable(err.Error())}
 	}
 	err = s.cfg.Archive.Deliverer().TakeCommitment(ctx, callerOf(r.Session).title, result)
-	if errors.Is(err, dicomsvc.ErrDenied) {
+	if errors.Is(err, status.ErrDenied) {
 		s.cfg.Log.Warn("commitment report refused", "session", r.Session.ID, "err", err)
 		return dimse.NResponse{Status: dimse.StatusNotAuthorized, ErrorComment: comment(err), Advice: dimse.Advice{
 			Why: comment(err), Do: "if this is the AE that was asked, let it call under the title that it is registered with",

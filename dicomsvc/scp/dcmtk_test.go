@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/ingest"
 )
 
 // storescp starts DCMTK's receiver, which writes what it gets bit for bit.
@@ -114,7 +115,7 @@ func TestBehaviour33And37DCMTKMove(t *testing.T) {
 	s := start(t)
 	stored := map[string]sample{}
 	for _, x := range samples(t, "ct-small.dcm", "mr-implicit.dcm", "mr-bigendian.dcm", "mr-rle.dcm", "ct-jpeg2000.dcm", "us-multiframe-jpeg.dcm", "sr-basic.dcm", "sc-deflated.dcm") {
-		if s.putBytes(x.data, x.syntax).Outcome == dicomsvc.OutcomeStored {
+		if s.putBytes(x.data, x.syntax).Outcome == ingest.OutcomeStored {
 			stored[x.instance] = x
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/query"
 )
 
 // agreement is what extended negotiation of a query/retrieve class came to (PS3.4 §C.5.1.1, §C.5.2.1, §C.5.3.1).
@@ -57,7 +58,7 @@ func (a agreement) matching(id *dicom.Dataset) (dicomsvc.Extended, error) {
 	if !a.timezone || id.Get(dicom.TimezoneOffsetFromUTC) == nil {
 		return e, nil
 	}
-	if e.Zone = id.String(dicom.TimezoneOffsetFromUTC); !dicomsvc.ValidZone(e.Zone) {
+	if e.Zone = id.String(dicom.TimezoneOffsetFromUTC); !query.ValidZone(e.Zone) {
 		return e, mismatch(dicom.TimezoneOffsetFromUTC, "an offset like +0100 is needed")
 	}
 	return e, nil

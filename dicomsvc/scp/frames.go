@@ -6,9 +6,10 @@ import (
 	"math"
 	"slices"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/transform"
 )
 
 // frameCut is what a retrieval at FRAME level wants of an instance (PS3.4 §Y.3.2): frames from 0, ascending, and the key that names them.
@@ -45,7 +46,7 @@ func frameKey(id *dicom.Dataset) (key *dicom.Element, err error) {
 }
 
 // frames finds the frames that key names of the one instance that sel does.
-func (t *transfer) frames(ctx context.Context, sel dicomsvc.Selection, key dicom.Element) (*frameCut, error) {
+func (t *transfer) frames(ctx context.Context, sel query.Selection, key dicom.Element) (*frameCut, error) {
 	archive, who := t.server.cfg.Archive, t.caller.principal
 	for in, err := range archive.Instances(ctx, who, sel) {
 		if err != nil {
@@ -65,7 +66,7 @@ func (t *transfer) frames(ctx context.Context, sel dicomsvc.Selection, key dicom
 		if table == nil || table.Video() || table.Len() == 0 || !header.Has(dicom.NumberOfFrames) {
 			return nil, &frameError{dimse.StatusNoNewObject, "the instance is no multi-frame image whose frames can be told apart"}
 		}
-		at := dicomsvc.FrameTimes(header, table.Len())
+		at := transform.FrameTimes(header, table.Len())
 		if key.Tag == dicom.TimeRange && at == nil {
 			return nil, &frameError{dimse.StatusNoFrameTimes, "the instance does not tell when its frames were taken"}
 		}

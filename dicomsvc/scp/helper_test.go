@@ -21,6 +21,8 @@ import (
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/seal"
 	"osteon/erasure"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
@@ -87,7 +89,7 @@ func openArchive(t testing.TB, dir string, change ...func(*dicomsvc.Config)) *di
 				BadShard: cb.BadShard, Now: time.Now, Rand: rand.Reader,
 			})
 		},
-		Seal: dicomsvc.SealPolicy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
+		Seal: seal.Policy{Quiet: time.Hour, Old: time.Hour}, Now: time.Now, Rand: rand.Reader,
 	}
 	for _, f := range change {
 		f(&cfg)
@@ -206,9 +208,9 @@ func (s *service) put(d *dicom.Dataset, syntax string) []byte {
 	return b
 }
 
-func (s *service) putBytes(b []byte, syntax string) dicomsvc.PutResult {
+func (s *service) putBytes(b []byte, syntax string) ingest.PutResult {
 	s.t.Helper()
-	r, err := s.archive.Put(context.Background(), dicomsvc.PutRequest{
+	r, err := s.archive.Put(context.Background(), ingest.PutRequest{
 		Principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}, TransferSyntaxUID: syntax, Body: bytes.NewReader(b),
 	})
 	if err != nil {

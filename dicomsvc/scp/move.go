@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // Move answers C-MOVE (PS3.4 §C.4.2): C-STORE sub-operations on associations to the destination, one after
@@ -59,7 +60,7 @@ func (m *move) run(ctx, work context.Context) (err error) {
 			return
 		}
 		for _, w := range rest {
-			m.done(w.instance, 0, dicomsvc.ErrUnavailable)
+			m.done(w.instance, 0, status.ErrUnavailable)
 		}
 	}()
 	if len(rest) == 0 {
@@ -109,7 +110,7 @@ func (s *Server) takeTurn(ctx context.Context, title string) (leave func(), err 
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	case <-timer.C:
-		return nil, fmt.Errorf("%w: other retrievals keep the destination busy", dicomsvc.ErrResources)
+		return nil, fmt.Errorf("%w: other retrievals keep the destination busy", status.ErrResources)
 	}
 }
 
@@ -147,11 +148,11 @@ func plan(codecs pixel.Codecs, list []wanted) (contexts []dul.ProposedContext, n
 func sendable(codecs pixel.Codecs, stored string) [][]string {
 	list := [][]string{{stored}}
 	for _, syntax := range []string{dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian} {
-		if dicomsvc.Convertible(codecs, stored, syntax) {
+		if transform.Convertible(codecs, stored, syntax) {
 			list = append(list, []string{syntax})
 		}
 	}
-	if encodings := codecs.Encodings(); dicomsvc.Convertible(codecs, stored, encodings[0]) || dicomsvc.Convertible(codecs, stored, encodings[1]) {
+	if encodings := codecs.Encodings(); transform.Convertible(codecs, stored, encodings[0]) || transform.Convertible(codecs, stored, encodings[1]) {
 		list = append(list, encodings)
 	}
 	return list

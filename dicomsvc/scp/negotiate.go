@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/transform"
 )
 
 const (
@@ -126,7 +127,7 @@ func answerContext(pc dul.ProposedContext) dul.ContextResult {
 
 // isNative reports whether data sets are read and written here in the syntax.
 func isNative(syntax string) bool {
-	return syntax == dicom.ImplicitVRLittleEndian || dicomsvc.Rewritable(syntax, dicom.ImplicitVRLittleEndian)
+	return syntax == dicom.ImplicitVRLittleEndian || transform.Rewritable(syntax, dicom.ImplicitVRLittleEndian)
 }
 
 // notEncodings are entries of PS3.6 Table A-1 that do not encode a data set for storage: MIME, XML and live

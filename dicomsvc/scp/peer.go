@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/status"
 )
 
 // Peer is what is known of a calling title at an address. The zero value is a stranger.
@@ -74,8 +76,8 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 	}
 	called := func(title string) bool { return s.sameTitle(title, r.CalledAE) }
 	switch {
-	case errors.Is(s.cfg.Archive.Backlog().Ready(), dicomsvc.ErrDraining): // a full disk refuses objects, not reads
-		return reject(dul.RejectCongestion(), dicomsvc.ErrDraining.Error(), dicomsvc.Remedy(dicomsvc.ErrDraining))
+	case errors.Is(s.cfg.Archive.Backlog().Ready(), status.ErrDraining): // a full disk refuses objects, not reads
+		return reject(dul.RejectCongestion(), status.ErrDraining.Error(), status.Remedy(status.ErrDraining))
 	case s.cfg.StrictCalled && !called(s.cfg.AETitle) && !slices.ContainsFunc(p.Aliases, called):
 		return reject(dul.RejectCalledAE(), "the called title is not this node's",
 			"let the peer call "+s.cfg.AETitle+", register the title as its alias, or set dimse.strict_called: false in the configuration")
@@ -95,9 +97,9 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 }
 
 // permitted tells which actions a caller may take; each is asked for once.
-func (s *Server) permitted(p dicomsvc.Principal) func(dicomsvc.Action) bool {
-	known := map[dicomsvc.Action]bool{}
-	return func(act dicomsvc.Action) bool {
+func (s *Server) permitted(p dicomsvc.Principal) func(access.Action) bool {
+	known := map[access.Action]bool{}
+	return func(act access.Action) bool {
 		may, asked := known[act]
 		if !asked {
 			may = s.cfg.Archive.Guard().Permits(p, act)
@@ -108,43 +110,43 @@ func (s *Server) permitted(p dicomsvc.Principal) func(dicomsvc.Action) bool {
 }
 
 // actionOf is the action that the service of a SOP class is; none of those that everybody may use.
-func actionOf(abstract string) (act dicomsvc.Action, limited bool) {
+func actionOf(abstract string) (act access.Action, limited bool) {
 	if m, ok := models[abstract]; ok {
 		if m.operation == dimse.CFindRQ {
-			return dicomsvc.ActionQuery, true
+			return access.Query, true
 		}
-		return dicomsvc.ActionRetrieve, true
+		return access.Retrieve, true
 	}
 	switch abstract {
 	case dimse.VerificationClass:
 		return "", false
 	case dimse.StorageCommitmentClass:
-		return dicomsvc.ActionCommit, true
+		return access.Commit, true
 	case dimse.ModalityWorklistFind, dimse.UnifiedStepPush, dimse.UnifiedStepPull, dimse.UnifiedStepWatch, dimse.UnifiedStepQuery:
-		return dicomsvc.ActionWorklist, true
+		return access.Worklist, true
 	case dimse.ModalityPerformedStep, dimse.ModalityPerformedStepRetrieve:
-		return dicomsvc.ActionMPPS, true
+		return access.MPPS, true
 	}
-	return dicomsvc.ActionStore, isStorage(abstract)
+	return access.Store, isStorage(abstract)
 }
 
 // restrict takes back what the caller may not use: its contexts are refused with result 1, user-rejection (PS3.8
 // §9.3.3.2). Who may retrieve and not store keeps the storage classes in which it offers to be the SCP, for C-GET,
 // without the role of the SCU (PS3.7 §D.3.3.4); a C-STORE all the same is answered 0124H, not authorised.
-func restrict(r *dul.Request, a *dul.Acceptance, may func(dicomsvc.Action) bool) {
+func restrict(r *dul.Request, a *dul.Acceptance, may func(access.Action) bool) {
 	receives := map[string]bool{}
 	for i, role := range a.Roles {
 		if role.SOPClass == dimse.StorageCommitmentClass {
 			continue
 		}
-		receives[role.SOPClass] = role.SCP && may(dicomsvc.ActionRetrieve)
-		a.Roles[i].SCU = role.SCU && may(dicomsvc.ActionStore)
+		receives[role.SOPClass] = role.SCP && may(access.Retrieve)
+		a.Roles[i].SCU = role.SCU && may(access.Store)
 		a.Roles[i].SCP = receives[role.SOPClass]
 	}
 	for i, c := range a.Contexts {
 		abstract := r.Contexts[i].AbstractSyntax
 		act, limited := actionOf(abstract)
-		if c.Result != dul.ContextAccepted || !limited || may(act) || act == dicomsvc.ActionStore && receives[abstract] {
+		if c.Result != dul.ContextAccepted || !limited || may(act) || act == access.Store && receives[abstract] {
 			continue
 		}
 		a.Contexts[i] = dul.ContextResult{ID: c.ID, Result: dul.ContextUserRejection}

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
 )
 
@@ -69,10 +71,10 @@ func TestBehaviour03And04WhoMayCall(t *testing.T) {
 }
 
 // limited starts a service in which the caller may take the given actions only.
-func limited(t *testing.T, may ...dicomsvc.Action) *service {
+func limited(t *testing.T, may ...access.Action) *service {
 	return start(t, func(c *Config) {
 		c.Archive = openArchive(t, t.TempDir(), func(c *dicomsvc.Config) {
-			c.Policy.Allow = func(p dicomsvc.Principal, act dicomsvc.Action) bool {
+			c.Policy.Allow = func(p dicomsvc.Principal, act access.Action) bool {
 				for _, m := range may {
 					if m == act && p.Kind == dicomsvc.PrincipalAE && p.Name == "TESTSCU" {
 						return true
@@ -92,12 +94,12 @@ func TestServicesAreLimited(t *testing.T) {
 	contexts := [][]string{{dimse.VerificationClass, implicit}, {ctStorage, explicit}, {dimse.StudyRootFind, explicit},
 		{dimse.PatientRootFind, explicit}, {dimse.StudyRootMove, explicit}, {dimse.PatientRootGet, explicit}}
 	for _, tt := range []struct {
-		may  []dicomsvc.Action
+		may  []access.Action
 		open string // which contexts are accepted
 	}{
-		{[]dicomsvc.Action{dicomsvc.ActionStore}, "110000"}, {[]dicomsvc.Action{dicomsvc.ActionQuery}, "101100"},
-		{[]dicomsvc.Action{dicomsvc.ActionRetrieve}, "100011"}, {nil, "100000"},
-		{[]dicomsvc.Action{dicomsvc.ActionStore, dicomsvc.ActionQuery, dicomsvc.ActionRetrieve}, "111111"},
+		{[]access.Action{access.Store}, "110000"}, {[]access.Action{access.Query}, "101100"},
+		{[]access.Action{access.Retrieve}, "100011"}, {nil, "100000"},
+		{[]access.Action{access.Store, access.Query, access.Retrieve}, "111111"},
 	} {
 		s := limited(t, tt.may...)
 		accepted := []byte("000000")
@@ -118,7 +120,7 @@ func TestServicesAreLimited(t *testing.T) {
 // answered 0124H and stores nothing.
 // Behaviours 13, 19.
 func TestRetrieverMayNotStore(t *testing.T) {
-	s := limited(t, dicomsvc.ActionRetrieve)
+	s := limited(t, access.Retrieve)
 	open := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TESTSCU"}
 	c, err := s.associate(func(c *dul.RequestorConfig) {
 		c.Roles = []dul.Role{{SOPClass: ctStorage, SCU: true, SCP: true}}
@@ -137,7 +139,7 @@ func TestRetrieverMayNotStore(t *testing.T) {
 	if err != nil || r.Status != dimse.StatusNotAuthorized {
 		t.Errorf("store: %04X, %v; want 0124", r.Status, err)
 	}
-	for in := range s.cfg.Archive.Instances(t.Context(), open, dicomsvc.Selection{StudyInstanceUIDs: []string{"1.2.9"}}) {
+	for in := range s.cfg.Archive.Instances(t.Context(), open, query.Selection{StudyInstanceUIDs: []string{"1.2.9"}}) {
 		t.Errorf("stored: %v", in)
 	}
 }
@@ -172,7 +174,7 @@ func TestIssuerOfTheCaller(t *testing.T) {
 	if status != nil || len(found) != 1 || found[0].String(dicom.StudyInstanceUID) != "1.2.9" {
 		t.Errorf("the caller's patient has %d studies, %v; want the one of its issuer", len(found), status)
 	}
-	for in, err := range s.archive.Instances(t.Context(), dicomsvc.Principal{}, dicomsvc.Selection{PatientIDs: []string{id}, Issuer: "HOSPITAL A"}) {
+	for in, err := range s.archive.Instances(t.Context(), dicomsvc.Principal{}, query.Selection{PatientIDs: []string{id}, Issuer: "HOSPITAL A"}) {
 		if err != nil || in.StudyInstanceUID != "1.2.9" {
 			t.Errorf("retrieved for the patient of HOSPITAL A: %+v, %v", in, err)
 		}

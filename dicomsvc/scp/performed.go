@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/workflow"
 )
 
 // errorFinal is the Error ID that comes with status 0110H for a performed procedure step that may no longer be updated
@@ -38,7 +39,7 @@ func (s *Server) performedStep(ctx context.Context, r *dimse.NRequest) dimse.NRe
 	case r.Field == dimse.NSetRQ && !retrieve:
 		err = a.SetPerformed(ctx, who, r.SOPInstance, set)
 	case r.Field == dimse.NGetRQ && retrieve:
-		var step *dicomsvc.PerformedStep
+		var step *workflow.PerformedStep
 		if step, err = a.Performed(ctx, who, r.SOPInstance); err == nil {
 			response.Dataset = chosen(step.Attributes, r.AttributeIDs)
 		}
@@ -68,9 +69,9 @@ func chosen(set *dicom.Dataset, tags []dicom.Tag) *dicom.Dataset {
 
 // refusedN is the response of an N- service that was not done (PS3.7 Annex C).
 func refusedN(err error) dimse.NResponse {
-	response := dimse.NResponse{Status: dicomsvc.DIMSEStatus(err), ErrorComment: comment(err), Advice: dimse.Advice{Do: dicomsvc.Remedy(err)}}
-	var fault *dicomsvc.AttributeFault
-	var workitem dicomsvc.WorkitemStatus
+	response := dimse.NResponse{Status: status.DIMSE(err), ErrorComment: comment(err), Advice: dimse.Advice{Do: status.Remedy(err)}}
+	var fault *workflow.AttributeFault
+	var workitem workflow.WorkitemStatus
 	switch {
 	case errors.As(err, &workitem):
 		response.Status, response.ErrorComment = uint16(workitem), printable(workitem.Error())
@@ -80,11 +81,11 @@ func refusedN(err error) dimse.NResponse {
 			response.Status = dimse.StatusMissingAttribute
 		}
 		response.OffendingElements = []dicom.Tag{fault.Tag}
-	case errors.Is(err, dicomsvc.ErrFinal):
+	case errors.Is(err, status.ErrFinal):
 		response.ErrorID = errorFinal
-	case response.Status == dicomsvc.StatusOutOfResources:
+	case response.Status == status.OutOfResources:
 		response.Status = dimse.StatusResourceLimitation
-	case response.Status == dicomsvc.StatusCannotUnderstand:
+	case response.Status == status.CannotUnderstand:
 		response.Status = dimse.StatusProcessingFailure
 	}
 	return response

@@ -11,6 +11,8 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 )
 
 // identifierError is a refused identifier with the element at fault: status A900 (PS3.4 §C.4.1.1.4).
@@ -38,11 +40,11 @@ func failure(err error) dimse.Result {
 	case errors.As(err, &frames):
 		return dimse.Result{Status: frames.status, ErrorComment: comment(err)}
 	}
-	status := dicomsvc.DIMSEStatus(err)
-	if status == dicomsvc.StatusProcessing {
-		status = dimse.StatusCannotUnderstand // PS3.4 Table C.4-1: unable to process
+	code := status.DIMSE(err)
+	if code == status.Processing {
+		code = dimse.StatusCannotUnderstand // PS3.4 Table C.4-1: unable to process
 	}
-	return dimse.Result{Status: status, ErrorComment: comment(err), Advice: dimse.Advice{Do: dicomsvc.Remedy(err)}}
+	return dimse.Result{Status: code, ErrorComment: comment(err), Advice: dimse.Advice{Do: status.Remedy(err)}}
 }
 
 // uniqueKey is the unique key of a level (PS3.4 §C.6.1.1, §C.6.2.1).
@@ -290,8 +292,8 @@ func (q *request) pending(described bool) uint16 {
 			tag == dicom.TimezoneOffsetFromUTC || tag == dicom.InstanceAvailability:
 			continue
 		}
-		matched, returned := dicomsvc.Supports(el.Tag, q.level)
-		if (!returned || !matched && !el.IsEmpty()) && !(described && dicomsvc.InHeaders(el.Tag)) {
+		matched, returned := query.Supports(el.Tag, q.level)
+		if (!returned || !matched && !el.IsEmpty()) && !(described && query.InHeaders(el.Tag)) {
 			return dimse.StatusPendingWarning
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/query"
 )
 
 func text(tag dicom.Tag, charset, raw string) func(*dicom.Dataset) {
@@ -466,7 +467,7 @@ func TestBehaviour30AnswersOutliveSealing(t *testing.T) {
 	var keys []dicom.Tag
 	for i := range header.Elements {
 		tag := header.Elements[i].Tag
-		if _, returned := dicomsvc.Supports(tag, dicomsvc.LevelImage); (returned || dicomsvc.InHeaders(tag)) && id.Get(tag) == nil && tag != dicom.SpecificCharacterSet {
+		if _, returned := query.Supports(tag, dicomsvc.LevelImage); (returned || query.InHeaders(tag)) && id.Get(tag) == nil && tag != dicom.SpecificCharacterSet {
 			id.Set(dicom.Element{Tag: tag, VR: header.Elements[i].VR})
 			keys = append(keys, tag)
 		}
@@ -498,7 +499,7 @@ func TestBehaviour30AnswersOutliveSealing(t *testing.T) {
 	c := s.client([]string{dimse.StudyRootFind, explicit})
 	for _, tag := range keys {
 		value := before.String(tag)
-		if matched, _ := dicomsvc.Supports(tag, dicomsvc.LevelImage); !matched && !dicomsvc.InHeaders(tag) || value == "" || before.Get(tag).VR == dicom.SQ {
+		if matched, _ := query.Supports(tag, dicomsvc.LevelImage); !matched && !query.InHeaders(tag) || value == "" || before.Get(tag).VR == dicom.SQ {
 			continue
 		}
 		other := identifier("IMAGE", dicom.StudyInstanceUID, x.study, dicom.SeriesInstanceUID, header.String(dicom.SeriesInstanceUID))

@@ -15,10 +15,13 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/refusal"
+	"osteon/dicomsvc/status"
 )
 
 // lines is a log that is read while it is written.
@@ -183,8 +186,8 @@ func TestRefusals(t *testing.T) {
 			s := start(t, func(c *Config) {
 				c.Refusals = log
 				c.Archive = openArchive(t, t.TempDir(), func(d *dicomsvc.Config) {
-					d.Policy.Allow = func(p dicomsvc.Principal, act dicomsvc.Action) bool {
-						return p.Name != "DENIED" || act == dicomsvc.ActionRetrieve
+					d.Policy.Allow = func(p dicomsvc.Principal, act access.Action) bool {
+						return p.Name != "DENIED" || act == access.Retrieve
 					}
 				})
 				if tt.change != nil {
@@ -218,7 +221,7 @@ func TestRefusals(t *testing.T) {
 // Every kind of error has a status, a comment that fits its element, a reason and a remedy.
 func TestEveryKindHasRemedy(t *testing.T) {
 	for _, kind := range kinds {
-		r := refused(&dimse.StoreRequest{SOPInstance: "1.2"}, dicomsvc.PutResult{SOPInstanceUID: "1.2"}, fmt.Errorf("inside: %w", kind))
+		r := refused(&dimse.StoreRequest{SOPInstance: "1.2"}, ingest.PutResult{SOPInstanceUID: "1.2"}, fmt.Errorf("inside: %w", kind))
 		if r.Status == 0 || r.ErrorComment == "" || len(r.ErrorComment) > commentMax || strings.Contains(r.ErrorComment, "inside") || r.Advice.Why == "" || r.Advice.Do == "" {
 			t.Errorf("%v: %+v", kind, r)
 		}
@@ -236,7 +239,7 @@ func TestF56PoisonIsSetAside(t *testing.T) {
 	s := start(t, func(c *Config) {
 		c.Refusals = log
 		c.Archive = openArchive(t, t.TempDir(), func(d *dicomsvc.Config) {
-			d.Policy.Allow = func(p dicomsvc.Principal, _ dicomsvc.Action) bool {
+			d.Policy.Allow = func(p dicomsvc.Principal, _ access.Action) bool {
 				if p.Name == "POISON" && asked.Add(1)%2 == 0 {
 					panic("planted")
 				}
@@ -263,7 +266,7 @@ func TestF56PoisonIsSetAside(t *testing.T) {
 			t.Errorf("strike %d: %04X, %v; want an A-ABORT", strike, r.Status, err)
 		}
 	}
-	if r, err := send(); err != nil || r.Status != dicomsvc.StatusPoison || !strings.Contains(r.ErrorComment, "made the node fail") {
+	if r, err := send(); err != nil || r.Status != status.Poison || !strings.Contains(r.ErrorComment, "made the node fail") {
 		t.Errorf("fourth time: %04X %q, %v; want C0F0", r.Status, r.ErrorComment, err)
 	}
 	if list := s.archive.Poison(); len(list) != 1 || list[0].Caller != "POISON" || !list[0].Refused {

@@ -15,11 +15,15 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
 )
 
 // selection reads the unique keys of a retrieve identifier (PS3.4 §C.4.2.1.4): one value each above the
 // level, one Patient ID or a list of UIDs at it, no wild cards anywhere. At FRAME level frames is the key that names them.
-func (s *Server) selection(c *caller, r *dimse.FindRequest, operation uint16) (sel dicomsvc.Selection, frames *dicom.Element, err error) {
+func (s *Server) selection(c *caller, r *dimse.FindRequest, operation uint16) (sel query.Selection, frames *dicom.Element, err error) {
 	q, err := s.parse(c, r, operation)
 	if err != nil {
 		return sel, nil, err
@@ -71,7 +75,7 @@ func uniqueValues(id *dicom.Dataset, tag dicom.Tag) ([]string, error) {
 // wanted is one instance that is to be sent. Class and syntax share their memory with other instances.
 type wanted struct {
 	instance, class, syntax string
-	found                   *dicomsvc.Instance // of the first foundMax, as they were listed
+	found                   *retrieve.Instance // of the first foundMax, as they were listed
 }
 
 // transfer is one C-MOVE or C-GET under way.
@@ -113,7 +117,7 @@ func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint
 	return t, nil
 }
 
-func (t *transfer) collect(ctx context.Context, sel dicomsvc.Selection) error {
+func (t *transfer) collect(ctx context.Context, sel query.Selection) error {
 	shared := map[string]string{}
 	share := func(s string) string {
 		if _, ok := shared[s]; !ok {
@@ -127,7 +131,7 @@ func (t *transfer) collect(ctx context.Context, sel dicomsvc.Selection) error {
 			return err
 		}
 		if len(t.list) == retrieveMax {
-			return fmt.Errorf("%w: more than %d instances in one request", dicomsvc.ErrResources, retrieveMax)
+			return fmt.Errorf("%w: more than %d instances in one request", status.ErrResources, retrieveMax)
 		}
 		w := wanted{instance: in.SOPInstanceUID, class: share(in.SOPClassUID), syntax: share(in.TransferSyntaxUID)}
 		if len(t.list) < foundMax {
@@ -272,8 +276,8 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 // send sends the instances in list one after another in a syntax that the peer takes for their class, until ctx
 // ends or the association is lost. It returns how many it has counted. While one is under way the next is made ready.
 func (t *transfer) send(ctx, work context.Context, list []wanted, takes func(class string) []string, store func(dimse.StoreArgs) (uint16, error)) (n int, err error) {
-	ready := func(ctx context.Context, in *dicomsvc.Instance) *parcel { return t.pack(ctx, in, takes) }
-	for p := range dicomsvc.Ahead(work, t.resolved(work, list), ready, (*parcel).release) {
+	ready := func(ctx context.Context, in *retrieve.Instance) *parcel { return t.pack(ctx, in, takes) }
+	for p := range retrieve.Ahead(work, t.resolved(work, list), ready, (*parcel).release) {
 		if ctx.Err() != nil {
 			p.release()
 			return n, context.Cause(ctx)
@@ -301,13 +305,13 @@ func (t *transfer) send(ctx, work context.Context, list []wanted, takes func(cla
 }
 
 // resolved yields the instances in list until ctx ends, looked up again where that was resolveAfter ago; nil for one that is gone.
-func (t *transfer) resolved(ctx context.Context, list []wanted) iter.Seq[*dicomsvc.Instance] {
-	return func(yield func(*dicomsvc.Instance) bool) {
+func (t *transfer) resolved(ctx context.Context, list []wanted) iter.Seq[*retrieve.Instance] {
+	return func(yield func(*retrieve.Instance) bool) {
 		for batch := range slices.Chunk(list, resolveBatch) {
-			find := func(w wanted) *dicomsvc.Instance { return w.found }
+			find := func(w wanted) *retrieve.Instance { return w.found }
 			if t.server.cfg.Now().Sub(t.listed) > resolveAfter || slices.ContainsFunc(batch, func(w wanted) bool { return w.found == nil }) {
 				again := t.resolve(ctx, batch)
-				find = func(w wanted) *dicomsvc.Instance { return again[w.instance] }
+				find = func(w wanted) *retrieve.Instance { return again[w.instance] }
 			}
 			for _, w := range batch {
 				if ctx.Err() != nil || !yield(find(w)) {
@@ -319,12 +323,12 @@ func (t *transfer) resolved(ctx context.Context, list []wanted) iter.Seq[*dicoms
 }
 
 // resolve looks up what is to be sent next: where it is may have changed since it was listed.
-func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*dicomsvc.Instance {
-	var sel dicomsvc.Selection
+func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*retrieve.Instance {
+	var sel query.Selection
 	for _, w := range batch {
 		sel.SOPInstanceUIDs = append(sel.SOPInstanceUIDs, w.instance)
 	}
-	found := make(map[string]*dicomsvc.Instance, len(batch))
+	found := make(map[string]*retrieve.Instance, len(batch))
 	for in, err := range t.server.cfg.Archive.Instances(ctx, t.caller.principal, sel) {
 		if err != nil {
 			t.server.cfg.Log.Warn("instances not found again", "session", t.session, "err", err)
@@ -338,18 +342,18 @@ func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*dico
 // parcel is one instance that is ready to be sent, or why it is not.
 type parcel struct {
 	args   dimse.StoreArgs
-	object *dicomsvc.Object
+	object *retrieve.Object
 	err    error
 }
 
 // pack makes a parcel of one instance, nil for one that is gone. The caller delivers or releases it.
-func (t *transfer) pack(ctx context.Context, in *dicomsvc.Instance, takes func(class string) []string) *parcel {
+func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(class string) []string) *parcel {
 	if in == nil {
-		return &parcel{err: fmt.Errorf("instance: %w", dicomsvc.ErrNotFound)}
+		return &parcel{err: fmt.Errorf("instance: %w", status.ErrNotFound)}
 	}
 	syntaxes := takes(in.SOPClassUID)
 	if len(syntaxes) == 0 {
-		return &parcel{err: fmt.Errorf("%w: the receiver takes no objects of SOP class %s", dicomsvc.ErrUnsupported, in.SOPClassUID)}
+		return &parcel{err: fmt.Errorf("%w: the receiver takes no objects of SOP class %s", status.ErrUnsupported, in.SOPClassUID)}
 	}
 	if t.bare {
 		return t.packBare(ctx, in, syntaxes)
@@ -360,7 +364,7 @@ func (t *transfer) pack(ctx context.Context, in *dicomsvc.Instance, takes func(c
 	}
 	syntax := choose(t.server.cfg.Codecs, stored, syntaxes)
 	if syntax == "" {
-		return &parcel{err: fmt.Errorf("%w: the receiver takes neither the stored transfer syntax nor one it can be rewritten in", dicomsvc.ErrUnsupported)}
+		return &parcel{err: fmt.Errorf("%w: the receiver takes neither the stored transfer syntax nor one it can be rewritten in", status.ErrUnsupported)}
 	}
 	if t.cut != nil {
 		o, uid, cut, err := t.server.cfg.Archive.OpenFrames(ctx, t.caller.principal, t.server.cfg.Codecs, in, t.cut.frames, t.cut.key, syntax)
@@ -372,7 +376,7 @@ func (t *transfer) pack(ctx context.Context, in *dicomsvc.Instance, takes func(c
 	}
 	p := &parcel{object: o, args: dimse.StoreArgs{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID, Syntax: syntax, From: o}}
 	if syntax != in.TransferSyntaxUID {
-		p.args.From, p.err = dicomsvc.Rewrite(ctx, t.server.cfg.Codecs, o, in.TransferSyntaxUID, syntax)
+		p.args.From, p.err = transform.Rewrite(ctx, t.server.cfg.Codecs, o, in.TransferSyntaxUID, syntax)
 	} else {
 		p.err = o.Fetch() // one that cannot be read costs a sub-operation and not the association
 	}
@@ -381,14 +385,14 @@ func (t *transfer) pack(ctx context.Context, in *dicomsvc.Instance, takes func(c
 
 // packBare makes a parcel of an instance without its bulk data: in the syntax in which it is stored, or else in any that the peer takes,
 // since there are no pixels to encode.
-func (t *transfer) packBare(ctx context.Context, in *dicomsvc.Instance, takes []string) *parcel {
+func (t *transfer) packBare(ctx context.Context, in *retrieve.Instance, takes []string) *parcel {
 	choices := slices.Concat([]string{in.TransferSyntaxUID, dicom.ExplicitVRLittleEndian}, takes)
 	i := slices.IndexFunc(choices, func(uid string) bool {
 		s := dicom.SyntaxOf(uid)
 		return slices.Contains(takes, uid) && !s.Deflated && (!s.BigEndian || uid == in.TransferSyntaxUID)
 	})
 	if i < 0 {
-		return &parcel{err: fmt.Errorf("%w: the peer takes no syntax in which headers are sent", dicomsvc.ErrUnsupported)}
+		return &parcel{err: fmt.Errorf("%w: the peer takes no syntax in which headers are sent", status.ErrUnsupported)}
 	}
 	syntax := choices[i]
 	o, bare, err := t.server.cfg.Archive.OpenWithoutBulkData(ctx, t.caller.principal, in, syntax)
@@ -416,7 +420,7 @@ func (p *parcel) release() {
 // loss: explicit before implicit VR, compressed frames for a peer that takes nothing else; "" when there is none.
 func choose(codecs pixel.Codecs, stored string, takes []string) string {
 	for _, syntax := range slices.Concat([]string{stored, dicom.ExplicitVRLittleEndian, dicom.ImplicitVRLittleEndian}, codecs.Encodings()) {
-		if slices.Contains(takes, syntax) && (syntax == stored || dicomsvc.Convertible(codecs, stored, syntax)) {
+		if slices.Contains(takes, syntax) && (syntax == stored || transform.Convertible(codecs, stored, syntax)) {
 			return syntax
 		}
 	}

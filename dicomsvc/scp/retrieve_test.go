@@ -21,6 +21,8 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 )
 
 // destination is a C-MOVE destination in this process. It takes every storage class in the syntaxes that takes
@@ -527,11 +529,11 @@ func TestFrameLevelRetrieve(t *testing.T) {
 
 	// Another version may be served by the time that the frames are cut.
 	who := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
-	for in, err := range s.archive.Instances(t.Context(), who, dicomsvc.Selection{SOPInstanceUIDs: []string{us.instance}}) {
+	for in, err := range s.archive.Instances(t.Context(), who, query.Selection{SOPInstanceUIDs: []string{us.instance}}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, _, err := s.archive.OpenFrames(t.Context(), who, s.cfg.Codecs, in, []int{0, 10}, seconds, us.syntax); !errors.Is(err, dicomsvc.ErrConflict) {
+		if _, _, _, err := s.archive.OpenFrames(t.Context(), who, s.cfg.Codecs, in, []int{0, 10}, seconds, us.syntax); !errors.Is(err, status.ErrConflict) {
 			t.Errorf("the eleventh of ten frames: %v", err)
 		}
 	}
@@ -732,8 +734,8 @@ func TestComments(t *testing.T) {
 		err  error
 		want string
 	}{
-		{fmt.Errorf("retrieve: %w", dicomsvc.ErrDenied), "not allowed"},
-		{fmt.Errorf("pack 12: %w", dicomsvc.ErrUnavailable), dicomsvc.ErrUnavailable.Error()},
+		{fmt.Errorf("retrieve: %w", status.ErrDenied), "not allowed"},
+		{fmt.Errorf("pack 12: %w", status.ErrUnavailable), status.ErrUnavailable.Error()},
 		{errors.New("open /var/lib/osteon: no such file"), "processing failure; tell the administrator of this archive"},
 		{mismatch(dicom.PatientID, `a\b`+"\n"+strings.Repeat("x", 80)), "a b " + strings.Repeat("x", 60)},
 	} {
@@ -741,7 +743,7 @@ func TestComments(t *testing.T) {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}
-	if r := notBegun(fmt.Errorf("too many: %w", dicomsvc.ErrResources)); r.Status != dimse.StatusNoMatches {
+	if r := notBegun(fmt.Errorf("too many: %w", status.ErrResources)); r.Status != dimse.StatusNoMatches {
 		t.Errorf("too many instances: %04X, want A701", r.Status)
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 )
 
 // Echo answers C-ECHO (PS3.7 §9.1.5).
@@ -24,7 +25,7 @@ func (s *Server) Store(ctx context.Context, r *dimse.StoreRequest) dimse.StoreRe
 			OffendingElements: []dicom.Tag{affectedClass}}
 	}
 	from := callerOf(r.Session)
-	result, err := s.cfg.Archive.Put(ctx, dicomsvc.PutRequest{
+	result, err := s.cfg.Archive.Put(ctx, ingest.PutRequest{
 		Principal: from.principal, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance,
 		TransferSyntaxUID: r.Syntax, Body: r.Data, CallingAE: from.title, Issuer: cmp.Or(from.issuer, s.cfg.Issuer),
 	})
@@ -40,16 +41,16 @@ func (s *Server) Store(ctx context.Context, r *dimse.StoreRequest) dimse.StoreRe
 }
 
 // refused names the element at fault where one is.
-func refused(r *dimse.StoreRequest, result dicomsvc.PutResult, err error) dimse.StoreResponse {
-	response := dimse.StoreResponse{Status: dicomsvc.DIMSEStatus(err), ErrorComment: comment(err),
-		Advice: dimse.Advice{Do: dicomsvc.Remedy(err)}}
+func refused(r *dimse.StoreRequest, result ingest.PutResult, err error) dimse.StoreResponse {
+	response := dimse.StoreResponse{Status: status.DIMSE(err), ErrorComment: comment(err),
+		Advice: dimse.Advice{Do: status.Remedy(err)}}
 	var attribute *dicom.AttributeError
 	var parse *dicom.ParseError
 	switch {
-	case errors.Is(err, dicomsvc.ErrMismatch) && result.SOPInstanceUID != r.SOPInstance:
+	case errors.Is(err, status.ErrMismatch) && result.SOPInstanceUID != r.SOPInstance:
 		response.OffendingElements = []dicom.Tag{dicom.SOPInstanceUID}
 		response.ErrorComment = "SOP Instance UID differs from the command's"
-	case errors.Is(err, dicomsvc.ErrMismatch):
+	case errors.Is(err, status.ErrMismatch):
 		response.OffendingElements = []dicom.Tag{dicom.SOPClassUID}
 		response.ErrorComment = "SOP Class UID differs from the command's"
 	case errors.As(err, &attribute):
@@ -64,8 +65,8 @@ func refused(r *dimse.StoreRequest, result dicomsvc.PutResult, err error) dimse.
 // why is the reason for this node's admin: the comment, without the offset, which would make each a reason of
 // its own.
 func why(err error, comment string) string {
-	if element, what := dicomsvc.Fault(err); element != "" {
-		return dicomsvc.Kind(err) + ": " + element + ": " + what
+	if element, what := status.Fault(err); element != "" {
+		return status.Kind(err) + ": " + element + ": " + what
 	}
 	return comment
 }
@@ -93,9 +94,9 @@ const affectedClass dicom.Tag = 0x0000_0002
 
 // kinds are the errors whose own words a peer is told; what they wrap may speak of this node's inside.
 var kinds = []error{
-	dicomsvc.ErrPoison, dicomsvc.ErrRejected, dicomsvc.ErrFull, dicomsvc.ErrDraining, dicomsvc.ErrAlone, dicomsvc.ErrResources, dicomsvc.ErrUnavailable, dicomsvc.ErrMismatch,
-	dicomsvc.ErrNonPatient, dicomsvc.ErrUnsupported, dicomsvc.ErrDenied, dicomsvc.ErrNotFound, dicomsvc.ErrLimit, dicomsvc.ErrConflict,
-	dicomsvc.ErrCorrupt, dicomsvc.ErrDuplicate, dicomsvc.ErrFinal, dicomsvc.ErrMalformed,
+	status.ErrPoison, status.ErrRejected, status.ErrFull, status.ErrDraining, status.ErrAlone, status.ErrResources, status.ErrUnavailable, status.ErrMismatch,
+	status.ErrNonPatient, status.ErrUnsupported, status.ErrDenied, status.ErrNotFound, status.ErrLimit, status.ErrConflict,
+	status.ErrCorrupt, status.ErrDuplicate, status.ErrFinal, status.ErrMalformed,
 }
 
 // comment turns an error into an Error Comment.

@@ -10,13 +10,14 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/query"
 )
 
 // stored returns the bytes served for the instance.
 func (s *service) stored(sop string) []byte {
 	s.t.Helper()
 	who := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
-	for in, err := range s.archive.Instances(context.Background(), who, dicomsvc.Selection{SOPInstanceUIDs: []string{sop}}) {
+	for in, err := range s.archive.Instances(context.Background(), who, query.Selection{SOPInstanceUIDs: []string{sop}}) {
 		if err != nil {
 			s.t.Fatal(err)
 		}

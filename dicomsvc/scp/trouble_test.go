@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/exchange"
 )
 
 // TestBehaviour33BadDestinations: unreachable, refusing, aborting and silent ones cost no more than they have to.
@@ -46,7 +46,7 @@ func TestBehaviour33BadDestinations(t *testing.T) {
 	// Servers of DCMTK reject the association when they take none of the classes.
 	for rejects, notTaken := range map[*dul.Rejection]bool{dul.RejectNoReason(): true, dul.RejectCallingAE(): false, dul.RejectCongestion(): false} {
 		s.destinationAt(&destination{rejects: rejects})
-		if err := s.Send(t.Context(), "DEST", []dimse.Reference{{SOPClass: ctStorage, SOPInstance: "1.2.9.1.1"}}); err == nil || errors.Is(err, dicomsvc.ErrNotTaken) != notTaken {
+		if err := s.Send(t.Context(), "DEST", []dimse.Reference{{SOPClass: ctStorage, SOPInstance: "1.2.9.1.1"}}); err == nil || errors.Is(err, exchange.ErrNotTaken) != notTaken {
 			t.Errorf("sent to an AE that rejects with %v: %v", rejects, err)
 		}
 	}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/workflow"
 )
 
 // The actions of Unified Procedure Steps (PS3.4 Tables CC.2.1-1, CC.2.2-1 and CC.2.3-1).
@@ -32,7 +32,7 @@ func (s *Server) workitem(ctx context.Context, r *dimse.NRequest) dimse.NRespons
 		set = new(dicom.Dataset)
 	}
 	response := dimse.NResponse{SOPInstance: r.SOPInstance}
-	var remark dicomsvc.WorkitemStatus
+	var remark workflow.WorkitemStatus
 	var err error
 	switch is := func(field, action uint16, classes ...string) bool {
 		return r.Field == field && r.ActionType == action && slices.Contains(classes, class)

@@ -4,13 +4,16 @@ package bucket
 
 import "osteon/erasure/bucket"
 
-type Bucket = bucket.Bucket
-type Config = bucket.Config
+type (
+	Bucket = bucket.Bucket
+	Config = bucket.Config
+	File   = bucket.File
+	Object = bucket.Object
+)
 
-var ErrConfig = bucket.ErrConfig
-var ErrNotFound = bucket.ErrNotFound
-
-type File = bucket.File
-type Object = bucket.Object
+var (
+	ErrConfig   = bucket.ErrConfig
+	ErrNotFound = bucket.ErrNotFound
+)
 
 func Open(cfg Config) (*Bucket, error) { return bucket.Open(cfg) }

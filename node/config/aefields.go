@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -145,7 +145,7 @@ func ParseViewKeys(texts []string) (keys []catalog.Key, err error) {
 		switch {
 		case !known:
 			return nil, fmt.Errorf("%.40q is no keyword of PS3.6: want KEYWORD=VALUE", keyword)
-		case !dicomsvc.Scopes(tag):
+		case !query.Scopes(tag):
 			return nil, fmt.Errorf("%s does not tell studies apart here: want an attribute of patients, studies or series", keyword)
 		case strings.Trim(value, `*\ `) == "":
 			return nil, fmt.Errorf("%s matches everything: give it a value", keyword)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 	"osteon/raft/link"
 )
 
@@ -368,14 +368,14 @@ func LoadZone(name string) (*time.Location, error) {
 }
 
 // NameMatching returns the setting as the front ends take it.
-func (c SearchConfig) NameMatching() (dicomsvc.NameMatching, error) {
+func (c SearchConfig) NameMatching() (catalog.NameMatching, error) {
 	switch c.Names {
 	case "prefix+sound":
-		return dicomsvc.NamesByPrefix | dicomsvc.NamesBySound, nil
+		return catalog.NamesByPrefix | catalog.NamesBySound, nil
 	case "prefix":
-		return dicomsvc.NamesByPrefix, nil
+		return catalog.NamesByPrefix, nil
 	case "sound":
-		return dicomsvc.NamesBySound, nil
+		return catalog.NamesBySound, nil
 	case Off:
 		return 0, nil
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/node/member"
 	"osteon/node/statefile"
@@ -449,7 +449,7 @@ func (k *Keeper) closeEpochs(ctx context.Context, last catalog.KeyEpoch) error {
 		if err != nil {
 			return err
 		}
-		wrapped, err := dicomsvc.RewrapPackKey(k.vault, k.self.Ring, &p.Pack)
+		wrapped, err := retrieve.RewrapPackKey(k.vault, k.self.Ring, &p.Pack)
 		if err != nil { // the others first; nothing is destroyed while one is left
 			unread = fmt.Errorf("wrap the key of pack %s anew: %w", p.ID, err)
 			continue

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -37,9 +37,9 @@ type ErasureCertificate struct {
 	KeptWhy   string   `json:"kept_why,omitempty"`
 	// Complete tells that every node has destroyed the keys by which old copies of logs, snapshots and disks could be read, and that no off-ring copy
 	// has anything left of it.
-	Complete bool                   `json:"complete"`
-	Nodes    []ErasedNode           `json:"nodes"`
-	Copies   []dicomsvc.CopyRemains `json:"copies"`
+	Complete bool              `json:"complete"`
+	Nodes    []ErasedNode      `json:"nodes"`
+	Copies   []offsite.Remains `json:"copies"`
 	// KeyTables are the exports of key tables from before the erasure: who keeps one, and old shards, can read what was erased.
 	KeyTables []time.Time `json:"key_tables"`
 	// Beyond is what the ring cannot know of.

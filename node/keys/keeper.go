@@ -21,7 +21,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/offsite"
 	"osteon/erasure"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -39,7 +39,7 @@ type Config struct {
 	// given epoch. It returns how many segments are left.
 	RenewJournal func(ctx context.Context, before uint32) (left int, err error)
 	// CopyRemains returns the remains of studies in off-ring copies. Studies are catalog.UIDHash values.
-	CopyRemains func(ctx context.Context, studies [][32]byte) ([]dicomsvc.CopyRemains, error)
+	CopyRemains func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error)
 	// Store returns the store of shards.
 	Store func() *erasure.Store
 }

@@ -7,8 +7,9 @@ import (
 	"io"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -60,7 +61,7 @@ func WriteTable(ctx context.Context, m *member.Member, w io.Writer) (err error) 
 		if err != nil {
 			return err
 		}
-		key, err := dicomsvc.PackKey(m.Vault(), m.Self().Ring, &p.Pack)
+		key, err := retrieve.PackKey(m.Vault(), m.Self().Ring, &p.Pack)
 		if err != nil {
 			m.Env().Log.Error("a pack is in the key table without its key", "pack", p.ID, "instances", p.Instances, "err", err)
 		}
@@ -140,7 +141,7 @@ func (k *Keeper) CheckTable(ctx context.Context, r io.Reader) (c KeyTableCheck, 
 			}
 			continue
 		}
-		key, err := dicomsvc.PackKey(k.vault, k.self.Ring, &p.Pack)
+		key, err := retrieve.PackKey(k.vault, k.self.Ring, &p.Pack)
 		switch {
 		case err != nil:
 			c.Closed++
@@ -177,7 +178,7 @@ func (k replacedKeys) follow(ctx context.Context, keeper *Keeper, p *catalog.Pac
 	var lineage erasure.Lineage
 	if len(k) > 0 {
 		var err error
-		if lineage, err = dicomsvc.PackLineage(ctx, keeper.cfg.Store(), p); err != nil {
+		if lineage, err = seal.PackLineage(ctx, keeper.cfg.Store(), p); err != nil {
 			c.Unread++
 		}
 	}
@@ -186,7 +187,7 @@ func (k replacedKeys) follow(ctx context.Context, keeper *Keeper, p *catalog.Pac
 		return key, ok
 	})
 	if found {
-		switch key, err := dicomsvc.PackKey(keeper.vault, keeper.self.Ring, p); {
+		switch key, err := retrieve.PackKey(keeper.vault, keeper.self.Ring, p); {
 		case err != nil:
 			c.Closed++
 		case derived != erasure.PackKey(key):

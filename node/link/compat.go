@@ -14,126 +14,126 @@ import (
 	"osteon/raft/link"
 )
 
+type (
+	Bulk         = link.Bulk
+	CA           = link.CA
+	Class        = link.Class
+	Config       = link.Config
+	Identity     = link.Identity
+	Kind         = link.Kind
+	Link         = link.Link
+	NodeAddr     = link.NodeAddr
+	Peer         = link.Peer
+	PeerStats    = link.PeerStats
+	Refusal      = link.Refusal
+	RefusedError = link.RefusedError
+	RemoteError  = link.RemoteError
+	Statement    = link.Statement
+	Stats        = link.Stats
+	Stream       = link.Stream
+	Traffic      = link.Traffic
+	Windows      = link.Windows
+)
+
+const (
+	BulkAuto             = link.BulkAuto
+	BulkConnsMax         = link.BulkConnsMax
+	BulkQUIC             = link.BulkQUIC
+	BulkTCP              = link.BulkTCP
+	CallBytesMax         = link.CallBytesMax
+	ClassBulk            = link.ClassBulk
+	ClassControl         = link.ClassControl
+	ClassRaft            = link.ClassRaft
+	CodeBusy             = link.CodeBusy
+	CodeFailed           = link.CodeFailed
+	CodeMalformed        = link.CodeMalformed
+	CodeOwn              = link.CodeOwn
+	CodePanicked         = link.CodePanicked
+	CodeRefused          = link.CodeRefused
+	CodeTooLarge         = link.CodeTooLarge
+	DatagramBytesMax     = link.DatagramBytesMax
+	JoinRequestBytesMax  = link.JoinRequestBytesMax
+	JoinResponseBytesMax = link.JoinResponseBytesMax
+	KindAdmin            = link.KindAdmin
+	KindForward          = link.KindForward
+	KindGossip           = link.KindGossip
+	KindJournalAppend    = link.KindJournalAppend
+	KindJournalRead      = link.KindJournalRead
+	KindRaft             = link.KindRaft
+	KindReadIndex        = link.KindReadIndex
+	KindSeal             = link.KindSeal
+	KindShardControl     = link.KindShardControl
+	KindShardRead        = link.KindShardRead
+	KindShardSum         = link.KindShardSum
+	KindShardWrite       = link.KindShardWrite
+	KindSpare            = link.KindSpare
+	RefusalBusy          = link.RefusalBusy
+	RefusalClosed        = link.RefusalClosed
+	RefusalDown          = link.RefusalDown
+	RefusalDuplicate     = link.RefusalDuplicate
+	RefusalEpoch         = link.RefusalEpoch
+	RefusalExpired       = link.RefusalExpired
+	RefusalMalformed     = link.RefusalMalformed
+	RefusalNotAllowed    = link.RefusalNotAllowed
+	RefusalRing          = link.RefusalRing
+	RefusalSuperseded    = link.RefusalSuperseded
+	SiteBytesMax         = link.SiteBytesMax
+)
+
+var (
+	ErrClosed      = link.ErrClosed
+	ErrIdentity    = link.ErrIdentity
+	ErrJoinRefused = link.ErrJoinRefused
+	ErrLost        = link.ErrLost
+	ErrMalformed   = link.ErrMalformed
+	ErrRefused     = link.ErrRefused
+	ErrReset       = link.ErrReset
+	ErrTooLarge    = link.ErrTooLarge
+	ErrUnknownKind = link.ErrUnknownKind
+	ErrUnreachable = link.ErrUnreachable
+	ErrWrongNode   = link.ErrWrongNode
+)
+
 func Abort(s Stream) { link.Abort(s) }
-
-type Bulk = link.Bulk
-
-const BulkAuto = link.BulkAuto
-const BulkConnsMax = link.BulkConnsMax
-const BulkQUIC = link.BulkQUIC
-const BulkTCP = link.BulkTCP
-
-type CA = link.CA
-
-const CallBytesMax = link.CallBytesMax
-
-type Class = link.Class
-
-const ClassBulk = link.ClassBulk
-const ClassControl = link.ClassControl
-const ClassRaft = link.ClassRaft
-const CodeBusy = link.CodeBusy
-const CodeFailed = link.CodeFailed
-const CodeMalformed = link.CodeMalformed
-const CodeOwn = link.CodeOwn
-const CodePanicked = link.CodePanicked
-const CodeRefused = link.CodeRefused
-const CodeTooLarge = link.CodeTooLarge
-
-type Config = link.Config
-
-const DatagramBytesMax = link.DatagramBytesMax
-
-var ErrClosed = link.ErrClosed
-var ErrIdentity = link.ErrIdentity
-var ErrJoinRefused = link.ErrJoinRefused
-var ErrLost = link.ErrLost
-var ErrMalformed = link.ErrMalformed
-var ErrRefused = link.ErrRefused
-var ErrReset = link.ErrReset
-var ErrTooLarge = link.ErrTooLarge
-var ErrUnknownKind = link.ErrUnknownKind
-var ErrUnreachable = link.ErrUnreachable
-var ErrWrongNode = link.ErrWrongNode
 
 func Exchange(ctx context.Context, s Stream, request []byte) ([]byte, error) {
 	return link.Exchange(ctx, s, request)
 }
-func Fingerprint(cert *x509.Certificate) [32]byte { return link.Fingerprint(cert) }
 
-type Identity = link.Identity
+func Fingerprint(cert *x509.Certificate) [32]byte { return link.Fingerprint(cert) }
 
 func Join(ctx context.Context, conn net.PacketConn, addr string, fingerprint [32]byte, request []byte) ([]byte, error) {
 	return link.Join(ctx, conn, addr, fingerprint, request)
 }
 
-const JoinRequestBytesMax = link.JoinRequestBytesMax
-const JoinResponseBytesMax = link.JoinResponseBytesMax
-
-type Kind = link.Kind
-
-const KindAdmin = link.KindAdmin
-const KindForward = link.KindForward
-const KindGossip = link.KindGossip
-const KindJournalAppend = link.KindJournalAppend
-const KindJournalRead = link.KindJournalRead
-const KindRaft = link.KindRaft
-const KindReadIndex = link.KindReadIndex
-const KindSeal = link.KindSeal
-const KindShardControl = link.KindShardControl
-const KindShardRead = link.KindShardRead
-const KindShardSum = link.KindShardSum
-const KindShardWrite = link.KindShardWrite
-const KindSpare = link.KindSpare
-
-type Link = link.Link
-
 func MarshalKey(key *ecdsa.PrivateKey) ([]byte, error) { return link.MarshalKey(key) }
-func NetConn(s Stream, local place.NodeID) net.Conn    { return link.NetConn(s, local) }
+
+func NetConn(s Stream, local place.NodeID) net.Conn { return link.NetConn(s, local) }
+
 func NewCA(ring place.RingID, rand io.Reader, now func() time.Time) (*CA, error) {
 	return link.NewCA(ring, rand, now)
 }
+
 func NewCSR(rand io.Reader, key *ecdsa.PrivateKey) ([]byte, error) { return link.NewCSR(rand, key) }
+
 func NewIdentity(ca []byte, cert []byte, key *ecdsa.PrivateKey) (Identity, error) {
 	return link.NewIdentity(ca, cert, key)
 }
+
 func NewNodeKey(rand io.Reader) (*ecdsa.PrivateKey, error) { return link.NewNodeKey(rand) }
 
-type NodeAddr = link.NodeAddr
-
 func Open(cfg Config) (*Link, error) { return link.Open(cfg) }
+
 func OpenCA(cert *x509.Certificate, der []byte, rand io.Reader, now func() time.Time) (*CA, error) {
 	return link.OpenCA(cert, der, rand, now)
 }
-func ParseBulk(text string) (Bulk, error)            { return link.ParseBulk(text) }
+
+func ParseBulk(text string) (Bulk, error) { return link.ParseBulk(text) }
+
 func ParseKey(der []byte) (*ecdsa.PrivateKey, error) { return link.ParseKey(der) }
-func ParseStatement(b []byte) (Statement, error)     { return link.ParseStatement(b) }
 
-type Peer = link.Peer
-type PeerStats = link.PeerStats
-type Refusal = link.Refusal
+func ParseStatement(b []byte) (Statement, error) { return link.ParseStatement(b) }
 
-const RefusalBusy = link.RefusalBusy
-const RefusalClosed = link.RefusalClosed
-const RefusalDown = link.RefusalDown
-const RefusalDuplicate = link.RefusalDuplicate
-const RefusalEpoch = link.RefusalEpoch
-const RefusalExpired = link.RefusalExpired
-const RefusalMalformed = link.RefusalMalformed
-const RefusalNotAllowed = link.RefusalNotAllowed
-const RefusalRing = link.RefusalRing
-const RefusalSuperseded = link.RefusalSuperseded
+func Worn(s Stream) bool { return link.Worn(s) }
 
-type RefusedError = link.RefusedError
-type RemoteError = link.RemoteError
-
-const SiteBytesMax = link.SiteBytesMax
-
-type Statement = link.Statement
-type Stats = link.Stats
-type Stream = link.Stream
-type Traffic = link.Traffic
-type Windows = link.Windows
-
-func Worn(s Stream) bool                                  { return link.Worn(s) }
 func WriteParts(s Stream, head []byte, body []byte) error { return link.WriteParts(s, head, body) }

@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/scp"
 	"osteon/node/auth"
 	"osteon/node/config"
+	"osteon/raft/catalog"
 )
 
 // DrainTimeout is how long running requests may take once a node stops. It is less than what
@@ -37,7 +38,7 @@ type Config struct {
 	// Issuer is the default issuer of patient IDs.
 	Issuer string
 	// Names is how fuzzy queries match person names.
-	Names dicomsvc.NameMatching
+	Names catalog.NameMatching
 	// StrictCalled rejects associations that call another AE title than this node's.
 	StrictCalled bool
 	// RequireToken makes HTTP callers show a bearer token.

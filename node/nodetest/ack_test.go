@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/status"
+	"osteon/node/config"
 )
 
 // A node whose catalog does not list the others, for it lost its end in a power cut or has not arrived yet, does not
@@ -30,8 +30,8 @@ func TestNodeThatKnowsNobodyAcknowledgesNothing(t *testing.T) {
 		ring.Net.Cut("a1", "b1")
 		for _, n := range []*Node{a1, b1} {
 			n.Start()
-			if err := put(n.Node(), 2); !errors.Is(err, dicomsvc.ErrResources) {
-				t.Errorf("store at %s, which reaches nobody: %v, want %v", n.Name, err, dicomsvc.ErrResources)
+			if err := put(n.Node(), 2); !errors.Is(err, status.ErrResources) {
+				t.Errorf("store at %s, which reaches nobody: %v, want %v", n.Name, err, status.ErrResources)
 			}
 		}
 		ring.Net.Heal()
@@ -40,8 +40,8 @@ func TestNodeThatKnowsNobodyAcknowledgesNothing(t *testing.T) {
 		ring.Net.Isolate("c")
 		c1.Kill()
 		c1.Start()
-		if err := put(c1.Node(), 3); !errors.Is(err, dicomsvc.ErrResources) {
-			t.Errorf("store at a node that has no catalog yet: %v, want %v", err, dicomsvc.ErrResources)
+		if err := put(c1.Node(), 3); !errors.Is(err, status.ErrResources) {
+			t.Errorf("store at a node that has no catalog yet: %v, want %v", err, status.ErrResources)
 		}
 		ring.Net.Heal()
 		ring.AwaitReady()
@@ -54,7 +54,7 @@ func TestNodeThatKnowsNobodyAcknowledgesNothing(t *testing.T) {
 func TestF17ReplayedRecordSurvivesThePowerCut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 17, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
+		s := newScenario(t, 17, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Hour) })
 		s.store("b1", false)
 		a1 := s.node("a1")
 		var failed atomic.Bool

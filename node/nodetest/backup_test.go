@@ -10,10 +10,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/seal"
 	"osteon/erasure/bucket"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/keys"
 	"osteon/raft/catalog"
 )
 
@@ -50,11 +53,11 @@ func (s *scenario) sealPieces(from, to int) (last *object) {
 }
 
 // awaitConcern waits until a1's doctor gives a check that health, with the words in its finding.
-func (s *scenario) awaitConcern(check string, health node.Health, words string) {
+func (s *scenario) awaitConcern(check string, want health.Health, words string) {
 	s.Helper()
-	s.ring.Await(check+" is "+string(health)+": "+words, func() bool {
-		return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(s.Context()).Findings, func(f node.Finding) bool {
-			return f.Check == check && f.Health == health && strings.Contains(f.Found, words)
+	s.ring.Await(check+" is "+string(want)+": "+words, func() bool {
+		return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(s.Context()).Findings, func(f health.Finding) bool {
+			return f.Check == check && f.Health == want && strings.Contains(f.Found, words)
 		})
 	})
 }
@@ -64,7 +67,7 @@ func (s *scenario) awaitConcern(check string, health node.Health, words string) 
 func TestBackupSurvivesReseals(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 72, 2, 1, func(cfg *node.Config) { cfg.Seal.Anew = node.Duration(100 * time.Hour) })
+		s := newScenario(t, 72, 2, 1, func(cfg *config.Config) { cfg.Seal.Anew = config.Duration(100 * time.Hour) })
 		a, ctx := s.node("a1").Node(), t.Context()
 		var backups [][]byte
 		reseal := func(why string) {
@@ -81,7 +84,7 @@ func TestBackupSurvivesReseals(t *testing.T) {
 		s.ring.Join("c1", "c")
 		s.ring.AwaitReady()
 		reseal("the pack is resealed for three sites")
-		if err := a.Archive().Delete(ctx, personPrincipal, dicomsvc.Removal{Study: last.study, Instances: []string{"2.25.6001.3", last.uid}}, "test", true); err != nil {
+		if err := a.Archive().Delete(ctx, personPrincipal, curate.Removal{Study: last.study, Instances: []string{"2.25.6001.3", last.uid}}, "test", true); err != nil {
 			t.Fatal(err)
 		}
 		reseal("the deleted instances are dropped")
@@ -124,14 +127,14 @@ func TestBackupSurvivesReseals(t *testing.T) {
 				}
 			}
 		}
-		s.awaitConcern("key backup", node.HealthGood, "")
+		s.awaitConcern("key backup", health.HealthGood, "")
 		if err := a.Keys().BeginEpoch(ctx, a.Member().System()); err != nil {
 			t.Fatal(err)
 		}
-		s.awaitConcern("key backup", node.HealthWarn, "erase finish")
+		s.awaitConcern("key backup", health.HealthWarn, "erase finish")
 		time.Sleep(time.Minute)
 		s.backup()
-		s.awaitConcern("key backup", node.HealthGood, "")
+		s.awaitConcern("key backup", health.HealthGood, "")
 	})
 }
 
@@ -140,7 +143,7 @@ func TestBackupSurvivesReseals(t *testing.T) {
 func TestResealsBeforeFinalize(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 73, 1, 2, func(cfg *node.Config) { cfg.Seal.Anew = node.Duration(100 * time.Hour) })
+		s := newScenario(t, 73, 1, 2, func(cfg *config.Config) { cfg.Seal.Anew = config.Duration(100 * time.Hour) })
 		a, ctx := s.node("a1").Node(), t.Context()
 		s.set(catalog.SettingEdition, "4")
 		study := s.sealPieces(1, 4).study
@@ -148,20 +151,20 @@ func TestResealsBeforeFinalize(t *testing.T) {
 		if n, err := a.Archive().Sealer().Reseal(ctx, study); n != 0 || err != nil {
 			t.Errorf("%d packs were merged, %v", n, err)
 		}
-		s.awaitConcern("key backup", node.HealthWarn, "finalized")
+		s.awaitConcern("key backup", health.HealthWarn, "finalized")
 		s.ring.Join("b1", "b")
 		s.ring.AwaitReady()
 		s.ring.Await("the study is resealed for two sites", func() bool {
 			n, err := a.Archive().Sealer().Reseal(ctx, study)
 			return n > 0 && err == nil
 		})
-		if l, err := dicomsvc.PackLineage(ctx, a.Archive().Store(), &packOf(t, a, study).Pack); len(l) > 0 || err != nil {
+		if l, err := seal.PackLineage(ctx, a.Archive().Store(), &packOf(t, a, study).Pack); len(l) > 0 || err != nil {
 			t.Errorf("the pack has %d links, %v", len(l), err)
 		}
 		if check, err := a.Keys().CheckTable(ctx, bytes.NewReader(keys)); err != nil || check.Opened != 0 || check.Instances != 4 {
 			t.Errorf("check of the backup: %+v, %v", check, err)
 		}
-		s.awaitConcern("key backup", node.HealthBad, "stale")
+		s.awaitConcern("key backup", health.HealthBad, "stale")
 	})
 }
 
@@ -169,12 +172,12 @@ func TestStoppedEscrowIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 74, 1, 1, nil)
-		s.awaitConcern("key escrow", node.HealthWarn, "no key backup")
+		s.awaitConcern("key escrow", health.HealthWarn, "no key backup")
 		s.set("ring/escrow", "age1damaged")
-		s.awaitConcern("key escrow", node.HealthBad, "has stopped")
+		s.awaitConcern("key escrow", health.HealthBad, "has stopped")
 		s.set("ring/escrow", "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p")
-		s.awaitConcern("key escrow", node.HealthGood, "written at")
-		fs, path := s.node("a1").Env().FS, s.node("a1").Config().Dir+"/"+node.EscrowFile
+		s.awaitConcern("key escrow", health.HealthGood, "written at")
+		fs, path := s.node("a1").Env().FS, s.node("a1").Config().Dir+"/"+keys.EscrowFile
 		if err := fs.Remove(path); err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"osteon/node"
+	"osteon/node/member"
 )
 
 // chaos does to a ring what happens to rings, and undoes it.
@@ -420,7 +420,7 @@ func (c *chaos) join(ctx context.Context) {
 		rivals[i].gone = true
 		lives := rivals[i].lives()
 		both.Go(func() {
-			_, err := node.Join(ctx, rivals[i].Config(), rivals[i].Env(), node.JoinRequest{Token: token, NodeName: name})
+			_, err := member.Join(ctx, rivals[i].Config(), rivals[i].Env(), member.JoinRequest{Token: token, NodeName: name})
 			c.ring.Logf("join of %s: %v", name, err)
 			won[i] = err == nil
 			cut[i] = rivals[i].lives() != lives // the machine lost its power meanwhile, and what it wrote since went nowhere
@@ -432,7 +432,7 @@ func (c *chaos) join(ctx context.Context) {
 	}
 	for i, n := range rivals {
 		if cut[i] && won[i] { // as far as the ring knows: the admin gives the command again
-			_, err := c.ring.enrol(ctx, node.JoinRequest{NodeName: n.Name, Site: site})
+			_, err := c.ring.enrol(ctx, member.JoinRequest{NodeName: n.Name, Site: site})
 			c.ring.Logf("join of %s again: %v", n.Name, err)
 			won[i] = err == nil
 			c.ring.Sometimes("join given again")

@@ -9,12 +9,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/node"
+	"osteon/node/disks"
 	"osteon/raft/catalog"
 )
 
@@ -371,7 +372,7 @@ func (w *Workload) checkReads(ctx context.Context, at *Node) {
 	w.mu.Unlock()
 	for _, study := range slices.Sorted(maps.Keys(studies)) {
 		found := map[string]int{}
-		for in, err := range n.Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{study}, Original: true}) {
+		for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}, Original: true}) {
 			if err != nil {
 				w.fault("instances of %s at %s: %v", study, at.Name, err)
 				break
@@ -388,7 +389,7 @@ func (w *Workload) checkReads(ctx context.Context, at *Node) {
 
 // checkQuery compares an IMAGE level query with what retrieval gives.
 func (w *Workload) checkQuery(ctx context.Context, at *Node, study string, found map[string]int) {
-	q := &dicomsvc.Query{Level: dicomsvc.LevelImage, Relational: true, Keys: []dicomsvc.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
+	q := &catalog.Query{Level: catalog.LevelImage, Relational: true, Keys: []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}}
 	matched := map[string]int{}
 	for m, err := range at.Node().Archive().Search(ctx, storePrincipal, q) {
 		if err != nil {
@@ -540,7 +541,7 @@ func (w *Workload) shardsAt(ctx context.Context, at *Node, want map[slot][32]byt
 }
 
 // shardsOn is shardsAt for one disk.
-func (w *Workload) shardsOn(ctx context.Context, at *Node, d node.DiskReport, want map[slot][32]byte, allowed func(shard.Entry) bool, here map[slot]bool) {
+func (w *Workload) shardsOn(ctx context.Context, at *Node, d disks.DiskReport, want map[slot][32]byte, allowed func(shard.Entry) bool, here map[slot]bool) {
 	fs, dir := at.Disk.Mount(), d.Path+"/shards"
 	for e, err := range shard.List(fs, dir) {
 		key := slot{e.Encode, e.Index, at.Node().ID(), d.Disk}

@@ -11,10 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/bucket"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/keys"
 	"osteon/raft/catalog"
 )
 
@@ -24,9 +25,9 @@ func TestOffRingCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const keep = 3 * time.Minute
-		s := newScenario(t, 70, 3, 1, func(cfg *node.Config) {
-			cfg.Seal.Quiet = node.Duration(time.Second)
-			cfg.Copy = node.CopyConfig{To: "/", Keep: node.Duration(keep)}
+		s := newScenario(t, 70, 3, 1, func(cfg *config.Config) {
+			cfg.Seal.Quiet = config.Duration(time.Second)
+			cfg.Copy = config.CopyConfig{To: "/", Keep: config.Duration(keep)}
 		})
 		ctx := t.Context()
 		var stored []*object
@@ -38,7 +39,7 @@ func TestOffRingCopy(t *testing.T) {
 		}
 		main := s.node("a1").Node()
 		wrong := stored[0]
-		if _, err := main.Archive().Correct(ctx, personPrincipal, dicomsvc.Decision{
+		if _, err := main.Archive().Correct(ctx, personPrincipal, curate.Decision{
 			Correction: catalog.Correction{Kind: catalog.CorrectStudy, Study: wrong.study, Why: "test"}, Values: map[string]string{"AccessionNumber": "RIGHT"},
 		}); err != nil {
 			t.Fatal(err)
@@ -100,12 +101,12 @@ func TestOffRingCopy(t *testing.T) {
 		}
 
 		main = s.node("a1").Node() // it may have been the leader
-		var keys bytes.Buffer
-		if err := s.node("b1").Node().Keys().WriteTable(ctx, &keys); err != nil {
+		var table bytes.Buffer
+		if err := s.node("b1").Node().Keys().WriteTable(ctx, &table); err != nil {
 			t.Fatal(err)
 		}
 		out := vfs.NewMem()
-		report, err := rescue.Run(ctx, rescue.Config{FS: out, Table: bytes.NewReader(keys.Bytes()), Copies: copies, Out: "out"})
+		report, err := rescue.Run(ctx, rescue.Config{FS: out, Table: bytes.NewReader(table.Bytes()), Copies: copies, Out: "out"})
 		if err != nil || !report.Whole() || report.Instances != len(stored) || report.Corrected == 0 {
 			t.Errorf("rescue from the copies: %+v, %v", report, err)
 		}
@@ -135,7 +136,7 @@ func TestOffRingCopy(t *testing.T) {
 			}
 		}
 		for _, o := range stored {
-			if err := main.Archive().Delete(ctx, personPrincipal, dicomsvc.Removal{Study: o.study}, "test", true); err != nil {
+			if err := main.Archive().Delete(ctx, personPrincipal, curate.Removal{Study: o.study}, "test", true); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -163,9 +164,9 @@ func TestOffRingCopy(t *testing.T) {
 func TestErasedStudyLeavesTheCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 71, 1, 1, func(cfg *node.Config) {
-			cfg.Seal.Quiet = node.Duration(time.Second)
-			cfg.Copy = node.CopyConfig{To: "/", Keep: node.Duration(24 * time.Hour)}
+		s := newScenario(t, 71, 1, 1, func(cfg *config.Config) {
+			cfg.Seal.Quiet = config.Duration(time.Second)
+			cfg.Copy = config.CopyConfig{To: "/", Keep: config.Duration(24 * time.Hour)}
 		})
 		s.guard("a1", 0)
 		ctx, n := t.Context(), s.node("a1").Node()
@@ -196,13 +197,13 @@ func TestErasedStudyLeavesTheCopy(t *testing.T) {
 		if ok, err := vfs.Clone(fs, fs, "/shards", "/osteon/shards"); !ok || err != nil {
 			t.Fatalf("keep the copy: %t, %v", ok, err)
 		}
-		ring, keys := keyTable(t, n)
+		ring, table := keyTable(t, n)
 		pack := packOf(t, n, gone.study)
-		if !opens(t, pack, ring, keys[pack.ID], []*Disk{locked}) {
+		if !opens(t, pack, ring, table[pack.ID], []*Disk{locked}) {
 			t.Fatal("the copy does not open with its own key")
 		}
 		q := catalog.Request{ID: [16]byte{1}, Kind: catalog.EraseStudies, Studies: []string{gone.study}, Why: "asked for"}
-		certificate := func() node.ErasureCertificate {
+		certificate := func() keys.ErasureCertificate {
 			c, err := n.Keys().Certificate(ctx, hex.EncodeToString(q.ID[:]), "")
 			if err != nil {
 				t.Fatal(err)
@@ -229,14 +230,14 @@ func TestErasedStudyLeavesTheCopy(t *testing.T) {
 		if names := keysOf(t, ring, s.node("a1").Disk).found(t, locked, canary); len(names) > 0 {
 			t.Errorf("what was erased can be read in %q", names)
 		}
-		_, keys = keyTable(t, n)
-		for id, key := range keys {
+		_, table = keyTable(t, n)
+		for id, key := range table {
 			if id == pack.ID || opens(t, pack, ring, key, []*Disk{locked}) {
 				t.Errorf("the key of pack %s opens what a locked copy has of the erased study", id)
 			}
 		}
-		if len(keys) != 1 {
-			t.Errorf("%d packs have keys, want that of the study that was kept", len(keys))
+		if len(table) != 1 {
+			t.Errorf("%d packs have keys, want that of the study that was kept", len(table))
 		}
 		s.wantReadable("a1", kept)
 		s.ring.Close()

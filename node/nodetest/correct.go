@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/raft/catalog"
 )
 
-var personPrincipal = dicomsvc.Principal{Kind: dicomsvc.PrincipalPerson, Name: "admin"}
+var personPrincipal = catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin"}
 
 // correct corrects a study, gives it to another patient, or undoes an earlier correction. The catalogs have to agree on what comes of it,
 // whatever was lost on the way; what was sent stays what it is.
@@ -21,7 +21,7 @@ func (w *Workload) correct(at *Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	study, number := fmt.Sprintf("2.25.%d", 1000+w.draw(studiesMax)), w.draw(20)
-	d := dicomsvc.Decision{
+	d := curate.Decision{
 		Correction: catalog.Correction{Kind: catalog.CorrectStudy, Study: study, Why: "simulation"},
 		Values:     map[string]string{"AccessionNumber": fmt.Sprint("A", number)},
 	}

@@ -19,10 +19,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
@@ -211,8 +214,8 @@ func damageObject(study, number int) []byte {
 }
 
 func putDamageObject(n *node.Node, object []byte) error {
-	_, err := n.Archive().Put(context.Background(), dicomsvc.PutRequest{
-		Principal:         dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"},
+	_, err := n.Archive().Put(context.Background(), ingest.PutRequest{
+		Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"},
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(object),
 	})
 	return err
@@ -220,8 +223,8 @@ func putDamageObject(n *node.Node, object []byte) error {
 
 // readObjects reads a study at a node; an object is there whole or not at all.
 func readObjects(n *node.Node, study int) (out [][]byte, err error) {
-	ctx, by := context.Background(), dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
-	sel := dicomsvc.Selection{StudyInstanceUIDs: []string{fmt.Sprintf("2.25.%d", study)}}
+	ctx, by := context.Background(), catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"}
+	sel := query.Selection{StudyInstanceUIDs: []string{fmt.Sprintf("2.25.%d", study)}}
 	for in, err := range n.Archive().Instances(ctx, by, sel) {
 		if err != nil {
 			return out, err
@@ -254,8 +257,8 @@ type damageWorld struct {
 }
 
 func damageConfig() Config {
-	return Config{Seed: 1, Configure: func(_ string, cfg *node.Config) {
-		cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(1000*time.Hour), node.Duration(1000*time.Hour)
+	return Config{Seed: 1, Configure: func(_ string, cfg *config.Config) {
+		cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(1000*time.Hour), config.Duration(1000*time.Hour)
 	}, Raft: func(cfg *ring.Config) { cfg.TrailingEntries = 8 }}
 }
 

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/disks"
+	"osteon/node/health"
 )
 
 // addDisk gives a node another disk.
@@ -18,7 +20,7 @@ func (s *scenario) addDisk(name, path string) place.DiskID {
 	if err := s.node(name).Disk.Mount().MkdirAll(path, 0o700); err != nil {
 		s.Fatal(err)
 	}
-	r, err := s.node(name).Node().Disks().Add(s.Context(), operator, node.DiskRequest{Path: path, SameFileSystem: true})
+	r, err := s.node(name).Node().Disks().Add(s.Context(), operator, disks.DiskRequest{Path: path, SameFileSystem: true})
 	if err != nil || !r.Done || r.State != "active" {
 		s.Fatalf("add disk %s: %+v, %v", path, r, err)
 	}
@@ -26,16 +28,16 @@ func (s *scenario) addDisk(name, path string) place.DiskID {
 }
 
 // disk returns what a node says of one of its disks; its state is empty when the node does not list it.
-func (s *scenario) disk(name, path string) node.DiskReport {
+func (s *scenario) disk(name, path string) disks.DiskReport {
 	s.Helper()
 	list, err := s.node(name).Node().Disks().List(s.Context())
 	if err != nil {
 		s.Fatal(err)
 	}
-	if at := slices.IndexFunc(list, func(d node.DiskReport) bool { return d.Path == path }); at >= 0 {
+	if at := slices.IndexFunc(list, func(d disks.DiskReport) bool { return d.Path == path }); at >= 0 {
 		return list[at]
 	}
-	return node.DiskReport{}
+	return disks.DiskReport{}
 }
 
 // wantFailedDisks wants a node to tell people of these disks.
@@ -72,7 +74,7 @@ func (s *scenario) wantAllReadable(objects []*object) {
 func TestDisksComeAndGo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 71, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
+		s := newScenario(t, 71, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
 		for _, path := range []string{"/gone", "/old", "/broken", "/stuck"} {
 			s.addDisk("a1", path)
 		}
@@ -91,7 +93,7 @@ func TestDisksComeAndGo(t *testing.T) {
 		s.ring.Await("what the lost disk had is made anew", func() bool { return s.disk("a1", "/gone").State == "failed" && s.disk("a1", "/gone").Holds.Shards == 0 })
 		s.wantSound(objects)
 
-		r, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: "/old"})
+		r, err := s.node("a1").Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/old"})
 		if err != nil || !r.Done || r.Preflight.Shards == 0 || r.Lost != 0 || r.After.Data != r.Now.Data {
 			t.Fatalf("retire: %+v, %v", r, err)
 		}
@@ -111,7 +113,7 @@ func TestDisksComeAndGo(t *testing.T) {
 			objects = append(objects, s.sealSome(1)...)
 		}
 		s.ring.Await("what the broken disk had is elsewhere", func() bool { return s.disk("a1", "/broken").Holds.Shards == 0 })
-		if found := s.node("a1").Node().Health().Doctor(t.Context()).Findings; !slices.ContainsFunc(found, func(f node.Finding) bool { return f.Check == "disk /broken" && f.Health == node.HealthWarn }) {
+		if found := s.node("a1").Node().Health().Doctor(t.Context()).Findings; !slices.ContainsFunc(found, func(f health.Finding) bool { return f.Check == "disk /broken" && f.Health == health.HealthWarn }) {
 			t.Errorf("the doctor does not know of the broken disk: %+v", found)
 		}
 		s.wantSound(objects)
@@ -138,7 +140,7 @@ func TestDisksComeAndGo(t *testing.T) {
 func TestFailedDiskIsMissed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 74, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
+		s := newScenario(t, 74, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
 		a := s.node("a1")
 		id := s.addDisk("a1", "/b")
 		var objects []*object
@@ -168,7 +170,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 		s.wantSound(objects)
 
 		unmount()
-		if r, err := a.Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
+		if r, err := a.Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
 			t.Fatalf("retire a failed disk: %+v, %v", r, err)
 		}
 		s.ring.Await("the disk is retired", func() bool { return s.disk("a1", "/b").State == "retired" })
@@ -181,7 +183,7 @@ func TestFailedDiskIsMissed(t *testing.T) {
 func TestNodeWantsItsDisks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 72, 1, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
+		s := newScenario(t, 72, 1, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
 		a := s.node("a1")
 		id := s.addDisk("a1", "/b")
 		var objects []*object
@@ -195,7 +197,7 @@ func TestNodeWantsItsDisks(t *testing.T) {
 		if err := a.TryStart(); err == nil || !strings.Contains(err.Error(), "mount it") || !strings.Contains(err.Error(), "disk retire "+id.String()+" --lost") {
 			t.Fatalf("started without its disk: %v", err)
 		}
-		if r, err := node.LoseDisk(a.Config(), a.Env(), node.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
+		if r, err := disks.LoseDisk(a.Config(), a.Env(), disks.DiskRequest{Disk: "/b"}); err != nil || !r.Done {
 			t.Fatalf("call it lost: %+v, %v", r, err)
 		}
 		a.Start()
@@ -206,11 +208,11 @@ func TestNodeWantsItsDisks(t *testing.T) {
 		if err := a.Disk.Mount().Rename("/elsewhere", "/b"); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := a.Node().Disks().Add(t.Context(), operator, node.DiskRequest{Path: "/b"}); err != nil || !r.Done || r.Disk != id || r.State != "active" {
+		if r, err := a.Node().Disks().Add(t.Context(), operator, disks.DiskRequest{Path: "/b"}); err != nil || !r.Done || r.Disk != id || r.State != "active" {
 			t.Fatalf("take it back: %+v, %v", r, err)
 		}
 		s.wantSound(objects)
-		if _, err := a.Node().Disks().Retire(t.Context(), operator, node.DiskRequest{Disk: id.String()}); err != nil {
+		if _, err := a.Node().Disks().Retire(t.Context(), operator, disks.DiskRequest{Disk: id.String()}); err != nil {
 			t.Fatal(err)
 		}
 		s.ring.Await("the disk is empty", func() bool { return s.disk("a1", "/b").State == "retired" })
@@ -229,7 +231,7 @@ func TestNodeWantsItsDisks(t *testing.T) {
 func TestSwappedDisksAreNoticed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 73, 1, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
+		s := newScenario(t, 73, 1, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
 		one, two := s.addDisk("a1", "/one"), s.addDisk("a1", "/two")
 		var objects []*object
 		for s.disk("a1", "/one").Holds.Shards == 0 || s.disk("a1", "/two").Holds.Shards == 0 {

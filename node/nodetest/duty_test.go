@@ -17,12 +17,16 @@ import (
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/member"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
 // change changes a node by an admin's word at another.
-func (s *scenario) change(at, name, act string, req node.DutyRequest) (node.DutyResult, error) {
+func (s *scenario) change(at, name, act string, req safety.DutyRequest) (safety.DutyResult, error) {
 	return s.node(at).Node().Duties().ChangeNode(s.Context(), operator, name, act, req)
 }
 
@@ -44,17 +48,17 @@ func (s *scenario) stateOf(at, name string) string {
 func TestDrainedNodeIsNotMissed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 61, 3, 1, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(time.Hour), node.Duration(time.Hour)
+		s := newScenario(t, 61, 3, 1, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(time.Hour), config.Duration(time.Hour)
 		})
 		var stored []*object
 		for range 4 {
 			stored = append(stored, s.store("c1", false))
 		}
-		if _, err := s.change("a1", "c1", "remove", node.DutyRequest{}); err == nil {
+		if _, err := s.change("a1", "c1", "remove", safety.DutyRequest{}); err == nil {
 			t.Error("a node that is up and holds instances was removed without a word")
 		}
-		r, err := s.change("a1", "c1", "drain", node.DutyRequest{Why: "old disks"})
+		r, err := s.change("a1", "c1", "drain", safety.DutyRequest{Why: "old disks"})
 		if err != nil || !r.Done || r.Copies == 0 || r.After.Quorum != "none" {
 			t.Fatalf("drain: %+v, %v", r, err)
 		}
@@ -64,7 +68,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 				t.Errorf("%s is asked to keep data: %t", m.Name, m.Data)
 			}
 		}
-		if r, err = s.change("b1", "c1", "remove", node.DutyRequest{}); err != nil || r.Lost != 0 || r.Copies+r.Shards != 0 {
+		if r, err = s.change("b1", "c1", "remove", safety.DutyRequest{}); err != nil || r.Lost != 0 || r.Copies+r.Shards != 0 {
 			t.Fatalf("remove: %+v, %v", r, err)
 		}
 		s.ring.Await("c1 out of Raft, and ended by the refusal of the others", func() bool {
@@ -81,7 +85,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 			s.wantReadable("b1", o)
 		}
 		for _, act := range []string{"cordon", "drain"} {
-			if r, err := s.change("a1", "b1", act, node.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "data survive no loss") {
+			if r, err := s.change("a1", "b1", act, safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "data survive no loss") {
 				t.Errorf("%s of the last other site: %+v, %v; want it refused without force", act, r, err)
 			}
 		}
@@ -106,10 +110,10 @@ func TestLastNodeOfASecondSiteGoesOnlyByForce(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newScenario(t, 71, tc.sites, tc.nodes, func(cfg *node.Config) { cfg.Commit.Floor = tc.floor })
+				s := newScenario(t, 71, tc.sites, tc.nodes, func(cfg *config.Config) { cfg.Commit.Floor = tc.floor })
 				last := string(rune('a'+tc.sites-1)) + strconv.Itoa(tc.nodes)
 				for _, act := range []string{"drain", "revoke", "remove"} {
-					r, err := s.change("a1", last, act, node.DutyRequest{DryRun: true})
+					r, err := s.change("a1", last, act, safety.DutyRequest{DryRun: true})
 					if asks := strings.Contains(strings.Join(r.Stops, "\n"), "scanners are told to delete"); err != nil || asks != tc.asks {
 						t.Errorf("%s %s: %q, %v; want a word about scanners: %t", act, last, r.Stops, err, tc.asks)
 					}
@@ -117,7 +121,7 @@ func TestLastNodeOfASecondSiteGoesOnlyByForce(t *testing.T) {
 				if !tc.asks {
 					return
 				}
-				if r, err := s.change("a1", last, "drain", node.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "scanners are told to delete") {
+				if r, err := s.change("a1", last, "drain", safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "scanners are told to delete") {
 					t.Errorf("drain without force: %+v, %v; want it refused, and why", r, err)
 				}
 			})
@@ -131,7 +135,7 @@ func TestF60RevokedNodeIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 62, 3, 1, nil)
 		o := s.store("c1", false)
-		if _, err := s.change("a1", "c1", "revoke", node.DutyRequest{Why: "stolen"}); err != nil {
+		if _, err := s.change("a1", "c1", "revoke", safety.DutyRequest{Why: "stolen"}); err != nil {
 			t.Fatal(err)
 		}
 		s.ring.Await("c1 refused", func() bool { return s.node("c1").Node() == nil })
@@ -140,11 +144,11 @@ func TestF60RevokedNodeIsRefused(t *testing.T) {
 		})
 		s.wantReadable("a1", o)
 		for _, act := range []string{"cordon", "drain"} {
-			if _, err := s.change("b1", "c1", act, node.DutyRequest{Force: true}); !errors.Is(err, node.ErrUsage) || s.stateOf("b1", "c1") != "revoked" {
+			if _, err := s.change("b1", "c1", act, safety.DutyRequest{Force: true}); !errors.Is(err, config.ErrUsage) || s.stateOf("b1", "c1") != "revoked" {
 				t.Errorf("%s of a stolen node: %v, and it is %s; want ErrUsage and it refused as before", act, err, s.stateOf("b1", "c1"))
 			}
 		}
-		if _, err := s.change("b1", "c1", "uncordon", node.DutyRequest{}); err != nil {
+		if _, err := s.change("b1", "c1", "uncordon", safety.DutyRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -172,7 +176,7 @@ func TestWitnessKeepsTheQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 63, 2, 2, nil)
-		if _, err := s.ring.enrol(t.Context(), node.JoinRequest{NodeName: "w1", Site: "w", Witness: true}); err != nil {
+		if _, err := s.ring.enrol(t.Context(), member.JoinRequest{NodeName: "w1", Site: "w", Witness: true}); err != nil {
 			t.Fatal(err)
 		}
 		s.node("w1").Start()
@@ -216,11 +220,11 @@ func TestPausedSiteGetsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 64, 3, 1, nil)
-		r, err := s.node("a1").Node().Duties().ChangeSite(t.Context(), operator, "c", "pause", node.DutyRequest{For: node.Duration(2 * time.Minute)})
+		r, err := s.node("a1").Node().Duties().ChangeSite(t.Context(), operator, "c", "pause", safety.DutyRequest{For: config.Duration(2 * time.Minute)})
 		if err != nil || r.State != "paused" || len(r.Stops) != 0 {
 			t.Fatalf("pause: %+v, %v", r, err)
 		}
-		if _, err := s.node("b1").Node().Duties().ChangeSite(t.Context(), operator, "b", "pause", node.DutyRequest{}); err == nil {
+		if _, err := s.node("b1").Node().Duties().ChangeSite(t.Context(), operator, "b", "pause", safety.DutyRequest{}); err == nil {
 			t.Error("a second site was paused without a word")
 		}
 		s.ring.Await("c1 paused everywhere", func() bool { return s.stateOf("b1", "c1") == "paused" })
@@ -255,7 +259,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 		if _, _, err := a.Catalog().Do(t.Context(), catalog.Principal{}, old); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.change("a1", "c1", "cordon", node.DutyRequest{}); !errors.Is(err, catalog.ErrEdition) {
+		if _, err := s.change("a1", "c1", "cordon", safety.DutyRequest{}); !errors.Is(err, catalog.ErrEdition) {
 			t.Errorf("a new command before all nodes are upgraded: %v, want ErrEdition", err)
 		}
 		s.store("c1", false) // everything else goes on
@@ -264,7 +268,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 			t.Errorf("finalized while c1 is down: %+v, %v", u, err)
 		}
 		s.ring.Await("b1 is said to stop the ring while c1 is down", func() bool {
-			r, err := s.change("a1", "b1", "restart-check", node.DutyRequest{})
+			r, err := s.change("a1", "b1", "restart-check", safety.DutyRequest{})
 			return err == nil && len(r.Stops) > 0 && r.After.Stores == place.SurviveLost && r.After.Quorum == place.SurviveLost
 		})
 		s.node("c1").Start()
@@ -272,7 +276,7 @@ func TestF40UpgradeIsFinalizedWhenAllAreNew(t *testing.T) {
 		if u, err := a.Member().FinalizeUpgrade(t.Context(), a.Member().System()); err != nil || u.Edition != catalog.Edition {
 			t.Fatalf("finalize: %+v, %v", u, err)
 		}
-		if _, err := s.change("b1", "c1", "cordon", node.DutyRequest{}); err != nil {
+		if _, err := s.change("b1", "c1", "cordon", safety.DutyRequest{}); err != nil {
 			t.Errorf("cordon after the upgrade: %v", err)
 		}
 	})
@@ -282,10 +286,10 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newScenario(t, 66, 3, 1, nil)
-		healthOf := func(check string) node.Health {
+		healthOf := func(check string) health.Health {
 			for _, f := range s.node("a1").Node().Health().Doctor(t.Context()).Findings {
 				if f.Check == check {
-					if f.Health != node.HealthGood && f.Remedy == "" {
+					if f.Health != health.HealthGood && f.Remedy == "" {
 						t.Errorf("%s is %s, and nothing is said that helps", check, f.Health)
 					}
 					return f.Health
@@ -294,11 +298,11 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			return "not checked"
 		}
 		for _, check := range []string{"clock", "fsync", "link to b1", "link to c1", "certificate", "ready"} {
-			if got := healthOf(check); got != node.HealthGood {
+			if got := healthOf(check); got != health.HealthGood {
 				t.Errorf("%s in a sound ring: %s", check, got)
 			}
 		}
-		if got := healthOf("key escrow"); got != node.HealthWarn {
+		if got := healthOf("key escrow"); got != health.HealthWarn {
 			t.Errorf("keys that nobody has outside of the ring: %s", got)
 		}
 		exported := catalog.PutSetting{Key: "ring/key-exports", Value: []byte("2001-02-03T12:00:00Z\n2002-03-04T12:00:00Z")}
@@ -306,29 +310,29 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.ring.Await("the last backup is told", func() bool {
-			return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f node.Finding) bool {
-				return f.Check == "key escrow" && f.Health == node.HealthWarn && strings.Contains(f.Found, "2002-03-04")
+			return slices.ContainsFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f health.Finding) bool {
+				return f.Check == "key escrow" && f.Health == health.HealthWarn && strings.Contains(f.Found, "2002-03-04")
 			})
 		})
 		recipient := catalog.PutSetting{Key: "ring/escrow", Value: []byte("age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p")}
 		if _, _, err := s.node("a1").Node().Catalog().Do(t.Context(), catalog.Principal{}, recipient); err != nil {
 			t.Fatal(err)
 		}
-		s.ring.Await("keys are in escrow", func() bool { return healthOf("key escrow") == node.HealthGood })
+		s.ring.Await("keys are in escrow", func() bool { return healthOf("key escrow") == health.HealthGood })
 		s.node("a1").Clock.Set(-10 * time.Minute)
-		if got := healthOf("clock"); got != node.HealthBad {
+		if got := healthOf("clock"); got != health.HealthBad {
 			t.Errorf("a clock 10 min behind: %s", got)
 		}
 		s.node("a1").Clock.Set(0)
 		s.ring.Net.Change("b1", "a1", func(p *Path) { p.Delay = 150 * time.Millisecond })
-		slow := slices.IndexFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f node.Finding) bool {
-			return f.Check == "link to b1" && f.Health == node.HealthWarn && !strings.Contains(f.Remedy, "ack.") // far less than ack.wait
+		slow := slices.IndexFunc(s.node("a1").Node().Health().Doctor(t.Context()).Findings, func(f health.Finding) bool {
+			return f.Check == "link to b1" && f.Health == health.HealthWarn && !strings.Contains(f.Remedy, "ack.") // far less than ack.wait
 		})
 		if slow < 0 {
 			t.Errorf("a slow line is not told, or settings are blamed for it: %+v", s.node("a1").Node().Health().Doctor(t.Context()).Findings)
 		}
 		s.node("c1").Kill()
-		if got := healthOf("link to c1"); got != node.HealthBad {
+		if got := healthOf("link to c1"); got != health.HealthBad {
 			t.Errorf("the link to a dead node: %s", got)
 		}
 	})
@@ -358,17 +362,17 @@ func TestF38TwoSitesLostForGood(t *testing.T) {
 		a1, a2 := s.node("a1"), s.node("a2")
 		a1.Stop()
 		a2.Stop()
-		seen, err := node.ExamineRecovery(t.Context(), a1.Config(), a1.Env(), []string{"a2"})
+		seen, err := member.ExamineRecovery(t.Context(), a1.Config(), a1.Env(), []string{"a2"})
 		if err != nil || seen.Epoch != 0 {
 			t.Fatalf("examine: %+v, %v", seen, err)
 		}
-		done, err := node.Recover(t.Context(), a1.Config(), a1.Env(), []string{"a2"})
+		done, err := member.Recover(t.Context(), a1.Config(), a1.Env(), []string{"a2"})
 		if err != nil || done.Epoch != 1 || !slices.Equal(done.Lost, seen.Lost) {
 			t.Fatalf("recover: %+v, %v; examined %+v", done, err, seen)
 		}
 		a1.Start()
 		s.ring.AwaitReady()
-		if err := node.Follow(t.Context(), a2.Config(), a2.Env(), done.Epoch); err != nil {
+		if err := member.Follow(t.Context(), a2.Config(), a2.Env(), done.Epoch); err != nil {
 			t.Fatal(err)
 		}
 		a2.Start()
@@ -390,7 +394,7 @@ func TestF38TwoSitesLostForGood(t *testing.T) {
 			}
 		}
 		b1.Stop()
-		if err := node.Follow(t.Context(), b1.Config(), b1.Env(), done.Epoch); err != nil {
+		if err := member.Follow(t.Context(), b1.Config(), b1.Env(), done.Epoch); err != nil {
 			t.Fatal(err)
 		}
 		b1.Start()
@@ -415,14 +419,14 @@ func TestRecoveryIsExaminedByTheLog(t *testing.T) {
 		for _, n := range s.ring.Nodes() {
 			n.PowerCut(0)
 		}
-		want := func(r node.Recovery, err error) {
+		want := func(r member.Recovery, err error) {
 			t.Helper()
 			if err != nil || r.Applied < known || r.Term == 0 || r.Studies != 1 || len(r.Lost) > 0 {
 				t.Errorf("got %+v, %v; want entry %d at least, and one study", r, err, known)
 			}
 		}
-		want(node.ExamineRecovery(t.Context(), a1.Config(), a1.Env(), []string{"b1", "c1"}))
-		want(node.Recover(t.Context(), a1.Config(), a1.Env(), []string{"b1", "c1"}))
+		want(member.ExamineRecovery(t.Context(), a1.Config(), a1.Env(), []string{"b1", "c1"}))
+		want(member.Recover(t.Context(), a1.Config(), a1.Env(), []string{"b1", "c1"}))
 	})
 }
 
@@ -505,10 +509,10 @@ func TestNodesOfOneName(t *testing.T) {
 		if _, _, err := s.node("a1").Node().Catalog().Do(t.Context(), catalog.Principal{}, catalog.PutNode{Node: twin}); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := s.change("a1", "b1", "remove", node.DutyRequest{DryRun: true}); !errors.Is(err, node.ErrUsage) || !strings.Contains(err.Error(), twin.ID.String()) {
+		if r, err := s.change("a1", "b1", "remove", safety.DutyRequest{DryRun: true}); !errors.Is(err, config.ErrUsage) || !strings.Contains(err.Error(), twin.ID.String()) {
 			t.Errorf("by a name that two have: got %+v, %v; want ErrUsage and both IDs", r, err)
 		}
-		if _, err := s.change("a1", twin.ID.String(), "remove", node.DutyRequest{DryRun: true}); err != nil {
+		if _, err := s.change("a1", twin.ID.String(), "remove", safety.DutyRequest{DryRun: true}); err != nil {
 			t.Errorf("by its ID: %v", err)
 		}
 	})

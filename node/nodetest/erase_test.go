@@ -16,8 +16,9 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"osteon/dicomsvc"
-	"osteon/node"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/status"
+	"osteon/node/admin"
 	"osteon/raft/catalog"
 )
 
@@ -140,7 +141,7 @@ func TestF59HoldAgainstExpiryAndErasure(t *testing.T) {
 				a := s.node("a1").Node().Archive()
 				if do(3*i, r.study, "hold", func() (bool, error) {
 					_, err := a.Hold(t.Context(), personPrincipal, r.study, "lawsuit")
-					return err == nil, unless(err, dicomsvc.ErrNotFound)
+					return err == nil, unless(err, status.ErrNotFound)
 				}) && i%2 == 0 {
 					within()
 					do(3*i, r.study, "release", func() (bool, error) {
@@ -152,9 +153,9 @@ func TestF59HoldAgainstExpiryAndErasure(t *testing.T) {
 			all.Go(func() {
 				within()
 				do(3*i+1, r.study, "expire", func() (bool, error) {
-					system := dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}
-					err := s.node("b1").Node().Archive().Delete(t.Context(), system, dicomsvc.Removal{Study: r.study}, "its retention is over", true)
-					return err == nil, unless(err, dicomsvc.ErrConflict)
+					system := catalog.Principal{Kind: catalog.PrincipalSystem}
+					err := s.node("b1").Node().Archive().Delete(t.Context(), system, curate.Removal{Study: r.study}, "its retention is over", true)
+					return err == nil, unless(err, status.ErrConflict)
 				})
 			})
 			all.Go(func() {
@@ -257,7 +258,7 @@ func TestErasureIsKnownEverywhere(t *testing.T) {
 			}
 			for _, n := range s.ring.Nodes() {
 				known, err := n.Node().Safeguards(t.Context())
-				if err != nil || !slices.ContainsFunc(known.Requests, func(r node.RequestRecord) bool { return r.ID == id && len(r.Approvals) == 2 }) {
+				if err != nil || !slices.ContainsFunc(known.Requests, func(r admin.RequestRecord) bool { return r.ID == id && len(r.Approvals) == 2 }) {
 					t.Errorf("asked for at %s, not known at %s: %v", at, n.Name, err)
 				}
 			}

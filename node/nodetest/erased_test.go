@@ -17,11 +17,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/rescue"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/keys"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
@@ -184,11 +186,11 @@ func keyTable(t *testing.T, n *node.Node) (place.RingID, map[place.PackID]vault.
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := map[place.PackID]vault.Key{}
+	byPack := map[place.PackID]vault.Key{}
 	for {
 		e, err := table.Next()
 		if errors.Is(err, io.EOF) {
-			return table.Head.Ring, keys
+			return table.Head.Ring, byPack
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -196,7 +198,7 @@ func keyTable(t *testing.T, n *node.Node) (place.RingID, map[place.PackID]vault.
 		if e.Closed() {
 			t.Errorf("the key of pack %s does not open", e.Pack)
 		}
-		keys[e.Pack] = e.Key
+		byPack[e.Pack] = e.Key
 	}
 }
 
@@ -248,8 +250,8 @@ func opens(t *testing.T, p *catalog.NumberedPack, ring place.RingID, key vault.K
 func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 58, 3, 1, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(100*time.Hour), node.Duration(100*time.Hour)
+		s := newScenario(t, 58, 3, 1, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(100*time.Hour), config.Duration(100*time.Hour)
 		})
 		s.guard("a1", 0)
 		const canary, other = "QXCANARYZ7J", "KVREMAINSW4"
@@ -270,7 +272,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 		}
 		store(5001, 2, canary) // these stay in journals
 		store(5002, 2, other)
-		ring, keys := keyTable(t, a)
+		ring, table := keyTable(t, a)
 		pack := packOf(t, a, gone.study)
 		var disks, backups []*Disk
 		for _, n := range s.ring.Nodes() {
@@ -285,7 +287,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 				t.Errorf("node %d: nothing is found before it is erased", i)
 			}
 		}
-		if !opens(t, pack, ring, keys[pack.ID], backups) {
+		if !opens(t, pack, ring, table[pack.ID], backups) {
 			t.Fatal("the shards do not open with their own key")
 		}
 
@@ -299,14 +301,14 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 		if err := a.Keys().BeginEpoch(t.Context(), a.Member().System()); err != nil {
 			t.Fatal(err)
 		}
-		certificate := func() node.ErasureCertificate {
+		certificate := func() keys.ErasureCertificate {
 			c, err := a.Keys().Certificate(t.Context(), hex.EncodeToString(q.ID[:]), gone.study)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return c.Certificate
 		}
-		state := func(c node.ErasureCertificate) (text string) {
+		state := func(c keys.ErasureCertificate) (text string) {
 			for _, n := range c.Nodes {
 				text += n.Node + " " + n.State + " "
 			}
@@ -332,15 +334,15 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 				t.Errorf("node %d: the search finds nothing of what is there", i)
 			}
 		}
-		_, keys = keyTable(t, a)
-		for id, key := range keys {
+		_, table = keyTable(t, a)
+		for id, key := range table {
 			if id == pack.ID || opens(t, pack, ring, key, backups) {
 				t.Errorf("the key of pack %s opens the shards of what was erased", id)
 			}
 		}
 		for _, n := range s.ring.Nodes() {
 			count := 0
-			for in, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{kept.study}}) {
+			for in, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{kept.study}}) {
 				if err != nil {
 					t.Fatal(err)
 				}

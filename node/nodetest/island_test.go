@@ -10,10 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
 	"osteon/raft/catalog"
 )
 
@@ -21,7 +25,7 @@ import (
 func (s *scenario) warm(study, site string) {
 	s.Helper()
 	s.ring.Await("hot copies at site "+site, func() bool {
-		list, err := s.node("a1").Node().Warm(s.Context(), node.WarmRequest{Study: study, Site: place.SiteID(site)})
+		list, err := s.node("a1").Node().Warm(s.Context(), admin.WarmRequest{Study: study, Site: place.SiteID(site)})
 		return err == nil && len(list) == 1 && list[0].Here
 	})
 }
@@ -50,7 +54,7 @@ func (s *scenario) padded(o *object) *object {
 }
 
 // put stores an object and notes that it was acknowledged.
-func (s *scenario) put(name string, o *object) dicomsvc.PutResult {
+func (s *scenario) put(name string, o *object) ingest.PutResult {
 	s.Helper()
 	result, err := putObject(s.Context(), s.node(name).Node(), o)
 	if err != nil {
@@ -69,8 +73,8 @@ func (s *scenario) put(name string, o *object) dicomsvc.PutResult {
 func TestF24IslandComesBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 2400, 3, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet = node.Duration(time.Hour)
+		s := newScenario(t, 2400, 3, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet = config.Duration(time.Hour)
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 64<<10, 64<<20
 		})
 		ctx := t.Context()
@@ -82,7 +86,7 @@ func TestF24IslandComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.warm(brought.study, "c")
-		if _, err := main.Node().Warm(ctx, node.WarmRequest{Study: "1.2.3", Site: "c"}); !errors.Is(err, node.ErrNotFound) {
+		if _, err := main.Node().Warm(ctx, admin.WarmRequest{Study: "1.2.3", Site: "c"}); !errors.Is(err, config.ErrNotFound) {
 			t.Errorf("hot copies at another site of a study that there is not: %v", err)
 		}
 		gone, err := s.load.newRemoved()
@@ -101,7 +105,7 @@ func TestF24IslandComesBack(t *testing.T) {
 		s.wantReadable("c1", brought)
 		s.wantReadable("c2", brought) // one of the two has it
 
-		whole := dicomsvc.Removal{Study: gone.study}
+		whole := curate.Removal{Study: gone.study}
 		if err := main.Node().Archive().Delete(ctx, personPrincipal, whole, "asked for", true); err != nil {
 			t.Fatal(err)
 		}
@@ -170,8 +174,8 @@ func TestF24IslandComesBack(t *testing.T) {
 			t.Errorf("in limbo are %v, want what was deleted and sent again, %v", got, gone.objects[0].version)
 		}
 		for _, n := range s.ring.Nodes() {
-			for in, err := range n.Node().Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{gone.study}}) {
-				if err == nil || !errors.Is(err, dicomsvc.ErrNotFound) {
+			for in, err := range n.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{gone.study}}) {
+				if err == nil || !errors.Is(err, status.ErrNotFound) {
 					t.Errorf("%s shows %v of a deleted study, %v", n.Name, in, err)
 				}
 			}

@@ -14,6 +14,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 // A join goes on where it was interrupted, under the same name, for as long as the node has not run; a directory that
@@ -28,7 +30,7 @@ func TestJoinAgainAfterAnInterruption(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = node.Join(ctx, n.Config(), n.Env(), node.JoinRequest{Token: token, NodeName: "c1"})
+			_, err = member.Join(ctx, n.Config(), n.Env(), member.JoinRequest{Token: token, NodeName: "c1"})
 			return err
 		}
 		c := s.ring.add("c1", "c")
@@ -58,7 +60,7 @@ func TestJoinAgainAfterAnInterruption(t *testing.T) {
 			t.Fatalf("the ring lists %d nodes, %v; want 3", len(nodes), err)
 		}
 		for _, victim := range nodes {
-			if err := claim(ctx, s.ring, victim.ID, victim.Disk, victim.Name, victim.Site); !errors.Is(err, node.ErrToken) {
+			if err := claim(ctx, s.ring, victim.ID, victim.Disk, victim.Name, victim.Site); !errors.Is(err, config.ErrToken) {
 				t.Errorf("join as %s, which runs: %v, want ErrToken", victim.Name, err)
 			}
 		}
@@ -88,6 +90,6 @@ func claim(ctx context.Context, r *Ring, id place.NodeID, disk place.DiskID, nam
 	if err := f.Close(); err != nil {
 		return err
 	}
-	_, err = node.Join(ctx, cfg, thief.Env(), node.JoinRequest{Token: token, NodeName: name})
+	_, err = member.Join(ctx, cfg, thief.Env(), member.JoinRequest{Token: token, NodeName: name})
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc/rescue"
-	"osteon/node"
+	"osteon/node/health"
 	"osteon/raft/catalog"
 )
 
@@ -60,7 +60,7 @@ func TestKeyTableWithoutOneKey(t *testing.T) {
 		}
 		named := false
 		for _, f := range a1.Node().Health().Doctor(ctx).Findings {
-			named = named || f.Health == node.HealthBad && strings.Contains(f.Found, bad.ID.String())
+			named = named || f.Health == health.HealthBad && strings.Contains(f.Found, bad.ID.String())
 		}
 		if !named {
 			t.Errorf("the doctor does not name pack %s", bad.ID)

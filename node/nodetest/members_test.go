@@ -10,6 +10,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 )
 
@@ -152,7 +154,7 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		at := map[string]string{}
-		ring := New(t, Config{Seed: 1, Configure: func(name string, cfg *node.Config) {
+		ring := New(t, Config{Seed: 1, Configure: func(name string, cfg *config.Config) {
 			if moved := at[name]; moved != "" {
 				cfg.Link.Listen, cfg.Link.Advertise = moved, moved
 			}
@@ -164,7 +166,7 @@ func TestNodeMovesToAnotherAddress(t *testing.T) {
 		b.Stop()
 		for _, wrong := range []string{a.Config().Link.Advertise, "127.0.0.1:7400"} {
 			at["b1"] = wrong
-			if err := b.TryStart(); !errors.Is(err, node.ErrUsage) {
+			if err := b.TryStart(); !errors.Is(err, config.ErrUsage) {
 				t.Errorf("start at %s: got %v, want ErrUsage", wrong, err)
 			}
 		}
@@ -202,7 +204,7 @@ func TestJoinAfterAClockWasAhead(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		c := ring.add("c1", "c")
-		if _, err := node.Join(t.Context(), c.Config(), c.Env(), node.JoinRequest{Token: token, NodeName: "c1", Site: "c"}); !errors.Is(err, node.ErrToken) {
+		if _, err := member.Join(t.Context(), c.Config(), c.Env(), member.JoinRequest{Token: token, NodeName: "c1", Site: "c"}); !errors.Is(err, config.ErrToken) {
 			t.Errorf("join with a token that has ended: got %v, want ErrToken", err)
 		}
 	})

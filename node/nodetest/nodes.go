@@ -11,6 +11,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 )
 
 // Node is one machine of the ring: its disk and clock stay, its process comes and goes.
@@ -44,9 +46,9 @@ type process struct {
 }
 
 // Config is what the node is configured with: no front doors, small sizes, short waits.
-func (n *Node) Config() node.Config {
-	cfg := node.Config{Dir: "/osteon"}
-	cfg.DIMSE.Listen, cfg.HTTP.Listen = node.Off, node.Off
+func (n *Node) Config() config.Config {
+	cfg := config.Config{Dir: "/osteon"}
+	cfg.DIMSE.Listen, cfg.HTTP.Listen = config.Off, config.Off
 	cfg.Link.Listen = fmt.Sprintf("%s:%d", n.host.ip, linkPort)
 	cfg.Link.Advertise = n.advertise
 	cfg.Link.Bulk = "quic" // the network of packets knows no TCP
@@ -58,11 +60,11 @@ func (n *Node) Config() node.Config {
 }
 
 // Env is what the next process is given.
-func (n *Node) Env() node.Env {
+func (n *Node) Env() config.Env {
 	n.mu.Lock()
 	life := n.ends
 	n.mu.Unlock()
-	return node.Env{
+	return config.Env{
 		FS: n.Disk.Mount(), Rand: newRandom(n.ring.random()), Now: n.Clock.Now, Log: n.logger(),
 		ListenPacket: func(address string) (net.PacketConn, error) { return n.listen(life, address) },
 		Listen:       func(string, string) (net.Listener, error) { return newSilent(), nil },
@@ -176,7 +178,7 @@ func (n *Node) ended(p *process) {
 	}
 	n.process, n.fenced = nil, p.err
 	n.ring.Logf("%s ended by itself: %v", n.Name, p.err)
-	if !errors.Is(p.err, node.ErrReopen) {
+	if !errors.Is(p.err, member.ErrReopen) {
 		return
 	}
 	n.starting = true

@@ -8,10 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/node"
+	"osteon/raft/catalog"
 )
 
 func put(n *node.Node, number int) error {
@@ -25,8 +26,8 @@ func put(n *node.Node, number int) error {
 	if err != nil {
 		return err
 	}
-	_, err = n.Archive().Put(context.Background(), dicomsvc.PutRequest{
-		Principal:         dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"},
+	_, err = n.Archive().Put(context.Background(), ingest.PutRequest{
+		Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"},
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data),
 	})
 	return err

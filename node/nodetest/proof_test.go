@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -17,9 +18,9 @@ import (
 func TestWhatARingSurvives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		every := node.Duration(3 * time.Minute)
-		s := newScenario(t, 7, 3, 1, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Survive, cfg.Drill.Every = node.Duration(time.Hour), place.SurviveSite, &every
+		every := config.Duration(3 * time.Minute)
+		s := newScenario(t, 7, 3, 1, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Survive, cfg.Drill.Every = config.Duration(time.Hour), place.SurviveSite, &every
 		})
 		ctx := t.Context()
 		if r, err := s.node("a1").Node().Assessor().Survive(ctx, 0); err != nil || r.Survives.Data != place.SurviveSite { // not what three copies would
@@ -47,7 +48,7 @@ func TestWhatARingSurvives(t *testing.T) {
 			r.Stored[0].Journalled == 0 || len(r.Weakest) != 0 || len(r.Down) != 0 {
 			t.Errorf("all up: got %+v", r)
 		}
-		if r, err := n.Assessor().Durability(ctx, node.Assumed{}); err != nil || r.New.Stored != "2+1 shards on 3 sites (1, 1, 1)" || len(r.Stored) != 2 ||
+		if r, err := n.Assessor().Durability(ctx, safety.Assumed{}); err != nil || r.New.Stored != "2+1 shards on 3 sites (1, 1, 1)" || len(r.Stored) != 2 ||
 			r.Stored[0].Packs+r.Stored[1].Packs != 1 || r.ExpectedYear <= r.New.Year || r.New.Path == "" || len(r.NotModelled) == 0 {
 			t.Errorf("durability: got %+v, %v", r, err)
 		}
@@ -68,30 +69,30 @@ func TestWhatARingSurvives(t *testing.T) {
 			t.Fatal(err)
 		}
 		if w.Unreadable.Studies < 2 || w.Readable.Studies != 0 && w.Readable.Instances == 0 || w.Quorum || w.Commits || w.Stores != "refused" ||
-			w.Survives != (node.Survival{Data: place.SurviveLost, Stores: place.SurviveLost, Commitment: place.SurviveLost, Quorum: place.SurviveLost}) || len(w.First) == 0 {
+			w.Survives != (safety.Survival{Data: place.SurviveLost, Stores: place.SurviveLost, Commitment: place.SurviveLost, Quorum: place.SurviveLost}) || len(w.First) == 0 {
 			t.Errorf("without %v: got %+v", both, w)
 		}
 		w, err = n.Assessor().WhatIf(ctx, nil, []string{"c1"}, nil)
-		if err != nil || w.Unreadable != (node.Amount{}) || w.Readable.Studies < 2 || !w.Quorum || !w.Commits || w.Stores != "two-sites" ||
+		if err != nil || w.Unreadable != (safety.Amount{}) || w.Readable.Studies < 2 || !w.Quorum || !w.Commits || w.Stores != "two-sites" ||
 			!reflect.DeepEqual(w.Away, []string{"c1"}) || len(w.First) != 0 {
 			t.Errorf("without c1: got %+v, %v", w, err)
 		}
-		if _, err := n.Assessor().WhatIf(ctx, []string{"nowhere"}, nil, nil); !errors.Is(err, node.ErrUsage) {
+		if _, err := n.Assessor().WhatIf(ctx, []string{"nowhere"}, nil, nil); !errors.Is(err, config.ErrUsage) {
 			t.Errorf("an unknown site: got %v, want ErrUsage", err)
 		}
 
-		d, err := n.Driller().Drill(ctx, operator, node.DrillRequest{Sites: []string{"b"}, Studies: 100})
+		d, err := n.Driller().Drill(ctx, operator, safety.DrillRequest{Sites: []string{"b"}, Studies: 100})
 		if err != nil || !d.Good || d.Studies != w.Readable.Studies || d.Instances != w.Readable.Instances || d.Bytes == 0 {
 			t.Errorf("drill without b: got %+v, %v", d, err)
 		}
-		d, err = n.Driller().Drill(ctx, operator, node.DrillRequest{Sites: holders, Studies: 100})
+		d, err = n.Driller().Drill(ctx, operator, safety.DrillRequest{Sites: holders, Studies: 100})
 		if err != nil || d.Good || d.FailedStudies < 2 || len(d.Failures) != d.FailedStudies {
 			t.Errorf("drill without %v: got %+v, %v", both, d, err)
 		}
 		time.Sleep(2 * time.Duration(every))
 		s.ring.Await("a scheduled drill", func() bool {
 			drills, err := s.node("c1").Node().Driller().Drills(ctx)
-			return err == nil && slices.ContainsFunc(drills, func(d node.DrillReport) bool { return d.Scheduled && d.Good && d.SignedBy != "" })
+			return err == nil && slices.ContainsFunc(drills, func(d safety.DrillReport) bool { return d.Scheduled && d.Good && d.SignedBy != "" })
 		})
 		drills, err := s.node("c1").Node().Driller().Drills(ctx)
 		if err != nil || len(drills) < 3 || drills[len(drills)-1].Asked[0] != "site=b" || drills[len(drills)-1].SignedBy != "a1" || len(drills[0].Asked) != 1 || drills[0].Asked[0] == "site=b" {

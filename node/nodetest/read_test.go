@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // An object that was opened while it was journalled is read to its end although it is sealed and leaves the journals
@@ -20,7 +22,7 @@ import (
 func TestReadGoesOnInThePack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *node.Config) {
+		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *config.Config) {
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 64<<10, 1
 		}})
 		defer ring.Close()
@@ -46,9 +48,9 @@ func TestReadGoesOnInThePack(t *testing.T) {
 			return held, other
 		}
 		_, reader := holders()
-		var opened *dicomsvc.Object
+		var opened *retrieve.Object
 		ring.Await("known everywhere", func() bool {
-			for in := range reader.Node().Archive().Instances(context.Background(), storePrincipal, dicomsvc.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+			for in := range reader.Node().Archive().Instances(context.Background(), storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
 				opened, err = reader.Node().Archive().Open(context.Background(), storePrincipal, in)
 				return err == nil
 			}
@@ -101,7 +103,7 @@ func TestReadsDoNotWaitForANodeThatJustDied(t *testing.T) {
 	justDied(t, func(t *testing.T, leader *dicomsvc.Archive, study string) {
 		read := func() time.Duration {
 			began, found := time.Now(), 0
-			for _, err := range leader.Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+			for _, err := range leader.Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}}) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -143,7 +145,7 @@ func TestDecisionsWaitForASilentNode(t *testing.T) {
 func TestReadFromNodesJustStarted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *node.Config) {
+		ring := New(t, Config{Seed: 1, Configure: func(_ string, cfg *config.Config) {
 			cfg.Survive, cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = "site", 64<<10, 1
 		}})
 		defer ring.Close()
@@ -162,7 +164,7 @@ func TestReadFromNodesJustStarted(t *testing.T) {
 		}
 		a1 := ring.Node("a1").Node()
 		read := func(studies ...string) {
-			for in, err := range a1.Archive().Instances(context.Background(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: studies}) {
+			for in, err := range a1.Archive().Instances(context.Background(), storePrincipal, query.Selection{StudyInstanceUIDs: studies}) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -232,7 +234,7 @@ func TestRetrievalWaitsForWhatADeadNodeAcknowledged(t *testing.T) {
 func timeRetrieval(t *testing.T, n *Node, study string) (found int, took time.Duration) {
 	t.Helper()
 	began := time.Now()
-	for _, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{study}}) {
+	for _, err := range n.Node().Archive().Instances(t.Context(), storePrincipal, query.Selection{StudyInstanceUIDs: []string{study}}) {
 		if err != nil {
 			t.Fatal(err)
 		}

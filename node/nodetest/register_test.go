@@ -10,7 +10,6 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"osteon/dicomsvc"
 	"osteon/node"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
@@ -84,7 +83,7 @@ func (r *registers) run(ctx context.Context) {
 func (r *registers) set(client int, key, value string) {
 	began := r.load.history.now()
 	_, _, same, err := r.at(func(ctx context.Context, n *node.Node) (string, error) {
-		results, _, err := n.Catalog().Do(ctx, dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}, catalog.PutSetting{Key: key, Value: []byte(value)})
+		results, _, err := n.Catalog().Do(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, catalog.PutSetting{Key: key, Value: []byte(value)})
 		if err != nil {
 			return "", err
 		}

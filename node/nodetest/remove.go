@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/query"
 	"osteon/raft/catalog"
 )
 
@@ -82,7 +84,7 @@ func (w *Workload) removal(ctx context.Context, at *Node, r *removed) []func(*di
 		return nil
 	}
 	seal := func(a *dicomsvc.Archive) error { return a.Sealer().SealNow(ctx, r.study) }
-	whole := dicomsvc.Removal{Study: r.study}
+	whole := curate.Removal{Study: r.study}
 	reject := func(a *dicomsvc.Archive) error { return a.Reject(ctx, personPrincipal, whole, "113039") }
 	steps := []func(*dicomsvc.Archive) error{store}
 	if w.draw(2) == 0 {
@@ -100,7 +102,7 @@ func (w *Workload) removal(ctx context.Context, at *Node, r *removed) []func(*di
 		steps = append(steps, func(a *dicomsvc.Archive) error { return a.Delete(ctx, personPrincipal, whole, "simulation", false) })
 	default:
 		r.what = "deleted in part" // half of a pack stays
-		one := dicomsvc.Removal{Study: r.study, Instances: []string{r.objects[0].uid}}
+		one := curate.Removal{Study: r.study, Instances: []string{r.objects[0].uid}}
 		steps = append(steps, func(a *dicomsvc.Archive) error { return a.Delete(ctx, personPrincipal, one, "simulation", false) })
 	}
 	return steps
@@ -113,7 +115,7 @@ func (w *Workload) checkRemoved(ctx context.Context, at *Node) {
 	w.mu.Unlock()
 	for _, r := range all {
 		shown := 0
-		for _, err := range at.Node().Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{StudyInstanceUIDs: []string{r.study}}) {
+		for _, err := range at.Node().Archive().Instances(ctx, storePrincipal, query.Selection{StudyInstanceUIDs: []string{r.study}}) {
 			if err != nil {
 				w.fault("instances of %s at %s: %v", r.study, at.Name, err)
 				break

@@ -11,7 +11,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
 
@@ -57,11 +58,11 @@ func (s *scenario) placedAt(id place.NodeID) (n int) {
 func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 61, 3, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = node.Duration(2*time.Second), node.Duration(5*time.Minute), 1
+		s := newScenario(t, 61, 3, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = config.Duration(2*time.Second), config.Duration(5*time.Minute), 1
 		})
 		objects := s.sealSome(3)
-		r, err := s.change("a1", "a2", "drain", node.DutyRequest{DryRun: true})
+		r, err := s.change("a1", "a2", "drain", safety.DutyRequest{DryRun: true})
 		if err != nil || r.Now.Data != place.SurviveSiteNode || r.After.Data != place.SurviveSite { // until packs of 3+3 on five nodes are sealed anew
 			t.Errorf("a drain would leave: %+v, %v", r, err)
 		}
@@ -75,7 +76,7 @@ func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 		s.ring.Await("the first lost shard is made again", func() bool { return s.placedAt(lost) < before })
 		drains := s.node("c1").Node().ID()
 		held := s.placedAt(drains)
-		if _, err := s.change("a1", "c1", "drain", node.DutyRequest{Force: true}); err != nil {
+		if _, err := s.change("a1", "c1", "drain", safety.DutyRequest{Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		told := false
@@ -96,7 +97,7 @@ func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 			t.Error("another node does not say that the drain waits for shards that a1 makes")
 		}
 		s.ring.Await("the drain goes on", func() bool { return s.placedAt(drains) < held })
-		if _, err := s.change("a1", "c1", "uncordon", node.DutyRequest{}); err != nil {
+		if _, err := s.change("a1", "c1", "uncordon", safety.DutyRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.load.Settle(true); err != nil {
@@ -124,8 +125,8 @@ func TestRepairGoesOnAfterRestarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const grace = 7 * time.Minute // longer than Await has patience
-		s := newScenario(t, 75, 3, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = node.Duration(2*time.Second), node.Duration(grace), 1
+		s := newScenario(t, 75, 3, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = config.Duration(2*time.Second), config.Duration(grace), 1
 		})
 		s.sealSome(2)
 		lost := s.node("a2").Node().ID()
@@ -154,8 +155,8 @@ func TestRepairGoesOnAfterRestarts(t *testing.T) {
 func TestLastCopyIsSealedEarly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 62, 3, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Seal.Old, cfg.Repair.Grace = node.Duration(24*time.Hour), node.Duration(24*time.Hour), node.Duration(time.Minute)
+		s := newScenario(t, 62, 3, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Seal.Old, cfg.Repair.Grace = config.Duration(24*time.Hour), config.Duration(24*time.Hour), config.Duration(time.Minute)
 		})
 		s.ring.Await("any node may be lost", func() bool { return len(votersOf(s.ring)) >= 3 })
 		o := s.store("a1", false)
@@ -191,8 +192,8 @@ func TestLastCopyIsSealedEarly(t *testing.T) {
 func TestF36LostSiteIsMadeUpFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 36, 4, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Survive = node.Duration(2*time.Second), node.Duration(time.Minute), place.SurviveSite
+		s := newScenario(t, 36, 4, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Survive = config.Duration(2*time.Second), config.Duration(time.Minute), place.SurviveSite
 		})
 		objects := s.sealSome(2)
 		s.lose("d1", "d2")
@@ -233,8 +234,8 @@ func (s *scenario) placedLive(id place.NodeID) bool {
 func TestF11KilledWhileShardsMove(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 11, 3, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Repair.Grace = node.Duration(2*time.Second), node.Duration(30*time.Second)
+		s := newScenario(t, 11, 3, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Repair.Grace = config.Duration(2*time.Second), config.Duration(30*time.Second)
 		})
 		s.sealSome(4)
 		away := s.node("a2")

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/node"
+	"osteon/node/member"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
@@ -33,7 +33,7 @@ func TestF64CatalogsAreCompared(t *testing.T) {
 				s.store("a1", false)
 				time.Sleep(12 * time.Minute)
 				for _, n := range s.ring.Nodes() {
-					var got node.Replicas
+					var got member.Replicas
 					raw, err := n.Node().Catalog().Setting("ring/replicas")
 					if err == nil {
 						err = json.Unmarshal(raw, &got)

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/dimse"
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // A site is lost, and studies are sealed at the one that is left. Nothing in them is committed until the site is back; then they are
@@ -16,8 +16,8 @@ import (
 func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 36, 2, 2, func(cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Seal.Anew = node.Duration(5*time.Second), node.Duration(5*time.Minute)
+		s := newScenario(t, 36, 2, 2, func(cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Seal.Anew = config.Duration(5*time.Second), config.Duration(5*time.Minute)
 		})
 		s.ring.Await("three voters", func() bool { return len(votersOf(s.ring)) == 3 })
 		votes := map[byte]int{}
@@ -54,7 +54,7 @@ func TestF36SealedAnewWhenTheSiteIsBack(t *testing.T) {
 		}
 		s.ring.Await("people are told that a study sealed at one site is to survive more", func() bool { return told() != "" })
 		reports := make(chan *dimse.CommitmentResult, 1)
-		answered, err := archive.Commitment().Accept(t.Context(), dicomsvc.CommitmentRequest{
+		answered, err := archive.Commitment().Accept(t.Context(), commitment.Request{
 			Principal: storePrincipal, CallingAE: "TEST", CalledAE: "OSTEON", CommitmentRequest: dimse.CommitmentRequest{
 				TransactionUID: "2.25.1", Instances: []dimse.Reference{{SOPClass: objectClass, SOPInstance: wanted.uid}},
 			},

@@ -16,6 +16,8 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
 	"osteon/raft/ring"
 )
 
@@ -24,7 +26,7 @@ type Config struct {
 	// Seed draws everything that is drawn at random, apart from the order in which goroutines run.
 	Seed uint64
 	// Configure changes a node's configuration before it is used.
-	Configure func(name string, cfg *node.Config)
+	Configure func(name string, cfg *config.Config)
 	// Raft changes sizes and timings of Raft.
 	Raft func(*ring.Config)
 	// Sometimes is told of states worth reaching; nil counts none.
@@ -107,7 +109,7 @@ func (r *Ring) Join(name string, site place.SiteID) *Node {
 
 // TryJoin is Join, once, with an error.
 func (r *Ring) TryJoin(ctx context.Context, name string, site place.SiteID) (*Node, error) {
-	n, err := r.enrol(ctx, node.JoinRequest{NodeName: name, Site: site})
+	n, err := r.enrol(ctx, member.JoinRequest{NodeName: name, Site: site})
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +118,7 @@ func (r *Ring) TryJoin(ctx context.Context, name string, site place.SiteID) (*No
 }
 
 // enrol joins a node, new or interrupted before, without starting it.
-func (r *Ring) enrol(ctx context.Context, req node.JoinRequest) (_ *Node, err error) {
+func (r *Ring) enrol(ctx context.Context, req member.JoinRequest) (_ *Node, err error) {
 	if req.Token, err = r.token(ctx, req.Site); err != nil {
 		return nil, err
 	}
@@ -124,13 +126,13 @@ func (r *Ring) enrol(ctx context.Context, req node.JoinRequest) (_ *Node, err er
 	if n == nil {
 		n = r.add(req.NodeName, req.Site)
 	}
-	if _, err := node.Join(ctx, n.Config(), n.Env(), req); err != nil {
+	if _, err := member.Join(ctx, n.Config(), n.Env(), req); err != nil {
 		return nil, fmt.Errorf("join %s: %w", req.NodeName, err)
 	}
 	return n, nil
 }
 
-func (r *Ring) token(ctx context.Context, site place.SiteID) (token node.Token, err error) {
+func (r *Ring) token(ctx context.Context, site place.SiteID) (token config.Token, err error) {
 	err = fmt.Errorf("no node serves")
 	for _, n := range r.Nodes() {
 		if serving := n.Node(); serving != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/backlog"
-	"osteon/node"
+	"osteon/node/member"
 )
 
 // threeSites runs a test over a ring of three sites in a bubble, with what the nodes logged when it fails.
@@ -60,7 +60,7 @@ func (s *stored) complete() {
 	for _, n := range s.ring.Nodes() {
 		s.ring.Await(n.Name+" knows everything", func() bool {
 			if n.Node() == nil {
-				return n.Fenced() == nil || !errors.Is(n.Fenced(), node.ErrReopen)
+				return n.Fenced() == nil || !errors.Is(n.Fenced(), member.ErrReopen)
 			}
 			study, err := n.Node().Archive().Backlog().Study(s.t.Context(), backlog.AboutStudy("2.25.1"))
 			return err == nil && study.Instances == s.count && n.Node().Ready() == nil
@@ -172,7 +172,7 @@ func TestF21CopyDoesNotVote(t *testing.T) {
 		s.b.Disk.Restore(old)
 		s.c.Start()
 		err := s.b.TryStart()
-		if !errors.Is(err, node.ErrRolledBack) || !strings.Contains(err.Error(), "bring it back, or start the other nodes") {
+		if !errors.Is(err, member.ErrRolledBack) || !strings.Contains(err.Error(), "bring it back, or start the other nodes") {
 			t.Fatalf("start of a copy while nobody leads: %v", err)
 		}
 		if s.c.Node().Ready() == nil {
@@ -264,7 +264,7 @@ func TestF35ClonedNode(t *testing.T) {
 			clone := s.ring.Clone(s.b, "clone")
 			s.b.Start()
 			s.awaitVotes(3)
-			if err := clone.TryStart(); !errors.Is(err, node.ErrSecondProcess) {
+			if err := clone.TryStart(); !errors.Is(err, member.ErrSecondProcess) {
 				s.t.Errorf("start of the clone: %v, want ErrSecondProcess", err)
 			}
 			return clone
@@ -296,7 +296,7 @@ func TestF35ClonedNode(t *testing.T) {
 					t.Fatalf("b1 runs: %v, its clone runs: %v", s.b.Node() != nil, clone.Node() != nil)
 				}
 				for _, n := range []*Node{s.b, clone} {
-					if n.Fenced() != nil && !errors.Is(n.Fenced(), node.ErrSecondProcess) {
+					if n.Fenced() != nil && !errors.Is(n.Fenced(), member.ErrSecondProcess) {
 						t.Errorf("%s ended because of %v", n.Name, n.Fenced())
 					}
 				}

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/query"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
 	"osteon/raft/ring"
 )
 
@@ -27,7 +27,7 @@ type scenario struct {
 }
 
 // newScenario builds a ring of that many sites and nodes a site.
-func newScenario(t *testing.T, seed uint64, sites, perSite int, configure func(*node.Config)) *scenario {
+func newScenario(t *testing.T, seed uint64, sites, perSite int, configure func(*config.Config)) *scenario {
 	opt := drawOptions(seed)
 	opt.sites, opt.perSite, opt.degraded, opt.catalogued, opt.survive = sites, perSite, "local", false, ""
 	opt.wan.Loss, opt.wan.Reorder, opt.wan.Duplicate = 0, 0, 0
@@ -35,7 +35,7 @@ func newScenario(t *testing.T, seed uint64, sites, perSite int, configure func(*
 	s := newSimulation(t, opt, nil)
 	if configure != nil {
 		before := s.ring.cfg.Configure
-		s.ring.cfg.Configure = func(name string, cfg *node.Config) {
+		s.ring.cfg.Configure = func(name string, cfg *config.Config) {
 			before(name, cfg)
 			configure(cfg)
 		}
@@ -73,7 +73,7 @@ func (s *scenario) readable(name string, o *object) string {
 	ctx, cancel := context.WithTimeout(s.Context(), callMax)
 	defer cancel()
 	n := s.node(name).Node()
-	for in, err := range n.Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+	for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
 		if err != nil {
 			return err.Error()
 		}
@@ -127,7 +127,7 @@ func (s *scenario) studies() (out []string) {
 func TestF07LeaderKilledBetweenProposeAndApply(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 7, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(2 * time.Second) })
+		s := newScenario(t, 7, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(2 * time.Second) })
 		hit := 0
 		for round := range 50 {
 			s.ring.AwaitReady()
@@ -189,7 +189,7 @@ func waiting(r *Ring) bool {
 func TestF24MinoritySiteCutOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 24, 3, 2, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
+		s := newScenario(t, 24, 3, 2, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Hour) })
 		before := s.store("c1", false)
 		for _, n := range s.ring.Nodes() {
 			s.load.checkQuery(s.Context(), n, before.study, map[string]int{before.uid: 1})
@@ -219,7 +219,7 @@ func TestF24MinoritySiteCutOff(t *testing.T) {
 func TestF25ThreeWaySplit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 25, 3, 2, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Hour) })
+		s := newScenario(t, 25, 3, 2, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Hour) })
 		s.store("a1", false)
 		s.ring.Await("the instance is known", func() bool { return !waiting(s.ring) })
 		for _, site := range []string{"a", "b", "c"} {
@@ -254,7 +254,7 @@ func TestF29LongCut(t *testing.T) {
 		if *longFlag {
 			long = 24 * time.Hour
 		}
-		s := newScenario(t, 29, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(time.Minute) })
+		s := newScenario(t, 29, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Minute) })
 		s.ring.Join("c2", "c")
 		s.ring.AwaitReady()
 		s.ring.Net.Isolate("c")
@@ -394,7 +394,7 @@ func watchLeaders(r *Ring) func() []error {
 func TestF39WrongClocks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 39, 3, 1, func(cfg *node.Config) { cfg.Seal.Quiet = node.Duration(3 * time.Second) })
+		s := newScenario(t, 39, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(3 * time.Second) })
 		s.node("a1").Clock.Set(10 * time.Minute)
 		s.node("b1").Clock.Set(-10 * time.Minute)
 		s.node("c1").Clock.Freeze()

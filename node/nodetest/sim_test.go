@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/config"
 	"osteon/raft/ring"
 )
 
@@ -144,13 +144,13 @@ func newSimulation(t *testing.T, opt options, sometimes func(string)) *simulatio
 	s := &simulation{t: t, opt: opt}
 	s.ring = New(t, Config{
 		Seed: opt.seed, Sometimes: sometimes, LogLevel: slog.LevelInfo,
-		Configure: func(_ string, cfg *node.Config) {
-			cfg.Seal.Quiet, cfg.Seal.Old = node.Duration(opt.quiet), node.Duration(10*opt.quiet)
-			cfg.Seal.Anew = node.Duration(opt.anew)
+		Configure: func(_ string, cfg *config.Config) {
+			cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(opt.quiet), config.Duration(10*opt.quiet)
+			cfg.Seal.Anew = config.Duration(opt.anew)
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = opt.segment, opt.hot
 			cfg.Ack.Degraded = opt.degraded
 			cfg.Survive = opt.survive
-			cfg.Repair.Grace = node.Duration(opt.grace)
+			cfg.Repair.Grace = config.Duration(opt.grace)
 			if opt.catalogued {
 				cfg.Ack.Policy = "catalogued"
 			}

@@ -11,7 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"osteon/dicomsvc"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/node"
 	"osteon/raft/catalog"
 )
@@ -49,7 +52,7 @@ const (
 	callMax    = 30 * time.Second
 )
 
-var storePrincipal = dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: "TEST"}
+var storePrincipal = catalog.Principal{Kind: catalog.PrincipalAE, Name: "TEST"}
 
 // Run sends from several senders with pauses of about the given length until ctx ends.
 func (w *Workload) Run(ctx context.Context, senders int, pause time.Duration) {
@@ -233,7 +236,7 @@ func (w *Workload) put(at *Node, o *object) bool {
 	}
 	if err != nil {
 		w.history.add(began, at.Name, "put "+o.String(), err.Error())
-		if errors.Is(err, dicomsvc.ErrMalformed) || errors.Is(err, dicomsvc.ErrMismatch) || errors.Is(err, dicomsvc.ErrCorrupt) {
+		if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrMismatch) || errors.Is(err, status.ErrCorrupt) {
 			w.fault("put of %s at %s: %v", o, at.Name, err)
 		}
 		return false
@@ -256,8 +259,8 @@ func (w *Workload) put(at *Node, o *object) bool {
 	return true
 }
 
-func putObject(ctx context.Context, n *node.Node, o *object) (dicomsvc.PutResult, error) {
-	return n.Archive().Put(ctx, dicomsvc.PutRequest{
+func putObject(ctx context.Context, n *node.Node, o *object) (ingest.PutResult, error) {
+	return n.Archive().Put(ctx, ingest.PutRequest{
 		Principal: storePrincipal, TransferSyntaxUID: objectSyntax, Body: bytes.NewReader(o.data), CallingAE: "TEST",
 	})
 }
@@ -271,7 +274,7 @@ func (w *Workload) findAtHolder(at *Node, generation int, o *object) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	found := 0
-	for _, err := range n.Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{SOPInstanceUIDs: []string{o.uid}}) {
+	for _, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}}) {
 		if err != nil {
 			found = -1
 			break
@@ -296,7 +299,7 @@ func (w *Workload) retrieve(at *Node, o *object) {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
 	result := "not found"
-	for in, err := range n.Archive().Instances(ctx, storePrincipal, dicomsvc.Selection{SOPInstanceUIDs: []string{o.uid}, Original: true}) {
+	for in, err := range n.Archive().Instances(ctx, storePrincipal, query.Selection{SOPInstanceUIDs: []string{o.uid}, Original: true}) {
 		if err != nil {
 			result = err.Error()
 			break
@@ -310,7 +313,7 @@ func (w *Workload) retrieve(at *Node, o *object) {
 }
 
 // read reads an instance as found and returns what came of it. Bytes that nobody sent are a fault wherever they come from.
-func (w *Workload) read(ctx context.Context, n *node.Node, in *dicomsvc.Instance, name string) string {
+func (w *Workload) read(ctx context.Context, n *node.Node, in *retrieve.Instance, name string) string {
 	object, err := n.Archive().Open(ctx, storePrincipal, in)
 	if err != nil {
 		return err.Error()

@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/listen"
 )
 
 // Demo shows a ring that loses a site and still returns every image.
@@ -81,7 +82,7 @@ func checkDemoDir(dir string) error {
 	if (&devNode{Dir: abs}).enrolled() {
 		return fmt.Errorf("%w: %s holds a node, and the demo needs its own directory; run it without --dir and OSTEON_DIR", term.ErrUsage, abs)
 	}
-	if len(node.AdminSocket(filepath.Join(abs, "a1"))) > socketPathMax {
+	if len(listen.AdminSocket(filepath.Join(abs, "a1"))) > socketPathMax {
 		return fmt.Errorf("%w: %s is too long for the nodes' Unix sockets, whose paths have at most %d bytes; choose a shorter --dir", term.ErrUsage, abs, socketPathMax)
 	}
 	return nil
@@ -100,7 +101,7 @@ func demoSignals(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // defaultPorts returns the port that each listener has in a configuration that names none.
 func defaultPorts() map[string]int {
-	var cfg node.Config
+	var cfg config.Config
 	cfg.Fill()
 	port := func(address string) int { return int(netip.MustParseAddrPort(address).Port()) }
 	return map[string]int{"DIMSE": port(cfg.DIMSE.Listen), "HTTP": port(cfg.HTTP.Listen), "link": port(cfg.Link.Listen)}

@@ -15,6 +15,7 @@ import (
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/phantom/phantomtest"
 	"osteon/node"
+	"osteon/node/config"
 )
 
 func TestDemoReportsRefusalsAndWrongDigests(t *testing.T) {
@@ -122,7 +123,7 @@ func serveNode(t *testing.T) *devNode {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	none := func(string, *node.Config) error { return os.ErrNotExist }
+	none := func(string, *config.Config) error { return os.ErrNotExist }
 	r := &devRing{g: Options{ReadConfig: none}, cmd: &Dev{Sites: 1, Nodes: 1, Level: "error"}, dir: dir, held: map[string][]*heldPort{}}
 	if err := r.configure(); err != nil {
 		t.Fatal(err)
@@ -133,10 +134,10 @@ func serveNode(t *testing.T) *devNode {
 		t.Fatal(err)
 	}
 	r.release(first, len(r.held[first.Dir]))
-	if _, err := node.Init(t.Context(), cfg, node.Env{}, node.InitRequest{RingName: "dev", NodeName: first.ID, Site: "a"}); err != nil {
+	if _, err := node.Init(t.Context(), cfg, config.Env{}, node.InitRequest{RingName: "dev", NodeName: first.ID, Site: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Open(cfg, node.Env{})
+	n, err := node.Open(cfg, config.Env{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"osteon/node"
+	"osteon/node/config"
 )
 
 // A ring that is started again has the ports that it had, and its nodes take them only seconds later. No other ring is to choose one meanwhile.
@@ -27,7 +27,7 @@ func TestRingStartedAgainClaimsItsPorts(t *testing.T) {
 	if err := os.WriteFile(dir+".yaml", fmt.Appendf(nil, "dimse: {listen: \"127.0.0.1:%d\"}\n", port.number), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	read := func(path string, into *node.Config) error {
+	read := func(path string, into *config.Config) error {
 		text, err := os.ReadFile(path)
 		return errors.Join(err, yaml.Unmarshal(text, into))
 	}

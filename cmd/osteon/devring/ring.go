@@ -24,6 +24,11 @@ import (
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
+	"osteon/node/listen"
+	"osteon/node/member"
 )
 
 const (
@@ -39,7 +44,7 @@ type Options struct {
 	JSON bool      // print only lines of JSON
 	Out  io.Writer // standard output
 	// ReadConfig reads the configuration file that an earlier run left for a node.
-	ReadConfig func(path string, into *node.Config) error
+	ReadConfig func(path string, into *config.Config) error
 }
 
 // TrialVariable is set for each node. It marks the ring as a trial, not one in production.
@@ -140,7 +145,7 @@ func (r *devRing) chooseDir(prefix string) (err error) {
 		return nil
 	}
 	// The path of a Unix socket is short. MkdirTemp adds up to ten digits, and z20 is the longest node name.
-	if longest := node.AdminSocket(filepath.Join(parent, prefix+"0123456789", "z20")); len(longest) > socketPathMax {
+	if longest := listen.AdminSocket(filepath.Join(parent, prefix+"0123456789", "z20")); len(longest) > socketPathMax {
 		r.say("TMPDIR is too long for the nodes' Unix sockets, so the ring uses /tmp.")
 		parent = "/tmp"
 	}
@@ -231,9 +236,9 @@ func (r *devRing) configure() error {
 
 func (n *devNode) configPath() string { return n.Dir + ".yaml" }
 
-func (r *devRing) config(id, dir string) (node.Config, error) {
+func (r *devRing) config(id, dir string) (config.Config, error) {
 	path := dir + ".yaml"
-	var cfg node.Config
+	var cfg config.Config
 	if err := r.g.ReadConfig(path, &cfg); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return cfg, err
 	}
@@ -256,8 +261,8 @@ func (r *devRing) config(id, dir string) (node.Config, error) {
 	cfg.DIMSE.StrictCalled = &any // in dev any AE may call, whatever it calls us
 	promiscuous := true
 	cfg.Promiscuous = &promiscuous
-	cfg.Seal.Quiet = node.Duration(r.cmd.Quiet)
-	cfg.Repair.Grace = node.Duration(r.cmd.Grace)
+	cfg.Seal.Quiet = config.Duration(r.cmd.Quiet)
+	cfg.Repair.Grace = config.Duration(r.cmd.Grace)
 	cfg.Log.Level = r.cmd.Level
 	cfg.Survive = place.Survive(r.cmd.Survive)
 	cfg.AEs = nil
@@ -266,7 +271,7 @@ func (r *devRing) config(id, dir string) (node.Config, error) {
 		if !ok {
 			return cfg, fmt.Errorf("%w: --ae %q: want TITLE=HOST:PORT", term.ErrUsage, ae)
 		}
-		cfg.AEs = append(cfg.AEs, node.AE{Title: title, Address: address})
+		cfg.AEs = append(cfg.AEs, config.AE{Title: title, Address: address})
 	}
 	cfg.Fill()
 	if err := cfg.Validate(); err != nil {
@@ -302,7 +307,7 @@ func (r *devRing) enrol(ctx context.Context) error {
 		return err
 	}
 	r.Ring = status.Ring
-	admin := node.Dial(first.Dir)
+	client := admin.Dial(first.Dir)
 	bar := r.bar("joining nodes", len(r.Nodes)-1)
 	defer bar.Done()
 	for _, n := range r.Nodes[1:] {
@@ -310,7 +315,7 @@ func (r *devRing) enrol(ctx context.Context) error {
 		if n.enrolled() {
 			continue
 		}
-		if err := r.join(ctx, admin, n); err != nil {
+		if err := r.join(ctx, client, n); err != nil {
 			return fmt.Errorf("join %s: %w", n.ID, err)
 		}
 	}
@@ -332,18 +337,18 @@ func (r *devRing) init(ctx context.Context, n *devNode) error {
 	if err != nil {
 		return err
 	}
-	_, err = node.Init(ctx, cfg, node.Env{}, node.InitRequest{RingName: "dev", NodeName: n.ID, Site: place.SiteID(n.Site)})
+	_, err = node.Init(ctx, cfg, config.Env{}, node.InitRequest{RingName: "dev", NodeName: n.ID, Site: place.SiteID(n.Site)})
 	return err
 }
 
-func (r *devRing) join(ctx context.Context, admin *node.Admin, n *devNode) error {
+func (r *devRing) join(ctx context.Context, client *admin.Client, n *devNode) error {
 	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout)
 	defer cancel()
-	t, err := admin.CreateToken(ctx, place.SiteID(n.Site), time.Hour)
+	t, err := client.CreateToken(ctx, place.SiteID(n.Site), time.Hour)
 	if err != nil {
 		return err
 	}
-	token, err := node.ParseToken(t.Token)
+	token, err := config.ParseToken(t.Token)
 	if err != nil {
 		return err
 	}
@@ -352,7 +357,7 @@ func (r *devRing) join(ctx context.Context, admin *node.Admin, n *devNode) error
 	if err != nil {
 		return err
 	}
-	_, err = node.Join(ctx, cfg, node.Env{}, node.JoinRequest{Token: token, NodeName: n.ID})
+	_, err = member.Join(ctx, cfg, config.Env{}, member.JoinRequest{Token: token, NodeName: n.ID})
 	return err
 }
 
@@ -387,20 +392,20 @@ func (r *devRing) awaitVoters(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout)
 	defer cancel()
 	for {
-		status, err := node.Dial(r.Nodes[0].Dir).Status(ctx)
+		status, err := admin.Dial(r.Nodes[0].Dir).Status(ctx)
 		if err == nil && len(status.Nodes) >= len(r.Nodes) && VotesPlaced(status.Nodes) {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: nodes are missing or votes are not where they belong after %s", node.ErrRing, devReadyTimeout)
+			return fmt.Errorf("%w: nodes are missing or votes are not where they belong after %s", config.ErrRing, devReadyTimeout)
 		case <-time.After(devPoll):
 		}
 	}
 }
 
 // VotesPlaced reports whether all nodes are live and those vote that should.
-func VotesPlaced(nodes []node.NodeStatus) bool {
+func VotesPlaced(nodes []health.NodeStatus) bool {
 	var members []place.Node
 	var voters []place.NodeID
 	for _, m := range nodes {
@@ -499,20 +504,20 @@ func (r *devRing) pid(n *devNode) int {
 }
 
 // await waits until the node is ready.
-func (r *devRing) await(ctx context.Context, n *devNode) (node.Status, error) {
-	return r.poll(ctx, n, func(s node.Status) bool { return s.Ready })
+func (r *devRing) await(ctx context.Context, n *devNode) (health.Status, error) {
+	return r.poll(ctx, n, func(s health.Status) bool { return s.Ready })
 }
 
 // awaitAnswer waits until the node answers, ready or not.
-func (r *devRing) awaitAnswer(ctx context.Context, n *devNode) (node.Status, error) {
-	return r.poll(ctx, n, func(node.Status) bool { return true })
+func (r *devRing) awaitAnswer(ctx context.Context, n *devNode) (health.Status, error) {
+	return r.poll(ctx, n, func(health.Status) bool { return true })
 }
 
-func (r *devRing) poll(ctx context.Context, n *devNode, enough func(node.Status) bool) (status node.Status, err error) {
+func (r *devRing) poll(ctx context.Context, n *devNode, enough func(health.Status) bool) (status health.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout)
 	defer cancel()
 	for {
-		s, err := node.Dial(n.Dir).Status(ctx)
+		s, err := admin.Dial(n.Dir).Status(ctx)
 		if err == nil && enough(s) {
 			return s, nil
 		}

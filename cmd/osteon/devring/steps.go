@@ -11,7 +11,9 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
-	"osteon/node"
+	"osteon/node/admin"
+	"osteon/node/config"
+	"osteon/node/health"
 )
 
 const demoPatience = 60 * time.Second
@@ -48,7 +50,7 @@ func (r *devRing) demo(ctx context.Context, files sampleSet) (DemoResult, error)
 	result.Studies, result.Instances = len(studies), len(stored)
 	result.Skipped = append(append([]skippedFile{}, files.Skipped...), refused...)
 	result.example = exampleOf(studies)
-	if err := r.showStudies(ctx, studies, "stored", func(s node.StudyReport) bool { return r.cmd.Sites == 1 || s.State != "spooled" }); err != nil {
+	if err := r.showStudies(ctx, studies, "stored", func(s health.StudyReport) bool { return r.cmd.Sites == 1 || s.State != "spooled" }); err != nil {
 		return result, err
 	}
 
@@ -56,7 +58,7 @@ func (r *devRing) demo(ctx context.Context, files sampleSet) (DemoResult, error)
 	if err := r.sealAll(ctx, studies); err != nil {
 		return result, err
 	}
-	if err := r.showStudies(ctx, studies, "sealed", func(s node.StudyReport) bool { return s.State == "sealed" }); err != nil {
+	if err := r.showStudies(ctx, studies, "sealed", func(s health.StudyReport) bool { return s.State == "sealed" }); err != nil {
 		return result, err
 	}
 
@@ -150,7 +152,7 @@ func (r *devRing) sealAll(ctx context.Context, studies map[string][]Sample) erro
 	bar := r.bar("sealing", len(studies))
 	defer bar.Done()
 	for _, uid := range slices.Sorted(maps.Keys(studies)) {
-		if err := node.Dial(r.Nodes[0].Dir).Seal(ctx, uid); err != nil {
+		if err := admin.Dial(r.Nodes[0].Dir).Seal(ctx, uid); err != nil {
 			return fmt.Errorf("seal: %w", err)
 		}
 		bar.Step()
@@ -160,11 +162,11 @@ func (r *devRing) sealAll(ctx context.Context, studies map[string][]Sample) erro
 
 // showStudies waits until the last node reports every study as ok. It then prints how many studies
 // survive which loss.
-func (r *devRing) showStudies(ctx context.Context, studies map[string][]Sample, what string, ok func(node.StudyReport) bool) error {
-	admin := node.Dial(r.Nodes[len(r.Nodes)-1].Dir)
+func (r *devRing) showStudies(ctx context.Context, studies map[string][]Sample, what string, ok func(health.StudyReport) bool) error {
+	client := admin.Dial(r.Nodes[len(r.Nodes)-1].Dir)
 	counts := map[string]int{}
 	for uid, samples := range studies {
-		report, err := r.awaitStudy(ctx, admin, uid, what, func(s node.StudyReport) bool { return s.Instances >= len(samples) && ok(s) })
+		report, err := r.awaitStudy(ctx, client, uid, what, func(s health.StudyReport) bool { return s.Instances >= len(samples) && ok(s) })
 		if err != nil {
 			return err
 		}
@@ -192,14 +194,14 @@ func demoLoss(s place.Survive) string {
 
 // awaitStudy waits until a node sees a study as ok says: at a node that took no part that is when its
 // catalog has applied it.
-func (r *devRing) awaitStudy(ctx context.Context, admin *node.Admin, uid, what string, ok func(node.StudyReport) bool) (node.StudyReport, error) {
+func (r *devRing) awaitStudy(ctx context.Context, client *admin.Client, uid, what string, ok func(health.StudyReport) bool) (health.StudyReport, error) {
 	deadline := time.After(demoPatience)
 	for {
-		report, err := admin.Study(ctx, uid)
+		report, err := client.Study(ctx, uid)
 		if err == nil && ok(report) {
 			return report, nil
 		}
-		if err != nil && !errors.Is(err, node.ErrNotFound) {
+		if err != nil && !errors.Is(err, config.ErrNotFound) {
 			return report, err
 		}
 		select {
@@ -255,11 +257,11 @@ func (r *devRing) bringBack(ctx context.Context, site string) error {
 		if n.Site != site {
 			continue
 		}
-		other, err := node.Dial(survivor.Dir).Status(ctx)
+		other, err := admin.Dial(survivor.Dir).Status(ctx)
 		if err != nil {
 			return err
 		}
-		if _, err := r.poll(ctx, n, func(s node.Status) bool { return s.Ready && s.Applied >= other.Applied }); err != nil {
+		if _, err := r.poll(ctx, n, func(s health.Status) bool { return s.Ready && s.Applied >= other.Applied }); err != nil {
 			return err
 		}
 		r.say("   Node %s has caught up and is ready.", n.ID)

@@ -1,5 +1,0 @@
-package dicomsvc
-
-import "osteon/raft/setting"
-
-type SurviveRule = setting.SurviveRule

@@ -1,5 +1,0 @@
-package dicomsvc
-
-import "osteon/dicomsvc/load"
-
-type Stats = load.Stats

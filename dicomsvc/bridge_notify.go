@@ -1,5 +1,0 @@
-package dicomsvc
-
-import "osteon/dicomsvc/notify"
-
-type Call = notify.Call
