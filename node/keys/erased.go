@@ -127,8 +127,8 @@ func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCerti
 	for _, left := range c.Copies { // none: there never was a copy
 		c.Complete = c.Complete && left.Shards == 0 && left.Why == ""
 	}
-	exports, err := setting.KeyExports.Get(k.cat)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	exports, err := setting.KeyExports.Get(k.cat) // skips a line that is no time
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) && !errors.As(err, new(*time.ParseError)) {
 		return s, err
 	}
 	for _, at := range exports {
