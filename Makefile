@@ -13,7 +13,7 @@ export OSTEON_CORPUS := $(abspath $(CORPUS))
 TIER := $(GO) run ./cmd/tier
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
-RACE := ./dicomsvc ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
+RACE := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal) ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
 
 .PHONY: help
 help: ## print the targets

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -17,15 +16,6 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/phantom/phantomtest"
 )
-
-// readSamples returns the DICOM files under dir. It fails if one of them is unreadable.
-func readSamples(dir string) ([]devring.Sample, error) {
-	set, err := devring.ScanSamples(context.Background(), dir)
-	if failed := devring.FailedFiles(set.Skipped); err == nil && len(failed) > 0 {
-		err = errors.New(failed[0].String())
-	}
-	return set.Samples, err
-}
 
 func TestDemoOnceAccountsForEveryFile(t *testing.T) {
 	files := phantomtest.Files(t)

@@ -64,7 +64,7 @@ func (c *Demo) Run(ctx context.Context, g Options) (err error) {
 	if err := r.tearDown(); err != nil {
 		return err
 	}
-	if failed := FailedFiles(result.Skipped); len(failed) > 0 {
+	if failed := failedFiles(result.Skipped); len(failed) > 0 {
 		return fmt.Errorf("%w: every stored instance came back unchanged, but not every file was stored: %s", term.ErrPartly, countSkipped(failed))
 	}
 	return nil

@@ -21,14 +21,14 @@ import (
 func TestDemoReportsRefusalsAndWrongDigests(t *testing.T) {
 	files := phantomtest.Files(t)
 	mr := files["brain-mr/1"]
-	set, err := ScanSamples(t.Context(), phantomtest.Folder(t, map[string][]byte{"cut": mr[:len(mr)-1000], "whole": files["brain-mr/2"]}))
-	if err != nil || len(FailedFiles(set.Skipped)) > 0 {
+	set, err := scanSamples(t.Context(), phantomtest.Folder(t, map[string][]byte{"cut": mr[:len(mr)-1000], "whole": files["brain-mr/2"]}))
+	if err != nil || len(failedFiles(set.Skipped)) > 0 {
 		t.Fatal(err, set.Skipped)
 	}
 	samples, n := set.Samples, serveNode(t)
 	r := &devRing{g: Options{JSON: true}, Nodes: []*devNode{n}}
 	stored, refused, err := r.storeAll(t.Context(), ByStudy(samples))
-	if err != nil || len(stored) != 1 || len(FailedFiles(refused)) != 1 || filepath.Base(refused[0].Path) != "cut" {
+	if err != nil || len(stored) != 1 || len(failedFiles(refused)) != 1 || filepath.Base(refused[0].Path) != "cut" {
 		t.Fatalf("stored %v, refused %v: %v", stored, refused, err)
 	}
 	if _, err := r.readAll(t.Context(), n, ByStudy(stored)); err != nil {
@@ -50,7 +50,7 @@ func TestDemoScansByContent(t *testing.T) {
 	if err := errors.Join(os.Symlink(dir, link), os.Symlink(dir, filepath.Join(dir, "loop")), syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	set, err := ScanSamples(t.Context(), link)
+	set, err := scanSamples(t.Context(), link)
 	if err != nil || len(set.Samples) != 1 {
 		t.Fatalf("found %v: %v", set.Samples, err)
 	}
@@ -63,7 +63,7 @@ func TestDemoScansByContent(t *testing.T) {
 	if line := set.Skipped[0].String(); !strings.Contains(line, `bell\a`) {
 		t.Errorf("a control character is not escaped: %q", line)
 	}
-	if _, err := ScanSamples(t.Context(), phantomtest.Folder(t, map[string][]byte{"a.dcm": []byte("only some text")})); !errors.Is(err, term.ErrUsage) {
+	if _, err := scanSamples(t.Context(), phantomtest.Folder(t, map[string][]byte{"a.dcm": []byte("only some text")})); !errors.Is(err, term.ErrUsage) {
 		t.Errorf("a directory without DICOM files: %v", err)
 	}
 }

@@ -53,8 +53,8 @@ func (f skippedFile) String() string {
 	return fmt.Sprintf("%s (%s: %s)", term.Quote(f.Path), f.Kind, term.Quote(f.Reason))
 }
 
-// FailedFiles returns the skipped files that may hold an instance which the archive now lacks.
-func FailedFiles(skipped []skippedFile) []skippedFile {
+// failedFiles returns the skipped files that may hold an instance which the archive now lacks.
+func failedFiles(skipped []skippedFile) []skippedFile {
 	return slices.DeleteFunc(slices.Clone(skipped), func(f skippedFile) bool { return f.Kind != skipUnreadable && f.Kind != skipRefused })
 }
 
@@ -82,7 +82,7 @@ type sampleSet struct {
 // findFiles scans a directory and reports what it found.
 func (r *devRing) findFiles(ctx context.Context, dir string) (sampleSet, error) {
 	r.say("Looking for DICOM files in %s.", term.Quote(dir))
-	set, err := ScanSamples(ctx, dir)
+	set, err := scanSamples(ctx, dir)
 	if ctx.Err() != nil {
 		return set, errDemoInterrupted
 	}
@@ -99,8 +99,8 @@ func (r *devRing) saySkipped(skipped []skippedFile) {
 	}
 }
 
-// ScanSamples recognises the DICOM files under dir by their content. It fails if there is none.
-func ScanSamples(ctx context.Context, dir string) (sampleSet, error) {
+// scanSamples recognises the DICOM files under dir by their content. It fails if there is none.
+func scanSamples(ctx context.Context, dir string) (sampleSet, error) {
 	var set sampleSet
 	first := map[string]int{} // index into set.samples, by SOP Instance UID
 	// The trailing separator makes WalkDir follow dir itself if it is a symbolic link.
@@ -229,7 +229,7 @@ func (r *devRing) generate(ctx context.Context, dir string) (sampleSet, error) {
 		}
 		bar.Step()
 	}
-	return ScanSamples(ctx, dir)
+	return scanSamples(ctx, dir)
 }
 
 func writePhantom(o phantom.Object, path string) error {
