@@ -100,8 +100,8 @@ func TestIslandGivesWhatIsBeyondItsMemory(t *testing.T) {
 	whole := func(when string) {
 		t.Helper()
 		for i, m := range c.nodes {
-			if got := len(m.matches(t, catalog.LevelStudy, dicom.PatientID, "P1")); got != studies || m.archive.Unlisted() != 0 {
-				t.Errorf("%s, node %d lists %d studies and not %d series, want %d and 0", when, i, got, m.archive.Unlisted(), studies)
+			if got := len(m.matches(t, catalog.LevelStudy, dicom.PatientID, "P1")); got != studies || unlisted(m.archive) != 0 {
+				t.Errorf("%s, node %d lists %d studies and not %d series, want %d and 0", when, i, got, unlisted(m.archive), studies)
 			}
 			if got, want := m.tally(t, "P1"), (tally{studies, studies * series, len(sent)}); got != want {
 				t.Errorf("%s, node %d counts %+v, want %+v", when, i, got, want)

@@ -80,3 +80,6 @@ func (n *Node) Disks() *disks.Manager { return n.disks }
 
 // Health returns the job that reports on the node and its ring.
 func (n *Node) Health() *health.Reporter { return n.health }
+
+// Admin returns the server of the admin API.
+func (n *Node) Admin() *admin.Server { return n.api }

@@ -14,21 +14,24 @@ import (
 func TestJourneysNameRealFunctions(t *testing.T) {
 	declared := map[string]bool{}
 	for _, s := range readModule(t) {
+		if filepath.Base(s.path) == "compat.go" {
+			continue
+		}
 		for _, d := range s.file.Decls {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
 				declared[d.Name.Name] = true
-				if d.Recv != nil && filepath.Base(s.path) != "compat.go" {
+				if d.Recv != nil {
 					receiver, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(d.Recv.List[0].Type), "*"), "[")
 					declared[receiver+"."+d.Name.Name] = true
-				} else if filepath.Base(s.path) != "compat.go" {
+				} else {
 					declared[s.file.Name.Name+"."+d.Name.Name] = true
 				}
 			case *ast.GenDecl:
 				for _, spec := range d.Specs {
 					if named, ok := spec.(*ast.TypeSpec); ok {
 						declared[named.Name.Name] = true
-						declared[s.file.Name.Name+"."+named.Name.Name] = filepath.Base(s.path) != "compat.go"
+						declared[s.file.Name.Name+"."+named.Name.Name] = true
 					}
 				}
 			}

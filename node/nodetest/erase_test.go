@@ -257,7 +257,7 @@ func TestErasureIsKnownEverywhere(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, n := range s.ring.Nodes() {
-				known, err := n.Node().Safeguards(t.Context())
+				known, err := n.Node().Admin().Safeguards(t.Context(), socketCaller)
 				if err != nil || !slices.ContainsFunc(known.Requests, func(r admin.RequestRecord) bool { return r.ID == id && len(r.Approvals) == 2 }) {
 					t.Errorf("asked for at %s, not known at %s: %v", at, n.Name, err)
 				}
@@ -289,7 +289,7 @@ func TestStudiesOfPatientAreKnownEverywhere(t *testing.T) {
 				if _, err := putObject(t.Context(), at.Node(), o); err != nil {
 					t.Fatal(err)
 				}
-				if uids, err := n.Node().PatientStudies(t.Context(), word); err != nil || !slices.Equal(uids, []string{o.study}) {
+				if uids, err := n.Node().Admin().PatientStudies(t.Context(), socketCaller, word); err != nil || !slices.Equal(uids, []string{o.study}) {
 					t.Errorf("stored at %s: %s knows %q, %v", at.Name, n.Name, uids, err)
 				}
 			}

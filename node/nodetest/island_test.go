@@ -25,7 +25,7 @@ import (
 func (s *scenario) warm(study, site string) {
 	s.Helper()
 	s.ring.Await("hot copies at site "+site, func() bool {
-		list, err := s.node("a1").Node().Warm(s.Context(), admin.WarmRequest{Study: study, Site: place.SiteID(site)})
+		list, err := s.node("a1").Node().Admin().Warm(s.Context(), socketCaller, admin.WarmRequest{Study: study, Site: place.SiteID(site)})
 		return err == nil && len(list) == 1 && list[0].Here
 	})
 }
@@ -86,7 +86,7 @@ func TestF24IslandComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.warm(brought.study, "c")
-		if _, err := main.Node().Warm(ctx, admin.WarmRequest{Study: "1.2.3", Site: "c"}); !errors.Is(err, config.ErrNotFound) {
+		if _, err := main.Node().Admin().Warm(ctx, socketCaller, admin.WarmRequest{Study: "1.2.3", Site: "c"}); !errors.Is(err, config.ErrNotFound) {
 			t.Errorf("hot copies at another site of a study that there is not: %v", err)
 		}
 		gone, err := s.load.newRemoved()
@@ -183,3 +183,5 @@ func TestF24IslandComesBack(t *testing.T) {
 		s.finish()
 	})
 }
+
+var socketCaller = admin.SocketCaller(place.NodeID{})
