@@ -37,14 +37,24 @@ type Call struct {
 // Begin starts a call. The error wraps status.ErrDenied if p may not act. The caller must end the
 // call in either case. Call.Who is p, with this node filled in if p names none.
 func (g *Guard) Begin(p catalog.Principal, act Action) (Call, error) {
-	if p.Node.IsZero() {
-		p.Node = g.cfg.Self
-	}
-	c := Call{Record: Record{Who: p, Action: act, Began: g.cfg.Now()}, guard: g}
-	if !g.Permits(p, act) {
+	c := g.call(p, act)
+	if !g.Permits(c.Who, act) {
 		return c, fmt.Errorf("%s: %w", act, status.ErrDenied)
 	}
 	return c, nil
+}
+
+// Refuse records a call that failed with err before the policy was asked.
+func (g *Guard) Refuse(ctx context.Context, p catalog.Principal, act Action, err error) {
+	c := g.call(p, act)
+	c.End(ctx, err)
+}
+
+func (g *Guard) call(p catalog.Principal, act Action) Call {
+	if p.Node.IsZero() {
+		p.Node = g.cfg.Self
+	}
+	return Call{Record: Record{Who: p, Action: act, Began: g.cfg.Now()}, guard: g}
 }
 
 // End records the call. err is the result of the operation.

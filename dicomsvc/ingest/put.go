@@ -86,16 +86,15 @@ type PutResult struct {
 // ErrDenied.
 func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 	growStack(0)
-	c, err := s.cfg.Guard.Begin(req.Principal, access.Store)
 	result := PutResult{SOPClassUID: req.SOPClassUID, SOPInstanceUID: req.SOPInstanceUID}
 	survived, poisoned := s.poison.watch(req)
 	if poisoned != nil {
 		s.stats.Refused.Add(1)
-		c.Who.Node = s.cfg.Ring.Self()
-		c.End(ctx, poisoned)
+		s.cfg.Guard.Refuse(ctx, req.Principal, access.Store, poisoned)
 		return result, poisoned
 	}
 	defer survived()
+	c, err := s.cfg.Guard.Begin(req.Principal, access.Store)
 	if err == nil {
 		result, err = s.put(ctx, req)
 	}
