@@ -79,6 +79,8 @@ type Config struct {
 	GatherHeld func(ctx context.Context, study string)
 	// Policy decides who may do what. The zero value allows everything to everybody.
 	Policy access.Policy
+	// Recorder keeps the audit records. If it is nil, each record is a line in the log Audit.
+	Recorder access.Recorder
 	// Directory tells what is recorded of AEs.
 	Directory access.Directory
 	// Catalogued makes Put wait until the catalog applied the instance here (ack: catalogued).
@@ -164,10 +166,12 @@ func Open(cfg Config) (*Archive, error) {
 	if cfg.Audit == nil {
 		cfg.Audit = cfg.Log
 	}
+	if cfg.Recorder == nil {
+		cfg.Recorder = access.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash}
+	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
 	a.guard = access.New(access.Config{
-		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Now: cfg.Now,
-		Recorder: access.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash},
+		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Recorder: cfg.Recorder, Now: cfg.Now,
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,

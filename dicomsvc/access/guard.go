@@ -50,6 +50,15 @@ func (g *Guard) Refuse(ctx context.Context, p catalog.Principal, act Action, err
 	c.End(ctx, err)
 }
 
+// Note records an event that is no call, such as a sign-in. r names at least Who and Action, and
+// err is the result.
+func (g *Guard) Note(ctx context.Context, r Record, err error) {
+	c := g.call(r.Who, r.Action)
+	r.Who, r.Began = c.Who, c.Began
+	c.Record = r
+	c.End(ctx, err)
+}
+
 func (g *Guard) call(p catalog.Principal, act Action) Call {
 	if p.Node.IsZero() {
 		p.Node = g.cfg.Self

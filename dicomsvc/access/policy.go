@@ -34,7 +34,12 @@ const (
 	Operate Action = "operate"
 	// Curate shows or changes patient data beyond a query, hidden studies included.
 	Curate Action = "curate"
+	// Audit reads and verifies the audit log, which names patients.
+	Audit Action = "audit"
 )
+
+// SignIn is the action of records about signing in and out. No policy is asked about it.
+const SignIn Action = "sign-in"
 
 // A Policy decides whether a principal may act. The zero value allows everything.
 type Policy struct {

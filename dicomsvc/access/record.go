@@ -21,10 +21,30 @@ type Record struct {
 	Bytes     int64
 	Outcome   string // of a success, "success" by default; End replaces it after a failure
 
+	Operation string             // a few fixed words, such as "C-MOVE" or "sign in"; no user's text
+	Object    string             // what was acted on, if it is no study: a user, an AE, a destination
+	Patient   catalog.PatientKey // the patient of Study, or the one patient that was acted on
+	Subjects  []Subject          // the studies and patients, if the call touched several
+	Emergency string             // the reason, if the caller had emergency access
+
 	// End sets these fields.
 	Denied bool
 	Took   time.Duration
 }
+
+// A Subject is a study or a patient that a call touched. Either field may be empty.
+type Subject struct {
+	Study   string
+	Patient catalog.PatientKey
+}
+
+// The values of catalog.Principal.Door.
+const (
+	DoorDIMSE    = "dimse"
+	DoorDICOMweb = "dicomweb"
+	DoorAPI      = "api"
+	DoorSocket   = "socket"
+)
 
 // A Recorder keeps audit records. Record runs on the goroutine of the call, before the caller gets
 // its answer, so it must be quick and safe for concurrent use.

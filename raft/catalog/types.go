@@ -54,6 +54,12 @@ type Principal struct {
 	Called string
 	// User is who proved to speak through the AE, empty for nobody in particular; it is not recorded.
 	User string
+	// From is the caller's IP address, without a port. The catalog does not record it.
+	From string
+	// Door names the front end that the caller used. The catalog does not record it.
+	Door string
+	// Session identifies the sign-in of a person. It is no secret, and the catalog does not record it.
+	Session string
 }
 
 // PatientKey names a patient within the ring: an ID and who issued it. An empty Issuer is a value
