@@ -33,6 +33,7 @@ type Config struct {
 	Quarantine QuarantineConfig `yaml:"quarantine" json:"quarantine"`
 	Drill      DrillConfig      `yaml:"drill" json:"drill"`
 	Copy       CopyConfig       `yaml:"copy" json:"copy"`
+	Audit      AuditConfig      `yaml:"audit" json:"audit"`
 
 	// Survive is what new packs shall survive: node, site, site+node, two-sites; empty: the strongest of
 	// site+node, site and node that the ring can meet.
@@ -218,6 +219,7 @@ func (c *Config) Fill() {
 	}
 	setDuration(&c.Repair.Grace, 10*time.Minute)
 	c.Copy.fill()
+	c.Audit.fill()
 	setInt(&c.DIMSE.AssociationsMax, 200)
 	setInt(&c.DIMSE.AssociationsPerAE, 64)
 	setInt(&c.DIMSE.AssociationsPerHost, 128)

@@ -82,6 +82,9 @@ func (c *Config) Validate() error {
 	for _, f := range c.DIMSE.Users.faults() {
 		fault(f[0], "%s", f[1])
 	}
+	for _, f := range c.Audit.faults() {
+		fault(f[0], "%s", f[1])
+	}
 	for i, t := range c.HTTP.Tokens {
 		if len(t) < 16 {
 			fault(fmt.Sprintf("http.tokens[%d]", i), "is shorter than 16 characters")

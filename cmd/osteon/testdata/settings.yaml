@@ -41,6 +41,7 @@ sections:
   quarantine: Shard files that the catalog does not know.
   drill: Automatic drills, which read studies as if a site were lost.
   copy: The [off-ring copy](guide/off-ring-copy.md). Use the same values on all nodes.
+  audit: The [audit log](guide/audit.md).
   aes: AEs that only this node knows. Prefer `osteon ae add`, which registers an AE on all nodes.
 settings:
   dir: The node's data directory.
@@ -118,6 +119,7 @@ settings:
   copy.keep: How long the copy keeps packs that the ring has deleted or resealed. Erased studies are removed as soon as they are not locked.
   copy.lock: Use S3 object lock, so that nobody can delete an object for the time of `keep`.
   copy.rate: The most bytes that this node copies per second. Copying drops to a sixteenth of this while clients store or read.
+  audit.on_failure: "What the node does while it cannot write audit records. `continue` serves all requests and raises the alarm. `refuse` also refuses requests for patient data."
   aes[].title: The AE title.
   aes[].address: The `host:port` at which the AE listens. Without one, the AE can call but cannot be a C-MOVE destination.
   aes[].addresses: Further addresses, tried in order if `address` does not answer.
