@@ -5,33 +5,97 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
 	"osteon/raft/ring"
 )
 
-// adminError is what a failed call answers with.
+// adminError is what a failed call answers with on the socket and under /admin.
 type adminError struct {
 	Code  string `json:"code"`
 	Error string `json:"error"`
 }
 
-func writeAdminError(w http.ResponseWriter, err error) {
-	code, httpStatus := "failed", http.StatusInternalServerError
+// A Problem is the answer of a failed call under /api, as RFC 9457 defines it.
+type Problem struct {
+	// Type is always about:blank, so Title is the name of the HTTP status.
+	Type   string `json:"type"`
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	// Detail names the cause and the next step.
+	Detail string `json:"detail"`
+	// Code is the kind of failure, for programs.
+	Code string `json:"code"`
+}
+
+const problemMediaType = "application/problem+json"
+
+// errorCodes holds the code of each status. Any other status has the code "failed".
+var errorCodes = map[int]string{
+	http.StatusBadRequest:            "usage",
+	http.StatusUnauthorized:          "unauthenticated",
+	http.StatusForbidden:             "denied",
+	http.StatusNotFound:              "not-found",
+	http.StatusMethodNotAllowed:      "usage",
+	http.StatusConflict:              "conflict",
+	http.StatusRequestEntityTooLarge: "usage",
+	http.StatusUnsupportedMediaType:  "usage",
+	http.StatusTooManyRequests:       "too-many",
+	http.StatusServiceUnavailable:    "ring",
+}
+
+// A statusError is an error that chooses the status of the answer.
+type statusError struct {
+	error
+	status int
+}
+
+func (e statusError) Unwrap() error { return e.error }
+
+// withStatus has err answered with an HTTP status that no sentinel error implies, such as 401.
+func withStatus(httpStatus int, err error) error { return statusError{err, httpStatus} }
+
+func statusOf(err error) int {
+	var chosen statusError
 	switch {
+	case errors.As(err, &chosen):
+		return chosen.status
 	case errors.Is(err, status.ErrNotFound), errors.Is(err, config.ErrNotFound):
-		code, httpStatus = "not-found", http.StatusNotFound
+		return http.StatusNotFound
 	case errors.Is(err, config.ErrUsage), errors.Is(err, status.ErrMalformed):
-		code, httpStatus = "usage", http.StatusBadRequest
+		return http.StatusBadRequest
 	case errors.Is(err, status.ErrConflict):
-		code, httpStatus = "conflict", http.StatusConflict
+		return http.StatusConflict
 	case errors.Is(err, status.ErrDenied):
-		code, httpStatus = "denied", http.StatusForbidden
+		return http.StatusForbidden
 	case errors.Is(err, ring.ErrNoQuorum), errors.Is(err, ring.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded):
-		code, httpStatus = "ring", http.StatusServiceUnavailable
+		return http.StatusServiceUnavailable
 	}
-	w.Header().Set("Content-Type", "application/json")
+	return http.StatusInternalServerError
+}
+
+// apiPrefix precedes the path of every route on the HTTP port.
+const apiPrefix = "/api"
+
+func underAPI(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, apiPrefix+"/") }
+
+func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
+	httpStatus := statusOf(err)
+	code, known := errorCodes[httpStatus]
+	if !known {
+		code = "failed"
+	}
+	if httpStatus == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Bearer realm="osteon"`)
+	}
+	mediaType, body := "application/json", any(adminError{Code: code, Error: err.Error()})
+	if underAPI(r) {
+		mediaType = problemMediaType
+		body = Problem{Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus, Detail: err.Error(), Code: code}
+	}
+	w.Header().Set("Content-Type", mediaType)
 	w.WriteHeader(httpStatus)
-	json.NewEncoder(w).Encode(adminError{Code: code, Error: err.Error()})
+	json.NewEncoder(w).Encode(body)
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/textfile"
@@ -21,12 +22,24 @@ type Route struct {
 	Method string
 	// Path is a pattern of http.ServeMux. A segment in braces is a parameter.
 	Path string
-	// Action is the permission that the caller needs.
+	// Action is the permission that the caller needs, or Anyone, or SignedIn.
 	Action access.Action
 	// Summary describes the operation in one sentence.
 	Summary string
 	Handler
 }
+
+// These values of Route.Action are no permissions, and the policy is not asked about them.
+const (
+	// Anyone marks a route that needs no credential, such as the sign-in. The HTTP port does not
+	// authenticate its callers, so the handler sees an anonymous principal.
+	Anyone access.Action = "anyone"
+	// SignedIn marks a route for every caller with a valid credential, such as the sign-out.
+	SignedIn access.Action = "signed-in"
+)
+
+// Guarded reports whether the policy decides who may call the route.
+func (r Route) Guarded() bool { return r.Action != Anyone && r.Action != SignedIn }
 
 // A Handler serves a route and describes its request and answer. The description is derived from
 // the signature of the function that does the work, so the two cannot differ.
@@ -38,6 +51,8 @@ type Handler struct {
 	Query []string
 	// OnPort is set when the HTTP port serves the route too, under /admin.
 	OnPort bool
+	// Paged is set when the answer is a list that takes the parameters page-size and page-token.
+	Paged bool
 
 	serve func(*response, call) error
 }
@@ -57,6 +72,8 @@ const (
 	FormatJSON  Format = "json"  // one JSON value
 	FormatLines Format = "lines" // one JSON value on each line
 	FormatBytes Format = "bytes" // a stream that the route's summary describes
+	// FormatRedirect is an answer with status 303 and no body.
+	FormatRedirect Format = "redirect"
 )
 
 // A call is one authorized request. It lives only as long as the request does.
@@ -67,7 +84,14 @@ type call struct {
 	path  func(name string) string
 	query url.Values
 	body  io.ReadCloser
+	// request gives the handlers of sign-in the headers, the cookies and the TLS state.
+	request *http.Request
+	// header is the header of the answer. It is sent with an error too.
+	header http.Header
 }
+
+// setCookie adds a cookie to the answer.
+func (c call) setCookie(cookie *http.Cookie) { c.header.Add("Set-Cookie", cookie.String()) }
 
 // uid returns the path parameter uid in its clean form.
 func (c call) uid() string { return typedUID(c.path("uid")) }
@@ -113,6 +137,19 @@ func download(f func(*response, call) error) Handler {
 	return Handler{Answer: Body{Format: FormatBytes}, serve: f}
 }
 
+// redirect makes a handler that sends a browser to the URL that f returns.
+func redirect(f func(call) (string, error)) Handler {
+	return Handler{Answer: Body{Format: FormatRedirect}, serve: func(w *response, c call) error {
+		to, err := f(c)
+		if err != nil {
+			return err
+		}
+		w.Header().Set("Location", to)
+		w.WriteHeader(http.StatusSeeOther)
+		return nil
+	}}
+}
+
 // linesTo is answerTo for answers that consist of lines of JSON, each an L.
 func linesTo[Q, L any](max int64, f func(lines[L], call, Q) error) Handler {
 	return Handler{
@@ -128,7 +165,7 @@ func linesTo[Q, L any](max int64, f func(lines[L], call, Q) error) Handler {
 }
 
 func (h Handler) withQuery(names ...string) Handler {
-	h.Query = names
+	h.Query = slices.Concat(names, h.Query)
 	return h
 }
 

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -169,26 +168,4 @@ func (s *Server) Port(web *dicomweb.Server) http.Handler {
 	return web.Guard(access.Admin, func(w http.ResponseWriter, r *http.Request, p catalog.Principal) {
 		http.StripPrefix("/admin", mux).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, p)))
 	})
-}
-
-// dispatch serves one route. It authorizes the caller before any of the body is read.
-func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		permit, err := s.guard.Begin(caller(r), route.Action)
-		if err != nil { // only a denial is recorded here: the services record their own calls
-			permit.End(r.Context(), err)
-			writeAdminError(w, err)
-			return
-		}
-		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body}
-		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
-		out := &response{ResponseWriter: w}
-		switch err := route.serve(out, c); {
-		case err == nil:
-		case out.started:
-			panic(http.ErrAbortHandler) // a part must not pass for the whole
-		default:
-			writeAdminError(w, err)
-		}
-	}
 }
