@@ -32,6 +32,7 @@ var rooms = map[string]int{
 	"node/listen":                  27,
 	"node/auth":                    26,
 	"node/member":                  25,
+	"node/role":                    25,
 	"node/gossip":                  24,
 	"node/typed":                   24,
 	"node/statefile":               23,

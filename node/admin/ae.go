@@ -13,6 +13,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/member"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -89,7 +90,7 @@ type AEAdd struct {
 }
 
 func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
-	if err := cleanViews(req.Views); err != nil {
+	if err := typed.CleanViews(req.Views); err != nil {
 		return ListedAE{}, fmt.Errorf("%w: views: %w", config.ErrUsage, err)
 	}
 	record, err := req.Record()

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
 	"osteon/node/member"
+	"osteon/node/typed"
 )
 
 // FindRequest asks what another archive has.
@@ -75,7 +76,7 @@ func (h *exchangeAPI) findAt(c call, req FindRequest, each func(RemoteStudy)) er
 		keys.SetStrings(dicom.PatientName)
 	}
 	for _, text := range req.Keys {
-		tag, values, err := parseKey(text)
+		tag, values, err := typed.Key(text)
 		if err != nil {
 			return fmt.Errorf("%w: %w", config.ErrUsage, err)
 		}

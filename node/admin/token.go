@@ -14,6 +14,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/member"
+	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
 
@@ -112,7 +113,7 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if req.Valid < 0 {
 		return t, fmt.Errorf("%w: validity %s is negative", config.ErrUsage, time.Duration(req.Valid))
 	}
-	if err := cleanViews([]config.AEView{{Keys: req.View}}); err != nil {
+	if err := typed.CleanViews([]config.AEView{{Keys: req.View}}); err != nil {
 		return t, fmt.Errorf("%w: view: %w", config.ErrUsage, err)
 	}
 	keys, err := config.ParseViewKeys(req.View)

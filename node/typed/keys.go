@@ -1,4 +1,4 @@
-package admin
+package typed
 
 import (
 	"errors"
@@ -14,9 +14,9 @@ import (
 // timeRange matches a DICOM time or range of times.
 var timeRange = regexp.MustCompile(`^(([01]\d|2[0-3])([0-5]\d([0-6]\d(\.\d{1,6})?)?)?)?(-(([01]\d|2[0-3])([0-5]\d([0-6]\d(\.\d{1,6})?)?)?)?)?$`)
 
-// parseKey reads a typed KEYWORD=VALUE into a matching key of a C-FIND. Backslashes separate several
+// Key reads a typed KEYWORD=VALUE into a matching key of a C-FIND. Backslashes separate several
 // values. A key without a value has none.
-func parseKey(text string) (tag dicom.Tag, values []string, err error) {
+func Key(text string) (tag dicom.Tag, values []string, err error) {
 	keyword, value, _ := strings.Cut(text, "=")
 	keyword = parse.Trim(keyword)
 	tag, known := dicom.LookupKeyword(keyword)
@@ -55,16 +55,16 @@ func parseKeyValue(tag dicom.Tag, v string) (values []string, err error) {
 	return []string{v}, err
 }
 
-// cleanViews rewrites the keys of new views in the form in which they are matched. A view grants
+// CleanViews rewrites the keys of new views in the form in which they are matched. A view grants
 // access, so a date must be typed in DICOM's own form, which has one reading.
-func cleanViews(views []config.AEView) error {
+func CleanViews(views []config.AEView) error {
 	for _, view := range views {
 		for i, text := range view.Keys {
 			_, typed, _ := strings.Cut(text, "=")
 			if _, err := config.ParseViewKeys([]string{parse.Trim(text)}); err != nil {
 				continue // AE.record reports this fault with all others
 			}
-			tag, values, err := parseKey(text)
+			tag, values, err := Key(text)
 			if err != nil {
 				return err
 			}
