@@ -96,13 +96,14 @@ var rooms = map[string]int{
 	"erasure/plant":  0,
 
 	"node/auth/authtest":        0,
+	"node/idp/idptest":          0,
 	"dicomsvc/dicomtest":        2,
 	"dicomsvc/dicomtest/corpus": 0,
 }
 
 // forTests reports whether a package exists for tests alone. Any test may import it.
 func forTests(pkg string) bool {
-	return pkg == "node/nodetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
+	return pkg == "node/nodetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.
