@@ -31,6 +31,7 @@ var rooms = map[string]int{
 	"node/keys":                    27,
 	"node/listen":                  27,
 	"node/auth":                    26,
+	"node/people":                  26,
 	"node/member":                  25,
 	"node/role":                    25,
 	"node/gossip":                  24,
