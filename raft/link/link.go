@@ -102,6 +102,7 @@ const (
 	KindReadIndex     Kind = 11
 	KindShardSum      Kind = 12
 	KindSpare         Kind = 13 // the link's own: see SpareLines
+	KindAudit         Kind = 14
 )
 
 // Class says which connection to a peer carries a stream. Streams of different classes do not wait for each other.

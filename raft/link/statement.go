@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -46,11 +47,36 @@ func (l *Link) Check(label string, s Statement, at time.Time) (Peer, error) {
 	if err != nil {
 		return Peer{}, err
 	}
-	sum := statementSum(label, s.Body)
-	if key, ok := cert.PublicKey.(*ecdsa.PublicKey); !ok || !ecdsa.VerifyASN1(key, sum[:], s.Signature) {
-		return Peer{}, fmt.Errorf("%w: the signature does not fit the statement", ErrIdentity)
+	if err := s.checkSignature(label, cert); err != nil {
+		return Peer{}, err
 	}
 	return peer, nil
+}
+
+// Signer returns the node that made the statement under this label, with a certificate from one of
+// the CAs. It ignores expiry, because a stored statement outlives the certificate. Errors wrap
+// ErrIdentity.
+func (s Statement) Signer(label string, cas []*x509.Certificate) (Peer, error) {
+	cert, err := x509.ParseCertificate(s.Certificate)
+	if err != nil {
+		return Peer{}, fmt.Errorf("%w: certificate of a statement: %v", ErrIdentity, err)
+	}
+	if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil }) {
+		return Peer{}, fmt.Errorf("%w: no trusted CA signed the certificate of the statement", ErrIdentity)
+	}
+	if err := s.checkSignature(label, cert); err != nil {
+		return Peer{}, err
+	}
+	_, peer, err := certNames(cert)
+	return peer, err
+}
+
+func (s Statement) checkSignature(label string, cert *x509.Certificate) error {
+	sum := statementSum(label, s.Body)
+	if key, ok := cert.PublicKey.(*ecdsa.PublicKey); !ok || !ecdsa.VerifyASN1(key, sum[:], s.Signature) {
+		return fmt.Errorf("%w: the signature does not fit the statement", ErrIdentity)
+	}
+	return nil
 }
 
 func statementSum(label string, body []byte) [32]byte {
