@@ -81,6 +81,8 @@ type Config struct {
 	Policy access.Policy
 	// Recorder keeps the audit records. If it is nil, each record is a line in the log Audit.
 	Recorder access.Recorder
+	// Trail is the audit log. It may be nil.
+	Trail access.Trail
 	// Directory tells what is recorded of AEs.
 	Directory access.Directory
 	// Catalogued makes Put wait until the catalog applied the instance here (ack: catalogued).
@@ -171,7 +173,7 @@ func Open(cfg Config) (*Archive, error) {
 	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
 	a.guard = access.New(access.Config{
-		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Recorder: cfg.Recorder, Now: cfg.Now,
+		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Recorder: cfg.Recorder, Trail: cfg.Trail, Now: cfg.Now,
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,

@@ -11,7 +11,8 @@
 //
 // An operation whose success needs no record calls [Guard.Authorize], which records denials only.
 // A [Policy] makes the decisions, a [Directory] knows the registered AEs and tokens, and a
-// [Recorder] keeps the records.
+// [Recorder] gets one record of each call. A [Trail] is the audit log. A front end names its
+// operation with [WithRequest], and a service names patients with [Call.Show] and [Call.Read].
 //
 // A Guard has no mutable state and takes no lock. A Call belongs to one goroutine.
 package access

@@ -19,6 +19,7 @@ type Config struct {
 	Policy    Policy
 	Directory Directory
 	Recorder  Recorder
+	Trail     Trail // nil: there is no audit log
 	Now       func() time.Time
 }
 
@@ -32,16 +33,18 @@ func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
 type Call struct {
 	Record
 	guard *Guard
+	shown disclosure
 }
 
-// Begin starts a call. The error wraps status.ErrDenied if p may not act. The caller must end the
-// call in either case. Call.Who is p, with this node filled in if p names none.
+// Begin starts a call. The error wraps status.ErrDenied if p may not act, and
+// status.ErrResources while the Trail refuses calls. The caller must end the call in either case.
+// Call.Who is p, with this node filled in if p names none.
 func (g *Guard) Begin(p catalog.Principal, act Action) (Call, error) {
 	c := g.call(p, act)
 	if !g.Permits(c.Who, act) {
 		return c, fmt.Errorf("%s: %w", act, status.ErrDenied)
 	}
-	return c, nil
+	return c, g.recordable(act)
 }
 
 // Refuse records a call that failed with err before the policy was asked.
@@ -69,17 +72,13 @@ func (g *Guard) call(p catalog.Principal, act Action) Call {
 // End records the call. err is the result of the operation.
 func (c *Call) End(ctx context.Context, err error) {
 	r := c.Record
-	r.Denied = errors.Is(err, status.ErrDenied)
-	switch {
-	case r.Denied:
-		r.Outcome = "denied"
-	case err != nil:
-		r.Outcome = "refused: " + status.Kind(err)
-	case r.Outcome == "":
-		r.Outcome = "success"
+	r.Denied, r.Failed = errors.Is(err, status.ErrDenied), err != nil
+	if err != nil || r.Outcome == "" {
+		r.Outcome = outcomeOf(err)
 	}
 	r.Took = c.guard.cfg.Now().Sub(r.Began)
 	c.guard.cfg.Recorder.Record(ctx, r)
+	c.auditEnd(ctx, r)
 }
 
 // Authorize returns nil if p may act. A denial wraps status.ErrDenied and is recorded, so a front

@@ -27,7 +27,11 @@ type Record struct {
 	Subjects  []Subject          // the studies and patients, if the call touched several
 	Emergency string             // the reason, if the caller had emergency access
 
+	// Continues is set if the Trail has an earlier record of the same request.
+	Continues bool
+
 	// End sets these fields.
+	Failed bool
 	Denied bool
 	Took   time.Duration
 }
@@ -71,7 +75,7 @@ func (l LogRecorder) Record(ctx context.Context, r Record) {
 	}
 	attrs := []slog.Attr{
 		slog.String("action", string(r.Action)), slog.String("outcome", r.Outcome),
-		slog.String("kind", kindWord(r.Who.Kind)), slog.String("name", r.Who.Name), slog.String("node", r.Who.Node.String()),
+		slog.String("kind", KindWord(r.Who.Kind)), slog.String("name", r.Who.Name), slog.String("node", r.Who.Node.String()),
 		slog.Int("instances", r.Instances), slog.Int64("bytes", r.Bytes),
 		slog.Int64("ms", r.Took.Milliseconds()),
 	}
@@ -85,7 +89,8 @@ func (l LogRecorder) Record(ctx context.Context, r Record) {
 	l.Log.LogAttrs(ctx, level, "access", attrs...)
 }
 
-func kindWord(k catalog.PrincipalKind) string {
+// KindWord returns the word that records use for a kind of principal.
+func KindWord(k catalog.PrincipalKind) string {
 	switch k {
 	case catalog.PrincipalSystem:
 		return "system"

@@ -1,0 +1,196 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A Trail is the audit log. It gets more than a Recorder does: each study of a read before its
+// first byte leaves, the patients of a search, and the events of Guard.Audit.
+type Trail interface {
+	Recorder
+	// Refusal returns an error while calls must be refused, because they could not be recorded.
+	Refusal() error
+}
+
+// SubjectsMax is the most subjects that a Call collects before it passes them to the Trail.
+const SubjectsMax = 1000
+
+// A Request is what a front end knows about the calls that it makes for one request. Its fields
+// fill in those that a call leaves empty. The front end sets them before the first call.
+type Request struct {
+	Operation, Object, Study string
+
+	recorded, changed, failed atomic.Bool
+}
+
+type requestKey struct{}
+
+// WithRequest returns a context whose calls belong to r. They count as one request.
+func WithRequest(ctx context.Context, r *Request) context.Context {
+	return context.WithValue(ctx, requestKey{}, r)
+}
+
+// Recorded reports whether the Trail got any record of the request.
+func (r *Request) Recorded() bool { return r.recorded.Load() }
+
+// Changed reports whether the Trail got a record of an action that does more than read.
+func (r *Request) Changed() bool { return r.changed.Load() }
+
+// Failed reports whether the Trail got a record of a failure.
+func (r *Request) Failed() bool { return r.failed.Load() }
+
+type relistKey struct{}
+
+// Relisting returns a context for looking up instances again that the same request has listed.
+// The Trail has those instances already, so it gets only failures.
+func Relisting(ctx context.Context) context.Context {
+	return context.WithValue(ctx, relistKey{}, true)
+}
+
+// Reads reports whether the action never changes anything.
+func (a Action) Reads() bool {
+	return a == Query || a == Retrieve || a == Worklist || a == Observe
+}
+
+// Audit is Note for events that only the Trail gets, such as a bad token.
+func (g *Guard) Audit(ctx context.Context, r Record, err error) {
+	if r.Began.IsZero() {
+		r.Began = g.cfg.Now()
+	}
+	r.Denied, r.Failed = errors.Is(err, status.ErrDenied), err != nil
+	if r.Outcome == "" {
+		r.Outcome = outcomeOf(err)
+	}
+	g.audit(ctx, r)
+}
+
+func outcomeOf(err error) string {
+	switch {
+	case errors.Is(err, status.ErrDenied):
+		return "denied"
+	case err != nil:
+		return "refused: " + status.Kind(err)
+	}
+	return "success"
+}
+
+func (g *Guard) audit(ctx context.Context, r Record) {
+	if g.cfg.Trail == nil {
+		return
+	}
+	if req, ok := ctx.Value(requestKey{}).(*Request); ok {
+		if r.Operation == "" {
+			r.Operation = req.Operation
+		}
+		if r.Object == "" {
+			r.Object = req.Object
+		}
+		if r.Study == "" && len(r.Subjects) == 0 {
+			r.Study = req.Study
+		}
+		r.Continues = req.recorded.Swap(true) || r.Continues
+		if !r.Action.Reads() {
+			req.changed.Store(true)
+		}
+		if r.Failed {
+			req.failed.Store(true)
+		}
+	}
+	g.cfg.Trail.Record(ctx, r)
+}
+
+// recordable returns an error if the action must wait until the Trail works again. An admin can
+// always look at the ring, repair it and read the audit log.
+func (g *Guard) recordable(act Action) error {
+	if g.cfg.Trail == nil || act == Observe || act == Operate || act == Audit {
+		return nil
+	}
+	if g.cfg.Trail.Refusal() != nil {
+		return fmt.Errorf("%w: this node cannot write audit records and audit.on_failure is refuse; use another node, and run osteon doctor at this one",
+			status.ErrResources)
+	}
+	return nil
+}
+
+// disclosure is the part of a Call that tracks what the caller has seen.
+type disclosure struct {
+	seen map[Subject]bool // of Record.Subjects
+	// study is the study that is being read. The Trail has not yet got instances and bytes of it.
+	study     string
+	instances int
+	bytes     int64
+	partly    bool // the Trail has a record of this call
+}
+
+// Show notes that the caller is about to see data of a study or a patient.
+func (c *Call) Show(ctx context.Context, study string, patient catalog.PatientKey) {
+	s := Subject{Study: study, Patient: patient}
+	if c.guard.cfg.Trail == nil || s == (Subject{}) || c.shown.seen[s] {
+		return
+	}
+	if len(c.Subjects) == SubjectsMax {
+		c.auditPart(ctx, "", c.Subjects, 0, 0)
+		c.Subjects = nil
+		clear(c.shown.seen)
+	}
+	if c.shown.seen == nil {
+		c.shown.seen = map[Subject]bool{}
+	}
+	c.shown.seen[s] = true
+	c.Subjects = append(c.Subjects, s)
+}
+
+// Read counts an instance that the caller is about to get. The Trail gets the first instance of
+// each study at once, so a read is on record even if it never ends.
+func (c *Call) Read(ctx context.Context, study string, size int64) {
+	c.Instances++
+	c.Bytes += size
+	if study == c.shown.study {
+		c.shown.instances++
+		c.shown.bytes += size
+		return
+	}
+	c.endStudy(ctx)
+	c.shown.study = study
+	c.auditPart(ctx, study, nil, 1, size)
+}
+
+func (c *Call) endStudy(ctx context.Context) {
+	if c.shown.instances > 0 {
+		c.auditPart(ctx, c.shown.study, nil, c.shown.instances, c.shown.bytes)
+		c.shown.instances, c.shown.bytes = 0, 0
+	}
+}
+
+func (c *Call) auditPart(ctx context.Context, study string, subjects []Subject, instances int, bytes int64) {
+	r := c.Record
+	r.Study, r.Subjects, r.Instances, r.Bytes = study, subjects, instances, bytes
+	r.Outcome, r.Continues = "success", c.shown.partly
+	c.shown.partly = true
+	if ctx.Value(relistKey{}) == nil {
+		c.guard.audit(ctx, r)
+	}
+}
+
+// auditEnd passes the Trail what it does not have yet of the ended call r.
+func (c *Call) auditEnd(ctx context.Context, r Record) {
+	r.Continues = c.shown.partly
+	switch {
+	case c.shown.study != "":
+		if c.endStudy(ctx); !r.Failed {
+			return
+		}
+		r.Study, r.Instances, r.Bytes = c.shown.study, 0, 0
+	case r.Action == Retrieve && !r.Failed && r.Instances == 0:
+		r.Outcome, r.Failed = "nothing found", true
+	case r.Action == Query && !r.Failed && r.Instances == 0:
+		r.Outcome = "nothing found"
+	}
+	c.guard.audit(ctx, r)
+}
