@@ -10,12 +10,12 @@
 //
 // # Keys
 //
-// The root key stays outside the data: in a file now, behind the RootKey seam later kinds. It wraps
+// The root key stays outside the data: in a file, which a Lock may encrypt. It wraps
 // the key bundle: the ring's key-encrypting keys (KEKs), each with the number of its epoch, and the
 // key of the ring-wide keyed hash. KEKs wrap everything else: a study's key, a file's key. A KEK is
 // random, never derived, and lies nowhere but in each node's keys file, so that destroying an epoch
 // makes what it wrapped unreadable for ever. A key file that lies beside the data protects no stolen
-// disk.
+// disk, unless it has a Lock.
 //
 // # Formats, little-endian
 //
@@ -23,6 +23,8 @@
 //	bundle           "OSTVBNDL" | version u16 | count u16 | ring [16] | MAC key [32]
 //	                 | count x (epoch u32 | KEK [32]), epochs rising | CRC32C u32
 //	root key file    "OSTVROOT" | version u16 | 0 u16 | key [32] | CRC32C u32
+//	locked root key  "OSTVLOCK" | version u16 | length of label u16 | salt [16] | ciphertext [32]
+//	                 | tag [16] | label | CRC32C u32
 //	sealed by root   "OVR1" | check of the root key [8] | salt [16] | ciphertext | tag [16]
 //	wrapped key      "OVK1" | epoch u32 | salt [16] | ciphertext [32] | tag [16]
 //	encrypted file   header of 4096 bytes, then the body

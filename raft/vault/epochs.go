@@ -134,33 +134,15 @@ func (v *Vault) Forget(before uint32) error {
 	keys.epochs = slices.DeleteFunc(slices.Clone(keys.epochs), func(e epoch) bool { return e.number < before && !plant.Is(plant.OldKeysKept) })
 	root, _ := v.cfg.Root.(*rootKeyFile)
 	if len(keys.epochs) < len(v.keys.Load().epochs) {
-		next := v.cfg.Root
+		var err error
 		if root != nil {
-			if err := v.place(root); err != nil {
-				return err
-			}
-			if err := root.there(v.cfg.FS); err != nil {
-				return err
-			}
-			if _, err := v.cfg.FS.Stat(root.path + nextSuffix); err == nil { // of an attempt that failed: it may be the one that opens the keys file
-				if err := v.write(root, *v.keys.Load()); err != nil {
-					return err
-				}
-			}
-			if err := root.replaceable(v.cfg.FS); err != nil {
-				return fmt.Errorf("the root key at %s cannot be replaced, so old keys cannot be destroyed: %w", root.path, err)
-			}
-			var err error
-			if root, err = root.draw(v.cfg.FS, &v.random); err != nil {
-				return fmt.Errorf("renew the root key: %w", err)
-			}
-			next = root
+			root, err = v.renewRoot(root, root.lock, keys)
+		} else {
+			err = v.write(v.cfg.Root, keys)
 		}
-		if err := v.write(next, keys); err != nil {
+		if err != nil {
 			return err
 		}
-		v.cfg.Root = next
-		v.beside.Store(root != nil)
 		v.keys.Store(&keys)
 	}
 	if root == nil {
@@ -216,11 +198,11 @@ func (v *Vault) write(root RootKey, keys keyring) error {
 const nextSuffix = ".next"
 
 // draw makes a new root key beside the present one, durably.
-func (k *rootKeyFile) draw(fs vfs.FS, rand *randomness) (*rootKeyFile, error) {
+func (k *rootKeyFile) draw(fs vfs.FS, rand *randomness, lock *Lock) (*rootKeyFile, error) {
 	if err := fs.Remove(k.path + nextSuffix); err != nil && !oserror.IsNotExist(err) {
 		return nil, err
 	}
-	next := &rootKeyFile{path: k.path, beside: true}
+	next := &rootKeyFile{path: k.path, lock: lock, beside: true}
 	if err := rand.read(next.key[:]); err != nil {
 		return nil, err
 	}
@@ -230,7 +212,7 @@ func (k *rootKeyFile) draw(fs vfs.FS, rand *randomness) (*rootKeyFile, error) {
 // there returns nil when the file of the root key in force can be read under its name. It may be on a medium that is plugged in only when the node
 // starts: a new key written to where that medium was would be lost, and with it everything.
 func (k *rootKeyFile) there(fs vfs.FS) error {
-	found, err := readRootKeyFile(fs, k.path)
+	found, err := readRootKeyFile(fs, k.path, k.lock.unlock)
 	if err == nil && found.key != k.key {
 		err = ErrWrongRoot
 	}
@@ -255,7 +237,7 @@ func (k *rootKeyFile) replaceable(fs vfs.FS) error {
 
 // place wipes the old root key's file and gives its name to this one, unless an attempt before did.
 func (k *rootKeyFile) place(fs vfs.FS) error {
-	next, err := readRootKeyFile(fs, k.path+nextSuffix)
+	next, err := readRootKeyFile(fs, k.path+nextSuffix, k.lock.unlock)
 	if err != nil || next.key != k.key {
 		if err := k.there(fs); err != nil {
 			return err

@@ -3,6 +3,7 @@ package vault
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 
@@ -32,11 +33,15 @@ const (
 type rootKeyFile struct {
 	path   string
 	key    Key
+	lock   *Lock        // nil: the file holds the key in plaintext
 	beside bool         // its file is still called path+nextSuffix
 	next   *rootKeyFile // found beside it: a renewal was interrupted
 }
 
 func (k *rootKeyFile) encode() []byte {
+	if k.lock != nil {
+		return k.lock.encode(k.key)
+	}
 	file := append([]byte(rootMagic), formatVersion, 0, 0, 0)
 	return appendChecksum(append(file, k.key[:]...))
 }
@@ -44,7 +49,15 @@ func (k *rootKeyFile) encode() []byte {
 // CreateRootKeyFile draws a root key and writes it to a new file that only its owner may read, in a
 // directory that exists. The file is durable when it returns. It fails with ErrExists.
 func CreateRootKeyFile(fs vfs.FS, path string, rand io.Reader) (RootKey, error) {
-	k := &rootKeyFile{path: path}
+	return CreateLockedRootKeyFile(fs, path, rand, nil)
+}
+
+// CreateLockedRootKeyFile is CreateRootKeyFile for a file that lock encrypts, unless lock is nil.
+func CreateLockedRootKeyFile(fs vfs.FS, path string, rand io.Reader, lock *Lock) (RootKey, error) {
+	if err := lock.validate(); err != nil {
+		return nil, fmt.Errorf("create root key %s: %w", path, err)
+	}
+	k := &rootKeyFile{path: path, lock: lock}
 	if _, err := io.ReadFull(rand, k.key[:]); err != nil {
 		return nil, fmt.Errorf("create root key %s: %w", path, err)
 	}
@@ -56,45 +69,40 @@ func CreateRootKeyFile(fs vfs.FS, path string, rand io.Reader) (RootKey, error) 
 
 // OpenRootKeyFile reads a root key. It fails with ErrNotFound, ErrTampered or ErrVersion.
 func OpenRootKeyFile(fs vfs.FS, path string) (RootKey, error) {
-	k, err := readRootKeyFile(fs, path)
-	if next, nerr := readRootKeyFile(fs, path+nextSuffix); nerr == nil {
-		next.path, next.beside = path, true
-		if err != nil { // the old one was wiped already
-			k, err = &rootKeyFile{path: path, key: next.key}, nil
-		}
-		k.next = next
-	}
-	if err != nil {
-		return nil, err
-	}
-	return k, nil
+	return OpenLockedRootKeyFile(fs, path, (*Lock)(nil).unlock)
 }
 
-func readRootKeyFile(fs vfs.FS, path string) (*rootKeyFile, error) {
-	file, err := readFile(fs, path, rootFileBytes)
+func readRootKeyFile(fs vfs.FS, path string, unlock Unlocker) (*rootKeyFile, error) {
+	file, err := readFile(fs, path, lockedFileBytesMax)
 	if oserror.IsNotExist(err) {
 		return nil, fmt.Errorf("open root key %s: %w", path, ErrNotFound)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open root key %s: %w", path, err)
 	}
-	body, err := checked(file, rootMagic, rootFileBytes-checksumBytes)
+	key, lock, err := decodeRoot(file, unlock)
 	if err != nil {
 		return nil, fmt.Errorf("open root key %s: %w", path, err)
 	}
-	return &rootKeyFile{path: path, key: Key(body[12:])}, nil
+	return &rootKeyFile{path: path, key: key, lock: lock}, nil
 }
 
 // OpenedBy reports whether a copy of a root key's file opens the keys file as it is now. Errors: ErrTampered and ErrVersion for what is no such copy.
 func (v *Vault) OpenedBy(copied []byte) (bool, error) {
-	body, err := checked(copied, rootMagic, rootFileBytes-checksumBytes)
-	if err != nil {
-		return false, fmt.Errorf("root key: %w", err)
-	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	root, ok := v.cfg.Root.(*rootKeyFile)
-	return ok && root.key == Key(body[12:]), nil
+	if !ok {
+		root = &rootKeyFile{}
+	}
+	key, _, err := decodeRoot(copied, root.lock.unlock)
+	if errors.Is(err, ErrWrongRoot) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("root key: %w", err)
+	}
+	return ok && root.key == key, nil
 }
 
 // Describe returns the path and a check value of the key.
