@@ -42,6 +42,8 @@ func CheckFiles(c *config.Config) error {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
+	pair("audit.syslog.cert", c.Audit.Syslog.Cert, "audit.syslog.key", c.Audit.Syslog.Key)
+	check("audit.syslog.ca", c.Audit.Syslog.CA, readable)
 	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, auth.CheckJWTKeys)
 	check("dimse.users.kerberos_keytab", c.DIMSE.Users.KerberosKeytab, auth.CheckKeytab)
 	check("dimse.users.saml_certs", c.DIMSE.Users.SAMLCerts, auth.CheckSAMLCerts)

@@ -120,6 +120,10 @@ settings:
   copy.lock: Use S3 object lock, so that nobody can delete an object for the time of `keep`.
   copy.rate: The most bytes that this node copies per second. Copying drops to a sixteenth of this while clients store or read.
   audit.on_failure: "What the node does while it cannot write audit records. `continue` serves all requests and raises the alarm. `refuse` also refuses requests for patient data."
+  audit.syslog.to: "`host:port` of an IHE ATNA audit repository that takes syslog over TLS. The usual port is 6514."
+  audit.syslog.ca: PEM file of the CAs that vouch for the repository. Without it, the system's CAs count.
+  audit.syslog.cert: PEM file of the certificate that this node shows to the repository.
+  audit.syslog.key: PEM file of that certificate's key.
   aes[].title: The AE title.
   aes[].address: The `host:port` at which the AE listens. Without one, the AE can call but cannot be a C-MOVE destination.
   aes[].addresses: Further addresses, tried in order if `address` does not answer.
@@ -162,6 +166,10 @@ defaults:
   codec.timeout: "`60s`"
   copy.endpoint: Amazon S3
   copy.region: asked of the service
+  audit.syslog.to: "`host:port` of an IHE ATNA audit repository that takes syslog over TLS. The usual port is 6514."
+  audit.syslog.ca: PEM file of the CAs that vouch for the repository. Without it, the system's CAs count.
+  audit.syslog.cert: PEM file of the certificate that this node shows to the repository.
+  audit.syslog.key: PEM file of that certificate's key.
   aes[].title: required
   aes[].from: any
   aes[].services: all
