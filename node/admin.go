@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 
+	"osteon/dicomsvc/access"
 	"osteon/node/admin"
 	"osteon/node/listen"
 	"osteon/raft/catalog"
@@ -22,7 +23,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
 	})
 	socket := http.NewServeMux()
-	n.api.Mount(socket, func(*http.Request) catalog.Principal { return n.socketCaller() })
+	n.api.Mount(socket, func(r *http.Request) catalog.Principal { return socketUser(r, n.socketCaller()) })
 	n.health.Routes(socket)
 	debugRoutes(socket)
 	routes := listen.Routes{Socket: socket, Monitor: n.health.Routes}
@@ -34,6 +35,19 @@ func (n *Node) openAdmin() listen.Routes {
 
 // socketCaller is the principal of the admin socket, and of the released methods that take none.
 func (n *Node) socketCaller() catalog.Principal { return admin.SocketCaller(n.member.Self().Node) }
+
+// socketUser gives caller the name of the operating-system user who sent r to the admin socket, if
+// the system tells. The prefix keeps that user from passing for a user of the ring.
+func socketUser(r *http.Request, caller catalog.Principal) catalog.Principal {
+	caller.Door = access.DoorSocket
+	if peer, known := listen.PeerOf(r.Context()); known {
+		caller.Name = "unix:" + peer.User
+		if peer.Login != "" {
+			caller.User = "unix:" + peer.Login
+		}
+	}
+	return caller
+}
 
 // debugRoutes belong on the admin socket only.
 func debugRoutes(mux *http.ServeMux) {

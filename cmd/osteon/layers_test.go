@@ -20,6 +20,7 @@ var rooms = map[string]int{
 	"cmd/released":                 34,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/term":              0,
+	"node/openapi":                 0,
 	"dicomsvc/phantom/phantomtest": 5,
 	"bench":                        32,
 	"node/nodetest":                32,

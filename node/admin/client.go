@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,7 +24,7 @@ var (
 	ErrOlderNode = errors.New("the node runs an older release that cannot do this; upgrade and restart the node")
 )
 
-// A Client calls the admin socket of one node. It is safe for concurrent use.
+// A Client calls one node, on its admin socket or its HTTP port. It is safe for concurrent use.
 type Client struct {
 	ringClient
 	studyClient
@@ -32,12 +33,15 @@ type Client struct {
 	aeClient
 }
 
-// A conn sends requests to one admin socket.
-type conn struct{ http *http.Client }
+// A conn sends requests to one node.
+type conn struct {
+	http *http.Client
+	base string // precedes the path of each route
+}
 
 // Dial returns a client of the node that serves dir. Nothing is connected yet.
 func Dial(dir string) *Client {
-	c := conn{http: &http.Client{Transport: &http.Transport{
+	c := conn{base: "http://node", http: &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, // nobody closes a Client: a connection left idle would hold a descriptor here and at the node
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, "unix", listen.AdminSocket(dir))
@@ -50,6 +54,10 @@ func Dial(dir string) *Client {
 			return conn, nil
 		},
 	}}}
+	return newClient(c)
+}
+
+func newClient(c conn) *Client {
 	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}}
 }
 
@@ -79,9 +87,13 @@ func (a conn) open(ctx context.Context, method, path string, body any) (*http.Re
 
 // send is open for a body that is no JSON.
 func (a conn) send(ctx context.Context, method, path string, payload io.Reader) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, method, "http://node"+path, payload)
+	request, err := http.NewRequestWithContext(ctx, method, a.base+path, payload)
 	if err != nil {
 		return nil, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if _, isJSON := payload.(*bytes.Reader); payload != nil && !isJSON {
+		request.Header.Set("Content-Type", bytesMediaType)
 	}
 	response, err := a.http.Do(request)
 	if failed := new(url.Error); errors.As(err, &failed) && errors.Is(err, config.ErrRing) {
@@ -94,8 +106,12 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 		return response, nil
 	}
 	defer response.Body.Close()
-	var failure adminError
-	if err := json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&failure); err != nil {
+	var failure struct {
+		adminError
+		Detail string `json:"detail"` // of a Problem
+	}
+	err = json.NewDecoder(io.LimitReader(response.Body, 64<<10)).Decode(&failure)
+	if failure.Error = cmp.Or(failure.Error, failure.Detail); err != nil || failure.Error == "" || failure.Code == noRouteCode {
 		if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
 			return nil, fmt.Errorf("the node answered %s: %w", response.Status, ErrOlderNode)
 		}
@@ -111,6 +127,8 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 		return nil, again(config.ErrUsage)
 	case "ring":
 		return nil, again(config.ErrRing)
+	case "unauthenticated":
+		return nil, again(ErrNotSignedIn)
 	default:
 		return nil, errors.New(failure.Error)
 	}

@@ -38,13 +38,17 @@ var errorCodes = map[int]string{
 	http.StatusUnauthorized:          "unauthenticated",
 	http.StatusForbidden:             "denied",
 	http.StatusNotFound:              "not-found",
-	http.StatusMethodNotAllowed:      "usage",
 	http.StatusConflict:              "conflict",
 	http.StatusRequestEntityTooLarge: "usage",
 	http.StatusUnsupportedMediaType:  "usage",
 	http.StatusTooManyRequests:       "too-many",
 	http.StatusServiceUnavailable:    "ring",
 }
+
+// errNoRoute answers a method and path under /api that the table lacks. Its code is noRouteCode.
+var errNoRoute = errors.New("this node has no route with that method and path; " + openAPIPath + " lists its routes")
+
+const noRouteCode = "no-route"
 
 // A statusError is an error that chooses the status of the answer.
 type statusError struct {
@@ -84,7 +88,10 @@ func underAPI(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, apiPr
 func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	httpStatus := statusOf(err)
 	code, known := errorCodes[httpStatus]
-	if !known {
+	switch {
+	case errors.Is(err, errNoRoute):
+		code = noRouteCode
+	case !known:
 		code = "failed"
 	}
 	if httpStatus == http.StatusUnauthorized {

@@ -42,9 +42,6 @@ const filterBytesMax = 8 << 10
 // weakestMax bounds the studies that one report names.
 const weakestMax = 1000
 
-// studiesPage is how many studies one answer lists.
-const studiesPage = 1000
-
 const removalBytesMax = 1 << 20
 
 // requestBytesMax bounds a request: the UIDs of catalog.MaxErasedStudies.

@@ -142,8 +142,22 @@ func (h *studyAPI) findPatients(c call, f PatientFilter) (PatientList, error) {
 	return list, err
 }
 
-// search returns up to f.Limit matches of q that f and keep accept, and whether there are more.
+// search returns up to f.Limit matches of q that f and keep accept, and whether there are more. The
+// parameter page-size replaces f.Limit. A page token is the number of a name pattern and the number
+// of that pattern's matches to pass over.
 func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*catalog.Match) bool) (matches []*catalog.Match, more bool, err error) {
+	p, err := c.page()
+	if err != nil {
+		return nil, false, err
+	}
+	if c.query.Has(pageSizeParameter) {
+		f.Limit = p.size
+	}
+	patternText, offsetText, _ := strings.Cut(p.token, "-")
+	pattern, patternErr := position(patternText)
+	if q.Offset, err = position(offsetText); err != nil || patternErr != nil {
+		return nil, false, errPageToken
+	}
 	if f.Limit < 1 || f.Limit > studiesMax {
 		return nil, false, fmt.Errorf("%w: limit %d: want 1 to %d", config.ErrUsage, f.Limit, studiesMax)
 	}
@@ -154,7 +168,11 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 	id, issuer = parse.Trim(id), parse.Trim(issuer)
 	q.Extended.Names = catalog.NamesByPrefix
 	keys := append(q.Keys, catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
-	for _, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
+	for i, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
+		if p.token != "" && i != pattern {
+			continue
+		}
+		passed := q.Offset
 		q.Keys = append(keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{name}})
 		for m, err := range h.query.Search(c.ctx, c.by, &q) {
 			switch {
@@ -162,10 +180,12 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 				return nil, false, err
 			case hasIssuer && m.PatientKey.Issuer != issuer, !keep(m):
 			case len(matches) == f.Limit:
+				c.linkNext(fmt.Sprintf("%d-%d", i, passed))
 				return matches, true, nil
 			default:
 				matches = append(matches, m)
 			}
+			passed++
 		}
 		if len(matches) > 0 {
 			break

@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -53,7 +55,7 @@ func (c call) linkNext(token string) {
 // paged makes a handler that answers with one page of a list, as a JSON array. f returns the token
 // of the next page, or "" with the last one.
 func paged[T any](f func(call, page) (items []T, next string, err error)) Handler {
-	h := answer(func(c call) ([]T, error) {
+	return whole(func(c call) ([]T, error) {
 		p, err := c.page()
 		if err != nil {
 			return nil, err
@@ -67,9 +69,54 @@ func paged[T any](f func(call, page) (items []T, next string, err error)) Handle
 			items = []T{}
 		}
 		return items, nil
-	}).withQuery(pageSizeParameter, pageTokenParameter)
+	}).withPages()
+}
+
+func (h Handler) withPages() Handler {
 	h.Paged = true
-	return h
+	return h.withQuery(pageSizeParameter, pageTokenParameter)
+}
+
+var errPageToken = fmt.Errorf("%w: %s is not valid; take it from the Link header of the page before", config.ErrUsage, pageTokenParameter)
+
+// position reads a token that is a position in a list.
+func position(token string) (int, error) {
+	n, err := strconv.ParseUint(cmp.Or(token, "0"), 10, 31)
+	if err != nil {
+		return 0, errPageToken
+	}
+	return int(n), nil
+}
+
+// inPages cuts the slice that f returns to the page that the caller asks for. A caller who asks for
+// no page gets the whole slice.
+func inPages[A any](f func(call) (A, error)) func(call) (A, error) {
+	return func(c call) (list A, err error) {
+		if !c.query.Has(pageSizeParameter) && !c.query.Has(pageTokenParameter) {
+			return f(c)
+		}
+		p, err := c.page()
+		if err != nil {
+			return list, err
+		}
+		from, err := position(p.token)
+		if err != nil {
+			return list, err
+		}
+		if !c.query.Has("limit") { // a route's default limit must not end the pages early
+			c.query.Set("limit", strconv.Itoa(studiesMax))
+		}
+		if list, err = f(c); err != nil {
+			return list, err
+		}
+		all := reflect.ValueOf(list)
+		from = min(from, all.Len())
+		to := min(from+p.size, all.Len())
+		if to < all.Len() {
+			c.linkNext(strconv.Itoa(to))
+		}
+		return all.Slice(from, to).Interface().(A), nil
+	}
 }
 
 // eachItem gets every page of a paged route, and calls f with each item until f returns an error.

@@ -51,7 +51,7 @@ type Handler struct {
 	Query []string
 	// OnPort is set when the HTTP port serves the route too, under /admin.
 	OnPort bool
-	// Paged is set when the answer is a list that takes the parameters page-size and page-token.
+	// Paged is set when the answer may be one page of a list, with a Link header to the next.
 	Paged bool
 
 	serve func(*response, call) error
@@ -99,8 +99,17 @@ func (c call) uid() string { return typedUID(c.path("uid")) }
 // none is the answer of a route that reports only success.
 type none = struct{}
 
-// answer makes a handler that reads no body and answers in JSON.
+// answer makes a handler that reads no body and answers in JSON. If the answer is a list, the caller
+// may ask for it in pages.
 func answer[A any](f func(call) (A, error)) Handler {
+	if t := reflect.TypeFor[A](); t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8 {
+		return whole(inPages(f)).withPages()
+	}
+	return whole(f)
+}
+
+// whole makes a handler that answers with the result of f in JSON.
+func whole[A any](f func(call) (A, error)) Handler {
 	return Handler{Answer: Body{FormatJSON, reflect.TypeFor[A]()}, serve: func(w *response, c call) error {
 		value, err := f(c)
 		if err != nil {
@@ -114,7 +123,7 @@ func answer[A any](f func(call) (A, error)) Handler {
 
 // answerTo is answer for requests whose body, of max bytes at most, is a Q in JSON.
 func answerTo[Q, A any](max int64, f func(call, Q) (A, error)) Handler {
-	h := answer(func(c call) (a A, err error) {
+	h := whole(func(c call) (a A, err error) {
 		var req Q
 		if err := readRequest(c.body, max, &req); err != nil {
 			return a, err
@@ -127,7 +136,7 @@ func answerTo[Q, A any](max int64, f func(call, Q) (A, error)) Handler {
 
 // upload is answer for requests whose body is a stream. f must bound what it reads.
 func upload[A any](f func(call, io.Reader) (A, error)) Handler {
-	h := answer(func(c call) (A, error) { return f(c, c.body) })
+	h := whole(func(c call) (A, error) { return f(c, c.body) })
 	h.Request = Body{Format: FormatBytes}
 	return h
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"archive/tar"
+	"cmp"
 	"fmt"
 	"log/slog"
 
@@ -36,8 +37,12 @@ func (h *studyAPI) verify(c call) (health.VerifyReport, error) {
 	return h.health.Verify(c.ctx, c.by, c.uid())
 }
 
-func (h *studyAPI) page(c call) ([]string, error) {
-	return h.cat.StudiesAfter(c.ctx, c.query.Get("uid"), studiesPage)
+func (h *studyAPI) page(c call, p page) (uids []string, next string, err error) {
+	uids, err = h.cat.StudiesAfter(c.ctx, cmp.Or(p.token, c.query.Get("uid")), p.size)
+	if len(uids) == p.size {
+		next = uids[p.size-1]
+	}
+	return uids, next, err
 }
 
 func (h *studyAPI) seal(c call) (none, error) {

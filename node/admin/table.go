@@ -76,13 +76,13 @@ func table(h handlers) []Route {
 
 		// Studies and patients. Filters have their own routes, because an older node would ignore them
 		// on GET /v1/studies and answer with the studies of other patients.
-		{"GET", "/v1/studies", access.Query, "List studies.", answer(h.study.list).withQuery("limit")},
+		{"GET", "/v1/studies", access.Query, "List studies.", whole(h.study.list).withPages().withQuery("limit")},
 		{"POST", "/v1/search/studies", access.Query, "List the studies that match a filter.",
-			answerTo(filterBytesMax, h.study.findStudies)},
+			answerTo(filterBytesMax, h.study.findStudies).withPages()},
 		{"POST", "/v1/search/patients", access.Query, "List the patients who match a filter.",
-			answerTo(filterBytesMax, h.study.findPatients)},
+			answerTo(filterBytesMax, h.study.findPatients).withPages()},
 		{"GET", "/v1/studies-after", access.Curate, "List a page of study UIDs, hidden studies included.",
-			answer(h.study.page).withQuery("uid")},
+			paged(h.study.page).withQuery("uid")},
 		{"GET", "/v1/studies/{uid}", access.Query, "Report where a study is stored.", answer(h.study.show)},
 		{"POST", "/v1/studies/{uid}/verify", access.Retrieve, "Read a study and compare its digests.",
 			answer(h.study.verify)},

@@ -144,15 +144,20 @@ type Routes struct {
 	Socket http.Handler
 	// Admin answers /admin/ on the HTTP port, and must check the caller itself.
 	Admin http.Handler
+	// API answers /api/ on the HTTP port, and must check the caller itself. It may be nil.
+	API http.Handler
 	// Monitor adds the routes that need no token to the HTTP port.
 	Monitor func(*http.ServeMux)
 }
 
 // Handle installs the routes. Call it once, before Start. Admin and Monitor are not used if HTTP is off.
 func (s *Servers) Handle(r Routes) {
-	s.adminHTTP = &http.Server{Handler: r.Socket, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout}
+	s.adminHTTP = &http.Server{Handler: r.Socket, ReadHeaderTimeout: httpHeaderTimeout, IdleTimeout: httpIdleTimeout, ConnContext: withPeer}
 	if s.mux != nil {
 		s.mux.Handle("/admin/", s.anonymous.handler(r.Admin))
+		if r.API != nil {
+			s.mux.Handle("/api/", s.anonymous.handler(r.API))
+		}
 		r.Monitor(s.mux)
 	}
 }
