@@ -50,7 +50,7 @@ func Init(ctx context.Context, cfg config.Config, env config.Env, req InitReques
 	}
 	result := InitResult{
 		Ring: self.Ring, Node: self.Node, Name: self.Name, Site: self.Site,
-		RootKey: member.RootKeyPath(env.FS, cfg.Dir), RootKeyNote: member.RootKeyNote,
+		RootKey: member.RootKeyPath(env.FS, cfg.Dir), RootKeyNote: member.NoteOnRootKey(cfg),
 		Restored: from.Restored(), RecoveryKey: from.RecoveryKey(),
 	}
 	if result.RecoveryKey != "" {

@@ -5,9 +5,6 @@ package node
 import (
 	_ "github.com/coreos/go-oidc/v3/oidc"
 	_ "github.com/go-ldap/ldap/v3"
-	_ "github.com/google/go-tpm/tpm2"
-	_ "github.com/google/go-tpm/tpm2/transport/linuxtpm"
-	_ "github.com/google/go-tpm/tpm2/transport/linuxudstpm"
 	_ "github.com/pquerna/otp/totp"
 	_ "golang.org/x/crypto/argon2"
 	_ "golang.org/x/mod/sumdb/note"

@@ -27,8 +27,13 @@ type Remains struct {
 // OpenRemains opens the directory of a node that no process serves. As at a start of the node, files in it change: work on a copy where
 // they must not. The caller closes it. Errors: ErrNoNode, and others that say which part cannot be opened.
 func OpenRemains(dir string, env config.Env) (r *Remains, err error) {
+	return OpenLockedRemains(dir, config.RootKeyConfig{}, env)
+}
+
+// OpenLockedRemains is OpenRemains for a node whose root key may be locked by a source in key.
+func OpenLockedRemains(dir string, key config.RootKeyConfig, env config.Env) (r *Remains, err error) {
 	env = env.Filled()
-	m, err := member.OpenOffline(dir, env)
+	m, err := member.OpenOffline(dir, key, env)
 	if err != nil {
 		return nil, err
 	}

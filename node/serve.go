@@ -16,11 +16,12 @@ import (
 const reopenPause = time.Second
 
 // Run opens the node that cfg.Dir holds and serves it until ctx ends. It opens the node again
-// whenever Serve returns member.ErrReopen, and returns any other error.
+// whenever Serve returns member.ErrReopen, and returns any other error. A node that cannot get its
+// root key stays up, sealed, until the key arrives.
 func Run(ctx context.Context, cfg config.Config, env config.Env) error {
 	for {
-		n, err := Open(cfg, env)
-		if err != nil {
+		n, err := openUnsealed(ctx, cfg, env)
+		if n == nil {
 			return err
 		}
 		if err = n.Serve(ctx); !errors.Is(err, member.ErrReopen) || ctx.Err() != nil {

@@ -80,7 +80,11 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	nodes := openRemains(dirs, log)
+	settings, _, err := g.load(listenFlags{})
+	if err != nil { // only a locked root.key needs it
+		log.Warn("configuration not read", "err", err)
+	}
+	nodes := openRemains(dirs, settings.RootKey, log)
 	defer func() {
 		for _, n := range nodes {
 			if err := n.Close(); err != nil {
@@ -119,9 +123,9 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 // openRemains opens those of the directories that are whole nodes with their root keys.
-func openRemains(dirs []string, log *slog.Logger) (nodes []*node.Remains) {
+func openRemains(dirs []string, key config.RootKeyConfig, log *slog.Logger) (nodes []*node.Remains) {
 	for _, dir := range dirs {
-		n, err := node.OpenRemains(dir, config.Env{Log: log})
+		n, err := node.OpenLockedRemains(dir, key, config.Env{Log: log})
 		switch {
 		case err == nil:
 			nodes = append(nodes, n)

@@ -35,6 +35,9 @@ type Config struct {
 	Copy       CopyConfig       `yaml:"copy" json:"copy"`
 	Audit      AuditConfig      `yaml:"audit" json:"audit"`
 
+	// RootKey says what locks the file root.key.
+	RootKey RootKeyConfig `yaml:"root_key" json:"root_key,omitzero"`
+
 	// Survive is what new packs shall survive: node, site, site+node, two-sites; empty: the strongest of
 	// site+node, site and node that the ring can meet.
 	Survive place.Survive `yaml:"survive" json:"survive"`

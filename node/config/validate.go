@@ -46,6 +46,8 @@ func (c *Config) Validate() error {
 	if host, _, err := net.SplitHostPort(c.Link.Advertise); err == nil && (host == "" || host == hostExample || net.ParseIP(host).IsUnspecified()) {
 		fault("link.advertise", "%s is no address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
 	}
+	c.RootKey.Source().validate("root_key", fault)
+	c.RootKey.Previous.validate("root_key.previous", fault)
 	if _, err := link.ParseBulk(c.Link.Bulk); err != nil {
 		fault("link.bulk", "%v", err)
 	}

@@ -40,6 +40,7 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	rep.examineDisk(ctx, note)
 	rep.examineShards(note)
 	rep.examineKeys(note)
+	rep.examineKeyLock(note)
 	rep.examinePackKeys(ctx, note)
 	c.Findings = append(c.Findings, rep.concerns(ctx)...)
 	rep.examineReplicas(note)

@@ -1,13 +1,13 @@
 package keys
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"time"
 
 	"osteon/node/config"
 	"osteon/node/member"
+	"osteon/raft/vault"
 )
 
 // A RootKeyCheck says whether a copy of a node's root.key is still valid.
@@ -47,4 +47,4 @@ func (k *Keeper) CheckRootKey(copied io.Reader) (c RootKeyCheck, err error) {
 }
 
 // IsRootKey reports whether head is the beginning of a root.key file.
-func IsRootKey(head []byte) bool { return bytes.HasPrefix(head, []byte("OSTVROOT")) }
+func IsRootKey(head []byte) bool { return vault.IsRootKeyFile(head) }

@@ -8,6 +8,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/rootkey"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -75,7 +76,7 @@ func initRing(ctx context.Context, cfg config.Config, env config.Env, req Create
 	if err := req.Seed.Open(); err != nil {
 		return Self{}, err
 	}
-	v, err := createVault(cfg, env, ringID, req.Seed.CreateVault)
+	v, err := createVault(ctx, cfg, env, ringID, req.Seed.CreateVault)
 	if err != nil {
 		return Self{}, err
 	}
@@ -159,18 +160,18 @@ func newIdentity(env config.Env, ringID place.RingID, name string, site place.Si
 }
 
 // createVault makes the root key and, with install, the keys.
-func createVault(cfg config.Config, env config.Env, ringID place.RingID, install func(vault.Config) (*vault.Vault, error)) (*vault.Vault, error) {
-	path := RootKeyPath(env.FS, cfg.Dir)
-	root, err := vault.CreateRootKeyFile(env.FS, path, env.Rand)
-	if errors.Is(err, vault.ErrExists) { // put there by the admin, or by an attempt that did not get further
-		root, err = vault.OpenRootKeyFile(env.FS, path)
-	}
+func createVault(ctx context.Context, cfg config.Config, env config.Env, ringID place.RingID, install func(vault.Config) (*vault.Vault, error)) (*vault.Vault, error) {
+	keeper := rootkey.New(cfg.RootKey, env)
+	root, err := keeper.Create(ctx, RootKeyPath(env.FS, cfg.Dir))
 	if err != nil {
 		return nil, fmt.Errorf("root key: %w", err)
 	}
 	v, err := install(vaultConfig(cfg.Dir, env, ringID, root))
 	if err != nil {
 		return nil, fmt.Errorf("keys: %w", err)
+	}
+	if err := keeper.Move(ctx, v); err != nil { // the file was there before, from the admin or a failed attempt
+		return nil, fmt.Errorf("root key: %w", err)
 	}
 	return v, nil
 }

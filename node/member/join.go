@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/rootkey"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -79,6 +80,9 @@ func Join(ctx context.Context, cfg config.Config, env config.Env, req JoinReques
 	if err := CheckName(req.NodeName, string(req.Site)); err != nil {
 		return JoinResult{}, err
 	}
+	if err := rootkey.New(cfg.RootKey, env).Check(ctx); err != nil { // before the token is spent
+		return JoinResult{}, fmt.Errorf("root key: %w", err)
+	}
 	id, err := newIdentity(env, req.Token.Ring, req.NodeName, req.Site)
 	if err != nil {
 		return JoinResult{}, err
@@ -128,7 +132,7 @@ func join(ctx context.Context, cfg config.Config, env config.Env, id Identity, r
 		return JoinResult{}, err
 	}
 	id.CA, id.Certificate, id.Peers, id.Epoch = answer.CA, answer.Certificate, answer.Peers, answer.Epoch
-	v, err := createVault(cfg, env, id.Ring, func(vcfg vault.Config) (*vault.Vault, error) { return vault.Install(vcfg, answer.Bundle) })
+	v, err := createVault(ctx, cfg, env, id.Ring, func(vcfg vault.Config) (*vault.Vault, error) { return vault.Install(vcfg, answer.Bundle) })
 	if err != nil {
 		return JoinResult{}, err
 	}
@@ -143,7 +147,7 @@ func join(ctx context.Context, cfg config.Config, env config.Env, id Identity, r
 	if err := id.Save(env.FS, cfg.Dir); err != nil {
 		return JoinResult{}, err
 	}
-	return JoinResult{Ring: id.Ring, Node: id.Node, Name: id.Name, Site: id.Site, RootKey: RootKeyPath(env.FS, cfg.Dir), RootKeyNote: RootKeyNote}, nil
+	return JoinResult{Ring: id.Ring, Node: id.Node, Name: id.Name, Site: id.Site, RootKey: RootKeyPath(env.FS, cfg.Dir), RootKeyNote: NoteOnRootKey(cfg)}, nil
 }
 
 // askToJoin tries the token's addresses in turn; a refusal ends it, since the others would say the same.

@@ -9,6 +9,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/rootkey"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/local"
@@ -21,6 +22,7 @@ type Member struct {
 	cfg  settings
 	env  config.Env
 	self Self
+	root *rootkey.Keeper
 
 	// These are set while the member opens, and do not change afterwards.
 	lock       io.Closer // of the directory
@@ -65,6 +67,7 @@ type settings struct {
 func newMember(cfg config.Config, env config.Env) *Member {
 	m := &Member{
 		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env,
+		root:            rootkey.New(cfg.RootKey, env),
 		livenessChanged: make(chan struct{}, 1), refused: make(chan error, 1),
 	}
 	m.standing = standing{

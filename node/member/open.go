@@ -44,7 +44,8 @@ func RootKeyPath(fs vfs.FS, dir string) string {
 // Open opens the member that cfg.Dir holds and answers other nodes from then on. cfg is valid and
 // env is filled. The caller calls Run, then Close.
 //
-// Errors: ErrNoNode; ErrRolledBack, ErrSecondProcess and ErrRemoved if the other nodes refuse this
+// Errors: a *rootkey.SealedError if the root key is away (see AwaitRootKey);
+// ErrNoNode; ErrRolledBack, ErrSecondProcess and ErrRemoved if the other nodes refuse this
 // directory; ErrReopen if a damaged part was found, which the next Open sets aside.
 func Open(cfg config.Config, env config.Env) (*Member, error) {
 	m := newMember(cfg, env)
@@ -79,7 +80,7 @@ func (m *Member) open(join func(context.Context, []byte) ([]byte, error), last f
 	if err = m.id.Save(env.FS, cfg.Dir); err != nil {
 		return err
 	}
-	if err = m.openVault(); err != nil {
+	if err = m.openVault(context.Background()); err != nil {
 		return err
 	}
 	if err = m.giveUpDamaged(); err != nil {
@@ -116,19 +117,6 @@ func (m *Member) move() error {
 	}
 	m.env.Log.Warn("this node has another address than before, and tells the ring", "address", now, "before", before)
 	m.id.Address = now
-	return nil
-}
-
-func (m *Member) openVault() error {
-	root, err := vault.OpenRootKeyFile(m.env.FS, RootKeyPath(m.env.FS, m.cfg.Dir))
-	if err != nil {
-		return fmt.Errorf("open root key: %w: restore this one file from where its copy is kept; without it nothing in %s can be read, and the node must be replaced: remove it from the ring and join again in an empty directory", err, m.cfg.Dir)
-	}
-	vcfg := vaultConfig(m.cfg.Dir, m.env, m.id.Ring, root)
-	vcfg.Damaged, vcfg.Epoch = m.fence.fileDamaged, m.id.KeyEpoch
-	if m.vault, err = vault.Open(vcfg); err != nil {
-		return fmt.Errorf("open vault: %w: restore root.key and vault from the same backup of this node; without one, remove the node from the ring and join again in an empty directory", err)
-	}
 	return nil
 }
 

@@ -196,8 +196,8 @@ func Follow(ctx context.Context, cfg config.Config, env config.Env, epoch uint64
 // OpenOffline opens the vault and the catalog of a node that no process serves. The catalog has
 // everything in the node's log, if that can be read. Link, Ring, Local and Topology return nil.
 // env is filled. The caller calls Close. Errors: ErrNoNode, and others that name the failed part.
-func OpenOffline(dir string, env config.Env) (_ *Member, err error) {
-	m := newMember(config.Config{Dir: dir}, env)
+func OpenOffline(dir string, key config.RootKeyConfig, env config.Env) (_ *Member, err error) {
+	m := newMember(config.Config{Dir: dir, RootKey: key}, env)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, m.Close())
@@ -210,7 +210,7 @@ func OpenOffline(dir string, env config.Env) (_ *Member, err error) {
 	if m.lock, err = env.FS.Lock(m.Path("lock")); err != nil {
 		return nil, fmt.Errorf("lock %s: another process serves this directory; stop that node first: %w", dir, err)
 	}
-	if err = m.openVault(); err != nil {
+	if err = m.openVault(context.Background()); err != nil {
 		return nil, err
 	}
 	all, _, err := m.replayed()

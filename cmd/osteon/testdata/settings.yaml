@@ -42,6 +42,7 @@ sections:
   drill: Automatic drills, which read studies as if a site were lost.
   copy: The [off-ring copy](guide/off-ring-copy.md). Use the same values on all nodes.
   audit: The [audit log](guide/audit.md).
+  root_key: What [locks the root key](guide/root-key.md). Without these settings, `root.key` is a plain file. After a change, the node moves its key at the next start.
   aes: AEs that only this node knows. Prefer `osteon ae add`, which registers an AE on all nodes.
 settings:
   dir: The node's data directory.
@@ -124,6 +125,10 @@ settings:
   audit.syslog.ca: PEM file of the CAs that vouch for the repository. Without it, the system's CAs count.
   audit.syslog.cert: PEM file of the certificate that this node shows to the repository.
   audit.syslog.key: PEM file of that certificate's key.
+  root_key.tpm: The path of a TPM 2.0, such as `/dev/tpmrm0`, or the Unix socket of a software TPM.
+  root_key.command: A program and its arguments. It must print the same secret of 32 to 4096 bytes every time, within 30 seconds. No shell reads the list.
+  root_key.previous.tpm: The TPM that locked the key so far. Set it only to move away from that TPM.
+  root_key.previous.command: The command that locked the key so far. Set it only to move away from that command or its secret.
   aes[].title: The AE title.
   aes[].address: The `host:port` at which the AE listens. Without one, the AE can call but cannot be a C-MOVE destination.
   aes[].addresses: Further addresses, tried in order if `address` does not answer.
