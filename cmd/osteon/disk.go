@@ -100,7 +100,7 @@ func (c diskRetireCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 		return err
 	}
 	req := disks.DiskRequest{Disk: disk, Lost: c.Lost, DutyRequest: safety.DutyRequest{Why: c.Why, Force: c.Force, DryRun: c.DryRun}}
-	if c.Lost {
+	if c.Lost && g.URL == "" {
 		cfg, _, err := g.load(listenFlags{})
 		if err != nil {
 			return err

@@ -119,7 +119,7 @@ func overview(root *kong.Node) string {
 			fmt.Fprintln(&b, strings.TrimRight(line, " "))
 		}
 	}
-	b.WriteString("\nFlags: --dir DIR or --config FILE selects the node. --json prints JSON.\n" +
+	b.WriteString("\nFlags: --dir, --config or --url selects the node. --json prints JSON.\n" +
 		"Run \"osteon help COMMAND\" for details and examples. New here? Run \"osteon demo\".\n")
 	return b.String()
 }

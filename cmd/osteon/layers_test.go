@@ -19,6 +19,7 @@ var rooms = map[string]int{
 	"cmd/tier":                     34,
 	"cmd/released":                 34,
 	"cmd/osteon/devring":           33,
+	"cmd/osteon/credential":        33,
 	"cmd/osteon/term":              0,
 	"node/openapi":                 0,
 	"dicomsvc/phantom/phantomtest": 5,

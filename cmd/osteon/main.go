@@ -2,8 +2,8 @@
 //
 // `osteon serve` runs one node; `osteon init` and `osteon join` make one first; `osteon dev` runs a whole
 // ring of child processes on this machine. All other commands talk to a running node over its admin
-// socket. Exit codes: 0 ok, 1 failed, 2 usage or configuration, 3 not found, 4 ring unavailable, 5 done in
-// part.
+// socket, or with --url over its HTTP port. Exit codes: 0 ok, 1 failed, 2 usage or configuration, 3 not
+// found, 4 ring unavailable, 5 done in part.
 package main
 
 import (
@@ -21,6 +21,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
 	"osteon/node/admin"
 	"osteon/node/config"
@@ -102,6 +103,7 @@ type cli struct {
 type Globals struct {
 	Dir    string `help:"Data directory of the node." env:"OSTEON_DIR" placeholder:"DIR"`
 	File   string `name:"config" short:"c" help:"Configuration file of the node (YAML)." env:"OSTEON_CONFIG" placeholder:"FILE"`
+	URL    string `name:"url" help:"Call the node at this URL instead of a local one. Run osteon login first, or set OSTEON_TOKEN." env:"OSTEON_URL" placeholder:"URL"`
 	JSON   bool   `help:"Print results and errors as JSON." env:"OSTEON_JSON"`
 	stdout io.Writer
 	stderr io.Writer
@@ -161,7 +163,13 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	command.BindTo(ctx, (*context.Context)(nil))
-	if err := command.Run(&c.Globals); err != nil {
+	if err = c.chooseNode(command); err == nil {
+		err = command.Run(&c.Globals)
+	}
+	if errors.Is(err, admin.ErrNotSignedIn) && selected(command).Name != "login" {
+		err = fmt.Errorf("%w\nTo sign in, run: osteon login --url %s", err, c.URL)
+	}
+	if err != nil {
 		return report(&c.Globals, withHelpHint(err, selected(command)))
 	}
 	return exitOK
@@ -207,6 +215,9 @@ func (g *Globals) print(value any, text func(w io.Writer)) error {
 
 // admin returns a client of the node that the flags name, else of the one that is installed here.
 func (g *Globals) admin() (*admin.Client, error) {
+	if g.URL != "" {
+		return credential.Dial(g.URL, os.Getenv("OSTEON_TOKEN"))
+	}
 	if _, err := os.Stat(g.installed); err == nil && g.Dir == "" && g.File == "" {
 		g.File = g.installed
 	}
@@ -218,7 +229,31 @@ func (g *Globals) admin() (*admin.Client, error) {
 		return nil, fmt.Errorf("%w: %s", errConfig, strings.Join(faults, "\n"))
 	}
 	if cfg.Dir == "" {
-		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, or its configuration file with --config", term.ErrUsage)
+		return nil, fmt.Errorf("%w: name the node's directory with --dir or OSTEON_DIR, its configuration file with --config, or a remote node with --url", term.ErrUsage)
 	}
 	return admin.Dial(cfg.Dir), nil
+}
+
+// localCommands work on this machine's files and processes, and never call a running node.
+var localCommands = []string{"demo", "dev", "init", "join", "serve", "config", "restore", "rescue", "recover", "bench"}
+
+// chooseNode clears g.URL if the command line means a local node. A flag wins over a variable.
+func (g *Globals) chooseNode(parsed *kong.Context) error {
+	typed := func(names ...string) bool {
+		return slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag != nil && slices.Contains(names, p.Flag.Name) })
+	}
+	top, _, _ := strings.Cut(parsed.Command(), " ")
+	local := slices.Contains(localCommands, top)
+	switch {
+	case g.URL == "" && typed("url"):
+		return fmt.Errorf("%w: --url is empty", term.ErrUsage)
+	case g.URL == "":
+	case typed("url") && local:
+		return fmt.Errorf("%w: osteon %s works on this machine only; leave out --url", term.ErrUsage, top)
+	case local, typed("dir", "config") && !typed("url"):
+		g.URL = ""
+	case typed("url") == typed("dir", "config") && g.Dir+g.File != "":
+		return fmt.Errorf("%w: --url (OSTEON_URL) names a remote node and --dir or --config a local one; give only one", term.ErrUsage)
+	}
+	return nil
 }

@@ -34,6 +34,7 @@ func openAPIDocument(routes []Route) ([]byte, error) {
 		"openapi": "3.1.0",
 		"info": openapi.Object{
 			"title": "Osteon admin API", "version": "1",
+			"license":     openapi.Object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
 			"description": "Every node serves this API on its HTTP port. Routes and fields are added, but never removed or renamed.",
 		},
 		"servers":  []openapi.Object{{"url": "/"}},
