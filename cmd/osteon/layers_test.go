@@ -77,6 +77,7 @@ var rooms = map[string]int{
 
 	"raft/ring":       2,
 	"raft/local":      2,
+	"dicomsvc/audit":  2,
 	"erasure/journal": 2,
 	"erasure/shard":   2,
 	"erasure/stripe":  2,
@@ -118,7 +119,7 @@ var gates = map[string][]string{
 	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
 	"github.com/quic-go/quic-go":              {"raft/link", "node/listen"},
 	"github.com/go-jose/go-jose/v4":           {"node/auth"},
-	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine"},
+	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine", "dicomsvc/audit"},
 	"github.com/prometheus/client_golang":     {"node/health", "node/disks", "node/safety"},
 	"github.com/google/go-tpm":                {"node/rootkey"},
 	"filippo.io/age":                          {"dicomsvc/rescue"},

@@ -1,0 +1,111 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// removeBytes is the size of one batch of deletions. New records wait for at most one such batch.
+const removeBytes = 256 << 10
+
+// Expire removes the entries whose last request is before the given time, and returns their number.
+// It removes only the beginning of each log, so a newer entry protects all that follow it. Roots
+// stay the same. The bytes leave the files at the next compaction or Rewrite.
+func (s *Store) Expire(ctx context.Context, before time.Time) (removed int64, err error) {
+	for _, h := range s.Heads() {
+		for n := h.Size - h.First; n > 0; removed += n {
+			if stop := s.interrupted(ctx); stop != nil {
+				return removed, stop
+			}
+			if stop := s.lock(ctx); stop != nil {
+				return removed, stop
+			}
+			var failure error
+			n, failure = s.expireSome(h.Log, before)
+			s.unlock()
+			err = errors.Join(err, failure) // one damaged log must not keep the others
+		}
+	}
+	return removed, err
+}
+
+// expireSome removes one batch of expired entries. The caller holds the lock.
+func (s *Store) expireSome(log string, before time.Time) (int64, error) {
+	old := s.state(log)
+	if old == nil {
+		return 0, nil
+	}
+	l, b := old.clone(), s.db.NewBatch()
+	t, _, _ := decodeStart(l.start, l.first)
+	err := l.each(s.db, l.first, l.size, func(index int64, value []byte) error {
+		r, err := l.record(index, value)
+		if err != nil {
+			return err
+		}
+		if !r.Last.Before(before) || b.Len() >= removeBytes {
+			return errStop
+		}
+		hashes, entry := split(index, value)
+		leaf := leafOf(entry, r.Last)
+		l.first, l.start = index+1, append(t.appendPeaks(nil), leaf...)
+		if string(t.add(nil, leaf)) != string(hashes) { // keep the evidence
+			return l.lost(index)
+		}
+		for _, key := range append(indexKeys(l.id, index, &r), entryKey(l.id, index)) {
+			err = errors.Join(err, b.Delete(key, nil))
+		}
+		return err
+	})
+	if err != nil || l.first == old.first {
+		return 0, err
+	}
+	if err := s.commit(b, l); err != nil {
+		return 0, err
+	}
+	return l.first - old.first, nil
+}
+
+// Drop forgets a log, so that a damaged replica can be fetched again. It refuses the log that Append
+// writes. It reads all indexes, because it cannot trust the entries to name their keys. If Drop is
+// interrupted, Verify reports the log until Drop is repeated.
+func (s *Store) Drop(ctx context.Context, log string) error {
+	if err := s.lock(ctx); err != nil {
+		return err
+	}
+	defer s.unlock()
+	if log == s.Own() {
+		return fmt.Errorf("%w: this node still writes log %s", ErrInvalid, log)
+	}
+	if err := s.flush(); err != nil {
+		return err
+	}
+	id, b := termOf(log), s.db.NewBatch()
+	err := scanPrefix(s.db, []byte{tableIndex}, func(key, _ []byte) error {
+		if of, _, _ := pointsAt(key); of != id {
+			return s.interrupted(ctx)
+		}
+		if b.Len() >= removeBytes {
+			if err := errors.Join(s.commit(b), s.flush()); err != nil {
+				return err
+			}
+			b = s.db.NewBatch()
+		}
+		return b.Delete(key, nil)
+	})
+	if err != nil {
+		return err
+	}
+	entries := append([]byte{tableEntry}, id[:]...)
+	if err := errors.Join(b.DeleteRange(entries, prefixEnd(entries), nil), b.Delete(logKey(id), nil)); err != nil {
+		return err
+	}
+	if err := s.commit(b); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.logs, log)
+	return nil
+}
