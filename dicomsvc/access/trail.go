@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -18,7 +20,7 @@ type Trail interface {
 	Refusal() error
 }
 
-// SubjectsMax is the most subjects that a Call collects before it passes them to the Trail.
+// SubjectsMax is the most subjects in one record of the Trail. A call with more gets several.
 const SubjectsMax = 1000
 
 // A Request is what a front end knows about the calls that it makes for one request. Its fields
@@ -27,6 +29,9 @@ type Request struct {
 	Operation, Object, Study string
 
 	recorded, changed, failed atomic.Bool
+
+	mu   sync.Mutex
+	read tally // what the Trail has got of the study that was read last
 }
 
 type requestKey struct{}
@@ -45,12 +50,12 @@ func (r *Request) Changed() bool { return r.changed.Load() }
 // Failed reports whether the Trail got a record of a failure.
 func (r *Request) Failed() bool { return r.failed.Load() }
 
-type relistKey struct{}
+type undisclosedKey struct{}
 
-// Relisting returns a context for looking up instances again that the same request has listed.
-// The Trail has those instances already, so it gets only failures.
-func Relisting(ctx context.Context) context.Context {
-	return context.WithValue(ctx, relistKey{}, true)
+// Undisclosed returns a context for calls that show the caller nothing new: they count matches, or
+// look up instances that the request has listed before. The Trail gets only their failures.
+func Undisclosed(ctx context.Context) context.Context {
+	return context.WithValue(ctx, undisclosedKey{}, true)
 }
 
 // Reads reports whether the action never changes anything.
@@ -102,6 +107,12 @@ func (g *Guard) audit(ctx context.Context, r Record) {
 			req.failed.Store(true)
 		}
 	}
+	for len(r.Subjects) > SubjectsMax {
+		part := r
+		part.Subjects, part.Instances, part.Bytes = r.Subjects[:SubjectsMax], 0, 0
+		g.cfg.Trail.Record(ctx, part)
+		r.Subjects, r.Continues = r.Subjects[SubjectsMax:], true
+	}
 	g.cfg.Trail.Record(ctx, r)
 }
 
@@ -118,14 +129,30 @@ func (g *Guard) recordable(act Action) error {
 	return nil
 }
 
-// disclosure is the part of a Call that tracks what the caller has seen.
-type disclosure struct {
-	seen map[Subject]bool // of Record.Subjects
-	// study is the study that is being read. The Trail has not yet got instances and bytes of it.
+// A tally counts the instances of one study.
+type tally struct {
 	study     string
 	instances int
 	bytes     int64
-	partly    bool // the Trail has a record of this call
+}
+
+// raise sets t to the higher counts of to, and returns the increase.
+func (t *tally) raise(to tally) tally {
+	if t.study != to.study {
+		*t = tally{study: to.study}
+	}
+	more := tally{to.study, max(0, to.instances-t.instances), max(0, to.bytes-t.bytes)}
+	t.instances += more.instances
+	t.bytes += more.bytes
+	return more
+}
+
+// disclosure is the part of a Call that tracks what the caller has seen.
+type disclosure struct {
+	seen map[Subject]bool // of Record.Subjects
+	// read counts the current study. The Trail has got the counts in recorded.
+	read, recorded tally
+	partly         bool // the Trail has a record of this call
 }
 
 // Show notes that the caller is about to see data of a study or a patient.
@@ -134,8 +161,8 @@ func (c *Call) Show(ctx context.Context, study string, patient catalog.PatientKe
 	if c.guard.cfg.Trail == nil || s == (Subject{}) || c.shown.seen[s] {
 		return
 	}
-	if len(c.Subjects) == SubjectsMax {
-		c.auditPart(ctx, "", c.Subjects, 0, 0)
+	if len(c.Subjects) == SubjectsMax && c.Action.Reads() { // a change has no outcome yet
+		c.auditPart(ctx, tally{}, c.Subjects)
 		c.Subjects = nil
 		clear(c.shown.seen)
 	}
@@ -146,34 +173,49 @@ func (c *Call) Show(ctx context.Context, study string, patient catalog.PatientKe
 	c.Subjects = append(c.Subjects, s)
 }
 
+// ShowSet is Show for the study and the patient that a data set names. set may be nil.
+func (c *Call) ShowSet(ctx context.Context, set *dicom.Dataset) {
+	if set != nil {
+		c.Show(ctx, set.String(dicom.StudyInstanceUID), catalog.PatientKey{Issuer: set.String(dicom.IssuerOfPatientID), ID: set.String(dicom.PatientID)})
+	}
+}
+
 // Read counts an instance that the caller is about to get. The Trail gets the first instance of
 // each study at once, so a read is on record even if it never ends.
 func (c *Call) Read(ctx context.Context, study string, size int64) {
 	c.Instances++
 	c.Bytes += size
-	if study == c.shown.study {
-		c.shown.instances++
-		c.shown.bytes += size
+	read := &c.shown.read
+	if study == read.study {
+		read.instances++
+		read.bytes += size
 		return
 	}
-	c.endStudy(ctx)
-	c.shown.study = study
-	c.auditPart(ctx, study, nil, 1, size)
+	c.auditRead(ctx)
+	*read = tally{study, 1, size}
+	c.auditRead(ctx)
 }
 
-func (c *Call) endStudy(ctx context.Context) {
-	if c.shown.instances > 0 {
-		c.auditPart(ctx, c.shown.study, nil, c.shown.instances, c.shown.bytes)
-		c.shown.instances, c.shown.bytes = 0, 0
+// auditRead passes the Trail the counts that it lacks. A front end may list a study several times
+// for one answer, so the longest listing of a request counts.
+func (c *Call) auditRead(ctx context.Context) {
+	more := c.shown.recorded.raise(c.shown.read)
+	if req, ok := ctx.Value(requestKey{}).(*Request); ok && more.instances > 0 {
+		req.mu.Lock()
+		more = req.read.raise(c.shown.read)
+		req.mu.Unlock()
+	}
+	if more.instances > 0 {
+		c.auditPart(ctx, more, nil)
 	}
 }
 
-func (c *Call) auditPart(ctx context.Context, study string, subjects []Subject, instances int, bytes int64) {
+func (c *Call) auditPart(ctx context.Context, t tally, subjects []Subject) {
 	r := c.Record
-	r.Study, r.Subjects, r.Instances, r.Bytes = study, subjects, instances, bytes
+	r.Study, r.Subjects, r.Instances, r.Bytes = t.study, subjects, t.instances, t.bytes
 	r.Outcome, r.Continues = "success", c.shown.partly
 	c.shown.partly = true
-	if ctx.Value(relistKey{}) == nil {
+	if ctx.Value(undisclosedKey{}) == nil {
 		c.guard.audit(ctx, r)
 	}
 }
@@ -182,11 +224,13 @@ func (c *Call) auditPart(ctx context.Context, study string, subjects []Subject, 
 func (c *Call) auditEnd(ctx context.Context, r Record) {
 	r.Continues = c.shown.partly
 	switch {
-	case c.shown.study != "":
-		if c.endStudy(ctx); !r.Failed {
+	case !r.Failed && ctx.Value(undisclosedKey{}) != nil:
+		return
+	case c.shown.read.study != "":
+		if c.auditRead(ctx); !r.Failed {
 			return
 		}
-		r.Study, r.Instances, r.Bytes = c.shown.study, 0, 0
+		r.Study, r.Instances, r.Bytes = c.shown.read.study, 0, 0
 	case r.Action == Retrieve && !r.Failed && r.Instances == 0:
 		r.Outcome, r.Failed = "nothing found", true
 	case r.Action == Query && !r.Failed && r.Instances == 0:

@@ -39,6 +39,7 @@ func (s *Service) Correct(ctx context.Context, p catalog.Principal, d Decision) 
 func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d Decision) (record *catalog.CorrectionRecord, effect CorrectionEffect, err error) {
 	c, err := s.cfg.Guard.Begin(p, access.Admin)
 	c.Study, c.Outcome = d.Study, d.Kind.String()
+	s.noteCorrection(ctx, &c, &d.Correction)
 	defer func() { c.End(ctx, err) }()
 	if err != nil {
 		return nil, effect, err
@@ -87,6 +88,7 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 		return nil, fmt.Errorf("correction %d: %w", number, status.ErrNotFound)
 	}
 	c.Study = list[i].Study
+	s.noteCorrection(ctx, &c, &list[i].Correction)
 	if err := s.decide(ctx, c.Who, catalog.UndoCorrection{ID: list[i].ID, Why: why}); err != nil {
 		return nil, err
 	}

@@ -55,6 +55,7 @@ type CorrectionEffect struct {
 func (s *Service) PreviewCorrection(ctx context.Context, p catalog.Principal, d Decision) (effect CorrectionEffect, err error) {
 	call, err := s.cfg.Guard.Begin(p, access.Admin)
 	call.Study, call.Outcome = d.Study, "dry run of "+d.Kind.String()
+	s.noteCorrection(ctx, &call, &d.Correction)
 	defer func() { call.End(ctx, err) }()
 	if err != nil {
 		return effect, err

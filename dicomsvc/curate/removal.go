@@ -189,6 +189,7 @@ func (s *Service) mayDecide(ctx context.Context, p catalog.Principal, act access
 func (s *Service) decideRemoval(ctx context.Context, p catalog.Principal, act access.Action, study string, commands ...catalog.Command) (err error) {
 	c, err := s.cfg.Guard.Begin(p, act)
 	c.Study = study
+	s.noteRemoval(ctx, &c, commands)
 	defer func() { c.End(ctx, err) }()
 	if err != nil {
 		return err

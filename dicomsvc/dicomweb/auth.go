@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
-	"osteon/dicomsvc/access"
 )
 
 // Token is a bearer token (RFC 6750) by its hash; the secret itself is not kept.
@@ -76,21 +75,7 @@ func (s *Server) bearer(r *http.Request) (dicomsvc.Principal, *problem) {
 // authorize refuses, before a body is read, what the archive's policy does not let who do (RFC 6750 §3.1). Methods
 // that no resource has are answered later.
 func (s *Server) authorize(r *http.Request, who dicomsvc.Principal, t target) *problem {
-	act := access.Retrieve
-	switch {
-	case t.resource == resReject:
-		act = access.Reject
-	case r.Method == http.MethodDelete && t.deletable():
-		act = access.Delete
-	case r.Method == http.MethodPost:
-		act = access.Store
-	case t.resource == resStudies || t.resource == resSeries || t.resource == resInstances || t.resource == resChanges:
-		act = access.Query
-	}
-	if planned, is := workAction(r, t); is {
-		act = planned
-	}
-	err := s.archive.Authorize(r.Context(), who, act)
+	err := s.archive.Authorize(r.Context(), who, actionOf(r, t))
 	if err == nil {
 		return nil
 	}

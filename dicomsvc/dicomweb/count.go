@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 )
 
 // count answers how many results a search has in all, whatever limit and offset say: {"count":n}. The standard has no such
@@ -27,7 +28,7 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 	if !q.impossible {
 		search := q.query
 		search.Offset, search.Limit, search.Stats = math.MaxInt, 0, &stats // every match is passed over
-		for _, err := range s.archive.Search(r.Context(), r.who, &search) {
+		for _, err := range s.archive.Search(access.Undisclosed(r.Context()), r.who, &search) {
 			if err != nil {
 				return searchFailure(err)
 			}

@@ -14,9 +14,12 @@ func (s *Server) Guard(act access.Action, next func(http.ResponseWriter, *http.R
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
+		v, audited := beginVisit(r)
+		v.Operation, v.who.Door = "/admin", access.DoorAPI
 		who, bad := s.authenticate(r)
 		if bad == nil {
-			if err := s.archive.Authorize(r.Context(), who, act); err != nil {
+			v.who, v.action = who, act
+			if err := s.archive.Authorize(audited.Context(), who, act); err != nil {
 				bad = failure(err)
 			}
 		}
@@ -24,6 +27,7 @@ func (s *Server) Guard(act access.Action, next func(http.ResponseWriter, *http.R
 			bad = newProblem(http.StatusUnsupportedMediaType, "the body is not JSON", "send Content-Type: application/json")
 		}
 		if bad != nil {
+			s.endVisit(audited.Context(), v, bad)
 			bad.write(w, r, "the resource")
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 )
@@ -183,7 +184,7 @@ func (a *answer) foresee() error {
 	if a.capped && !a.stats.Described { // those are all there are
 		q := a.query.query
 		q.Offset, q.Limit = q.Offset+a.query.limit, 1
-		for _, err := range a.server.archive.Search(a.request.Context(), a.request.who, &q) {
+		for _, err := range a.server.archive.Search(access.Undisclosed(a.request.Context()), a.request.who, &q) {
 			if err != nil {
 				return err
 			}

@@ -223,14 +223,14 @@ func (s *Server) ServeHTTP(plain http.ResponseWriter, r *http.Request) {
 	pace := &pacer{control: http.NewResponseController(plain), now: s.cfg.Now}
 	defer pace.release()
 	w := &pacedWriter{ResponseWriter: plain, pace: pace}
+	v, r := beginVisit(r) // a copy: net/http looks at its own Body again, for 100 Continue
 	if r.Body != nil && r.Body != http.NoBody {
-		body := r.Body
-		r = r.WithContext(r.Context()) // a copy: net/http looks at its own Body again, for 100 Continue
-		r.Body = &pacedBody{body: body, pace: pace}
+		r.Body = &pacedBody{body: r.Body, pace: pace}
 	}
 	start := s.cfg.Now()
 	defer s.guard(w, r)
-	t, bad := s.serve(w, r)
+	t, bad := s.serve(w, r, v)
+	s.endVisit(r.Context(), v, bad)
 	if bad != nil {
 		bad.write(w, r, t.place())
 		s.noteProblem(r, t, bad)
@@ -252,7 +252,7 @@ func (t target) place() string {
 }
 
 // serve routes the request. A problem that it returns was not answered yet.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request) (target, *problem) {
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, v *visit) (target, *problem) {
 	h := w.Header()
 	// Nothing that is served here is a page: no browser may sniff or run it (stored XSS).
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -276,6 +276,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (target, *problem
 		return target{}, bad
 	}
 	t, bad := parseTarget(below)
+	v.describe(r, who, t)
 	if bad != nil {
 		return t, bad
 	}

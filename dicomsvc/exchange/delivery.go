@@ -402,7 +402,7 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 
 // deliverable lists what is shown of a study, but for what came from the AE itself.
 func (s *Deliverer) deliverable(ctx context.Context, d *Delivery) (list []*retrieve.Instance, err error) {
-	for in, err := range s.cfg.Queries.Instances(ctx, catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{d.Study}}) {
+	for in, err := range s.cfg.Queries.Instances(access.Undisclosed(ctx), catalog.Principal{Kind: catalog.PrincipalSystem}, query.Selection{StudyInstanceUIDs: []string{d.Study}}) {
 		if err != nil {
 			return nil, err
 		}

@@ -109,6 +109,7 @@ type NotFetched struct {
 func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (result Fetched, err error) {
 	c, err := s.cfg.Guard.Begin(r.Principal, access.Admin)
 	c.Study, c.Outcome = r.StudyInstanceUID, "fetch from "+r.AE
+	c.Object = r.AE
 	defer func() {
 		c.Instances = result.Received
 		c.End(ctx, err)

@@ -34,7 +34,7 @@ var errStopped = errors.New("the caller wants no more studies")
 func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
 		c, err := s.cfg.Guard.Begin(p, access.Admin)
-		c.Outcome = "find at " + ae
+		c.Object, c.Outcome = ae, "find at "+ae
 		defer func() { c.End(ctx, err) }()
 		conn := s.queryConn(ae)
 		defer conn.Close(ctx)
@@ -49,6 +49,7 @@ func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, ke
 			if wanted, err := searched(keys, study); !wanted {
 				return err
 			}
+			c.ShowSet(ctx, study)
 			if c.Instances++; !yield(study, nil) {
 				return errStopped
 			}

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -96,7 +97,7 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 	defer survived()
 	c, err := s.cfg.Guard.Begin(req.Principal, access.Store)
 	if err == nil {
-		result, err = s.put(ctx, req)
+		result, err = s.put(ctx, req, &c.Patient)
 	}
 	if err != nil {
 		s.stats.Refused.Add(1)
@@ -117,7 +118,8 @@ func growStack(i int) byte {
 	return room[i]
 }
 
-func (s *Service) put(ctx context.Context, req PutRequest) (PutResult, error) {
+// put stores the object. It sets patient as soon as the header has named one.
+func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.PatientKey) (PutResult, error) {
 	result := PutResult{SOPClassUID: req.SOPClassUID, SOPInstanceUID: req.SOPInstanceUID}
 	if err := s.cfg.Backlog.Ready(); err != nil { // before a byte is taken
 		return result, err
@@ -164,6 +166,9 @@ func (s *Service) put(ctx context.Context, req PutRequest) (PutResult, error) {
 	}
 	in.spill = nil
 	facts, err := identify(s.cfg.Catalog, req, header, sender.CharacterSet, &result)
+	if facts.PatientID != "" {
+		*patient = catalog.PatientKey{Issuer: cmp.Or(facts.Issuer, req.Issuer), ID: facts.PatientID}
+	}
 	if err == nil && in.to == nil {
 		err = begin(facts)
 	}

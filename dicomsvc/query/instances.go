@@ -53,8 +53,7 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 				} else if !covered {
 					return true
 				}
-				c.Instances++
-				c.Bytes += in.Size
+				c.Read(ctx, in.ShownIn(), in.Size)
 				return yield(in, nil)
 			}
 			named := len(sel.SOPInstanceUIDs) > 0

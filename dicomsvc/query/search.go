@@ -27,6 +27,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			yield(nil, err)
 			return
 		}
+		yield = disclosing(ctx, &c, yield)
 		q, take := s.inLocalTime(q), yield
 		headers := s.byHeaders(ctx, c.Who, q, yield)
 		if headers != nil {
@@ -59,6 +60,16 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		if err != nil {
 			yield(nil, err)
 		}
+	}
+}
+
+// disclosing returns yield, with each match noted in the call's audit record.
+func disclosing(ctx context.Context, c *access.Call, yield func(*catalog.Match, error) bool) func(*catalog.Match, error) bool {
+	return func(m *catalog.Match, err error) bool {
+		if err == nil {
+			c.Show(ctx, m.StudyInstanceUID+m.OnlyStudy, m.PatientKey) // at most one is set
+		}
+		return yield(m, err)
 	}
 }
 

@@ -52,6 +52,8 @@ type Config struct {
 	Now func() time.Time // required
 	// Log gets a line for the first, the tenth, the hundredth ... of the same event. Nil discards.
 	Log *slog.Logger
+	// Observe is called with every event, for the audit log. It may be nil.
+	Observe func(Event)
 }
 
 // Log is the record. A nil *Log takes and holds nothing. It is safe for concurrent use.
@@ -90,6 +92,9 @@ func (l *Log) Note(e Event) {
 		return
 	}
 	e.clean()
+	if l.cfg.Observe != nil {
+		l.cfg.Observe(e)
+	}
 	now := l.cfg.Now()
 	l.mu.Lock()
 	kept := l.note(e, now)

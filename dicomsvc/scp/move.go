@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -20,8 +21,12 @@ import (
 // destination. Statuses: those of result; A801 for a destination that is not registered; A701 when the
 // instances cannot be listed; A900 with the element at fault; 0124; C000.
 func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progress) dimse.Result {
+	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-MOVE", Object: r.Destination})
 	addresses := s.cfg.Destination(r.Destination)
 	if len(addresses) == 0 || s.cfg.Dial == nil {
+		s.cfg.Archive.Guard().Audit(ctx, access.Record{
+			Who: callerOf(r.Session).principal, Action: access.Retrieve, Outcome: "refused: unknown destination",
+		}, status.ErrNotFound)
 		return dimse.Result{Status: dimse.StatusUnknownDestination, ErrorComment: "the move destination is not registered here"}
 	}
 	t, err := s.begin(ctx, &r.FindRequest, dimse.CMoveRQ, p)

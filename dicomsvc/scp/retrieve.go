@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
@@ -255,6 +256,7 @@ func finishing(ctx context.Context, grace time.Duration) (work context.Context, 
 // peer took the SCP role. Statuses: those of result; A701 when the instances cannot be listed; A900 with the
 // element at fault; 0124; C000.
 func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
+	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-GET"})
 	t, err := s.begin(ctx, &r.FindRequest, dimse.CGetRQ, &g.Progress)
 	if err != nil {
 		return notBegun(err)
@@ -329,7 +331,7 @@ func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*retr
 		sel.SOPInstanceUIDs = append(sel.SOPInstanceUIDs, w.instance)
 	}
 	found := make(map[string]*retrieve.Instance, len(batch))
-	for in, err := range t.server.cfg.Archive.Instances(ctx, t.caller.principal, sel) {
+	for in, err := range t.server.cfg.Archive.Instances(access.Undisclosed(ctx), t.caller.principal, sel) {
 		if err != nil {
 			t.server.cfg.Log.Warn("instances not found again", "session", t.session, "err", err)
 			break

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
@@ -21,6 +22,7 @@ func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference)
 	if len(addresses) == 0 {
 		return fmt.Errorf("%w: no address of the AE is registered: osteon ae add --replace %s --address HOST:PORT", status.ErrNotFound, title)
 	}
+	ctx = access.WithRequest(ctx, &access.Request{Operation: "forward", Object: title})
 	t := &transfer{server: s, caller: &caller{principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}}}
 	var sel query.Selection
 	for _, ref := range list {

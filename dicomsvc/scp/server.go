@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/pixel"
@@ -133,7 +134,7 @@ func (s *Server) Associate(ctx context.Context, r *dul.Request) dimse.Decision {
 	if refused := s.judge(r, peer); refused != nil {
 		return *refused
 	}
-	principal := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: r.CallingAE, Called: r.CalledAE}
+	principal := dicomsvc.Principal{Kind: dicomsvc.PrincipalAE, Name: r.CallingAE, Called: r.CalledAE, From: hostOf(r.RemoteAddr), Door: access.DoorDIMSE}
 	identity, rejection, advice := s.identify(ctx, r, &principal)
 	if rejection != nil {
 		return dimse.Decision{Rejection: rejection, Advice: advice}

@@ -51,7 +51,7 @@ func (e *AttributeFault) Is(target error) bool { return target == status.ErrMalf
 // acknowledged instance, also without a quorum. The same message again changes nothing. Errors: *AttributeFault,
 // ErrDuplicate when there is another step under the UID, ErrDenied, ErrLimit, and those of Put for want of resources.
 func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return svc.performed(ctx, p, func(p catalog.Principal) error {
+	return svc.performed(ctx, p, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
 		steps, err := checkPerformed(set)
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, so
 // SetPerformed takes an N-SET (PS3.4 §F.7.2.2), as CreatePerformed takes an N-CREATE. Besides its errors: ErrFinal when the
 // step is completed or discontinued, ErrNotFound when no node of the ring knows it.
 func (svc *Service) SetPerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return svc.performed(ctx, p, func(p catalog.Principal) error {
+	return svc.performed(ctx, p, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
 		c := catalog.AddPerformed{SOPInstanceUID: sopInstanceUID}
 		if set.Get(dicom.PerformedProcedureStepStatus) != nil {
 			status := set.String(dicom.PerformedProcedureStepStatus)
@@ -109,11 +109,12 @@ func (svc *Service) SetPerformed(ctx context.Context, p catalog.Principal, sopIn
 }
 
 // performed is the door of these services: who may use them, and the record of it.
-func (svc *Service) performed(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+func (svc *Service) performed(ctx context.Context, p catalog.Principal, what *about, do func(catalog.Principal) error) error {
 	c, err := svc.cfg.Guard.Begin(p, access.MPPS)
 	if err == nil {
 		err = do(c.Who)
 	}
+	what.note(ctx, &c) // do may have added to it
 	c.End(ctx, err)
 	return err
 }
@@ -304,7 +305,13 @@ func (svc *Service) awaitPerformed(ctx context.Context, sopInstanceUID string) (
 // Performed returns a performed procedure step. ErrNotFound when the ring has none under the UID; without a quorum, when
 // this node has none.
 func (svc *Service) Performed(ctx context.Context, p catalog.Principal, sopInstanceUID string) (step *PerformedStep, err error) {
-	err = svc.performed(ctx, p, func(catalog.Principal) error {
+	what := &about{object: sopInstanceUID}
+	err = svc.performed(ctx, p, what, func(catalog.Principal) error {
+		defer func() {
+			if step != nil {
+				what.set = step.Attributes
+			}
+		}()
 		svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
 		list, err := svc.performedMessages(ctx, sopInstanceUID)
 		if err != nil {
@@ -353,7 +360,7 @@ type PerformedLine struct {
 
 // PerformedSteps lists the performed procedure steps that began last, the latest first, at most max.
 func (svc *Service) PerformedSteps(ctx context.Context, p catalog.Principal, max int) (lines []PerformedLine, err error) {
-	err = svc.performed(ctx, p, func(catalog.Principal) error {
+	err = svc.performed(ctx, p, &about{}, func(catalog.Principal) error {
 		seen := map[string]bool{}
 		add := func(uid, status string, began time.Time, steps []catalog.StepID) {
 			line := PerformedLine{SOPInstanceUID: uid, Status: status, Began: began}

@@ -215,7 +215,7 @@ func (svc *Service) changeSubscriber(ctx context.Context, p catalog.Principal, a
 	if ae == "" || len(ae) > catalog.MaxTitleBytes {
 		return &AttributeFault{Tag: dicom.ReceivingAE, Text: "is not an AE title"}
 	}
-	return svc.perform(ctx, p, func(p catalog.Principal) error {
+	return svc.perform(ctx, p, about{object: ae}, func(p catalog.Principal) error {
 		var later [][]byte
 		err := svc.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
 			s := &subscriber{Version: subscriberVersion, AE: ae}
@@ -352,7 +352,7 @@ func decodeEvent(number uint64, b []byte) (*WorkitemEvent, error) {
 // eventsAgain first, so that who subscribes and then connects, or connects anew, misses nothing. Errors: ErrDenied, ErrResources.
 func (svc *Service) WorkitemEvents(ctx context.Context, p catalog.Principal, ae string) iter.Seq2[*WorkitemEvent, error] {
 	return func(yield func(*WorkitemEvent, error) bool) {
-		if err := svc.perform(ctx, p, func(catalog.Principal) error { return nil }); err != nil {
+		if err := svc.perform(ctx, p, about{object: ae}, func(catalog.Principal) error { return nil }); err != nil {
 			yield(nil, err)
 			return
 		}

@@ -135,7 +135,7 @@ var workitemRequired = []dicom.Tag{dicom.ScheduledProcedureStepStartDateTime, di
 // CreateWorkitem creates a workitem (PS3.4 §CC.2.5, PS3.18 §11.4) and returns its UID, made up where none is given. Errors:
 // *AttributeFault, WorkitemNotScheduled, ErrDuplicate, ErrDenied, ErrLimit, ErrResources without a quorum.
 func (svc *Service) CreateWorkitem(ctx context.Context, p catalog.Principal, uid string, set *dicom.Dataset) (string, error) {
-	err := svc.schedule(ctx, p, func(p catalog.Principal) (err error) {
+	err := svc.schedule(ctx, p, about{object: uid, set: set}, func(p catalog.Principal) (err error) {
 		set := set.Clone()
 		if uid == "" {
 			uid = set.String(dicom.SOPInstanceUID)
@@ -214,7 +214,7 @@ var workitemFixed = []dicom.Tag{dicom.SOPClassUID, dicom.SOPInstanceUID, dicom.P
 // UpdateWorkitem sets attributes of a workitem (PS3.4 §CC.2.6, PS3.18 §11.6): of one IN PROGRESS with its Transaction UID,
 // of one SCHEDULED without. Errors: *AttributeFault, WorkitemStatus, ErrDenied, ErrLimit, ErrResources.
 func (svc *Service) UpdateWorkitem(ctx context.Context, p catalog.Principal, uid, transaction string, set *dicom.Dataset) error {
-	return svc.perform(ctx, p, func(p catalog.Principal) error {
+	return svc.perform(ctx, p, svc.aboutWorkitem(ctx, uid), func(p catalog.Principal) error {
 		set := set.Clone()
 		set.ToUTF8()
 		if err := checkValues(set); err != nil {
@@ -243,7 +243,7 @@ func (svc *Service) UpdateWorkitem(ctx context.Context, p catalog.Principal, uid
 // ChangeWorkitemState claims, completes or cancels a workitem (PS3.4 §CC.2.1, PS3.18 §11.7). The Transaction UID with which it is
 // claimed is the lock: whoever knows it performs the work. remark is zero, or says that the workitem was in that state already. Errors: WorkitemStatus, ErrDenied, ErrResources.
 func (svc *Service) ChangeWorkitemState(ctx context.Context, p catalog.Principal, uid, transaction, state string) (remark WorkitemStatus, err error) {
-	err = svc.perform(ctx, p, func(p catalog.Principal) error {
+	err = svc.perform(ctx, p, svc.aboutWorkitem(ctx, uid), func(p catalog.Principal) error {
 		return svc.changeWorkitem(ctx, p, uid, func(w *workitem) error {
 			remark = 0
 			status := w.allow(transaction, state)
@@ -322,7 +322,7 @@ func (svc *Service) enter(w *workitem, state string) {
 // CancelWorkitem asks for the cancellation of a workitem (PS3.4 §CC.2.2, PS3.18 §11.8): one that nobody has claimed is canceled,
 // of one IN PROGRESS whoever performs it is told, with the reasons in set. remark is zero, or says that it is canceled already. Errors: WorkitemStatus, ErrDenied, ErrResources.
 func (svc *Service) CancelWorkitem(ctx context.Context, p catalog.Principal, uid, requestingAE string, set *dicom.Dataset) (remark WorkitemStatus, err error) {
-	err = svc.schedule(ctx, p, func(p catalog.Principal) error {
+	err = svc.schedule(ctx, p, svc.aboutWorkitem(ctx, uid), func(p catalog.Principal) error {
 		return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
 			remark = 0
 			if known == nil {
@@ -376,8 +376,9 @@ func addReasons(to, from *dicom.Dataset) {
 }
 
 // perform is the door of whoever does planned work.
-func (svc *Service) perform(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+func (svc *Service) perform(ctx context.Context, p catalog.Principal, what about, do func(catalog.Principal) error) error {
 	c, err := svc.cfg.Guard.Begin(p, access.Perform)
+	what.note(ctx, &c)
 	if err == nil {
 		err = do(c.Who)
 	}
@@ -407,6 +408,7 @@ func (svc *Service) Workitem(ctx context.Context, p catalog.Principal, uid strin
 	if err != nil {
 		return nil, err
 	}
+	c.ShowSet(ctx, w.set)
 	return w.set, nil
 }
 
@@ -420,6 +422,7 @@ func (svc *Service) Workitems(ctx context.Context, p catalog.Principal, keys []c
 			svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
 			err = svc.workitems(ctx, keys, how, func(w *workitem) bool {
 				c.Instances++
+				c.ShowSet(ctx, w.set)
 				return yield(w.set, nil)
 			})
 		}

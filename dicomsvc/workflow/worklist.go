@@ -53,6 +53,7 @@ func (svc *Service) Worklist(ctx context.Context, p catalog.Principal, keys []ca
 		if err == nil {
 			err = svc.worklist(ctx, keys, how, func(item *dicom.Dataset) bool {
 				c.Instances++
+				c.ShowSet(ctx, item)
 				return yield(item, nil)
 			})
 		}
@@ -65,7 +66,10 @@ func (svc *Service) Worklist(ctx context.Context, p catalog.Principal, keys []ca
 // WorklistItem returns one entry, whatever its status. ErrNotFound when there is none.
 func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem) (set *dicom.Dataset, err error) {
 	c, err := svc.cfg.Guard.Begin(p, access.Worklist)
-	defer func() { c.End(ctx, err) }()
+	defer func() {
+		c.ShowSet(ctx, set)
+		c.End(ctx, err)
+	}()
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +257,7 @@ func plainDate(s string) string { return strings.ReplaceAll(strings.Trim(s, " \x
 // Scheduled Procedure Step ID; where these are missing they are made up. It needs a quorum. Errors: *AttributeFault,
 // ErrDenied, ErrLimit, ErrResources.
 func (svc *Service) PutWorklistItem(ctx context.Context, p catalog.Principal, set *dicom.Dataset) (item WorklistItem, created bool, err error) {
-	err = svc.schedule(ctx, p, func(p catalog.Principal) error {
+	err = svc.schedule(ctx, p, about{set: set}, func(p catalog.Principal) error {
 		set := set.Clone()
 		step, err := svc.completeWorklistItem(set)
 		if err != nil {
@@ -336,7 +340,7 @@ func (svc *Service) newShortID() (string, error) {
 
 // RemoveWorklistItem takes an entry off the Modality Worklist. Errors: ErrNotFound, ErrDenied, ErrResources.
 func (svc *Service) RemoveWorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem) error {
-	return svc.schedule(ctx, p, func(p catalog.Principal) error {
+	return svc.schedule(ctx, p, about{study: item.StudyInstanceUID}, func(p catalog.Principal) error {
 		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
 			if known == nil {
 				return catalog.PutWork{}, fmt.Errorf("%w: no such worklist item", status.ErrNotFound)
@@ -347,8 +351,9 @@ func (svc *Service) RemoveWorklistItem(ctx context.Context, p catalog.Principal,
 }
 
 // schedule is the door of whatever plans work: who may, and the record of it.
-func (svc *Service) schedule(ctx context.Context, p catalog.Principal, do func(catalog.Principal) error) error {
+func (svc *Service) schedule(ctx context.Context, p catalog.Principal, what about, do func(catalog.Principal) error) error {
 	c, err := svc.cfg.Guard.Begin(p, access.Schedule)
+	what.note(ctx, &c)
 	if err == nil {
 		err = do(c.Who)
 	}

@@ -88,6 +88,8 @@ type call struct {
 	request *http.Request
 	// header is the header of the answer. It is sent with an error too.
 	header http.Header
+	// visit is the request's audit record. It is nil for callers in Go.
+	visit *visit
 }
 
 // setCookie adds a cookie to the answer.
@@ -115,6 +117,7 @@ func whole[A any](f func(call) (A, error)) Handler {
 		if err != nil {
 			return err
 		}
+		c.visit.noteAnswer(value)
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(value) // a client that went away is nobody's fault
 		return nil
@@ -128,6 +131,7 @@ func answerTo[Q, A any](max int64, f func(call, Q) (A, error)) Handler {
 		if err := readRequest(c.body, max, &req); err != nil {
 			return a, err
 		}
+		c.visit.noteRequest(req)
 		return f(c, req)
 	})
 	h.Request, h.RequestBytesMax = Body{FormatJSON, reflect.TypeFor[Q]()}, max

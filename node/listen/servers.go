@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/refusal"
@@ -101,7 +102,9 @@ func Open(cfg Config) (*Servers, error) {
 
 func (s *Servers) open() (err error) {
 	s.codecs = s.openCodecs()
-	s.refusals = refusal.NewLog(refusal.Config{Now: s.cfg.Env.Now, Log: s.cfg.Env.Log})
+	s.refusals = refusal.NewLog(refusal.Config{
+		Now: s.cfg.Env.Now, Log: s.cfg.Env.Log, Observe: func(e refusal.Event) { recorder.Refused(s.cfg.Archive.Guard(), e) },
+	})
 	for _, at := range s.cfg.DIMSE.Ports() {
 		l, err := s.listenDIMSE(at)
 		if err != nil {
