@@ -40,11 +40,11 @@ func (s *Store) openEngine() (*pebble.DB, error) {
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				s.cfg.Log.Warn("audit store failed in the background", "err", err)
-				s.pause(damagePause)
 			},
 			// The details can quote keys, which hold only hashes of names.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				s.noteDamage(fmt.Errorf("%w: %w", ErrDamaged, info.Details))
+				s.pause(damagePause)
 			},
 		},
 	})

@@ -12,7 +12,7 @@
 //	         | Bytes | Node | Site | Kind | User | OnBehalfOf | Session | From | Door | Action
 //	         | Operation | Object | Emergency | Outcome | count x (Study | Patient | Issuer)
 //	flags    1 Failed, 2 Denied, 4 AddsTo is present
-//	leaf     Last i64 | SHA-256 of the entry
+//	leaf     the latest Last of this and all earlier entries i64 | SHA-256 of the entry
 //	start    hashes of the tree before the last expired entry | leaf of that entry
 //	run      version u8 = 1 | Log | From | Start | Root [32] | count x entry
 //
@@ -20,9 +20,8 @@
 // without a type are unsigned varints. A string, and an entry or a start in a run, follows its
 // length. The tree is that of RFC 6962 over the leaves.
 //
-// A leaf shows the entry's time without its content. When entries expire, the log keeps their
-// start. The start proves how old the last removed entry was, so nobody can pass off the removal of
-// newer entries as retention.
+// When entries expire, the log keeps their start. It has none of their content, but it proves how
+// old the newest of them was. So nobody can pass off the removal of newer entries as retention.
 //
 // # Keys of the database
 //
@@ -32,10 +31,12 @@
 //	'f'                                   "OSAUDIT" | version u8 = 1
 //	'o'                                   name of the log that Append writes
 //	'l' | log ID                          name | own | size | first | start | hashes of the tree
+//	                                      | time of the last leaf i64
 //	'e' | log ID | index u64              hashes that the entry completes, leaf first | entry
 //	'k' | name                            a value of Keep
 //	'c' | term | log ID                   next index u64 of a Cursor
-//	'i' | 'a' | log ID | AddsTo u64 | log ID | index u64      an entry that adds counts
+//	'i' | 'a' | log ID | AddsTo u64
+//	    | log ID | index u64              an entry that adds counts
 //	'i' | kind | term | place             a record by patient 'p', study 's' or user 'u'; with an
 //	                                      empty name for emergency access 'g' and all records 't'
 //

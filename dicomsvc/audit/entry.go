@@ -71,6 +71,15 @@ func encodeEntry(r *Record) ([]byte, error) {
 	return b, nil
 }
 
+// Decode returns the record in an entry of a Run, without Log and Index.
+func Decode(entry []byte) (Record, error) {
+	r, ok := decodeEntry(entry)
+	if !ok {
+		return Record{}, fmt.Errorf("%w: an entry is malformed, or a newer release wrote it", ErrInvalid)
+	}
+	return r, nil
+}
+
 // decodeEntry returns the record in an entry, without Log and Index, and whether it is well formed.
 func decodeEntry(entry []byte) (Record, bool) {
 	d := decoder{rest: entry}

@@ -24,7 +24,7 @@ type Head struct {
 	Root Hash
 	// Own is set if this Store began the log.
 	Own bool
-	// Expired is the time of the last expired entry, or zero. Root covers it.
+	// Expired is the latest time in any expired entry, or zero. Root covers it.
 	Expired time.Time
 }
 
@@ -65,7 +65,8 @@ func (l *logState) encode() []byte {
 		own = 1
 	}
 	b := appendNumber(appendBytes(nil, l.name), own)
-	return l.appendPeaks(appendBytes(appendNumber(appendNumber(b, l.size), l.first), l.start))
+	b = appendBytes(appendNumber(appendNumber(b, l.size), l.first), l.start)
+	return appendTime(l.appendPeaks(b), l.newest)
 }
 
 func decodeLog(key, value []byte) (*logState, error) {
@@ -76,7 +77,8 @@ func decodeLog(key, value []byte) (*logState, error) {
 		l.first = d.number(size)
 		l.start = bytes.Clone(d.bytes(startBytesMax))
 		l.tree = d.tree(size)
-		if _, _, ok := decodeStart(l.start, l.first); ok && d.whole() && bytes.Equal(key, logKey(l.id)) {
+		l.newest = d.time()
+		if _, ok := decodeStart(l.start, l.first); ok && d.whole() && bytes.Equal(key, logKey(l.id)) {
 			return l, nil
 		}
 	}
@@ -90,7 +92,7 @@ func (l *logState) add(b *pebble.Batch, entry []byte) error {
 	if !ok || index == sizeMax || r.AddsTo != nil && *r.AddsTo >= index {
 		return fmt.Errorf("%w: entry %d of log %s is malformed, or a newer release wrote it", ErrInvalid, index, l.name)
 	}
-	hashes := l.tree.add(make([]byte, 0, hashBytes(index)+len(entry)), leafOf(entry, r.Last))
+	hashes := l.tree.add(make([]byte, 0, hashBytes(index)+len(entry)), l.leafOf(entry, r.Last))
 	err := b.Set(entryKey(l.id, index), append(hashes, entry...), nil)
 	for _, key := range indexKeys(l.id, index, &r) {
 		err = errors.Join(err, b.Set(key, nil, nil))
@@ -161,7 +163,7 @@ func (l *logState) subtree(db pebble.Reader, level int, n int64) (Hash, error) {
 	if n&1 == 1 || l.first>>level != n+1 { // of the expired entries, only the peaks are left
 		return Hash{}, ErrExpired
 	}
-	expired, _, _ := decodeStart(l.start, l.first)
+	expired, _ := decodeStart(l.start, l.first)
 	return expired.peaks[bits.OnesCount64(uint64(n))], nil
 }
 

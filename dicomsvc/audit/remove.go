@@ -38,7 +38,7 @@ func (s *Store) expireSome(log string, before time.Time) (int64, error) {
 		return 0, nil
 	}
 	l, b := old.clone(), s.db.NewBatch()
-	t, _, _ := decodeStart(l.start, l.first)
+	t, _ := decodeStart(l.start, l.first)
 	err := l.each(s.db, l.first, l.size, func(index int64, value []byte) error {
 		r, err := l.record(index, value)
 		if err != nil {
@@ -48,7 +48,7 @@ func (s *Store) expireSome(log string, before time.Time) (int64, error) {
 			return errStop
 		}
 		hashes, entry := split(index, value)
-		leaf := leafOf(entry, r.Last)
+		leaf := t.leafOf(entry, r.Last)
 		l.first, l.start = index+1, append(t.appendPeaks(nil), leaf...)
 		if string(t.add(nil, leaf)) != string(hashes) { // keep the evidence
 			return l.lost(index)

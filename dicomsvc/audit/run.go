@@ -153,8 +153,8 @@ func (r Run) check(root Hash) error {
 // must have expired too, so that a forged start cannot remove any.
 func (s *Store) skipTo(l *logState, run Run, expiredBefore time.Time) (*logState, error) {
 	gap := fmt.Errorf("%w: log %s has %d entries here, and the run begins at %d", ErrGap, l.name, l.size, run.From)
-	t, last, ok := decodeStart(run.Start, run.From)
-	if !ok || !last.Before(expiredBefore) {
+	t, ok := decodeStart(run.Start, run.From)
+	if !ok || !t.newest.Before(expiredBefore) {
 		return nil, gap
 	}
 	for l.first < l.size {

@@ -25,12 +25,14 @@ const (
 type tree struct {
 	size  int64
 	peaks []Hash
+	// newest is the latest time in any entry.
+	newest time.Time
 }
 
-// leafOf returns the leaf of an entry whose last request was at the given time.
-func leafOf(entry []byte, last time.Time) []byte {
+// leafOf returns the leaf of the next entry, whose last request was at the given time.
+func (t tree) leafOf(entry []byte, last time.Time) []byte {
 	sum := sha256.Sum256(entry)
-	return append(appendTime(make([]byte, 0, leafBytes), last), sum[:]...)
+	return append(appendTime(make([]byte, 0, leafBytes), later(t.newest, last)), sum[:]...)
 }
 
 // add appends a leaf to the tree, and the hashes that it completes to b.
@@ -42,7 +44,7 @@ func (t *tree) add(b, leaf []byte) []byte {
 		h, t.peaks = tlog.NodeHash(t.peaks[last], h), t.peaks[:last]
 		b = append(b, h[:]...)
 	}
-	t.size++
+	t.size, t.newest = t.size+1, timeOf(leaf)
 	t.peaks = append(t.peaks, h)
 	return b
 }
@@ -78,18 +80,17 @@ func (d *decoder) tree(size int64) tree {
 	return t
 }
 
-// decodeStart returns the tree of the first entries of a log, which have expired, and the time of
-// the last of them.
-func decodeStart(start []byte, first int64) (t tree, last time.Time, ok bool) {
+// decodeStart returns the tree of the first entries of a log, which have expired.
+func decodeStart(start []byte, first int64) (t tree, ok bool) {
 	if first <= 0 {
-		return tree{}, time.Time{}, first == 0 && len(start) == 0
+		return tree{}, first == 0 && len(start) == 0
 	}
 	d := decoder{rest: start}
 	t = d.tree(first - 1)
 	leaf := d.take(leafBytes)
 	if !d.whole() {
-		return tree{}, time.Time{}, false
+		return tree{}, false
 	}
 	t.add(nil, leaf)
-	return t, timeOf(leaf), true
+	return t, true
 }

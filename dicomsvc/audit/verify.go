@@ -100,13 +100,13 @@ func (v *verifier) store(db pebble.Reader) error {
 
 // log returns the first problem of a log, or an empty text.
 func (v *verifier) log(db pebble.Reader, l *logState) (index int64, what string, err error) {
-	t, _, _ := decodeStart(l.start, l.first)
+	t, _ := decodeStart(l.start, l.first)
 	index = l.first
 	var hashes []byte
 	err = scanPrefix(db, append([]byte{tableEntry}, l.id[:]...), func(key, value []byte) error {
 		stored, entry := split(index, value)
 		r, ok := decodeEntry(entry)
-		hashes = t.add(hashes[:0], leafOf(entry, r.Last))
+		hashes = t.add(hashes[:0], t.leafOf(entry, r.Last))
 		switch order := bytes.Compare(key, entryKey(l.id, index)); {
 		case order < 0 || index == l.size:
 			what = "the store has an entry that is not part of the log"
@@ -130,7 +130,7 @@ func (v *verifier) log(db pebble.Reader, l *logState) (index int64, what string,
 		return index, what, err
 	case index < l.size:
 		return index, fmt.Sprintf("the log was cut: it ends after %d of %d entries", index, l.size), nil
-	case t.root() != l.root():
+	case t.root() != l.root() || t.size > 0 && !t.newest.Equal(l.newest):
 		return -1, "the entries do not match the root of the log", nil
 	}
 	return -1, "", nil
