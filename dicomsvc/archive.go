@@ -222,14 +222,14 @@ func Open(cfg Config) (*Archive, error) {
 	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
 	a.ingestService = ingest.New(ingest.Config{
 		Ring: a.ring, Guard: a.guard, Meter: &a.meter, Catalog: cfg.Catalog, Store: store, Backlog: a.backlog, Source: a.source,
-		Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
+		Finder: a.finder, Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
 		SentAgain: func(ctx context.Context, l *catalog.Located, arrival time.Time) error {
 			return a.curator.SentAgain(ctx, l, arrival)
 		},
 	})
 	a.curateService = curate.New(curate.Config{
 		Ring: a.ring, Guard: a.guard, Catalog: cfg.Catalog, Backlog: a.backlog, Source: a.source, Ingest: a.ingestService,
-		Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
+		Finder: a.finder, Retention: cfg.Retention, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.curator = curate.NewWorker(curate.WorkerConfig{Service: a.curateService, Finder: a.finder, Tasks: a.tasks})
 	a.fetchService = exchange.NewFetcher(a.fetcherConfig())

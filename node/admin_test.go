@@ -43,7 +43,7 @@ func TestEveryAdminRouteChecksItsAction(t *testing.T) {
 			}
 			body, w := strings.NewReader("{}"), httptest.NewRecorder()
 			server.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), route.Method, pathParameter.ReplaceAllString(route.Path, "1"), body))
-			allowed := name == "reader" && (route.Action == access.Query || route.Action == access.Retrieve)
+			allowed := name == "reader" && (route.Action == access.Query || route.Action == access.Retrieve || route.Action == access.Worklist)
 			if denied := w.Code == http.StatusForbidden; denied == allowed || denied && body.Len() != 2 {
 				t.Errorf("%s %s as %s: status %d, %d bytes of the body unread; the action is %s", route.Method, route.Path, name, w.Code, body.Len(), route.Action)
 			}

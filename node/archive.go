@@ -47,7 +47,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 			return n.servers.SCP().Send(ctx, ae, list)
 		},
 
-		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: access.Policy{Allow: n.registry.Allow, Quality: n.registry.SeesRejected},
+		Catalogued: n.cfg.Ack.Policy == "catalogued", Policy: n.registry.Policy(),
 		Directory: access.Directory{AE: n.registry.AE, All: n.registry.AEs, View: n.registry.View},
 		Seal: seal.Policy{
 			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,

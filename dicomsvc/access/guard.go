@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (g *Guard) Refuse(ctx context.Context, p catalog.Principal, act Action, err
 // err is the result.
 func (g *Guard) Note(ctx context.Context, r Record, err error) {
 	c := g.call(r.Who, r.Action)
-	r.Who, r.Began = c.Who, c.Began
+	r.Who, r.Began, r.Emergency = c.Who, c.Began, cmp.Or(r.Emergency, c.Emergency)
 	c.Record = r
 	c.End(ctx, err)
 }
@@ -66,7 +67,11 @@ func (g *Guard) call(p catalog.Principal, act Action) Call {
 	if p.Node.IsZero() {
 		p.Node = g.cfg.Self
 	}
-	return Call{Record: Record{Who: p, Action: act, Began: g.cfg.Now()}, guard: g}
+	c := Call{Record: Record{Who: p, Action: act, Began: g.cfg.Now()}, guard: g}
+	if g.cfg.Policy.Emergency != nil {
+		c.Emergency = g.cfg.Policy.Emergency(p)
+	}
+	return c
 }
 
 // End records the call. err is the result of the operation.

@@ -17,6 +17,8 @@ const (
 	Schedule Action = "schedule"
 	// Perform claims, changes and follows planned work.
 	Perform Action = "perform"
+	// BreakGlass begins emergency access.
+	BreakGlass Action = "emergency"
 )
 
 // Actions of administrators. Admin covers every operation that has no action of its own.
@@ -47,4 +49,9 @@ type Policy struct {
 	Allow func(p catalog.Principal, act Action) bool
 	// Quality reports whether p still sees instances that were rejected for quality; nil: nobody does.
 	Quality func(p catalog.Principal) bool
+	// Limits returns the studies for which Allow holds: all if limited is false, and otherwise those
+	// within any of the limits. nil: nobody is limited.
+	Limits func(p catalog.Principal, act Action) (limits []Limit, limited bool)
+	// Emergency returns the reason of the emergency access that p has now, or "". It may be nil.
+	Emergency func(p catalog.Principal) string
 }

@@ -28,7 +28,7 @@ type Decision struct {
 }
 
 // Correct applies a correction throughout the ring and returns once the local catalog has it. The
-// principal needs access.Admin. Errors: ErrDenied, ErrNotFound, ErrMalformed for invalid values,
+// principal needs access.Curate. Errors: ErrDenied, ErrNotFound, ErrMalformed for invalid values,
 // ErrConflict if another decision contradicts it, and those of the ring.
 func (s *Service) Correct(ctx context.Context, p catalog.Principal, d Decision) (record *catalog.CorrectionRecord, err error) {
 	record, _, err = s.ApplyCorrection(ctx, p, d)
@@ -37,7 +37,7 @@ func (s *Service) Correct(ctx context.Context, p catalog.Principal, d Decision) 
 
 // ApplyCorrection is Correct that also names the patients whom the correction affected.
 func (s *Service) ApplyCorrection(ctx context.Context, p catalog.Principal, d Decision) (record *catalog.CorrectionRecord, effect CorrectionEffect, err error) {
-	c, err := s.cfg.Guard.Begin(p, access.Admin)
+	c, err := s.cfg.Guard.Begin(p, access.Curate)
 	c.Study, c.Outcome = d.Study, d.Kind.String()
 	s.noteCorrection(ctx, &c, &d.Correction)
 	defer func() { c.End(ctx, err) }()
@@ -59,6 +59,9 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 	if err := s.cfg.Ring.PrepareDecision(ctx, who, d.Study); err != nil {
 		return CorrectionEffect{}, err
 	}
+	if err := s.requireCorrection(ctx, s.cfg.Finder.Reach(who, access.Curate), &d.Correction); err != nil {
+		return CorrectionEffect{}, err
+	}
 	if err := s.complete(ctx, d); err != nil {
 		return CorrectionEffect{}, err
 	}
@@ -70,7 +73,7 @@ func (s *Service) prepareCorrection(ctx context.Context, who catalog.Principal, 
 
 // UndoCorrection ends the correction of that number. Errors are those of Correct.
 func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, number uint64, why string) (record *catalog.CorrectionRecord, err error) {
-	c, err := s.cfg.Guard.Begin(p, access.Admin)
+	c, err := s.cfg.Guard.Begin(p, access.Curate)
 	c.Outcome = "undo"
 	defer func() { c.End(ctx, err) }()
 	if err != nil {
@@ -89,19 +92,27 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 	}
 	c.Study = list[i].Study
 	s.noteCorrection(ctx, &c, &list[i].Correction)
+	if err := s.requireCorrection(ctx, s.cfg.Finder.Reach(c.Who, access.Curate), &list[i].Correction); err != nil {
+		return nil, err
+	}
 	if err := s.decide(ctx, c.Who, catalog.UndoCorrection{ID: list[i].ID, Why: why}); err != nil {
 		return nil, err
 	}
 	return s.catalog.Correction(ctx, list[i].ID)
 }
 
-// Corrections returns all corrections in the order in which they were decided, undone ones included. ErrDenied without access.Admin.
+// Corrections returns all corrections in the order in which they were decided, undone ones included. ErrDenied without access.Curate.
 func (s *Service) Corrections(ctx context.Context, p catalog.Principal) ([]*catalog.CorrectionRecord, error) {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
 		return nil, err
 	}
 	_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
-	return s.catalog.Corrections(ctx)
+	all, err := s.catalog.Corrections(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reach := s.cfg.Finder.Reach(p, access.Curate)
+	return keepWithin(all, func(r *catalog.CorrectionRecord) error { return s.requireCorrection(ctx, reach, &r.Correction) })
 }
 
 // decide proposes a decision of a person and returns once it is applied here.
@@ -235,11 +246,16 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 }
 
 // Patient returns a patient's number of studies and stored attributes, in Explicit VR Little
-// Endian. The principal needs access.Admin. Errors: ErrDenied, ErrNotFound.
+// Endian. The principal needs access.Curate. Errors: ErrDenied, ErrNotFound.
 func (s *Service) Patient(ctx context.Context, p catalog.Principal, key catalog.PatientKey) (studies int, attributes []byte, err error) {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
 		return 0, nil, err
 	}
 	studies, attributes, err = s.catalog.Patient(ctx, key)
+	if reach := s.cfg.Finder.Reach(p, access.Curate); err == nil && !reach.All() {
+		if studies, _, err = s.countStudies(ctx, reach, key); err != nil || studies == 0 {
+			return 0, nil, cmp.Or(err, status.ErrNotFound)
+		}
+	}
 	return studies, attributes, decisionError(err)
 }

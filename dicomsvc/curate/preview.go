@@ -53,7 +53,7 @@ type CorrectionEffect struct {
 // PreviewCorrection checks a correction as Correct does and changes nothing. Its errors are
 // those of Correct.
 func (s *Service) PreviewCorrection(ctx context.Context, p catalog.Principal, d Decision) (effect CorrectionEffect, err error) {
-	call, err := s.cfg.Guard.Begin(p, access.Admin)
+	call, err := s.cfg.Guard.Begin(p, access.Curate)
 	call.Study, call.Outcome = d.Study, "dry run of "+d.Kind.String()
 	s.noteCorrection(ctx, &call, &d.Correction)
 	defer func() { call.End(ctx, err) }()
@@ -220,9 +220,9 @@ func listsModality(list, code string) bool {
 }
 
 // eachStudyOfModality calls visit for every study that has one of the listed modalities, or for every
-// study when modality is empty. The principal needs access.Admin.
+// study when modality is empty. The principal needs access.Observe.
 func (s *Service) eachStudyOfModality(ctx context.Context, p catalog.Principal, modality string, visit func(*catalog.Match) error) error {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Observe); err != nil {
 		return err
 	}
 	same := func(have string) bool { return listsModality(modality, have) }

@@ -28,9 +28,9 @@ const (
 )
 
 // Questions returns the open questions of quality control, oldest first. The principal needs
-// access.Admin.
+// access.Curate.
 func (s *Service) Questions(ctx context.Context, p catalog.Principal) ([]catalog.QCItem, error) {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
 		return nil, err
 	}
 	_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
@@ -42,12 +42,13 @@ func (s *Service) Questions(ctx context.Context, p catalog.Principal) ([]catalog
 		list = append(list, item)
 	}
 	slices.SortStableFunc(list, func(x, y catalog.QCItem) int { return x.At.Compare(y.At) })
-	return list, nil
+	reach := s.cfg.Finder.Reach(p, access.Curate)
+	return keepWithin(list, func(item catalog.QCItem) error { return requireQuestion(ctx, reach, item) })
 }
 
 // Settle answers a question for the whole ring. UndoCorrection asks it again. Errors are those of Correct.
 func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.QCItem, answer Answer, why string) (*catalog.CorrectionRecord, error) {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.authorizeQuestion(ctx, p, item); err != nil {
 		return nil, err
 	}
 	d := Decision{New: true, Correction: catalog.Correction{Version: item.Version, QC: item.Kind, Why: why}}
@@ -133,9 +134,9 @@ type Difference struct {
 }
 
 // Differences compares the headers of the version that a question is about and of the one that is served; for a question about the patient
-// that is the first of the study. Long and binary values are compared by their length. ErrDenied without access.Admin.
+// that is the first of the study. Long and binary values are compared by their length. ErrDenied without access.Curate.
 func (s *Service) Differences(ctx context.Context, p catalog.Principal, item catalog.QCItem) ([]Difference, error) {
-	if err := s.cfg.Guard.Authorize(ctx, p, access.Admin); err != nil {
+	if err := s.authorizeQuestion(ctx, p, item); err != nil {
 		return nil, err
 	}
 	served := item.Served

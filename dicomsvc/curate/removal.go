@@ -181,7 +181,14 @@ func (s *Service) mayDecide(ctx context.Context, p catalog.Principal, act access
 	if err := s.cfg.Guard.Authorize(ctx, p, act); err != nil {
 		return err
 	}
-	return s.cfg.Ring.PrepareDecision(ctx, p, study)
+	if err := s.cfg.Ring.PrepareDecision(ctx, p, study); err != nil {
+		return err
+	}
+	err := requireStudies(ctx, s.cfg.Finder.Reach(p, act), study)
+	if err != nil {
+		s.cfg.Guard.Note(ctx, access.Record{Who: p, Action: act, Study: study}, err)
+	}
+	return err
 }
 
 // decideRemoval has the ring decide over a study, and returns once that is applied here. What this node took before is known to

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
@@ -21,6 +22,8 @@ type Config struct {
 	Backlog *backlog.Queue
 	Source  *retrieve.Source
 	// Ingest stores the rejection notes that the service writes for other archives.
+	// Finder keeps a principal whose role is limited to the studies within its limits.
+	Finder *query.Finder
 	Ingest *ingest.Service
 	// Retention returns the ring's retention rules. Without rules, studies are kept for ever.
 	Retention func() []RetentionRule

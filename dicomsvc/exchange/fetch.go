@@ -107,7 +107,7 @@ type NotFetched struct {
 // status.ErrUnsupported; status.ErrLimit; those of backlog.Queue.Ready and of the dialer;
 // *dimse.StatusError.
 func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (result Fetched, err error) {
-	c, err := s.cfg.Guard.Begin(r.Principal, access.Admin)
+	c, err := s.cfg.Guard.BeginForAll(r.Principal, access.Curate)
 	c.Study, c.Outcome = r.StudyInstanceUID, "fetch from "+r.AE
 	c.Object = r.AE
 	defer func() {

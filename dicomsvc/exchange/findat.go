@@ -33,7 +33,7 @@ var errStopped = errors.New("the caller wants no more studies")
 // *dimse.StatusError.
 func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
-		c, err := s.cfg.Guard.Begin(p, access.Admin)
+		c, err := s.cfg.Guard.BeginForAll(p, access.Curate)
 		c.Object, c.Outcome = ae, "find at "+ae
 		defer func() { c.End(ctx, err) }()
 		conn := s.queryConn(ae)

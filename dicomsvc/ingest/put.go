@@ -195,6 +195,9 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	if err != nil {
 		return result, err
 	}
+	if err := s.cfg.Finder.Admit(ctx, s.cfg.Catalog, req.Principal, item); err != nil {
+		return result, err
+	}
 	other := stored != nil && stored.Instance.Version != item.Instance.Version
 	if other && backlog.NoteReason(&item.Instance) == 0 && s.repeats(ctx, stored, in.content) { // a rejection note that comes again may reject again
 		result.Outcome, result.Comment = OutcomeIdentical, "same content already stored in another encoding"

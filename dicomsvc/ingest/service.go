@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/raft/catalog"
@@ -23,6 +24,8 @@ type Config struct {
 	Store   *erasure.Store
 	Backlog *backlog.Queue
 	Source  *retrieve.Source
+	// Finder keeps a sender whose role is limited to the studies within its limits.
+	Finder *query.Finder
 	// Catalogued makes Put wait until the local catalog has applied the instance. A sender's AE
 	// record can override it.
 	Catalogued bool

@@ -37,7 +37,7 @@ func (s *Service) Changes(ctx context.Context, p catalog.Principal, since uint64
 		return nil, last, fmt.Errorf("%w: %w", status.ErrGone, err)
 	}
 	last = max(last, since)
-	if view := s.finder.scopeOf(p); err == nil && view != nil && len(changes) > 0 {
+	if view := s.finder.scopeOf(p, access.Query); err == nil && view != nil && len(changes) > 0 {
 		if len(changes) == limit {
 			last = changes[limit-1].Number
 		}

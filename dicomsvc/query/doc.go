@@ -10,8 +10,8 @@
 // briefly for instances that other nodes have acknowledged.
 //
 // The Service checks the principal, writes the audit record, and hides the studies outside the
-// principal's view. Workers that have no client use the [Finder] below it.
+// principal's limits. Workers that have no client use the [Finder] below it.
 //
-// The package has no locks and keeps no state between calls. A catalog reader pins a snapshot of
-// the database, so listings read in pages and a long search renews its reader.
+// Between calls, the package keeps only a cache of the sites of studies. A catalog reader pins a
+// snapshot of the database, so listings read in pages and a long search renews its reader.
 package query

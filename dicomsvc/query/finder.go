@@ -19,6 +19,7 @@ type Finder struct {
 	guard   *access.Guard
 	backlog *backlog.Queue
 	source  *retrieve.Source
+	sites   siteCache
 }
 
 // NewFinder returns a Finder that sees the applied catalog and the instances that wait in queue.
@@ -28,7 +29,7 @@ func NewFinder(guard *access.Guard, queue *backlog.Queue, source *retrieve.Sourc
 
 // Covers reports whether the view of p includes a study.
 func (f *Finder) Covers(ctx context.Context, p catalog.Principal, study string) (bool, error) {
-	return f.scopeOf(p).study(ctx, study)
+	return f.scopeOf(p, access.Retrieve).study(ctx, study)
 }
 
 // selected calls visit with every served version that s names, until visit returns false.

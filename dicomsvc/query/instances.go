@@ -45,7 +45,7 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 			err = sel.check()
 		}
 		if err == nil {
-			view, found := s.finder.scopeOf(c.Who), false
+			view, found := s.finder.scopeOf(c.Who, access.Retrieve), false
 			visit := func(in *retrieve.Instance) bool {
 				found = true
 				if covered, err := view.study(ctx, in.ShownIn()); err != nil {

@@ -18,4 +18,6 @@ const (
 	selectionMax = 10000
 	// scopeKnownMax bounds the studies of which one call remembers whether the caller's view covers them.
 	scopeKnownMax = 10000
+	// sitesCachedMax bounds the studies whose site is remembered, which take some 15 MB.
+	sitesCachedMax = 100_000
 )

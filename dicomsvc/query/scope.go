@@ -3,30 +3,28 @@ package query
 import (
 	"context"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/raft/catalog"
 )
 
-// scope is what a principal sees of the archive: the studies that its view covers. A nil scope covers everything. It belongs
-// to one call.
+// A scope holds the studies within a principal's limits for one action. A nil scope covers every
+// study. It belongs to one call.
 type scope struct {
 	finder  *Finder
-	keys    []catalog.Key
-	nothing bool            // the principal is not known any more, and no study is covered
+	limits  []access.Limit
+	nothing bool            // no study is covered
 	known   map[string]bool // by Study Instance UID
 	hidden  int             // matches that were not given: held back, or before the page asked for
 }
 
-// scopeOf returns the view of a principal: that of an AE under the title that it called, and that of the token by which it, or its user, is known.
-func (f *Finder) scopeOf(p catalog.Principal) *scope {
-	keys, known := f.guard.View(p)
-	if !known {
-		return &scope{nothing: true}
-	}
-	if len(keys) == 0 {
+// scopeOf returns the studies to which the roles and the view of p let it apply an action.
+func (f *Finder) scopeOf(p catalog.Principal, act access.Action) *scope {
+	limits, limited := f.guard.Limits(p, act)
+	if !limited {
 		return nil
 	}
-	return &scope{finder: f, keys: keys, known: map[string]bool{}}
+	return &scope{finder: f, limits: limits, nothing: len(limits) == 0, known: map[string]bool{}}
 }
 
 // study reports whether a study is covered.
@@ -46,7 +44,8 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 		return false, err
 	}
 	defer done()
-	if covered, err = r.Covers(ctx, uid, s.keys); err == nil && len(s.known) < scopeKnownMax {
+	site := func(study *catalog.Study) (string, error) { return s.finder.siteOf(ctx, study) }
+	if covered, err = within(ctx, r, uid, s.limits, site); err == nil && len(s.known) < scopeKnownMax {
 		s.known[uid] = covered
 	}
 	return covered, err

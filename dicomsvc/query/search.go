@@ -33,7 +33,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		if headers != nil {
 			q, take = headers.first()
 		}
-		view := s.finder.scopeOf(c.Who)
+		view := s.finder.scopeOf(c.Who, access.Query)
 		if q.Offset > 0 && q.Level > catalog.LevelStudy && c.Study != "" {
 			// A view covers a study as a whole, so the catalog can find the page by itself.
 			if covered, err := view.study(ctx, c.Study); covered && err == nil {

@@ -40,9 +40,9 @@ type aeAPI struct {
 	log      *slog.Logger
 }
 
-func (h *aeAPI) list(call) ([]ListedAE, error) { return h.aes(), nil }
+func (h *aeAPI) list(c call) ([]ListedAE, error) { return h.aes(c), nil }
 
-func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c.path("title")) }
+func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c, c.path("title")) }
 
 // ListedAE is an AE and where it is recorded.
 type ListedAE struct {
@@ -60,10 +60,11 @@ const (
 )
 
 // aes lists the AEs that this node knows, the ring's first.
-func (h *aeAPI) aes() []ListedAE {
+func (h *aeAPI) aes(c call) []ListedAE {
 	list, seen := []ListedAE{}, map[string]bool{}
 	for _, ae := range h.registry.Entries() {
 		l := ListedAE{AE: config.AEFromRecord(ae.AE), Source: SourceRing, Shadowed: seen[ae.Title]}
+		l.Views = c.shownViews(l.Views)
 		if seen[ae.Title] = true; ae.FromFile {
 			l.Source = SourceFile
 		}
@@ -73,8 +74,8 @@ func (h *aeAPI) aes() []ListedAE {
 }
 
 // showAE returns the record of a title that counts.
-func (h *aeAPI) showAE(title string) (ListedAE, error) {
-	for _, ae := range h.aes() {
+func (h *aeAPI) showAE(c call, title string) (ListedAE, error) {
+	for _, ae := range h.aes(c) {
 		if ae.Title == title {
 			return ae, nil
 		}
@@ -103,7 +104,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err := h.knownCAs(record); err != nil {
 		return ListedAE{}, err
 	}
-	known, err := h.showAE(req.Title)
+	known, err := h.showAE(c, req.Title)
 	if err == nil && known.Source == SourceRing && !req.Replace {
 		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", config.ErrUsage, req.Title, req.Title)
 	}
@@ -111,7 +112,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 		return ListedAE{}, fmt.Errorf("register the AE: %w", err)
 	}
 	h.log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", config.ServiceNames(record.Services))
-	return h.showAE(req.Title)
+	return h.showAE(c, req.Title)
 }
 
 // remove removes a record of the ring.
@@ -120,7 +121,7 @@ func (h *aeAPI) remove(c call) (none, error) {
 	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
-	known, err := h.showAE(title)
+	known, err := h.showAE(c, title)
 	switch {
 	case err != nil:
 		return none{}, err

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
@@ -51,6 +52,7 @@ type FetchRequest struct {
 // exchangeAPI finds and fetches studies at other archives, and lists what waits to be sent to them.
 type exchangeAPI struct {
 	member     *member.Member
+	query      *query.Service
 	backlog    *backlog.Queue
 	fetcher    *exchange.Fetcher
 	deliverer  *exchange.Deliverer

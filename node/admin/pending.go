@@ -3,6 +3,7 @@ package admin
 import (
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/exchange"
 	"osteon/erasure/place"
@@ -59,8 +60,15 @@ func owedStudy(d exchange.Delivery) OwedStudy {
 func (h *exchangeAPI) owed(c call) ([]OwedStudy, error) {
 	lines := []OwedStudy{}
 	all, err := h.deliverer.Deliveries(c.ctx)
+	reach := h.query.Reach(c.by, access.Query)
 	for _, d := range all {
-		lines = append(lines, owedStudy(d))
+		covered, err := reach.Covers(c.ctx, d.Study)
+		if err != nil {
+			return nil, err
+		}
+		if covered {
+			lines = append(lines, owedStudy(d))
+		}
 	}
 	return lines, err
 }

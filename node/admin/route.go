@@ -51,6 +51,8 @@ type Handler struct {
 	Query []string
 	// OnPort is set when the HTTP port serves the route too, under /admin.
 	OnPort bool
+	// WithinLimits is set when the route serves a caller whose role is limited to some studies.
+	WithinLimits bool
 	// Paged is set when the answer may be one page of a list, with a Link header to the next.
 	Paged bool
 
@@ -80,7 +82,9 @@ const (
 type call struct {
 	ctx context.Context
 	// by is the caller. A handler passes it to every operation and proposal.
-	by    catalog.Principal
+	by catalog.Principal
+	// blind is set if the route reports on the ring and the caller may see no patient data.
+	blind bool
 	path  func(name string) string
 	query url.Values
 	body  io.ReadCloser

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"osteon/dicomsvc/parse"
 	"osteon/node/config"
@@ -24,7 +25,11 @@ func (h *safetyAPI) survive(c call) (safety.SurviveReport, error) {
 	if err != nil || weakest < 0 || weakest > weakestMax {
 		return safety.SurviveReport{}, fmt.Errorf("%w: number of studies to name: want 0 to %d", config.ErrUsage, weakestMax)
 	}
-	return h.assessor.Survive(c.ctx, int(weakest))
+	r, err := h.assessor.Survive(c.ctx, int(weakest))
+	for i := range r.Weakest {
+		r.Weakest[i].Study = c.shown(r.Weakest[i].Study)
+	}
+	return r, err
 }
 
 func (h *safetyAPI) whatIf(c call) (safety.WhatIfReport, error) {
@@ -32,10 +37,28 @@ func (h *safetyAPI) whatIf(c call) (safety.WhatIfReport, error) {
 	if err != nil {
 		return safety.WhatIfReport{}, err
 	}
-	return h.assessor.WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
+	r, err := h.assessor.WhatIf(c.ctx, sites, c.query["node"], c.query["disk"])
+	for i, uid := range r.UnreadableStudies {
+		r.UnreadableStudies[i] = c.shown(uid)
+	}
+	return r, err
 }
 
-func (h *safetyAPI) drills(c call) ([]safety.DrillReport, error) { return h.driller.Drills(c.ctx) }
+func (h *safetyAPI) drills(c call) ([]safety.DrillReport, error) {
+	list, err := h.driller.Drills(c.ctx)
+	for _, r := range list {
+		showFailures(c, r.Failures)
+	}
+	return list, err
+}
+
+// showFailures rewrites the failures of a drill as the caller may see them.
+func showFailures(c call, failures []safety.DrillFailure) {
+	for i, f := range failures {
+		failures[i].Study = c.shown(f.Study)
+		failures[i].Why = strings.ReplaceAll(f.Why, f.Study, c.shown(f.Study))
+	}
+}
 
 func (h *safetyAPI) drill(c call, req safety.DrillRequest) (r safety.DrillReport, err error) {
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
@@ -44,7 +67,9 @@ func (h *safetyAPI) drill(c call, req safety.DrillRequest) (r safety.DrillReport
 	if req.Sites, err = typedSites(h.member.Topology().Placed(), req.Sites); err != nil {
 		return r, err
 	}
-	return h.driller.Drill(c.ctx, c.by, req)
+	r, err = h.driller.Drill(c.ctx, c.by, req)
+	showFailures(c, r.Failures)
+	return r, err
 }
 
 func (h *safetyAPI) rules(c call) (safety.SurvivePolicy, error) { return h.policy.Show(c.ctx) }

@@ -105,14 +105,15 @@ func New(cfg Config) *Server {
 			title: cfg.AETitle, now: env.Now, log: env.Log,
 		},
 		peer: &exchangeAPI{
-			member: m, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
+			member: m, query: cfg.Query, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
 			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
 		},
-		work: &workAPI{member: m, workflow: cfg.Workflow},
+		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},
+		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)
-	return &Server{guard: cfg.Guard, handlers: h, routes: table(h)}
+	return &Server{guard: cfg.Guard, handlers: h, routes: confine(cfg.Guard, table(h))}
 }
 
 // Warm has a site keep hot copies of studies, as POST /v1/warm does.
@@ -125,7 +126,7 @@ func (s *Server) Warm(ctx context.Context, by catalog.Principal, req WarmRequest
 
 // PatientStudies lists all studies of a patient, as GET /v1/patient/studies does.
 func (s *Server) PatientStudies(ctx context.Context, by catalog.Principal, patient string) ([]string, error) {
-	if err := s.guard.Authorize(ctx, by, access.Curate); err != nil {
+	if err := s.guard.Authorize(ctx, by, access.Erase); err != nil {
 		return nil, err
 	}
 	return s.handlers.removal.patientStudies(call{ctx: ctx, by: by, query: url.Values{"id": {patient}}})

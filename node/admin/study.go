@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
@@ -31,7 +32,12 @@ type studyAPI struct {
 	log      *slog.Logger
 }
 
-func (h *studyAPI) show(c call) (health.StudyReport, error) { return h.health.Study(c.ctx, c.uid()) }
+func (h *studyAPI) show(c call) (health.StudyReport, error) {
+	if err := requireStudy(c, h.query.Reach(c.by, access.Query), c.uid()); err != nil {
+		return health.StudyReport{}, err
+	}
+	return h.health.Study(c.ctx, c.uid())
+}
 
 func (h *studyAPI) verify(c call) (health.VerifyReport, error) {
 	return h.health.Verify(c.ctx, c.by, c.uid())

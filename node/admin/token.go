@@ -14,7 +14,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/member"
-	"osteon/node/typed"
+	"osteon/node/role"
 	"osteon/raft/catalog"
 )
 
@@ -25,32 +25,6 @@ const (
 	bearerSecretBytes = 32
 )
 
-// roles are the words for the roles of HTTP tokens, in the order of their bits.
-var roles = []string{"read", "store", "admin"}
-
-func rolesOf(words []string) (bits catalog.Roles, err error) {
-	for _, word := range words {
-		i := slices.Index(roles, word)
-		if i < 0 {
-			return 0, fmt.Errorf("%.20q is no role: want some of %s", word, strings.Join(roles, ", "))
-		}
-		bits |= 1 << i
-	}
-	if bits == 0 {
-		return 0, errors.New("a token needs a role: some of " + strings.Join(roles, ", "))
-	}
-	return bits, nil
-}
-
-func roleWords(bits catalog.Roles) (words []string) {
-	for i, word := range roles {
-		if bits&(1<<i) != 0 {
-			words = append(words, word)
-		}
-	}
-	return words
-}
-
 // HTTPToken is what lists show of an HTTP token: never the token.
 type HTTPToken struct {
 	Name    string     `json:"name"`
@@ -59,6 +33,10 @@ type HTTPToken struct {
 	Expires *time.Time `json:"expires,omitempty"`
 	// View is which studies it finds and retrieves, each KEYWORD=VALUE; none: all.
 	View []string `json:"view,omitempty"`
+	// Sites and Issuers limit the token to the studies that arrived at one of the sites, and to the
+	// patients of one of the issuers.
+	Sites   []string `json:"sites,omitempty"`
+	Issuers []string `json:"issuers,omitempty"`
 }
 
 // NewHTTPToken is a token and, this once, the word that its bearer shows.
@@ -75,6 +53,10 @@ type HTTPTokenRequest struct {
 	Valid config.Duration `json:"valid"`
 	// View is which studies the token finds and retrieves, KEYWORD=VALUE as in a C-FIND, all of which have to match; none: all.
 	View []string `json:"view,omitempty"`
+	// Sites and Issuers limit the token to the studies that arrived at one of the sites, and to the
+	// patients of one of the issuers.
+	Sites   []string `json:"sites,omitempty"`
+	Issuers []string `json:"issuers,omitempty"`
 }
 
 // tokenAPI issues HTTP tokens and join tokens.
@@ -86,7 +68,7 @@ type tokenAPI struct {
 }
 
 func (h *tokenAPI) list(c call) ([]HTTPToken, error) {
-	recorded, err := h.cat.Bearers(c.ctx)
+	recorded, err := role.Tokens(c.ctx, h.cat)
 	list := make([]HTTPToken, 0, len(recorded))
 	for _, t := range recorded {
 		list = append(list, listedToken(t))
@@ -94,8 +76,13 @@ func (h *tokenAPI) list(c call) ([]HTTPToken, error) {
 	return list, err
 }
 
-func listedToken(t catalog.Bearer) HTTPToken {
-	return HTTPToken{Name: t.Name, Roles: roleWords(t.Roles), Created: t.Created, Expires: whenSet(t.Expires), View: config.FormatViewKeys(t.Keys)}
+func listedToken(t role.Token) HTTPToken {
+	listed := HTTPToken{Name: t.Name, Created: t.Created, Expires: whenSet(t.Expires)}
+	for _, g := range t.Grants {
+		listed.Roles = append(listed.Roles, string(g.Role))
+		listed.View, listed.Sites, listed.Issuers = g.View, g.Sites, g.Issuers
+	}
+	return listed
 }
 
 // create records an HTTP token and returns the word, of which only the SHA-256 stays.
@@ -106,44 +93,38 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if strings.HasPrefix(req.Name, auth.ConfigTokenPrefix) {
 		return t, fmt.Errorf("%w: name %s: names that begin with %s are those of http.tokens in the configuration", config.ErrUsage, req.Name, auth.ConfigTokenPrefix)
 	}
-	bits, err := rolesOf(req.Roles)
+	grants, err := role.ForToken(req.Roles, role.Grant{Sites: req.Sites, Issuers: req.Issuers, View: req.View}, h.member.Topology().Placed())
 	if err != nil {
-		return t, fmt.Errorf("%w: %w", config.ErrUsage, err)
+		return t, err
 	}
 	if req.Valid < 0 {
 		return t, fmt.Errorf("%w: validity %s is negative", config.ErrUsage, time.Duration(req.Valid))
-	}
-	if err := typed.CleanViews([]config.AEView{{Keys: req.View}}); err != nil {
-		return t, fmt.Errorf("%w: view: %w", config.ErrUsage, err)
-	}
-	keys, err := config.ParseViewKeys(req.View)
-	if err != nil {
-		return t, fmt.Errorf("%w: view: %w", config.ErrUsage, err)
-	}
-	if len(keys) > 0 && bits&catalog.RoleAdmin != 0 {
-		return t, fmt.Errorf("%w: an admin decides over all studies: give a token with a view the roles read or store", config.ErrUsage)
 	}
 	secret := make([]byte, bearerSecretBytes)
 	if _, err := io.ReadFull(h.member.Env().Rand, secret); err != nil {
 		return t, err
 	}
 	t.Token = bearerPrefix + base64.RawURLEncoding.EncodeToString(secret)
-	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Roles: bits, Created: h.now().UTC().Truncate(time.Second), Keys: keys}
+	record := catalog.Bearer{Name: req.Name, Hash: sha256.Sum256([]byte(t.Token)), Created: h.now().UTC().Truncate(time.Second)}
 	if req.Valid > 0 {
 		record.Expires = record.Created.Add(time.Duration(req.Valid))
 	}
 	if err := h.member.CatchUp(c.ctx); err != nil {
 		return t, err
 	}
-	err = h.member.Do(c.ctx, c.by, catalog.PutBearer{Bearer: record})
+	commands, err := role.PutToken(h.cat, record, grants)
+	if err != nil {
+		return t, fmt.Errorf("%w: this role or limit: %w", config.ErrUsage, err)
+	}
+	err = h.member.Do(c.ctx, c.by, commands...)
 	if errors.Is(err, catalog.ErrRaced) {
 		return t, fmt.Errorf("%w: an HTTP token of the name %s exists; osteon token revoke %s first, or choose another name", config.ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return t, fmt.Errorf("record the token: %w", err)
 	}
-	h.log.Info("HTTP token created", "name", record.Name, "roles", roleWords(bits))
-	t.HTTPToken = listedToken(record)
+	t.HTTPToken = listedToken(role.Token{Bearer: record, Grants: grants})
+	h.log.Info("HTTP token created", "name", record.Name, "roles", t.Roles)
 	return t, nil
 }
 
@@ -152,14 +133,15 @@ func (h *tokenAPI) revoke(c call) (none, error) {
 	if err := h.member.CatchUp(c.ctx); err != nil {
 		return none{}, err
 	}
-	list, err := h.list(c)
+	list, err := h.cat.Bearers(c.ctx)
 	if err != nil {
 		return none{}, err
 	}
-	if !slices.ContainsFunc(list, func(t HTTPToken) bool { return t.Name == name }) {
+	i := slices.IndexFunc(list, func(t catalog.Bearer) bool { return t.Name == name })
+	if i < 0 {
 		return none{}, fmt.Errorf("%w: no HTTP token of the name %.60q; osteon token list shows those there are", config.ErrNotFound, name)
 	}
-	if err := h.member.Do(c.ctx, c.by, catalog.RemoveBearer{Name: name}); err != nil {
+	if err := h.member.Do(c.ctx, c.by, role.RemoveToken(h.cat, list[i])...); err != nil {
 		return none{}, fmt.Errorf("revoke the token: %w", err)
 	}
 	h.log.Info("HTTP token revoked", "name", name)

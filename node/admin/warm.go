@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
@@ -80,7 +81,8 @@ func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err
 	case (req.Study == "") == (req.Patient == ""):
 		return nil, fmt.Errorf("%w: want a study or a patient", config.ErrUsage)
 	case req.Study != "":
-		return []string{typedUID(req.Study)}, nil
+		uid := typedUID(req.Study)
+		return []string{uid}, requireStudy(c, h.query.Reach(c.by, access.Retrieve), uid)
 	}
 	key, err := typedPatient(req.Patient)
 	if err != nil {

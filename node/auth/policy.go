@@ -1,41 +1,103 @@
 package auth
 
 import (
+	"slices"
 	"strings"
 
 	"osteon/dicomsvc/access"
+	"osteon/node/role"
 	"osteon/raft/catalog"
 )
 
-// Allow is the policy of the archive. A registered AE may use the services in its record, and an
-// unknown AE may use all if the node is promiscuous. An HTTP token may do what its roles allow. The
-// admin socket and the ring itself may do everything.
-func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
-	switch p.Kind {
-	case catalog.PrincipalAE:
-		if p.User != "" && !isElsewhere(p.User) && !r.mayAs(p.User, act) {
-			return false
-		}
-		ae := r.ae(p.Name)
-		if ae == nil {
-			return r.promiscuous
-		}
-		return ae.Services&serviceFor[act] != 0
-	case catalog.PrincipalToken:
-		return strings.HasPrefix(p.Name, ConfigTokenPrefix) || r.mayAs(p.Name, act)
-	}
-	return true
+// People is what the policy needs to know about the people who sign in.
+type People interface {
+	// Rights returns the grants of a signed-in person. ok is false once the sign-in has ended.
+	Rights(p catalog.Principal) (grants []role.Grant, ok bool)
+	// Required reports whether the ring has users or identity providers.
+	Required() bool
 }
 
-// mayAs reports whether the roles of a token allow an action; of DIMSE's own services all do. Worklists name patients of whom there is no study
-// yet, so whoever sees some studies only gets none.
-func (r *Registry) mayAs(token string, act access.Action) bool {
-	t, known := r.current().bearers[token]
-	role, limited := roleFor[act]
-	if len(t.Keys) > 0 && (act == access.Worklist || act == access.Schedule || act == access.Perform) {
+// UsePeople connects the registry with the people who sign in. Call it before the node serves.
+// Without it, signed-in people may do nothing.
+func (r *Registry) UsePeople(people People) { r.people = people }
+
+// Policy returns the policy of the archive.
+func (r *Registry) Policy() access.Policy {
+	return access.Policy{Allow: r.Allow, Quality: r.SeesRejected, Limits: r.Limits, Emergency: r.EmergencyReason}
+}
+
+// Allow reports whether p may act. A registered AE may use the services in its record, and an
+// unknown AE may use all if the node is promiscuous. A token or a signed-in person may do what its
+// roles allow. The admin socket and the ring itself may do everything.
+func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
+	if grants, byRoles := r.inForce(p); byRoles && !role.Allow(grants, act) {
 		return false
 	}
-	return known && isGood(t, r.now()) && (t.Roles&(role|catalog.RoleAdmin) != 0 || !limited && serviceFor[act] != 0)
+	if p.Kind != catalog.PrincipalAE {
+		return true
+	}
+	ae := r.ae(p.Name)
+	if ae == nil {
+		return r.promiscuous
+	}
+	return ae.Services&serviceFor[act] != 0
+}
+
+// Limits returns the studies for which the roles of p allow an action; see access.Policy.Limits.
+func (r *Registry) Limits(p catalog.Principal, act access.Action) (limits []access.Limit, limited bool) {
+	grants, byRoles := r.inForce(p)
+	if !byRoles {
+		return nil, false
+	}
+	return role.Limits(grants, act)
+}
+
+// inForce is granted, together with what emergency access adds.
+func (r *Registry) inForce(p catalog.Principal) (grants []role.Grant, byRoles bool) {
+	grants, byRoles = r.granted(p)
+	if r.emergencyOf(p, grants) != "" {
+		grants = append(slices.Clip(grants), role.Grant{Role: role.Clinician, Because: "emergency access"})
+	}
+	return grants, byRoles
+}
+
+// granted returns the grants of p. byRoles is false for a caller whom no role restricts.
+func (r *Registry) granted(p catalog.Principal) (grants []role.Grant, byRoles bool) {
+	switch p.Kind {
+	case catalog.PrincipalSystem, catalog.PrincipalNode:
+		return nil, false
+	case catalog.PrincipalAE:
+		if p.User == "" || isElsewhere(p.User) {
+			return nil, false
+		}
+		return r.tokenGrants(p.User), true
+	case catalog.PrincipalToken:
+		if strings.HasPrefix(p.Name, ConfigTokenPrefix) {
+			return nil, false
+		}
+		return r.tokenGrants(p.Name), true
+	case catalog.PrincipalAnonymous:
+		return nil, r.people != nil && r.people.Required()
+	case catalog.PrincipalPerson:
+		if p.Session == "" { // the admin socket or a Go caller; no network door may produce such a person
+			return nil, p.Door != "" && p.Door != access.DoorSocket
+		}
+		if r.people != nil {
+			if grants, ok := r.people.Rights(p); ok {
+				return grants, true
+			}
+		}
+	}
+	return nil, true
+}
+
+// tokenGrants returns the grants of a token. One that is revoked or expired has none.
+func (r *Registry) tokenGrants(name string) []role.Grant {
+	b := r.current()
+	if t, known := b.bearers[name]; !known || !isGood(t, r.now()) {
+		return nil
+	}
+	return b.grants[name]
 }
 
 // SeesRejected reports whether the caller is an AE that still sees instances rejected for quality.
@@ -47,16 +109,10 @@ func (r *Registry) SeesRejected(p catalog.Principal) bool {
 	return ae != nil && ae.Services&catalog.ServiceQuality != 0
 }
 
-// serviceFor and roleFor say which service of an AE, and which role of a token besides admin, an action takes.
-var (
-	serviceFor = map[access.Action]catalog.Services{
-		access.Store: catalog.ServiceStore, access.Query: catalog.ServiceQuery,
-		access.Retrieve: catalog.ServiceRetrieve, access.Commit: catalog.ServiceCommitment,
-		access.Worklist: catalog.ServiceWorklist, access.MPPS: catalog.ServiceMPPS,
-		access.Schedule: catalog.ServiceWorklist, access.Perform: catalog.ServiceWorklist,
-	}
-	roleFor = map[access.Action]catalog.Roles{
-		access.Store: catalog.RoleStore, access.Query: catalog.RoleRead, access.Retrieve: catalog.RoleRead,
-		access.Worklist: catalog.RoleRead, access.Schedule: catalog.RoleStore, access.Perform: catalog.RoleStore,
-	}
-)
+// serviceFor names the service that an AE needs for an action.
+var serviceFor = map[access.Action]catalog.Services{
+	access.Store: catalog.ServiceStore, access.Query: catalog.ServiceQuery,
+	access.Retrieve: catalog.ServiceRetrieve, access.Commit: catalog.ServiceCommitment,
+	access.Worklist: catalog.ServiceWorklist, access.MPPS: catalog.ServiceMPPS,
+	access.Schedule: catalog.ServiceWorklist, access.Perform: catalog.ServiceWorklist,
+}

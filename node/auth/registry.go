@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/scp"
 	"osteon/node/config"
+	"osteon/node/role"
 	"osteon/raft/catalog"
 )
 
@@ -30,6 +31,8 @@ type Registry struct {
 	lax         bool // titles are compared regardless of case
 	now         func() time.Time
 	log         *slog.Logger
+	people      People // nil until UsePeople
+	emergencies emergencies
 
 	mu sync.Mutex // held while the catalog is read, so that a change is read once
 
@@ -44,6 +47,7 @@ type book struct {
 	list    []*knownAE          // the catalog's in the order of their titles, then the configuration's
 	tokens  []catalog.Bearer
 	bearers map[string]catalog.Bearer // by name
+	grants  map[string][]role.Grant   // of the tokens, by name
 	cas     trust
 }
 
@@ -111,7 +115,7 @@ func (r *Registry) current() *book {
 
 // read makes a book; of the configuration alone when the catalog cannot be read.
 func (r *Registry) read() (*book, error) {
-	b := &book{aes: map[string]*knownAE{}, bearers: map[string]catalog.Bearer{}, cas: trust{}}
+	b := &book{aes: map[string]*knownAE{}, bearers: map[string]catalog.Bearer{}, grants: map[string][]role.Grant{}, cas: trust{}}
 	aes, err := r.catalog.AEs(context.Background())
 	for _, ae := range aes {
 		b.add(ae, false, r.lax)
@@ -132,9 +136,10 @@ func (r *Registry) read() (*book, error) {
 			b.cas[ca.Name] = c
 		}
 	}
-	b.tokens, err = r.catalog.Bearers(context.Background())
-	for _, t := range b.tokens {
-		b.bearers[t.Name] = t
+	tokens, err := role.Tokens(context.Background(), r.catalog)
+	for _, t := range tokens {
+		b.tokens = append(b.tokens, t.Bearer)
+		b.bearers[t.Name], b.grants[t.Name] = t.Bearer, t.Grants
 	}
 	return b, err
 }

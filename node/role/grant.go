@@ -42,7 +42,8 @@ func (g Grant) Limited() bool { return len(g.Sites)+len(g.Issuers)+len(g.View) >
 // Allows reports whether the grant includes an action, for the studies that it covers. A limited
 // grant includes no action on planned work, because a worklist names patients who have no study.
 func (g Grant) Allows(act access.Action) bool {
-	planned := act == access.Worklist || act == access.Schedule || act == access.Perform
+	planned := act == access.Worklist || act == access.Schedule || act == access.Perform ||
+		act == access.MPPS && g.Role != Store && g.Role != Read // these two serve as the users of modalities
 	if g.Limited() && (planned || !table[g.Role].limitable) {
 		return false
 	}

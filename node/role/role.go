@@ -42,16 +42,18 @@ type definition struct {
 
 // table defines every role. Admin needs no list, because it allows every action.
 var table = map[Role]definition{
-	Clinician: {"finds and views studies and worklists", []access.Action{access.Query, access.Retrieve, access.Worklist}, true},
+	Clinician: {"finds and views studies and worklists", []access.Action{
+		access.Query, access.Retrieve, access.Worklist, access.MPPS, access.BreakGlass,
+	}, true},
 	Curator: {"finds, views, imports, corrects, rejects and fetches studies", []access.Action{
 		access.Query, access.Retrieve, access.Worklist, access.Store, access.Schedule, access.Perform,
-		access.Curate, access.Reject, access.Restore,
+		access.Commit, access.MPPS, access.Curate, access.Reject, access.Restore,
 	}, true},
 	Operator: {"runs the ring and sees no patient data", []access.Action{access.Observe, access.Operate}, false},
 	Auditor:  {"reads and verifies the audit log", []access.Action{access.Audit}, false},
 	Admin:    {"does everything", nil, false},
-	Read:     {"searches and retrieves", []access.Action{access.Query, access.Retrieve, access.Worklist}, true},
-	Store:    {"stores", []access.Action{access.Store, access.Schedule, access.Perform}, true},
+	Read:     {"searches and retrieves", []access.Action{access.Query, access.Retrieve, access.Worklist, access.Commit, access.MPPS}, true},
+	Store:    {"stores", []access.Action{access.Store, access.Schedule, access.Perform, access.Commit, access.MPPS}, true},
 }
 
 // OfPeople returns the roles that a person can have.

@@ -1,0 +1,64 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A Limit describes a set of studies. A study belongs to it if it meets every field that is set.
+type Limit struct {
+	// Sites are the sites at which the study's first instance may have arrived.
+	Sites []string
+	// Issuers are the Issuers of Patient ID that the study's patient may have.
+	Issuers []string
+	// Keys must all match the study.
+	Keys []catalog.Key
+}
+
+// ErrBeyondLimit denies an action that the caller's role allows for some studies only. It does not
+// tell whether the study exists.
+var ErrBeyondLimit = fmt.Errorf("%w: your role is limited to some studies, and this request reaches beyond them", status.ErrDenied)
+
+// Limits returns the studies to which p may apply an action. If limited is false, those are all
+// studies. Otherwise they are the studies within any of the limits, and there may be no limit.
+// Each limit includes the view of p, except for Store, which no view restricts.
+func (g *Guard) Limits(p catalog.Principal, act Action) (limits []Limit, limited bool) {
+	if g.cfg.Policy.Limits != nil {
+		limits, limited = g.cfg.Policy.Limits(p, act)
+	}
+	if act == Store {
+		return limits, limited
+	}
+	view, known := g.View(p)
+	switch {
+	case !known:
+		return nil, true
+	case len(view) == 0:
+		return limits, limited
+	case !limited:
+		return []Limit{{Keys: view}}, true
+	}
+	limits = slices.Clone(limits)
+	for i := range limits {
+		limits[i].Keys = slices.Concat(view, limits[i].Keys)
+	}
+	return limits, true
+}
+
+// PermitsAll reports whether p may apply an action to every study. It records nothing.
+func (g *Guard) PermitsAll(p catalog.Principal, act Action) bool {
+	_, limited := g.Limits(p, act)
+	return !limited && g.Permits(p, act)
+}
+
+// BeginForAll is Begin for an operation that cannot keep to limits. It denies a limited principal.
+func (g *Guard) BeginForAll(p catalog.Principal, act Action) (Call, error) {
+	c, err := g.Begin(p, act)
+	if err == nil && !g.PermitsAll(c.Who, act) {
+		err = ErrBeyondLimit
+	}
+	return c, err
+}

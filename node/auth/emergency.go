@@ -1,0 +1,123 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/status"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/role"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+const (
+	emergencyLasts = time.Hour
+	// emergencyPatience is how long a clinician waits for the ring to learn of the emergency.
+	emergencyPatience = 3 * time.Second
+	// reasonRunesMax bounds the reason, which every record of the hour repeats.
+	reasonRunesMax = 200
+)
+
+// An Emergency is the emergency access that a clinician has begun.
+type Emergency struct {
+	Reason string    `json:"reason"`
+	Until  time.Time `json:"until"`
+	// Everywhere is false if the ring could not record the access. It then holds only at the node
+	// that began it, until that node stops.
+	Everywhere bool `json:"everywhere"`
+}
+
+// emergencies holds the accesses that began at this node, so that they need no quorum.
+type emergencies struct {
+	mu   sync.Mutex
+	here map[string]setting.Emergency // by holder
+}
+
+func (e *emergencies) add(holder string, begun setting.Emergency, now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.here, func(_ string, old setting.Emergency) bool { return !now.Before(old.Until) })
+	if e.here == nil {
+		e.here = map[string]setting.Emergency{}
+	}
+	e.here[holder] = begun
+}
+
+func (e *emergencies) get(holder string) setting.Emergency {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.here[holder]
+}
+
+// holderOf names the person or token whose roles count for p.
+func holderOf(p catalog.Principal) string {
+	switch p.Kind {
+	case catalog.PrincipalAE:
+		return "token/" + p.User
+	case catalog.PrincipalToken:
+		return "token/" + p.Name
+	}
+	return "person/" + p.Name
+}
+
+// emergencyOf returns the reason of the emergency access that a caller with these grants has now.
+func (r *Registry) emergencyOf(p catalog.Principal, grants []role.Grant) string {
+	if !role.Has(grants, role.Clinician) {
+		return ""
+	}
+	holder := holderOf(p)
+	latest := r.emergencies.get(holder)
+	if ring, err := setting.Emergencies.Key(holder).Get(r.catalog); err == nil && ring.Until.After(latest.Until) {
+		latest = ring
+	}
+	if !r.now().Before(latest.Until) {
+		return ""
+	}
+	return latest.Reason
+}
+
+// EmergencyReason returns the reason of the emergency access that p has now, or "".
+func (r *Registry) EmergencyReason(p catalog.Principal) string {
+	grants, _ := r.granted(p)
+	return r.emergencyOf(p, grants)
+}
+
+// BeginEmergency lifts the limits of p's role clinician for an hour, and records that with the
+// reason. Errors: config.ErrUsage for a bad reason, status.ErrDenied if p is no clinician.
+func (r *Registry) BeginEmergency(ctx context.Context, m *member.Member, guard *access.Guard, p catalog.Principal, reason string) (Emergency, error) {
+	reason = strings.Join(strings.Fields(reason), " ")
+	if reason == "" || utf8.RuneCountInString(reason) > reasonRunesMax || strings.ContainsFunc(reason, unicode.IsControl) {
+		return Emergency{}, fmt.Errorf("%w: emergency access needs a reason of 1 to %d printable characters", config.ErrUsage, reasonRunesMax)
+	}
+	if grants, _ := r.granted(p); !role.Has(grants, role.Clinician) {
+		return Emergency{}, fmt.Errorf("%w: emergency access is for the role clinician; sign in as a clinician with osteon login", status.ErrDenied)
+	}
+	now := r.now()
+	begun := setting.Emergency{Reason: reason, Until: now.Add(emergencyLasts).UTC()}
+	guard.Note(ctx, access.Record{Who: p, Action: access.SignIn, Operation: "emergency access", Emergency: reason}, nil)
+	r.emergencies.add(holderOf(p), begun, now)
+	err := r.shareEmergency(ctx, m, p, begun)
+	if err != nil {
+		r.log.Warn("emergency access holds at this node only", "err", err)
+	}
+	return Emergency{Reason: reason, Until: begun.Until, Everywhere: err == nil}, nil
+}
+
+// shareEmergency records an access in the catalog. The catalog keeps one for each holder.
+func (r *Registry) shareEmergency(ctx context.Context, m *member.Member, p catalog.Principal, begun setting.Emergency) error {
+	if !r.catalog.Reached(role.Edition) {
+		return catalog.ErrEdition
+	}
+	ctx, cancel := context.WithTimeout(ctx, emergencyPatience)
+	defer cancel()
+	return m.Do(ctx, p, setting.Emergencies.Key(holderOf(p)).Put(begun))
+}
