@@ -207,6 +207,10 @@ var examples = map[string][]example{
 	"token create": {
 		{"Create a token with which one node joins site b.", "osteon token create --site b"},
 		{"Create a read-only DICOMweb token that lasts 30 days.", "osteon token create --http --name viewer --role read --valid 720h"},
+		{"Create a token for a clinician who sees the studies of site b.", "osteon token create --http --name ward-b --role clinician --site b"},
+	},
+	"emergency": {
+		{"See beyond the limits of your role for an hour.", `osteon emergency --reason "unconscious patient from another clinic"`},
 	},
 	"token list": {
 		{"List the HTTP tokens.", "osteon token list"},

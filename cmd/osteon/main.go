@@ -64,6 +64,7 @@ type cli struct {
 	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
 	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
 	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
+	Emergency  emergencyCmd  `cmd:"" group:"Connect devices" brief:"Begin emergency access" help:"Let a clinician see beyond the limits of the role for one hour. Auditors see the reason and every access. Sign in with osteon login first."`
 
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`

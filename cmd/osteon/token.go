@@ -23,22 +23,23 @@ type tokenCmd struct {
 const joinValidity = time.Hour
 
 type tokenCreateCmd struct {
-	Site  string         `help:"Site that the new node must join. Default: any site."`
-	Valid *time.Duration `help:"How long the token is valid, such as 24h. Default: 1h for a join token; an HTTP token is valid until it is revoked."`
-	HTTP  bool           `name:"http" help:"Create a bearer token for HTTP and DICOMweb. Requires --name and --role."`
-	Name  string         `help:"Name of the person or system that uses the HTTP token. Audit records show this name."`
-	Role  []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, admin (everything)." values:"read,store,admin"`
-	View  []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
+	Site   []string       `help:"Site that the new node must join. With --http, limit the token to studies that arrived at these sites. Default: any site." placeholder:"SITE"`
+	Valid  *time.Duration `help:"How long the token is valid, such as 24h. Default: 1h for a join token; an HTTP token is valid until it is revoked."`
+	HTTP   bool           `name:"http" help:"Create a bearer token for HTTP and DICOMweb. Requires --name and --role."`
+	Name   string         `help:"Name of the person or system that uses the HTTP token. Audit records show this name."`
+	Role   []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, clinician, curator, operator, auditor, admin (everything)." values:"read,store,clinician,curator,operator,auditor,admin"`
+	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
+	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 
 func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 	switch {
-	case c.HTTP && c.Site != "":
-		return fmt.Errorf("%w: --site is for join tokens, not for --http", term.ErrUsage)
+	case !c.HTTP && len(c.Site) > 1:
+		return fmt.Errorf("%w: a node joins one site: give --site once", term.ErrUsage)
 	case c.HTTP && (c.Name == "" || len(c.Role) == 0):
-		return fmt.Errorf("%w: an HTTP token needs --name and --role read, store or admin", term.ErrUsage)
-	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View) > 0):
-		return fmt.Errorf("%w: --name, --role and --view are for HTTP tokens: add --http", term.ErrUsage)
+		return fmt.Errorf("%w: an HTTP token needs --name and --role, such as --role read", term.ErrUsage)
+	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View)+len(c.Issuer) > 0):
+		return fmt.Errorf("%w: --name, --role, --issuer and --view are for HTTP tokens: add --http", term.ErrUsage)
 	}
 	client, err := g.admin()
 	if err != nil {
@@ -51,7 +52,7 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Valid != nil {
 		valid = *c.Valid
 	}
-	t, err := client.CreateToken(ctx, place.SiteID(c.Site), valid)
+	t, err := client.CreateToken(ctx, place.SiteID(strings.Join(c.Site, "")), valid)
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admin.Client) error {
-	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View}
+	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: c.Issuer}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
 			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)
@@ -88,11 +89,7 @@ func (tokenListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 			if token.Expires != nil {
 				expires = token.Expires.Local().Format(time.DateTime)
 			}
-			sees := strings.Join(token.View, " and ")
-			if sees == "" {
-				sees = "all studies"
-			}
-			t.row(token.Name, strings.Join(token.Roles, ","), token.Created.Local().Format(time.DateTime), expires, sees)
+			t.row(token.Name, strings.Join(token.Roles, ","), token.Created.Local().Format(time.DateTime), expires, token.Sees())
 		}
 	})
 }

@@ -160,7 +160,8 @@ func (s *Service) putNotes(ctx context.Context, p catalog.Principal, study strin
 		}
 		if _, err := s.cfg.Ingest.Put(ctx, ingest.PutRequest{
 			Principal: p, SOPClassUID: backlog.KeyObjectSelection, SOPInstanceUID: uids[0], TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(b),
-			Issuer: about.PatientKey.Issuer,
+			OwnNote: true,
+			Issuer:  about.PatientKey.Issuer,
 		}); err != nil {
 			return nil, fmt.Errorf("rejection note for other archives: %w", err)
 		}

@@ -64,6 +64,9 @@ type PutRequest struct {
 	ClaimedUID string
 	// Identified, if not nil, is told the data set's own UIDs once they are read. Nothing is stored before it returns.
 	Identified func(class, instance string)
+	// OwnNote marks a rejection note that the archive wrote for a rejection which it has authorized.
+	// The limits of the principal are not checked again.
+	OwnNote bool
 }
 
 // A PutResult describes the object that Put acknowledged.
@@ -195,8 +198,10 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	if err != nil {
 		return result, err
 	}
-	if err := s.cfg.Finder.Admit(ctx, s.cfg.Catalog, req.Principal, item); err != nil {
-		return result, err
+	if !req.OwnNote {
+		if err := s.cfg.Finder.Admit(ctx, s.cfg.Catalog, req.Principal, item); err != nil {
+			return result, err
+		}
 	}
 	other := stored != nil && stored.Instance.Version != item.Instance.Version
 	if other && backlog.NoteReason(&item.Instance) == 0 && s.repeats(ctx, stored, in.content) { // a rejection note that comes again may reject again

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"osteon/node/auth"
 	"osteon/node/keys"
 )
 
@@ -76,6 +77,11 @@ func (a keyClient) HTTPTokens(ctx context.Context) (list []HTTPToken, err error)
 // CreateHTTPToken issues an HTTP token. Errors: ErrUsage, ErrRing.
 func (a keyClient) CreateHTTPToken(ctx context.Context, req HTTPTokenRequest) (t NewHTTPToken, err error) {
 	return t, a.call(ctx, "POST", "/v1/http-tokens", req, &t)
+}
+
+// BeginEmergency lets the caller, a clinician, see beyond the limits of the role for an hour.
+func (a keyClient) BeginEmergency(ctx context.Context, reason string) (e auth.Emergency, err error) {
+	return e, a.call(ctx, "POST", "/v1/emergency", EmergencyRequest{Reason: reason}, &e)
 }
 
 // RevokeHTTPToken ends the use of an HTTP token at once. Errors: ErrNotFound, ErrRing.

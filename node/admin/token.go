@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -37,6 +39,21 @@ type HTTPToken struct {
 	// patients of one of the issuers.
 	Sites   []string `json:"sites,omitempty"`
 	Issuers []string `json:"issuers,omitempty"`
+}
+
+// Sees describes the studies that the token can find, for people.
+func (t HTTPToken) Sees() string {
+	if !slices.ContainsFunc(t.Roles, func(r string) bool { return r == string(role.Store) || role.Role(r).Allows(access.Query) }) {
+		return "no studies"
+	}
+	limits := slices.Clone(t.View)
+	if len(t.Sites) > 0 {
+		limits = append(limits, "site "+strings.Join(t.Sites, " or "))
+	}
+	if len(t.Issuers) > 0 {
+		limits = append(limits, "issuer "+strings.Join(t.Issuers, " or "))
+	}
+	return cmp.Or(strings.Join(limits, " and "), "all studies")
 }
 
 // NewHTTPToken is a token and, this once, the word that its bearer shows.
