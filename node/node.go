@@ -2,6 +2,8 @@ package node
 
 import (
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/replica"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node/admin"
@@ -28,6 +30,7 @@ type Node struct {
 
 	archive *dicomsvc.Archive
 	copyTo  *bucket.Bucket // nil: there is no off-ring copy
+	audit   auditLog
 
 	policy   *safety.Policy
 	assessor *safety.Assessor
@@ -80,6 +83,12 @@ func (n *Node) Disks() *disks.Manager { return n.disks }
 
 // Health returns the job that reports on the node and its ring.
 func (n *Node) Health() *health.Reporter { return n.health }
+
+// Audit returns the node's store of audit records.
+func (n *Node) Audit() *audit.Store { return n.audit.store }
+
+// AuditReplicas returns the job that shares audit records with the other nodes.
+func (n *Node) AuditReplicas() *replica.Keeper { return n.audit.replicas }
 
 // Admin returns the server of the admin API.
 func (n *Node) Admin() *admin.Server { return n.api }

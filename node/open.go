@@ -51,12 +51,13 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	if err := n.openAuth(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
+	n.audit = openAudit(m)
 	if err := n.keys.OpenJournal(n.openArchive); err != nil {
-		return nil, errors.Join(m.Mend(err), m.Close())
+		return nil, errors.Join(m.Mend(err), n.audit.store.Close(), m.Close())
 	}
 	n.duties = safety.NewDuties(safety.DutiesConfig{Assessor: n.assessor, Journal: n.archive.Backlog(), Seal: n.archive.Sealer().SealNow})
 	if err := n.openServers(); err != nil {
-		return nil, errors.Join(err, n.archive.Close(), m.Close())
+		return nil, errors.Join(err, n.archive.Close(), n.audit.store.Close(), m.Close())
 	}
 	return n, nil
 }
@@ -69,7 +70,8 @@ func (n *Node) newKeeper() *keys.Keeper {
 		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error) {
 			return n.archive.Offsite().Remains(ctx, studies)
 		},
-		Store: func() *erasure.Store { return n.archive.Store() },
+		Store:        func() *erasure.Store { return n.archive.Store() },
+		RewriteAudit: func(ctx context.Context) error { return n.audit.store.Rewrite(ctx) },
 	})
 }
 

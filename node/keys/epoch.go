@@ -58,7 +58,7 @@ type rekeying struct {
 const stepsMax = 60
 
 // databases are the directories with encrypted files of Pebble.
-var databases = []string{"raft", "catalog", "local"}
+var databases = []string{"raft", "catalog", "local", member.AuditDir}
 
 func (k *Keeper) keysLoop(ctx context.Context) {
 	var work rekeying
@@ -377,7 +377,7 @@ func (k *Keeper) rewrite(ctx context.Context) error {
 	if err := k.cat.Rewrite(ctx); err != nil {
 		return err
 	}
-	return errors.Join(k.ring.Purge(ctx), k.local.Rewrite(ctx)) // the snapshot shares the tables of the catalog
+	return errors.Join(k.ring.Purge(ctx), k.local.Rewrite(ctx), k.cfg.RewriteAudit(ctx)) // the snapshot shares the tables of the catalog
 }
 
 // leaveEpochs destroys the epochs before the last one as soon as nothing needs them.

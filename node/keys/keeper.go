@@ -42,6 +42,8 @@ type Config struct {
 	CopyRemains func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error)
 	// Store returns the store of shards.
 	Store func() *erasure.Store
+	// RewriteAudit writes the files of the audit store anew.
+	RewriteAudit func(context.Context) error
 }
 
 // A Keeper runs the key epochs and key backups of one node. It is safe for concurrent use.

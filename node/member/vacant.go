@@ -15,8 +15,11 @@ import (
 // first of them until after the last: a directory that has it was left by a crash or an open outcome, and the command can be
 // given again; the mark of a join tells who the ring may take the node for. Without it the directory is vacant or whole.
 
+// AuditDir is the directory of the audit store in a node's directory.
+const AuditDir = "audit"
+
 // parts are the entries of a node's directory apart from its root key.
-var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards"}
+var parts = []string{"node", "vault", "link.key", "catalog", "raft", "local", "journal", "shards", AuditDir}
 
 // leftovers are what a crash may leave beside them.
 var leftovers = []string{"node.tmp", "link.key.tmp", "root.key.new", "unfinished.tmp", config.HTTPAuthFile, config.HTTPAuthFile + ".tmp"}

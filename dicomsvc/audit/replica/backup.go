@@ -1,0 +1,161 @@
+package replica
+
+import (
+	"bufio"
+	"compress/gzip"
+	"context"
+	"crypto/x509"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"osteon/dicomsvc/audit"
+)
+
+const backupMagic = "OSTAUDB\x01"
+
+// ErrBackup is returned for a backup of the audit log that is damaged, or of a later format.
+var ErrBackup = errors.New("the audit log in the backup cannot be read")
+
+// CatchUp signs this node's newest records and fetches those of all live nodes, as far as it can.
+func (k *Keeper) CatchUp(ctx context.Context) error {
+	k.pullAll(ctx)
+	return k.settle(ctx)
+}
+
+// Signed returns the number of signed entries in all logs. A backup is current while it stays the same.
+func (k *Keeper) Signed() (entries int64) {
+	for _, o := range k.shelf.offers() {
+		entries += o.Size
+	}
+	return entries
+}
+
+// WriteBackup writes all signed entries with their checkpoints. The output names patients, so the
+// caller must encrypt it before it reaches a disk.
+func (k *Keeper) WriteBackup(ctx context.Context, w io.Writer) error {
+	if err := k.start(); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(w, backupMagic); err != nil {
+		return err
+	}
+	packed, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
+	if err != nil {
+		return err
+	}
+	var cas []byte
+	for _, ca := range k.cfg.CAs() {
+		cas = append(cas, ca.Raw...)
+	}
+	if err := writeFrame(packed, cas); err != nil {
+		return err
+	}
+	for _, o := range k.shelf.offers() {
+		if err := k.backUp(ctx, packed, o); err != nil {
+			return fmt.Errorf("back up audit log %s: %w", o.Log, err)
+		}
+	}
+	return packed.Close()
+}
+
+func (k *Keeper) backUp(ctx context.Context, w io.Writer, o offer) error {
+	for from := int64(0); from < o.Size && ctx.Err() == nil; {
+		p, err := k.shelf.read(o.Log, from)
+		if err != nil {
+			return err
+		}
+		encoded, err := p.encode()
+		if err != nil {
+			return err
+		}
+		if err := writeFrame(w, encoded); err != nil {
+			return err
+		}
+		from = p.seal.Size
+	}
+	return ctx.Err()
+}
+
+func writeFrame(w io.Writer, frame []byte) error {
+	_, err := w.Write(append(binary.LittleEndian.AppendUint32(nil, uint32(len(frame))), frame...))
+	return err
+}
+
+// readFrame returns io.EOF only at the end of the last frame.
+func readFrame(r io.Reader) ([]byte, error) {
+	var size uint32
+	if err := binary.Read(r, binary.LittleEndian, &size); err != nil {
+		return nil, err
+	}
+	if size > frameBytesMax {
+		return nil, fmt.Errorf("a frame has %d bytes", size)
+	}
+	frame, err := io.ReadAll(io.LimitReader(r, int64(size)))
+	if err == nil && len(frame) < int(size) {
+		err = io.ErrUnexpectedEOF
+	}
+	return frame, err
+}
+
+// readBackup passes each piece of a backup to take, after checking its seal. It returns the CAs that
+// signed the checkpoints. Empty input is a backup from a release without an audit log.
+func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x509.Certificate, error) {
+	bad := func(err error) error { return fmt.Errorf("%w: %w", ErrBackup, err) }
+	var magic [len(backupMagic)]byte
+	switch _, err := io.ReadFull(r, magic[:]); {
+	case errors.Is(err, io.EOF):
+		return nil, nil
+	case err != nil:
+		return nil, bad(err)
+	case string(magic[:]) != backupMagic:
+		return nil, fmt.Errorf("%w: this release does not know its format", ErrBackup)
+	}
+	packed, err := gzip.NewReader(r)
+	if err != nil {
+		return nil, bad(err)
+	}
+	frames := bufio.NewReader(packed)
+	frame, err := readFrame(frames)
+	if err != nil {
+		return nil, bad(err)
+	}
+	cas, err := x509.ParseCertificates(frame)
+	if err != nil {
+		return nil, bad(err)
+	}
+	for ctx.Err() == nil {
+		frame, err := readFrame(frames)
+		if errors.Is(err, io.EOF) {
+			return cas, nil
+		}
+		var p piece
+		if err == nil {
+			p, err = decodePiece(frame)
+		}
+		if err == nil {
+			err = p.seal.check(p.run.Log, cas)
+		}
+		if err != nil {
+			return nil, bad(err)
+		}
+		if err := take(p); err != nil {
+			return nil, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// Restore reads a backup into the store of a new ring's first node. It returns the number of entries,
+// and the CAs that the new ring must trust for their checkpoints. The backup may lack entries that
+// expired before the given time. Errors: ErrBackup and those of the store.
+func Restore(ctx context.Context, store *audit.Store, r io.Reader, expiredBefore time.Time) (entries int64, cas []*x509.Certificate, err error) {
+	to := shelf{store: store}
+	cas, err = readBackup(ctx, r, func(p piece) error {
+		entries += int64(len(p.run.Entries))
+		return to.add(p, expiredBefore.Add(clockSlack))
+	})
+	return entries, cas, err
+}
