@@ -16,7 +16,7 @@ func (n *Node) openAdmin() listen.Routes {
 	n.api = admin.New(admin.Config{
 		Guard: a.Guard(), Member: n.member, Health: n.health, Disks: n.disks, Keys: n.keys,
 		Assessor: n.assessor, Policy: n.policy, Driller: n.driller, Duties: n.duties,
-		Registry: n.registry, Dialer: n.dialer, Refusals: n.servers.Refusals(),
+		Registry: n.registry, People: n.people, Dialer: n.dialer, Refusals: n.servers.Refusals(),
 		Fetcher: a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
 		Backlog: a.Backlog(), Query: a.Queries(), Retrieve: a.Retrieval(), Curate: a.Curation(),
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
@@ -29,6 +29,7 @@ func (n *Node) openAdmin() listen.Routes {
 	routes := listen.Routes{Socket: socket, Monitor: n.health.Routes}
 	if web := n.servers.DICOMweb(); web != nil {
 		routes.Admin = n.api.Port(web)
+		routes.API = n.api.API(n.people.Authenticate, n.env.Now)
 	}
 	return routes
 }

@@ -14,6 +14,7 @@ import (
 	"osteon/node/keys"
 	"osteon/node/listen"
 	"osteon/node/member"
+	"osteon/node/people"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
@@ -40,6 +41,7 @@ type Node struct {
 
 	registry  *auth.Registry
 	users     *auth.Users
+	people    *people.Service
 	dialer    *auth.Dialer
 	dimseCert *auth.KeyPair // nil: none is configured
 

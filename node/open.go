@@ -12,6 +12,7 @@ import (
 	"osteon/node/disks"
 	"osteon/node/keys"
 	"osteon/node/member"
+	"osteon/node/people"
 	"osteon/node/safety"
 )
 
@@ -46,6 +47,8 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, env: env, member: m, registry: auth.NewRegistry(registryConfig(cfg, env, m.Catalog()))}
+	n.people = people.New(peopleConfig(n))
+	n.registry.UsePeople(n.people)
 	n.openSafety()
 	n.keys, n.presence = n.newKeeper(), n.newPresence()
 	if err := n.openAuth(); err != nil {

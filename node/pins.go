@@ -5,8 +5,6 @@ package node
 import (
 	_ "github.com/coreos/go-oidc/v3/oidc"
 	_ "github.com/go-ldap/ldap/v3"
-	_ "github.com/pquerna/otp/totp"
-	_ "golang.org/x/crypto/argon2"
 	_ "golang.org/x/mod/sumdb/note"
 	_ "golang.org/x/mod/sumdb/tlog"
 	_ "golang.org/x/oauth2"

@@ -124,6 +124,8 @@ var gates = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine", "dicomsvc/audit"},
 	"github.com/prometheus/client_golang":     {"node/health", "node/disks", "node/safety"},
 	"github.com/google/go-tpm":                {"node/rootkey"},
+	"github.com/pquerna/otp":                  {"node/people"},
+	"golang.org/x/crypto/argon2":              {"node/people"},
 	"filippo.io/age":                          {"dicomsvc/rescue"},
 	"github.com/minio/minio-go/v7":            {"erasure/bucket"},
 	"github.com/alecthomas/kong":              {"cmd/osteon"},

@@ -2,7 +2,6 @@ package dicomweb
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
 	"net"
 	"net/http"
 	"net/netip"
@@ -26,22 +25,18 @@ func NewToken(name, secret string) Token {
 	return Token{Name: name, Hash: sha256.Sum256([]byte(secret))}
 }
 
-// authenticate returns who asks. A token that is shown has to be known. Without one, only a
-// request over a loopback address is let in, as the anonymous principal, where no token is asked for, and only under
-// a loopback name: a web page that rebinds its own name to 127.0.0.1 must not read the archive through a browser.
+// authenticate returns who asks. A token that is shown has to be known. A caller without one is let
+// in only where no token is asked for, and only if Anonymous admits it.
 func (s *Server) authenticate(r *http.Request) (dicomsvc.Principal, *problem) {
+	if s.cfg.Identify != nil {
+		who, err := s.cfg.Identify(r)
+		return who, callerProblem(err)
+	}
 	if s.cfg.Authenticate || len(s.cfg.Tokens) > 0 || s.cfg.Registered != nil && r.Header.Get("Authorization") != "" {
 		return s.bearer(r)
 	}
-	if !overLoopback(r) {
-		return dicomsvc.Principal{}, unauthorized("no tokens are configured, so that this address serves nobody",
-			"configure at least one token on this node, or ask over a loopback address")
-	}
-	if !s.loopbackName(r.Host) {
-		return dicomsvc.Principal{}, newProblem(http.StatusForbidden, "the Host field does not name this machine",
-			"ask for localhost or a loopback address, set the public root to the name used, or configure tokens")
-	}
-	return dicomsvc.Principal{Kind: dicomsvc.PrincipalAnonymous}, nil
+	who, err := Anonymous(r, s.cfg.PublicRoot)
+	return who, callerProblem(err)
 }
 
 func unauthorized(what, remedy string) *problem {
@@ -55,21 +50,12 @@ func (s *Server) bearer(r *http.Request) (dicomsvc.Principal, *problem) {
 	if header == "" || !strings.EqualFold(scheme, "Bearer") || len(header) > tokenBytesMax {
 		return dicomsvc.Principal{}, unauthorized("a bearer token is required", "send Authorization: Bearer <token>")
 	}
-	hash := sha256.Sum256([]byte(strings.TrimSpace(secret)))
 	tokens := s.cfg.Tokens
 	if s.cfg.Registered != nil {
 		tokens = slices.Concat(tokens, s.cfg.Registered())
 	}
-	name := ""
-	for i := range tokens {
-		if subtle.ConstantTimeCompare(hash[:], tokens[i].Hash[:]) == 1 {
-			name = tokens[i].Name
-		}
-	}
-	if name == "" {
-		return dicomsvc.Principal{}, unauthorized("the bearer token is not known", "check the token, or ask the administrator for a new one")
-	}
-	return dicomsvc.Principal{Kind: dicomsvc.PrincipalToken, Name: name}, nil
+	who, err := Bearer(strings.TrimSpace(secret), tokens)
+	return who, callerProblem(err)
 }
 
 // authorize refuses, before a body is read, what the archive's policy does not let who do (RFC 6750 §3.1). Methods
@@ -97,7 +83,7 @@ func overLoopback(r *http.Request) bool {
 }
 
 // loopbackName tells whether host is a loopback name or address, or the name of the public root.
-func (s *Server) loopbackName(host string) bool {
+func loopbackName(host, publicRoot string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h
@@ -109,7 +95,7 @@ func (s *Server) loopbackName(host string) bool {
 	if address, err := netip.ParseAddr(name); err == nil {
 		return address.Unmap().IsLoopback()
 	}
-	if public, err := url.Parse(s.cfg.PublicRoot); err == nil && public.Hostname() != "" {
+	if public, err := url.Parse(publicRoot); err == nil && public.Hostname() != "" {
 		return strings.EqualFold(name, public.Hostname())
 	}
 	return false

@@ -49,6 +49,9 @@ type Config struct {
 	// Authenticate asks for a token over a loopback address, too; else it is asked for there only where Tokens are. A token
 	// that is shown is always looked at.
 	Authenticate bool
+	// Identify names the caller of each request, in place of the three fields above. It refuses a
+	// caller with a *CallerError. It may be nil.
+	Identify func(*http.Request) (dicomsvc.Principal, error)
 	// Origins are the web origins whose pages may read answers (CORS); "*" is any. Empty: none.
 	Origins []string
 	// EmptyAs204 makes a search without results answer 204 without a body, as editions before 2019 said,

@@ -31,6 +31,7 @@ type Client struct {
 	curationClient
 	keyClient
 	aeClient
+	peopleClient
 }
 
 // A conn sends requests to one node.
@@ -58,7 +59,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

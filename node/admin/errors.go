@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
+	"osteon/node/people"
 	"osteon/raft/ring"
 )
 
@@ -63,9 +65,12 @@ func withStatus(httpStatus int, err error) error { return statusError{err, httpS
 
 func statusOf(err error) int {
 	var chosen statusError
+	var refused *people.Refusal
 	switch {
 	case errors.As(err, &chosen):
 		return chosen.status
+	case errors.As(err, &refused):
+		return refused.Status
 	case errors.Is(err, status.ErrNotFound), errors.Is(err, config.ErrNotFound):
 		return http.StatusNotFound
 	case errors.Is(err, config.ErrUsage), errors.Is(err, status.ErrMalformed):
@@ -96,6 +101,9 @@ func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	if httpStatus == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Bearer realm="osteon"`)
+	}
+	if refused, ok := errors.AsType[*people.Refusal](err); ok && refused.RetryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(refused.RetryAfter.Seconds())))
 	}
 	mediaType, body := "application/json", any(adminError{Code: code, Error: err.Error()})
 	if underAPI(r) {

@@ -26,6 +26,7 @@ import (
 	"osteon/node/health"
 	"osteon/node/keys"
 	"osteon/node/member"
+	"osteon/node/people"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
 )
@@ -52,6 +53,7 @@ type Config struct {
 	Disks    *disks.Manager
 	Keys     *keys.Keeper
 	Registry *auth.Registry
+	People   *people.Service
 	Dialer   *auth.Dialer
 	Refusals *refusal.Log
 
@@ -109,6 +111,7 @@ func New(cfg Config) *Server {
 			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
 		},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},
+		people:    &peopleAPI{people: cfg.People},
 		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}
 	m.Handle(member.CallWarm, h.study.answerWarm)

@@ -15,6 +15,7 @@ type handlers struct {
 	ae      *aeAPI
 	peer    *exchangeAPI
 	work    *workAPI
+	people  *peopleAPI
 
 	emergency *emergencyAPI
 }
@@ -166,6 +167,24 @@ func table(h handlers) []Route {
 		{"GET", "/v1/http-tokens", access.Admin, "List the HTTP tokens.", answer(h.token.list)},
 		{"POST", "/v1/http-tokens", access.Admin, "Create an HTTP token.", answerTo(aeBytesMax, h.token.create)},
 		{"DELETE", "/v1/http-tokens/{name}", access.Admin, "Revoke an HTTP token.", answer(h.token.revoke)},
+
+		// Sign-in, local users and sessions.
+		{"POST", "/v1/login", Anyone, "Sign in with a password.", answerTo(loginBytesMax, h.people.login)},
+		{"POST", "/v1/logout", SignedIn, "End the caller's session.", answer(h.people.logout)},
+		{"GET", "/v1/whoami", SignedIn, "Show the caller's name and rights.", answer(h.people.whoami)},
+		{"POST", "/v1/password", SignedIn, "Change the caller's password.", answerTo(loginBytesMax, h.people.changePassword)},
+		{"GET", "/v1/users", access.Admin, "List the local users.", answer(h.people.users)},
+		{"POST", "/v1/users", access.Admin, "Add a local user.", answerTo(userBytesMax, h.people.addUser)},
+		{"GET", "/v1/users/{name}", access.Admin, "Show a person's rights and their sources.", answer(h.people.user)},
+		{"POST", "/v1/users/{name}", access.Admin, "Change the roles, password or TOTP secret of a local user.",
+			answerTo(userBytesMax, h.people.changeUser)},
+		{"DELETE", "/v1/users/{name}", access.Admin, "Remove a local user.", answer(h.people.removeUser)},
+		{"GET", "/v1/sessions", access.Admin, "List the open sessions.", answer(h.people.sessions).withQuery("user")},
+		{"DELETE", "/v1/sessions/{id}", access.Admin, "End a session.", answer(h.people.revoke)},
+		{"POST", "/v1/sessions/revoke", access.Admin, "End the sessions of a user, or all sessions.",
+			answerTo(loginBytesMax, h.people.revokeMany)},
+		{"GET", "/v1/session-policy", access.Admin, "Show when idle sessions end.", answer(h.people.policy)},
+		{"PUT", "/v1/session-policy", access.Admin, "Set when idle sessions end.", answerTo(loginBytesMax, h.people.setPolicy)},
 
 		// Registered AEs. A change to an AE or a CA grants or ends access to patient data.
 		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},

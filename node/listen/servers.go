@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc/scp"
 	"osteon/node/auth"
 	"osteon/node/config"
+	"osteon/node/people"
 	"osteon/raft/catalog"
 )
 
@@ -49,6 +50,7 @@ type Config struct {
 	Archive  *dicomsvc.Archive
 	Registry *auth.Registry
 	Users    *auth.Users
+	People   *people.Service
 	Dialer   *auth.Dialer
 	// Certificate is shown on the DICOM TLS ports. It may be nil if there are none.
 	Certificate *auth.KeyPair
@@ -124,7 +126,7 @@ func (s *Servers) open() (err error) {
 	}
 	if s.cfg.HTTP.Listen != config.Off {
 		if !s.cfg.RequireToken {
-			s.anonymous = &anonymousWatch{now: s.cfg.Env.Now, log: s.cfg.Env.Log}
+			s.anonymous = &anonymousWatch{now: s.cfg.Env.Now, log: s.cfg.Env.Log, closed: s.cfg.People.Required}
 		}
 		if s.http, err = s.listenHTTP(); err != nil {
 			return fmt.Errorf("http.listen: %w", err)
@@ -133,7 +135,7 @@ func (s *Servers) open() (err error) {
 			return err
 		}
 		s.addHTTP3()
-		if s.anonymous != nil && !s.cfg.HTTP.Trial {
+		if s.Anonymous() && !s.cfg.HTTP.Trial {
 			s.cfg.Env.Log.Warn("HTTP requires no token, because http.auth is off", "http", s.HTTPAddress(), "risk", auth.AnonymousRisk, "remedy", auth.AnonymousRemedy)
 		}
 	}

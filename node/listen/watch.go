@@ -29,6 +29,8 @@ var forwardingHeaders = []string{
 type anonymousWatch struct {
 	now func() time.Time
 	log *slog.Logger
+	// closed reports whether the ring has users, which closes the listener to anonymous callers.
+	closed func() bool
 
 	mu           sync.Mutex
 	count        int
@@ -37,6 +39,9 @@ type anonymousWatch struct {
 
 // note records a forwarded request. The sign is a fixed word, never text from the request.
 func (a *anonymousWatch) note(sign string) {
+	if a.closed() {
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.count, a.last = a.count+1, a.now()
@@ -102,7 +107,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 }
 
 // Anonymous reports whether the HTTP port is open and needs no token.
-func (s *Servers) Anonymous() bool { return s.anonymous != nil }
+func (s *Servers) Anonymous() bool { return s.anonymous != nil && !s.anonymous.closed() }
 
 // Forwarded returns how many requests without a token a proxy has forwarded, and when the last came.
 func (s *Servers) Forwarded() (count int, last time.Time) {

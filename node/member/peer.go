@@ -55,6 +55,8 @@ type Request struct {
 	Replica uint64 `json:"replica,omitempty"`
 	// Refusals asks for the callers that the node refused; the answer is an AELog.
 	Refusals *RefusalQuery `json:"refusals,omitempty"`
+	// Sessions asks about sign-ins. Package people defines the question and the answer.
+	Sessions json.RawMessage `json:"sessions,omitempty"`
 }
 
 // answerPeer answers a sighting, or records a member's new incarnation; the link has proven who the sender is.
@@ -137,6 +139,7 @@ const (
 	CallRefusals
 	CallRepair
 	CallWarm
+	CallSessions
 	callCount
 )
 
@@ -152,6 +155,8 @@ func (r Request) call() Call {
 		return CallRepair
 	case r.Warm != "":
 		return CallWarm
+	case r.Sessions != nil:
+		return CallSessions
 	}
 	return callNone
 }

@@ -51,3 +51,18 @@ type Providers interface {
 	// is called for each permission check and must not block.
 	Grants(id Identity) (grants []role.Grant, known bool)
 }
+
+// noProviders stands for a ring that can have none.
+type noProviders struct{}
+
+func (noProviders) Any() bool { return false }
+
+func (noProviders) CheckPassword(context.Context, string, string, string) (Identity, error) {
+	return Identity{}, ErrRejected
+}
+
+func (noProviders) CheckToken(context.Context, string) (AccessToken, error) {
+	return AccessToken{}, ErrRejected
+}
+
+func (noProviders) Grants(Identity) ([]role.Grant, bool) { return nil, false }

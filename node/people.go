@@ -1,0 +1,18 @@
+package node
+
+import (
+	"context"
+
+	"osteon/dicomsvc/access"
+	"osteon/node/auth"
+	"osteon/node/people"
+)
+
+// peopleConfig connects sign-in to the node. The archive opens later, but before the first sign-in.
+func peopleConfig(n *Node) people.Config {
+	return people.Config{
+		Member: n.member, Tokens: n.registry.Tokens,
+		AllowAnonymous: !auth.RequiresToken(n.cfg, n.env), PublicRoot: n.cfg.HTTP.PublicRoot,
+		Note: func(ctx context.Context, r access.Record, err error) { n.archive.Guard().Note(ctx, r, err) },
+	}
+}

@@ -1,0 +1,240 @@
+package people
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicomweb"
+	"osteon/node/role"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+const (
+	// credentialBytesMax bounds a bearer token. A provider's token with many groups is long.
+	credentialBytesMax = 32 << 10
+	// ownPrefix begins every token that Osteon makes. Such a token is never shown to a provider.
+	ownPrefix = "osteon-"
+	// verifyEvery is how long a provider's verdict on an access token is reused.
+	verifyEvery = time.Minute
+	// askEvery is the least time between two questions to the peers about one idle session.
+	askEvery = 5 * time.Second
+	// undatedAge is the assumed lifetime of an access token that does not say when it was issued.
+	undatedAge = 24 * time.Hour
+)
+
+// Authenticate names the caller of a request by its bearer token or its cookie. A bearer token is a
+// session, an HTTP token, or a provider's access token. A caller who shows none is anonymous if the
+// node and the ring allow that. The error is a *Refusal, and the principal then holds only the
+// address and the door.
+func (s *Service) Authenticate(r *http.Request) (catalog.Principal, error) {
+	p, err := s.identify(r)
+	if err != nil {
+		p = catalog.Principal{Kind: catalog.PrincipalAnonymous}
+	}
+	p.From, p.Door = Address(r), access.DoorDICOMweb
+	if strings.HasPrefix(r.URL.Path, "/api/") || strings.HasPrefix(r.URL.Path, "/admin/") || strings.HasPrefix(r.URL.Path, "/v1/") {
+		p.Door = access.DoorAPI
+	}
+	return p, err
+}
+
+func (s *Service) identify(r *http.Request) (catalog.Principal, error) {
+	header := r.Header.Get("Authorization")
+	if header == "" {
+		required := s.Required()
+		if token := cookieOf(r); token != "" && required {
+			if err := CheckOrigin(r); err != nil {
+				return catalog.Principal{}, err
+			}
+			return s.bySession(r.Context(), token)
+		}
+		if s.cfg.AllowAnonymous && !required {
+			return dicomweb.Anonymous(r, s.cfg.PublicRoot)
+		}
+	}
+	scheme, token, _ := strings.Cut(header, " ")
+	if !strings.EqualFold(scheme, "Bearer") || len(header) > credentialBytesMax {
+		remedy := "send Authorization: Bearer <token>"
+		if s.Required() {
+			remedy = "sign in with osteon login or POST /api/v1/login, and " + remedy
+		}
+		return catalog.Principal{}, &Refusal{Status: http.StatusUnauthorized, What: "a bearer token is required", Remedy: remedy}
+	}
+	token = strings.TrimSpace(token)
+	if strings.HasPrefix(token, sessionPrefix) {
+		return s.bySession(r.Context(), token)
+	}
+	p, unknown := dicomweb.Bearer(token, s.cfg.Tokens())
+	if unknown == nil || token == "" || strings.HasPrefix(token, ownPrefix) || !s.cfg.Providers.Any() {
+		return p, unknown
+	}
+	p, err := s.byAccessToken(r.Context(), token)
+	if errors.Is(err, ErrRejected) {
+		err = unknown
+	}
+	return p, err
+}
+
+// Address returns the IP address of a request's caller, or "" if it has none.
+func Address(r *http.Request) string {
+	at, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil {
+		return ""
+	}
+	return at.Addr().Unmap().WithZone("").String()
+}
+
+func (s *Service) bySession(ctx context.Context, token string) (catalog.Principal, error) {
+	e, ok := s.unseal(token)
+	if known, seen := s.sessions.get(e.ID); ok && seen {
+		e = known
+	}
+	if ok {
+		_, ok = s.grantsOf(e)
+	}
+	if !ok {
+		return catalog.Principal{}, &Refusal{Status: http.StatusUnauthorized, What: "the session has ended or is not valid", Remedy: "sign in again"}
+	}
+	if s.isIdle(ctx, e) {
+		return catalog.Principal{}, &Refusal{Status: http.StatusUnauthorized, What: "the session has ended because it was idle", Remedy: "sign in again"}
+	}
+	e.LastUsed = s.now().UTC()
+	s.sessions.use(e)
+	return person(e.String(), e.ID, ""), nil
+}
+
+// isIdle reports whether no node that answers has seen the session within the idle time.
+func (s *Service) isIdle(ctx context.Context, e entry) bool {
+	now, limit := s.now(), s.Idle()
+	if e.LastUsed.Before(e.Began) {
+		e.LastUsed = e.Began
+	}
+	if now.Sub(e.LastUsed) < limit {
+		return false
+	}
+	if now.Sub(e.checked).Abs() < askEvery {
+		return true
+	}
+	s.askPeers(ctx, question{Session: e.ID}, func(a answer) {
+		for _, theirs := range a.Sessions {
+			e.Ended = e.Ended || theirs.Ended
+			if theirs.LastUsed.After(e.LastUsed) {
+				e.LastUsed = theirs.LastUsed
+			}
+		}
+	})
+	idle := e.Ended || now.Sub(e.LastUsed) >= limit
+	if idle && ctx.Err() == nil {
+		e.checked = now
+		s.sessions.use(e)
+	}
+	return idle
+}
+
+// byAccessToken returns ErrRejected for a token that is not valid.
+func (s *Service) byAccessToken(ctx context.Context, token string) (catalog.Principal, error) {
+	id, proof, now := accessTokenID(token), sha256.Sum256([]byte(token)), s.now().UTC()
+	e, _ := s.sessions.get(id)
+	if _, ok := s.grantsOf(e); !ok || e.proof != proof || now.Sub(e.checked).Abs() >= verifyEvery {
+		ended := e.Ended
+		var err error
+		if e, err = s.verify(ctx, token); err != nil {
+			return catalog.Principal{}, err
+		}
+		e.ID, e.proof, e.checked, e.Ended = id, proof, now, ended
+		if _, ok := s.grantsOf(e); !ok {
+			return catalog.Principal{}, ErrRejected
+		}
+	}
+	e.LastUsed = now
+	s.sessions.use(e)
+	return person(e.String(), e.ID, ""), nil
+}
+
+// accessTokenID leaves out the signature of a JSON Web Token, because one token can have several
+// valid signatures and a revocation must hold for all of them.
+func accessTokenID(token string) string {
+	if strings.Count(token, ".") == 2 {
+		token = token[:strings.LastIndexByte(token, '.')]
+	}
+	sum := sha256.Sum256([]byte(token))
+	return hex.EncodeToString(sum[:idBytes])
+}
+
+// verify asks the providers about an access token, and applies the cutoffs.
+func (s *Service) verify(ctx context.Context, token string) (entry, error) {
+	t, err := s.cfg.Providers.CheckToken(ctx, token)
+	switch {
+	case errors.Is(err, ErrRejected), err == nil && t.Provider == "":
+		return entry{}, ErrRejected
+	case err != nil:
+		return entry{}, s.providerDown(err)
+	}
+	if t.Identity, err = s.admissible(t.Identity); err != nil {
+		return entry{}, err
+	}
+	if t.Issued.IsZero() {
+		t.Issued = t.Expires.Add(-undatedAge)
+	}
+	stamp, err := s.stamp(t.Identity) // before the cutoffs are read: a later one changes the stamp
+	for _, of := range []string{everybody, t.String()} {
+		if cutoff, cerr := s.cutoff(of); err != nil || cerr != nil || !t.Issued.After(cutoff.At) {
+			return entry{}, ErrRejected
+		}
+	}
+	return entry{claims: claims{Identity: t.Identity, Began: t.Issued.UTC(), Expires: t.Expires.UTC()}, Stamp: stamp, Bearer: true}, nil
+}
+
+// Rights returns the grants of a person whom Authenticate has named on this node. ok is false once
+// the session has ended. It does not block, and the caller must not change the result.
+func (s *Service) Rights(p catalog.Principal) (grants []role.Grant, ok bool) {
+	e, known := s.sessions.get(p.Session)
+	if !known || p.Kind != catalog.PrincipalPerson || p.Name != e.String() {
+		return nil, false
+	}
+	return s.grantsOf(e)
+}
+
+// grantsOf returns the grants of a session, and whether it is neither expired nor revoked.
+func (s *Service) grantsOf(e entry) ([]role.Grant, bool) {
+	if e.Ended || !s.now().Before(e.Expires) {
+		return nil, false
+	}
+	v := e.verdict
+	if at := s.cat.Applied() + 1; v.at != at {
+		v = s.judge(e)
+		v.at = at
+		s.sessions.remember(e.ID, v)
+	}
+	if v.valid && e.Provider != "" {
+		return s.cfg.Providers.Grants(e.Identity)
+	}
+	return v.grants, v.valid
+}
+
+// judge reads the catalog. A session is not valid while the catalog cannot be read.
+func (s *Service) judge(e entry) verdict {
+	_, err := setting.SessionEnded.Key(e.ID).Get(s.cat)
+	if !errors.Is(err, catalog.ErrNotFound) {
+		return verdict{}
+	}
+	var a account
+	if e.Provider == "" {
+		if a, err = s.account(e.Name); err != nil {
+			return verdict{}
+		}
+	}
+	if stamp, err := s.stampOf(e.Identity, a); err != nil || !bytes.Equal(stamp, e.Stamp) {
+		return verdict{}
+	}
+	return verdict{valid: true, grants: a.Grants}
+}

@@ -1,0 +1,29 @@
+package setting
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// People and their sessions. Package people defines the documents.
+var (
+	// User holds the local users, by name in lower case.
+	User = Family[json.RawMessage]{"people/user/", verbatim[json.RawMessage]()}
+	// SignInRequired is set before a user or an identity provider is removed. It keeps the ring
+	// closed to anonymous callers when the last one is gone.
+	SignInRequired = Key[bool]{"people/required", flag}
+	// SessionIdle is how long a session lasts without use. Missing: the default.
+	SessionIdle = Key[time.Duration]{"people/idle", duration}
+	// SessionEnded lists the sessions that were ended early, by ID, with the time of their expiry.
+	SessionEnded = Family[[]time.Time]{"people/ended/", times}
+	// SessionCutoff holds the last revocation of all sessions of a user (by name in lower case), of
+	// a provider (by "@" and its name) or of everybody (by "*").
+	SessionCutoff = Family[Cutoff]{"people/cutoff/", record[Cutoff]()}
+)
+
+// A Cutoff ends every session that began before it.
+type Cutoff struct {
+	At time.Time `json:"at"`
+	// Nonce is random. Session tokens are bound to it, so that a cutoff does not depend on clocks.
+	Nonce string `json:"nonce"`
+}
