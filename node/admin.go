@@ -6,6 +6,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/node/admin"
+	"osteon/node/idp"
 	"osteon/node/listen"
 	"osteon/raft/catalog"
 )
@@ -17,7 +18,8 @@ func (n *Node) openAdmin() listen.Routes {
 		Guard: a.Guard(), Member: n.member, Health: n.health, Disks: n.disks, Keys: n.keys,
 		Assessor: n.assessor, Policy: n.policy, Driller: n.driller, Duties: n.duties,
 		Registry: n.registry, People: n.people, Dialer: n.dialer, Refusals: n.servers.Refusals(),
-		Fetcher: a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
+		Providers: idp.NewService(n.providers, n.member, n.people),
+		Fetcher:   a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
 		Backlog: a.Backlog(), Query: a.Queries(), Retrieve: a.Retrieval(), Curate: a.Curation(),
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,

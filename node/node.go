@@ -11,6 +11,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/disks"
 	"osteon/node/health"
+	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/listen"
 	"osteon/node/member"
@@ -42,6 +43,7 @@ type Node struct {
 	registry  *auth.Registry
 	users     *auth.Users
 	people    *people.Service
+	providers *idp.Registry
 	dialer    *auth.Dialer
 	dimseCert *auth.KeyPair // nil: none is configured
 

@@ -10,6 +10,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/disks"
+	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/node/people"
@@ -47,6 +48,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, env: env, member: m, registry: auth.NewRegistry(registryConfig(cfg, env, m.Catalog()))}
+	n.providers = idp.NewRegistry(n.member.Catalog(), n.env)
 	n.people = people.New(peopleConfig(n))
 	n.registry.UsePeople(n.people)
 	n.openSafety()

@@ -11,7 +11,7 @@ import (
 // peopleConfig connects sign-in to the node. The archive opens later, but before the first sign-in.
 func peopleConfig(n *Node) people.Config {
 	return people.Config{
-		Member: n.member, Tokens: n.registry.Tokens,
+		Member: n.member, Providers: n.providers, Tokens: n.registry.Tokens,
 		AllowAnonymous: !auth.RequiresToken(n.cfg, n.env), PublicRoot: n.cfg.HTTP.PublicRoot,
 		Note: func(ctx context.Context, r access.Record, err error) { n.archive.Guard().Note(ctx, r, err) },
 	}

@@ -204,6 +204,22 @@ var examples = map[string][]example{
 	"commitment list": {
 		{"See why a scanner still waits for its confirmation.", "osteon commitment list"},
 	},
+	"idp add": {
+		{"Register an OpenID Connect provider.", "osteon idp add sso --oidc https://login.example.org --client-id osteon --secret-file secret.txt --group radiology=clinician"},
+		{"Register an LDAP directory.", "osteon idp add corp --ldap ldaps://dc1.example.org --base-dn dc=example,dc=org --group radiology=clinician"},
+	},
+	"idp list": {
+		{"List the identity providers.", "osteon idp list"},
+	},
+	"idp show": {
+		{"Show the provider sso and its groups.", "osteon idp show sso"},
+	},
+	"idp test": {
+		{"Check the directory corp, and show the roles of its user alice.", "osteon idp test corp --user alice"},
+	},
+	"idp remove": {
+		{"Remove the provider sso.", "osteon idp remove sso"},
+	},
 	"token create": {
 		{"Create a token with which one node joins site b.", "osteon token create --site b"},
 		{"Create a read-only DICOMweb token that lasts 30 days.", "osteon token create --http --name viewer --role read --valid 720h"},

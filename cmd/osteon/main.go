@@ -66,6 +66,8 @@ type cli struct {
 	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
 	Emergency  emergencyCmd  `cmd:"" group:"Connect devices" brief:"Begin emergency access" help:"Let a clinician see beyond the limits of the role for one hour. Auditors see the reason and every access. Sign in with osteon login first."`
 
+	IdP idpCmd `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
+
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`
 	Site    siteCmd    `cmd:"" group:"Run the ring" brief:"Plan site maintenance" help:"Start and end the maintenance of a site, and set its time zone."`

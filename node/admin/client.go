@@ -32,6 +32,7 @@ type Client struct {
 	keyClient
 	aeClient
 	peopleClient
+	providerClient
 }
 
 // A conn sends requests to one node.
@@ -59,7 +60,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

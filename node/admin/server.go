@@ -24,6 +24,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/disks"
 	"osteon/node/health"
+	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/node/people"
@@ -44,18 +45,19 @@ type Config struct {
 	Guard *access.Guard
 
 	// The node's services.
-	Member   *member.Member
-	Health   *health.Reporter
-	Assessor *safety.Assessor
-	Policy   *safety.Policy
-	Driller  *safety.Driller
-	Duties   *safety.Duties
-	Disks    *disks.Manager
-	Keys     *keys.Keeper
-	Registry *auth.Registry
-	People   *people.Service
-	Dialer   *auth.Dialer
-	Refusals *refusal.Log
+	Member    *member.Member
+	Health    *health.Reporter
+	Assessor  *safety.Assessor
+	Policy    *safety.Policy
+	Driller   *safety.Driller
+	Duties    *safety.Duties
+	Disks     *disks.Manager
+	Keys      *keys.Keeper
+	Registry  *auth.Registry
+	People    *people.Service
+	Providers *idp.Service
+	Dialer    *auth.Dialer
+	Refusals  *refusal.Log
 
 	// The archive's services.
 	Backlog    *backlog.Queue
@@ -111,6 +113,7 @@ func New(cfg Config) *Server {
 			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
 		},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},
+		idp:       &providerAPI{providers: cfg.Providers, rand: env.Rand},
 		people:    &peopleAPI{people: cfg.People},
 		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}

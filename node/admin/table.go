@@ -16,6 +16,7 @@ type handlers struct {
 	peer    *exchangeAPI
 	work    *workAPI
 	people  *peopleAPI
+	idp     *providerAPI
 
 	emergency *emergencyAPI
 }
@@ -185,6 +186,21 @@ func table(h handlers) []Route {
 			answerTo(loginBytesMax, h.people.revokeMany)},
 		{"GET", "/v1/session-policy", access.Admin, "Show when idle sessions end.", answer(h.people.policy)},
 		{"PUT", "/v1/session-policy", access.Admin, "Set when idle sessions end.", answerTo(loginBytesMax, h.people.setPolicy)},
+
+		// Identity providers, and the code flow of OpenID Connect.
+		{"GET", "/v1/providers", access.Admin, "List the identity providers.", answer(h.idp.list)},
+		{"POST", "/v1/providers", access.Admin, "Register or replace an identity provider.",
+			answerTo(providerBytesMax, h.idp.add)},
+		{"GET", "/v1/providers/{name}", access.Admin, "Show an identity provider.", answer(h.idp.show)},
+		{"DELETE", "/v1/providers/{name}", access.Admin, "Remove an identity provider.", answer(h.idp.remove)},
+		{"POST", "/v1/providers/{name}/test", access.Admin, "Check that the node can use an identity provider.",
+			answerTo(loginBytesMax, h.idp.test)},
+		{"GET", "/v1/login/oidc/{name}", Anyone, "Send a browser to the login page of an OpenID provider.",
+			redirect(h.idp.begin).withQuery("return", "port", "challenge")},
+		{"GET", "/v1/login/oidc/{name}/callback", Anyone, "Receive a browser that returns from an OpenID provider.",
+			redirect(h.idp.callback).withQuery("state", "code", "error")},
+		{"POST", "/v1/login/oidc/{name}", Anyone, "Finish a sign-in that the command line began at an OpenID provider.",
+			answerTo(callbackBytesMax, h.idp.finish)},
 
 		// Registered AEs. A change to an AE or a CA grants or ends access to patient data.
 		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},
