@@ -194,7 +194,7 @@ func (s *Store) Close() error {
 func (s *Store) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.refusal(); err != nil {
+	if err := s.refusal(); err != nil || len(s.queue.entries) == 0 {
 		return err
 	}
 	return s.noRoom
