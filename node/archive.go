@@ -55,7 +55,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		},
 		Repair: n.repairPolicy(),
 		Scrub:  scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
-		Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
+		Trail: n.audit.recorder, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {
 		return fmt.Errorf("open archive: %w", err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/audit/replica"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -17,13 +18,14 @@ import (
 type auditLog struct {
 	store    *audit.Store
 	replicas *replica.Keeper
+	recorder *recorder.Recorder
 }
 
 // openAudit begins a new log. It cannot fail, because care goes on without audit records: the store
 // then reports the cause.
 func openAudit(m *member.Member) auditLog {
 	env, self, store := m.Env(), m.Self(), openAuditStore(m)
-	return auditLog{store, replica.New(replica.Config{
+	return auditLog{store: store, replicas: replica.New(replica.Config{
 		Store: store, Mesh: m.Link(), Self: self.Node, Name: self.Name, Site: self.Site,
 		Nodes:         m.Topology().Placed,
 		CAs:           func() []*x509.Certificate { return auditCAs(m) },
@@ -39,6 +41,7 @@ func openAuditStore(m *member.Member) *audit.Store {
 // close sends the last records to the other nodes, and closes the store. A failure of the store is
 // logged, and does not change how the node ends.
 func (a auditLog) close(ctx context.Context, m *member.Member) {
+	a.recorder.Flush()
 	a.replicas.Flush(context.WithoutCancel(ctx))
 	if err := a.store.Close(); err != nil {
 		m.Env().Log.Error("audit store not closed in order", "err", err)

@@ -57,6 +57,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 		return nil, errors.Join(err, m.Close())
 	}
 	n.audit = openAudit(m)
+	n.audit.recorder = n.newRecorder(n.audit.store)
 	if err := n.keys.OpenJournal(n.openArchive); err != nil {
 		return nil, errors.Join(m.Mend(err), n.audit.store.Close(), m.Close())
 	}

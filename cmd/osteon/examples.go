@@ -30,6 +30,14 @@ var examples = map[string][]example{
 		{"Try Osteon with generated studies. The ring keeps running afterwards.", "osteon demo"},
 		{"Test it with the DICOM files in the directory images, then exit.", "osteon demo --once --from images"},
 	},
+	"audit list": {
+		{"Show who has found, read or changed a study.", "osteon audit list --study 1.2.840.113619.2.55.3.1"},
+		{"Export what one user did in the last week.", "osteon audit list --user alice --since 7d --csv"},
+	},
+	"audit retention": {
+		{"Show how long audit records are kept.", "osteon audit retention"},
+		{"Keep them for ten years.", "osteon audit retention --years 10"},
+	},
 	"init": {
 		{"Create the first node of a ring from a configuration file.", "osteon init --config /etc/osteon/osteon.yaml --name a1 --site a"},
 		{"Create a ring without a configuration file.", "osteon init --dir /srv/osteon --name a1 --site a --link 10.0.1.11:7400"},

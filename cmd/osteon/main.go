@@ -77,6 +77,7 @@ type cli struct {
 
 	Doctor     doctorCmd     `cmd:"" group:"Check safety" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
 	Survive    surviveCmd    `cmd:"" group:"Check safety" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
+	Audit      auditCmd      `cmd:"" group:"Check safety" brief:"Show who did what" help:"List, export and verify the audit log, which records who did what to which patient and study."`
 	Whatif     whatifCmd     `cmd:"" group:"Check safety" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
 	Drill      drillCmd      `cmd:"" group:"Check safety" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`
 	Scrub      scrubCmd      `cmd:"" group:"Check safety" brief:"Check disks for damage" help:"Show or speed up the scrub, which reads this node's data back and repairs damage."`

@@ -200,6 +200,12 @@ groups:
         annotations:
           summary: "The check {{ $labels.check }} fails at {{ $labels.instance }}"
           action: "Run `osteon doctor` on that node. It names the cause and the remedy."
+      - alert: OsteonAuditNotWritten
+        expr: osteon_node_concern{check="audit records"} >= 2
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write audit records"
+          action: "Run `osteon doctor` on that node. Free space or repair its disk before you restart it (docs/guide/audit.md)."
       - alert: OsteonForwardedWithoutToken
         expr: osteon_node_concern{check="http proxy"} > 0
         labels: {severity: critical}

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
@@ -74,6 +76,10 @@ type Config struct {
 	Commitment *commitment.Service
 	Workflow   *workflow.Service
 
+	// The audit log.
+	AuditStore *audit.Store
+	Recorder   *recorder.Recorder
+
 	// CopyTo is the place of the off-ring copy, or nil if there is none.
 	CopyTo *bucket.Bucket
 	// AETitle is the title under which this node calls an AE.
@@ -92,7 +98,8 @@ func New(cfg Config) *Server {
 			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
 			copier: cfg.Copier, copyTo: cfg.CopyTo,
 		},
-		safe: &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
+		trail: &trailAPI{member: m, store: cfg.AuditStore, recorder: cfg.Recorder, now: env.Now},
+		safe:  &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
 			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,

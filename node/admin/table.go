@@ -1,12 +1,16 @@
 package admin
 
-import "osteon/dicomsvc/access"
+import (
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit/inquiry"
+)
 
 // handlers holds one group of handlers for each subject of the API.
 type handlers struct {
 	ring    *ringAPI
 	storage *storageAPI
 	safe    *safetyAPI
+	trail   *trailAPI
 	study   *studyAPI
 	fix     *correctionAPI
 	removal *removalAPI
@@ -201,6 +205,15 @@ func table(h handlers) []Route {
 			redirect(h.idp.callback).withQuery("state", "code", "error")},
 		{"POST", "/v1/login/oidc/{name}", Anyone, "Finish a sign-in that the command line began at an OpenID provider.",
 			answerTo(callbackBytesMax, h.idp.finish)},
+
+		// The audit log.
+		{"GET", "/v1/audit", access.Audit, "List the audit records of the ring, newest first.",
+			paged(h.trail.list).withQuery(inquiry.Parameters...)},
+		{"GET", "/v1/audit/csv", access.Audit, "Download the audit records of the ring as CSV.",
+			download(h.trail.exportCSV).withQuery(inquiry.Parameters...)},
+		{"GET", "/v1/audit/retention", access.Audit, "Show how long audit records are kept.", answer(h.trail.retention)},
+		{"PUT", "/v1/audit/retention", access.Admin, "Set how long audit records are kept.",
+			answerTo(ruleBytesMax, h.trail.setRetention)},
 
 		// Registered AEs. A change to an AE or a CA grants or ends access to patient data.
 		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},

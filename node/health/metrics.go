@@ -36,6 +36,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	counter("osteon_archive_held_back_total", "Answers to senders that waited because instances arrived faster than the catalog applied them.", func() float64 { return float64(s.HeldBack.Load()) })
 	counter("osteon_archive_bad_shards_total", "Shards found missing, corrupt or out of reach while reading.", func() float64 { return float64(s.BadShards.Load()) })
 	counter("osteon_commitment_reports_total", "Storage Commitment requests answered by this node.", func() float64 { return float64(s.CommitmentsReported.Load()) })
+	counter("osteon_audit_lost_records_total", "Audit records that were lost because they could not be written.", func() float64 { return float64(rep.cfg.Recorder.State().Lost) })
 	rep.commitmentMetrics(gauge)
 	rep.deliveryMetrics(gauge)
 	rep.scrubMetrics(counter, gauge)

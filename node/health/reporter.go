@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
@@ -53,6 +54,7 @@ type Config struct {
 	Repairer *repair.Repairer
 	Scrubber *repair.Scrubber
 	Copier   *offsite.Copier
+	Recorder *recorder.Recorder
 
 	// Poison lists the objects that made this node fail, and Holds the legal holds on a study.
 	Poison func() []ingest.Poisoned

@@ -181,9 +181,18 @@ func (rec *Recorder) write(b *burst) bool {
 	r := &b.record
 	written, err := rec.cfg.Store.Append(*r)
 	if errors.Is(err, audit.ErrOtherLog) { // the counts become a record of the new log
-		r.AddsTo, r.Requests = nil, max(r.Requests, 1)
+		r.AddsTo, r.Time, r.Requests = nil, r.Last, max(r.Requests, 1)
 		rec.held += b.weight()
 		written, err = rec.cfg.Store.Append(*r)
+	}
+	if errors.Is(err, audit.ErrInvalid) { // no retry can help, and it must not hold up the others
+		rec.cfg.Log.Error("audit record lost", "err", err)
+		rec.lost++
+		if r.AddsTo == nil {
+			rec.held -= b.weight()
+		}
+		r.Time = time.Time{} // ends the burst
+		return true
 	}
 	if err != nil {
 		if rec.fault == nil {

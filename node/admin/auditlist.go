@@ -1,0 +1,126 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/inquiry"
+	"osteon/dicomsvc/audit/recorder"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/raft/setting"
+)
+
+// trailAPI lists the audit log and sets its retention.
+type trailAPI struct {
+	member   *member.Member
+	store    *audit.Store
+	recorder *recorder.Recorder
+	now      func() time.Time
+}
+
+// filter reads the filter of a request, and notes it in the request's own audit record.
+func (h *trailAPI) filter(c call) (audit.Filter, error) {
+	for _, name := range inquiry.Parameters {
+		if c.query.Has(name) {
+			c.visit.addObject(name + "=" + c.query.Get(name))
+		}
+	}
+	f, err := inquiry.ParseFilter(c.query, h.now())
+	if err != nil {
+		return f, fmt.Errorf("%w: %w", config.ErrUsage, err)
+	}
+	h.recorder.Flush()
+	return f, nil
+}
+
+func (h *trailAPI) find(ctx context.Context, f audit.Filter, p page) ([]audit.Record, string, error) {
+	found, err := h.store.List(ctx, f, p.token, p.size)
+	if errors.Is(err, audit.ErrInvalid) {
+		return nil, "", fmt.Errorf("%w: %w", config.ErrUsage, err)
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("read the audit log (every node has a copy; try another): %w", err)
+	}
+	for i := range found.Records {
+		inquiry.Narrow(&found.Records[i], f)
+	}
+	return found.Records, found.Next, nil
+}
+
+func (h *trailAPI) list(c call, p page) ([]audit.Record, string, error) {
+	f, err := h.filter(c)
+	if err != nil {
+		return nil, "", err
+	}
+	return h.find(c.ctx, f, p)
+}
+
+func (h *trailAPI) exportCSV(w *response, c call) error {
+	f, err := h.filter(c)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	out := inquiry.NewCSV(w)
+	for p := (page{size: pageSizeDefault}); ; {
+		var records []audit.Record
+		if records, p.token, err = h.find(c.ctx, f, p); err != nil {
+			return err
+		}
+		for _, r := range records {
+			if err := out.Write(r); err != nil {
+				return err
+			}
+		}
+		if p.token == "" {
+			return out.Flush()
+		}
+	}
+}
+
+// AuditRetention says how long the ring keeps audit records.
+type AuditRetention struct {
+	Years int `json:"years"`
+}
+
+// The lower limit keeps an admin from clearing the log by its retention.
+const auditYearsMin, auditYearsMax = 1, 200
+
+func (h *trailAPI) retention(call) (AuditRetention, error) {
+	r, err := setting.AuditRetentionOf(h.member.Catalog())
+	return AuditRetention{Years: r.Years}, err
+}
+
+func (h *trailAPI) setRetention(c call, req AuditRetention) (AuditRetention, error) {
+	if req.Years < auditYearsMin || req.Years > auditYearsMax {
+		return req, fmt.Errorf("%w: audit records must be kept for %d to %d years", config.ErrUsage, auditYearsMin, auditYearsMax)
+	}
+	was, err := setting.AuditRetentionOf(h.member.Catalog())
+	if err != nil {
+		return req, err
+	}
+	return req, h.member.Do(c.ctx, c.by, setting.AuditKeep.Put(setting.AuditRetention{Years: req.Years, Earlier: was.Limit(h.now())}))
+}
+
+// EachAuditRecord calls f with each matching audit record of the ring, newest first, until f returns
+// an error. filter has the parameters of inquiry.ParseFilter.
+func (c *Client) EachAuditRecord(ctx context.Context, filter url.Values, f func(audit.Record) error) error {
+	return eachItem(ctx, c.ringClient.conn, "/v1/audit", filter, f)
+}
+
+// AuditRetention returns how long the ring keeps audit records.
+func (c *Client) AuditRetention(ctx context.Context) (r AuditRetention, err error) {
+	err = c.ringClient.call(ctx, "GET", "/v1/audit/retention", nil, &r)
+	return r, err
+}
+
+// SetAuditRetention sets how long the ring keeps audit records.
+func (c *Client) SetAuditRetention(ctx context.Context, to AuditRetention) (r AuditRetention, err error) {
+	err = c.ringClient.call(ctx, "PUT", "/v1/audit/retention", to, &r)
+	return r, err
+}
