@@ -114,11 +114,12 @@ func (s *Service) bySession(ctx context.Context, token string) (catalog.Principa
 
 // isIdle reports whether no node that answers has seen the session within the idle time.
 func (s *Service) isIdle(ctx context.Context, e entry) bool {
-	now, limit := s.now(), s.Idle()
+	now := s.now()
+	since := s.idleRule().Since(now)
 	if e.LastUsed.Before(e.Began) {
 		e.LastUsed = e.Began
 	}
-	if now.Sub(e.LastUsed) < limit {
+	if e.LastUsed.After(since) {
 		return false
 	}
 	if now.Sub(e.checked).Abs() < askEvery {
@@ -132,7 +133,7 @@ func (s *Service) isIdle(ctx context.Context, e entry) bool {
 			}
 		}
 	})
-	idle := e.Ended || now.Sub(e.LastUsed) >= limit
+	idle := e.Ended || !e.LastUsed.After(since)
 	if idle && ctx.Err() == nil {
 		e.checked = now
 		s.sessions.use(e)

@@ -25,12 +25,10 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/node/config"
 	"osteon/node/member"
+	"osteon/node/role"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
-
-// edition is the first edition whose nodes all refuse anonymous callers once the ring has a user.
-const edition = 5
 
 // A Refusal says why a caller is not let in, and with which HTTP status to answer.
 type Refusal = dicomweb.CallerError
@@ -112,7 +110,7 @@ func (s *Service) prepare(ctx context.Context) error {
 	if err := s.member.CatchUp(ctx); err != nil {
 		return err
 	}
-	if !s.cat.Reached(edition) {
+	if !s.cat.Reached(role.Edition) {
 		return fmt.Errorf("%w: nodes of the older release know no users; upgrade every node, then run osteon upgrade finalize", config.ErrUsage)
 	}
 	return nil

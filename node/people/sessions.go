@@ -69,7 +69,7 @@ func (s *Service) openSessions(ctx context.Context, user string) []entry {
 		s.askPeers(ctx, question{List: true, User: user, After: after}, take)
 		after, more = next, next > after
 	}
-	idleSince := s.now().Add(-s.Idle())
+	idleSince := s.idleRule().Since(s.now())
 	open := slices.DeleteFunc(slices.Collect(maps.Values(merged)), func(e entry) bool {
 		_, ok := s.grantsOf(e)
 		return !ok || !e.Bearer && !e.LastUsed.After(idleSince)
@@ -79,12 +79,14 @@ func (s *Service) openSessions(ctx context.Context, user string) []entry {
 }
 
 // Idle returns how long a session lasts without use.
-func (s *Service) Idle() time.Duration {
-	idle, err := setting.SessionIdle.Get(s.cat)
+func (s *Service) Idle() time.Duration { return s.idleRule().After }
+
+func (s *Service) idleRule() setting.IdleRule {
+	rule, err := setting.SessionIdle.Get(s.cat)
 	if err != nil {
-		return defaultIdle
+		return setting.IdleRule{After: defaultIdle}
 	}
-	return idle
+	return rule
 }
 
 // SetIdle sets the idle time of the whole ring. The caller must have authorized by.
@@ -95,7 +97,9 @@ func (s *Service) SetIdle(ctx context.Context, by catalog.Principal, idle time.D
 	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	if err := s.member.Do(ctx, by, setting.SessionIdle.Put(idle)); err != nil {
+	now, was := s.now().UTC(), s.idleRule()
+	rule := setting.IdleRule{After: idle, Floor: was.Since(now)}
+	if err := s.member.Do(ctx, by, setting.SessionIdle.Put(rule)); err != nil {
 		return fmt.Errorf("set the idle time: %w", err)
 	}
 	s.Spread(ctx)
