@@ -243,6 +243,37 @@ var examples = map[string][]example{
 		{"Revoke the HTTP token named viewer.", "osteon token revoke viewer"},
 	},
 
+	"user add": {
+		{"Add a clinician whose password is in a file.", "osteon user add alice --role clinician --password-file password.txt"},
+		{"Add a clinician who sees the studies of site b.", "osteon user add bob --role clinician --site b"},
+		{"Add an admin who also needs a one-time code.", "osteon user add carol --role admin --totp"},
+	},
+	"user list": {
+		{"List the local users.", "osteon user list"},
+	},
+	"user show": {
+		{"Show what alice may do, and why.", "osteon user show alice"},
+		{"Show the same for a user of the provider corp.", "osteon user show dave@corp"},
+	},
+	"user set": {
+		{"Replace the roles and limits of alice.", "osteon user set alice --role curator,auditor"},
+		{"Reset a forgotten password.", "osteon user set alice --password-file password.txt"},
+		{"Replace the secret of a lost phone.", "osteon user set carol --totp"},
+	},
+	"user remove": {
+		{"Remove alice and end her sessions.", "osteon user remove alice"},
+	},
+	"session list": {
+		{"List who is signed in.", "osteon session list"},
+	},
+	"session revoke": {
+		{"Sign alice out everywhere.", "osteon session revoke --user alice"},
+		{"Sign everybody out.", "osteon session revoke --all"},
+	},
+	"session idle": {
+		{"End sessions after 15 minutes without use.", "osteon session idle 15m"},
+	},
+
 	"node list": {
 		{"List the nodes and their states.", "osteon node list"},
 	},

@@ -66,7 +66,9 @@ type cli struct {
 	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
 	Emergency  emergencyCmd  `cmd:"" group:"Connect devices" brief:"Begin emergency access" help:"Let a clinician see beyond the limits of the role for one hour. Auditors see the reason and every access. Sign in with osteon login first."`
 
-	IdP idpCmd `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
+	User    userCmd    `cmd:"" group:"People and audit" brief:"Manage local users" help:"Manage the people who sign in with a password that the ring keeps, and show why a person has a right."`
+	Session sessionCmd `cmd:"" group:"People and audit" brief:"List and end sign-ins" help:"List and revoke the sessions of people who have signed in, and set when idle sessions end."`
+	IdP     idpCmd     `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
 
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`
