@@ -64,11 +64,13 @@ type cli struct {
 	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
 	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
 	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
-	Emergency  emergencyCmd  `cmd:"" group:"Connect devices" brief:"Begin emergency access" help:"Let a clinician see beyond the limits of the role for one hour. Auditors see the reason and every access. Sign in with osteon login first."`
 
-	User    userCmd    `cmd:"" group:"People and audit" brief:"Manage local users" help:"Manage the people who sign in with a password that the ring keeps, and show why a person has a right."`
-	Session sessionCmd `cmd:"" group:"People and audit" brief:"List and end sign-ins" help:"List and revoke the sessions of people who have signed in, and set when idle sessions end."`
-	IdP     idpCmd     `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
+	Login     loginCmd     `cmd:"" group:"People and audit" brief:"Sign in at a remote node" help:"Sign in at the node that --url names. Later commands with that URL use the sign-in."`
+	Logout    logoutCmd    `cmd:"" group:"People and audit" brief:"Sign out" help:"End your session at the node that --url names, and delete the stored sign-in."`
+	Emergency emergencyCmd `cmd:"" group:"People and audit" brief:"Begin emergency access" help:"Let a clinician see beyond the limits of the role for one hour. Auditors see the reason and every access. Sign in with osteon login first."`
+	User      userCmd      `cmd:"" group:"People and audit" brief:"Manage local users" help:"Manage the people who sign in with a password that the ring keeps, and show why a person has a right."`
+	Session   sessionCmd   `cmd:"" group:"People and audit" brief:"List and end sign-ins" help:"List and revoke the sessions of people who have signed in, and set when idle sessions end."`
+	IdP       idpCmd       `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
 
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`

@@ -1,5 +1,6 @@
 // Package admin is the admin API of a node, and its client. The API is JSON over HTTP on the Unix
-// socket DIR/admin.sock. The HTTP port serves a part of it under /admin.
+// socket DIR/admin.sock. The HTTP port serves all of it under /api, with RFC 9457 errors and an
+// OpenAPI document that is generated from the table, and a part of it under /admin.
 //
 // One table, in table.go, lists every route with its method, path, action, summary and handler.
 // [Server.Routes] returns that table, with the Go types of each request and answer and the names of
@@ -9,6 +10,7 @@
 //	server.Mount(mux, func(*http.Request) catalog.Principal { return admin.SocketCaller(self) })
 //
 //	status, err := admin.Dial(dir).Status(ctx)
+//	remote, err := admin.DialURL("https://a1.example.org:8104", token, nil)
 //
 // # Permissions
 //
@@ -39,6 +41,9 @@
 // func(call, Q) (A, error). Add a row to the table, and a method to the [Client]. Never give an
 // existing route a parameter that a node must not ignore: add a route, which an older node refuses
 // with [ErrOlderNode].
+//
+// A handler that returns a slice is paged on request. One whose list may be too long to hold takes
+// a page; see paged.
 //
 // The package holds no state and runs no loops. [Server] and [Client] are safe for concurrent use.
 package admin

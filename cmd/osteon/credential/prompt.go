@@ -7,6 +7,9 @@ import (
 	"os"
 
 	"golang.org/x/term"
+
+	"osteon/node/config"
+	"osteon/node/people"
 )
 
 // OnTerminal reports whether standard input is a terminal.
@@ -47,4 +50,25 @@ func Ask(ctx context.Context, w io.Writer, question string, secret bool) (string
 		}
 		return r.line, r.err
 	}
+}
+
+// Complete fills in what a sign-in lacks: the password from passwordFile, and the rest from the
+// terminal. It asks for a one-time code only if it also asks for the password.
+func Complete(ctx context.Context, w io.Writer, c people.Credentials, passwordFile string) (_ people.Credentials, err error) {
+	if (c.User == "" || passwordFile == "") && !OnTerminal() {
+		return c, fmt.Errorf("%w: there is no terminal on which to ask: give --user and --password-file, or --provider", config.ErrUsage)
+	}
+	if c.User == "" {
+		if c.User, err = Ask(ctx, w, "User: ", false); err != nil {
+			return c, err
+		}
+	}
+	if passwordFile != "" {
+		c.Password, err = ReadPassword(passwordFile)
+		return c, err
+	}
+	if c.Password, err = Ask(ctx, w, "Password: ", true); err == nil && c.Code == "" {
+		c.Code, err = Ask(ctx, w, "One-time code (press Enter if you have none): ", false)
+	}
+	return c, err
 }
