@@ -43,7 +43,7 @@ type InitResult struct {
 // config.ErrUsage for a bad name or backup, member.ErrNodeExists.
 func Init(ctx context.Context, cfg config.Config, env config.Env, req InitRequest) (InitResult, error) {
 	env = env.Filled()
-	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})
+	from := keys.NewSeed(keys.SeedConfig{Backup: req.Backup, RestoreAudit: restoreAudit, Escrow: req.Escrow, RecoveryKey: req.RecoveryKey})
 	self, err := member.Create(ctx, cfg, env, member.CreateRequest{RingName: req.RingName, NodeName: req.NodeName, Site: req.Site, Seed: from})
 	if err != nil {
 		return InitResult{}, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"osteon/dicomsvc/offsite"
 	"osteon/erasure"
@@ -78,6 +79,8 @@ func (n *Node) newKeeper() *keys.Keeper {
 		},
 		Store:        func() *erasure.Store { return n.archive.Store() },
 		RewriteAudit: func(ctx context.Context) error { return n.audit.store.Rewrite(ctx) },
+		WriteAudit:   func(ctx context.Context, w io.Writer) error { return n.audit.replicas.WriteBackup(ctx, w) },
+		AuditEntries: func() int64 { return n.audit.replicas.Signed() },
 	})
 }
 

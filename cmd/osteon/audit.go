@@ -18,6 +18,8 @@ import (
 
 type auditCmd struct {
 	List      auditListCmd      `cmd:"" help:"List who did what in the whole ring, newest first. The output includes patient IDs."`
+	Verify    auditVerifyCmd    `cmd:"" help:"Check that no audit record in the ring was changed, removed or cut off."`
+	Accept    auditAcceptCmd    `cmd:"" help:"Record why a node has lost audit records, so that osteon audit verify passes again."`
 	Retention auditRetentionCmd `cmd:"" help:"Show or set how long the ring keeps audit records."`
 }
 

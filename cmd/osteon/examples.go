@@ -34,6 +34,12 @@ var examples = map[string][]example{
 		{"Show who has found, read or changed a study.", "osteon audit list --study 1.2.840.113619.2.55.3.1"},
 		{"Export what one user did in the last week.", "osteon audit list --user alice --since 7d --csv"},
 	},
+	"audit verify": {
+		{"Check the audit log at all nodes.", "osteon audit verify"},
+	},
+	"audit accept": {
+		{"Explain a loss that osteon audit verify reports.", `osteon audit accept --reason "a2 was restored from a snapshot"`},
+	},
 	"audit retention": {
 		{"Show how long audit records are kept.", "osteon audit retention"},
 		{"Keep them for ten years.", "osteon audit retention --years 10"},

@@ -91,10 +91,10 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	// Only ciphertext reaches the disk.
 	sealed, w := io.Pipe()
 	done := make(chan error, 1)
-	var closed []rescue.PackEntry
+	var gaps backupGaps
 	go func() { // ends when the table is written, or writeNew gave up and closed the pipe
 		var err error
-		closed, err = exportKeys(ctx, client, w, c.To, passphrase)
+		gaps, err = exportKeys(ctx, client, w, c.To, passphrase)
 		w.CloseWithError(err)
 		done <- err
 	}()
@@ -110,11 +110,20 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 		return fmt.Errorf("write the backup: %w", err)
 	}
 	if err := g.print(map[string]string{"file": c.Out}, func(w io.Writer) {
-		fmt.Fprintf(w, "Wrote the keys and settings to %s. The file holds no images. Keep it outside the ring.\nIt does not cover studies that are sealed from now on. To check whether it is still complete, run\n  osteon key verify %s (with --identity or --passphrase-file)\n", c.Out, c.Out)
+		fmt.Fprintf(w, "Wrote the keys, the settings and the audit log to %s. The file holds no images. Keep it outside the ring.\nIt does not cover studies that are sealed from now on. To check whether it is still complete, run\n  osteon key verify %s (with --identity or --passphrase-file)\n", c.Out, c.Out)
 	}); err != nil {
 		return err
 	}
-	return lacking(closed)
+	if gaps.audit != nil {
+		gaps.audit = fmt.Errorf("%w: the file has the keys but not the whole audit log; write another backup at another node: %v", term.ErrPartly, gaps.audit)
+	}
+	return errors.Join(lacking(gaps.packs), gaps.audit)
+}
+
+// backupGaps are what a backup lacks.
+type backupGaps struct {
+	packs []rescue.PackEntry // without their keys
+	audit error              // why the audit log is missing or incomplete
 }
 
 // lacking returns nil when a key table has all keys, else an error that names the packs without.
@@ -133,22 +142,22 @@ func lacking(closed []rescue.PackEntry) error {
 	return fmt.Errorf("%w: the file lacks the keys of %d packs, because the node cannot decrypt them: %s; keep your older backups, which may have these keys", term.ErrPartly, len(closed), strings.Join(packs, ", "))
 }
 
-// exportKeys writes the encrypted key table to w and returns the packs whose keys it lacks.
-func exportKeys(ctx context.Context, client *admin.Client, w io.Writer, to []string, passphrase string) ([]rescue.PackEntry, error) {
+// exportKeys writes the key table and then the audit log to w, encrypted.
+func exportKeys(ctx context.Context, client *admin.Client, w io.Writer, to []string, passphrase string) (gaps backupGaps, err error) {
 	locked, err := rescue.Lock(w, to, passphrase)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
+		return gaps, fmt.Errorf("%w: %w", term.ErrUsage, err)
 	}
 	table, err := client.KeyTable(ctx)
 	if err != nil {
-		return nil, err
+		return gaps, err
 	}
 	defer table.Close()
-	closed, err := copyTable(locked, table)
-	if err != nil {
-		return nil, err
+	if gaps.packs, err = copyTable(locked, table); err != nil {
+		return gaps, err
 	}
-	return closed, locked.Close()
+	gaps.audit = copyAudit(ctx, client, locked)
+	return gaps, errors.Join(ctx.Err(), locked.Close())
 }
 
 // copyTable copies a key table and returns the packs whose keys it lacks.
@@ -186,7 +195,12 @@ func (c keyVerifyCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
-	r, err := client.CheckKeyTable(ctx, table)
+	upload := rescue.TableOf(table)
+	defer upload.Close()
+	r, err := client.CheckKeyTable(ctx, upload)
+	if err == nil {
+		err = upload.Wait()
+	}
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,8 @@ func (rescueCmd) Help() string {
 	return "Rescue reads studies from the disks of a ring that no longer runs. Stop every node that uses the directories first: " +
 		"rescue changes files in them, as the start of a node does.\n\n" +
 		"Without --identity and --passphrase-file, the keys come from the node directories that still hold their root.key. " +
-		"Those directories also yield the instances that were not sealed yet."
+		"Those directories also yield the instances that were not sealed yet.\n\n" +
+		"The audit records of all sources go to audit.jsonl in --out. That file names patients."
 }
 
 func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
@@ -97,7 +98,8 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	defer table.Close()
-	cfg, to := rescue.Config{FS: vfs.Default, Table: table, Shards: dirs, Copies: copies, Journals: journalsOf(ctx, nodes), Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
+	backup := rescue.NewBackupReader(table)
+	cfg, to := rescue.Config{FS: vfs.Default, Table: backup, Shards: dirs, Copies: copies, Journals: journalsOf(ctx, nodes), Out: c.Out, Original: c.Original, Log: log}, filepath.Clean(c.Out)
 	if c.Store != "" {
 		at, err := newStoring(ctx, c.Store)
 		if err != nil {
@@ -109,6 +111,9 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	r, err := rescue.Run(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("rescue stopped after %d packs and %d instances: %w; fix the cause and run the same command to continue", r.Packs, r.Instances, err)
+	}
+	if r.AuditEntries, r.AuditUnread, err = c.rescueAudit(ctx, backup, nodes, dirs, copies, log); err != nil {
+		return err
 	}
 	if err := g.print(r, func(w io.Writer) { printRescue(w, r, to) }); err != nil {
 		return err
@@ -271,6 +276,8 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		n    int
 		what string
 	}{
+		{int(r.AuditEntries), "entries of the audit log are in " + rescuedAuditFile},
+		{r.AuditUnread, "copies of the audit log could not be read in full; the warnings above say why"},
 		{r.There, "instances were already in the output"},
 		{r.Resealed, "packs had been resealed, and were read from the packs that replaced them"},
 		{r.Journalled, "instances came from journals, because no pack supplied them"},

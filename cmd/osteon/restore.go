@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/node/keys"
 )
 
@@ -19,7 +21,8 @@ type restoreCmd struct {
 func (restoreCmd) Help() string {
 	return "The new ring starts without images. Send it the images from the old disks with osteon rescue --original --store AET@HOST:PORT.\n\n" +
 		"Corrections, holds and rejections apply again as the images arrive. Instances that had been deleted are stored but not served. " +
-		"If an instance has several versions, choose again which one is served (osteon qc)."
+		"If an instance has several versions, choose again which one is served (osteon qc).\n\n" +
+		"The audit log comes from the backup, or from the file audit.age beside a node's keys.age."
 }
 
 func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
@@ -28,7 +31,15 @@ func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	defer table.Close()
-	return c.found(ctx, g, table)
+	log, err := openEscrowedAudit(filepath.Dir(c.Backup), c.unlockFlags)
+	if err != nil {
+		fmt.Fprintf(g.stderr, "Not restored: the audit log beside the backup: %s\n", term.Escape(err.Error()))
+	}
+	if log == nil {
+		return c.found(ctx, g, table)
+	}
+	defer log.Close()
+	return c.found(ctx, g, io.MultiReader(table, log))
 }
 
 func printRestored(w io.Writer, r *keys.Restored) {
@@ -36,6 +47,7 @@ func printRestored(w io.Writer, r *keys.Restored) {
 		return
 	}
 	fmt.Fprintf(w, "Restored %d settings and decisions from the backup of ring %s, written at %s (catalog index %d).\n", r.Decisions, r.Ring, r.Made.Local().Format(time.DateTime), r.Applied)
+	fmt.Fprintf(w, "Restored %d entries of the audit log.\n", r.AuditEntries)
 	for _, why := range r.Refused {
 		fmt.Fprintf(w, "Not restored: %s\n", why)
 	}

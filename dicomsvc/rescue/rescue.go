@@ -103,6 +103,11 @@ type Report struct {
 	// Held are the Study Instance UIDs, the first lostMax, of which nothing may be deleted.
 	Held []string `json:"held,omitempty"`
 
+	// AuditEntries counts the rescued entries of the audit log, and AuditUnread its copies that were
+	// not read in full. The caller of Run rescues the audit log and sets them.
+	AuditEntries int64 `json:"audit_entries,omitempty"`
+	AuditUnread  int   `json:"audit_copies_unread,omitempty"`
+
 	// DamagedShards were decoded around.
 	DamagedShards int `json:"damaged_shards"`
 	// LostPacks could not be read, or not wholly; LostInstances is what they had more than was written.

@@ -167,6 +167,10 @@ type Table struct {
 	done bool
 }
 
+// NewBackupReader buffers a backup, so that a Table that reads from it stops at its own end. The
+// rest of the backup is the audit log.
+func NewBackupReader(r io.Reader) io.Reader { return bufio.NewReaderSize(r, tableBufSize) }
+
 // OpenTable reads the beginning of a table up to the first pack. Errors: [ErrTable], [ErrTableVersion], r's.
 func OpenTable(r io.Reader) (*Table, error) {
 	t := &Table{Gone: map[[32]byte]place.PackID{}, amended: newAmendments(), r: bufio.NewReaderSize(r, tableBufSize), sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}

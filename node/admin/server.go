@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/audit/recorder"
+	"osteon/dicomsvc/audit/replica"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
@@ -78,6 +79,7 @@ type Config struct {
 
 	// The audit log.
 	AuditStore *audit.Store
+	Replicas   *replica.Keeper
 	Recorder   *recorder.Recorder
 
 	// CopyTo is the place of the off-ring copy, or nil if there is none.
@@ -98,8 +100,9 @@ func New(cfg Config) *Server {
 			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
 			copier: cfg.Copier, copyTo: cfg.CopyTo,
 		},
-		trail: &trailAPI{member: m, store: cfg.AuditStore, recorder: cfg.Recorder, now: env.Now},
-		safe:  &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
+		copies: &replicaAPI{replicas: cfg.Replicas, recorder: cfg.Recorder},
+		trail:  &trailAPI{member: m, store: cfg.AuditStore, recorder: cfg.Recorder, now: env.Now},
+		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
 			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,

@@ -11,6 +11,7 @@ type handlers struct {
 	storage *storageAPI
 	safe    *safetyAPI
 	trail   *trailAPI
+	copies  *replicaAPI
 	study   *studyAPI
 	fix     *correctionAPI
 	removal *removalAPI
@@ -214,6 +215,11 @@ func table(h handlers) []Route {
 		{"GET", "/v1/audit/retention", access.Audit, "Show how long audit records are kept.", answer(h.trail.retention)},
 		{"PUT", "/v1/audit/retention", access.Admin, "Set how long audit records are kept.",
 			answerTo(ruleBytesMax, h.trail.setRetention)},
+		{"POST", "/v1/audit/verify", access.Audit, "Verify the audit log at every live node.", answer(h.copies.verify)},
+		{"POST", "/v1/audit/accept", access.Admin, "Record why nodes have lost audit records.",
+			answerTo(ruleBytesMax, h.copies.accept)},
+		{"GET", "/v1/audit/backup", access.Admin, "Download the audit log with its checkpoints, in plaintext.",
+			download(h.copies.backup)},
 
 		// Registered AEs. A change to an AE or a CA grants or ends access to patient data.
 		{"GET", "/v1/ae", access.Observe, "List the registered AEs.", answer(h.ae.list)},

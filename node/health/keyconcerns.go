@@ -93,7 +93,7 @@ func lastTime(cat *catalog.Catalog, key setting.Key[[]time.Time]) (time.Time, er
 // examineEscrow finds whether keys and decisions outlive the root keys of the nodes.
 func (rep *Reporter) examineEscrow(note noting) {
 	const check = "key escrow"
-	fault := rep.cfg.Keys.EscrowFault()
+	fault, auditFault := rep.cfg.Keys.EscrowFault(), rep.cfg.Keys.AuditEscrowFault()
 	switch e, err := rep.cfg.Keys.Escrow(); {
 	case err != nil:
 		note(check, HealthUnknown, "", "%v", err)
@@ -103,6 +103,8 @@ func (rep *Reporter) examineEscrow(note noting) {
 		note(check, HealthGood, "", "the data nodes keep a key backup for %d recipients", len(e.Recipients))
 	case fault != nil:
 		note(check, HealthBad, "Remove the cause. The node tries again every ten seconds.", "the automatic key backup has stopped: %v", fault)
+	case auditFault != nil:
+		note(check, HealthWarn, "Remove the cause, and run osteon audit verify. The node tries again by itself.", "the automatic backup of the audit log has stopped: %v", auditFault)
 	case (e.Written.IsZero() || rep.env.Now().Sub(e.Written) > escrowOld) && rep.env.Now().Sub(rep.member.Started()) < escrowFirst:
 		note(check, HealthGood, "", "the node has just started and is about to write its key backup")
 	case e.Written.IsZero() || rep.env.Now().Sub(e.Written) > escrowOld:

@@ -27,6 +27,8 @@ type Restored struct {
 	// Decisions were taken over. Refused says why others were not, the first refusedMax of them.
 	Decisions int      `json:"decisions"`
 	Refused   []string `json:"refused,omitempty"`
+	// AuditEntries were taken over from the audit log.
+	AuditEntries int64 `json:"audit_entries"`
 }
 
 const refusedMax = 100
@@ -34,6 +36,7 @@ const refusedMax = 100
 // backup is what a ring is founded from. A ring that begins with nothing has one too.
 type backup struct {
 	table *rescue.Table // nil: none
+	rest  io.Reader     // what follows the table, once it has been read
 	done  Restored
 }
 
@@ -41,6 +44,7 @@ func openBackup(r io.Reader) (*backup, error) {
 	if r == nil {
 		return &backup{}, nil
 	}
+	r = rescue.NewBackupReader(r)
 	table, err := rescue.OpenTable(r)
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the backup: %w", config.ErrUsage, err)
@@ -48,7 +52,7 @@ func openBackup(r io.Reader) (*backup, error) {
 	if table.MACKey == nil {
 		return nil, fmt.Errorf("%w: the backup is from an earlier release and has keys only, no settings; create a ring with osteon init and use the backup with osteon rescue", config.ErrUsage)
 	}
-	return &backup{table: table, done: Restored{Ring: table.Head.Ring, Applied: table.Head.Applied, Made: table.Head.Made}}, nil
+	return &backup{table: table, rest: r, done: Restored{Ring: table.Head.Ring, Applied: table.Head.Applied, Made: table.Head.Made}}, nil
 }
 
 // keys makes the keys of the new ring.

@@ -105,14 +105,19 @@ func (k *Keeper) escrowDue(ctx context.Context, last escrowed) (now escrowed, er
 func (k *Keeper) writeEscrow(ctx context.Context, recipients []string) error {
 	k.escrowing.Lock()
 	defer k.escrowing.Unlock()
-	fs, path := k.env.FS, k.m.Path(EscrowFile)
+	return k.writeLocked(ctx, EscrowFile, recipients, k.WriteTable)
+}
+
+// writeLocked replaces a file of the node with the output of write, encrypted for the recipients.
+func (k *Keeper) writeLocked(ctx context.Context, name string, recipients []string, write func(context.Context, io.Writer) error) error {
+	fs, path := k.env.FS, k.m.Path(name)
 	f, err := fs.Create(path+".new", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	locked, err := rescue.Lock(f, recipients, "")
 	if err == nil {
-		err = errors.Join(k.WriteTable(ctx, locked), locked.Close())
+		err = errors.Join(write(ctx, locked), locked.Close())
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, fs.Remove(path+".new"))
@@ -136,8 +141,8 @@ func (k *Keeper) Escrow() (e Escrow, err error) {
 	return e, nil
 }
 
-// CopyEscrow puts this node's key backup beside the off-ring copy, locked until the given time. It
-// returns false if the node has no backup.
+// CopyEscrow puts this node's backups of the keys and the audit log beside the off-ring copy, locked
+// until the given time. It returns false if the node has no key backup.
 func (k *Keeper) CopyEscrow(ctx context.Context, to *bucket.Bucket, until time.Time) (done bool, err error) {
 	if !statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) {
 		return false, nil
@@ -151,7 +156,13 @@ func (k *Keeper) CopyEscrow(ctx context.Context, to *bucket.Bucket, until time.T
 	if err != nil {
 		return false, err
 	}
-	return true, to.Put(ctx, EscrowFile, info.Size(), f, until)
+	if err := to.Put(ctx, EscrowFile, info.Size(), f, until); err != nil {
+		return true, err
+	}
+	if err := k.copyAudit(ctx, to, until); err != nil {
+		return true, fmt.Errorf("copy %s: %w", AuditFile, err)
+	}
+	return true, nil
 }
 
 // SetEscrow has every data node keep a key backup for the recipients. No recipients turn the backup

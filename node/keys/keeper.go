@@ -3,7 +3,8 @@
 //   - Key epochs. After an erasure the ring changes its key, and every node destroys the older
 //     keys (epoch.go). A signed certificate says how far that has come (erased.go).
 //   - Key backups. A key table has the key of every pack and the ring's decisions (table.go). Each
-//     data node keeps one, encrypted for recipients outside the ring (escrow.go).
+//     data node keeps one, encrypted for recipients outside the ring (escrow.go). The audit
+//     log is backed up beside it (auditescrow.go).
 //   - New rings. A Seed creates a ring from such a table, and makes its recovery key.
 //
 // The door is Keeper:
@@ -18,6 +19,7 @@ package keys
 
 import (
 	"context"
+	"io"
 	"sync"
 	"sync/atomic"
 
@@ -44,6 +46,9 @@ type Config struct {
 	Store func() *erasure.Store
 	// RewriteAudit writes the files of the audit store anew.
 	RewriteAudit func(context.Context) error
+	// WriteAudit writes a backup of the audit log in plaintext. AuditEntries changes when the log does.
+	WriteAudit   func(context.Context, io.Writer) error
+	AuditEntries func() int64
 }
 
 // A Keeper runs the key epochs and key backups of one node. It is safe for concurrent use.
@@ -61,6 +66,8 @@ type Keeper struct {
 	returning   atomic.Bool           // the node is back with keys that the others have destroyed
 	outdated    atomic.Bool           // the node still seals with such keys: see followKeys
 	escrowFault atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
+	auditFault  atomic.Pointer[error] // the same for the backup of the audit log
+	auditCopied atomic.Pointer[auditCopy]
 
 	beginning sync.Mutex // held over BeginEpoch
 	escrowing sync.Mutex // held over writeEscrow, which two loops call
@@ -78,6 +85,7 @@ func New(m *member.Member, cfg Config) *Keeper {
 func (k *Keeper) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { k.escrowLoop(ctx) })
+	loops.Go(func() { k.auditEscrowLoop(ctx) })
 	loops.Go(func() { k.keysLoop(ctx) })
 	loops.Wait()
 }

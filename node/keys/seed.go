@@ -12,6 +12,8 @@ import (
 type SeedConfig struct {
 	// Backup is a key table in plaintext whose decisions the ring takes over. It may be nil.
 	Backup io.Reader
+	// RestoreAudit takes over the audit log, which follows the table in Backup, and notes that in done.
+	RestoreAudit func(ctx context.Context, m *member.Member, log io.Reader, done *Restored) error
 	// Escrow turns on the automatic key backup, for a new recovery key. RecoveryKey is the file to
 	// save that key to; the default is RecoveryKeyFile beside the root key.
 	Escrow      bool
@@ -40,6 +42,9 @@ func (s *Seed) CreateVault(cfg vault.Config) (*vault.Vault, error) { return s.ba
 // Apply proposes the backup's decisions, and turns on the automatic key backup if asked to.
 func (s *Seed) Apply(ctx context.Context, m *member.Member) error {
 	err := s.backup.restore(ctx, m)
+	if err == nil && s.cfg.Backup != nil && s.cfg.RestoreAudit != nil {
+		err = s.cfg.RestoreAudit(ctx, m, s.backup.rest, &s.backup.done)
+	}
 	if err == nil && s.cfg.Escrow {
 		s.recoveryKey, err = beginEscrow(ctx, m, s.cfg.RecoveryKey)
 	}

@@ -20,9 +20,11 @@ const backupMagic = "OSTAUDB\x01"
 var ErrBackup = errors.New("the audit log in the backup cannot be read")
 
 // CatchUp signs this node's newest records and fetches those of all live nodes, as far as it can.
-func (k *Keeper) CatchUp(ctx context.Context) error {
+func (k *Keeper) CatchUp(ctx context.Context) {
 	k.pullAll(ctx)
-	return k.settle(ctx)
+	if err := k.settle(ctx); err != nil { // a full disk can still be read
+		k.cfg.Log.Warn("newest audit records not signed", "err", err)
+	}
 }
 
 // Signed returns the number of signed entries in all logs. A backup is current while it stays the same.
@@ -101,7 +103,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 }
 
 // readBackup passes each piece of a backup to take, after checking its seal. It returns the CAs that
-// signed the checkpoints. Empty input is a backup from a release without an audit log.
+// signed the checkpoints, also with an error. Empty input is a backup without an audit log.
 func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x509.Certificate, error) {
 	bad := func(err error) error { return fmt.Errorf("%w: %w", ErrBackup, err) }
 	var magic [len(backupMagic)]byte
@@ -117,6 +119,7 @@ func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x5
 	if err != nil {
 		return nil, bad(err)
 	}
+	packed.Multistream(false)
 	frames := bufio.NewReader(packed)
 	frame, err := readFrame(frames)
 	if err != nil {
@@ -139,13 +142,13 @@ func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x5
 			err = p.seal.check(p.run.Log, cas)
 		}
 		if err != nil {
-			return nil, bad(err)
+			return cas, bad(err)
 		}
 		if err := take(p); err != nil {
-			return nil, err
+			return cas, err
 		}
 	}
-	return nil, ctx.Err()
+	return cas, ctx.Err()
 }
 
 // Restore reads a backup into the store of a new ring's first node. It returns the number of entries,

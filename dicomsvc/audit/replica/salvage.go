@@ -7,8 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc/audit"
+	"osteon/raft/vault"
 )
 
 // A Salvage merges the audit logs from the remains of a ring into JSON lines, with one audit.Record
@@ -24,22 +28,6 @@ type Salvage struct {
 // NewSalvage returns a Salvage that writes to w.
 func NewSalvage(w io.Writer) *Salvage {
 	return &Salvage{out: json.NewEncoder(w), next: map[string]int64{}}
-}
-
-// AddLines adds the output of an earlier Salvage.
-func (s *Salvage) AddLines(r io.Reader) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, frameBytesMax)
-	for lines.Scan() {
-		var record audit.Record
-		if err := json.Unmarshal(lines.Bytes(), &record); err != nil {
-			return err
-		}
-		if err := s.write(record); err != nil {
-			return err
-		}
-	}
-	return lines.Err()
 }
 
 // AddBackup adds the entries of a backup. It checks the signatures of the checkpoints.
@@ -101,4 +89,50 @@ func (s *Salvage) write(r audit.Record) error {
 	s.next[r.Log] = r.Index + 1
 	s.Entries++
 	return s.out.Encode(r)
+}
+
+// SalvageTo has fill add entries to a file, and returns the number of its lines. Entries that are in
+// the file already stay there. It creates no file without entries.
+func SalvageTo(fsys vfs.FS, path string, fill func(*Salvage)) (entries int64, err error) {
+	draft := path + ".new"
+	if err := errors.Join(fsys.RemoveAll(draft), vault.WriteSecret(fsys, draft, nil)); err != nil {
+		return 0, err
+	}
+	f, err := fsys.OpenReadWrite(draft, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return 0, err
+	}
+	w := bufio.NewWriter(f)
+	s := NewSalvage(w)
+	if err = s.addFile(fsys, path); err == nil {
+		fill(s)
+	}
+	if err = errors.Join(err, w.Flush(), f.Sync(), f.Close()); err != nil || s.Entries == 0 {
+		return 0, errors.Join(err, fsys.Remove(draft))
+	}
+	return s.Entries, fsys.Rename(draft, path)
+}
+
+// addFile adds the output of an earlier Salvage, if there is one.
+func (s *Salvage) addFile(fsys vfs.FS, path string) error {
+	f, err := fsys.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, frameBytesMax)
+	for lines.Scan() {
+		var record audit.Record
+		if err := json.Unmarshal(lines.Bytes(), &record); err != nil {
+			return fmt.Errorf("the file is not from an earlier rescue, so move it away: %w", err)
+		}
+		if err := s.write(record); err != nil {
+			return err
+		}
+	}
+	return lines.Err()
 }
