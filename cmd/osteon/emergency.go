@@ -10,7 +10,7 @@ import (
 )
 
 type emergencyCmd struct {
-	Reason string `required:"" aliases:"why" help:"Why you need access, in at most 200 characters. Do not name the patient." placeholder:"TEXT"`
+	Reason string `required:"" help:"Why you need access, in at most 200 characters. Do not name the patient." placeholder:"TEXT"`
 }
 
 func (c emergencyCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {

@@ -1,6 +1,7 @@
 package curate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -23,6 +24,28 @@ func requireStudies(ctx context.Context, reach query.Reach, study string, more .
 		return access.ErrBeyondLimit
 	}
 	return err
+}
+
+// requireInstances is requireStudies for a study, and for every study that holds one of the instances.
+func (s *Service) requireInstances(ctx context.Context, reach query.Reach, study string, instances []string) error {
+	if reach.All() {
+		return nil
+	}
+	var holders []string
+	for _, uid := range instances {
+		versions, err := s.catalog.Locate(ctx, uid)
+		if err != nil && !status.IsNotFound(err) {
+			return err
+		}
+		for _, l := range versions {
+			shown, err := s.catalog.Shown(ctx, l.Instance.Version)
+			if err != nil && !status.IsNotFound(err) {
+				return err
+			}
+			holders = append(holders, cmp.Or(shown.StudyInstanceUID, l.Instance.StudyInstanceUID))
+		}
+	}
+	return requireStudies(ctx, reach, study, holders...)
 }
 
 // requireQuestion is requireStudies for the studies of a question of quality control.

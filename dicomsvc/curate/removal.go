@@ -34,7 +34,12 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 	if reason == 0 {
 		return fmt.Errorf("%w: %.16q is not the code of a rejection: use 113001, 113037, 113038 or 113039", status.ErrMalformed, code)
 	}
-	if err := s.mayDecide(ctx, p, access.Reject, what.Study); err != nil {
+	if reason == catalog.RejectedAsExpired { // this code is the first step to a deletion
+		if err := s.cfg.Guard.Authorize(ctx, p, access.Delete); err != nil {
+			return fmt.Errorf("the code 113039 leads to deletion: %w", err)
+		}
+	}
+	if err := s.mayDecide(ctx, p, access.Reject, what.Study, what.Instances...); err != nil {
 		return err
 	}
 	commands, err := s.noteDecision(ctx, p, what, reason)
@@ -64,7 +69,7 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 // whose retention is over also gets a hold, so that it is not hidden again. Errors are those of
 // Reject.
 func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal) error {
-	if err := s.mayDecide(ctx, p, access.Restore, what.Study); err != nil {
+	if err := s.mayDecide(ctx, p, access.Restore, what.Study, what.Instances...); err != nil {
 		return err
 	}
 	keep, err := s.keepRestored(ctx, p, what.Study)
@@ -177,14 +182,14 @@ func (s *Service) Holds(ctx context.Context, study string) ([]Hold, error) {
 }
 
 // mayDecide authorizes p and brings the local catalog up to date for a decision about a study.
-func (s *Service) mayDecide(ctx context.Context, p catalog.Principal, act access.Action, study string) error {
+func (s *Service) mayDecide(ctx context.Context, p catalog.Principal, act access.Action, study string, instances ...string) error {
 	if err := s.cfg.Guard.Authorize(ctx, p, act); err != nil {
 		return err
 	}
 	if err := s.cfg.Ring.PrepareDecision(ctx, p, study); err != nil {
 		return err
 	}
-	err := requireStudies(ctx, s.cfg.Finder.Reach(p, act), study)
+	err := s.requireInstances(ctx, s.cfg.Finder.Reach(p, act), study, instances)
 	if err != nil {
 		s.cfg.Guard.Note(ctx, access.Record{Who: p, Action: act, Study: study}, err)
 	}
