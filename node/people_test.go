@@ -56,6 +56,11 @@ func TestSignInOverHTTP(t *testing.T) {
 	}
 	want(200, "GET /readyz")
 	want(200, "GET /dicom-web/studies", "Authorization", "Bearer "+token.Token)
+	for credential, shown := range map[string]string{token.Token: `"roles":["read"]`, "osteon-http-1.x": "not known"} {
+		if _, body := askHTTP(t, n, "GET", "/api/v1/whoami", "Authorization", "Bearer "+credential); !strings.Contains(body, shown) {
+			t.Errorf("whoami answers %s, want %s", body, shown)
+		}
+	}
 	if got := accessHealth(t, n, "http auth"); got != health.HealthGood {
 		t.Errorf("with a user, the check of HTTP says %q", got)
 	}

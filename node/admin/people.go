@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"osteon/node/config"
@@ -57,7 +58,7 @@ func (h *peopleAPI) logout(c call) (none, error) {
 	return none{}, h.people.SignOut(c.ctx, c.by)
 }
 
-func (h *peopleAPI) whoami(c call) (people.User, error) { return h.people.Whoami(c.by), nil }
+func (h *peopleAPI) whoami(c call) (people.User, error) { return h.people.Whoami(c.ctx, c.by) }
 
 func (h *peopleAPI) changePassword(c call, req PasswordChange) (none, error) {
 	return none{}, h.people.ChangePassword(c.ctx, c.by, req.Password, req.Code, req.NewPassword)
@@ -68,11 +69,30 @@ func (h *peopleAPI) users(c call) ([]people.User, error) { return h.people.Users
 func (h *peopleAPI) user(c call) (people.User, error) { return h.people.User(c.ctx, c.path("name")) }
 
 func (h *peopleAPI) addUser(c call, req people.NewUser) (people.User, error) {
+	noteUserChange(c, people.UserChange{Grants: req.Grants, TOTP: &req.TOTP})
 	return h.people.AddUser(c.ctx, c.by, req)
 }
 
 func (h *peopleAPI) changeUser(c call, req people.UserChange) (people.User, error) {
+	noteUserChange(c, req)
 	return h.people.ChangeUser(c.ctx, c.by, c.path("name"), req)
+}
+
+// noteUserChange tells the audit log what a request changes, without any secret.
+func noteUserChange(c call, change people.UserChange) {
+	var grants []string
+	for _, g := range change.Grants {
+		grants = append(grants, g.String())
+	}
+	if grants != nil {
+		c.visit.addObject("roles=" + strings.Join(grants, ","))
+	}
+	if change.Password != nil {
+		c.visit.addObject("password=new")
+	}
+	if change.TOTP != nil {
+		c.visit.addObject(fmt.Sprint("totp=", *change.TOTP))
+	}
 }
 
 func (h *peopleAPI) removeUser(c call) (none, error) {
@@ -93,6 +113,7 @@ func (h *peopleAPI) revokeMany(c call, req SessionRevocation) (none, error) {
 	case req.All == (req.Name != ""):
 		return none{}, fmt.Errorf("%w: give either a user or all", config.ErrUsage)
 	case req.All:
+		c.visit.addObject("all")
 		return none{}, h.people.RevokeAll(c.ctx, c.by)
 	}
 	return none{}, h.people.RevokeUser(c.ctx, c.by, req.Name)
@@ -103,5 +124,6 @@ func (h *peopleAPI) policy(call) (SessionPolicy, error) {
 }
 
 func (h *peopleAPI) setPolicy(c call, req SessionPolicy) (SessionPolicy, error) {
+	c.visit.addObject("idle=" + time.Duration(req.Idle).String())
 	return req, h.people.SetIdle(c.ctx, c.by, time.Duration(req.Idle))
 }

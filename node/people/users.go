@@ -262,17 +262,24 @@ func (s *Service) User(ctx context.Context, name string) (User, error) {
 	return describe(id, grants), nil
 }
 
-// Whoami describes a signed-in caller. Of any other caller it returns the name alone.
-func (s *Service) Whoami(p catalog.Principal) User {
-	e, known := s.sessions.get(p.Session)
-	if !known {
-		return describe(Identity{Name: p.Name}, nil)
+// Whoami describes a signed-in person or an HTTP token. Of any other caller it returns the name alone.
+func (s *Service) Whoami(ctx context.Context, p catalog.Principal) (User, error) {
+	if p.Kind == catalog.PrincipalToken {
+		tokens, err := role.Tokens(ctx, s.cat)
+		if i := slices.IndexFunc(tokens, func(t role.Token) bool { return t.Name == p.Name }); i >= 0 {
+			return describe(Identity{Name: p.Name}, tokens[i].Grants), err
+		}
+		return describe(Identity{Name: p.Name}, nil), err
 	}
-	if a, err := s.account(e.Name); err == nil && e.Provider == "" {
-		return a.user()
+	e, known := s.sessions.get(p.Session)
+	switch {
+	case !known:
+		return describe(Identity{Name: p.Name}, nil), nil
+	case e.Provider == "":
+		return s.User(ctx, e.Name)
 	}
 	grants, _ := s.Rights(p)
-	return describe(e.Identity, grants)
+	return describe(e.Identity, grants), nil
 }
 
 func noSuchUser(name string) error {
