@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,17 @@ func WithRequest(ctx context.Context, r *Request) context.Context {
 	return context.WithValue(ctx, requestKey{}, r)
 }
 
+// note counts a record of the request, and reports whether it had one before.
+func (r *Request) note(record *Record) (again bool) {
+	if !record.Action.Reads() {
+		r.changed.Store(true)
+	}
+	if record.Failed {
+		r.failed.Store(true)
+	}
+	return r.recorded.Swap(true)
+}
+
 // Recorded reports whether the Trail got any record of the request.
 func (r *Request) Recorded() bool { return r.recorded.Load() }
 
@@ -65,9 +77,8 @@ func (a Action) Reads() bool {
 
 // Audit is Note for events that only the Trail gets, such as a bad token.
 func (g *Guard) Audit(ctx context.Context, r Record, err error) {
-	if r.Began.IsZero() {
-		r.Began = g.cfg.Now()
-	}
+	c := g.call(r.Who, r.Action)
+	r.Who, r.Began, r.Emergency = c.Who, c.Began, cmp.Or(r.Emergency, c.Emergency)
 	r.Denied, r.Failed = errors.Is(err, status.ErrDenied), err != nil
 	if r.Outcome == "" {
 		r.Outcome = outcomeOf(err)
@@ -99,12 +110,8 @@ func (g *Guard) audit(ctx context.Context, r Record) {
 		if r.Study == "" && len(r.Subjects) == 0 {
 			r.Study = req.Study
 		}
-		r.Continues = req.recorded.Swap(true) || r.Continues
-		if !r.Action.Reads() {
-			req.changed.Store(true)
-		}
-		if r.Failed {
-			req.failed.Store(true)
+		if r.Who.Kind != catalog.PrincipalSystem { // the ring's own work does not say who asked for it
+			r.Continues = req.note(&r) || r.Continues
 		}
 	}
 	for len(r.Subjects) > SubjectsMax {
