@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/atna"
 	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/audit/replica"
 	"osteon/node/member"
@@ -19,6 +20,7 @@ type auditLog struct {
 	store    *audit.Store
 	replicas *replica.Keeper
 	recorder *recorder.Recorder
+	syslog   *atna.Sender // nil if there is no repository
 }
 
 // openAudit begins a new log. It cannot fail, because care goes on without audit records: the store

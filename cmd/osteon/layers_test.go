@@ -63,6 +63,7 @@ var rooms = map[string]int{
 	"dicomsvc/transform":           8,
 	"dicomsvc/cluster":             7,
 	"dicomsvc/audit/replica":       8,
+	"dicomsvc/audit/atna":          8,
 	"dicomsvc/audit/inquiry":       8,
 	"dicomsvc/audit/recorder":      8,
 	"dicomsvc/access":              6,

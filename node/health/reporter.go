@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/audit/atna"
 	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
@@ -55,6 +56,8 @@ type Config struct {
 	Scrubber *repair.Scrubber
 	Copier   *offsite.Copier
 	Recorder *recorder.Recorder
+	// Syslog is nil if there is no audit repository.
+	Syslog *atna.Sender
 
 	// Poison lists the objects that made this node fail, and Holds the legal holds on a study.
 	Poison func() []ingest.Poisoned
