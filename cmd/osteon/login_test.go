@@ -48,7 +48,7 @@ func TestCommandsReachANodeByURL(t *testing.T) {
 	expect("study list --name doe", exitOK, "2.25.1000004")
 	expect("study show 2.25.9", exitNotFound, "not found")
 	expect("study hold 2.25.1000001 --reason lawsuit", exitOK, "2.25.1000001")
-	expect("export --all "+filepath.Join(home, "out"), exitOK, "5")
+	expect("export --all --out "+filepath.Join(home, "out"), exitOK, "5")
 	expect("status --dir "+c.dir, exitUsage, "give only one")
 	expect("serve", exitUsage, "works on this machine only")
 

@@ -53,10 +53,13 @@ type cli struct {
 	Status statusCmd `cmd:"" group:"Get started" brief:"Show the ring's health" help:"Show the health of this node and the ring: members, votes, and the failures that the ring survives now."`
 	Config configCmd `cmd:"" group:"Get started" brief:"Check the configuration" help:"Check the configuration file."`
 
-	Study   studyCmd   `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
-	Patient patientCmd `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
-	QC      qcCmd      `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
-	Export  exportCmd  `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
+	Study     studyCmd     `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
+	Patient   patientCmd   `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
+	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
+	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
+	Retention retentionCmd `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
+	Erase     eraseCmd     `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
+	Approver  approverCmd  `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
 	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and migrate studies from another archive."`
 	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`
@@ -71,6 +74,7 @@ type cli struct {
 	User      userCmd      `cmd:"" group:"People and audit" brief:"Manage local users" help:"Manage the people who sign in with a password that the ring keeps, and show why a person has a right."`
 	Session   sessionCmd   `cmd:"" group:"People and audit" brief:"List and end sign-ins" help:"List and revoke the sessions of people who have signed in, and set when idle sessions end."`
 	IdP       idpCmd       `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
+	Audit     auditCmd     `cmd:"" group:"People and audit" brief:"Show who did what" help:"List, export and verify the audit log, which records who did what to which patient and study."`
 
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`
@@ -81,7 +85,6 @@ type cli struct {
 
 	Doctor     doctorCmd     `cmd:"" group:"Check safety" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
 	Survive    surviveCmd    `cmd:"" group:"Check safety" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
-	Audit      auditCmd      `cmd:"" group:"Check safety" brief:"Show who did what" help:"List, export and verify the audit log, which records who did what to which patient and study."`
 	Whatif     whatifCmd     `cmd:"" group:"Check safety" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
 	Drill      drillCmd      `cmd:"" group:"Check safety" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`
 	Scrub      scrubCmd      `cmd:"" group:"Check safety" brief:"Check disks for damage" help:"Show or speed up the scrub, which reads this node's data back and repairs damage."`
@@ -93,10 +96,6 @@ type cli struct {
 	Restore restoreCmd `cmd:"" group:"Back up and recover" brief:"Create a ring from backup" help:"Create a new ring from the settings in a backup. Then bring the images back with osteon rescue."`
 	Rescue  rescueCmd  `cmd:"" group:"Back up and recover" brief:"Read images without a ring" help:"Rebuild DICOM files from shard files and exported keys, without a running ring."`
 	Recover recoverCmd `cmd:"" group:"Back up and recover" brief:"Go on after losing quorum" help:"Restart the ring with the remaining nodes after a majority of its voters is permanently lost."`
-
-	Retention retentionCmd `cmd:"" group:"Retention and deletion" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
-	Erase     eraseCmd     `cmd:"" group:"Retention and deletion" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
-	Approver  approverCmd  `cmd:"" group:"Retention and deletion" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
 	Bench       benchCmd       `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
 	Dev         devCmd         `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
