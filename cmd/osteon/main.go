@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -174,7 +175,7 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 		err = command.Run(&c.Globals)
 	}
 	if errors.Is(err, admin.ErrNotSignedIn) && selected(command).Name != "login" {
-		err = fmt.Errorf("%w\nTo sign in, run: osteon login --url %s", err, c.URL)
+		err = fmt.Errorf("%w\nTo sign in, run: osteon login --url %s", err, cmp.Or(c.URL, "URL"))
 	}
 	if err != nil {
 		return report(&c.Globals, withHelpHint(err, selected(command)))

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,7 +109,7 @@ func (a *api) admit(route Route, next http.Handler) http.HandlerFunc {
 		case FormatLines:
 			w.Header().Set("Content-Type", linesMediaType)
 		case FormatBytes:
-			w.Header().Set("Content-Type", bytesMediaType)
+			w.Header().Set("Content-Type", cmp.Or(route.Answer.MediaType, bytesMediaType))
 		}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), apiCallerKey{}, who)))
 	}

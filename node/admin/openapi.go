@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"osteon/node/openapi"
@@ -106,7 +108,7 @@ func describeParameters(route Route) (parameters []openapi.Object) {
 		parameters = append(parameters, openapi.Object{"name": match[1], "in": "path", "required": true, "schema": text})
 	}
 	for _, name := range route.Query {
-		parameter := openapi.Object{"name": name, "in": "query", "schema": text}
+		parameter := openapi.Object{"name": name, "in": "query", "required": slices.Contains(route.Required, name), "schema": text}
 		switch name {
 		case pageSizeParameter:
 			parameter["description"] = "The most items in the answer."
@@ -126,7 +128,7 @@ func describeBody(body Body, schema func(reflect.Type) openapi.Object) openapi.O
 	case FormatLines:
 		return openapi.Object{linesMediaType: openapi.Object{"schema": schema(body.Type)}}
 	}
-	return openapi.Object{bytesMediaType: openapi.Object{}}
+	return openapi.Object{cmp.Or(body.MediaType, bytesMediaType): openapi.Object{}}
 }
 
 func describeHeader(name, description string) openapi.Object {

@@ -49,6 +49,8 @@ type Handler struct {
 	RequestBytesMax int64
 	// Query names the query parameters. The handler sees no others.
 	Query []string
+	// Required names those of Query without which the handler fails.
+	Required []string
 	// OnPort is set when the HTTP port serves the route too, under /admin.
 	OnPort bool
 	// WithinLimits is set when the route serves a caller whose role is limited to some studies.
@@ -64,6 +66,8 @@ type Body struct {
 	Format Format
 	// Type is the Go type of the JSON value, or of each line. It is nil for other formats.
 	Type reflect.Type
+	// MediaType is set for FormatBytes if the bytes have a more specific type than octet-stream.
+	MediaType string
 }
 
 // A Format is the encoding of a Body.
@@ -116,7 +120,7 @@ func answer[A any](f func(call) (A, error)) Handler {
 
 // whole makes a handler that answers with the result of f in JSON.
 func whole[A any](f func(call) (A, error)) Handler {
-	return Handler{Answer: Body{FormatJSON, reflect.TypeFor[A]()}, serve: func(w *response, c call) error {
+	return Handler{Answer: Body{Format: FormatJSON, Type: reflect.TypeFor[A]()}, serve: func(w *response, c call) error {
 		value, err := f(c)
 		if err != nil {
 			return err
@@ -138,7 +142,7 @@ func answerTo[Q, A any](max int64, f func(call, Q) (A, error)) Handler {
 		c.visit.noteRequest(req)
 		return f(c, req)
 	})
-	h.Request, h.RequestBytesMax = Body{FormatJSON, reflect.TypeFor[Q]()}, max
+	h.Request, h.RequestBytesMax = Body{Format: FormatJSON, Type: reflect.TypeFor[Q]()}, max
 	return h
 }
 
@@ -170,7 +174,7 @@ func redirect(f func(call) (string, error)) Handler {
 // linesTo is answerTo for answers that consist of lines of JSON, each an L.
 func linesTo[Q, L any](max int64, f func(lines[L], call, Q) error) Handler {
 	return Handler{
-		Request: Body{FormatJSON, reflect.TypeFor[Q]()}, RequestBytesMax: max, Answer: Body{FormatLines, reflect.TypeFor[L]()},
+		Request: Body{Format: FormatJSON, Type: reflect.TypeFor[Q]()}, RequestBytesMax: max, Answer: Body{Format: FormatLines, Type: reflect.TypeFor[L]()},
 		serve: func(w *response, c call) error {
 			var req Q
 			if err := readRequest(c.body, max, &req); err != nil {
@@ -183,6 +187,16 @@ func linesTo[Q, L any](max int64, f func(lines[L], call, Q) error) Handler {
 
 func (h Handler) withQuery(names ...string) Handler {
 	h.Query = slices.Concat(names, h.Query)
+	return h
+}
+
+func (h Handler) requiring(names ...string) Handler {
+	h.Required = names
+	return h.withQuery(names...)
+}
+
+func (h Handler) answering(mediaType string) Handler {
+	h.Answer.MediaType = mediaType
 	return h
 }
 
