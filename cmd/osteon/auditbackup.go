@@ -40,7 +40,7 @@ func openEscrowedAudit(dir string, with unlockFlags) (*lockedTable, error) {
 	if _, err := os.Stat(path); with.Identity == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return openKeys(path, with)
+	return openKeys(path, unlockFlags{Identity: with.Identity})
 }
 
 // openCopiedAudit is openEscrowedAudit for an off-ring copy.
@@ -49,12 +49,15 @@ func openCopiedAudit(ctx context.Context, from *bucket.Bucket, with unlockFlags)
 	if versions = bucket.WithContent(versions); err != nil || len(versions) == 0 || with.Identity == "" {
 		return nil, err
 	}
-	return openCopiedKeys(ctx, from, versions[0], with, new(bool))
+	return openCopiedKeys(ctx, from, versions[0], unlockFlags{Identity: with.Identity}, new(bool))
 }
 
 // rescueAudit merges the audit records of all sources into one file. backup is the part of the key
 // backup that follows the key table. It returns the number of entries and of unreadable sources.
 func (c rescueCmd) rescueAudit(ctx context.Context, backup io.Reader, nodes []*node.Remains, dirs []string, copies []*bucket.Bucket, log *slog.Logger) (entries int64, unread int, err error) {
+	if err := os.MkdirAll(c.Out, 0o700); err != nil {
+		return 0, 0, err
+	}
 	entries, err = replica.SalvageTo(vfs.Default, filepath.Join(c.Out, rescuedAuditFile), func(s *replica.Salvage) {
 		note := func(from string, err error) {
 			if err != nil {

@@ -40,7 +40,7 @@ func printAuditReport(w io.Writer, r replica.Report) {
 		fmt.Fprintf(w, "skipped     %s: %s\n", s.Node, s.Why)
 	}
 	for _, p := range r.Problems {
-		fmt.Fprintf(w, "problem     %s: %s\n", atAuditLog(p.Node, p.Log), p.What)
+		fmt.Fprintf(w, "problem     %s: %s\n", atAuditLog(p.Node, p.Log), strings.ReplaceAll(p.What, "\n", " "))
 	}
 	printAuditLosses(w, r.Losses)
 	if r.Intact {

@@ -110,6 +110,10 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 	}
 	r, err := rescue.Run(ctx, cfg)
 	if err != nil {
+		// The audit log needs no shards. The backup was not read as far as its part of the log.
+		if n, _, err := c.rescueAudit(ctx, strings.NewReader(""), nodes, dirs, copies, log); n > 0 && err == nil {
+			log.Warn("the audit log was rescued although the images were not", "entries", n, "file", filepath.Join(c.Out, rescuedAuditFile))
+		}
 		return fmt.Errorf("rescue stopped after %d packs and %d instances: %w; fix the cause and run the same command to continue", r.Packs, r.Instances, err)
 	}
 	if r.AuditEntries, r.AuditUnread, err = c.rescueAudit(ctx, backup, nodes, dirs, copies, log); err != nil {

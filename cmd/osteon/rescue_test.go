@@ -11,6 +11,7 @@ import (
 
 	"filippo.io/age"
 
+	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/rescue"
 	"osteon/node"
 	"osteon/node/keys"
@@ -137,6 +138,13 @@ func TestRescueWithoutARing(t *testing.T) {
 	if report.Instances != len(stored)+1 || report.Journalled != 1 || report.LostPacks != 0 {
 		t.Errorf("rescue with the nodes' own keys: got %+v", report)
 	}
+	audited := func(out string) {
+		t.Helper()
+		if got, err := os.ReadFile(filepath.Join(out, rescuedAuditFile)); !bytes.Contains(got, []byte(stored[0].study)) || report.AuditEntries == 0 || report.AuditUnread > 0 {
+			t.Errorf("the rescued audit log does not name a stored study: %v; report %+v", err, report)
+		}
+	}
+	audited(filepath.Join(dir, "own"))
 	whole(filepath.Join(dir, "own"), append(stored, fresh)...)
 
 	// From here on no node's directory opens any more.
@@ -159,7 +167,7 @@ func TestRescueWithoutARing(t *testing.T) {
 	var founded node.InitResult
 	next := newServed(t, dir, "new", "n")
 	must(t, &founded, append([]string{"restore", keyFile, "--identity", identity, "--name", "new", "--site", "n"}, next.flags()...)...)
-	if r := founded.Restored; r == nil || r.Decisions < 5 || len(r.Refused) > 0 || r.Applied == 0 {
+	if r := founded.Restored; r == nil || r.Decisions < 5 || len(r.Refused) > 0 || r.Applied == 0 || r.AuditEntries == 0 {
 		t.Errorf("restore: got %+v", founded.Restored)
 	}
 	if again := osteon(t, "restore", keyFile, "--identity", identity, "--dir", filepath.Join(dir, "new")); again.code != exitUsage {
@@ -167,6 +175,11 @@ func TestRescueWithoutARing(t *testing.T) {
 	}
 	next.serve(t)
 	r.awaitReady(&next.testNode)
+	must(t, nil, "audit", "verify", "--dir", next.Dir)
+	var records []audit.Record
+	if must(t, &records, "audit", "list", "--study", stored[0].study, "--dir", next.Dir); len(records) == 0 {
+		t.Error("the new ring has no audit record of a study of the old one")
+	}
 	report = rescue.Report{}
 	must(t, &report, "rescue", "--shards", a.Dir, "--shards", r.nodes[2].Dir, "--identity", identity, "--original", "--store", next.AET+"@"+next.DIMSE, "--out", filepath.Join(dir, "stored"))
 	if report.Instances != len(stored) || report.LostPacks != 0 {
@@ -183,4 +196,5 @@ func TestRescueWithoutARing(t *testing.T) {
 		!strings.Contains(got.err, "3 packs") {
 		t.Errorf("rescue from one node of three: exit code %d: %s", got.code, got.err)
 	}
+	audited(filepath.Join(dir, "one"))
 }

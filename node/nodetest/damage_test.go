@@ -47,6 +47,7 @@ var damageKinds = []struct{ kind, pattern string }{
 	{"local table", `^local/\d+\.sst$`}, {"local WAL", `^local/\d+\.log$`}, {"local MANIFEST", `^local/MANIFEST`},
 	{"local OPTIONS", `^local/OPTIONS`}, {"local marker", `^local/marker`},
 	{"journal segment", `^journal/`}, {"shard", `^shards/`},
+	{"audit table", `^audit/\d+\.sst$`}, {"audit other", `^audit/(\d+\.log$|MANIFEST|OPTIONS|marker)`},
 }
 
 // keyKinds are files without which a node cannot be itself: it must refuse to start and say what to do.

@@ -31,11 +31,17 @@ import (
 // marked returns an instance that says a word in its header and in its pixels.
 func marked(t *testing.T, study, instance int, word string) *object {
 	t.Helper()
+	return markedAs(t, study, instance, word, word)
+}
+
+// markedAs is marked with another patient ID.
+func markedAs(t *testing.T, study, instance int, word, patient string) *object {
+	t.Helper()
 	o := &object{study: fmt.Sprint("2.25.", study), uid: fmt.Sprintf("2.25.%d.%d", study, instance)}
 	d := new(dicom.Dataset)
 	for tag, value := range map[dicom.Tag]string{
 		dicom.SOPClassUID: objectClass, dicom.SOPInstanceUID: o.uid, dicom.StudyInstanceUID: o.study, dicom.SeriesInstanceUID: o.study + ".1",
-		dicom.PatientID: word, dicom.PatientName: word, dicom.StudyDescription: word, dicom.Modality: "OT", dicom.InstanceNumber: fmt.Sprint(instance),
+		dicom.PatientID: patient, dicom.PatientName: word, dicom.StudyDescription: word, dicom.Modality: "OT", dicom.InstanceNumber: fmt.Sprint(instance),
 	} {
 		d.SetStrings(tag, value)
 	}
@@ -256,7 +262,7 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 		s.guard("a1", 0)
 		const canary, other = "QXCANARYZ7J", "KVREMAINSW4"
 		store := func(study, instance int, word string) *object {
-			o := marked(t, study, instance, word)
+			o := markedAs(t, study, instance, word, strings.ToLower(word))
 			if _, err := putObject(t.Context(), s.node("b1").Node(), o); err != nil {
 				t.Fatal(err)
 			}
@@ -328,6 +334,14 @@ func TestF58ErasedStudyIsInNoCopy(t *testing.T) {
 			if names := now.found(t, d, canary); len(names) > 0 {
 				t.Errorf("disk %d: what was erased can be read in %q", i, names)
 			}
+			for _, name := range now.found(t, d, strings.ToLower(canary)) { // audit records keep the patient ID
+				if i >= len(disks) || path.Dir(name) != "/osteon/audit" {
+					t.Errorf("disk %d: the erased patient ID can be read in %s", i, name)
+				}
+			}
+		}
+		if r := verifyAudit(t, s.node("a1")); !r.Intact || len(r.Checked) != 3 || r.Entries == 0 {
+			t.Errorf("the audit log under the new keys: %+v", r)
 		}
 		for i, d := range disks {
 			if len(now.found(t, d, other)) == 0 {

@@ -89,7 +89,7 @@ func (k *Keeper) start() error {
 		return err
 	}
 	if k.store.Damage() != nil {
-		what := "the node found its audit database damaged, set it aside and began a new one"
+		what := "the node found its audit database damaged at its start"
 		if _, err := k.store.Append(k.lossRecord("", what)); err != nil {
 			return err
 		}

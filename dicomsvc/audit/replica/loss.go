@@ -25,7 +25,7 @@ type Loss struct {
 	ID   string    `json:"id"`
 	Time time.Time `json:"time"`
 	Node string    `json:"node"`
-	// Log is empty if the node's whole database was damaged.
+	// Log is empty if the node's database was damaged.
 	Log  string `json:"log,omitempty"`
 	What string `json:"what"`
 	// AcceptedBy and Reason are empty until an admin has accepted the loss.

@@ -40,8 +40,8 @@ func (s *Salvage) AddBackup(ctx context.Context, r io.Reader) error {
 // no other.
 func (s *Salvage) AddStore(ctx context.Context, store *audit.Store) error {
 	errs := []error{store.Damage()}
-	if _, err := store.Kept(sealPrefix); err != nil { // the store did not open
-		return err
+	if len(store.Heads()) == 0 { // the store may not have opened
+		errs = append(errs, store.Err())
 	}
 	for _, head := range store.Heads() {
 		if err := s.addLog(ctx, store, head); err != nil {

@@ -62,12 +62,12 @@ type shelf struct {
 	seals map[string]seal
 }
 
-// load reads the seals. A seal that cannot be decoded counts as missing.
+// load reads the seals. A damaged seal counts as missing, so that new records still spread.
 func (s *shelf) load() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	kept, err := s.store.Kept(sealPrefix)
-	if err != nil {
+	if err != nil && !errors.Is(err, audit.ErrDamaged) {
 		return fmt.Errorf("read the audit checkpoints: %w", err)
 	}
 	seals := make(map[string]seal, len(kept))
