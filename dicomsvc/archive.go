@@ -173,7 +173,7 @@ func Open(cfg Config) (*Archive, error) {
 	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
 	a.guard = access.New(access.Config{
-		Self: cfg.Self, Policy: cfg.Policy, Directory: cfg.Directory, Recorder: cfg.Recorder, Trail: cfg.Trail, Now: cfg.Now,
+		Self: cfg.Self, Policy: keepAdminAction(cfg.Policy), Directory: cfg.Directory, Recorder: cfg.Recorder, Trail: cfg.Trail, Now: cfg.Now,
 	})
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,

@@ -102,3 +102,13 @@ func TestAuditRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestAPolicyThatDeniesOnlyAdminDeniesCorrections(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.Policy.Allow = func(_ catalog.Principal, act access.Action) bool { return act != access.Admin }
+	})
+	if _, err := c.nodes[0].archive.Curation().Corrections(t.Context(), anyone); !errors.Is(err, status.ErrDenied) {
+		t.Errorf("Corrections: %v, want ErrDenied", err)
+	}
+}

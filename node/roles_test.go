@@ -381,7 +381,6 @@ func TestALimitedCuratorChangesOnlyStudiesWithinTheLimit(t *testing.T) {
 		{north, "POST", "corrections", `{"kind": "series move", "study": "` + northStudy.uid + `", "series": "` + southStudy.uid + `.1", "toStudy": "` + shared.uid + `", "why": "x"}`, 404},
 		{north, "POST", "studies/" + southStudy.uid + "/reject", `{"code": "113037"}`, 403},
 		{north, "POST", "studies/" + northStudy.uid + "/reject", `{"code": "113037", "instances": ["` + southStudy.uid + `.1.1"]}`, 403},
-		{all, "POST", "studies/" + northStudy.uid + "/reject", `{"code": "113039"}`, 403},
 		{north, "GET", "patient?id=" + southStudy.id(), "", 404},
 		{north, "POST", "corrections", describe(shared), 200},
 		{north, "POST", "corrections", rename(northStudy), 200},

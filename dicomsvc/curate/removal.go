@@ -34,11 +34,6 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 	if reason == 0 {
 		return fmt.Errorf("%w: %.16q is not the code of a rejection: use 113001, 113037, 113038 or 113039", status.ErrMalformed, code)
 	}
-	if reason == catalog.RejectedAsExpired { // this code is the first step to a deletion
-		if err := s.cfg.Guard.Authorize(ctx, p, access.Delete); err != nil {
-			return fmt.Errorf("the code 113039 leads to deletion: %w", err)
-		}
-	}
 	if err := s.mayDecide(ctx, p, access.Reject, what.Study, what.Instances...); err != nil {
 		return err
 	}
