@@ -95,6 +95,11 @@ func TestPeopleSignInAtRealProviders(t *testing.T) {
 	}
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
+	for name, want := range map[string]string{"nope": "no identity provider", "corp": "is a directory"} {
+		if _, err := remote.BrowserLogin(waiting, name, func(string) { cancel() }); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("a browser sign-in at %s: got %v", name, err)
+		}
+	}
 	bob, err := remote.BrowserLogin(waiting, "sso", func(address string) {
 		if page, err := idptest.SignIn(idptest.NewBrowser(), address, "bob", idptest.Password); err != nil || !strings.Contains(page.Body, "as bob@sso") {
 			t.Errorf("got %+v, %v", page, err)
