@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -34,12 +35,17 @@ var (
 func (s *Store) openEngine() (*pebble.DB, error) {
 	cache := pebble.NewCache(cacheBytes)
 	defer cache.Unref()
+	var opened atomic.Bool
+	defer opened.Store(true)
 	return engine.Open(s.cfg.Dir, &pebble.Options{
-		FS: s.cfg.FS, Cache: cache, MemTableSize: memTableBytes, MaxOpenFiles: openFilesMax,
+		FS: calmFS{s.cfg.FS, s}, Cache: cache, MemTableSize: memTableBytes, MaxOpenFiles: openFilesMax,
 		FormatMajorVersion: pebble.FormatWALSyncChunks, Logger: engineLog{s},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				s.cfg.Log.Warn("audit store failed in the background", "err", err)
+				if opened.Load() && s.failure() != nil {
+					runtime.Goexit() // Pebble would try again for ever, and nobody closes a failed store
+				}
 			},
 			// The details can quote keys, which hold only hashes of names.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
@@ -126,7 +132,7 @@ func (s *Store) guard(write func() error) error {
 	}()
 	select {
 	case err := <-done:
-		return err
+		return cmp.Or(s.failure(), err)
 	case <-s.failed:
 		return s.failure()
 	}

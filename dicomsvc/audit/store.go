@@ -110,7 +110,7 @@ func open(cfg Config) (*Store, error) {
 	s := newStore(cfg)
 	db, err := s.openEngine()
 	if err != nil {
-		return s, err
+		return s, errors.Join(err, s.failure())
 	}
 	s.db = db
 	if err := s.load(); err != nil {
