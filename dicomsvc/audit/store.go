@@ -83,6 +83,12 @@ func Open(cfg Config) *Store {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	s, err := open(cfg)
+	if first := err; err != nil && isDamage(err) {
+		// Pebble reports some disk errors as text alone. Only damage shows a second time.
+		if s, err = open(cfg); err != nil && !isDamage(err) {
+			err = errors.Join(first, err)
+		}
+	}
 	if err != nil && isDamage(err) {
 		if aside, asideErr := setAside(cfg); asideErr != nil {
 			err = errors.Join(err, asideErr)
