@@ -60,14 +60,18 @@ type userSetCmd struct {
 	Name         string     `arg:"" help:"Name of the local user."`
 	Grants       grantFlags `embed:""`
 	PasswordFile string     `help:"File that holds a new password, or - for standard input. The user's sessions end." placeholder:"FILE"`
-	TOTP         *bool      `name:"totp" negatable:"" help:"Print a new secret for one-time codes, or stop asking for codes. The user's sessions end."`
+	TOTP         bool       `name:"totp" xor:"totp" help:"Require one-time codes, and print a new secret for them. The user's sessions end."`
+	NoTOTP       bool       `name:"no-totp" xor:"totp" help:"Stop asking for one-time codes. The user's sessions end."`
 }
 
 func (c userSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if f := c.Grants; len(f.Role) == 0 && len(f.Site)+len(f.Issuer)+len(f.View) > 0 {
 		return fmt.Errorf("%w: roles and limits are replaced together: add --role", term.ErrUsage)
 	}
-	change := people.UserChange{Grants: c.Grants.grants(), TOTP: c.TOTP}
+	change := people.UserChange{Grants: c.Grants.grants()}
+	if c.TOTP || c.NoTOTP {
+		change.TOTP = &c.TOTP
+	}
 	if c.PasswordFile != "" {
 		password, err := credential.NewPassword(ctx, g.stderr, c.PasswordFile)
 		if err != nil {
