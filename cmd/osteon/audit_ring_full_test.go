@@ -53,7 +53,7 @@ func TestAuditSurvivesTheSiteThatServedThePeople(t *testing.T) {
 
 	read := func(client *http.Client, token string) int {
 		t.Helper()
-		req, _ := http.NewRequestWithContext(t.Context(), "GET", a.HTTP+"/dicom-web/studies/"+in.study, nil)
+		req, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+a.HTTP+"/dicom-web/studies/"+in.study, nil)
 		if token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
@@ -69,10 +69,10 @@ func TestAuditSurvivesTheSiteThatServedThePeople(t *testing.T) {
 	if code := read(alice, ""); code != http.StatusUnauthorized {
 		t.Errorf("an anonymous read got %d", code)
 	}
-	if page, err := idptest.SignIn(alice, a.HTTP+"/api/v1/login/oidc/sso", "alice", idptest.Password); err != nil || page.Status != 200 {
+	if page, err := idptest.SignIn(alice, "http://"+a.HTTP+"/api/v1/login/oidc/sso", "alice", idptest.Password); err != nil || page.Status != 200 {
 		t.Fatalf("sign in through OIDC: %+v, %v", page, err)
 	}
-	resp, err := bob.Post(a.HTTP+"/api/v1/login", "application/json",
+	resp, err := bob.Post("http://"+a.HTTP+"/api/v1/login", "application/json",
 		strings.NewReader(fmt.Sprintf(`{"user":"bob@corp","password":%q}`, idptest.Password)))
 	if err != nil {
 		t.Fatal(err)
