@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/audit"
@@ -36,7 +39,12 @@ type auditListCmd struct {
 
 var errEnoughRecords = errors.New("the limit is reached")
 
-func (c auditListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+func (c auditListCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context, client *admin.Client) error {
+	for _, p := range parsed.Path { // an unset variable in a script must not export every record
+		if p.Flag != nil && slices.Contains(inquiry.Parameters, p.Flag.Name) && p.Flag.Target.Interface() == "" {
+			return fmt.Errorf("%w: --%s is empty", term.ErrUsage, p.Flag.Name)
+		}
+	}
 	filter, err := c.filter(g)
 	if err != nil {
 		return fmt.Errorf("%w: %w", term.ErrUsage, err)

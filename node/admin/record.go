@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"osteon/dicomsvc/access"
@@ -81,7 +82,8 @@ func (v *visit) end(c call, guard *access.Guard, err error) {
 		return
 	}
 	r := access.Record{Who: c.by, Action: act, Patient: v.patient, Subjects: v.subjects}
-	if len(r.Subjects) > 0 && v.patient.ID != "" {
+	isNamed := slices.ContainsFunc(r.Subjects, func(s access.Subject) bool { return s.Patient == v.patient })
+	if len(r.Subjects) > 0 && v.patient.ID != "" && !isNamed {
 		r.Subjects = append(r.Subjects, access.Subject{Patient: v.patient})
 	}
 	if !v.route.Guarded() {
