@@ -33,6 +33,10 @@ func TestAPIPagesThroughStudies(t *testing.T) {
 		}
 		want = append(want, uid)
 	}
+	await(t, "the catalog has every study", func() bool {
+		uids, err := n.Catalog().StudiesAfter(t.Context(), "", 10)
+		return err == nil && len(uids) == len(want)
+	})
 	token, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "script", Roles: []string{"admin"}})
 	if err != nil {
 		t.Fatal(err)
