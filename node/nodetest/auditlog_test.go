@@ -33,10 +33,12 @@ func wantReaders(t *testing.T, n *Node, within time.Duration, want string) {
 		if n.Node() == nil {
 			continue
 		}
-		page, err := n.Node().Audit().List(t.Context(), audit.Filter{Study: "2.25.22"}, "", 100)
+		page, err := n.Node().Audit().List(t.Context(), audit.Filter{Study: "2.25.22"}, "", 1000)
 		users = nil
 		for _, r := range page.Records {
-			users = append(users, r.User)
+			if r.User != "" {
+				users = append(users, r.User)
+			}
 		}
 		if slices.Sort(users); err == nil && strings.Join(users, " ") == want {
 			return
@@ -63,23 +65,29 @@ func TestAuditRecordsOutliveTheirSite(t *testing.T) {
 		wantReaders(t, s.b, 5*time.Second, "alice")
 		recordRead(t, s.a, "bob")
 		wantReaders(t, s.b, 5*time.Second, "alice bob")
+		for range 100 { // a busy node pushes less often
+			recordRead(t, s.a, "")
+			time.Sleep(100 * time.Millisecond)
+		}
+		recordRead(t, s.a, "busy")
+		wantReaders(t, s.b, 5*time.Second, "alice bob busy")
 		s.a.Kill()
 		if r := verifyAudit(t, s.b); !r.Intact || len(r.Checked) != 2 || len(r.Skipped) != 1 {
 			t.Errorf("without a site: %+v", r)
 		}
-		wantReaders(t, s.c, 70*time.Second, "alice bob")
+		wantReaders(t, s.c, 70*time.Second, "alice bob busy")
 
 		// An island keeps its records through a power cut, and merges them afterwards.
 		s.a.Start()
 		s.ring.Net.Isolate("a")
 		recordRead(t, s.a, "carol")
 		recordRead(t, s.b, "dan")
-		wantReaders(t, s.a, time.Second, "alice bob carol")
+		wantReaders(t, s.a, time.Second, "alice bob busy carol")
 		s.a.PowerCut(0)
 		s.a.Start()
 		s.ring.Net.Heal()
 		for _, n := range s.ring.Nodes() {
-			wantReaders(t, n, 70*time.Second, "alice bob carol dan")
+			wantReaders(t, n, 70*time.Second, "alice bob busy carol dan")
 		}
 
 		// A node that stops hands over its last record.
@@ -87,7 +95,7 @@ func TestAuditRecordsOutliveTheirSite(t *testing.T) {
 		s.ring.Await("c sees b", func() bool { return s.c.Node().Member().Topology().Live(s.b.Node().ID()) })
 		recordRead(t, s.c, "erin")
 		s.c.Stop()
-		wantReaders(t, s.b, time.Second, "alice bob carol dan erin")
+		wantReaders(t, s.b, time.Second, "alice bob busy carol dan erin")
 		if r := verifyAudit(t, s.a); !r.Intact || len(r.Losses) > 0 {
 			t.Errorf("after the merge: %+v", r)
 		}

@@ -155,7 +155,7 @@ func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x5
 // and the CAs that the new ring must trust for their checkpoints. The backup may lack entries that
 // expired before the given time. Errors: ErrBackup and those of the store.
 func Restore(ctx context.Context, store *audit.Store, r io.Reader, expiredBefore time.Time) (entries int64, cas []*x509.Certificate, err error) {
-	to := shelf{store: store}
+	to := newShelf(store)
 	cas, err = readBackup(ctx, r, func(p piece) error {
 		entries += int64(len(p.run.Entries))
 		return to.add(p, expiredBefore.Add(clockSlack))

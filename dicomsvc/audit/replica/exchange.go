@@ -70,20 +70,24 @@ func (k *Keeper) Flush(ctx context.Context) {
 func (k *Keeper) pushLoop(ctx context.Context, pushes *sync.WaitGroup) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
+	credit, ticks := checkpointBurst, 0
 	for {
 		changed := k.store.Changed()
-		// The store reports its own failures, and the next round tries again.
-		if k.start() != nil || k.sign(k.store.Own()) != nil || k.pushAll(ctx, pushes) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(pushPause):
+		if k.start() == nil {
+			if head, _ := k.store.Head(k.store.Own()); credit > 0 && head.Size > k.shelf.seal(head.Log).Size {
+				credit--
+				_ = k.sign(head.Log) // the store reports its own failures, and a later round tries again
 			}
+			k.pushAll(ctx, pushes)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		case <-ticker.C:
+			if ticks++; ticks%checkpointTicks == 0 {
+				credit = min(credit+1, checkpointBurst)
+			}
 			for _, id := range k.live() {
 				k.update(id, func(p *peer) { p.pushIn = max(0, p.pushIn-1) })
 			}
@@ -92,8 +96,8 @@ func (k *Keeper) pushLoop(ctx context.Context, pushes *sync.WaitGroup) {
 }
 
 // pushAll starts a push to each live node that lacks entries of the current log. Each push has its
-// own goroutine, so a silent node delays no other. It reports whether the log is being written.
-func (k *Keeper) pushAll(ctx context.Context, pushes *sync.WaitGroup) (started bool) {
+// own goroutine, so a silent node delays no other.
+func (k *Keeper) pushAll(ctx context.Context, pushes *sync.WaitGroup) {
 	log := k.store.Own()
 	size := k.shelf.size(log)
 	for _, id := range k.live() {
@@ -105,12 +109,11 @@ func (k *Keeper) pushAll(ctx context.Context, pushes *sync.WaitGroup) (started b
 				p.log, p.sent = log, 0
 			}
 			if from := p.sent; from < size {
-				p.pushing, started = true, true
+				p.pushing = true
 				pushes.Go(func() { k.push(ctx, id, log, from, size) })
 			}
 		})
 	}
-	return started
 }
 
 func (k *Keeper) push(ctx context.Context, id place.NodeID, log string, from, to int64) {

@@ -48,9 +48,9 @@ type Config struct {
 type Keeper struct {
 	cfg   Config
 	store *audit.Store
-	shelf shelf
+	shelf *shelf
 
-	starting sync.Mutex // held over I/O by start and abandon
+	starting gate // held over I/O by start and abandon
 	started  bool
 
 	mu    sync.Mutex
@@ -62,7 +62,7 @@ type Keeper struct {
 // be written, Run tries again.
 func New(cfg Config) *Keeper {
 	k := &Keeper{
-		cfg: cfg, store: cfg.Store, shelf: shelf{store: cfg.Store},
+		cfg: cfg, store: cfg.Store, shelf: newShelf(cfg.Store), starting: make(gate, 1),
 		peers: map[place.NodeID]*peer{}, lost: map[string]int64{},
 	}
 	if err := k.start(); err != nil {

@@ -3,9 +3,11 @@ package replica
 import "time"
 
 const (
-	// pushPause is the least time between two pushes. It bounds the signatures and the syncs that a
-	// busy node causes, and keeps well within the 5 s in which a record must reach another site.
-	pushPause = 500 * time.Millisecond
+	// A quiet node signs and pushes checkpointBurst times without delay. A busy node does so every
+	// checkpointTicks. That bounds the signatures and syncs that it causes at all nodes, and keeps
+	// within the 5 s in which a record must reach another site.
+	checkpointBurst = 4
+	checkpointTicks = 2
 	// tick is the interval at which the loops look for work. Waits are counted in ticks, so a wrong
 	// clock cannot delay an exchange.
 	tick = time.Second

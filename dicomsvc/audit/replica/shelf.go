@@ -49,6 +49,13 @@ func decodePiece(b []byte) (p piece, err error) {
 	return p, nil
 }
 
+// A gate is a mutex that may be held during I/O. It is a channel, because a goroutine that waits for
+// a sync.Mutex stops the virtual clock of the simulation.
+type gate chan struct{}
+
+func (g gate) Lock()   { g <- struct{}{} }
+func (g gate) Unlock() { <-g }
+
 // A shelf is a store with the seals of its logs. Only sealed entries leave it.
 //
 // Entries are written before their seal. After a crash a replica may therefore be longer than its
@@ -56,10 +63,14 @@ func decodePiece(b []byte) (p piece, err error) {
 type shelf struct {
 	store *audit.Store
 
-	writing sync.Mutex // held over I/O, so that a seal never replaces a later one
+	writing gate // held over I/O, so that a seal never replaces a later one
 
 	mu    sync.Mutex
 	seals map[string]seal
+}
+
+func newShelf(store *audit.Store) *shelf {
+	return &shelf{store: store, writing: make(gate, 1), seals: map[string]seal{}}
 }
 
 // load reads the seals. A damaged seal counts as missing, so that new records still spread.
@@ -106,9 +117,6 @@ func (s *shelf) keep(log string, one seal) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.seals == nil {
-		s.seals = map[string]seal{}
-	}
 	s.seals[log] = one
 	return nil
 }
