@@ -2,8 +2,10 @@ package people
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"net/http"
@@ -27,8 +29,6 @@ const (
 	verifyEvery = time.Minute
 	// askEvery is the least time between two questions to the peers about one idle session.
 	askEvery = 5 * time.Second
-	// undatedAge is the assumed lifetime of an access token that does not say when it was issued.
-	undatedAge = 24 * time.Hour
 )
 
 // Authenticate names the caller of a request by its bearer token or its cookie. A bearer token is a
@@ -144,16 +144,24 @@ func (s *Service) isIdle(ctx context.Context, e entry) bool {
 // byAccessToken returns ErrRejected for a token that is not valid.
 func (s *Service) byAccessToken(ctx context.Context, token string) (catalog.Principal, error) {
 	id, proof, now := accessTokenID(token), sha256.Sum256([]byte(token)), s.now().UTC()
-	e, _ := s.sessions.get(id)
+	e, known := s.sessions.get(id)
 	if _, ok := s.grantsOf(e); !ok || e.proof != proof || now.Sub(e.checked).Abs() >= verifyEvery {
-		ended := e.Ended
+		old := e
 		var err error
 		if e, err = s.verify(ctx, token); err != nil {
 			return catalog.Principal{}, err
 		}
-		e.ID, e.proof, e.checked, e.Ended = id, proof, now, ended
+		e.ID, e.proof, e.checked, e.Ended = id, proof, now, old.Ended
+		if e.Began.IsZero() { // the token has no issue time, so lists show its first use
+			e.Began = cmp.Or(old.Began, now)
+		}
 		if _, ok := s.grantsOf(e); !ok {
 			return catalog.Principal{}, ErrRejected
+		}
+	}
+	if !known {
+		if err := s.sessions.admit(e, now); err != nil {
+			return catalog.Principal{}, err
 		}
 	}
 	e.LastUsed = now
@@ -162,10 +170,17 @@ func (s *Service) byAccessToken(ctx context.Context, token string) (catalog.Prin
 }
 
 // accessTokenID leaves out the signature of a JSON Web Token, because one token can have several
-// valid signatures and a revocation must hold for all of them.
+// valid signatures and a revocation must hold for all of them. For the same reason it encodes the
+// header and the payload anew: verifiers ignore the spare bits of a segment's last character.
 func accessTokenID(token string) string {
 	if strings.Count(token, ".") == 2 {
-		token = token[:strings.LastIndexByte(token, '.')]
+		signed := strings.Split(token, ".")[:2]
+		for i, segment := range signed {
+			if decoded, err := base64.RawURLEncoding.DecodeString(segment); err == nil {
+				signed[i] = base64.RawURLEncoding.EncodeToString(decoded)
+			}
+		}
+		token = strings.Join(signed, ".")
 	}
 	sum := sha256.Sum256([]byte(token))
 	return hex.EncodeToString(sum[:idBytes])
@@ -183,12 +198,16 @@ func (s *Service) verify(ctx context.Context, token string) (entry, error) {
 	if t.Identity, err = s.admissible(t.Identity); err != nil {
 		return entry{}, err
 	}
-	if t.Issued.IsZero() {
-		t.Issued = t.Expires.Add(-undatedAge)
-	}
 	stamp, err := s.stamp(t.Identity) // before the cutoffs are read: a later one changes the stamp
 	for _, of := range []string{everybody, t.String()} {
-		if cutoff, cerr := s.cutoff(of); err != nil || cerr != nil || !t.Issued.After(cutoff.At) {
+		switch cutoff, cerr := s.cutoff(of); {
+		case err != nil || cerr != nil:
+			return entry{}, ErrRejected
+		case cutoff.At.IsZero(): // nothing was revoked
+		case t.Issued.IsZero():
+			return entry{}, &Refusal{Status: http.StatusUnauthorized, What: "the user's sessions were revoked, and the access token does not say when it was issued",
+				Remedy: "sign in to Osteon, or ask an administrator to have the provider add the claim iat"}
+		case !t.Issued.After(cutoff.At):
 			return entry{}, ErrRejected
 		}
 	}

@@ -196,6 +196,9 @@ func (s *Service) start(from string, id Identity, stamp []byte) (Ticket, error) 
 		return Ticket{}, &Refusal{Status: http.StatusForbidden, What: "the user is in too many groups that have a role",
 			Remedy: "ask an administrator to map fewer groups"}
 	}
+	if err := s.sessions.admit(e, now); err != nil {
+		return Ticket{}, err
+	}
 	s.sessions.use(e)
 	return Ticket{Token: token, Session: c.ID, User: id.String(), Roles: rolesOf(grants), Expires: c.Expires}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,8 +19,12 @@ const (
 	rowPrefix = "people/session/"
 	// saveEvery bounds how much of a session's last use a restart forgets.
 	saveEvery = time.Minute
-	// entriesMax bounds the table. A full table drops the sessions that were unused longest.
+	// entriesMax bounds the open sessions in the table. Ended sessions stay until they expire.
 	entriesMax = 1 << 16
+	// A user who has shareFree sessions in the table, open or ended, may add one every shareEvery.
+	// That bounds the table and the catalog's record of sign-outs, and locks nobody out.
+	shareFree  = 5000
+	shareEvery = 10 * time.Second
 )
 
 // An entry is what this node knows of a session or of a provider's access token.
@@ -37,6 +42,15 @@ type entry struct {
 	checked time.Time // when the provider verified the access token, or peers were asked about use
 	proof   [32]byte  // SHA-256 of the verified access token
 	verdict verdict
+}
+
+// owner returns the key of the session's user. The case of a name does not matter.
+func (e entry) owner() string { return strings.ToLower(e.String()) }
+
+// A share is one user's part of the table.
+type share struct {
+	entries  int
+	admitted time.Time // when the user last began a session on this node
 }
 
 // A verdict caches what the catalog says about a session, until the next entry of the Raft log.
@@ -58,10 +72,12 @@ type table struct {
 
 	mu      sync.Mutex
 	entries map[string]entry
+	shares  map[string]share // by owner
+	open    int              // entries that have not ended
 }
 
 func openTable(db *local.DB, log *slog.Logger) *table {
-	t := &table{db: db, log: log, filled: make(chan struct{}, 1), entries: map[string]entry{}}
+	t := &table{db: db, log: log, filled: make(chan struct{}, 1), entries: map[string]entry{}, shares: map[string]share{}}
 	names, err := db.Names(rowPrefix)
 	for _, name := range names {
 		var e entry
@@ -72,6 +88,7 @@ func openTable(db *local.DB, log *slog.Logger) *table {
 		if err = cmp.Or(err, rerr); rerr == nil {
 			e.saved = e.LastUsed
 			t.entries[e.ID] = e
+			t.tally(e, 1)
 		}
 	}
 	if err != nil {
@@ -93,6 +110,35 @@ func (t *table) all() []entry {
 	return slices.Collect(maps.Values(t.entries))
 }
 
+// tally adds e to the counts if n is 1, and takes it out if n is -1. The caller holds mu.
+func (t *table) tally(e entry, n int) {
+	if !e.Ended {
+		t.open += n
+	}
+	owner := e.owner()
+	s := t.shares[owner]
+	if s.entries += n; s.entries > 0 {
+		t.shares[owner] = s
+	} else {
+		delete(t.shares, owner)
+	}
+}
+
+// admit returns a Refusal if the user of the new session e has to wait before adding it.
+func (t *table) admit(e entry, now time.Time) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s, known := t.shares[e.owner()]
+	if wait := shareEvery - now.Sub(s.admitted).Abs(); s.entries >= shareFree && wait > 0 {
+		return tooMany("the user has begun too many sessions; use one token for many requests", wait)
+	}
+	if known {
+		s.admitted = now
+		t.shares[e.owner()] = s
+	}
+	return nil
+}
+
 // use merges e into the table. The later use wins, and an ended session stays ended.
 func (t *table) use(e entry) {
 	t.mu.Lock()
@@ -106,7 +152,11 @@ func (t *table) use(e entry) {
 		e.saved = e.LastUsed
 	}
 	t.entries[e.ID] = e
-	full := len(t.entries) > entriesMax
+	t.tally(e, 1)
+	if known {
+		t.tally(old, -1)
+	}
+	full := t.open > entriesMax
 	t.mu.Unlock()
 	if save {
 		t.save(e.ID)
@@ -132,18 +182,32 @@ func (t *table) remember(id string, v verdict) {
 	}
 }
 
-// shrink drops the quarter of the open sessions that was unused longest.
+// shrink drops a quarter of the open sessions. It takes them from the users who have the most, so
+// that one user cannot evict the others. Each user keeps the sessions that were used last.
 func (t *table) shrink() {
 	open := slices.DeleteFunc(t.all(), func(e entry) bool { return e.Ended })
 	slices.SortFunc(open, func(a, b entry) int { return a.LastUsed.Compare(b.LastUsed) })
-	for _, e := range open[:len(open)/4] {
-		t.drop(e.ID)
+	type candidate struct {
+		id    string
+		newer int // sessions of the same user that were used later
+	}
+	candidates, seen := make([]candidate, len(open)), map[string]int{}
+	for i, e := range slices.Backward(open) {
+		candidates[i] = candidate{e.ID, seen[e.owner()]}
+		seen[e.owner()]++
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(b.newer, a.newer) })
+	for _, c := range candidates[:len(candidates)/4] {
+		t.drop(c.id)
 	}
 }
 
 func (t *table) drop(id string) {
 	t.mu.Lock()
-	e := t.entries[id]
+	e, known := t.entries[id]
+	if known {
+		t.tally(e, -1)
+	}
 	delete(t.entries, id)
 	t.mu.Unlock()
 	if e.Ended || !e.Bearer {

@@ -16,6 +16,9 @@ const (
 	forgetAfter = time.Hour
 	// countsMax bounds the counts of failures, and the addresses that are remembered as familiar.
 	countsMax = 1 << 16
+	// runningMax bounds the attempts that one address runs at once, because a failure counts only
+	// after its check. A whole hospital may share the address.
+	runningMax = 128
 )
 
 // A backoff allows some failures, and then doubles the wait from one second up to a limit.
@@ -51,10 +54,11 @@ type throttle struct {
 	failed   map[source]failures
 	familiar map[source]struct{}
 	running  map[string]chan struct{} // by user; closed when the attempt ends
+	busy     map[string]int           // running attempts by address
 }
 
 func newThrottle(now func() time.Time) *throttle {
-	return &throttle{now: now, failed: map[source]failures{}, familiar: map[source]struct{}{}, running: map[string]chan struct{}{}}
+	return &throttle{now: now, failed: map[source]failures{}, familiar: map[source]struct{}{}, running: map[string]chan struct{}{}, busy: map[string]int{}}
 }
 
 // try runs check unless the caller has to wait. Attempts for one user run one after the other, so
@@ -62,10 +66,9 @@ func newThrottle(now func() time.Time) *throttle {
 func (t *throttle) try(ctx context.Context, user, address string, check func() (bool, error)) (bool, error) {
 	pair := source{user, network(address)}
 	for {
-		other, wait := t.begin(pair)
-		if wait > 0 {
-			wait = (wait + time.Second - 1).Truncate(time.Second)
-			return false, &Refusal{Status: http.StatusTooManyRequests, RetryAfter: wait, What: "too many sign-ins have failed", Remedy: fmt.Sprintf("try again in %s", wait)}
+		other, err := t.begin(pair)
+		if err != nil {
+			return false, err
 		}
 		if other == nil {
 			break
@@ -76,7 +79,7 @@ func (t *throttle) try(ctx context.Context, user, address string, check func() (
 			return false, ctx.Err()
 		}
 	}
-	defer t.end(user)
+	defer t.end(pair)
 	ok, err := check()
 	if err == nil {
 		t.count(pair, ok)
@@ -84,25 +87,42 @@ func (t *throttle) try(ctx context.Context, user, address string, check func() (
 	return ok, err
 }
 
-// begin starts an attempt, or returns the time to wait, or the user's running attempt.
-func (t *throttle) begin(pair source) (other chan struct{}, wait time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	wait = t.wait(pair, byPair)
-	if _, familiar := t.familiar[pair]; !familiar {
-		wait = max(wait, t.wait(source{user: pair.user}, byUser), t.wait(source{address: pair.address}, byAddress))
-	}
-	if other = t.running[pair.user]; other == nil && wait <= 0 {
-		t.running[pair.user] = make(chan struct{})
-	}
-	return other, wait
+// tooMany returns a Refusal that asks the caller to wait, rounded up to whole seconds.
+func tooMany(what string, wait time.Duration) error {
+	wait = (wait + time.Second - 1).Truncate(time.Second)
+	return &Refusal{Status: http.StatusTooManyRequests, RetryAfter: wait, What: what, Remedy: fmt.Sprintf("try again in %s", wait)}
 }
 
-func (t *throttle) end(user string) {
+// begin starts an attempt, or returns a Refusal, or the user's running attempt.
+func (t *throttle) begin(pair source) (other chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	close(t.running[user])
-	delete(t.running, user)
+	wait := t.wait(pair, byPair)
+	_, familiar := t.familiar[pair]
+	if !familiar {
+		wait = max(wait, t.wait(source{user: pair.user}, byUser), t.wait(source{address: pair.address}, byAddress))
+	}
+	if wait > 0 {
+		return nil, tooMany("too many sign-ins have failed", wait)
+	}
+	if !familiar && t.busy[pair.address] >= runningMax {
+		return nil, tooMany("too many sign-ins from this address are running", time.Second)
+	}
+	if other = t.running[pair.user]; other == nil {
+		t.running[pair.user] = make(chan struct{})
+		t.busy[pair.address]++
+	}
+	return other, nil
+}
+
+func (t *throttle) end(pair source) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.running[pair.user])
+	delete(t.running, pair.user)
+	if t.busy[pair.address]--; t.busy[pair.address] == 0 {
+		delete(t.busy, pair.address)
+	}
 }
 
 func (t *throttle) wait(of source, b backoff) time.Duration {

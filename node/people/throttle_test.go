@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -103,4 +104,33 @@ func TestAFloodOfNamesIsBoundedAndKeepsItsTarget(t *testing.T) {
 	if len(g.failed) > countsMax+3 || g.guess("alice", "192.0.2.1", false) == 0 {
 		t.Errorf("%d counts; want at most %d, with that of alice", len(g.failed), countsMax)
 	}
+}
+
+func TestOneAddressRunsABoundedNumberOfAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGuesser(t)
+		g.guess("alice", "192.0.2.1", true)
+		var checking, refused atomic.Int64
+		release := make(chan struct{})
+		for i := range 1000 {
+			go func() {
+				_, err := g.try(t.Context(), fmt.Sprint("user", i), "192.0.2.1", func() (bool, error) { checking.Add(1); <-release; return true, nil })
+				if r, ok := errors.AsType[*Refusal](err); ok && r.Status == 429 && r.RetryAfter > 0 {
+					refused.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		if checking.Load() != 128 || refused.Load() != 1000-128 {
+			t.Errorf("%d attempts run and %d were refused, want 128 to run and the rest refused", checking.Load(), refused.Load())
+		}
+		if g.guess("bob", "192.0.2.2", true)+g.guess("alice", "192.0.2.1", true) != 0 {
+			t.Error("another address, or a user who signed in from this one before, has to wait")
+		}
+		close(release)
+		synctest.Wait()
+		if wait := g.guess("carol", "192.0.2.1", true); wait != 0 {
+			t.Errorf("the address waits %s after its attempts have ended", wait)
+		}
+	})
 }
