@@ -118,8 +118,10 @@ func cut(text string, limit int) string {
 	return text[:end]
 }
 
+// later compares wall clock readings, because entries store those. The monotonic readings disagree
+// with them after the clock was set back.
 func later(a, b time.Time) time.Time {
-	if b.After(a) {
+	if b.Round(0).After(a.Round(0)) {
 		return b
 	}
 	return a

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -151,6 +152,22 @@ func TestRestoredRingHasTheAuditLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			ring.Close()
+		}
+	})
+}
+
+func TestAuditStoreSurvivesAClockThatIsSetBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, clock := audit.Open(audit.Config{FS: NewDisk().Mount(), Dir: "/audit"}), NewClock()
+		if err := store.Begin("log"); err != nil {
+			t.Fatal(err)
+		}
+		first := clock.Now()
+		time.Sleep(time.Second)
+		clock.Set(-time.Minute)
+		_, err := store.Append(audit.Record{Time: first, Last: clock.Now(), Requests: 2})
+		if err = errors.Join(err, store.Sync(t.Context()), store.Close()); err != nil {
+			t.Error(err)
 		}
 	})
 }
