@@ -45,9 +45,11 @@ func openAuditStore(m *member.Member) *audit.Store {
 func (a auditLog) close(ctx context.Context, m *member.Member) {
 	a.recorder.Flush()
 	a.replicas.Flush(context.WithoutCancel(ctx))
-	if err := a.store.Close(); err != nil {
+	err := a.store.Close()
+	if err != nil {
 		m.Env().Log.Error("audit store not closed in order", "err", err)
 	}
+	a.recorder.End(err)
 }
 
 // auditCAs returns the CAs whose nodes may sign checkpoints.

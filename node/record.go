@@ -6,29 +6,40 @@ import (
 
 	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/backlog"
+	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
 
+// gapMarker is an empty file in the node's directory. It exists while audit records wait in memory.
+const gapMarker = "audit.gap"
+
 // newRecorder connects the archive's guard to the audit log. The archive is opened afterwards.
 func (n *Node) newRecorder(store recorder.Store) *recorder.Recorder {
-	self := n.member.Self()
+	self, fs, marker := n.member.Self(), n.member.Env().FS, n.member.Path(gapMarker)
 	return recorder.New(recorder.Config{
 		Store: store, Node: self.Name, Site: string(self.Site), Refuse: n.cfg.Audit.Refuses(), Now: n.env.Now, Log: n.env.Log,
 		PatientOf: func(ctx context.Context, uid string) catalog.PatientKey {
 			return patientOf(ctx, n.archive.Backlog(), uid)
 		},
-		Cutoff: func(ctx context.Context) (time.Time, error) {
+		Marked: statefile.Exists(fs, marker),
+		Mark: func(set bool) error {
+			if set {
+				return statefile.Write(fs, marker, nil)
+			}
+			return fs.RemoveAll(marker)
+		},
+		Cutoff: func(ctx context.Context) (time.Time, time.Time, error) {
 			// One wrong clock or one outdated catalog must not remove records.
 			if err := n.member.CatchUpIfLed(ctx); err != nil {
-				return time.Time{}, err
+				return time.Time{}, time.Time{}, err
 			}
 			now, err := n.member.Clocks().Median(ctx)
 			if err != nil {
-				return time.Time{}, err
+				return time.Time{}, time.Time{}, err
 			}
 			retention, err := setting.AuditRetentionOf(n.member.Catalog())
-			return retention.Cutoff(now), err
+			return now, retention.Cutoff(now), err
 		},
 	})
 }

@@ -230,3 +230,32 @@ func TestAuditFailurePolicy(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartRecordsAGap(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+		t.Fatal(err)
+	}
+	start := func() *running {
+		n := startNode(t, cfg)
+		await(t, "node ready", func() bool { return n.Ready() == nil })
+		return n
+	}
+	n := start()
+	defer func() { n.end(t) }()
+	if err := errors.Join(n.Audit().Close(), put(n.Node, 1)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second restart adds no gap
+		n.end(t)
+		n = start()
+		if err := n.Audit().Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		page, err := n.Audit().List(t.Context(), audit.Filter{}, "", 100)
+		gaps := slices.DeleteFunc(page.Records, func(r audit.Record) bool { return r.Operation != "records lost" })
+		if err != nil || len(gaps) != 1 {
+			t.Fatalf("records of the gap: %+v, %v", gaps, err)
+		}
+	}
+}

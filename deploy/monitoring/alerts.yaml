@@ -204,7 +204,7 @@ groups:
         expr: osteon_node_concern{check="audit records"} >= 2
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write audit records"
+          summary: "{{ $labels.instance }} cannot write audit records, or its audit store is damaged"
           action: "Run `osteon doctor` on that node. Free space or repair its disk before you restart it (docs/guide/audit.md)."
       - alert: OsteonForwardedWithoutToken
         expr: osteon_node_concern{check="http proxy"} > 0

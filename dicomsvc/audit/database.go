@@ -110,8 +110,10 @@ func (s *Store) failure() error {
 
 func (s *Store) noteDamage(err error) {
 	s.mu.Lock()
-	first := s.damage == nil
-	s.damage = cmp.Or(s.damage, err)
+	first := s.damage == nil || errors.Is(s.damage, ErrSetAside)
+	if first {
+		s.damage = err
+	}
 	s.mu.Unlock()
 	if first {
 		s.cfg.Log.Error("audit store is damaged", "err", err)

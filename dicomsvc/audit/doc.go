@@ -34,6 +34,7 @@
 //	                                      | time of the last leaf i64
 //	'e' | log ID | index u64              hashes that the entry completes, leaf first | entry
 //	'k' | name                            a value of Keep
+//	'k' | "seen/" | name of a log         when Retain first saw the log i64
 //	'c' | term | log ID                   next index u64 of a Cursor
 //	'i' | 'a' | log ID | AddsTo u64
 //	    | log ID | index u64              an entry that adds counts

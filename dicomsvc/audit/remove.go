@@ -1,20 +1,71 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // removeBytes is the size of one batch of deletions. New records wait for at most one such batch.
 const removeBytes = 256 << 10
 
+// seenPrefix starts the name under which Retain keeps the time at which it first saw a log.
+const seenPrefix = "seen/"
+
+// Retain applies the retention. It is Expire for the logs that an earlier call saw before the cutoff,
+// so a wrong clock at the origin of a log cannot have new entries removed. The caller must trust now.
+func (s *Store) Retain(ctx context.Context, now, cutoff time.Time) (int64, error) {
+	seen, err := s.Kept(seenPrefix)
+	if err != nil {
+		return 0, err
+	}
+	var due []Head
+	for _, h := range s.Heads() {
+		if stop := s.interrupted(ctx); stop != nil {
+			return 0, stop
+		}
+		d := decoder{rest: seen[seenPrefix+h.Log]}
+		if at := d.time(); !d.whole() {
+			err = cmp.Or(err, s.Keep(seenPrefix+h.Log, appendTime(nil, now)))
+		} else if at.Before(cutoff) {
+			due = append(due, h)
+		}
+	}
+	removed, failure := s.expire(ctx, due, cutoff)
+	return removed, errors.Join(err, failure)
+}
+
+// HasUnexpired reports whether the Store has an entry of a log below the index end whose last
+// request is after the given time.
+func (s *Store) HasUnexpired(log string, end int64, after time.Time) (has bool, err error) {
+	if s.state(log) == nil {
+		return false, nil
+	}
+	err = s.viewLog(log, func(db pebble.Reader, l *logState, durable int64) error {
+		return l.each(db, l.first, min(end, durable), func(index int64, value []byte) error {
+			r, err := l.record(index, value)
+			if has = err == nil && r.Last.After(after); has {
+				return errStop
+			}
+			return err
+		})
+	})
+	return has, err
+}
+
 // Expire removes the entries whose last request is before the given time, and returns their number.
 // It removes only the beginning of each log, so a newer entry protects all that follow it. Roots
 // stay the same. The bytes leave the files at the next compaction or Rewrite.
 func (s *Store) Expire(ctx context.Context, before time.Time) (removed int64, err error) {
-	for _, h := range s.Heads() {
+	return s.expire(ctx, s.Heads(), before)
+}
+
+func (s *Store) expire(ctx context.Context, heads []Head, before time.Time) (removed int64, err error) {
+	for _, h := range heads {
 		for n := h.Size - h.First; n > 0; removed += n {
 			if stop := s.interrupted(ctx); stop != nil {
 				return removed, stop

@@ -34,6 +34,8 @@ var (
 	ErrClosed = errors.New("the audit store is closed")
 	// ErrDamaged reports stored data that is missing or malformed.
 	ErrDamaged = errors.New("the audit store is damaged")
+	// ErrSetAside marks the damage for which Open began an empty store.
+	ErrSetAside = errors.New("an empty one began")
 
 	errNewer = errors.New("a newer release wrote it; run that release")
 )
@@ -93,7 +95,7 @@ func Open(cfg Config) *Store {
 		if aside, asideErr := setAside(cfg); asideErr != nil {
 			err = errors.Join(err, asideErr)
 		} else {
-			damage := fmt.Errorf("%w: it was moved to %s, and an empty one began: %w", ErrDamaged, aside, err)
+			damage := fmt.Errorf("%w: it was moved to %s, and %w: %w", ErrDamaged, aside, ErrSetAside, err)
 			s, err = open(cfg)
 			s.noteDamage(damage)
 		}
@@ -206,7 +208,8 @@ func (s *Store) Err() error {
 	return s.noRoom
 }
 
-// Damage returns the first damage that the Store has met since Open, or nil.
+// Damage returns the first damage that the Store has met since Open, else the damage for which Open
+// began an empty store, or nil.
 func (s *Store) Damage() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -278,6 +278,7 @@ func TestADamagedStoreIsSetAside(t *testing.T) {
 		if s = Open(Config{FS: fs, Dir: "audit"}); n <= asideMax {
 			must(t, s.Err())
 			wantErr(t, s.Damage(), ErrDamaged)
+			wantErr(t, s.Damage(), ErrSetAside)
 			_, err = fs.Stat(fmt.Sprint("audit.damaged.", n))
 			must(t, err)
 			intact(t, s, 0)

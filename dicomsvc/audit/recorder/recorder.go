@@ -6,7 +6,8 @@
 // so a flood cannot fill the disk.
 //
 // While the store takes nothing, records wait in memory up to a limit. [Recorder.State] reports
-// that, and the records that were lost beyond the limit.
+// that, and the records that were lost beyond the limit. A marker outside the store outlives a
+// restart, and then becomes a record of the gap.
 package recorder
 
 import (
@@ -40,18 +41,23 @@ const (
 type Store interface {
 	Append(audit.Record) (audit.Record, error)
 	Err() error
-	Expire(ctx context.Context, before time.Time) (int64, error)
+	Damage() error
+	Retain(ctx context.Context, now, cutoff time.Time) (int64, error)
 }
 
-// Config is the input of New. Every field but Refuse is required.
+// Config is the input of New. Every field but Refuse and Marked is required.
 type Config struct {
 	Store Store
 	// Node and Site name this node in its records.
 	Node, Site string
 	// PatientOf returns the patient of a study, or the zero value.
 	PatientOf func(ctx context.Context, study string) catalog.PatientKey
-	// Cutoff returns the time before which records have expired.
-	Cutoff func(context.Context) (time.Time, error)
+	// Cutoff returns the ring's time, and the time before which records have expired.
+	Cutoff func(context.Context) (now, cutoff time.Time, err error)
+	// Mark durably sets or clears the marker which says that records wait in memory. Marked is its
+	// state at the start.
+	Mark   func(set bool) error
+	Marked bool
 	// Refuse has the Guard refuse calls while records cannot be written.
 	Refuse bool
 	Now    func() time.Time
@@ -63,6 +69,8 @@ type Recorder struct {
 	cfg      Config
 	patients patientCache
 	wake     chan struct{} // there is something to flush
+	// Only Run and then End use these.
+	marked, markFailed bool
 
 	mu     sync.Mutex
 	bursts map[burstKey]*burst
@@ -83,9 +91,39 @@ type burst struct {
 
 func (b *burst) weight() int { return 1 + len(b.record.Subjects) }
 
-// New returns a Recorder. The caller runs Run, and calls Flush before it closes the store.
+// New returns a Recorder. The caller runs Run, calls Flush before it closes the store, and calls End
+// afterwards.
 func New(cfg Config) *Recorder {
-	return &Recorder{cfg: cfg, wake: make(chan struct{}, 1), bursts: map[burstKey]*burst{}}
+	rec := &Recorder{cfg: cfg, wake: make(chan struct{}, 1), bursts: map[burstKey]*burst{}, marked: cfg.Marked}
+	if cfg.Marked {
+		r := rec.own("records lost", "the node stopped while the audit log could not be written; records since its previous one may be missing")
+		r.Failed = true
+		rec.begin(r)
+	}
+	return rec
+}
+
+// End leaves the marker if records are unwritten. closeErr is the result of closing the store. Run
+// must have returned.
+func (rec *Recorder) End(closeErr error) {
+	rec.mu.Lock()
+	unwritten := closeErr != nil || rec.fault != nil
+	rec.mu.Unlock()
+	rec.mark(unwritten)
+}
+
+// mark sets or clears the marker. It logs only the first of a series of failures.
+func (rec *Recorder) mark(set bool) {
+	if set == rec.marked {
+		return
+	}
+	err := rec.cfg.Mark(set)
+	if err == nil {
+		rec.marked = set
+	} else if !rec.markFailed {
+		rec.cfg.Log.Error("marker of unwritten audit records not updated; check the disk", "set", set, "err", err)
+	}
+	rec.markFailed = err != nil
 }
 
 // Record implements access.Trail. It does not wait for the disk.
@@ -148,6 +186,7 @@ func (rec *Recorder) remember(key burstKey, b *burst, now time.Time) {
 func (rec *Recorder) begin(r audit.Record) *burst {
 	b := &burst{record: r}
 	rec.held += b.weight()
+	rec.signal() // the store may accept a record and then fail to write it
 	if rec.fault == nil && rec.write(b) {
 		return b
 	}
@@ -262,16 +301,20 @@ func (rec *Recorder) Run(ctx context.Context) {
 			case <-ctx.Done():
 			case <-time.After(flushAfter):
 				rec.Flush()
+				failing := rec.State().Err != nil
+				if rec.mark(failing); failing {
+					rec.signal()
+				}
 			}
 		}
 	}
 }
 
 func (rec *Recorder) expire(ctx context.Context) {
-	cutoff, err := rec.cfg.Cutoff(ctx)
+	now, cutoff, err := rec.cfg.Cutoff(ctx)
 	var removed int64
 	if err == nil {
-		removed, err = rec.cfg.Store.Expire(ctx, cutoff)
+		removed, err = rec.cfg.Store.Retain(ctx, now, cutoff)
 	}
 	if err != nil && ctx.Err() == nil {
 		rec.cfg.Log.Warn("expired audit records were not removed", "err", err, "retry_in", expireEvery)
@@ -291,6 +334,8 @@ type State struct {
 	Refusing bool
 	// Lost counts the records that found no room in memory since the node started.
 	Lost int64
+	// Damage is the damage that the store has found, or nil.
+	Damage error
 }
 
 // State returns the Recorder's health.
@@ -301,7 +346,7 @@ func (rec *Recorder) State() State {
 	if err == nil {
 		err = rec.fault
 	}
-	return State{Err: err, Refusing: err != nil && rec.cfg.Refuse, Lost: rec.lost}
+	return State{Err: err, Refusing: err != nil && rec.cfg.Refuse, Lost: rec.lost, Damage: rec.cfg.Store.Damage()}
 }
 
 // Refusal implements access.Trail.

@@ -52,7 +52,9 @@ func (s *memoryStore) Err() error {
 	return s.err
 }
 
-func (s *memoryStore) Expire(_ context.Context, before time.Time) (int64, error) {
+func (s *memoryStore) Damage() error { return nil }
+
+func (s *memoryStore) Retain(_ context.Context, _, before time.Time) (int64, error) {
 	s.expired = before
 	return 3, nil
 }
@@ -67,7 +69,8 @@ func newGuard(store Store, refuse bool) (*access.Guard, *Recorder) {
 	rec := New(Config{
 		Store: store, Node: "a1", Site: "a", Refuse: refuse, Now: time.Now, Log: log,
 		PatientOf: func(_ context.Context, study string) catalog.PatientKey { return catalog.PatientKey{ID: "P" + study} },
-		Cutoff:    func(context.Context) (time.Time, error) { return cutoff, nil },
+		Cutoff:    func(context.Context) (time.Time, time.Time, error) { return time.Now(), cutoff, nil },
+		Mark:      func(bool) error { return nil },
 	})
 	return access.New(access.Config{Recorder: access.LogRecorder{Log: log}, Trail: rec, Now: time.Now}), rec
 }
@@ -213,6 +216,28 @@ func TestCareGoesOnWhileRecordsWait(t *testing.T) {
 	})
 }
 
+func TestMarkerIsSetWhileRecordsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &memoryStore{err: errors.New("disk full")}
+		guard, rec := newGuard(store, false)
+		marks := make(chan bool, 10)
+		rec.cfg.Mark = func(set bool) error { marks <- set; return nil }
+		go rec.Run(t.Context())
+		read(t.Context(), guard, "1", 1)
+		pass(3 * flushAfter)
+		if len(marks) != 1 || !<-marks {
+			t.Fatal("a crash would leave no marker")
+		}
+		store.mu.Lock()
+		store.err = nil
+		store.mu.Unlock()
+		pass(flushAfter)
+		if len(marks) != 1 || <-marks {
+			t.Error("the marker stays although all records are written")
+		}
+	})
+}
+
 func TestRefuseLetsTheAdminRepair(t *testing.T) {
 	store := &memoryStore{err: errors.New("disk full")}
 	guard, rec := newGuard(store, true)
@@ -266,5 +291,27 @@ func BenchmarkRecord(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestSlowClockDoesNotShortenRetention(t *testing.T) {
+	store := audit.Open(audit.Config{FS: vfs.NewMem(), Dir: "audit"})
+	defer store.Close()
+	if err := store.Begin("a"); err != nil {
+		t.Fatal(err)
+	}
+	guard, rec := newGuard(store, false)
+	rec.cfg.Now = func() time.Time { return cutoff.AddDate(-20, 0, 0) }
+	if err := errors.Join(read(t.Context(), guard, "1", 1), store.Sync(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct{ years, expired int }{{0, 0}, {0, 0}, {5, 0}, {7, 1}} {
+		rec.cfg.Cutoff = func(context.Context) (time.Time, time.Time, error) {
+			return cutoff.AddDate(step.years+6, 0, 0), cutoff.AddDate(step.years, 0, 0), nil
+		}
+		rec.expire(t.Context())
+		if head, _ := store.Head("a"); head.First != int64(step.expired) {
+			t.Fatalf("after %d years, %d entries have expired, want %d", step.years, head.First, step.expired)
+		}
 	}
 }

@@ -225,11 +225,20 @@ func cuts(v visit, signed []offer) (problems []Problem) {
 	return problems
 }
 
-// earlyExpiries returns the logs from which a node removed entries that the retention protects.
+// earlyExpiries returns the logs from which a node removed entries that the retention protects. The
+// node's own proof of their age can be invented, so the entries at this node count too.
 func (k *Keeper) earlyExpiries(v visit) (problems []Problem) {
 	limit := k.cfg.ExpiredBefore().Add(clockSlack)
 	for _, head := range v.Heads {
-		if head.First > 0 && head.Expired.After(limit) {
+		if head.First <= 0 {
+			continue
+		}
+		protected, err := k.store.HasUnexpired(head.Log, head.First, limit)
+		if err != nil {
+			what := fmt.Sprintf("node %s cannot check the removed entries: %v", k.cfg.Name, err)
+			problems = append(problems, Problem{Log: head.Log, What: what})
+		}
+		if protected || head.Expired.After(limit) {
 			what := fmt.Sprintf("entries 0 to %d were removed before the end of their retention", head.First-1)
 			problems = append(problems, Problem{Log: head.Log, What: what})
 		}

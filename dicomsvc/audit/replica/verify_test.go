@@ -211,3 +211,30 @@ func TestOlderReleaseIsSkippedAndCatchesUp(t *testing.T) {
 		t.Errorf("the upgraded node lists %q, want %q", got, want)
 	}
 }
+
+func TestVerifyFindsAnInventedStart(t *testing.T) {
+	r := newRing(t)
+	a, b := r.add("a"), r.add("b")
+	a.write("alice", "bob", "carol")
+	b.wantReport()
+	log := a.store.Own()
+	a.restart(vfs.NewMem())
+	must(0, a.store.Begin(log))
+	for range 4 {
+		must(a.store.Append(read("ancient", noon.AddDate(-7, 0, 0))))
+	}
+	a.write()
+	must(a.store.Expire(t.Context(), a.cfg.ExpiredBefore()))
+	a.restart(a.fs)
+	b.wantReport("a: entries 0 to 3 were removed before the end of their retention")
+}
+
+func TestReplicaMayKeepExpiredEntriesLonger(t *testing.T) {
+	r := newRing(t)
+	a, b := r.add("a"), r.add("b")
+	must(a.store.Append(read("ancient", noon.AddDate(-7, 0, 0))))
+	a.write("alice")
+	b.wantReport()
+	must(a.store.Expire(t.Context(), a.cfg.ExpiredBefore()))
+	b.wantReport()
+}
