@@ -82,6 +82,7 @@ func (n *Node) newKeeper() *keys.Keeper {
 		RewriteAudit: func(ctx context.Context) error { return n.audit.store.Rewrite(ctx) },
 		WriteAudit:   func(ctx context.Context, w io.Writer) error { return n.audit.replicas.WriteBackup(ctx, w) },
 		AuditEntries: func() int64 { return n.audit.replicas.Signed() },
+		AuditSizes:   func() map[string]int64 { return n.audit.replicas.Sizes() },
 	})
 }
 

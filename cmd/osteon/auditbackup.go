@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -33,23 +33,38 @@ func copyAudit(ctx context.Context, client *admin.Client, w io.Writer) error {
 	return err
 }
 
-// openEscrowedAudit opens the automatic backup of the audit log in a directory. It returns nil if
-// there is none, or no identity to open it with.
-func openEscrowedAudit(dir string, with unlockFlags) (*lockedTable, error) {
-	path := filepath.Join(dir, keys.AuditFile)
-	if _, err := os.Stat(path); with.Identity == "" || errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+// escrowedAudits opens the automatic backups of the audit log in a directory, one after the other.
+// The caller closes them. It yields nothing without an identity to open them with.
+func escrowedAudits(dir string, with unlockFlags) iter.Seq2[*lockedTable, error] {
+	return func(yield func(*lockedTable, error) bool) {
+		if with.Identity == "" {
+			return
+		}
+		names, err := keys.AuditFiles(vfs.Default, dir)
+		if err != nil && !yield(nil, err) {
+			return
+		}
+		for _, name := range names {
+			if !yield(openKeys(filepath.Join(dir, name), unlockFlags{Identity: with.Identity})) {
+				return
+			}
+		}
 	}
-	return openKeys(path, unlockFlags{Identity: with.Identity})
 }
 
-// openCopiedAudit is openEscrowedAudit for an off-ring copy.
-func openCopiedAudit(ctx context.Context, from *bucket.Bucket, with unlockFlags) (*lockedTable, error) {
-	versions, err := from.Versions(ctx, keys.AuditFile)
-	if versions = bucket.WithContent(versions); err != nil || len(versions) == 0 || with.Identity == "" {
-		return nil, err
+// copiedAudits is escrowedAudits for an off-ring copy. It opens the newest version of each backup.
+func copiedAudits(ctx context.Context, from *bucket.Bucket, with unlockFlags) iter.Seq2[*lockedTable, error] {
+	return func(yield func(*lockedTable, error) bool) {
+		newest := func(versions []bucket.Version, err error) bool {
+			if versions = bucket.WithContent(versions); err != nil || len(versions) == 0 {
+				return err == nil || yield(nil, err)
+			}
+			return yield(openCopiedKeys(ctx, from, versions[0], unlockFlags{Identity: with.Identity}, new(bool)))
+		}
+		if with.Identity != "" && newest(from.Versions(ctx, keys.AuditFile)) {
+			from.ListVersions(ctx, keys.KeptAuditDir+"/")(newest)
+		}
 	}
-	return openCopiedKeys(ctx, from, versions[0], unlockFlags{Identity: with.Identity}, new(bool))
 }
 
 // rescueAudit merges the audit records of all sources into one file. backup is the part of the key
@@ -77,10 +92,14 @@ func (c rescueCmd) rescueAudit(ctx context.Context, backup io.Reader, nodes []*n
 			note(n.Dir(), n.SalvageAudit(ctx, s))
 		}
 		for _, dir := range dirs {
-			note(dir, add(openEscrowedAudit(dir, c.unlockFlags)))
+			for file, err := range escrowedAudits(dir, c.unlockFlags) {
+				note(dir, add(file, err))
+			}
 		}
 		for _, from := range copies {
-			note(from.String(), add(openCopiedAudit(ctx, from, c.unlockFlags)))
+			for file, err := range copiedAudits(ctx, from, c.unlockFlags) {
+				note(from.String(), add(file, err))
+			}
 		}
 	})
 	if err != nil {

@@ -22,7 +22,7 @@ func (restoreCmd) Help() string {
 	return "The new ring starts without images. Send it the images from the old disks with osteon rescue --original --store AET@HOST:PORT.\n\n" +
 		"Corrections, holds and rejections apply again as the images arrive. Instances that had been deleted are stored but not served. " +
 		"If an instance has several versions, choose again which one is served (osteon qc).\n\n" +
-		"The audit log comes from the backup, or from the file audit.age beside a node's keys.age."
+		"The audit log comes from the backup, and from audit.age and audit.kept beside it."
 }
 
 func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
@@ -31,15 +31,16 @@ func (c restoreCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	defer table.Close()
-	log, err := openEscrowedAudit(filepath.Dir(c.Backup), c.unlockFlags)
-	if err != nil {
-		fmt.Fprintf(g.stderr, "Not restored: the audit log beside the backup: %s\n", term.Escape(err.Error()))
+	parts := []io.Reader{table}
+	for log, err := range escrowedAudits(filepath.Dir(c.Backup), c.unlockFlags) {
+		if err != nil {
+			fmt.Fprintf(g.stderr, "Not restored: an audit log beside the backup: %s\n", term.Escape(err.Error()))
+			continue
+		}
+		defer log.Close()
+		parts = append(parts, log)
 	}
-	if log == nil {
-		return c.found(ctx, g, table)
-	}
-	defer log.Close()
-	return c.found(ctx, g, io.MultiReader(table, log))
+	return c.found(ctx, g, io.MultiReader(parts...))
 }
 
 func printRestored(w io.Writer, r *keys.Restored) {

@@ -2,12 +2,20 @@ package keys
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/cockroachdb/errors/oserror"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/bucket"
+	"osteon/node/member"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -17,6 +25,13 @@ const (
 	// AuditFile is the name of the encrypted backup of the audit log, beside EscrowFile. It is a
 	// file of its own, so that a large log never delays the backup of the keys.
 	AuditFile = "audit.age"
+	// KeptAuditDir holds former AuditFiles with entries that the node's store has lost. The off-ring
+	// copy has a directory of the same name.
+	KeptAuditDir = "audit.kept"
+	// auditSizesFile has the size of each log in AuditFile, because the node cannot decrypt that file.
+	auditSizesFile     = "audit.sizes"
+	auditSizesMagic    = "OSTAUDS\x01"
+	auditSizesBytesMax = 64 << 20
 
 	// auditShare limits the backup of the audit log to a hundredth of the time.
 	auditShare = 100
@@ -51,7 +66,7 @@ func (k *Keeper) auditEscrowLoop(ctx context.Context) {
 			continue
 		default:
 			at, lastFor = k.env.Now(), recipients
-			if err = k.writeLocked(ctx, AuditFile, recipients, k.cfg.WriteAudit); err == nil {
+			if err = k.writeAuditEscrow(ctx, recipients); err == nil {
 				lastEntries = entries
 			}
 			rest = max(escrowEvery, auditShare*min(k.env.Now().Sub(at), time.Hour))
@@ -65,6 +80,77 @@ func (k *Keeper) auditEscrowLoop(ctx context.Context) {
 	}
 }
 
+// writeAuditEscrow replaces AuditFile. It first moves the old file to KeptAuditDir, unless the store
+// is known to have all its entries.
+func (k *Keeper) writeAuditEscrow(ctx context.Context, recipients []string) error {
+	if err := k.roomToCopy("a backup of the audit log", member.AuditDir); err != nil {
+		return err
+	}
+	sizes := k.cfg.AuditSizes()
+	if statefile.Exists(k.env.FS, k.m.Path(AuditFile)) && !k.coversAuditFile(sizes) {
+		if err := k.keepAuditFile(); err != nil {
+			return fmt.Errorf("keep the older backup: %w", err)
+		}
+	}
+	body, err := json.Marshal(sizes)
+	if err != nil {
+		return err
+	}
+	if err := statefile.Write(k.env.FS, k.m.Path(auditSizesFile), statefile.Summed(auditSizesMagic, body)); err != nil {
+		return err
+	}
+	return k.writeLocked(ctx, AuditFile, recipients, k.cfg.WriteAudit)
+}
+
+// coversAuditFile reports whether logs of these sizes have all entries of AuditFile. It returns
+// false if auditSizesFile cannot be read.
+func (k *Keeper) coversAuditFile(sizes map[string]int64) bool {
+	var held map[string]int64
+	raw, err := statefile.Read(k.env.FS, k.m.Path(auditSizesFile), auditSizesBytesMax)
+	if body, ok := statefile.Unsummed(auditSizesMagic, raw); err != nil || !ok || json.Unmarshal(body, &held) != nil {
+		return false
+	}
+	for log, size := range held {
+		if sizes[log] < size {
+			return false
+		}
+	}
+	return true
+}
+
+func (k *Keeper) keepAuditFile() error {
+	fs, dir := k.env.FS, k.m.Path(KeptAuditDir)
+	// The random part keeps the names of different nodes apart in the off-ring copy.
+	path := fs.PathJoin(dir, k.env.Now().UTC().Format("20060102T150405Z-")+rand.Text()[:8]+".age")
+	if err := errors.Join(fs.MkdirAll(dir, 0o700), statefile.SyncDir(fs, k.m.Dir())); err != nil {
+		return err
+	}
+	if err := fs.Rename(k.m.Path(AuditFile), path); err != nil {
+		return err
+	}
+	k.env.Log.Warn("the audit store may lack records of its last backup, so that backup is kept", "file", path)
+	return errors.Join(statefile.SyncDir(fs, dir), statefile.SyncDir(fs, k.m.Dir()))
+}
+
+// AuditFiles returns the names of the audit log's backups in a node's directory. AuditFile comes
+// first. The names are relative to dir, and use slashes.
+func AuditFiles(fs vfs.FS, dir string) (names []string, err error) {
+	if _, err := fs.Stat(fs.PathJoin(dir, AuditFile)); !oserror.IsNotExist(err) {
+		names = append(names, AuditFile)
+	}
+	kept, err := fs.List(fs.PathJoin(dir, KeptAuditDir))
+	if oserror.IsNotExist(err) {
+		return names, nil
+	}
+	slices.Sort(kept)
+	for _, name := range kept {
+		if strings.HasSuffix(name, ".age") {
+			names = append(names, KeptAuditDir+"/"+name)
+		}
+	}
+	return names, err
+}
+
 // AuditEscrowFault returns why the last automatic backup of the audit log failed, or nil.
 func (k *Keeper) AuditEscrowFault() error {
 	if fault := k.auditFault.Load(); fault != nil {
@@ -73,18 +159,29 @@ func (k *Keeper) AuditEscrowFault() error {
 	return nil
 }
 
-// An auditCopy describes the last upload of AuditFile.
+// An auditCopy describes the last upload of one backup.
 type auditCopy struct {
 	written, at, lockedUntil time.Time
 }
 
-// copyAudit uploads AuditFile if it has changed and auditCopyRate allows, or if half of the lock of
-// the last upload is over.
+// copyAudit uploads the backups of the audit log. It replaces AuditFile only after the kept ones.
 func (k *Keeper) copyAudit(ctx context.Context, to *bucket.Bucket, until time.Time) error {
-	if !statefile.Exists(k.env.FS, k.m.Path(AuditFile)) {
-		return nil
+	names, err := AuditFiles(k.env.FS, k.m.Dir())
+	if err != nil {
+		return err
 	}
-	f, err := k.env.FS.Open(k.m.Path(AuditFile))
+	for _, name := range slices.Backward(names) {
+		if err := k.copyAuditFile(ctx, to, name, until); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyAuditFile uploads a backup if it has changed and auditCopyRate allows, or if half of the lock
+// of the last upload is over.
+func (k *Keeper) copyAuditFile(ctx context.Context, to *bucket.Bucket, name string, until time.Time) error {
+	f, err := k.env.FS.Open(k.m.Path(name))
 	if err != nil {
 		return err
 	}
@@ -94,16 +191,17 @@ func (k *Keeper) copyAudit(ctx context.Context, to *bucket.Bucket, until time.Ti
 		return err
 	}
 	now := k.env.Now()
-	if last := k.auditCopied.Load(); last != nil {
+	if value, ok := k.auditCopied.Load(name); ok {
+		last := value.(auditCopy)
 		age := now.Sub(last.at)
 		changed := !info.ModTime().Equal(last.written) && age.Hours()/24 >= float64(info.Size())/auditCopyRate
 		if !changed && (last.lockedUntil.IsZero() || age < last.lockedUntil.Sub(last.at)/2) {
 			return nil
 		}
 	}
-	if err := to.Put(ctx, AuditFile, info.Size(), f, until); err != nil {
+	if err := to.Put(ctx, name, info.Size(), f, until); err != nil {
 		return err
 	}
-	k.auditCopied.Store(&auditCopy{info.ModTime(), now, until})
+	k.auditCopied.Store(name, auditCopy{info.ModTime(), now, until})
 	return nil
 }

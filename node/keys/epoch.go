@@ -324,10 +324,11 @@ func (k *Keeper) turn(ctx context.Context, done func(catalog.NodeKeys) bool) (bo
 	return true, nil
 }
 
-// roomToRewrite returns nil when the disk has room for a second copy of the databases, above what is kept free for images.
-func (k *Keeper) roomToRewrite() error {
+// roomToCopy returns nil when the disk has room for a second copy of some directories, above what is
+// kept free for images. The error calls that copy what.
+func (k *Keeper) roomToCopy(what string, parts ...string) error {
 	var size int64
-	for _, part := range databases {
+	for _, part := range parts {
 		bytes, err := sizeOf(k.env.FS, k.m.Path(part))
 		if err != nil {
 			return err
@@ -342,7 +343,7 @@ func (k *Keeper) roomToRewrite() error {
 		return err
 	}
 	if free := int64(u.AvailBytes) - size; free < 0 || erasure.BelowReserve(free, int64(u.TotalBytes)) {
-		return fmt.Errorf("the disk has no room to write databases of %d bytes anew", size)
+		return fmt.Errorf("the disk has no room above its reserve for %s (%d bytes)", what, size)
 	}
 	return nil
 }
@@ -371,13 +372,17 @@ func sizeOf(fs vfs.FS, dir string) (size int64, err error) {
 
 // rewrite writes all databases anew.
 func (k *Keeper) rewrite(ctx context.Context) error {
-	if err := k.roomToRewrite(); err != nil {
+	if err := k.roomToCopy("a second copy of the databases", databases...); err != nil {
+		return err
+	}
+	// The audit store comes first, so that its failure does not repeat the other rewrites.
+	if err := k.noteEpochFault(k.cfg.RewriteAudit(ctx), "the audit store", member.AuditDir); err != nil {
 		return err
 	}
 	if err := k.cat.Rewrite(ctx); err != nil {
 		return err
 	}
-	return errors.Join(k.ring.Purge(ctx), k.local.Rewrite(ctx), k.cfg.RewriteAudit(ctx)) // the snapshot shares the tables of the catalog
+	return errors.Join(k.ring.Purge(ctx), k.local.Rewrite(ctx)) // the snapshot shares the tables of the catalog
 }
 
 // leaveEpochs destroys the epochs before the last one as soon as nothing needs them.
@@ -534,6 +539,9 @@ func (k *Keeper) oldFiles(before uint32) (old []string, err error) {
 				return nil, err
 			}
 		}
+	}
+	if err := k.renewDamagedAudit(before); err != nil {
+		return nil, err
 	}
 	err = look(k.m.Path("link.key"))
 	return old, err

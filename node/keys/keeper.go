@@ -49,6 +49,8 @@ type Config struct {
 	// WriteAudit writes a backup of the audit log in plaintext. AuditEntries changes when the log does.
 	WriteAudit   func(context.Context, io.Writer) error
 	AuditEntries func() int64
+	// AuditSizes returns the number of signed entries of each log, expired ones included.
+	AuditSizes func() map[string]int64
 }
 
 // A Keeper runs the key epochs and key backups of one node. It is safe for concurrent use.
@@ -67,7 +69,8 @@ type Keeper struct {
 	outdated    atomic.Bool           // the node still seals with such keys: see followKeys
 	escrowFault atomic.Pointer[error] // why the last automatic key backup failed; nil if it did not
 	auditFault  atomic.Pointer[error] // the same for the backup of the audit log
-	auditCopied atomic.Pointer[auditCopy]
+	epochFault  atomic.Pointer[error] // why audit files keep the key epoch from ending; nil if they do not
+	auditCopied sync.Map              // an auditCopy for each file name
 
 	beginning sync.Mutex // held over BeginEpoch
 	escrowing sync.Mutex // held over writeEscrow, which two loops call

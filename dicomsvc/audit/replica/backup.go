@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/audit"
@@ -33,6 +34,16 @@ func (k *Keeper) Signed() (entries int64) {
 		entries += o.Size
 	}
 	return entries
+}
+
+// Sizes returns the number of signed entries of each log. Expired entries count too, so a size falls
+// only if the store has lost entries.
+func (k *Keeper) Sizes() map[string]int64 {
+	sizes := map[string]int64{}
+	for log := range k.shelf.all() {
+		sizes[log] = k.shelf.size(log)
+	}
+	return sizes
 }
 
 // WriteBackup writes all signed entries with their checkpoints. The output names patients, so the
@@ -154,11 +165,34 @@ func readBackup(ctx context.Context, r io.Reader, take func(piece) error) ([]*x5
 // Restore reads a backup into the store of a new ring's first node. It returns the number of entries,
 // and the CAs that the new ring must trust for their checkpoints. The backup may lack entries that
 // expired before the given time. Errors: ErrBackup and those of the store.
+//
+// Several backups may follow each other in r. Restore merges them, and stops at the first error.
 func Restore(ctx context.Context, store *audit.Store, r io.Reader, expiredBefore time.Time) (entries int64, cas []*x509.Certificate, err error) {
 	to := newShelf(store)
-	cas, err = readBackup(ctx, r, func(p piece) error {
-		entries += int64(len(p.run.Entries))
-		return to.add(p, expiredBefore.Add(clockSlack))
-	})
-	return entries, cas, err
+	take := func(p piece) error {
+		had := to.size(p.run.Log)
+		err := to.add(p, expiredBefore.Add(clockSlack))
+		if errors.Is(err, audit.ErrDiverged) || errors.Is(err, audit.ErrGap) {
+			return fmt.Errorf("%w: %w", ErrBackup, err)
+		}
+		entries += min(int64(len(p.run.Entries)), to.size(p.run.Log)-had)
+		return err
+	}
+	// From a bufio.Reader, gzip reads nothing past the end of its stream.
+	for backups := bufio.NewReader(r); ; {
+		signers, err := readBackup(ctx, backups, take)
+		for _, ca := range signers {
+			if !slices.ContainsFunc(cas, ca.Equal) {
+				cas = append(cas, ca)
+			}
+		}
+		if err != nil {
+			return entries, cas, err
+		}
+		if _, err := backups.Peek(1); errors.Is(err, io.EOF) {
+			return entries, cas, nil
+		} else if err != nil {
+			return entries, cas, fmt.Errorf("%w: %w", ErrBackup, err)
+		}
+	}
 }

@@ -105,3 +105,17 @@ func FuzzPiece(f *testing.F) {
 		readBackup(t.Context(), bytes.NewReader(b), func(piece) error { return nil })
 	})
 }
+
+func TestRestoreMergesSeveralBackups(t *testing.T) {
+	r := newRing(t)
+	a := r.add("a")
+	a.write("alice")
+	first := a.backup()
+	a.write("bob")
+	store := openStore(t, vfs.NewMem())
+	defer store.Close()
+	all := bytes.Join([][]byte{first, must(os.ReadFile(goldenBackup)), a.backup(), first}, nil)
+	if entries, cas, err := Restore(t.Context(), store, bytes.NewReader(all), time.Time{}); entries != 5 || len(cas) != 2 || err != nil {
+		t.Errorf("restored %d entries with %d CAs (%v), want 5 with 2", entries, len(cas), err)
+	}
+}

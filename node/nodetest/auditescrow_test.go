@@ -1,0 +1,169 @@
+package nodetest
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"filippo.io/age"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/dicomsvc/audit/replica"
+	"osteon/erasure/bucket"
+	"osteon/node/health"
+	"osteon/node/keys"
+)
+
+// A loneAudit is a ring of one node, whose automatic backup has a read by alice.
+type loneAudit struct {
+	*scenario
+	a   *Node
+	dir string
+	key *age.X25519Identity
+}
+
+func withLoneAudit(t *testing.T, test func(*testing.T, loneAudit)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := loneAudit{scenario: newScenario(t, 75, 1, 1, nil)}
+		s.a = s.node("a1")
+		s.dir = s.a.Config().Dir + "/"
+		var err error
+		s.key, err = age.GenerateX25519Identity()
+		s.succeed(err)
+		s.set("ring/escrow", s.key.Recipient().String())
+		s.backUpRead("alice")
+		test(t, s)
+	})
+}
+
+func (s loneAudit) succeed(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s loneAudit) content(fs vfs.FS, name string) ([]byte, error) {
+	f, err := fs.Open(s.dir + name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
+
+// backupHas reports whether a backup of the audit log has a read by a user.
+func (s loneAudit) backupHas(name, user string) bool {
+	locked, err := s.content(s.a.Env().FS, name)
+	if err != nil {
+		return false
+	}
+	plain, err := age.Decrypt(bytes.NewReader(locked), s.key)
+	s.succeed(err)
+	var lines strings.Builder
+	s.succeed(replica.NewSalvage(&lines).AddBackup(s.Context(), plain))
+	return strings.Contains(lines.String(), `"user":"`+user+`"`)
+}
+
+func (s loneAudit) backUpRead(user string) {
+	s.Helper()
+	recordRead(s.T, s.a, user)
+	s.ring.Await("the backup has "+user, func() bool { return s.backupHas(keys.AuditFile, user) })
+}
+
+func (s loneAudit) restart(meanwhile func(vfs.FS) error) {
+	s.a.Stop()
+	s.succeed(meanwhile(s.a.Disk.Mount()))
+	s.a.Start()
+	s.ring.AwaitReady()
+}
+
+func (s loneAudit) beginEpoch() {
+	s.succeed(s.a.Node().Keys().BeginEpoch(s.Context(), s.a.Node().Member().System()))
+}
+
+func (s loneAudit) awaitEpochEnd() {
+	s.ring.Await("old keys are destroyed", func() bool { return s.ring.Logged("old keys destroyed") })
+}
+
+func (s loneAudit) setStoreAside(fs vfs.FS) error {
+	return fs.Rename(s.dir+"audit", s.dir+"audit.damaged.1")
+}
+
+func TestAuditBackupOutlivesTheStore(t *testing.T) {
+	withLoneAudit(t, func(t *testing.T, s loneAudit) {
+		s.restart(s.setStoreAside)
+		s.backUpRead("bob")
+		s.restart(func(vfs.FS) error { return nil }) // this loses nothing, so it keeps no file
+		s.backUpRead("carol")
+		kept, err := s.a.Env().FS.List(s.dir + "audit.kept")
+		if err != nil || len(kept) != 1 || !s.backupHas("audit.kept/"+kept[0], "alice") {
+			t.Fatalf("kept backups: %q, %v; want one with alice", kept, err)
+		}
+		to, err := bucket.Open(bucket.Config{To: t.TempDir()})
+		s.succeed(err)
+		_, err = s.a.Node().Keys().CopyEscrow(t.Context(), to, time.Time{})
+		s.succeed(err)
+		_, err = to.Size(t.Context(), "audit.kept/"+kept[0])
+		s.succeed(err)
+	})
+}
+
+func TestAuditBackupLeavesTheReserve(t *testing.T) {
+	withLoneAudit(t, func(t *testing.T, s loneAudit) {
+		s.a.Disk.SetFree(1<<30, 1<<40)
+		recordRead(t, s.a, "bob")
+		s.awaitConcern("key escrow", health.HealthWarn, "no room")
+		if !s.backupHas(keys.AuditFile, "alice") || s.backupHas(keys.AuditFile, "bob") {
+			t.Error("the backup changed on a full disk")
+		}
+		s.a.Disk.SetFree(1<<39, 1<<40)
+		s.backUpRead("carol")
+	})
+}
+
+func TestDamagedAuditStoreOutlivesAKeyEpoch(t *testing.T) {
+	withLoneAudit(t, func(t *testing.T, s loneAudit) {
+		s.restart(s.setStoreAside)
+		s.beginEpoch()
+		s.awaitEpochEnd()
+		names, err := s.a.Env().FS.List(s.dir + "audit.damaged.1")
+		if err != nil || len(names) == 0 {
+			t.Fatalf("files of the damaged store: %q, %v", names, err)
+		}
+		for _, name := range names {
+			if strings.HasPrefix(name, "marker.") { // empty files; Pebble reads only their names
+				continue
+			}
+			if _, err := s.content(s.a.Node().Member().Vault().FS(), "audit.damaged.1/"+name); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestAuditStoreThatBlocksAKeyEpochIsNamed(t *testing.T) {
+	withLoneAudit(t, func(t *testing.T, s loneAudit) {
+		s.restart(func(vfs.FS) error {
+			s.a.Disk.Watch(func(_ Op, name string) error {
+				if strings.Contains(name, s.dir+"audit/") {
+					return syscall.EACCES
+				}
+				return nil
+			})
+			return nil
+		})
+		s.beginEpoch()
+		s.awaitConcern("key change", health.HealthBad, "audit store")
+		s.restart(func(fs vfs.FS) error { // the remedy
+			s.a.Disk.Watch(func(Op, string) error { return nil })
+			return fs.Rename(s.dir+"audit", "/moved")
+		})
+		s.awaitEpochEnd()
+	})
+}
