@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -386,7 +387,7 @@ func TestALimitedCuratorChangesOnlyStudiesWithinTheLimit(t *testing.T) {
 		{north, "POST", "corrections", rename(northStudy), 200},
 		{north, "POST", "corrections/3/undo", `{"why": "no"}`, 200},
 		{north, "GET", "corrections", "", 200},
-		{north, "GET", "patient?id=" + shared.id(), "", 200},
+		{north, "GET", "patient?id=" + shared.id(), "", 403},
 		{north, "POST", "studies/" + shared.uid + "/reject", `{"code": "113001"}`, 200},
 		{north, "POST", "studies/" + shared.uid + "/restore", `{"instances": ["` + shared.uid + `.1.1"]}`, 200},
 	} {
@@ -478,5 +479,61 @@ func TestTokensWithRolesAndLimits(t *testing.T) {
 		if n.registry.Allow(p, access.Query) {
 			t.Errorf("%+v may search", p)
 		}
+	}
+}
+
+func TestAStudyUnderAForeignPatientIDDoesNotOpenThePatient(t *testing.T) {
+	a, b, client := twoSiteRing(t)
+	token := roleToken(t, client, admin.HTTPTokenRequest{Name: "b", Roles: []string{"curator"}, Sites: []string{"b"}})
+	roleStudy{"2.25.77003", northStudy.patient, northStudy.issuer, "South Clinic"}.arrive(t, b, a)
+	for s, want := range map[roleStudy]int{northStudy: http.StatusForbidden, southStudy: http.StatusOK} {
+		code, text := askWith(t, a, token, "GET", "/api/v1/patient?id="+s.id(), "")
+		if code != want || northStudy.namedIn(text) {
+			t.Errorf("patient %s: %d %s, want %d", s.patient, code, text, want)
+		}
+	}
+}
+
+func TestRolesOfTheUsersOfPerformedSteps(t *testing.T) {
+	n, _, client := twoSiteRing(t)
+	work := n.Archive().Workflow()
+	scheduled, set := new(dicom.Dataset), new(dicom.Dataset)
+	scheduled.SetStrings(dicom.StudyInstanceUID, northStudy.uid)
+	set.SetStrings(dicom.PerformedProcedureStepStatus, "IN PROGRESS")
+	set.Set(dicom.Element{Tag: dicom.ScheduledStepAttributesSequence, VR: dicom.SQ, Items: []*dicom.Dataset{scheduled}})
+	const step = "2.25.78000"
+	if err := work.CreatePerformed(t.Context(), n.socketCaller(), step, set); err != nil {
+		t.Fatal(err)
+	}
+	view := []string{"Modality=CT"}
+	for i, c := range []struct {
+		token       admin.HTTPTokenRequest
+		read, write bool
+	}{
+		{admin.HTTPTokenRequest{Roles: []string{"clinician"}}, true, false},
+		{admin.HTTPTokenRequest{Roles: []string{"clinician", "auditor"}}, true, false},
+		{admin.HTTPTokenRequest{Roles: []string{"clinician", "curator"}}, true, true},
+		{admin.HTTPTokenRequest{Roles: []string{"read"}, Sites: []string{"b"}}, false, true},
+		{admin.HTTPTokenRequest{Roles: []string{"store"}, Sites: []string{"b"}}, false, true},
+		{admin.HTTPTokenRequest{Roles: []string{"store"}, Issuers: []string{"SOUTH"}, View: view}, false, true},
+		// Earlier releases made the following tokens too.
+		{admin.HTTPTokenRequest{Roles: []string{"read"}}, true, true},
+		{admin.HTTPTokenRequest{Roles: []string{"read"}, View: view}, true, true},
+		{admin.HTTPTokenRequest{Roles: []string{"store"}, View: view}, true, true},
+	} {
+		c.token.Name = "user" + strconv.Itoa(i)
+		roleToken(t, client, c.token)
+		ae := catalog.Principal{Kind: catalog.PrincipalAE, Name: "CT1", User: c.token.Name}
+		check := func(message string, err error, allowed bool) {
+			if allowed && err != nil || !allowed && !errors.Is(err, status.ErrDenied) {
+				t.Errorf("%s with %+v: %v, want allowed %t", message, c.token, err, allowed)
+			}
+		}
+		_, err := work.Performed(t.Context(), ae, step)
+		check("N-GET", err, c.read)
+		_, err = work.PerformedSteps(t.Context(), ae, 10)
+		check("list", err, c.read)
+		check("N-CREATE", work.CreatePerformed(t.Context(), ae, step+"."+strconv.Itoa(i), set), c.write)
+		check("N-SET", work.SetPerformed(t.Context(), ae, step, set), c.write)
 	}
 }

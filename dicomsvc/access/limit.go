@@ -62,3 +62,24 @@ func (g *Guard) BeginForAll(p catalog.Principal, act Action) (Call, error) {
 	}
 	return c, err
 }
+
+// BeginForAllSites is BeginForAll for an operation that views do not restrict. It denies only a
+// principal who is limited to sites or issuers.
+func (g *Guard) BeginForAllSites(p catalog.Principal, act Action) (Call, error) {
+	c, err := g.Begin(p, act)
+	limits, limited := g.Limits(c.Who, act)
+	onlyView := func(l Limit) bool { return len(l.Sites)+len(l.Issuers) == 0 }
+	if err == nil && limited && !slices.ContainsFunc(limits, onlyView) {
+		err = ErrBeyondLimit
+	}
+	return c, err
+}
+
+// BeginChange is Begin for a change under an action that also covers reads.
+func (g *Guard) BeginChange(p catalog.Principal, act Action) (Call, error) {
+	c, err := g.Begin(p, act)
+	if readOnly := g.cfg.Policy.ReadOnly; err == nil && readOnly != nil && readOnly(c.Who, act) {
+		err = fmt.Errorf("%s: %w: your role may only read", act, status.ErrDenied)
+	}
+	return c, err
+}

@@ -52,6 +52,9 @@ type Policy struct {
 	// Limits returns the studies for which Allow holds: all if limited is false, and otherwise those
 	// within any of the limits. nil: nobody is limited.
 	Limits func(p catalog.Principal, act Action) (limits []Limit, limited bool)
+	// ReadOnly reports whether p may only read under an action that also covers changes, as MPPS
+	// does. It may be nil.
+	ReadOnly func(p catalog.Principal, act Action) bool
 	// Emergency returns the reason of the emergency access that p has now, or "". It may be nil.
 	Emergency func(p catalog.Principal) string
 }

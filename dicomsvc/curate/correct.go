@@ -246,15 +246,19 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 }
 
 // Patient returns a patient's number of studies and stored attributes, in Explicit VR Little
-// Endian. The principal needs access.Curate. Errors: ErrDenied, ErrNotFound.
+// Endian. The principal needs access.Curate for all those studies. Errors: ErrDenied, ErrNotFound.
 func (s *Service) Patient(ctx context.Context, p catalog.Principal, key catalog.PatientKey) (studies int, attributes []byte, err error) {
 	if err := s.cfg.Guard.Authorize(ctx, p, access.Curate); err != nil {
 		return 0, nil, err
 	}
 	studies, attributes, err = s.catalog.Patient(ctx, key)
 	if reach := s.cfg.Finder.Reach(p, access.Curate); err == nil && !reach.All() {
-		if studies, _, err = s.countStudies(ctx, reach, key); err != nil || studies == 0 {
+		var beyond int
+		if studies, beyond, err = s.countStudies(ctx, reach, key); err != nil || studies == 0 {
 			return 0, nil, cmp.Or(err, status.ErrNotFound)
+		}
+		if beyond > 0 { // the attributes are merged from all the patient's studies
+			return 0, nil, access.ErrBeyondLimit
 		}
 	}
 	return studies, attributes, decisionError(err)

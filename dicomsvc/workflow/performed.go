@@ -51,7 +51,7 @@ func (e *AttributeFault) Is(target error) bool { return target == status.ErrMalf
 // acknowledged instance, also without a quorum. The same message again changes nothing. Errors: *AttributeFault,
 // ErrDuplicate when there is another step under the UID, ErrDenied, ErrLimit, and those of Put for want of resources.
 func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return svc.performed(ctx, p, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
+	return svc.performed(ctx, p, svc.cfg.Guard.BeginChange, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
 		steps, err := checkPerformed(set)
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func (svc *Service) CreatePerformed(ctx context.Context, p catalog.Principal, so
 // SetPerformed takes an N-SET (PS3.4 §F.7.2.2), as CreatePerformed takes an N-CREATE. Besides its errors: ErrFinal when the
 // step is completed or discontinued, ErrNotFound when no node of the ring knows it.
 func (svc *Service) SetPerformed(ctx context.Context, p catalog.Principal, sopInstanceUID string, set *dicom.Dataset) error {
-	return svc.performed(ctx, p, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
+	return svc.performed(ctx, p, svc.cfg.Guard.BeginChange, &about{object: sopInstanceUID, set: set}, func(p catalog.Principal) error {
 		c := catalog.AddPerformed{SOPInstanceUID: sopInstanceUID}
 		if set.Get(dicom.PerformedProcedureStepStatus) != nil {
 			status := set.String(dicom.PerformedProcedureStepStatus)
@@ -108,9 +108,12 @@ func (svc *Service) SetPerformed(ctx context.Context, p catalog.Principal, sopIn
 	})
 }
 
+// A beginner is one of the Begin methods of access.Guard.
+type beginner func(catalog.Principal, access.Action) (access.Call, error)
+
 // performed is the door of these services: who may use them, and the record of it.
-func (svc *Service) performed(ctx context.Context, p catalog.Principal, what *about, do func(catalog.Principal) error) error {
-	c, err := svc.cfg.Guard.Begin(p, access.MPPS)
+func (svc *Service) performed(ctx context.Context, p catalog.Principal, begin beginner, what *about, do func(catalog.Principal) error) error {
+	c, err := begin(p, access.MPPS)
 	if err == nil {
 		err = do(c.Who)
 	}
@@ -306,7 +309,7 @@ func (svc *Service) awaitPerformed(ctx context.Context, sopInstanceUID string) (
 // this node has none.
 func (svc *Service) Performed(ctx context.Context, p catalog.Principal, sopInstanceUID string) (step *PerformedStep, err error) {
 	what := &about{object: sopInstanceUID}
-	err = svc.performed(ctx, p, what, func(catalog.Principal) error {
+	err = svc.performed(ctx, p, svc.cfg.Guard.BeginForAllSites, what, func(catalog.Principal) error {
 		defer func() {
 			if step != nil {
 				what.set = step.Attributes
@@ -360,7 +363,7 @@ type PerformedLine struct {
 
 // PerformedSteps lists the performed procedure steps that began last, the latest first, at most max.
 func (svc *Service) PerformedSteps(ctx context.Context, p catalog.Principal, max int) (lines []PerformedLine, err error) {
-	err = svc.performed(ctx, p, &about{}, func(catalog.Principal) error {
+	err = svc.performed(ctx, p, svc.cfg.Guard.BeginForAllSites, &about{}, func(catalog.Principal) error {
 		seen := map[string]bool{}
 		add := func(uid, status string, began time.Time, steps []catalog.StepID) {
 			line := PerformedLine{SOPInstanceUID: uid, Status: status, Began: began}

@@ -23,7 +23,7 @@ func (r *Registry) UsePeople(people People) { r.people = people }
 
 // Policy returns the policy of the archive.
 func (r *Registry) Policy() access.Policy {
-	return access.Policy{Allow: r.Allow, Quality: r.SeesRejected, Limits: r.Limits, Emergency: r.EmergencyReason}
+	return access.Policy{Allow: r.Allow, Quality: r.SeesRejected, Limits: r.Limits, ReadOnly: r.readOnly, Emergency: r.EmergencyReason}
 }
 
 // Allow reports whether p may act. A registered AE may use the services in its record, and an
@@ -50,6 +50,12 @@ func (r *Registry) Limits(p catalog.Principal, act access.Action) (limits []acce
 		return nil, false
 	}
 	return role.Limits(grants, act)
+}
+
+// readOnly reports whether no role of p but clinician allows an action. Clinicians change nothing.
+func (r *Registry) readOnly(p catalog.Principal, act access.Action) bool {
+	grants, byRoles := r.granted(p)
+	return byRoles && !slices.ContainsFunc(grants, func(g role.Grant) bool { return g.Role != role.Clinician && g.Allows(act) })
 }
 
 // inForce is granted, together with what emergency access adds.
