@@ -11,6 +11,7 @@ export GOFLAGS += -trimpath
 export OSTEON_CORPUS := $(abspath $(CORPUS))
 
 TIER := $(GO) run ./cmd/tier
+# The tiers pass -vet=off, because make check has vetted every package.
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal) ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
@@ -25,7 +26,7 @@ run: build ## start three sites here, store generated studies, lose a site, read
 
 .PHONY: test
 test: check ## the first tier of tests; needs only Go and make
-	$(TIER) -no-skips -- -count=1 -timeout 20m -p 2 -parallel 6 $(PACKAGES)
+	$(TIER) -no-skips -- -vet=off -count=1 -timeout 20m -p 2 -parallel 6 $(PACKAGES)
 
 .PHONY: test-all
 test-all: ## make test, then the tests that need other programs, root or CORPUS=DIR; installs packages
@@ -72,8 +73,8 @@ deps: ## install the programs that make test-all needs (Debian packages need roo
 # addresses, and DCMTK's servers, which other packages start, need their port on every address.
 .PHONY: test-full
 test-full: ## the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
-	$(TIER) -tag full -- -count=1 -timeout 25m -p 2 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
-	$(TIER) -tag full -- -count=1 -timeout 25m -p 1 -parallel 6 ./cmd/...
+	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 2 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
+	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 1 -parallel 6 ./cmd/...
 
 .PHONY: unit
 unit: ## the first tier without the tests that start rings of processes
