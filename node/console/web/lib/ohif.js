@@ -1,0 +1,14 @@
+// Links to the OHIF viewer, which a node serves at ohif/ when its build carries it.
+
+/**
+ * Returns the address, relative to the console's page, that opens a study in OHIF.
+ * Offer the link only when GET /api/v1/access answers "ohif": true.
+ * @param {string} studyUID
+ * @param {string} [seriesUID] the series to show first
+ * @returns {string}
+ */
+export function ohifURL(studyUID, seriesUID) {
+  const query = new URLSearchParams({ StudyInstanceUIDs: studyUID });
+  if (seriesUID) query.set('initialSeriesInstanceUID', seriesUID);
+  return `ohif/viewer?${query}`;
+}
