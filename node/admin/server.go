@@ -91,7 +91,7 @@ type Config struct {
 }
 
 // New returns a Server. From then on the node answers the calls that other nodes make for their
-// admins: for hot copies, and for its refused callers.
+// admins: for hot copies, for its refused callers, and for its disks and backups.
 func New(cfg Config) *Server {
 	m, env := cfg.Member, cfg.Member.Env()
 	h := handlers{
@@ -127,6 +127,8 @@ func New(cfg Config) *Server {
 		people:    &peopleAPI{people: cfg.People},
 		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}
+	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
+	m.Handle(member.CallErrand, h.relay.answerErrand)
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)
 	return &Server{guard: cfg.Guard, handlers: h, routes: confine(cfg.Guard, table(h))}

@@ -3,6 +3,9 @@ package admin
 import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit/inquiry"
+	"osteon/dicomsvc/repair"
+	"osteon/node/disks"
+	"osteon/node/health"
 )
 
 // handlers holds one group of handlers for each subject of the API.
@@ -22,6 +25,7 @@ type handlers struct {
 	work    *workAPI
 	people  *peopleAPI
 	idp     *providerAPI
+	relay   *relayAPI
 
 	emergency *emergencyAPI
 }
@@ -64,6 +68,22 @@ func table(h handlers) []Route {
 		{"GET", "/v1/copy", access.Observe, "Report the progress of the off-ring copy.", answer(h.storage.copyStatus)},
 		{"POST", "/v1/copy/anew", access.Operate, "Start the off-ring copy from the beginning.",
 			answer(h.storage.restartCopy)},
+
+		// The disks, the scrubber and the backups of any node.
+		{"GET", "/v1/nodes/{node}/disks", access.Observe, "List the disks of a node.",
+			answer(relay[[]disks.DiskReport](h.relay, errandDisks))},
+		{"POST", "/v1/nodes/{node}/disks/add", access.Operate, "Add a disk to a node.",
+			answerTo(ringBytesMax, relayTo[disks.DiskRequest, disks.AddedDisk](h.relay, errandAddDisk))},
+		{"POST", "/v1/nodes/{node}/disks/retire", access.Operate, "Empty a disk of a node and stop using it.",
+			answerTo(ringBytesMax, relayTo[disks.DiskRequest, disks.RetiredDisk](h.relay, errandRetireDisk))},
+		{"POST", "/v1/nodes/{node}/disks/blink", access.Operate, "Make the activity light of a node's disk blink.",
+			answerTo(ringBytesMax, relayTo[blinkRequest, none](h.relay, errandBlinkDisk))},
+		{"GET", "/v1/nodes/{node}/scrub", access.Observe, "Report the progress of a node's scrubber.",
+			answer(relay[repair.ScrubStatus](h.relay, errandScrubStatus))},
+		{"POST", "/v1/nodes/{node}/scrub", access.Operate, "Start to read all shards of a node.",
+			answer(relay[repair.ScrubStatus](h.relay, errandScrub))},
+		{"GET", "/v1/nodes/{node}/backups", access.Observe, "Report a node's key backups and its part of the off-ring copy.",
+			answer(relay[health.Backups](h.relay, errandBackups))},
 
 		// The failures that the ring survives.
 		{"GET", "/v1/survive", access.Observe, "Report what the ring survives, and its weakest studies.",

@@ -57,6 +57,8 @@ type Request struct {
 	Refusals *RefusalQuery `json:"refusals,omitempty"`
 	// Sessions asks about sign-ins. Package people defines the question and the answer.
 	Sessions json.RawMessage `json:"sessions,omitempty"`
+	// Errand relays an admin's request. Package admin defines the question and the answer.
+	Errand json.RawMessage `json:"errand,omitempty"`
 }
 
 // answerPeer answers a sighting, or records a member's new incarnation; the link has proven who the sender is.
@@ -140,6 +142,7 @@ const (
 	CallRepair
 	CallWarm
 	CallSessions
+	CallErrand
 	callCount
 )
 
@@ -157,6 +160,8 @@ func (r Request) call() Call {
 		return CallWarm
 	case r.Sessions != nil:
 		return CallSessions
+	case r.Errand != nil:
+		return CallErrand
 	}
 	return callNone
 }
