@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"reflect"
 	"testing"
 	"time"
 
@@ -42,6 +43,9 @@ func TestRetentionPresetsAreTaken(t *testing.T) {
 	n, client := registryNode(t, func(*config.Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
+	if listed, err := client.RetentionPresets(ctx); err != nil || !reflect.DeepEqual(listed, curate.RetentionPresets()) {
+		t.Errorf("the node lists the presets %+v, %v", listed, err)
+	}
 	names := map[string]bool{}
 	for _, p := range curate.RetentionPresets() {
 		if len(p.Rules) == 0 || len(p.Sources) == 0 || p.Look == "" {

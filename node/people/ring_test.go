@@ -1,9 +1,11 @@
 package people_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"image/png"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -236,6 +238,9 @@ func TestSessionsAcrossTheRing(t *testing.T) {
 		u, err := a.ChangeUser(ctx, admin, "alice", people.UserChange{TOTP: &on})
 		check(t, err)
 		b.want(401, onIsland.Token, "after TOTP was turned on")
+		if qr, err := png.Decode(bytes.NewReader(u.Enrollment.QR)); err != nil || qr.Bounds().Empty() {
+			t.Errorf("the enrollment has no image of its QR code: %v", err)
+		}
 		code, err := totp.GenerateCode(u.Enrollment.Secret, time.Now())
 		check(t, err)
 		stale, err := totp.GenerateCode(u.Enrollment.Secret, time.Now().Add(-2*time.Minute))

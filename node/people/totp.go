@@ -1,9 +1,12 @@
 package people
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
+	"image/png"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,12 +21,17 @@ import (
 // codeSeconds is how long one code is shown. Authenticator apps assume this value.
 const codeSeconds = 30
 
+// qrPixels is the width and the height of a QR code.
+const qrPixels = 200
+
 // An Enrollment is what a user enters into an authenticator app. It is shown once.
 type Enrollment struct {
 	// Secret is in Base32.
 	Secret string `json:"secret"`
 	// URL is the otpauth URL, for a QR code.
 	URL string `json:"url"`
+	// QR is a PNG image of the QR code of URL, without a margin.
+	QR []byte `json:"qr_png,omitempty"`
 }
 
 func (s *Service) newEnrollment(user string) (*Enrollment, error) {
@@ -31,7 +39,15 @@ func (s *Service) newEnrollment(user string) (*Enrollment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Enrollment{Secret: key.Secret(), URL: key.URL()}, nil
+	code, err := key.Image(qrPixels, qrPixels)
+	if err != nil {
+		return nil, fmt.Errorf("draw the QR code: %w", err)
+	}
+	var qr bytes.Buffer
+	if err := png.Encode(&qr, code); err != nil {
+		return nil, fmt.Errorf("encode the QR code: %w", err)
+	}
+	return &Enrollment{Secret: key.Secret(), URL: key.URL(), QR: qr.Bytes()}, nil
 }
 
 // checkCode reports whether code is the current code of a secret, or the one before or after it.
