@@ -24,6 +24,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
+		Demo: n.cfg.HTTP.Demo,
 	})
 	socket := http.NewServeMux()
 	n.api.Mount(socket, func(r *http.Request) catalog.Principal { return socketUser(r, n.socketCaller()) })

@@ -32,6 +32,7 @@ var rooms = map[string]int{
 	"node/disks":                   28,
 	"node/keys":                    27,
 	"node/listen":                  27,
+	"node/console":                 26,
 	"node/auth":                    26,
 	"node/idp":                     27,
 	"node/people":                  26,

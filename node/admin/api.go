@@ -36,6 +36,7 @@ type api struct {
 	now          func() time.Time
 	origins      *http.CrossOriginProtection
 	mux          *http.ServeMux
+	demo         bool
 }
 
 type apiCallerKey struct{}
@@ -48,6 +49,7 @@ func apiCaller(r *http.Request) catalog.Principal {
 // OpenAPI document. Its errors are RFC 9457 problems.
 func (s *Server) API(authenticate Authenticator, now func() time.Time) http.Handler {
 	a := &api{guard: s.guard, authenticate: authenticate, now: now, origins: http.NewCrossOriginProtection(), mux: http.NewServeMux()}
+	a.demo = s.demo
 	for _, route := range s.routes {
 		a.mux.Handle(route.Method+" "+apiPrefix+route.Path, a.admit(route, s.dispatch(route, apiCaller)))
 	}
@@ -139,12 +141,31 @@ func (a *api) caller(route Route, r *http.Request) (catalog.Principal, error) {
 	}
 	who.From, who.Door = from, access.DoorAPI
 	switch {
+	case who.Kind == catalog.PrincipalAnonymous && a.demo && route.Guarded():
+		if command := leadsToKeys[route.Method+" "+route.Path]; command != "" {
+			return who, fmt.Errorf("%w: the demo has no sign-in, so it hands out no keys or credentials here; run osteon %s in a terminal", status.ErrDenied, command)
+		}
 	case who.Kind == catalog.PrincipalAnonymous && !openWithoutRole(route):
 		return who, withStatus(http.StatusUnauthorized, errors.New("this route needs a credential: sign in, or send an HTTP token as Authorization: Bearer TOKEN"))
-	case who.Kind == catalog.PrincipalToken && strings.HasPrefix(who.Name, auth.ConfigTokenPrefix) && route.Guarded() && !openWithoutRole(route):
+	case isConfigToken(who) && route.Guarded() && !openWithoutRole(route):
 		return who, fmt.Errorf("%w: a token from the configuration file has no role; create one with osteon token create --http --role ROLE", status.ErrDenied)
 	}
 	return who, nil
+}
+
+func isConfigToken(who catalog.Principal) bool {
+	return who.Kind == catalog.PrincipalToken && strings.HasPrefix(who.Name, auth.ConfigTokenPrefix)
+}
+
+// leadsToKeys lists the routes that the demo keeps closed to anonymous callers, each with the command
+// that does the same. They hand out keys, or a credential with which one could fetch the keys.
+var leadsToKeys = map[string]string{
+	"GET /v1/keys":         "key export",
+	"PUT /v1/keys/escrow":  "key escrow",
+	"POST /v1/tokens":      "token create",
+	"POST /v1/http-tokens": "token create --http",
+	"POST /v1/users":       "user add",
+	"POST /v1/providers":   "idp add",
 }
 
 // openWithoutRole reports whether a route is open to callers that have no role: anonymous ones, and

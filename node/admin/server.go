@@ -40,6 +40,7 @@ type Server struct {
 	guard    *access.Guard
 	handlers handlers
 	routes   []Route
+	demo     bool
 }
 
 // Config names the services that the routes call. Every field but CopyTo is required.
@@ -88,6 +89,10 @@ type Config struct {
 	AETitle string
 	// Issuer is the configured issuer of patient IDs, for fetched studies.
 	Issuer string
+	// Demo opens the API to anonymous callers, except for the routes that lead to keys.
+	Demo bool
+	// OHIF is set if the HTTP port serves the OHIF viewer.
+	OHIF bool
 }
 
 // New returns a Server. From then on the node answers the calls that other nodes make for their
@@ -129,9 +134,13 @@ func New(cfg Config) *Server {
 	}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
+	h.access = &accessAPI{
+		member: m, guard: cfg.Guard, registry: cfg.Registry, people: cfg.People, providers: cfg.Providers,
+		demo: cfg.Demo, ohif: cfg.OHIF,
+	}
 	m.Handle(member.CallWarm, h.study.answerWarm)
 	m.Handle(member.CallRefusals, h.ae.answerRefusals)
-	return &Server{guard: cfg.Guard, handlers: h, routes: confine(cfg.Guard, table(h))}
+	return &Server{guard: cfg.Guard, handlers: h, demo: cfg.Demo, routes: confine(cfg.Guard, table(h))}
 }
 
 // Warm has a site keep hot copies of studies, as POST /v1/warm does.

@@ -28,6 +28,7 @@ type handlers struct {
 	relay   *relayAPI
 
 	emergency *emergencyAPI
+	access    *accessAPI
 }
 
 // table lists every route.
@@ -198,6 +199,7 @@ func table(h handlers) []Route {
 
 		// Sign-in, local users and sessions.
 		{"POST", "/v1/login", Anyone, "Sign in with a password.", answerTo(loginBytesMax, h.people.login)},
+		{"GET", "/v1/access", Anyone, "Show what the caller may do, or how to sign in.", answer(h.access.show)},
 		{"POST", "/v1/logout", SignedIn, "End the caller's session.", answer(h.people.logout)},
 		{"GET", "/v1/whoami", SignedIn, "Show the caller's name and rights.", answer(h.people.whoami)},
 		{"POST", "/v1/password", SignedIn, "Change the caller's password.", answerTo(loginBytesMax, h.people.changePassword)},

@@ -71,8 +71,13 @@ func holderOf(p catalog.Principal) string {
 
 // emergencyOf returns the reason of the emergency access that a caller with these grants has now.
 func (r *Registry) emergencyOf(p catalog.Principal, grants []role.Grant) string {
+	return r.currentEmergency(p, grants).Reason
+}
+
+// currentEmergency returns the zero value if the caller has no emergency access now.
+func (r *Registry) currentEmergency(p catalog.Principal, grants []role.Grant) setting.Emergency {
 	if !role.Has(grants, role.Clinician) {
-		return ""
+		return setting.Emergency{}
 	}
 	holder := holderOf(p)
 	latest := r.emergencies.get(holder)
@@ -80,9 +85,15 @@ func (r *Registry) emergencyOf(p catalog.Principal, grants []role.Grant) string 
 		latest = ring
 	}
 	if !r.now().Before(latest.Until) {
-		return ""
+		return setting.Emergency{}
 	}
-	return latest.Reason
+	return latest
+}
+
+// EmergencyUntil returns the end of the emergency access that p has now, or the zero time.
+func (r *Registry) EmergencyUntil(p catalog.Principal) time.Time {
+	grants, _ := r.granted(p)
+	return r.currentEmergency(p, grants).Until
 }
 
 // EmergencyReason returns the reason of the emergency access that p has now, or "".

@@ -92,6 +92,8 @@ type HTTPConfig struct {
 	AuthForNewNode bool `yaml:"-" json:"-"`
 	// Trial marks a node of osteon dev or osteon demo. Such a node does not warn that it needs no token.
 	Trial bool `yaml:"-" json:"-"`
+	// Demo marks a node of osteon demo. Anonymous callers may use every page of its web console.
+	Demo bool `yaml:"-" json:"-"`
 	// Tokens are bearer tokens of this node, each good for everything, beside those of osteon token.
 	Tokens []string `yaml:"tokens" json:"-"`
 	// PublicRoot is the URL under which clients reach /dicom-web, for the links in answers. Default: what

@@ -3,7 +3,6 @@ package listen
 import (
 	"crypto/tls"
 	"errors"
-	"io"
 	"log"
 	"net"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/dicomweb"
 	"osteon/node/auth"
+	"osteon/node/console"
 )
 
 const (
@@ -66,13 +66,7 @@ func (s *Servers) webServer() (*http.Server, error) {
 		r.URL.Path = "/dicom-web/changes"
 		watched.ServeHTTP(w, r)
 	})
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/" {
-			http.NotFound(w, r)
-			return
-		}
-		io.WriteString(w, "Osteon. Viewers and programs find DICOMweb under /dicom-web, for instance /dicom-web/studies; monitors /readyz and /metrics.\n")
-	})
+	mux.Handle("/", console.New())
 	s.mux = mux
 	server := newHTTPServer(mux)
 	server.RegisterOnShutdown(web.Drain)

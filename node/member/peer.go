@@ -72,7 +72,7 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 	case err == nil && req.Keys:
 		return m.vault.EpochBundle(), nil // over the link, to a member
 	case err == nil && req.Facts:
-		return json.Marshal(Facts{Now: m.env.Now(), Release: release(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+		return json.Marshal(Facts{Now: m.env.Now(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
 	case err == nil && req.call() != callNone:
 		return m.handlers.answer(ctx, from.Node, req)
 	case err == nil && req.Replica > 0:

@@ -27,8 +27,8 @@ func (m *Member) edition() int {
 	return edition
 }
 
-// release names the program: its version, or the revision that it was built from.
-func release() string {
+// Build names the program: its version, or the revision that it was built from.
+func Build() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return "unknown"
@@ -80,7 +80,7 @@ func (m *Member) CheckUpgrade(ctx context.Context) Upgrade {
 }
 
 func (m *Member) releaseOf(ctx context.Context, n place.Node) Release {
-	r := Release{Node: n.Name, Site: n.Site, Release: release(), Edition: catalog.Edition}
+	r := Release{Node: n.Name, Site: n.Site, Release: Build(), Edition: catalog.Edition}
 	if n.ID == m.id.Node {
 		return r
 	}
