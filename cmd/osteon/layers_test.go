@@ -58,6 +58,7 @@ var rooms = map[string]int{
 	"dicomsvc/seal":                14,
 	"dicomsvc/notify":              13,
 	"dicomsvc/ingest":              12,
+	"dicomsvc/browse":              12,
 	"dicomsvc/query":               11,
 	"dicomsvc/backlog":             10,
 	"dicomsvc/retrieve":            9,

@@ -112,7 +112,8 @@ func New(cfg Config) *Server {
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
 			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,
 		},
-		fix: &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
+		browse: newBrowseAPI(cfg),
+		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
 		removal: &removalAPI{
 			member: m, cat: m.Catalog(), guard: cfg.Guard, policy: cfg.Policy, backlog: cfg.Backlog,
 			curate: cfg.Curate, now: env.Now, log: env.Log,

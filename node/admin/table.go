@@ -16,6 +16,7 @@ type handlers struct {
 	trail   *trailAPI
 	copies  *replicaAPI
 	study   *studyAPI
+	browse  *browseAPI
 	fix     *correctionAPI
 	removal *removalAPI
 	key     *keyAPI
@@ -111,6 +112,8 @@ func table(h handlers) []Route {
 			answerTo(filterBytesMax, h.study.findStudies).withPages().withinLimits()},
 		{"POST", "/v1/search/patients", access.Query, "List the patients who match a filter.",
 			answerTo(filterBytesMax, h.study.findPatients).withPages().withinLimits()},
+		{"POST", "/v1/search/list", access.Query, "Search studies by typed words, and list a page of the sorted matches.",
+			answerTo(filterBytesMax, h.browse.list).withinLimits()},
 		{"GET", "/v1/studies-after", access.Curate, "List a page of study UIDs, hidden studies included.",
 			paged(h.study.page).withQuery("uid")},
 		{"GET", "/v1/studies/{uid}", access.Query, "Report where a study is stored.", answer(h.study.show).withinLimits()},

@@ -1,0 +1,22 @@
+package browse
+
+const (
+	// PageMax is the most studies in one page.
+	PageMax = 1000
+	// textBytesMax and termsMax bound each typed text of a request.
+	textBytesMax = 256
+	termsMax     = 12
+
+	// rowsMax is the most studies that are kept in memory. A row takes about 600 bytes.
+	rowsMax = 1_000_000
+	// candidatesMax is the most studies that one request takes from an index of the catalog.
+	candidatesMax = 10_000
+	// soundsMax is the most studies that are offered because the patient's name sounds alike.
+	soundsMax = 500
+	// readBatch is how many UIDs or feed entries are read at once.
+	readBatch = 1000
+	// recheckBatch is how many hidden studies, and how many others, each request reads again.
+	recheckBatch = 100
+	// attemptsMax is how often a page is chosen if its studies keep changing meanwhile.
+	attemptsMax = 3
+)

@@ -1,0 +1,250 @@
+package browse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A Request asks for one page of the studies that meet all its conditions. Texts match without
+// regard to case, accents and the order of words.
+type Request struct {
+	// Text is words of which each must match one of the other fields, the patient's date of birth or
+	// the Study Instance UID.
+	Text string `json:"text,omitempty"`
+	// Name and Description are words that must each begin a word of that field.
+	Name        string `json:"name,omitempty"`
+	Description string `json:"description,omitempty"`
+	// ID and Accession must begin the patient ID and the accession number. With a digit, they may
+	// stand anywhere in it.
+	ID        string `json:"id,omitempty"`
+	Accession string `json:"accession,omitempty"`
+	// Date is a day, or a range of days such as 2024-01-01..2024-01-31 with one or both ends.
+	Date string `json:"date,omitempty"`
+	// Modality is codes separated by commas. A study must have one of them.
+	Modality string `json:"modality,omitempty"`
+	// PatientID selects the studies that have exactly this patient ID, from any issuer.
+	PatientID string `json:"patient_id,omitempty"`
+	// Sort is date, patient, id, accession, description, modality, instances or received. A minus
+	// before it reverses the order. The default is -date.
+	Sort   string `json:"sort,omitempty"`
+	Offset int    `json:"offset,omitempty"`
+	// Limit is the size of the page, 1 to PageMax.
+	Limit int `json:"limit"`
+}
+
+// A Page is a part of the matches of a Request.
+type Page struct {
+	Studies []Study `json:"studies"`
+	// Total counts the matches on all pages. If AtLeast is set, there may be more.
+	Total   int  `json:"total"`
+	AtLeast bool `json:"at_least"`
+	// Similar is set if nothing matched as typed. The studies then match inside words, or their
+	// patients' names sound like the text.
+	Similar bool `json:"similar"`
+	// Partial is set if only some studies were searched or sorted, because the archive is too large.
+	Partial bool `json:"partial"`
+}
+
+// Config is what a Lister is made with. All fields are required.
+type Config struct {
+	Guard   *access.Guard
+	Catalog *catalog.Catalog
+	Backlog *backlog.Queue
+	Query   *query.Service
+}
+
+// A Lister answers requests for the study list. It is safe for concurrent use.
+type Lister struct {
+	cfg   Config
+	index index
+}
+
+// New returns a Lister. It reads nothing before the first request.
+func New(cfg Config) *Lister {
+	return &Lister{cfg: cfg, index: index{
+		source: source{cfg.Catalog, cfg.Backlog}, rowsMax: rowsMax, lock: make(chan struct{}, 1),
+	}}
+}
+
+// List returns a page of the studies that match q and lie within the limits of p. Errors:
+// status.ErrDenied, and status.ErrMalformed for a request that cannot be answered.
+func (l *Lister) List(ctx context.Context, p catalog.Principal, q Request) (page Page, err error) {
+	c, err := l.cfg.Guard.Begin(p, access.Query)
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return Page{}, err
+	}
+	s, err := l.newSearch(c.Who, q)
+	if err != nil {
+		return Page{}, err
+	}
+	for range attemptsMax {
+		if page, err = s.run(ctx); err != nil {
+			return Page{}, err
+		}
+		if len(s.stale) == 0 {
+			break
+		}
+	}
+	for _, study := range page.Studies {
+		c.Show(ctx, study.UID, catalog.PatientKey{Issuer: study.Issuer, ID: study.PatientID})
+	}
+	c.Instances = len(page.Studies)
+	return page, nil
+}
+
+// A search is one request under way.
+type search struct {
+	Request
+	index      *index
+	filter     filter
+	order      string
+	descending bool
+
+	reach   query.Reach
+	issuers []string // if not nil, the caller's limits allow no other issuers
+	// checkEach is set if the issuer alone does not tell whether the caller may see a study.
+	checkEach bool
+	stale     []string // the studies of the last page whose rows were out of date
+}
+
+func (l *Lister) newSearch(p catalog.Principal, q Request) (s *search, err error) {
+	s = &search{Request: q, index: &l.index, reach: l.cfg.Query.Reach(p, access.Query)}
+	s.order, s.descending = strings.CutPrefix(cmp.Or(q.Sort, "-date"), "-")
+	switch {
+	case orders[s.order] == nil:
+		names := strings.Join(slices.Sorted(maps.Keys(orders)), ", ")
+		return nil, fmt.Errorf("%w: sort %.20q: want one of %s", status.ErrMalformed, q.Sort, names)
+	case q.Limit < 1 || q.Limit > PageMax || q.Offset < 0:
+		return nil, fmt.Errorf("%w: want a limit from 1 to %d and an offset of 0 or more", status.ErrMalformed, PageMax)
+	}
+	if limits, limited := l.cfg.Guard.Limits(p, access.Query); limited {
+		s.issuers = []string{}
+		for _, limit := range limits {
+			s.issuers = append(s.issuers, limit.Issuers...)
+			s.checkEach = s.checkEach || len(limit.Sites)+len(limit.Keys) > 0
+		}
+		if slices.ContainsFunc(limits, func(limit access.Limit) bool { return len(limit.Issuers) == 0 }) {
+			s.issuers = nil
+		}
+	}
+	s.filter, err = parseFilter(&q)
+	return s, err
+}
+
+// run tries the text as typed, then inside words, then by the sound of names.
+func (s *search) run(ctx context.Context) (Page, error) {
+	rows, partial, err := s.candidates(ctx)
+	if err != nil {
+		return Page{}, err
+	}
+	f := s.filter
+	page, err := s.pageOf(ctx, rows, &f)
+	if err == nil && page.Total == 0 && f.hasTerms() {
+		f.loose = true
+		if page, err = s.pageOf(ctx, rows, &f); err == nil && page.Total == 0 && s.PatientID == "" {
+			page, err = s.bySound(ctx)
+		}
+		page.Similar = page.Total > 0
+	}
+	page.Partial = page.Partial || partial
+	return page, err
+}
+
+// candidates returns the rows to match, in ascending order.
+func (s *search) candidates(ctx context.Context) (rows []*row, partial bool, err error) {
+	if s.PatientID != "" {
+		queries := []catalog.Query{s.filter.queryFor(dicom.PatientID, s.PatientID, 0)}
+		return s.index.candidates(ctx, queries, candidatesMax, s.order, s.PatientID)
+	}
+	rows, err = s.index.inOrder(ctx, s.order, s.stale)
+	if errors.Is(err, errTooMany) {
+		rows, partial, err = s.index.candidates(ctx, s.filter.indexedQueries(), candidatesMax, s.order, "")
+		partial = partial || len(s.filter.text) > 0
+	}
+	return rows, partial, err
+}
+
+// bySound takes the text for a name, and finds the names that sound like it.
+func (s *search) bySound(ctx context.Context) (Page, error) {
+	f := s.filter
+	name := slices.Concat(f.text, f.name)
+	// The catalog's index helps only with a word of some length, and without wildcards.
+	isWord := func(t term) bool { return len(t.spellings[0]) == 1 && len(t.spellings[0][0]) > len(" ab") }
+	if !slices.ContainsFunc(name, isWord) || strings.ContainsAny(typed(name), `0123456789?=\`) {
+		return Page{Studies: []Study{}}, nil
+	}
+	f.text, f.name = nil, nil
+	queries := []catalog.Query{f.queryFor(dicom.PatientName, typed(name), catalog.NamesByPrefix|catalog.NamesBySound)}
+	rows, cut, err := s.index.candidates(ctx, queries, soundsMax, s.order, "")
+	if err != nil {
+		return Page{}, err
+	}
+	page, err := s.pageOf(ctx, rows, &f)
+	page.AtLeast = page.AtLeast || cut && page.Total > 0
+	return page, err
+}
+
+// pageOf counts the rows that match, and reads the studies of the requested page.
+func (s *search) pageOf(ctx context.Context, rows []*row, f *filter) (Page, error) {
+	page := Page{Studies: []Study{}}
+	s.stale = nil
+	for i, r := range rows {
+		if s.descending {
+			r = rows[len(rows)-1-i]
+		}
+		if s.issuers != nil && !slices.Contains(s.issuers, r.issuer) || !f.matches(r) {
+			continue
+		}
+		position := page.Total - s.Offset
+		onPage := position >= 0 && position < s.Limit
+		if onPage || s.checkEach {
+			if covered, err := s.reach.Covers(ctx, r.uid); err != nil {
+				return Page{}, err
+			} else if !covered {
+				continue
+			}
+		}
+		page.Total++
+		if onPage {
+			if err := s.show(ctx, &page, r, f); err != nil {
+				return Page{}, err
+			}
+		} else if s.checkEach && position >= s.Limit {
+			page.AtLeast = true // each further match would cost a read
+			break
+		}
+	}
+	return page, nil
+}
+
+// show adds a study to the page as the catalog has it now, unless it no longer matches.
+func (s *search) show(ctx context.Context, page *Page, r *row, f *filter) error {
+	study, _, err := s.index.read(ctx, r.uid)
+	if err != nil {
+		return err
+	}
+	var now *row
+	if study != nil {
+		now = newRow(study)
+	}
+	if !sameRow(r, now) {
+		s.stale = append(s.stale, r.uid)
+	}
+	if now != nil && f.matches(now) && (s.PatientID == "" || study.PatientID == s.PatientID) {
+		page.Studies = append(page.Studies, *study)
+	}
+	return nil
+}

@@ -1,0 +1,187 @@
+package browse
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/status"
+)
+
+var (
+	// plainLetters replaces letters that people type without their stroke, and drops apostrophes.
+	plainLetters = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "ŧ", "t", "ı", "i",
+		"æ", "ae", "œ", "oe", "þ", "th", "'", "", "`", "", "´", "", "’", "")
+	// spelledOut writes letters as keyboards and old systems without them do.
+	spelledOut = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "å", "aa", "ø", "oe")
+)
+
+// fold removes the case and the accents of a text.
+func fold(text string) string { return plainLetters.Replace(dicom.FoldName(text)) }
+
+// words returns the words of a folded text, each with a space before it.
+func words(folded string) []string {
+	list := strings.FieldsFunc(folded, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.IsMark(r)
+	})
+	for i := range list {
+		list[i] = " " + list[i]
+	}
+	return list
+}
+
+// spellings returns the words of a text, and its spelled-out words if they differ: Müller is
+// muller and mueller.
+func spellings(text string) [][]string {
+	list := [][]string{words(fold(text))}
+	lower := strings.ToLower(text)
+	if other := spelledOut.Replace(lower); other != lower {
+		list = append(list, words(fold(other)))
+	}
+	return list
+}
+
+// searchable returns the words of all spellings of a text, each with a space before it.
+func searchable(text string) string { return strings.Join(slices.Concat(spellings(text)...), "") }
+
+// A term is one typed word, in the forms that the fields of a row need.
+type term struct {
+	raw       string
+	folded    string
+	spellings [][]string // several words if the term has punctuation, as in Smith-Jones
+	code      string     // the term as a modality
+	day       string     // the term as a date, or empty
+	hasDigit  bool
+	unspaced  bool // of a script that puts no spaces between words
+}
+
+func parseTerms(text string) ([]term, error) {
+	fields := strings.FieldsFunc(parse.Trim(text), func(r rune) bool {
+		return unicode.IsSpace(r) || strings.ContainsRune(",;^*", r)
+	})
+	if len(text) > textBytesMax || len(fields) > termsMax {
+		return nil, fmt.Errorf("%w: a search may have at most %d words and %d bytes; shorten it", status.ErrMalformed, termsMax, textBytesMax)
+	}
+	var terms []term
+	for _, raw := range fields {
+		t := term{raw: raw, folded: fold(raw), spellings: spellings(raw), hasDigit: strings.ContainsAny(raw, "0123456789")}
+		if len(t.spellings[0]) == 0 && len(fields) > 1 {
+			continue // punctuation between words
+		}
+		t.code = " " + t.folded + " "
+		first, _ := utf8.DecodeRuneInString(raw)
+		t.unspaced = unicode.In(first, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
+		if day, err := parse.Date(raw); err == nil {
+			t.day = day.Format("20060102")
+		}
+		terms = append(terms, t)
+	}
+	return terms, nil
+}
+
+// inWords reports whether each word of the term begins a word of a searchable text. If loose is
+// set, the words may stand anywhere in it.
+func (t *term) inWords(text string, loose bool) bool {
+spelling:
+	for _, list := range t.spellings {
+		for _, word := range list {
+			if loose || t.unspaced {
+				word = word[1:]
+			}
+			if !strings.Contains(text, word) {
+				continue spelling
+			}
+		}
+		return len(list) > 0
+	}
+	return false
+}
+
+// inID reports whether the term begins an ID. A term with a digit may stand anywhere in the ID,
+// because people leave out prefixes and leading zeros.
+func (t *term) inID(id string, loose bool) bool {
+	if loose || t.hasDigit {
+		return t.folded != "" && strings.Contains(id, t.folded)
+	}
+	return t.folded != "" && strings.HasPrefix(id, t.folded)
+}
+
+func (t *term) inAny(r *row, loose bool) bool {
+	return t.inWords(r.name, loose) || t.inID(r.id, loose) || t.inID(r.accession, loose) ||
+		t.inWords(r.description, loose) || strings.Contains(r.modalities, t.code) ||
+		t.day != "" && (t.day == r.date || t.day == r.birth) || t.raw == r.uid
+}
+
+// A filter is the parsed conditions of a Request.
+type filter struct {
+	text, name, id, accession, description []term
+
+	from, to   string   // dates; empty for no bound
+	modalities []string // as term.code
+	loose      bool
+}
+
+func parseFilter(q *Request) (f filter, err error) {
+	for into, text := range map[*[]term]string{
+		&f.text: q.Text, &f.name: q.Name, &f.id: q.ID, &f.accession: q.Accession, &f.description: q.Description,
+	} {
+		if *into, err = parseTerms(text); err != nil {
+			return f, err
+		}
+	}
+	if q.Date != "" {
+		dates, err := parse.DateRange(q.Date)
+		if err != nil {
+			return f, fmt.Errorf("%w: date: %w", status.ErrMalformed, err)
+		}
+		var isRange bool
+		if f.from, f.to, isRange = strings.Cut(dates, "-"); !isRange {
+			f.to = f.from
+		}
+	}
+	codes, err := parseTerms(strings.ReplaceAll(q.Modality, "/", ","))
+	for _, t := range codes {
+		f.modalities = append(f.modalities, t.code)
+	}
+	return f, err
+}
+
+func (f *filter) hasTerms() bool {
+	return len(f.text)+len(f.name)+len(f.id)+len(f.accession)+len(f.description) > 0
+}
+
+func (f *filter) matches(r *row) bool {
+	if f.from != "" && r.date < f.from || f.to != "" && (r.date > f.to || r.date == "") {
+		return false
+	}
+	if len(f.modalities) > 0 && !slices.ContainsFunc(f.modalities, func(code string) bool { return strings.Contains(r.modalities, code) }) {
+		return false
+	}
+	return all(f.text, func(t *term) bool { return t.inAny(r, f.loose) }) &&
+		all(f.name, func(t *term) bool { return t.inWords(r.name, f.loose) }) &&
+		all(f.id, func(t *term) bool { return t.inID(r.id, f.loose) }) &&
+		all(f.accession, func(t *term) bool { return t.inID(r.accession, f.loose) }) &&
+		all(f.description, func(t *term) bool { return t.inWords(r.description, f.loose) })
+}
+
+func all(terms []term, ok func(*term) bool) bool {
+	for i := range terms {
+		if !ok(&terms[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+// typed returns terms as they were typed, joined by spaces.
+func typed(terms []term) string {
+	list := make([]string, len(terms))
+	for i, t := range terms {
+		list[i] = t.raw
+	}
+	return strings.Join(list, " ")
+}

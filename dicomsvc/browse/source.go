@@ -1,0 +1,119 @@
+package browse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A source reads studies from the catalog and this node's backlog.
+type source struct {
+	catalog *catalog.Catalog
+	backlog *backlog.Queue
+}
+
+// read returns the line of a study, or nil if it has nothing to show. stored is false if the study
+// does not exist at all.
+func (s source) read(ctx context.Context, uid string) (line *Study, stored bool, err error) {
+	study, err := s.backlog.Study(ctx, backlog.AboutStudy(uid))
+	if status.IsNotFound(err) {
+		return nil, false, nil
+	}
+	if err != nil || study.Instances == 0 {
+		return nil, err == nil, err
+	}
+	described, err := describe(study)
+	return &described, true, err
+}
+
+// candidates returns the rows of the studies that the catalog finds for any of the queries, in an
+// ascending order. cut is set if a query had more than most matches. A patientID that is not empty
+// must match to the letter; the catalog would take * and ? in it for wildcards.
+func (s source) candidates(ctx context.Context, queries []catalog.Query, most int, order, patientID string) (rows []*row, cut bool, err error) {
+	var uids []string
+	for _, q := range queries {
+		q.Level, q.Limit = catalog.LevelStudy, most+1
+		found, err := s.search(ctx, &q)
+		if err != nil {
+			return nil, false, err
+		}
+		cut = cut || len(found) > most
+		uids = append(uids, found[:min(len(found), most)]...)
+	}
+	slices.Sort(uids)
+	for _, uid := range slices.Compact(uids) {
+		study, _, err := s.read(ctx, uid)
+		if err != nil {
+			return nil, false, err
+		}
+		if study != nil && (patientID == "" || study.PatientID == patientID) {
+			rows = append(rows, newRow(study))
+		}
+	}
+	slices.SortFunc(rows, orders[order])
+	return rows, cut, nil
+}
+
+func (s source) search(ctx context.Context, q *catalog.Query) (uids []string, err error) {
+	r, done, err := s.backlog.ReaderFor(ctx, backlog.Subject{})
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	for m, err := range r.Search(ctx, catalog.Principal{}, q) {
+		if errors.Is(err, catalog.ErrInvalid) {
+			err = fmt.Errorf("%w: %w", status.ErrMalformed, err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		uids = append(uids, m.StudyInstanceUID)
+	}
+	return uids, nil
+}
+
+// queryFor returns a query for one key and for the dates and modalities of f.
+func (f *filter) queryFor(tag dicom.Tag, value string, names catalog.NameMatching) catalog.Query {
+	q := catalog.Query{Extended: catalog.Extended{Names: names}}
+	add := func(tag dicom.Tag, values ...string) {
+		q.Keys = append(q.Keys, catalog.Key{Tag: tag, VR: dicom.VROf(tag), Values: values})
+	}
+	add(tag, value)
+	if f.from+f.to != "" {
+		add(dicom.StudyDate, f.from+"-"+f.to)
+	}
+	if len(f.modalities) > 0 {
+		add(dicom.ModalitiesInStudy, strings.Fields(strings.ToUpper(strings.Join(f.modalities, "")))...)
+	}
+	return q
+}
+
+// indexedQueries returns the queries that the catalog's indexes can answer for f. They find the
+// beginnings of IDs, of accession numbers and of the words of names.
+func (f *filter) indexedQueries() []catalog.Query {
+	starting := func(tag dicom.Tag, t term) []catalog.Query {
+		queries := []catalog.Query{f.queryFor(tag, t.raw+"*", 0)}
+		if upper := strings.ToUpper(t.raw); upper != t.raw {
+			queries = append(queries, f.queryFor(tag, upper+"*", 0))
+		}
+		return queries
+	}
+	switch {
+	case len(f.accession) > 0:
+		return starting(dicom.AccessionNumber, f.accession[0])
+	case len(f.id) > 0:
+		return starting(dicom.PatientID, f.id[0])
+	case len(f.name) > 0 || len(f.text) == 0:
+		return []catalog.Query{f.queryFor(dicom.PatientName, typed(f.name), catalog.NamesByPrefix)}
+	}
+	first := f.text[0]
+	return slices.Concat(starting(dicom.AccessionNumber, first), starting(dicom.PatientID, first),
+		[]catalog.Query{f.queryFor(dicom.PatientName, first.raw, catalog.NamesByPrefix)})
+}
