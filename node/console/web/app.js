@@ -1,0 +1,158 @@
+// Starts the console: finds out who the user is, draws the menu, and shows the page that the URL names.
+
+import { post, sessionEnded } from "./lib/api.js";
+import { fill, h } from "./lib/dom.js";
+import { icon } from "./lib/icons.js";
+import { failure, loading } from "./lib/load.js";
+import { here, href, match } from "./lib/route.js";
+import { access, accessChanged, may, refreshAccess } from "./lib/session.js";
+import { button, empty, linkButton, note, pageHeader, row } from "./lib/ui.js";
+import { pages } from "./pages.js";
+
+/** @import {Page, Render} from "./pages.js" */
+
+// The console asks this often whether the session still holds, so that an unattended screen stops
+// showing patients when its session ends.
+const sessionCheckMillis = 30000;
+const themeKey = "osteon-theme";
+
+const app = /** @type {HTMLElement} */ (document.getElementById("app"));
+const main = h("main", { tabindex: -1 });
+const sidebar = h("aside", { class: "sidebar", "aria-label": "Menu" });
+let leaving = new AbortController();
+
+/** @returns {Page[]} */
+function permittedPages() {
+  return pages.filter((page) => page.action === "" || may(page.action));
+}
+
+/** @returns {void} */
+function drawFrame() {
+  document.getElementById("toasts")?.replaceChildren();
+  if (!access.caller) {
+    fill(app, main);
+  } else {
+    const skip = button("Skip to the page", () => main.focus(), { kind: "skip" });
+    fill(sidebar, h("div", { class: "sidebar-body" }, skip, brand(), h("div", { class: "menu" }, menu(), menuFoot())));
+    fill(app, h("div", { class: "frame" }, sidebar, main));
+  }
+  showPage();
+}
+
+/** @returns {HTMLElement} */
+function brand() {
+  const toggle = button("Menu", () => setMenuOpen(!sidebar.classList.contains("open")), { icon: "menu", kind: "small" });
+  return h("div", { class: "brand" }, h("img", { src: "console/icon.svg", alt: "", width: 26, height: 26 }), "Osteon", toggle);
+}
+
+/**
+ * Opens or closes the menu of a narrow screen.
+ * @param {boolean} open
+ * @returns {void}
+ */
+function setMenuOpen(open) {
+  sidebar.classList.toggle("open", open);
+  sidebar.querySelector(".brand button")?.setAttribute("aria-expanded", String(open));
+}
+
+/** @returns {HTMLElement} */
+function menu() {
+  const listed = permittedPages().filter((page) => page.group);
+  const groups = [...new Set(listed.map((page) => page.group))];
+  return h("nav", { "aria-label": "Pages" }, groups.map((group) => h("div", null,
+    h("p", { class: "menu-title" }, group),
+    h("ul", null, listed.filter((page) => page.group === group).map((page) => h("li", null,
+      h("a", { href: href(page.path) }, page.icon && icon(page.icon), page.title)))))));
+}
+
+/** @returns {HTMLElement} */
+function menuFoot() {
+  const anonymous = access.demo ? "Demo, no sign-in" : "Not signed in";
+  return h("div", { class: "menu-foot stack tight" },
+    h("div", null,
+      h("a", { href: href("/account") }, access.caller === "anonymous" ? anonymous : access.name),
+      note(`Node ${access.node}, site ${access.site}`)),
+    row(access.caller === "person" && button("Sign out", signOut, { kind: "small" }),
+      button(null, switchTheme, { kind: "small", icon: "theme", name: "Switch between light and dark" })));
+}
+
+/** @returns {Promise<void>} */
+async function signOut() {
+  await post("/api/v1/logout", null);
+  location.replace(location.pathname); // the next user must not land on this user's patient
+}
+
+/** @returns {void} */
+function switchTheme() {
+  const { dataset } = document.documentElement;
+  const dark = dataset.theme ? dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  dataset.theme = dark ? "light" : "dark";
+  localStorage.setItem(themeKey, dataset.theme);
+}
+
+/** @returns {Promise<void>} */
+async function showPage() {
+  leaving.abort();
+  leaving = new AbortController();
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  if (!access.caller) return render("Sign in", "signin", {});
+  if (here().path === "/") history.replaceState(null, "", href(permittedPages()[0].path));
+  const { path } = here();
+  const page = pages.find((candidate) => match(candidate.path, path));
+  setMenuOpen(false);
+  for (const link of sidebar.querySelectorAll("a")) {
+    link.ariaCurrent = page && link.hash === href(page.under ?? page.path) ? "page" : null;
+  }
+  if (!page) return explain("Page not found", "The console has no page at this address.");
+  if (!permittedPages().includes(page)) {
+    return explain("Not allowed", access.caller === "anonymous"
+      ? "This page needs a sign-in. Create the first user on a node with: osteon user add NAME --role admin"
+      : "Your role does not include this page. Ask an admin if you need it.");
+  }
+  return render(page.title, page.module, match(page.path, path) ?? {});
+}
+
+/**
+ * @param {string} title
+ * @param {string} advice
+ * @returns {void}
+ */
+function explain(title, advice) {
+  document.title = `${title} · Osteon`;
+  fill(main, pageHeader(title), empty("There is nothing to show", advice, linkButton("Go to the first page", href("/"))));
+}
+
+/**
+ * @param {string} title
+ * @param {string} module
+ * @param {Record<string, string>} params
+ * @returns {Promise<void>}
+ */
+async function render(title, module, params) {
+  const { signal } = leaving;
+  document.title = `${title} · Osteon`;
+  main.replaceChildren(loading());
+  try {
+    /** @type {{default: Render}} */
+    // eslint-disable-next-line no-unsanitized/method -- the name comes from the table of pages
+    const loaded = await import(`./pages/${module}.js`);
+    if (signal.aborted) return;
+    main.replaceChildren(h("div", { class: "stack" }, loaded.default({ params, query: here().query, signal })));
+    scrollTo(0, 0);
+    (/** @type {HTMLElement | null} */ (main.querySelector("[autofocus]")) ?? main).focus({ preventScroll: true });
+  } catch (error) {
+    if (!signal.aborted) fill(main, pageHeader(title), failure(error, () => location.reload()));
+  }
+}
+
+/** @returns {void} */
+function checkSession() {
+  refreshAccess().catch(() => {}); // the page's own requests report a node that does not answer
+}
+
+document.documentElement.dataset.theme = localStorage.getItem(themeKey) ?? "";
+addEventListener(accessChanged, drawFrame);
+addEventListener(sessionEnded, checkSession);
+addEventListener("hashchange", showPage);
+setInterval(checkSession, sessionCheckMillis);
+refreshAccess().catch((error) => fill(app, h("main", { class: "empty" }, failure(error, () => location.reload()))));

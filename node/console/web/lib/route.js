@@ -1,0 +1,70 @@
+// Reads and writes the place in the console. It is kept in the URL's fragment, which a browser
+// never sends, so names and IDs stay out of the logs of proxies.
+
+import { queryString } from "./api.js";
+
+/** @import {Query} from "./api.js" */
+
+/**
+ * A page is a module whose default export takes a Visit and returns its content.
+ * @typedef {object} Visit
+ * @property {Record<string, string>} params the values of the {names} in the page's path
+ * @property {URLSearchParams} query
+ * @property {AbortSignal} signal aborted when the user leaves the page
+ */
+
+/** @returns {{path: string, query: URLSearchParams}} */
+export function here() {
+  const [, path, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash) ?? [];
+  return { path: path || "/", query: new URLSearchParams(query) };
+}
+
+/**
+ * @param {string} path such as /studies
+ * @param {Query} [query]
+ * @returns {string} the href of a page
+ */
+export function href(path, query = {}) {
+  const text = queryString(query);
+  return `#${path}${text && "?"}${text}`;
+}
+
+/**
+ * @param {string} uid
+ * @returns {string}
+ */
+export function studyHref(uid) {
+  return href(`/studies/${encodeURIComponent(uid)}`);
+}
+
+/**
+ * @param {string} id
+ * @param {string} [issuer]
+ * @returns {string}
+ */
+export function patientHref(id, issuer) {
+  return href("/patient", { id, issuer });
+}
+
+/**
+ * Records a page's filters in the URL, without drawing the page again or adding to the history.
+ * @param {Query} query
+ * @returns {void}
+ */
+export function keepQuery(query) {
+  history.replaceState(history.state, "", href(here().path, query));
+}
+
+/**
+ * @param {string} pattern such as /studies/{uid}
+ * @param {string} path
+ * @returns {Record<string, string> | null} the parameters, or null if the path does not match
+ */
+export function match(pattern, path) {
+  const found = new RegExp(`^${pattern.replace(/\{(\w+)\}/g, "(?<$1>[^/]+)")}/?$`).exec(path);
+  try {
+    return found && Object.fromEntries(Object.entries(found.groups ?? {}).map(([k, v]) => [k, decodeURIComponent(v)]));
+  } catch {
+    return null; // the path has a broken escape
+  }
+}

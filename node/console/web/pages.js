@@ -1,0 +1,45 @@
+// The table of pages. A user sees the pages whose action their roles allow, and starts on the first.
+
+/** @import {Content} from "./lib/dom.js" */
+/** @import {IconName} from "./lib/icons.js" */
+/** @import {Visit} from "./lib/route.js" */
+
+/**
+ * @typedef {object} Page
+ * @property {string} path
+ * @property {string} title
+ * @property {string} action "" if every user may see the page
+ * @property {string} module a file in pages/ whose default export is a Render
+ * @property {string} [group] the part of the menu that lists the page
+ * @property {IconName} [icon]
+ * @property {string} [under] the path of the menu entry that an unlisted page belongs to
+ */
+
+/** @typedef {(visit: Visit) => Content} Render */
+
+/** @type {Page[]} */
+export const pages = [
+  { path: "/overview", title: "Overview", action: "observe", module: "overview", group: "Health", icon: "shield" },
+  { path: "/capacity", title: "Capacity", action: "observe", module: "capacity", group: "Health", icon: "pie" },
+  { path: "/performance", title: "Performance", action: "observe", module: "performance", group: "Health", icon: "pulse" },
+  { path: "/jobs", title: "Jobs", action: "observe", module: "jobs", group: "Health", icon: "clock" },
+  { path: "/drills", title: "Drills", action: "observe", module: "drills", group: "Health", icon: "target" },
+
+  { path: "/studies", title: "Studies", action: "query", module: "studies", group: "Patients", icon: "search" },
+  { path: "/studies/{uid}", title: "Study", action: "query", module: "study", under: "/studies" },
+  { path: "/patient", title: "Patient", action: "query", module: "patient", under: "/studies" },
+  { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
+  { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
+  { path: "/corrections", title: "Corrections", action: "curate", module: "corrections", group: "Patients", icon: "edit" },
+  { path: "/holds", title: "Holds", action: "curate", module: "holds", group: "Patients", icon: "lock" },
+
+  { path: "/aes", title: "Devices (AEs)", action: "observe", module: "aes", group: "Setup", icon: "plug" },
+  { path: "/nodes", title: "Nodes", action: "observe", module: "nodes", group: "Setup", icon: "server" },
+  { path: "/disks", title: "Disks", action: "observe", module: "disks", group: "Setup", icon: "disk" },
+  { path: "/backups", title: "Backups", action: "observe", module: "backups", group: "Setup", icon: "box" },
+  { path: "/retention", title: "Retention", action: "observe", module: "retention", group: "Setup", icon: "hourglass" },
+
+  { path: "/users", title: "Users and roles", action: "admin", module: "users", group: "Security", icon: "person" },
+  { path: "/audit", title: "Audit log", action: "audit", module: "audit", group: "Security", icon: "eye" },
+  { path: "/account", title: "Your account", action: "", module: "account" },
+];
