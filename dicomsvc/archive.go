@@ -207,7 +207,7 @@ func Open(cfg Config) (*Archive, error) {
 		Call: cfg.Call, Floor: cfg.CommitFloor, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
 	a.warmer = seal.NewWarmer(a.warmerConfig())
-	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, OnColdRead: a.warmer.NoteRead})
+	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, Now: cfg.Now, OnColdRead: a.warmer.NoteRead})
 	a.repairer = repair.New(a.repairConfig())
 	a.finder = query.NewFinder(a.guard, a.backlog, a.source)
 	a.queryService = query.New(query.Config{

@@ -98,6 +98,7 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		return result, poisoned
 	}
 	defer survived()
+	began := s.cfg.Now()
 	c, err := s.cfg.Guard.Begin(req.Principal, access.Store)
 	if err == nil {
 		result, err = s.put(ctx, req, &c.Patient)
@@ -106,6 +107,7 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		s.stats.Refused.Add(1)
 	} else {
 		c.Instances, c.Bytes, c.Outcome = 1, result.Size, result.Outcome.String()
+		s.stats.Stores.Observe(s.cfg.Now().Sub(began))
 	}
 	c.Study = result.StudyInstanceUID
 	c.End(ctx, err)

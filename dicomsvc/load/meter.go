@@ -38,4 +38,8 @@ type Stats struct {
 	ShardsRead, BadBlocks               atomic.Int64 // good shards and bad blocks that the patrol over this node's shards met
 	ShardsMended, ShardsQuarantined     atomic.Int64
 	CommitmentsReported                 atomic.Int64 // Storage Commitment requests that this node answered
+
+	ReadBytes atomic.Int64 // bytes of stored objects that were read for callers
+	// Stores, Reads and Searches time the callers' operations, including the transfer of their data.
+	Stores, Reads, Searches Latency
 }

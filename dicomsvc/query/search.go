@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
@@ -27,6 +28,7 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			yield(nil, err)
 			return
 		}
+		defer s.countSearch(s.cfg.Now())
 		yield = disclosing(ctx, &c, yield)
 		q, take := s.inLocalTime(q), yield
 		headers := s.byHeaders(ctx, c.Who, q, yield)
@@ -61,6 +63,11 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			yield(nil, err)
 		}
 	}
+}
+
+// countSearch notes the duration of a search that has ended.
+func (s *Service) countSearch(began time.Time) {
+	s.cfg.Meter.Stats().Searches.Observe(s.cfg.Now().Sub(began))
 }
 
 // disclosing returns yield, with each match noted in the call's audit record.

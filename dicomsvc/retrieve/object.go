@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/load"
@@ -26,6 +27,18 @@ type Object struct {
 	leaves   *corrected    // as what it leaves; nil: as it is stored
 	whole    *bytes.Buffer // all that leaves, read ahead by Fetch; nil: it is read when it is written
 	reading  *load.Meter
+	began    time.Time // when a caller opened the object; set with reading
+	opener   *Service  // set with reading
+}
+
+// copyRange copies n stored bytes to w, and counts them if a caller opened the object.
+func (o *Object) copyRange(w io.Writer, off, n int64) error {
+	meter := o.reading
+	err := o.from.CopyRange(o.ctx, w, off, n)
+	if err == nil && meter != nil {
+		meter.Stats().ReadBytes.Add(n)
+	}
+	return err
 }
 
 // Size is the length of what WriteTo writes, in bytes.
@@ -40,6 +53,7 @@ func (o *Object) Size() int64 {
 func (o *Object) Close() error {
 	if o.reading != nil {
 		o.reading.EndRead()
+		o.reading.Stats().Reads.Observe(o.opener.cfg.Now().Sub(o.began))
 		o.reading = nil
 	}
 	if o.whole != nil {
@@ -58,7 +72,7 @@ func (o *Object) ReadAt(p []byte, off int64) (int, error) {
 	short := n > o.instance.Size-off
 	n = min(n, o.instance.Size-off)
 	out := fill{p: p}
-	if err := o.from.CopyRange(o.ctx, &out, off, n); err != nil {
+	if err := o.copyRange(&out, off, n); err != nil {
 		return out.n, status.FromRead(err)
 	}
 	if short {
@@ -94,7 +108,7 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 // WriteStored is WriteTo without corrections: it writes the data set as it was received.
 func (o *Object) WriteStored(w io.Writer) (int64, error) {
 	out := &guarded{w: w, hash: sha256.New(), left: o.instance.Size}
-	if err := o.from.CopyRange(o.ctx, out, 0, o.instance.Size); err != nil {
+	if err := o.copyRange(out, 0, o.instance.Size); err != nil {
 		return out.n, status.FromRead(err)
 	}
 	var digest [sha256.Size]byte
@@ -172,7 +186,7 @@ func (r *ranged) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		r.buf.Reset()
-		if err := r.o.from.CopyRange(r.o.ctx, &r.buf, r.off, step); err != nil {
+		if err := r.o.copyRange(&r.buf, r.off, step); err != nil {
 			r.failed = status.FromRead(err)
 			return 0, r.failed
 		}
@@ -188,7 +202,7 @@ func (r *ranged) WriteTo(w io.Writer) (int64, error) {
 		return n, err
 	}
 	out := &tally{w: w}
-	err = r.o.from.CopyRange(r.o.ctx, out, r.off, r.n)
+	err = r.o.copyRange(out, r.off, r.n)
 	r.n = 0
 	return n + out.n, status.FromRead(err)
 }

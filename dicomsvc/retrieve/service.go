@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
@@ -20,6 +21,7 @@ type Config struct {
 	Source *Source
 	Guard  *access.Guard
 	Meter  *load.Meter
+	Now    func() time.Time
 	// OnColdRead is called when p opens an instance of a study from its pack. It must not block.
 	OnColdRead func(p catalog.Principal, study string)
 }
@@ -43,11 +45,12 @@ func (s *Service) Open(ctx context.Context, p catalog.Principal, in *Instance) (
 	if err := s.permitRead(ctx, p); err != nil {
 		return nil, err
 	}
+	began := s.cfg.Now()
 	o, err := s.source.Open(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	o.reading = s.cfg.Meter
+	o.reading, o.began, o.opener = s.cfg.Meter, began, s
 	s.cfg.Meter.BeginRead()
 	if _, cold := o.from.(*packCopy); cold {
 		s.cfg.OnColdRead(p, in.shownIn)
