@@ -15,7 +15,7 @@ import (
 func (n *Node) openAdmin() listen.Routes {
 	a := n.archive
 	n.api = admin.New(admin.Config{
-		Guard: a.Guard(), Member: n.member, Health: n.health, Disks: n.disks, Keys: n.keys,
+		Guard: a.Guard(), Member: n.member, Health: n.health, History: n.history, Disks: n.disks, Keys: n.keys,
 		Assessor: n.assessor, Policy: n.policy, Driller: n.driller, Duties: n.duties,
 		Registry: n.registry, People: n.people, Dialer: n.dialer, Refusals: n.servers.Refusals(),
 		Providers: idp.NewService(n.providers, n.member, n.people),

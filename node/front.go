@@ -5,6 +5,7 @@ import (
 
 	"osteon/node/auth"
 	"osteon/node/config"
+	"osteon/node/history"
 	"osteon/node/listen"
 	"osteon/raft/catalog"
 )
@@ -44,6 +45,10 @@ func (n *Node) openServers() (err error) {
 		return err
 	}
 	n.health = n.newReporter()
+	n.history = history.New(history.Config{
+		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks,
+		HotBytes: func() int64 { return n.archive.Warmer().Status().Bytes },
+	})
 	n.servers.Handle(n.openAdmin())
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/disks"
 	"osteon/node/health"
+	"osteon/node/history"
 	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/listen"
@@ -49,6 +50,7 @@ type Node struct {
 
 	servers *listen.Servers
 	health  *health.Reporter
+	history *history.History
 	api     *admin.Server
 }
 

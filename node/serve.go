@@ -55,6 +55,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.disks.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
 		loops.Go(func() { loop(run) })
 	}
+	loops.Go(func() { n.history.Run(run) })
 	loops.Go(func() { n.audit.recorder.Run(run) })
 	if n.audit.syslog != nil {
 		loops.Go(func() { n.audit.syslog.Run(run) })

@@ -54,6 +54,7 @@ const (
 	errandScrubStatus = "scrub-status"
 	errandScrub       = "scrub"
 	errandBackups     = "backups"
+	errandDoctor      = "doctor"
 )
 
 // perform runs an errand on this node.
@@ -71,6 +72,8 @@ func (h *relayAPI) perform(c call, e errand) (any, error) {
 		return h.storage.scrubStatus(c)
 	case errandScrub:
 		return h.storage.scrub(c)
+	case errandDoctor:
+		return h.health.Doctor(c.ctx), nil
 	case errandBackups:
 		return h.health.Backups(c.ctx)
 	}

@@ -27,6 +27,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/disks"
 	"osteon/node/health"
+	"osteon/node/history"
 	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/member"
@@ -51,6 +52,7 @@ type Config struct {
 	// The node's services.
 	Member    *member.Member
 	Health    *health.Reporter
+	History   *history.History
 	Assessor  *safety.Assessor
 	Policy    *safety.Policy
 	Driller   *safety.Driller
@@ -128,6 +130,7 @@ func New(cfg Config) *Server {
 			member: m, query: cfg.Query, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
 			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
 		},
+		history:   &historyAPI{history: cfg.History},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},
 		idp:       &providerAPI{providers: cfg.Providers, rand: env.Rand},
 		people:    &peopleAPI{people: cfg.People},

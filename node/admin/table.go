@@ -26,6 +26,7 @@ type handlers struct {
 	work    *workAPI
 	people  *peopleAPI
 	idp     *providerAPI
+	history *historyAPI
 	relay   *relayAPI
 
 	emergency *emergencyAPI
@@ -43,6 +44,12 @@ func table(h handlers) []Route {
 		{"GET", "/v1/state", access.Observe, "Hash the node's whole catalog.", answer(h.ring.state)},
 		{"GET", "/v1/jobs", access.Observe, "List the long-running jobs of the ring.", answer(h.ring.jobs)},
 		{"POST", "/v1/doctor", access.Observe, "Run the node's health checks.", answer(h.ring.doctor)},
+		{"GET", "/v1/nodes/{node}/doctor", access.Observe, "Run the health checks of any node.",
+			answer(relay[health.Checkup](h.relay, errandDoctor))},
+		{"GET", "/v1/capacity", access.Observe, "Report each site's space, its history and when it will be full.",
+			answer(h.history.capacity)},
+		{"GET", "/v1/traffic", access.Observe, "Report the ring's throughput and latency over 10m, 1h or 24h.",
+			answer(h.history.traffic).withQuery("span")},
 		{"POST", "/v1/snapshot", access.Operate, "Take a Raft snapshot.", answer(h.ring.snapshot)},
 		{"GET", "/v1/upgrade", access.Observe, "Report the release that each node runs.", answer(h.ring.checkUpgrade)},
 		{"POST", "/v1/upgrade", access.Operate, "Let the ring use the formats of the new release.",

@@ -59,6 +59,8 @@ type Request struct {
 	Sessions json.RawMessage `json:"sessions,omitempty"`
 	// Errand relays an admin's request. Package admin defines the question and the answer.
 	Errand json.RawMessage `json:"errand,omitempty"`
+	// History asks for the node's space or traffic. Package history defines the question and the answer.
+	History json.RawMessage `json:"history,omitempty"`
 }
 
 // answerPeer answers a sighting, or records a member's new incarnation; the link has proven who the sender is.
@@ -143,6 +145,7 @@ const (
 	CallWarm
 	CallSessions
 	CallErrand
+	CallHistory
 	callCount
 )
 
@@ -162,6 +165,8 @@ func (r Request) call() Call {
 		return CallSessions
 	case r.Errand != nil:
 		return CallErrand
+	case r.History != nil:
+		return CallHistory
 	}
 	return callNone
 }
