@@ -34,10 +34,15 @@ test-all: ## make test, then the tests that need other programs, root or CORPUS=
 	@$(MAKE) --no-print-directory test-rest
 
 .PHONY: build
-build: ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
+build: ohif ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
 	$(GO) build -ldflags '-X main.commit=$(COMMIT)' -o $(BINARY) ./cmd/osteon
 	@if [ "$$(uname)" = Linux ]; then cmd/osteon-codec/build build/osteon-codec; fi
 	@deploy/ca-bundle 2>/dev/null || echo "No CA bundle was found. Only the container image needs one: run deploy/ca-bundle FILE before you build it."
+
+# The packer runs on this machine, also when the build is for another.
+.PHONY: ohif
+ohif: ## fetch the OHIF viewer with npm, for later builds to embed; OHIF=need fails where that is not possible
+	@GOOS= GOARCH= $(GO) run ./cmd/ohifpack $(if $(filter need,$(OHIF)),-need) node/console/ohif/dist/ohif.zip
 
 .PHONY: install
 install: build ## install the program, man pages, shell completion and manual under PREFIX (/usr/local)
@@ -197,9 +202,8 @@ time-limits: deps ## the tests that judge time, one after the other; needs a qui
 		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./node/gossip ./raft/link ./bench
 
 .PHONY: viewer
-viewer: deps ## open a study in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
-	@mkdir -p build
-	$(GO) test -tags full -count=1 -v -timeout 10m -run '^TestForeignClients$$/^OHIF$$' ./cmd/osteon -viewer.shot $(CURDIR)/build/viewer.png
+viewer: deps build ## open studies in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
+	cd node/console && CONSOLE_SHOTS=$(CURDIR)/build node --test test/ohif.test.js
 
 .PHONY: cover
 cover: ## statement coverage of the unit tests

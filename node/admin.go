@@ -6,6 +6,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/node/admin"
+	"osteon/node/console/ohif"
 	"osteon/node/idp"
 	"osteon/node/listen"
 	"osteon/raft/catalog"
@@ -22,6 +23,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Fetcher:   a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
 		Backlog: a.Backlog(), Query: a.Queries(), Retrieve: a.Retrieval(), Curate: a.Curation(),
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
+		OHIF:       ohif.Included(),
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
 		Demo: n.cfg.HTTP.Demo,

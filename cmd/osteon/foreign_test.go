@@ -150,7 +150,7 @@ func python(script string, args ...string) (string, error) {
 }
 
 // TestForeignClients works a ring with clients and archives that are neither ours nor DCMTK: Orthanc stores, finds, is a C-MOVE destination
-// and a DICOMweb client; dcmjs-dimse, dicomweb-client, odil and pynetdicom do what they can; dciodvfy looks at what comes out; OHIF shows it. Nodes are killed under them.
+// and a DICOMweb client; dcmjs-dimse, dicomweb-client, odil and pynetdicom do what they can; dciodvfy looks at what comes out. Nodes are killed under them.
 // Behaviours 12, 14, 33, 35.
 func TestForeignClients(t *testing.T) {
 	t.Parallel()
@@ -176,7 +176,6 @@ func TestForeignClients(t *testing.T) {
 		{"told of studies", f.told},
 		{"told of workitems", f.toldOfWork},
 		{"node killed under them", func() { f.killed(peer) }},
-		{"OHIF", func() { f.viewer(samples) }}, // the last: a node stays dead
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f.t, f.testRing.t, peer.t = t, t, t

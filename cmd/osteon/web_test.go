@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -117,4 +118,23 @@ func webVersions(t *testing.T, r *testRing, keys authority, nodes [2]*served, si
 	case <-time.After(ringPatience):
 		t.Errorf("the page said nothing in %s", ringPatience)
 	}
+}
+
+// chromium opens a page in headless Chromium until the end of the test and returns the browser's directory.
+func chromium(t *testing.T, page string, options ...string) (dir string) {
+	t.Helper()
+	program, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Fatalf("chromium is needed: run .ci/deps (apt-get install chromium): %v", err)
+	}
+	dir = t.TempDir()
+	cmd := exec.Command(program, "--headless=new", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--user-data-dir="+dir)
+	if os.Geteuid() == 0 { // it does not start otherwise
+		cmd.Args = append(cmd.Args, "--no-sandbox")
+	}
+	cmd.Args = append(append(cmd.Args, options...), page)
+	cmd.WaitDelay = 5 * time.Second
+	cmd.Env = append(os.Environ(), "TMPDIR="+dir) // it leaves files there when it is killed
+	speaks(t, cmd)
+	return dir
 }

@@ -6,11 +6,13 @@ import (
 	"log"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
 	"osteon/node/auth"
 	"osteon/node/console"
+	"osteon/node/console/ohif"
 )
 
 const (
@@ -67,6 +69,8 @@ func (s *Servers) webServer() (*http.Server, error) {
 		watched.ServeHTTP(w, r)
 	})
 	mux.Handle("/", console.New())
+	mux.Handle(ohif.Path, ohif.Handler())
+	mux.Handle(strings.TrimSuffix(ohif.Path, "/"), ohif.Handler()) // the mux's own redirect would lose a sub-path
 	s.mux = mux
 	server := newHTTPServer(mux)
 	server.RegisterOnShutdown(web.Drain)

@@ -1,7 +1,7 @@
 // Links to the OHIF viewer, which a node serves at ohif/ when its build carries it.
 
 /**
- * Returns the address, relative to the console's page, that opens a study in OHIF.
+ * Returns the address, relative to the console"s page, that opens a study in OHIF.
  * Offer the link only when GET /api/v1/access answers "ohif": true.
  * @param {string} studyUID
  * @param {string} [seriesUID] the series to show first
@@ -9,6 +9,6 @@
  */
 export function ohifURL(studyUID, seriesUID) {
   const query = new URLSearchParams({ StudyInstanceUIDs: studyUID });
-  if (seriesUID) query.set('initialSeriesInstanceUID', seriesUID);
+  if (seriesUID) query.set("initialSeriesInstanceUID", seriesUID);
   return `ohif/viewer?${query}`;
 }

@@ -1,0 +1,177 @@
+package main
+
+import (
+	"archive/tar"
+	"archive/zip"
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A recipe says how a package from npm becomes the zip file.
+type recipe struct {
+	spec      string   // what npm pack is asked for
+	integrity string   // of the tarball, as npm view prints it
+	keep      []string // patterns of the files under dist/ that are served
+	patches   []patch
+	cuts      []cut
+	licences  string // has a line for each library in the scripts, which begins with its name
+}
+
+// A patch replaces text in the files that match a pattern. It must apply exactly count times.
+type patch struct {
+	files, old, new string
+	count           int
+}
+
+// A cut removes the text that begins with from and ends with to. It must apply exactly once.
+type cut struct{ files, from, to string }
+
+// fingerprint identifies the recipe. The zip file carries it as its comment.
+func (r recipe) fingerprint() string {
+	return fmt.Sprintf("%s %x", r.spec, sha256.Sum256(fmt.Appendf(nil, "%#v", r)))
+}
+
+// pack returns the zip file. The same recipe and Go version give the same bytes.
+func (r recipe) pack(tarball []byte) ([]byte, error) {
+	sum := sha512.Sum512(tarball)
+	if got := "sha512-" + base64.StdEncoding.EncodeToString(sum[:]); got != r.integrity {
+		return nil, fmt.Errorf("%s has the hash %s, not %s: check which registry npm uses", r.spec, got, r.integrity)
+	}
+	files, err := r.unpack(tarball)
+	if err != nil {
+		return nil, fmt.Errorf("unpack %s: %w", r.spec, err)
+	}
+	for _, p := range r.patches {
+		if err := p.apply(files); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range r.cuts {
+		if err := c.apply(files); err != nil {
+			return nil, err
+		}
+	}
+	if unlisted := unlistedLibraries(files, r.licences); len(unlisted) > 0 {
+		return nil, fmt.Errorf("add these libraries and their licences to cmd/ohifpack/third-party.txt: %s", strings.Join(unlisted, " "))
+	}
+	return zipped(append(files, file{"THIRD-PARTY.txt", []byte(r.licences)}), r.fingerprint())
+}
+
+type file struct {
+	name string
+	data []byte
+}
+
+// unpack returns the package's licence and the files to serve.
+func (r recipe) unpack(tarball []byte) ([]file, error) {
+	plain, err := gzip.NewReader(bytes.NewReader(tarball))
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for archive := tar.NewReader(plain); ; {
+		header, err := archive.Next()
+		if err == io.EOF {
+			return files, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		name, built := strings.CutPrefix(header.Name, "package/dist/")
+		if header.Name == "package/LICENSE" {
+			name = "LICENSE.txt"
+		} else if !built || !matches(name, r.keep...) {
+			continue
+		}
+		data, err := io.ReadAll(archive)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{name, data})
+	}
+}
+
+func matches(name string, patterns ...string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		ok, _ := path.Match(pattern, name)
+		return ok
+	})
+}
+
+func (p patch) apply(files []file) error {
+	count := 0
+	for i, f := range files {
+		if !matches(f.name, p.files) {
+			continue
+		}
+		if n := bytes.Count(f.data, []byte(p.old)); n > 0 {
+			count += n
+			files[i].data = bytes.ReplaceAll(f.data, []byte(p.old), []byte(p.new))
+		}
+	}
+	if count != p.count {
+		return fmt.Errorf("%q occurs %d times in %s, not %d: adapt the patch in cmd/ohifpack/recipe.go", p.old, count, p.files, p.count)
+	}
+	return nil
+}
+
+func (c cut) apply(files []file) error {
+	for _, f := range files {
+		if !matches(f.name, c.files) {
+			continue
+		}
+		_, rest, _ := bytes.Cut(f.data, []byte(c.from))
+		if between, _, found := bytes.Cut(rest, []byte(c.to)); found {
+			return patch{c.files, c.from + string(between) + c.to, "", 1}.apply(files)
+		}
+	}
+	return fmt.Errorf("%s has no text from %q to %q: adapt the cut in cmd/ohifpack/recipe.go", c.files, c.from, c.to)
+}
+
+// bundledModule finds the comment that the bundler writes for a module, and in it the library.
+var bundledModule = regexp.MustCompile(`MODULE: \S*node_modules/((?:@[^/\s]+/)?[^/\s]+)`)
+
+// unlistedLibraries returns the libraries in the scripts that have no line in licences.
+func unlistedLibraries(files []file, licences string) []string {
+	var unlisted []string
+	seen := map[string]bool{}
+	for _, f := range files {
+		for _, found := range bundledModule.FindAllSubmatch(f.data, -1) {
+			name := string(found[1])
+			if !seen[name] && !strings.Contains(licences, "\n"+name+" ") {
+				unlisted = append(unlisted, name)
+			}
+			seen[name] = true
+		}
+	}
+	return unlisted
+}
+
+// zipped deflates every file, because the server sends the deflated bytes as gzip.
+func zipped(files []file, comment string) ([]byte, error) {
+	var out bytes.Buffer
+	archive := zip.NewWriter(&out)
+	if err := archive.SetComment(comment); err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		w, err := archive.Create(f.name)
+		if err == nil {
+			_, err = w.Write(f.data)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	err := archive.Close()
+	return out.Bytes(), err
+}

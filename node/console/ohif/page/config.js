@@ -1,0 +1,72 @@
+// Configures OHIF for the node that serves it. Every address derives from this script's own, so the
+// viewer works under any sub-path of a proxy.
+(() => {
+  const viewerRoot = new URL(".", document.currentScript.src);
+  const consoleRoot = new URL("..", viewerRoot);
+  const dicomWeb = new URL("dicom-web", consoleRoot).href;
+
+  /** Sends a visitor who may not read studies to the console, which comes back after a sign-in. */
+  async function checkAccess() {
+    const response = await fetch(new URL("api/v1/access", consoleRoot));
+    if (!response.ok) return; // OHIF reports a node that does not answer
+    const { actions } = await response.json();
+    if (actions?.includes("retrieve")) return;
+    const to = location.pathname.slice(viewerRoot.pathname.length) + location.search;
+    location.replace(`${consoleRoot}#/ohif?${new URLSearchParams({ to })}`);
+  }
+
+  function returnToConsole() {
+    const study = new URLSearchParams(location.search).get("StudyInstanceUIDs")?.split(",")[0];
+    location.assign(`${consoleRoot}#/studies${study ? `/${encodeURIComponent(study)}` : ""}`);
+  }
+
+  window.PUBLIC_URL = viewerRoot.pathname;
+  window.browserImportFunction = (module) => import(module);
+  window.config = {
+    routerBasename: viewerRoot.pathname,
+    extensions: [],
+    modes: [],
+    customizationService: [{ "ohif.tours": { $set: [] } }], // the build removes the tour's library
+    showStudyList: true,
+    showLoadingIndicator: true,
+    showCPUFallbackMessage: true,
+    showWarningMessageForCrossOrigin: false,
+    strictZSpacingForVolumeViewport: true,
+    groupEnabledModesFirst: true,
+    maxNumberOfWebWorkers: 3,
+    // A browser opens six HTTP/1.1 connections. Prefetching leaves one for the slice on the screen.
+    maxNumRequests: { interaction: 100, thumbnail: 2, prefetch: 5 },
+    httpErrorHandler: (error) => {
+      if (error?.status === 401) checkAccess();
+    },
+    returnToConsole,
+    defaultDataSourceName: "osteon",
+    dataSources: [{
+      namespace: "@ohif/extension-default.dataSourcesModule.dicomweb",
+      sourceName: "osteon",
+      configuration: {
+        friendlyName: "Osteon",
+        name: "osteon",
+        qidoRoot: dicomWeb,
+        wadoRoot: dicomWeb,
+        wadoUriRoot: dicomWeb,
+        qidoSupportsIncludeField: true,
+        supportsFuzzyMatching: true,
+        supportsWildcard: true,
+        enableStudyLazyLoad: true,
+        imageRendering: "wadors",
+        thumbnailRendering: "wadors",
+        singlepart: "pdf,video",
+        // The node may not know the address that the browser uses, so only the end of a bulk data
+        // URI counts. OHIF keeps the transformed URI only if it begins with startsWith.
+        bulkDataURI: {
+          enabled: true,
+          transform: (uri) => uri.replace(/^.*\/studies\//, () => `${dicomWeb}/studies/`),
+          startsWith: dicomWeb,
+          prefixWith: dicomWeb,
+        },
+      },
+    }],
+  };
+  checkAccess();
+})();
