@@ -66,6 +66,7 @@ check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers t
 .PHONY: test-rest
 test-rest: deps ## what make test-all adds to make test
 	@$(MAKE) --no-print-directory test-full
+	@$(MAKE) --no-print-directory test-console OHIF=need
 	@$(MAKE) --no-print-directory -j2 --output-sync=target race fuzz-short sim-short cross-short
 	@[ -d "$(OSTEON_CORPUS)" ] || echo "The corpus tests were left out: $(CORPUS) does not exist. Set CORPUS=DIR to run them."
 	@[ "$$(id -u)" = 0 ] || echo "The faults that need root were left out."
@@ -80,6 +81,10 @@ deps: ## install the programs that make test-all needs (Debian packages need roo
 test-full: ## the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
 	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 2 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
 	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 1 -parallel 6 ./cmd/...
+
+.PHONY: test-console
+test-console: deps build ## check the console with tsc and eslint, and test it in headless Chromium; SHOTS=DIR takes screenshots
+	cd node/console && npm run --silent check && CONSOLE_SHOTS="$(if $(SHOTS),$(abspath $(SHOTS)))" npm test --silent
 
 .PHONY: unit
 unit: ## the first tier without the tests that start rings of processes
