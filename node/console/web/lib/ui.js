@@ -248,13 +248,15 @@ const toastMillis = 6000;
  * Reports the result of an action. A failure stays until the user dismisses it.
  * @param {string} message
  * @param {Tone} [tone]
+ * @param {HTMLElement} [action] a button such as Undo; the message then stays twice as long
  * @returns {void}
  */
-export function toast(message, tone = "good") {
+export function toast(message, tone = "good", action) {
   /** @type {HTMLElement} */
-  const element = banner(tone, message, tone === "bad" && button("Dismiss", () => element.remove(), { kind: "small" }));
+  const element = banner(tone, message, action,
+    tone === "bad" && button("Dismiss", () => element.remove(), { kind: "small" }));
   document.getElementById("toasts")?.append(element);
-  if (tone !== "bad") setTimeout(() => element.remove(), toastMillis);
+  if (tone !== "bad") setTimeout(() => element.remove(), action ? 2 * toastMillis : toastMillis);
 }
 
 /**
