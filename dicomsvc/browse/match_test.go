@@ -1,0 +1,82 @@
+package browse
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+func TestTypedWords(t *testing.T) {
+	r := newRow(&Study{
+		UID: "2.25.7", PatientName: "O'Müller-Łęcka^Anna Maria=山田^太郎", PatientID: "AB-004711", BirthDate: "19610304",
+		Accession: "X2024-99", Description: "Thorax/Abdomen with contrast", Modalities: "CT/SR", Date: "20240131",
+	})
+	for text, want := range map[string]bool{
+		"": true, "anna": true, "MARIA, ann": true, "o'müller": true, "O’Mueller": true, "omuller-lecka": true,
+		"lecka^anna": true, "ann*": true, "山田太": false, "田 太郎": true, "4711": true, "ab": true, "x2024-99": true,
+		"abdo ct": true, "anna - sr": true, "2024-01-31": true, "4.3.1961": true, "2.25.7": true,
+		"nna": false, "anna mr": false, "anna berg": false, "2024-02-01": false, "4712": false, "'": false, "%": false,
+	} {
+		if f, err := parseFilter(&Request{Text: text}); err != nil || f.matches(r) != want {
+			t.Errorf("%q: want %v; error %v", text, want, err)
+		}
+	}
+	for q, want := range map[Request]bool{
+		{Name: "anna"}: true, {Name: "thorax"}: false, {Description: "thorax"}: true, {ID: "4711"}: true, {ID: "2024"}: false,
+		{Accession: "2024"}: true, {Modality: "mr,ct"}: true, {Modality: "C"}: false, {Date: "2024-01-31"}: true,
+		{Date: "2024-01-01.."}: true, {Date: "..2024-01-30"}: false, {Date: "2024-02-01.."}: false,
+	} {
+		if f, err := parseFilter(&q); err != nil || f.matches(r) != want {
+			t.Errorf("%+v: want %v; error %v", q, want, err)
+		}
+	}
+	if f, _ := parseFilter(&Request{Text: "Müller"}); !f.matches(newRow(&Study{PatientName: "MUELLER^JAN"})) {
+		t.Error("Müller does not find MUELLER")
+	}
+}
+
+// Whatever matches as typed also matches loosely.
+func FuzzParseFilter(f *testing.F) {
+	f.Add("Müller, Anna 2024-01-31", "MUELLER^ANNA")
+	f.Add("'\xff-", "山田")
+	f.Fuzz(func(t *testing.T, text, name string) {
+		filter, err := parseFilter(&Request{Text: text})
+		if err != nil {
+			return
+		}
+		filter.indexedQueries()
+		r := newRow(&Study{PatientName: name})
+		strict := filter.matches(r)
+		if filter.loose = true; strict && !filter.matches(r) {
+			t.Errorf("%q matches %q only as typed", text, name)
+		}
+	})
+}
+
+func TestSpliceKeepsEveryOrder(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	digit := func() string { return strconv.Itoa(random.IntN(3)) }
+	for name, compare := range orders {
+		rows := map[string]*row{}
+		var list []*row
+		for range 200 {
+			var removed, added []*row
+			for _, n := range random.Perm(30)[:5] {
+				uid := strconv.Itoa(n)
+				if was := rows[uid]; was != nil {
+					removed = append(removed, was)
+					delete(rows, uid)
+				}
+				if random.IntN(4) > 0 {
+					rows[uid] = newRow(&Study{UID: uid, PatientName: digit(), PatientID: digit(), Date: digit(), Instances: random.IntN(3)})
+					added = append(added, rows[uid])
+				}
+			}
+			if list = splice(list, removed, added, compare); !slices.Equal(list, slices.SortedFunc(maps.Values(rows), compare)) {
+				t.Fatalf("the order %s differs from a fresh sort", name)
+			}
+		}
+	}
+}
