@@ -1,0 +1,156 @@
+// The page of one study: its series with a viewer, its attributes, and how safely it is stored.
+
+import { get } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { count, dicomDate, dicomTime, personName } from "../lib/format.js";
+import { load } from "../lib/load.js";
+import { ohifURL } from "../lib/ohif.js";
+import { href, patientHref } from "../lib/route.js";
+import { access, may } from "../lib/session.js";
+import { banner, card, empty, facts, linkButton, pageHeader, row } from "../lib/ui.js";
+import { studyActions } from "./curation.js";
+import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
+import { saveLink } from "./study/documents.js";
+import { seriesBrowser, seriesName, successive } from "./study/series.js";
+import { storageView } from "./study/storage.js";
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Visit} from "../lib/route.js" */
+/** @import {Dataset, Series} from "./study/dicomweb.js" */
+
+const back = { label: "Studies", href: href("/studies") };
+
+/** @type {Record<string, string | undefined>} */
+const sexes = { F: "Female", M: "Male", O: "Other sex" };
+
+/**
+ * @param {Visit} visit
+ * @returns {Content}
+ */
+export default function studyPage({ params: { uid }, signal }) {
+  if (!/^[\w.-]+$/.test(uid)) return [pageHeader("Study", { back }), notFound()];
+  const nextSignal = successive(signal);
+  const placeholder = pageHeader("Study", { back });
+  return [placeholder, load(signal, (options) => fetchStudy(uid, options), ({ study, series, stale }, reload) => {
+    const showing = nextSignal();
+    placeholder.remove();
+    if (!study) return [pageHeader("Study", { back }), hiddenStudy(uid, showing, reload)];
+    return [
+      header(uid, study),
+      stale && banner("warn", "This node is cut off from the other sites",
+        h("p", null, "Images and changes that arrived elsewhere since then may be missing here.")),
+      may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing),
+      h("div", { class: "grid study-cards" },
+        card({ title: "About this study" }, about(study, series), actions(uid, study, series, reload)),
+        card({ title: "Where it is stored" }, load(showing, (options) => fetchReport(uid, options), storageView))),
+    ];
+  })];
+}
+
+/**
+ * @param {string} uid
+ * @param {import("../lib/api.js").Options} options
+ */
+function fetchReport(uid, options) {
+  return get("/api/v1/studies/{uid}", { ...options, path: { uid } });
+}
+
+/**
+ * @param {Dataset} study
+ * @returns {string}
+ */
+function patientName(study) {
+  return personName(text(study, "00100010")) || "Unnamed patient";
+}
+
+/**
+ * @param {Dataset} study
+ * @returns {string}
+ */
+function performed(study) {
+  return [dicomDate(text(study, "00080020")), dicomTime(text(study, "00080030"))].filter(Boolean).join(", ");
+}
+
+/**
+ * @param {string} uid
+ * @param {Dataset} study
+ * @returns {HTMLElement}
+ */
+function header(uid, study) {
+  const [id, issuer, born] = ["00100020", "00100021", "00100030"].map((tag) => text(study, tag));
+  const person = [id && `ID ${id}${issuer && ` (${issuer})`}`, born && `Born ${dicomDate(born)}`, sexes[text(study, "00100040")]];
+  const subject = [text(study, "00081030") || text(study, "00080061"), performed(study)];
+  return pageHeader(patientName(study), {
+    back,
+    lead: [person, subject].map((words) => h("p", null, words.filter(Boolean).join(" · "))),
+    actions: [
+      id && linkButton("Patient timeline", patientHref(id, issuer), { icon: "person" }),
+      may("retrieve") && [
+        saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
+        access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),
+      ],
+    ],
+  });
+}
+
+/**
+ * @param {Dataset} study
+ * @param {Series[]} series
+ * @returns {HTMLElement}
+ */
+function about(study, series) {
+  return facts([
+    ["Description", text(study, "00081030")],
+    ["Date", performed(study)],
+    ["Modality", text(study, "00080061")],
+    ["Accession number", text(study, "00080050")],
+    ["Referred by", personName(text(study, "00080090"))],
+    ["Institution", text(study, "00080080")],
+    ["Content", count(series.length, "series", "series")],
+    ["Study UID", h("span", { class: "mono" }, text(study, "0020000D"))],
+  ]);
+}
+
+/**
+ * @param {string} uid
+ * @param {Dataset | undefined} study
+ * @param {Series[]} series
+ * @param {() => Promise<void>} reload
+ * @returns {Content}
+ */
+function actions(uid, study, series, reload) {
+  const buttons = row(studyActions({
+    study: uid,
+    patientID: text(study, "00100020"),
+    issuer: text(study, "00100021"),
+    series: series.map((one) => ({ uid: one.uid, label: `${seriesName(one)} (${one.modality}, ${count(one.size, "file")})` })),
+  }, reload));
+  return buttons.hasChildNodes() && buttons;
+}
+
+/**
+ * Explains a study that a search does not find. It may still be stored, with all its files rejected.
+ * @param {string} uid
+ * @param {AbortSignal} signal
+ * @param {() => Promise<void>} reload
+ * @returns {HTMLElement}
+ */
+function hiddenStudy(uid, signal, reload) {
+  /** @param {import("../lib/api.js").RequestError} error */
+  const absent = (error) => ([400, 403, 404].includes(error.status) ? null : Promise.reject(error));
+  return load(signal, (options) => fetchReport(uid, options).catch(absent), (report) => {
+    if (!report?.versions?.length) return notFound();
+    return [
+      banner("warn", "This study is hidden",
+        h("p", null, "Its files were rejected or have expired. They are still stored, but no search or viewer finds them."),
+        actions(uid, undefined, [], reload)),
+      card({ title: "Where it is stored" }, storageView(report)),
+    ];
+  });
+}
+
+/** @returns {HTMLElement} */
+function notFound() {
+  return empty("This study was not found", "It may have been deleted or moved, or it is outside what your role may see.",
+    linkButton("Search for studies", back.href));
+}

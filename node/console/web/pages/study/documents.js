@@ -1,0 +1,136 @@
+// Shows the instances that are not images: reports, PDFs, videos and the rest. The console never
+// interprets a document. A report arrives as plain text, a PDF goes to the browser's own PDF reader
+// under the node's policy that forbids scripts, and any other document can only be saved.
+
+import { url } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { load } from "../../lib/load.js";
+import { empty, facts, linkButton, row } from "../../lib/ui.js";
+import { downloadURL, fetchText } from "./dicomweb.js";
+
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Instance} from "./dicomweb.js" */
+
+/** @typedef {"image" | "video" | "report" | "pdf" | "file" | "other"} Kind */
+
+const storage = "1.2.840.10008.5.1.4.1.1.";
+const greyPresentationState = `${storage}11.1`;
+
+/** @type {Record<string, [name: string, extension: string] | undefined>} */
+const files = {
+  [`${storage}104.2`]: ["CDA document", "xml"],
+  [`${storage}104.3`]: ["3D model", "stl"],
+  [`${storage}104.4`]: ["3D model", "obj"],
+  [`${storage}104.5`]: ["3D material library", "mtl"],
+};
+
+/**
+ * @param {Instance} instance
+ * @returns {Kind}
+ */
+export function kindOf({ sopClass, syntax, side }) {
+  if (/^1\.2\.840\.10008\.1\.2\.4\.10[0-8](\.1)?$/.test(syntax)) return "video";
+  if (sopClass === `${storage}104.1`) return "pdf";
+  if (files[sopClass]) return "file";
+  if (sopClass.startsWith(`${storage}88.`) || [`${storage}78.6`, `${storage}79.1`].includes(sopClass)) return "report";
+  return side > 0 || sopClass === greyPresentationState ? "image" : "other";
+}
+
+/**
+ * @param {Instance} instance any but an image
+ * @param {AbortSignal} signal
+ * @returns {Content}
+ */
+export function documentView(instance, signal) {
+  const rendered = `${instance.path}/rendered`;
+  switch (kindOf(instance)) {
+    case "report":
+      return load(signal, (options) => fetchText(rendered, "text/plain", options), report);
+    case "pdf":
+      return pdf(url(rendered, { query: { accept: "application/pdf" } }));
+    case "video":
+      return video(url(rendered), instance);
+    case "file": {
+      const [name, extension] = files[instance.sopClass] ?? [];
+      return empty(`This is a ${name}`, "Save it, and open it in a program that you trust.",
+        saveLink(`Save the ${name}`, url(rendered), `document.${extension}`));
+    }
+    default:
+      return empty("This object has no image or text to show",
+        "Its content is in its DICOM tags. To work with it, download it and open it in a program made for its kind.",
+        saveLink("Download the DICOM file", downloadURL(instance.path, "application/dicom"), "object.dcm"));
+  }
+}
+
+/**
+ * @param {string} label
+ * @param {string} href
+ * @param {string} name the file's name
+ * @param {string} [kind]
+ * @returns {HTMLElement} a link that saves a file and never opens it
+ */
+export function saveLink(label, href, name, kind) {
+  return Object.assign(linkButton(label, href, { icon: "download", kind }), { download: name });
+}
+
+/**
+ * @param {string} href
+ * @returns {Content}
+ */
+function pdf(href) {
+  if (!navigator.pdfViewerEnabled) {
+    return empty("This browser does not show PDFs", "Save the PDF to read it.", saveLink("Save the PDF", href, "document.pdf"));
+  }
+  return [
+    h("iframe", { class: "study-media", src: `${href}#navpanes=0&view=FitH`, title: "PDF document" }),
+    row(linkButton("Open in a new tab", href, { icon: "external", kind: "small", newTab: true }),
+      saveLink("Save the PDF", href, "document.pdf", "small")),
+  ];
+}
+
+/**
+ * @param {string} href
+ * @param {Instance} instance
+ * @returns {HTMLElement}
+ */
+function video(href, instance) {
+  const name = /\.4\.10[01]/.test(instance.syntax) ? "video.mpg" : "video.mp4";
+  /** @type {HTMLVideoElement} */
+  const player = h("video", {
+    class: "study-media", src: href, controls: true, preload: "metadata", "aria-label": "Video",
+    onerror: () => player.replaceWith(empty("This browser cannot play the video",
+      "Save it, and open it in a video player.", saveLink("Save the video", href, name))),
+  });
+  return player;
+}
+
+/**
+ * Lays out the node's text of a Structured Report: a title, a head and the indented content, with
+ * an empty line between them.
+ * @param {string} text
+ * @returns {HTMLElement}
+ */
+function report(text) {
+  const [, title = "", head = "", content = text] = /^(.*)\n\n((?:.+\n)*)\n([^]*)$/.exec(text) ?? [];
+  const lines = content.trimEnd().split("\n").map((line) => ({ indent: line.search(/[^ ]|$/), words: line.trim() }));
+  return h("article", { class: "report stack" },
+    h("h3", null, title || "Report"),
+    facts(head.split("\n").map(nameAndValue)),
+    h("div", { class: "report-content" }, lines.map(({ indent, words }, i) => {
+      const [name, value] = nameAndValue(words);
+      const heading = words !== "" && !value && lines[i + 1]?.indent > indent;
+      const line = h("p", { class: heading && "report-heading" },
+        value ? [h("span", { class: "muted" }, `${name}: `), value] : words);
+      line.style.setProperty("--indent", String(indent));
+      return line;
+    })));
+}
+
+/**
+ * @param {string} line
+ * @returns {[string, string]}
+ */
+function nameAndValue(line) {
+  const at = line.indexOf(": ");
+  return at < 0 ? [line, ""] : [line.slice(0, at), line.slice(at + ": ".length)];
+}

@@ -1,0 +1,159 @@
+// The list of a study's series, beside the series that the user chose.
+
+import { url } from "../../lib/api.js";
+import { fill, h } from "../../lib/dom.js";
+import { select } from "../../lib/form.js";
+import { count } from "../../lib/format.js";
+import { icon } from "../../lib/icons.js";
+import { load } from "../../lib/load.js";
+import { here, keepQuery } from "../../lib/route.js";
+import { button, empty, note, row } from "../../lib/ui.js";
+import { downloadURL, fetchInstances } from "./dicomweb.js";
+import { documentView, kindOf, saveLink } from "./documents.js";
+import { stackOfFrames, stackOfImages } from "./frames.js";
+import { showTags } from "./tags.js";
+import { Viewer } from "./viewer.js";
+
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Instance, Series} from "./dicomweb.js" */
+/** @import {Stack} from "./frames.js" */
+
+/**
+ * What is shown at one time: a stack of images, or one document or video.
+ * @typedef {{label: string, first: Instance, stack?: Stack}} Part
+ */
+
+/** @type {Record<string, string | undefined>} the modalities whose series have no thumbnail */
+const withoutImages = {
+  SR: "Report", DOC: "Document", KO: "Key images", PR: "Presentation state", ECG: "ECG", HD: "Haemodynamics",
+  EPS: "Electrophysiology", AU: "Audio", RTSTRUCT: "Structure set", RTPLAN: "Treatment plan",
+  RTRECORD: "Treatment record", REG: "Registration", M3D: "3D model", ANN: "Annotations", RWV: "Value map",
+};
+
+const kindNames = { image: "Clip", video: "Video", report: "Report", pdf: "PDF", file: "Document", other: "Object" };
+
+/**
+ * @param {Series} series
+ * @returns {string}
+ */
+export function seriesName(series) {
+  return series.description || withoutImages[series.modality] || `Series ${series.number}`.trim();
+}
+
+/**
+ * @param {Series[]} all at least one
+ * @param {string} patient the name that the viewer shows on the image
+ * @param {AbortSignal} signal
+ * @returns {HTMLElement}
+ */
+export function seriesBrowser(all, patient, signal) {
+  const images = all.filter((series) => !withoutImages[series.modality]);
+  const others = all.filter((series) => withoutImages[series.modality]);
+  const pane = h("section", { class: "card study-pane", "aria-label": "Chosen series" });
+  const tiles = new Map(all.map((series) => [series, tile(series, () => {
+    keepQuery({ series: series.uid });
+    choose(series);
+  })]));
+  const nextSignal = successive(signal);
+
+  /** @param {Series} chosen */
+  function choose(chosen) {
+    for (const [series, element] of tiles) element.ariaCurrent = series === chosen ? "true" : null;
+    const showing = nextSignal();
+    pane.replaceChildren(load(showing, (options) => fetchInstances(chosen, options),
+      (instances) => seriesView(chosen, partsOf(instances), patient, showing)));
+  }
+
+  /** @type {(title: string, members: Series[]) => Content} */
+  const group = (title, members) => members.length > 0 && h("div", null,
+    h("h2", { class: "muted" }, title), h("ul", null, members.map((series) => h("li", null, tiles.get(series)))));
+
+  choose(all.find((series) => series.uid === here().query.get("series")) ?? images[0] ?? others[0]);
+  return h("div", { class: "study-browser" },
+    h("nav", { class: "study-series", "aria-label": "Series" }, group("Images", images), group("Reports and other", others)),
+    pane);
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {() => AbortSignal} each call aborts the signal that the previous call returned
+ */
+export function successive(signal) {
+  let last = new AbortController();
+  return () => {
+    last.abort();
+    last = new AbortController();
+    return AbortSignal.any([signal, last.signal]);
+  };
+}
+
+/**
+ * @param {Series} series
+ * @param {() => void} onclick
+ * @returns {HTMLElement}
+ */
+function tile(series, onclick) {
+  const picture = h("span", { class: "study-thumbnail" });
+  picture.append(withoutImages[series.modality] ? icon("document") : h("img", {
+    src: url(`${series.path}/thumbnail`), alt: "", loading: "lazy", onerror: () => fill(picture, icon("document")),
+  }));
+  const size = count(series.size, "file");
+  return h("button", { type: "button", class: "study-tile", onclick }, picture,
+    h("span", null,
+      h("span", { class: "study-tile-name" }, seriesName(series)), " ",
+      h("span", { class: "muted small" }, [series.modality, size].filter(Boolean).join(" · "))));
+}
+
+/**
+ * Puts the single images of a series into one stack. Every other instance is a part of its own.
+ * @param {Instance[]} instances
+ * @returns {Part[]}
+ */
+function partsOf(instances) {
+  /** @param {Instance} instance */
+  const single = (instance) => kindOf(instance) === "image" && instance.frames === 1;
+  const singles = instances.filter(single);
+  const parts = instances.filter((instance) => !single(instance)).map((first, i) => {
+    const label = `${kindNames[kindOf(first)]} ${i + 1}`;
+    if (kindOf(first) !== "image") return { label, first };
+    return { label: `${label} (${count(first.frames, "frame")})`, first, stack: stackOfFrames(first) };
+  });
+  if (singles.length === 0) return parts;
+  return [{ label: count(singles.length, "image"), first: singles[0], stack: stackOfImages(singles) }, ...parts];
+}
+
+/**
+ * @param {Series} series
+ * @param {Part[]} parts
+ * @param {string} patient
+ * @param {AbortSignal} signal
+ * @returns {Content}
+ */
+function seriesView(series, parts, patient, signal) {
+  if (parts.length === 0) return empty("This series is empty", "It was moved or rejected just now. Reload the page.");
+  const body = h("div", { class: "stack tight" });
+  const nextSignal = successive(signal);
+  let current = () => parts[0].first;
+
+  /** @param {Part} part */
+  function show({ first, stack }) {
+    const labels = { patient, series: seriesName(series), modality: series.modality };
+    const viewer = stack && new Viewer(stack, labels, nextSignal());
+    current = () => viewer?.instance ?? first;
+    fill(body, viewer
+      ? [viewer.element, note("A compressed preview, not meant for diagnosis.")]
+      : documentView(first, nextSignal()));
+  }
+
+  /** @type {HTMLSelectElement} */
+  const chooser = select(parts.map((part, i) => [String(i), part.label]), "0",
+    { "aria-label": "Part of the series", onchange: () => show(parts[chooser.selectedIndex]) });
+  show(parts[0]);
+  return [
+    h("div", { class: "row spread" },
+      row(h("h2", null, seriesName(series)), parts.length > 1 && chooser),
+      row(button("DICOM tags", () => showTags(current()), { kind: "small quiet", icon: "search" }),
+        saveLink("Download series", downloadURL(series.path, "application/zip"), "", "small quiet"))),
+    body,
+  ];
+}

@@ -1,0 +1,118 @@
+// Tells where the bytes of a study are, and which losses they survive.
+
+import { post } from "../../lib/api.js";
+import { fill, h } from "../../lib/dom.js";
+import { bytes, count, day, list } from "../../lib/format.js";
+import { loading } from "../../lib/load.js";
+import { may } from "../../lib/session.js";
+import { badge, banner, button, disclosure, facts, note, row, table } from "../../lib/ui.js";
+
+/** @import {Answer} from "../../lib/api.js" */
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Tone} from "../../lib/ui.js" */
+
+/** @typedef {Answer<"/api/v1/studies/{uid}", "get">} Report */
+
+/** @type {Record<string, string | undefined>} */
+const losses = {
+  "node": "any one node",
+  "site": "a whole site",
+  "site+node": "a whole site and one more node",
+  "two-sites": "any two sites",
+};
+
+/**
+ * @param {Report} report
+ * @returns {[Tone, string]}
+ */
+function verdict({ survives, state, wanted }) {
+  const loss = losses[survives.data];
+  if (loss) return [state === "degraded" || wanted ? "warn" : "good", `This study survives the loss of ${loss}`];
+  if (survives.data === "lost") return ["bad", "Parts of this study cannot be read right now"];
+  if (survives.data === "none") return ["warn", "This study may not survive the loss of a node"];
+  return ["neutral", "No data of this study is stored"];
+}
+
+/**
+ * @param {Report} report
+ * @returns {string[]}
+ */
+function explanation({ survives, state, wanted, packs, versions }) {
+  const down = (packs ?? []).some((pack) => pack.shards?.some((shard) => !shard.live));
+  const fresh = (versions ?? []).some((version) => version.holders?.length);
+  return [
+    state === "spooled" && "Some of it is still on the one node that received it. It is copied as soon as another answers.",
+    state !== "spooled" && fresh && "It arrived recently and is kept as whole copies. It is spread over the nodes once it is complete.",
+    down && "Some of its pieces are on nodes or disks that do not answer.",
+    wanted && losses[wanted] && `It should survive the loss of ${losses[wanted]}, and is stored again when the nodes allow that.`,
+    survives.data === "lost" && "Tell an admin: the nodes that hold it must come back, or it must be restored from a backup.",
+    survives.data === "none" && !down && state !== "spooled" && "An admin can add or restart nodes to protect it.",
+  ].flatMap((sentence) => sentence || []);
+}
+
+/**
+ * @param {Report} report
+ * @returns {[string, Content][]} for each site, the nodes that hold the study
+ */
+function places({ packs, versions }) {
+  const shards = (packs ?? []).flatMap((pack) => pack.shards ?? []);
+  const sites = [...new Set(shards.map((shard) => shard.site))].sort();
+  const holders = [...new Set((versions ?? []).flatMap((version) => version.holders ?? []))].sort();
+  /** @param {string} node */
+  const nodeBadge = (node) => {
+    const missing = shards.find((shard) => shard.node === node && !shard.live);
+    return missing ? badge("bad", `${node}: ${missing.removed ? "removed" : "unavailable"}`) : badge("neutral", node);
+  };
+  /** @type {(site: string) => [string, Content]} */
+  const atSite = (site) => [`Site ${site}`,
+    row([...new Set(shards.filter((shard) => shard.site === site).map((shard) => shard.node))].sort().map(nodeBadge))];
+  return [...sites.map(atSite), ["Copies on", holders.length > 0 && row(holders.map((node) => badge("neutral", node)))]];
+}
+
+/**
+ * @param {Report} report
+ * @returns {Content}
+ */
+export function storageView(report) {
+  const versions = report.versions ?? [];
+  const rejected = new Set(versions.filter((version) => version.rejected).map((version) => version.sop_instance_uid));
+  const sentences = explanation(report);
+  return [
+    banner(...verdict(report), sentences.length > 0 && h("p", null, sentences.join(" "))),
+    facts([
+      ["Size", report.instances > 0 && `${bytes(report.bytes)} in ${count(report.instances, "file")}`],
+      ...places(report),
+      ["Rejected", rejected.size > 0 && `${count(rejected.size, "file")}, hidden but still stored`],
+      ["Held", report.holds?.map((hold) => h("p", null, `${hold.reason} (${hold.by}, ${day(hold.at)})`))],
+    ]),
+    may("retrieve") && report.instances > 0 && verifier(report.study),
+    !!report.packs?.length && disclosure("Details",
+      note("A study is encrypted into packs. Each pack is cut into data and parity pieces, which go to different nodes."),
+      table("Packs", report.packs, [
+        { title: "Pack", class: "mono", cell: (pack) => pack.pack },
+        { title: "Data + parity", cell: (pack) => pack.geometry },
+        { title: "Size", class: "nowrap", cell: (pack) => bytes(pack.bytes) },
+        { title: "Nodes", cell: (pack) => list((pack.shards ?? []).map((shard) => shard.node)) },
+      ])),
+  ];
+}
+
+/**
+ * @param {string} uid
+ * @returns {Content} a button that reads the whole study back, and its result
+ */
+function verifier(uid) {
+  const result = h("div", { role: "status", hidden: true });
+  const verify = async () => {
+    result.hidden = false;
+    fill(result, loading("Reading the study…"));
+    const report = await post("/api/v1/studies/{uid}/verify", null, { path: { uid } }).finally(() => fill(result));
+    const bad = report.instances - report.good;
+    fill(result, bad === 0
+      ? banner("good", `${count(report.good, "file")} read back, each exactly as it was received`)
+      : banner("bad", `${count(bad, "file")} of ${report.instances} could not be read back intact`,
+        h("p", null, "Tell an admin."),
+        disclosure("Details", h("ul", { class: "small" }, report.faults?.slice(0, 20).map((fault) => h("li", null, fault))))));
+  };
+  return [row(button("Check every file", verify, { kind: "small", icon: "shield" })), result];
+}

@@ -1,0 +1,168 @@
+// The tag browser: every attribute of one instance, with a filter.
+
+import { showDialog } from "../../lib/dialog.js";
+import { fill, h } from "../../lib/dom.js";
+import { field, input } from "../../lib/form.js";
+import { count, number } from "../../lib/format.js";
+import { load } from "../../lib/load.js";
+import { button, empty, note, table } from "../../lib/ui.js";
+import { fetchHeader, fetchKeywords, text, valueText } from "./dicomweb.js";
+
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Attribute, Dataset, Instance} from "./dicomweb.js" */
+
+/**
+ * An attribute, or an item of a sequence.
+ * @typedef {{tag: string, name: string, vr: string, value: string, depth: number, parent?: Line}} Line
+ */
+
+const linesPerPage = 500;
+const valueLengthMax = 400;
+
+/**
+ * @param {Instance} instance
+ * @returns {void}
+ */
+export function showTags(instance) {
+  const closed = new AbortController();
+  const content = load(closed.signal,
+    (options) => Promise.all([fetchHeader(instance, options), fetchKeywords(instance, options)]),
+    ([header, keywords]) => browser([...linesOf(header, keywords)]));
+  const title = instance.number ? `DICOM tags of instance ${instance.number}` : "DICOM tags";
+  showDialog({ title, content, wide: true }).addEventListener("close", () => closed.abort());
+}
+
+/**
+ * @param {Dataset} set
+ * @param {Map<string, string>} keywords
+ * @param {Line} [parent]
+ * @returns {Generator<Line>}
+ */
+function* linesOf(set, keywords, parent) {
+  const depth = parent ? parent.depth + 1 : 0;
+  // JavaScript lists the keys that look like integers first.
+  for (const tag of Object.keys(set).sort()) {
+    const attribute = /** @type {Attribute} */ (set[tag]);
+    const name = spaced(keywords.get(tag) ?? "") || privateName(set, tag);
+    const line = { tag: `(${tag.slice(0, 4)},${tag.slice(4)})`, name, vr: attribute.vr, value: valueOf(attribute), depth, parent };
+    yield line;
+    for (const [i, item] of (attribute.vr === "SQ" ? attribute.Value ?? [] : []).entries()) {
+      const itemLine = { tag: "", name: `Item ${i + 1}`, vr: "", value: "", depth: depth + 1, parent: line };
+      yield itemLine;
+      yield* linesOf(item ?? {}, keywords, itemLine);
+    }
+  }
+}
+
+/**
+ * @param {string} keyword such as SOPInstanceUID
+ * @returns {string} such as "SOP Instance UID"
+ */
+function spaced(keyword) {
+  return keyword.replace(/([a-z])([A-Z\d])/g, "$1 $2").replace(/([A-Z])([A-Z](?!s\b)[a-z])/g, "$1 $2");
+}
+
+/**
+ * @param {Dataset} set
+ * @param {string} tag a tag without a keyword
+ * @returns {string}
+ */
+function privateName(set, tag) {
+  if (parseInt(tag[3], 16) % 2 === 0) return "Unknown";
+  if (tag.slice(4, 6) === "00") return "Private Creator";
+  const creator = text(set, `${tag.slice(0, 4)}00${tag.slice(4, 6)}`);
+  return creator ? `Private (${creator})` : "Private";
+}
+
+/**
+ * @param {Attribute} attribute
+ * @returns {string}
+ */
+function valueOf({ vr, Value = [], BulkDataURI, InlineBinary }) {
+  if (BulkDataURI) return "Bulk data, not shown";
+  if (InlineBinary) {
+    const octets = atob(InlineBinary);
+    // Private text from an Implicit VR file arrives as bytes.
+    return /^[ -~]{4,}\0?$/.test(octets) ? octets.replace("\0", "") : `Binary data, ${count(octets.length, "byte")}`;
+  }
+  return vr === "SQ" ? count(Value.length, "item") : Value.map(valueText).join(" \\ ");
+}
+
+/**
+ * @param {Line[]} lines
+ * @param {string} filter
+ * @returns {Line[]} the lines that match, with the sequences around them and the content of those that match
+ */
+function matching(lines, filter) {
+  /** @type {(words: string) => string} */
+  const fold = (words) => words.toLowerCase().replace(/[\s(),^]/g, "");
+  const wanted = fold(filter);
+  if (!wanted) return lines;
+  const found = new Set();
+  const kept = new Set();
+  for (const line of lines) {
+    if (!found.has(line.parent) && ![line.tag, line.name, line.value].some((part) => fold(part).includes(wanted))) continue;
+    found.add(line);
+    for (let /** @type {Line | undefined} */ at = line; at && !kept.has(at); at = at.parent) kept.add(at);
+  }
+  return lines.filter((line) => kept.has(line));
+}
+
+/**
+ * @param {Line[]} lines
+ * @returns {Content}
+ */
+function browser(lines) {
+  const results = h("div", { class: "tags stack tight" });
+  const filter = input({ type: "search", placeholder: "Name, tag or value", oninput: () => show(linesPerPage) });
+  /** @param {number} most */
+  function show(most) {
+    const found = matching(lines, filter.value);
+    if (found.length === 0) return fill(results, empty("No tag matches", "Try a part of a name, such as “pixel”."));
+    fill(results, tagTable(found.slice(0, most)), found.length > most && h("div", { class: "row" },
+      button("Show more", () => showMore(most), { kind: "small" }), note(`${number(most)} of ${count(found.length, "line")}`)));
+  }
+  /** @param {number} most */
+  function showMore(most) {
+    const top = results.firstElementChild?.scrollTop ?? 0;
+    show(most + linesPerPage);
+    results.firstElementChild?.scrollTo({ top });
+  }
+  show(linesPerPage);
+  requestAnimationFrame(() => filter.focus());
+  return [field("Find a tag", filter), results];
+}
+
+/**
+ * @param {Line[]} lines
+ * @returns {HTMLElement}
+ */
+function tagTable(lines) {
+  return table("DICOM tags", lines, [
+    { title: "Tag", class: "mono nowrap", cell: (line) => line.tag },
+    { title: "Name", cell: nameCell },
+    { title: "VR", class: "muted", cell: (line) => line.vr },
+    { title: "Value", cell: valueCell },
+  ]);
+}
+
+/**
+ * @param {Line} line
+ * @returns {HTMLElement}
+ */
+function nameCell({ name, depth, tag }) {
+  const cell = h("div", { class: tag ? "tag-name" : "tag-name muted" }, name);
+  cell.style.setProperty("--indent", String(Math.min(depth, 12)));
+  return cell;
+}
+
+/**
+ * @param {Line} line
+ * @returns {Content}
+ */
+function valueCell({ value }) {
+  if (value.length <= valueLengthMax) return value;
+  const cell = h("div", null, value.slice(0, valueLengthMax), "… ",
+    button("Show all", () => fill(cell, value), { kind: "small" }));
+  return cell;
+}

@@ -1,0 +1,312 @@
+// The light viewer. It shows images that the node renders, so it needs no decoder of its own.
+
+import { RequestError } from "../../lib/api.js";
+import { fill, h } from "../../lib/dom.js";
+import { select } from "../../lib/form.js";
+import { number } from "../../lib/format.js";
+import { icon } from "../../lib/icons.js";
+import { failure } from "../../lib/load.js";
+import { banner, button, disclosure, facts, messageOf, row } from "../../lib/ui.js";
+import { fetchHeader, text } from "./dicomweb.js";
+import { Frames } from "./frames.js";
+import { listen, shortcuts } from "./gestures.js";
+import { applyLocally, dragged, presetsForCT, startingWindow, windowText } from "./levels.js";
+
+/** @import {Dataset, Instance} from "./dicomweb.js" */
+/** @import {Stack} from "./frames.js" */
+/** @import {Tool} from "./gestures.js" */
+/** @import {Window} from "./levels.js" */
+
+const [zoomMin, zoomMax] = [0.25, 32];
+const prefetchAhead = 16;
+const prefetchBehind = 4;
+// Prefetching waits this long after a change of the window, since a drag makes many changes.
+const windowRestMillis = 250;
+const defaultRate = 15;
+/** @type {[Tool, string][]} */
+const tools = [["scroll", "Scroll"], ["window", "Window"], ["zoom", "Zoom"], ["pan", "Pan"]];
+
+export class Viewer {
+  index = 0;
+  direction = 1;
+  /** @type {Window | null} */
+  window = null;
+  view = { zoom: 1, x: 0, y: 0 };
+  inverted = false;
+  playing = false;
+  /** @type {{index: number, window: Window | null} | null} the image on the screen, or the one that failed */
+  shown = null;
+  drawing = false;
+  playTimer = 0;
+  prefetchTimer = 0;
+  /** @type {{of: Instance, set: Promise<Dataset | undefined>} | undefined} */
+  header;
+
+  canvas = h("canvas", { role: "img", hidden: true });
+  position = h("span");
+  settings = h("span");
+  problem = h("div", { class: "viewer-problem", role: "alert", hidden: true });
+  waiting = h("div", { class: "loading", role: "status" }, h("span", { class: "spinner" }), "Loading…");
+
+  /**
+   * @param {Stack} stack
+   * @param {{patient: string, series: string, modality: string}} labels
+   * @param {AbortSignal} signal
+   */
+  constructor(stack, labels, signal) {
+    this.stack = stack;
+    this.length = stack.length;
+    this.signal = signal;
+    this.frames = new Frames(stack, signal);
+    /** @type {Tool} */
+    this.tool = stack.length > 1 ? "scroll" : "window";
+    this.stage = h("div", { class: "viewer-stage", tabindex: 0, role: "application", "aria-label": "Image viewer" },
+      this.canvas,
+      h("div", { class: "viewer-text top" }, h("span", null, labels.patient), h("span", null, labels.series)),
+      h("div", { class: "viewer-text bottom" }, this.position, this.settings),
+      this.problem);
+    this.presets = select([["", "Default window"], ...Object.keys(presetsForCT).map(twice), ["custom", "Custom"]], "", {
+      "aria-label": "Window preset",
+      hidden: labels.modality !== "CT",
+      onchange: () => this.setWindow(presetsForCT[this.presets.value] ?? null, this.presets.value),
+    });
+    this.presets.options[this.presets.length - 1].hidden = true;
+    this.invertButton = button("Invert", () => this.toggleInvert(), { kind: "small" });
+    this.playButton = button(null, () => this.togglePlay(), { kind: "small" });
+    this.slider = h("input", {
+      type: "range", min: 1, max: stack.length, value: 1, "aria-label": "Image number",
+      oninput: () => this.scroll(this.slider.valueAsNumber - 1 - this.index),
+    });
+    this.rate = h("input", { type: "number", min: 1, max: 60, value: defaultRate, "aria-label": "Images per second" });
+    /** @type {HTMLElement} */
+    this.element = h("div", { class: "viewer stack tight" }, this.toolbar(), this.stage,
+      stack.length > 1 && h("div", { class: "viewer-cine" },
+        this.playButton, this.slider, this.rate, h("span", { class: "muted small nowrap" }, "per second")),
+      h("div", { class: "small" }, disclosure("Mouse, touch and keys", facts(shortcuts))));
+    listen(this.stage, this);
+    this.setPlaying(false);
+    this.reset();
+    if (this.instance.frames > 1) this.adoptFrameRate();
+  }
+
+  /** @returns {Instance} the instance of the current image */
+  get instance() {
+    return this.stack.instance(this.index);
+  }
+
+  /** @returns {HTMLElement} */
+  toolbar() {
+    const buttons = tools.filter(([tool]) => tool !== "scroll" || this.length > 1).map(([tool, label]) => {
+      const element = button(label, () => {
+        this.tool = tool;
+        for (const other of buttons) other.ariaPressed = String(other === element);
+      }, { kind: "small" });
+      element.ariaPressed = String(tool === this.tool);
+      return element;
+    });
+    const fullScreen = () => (document.fullscreenElement ? document.exitFullscreen() : this.element.requestFullscreen());
+    return h("div", { class: "row spread" },
+      h("div", { class: "viewer-tools", role: "group", "aria-label": "What a drag does" }, buttons),
+      row(this.presets, this.invertButton, button("Reset", () => this.reset(), { kind: "small" }),
+        document.fullscreenEnabled && button("Full screen", fullScreen, { kind: "small" })));
+  }
+
+  /** @param {number} steps */
+  scroll(steps) {
+    this.setPlaying(false);
+    this.direction = Math.sign(steps) || this.direction;
+    this.goTo(Math.max(0, Math.min(this.index + steps, this.length - 1)));
+  }
+
+  /** @param {number} index */
+  goTo(index) {
+    this.index = index;
+    this.slider.valueAsNumber = index + 1;
+    this.draw();
+  }
+
+  /**
+   * @param {number} dx
+   * @param {number} dy
+   */
+  async adjust(dx, dy) {
+    const frame = this.instance.frames > 1 ? this.index : 0;
+    const start = this.window ?? startingWindow(await this.currentHeader(), frame);
+    this.setWindow(dragged(this.window ?? start, dx, dy), "custom");
+  }
+
+  /**
+   * @param {Window | null} window
+   * @param {string} preset
+   */
+  setWindow(window, preset) {
+    this.window = window;
+    this.presets.value = preset;
+    this.draw();
+  }
+
+  /**
+   * @param {number} factor
+   * @param {number} [x] with y, the point of the browser's viewport that stays in place
+   * @param {number} [y]
+   */
+  zoom(factor, x, y) {
+    const box = this.stage.getBoundingClientRect();
+    const fixedX = x === undefined ? 0 : x - box.x - box.width / 2;
+    const fixedY = y === undefined ? 0 : y - box.y - box.height / 2;
+    const zoom = Math.max(zoomMin, Math.min(this.view.zoom * factor, zoomMax));
+    const growth = zoom / this.view.zoom - 1;
+    this.view.zoom = zoom;
+    this.pan((this.view.x - fixedX) * growth, (this.view.y - fixedY) * growth);
+  }
+
+  /**
+   * @param {number} dx
+   * @param {number} dy
+   */
+  pan(dx, dy) {
+    this.view.x += dx;
+    this.view.y += dy;
+    this.present();
+  }
+
+  toggleInvert() {
+    this.inverted = !this.inverted;
+    this.present();
+  }
+
+  reset() {
+    this.view = { zoom: 1, x: 0, y: 0 };
+    this.inverted = false;
+    this.setWindow(null, "");
+    this.present();
+  }
+
+  togglePlay() {
+    this.setPlaying(!this.playing && this.length > 1);
+  }
+
+  /** @param {boolean} playing */
+  setPlaying(playing) {
+    if (playing === this.playing && this.playButton.hasChildNodes()) return;
+    this.playing = playing;
+    fill(this.playButton, icon(playing ? "pause" : "play"), playing ? "Pause" : "Play");
+    clearTimeout(this.playTimer);
+    if (playing) this.advance(performance.now());
+  }
+
+  /**
+   * Plays the next image. A slow network slows the loop down; no image is skipped.
+   * @param {number} due when this step was meant to happen
+   */
+  advance(due) {
+    if (this.signal.aborted) return;
+    this.direction = 1;
+    if (!this.drawing && !document.hidden) this.goTo((this.index + 1) % this.length);
+    const rate = Math.max(1, Math.min(this.rate.valueAsNumber || defaultRate, 60));
+    const next = Math.max(due + 1000 / rate, performance.now());
+    this.playTimer = setTimeout(() => this.advance(next), next - performance.now());
+  }
+
+  async adoptFrameRate() {
+    const header = await this.currentHeader();
+    const [frameMillis, recommended, cine] = ["00181063", "00082144", "00180040"].map((tag) => Number(text(header, tag)));
+    const rate = frameMillis > 0 ? 1000 / frameMillis : recommended || cine;
+    if (rate > 0) this.rate.valueAsNumber = Math.max(1, Math.min(Math.round(rate), 60));
+  }
+
+  /** @returns {Promise<Dataset | undefined>} undefined if it cannot be read; the viewer works without */
+  currentHeader() {
+    if (this.header?.of !== this.instance) {
+      this.header = { of: this.instance, set: fetchHeader(this.instance, { signal: this.signal }).catch(() => undefined) };
+    }
+    return this.header.set;
+  }
+
+  /** Draws until the screen shows the wanted image. Images that the user has passed are not fetched. */
+  async draw() {
+    if (this.drawing) return;
+    this.drawing = true;
+    this.stage.append(this.waiting);
+    while (!this.signal.aborted && (this.shown?.index !== this.index || this.shown.window !== this.window)) {
+      const wanted = { index: this.index, window: this.window };
+      const windowChanged = this.shown !== null && this.shown.window !== wanted.window;
+      const painted = await this.paint(wanted.index, wanted.window);
+      this.shown = wanted;
+      this.present();
+      clearTimeout(this.prefetchTimer);
+      if (painted) this.prefetchTimer = setTimeout(() => this.prefetch(), windowChanged ? windowRestMillis : 0);
+    }
+    this.waiting.remove();
+    this.drawing = false;
+  }
+
+  /**
+   * @param {number} index
+   * @param {Window | null} window
+   * @returns {Promise<boolean>} false if an error is shown instead of the image
+   */
+  async paint(index, window) {
+    try {
+      const image = await createImageBitmap(await this.frames.get(index, window?.local ? null : window, this.playing));
+      Object.assign(this.canvas, { width: image.width, height: image.height, hidden: false });
+      const context = /** @type {CanvasRenderingContext2D} */ (this.canvas.getContext("2d"));
+      context.drawImage(image, 0, 0);
+      image.close();
+      if (window?.local) applyLocally(context, window);
+    } catch (error) {
+      if (this.signal.aborted) return false;
+      this.canvas.hidden = true; // the previous image must not stand under this image's number
+      this.setPlaying(false);
+      fill(this.problem, imageFailure(error, () => {
+        this.shown = null;
+        return this.draw();
+      }));
+    }
+    this.problem.hidden = !this.canvas.hidden;
+    return !this.canvas.hidden;
+  }
+
+  prefetch() {
+    const offsets = [
+      ...Array.from({ length: prefetchAhead }, (_, i) => i + 1),
+      ...Array.from({ length: prefetchBehind }, (_, i) => -i - 1),
+    ];
+    const indexes = offsets.map((offset) => this.index + offset * this.direction)
+      .map((index) => (this.playing ? index % this.length : index))
+      .filter((index) => index >= 0 && index < this.length);
+    this.frames.prefetch(indexes, this.window?.local ? null : this.window);
+  }
+
+  /** Applies zoom, pan and inversion, and labels the image that is on the screen. */
+  present() {
+    const { zoom, x, y } = this.view;
+    this.canvas.style.setProperty("transform", `translate(${x}px, ${y}px) scale(${zoom})`);
+    this.canvas.classList.toggle("inverted", this.inverted);
+    this.invertButton.ariaPressed = String(this.inverted);
+    if (!this.shown) return;
+    const label = `Image ${number(this.shown.index + 1)} of ${number(this.length)}`;
+    this.position.textContent = this.canvas.ariaLabel = label;
+    this.settings.textContent = `${windowText(this.shown.window)} · Zoom ${Math.round(zoom * 100)}%`;
+  }
+}
+
+/**
+ * @param {string} name
+ * @returns {[string, string]}
+ */
+function twice(name) {
+  return [name, name];
+}
+
+/**
+ * @param {unknown} error
+ * @param {() => unknown} retry
+ * @returns {HTMLElement}
+ */
+function imageFailure(error, retry) {
+  if (!(error instanceof RequestError && [406, 413].includes(error.status))) return failure(error, retry);
+  return banner("warn", "The preview cannot show this image",
+    h("p", null, "Open the study in another viewer, or download the file."),
+    disclosure("Details", h("p", { class: "small" }, messageOf(error))));
+}
