@@ -1,0 +1,174 @@
+// Lists the warnings of the doctor at every node, each with what to do.
+
+import { get } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { count, sentence } from "../../lib/format.js";
+import { icon } from "../../lib/icons.js";
+import { loading } from "../../lib/load.js";
+import { href } from "../../lib/route.js";
+import { banner, button, card, messageOf, note } from "../../lib/ui.js";
+import { named } from "./verdict.js";
+
+/** @import {Schemas} from "../../lib/api.js" */
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Fetching} from "../../lib/load.js" */
+/** @import {Slow} from "../overview.js" */
+/** @import {Status} from "./verdict.js" */
+
+/** @typedef {Schemas["health.Checkup"]} Checkup */
+/** @typedef {Schemas["health.Finding"]} Finding */
+
+/**
+ * The same warning from one or more nodes.
+ * @typedef {object} Issue
+ * @property {string} title
+ * @property {boolean} serious
+ * @property {string} remedy
+ * @property {string} [page] the path of the page that helps
+ * @property {{node: string, found: string}[]} reports
+ */
+
+// A browser has six connections to a node, and the status must never wait for one.
+const examinersMax = 2;
+
+/** @type {[check: RegExp, title: string, page?: string][]} */
+const topics = [
+  [/^fsync$/, "A disk is slow or cannot write", "/disks"],
+  [/^space$/, "Disk space is low", "/capacity"],
+  [/^disk /, "A disk has failed", "/disks"],
+  [/^file system$/, "Data is on unsuitable storage"],
+  [/^shards$/, "Damage was found on a disk", "/jobs"],
+  [/^buffers$/, "Network buffers are small"],
+  [/^descriptors$/, "The limit on open files is low"],
+  [/^clock$/, "A clock is wrong"],
+  [/^link to /, "A connection between nodes is poor or broken"],
+  [/^ready$/, "A node is not ready", "/nodes"],
+  [/^catalogs$/, "The nodes' indexes differ"],
+  [/^deletions$/, "Deletions are frozen"],
+  [/^certificate$|^CA |\.(tls_)?cert$/, "A certificate expires soon"],
+  [/^key lock$/, "The disk key is not locked away"],
+  [/^recovery key$/, "The recovery key is still on a node", "/backups"],
+  [/^key (backup|escrow)$/, "The key backup needs attention", "/backups"],
+  [/^copy$/, "The off-ring copy needs attention", "/backups"],
+  [/^retention rules$/, "A retention rule needs attention", "/retention"],
+  [/^http auth$/, "The archive is open without a sign-in"],
+];
+
+/**
+ * Runs the doctor at every node that answers. A node that fails to report gets a finding for that.
+ * @param {Status} status
+ * @param {Fetching} options
+ * @returns {Promise<Checkup[]>}
+ */
+export async function examine(status, options) {
+  const waiting = (status.nodes ?? []).filter((node) => node.live);
+  /** @type {Checkup[]} */
+  const checkups = [];
+  const examiner = async () => {
+    for (let node; !options.signal.aborted && (node = waiting.shift());) {
+      const { name } = node;
+      checkups.push(await get("/api/v1/nodes/{node}/doctor", { ...options, path: { node: name } }).catch((error) => {
+        const remedy = "Check again, or run osteon doctor on that node.";
+        return { node: name, findings: [{ check: "a node was not checked", health: "warning", found: messageOf(error), remedy }] };
+      }));
+    }
+  };
+  await Promise.all(Array.from({ length: examinersMax }, examiner));
+  options.signal.throwIfAborted();
+  return checkups.sort((a, b) => a.node.localeCompare(b.node));
+}
+
+/**
+ * Groups the findings, with the serious ones first. One issue stands for all links to silent nodes.
+ * @param {Status} status
+ * @param {Checkup[]} checkups
+ * @returns {Issue[]}
+ */
+export function issuesOf(status, checkups) {
+  const down = (status.nodes ?? []).filter((node) => !node.live).map((node) => node.name);
+  const all = [...checkups, { node: status.name, findings: findingsOf(status) }];
+  /** @type {Map<string, Issue>} */
+  const issues = new Map();
+  for (const { node, findings } of all) {
+    for (const { check, health, found, remedy = "" } of findings ?? []) {
+      if (health === "ok" || health === "unknown" || down.some((name) => check === `link to ${name}`)) continue;
+      const [, title = sentence(`${check} `).replace(/ \.$/, ""), page] = topics.find(([is]) => is.test(check)) ?? [];
+      const issue = issues.get(title + remedy) ?? { title, serious: false, remedy, page, reports: [] };
+      issue.serious ||= health === "bad";
+      if (!issue.reports.some((r) => r.node === node && r.found === found)) issue.reports.push({ node, found });
+      issues.set(title + remedy, issue);
+    }
+  }
+  const sorted = [...issues.values()].sort((a, b) => Number(b.serious) - Number(a.serious));
+  return down.length > 0 ? [silence(down), ...sorted] : sorted;
+}
+
+/**
+ * @param {string[]} names
+ * @returns {Issue}
+ */
+function silence(names) {
+  return {
+    title: `No answer from ${named("node", names)}`, serious: true, page: "/nodes", reports: [],
+    remedy: "Check the power, the network and the osteon service there. A node catches up by itself when it returns. "
+      + "Replace a node that is gone for good.",
+  };
+}
+
+/**
+ * @param {Status} status
+ * @returns {Finding[]} the problems that the status shows at once, or that the doctor does not check
+ */
+function findingsOf({ concerns, repair, poison }) {
+  /** @type {[number | undefined, string, string, string][]} */
+  const counted = [
+    [repair.unmendable, "some data cannot be rebuilt", "bad", "Bring back the missing nodes and disks. Keep every backup."],
+    [repair.stuck, "repair has no place for rebuilt data", "warning", "Bring back the missing nodes, or add a node."],
+    [poison?.length, "received objects made a node fail", "warning", "Run osteon status to see them, and report the fault."],
+  ];
+  return [...concerns ?? [], ...counted.filter(([n]) => n).map(([, check, health, remedy]) => ({ check, health, remedy, found: "" }))];
+}
+
+/**
+ * @param {Issue[]} issues
+ * @param {Slow<Checkup[]>} checked
+ * @param {() => Promise<void>} reload
+ * @returns {HTMLElement}
+ */
+export function attention(issues, { data, error }, reload) {
+  const passed = data?.flatMap((checkup) => checkup.findings ?? []).filter((f) => f.health === "ok").length ?? 0;
+  return card({ title: "Needs attention", actions: button("Check again", reload, { kind: "small" }) },
+    issues.length > 0 && h("ul", { class: "issues" }, issues.map(issueItem)),
+    error && banner("warn", "The checks did not finish", h("p", null, error)),
+    data && issues.length === 0 && banner("good", "Nothing needs your attention"),
+    data ? note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`) : !error && loading("Checking the nodes…"));
+}
+
+/**
+ * @param {Issue} issue
+ * @returns {HTMLElement}
+ */
+function issueItem({ title, serious, remedy, page, reports }) {
+  const tone = serious ? "bad" : "warn";
+  const findings = [...new Set(reports.map((r) => r.found))].filter(Boolean).map((found) => {
+    const nodes = reports.filter((r) => r.found === found).map((r) => r.node);
+    return note(`At ${named("node", nodes)}: ${found}`);
+  });
+  return h("li", { class: tone }, icon(tone),
+    h("div", null,
+      h("h3", null, h("span", { class: "visually-hidden" }, serious ? "Problem: " : "Warning: "), title),
+      h("p", { class: "muted" }, withCode(remedy), " ", page && h("a", { href: href(page) }, `Open ${page.slice(1)}`)),
+      findings.length > 0 && h("details", null,
+        h("summary", { class: "small", "data-key": title + remedy }, `Found on ${count(new Set(reports.map((r) => r.node)).size, "node")}`),
+        findings)));
+}
+
+/**
+ * @param {string} text
+ * @returns {Content} the text with its commands and settings in code type
+ */
+function withCode(text) {
+  const word = "(?! (?:and|or|to|on|for|when|again|shows|lists|names)\\b) [\\w-]+";
+  const code = new RegExp(`((?<!the )osteon(?:${word})+|sysctl -w(?: [\\w.]+=\\d+)+|\\b[a-z_]+(?:\\.[a-z_]{3,})+\\b)`);
+  return text.split(code).map((part, i) => (i % 2 ? h("code", null, part) : part));
+}
