@@ -11,7 +11,7 @@ import { attributeName, attributeValue, patientLink, plainly, studyLink, summari
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Summary} from "./shared.js" */
 
-/** @typedef {Schemas["Correction"]} Correction */
+/** @typedef {Schemas["admin.Correction"]} Correction */
 
 /**
  * Shows the dry run of a correction and asks for a reason. Then it makes the correction, and offers
@@ -19,8 +19,8 @@ import { attributeName, attributeValue, patientLink, plainly, studyLink, summari
  * @param {object} spec
  * @param {string} spec.title
  * @param {string} spec.verb
- * @param {Partial<Schemas["CorrectionRequest"]>} spec.request
- * @param {(touched: Schemas["CorrectionEffect"]) => Content | Promise<Content>} spec.preview
+ * @param {Partial<Schemas["admin.CorrectionRequest"]>} spec.request
+ * @param {(touched: Schemas["curate.CorrectionEffect"]) => Content | Promise<Content>} spec.preview
  * @param {string} spec.done the message after the correction
  * @param {(made: Correction) => unknown} spec.after
  * @returns {Promise<boolean>} whether the correction was made

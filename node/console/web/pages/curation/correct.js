@@ -122,7 +122,7 @@ function changesOf(editors) {
 }
 
 /**
- * @param {Partial<Schemas["CorrectionRequest"]>} request
+ * @param {Partial<Schemas["admin.CorrectionRequest"]>} request
  * @param {Change[]} changes
  * @param {() => unknown} reload
  * @returns {Promise<boolean>}

@@ -67,8 +67,8 @@ export async function placeHold(summary, reload) {
 }
 
 /**
- * @param {Schemas["HeldStudy"]} held
- * @param {Schemas["Hold"]} hold
+ * @param {Schemas["curate.HeldStudy"]} held
+ * @param {Schemas["curate.Hold"]} hold
  * @param {() => unknown} reload
  * @returns {HTMLElement}
  */
@@ -81,8 +81,8 @@ export function releaseButton(held, hold, reload) {
 }
 
 /**
- * @param {Schemas["HeldStudy"]} held
- * @param {Schemas["Hold"]} hold
+ * @param {Schemas["curate.HeldStudy"]} held
+ * @param {Schemas["curate.Hold"]} hold
  * @returns {Promise<boolean>}
  */
 async function release({ summary, holds }, hold) {
@@ -108,7 +108,7 @@ async function release({ summary, holds }, hold) {
 /**
  * Asks the approvers for the release, unless that was done already, and says how they approve it.
  * @param {Summary} summary
- * @param {Schemas["Safeguards"]} safeguards
+ * @param {Schemas["admin.Safeguards"]} safeguards
  * @returns {Promise<void>}
  */
 async function requestRelease(summary, { approvers, requests }) {

@@ -15,7 +15,7 @@ import { nameOf, patientKey, patientLabel, sexOf, studyLabel, summaryOf } from "
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {PatientTarget, StudyTarget} from "../curation.js" */
 
-/** @typedef {Partial<Schemas["CorrectionRequest"]>} Request */
+/** @typedef {Partial<Schemas["admin.CorrectionRequest"]>} Request */
 
 /**
  * Merges a patient into another one, and then shows that other patient.
@@ -153,7 +153,7 @@ function idFields(issuer) {
   };
 }
 
-/** @type {[string, (patient: Schemas["PatientSummary"]) => string][]} */
+/** @type {[string, (patient: Schemas["curate.PatientSummary"]) => string][]} */
 const patientRows = [
   ["Name", ({ name }) => nameOf(name)],
   ["Patient ID", ({ id, issuer }) => patientLabel(patientKey(id, issuer))],
@@ -163,7 +163,7 @@ const patientRows = [
 ];
 
 /**
- * @param {Schemas["CorrectionEffect"]} touched
+ * @param {Schemas["curate.CorrectionEffect"]} touched
  * @param {string} fromTitle
  * @param {string} toTitle
  * @returns {Content} the two patients side by side
@@ -177,7 +177,7 @@ function comparison({ patient, to }, fromTitle, toTitle) {
 }
 
 /**
- * @param {Schemas["CorrectionEffect"]} touched
+ * @param {Schemas["curate.CorrectionEffect"]} touched
  * @returns {Content} a warning if the two patients seem to be different people
  */
 function differenceWarning({ patient, to }) {

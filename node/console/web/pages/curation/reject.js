@@ -24,7 +24,7 @@ const grounds = {
 };
 
 /**
- * @param {Schemas["RejectedSeries"][]} series
+ * @param {Schemas["curate.RejectedSeries"][]} series
  * @returns {string} why the series were rejected
  */
 export function groundsOf(series) {

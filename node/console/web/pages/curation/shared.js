@@ -1,18 +1,19 @@
 // Names patients and studies, and holds the parts that the curation pages share.
 
-import { post, RequestError } from "../../lib/api.js";
+import { nextPageToken, post, RequestError, send } from "../../lib/api.js";
 import { fill, h } from "../../lib/dom.js";
 import { dicomDate, number, personName } from "../../lib/format.js";
+import { load } from "../../lib/load.js";
 import { patientHref, studyHref } from "../../lib/route.js";
 import { button, facts, note, row } from "../../lib/ui.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
 /** @import {Content} from "../../lib/dom.js" */
 
-/** @typedef {Schemas["StudySummary"]} Summary */
+/** @typedef {Schemas["curate.StudySummary"]} Summary */
 /** @typedef {Record<string, {vr: string, Value?: any[]}>} DataSet */
 
-export const pageSize = 50;
+const pageSize = 50;
 const issuerMark = "^^^";
 
 /**
@@ -188,4 +189,31 @@ export function inPages(items, render) {
   };
   show(0);
   return box;
+}
+
+/**
+ * Shows a list that the node hands out a page at a time.
+ * @template T
+ * @param {AbortSignal} signal
+ * @param {string} path
+ * @param {(page: T[], reload: () => Promise<void>) => Content} render
+ * @param {Content} none shown if the list is empty
+ * @returns {import("../../lib/load.js").Region}
+ */
+export function inServerPages(signal, path, render, none) {
+  const tokens = [""];
+  return load(signal, async (options) => {
+    for (; ; tokens.pop()) {
+      const query = { "page-size": pageSize, "page-token": tokens.at(-1) };
+      const response = await send("GET", path, null, { ...options, query });
+      /** @type {T[]} */
+      const items = await response.json();
+      if (items.length > 0 || tokens.length === 1) return { items, next: nextPageToken(response) };
+    }
+  }, ({ items, next }, reload) => (items.length === 0 ? none : [
+    render(items, reload),
+    (next || tokens.length > 1) && h("div", { class: "row spread" }, note(`Page ${tokens.length}`),
+      row(tokens.length > 1 && button("Previous", () => tokens.pop() && reload()),
+        next && button("Next", () => tokens.push(next) && reload()))),
+  ]));
 }

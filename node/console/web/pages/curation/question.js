@@ -1,0 +1,215 @@
+// One question of quality control: the two versions side by side, and the answers.
+
+import { get, post, remove } from "../../lib/api.js";
+import { confirmChange } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { count, moment } from "../../lib/format.js";
+import { load } from "../../lib/load.js";
+import { href } from "../../lib/route.js";
+import { may } from "../../lib/session.js";
+import { banner, button, card, disclosure, facts, note, pageHeader, table, toast } from "../../lib/ui.js";
+import { offerUndo } from "./change.js";
+import { attributeName, attributeValue, nameOf, patientLink, plainly, studyLink, summaries } from "./shared.js";
+
+/** @import {Schemas} from "../../lib/api.js" */
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Summary} from "./shared.js" */
+
+/** @typedef {Schemas["admin.Question"]} Question */
+/** @typedef {"keep" | "serve" | "both" | "readmit" | "discard"} Answer */
+
+/**
+ * @typedef {object} Kind
+ * @property {string} title
+ * @property {string} lead
+ * @property {[served: string, other: string]} columns
+ * @property {[answer: Answer, label: string, effect: string][]} answers
+ */
+
+/** @type {Kind["answers"]} */
+const versionAnswers = [
+  ["keep", "Keep the first", "Viewers go on showing the first image. The later one stays stored, out of sight."],
+  ["serve", "Use the later one", "Viewers show the later image instead. The first one stays stored, out of sight."],
+  ["both", "Keep both", "They are different images. The later one gets an ID of its own, and viewers show both."],
+  ["discard", "Delete the later one", "Viewers go on showing the first image. The later one is deleted for good."],
+];
+
+/** @type {Record<string, Kind>} */
+const kinds = {
+  digest: {
+    title: "Two versions of one image",
+    lead: "A device sent an image again under the same ID, but with different content. Which version is right?",
+    columns: ["First version, shown now", "Later version"],
+    answers: versionAnswers,
+  },
+  place: {
+    title: "One image in two places",
+    lead: "An image arrived under an ID that another series or study already uses. Where does it belong?",
+    columns: ["First version, shown now", "Later version"],
+    answers: versionAnswers,
+  },
+  patient: {
+    title: "Two patients in one study",
+    lead: "An image names another patient than its study does. Viewers show it in the study for now. Whose is it?",
+    columns: ["Another image of the study", "This image"],
+    answers: [
+      ["keep", "The study's patient is right", "All images of the study get the study's patient, this one included."],
+      ["serve", "This image's patient is right", "The whole study moves to the patient whom this image names."],
+      ["both", "Split the study", "The series of this image becomes a new study of the patient whom it names."],
+    ],
+  },
+  erased: {
+    title: "A deleted image was sent again",
+    lead: "This image was deleted, and a device has sent it again. It is stored, but nobody sees it.",
+    columns: ["", "The image that arrived"],
+    answers: [
+      ["keep", "Leave it hidden", "The image stays stored, out of sight."],
+      ["readmit", "Take it back in", "Searches and viewers show the image as if it had never been deleted."],
+      ["discard", "Delete it again", "The image is deleted for good."],
+    ],
+  },
+};
+
+/** @type {Record<Answer, string>} */
+const actionOf = { keep: "curate", serve: "curate", both: "curate", readmit: "readmit", discard: "delete" };
+
+/**
+ * @param {Question} question
+ * @returns {string}
+ */
+export function questionTitle({ kind }) {
+  return (kinds[kind] ?? kinds.digest).title;
+}
+
+/**
+ * @param {string} id
+ * @param {AbortSignal} signal
+ * @returns {Content}
+ */
+export function questionPage(id, signal) {
+  const back = { label: "Quality control", href: href("/qc") };
+  let header = pageHeader("Question", { back });
+  const body = load(signal, async (options) => {
+    const question = await get("/api/v1/qc/{id}", { ...options, path: { id } }).catch((error) => {
+      if (error.status === 404) error.message = "This question is not open. Somebody may have answered it.";
+      throw error;
+    });
+    return { question, studies: await summaries([question.study, question.servedStudy], options) };
+  }, ({ question, studies }) => {
+    const kind = kinds[question.kind] ?? kinds.digest;
+    header.replaceWith(header = pageHeader(kind.title, { back, lead: kind.lead }));
+    return [
+      card({}, context(question, studies)),
+      card({ title: kind.columns[0] ? "What differs" : "What arrived" }, differences(question, kind)),
+      h("h2", null, "Your answer"),
+      h("div", { class: "grid answers" }, kind.answers.filter(([answer]) => may(actionOf[answer]))
+        .map(([answer, label, effect]) => card({}, h("p", null, effect),
+          button(label, () => decide(question, answer, label, effect), { kind: answer === "discard" ? "danger" : "" })))),
+    ];
+  });
+  return [header, body];
+}
+
+/**
+ * @param {Question} question
+ * @param {Map<string | undefined, Summary>} studies
+ * @returns {Content}
+ */
+function context(question, studies) {
+  const study = studies.get(question.study);
+  const first = question.servedStudy !== question.study && studies.get(question.servedStudy);
+  return [
+    facts([
+      ["Patient", study && [nameOf(study.patient_name), " · ", patientLink(study.patient)]],
+      ["Study", studyLink(study)],
+      ["First version is in", first && [studyLink(first), ` of ${nameOf(first.patient_name)} · `, patientLink(first.patient)]],
+      ["Arrived", moment(question.at)],
+    ]),
+    disclosure("Details", facts([
+      ["Question", h("code", null, question.id)],
+      ["SOP Instance UID", h("code", null, question.sopInstanceUID)],
+      ["Series Instance UID", h("code", null, question.series)],
+      ["Study Instance UID", h("code", null, question.study)],
+    ])),
+  ];
+}
+
+/**
+ * @param {Question} question
+ * @param {Kind} kind
+ * @returns {Content}
+ */
+function differences(question, { columns: [served, other] }) {
+  const all = question.differences ?? [];
+  if (all.length === 0) {
+    return banner("info", "No difference shows in the attributes", h("p", null,
+      "The versions differ in their pixels, inside a sequence or a long value, or in their encoding. ",
+      "Ask the sending department which one is right."));
+  }
+  /** @param {Schemas["curate.Difference"][]} rows @param {string} name */
+  const sideBySide = (rows, name) => h("div", { class: "differences" }, table(name, rows, [
+    { title: "Attribute", class: "wraps", cell: (d) => attributeName(d.Keyword) },
+    served !== "" && { title: served, class: "wraps", cell: (d) => marked(d.Keyword, d.Served, d.Other) },
+    { title: other, class: "wraps", cell: (d) => marked(d.Keyword, d.Other, served ? d.Served : d.Other) },
+  ]));
+  const identifying = all.filter(({ Keyword }) => /^(Patient(Name|ID|BirthDate|Sex)|IssuerOfPatientID|Study(Date|Description))$/.test(Keyword));
+  const rest = all.filter((d) => !identifying.includes(d));
+  if (identifying.length === 0 || !["patient", "erased"].includes(question.kind)) {
+    return [sideBySide([...identifying, ...rest], "Differences"), note("Pixels and sequences are compared by their size only.")];
+  }
+  return [
+    sideBySide(identifying, "Differences"),
+    rest.length > 0 && disclosure(count(rest.length, "more attribute"), sideBySide(rest, "More differences")),
+  ];
+}
+
+/**
+ * @param {string} keyword
+ * @param {string} value
+ * @param {string} counterpart
+ * @returns {Content} the value, with a mark on the words that its counterpart lacks
+ */
+function marked(keyword, value, counterpart) {
+  if (!value) return h("span", { class: "muted" }, "Empty");
+  const [own, theirs] = [value, counterpart].map((text) => attributeValue(keyword, text).split(/([\s\\,]+)/));
+  let from = 0;
+  let to = own.length;
+  while (from < to && own[from] === theirs[from]) from++;
+  while (to > from && own[to - 1] === theirs[to - 1 - own.length + theirs.length]) to--;
+  return [own.slice(0, from).join(""), from < to && h("mark", null, own.slice(from, to).join("")), own.slice(to).join("")];
+}
+
+/**
+ * @param {Question} question
+ * @param {Answer} answer
+ * @param {string} label
+ * @param {string} effect
+ * @returns {Promise<void>}
+ */
+async function decide(question, answer, label, effect) {
+  const isFinal = answer === "discard" || answer === "readmit";
+  const path = { id: question.id, uid: question.study };
+  /** @type {Schemas["admin.Correction"] | undefined} */
+  let made;
+  /** @param {string} reason */
+  const request = async (reason) => {
+    const options = { path, reason };
+    if (answer === "discard") await remove("/api/v1/qc/{id}", options);
+    else if (answer === "readmit") await post("/api/v1/studies/{uid}/readmit", { instances: [question.sopInstanceUID], reason }, options);
+    else made = await post("/api/v1/qc/{id}", { answer, why: reason }, options);
+  };
+  const isAnswered = await confirmChange({
+    title: label, verb: answer === "discard" ? "Delete for good" : "Confirm", undoable: !isFinal,
+    effect: () => ({
+      content: [
+        h("p", null, effect),
+        isFinal ? banner("warn", "This cannot be undone") : note("You can undo this at any time under Corrections."),
+      ],
+    }),
+    apply: (reason) => request(reason).catch(plainly),
+  });
+  if (!isAnswered) return;
+  if (made) offerUndo("The question is answered.", made, location.hash);
+  else toast("The question is answered.");
+  location.hash = href("/qc");
+}

@@ -1,0 +1,200 @@
+// The Modality Worklist, and the steps that modalities have reported as performed.
+
+import { get, send } from "../lib/api.js";
+import { fill, h } from "../lib/dom.js";
+import { choice, field, input } from "../lib/form.js";
+import { count, dicomDate, dicomTime, moment, number } from "../lib/format.js";
+import { load } from "../lib/load.js";
+import { href, keepQuery, patientHref, studyHref } from "../lib/route.js";
+import { may } from "../lib/session.js";
+import { badge, banner, button, empty, note, pageHeader, row, table, tabs } from "../lib/ui.js";
+import { editEntry, entryOf, fetchFromRIS, removeEntry } from "./curation/schedule.js";
+import { inPages, isoDate, nameOf, patientKey, patientLabel } from "./curation/shared.js";
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Entry} from "./curation/schedule.js" */
+
+const entriesMax = 2000;
+const performedMax = 200;
+
+/** @type {Record<string, [import("../lib/ui.js").Tone, string]>} */
+const statuses = {
+  "": ["neutral", "Scheduled"],
+  SCHEDULED: ["neutral", "Scheduled"],
+  ARRIVED: ["info", "Arrived"],
+  READY: ["info", "Ready"],
+  STARTED: ["info", "In progress"],
+  "IN PROGRESS": ["info", "In progress"],
+  COMPLETED: ["good", "Completed"],
+  DISCONTINUED: ["warn", "Stopped"],
+};
+
+/** @type {import("../pages.js").Render} */
+export default function render({ query, signal }) {
+  const showsPerformed = query.get("show") === "performed";
+  const { content, actions } = showsPerformed ? { content: performed(signal), actions: null } : scheduled(query, signal);
+  return [
+    pageHeader("Worklist", {
+      lead: showsPerformed ? "The procedures that modalities have reported, the latest first."
+        : "The procedures that modalities get when they ask for their worklist.",
+      actions,
+    }),
+    may("query") && tabs([
+      { label: "Scheduled", href: href("/worklist"), current: !showsPerformed },
+      { label: "Performed", href: href("/worklist", { show: "performed" }), current: showsPerformed },
+    ]),
+    content,
+  ];
+}
+
+/** @returns {string} today in the browser's time zone, as the value of a date input */
+function today() {
+  const now = new Date();
+  return new Date(now.getTime() - now.getTimezoneOffset() * 60000).toISOString().split("T")[0];
+}
+
+/**
+ * @param {URLSearchParams} query
+ * @param {AbortSignal} signal
+ * @returns {{content: Content, actions: Content}}
+ */
+function scheduled(query, signal) {
+  const day = input({ type: "date", value: query.get("day") === "all" ? "" : query.get("day") ?? today(), max: "9999-12-31" });
+  const search = input({ type: "search", value: query.get("q"), placeholder: "Patient, accession number, modality or station" });
+  const finished = input({ type: "checkbox", checked: query.has("finished") });
+  const remember = () => keepQuery({ day: day.value || "all", q: search.value, finished: finished.checked });
+  /** @param {string} value */
+  const showDay = (value) => {
+    day.value = value;
+    remember();
+    return entries.reload();
+  };
+  /** @param {Entry} [entry] */
+  const edit = (entry) => editEntry(entry, day.value || today(), (date) => showDay(day.value && isoDate(date)));
+  let redraw = () => {};
+  const entries = load(signal, (options) => fetchEntries(day.value, finished.checked, options), (all, reload) => {
+    const box = h("div", { class: "stack" });
+    redraw = () => fill(box, all.length > 0 ? entryList(all, search.value, edit, reload) : noEntries(day.value, showDay));
+    redraw();
+    return box;
+  });
+  for (const control of [day, finished]) control.addEventListener("change", () => showDay(day.value));
+  search.addEventListener("input", () => {
+    remember();
+    redraw();
+  });
+  return {
+    actions: may("schedule") && [
+      button("Fetch from a RIS…", () => fetchFromRIS(entries.reload)),
+      button("Add an entry…", () => edit(), { kind: "primary", icon: "plus" }),
+    ],
+    content: [
+      h("div", { class: "filters worklist-filters" }, field("Day", day), field("Search", search), choice("Include finished", finished)),
+      entries,
+    ],
+  };
+}
+
+/**
+ * @param {string} day empty for all days
+ * @param {boolean} withFinished
+ * @param {import("../lib/load.js").Fetching} options
+ * @returns {Promise<Entry[]>} in order of their start; more than entriesMax means that some are missing
+ */
+async function fetchEntries(day, withFinished, options) {
+  const query = {
+    "ScheduledProcedureStepSequence.ScheduledProcedureStepStartDate": day.replaceAll("-", ""),
+    "ScheduledProcedureStepSequence.ScheduledProcedureStepStatus": withFinished && "*",
+    limit: entriesMax + 1,
+  };
+  const response = await send("GET", "/dicom-web/mwlitems", null, { ...options, query });
+  /** @type {import("./curation/shared.js").DataSet[]} */
+  const sets = response.status === 204 ? [] : await response.json();
+  return sets.map(entryOf).sort((a, b) => (a.date + a.time).localeCompare(b.date + b.time));
+}
+
+/**
+ * @param {string} day
+ * @param {(day: string) => unknown} showDay
+ * @returns {HTMLElement}
+ */
+function noEntries(day, showDay) {
+  return empty(day ? `Nothing is scheduled for ${dicomDate(day)}` : "Nothing is scheduled",
+    may("schedule") ? "Fetch the worklist from your RIS, or add an entry by hand."
+      : "Entries appear here when the RIS or a curator schedules a procedure.",
+    day && button("Show all days", () => showDay("")));
+}
+
+/**
+ * @param {Entry[]} all
+ * @param {string} text
+ * @param {(entry: Entry) => unknown} edit
+ * @param {() => unknown} reload
+ * @returns {Content}
+ */
+function entryList(all, text, edit, reload) {
+  const words = folded(text).split(/[\s,]+/);
+  const found = all.filter((e) => {
+    const known = folded([e.name, e.id, e.accession, e.modality, e.station, e.description].join(" "));
+    return words.every((word) => known.includes(word));
+  });
+  return [
+    all.length > entriesMax && banner("warn", `There are more than ${number(entriesMax)} entries`,
+      h("p", null, "The list and the search cover only the first ones. Choose a day, or leave out the finished ones.")),
+    found.length === 0 ? empty("No entry matches", "Check the spelling, or choose another day.") : inPages(found, (page) =>
+      table("Scheduled procedures", page, [
+        { title: "Start", class: "nowrap", cell: (e) => [h("strong", null, dicomTime(e.time)), note(dicomDate(e.date))] },
+        { title: "Patient", cell: (e) => [patientName(e), note(patientLabel(patientKey(e.id, e.issuer)))] },
+        { title: "Procedure", cell: (e) => [e.description, e.accession && note(e.accession)] },
+        { title: "Modality", cell: (e) => [e.modality, note(e.station.replaceAll("\\", ", "))] },
+        { title: "Status", cell: (e) => statusBadge(e.status) },
+        may("schedule") && {
+          title: "Actions", hideTitle: true, class: "end",
+          cell: (e) => row(
+            button("Edit…", () => edit(e), { kind: "small", name: `Edit the entry of ${nameOf(e.name)}` }),
+            button("Remove…", () => removeEntry(e, reload), { kind: "small", name: `Remove the entry of ${nameOf(e.name)}` })),
+        },
+      ])),
+  ];
+}
+
+/**
+ * @param {Entry} entry
+ * @returns {Content} the name, as a link to the patient's earlier studies
+ */
+function patientName({ name, id, issuer }) {
+  return may("query") && id ? h("a", { href: patientHref(id, issuer) }, nameOf(name)) : nameOf(name);
+}
+
+/**
+ * @param {string} text
+ * @returns {string} the text in lower case and without accents
+ */
+function folded(text) {
+  return text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
+}
+
+/**
+ * @param {string} status
+ * @returns {HTMLElement}
+ */
+function statusBadge(status) {
+  return badge(...statuses[status] ?? ["neutral", status]);
+}
+
+/**
+ * @param {AbortSignal} signal
+ * @returns {HTMLElement}
+ */
+function performed(signal) {
+  return load(signal, (options) => get("/api/v1/mpps", { ...options, query: { limit: performedMax } }), (steps) => (!steps?.length
+    ? empty("No modality has reported a procedure", "A modality reports its procedures by MPPS. Allow that service for its AE.")
+    : [
+      steps.length === performedMax && note(`These are the latest ${count(performedMax, "procedure")}.`),
+      inPages(steps, (page) => table("Performed procedures", page, [
+        { title: "Began", class: "nowrap", cell: (step) => moment(step.began) },
+        { title: "Status", cell: (step) => statusBadge(step.status) },
+        { title: "Images", cell: (step) => row((step.studies ?? []).map((uid) => h("a", { href: studyHref(uid) }, "Open the study"))) },
+      ])),
+    ]));
+}
