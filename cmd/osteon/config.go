@@ -85,6 +85,7 @@ func applyVariables(cfg *config.Config) (faults []string) {
 		return on
 	}
 	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(devring.TrialVariable)
+	cfg.HTTP.Demo = cfg.HTTP.Trial && read(devring.DemoVariable)
 	return faults
 }
 

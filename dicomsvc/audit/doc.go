@@ -11,7 +11,8 @@
 //	entry    version u8 = 1 | flags u8 | Time i64 | Last i64 | [AddsTo] | Requests | Instances
 //	         | Bytes | Node | Site | Kind | User | OnBehalfOf | Session | From | Door | Action
 //	         | Operation | Object | Emergency | Outcome | count x (Study | Patient | Issuer)
-//	flags    1 Failed, 2 Denied, 4 AddsTo is present
+//	         | [Reason]
+//	flags    1 Failed, 2 Denied, 4 AddsTo is present, 8 Reason is present
 //	leaf     the latest Last of this and all earlier entries i64 | SHA-256 of the entry
 //	start    hashes of the tree before the last expired entry | leaf of that entry
 //	run      version u8 = 1 | Log | From | Start | Root [32] | count x entry

@@ -23,6 +23,7 @@ const (
 	flagFailed   = 1
 	flagDenied   = 2
 	flagAdds     = 4
+	flagReason   = 8
 )
 
 // These are the limits of a time in an entry.
@@ -68,6 +69,10 @@ func encodeEntry(r *Record) ([]byte, error) {
 			b = appendBytes(b, cut(text, subjectBytesMax))
 		}
 	}
+	if r.Reason != "" {
+		b[1] |= flagReason
+		b = appendBytes(b, cut(r.Reason, textBytesMax))
+	}
 	return b, nil
 }
 
@@ -84,7 +89,7 @@ func Decode(entry []byte) (Record, error) {
 func decodeEntry(entry []byte) (Record, bool) {
 	d := decoder{rest: entry}
 	head := d.take(2)
-	if d.bad || head[0] != entryVersion || head[1]&^(flagFailed|flagDenied|flagAdds) != 0 {
+	if d.bad || head[0] != entryVersion || head[1]&^(flagFailed|flagDenied|flagAdds|flagReason) != 0 {
 		return Record{}, false
 	}
 	r := Record{Failed: head[1]&flagFailed != 0, Denied: head[1]&flagDenied != 0}
@@ -102,6 +107,10 @@ func decodeEntry(entry []byte) (Record, bool) {
 			Patient: string(d.bytes(subjectBytesMax)),
 			Issuer:  string(d.bytes(subjectBytesMax)),
 		})
+	}
+	if head[1]&flagReason != 0 {
+		r.Reason = string(d.bytes(textBytesMax))
+		d.bad = d.bad || r.Reason == ""
 	}
 	return r, d.whole() && !r.Last.Before(r.Time)
 }

@@ -23,6 +23,13 @@ var complete = Record{
 	Failed: true, Denied: true, Requests: 1, Instances: 300, Bytes: 1 << 40,
 }
 
+// withReason returns complete with the optional field at the end of an entry.
+func withReason() Record {
+	r := complete
+	r.Reason = "ticket 4711"
+	return r
+}
+
 // sample returns a store with a row of every kind.
 func sample(t testing.TB) *Store {
 	s := fill(t, empty(t), "a", 3)
@@ -82,8 +89,23 @@ func TestFormatVersion1(t *testing.T) {
 	}
 }
 
+func TestFormatOfAReason(t *testing.T) {
+	want := withReason()
+	want.Log, want.Index = "", 0
+	entry, err := encodeEntry(&want)
+	must(t, err)
+	_, err = fmt.Sscanf(golden(t, "reason-v1.golden", fmt.Sprintf("%x\n", entry)), "%x", &entry)
+	must(t, err)
+	if got, err := Decode(entry); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+	if _, err := Decode(append(entry[:len(entry)-len(want.Reason)-1], 0)); err == nil {
+		t.Error("an entry that announces a reason and has none was accepted")
+	}
+}
+
 func TestEveryFieldOfARecordIsStored(t *testing.T) {
-	for field, value := range reflect.ValueOf(complete).Fields() {
+	for field, value := range reflect.ValueOf(withReason()).Fields() {
 		if value.IsZero() && field.Name != "AddsTo" {
 			t.Errorf("add %s to the format and to the complete record", field.Name)
 		}
@@ -96,7 +118,9 @@ func FuzzFormats(f *testing.F) {
 	run := export(f, s, "a", 0, 9)
 	data, err := run.MarshalBinary()
 	must(f, err)
-	for _, seed := range append(run.Entries, data, s.state("a").encode()) {
+	reasoned, err := encodeEntry(new(withReason()))
+	must(f, err)
+	for _, seed := range append(run.Entries, reasoned, data, s.state("a").encode()) {
 		f.Add(seed)
 	}
 	must(f, s.Close())

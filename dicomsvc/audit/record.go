@@ -39,6 +39,8 @@ type Record struct {
 	Subjects  []Subject `json:"subjects,omitempty"`
 	// Emergency is the reason that the caller gave for emergency access.
 	Emergency string `json:"emergency,omitempty"`
+	// Reason is the reason that the caller gave for this request.
+	Reason string `json:"reason,omitempty"`
 
 	// Outcome describes the result in a few words.
 	Outcome string `json:"outcome"`

@@ -13,6 +13,7 @@ import (
 // dispatch serves one route. It authorizes the caller before any of the body is read.
 func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Principal) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		r, badReason := withReason(r)
 		v, r := beginVisit(route, r)
 		permit, err := s.guard.Begin(caller(r), route.Action)
 		if route.Action == Anyone || route.Action == SignedIn && permit.Who.Kind != catalog.PrincipalAnonymous {
@@ -30,12 +31,16 @@ func (s *Server) dispatch(route Route, caller func(*http.Request) catalog.Princi
 		c := call{ctx: r.Context(), by: permit.Who, path: r.PathValue, query: r.URL.Query(), body: r.Body, request: r, header: w.Header(), visit: v}
 		maps.DeleteFunc(c.query, func(name string, _ []string) bool { return !slices.Contains(route.Query, name) })
 		out := &response{ResponseWriter: w}
-		err = route.serve(out, c)
+		if err = badReason; err == nil {
+			err = route.serve(out, c)
+		}
 		v.end(c, s.guard, err)
 		switch {
 		case err == nil:
 		case out.started:
 			panic(http.ErrAbortHandler) // a part must not pass for the whole
+		case route.Answer.Format == FormatRedirect && isNavigation(r):
+			returnToSignIn(w, r, err)
 		default:
 			writeAdminError(w, r, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -50,7 +51,11 @@ func (h *providerAPI) test(c call, req ProviderTest) (idp.Report, error) {
 
 func (h *providerAPI) begin(c call) (string, error) {
 	c.header.Set("Cache-Control", "no-store")
-	start := idp.Start{Provider: c.path("name"), Origin: idp.OriginOf(c.request), Return: c.query.Get("return")}
+	prefix, err := subPath(c)
+	if err != nil {
+		return "", err
+	}
+	start := idp.Start{Provider: c.path("name"), Origin: idp.OriginOf(c.request) + prefix, Return: c.query.Get("return")}
 	if c.query.Has("port") || c.query.Has("challenge") {
 		port, err := strconv.ParseUint(c.query.Get("port"), 10, 16)
 		if err != nil || port == 0 {
@@ -66,15 +71,43 @@ func (h *providerAPI) begin(c call) (string, error) {
 	if old := attemptSecret(c); len(old) == len(secret) { // another tab's sign-in stays valid
 		secret = old
 	}
+	if prefix != "" {
+		start.Return = cmp.Or(start.Return, prefix+"/")
+	}
 	start.Challenge = idp.Challenge(secret)
 	loginPage, err := h.providers.Begin(c.ctx, start)
 	if err == nil {
 		c.setCookie(&http.Cookie{
-			Name: attemptCookie, Value: secret, Path: idp.LoginPath, MaxAge: int(idp.AttemptLife.Seconds()),
+			Name: attemptCookie, Value: secret, Path: prefix + idp.LoginPath, MaxAge: int(idp.AttemptLife.Seconds()),
 			HttpOnly: true, Secure: strings.HasPrefix(start.Origin, "https:"), SameSite: http.SameSiteLaxMode,
 		})
 	}
 	return loginPage, err
+}
+
+// subPathPattern matches a path without dot segments and without characters that end a cookie's path.
+var subPathPattern = regexp.MustCompile(`^(/[\w~@+-][\w~@+.-]{0,63}){0,8}$`)
+
+// subPath returns the path under which a proxy serves this node, without a trailing slash. The
+// parameter prefix names it, or else the proxy does. Neither needs to be trusted, because the
+// provider accepts only the redirect URIs that are registered there.
+func subPath(c call) (string, error) {
+	prefix := strings.TrimSuffix(cmp.Or(c.query.Get("prefix"), c.request.Header.Get("X-Forwarded-Prefix")), "/")
+	if !subPathPattern.MatchString(prefix) {
+		return "", fmt.Errorf("%w: prefix or X-Forwarded-Prefix: want the proxy's path in letters, digits and ._~@+-, such as /pacs", config.ErrUsage)
+	}
+	return prefix, nil
+}
+
+// isNavigation reports whether a browser will show the answer to r as a page.
+func isNavigation(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Mode") == "navigate" }
+
+// returnToSignIn sends a browser to the web console, which explains the status of a failed sign-in.
+// The location is relative, so it keeps a proxy's sub-path.
+func returnToSignIn(w http.ResponseWriter, r *http.Request, err error) {
+	up := strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1)
+	w.Header().Set("Location", fmt.Sprintf("%s?sign-in-failed=%d", up, statusOf(err)))
+	w.WriteHeader(http.StatusSeeOther)
 }
 
 func attemptSecret(c call) string {

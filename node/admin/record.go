@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/status"
+	"osteon/node/people"
 	"osteon/raft/catalog"
 )
 
@@ -78,6 +79,8 @@ func (v *visit) end(c call, guard *access.Guard, err error) {
 	case err != nil:
 	case act == Anyone, act == SignedIn && (v.route.Method == http.MethodGet || v.Recorded()):
 		return // nothing was shown or changed, or the sign-in has its own record
+	case act == access.Observe && people.InBackground(c.request):
+		return // a page that stays open would add an entry every few seconds
 	case len(v.subjects) == 0 && (v.Changed() || v.Recorded() && act.Reads()):
 		return
 	}

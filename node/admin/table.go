@@ -245,7 +245,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/providers/{name}/test", access.Admin, "Check that the node can use an identity provider.",
 			answerTo(loginBytesMax, h.idp.test)},
 		{"GET", "/v1/login/oidc/{name}", Anyone, "Send a browser to the login page of an OpenID provider.",
-			redirect(h.idp.begin).withQuery("return", "port", "challenge")},
+			redirect(h.idp.begin).withQuery("return", "prefix", "port", "challenge")},
 		{"GET", "/v1/login/oidc/{name}/callback", Anyone, "Receive a browser that returns from an OpenID provider.",
 			redirect(h.idp.callback).withQuery("state", "code", "error")},
 		{"POST", "/v1/login/oidc/{name}", Anyone, "Finish a sign-in that the command line began at an OpenID provider.",

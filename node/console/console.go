@@ -97,6 +97,7 @@ func (s site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/":
 		h.Add("Vary", "Accept")
 		if !isRead(r) || !strings.Contains(r.Header.Get("Accept"), "text/html") {
+			h.Set("Content-Type", "text/plain; charset=utf-8")
 			io.WriteString(w, greeting)
 			return
 		}

@@ -51,8 +51,8 @@ func Challenge(secret string) string { return oauth2.S256ChallengeFromVerifier(s
 // A Start asks for a sign-in at an OpenID provider.
 type Start struct {
 	Provider string `json:"p"`
-	// Origin is the scheme and the host at which the browser reaches the ring. The provider checks it
-	// against the redirect URIs that are registered there.
+	// Origin is the scheme and the host at which the browser reaches the ring, with a proxy's
+	// sub-path. The provider checks it against the redirect URIs that are registered there.
 	Origin string `json:"o"`
 	// Challenge is the hash of the starter's secret.
 	Challenge string `json:"c"`

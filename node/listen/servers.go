@@ -198,6 +198,9 @@ func (s *Servers) Start(ctx context.Context, failed chan<- error) {
 	if s.http != nil {
 		s.running.Go(func() { report("http", s.web.Serve(s.http)) })
 	}
+	if s.mux != nil {
+		s.cfg.Env.Log.Info("web console", "url", s.consoleURL())
+	}
 	if s.web3 != nil {
 		s.running.Go(func() { report("http3", s.web3.serve()) })
 	}

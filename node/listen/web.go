@@ -77,6 +77,14 @@ func (s *Servers) webServer() (*http.Server, error) {
 	return server, nil
 }
 
+// consoleURL returns the address of the web console.
+func (s *Servers) consoleURL() string {
+	if s.httpCert != nil {
+		return "https://" + s.HTTPAddress() + "/"
+	}
+	return "http://" + s.HTTPAddress() + "/"
+}
+
 // newHTTPServer returns a server with the limits on heads of requests.
 func newHTTPServer(h http.Handler) *http.Server {
 	return &http.Server{

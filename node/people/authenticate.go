@@ -55,7 +55,7 @@ func (s *Service) identify(r *http.Request) (catalog.Principal, error) {
 			if err := CheckOrigin(r); err != nil {
 				return catalog.Principal{}, err
 			}
-			return s.bySession(r.Context(), token)
+			return s.bySession(r.Context(), token, InBackground(r))
 		}
 		if s.cfg.AllowAnonymous && !required {
 			return dicomweb.Anonymous(r, s.cfg.PublicRoot)
@@ -71,7 +71,7 @@ func (s *Service) identify(r *http.Request) (catalog.Principal, error) {
 	}
 	token = strings.TrimSpace(token)
 	if strings.HasPrefix(token, sessionPrefix) {
-		return s.bySession(r.Context(), token)
+		return s.bySession(r.Context(), token, InBackground(r))
 	}
 	p, unknown := dicomweb.Bearer(token, s.cfg.Tokens())
 	if unknown == nil || token == "" || strings.HasPrefix(token, ownPrefix) || !s.cfg.Providers.Any() {
@@ -93,7 +93,11 @@ func Address(r *http.Request) string {
 	return at.Addr().Unmap().WithZone("").String()
 }
 
-func (s *Service) bySession(ctx context.Context, token string) (catalog.Principal, error) {
+// InBackground reports whether a client sent r by itself, as a page that refreshes its figures does.
+// Such a request does not keep an idle session alive.
+func InBackground(r *http.Request) bool { return r.Header.Get("Osteon-Background") == "1" }
+
+func (s *Service) bySession(ctx context.Context, token string, background bool) (catalog.Principal, error) {
 	e, ok := s.unseal(token)
 	if known, seen := s.sessions.get(e.ID); ok && seen {
 		e = known
@@ -104,16 +108,19 @@ func (s *Service) bySession(ctx context.Context, token string) (catalog.Principa
 	if !ok {
 		return catalog.Principal{}, &Refusal{Status: http.StatusUnauthorized, What: "the session has ended or is not valid", Remedy: "sign in again"}
 	}
-	if s.isIdle(ctx, e) {
+	if s.isIdle(ctx, &e) {
 		return catalog.Principal{}, &Refusal{Status: http.StatusUnauthorized, What: "the session has ended because it was idle", Remedy: "sign in again"}
 	}
-	e.LastUsed = s.now().UTC()
+	if !background {
+		e.LastUsed = s.now().UTC()
+	}
 	s.sessions.use(e)
 	return person(e.String(), e.ID, ""), nil
 }
 
-// isIdle reports whether no node that answers has seen the session within the idle time.
-func (s *Service) isIdle(ctx context.Context, e entry) bool {
+// isIdle reports whether no node that answers has seen the session within the idle time. It
+// updates e with what the other nodes know.
+func (s *Service) isIdle(ctx context.Context, e *entry) bool {
 	now := s.now()
 	since := s.idleRule().Since(now)
 	if e.LastUsed.Before(e.Began) {
@@ -136,7 +143,7 @@ func (s *Service) isIdle(ctx context.Context, e entry) bool {
 	idle := e.Ended || !e.LastUsed.After(since)
 	if idle && ctx.Err() == nil {
 		e.checked = now
-		s.sessions.use(e)
+		s.sessions.use(*e)
 	}
 	return idle
 }

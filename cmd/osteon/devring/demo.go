@@ -35,7 +35,7 @@ func (c *Demo) Run(ctx context.Context, g Options) (err error) {
 	defer stop()
 	r := &devRing{
 		g: g, cmd: &Dev{Sites: 3, Nodes: 2, Quiet: time.Minute, Grace: 10 * time.Minute, Level: "info"},
-		held: map[string][]*heldPort{}, preferred: defaultPorts(), onWriteError: stop,
+		held: map[string][]*heldPort{}, preferred: defaultPorts(), onWriteError: stop, openConsole: true,
 	}
 	var files sampleSet
 	if c.From != "" {
@@ -158,6 +158,8 @@ func (r *devRing) suggest(example Sample) {
 	r.say("Open a thumbnail in a browser:")
 	r.say("  %s/dicom-web/studies/%s/series/%s/instances/%s/thumbnail?viewport=512,512", first.HTTP,
 		term.Quote(example.Study), term.Quote(example.Series), term.Quote(example.Instance))
+	r.say("\nOpen the web console in a browser. It needs no sign-in:")
+	r.say("  %s/", first.HTTP)
 	r.say("\nTo lose a node, run `kill -9 %d`. To restart it, type `start %s` here.", r.pid(last), last.ID)
 	if r.g.Dir == "" {
 		r.say("Ctrl-C stops the ring and deletes everything that it has stored.")

@@ -50,6 +50,9 @@ type Options struct {
 // TrialVariable is set for each node. It marks the ring as a trial, not one in production.
 const TrialVariable = "OSTEON_TRIAL"
 
+// DemoVariable is set for each node of the demo. It opens the web console to anonymous callers.
+const DemoVariable = "OSTEON_TRIAL_DEMO"
+
 // Dev runs a ring of real child processes in the foreground.
 type Dev struct {
 	Sites   int           `help:"Number of sites." default:"3"`
@@ -94,6 +97,7 @@ type devRing struct {
 	held    map[string][]*heldPort // by directory: ports that the configuration names and that are not taken yet
 
 	preferred    map[string]int // by listener: the port that the first node takes if it is free
+	openConsole  bool           // set DemoVariable for the nodes
 	reportsKills bool           // print a down event for a node that the demo killed
 	onWriteError func()         // if set, it is called when standard output is closed
 }
@@ -201,6 +205,7 @@ func (r *devRing) endpoints() {
 	for _, n := range r.Nodes {
 		r.say("  %-4s site %-2s  DIMSE %s@%s  DICOMweb http://%s/dicom-web  pid %d  %s", n.ID, n.Site, n.AET, n.DIMSE, strings.TrimPrefix(n.HTTP, "http://"), r.pid(n), n.Dir)
 	}
+	r.say("The web console is at %s/ and at every other node.", r.Nodes[0].HTTP)
 }
 
 func (r *devRing) event(kind string, n *devNode, pid int) {
@@ -436,6 +441,9 @@ func (r *devRing) start(ctx context.Context, n *devNode) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "OSTEON_") }) // meant for this process
 	cmd.Env = append(cmd.Env, TrialVariable+"=true")
+	if r.openConsole {
+		cmd.Env = append(cmd.Env, DemoVariable+"=true")
+	}
 
 	// One node uses the cores that another leaves idle: see spareThread.
 	if len(r.Nodes) > 1 {

@@ -167,6 +167,7 @@ func reference(r *audit.Record) object {
 	add("Object", r.Object)
 	add("Door", r.Door)
 	add("EmergencyReason", r.Emergency)
+	add("Reason", r.Reason)
 	add("Requests", strconv.FormatInt(r.Requests, 10))
 	add("Instances", strconv.FormatInt(r.Instances, 10))
 	return o

@@ -14,7 +14,7 @@ import (
 var columns = []string{
 	"time", "last", "kind", "user", "on_behalf_of", "from", "door", "action", "operation", "object",
 	"patient", "issuer", "study", "outcome", "failed", "denied", "emergency", "requests", "instances", "bytes",
-	"session", "node", "site", "log", "index",
+	"session", "node", "site", "log", "index", "reason",
 }
 
 // A CSV writes records as RFC 4180 in UTF-8, with one row for each subject of a record.
@@ -41,6 +41,7 @@ func (c *CSV) Write(r audit.Record) error {
 			r.Action, r.Operation, r.Object, s.Patient, s.Issuer, s.Study,
 			r.Outcome, strconv.FormatBool(r.Failed), strconv.FormatBool(r.Denied), r.Emergency,
 			number(r.Requests), number(r.Instances), number(r.Bytes), r.Session, r.Node, r.Site, r.Log, number(r.Index),
+			r.Reason,
 		}
 		for i := range row {
 			row[i] = inert(row[i])

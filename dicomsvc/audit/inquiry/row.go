@@ -20,6 +20,9 @@ func Row(r audit.Record) []any {
 	if r.Emergency != "" {
 		outcome += " (EMERGENCY: " + r.Emergency + ")"
 	}
+	if r.Reason != "" {
+		outcome += " (reason: " + r.Reason + ")"
+	}
 	patient := summarize(r.Subjects, "patients", func(s audit.Subject) string {
 		if s.Patient == "" || s.Issuer == "" {
 			return s.Patient

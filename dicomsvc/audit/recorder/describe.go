@@ -22,6 +22,13 @@ var dimseOperations = map[access.Action]string{
 	access.MPPS: "MPPS", access.Schedule: "UPS", access.Perform: "UPS",
 }
 
+type reasonKey struct{}
+
+// WithReason returns a context whose records carry the reason that the caller gave for a request.
+func WithReason(ctx context.Context, reason string) context.Context {
+	return context.WithValue(ctx, reasonKey{}, reason)
+}
+
 // describe returns the record of a call that ended at now.
 func (rec *Recorder) describe(ctx context.Context, c *access.Record, now time.Time) audit.Record {
 	r := audit.Record{
@@ -32,6 +39,7 @@ func (rec *Recorder) describe(ctx context.Context, c *access.Record, now time.Ti
 		Outcome: c.Outcome, Failed: c.Failed, Denied: c.Denied,
 		Requests: 1, Instances: int64(c.Instances), Bytes: c.Bytes,
 	}
+	r.Reason, _ = ctx.Value(reasonKey{}).(string)
 	if r.Operation == "" && r.Door == access.DoorDIMSE {
 		r.Operation = dimseOperations[c.Action]
 	}
@@ -72,6 +80,7 @@ func folds(r *audit.Record) bool {
 type burstKey struct {
 	kind, user, onBehalfOf, session, from, door   string
 	action, operation, object, emergency, outcome string
+	reason                                        string
 	subject                                       audit.Subject     // if there is one
 	subjects                                      [sha256.Size]byte // if there are several
 }
@@ -80,6 +89,7 @@ func keyOf(r *audit.Record) burstKey {
 	key := burstKey{
 		kind: r.Kind, user: r.User, onBehalfOf: r.OnBehalfOf, session: r.Session, from: r.From, door: r.Door,
 		action: r.Action, operation: r.Operation, object: r.Object, emergency: r.Emergency, outcome: r.Outcome,
+		reason: r.Reason,
 	}
 	if len(r.Subjects) == 1 {
 		key.subject = r.Subjects[0]

@@ -47,7 +47,7 @@ func (g *floodGate) admit(r *audit.Record, now time.Time) bool {
 			return true
 		}
 	}
-	r.Operation, r.Object, r.Subjects, r.Session, r.Emergency = several, "", nil, "", ""
+	r.Operation, r.Object, r.Subjects, r.Session, r.Emergency, r.Reason = several, "", nil, "", "", ""
 	r.Outcome = "refused: too many different failures to record each"
 	if r.Denied {
 		r.Outcome = "denied: too many different failures to record each"
