@@ -210,6 +210,10 @@ time-limits: deps ## the tests that judge time, one after the other; needs a qui
 viewer: deps build ## open studies in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
 	cd node/console && CONSOLE_SHOTS=$(CURDIR)/build node --test test/ohif.test.js
 
+.PHONY: viewer-speed
+viewer-speed: deps build ## measure the time from a click to the first image of a CT of 500 slices; needs a quiet machine
+	cd node/console && node --test-reporter=spec test/first-image.bench.js
+
 .PHONY: cover
 cover: ## statement coverage of the unit tests
 	$(GO) test -cover $$($(GO) list ./... | grep -v '/cmd/osteon$$')

@@ -20,18 +20,19 @@ export { file, newUID, study } from "./instances.js";
 let browser;
 after(async () => (await browser)?.close());
 
-function launch() {
+// Returns the options with which Playwright starts Chromium.
+export function launchOptions() {
   const executablePath = process.env.CHROMIUM
     ?? process.env.PATH.split(delimiter).map((dir) => join(dir, "chromium")).find(existsSync);
   assert.ok(executablePath, "chromium is not on the PATH; run make deps, or set CHROMIUM");
-  return chromium.launch({ executablePath, args: ["--disable-quic", "--enable-unsafe-swiftshader"] });
+  return { executablePath, args: ["--disable-quic", "--enable-unsafe-swiftshader"] };
 }
 
 // Opens the console at an address in a new browser profile, and signs the user in if one is named.
 // Other options go to Playwright's newContext. The test fails if a script throws, breaks the content
 // security policy, opens an alert, or asks another host.
 export async function openConsole(t, address, { user, path = "", ...options } = {}) {
-  const context = await (await (browser ??= launch())).newContext({ viewport: { width: 1360, height: 900 }, ...options });
+  const context = await (await (browser ??= chromium.launch(launchOptions()))).newContext({ viewport: { width: 1360, height: 900 }, ...options });
   context.setDefaultTimeout(patienceMillis);
   const faults = [];
   t.after(async () => {

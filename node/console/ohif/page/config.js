@@ -5,12 +5,17 @@
   const consoleRoot = new URL("..", viewerRoot);
   const dicomWeb = new URL("dicom-web", consoleRoot).href;
 
+  let checking = false;
+
   /** Sends a visitor who may not read studies to the console, which comes back after a sign-in. */
   async function checkAccess() {
-    const response = await fetch(new URL("api/v1/access", consoleRoot));
-    if (!response.ok) return; // OHIF reports a node that does not answer
-    const { actions } = await response.json();
-    if (actions?.includes("retrieve")) return;
+    if (checking) return;
+    checking = true;
+    const access = await fetch(new URL("api/v1/access", consoleRoot))
+      .then((response) => response.ok && response.json())
+      .catch(() => false); // OHIF itself reports a node that does not answer
+    checking = false;
+    if (!access || access.actions.includes("retrieve")) return;
     const to = location.pathname.slice(viewerRoot.pathname.length) + location.search;
     location.replace(`${consoleRoot}#/ohif?${new URLSearchParams({ to })}`);
   }
@@ -20,6 +25,7 @@
     location.assign(`${consoleRoot}#/studies${study ? `/${encodeURIComponent(study)}` : ""}`);
   }
 
+  console.time("scriptToView"); // OHIF ends this timer, and warns if it is missing
   window.PUBLIC_URL = viewerRoot.pathname;
   window.browserImportFunction = (module) => import(module);
   window.config = {
@@ -28,6 +34,8 @@
     modes: [],
     customizationService: [{ "ohif.tours": { $set: [] } }], // the build removes the tour's library
     showStudyList: true,
+    showPatientInfo: "visible",
+    investigationalUseDialog: { option: "configure", days: 180 },
     showLoadingIndicator: true,
     showCPUFallbackMessage: true,
     showWarningMessageForCrossOrigin: false,
@@ -36,9 +44,7 @@
     maxNumberOfWebWorkers: 3,
     // A browser opens six HTTP/1.1 connections. Prefetching leaves one for the slice on the screen.
     maxNumRequests: { interaction: 100, thumbnail: 2, prefetch: 5 },
-    httpErrorHandler: (error) => {
-      if (error?.status === 401) checkAccess();
-    },
+    httpErrorHandler: checkAccess, // a failed request for a slice does not tell its status
     returnToConsole,
     defaultDataSourceName: "osteon",
     dataSources: [{
