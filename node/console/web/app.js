@@ -4,7 +4,7 @@ import { post, sessionEnded } from "./lib/api.js";
 import { fill, h } from "./lib/dom.js";
 import { icon } from "./lib/icons.js";
 import { failure, loading } from "./lib/load.js";
-import { here, href, match } from "./lib/route.js";
+import { here, href, match, resumePlace } from "./lib/route.js";
 import { access, accessChanged, may, refreshAccess } from "./lib/session.js";
 import { button, empty, linkButton, note, pageHeader, row } from "./lib/ui.js";
 import { pages } from "./pages.js";
@@ -151,6 +151,7 @@ function checkSession() {
 }
 
 document.documentElement.dataset.theme = localStorage.getItem(themeKey) ?? "";
+resumePlace();
 addEventListener(accessChanged, drawFrame);
 addEventListener(sessionEnded, checkSession);
 addEventListener("hashchange", showPage);

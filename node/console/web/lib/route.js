@@ -55,6 +55,26 @@ export function keepQuery(query) {
   history.replaceState(history.state, "", href(here().path, query));
 }
 
+const placeKey = "osteon-place";
+
+/**
+ * Keeps the place in this tab while the browser is away at an identity provider.
+ * @returns {void}
+ */
+export function rememberPlace() {
+  sessionStorage.setItem(placeKey, location.hash);
+}
+
+/**
+ * Returns to the place of rememberPlace, once.
+ * @returns {void}
+ */
+export function resumePlace() {
+  const place = sessionStorage.getItem(placeKey);
+  sessionStorage.removeItem(placeKey);
+  if (place && !location.hash) history.replaceState(null, "", place);
+}
+
 /**
  * @param {string} pattern such as /studies/{uid}
  * @param {string} path

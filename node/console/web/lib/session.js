@@ -23,6 +23,9 @@ import { send } from "./api.js";
 /** @type {Access} */
 export let access = { caller: "" };
 
+/** True if the user was signed in on this page and no longer is. */
+export let sessionLost = false;
+
 /** The window receives this event when the console must be drawn anew for other rights. */
 export const accessChanged = "osteon-access-changed";
 
@@ -34,6 +37,7 @@ export const accessChanged = "osteon-access-changed";
 export async function refreshAccess() {
   const next = await (await send("GET", "/api/v1/access", null, { background: true })).json();
   if (JSON.stringify(next) === JSON.stringify(access)) return;
+  sessionLost = access.caller === "person" && !next.caller;
   access = next;
   dispatchEvent(new Event(accessChanged));
 }
