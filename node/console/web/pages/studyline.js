@@ -1,0 +1,70 @@
+// The parts of a study that the study list and a patient's timeline both show.
+
+import { h } from "../lib/dom.js";
+import { dicomDate, personName } from "../lib/format.js";
+import { ohifURL } from "../lib/ohif.js";
+import { studyHref } from "../lib/route.js";
+import { access, may } from "../lib/session.js";
+import { badge, linkButton } from "../lib/ui.js";
+
+/** @import {Answer} from "../lib/api.js" */
+
+/** @typedef {Answer<"/api/v1/search/list", "post">} Page */
+/** @typedef {NonNullable<Page["studies"]>[number]} Study */
+
+/** @type {Record<string, string>} */
+const sexes = { F: "female", M: "male", O: "other sex" };
+
+// Studies of only these modalities have no image for a viewer.
+const documents = ["SR", "DOC", "KO", "PR"];
+
+/**
+ * @param {Study} study
+ * @returns {string}
+ */
+export function patientName(study) {
+  return personName(study.patient_name) || "No name";
+}
+
+/**
+ * @param {Study} study
+ * @returns {string} such as "31 Jan 1970, female"
+ */
+export function birthAndSex(study) {
+  return [dicomDate(study.birth_date), sexes[study.sex]].filter(Boolean).join(", ");
+}
+
+/**
+ * @param {Study} study
+ * @returns {string[]}
+ */
+export function modalities(study) {
+  return study.modalities.split("/").filter(Boolean);
+}
+
+/**
+ * @param {Study} study
+ * @returns {HTMLElement}
+ */
+export function modalityBadges(study) {
+  return h("span", { class: "modalities" }, modalities(study).map((code) => badge("neutral", code)));
+}
+
+/**
+ * @param {Study} study
+ * @returns {HTMLAnchorElement}
+ */
+export function studyLink(study) {
+  return h("a", { href: studyHref(study.study), "data-key": study.study }, study.description || "No description");
+}
+
+/**
+ * @param {Study} study
+ * @returns {HTMLElement | false} a link that opens the study in OHIF, if the node and the role allow it
+ */
+export function viewLink(study) {
+  const onlyDocuments = study.modalities !== "" && modalities(study).every((code) => documents.includes(code));
+  return Boolean(access.ohif) && may("retrieve") && !onlyDocuments && linkButton("View", ohifURL(study.study), {
+    kind: "small", newTab: true, name: `View ${study.description || "the study"} of ${patientName(study)} in OHIF`,
+  });
+}
