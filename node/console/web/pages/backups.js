@@ -4,10 +4,12 @@
 import { get, post } from "../lib/api.js";
 import { confirmChange } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { bytes, count, list, moment, sentence, toDate } from "../lib/format.js";
+import { bytes, count, day, list, sentence, toDate } from "../lib/format.js";
 import { live } from "../lib/load.js";
 import { may } from "../lib/session.js";
-import { badge, banner, button, card, command, disclosure, facts, note, pageHeader, shellWord, stat, table, toast } from "../lib/ui.js";
+import {
+  badge, banner, button, card, command, disclosure, facts, note, pageHeader, shellWord, stat, table, toast,
+} from "../lib/ui.js";
 import { askNodes, twoLines, when } from "./ring/parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -24,7 +26,7 @@ const refreshMillis = 10000;
 export default function backupsPage({ signal }) {
   return [
     pageHeader("Backups", {
-      lead: "To get the archive back after losing every node, you need two things: a copy of the images, and the keys that open it.",
+      lead: "If every node is lost, you need a copy of the images and the keys that open it.",
     }),
     live(signal, (options) => askNodes(options, (at) => get("/api/v1/nodes/{node}/backups", at)), (answers, reload) => (
       answers.some(({ value }) => value)
@@ -40,7 +42,8 @@ export default function backupsPage({ signal }) {
  * @returns {string | undefined} the time of the newest key backup of a kind
  */
 function newest(answers, kind) {
-  return answers.map(({ value }) => value?.[kind]).filter(toDate).sort((a, b) => Number(toDate(b)) - Number(toDate(a)))[0];
+  return answers.map(({ value }) => value?.[kind]).filter(toDate).sort((a, b) =>
+    Number(toDate(b)) - Number(toDate(a)))[0];
 }
 
 /**
@@ -95,8 +98,9 @@ function summary(answers) {
       ? stat("Automatic key backup", "Off", { tone: "bad", remark: "Without keys, nobody can read the images" })
       : stat("Automatic key backup", failing ? "Needs attention" : "On",
         { tone: failing ? "warn" : "good", remark: automatic ? ["Written ", when(automatic)] : "Not written yet" }),
-    stat("Last manual key backup", when(manual) || "Never",
-      { tone: stale ? "warn" : undefined, remark: stale ? "Needs attention" : moment(manual) || "Make one every month" }));
+    stat("Last manual key backup", day(manual) || "Never",
+      { tone: stale ? "warn" : undefined,
+        remark: stale ? "Needs attention" : when(manual) || "Make one every month" }));
 }
 
 /**
@@ -106,13 +110,17 @@ function summary(answers) {
 function copyStat(answers) {
   const label = "Off-ring copy of the images";
   const copies = answers.flatMap(({ value }) => value?.copy ?? []);
-  if (copies.length === 0) return stat(label, "Not set up", { tone: "warn", remark: "The images exist only in the ring" });
+  if (copies.length === 0) {
+    return stat(label, "Not set up", { tone: "warn", remark: "The images exist only in the ring" });
+  }
   const problems = findings(answers, "copy");
   if (problems.length > 0) {
     return stat(label, "Needs attention", { tone: problems.some(({ health }) => health === "bad") ? "bad" : "warn" });
   }
   const missing = answers.filter(({ value }) => !value?.copy?.looked).map(({ node }) => node.name);
-  if (missing.length > 0) return stat(label, "Not confirmed", { tone: "warn", remark: `No report from ${list(missing)}` });
+  if (missing.length > 0) {
+    return stat(label, "Not confirmed", { tone: "warn", remark: `No report from ${list(missing)}` });
+  }
   const waiting = copies.reduce((sum, copy) => sum + copy.waiting_bytes, 0);
   return waiting > 0
     ? stat(label, "Copying", { tone: "info", remark: `${bytes(waiting)} to go` })
@@ -126,7 +134,8 @@ function copyStat(answers) {
  */
 function copyCard(answers, reload) {
   const copies = answers.flatMap(({ value }) => value?.copy ?? []);
-  const about = h("p", { class: "muted" }, "Every image once more, encrypted, on a file share or in an S3 bucket outside the ring.");
+  const about = h("p", { class: "muted" },
+    "Every image once more, encrypted, on a file share or in an S3 bucket outside the ring.");
   if (copies.length === 0) {
     return card({ title: "Off-ring copy" }, about, disclosure("How to set it up",
       h("p", null, "Add this to /etc/osteon/osteon.yaml on every node, and restart the nodes one at a time."),
@@ -141,7 +150,10 @@ function copyCard(answers, reload) {
     facts([["Location", h("code", null, places)]]),
     table("Each node's part of the off-ring copy", answers, [
       { title: "Node", cell: ({ node }) => h("strong", null, node.name) },
-      { title: "State", cell: ({ value, problem }) => (value ? copyState(value.copy) : twoLines(badge("neutral", "Unknown"), problem)) },
+      {
+        title: "State",
+        cell: ({ value, problem }) => (value ? copyState(value.copy) : twoLines(badge("neutral", "Unknown"), problem)),
+      },
       { title: "Still to copy", cell: ({ value }) => value?.copy && bytes(value.copy.waiting_bytes) },
       { title: "Last verified", cell: ({ value }) => value?.copy && (when(value.copy.checked) || "Not yet") },
     ]));
@@ -192,18 +204,20 @@ function automaticCard(answers) {
   const title = "Automatic key backup";
   if (keys === 0) {
     return card({ title },
-      h("p", null, "It is off. To turn it on, run this on any node, and then move FILE into a safe or a password manager."),
+      h("p", null,
+        "It is off. To turn it on, run this on any node, and then move FILE into a safe or a password manager."),
       turnOn, warnings(answers, "recovery key", "key change"));
   }
   const file = answers.find(({ value }) => value?.file)?.value?.file ?? "/var/lib/osteon/keys.age";
   return card({ title },
-    h("p", { class: "muted" }, "Every node keeps an encrypted backup of the keys and settings, and adds it to the off-ring copy. ",
+    h("p", { class: "muted" },
+      "Every node keeps an encrypted backup of the keys and settings, and adds it to the off-ring copy. ",
       `Only your ${keys === 1 ? "recovery key opens" : `${count(keys, "recovery key")} open`} it.`),
     warnings(answers, "key escrow", "recovery key", "key change"),
     disclosure("The backup of each node", table("The key backup of each node", answers, [
       { title: "Node", cell: ({ node }) => h("strong", null, node.name) },
       { title: "Written", cell: ({ value, problem }) => problem ?? (when(value?.automatic) || "Not yet") },
-      { title: "File", class: "mono", cell: ({ value }) => value?.file },
+      { title: "File", cell: ({ value }) => h("code", null, value?.file) },
     ])),
     disclosure("How to check your recovery key",
       command(`osteon key verify ${shellWord(file)} --identity RECOVERY-KEY`)));

@@ -7,7 +7,9 @@ import { choice, field, input, select } from "../lib/form.js";
 import { bytes, count, list, sentence } from "../lib/format.js";
 import { live } from "../lib/load.js";
 import { may } from "../lib/session.js";
-import { badge, banner, button, command, disclosure, facts, note, pageHeader, progress, row, table, toast } from "../lib/ui.js";
+import {
+  badge, banner, button, command, disclosure, facts, note, pageHeader, progress, row, table, toast,
+} from "../lib/ui.js";
 import { askNodes, dataNodes, twoLines } from "./ring/parts.js";
 import { confirmPreflight } from "./ring/preflight.js";
 
@@ -60,7 +62,8 @@ function verdict(answers) {
       h("p", null, "Locate the drive, swap it, and add the new one. Jobs shows how far the rebuild is.")),
     faulty > 0 && banner("warn", `${count(faulty, "disk reports", "disks report")} errors`,
       h("p", null, "Retire such a disk before it fails. If it is the main disk of a node, drain the node.")),
-    full > 0 && banner("warn", `${count(full, "disk is", "disks are")} nearly full`, h("p", null, "Add a disk or a node.")),
+    full > 0
+      && banner("warn", `${count(full, "disk is", "disks are")} nearly full`, h("p", null, "Add a disk or a node.")),
     silent.length > 0 && banner("warn", `The state of the disks of ${list(silent)} is unknown`),
   ].filter(Boolean);
   if (alarms.length > 0) return alarms;
@@ -78,10 +81,13 @@ function diskTable(answers, reload) {
     (value ?? [undefined]).map((disk) => ({ node, disk, problem })));
   return table("Disks", rows, [
     { title: "Node", class: "nowrap", cell: ({ node }) => twoLines(h("strong", null, node.name), `Site ${node.site}`) },
-    { title: "Disk", cell: ({ disk, problem }) => (disk ? twoLines(h("code", null, disk.path), disk.first && "Main disk") : problem) },
+    {
+      title: "Disk",
+      cell: ({ disk, problem }) => (disk ? twoLines(h("code", null, disk.path), disk.first && "Main disk") : problem),
+    },
     { title: "State", cell: ({ disk }) => (disk ? stateOf(disk) : badge("neutral", "Unknown")) },
-    { title: "Space", class: "nowrap", cell: ({ node, disk }) => disk && space(node, disk) },
-    { title: "Images", class: "end nowrap", cell: ({ disk }) => disk && bytes(disk.holds.bytes) },
+    { title: "Space", class: "nowrap ring-bar", cell: ({ node, disk }) => disk && space(node, disk) },
+    { title: "Stored", class: "end nowrap", cell: ({ disk }) => disk && bytes(disk.holds.bytes) },
     { title: "Actions", hideTitle: true, class: "end", cell: ({ node, disk }) => disk && actions(node, disk, reload) },
   ]);
 }
@@ -117,10 +123,12 @@ function space(node, disk) {
  */
 function actions(node, disk, reload) {
   /** @type {(label: string, action: () => unknown) => HTMLElement} */
-  const small = (label, action) => button(label, action, { kind: "small", name: `${label} ${disk.path} of ${node.name}` });
+  const small = (label, action) =>
+    button(label, action, { kind: "small", name: `${label} ${disk.path} of ${node.name}` });
   const changeable = may("operate") && !disk.first;
   return row(
-    changeable && (disk.state === "active" || disk.state === "failed") && small("Retire", () => retire(node, disk, reload)),
+    changeable && (disk.state === "active" || disk.state === "failed")
+      && small("Retire", () => retire(node, disk, reload)),
     changeable && disk.state === "retiring" && small("Keep", () => keep(node, disk, reload)),
     small("Locate", () => locate(node, disk)));
 }
@@ -139,10 +147,12 @@ async function addDisk(reload) {
     verb: "Add the disk",
     content: [
       field("Node", node),
-      field("Mount point", path, "An empty directory on that node, where the new disk is mounted. From now on the node does not start without it."),
-      choice("Allow a directory on a disk that is in use", shared, "For trials only. It adds neither space nor safety."),
+      field("Mount point", path,
+        "An empty directory where the new disk is mounted. The node will not start without this disk."),
+      choice("Allow a directory on a disk that is in use", shared,
+        "For trials only. It adds neither space nor safety."),
       disclosure("How to prepare a disk",
-        h("p", null, "Run this as root on the node, with the new drive in place of sdX. It erases that drive. Add the mount to /etc/fstab."),
+        h("p", null, "Run this as root on the node, and add the mount to /etc/fstab. It erases the drive sdX."),
         command(["mkfs.ext4 /dev/sdX", "mkdir -p /var/lib/osteon/disks/c", "mount /dev/sdX /var/lib/osteon/disks/c",
           "chown osteon: /var/lib/osteon/disks/c"].join("\n"))),
     ],
@@ -166,7 +176,7 @@ async function retire(node, disk, reload) {
     title: `Retire ${disk.path} of ${node.name}?`, verb: "Retire", undoable: !failed,
     explain: (preflight) => (failed
       ? `The ring gives the disk up, and rebuilds its ${bytes(preflight.bytes)} from the other disks.`
-      : `The ring moves ${bytes(preflight.bytes)} to other disks. Leave the drive in until this page shows it as retired.`),
+      : `The ring moves ${bytes(preflight.bytes)} to other disks. Leave the drive in until it shows as retired.`),
     send: (request, reason) =>
       post("/api/v1/nodes/{node}/disks/retire", { ...request, disk: disk.disk }, { reason, path: { node: node.node } }),
   });
@@ -200,7 +210,8 @@ function locate(node, disk) {
   const blink = async () => {
     status.textContent = "The activity light is blinking.";
     try {
-      await post("/api/v1/nodes/{node}/disks/blink", { disk: disk.disk, for: "1m" }, { signal: closed.signal, path: { node: node.node } });
+      await post("/api/v1/nodes/{node}/disks/blink", { disk: disk.disk, for: "1m" },
+        { signal: closed.signal, path: { node: node.node } });
     } finally {
       status.textContent = "";
     }
@@ -214,7 +225,8 @@ function locate(node, disk) {
     title: `Locate ${disk.path}`,
     content: [
       h("p", null, `The disk is in node ${node.name} at site ${node.site}.`),
-      drives.length > 0 ? drives : note("The operating system does not say which drive this is, as is usual in a container."),
+      drives.length > 0
+        ? drives : note("The operating system does not say which drive this is, as is usual in a container."),
       written && may("operate") && row(button("Blink its light for a minute", blink), status),
       disclosure("Details", facts([["Disk ID", h("code", null, disk.disk)], ["Shards", disk.holds.shards]])),
     ],

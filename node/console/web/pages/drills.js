@@ -8,7 +8,9 @@ import { ago, bytes, count, duration, list, moment, number, sentence } from "../
 import { live, load, loading } from "../lib/load.js";
 import { here, href, studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
-import { badge, banner, button, card, disclosure, empty, facts, note, pageHeader, stat, table, toast } from "../lib/ui.js";
+import {
+  badge, banner, button, card, disclosure, empty, facts, note, pageHeader, stat, table, toast,
+} from "../lib/ui.js";
 import { dataNodes, seconds, sitesOf } from "./ring/parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -26,12 +28,13 @@ export default function drillsPage({ query, signal }) {
   if (id) {
     return [
       pageHeader("Drill report", { back: { label: "Drills", href: href("/drills") } }),
-      load(signal, (options) => get("/api/v1/drills", options), (drills) => report(drills?.find((drill) => drill.id === id))),
+      load(signal, (options) => get("/api/v1/drills", options),
+        (drills) => report(drills?.find((drill) => drill.id === id))),
     ];
   }
   return [
     pageHeader("Drills", {
-      lead: "A drill proves that you would survive a loss. It reads real studies as if a site or a node were gone, and changes nothing.",
+      lead: "A drill reads real studies as if a site or a node were lost. It changes nothing.",
       actions: may("operate") && button("Run a drill", runDrill, { kind: "primary", icon: "play" }),
     }),
     live(signal, (options) => get("/api/v1/drills", options), (drills) => drillList(drills ?? []), refreshMillis),
@@ -52,14 +55,23 @@ function without(drill) {
  */
 function outcome(drill) {
   if (drill.unsigned) {
-    return { tone: "bad", word: "Not trustworthy", text: `The signature of the report is not valid: ${sentence(drill.unsigned)}` };
+    return {
+      tone: "bad", word: "Not trustworthy",
+      text: `The signature of the report is not valid: ${sentence(drill.unsigned)}`,
+    };
   }
   if (!drill.good) {
-    const text = `Without ${without(drill)}, ${number(drill.failed_studies)} of ${count(drill.studies, "study")} could not be read in full.`;
+    const text = `Without ${without(drill)}, ${number(drill.failed_studies)} of ${count(drill.studies, "study")} `
+      + "could not be read in full.";
     return { tone: "bad", word: "Failed", text };
   }
-  if (drill.instances === 0) return { tone: "neutral", word: "Nothing to read", text: "The archive had no images, so the drill proves nothing." };
-  const text = `Without ${without(drill)}, every image of ${count(drill.studies, "study")} was read, exactly as it was received.`;
+  if (drill.instances === 0) {
+    return {
+      tone: "neutral", word: "Nothing to read", text: "The archive had no images, so the drill proves nothing.",
+    };
+  }
+  const text =
+    `Without ${without(drill)}, every image of ${count(drill.studies, "study")} was read, exactly as it was received.`;
   return { tone: "good", word: "Passed", text };
 }
 
@@ -92,7 +104,9 @@ function drillList(drills) {
  * @returns {Content}
  */
 function report(drill) {
-  if (!drill) return card({}, empty("This report was not found", "The link may be wrong, or the report may be too old."));
+  if (!drill) {
+    return card({}, empty("This report was not found", "The link may be wrong, or the report may be too old."));
+  }
   const { tone, word, text } = outcome(drill);
   return [
     banner(tone, word, h("p", null, text)),
@@ -122,7 +136,10 @@ function failures(drill) {
     h("p", null, `These studies depend on ${without(drill)}. `,
       "Check that all nodes are up and that no repair is waiting, or add a node or a site. Then run the drill again."),
     table("Studies that could not be read", listed, [
-      { title: "Study", class: "nowrap", cell: ({ study }) => (named(study) ? h("a", { href: studyHref(study) }, "Open the study") : "Hidden") },
+      {
+        title: "Study", class: "nowrap",
+        cell: ({ study }) => (named(study) ? h("a", { href: studyHref(study) }, "Open the study") : "Hidden"),
+      },
       { title: "Images", class: "end", cell: ({ instances }) => number(instances) },
       { title: "Cause", cell: ({ why }) => disclosure("Show the error", h("code", null, why)) },
     ]),
@@ -135,7 +152,8 @@ async function runDrill() {
   if (nodes.length < 2) return toast("A drill needs at least two nodes that store images. Add a node first.", "info");
   const sites = sitesOf(nodes).length > 1 ? sitesOf(nodes) : [];
   const targets = [...sites.map((site) => `Site ${site}`), ...nodes.map((node) => `Node ${node.name}`)];
-  const lose = select([["", "Whatever was tested longest ago"], ...targets.map((t) => /** @type {[string, string]} */ ([t, t]))]);
+  const lose =
+    select([["", "Whatever was tested longest ago"], ...targets.map((t) => /** @type {[string, string]} */ ([t, t]))]);
   const studies = input({ type: "number", required: true, min: 1, max: 100000, value: 20 });
   const status = h("div", { hidden: true });
   let id = "";
@@ -144,7 +162,9 @@ async function runDrill() {
     fill(status, loading("Reading studies. Keep this browser tab open."));
     status.hidden = false;
     try {
-      const request = { studies: studies.valueAsNumber, sites: kind === "Site" ? [name] : [], nodes: kind === "Node" ? [name] : [] };
+      const request = {
+        studies: studies.valueAsNumber, sites: kind === "Site" ? [name] : [], nodes: kind === "Node" ? [name] : [],
+      };
       ({ id } = await post("/api/v1/drills", request));
     } finally {
       status.hidden = true;

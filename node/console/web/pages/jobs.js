@@ -28,7 +28,8 @@ const queueRowsMax = 50;
 export default function jobsPage({ signal }) {
   const firstRows = { "page-size": queueRowsMax + 1 };
   return [
-    pageHeader("Jobs", { lead: "The work that the archive does in the background. It continues by itself after a restart." }),
+    pageHeader("Jobs",
+      { lead: "The work that the archive does in the background. It continues by itself after a restart." }),
     live(signal, (options) => Promise.all([get("/api/v1/jobs", options), get("/api/v1/repair", options)]),
       ([jobs, repair], reload) => jobsCard(jobs ?? [], repair, reload)),
     live(signal, (options) => askNodes(options, (at) => get("/api/v1/nodes/{node}/scrub", at)), scrubCard),
@@ -55,7 +56,8 @@ function jobsCard(jobs, repair, reload) {
     repair.resting > 0 && banner("info", "Some data is on nodes that are away",
       h("p", null, "The ring waits a while for them to come back before it rebuilds that data elsewhere.")),
     jobs.length > 0 ? jobs.map(jobView)
-      : empty("No jobs are running", "A job appears here when the ring rebuilds lost data, or empties a node or a disk."));
+      : empty("No jobs are running",
+        "A job appears here when the ring rebuilds lost data, or empties a node or a disk."));
 }
 
 /**
@@ -102,8 +104,10 @@ async function pauseRepair(reload) {
     return {
       content: [
         h("p", null, "No node rebuilds lost data until you resume repairs. Drains and disk retirements stop too."),
-        urgent > 0 && banner("bad", "Some studies may not survive one more failure", h("p", null, "They are waiting for repair now.")),
-        h("p", null, shards > 0 ? `Right now, ${bytes(waiting)} are waiting.` : "Right now, nothing is waiting for repair."),
+        urgent > 0 && banner("bad", "Some studies may not survive one more failure",
+          h("p", null, "They are waiting for repair now.")),
+        h("p", null,
+          shards > 0 ? `Right now, ${bytes(waiting)} are waiting.` : "Right now, nothing is waiting for repair."),
       ],
     };
   };
@@ -135,19 +139,24 @@ function scrubCard(answers, reload) {
     await reload();
   };
   return card({ title: "Checking stored data" },
-    h("p", { class: "muted" }, "Each node slowly reads all its data again and again (a scrub), and repairs any damage that it finds."),
+    h("p", { class: "muted" },
+      "Each node slowly reads all its data again and again (a scrub), and repairs any damage that it finds."),
     table("Checks of stored data", answers, [
       { title: "Node", cell: ({ node }) => h("strong", null, node.name) },
-      { title: "Result", cell: ({ value, problem }) => (value ? scrubResult(value) : twoLines(badge("neutral", "Unknown"), problem)) },
       {
-        title: "This round",
+        title: "Result",
+        cell: ({ value, problem }) => (value ? scrubResult(value) : twoLines(badge("neutral", "Unknown"), problem)),
+      },
+      {
+        title: "This round", class: "ring-bar",
         cell: ({ node, value }) => value && [progress(`Check of node ${node.name}`, value.percent / 100),
           note(`${value.percent}%`, value.running && ", at full speed")],
       },
       { title: "Oldest check", cell: ({ value }) => value && (when(value.oldest) || "First round") },
       may("operate") && {
         title: "Actions", hideTitle: true, class: "end",
-        cell: ({ node, value }) => value && button("Check now", () => start(node), { kind: "small", name: `Check now: node ${node.name}` }),
+        cell: ({ node, value }) =>
+          value && button("Check now", () => start(node), { kind: "small", name: `Check now: node ${node.name}` }),
       },
     ]));
 }
@@ -163,14 +172,17 @@ function scrubResult({ waiting, why, bad, quarantined, quarantined_bytes: unknow
 }
 
 /** @type {Record<string, string>} */
-const queueStates = { sealing: "Securing the images", reporting: "Answering", waiting: "Waiting", asked: "Sent, not confirmed" };
+const queueStates = {
+  sealing: "Securing the images", reporting: "Answering", waiting: "Waiting", asked: "Sent, not confirmed",
+};
 
 /**
  * @param {{state: string, why?: string}} entry
  * @returns {Content}
  */
 function queueState({ state, why }) {
-  return twoLines(state === "failing" ? badge("bad", "Failing") : badge("info", queueStates[state] ?? state), sentence(why ?? ""));
+  return twoLines(state === "failing" ? badge("bad", "Failing") : badge("info", queueStates[state] ?? state),
+    sentence(why ?? ""));
 }
 
 /**
@@ -179,7 +191,8 @@ function queueState({ state, why }) {
  * @returns {Content}
  */
 function moreRows(rows, command) {
-  return rows.length > queueRowsMax && note(`These are the first ${queueRowsMax}. `, h("code", null, command), " lists all.");
+  return rows.length > queueRowsMax
+    && note(`These are the first ${queueRowsMax}. `, h("code", null, command), " lists all.");
 }
 
 /**

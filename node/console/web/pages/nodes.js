@@ -27,7 +27,7 @@ export default function nodesPage({ signal }) {
   const add = async () => addNode((await get("/api/v1/status", { signal })).nodes ?? []);
   return [
     pageHeader("Nodes", {
-      lead: "The machines that make up the archive. Before any change, you see what it would mean for your data.",
+      lead: "The machines that make up the archive. Each change shows its effect first.",
       actions: may("admin") && button("Add a node", add, { kind: "primary", icon: "plus" }),
     }),
     live(signal, async (options) => {
@@ -72,10 +72,11 @@ function siteCard(site, ring) {
       { title: "Node", cell: (node) => [h("strong", null, node.name), node.node === ring.self && " (this console)"] },
       { title: "State", cell: stateOf },
       { title: "Free space", cell: freeSpace },
-      { title: "Address", class: "mono", cell: (node) => node.address },
+      { title: "Address", cell: (node) => h("code", null, node.address) },
       may("operate") && {
         title: "Actions", hideTitle: true, class: "end",
-        cell: (node) => button("Manage…", () => manageNode(node, ring), { kind: "small", name: `Manage node ${node.name}` }),
+        cell: (node) =>
+          button("Manage…", () => manageNode(node, ring), { kind: "small", name: `Manage node ${node.name}` }),
       },
     ])));
 }
@@ -121,7 +122,10 @@ function releaseCard(upgrade, reload) {
     releaseVerdict(upgrade),
     disclosure("Release of each node", table("Release of each node", nodes, [
       { title: "Node", cell: (node) => node.node },
-      { title: "Release", cell: (node) => (node.edition ? node.release || "An older release" : twoLines("No answer", node.why)) },
+      {
+        title: "Release",
+        cell: (node) => (node.edition ? node.release || "An older release" : twoLines("No answer", node.why)),
+      },
       { title: "Edition of the formats", cell: (node) => node.edition || "" },
     ])));
 }
@@ -138,8 +142,11 @@ function releaseVerdict({ edition, newest, nodes, waits }) {
   }
   const answering = (nodes ?? []).filter((node) => node.edition);
   const releases = [...new Set(answering.map((node) => node.release || "an older release"))];
-  if (releases.length > 1) return banner("info", "The nodes run different releases", h("p", null, `They run ${list(releases)}.`));
-  return h("p", null, `All nodes ${answering.length < (nodes ?? []).length ? "that answer " : ""}run release ${releases[0]}.`);
+  if (releases.length > 1) {
+    return banner("info", "The nodes run different releases", h("p", null, `They run ${list(releases)}.`));
+  }
+  return h("p", null,
+    `All nodes ${answering.length < (nodes ?? []).length ? "that answer " : ""}run release ${releases[0]}.`);
 }
 
 /**

@@ -37,15 +37,18 @@ const changes = {
   },
   drain: {
     verb: "Drain", done: "is being drained. Follow the progress under Jobs", undoable: true,
-    explain: (held) => `The ring moves ${held} to other nodes. You can cancel this, or remove the node once it is empty.`,
+    explain: (held) =>
+      `The ring moves ${held} to other nodes. You can cancel this, or remove the node once it is empty.`,
   },
   revoke: {
     verb: "Lock out", done: "is locked out",
-    explain: () => "The other nodes refuse every connection from this node. Remove it next, so that its data is rebuilt.",
+    explain: () =>
+      "The other nodes refuse every connection from this node. Remove it next, so that its data is rebuilt.",
   },
   remove: {
     verb: "Remove", done: "is removed. Stop the service on its machine if it still runs",
-    explain: (held) => `The node leaves the ring for good. It holds ${held}; the ring rebuilds that on the other nodes.`,
+    explain: (held) =>
+      `The node leaves the ring for good. It holds ${held}; the ring rebuilds that on the other nodes.`,
   },
 };
 
@@ -74,7 +77,8 @@ async function replace(node, ring) {
   if (!(await confirmDuty(node, "remove"))) return;
   ring.reload();
   const { name, site, role } = node;
-  await addNode(ring.nodes, { title: `Add the replacement for ${name}`, site, name: `${name}-new`, witness: role !== "data" });
+  await addNode(ring.nodes,
+    { title: `Add the replacement for ${name}`, site, name: `${name}-new`, witness: role !== "data" });
 }
 
 /**
@@ -87,7 +91,8 @@ async function returnToService(node) {
   } else if (!(await confirmChange({
     title: `Trust node ${node.name} again?`,
     verb: "Return to service",
-    effect: () => ({ content: h("p", null, "Whoever controls this machine gets access to all images and keys again.") }),
+    effect: () =>
+      ({ content: h("p", null, "Whoever controls this machine gets access to all images and keys again.") }),
     apply: (why) => changeNode(node, "uncordon", { why }, { reason: why }),
   }))) return;
   toast(`Node ${node.name} is back in service.`);
@@ -114,19 +119,30 @@ function dutiesOf(node, ring) {
   const { state, live } = node;
   const inService = state === "active" || state === "paused";
   const gone = !live || state === "revoked";
-  const notHere = node.node === ring.self && "This console runs on this node. Open the console of another node for this.";
+  const notHere = node.node === ring.self
+    && "This console runs on this node. Open the console of another node for this.";
   const notEmpty = !gone && state !== "drained" && "Drain the node first.";
   /** @type {(label: string, hint: string, act: string, obstacle?: string | false) => Duty} */
   const duty = (label, hint, act, obstacle) => ({
-    label, hint: obstacle || hint, danger: !changes[act].undoable, run: obstacle ? undefined : () => confirmDuty(node, act),
+    label, hint: obstacle || hint, danger: !changes[act].undoable,
+      run: obstacle ? undefined : () => confirmDuty(node, act),
   });
   return [
-    !inService && { label: "Return to service", hint: "The node takes new images again.", run: () => returnToService(node) },
-    live && { label: "Check a restart", hint: "See what would stop while the node is off.", run: () => checkRestart(node, ring.signal) },
+    !inService && {
+      label: "Return to service", hint: "The node takes new images again.", run: () => returnToService(node),
+    },
+    live && {
+      label: "Check a restart", hint: "See what would stop while the node is off.",
+      run: () => checkRestart(node, ring.signal),
+    },
     gone && !notHere && may("admin")
-      && { label: "Replace", hint: "Remove a dead node, and join a new machine in its place.", run: () => replace(node, ring) },
+      && {
+        label: "Replace", hint: "Remove a dead node, and join a new machine in its place.",
+        run: () => replace(node, ring),
+      },
     inService && duty("Cordon", "Send no new images to the node. Nothing moves.", "cordon"),
-    !gone && (inService || state === "cordoned") && duty("Drain", "Move all data to other nodes, so that this one can be removed.", "drain"),
+    !gone && (inService || state === "cordoned")
+      && duty("Drain", "Move all data to other nodes, so that this one can be removed.", "drain"),
     state !== "revoked" && duty("Lock out", "Cut off a machine that was stolen or broken into.", "revoke", notHere),
     duty("Remove", "Take the node out of the ring for good.", "remove", notHere || notEmpty),
   ].filter((item) => item !== false);
@@ -157,11 +173,13 @@ export function manageNode(node, ring) {
  * @returns {Promise<void>}
  */
 export async function pauseSite(site, ring) {
-  const length = select([["2h", "2 hours"], ["8h", "8 hours"], ["24h", "1 day"], ["72h", "3 days"], ["168h", "7 days"]], "8h");
+  const length = select([["2h", "2 hours"], ["8h", "8 hours"], ["24h", "1 day"], ["72h", "3 days"], ["168h", "7 days"]],
+    "8h");
   const paused = sitesOf(ring.nodes.filter((node) => node.state === "paused" && node.site !== site));
   const made = await confirmPreflight({
     title: `Pause site ${site} for maintenance?`, verb: "Pause", undoable: true, afterTitle: "While it is off",
-    explain: () => "You can then switch the site off. The ring sends it no new images, and does not rebuild its data elsewhere.",
+    explain: () =>
+      "You can then switch the site off. The ring sends it no new images, and does not rebuild its data elsewhere.",
     stops: paused.map((other) => `site ${other} is paused already`),
     fields: field("Pause for", length),
     send: (request, reason) =>

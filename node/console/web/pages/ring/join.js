@@ -34,10 +34,12 @@ export async function addNode(nodes, proposal) {
     title: proposal?.title ?? "Add a node",
     verb: "Create the join command",
     content: [
-      field("Site", site, `The data centre of the machine. The ring has ${list(sitesOf(nodes))}; another name adds a site.`),
+      field("Site", site,
+        `The data centre of the machine. The ring has ${list(sitesOf(nodes))}; another name adds a site.`),
       sites,
       field("Name of the node", name),
-      choice("Witness only", witness, "A witness stores no images. At a third site, it keeps the ring working when one of two sites fails."),
+      choice("Witness only", witness,
+        "A witness stores no images. At a third site, it keeps the ring working when one of two sites fails."),
     ],
     submit: async () => (made = await post("/api/v1/tokens", { site: site.value, valid: "24h" })),
   });
@@ -50,12 +52,14 @@ export async function addNode(nodes, proposal) {
  * @returns {void}
  */
 function showJoin({ token, expires }, { site, name, witness }) {
-  const join = `sudo -u osteon osteon join ${shellWord(token)} --config /etc/osteon/osteon.yaml --name ${shellWord(name)}`;
+  const join =
+    `sudo -u osteon osteon join ${shellWord(token)} --config /etc/osteon/osteon.yaml --name ${shellWord(name)}`;
   showDialog({
     title: `Join ${name} at site ${site}`,
     wide: true,
     content: [
-      h("p", null, "Install Osteon on the new machine and configure it like your other nodes. Then run these commands there:"),
+      h("p", null,
+        "Install Osteon on the new machine and configure it like your other nodes. Then run these commands there:"),
       command(`${join}${witness ? " --witness" : ""}\nsudo systemctl enable --now osteon`),
       h("p", null, "The node appears on this page when it has joined. Scanners and viewers need no change."),
       note(`Keep the command secret: its token lets one machine join the ring until ${moment(expires)}. It is not shown again.`),

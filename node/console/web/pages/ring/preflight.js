@@ -15,11 +15,11 @@ import { badge, banner, table } from "../../lib/ui.js";
 /** The losses that a service can survive, from the weakest to the strongest. */
 const margins = new Map([
   ["lost", "Stopped"],
-  ["none", "No loss"],
-  ["node", "Any node"],
-  ["site", "Any site"],
-  ["site+node", "A site and a node"],
-  ["two-sites", "Any two sites"],
+  ["none", "No further failure"],
+  ["node", "Losing a node"],
+  ["site", "Losing a site"],
+  ["site+node", "Losing a site and a node"],
+  ["two-sites", "Losing two sites"],
 ]);
 
 /** @type {[keyof Survival, string][]} */
@@ -73,11 +73,12 @@ export function preflightView(preflight, afterTitle = "Afterwards") {
     const margin = preflight.after[service];
     return weakens(preflight, service) ? badge(margin === "lost" ? "bad" : "warn", label(margin)) : label(margin);
   };
-  return [verdict(preflight), table("Which loss each service survives", services, [
+  return [verdict(preflight),
+    h("div", { class: "ring-preflight" }, table("Which loss each service survives", services, [
     { title: "Service", cell: ([, name]) => name },
     { title: "Survives now", cell: ([service]) => label(preflight.now[service]) },
     { title: afterTitle, cell: ([service]) => after(service) },
-  ])];
+  ]))];
 }
 
 /**
@@ -87,7 +88,7 @@ export function preflightView(preflight, afterTitle = "Afterwards") {
  * @param {string} spec.title
  * @param {string} spec.verb
  * @param {(preflight: Preflight) => Content} spec.explain
- * @param {(request: {dry_run?: boolean, force?: boolean, why?: string}, reason?: string) => Promise<Preflight>} spec.send
+ * @param {(request: Schemas["safety.DutyRequest.Input"], reason?: string) => Promise<Preflight>} spec.send
  * @param {string[]} [spec.stops] obstacles that the dry run does not report
  * @param {Content} [spec.fields] more controls of the form
  * @param {string} [spec.afterTitle]
@@ -102,5 +103,6 @@ export function confirmPreflight({ title, verb, explain, send, stops = [], field
     const accept = obstacles(preflight).length > 0 && choice("I accept these risks", force);
     return { content: [h("p", null, explain(preflight)), preflightView(preflight, afterTitle), fields, accept] };
   };
-  return confirmChange({ title, verb, undoable, effect, apply: (why) => send({ why, force: force.checked }, why) });
+  const apply = (/** @type {string} */ why) => send({ why, force: force.checked }, why);
+  return confirmChange({ title, verb, undoable, effect, apply });
 }
