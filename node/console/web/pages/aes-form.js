@@ -1,0 +1,222 @@
+// The dialogs that register, edit and remove an AE.
+
+import { post, remove } from "../lib/api.js";
+import { confirmChange, formDialog } from "../lib/dialog.js";
+import { h } from "../lib/dom.js";
+import { choice, field, input, select } from "../lib/form.js";
+import { banner, disclosure, facts, table, toast } from "../lib/ui.js";
+import {
+  ackPolicies, addressesOf, degradedPolicies, notices, originsOf, services, settingsOf, usualServices,
+} from "./aes-words.js";
+import { checkbox, checkboxes, columns, linesInput, nameInput, valuesOf } from "./config-parts.js";
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {AE} from "./aes-words.js" */
+/** @import {Editor} from "./config-parts.js" */
+
+/**
+ * Asks for a new AE and registers it.
+ * @param {string[]} taken the titles that are registered
+ * @param {Partial<AE>} [known] what a refused call has told about the AE
+ * @returns {Promise<boolean>}
+ */
+export function addAE(taken, known) {
+  const ae = { title: "", address: "", services: usualServices, ...known };
+  const title = nameInput(taken, { value: ae.title, maxlength: 16, pattern: null, title: null, placeholder: "CT1" });
+  const settings = settingsEditor(ae);
+  const warning = known && banner("warn", "Register only a device that you know",
+    h("p", null, "Anybody on the network can claim an AE title. Check that this IP address is your device's."));
+  return formDialog({
+    title: "Add a device",
+    wide: true,
+    content: [warning, columns(field("AE title", title, "Exactly as it is set on the device, case included.")),
+      settings.content],
+    verb: "Add device",
+    async submit() {
+      const added = await post("/api/v1/ae", { ...settings.read(), title: title.value.trim() });
+      toast(`${added.title} is registered at every node.`);
+    },
+  });
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Promise<boolean>}
+ */
+export function editAE(ae) {
+  const settings = settingsEditor(ae);
+  return formDialog({
+    title: `Edit ${ae.title}`,
+    wide: true,
+    content: settings.content,
+    verb: "Review changes",
+    submit: () => confirmEdit(ae, { ...ae, ...settings.read() }),
+  });
+}
+
+/**
+ * @param {AE} before
+ * @param {AE} after
+ * @returns {Promise<boolean>}
+ */
+function confirmEdit(before, after) {
+  const old = new Map(settingsOf(before));
+  const changes = settingsOf(after).filter(([name, value]) => value !== old.get(name));
+  if (changes.length === 0) return Promise.resolve(true);
+  return confirmChange({
+    title: `Change ${before.title}?`,
+    wide: true,
+    undoable: true,
+    effect: () => ({
+      content: table("Changes", changes, [
+        { title: "Setting", cell: ([name]) => name },
+        { title: "Now", cell: ([name]) => old.get(name) || "Not set", class: "config-wrap" },
+        { title: "Afterwards", cell: ([, value]) => h("strong", null, value || "Not set"), class: "config-wrap" },
+      ]),
+    }),
+    verb: "Save changes",
+    async apply(reason) {
+      await post("/api/v1/ae", { ...after, replace: true }, { reason });
+      toast(`${before.title} was changed.`);
+    },
+  });
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Promise<boolean>}
+ */
+export function removeAE(ae) {
+  return confirmChange({
+    title: `Remove ${ae.title}?`,
+    effect: () => ({
+      content: [
+        h("p", null, `${ae.title} loses these settings, and is treated like any unknown device. Its studies stay.`),
+        facts(settingsOf(ae)),
+      ],
+    }),
+    verb: "Remove device",
+    async apply(reason) {
+      await remove("/api/v1/ae/{title}", { path: { title: ae.title }, reason });
+      toast(`${ae.title} was removed.`);
+    },
+  });
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function settingsEditor(ae) {
+  const parts = [connectionEditor(ae), forwardingEditor(ae), securityEditor(ae), compatibilityEditor(ae)];
+  return {
+    content: parts.map((part) => part.content),
+    read: () => Object.assign({}, ...parts.map((part) => part.read())),
+  };
+}
+
+/**
+ * @param {string} summary
+ * @param {...Content} fields
+ * @returns {HTMLElement}
+ */
+function section(summary, ...fields) {
+  return disclosure(summary, h("div", { class: "stack" }, fields));
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function connectionEditor(ae) {
+  const addresses = input({ value: addressesOf(ae).join(", "), placeholder: "10.1.2.3:104" });
+  const from = input({ value: originsOf(ae), placeholder: "Any address" });
+  const allowed = checkboxes("The device may", services, ae.services ?? []);
+  return {
+    content: [
+      columns(
+        field("Address and port", addresses, "Needed to send it studies and reports. Put a comma before a fallback."),
+        field("May call from", from, "IP addresses or networks, such as 10.1.2.0/24, separated by commas.")),
+      allowed.content,
+    ],
+    read() {
+      // The node reads an empty list as "all services".
+      if (allowed.read().length === 0) throw new Error("Choose at least one thing that the device may do");
+      const [address = "", ...fallbacks] = valuesOf(addresses);
+      return { address, addresses: fallbacks, from: valuesOf(from), services: allowed.read() };
+    },
+  };
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function forwardingEditor(ae) {
+  const sent = checkboxes("Send it automatically", notices, ae.notices ?? []);
+  const view = linesInput(ae.views?.find(({ alias }) => !alias)?.keys);
+  const aliasViews = ae.views?.filter(({ alias }) => alias) ?? [];
+  return {
+    content: section("Forwarding and limits", sent.content,
+      field("Only studies that match", view,
+        "One condition on each line, such as Modality=US. It limits searching, retrieving and forwarding.")),
+    read() {
+      const views = [...(valuesOf(view).length > 0 ? [{ keys: valuesOf(view) }] : []), ...aliasViews];
+      return { notices: sent.read(), views };
+    },
+  };
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function securityEditor(ae) {
+  const [required, dial, user] = [ae.tls?.required, ae.tls?.dial, ae.user_required].map(checkbox);
+  const [certificates, cas, names] = [ae.tls?.certificates, ae.tls?.cas, ae.tls?.names].map(linesInput);
+  return {
+    content: section("Encryption and identity",
+      h("div", { class: "stack tight" },
+        choice("The device must call over TLS", required),
+        choice("Call the device over TLS", dial),
+        choice("The device must identify its user", user)),
+      field("Certificates", certificates, "The SHA-256 fingerprint of each certificate of the device, one on each line."),
+      columns(
+        field("Certificate authorities", cas, "Names that you registered with osteon ca add, one on each line."),
+        field("Names in its certificate", names, "With none, any certificate of these authorities is accepted."))),
+    read: () => ({
+      user_required: user.checked,
+      tls: {
+        required: required.checked, dial: dial.checked,
+        certificates: valuesOf(certificates), cas: valuesOf(cas), names: valuesOf(names),
+      },
+    }),
+  };
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function compatibilityEditor(ae) {
+  const [issuer, charset, reportAddress, reportTitle] = [ae.issuer, ae.character_set, ae.commitment, ae.commitment_title]
+    .map((value) => input({ value }));
+  const aliases = linesInput(ae.aliases);
+  const ack = select(Object.entries(ackPolicies), ae.ack);
+  const degraded = select(Object.entries(degradedPolicies), ae.degraded);
+  return {
+    content: section("Advanced settings", columns(
+      field("Issuer of patient IDs", issuer, "Assumed for images that name no issuer."),
+      field("Character set", charset, "Assumed for images that name none, such as ISO_IR 100."),
+      field("Address for commitment reports", reportAddress, "Only if it differs from the device's address."),
+      field("AE title for commitment reports", reportTitle, "Only if it differs from the device's title."),
+      field("An image is confirmed", ack),
+      field("While no other site answers", degraded),
+      field("Other titles it may call", aliases, "Such as the title of your former archive, one on each line."))),
+    read: () => ({
+      issuer: issuer.value.trim(), character_set: charset.value.trim(), aliases: valuesOf(aliases),
+      commitment: reportAddress.value.trim(), commitment_title: reportTitle.value.trim(),
+      ack: ack.value, degraded: degraded.value,
+    }),
+  };
+}

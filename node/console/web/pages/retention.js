@@ -1,0 +1,151 @@
+// The page of retention rules, the changes that wait for approval, and the studies that are due.
+
+import { get, post } from "../lib/api.js";
+import { confirmChange } from "../lib/dialog.js";
+import { h } from "../lib/dom.js";
+import { field, input } from "../lib/form.js";
+import { count, dicomDate, moment, number } from "../lib/format.js";
+import { load } from "../lib/load.js";
+import { keepQuery, studyHref } from "../lib/route.js";
+import { may } from "../lib/session.js";
+import { badge, banner, button, card, command, empty, note, pageHeader, row, table } from "../lib/ui.js";
+import { bullets } from "./config-parts.js";
+import { applyPreset, editRule, expiredMax, periodOf, removeRule, ruleTable, scopeOf, today } from "./retention-change.js";
+
+/** @import {Schemas} from "../lib/api.js" */
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Region} from "../lib/load.js" */
+/** @import {Visit} from "../lib/route.js" */
+/** @import {Expired, Rule} from "./retention-change.js" */
+
+const rowsMax = 100;
+
+/**
+ * @param {Visit} visit
+ * @returns {Content}
+ */
+export default function render({ query, signal }) {
+  /** @type {Region[]} */
+  const regions = [];
+  const reload = () => regions.forEach((region) => region.reload());
+  const rules = load(signal, (options) => get("/api/v1/retention", options), (stored) => ruleList(stored ?? [], reload));
+  const lead = "How long studies are kept. If several rules cover a study, the longest wins. Without a rule, a study is kept for ever.";
+  if (!may("admin")) return [pageHeader("Retention", { lead }), rules];
+
+  const day = input({ type: "date", value: query.get("at") ?? today(), max: "9999-12-31" });
+  const due = load(signal, (options) => get("/api/v1/retention/due", { ...options, query: { at: day.value || today() } }),
+    (studies) => dueList(studies ?? [], day.value || today()));
+  day.addEventListener("change", () => {
+    keepQuery({ at: day.value });
+    due.reload();
+  });
+  const waiting = load(signal, (options) => get("/api/v1/requests", options), (state) => safeguards(state, reload));
+  waiting.classList.add("config-optional");
+  regions.push(rules, waiting, due);
+  const add = async () => {
+    const taken = (await get("/api/v1/retention", { signal }) ?? []).map((rule) => rule.name.split(":")[0]);
+    if (await editRule(taken)) reload();
+  };
+  const actions = [
+    button("Use a country's preset", async () => await applyPreset() && reload()),
+    button("Add a rule", add, { kind: "primary", icon: "plus" }),
+  ];
+  return [
+    pageHeader("Retention", { lead, actions }), rules, waiting,
+    card({ title: "What is due" }, row(field("Expired by", day)), due),
+  ];
+}
+
+/**
+ * Joins the stored rules NAME:MODALITY of one name into the rule that an admin typed.
+ * @param {Rule[]} stored
+ * @returns {Rule[]}
+ */
+function joinParts(stored) {
+  return [...Map.groupBy(stored, (rule) => rule.name.split(":")[0])].flatMap(([name, parts]) => {
+    const agree = parts.length > 1 && parts.every((part) => part.modality && periodOf(part) === periodOf(parts[0]));
+    return agree ? [{ ...parts[0], name, modality: parts.map((part) => part.modality).join(",") }] : parts;
+  });
+}
+
+/**
+ * @param {Rule[]} stored
+ * @param {() => void} reload
+ * @returns {HTMLElement}
+ */
+function ruleList(stored, reload) {
+  if (stored.length === 0) {
+    return card({}, empty("Every study is kept for ever", may("admin")
+      ? "Add a rule if studies should be deleted after some years. You see its effect before it is set."
+      : "No retention rule is set. An admin can add one."));
+  }
+  /** @param {Rule} rule */
+  const actions = (rule) => row(
+    button("Edit", async () => await editRule([], rule) && reload(), { kind: "small", name: `Edit ${rule.name}` }),
+    button("Remove", async () => await removeRule(rule) && reload(), { kind: "small danger", name: `Remove ${rule.name}` }));
+  return ruleTable(joinParts(stored), may("admin") ? actions : undefined);
+}
+
+/**
+ * @param {Schemas["admin.Safeguards"]} state
+ * @param {() => void} reload
+ * @returns {Content}
+ */
+function safeguards(state, reload) {
+  const waiting = state.requests?.filter((request) => request.kind === "set retention" && !request.ended) ?? [];
+  return [
+    state.frozen && banner("warn", "All deletion is frozen",
+      h("p", null, `No expired study is deleted. The freeze began on ${moment(state.frozen)}: ${state.frozen_why}`)),
+    waiting.map((request) => requestCard(request, reload)),
+  ];
+}
+
+/**
+ * @param {Schemas["admin.RequestRecord"]} request
+ * @param {() => void} reload
+ * @returns {HTMLElement}
+ */
+function requestCard(request, reload) {
+  const changes = () => bullets((request.rules ?? []).map((rule) =>
+    (rule.years ? `Set ${rule.name} (${scopeOf(rule)}): ${periodOf(rule)}` : `Remove ${rule.name}`)));
+  const withdraw = () => confirmChange({
+    title: "Withdraw this request?",
+    effect: () => ({ content: [h("p", null, "The rules stay as they are. These changes are not made:"), changes()] }),
+    verb: "Withdraw request",
+    apply: (reason) => post("/api/v1/requests/{id}", { withdraw: true }, { path: { id: request.id }, reason }),
+  });
+  const isOpen = request.state === "open";
+  return card(
+    {
+      title: isOpen ? "A change waits for approval" : "An approved change waits for its delay",
+      actions: button("Withdraw", async () => await withdraw() && reload(), { kind: "small" }),
+    },
+    changes(),
+    note(`Asked on ${moment(request.at)}. Reason: ${request.why}. `,
+      isOpen ? `${request.approvals?.length ?? 0} of 2 approvals. Each approver signs with this command:`
+        : request.ends && `It takes effect on ${moment(request.ends)}.`),
+    isOpen && command(`osteon erase approve ${request.id} --as NAME --key KEYFILE`));
+}
+
+/**
+ * @param {Expired[]} studies
+ * @param {string} day
+ * @returns {Content}
+ */
+function dueList(studies, day) {
+  if (studies.length === 0) {
+    return h("p", { class: "muted" }, `No study is due by ${dicomDate(day)}. Choose a later day to look ahead.`);
+  }
+  const total = `${studies.length >= expiredMax ? "At least " : ""}${count(studies.length, "study")}`;
+  return [
+    h("p", null, h("strong", null, `${total} by ${dicomDate(day)}.`),
+      " An expired study is hidden within an hour, and deleted after 30 days. A hold on the study prevents this."),
+    table("Studies that are due", studies.toSorted((a, b) => a.until.localeCompare(b.until)).slice(0, rowsMax), [
+      { title: "Expires", class: "nowrap", cell: (e) => dicomDate(e.until.slice(0, "YYYY-MM-DD".length)) },
+      { title: "Study", class: "mono", cell: (e) => h("a", { href: studyHref(e.study) }, e.study) },
+      { title: "Rule", cell: (e) => e.rule },
+      { title: "Then", cell: (e) => (e.held ? badge("info", "Kept by a hold") : "Deleted") },
+    ]),
+    studies.length > rowsMax && note(`The table shows ${number(rowsMax)} of them. For more: osteon retention due --at ${day}`),
+  ];
+}
