@@ -1,17 +1,22 @@
 // The pages for devices, retention, users and the audit log.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { readFile } from "node:fs/promises";
-import { connect } from "node:net";
+import { readFile, writeFile } from "node:fs/promises";
 import { after, before, test } from "node:test";
-import { checkAccessible, openConsole, password, settled, shot, startRing, study, visit } from "./harness.js";
+import { checkAccessible, eventually, openConsole, password, startRing, study, visit } from "./harness.js";
 
 let ring;
 const ct = study({ id: "P7", issuer: "NORTH", slices: 1 });
 
 before(async () => {
   ring = await startRing();
+  // On loopback a node admits unknown AEs. A node in a hospital refuses them.
+  const { id, dir } = ring.nodes[0];
+  const settings = await readFile(`${dir}.yaml`, "utf8");
+  await writeFile(`${dir}.yaml`, `${settings.replace(/^promiscuous:.*\n/m, "")}promiscuous: false\n`);
+  await ring.kill(id);
+  await ring.start(id);
+  await eventually("the node is ready", async () => (await fetch(`${ring.nodes[0].http}/readyz`)).ok);
   await ring.addUser("root", "admin");
   await ring.store(ct.files);
 });
@@ -41,7 +46,18 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
   await checkAccessible(page);
   await press(page, "Add device");
   await press(page, "Test <b>CT1");
-  await dialog(page, /C-ECHO/).getByText(/<b>CT1 (answers|did not accept the call)/).waitFor();
+  await page.getByText("<b>CT1 did not accept the call").waitFor();
+  await press(page, "Close");
+
+  // The test made the node call itself, under a title that it does not know.
+  await page.getByRole("link", { name: "Refused calls", exact: true }).click();
+  await press(page, "Register this caller: OSTEON");
+  await press(page, "Add device");
+  await page.getByText("Now registered").waitFor();
+  assert.deepEqual((await json("ae", "show", "OSTEON")).from, ["127.0.0.1/32"]);
+  await visit(page, "/aes");
+  await press(page, "Test <b>CT1");
+  await page.getByText("<b>CT1 answers").waitFor();
   await press(page, "Close");
   assert.deepEqual((await json("ae", "show", "<b>CT1")).services, ["store", "query", "commitment", "worklist", "mpps"]);
 

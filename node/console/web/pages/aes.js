@@ -34,6 +34,7 @@ const echoFailures = {
  */
 export default function render({ query, signal }) {
   const showsRefused = query.get("tab") === "refused";
+  /** @type {() => Promise<unknown>} */
   const reload = () => Promise.all(regions.map((region) => region.reload()));
   const regions = showsRefused ? [refusedCalls(signal)] : [unknownCallers(signal), deviceList(signal, reload)];
   const add = async () => {

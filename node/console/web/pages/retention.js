@@ -43,7 +43,7 @@ export default function render({ query, signal }) {
   waiting.classList.add("config-optional");
   regions.push(rules, waiting, due);
   const add = async () => {
-    const taken = (await get("/api/v1/retention", { signal }) ?? []).map((rule) => rule.name.split(":")[0]);
+    const taken = (await get("/api/v1/retention", { signal }) ?? []).map(typedName);
     if (await editRule(taken)) reload();
   };
   const actions = [
@@ -57,12 +57,21 @@ export default function render({ query, signal }) {
 }
 
 /**
+ * @param {Rule} rule
+ * @returns {string} the rule's name without the modality that the node appends
+ */
+function typedName(rule) {
+  return rule.name.split(":")[0];
+}
+
+/**
  * Joins the stored rules NAME:MODALITY of one name into the rule that an admin typed.
  * @param {Rule[]} stored
  * @returns {Rule[]}
  */
 function joinParts(stored) {
-  return [...Map.groupBy(stored, (rule) => rule.name.split(":")[0])].flatMap(([name, parts]) => {
+  return [...new Set(stored.map(typedName))].flatMap((name) => {
+    const parts = stored.filter((rule) => typedName(rule) === name);
     const agree = parts.length > 1 && parts.every((part) => part.modality && periodOf(part) === periodOf(parts[0]));
     return agree ? [{ ...parts[0], name, modality: parts.map((part) => part.modality).join(",") }] : parts;
   });

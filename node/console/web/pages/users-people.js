@@ -189,7 +189,7 @@ function editRoles(user) {
 
 /**
  * @param {User} user
- * @param {Schemas["people.UserChange"]} change
+ * @param {Schemas["people.UserChange.Input"]} change
  * @param {string} reason
  * @param {string} message
  * @returns {Promise<void>}
