@@ -144,6 +144,8 @@ func (rep *Reporter) examineDisk(ctx context.Context, note noting) {
 
 // timeSyncs writes and syncs a small file.
 func (rep *Reporter) timeSyncs() (median, slowest time.Duration, err error) {
+	rep.syncTest.Lock()
+	defer rep.syncTest.Unlock()
 	path := rep.member.Path(doctorFile)
 	f, err := rep.env.FS.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"iter"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -81,6 +82,8 @@ type Reporter struct {
 	id     member.Self
 
 	lastOwed atomic.Pointer[owedCount]
+	// syncTest is held while doctorFile exists, so that two checkups do not share the file.
+	syncTest sync.Mutex
 }
 
 // New returns the Reporter of a node whose archive and servers are open.
