@@ -94,7 +94,7 @@ function siteCard(site) {
   const { tone, outlook } = fullness(site);
   const { forecast } = site;
   const growth = forecast && forecast.growth_bytes_per_day > 0
-    && `${bytes(forecast.growth_bytes_per_day)} a day, over the last ${duration(forecast.days * 86400)}`;
+    && `${bytes(forecast.growth_bytes_per_day)} a day`;
   return card({ title: `Site ${site.site}`, actions: outlook && badge(tone, outlook) },
     h("div", { class: "capacity" },
       h("div", { class: "stack" },
@@ -102,8 +102,9 @@ function siteCard(site) {
           h("p", null, h("span", { class: "stat-value" }, bytes(site.room_bytes)), h("span", { class: "muted" }, " left for images")),
           facts([
             ["Used", `${bytes(site.used_bytes)} of ${bytes(site.total_bytes)}`],
-            ["Growth", growth || (forecast ? "None" : "Not known yet")],
-            ["Full on", day(forecast?.full)],
+            ["Growth", growth || (forecast ? "None" : "Known after one day")],
+            ["Measured over", forecast && duration(forecast.days * 86400)],
+            ["Full around", day(forecast?.full)],
           ]),
         ],
         h("ul", { class: "capacity-nodes stack tight" }, site.nodes?.map(nodeBar))),
@@ -132,13 +133,13 @@ function historyPlot(site) {
   const history = (site.history ?? []).map((point) => ({ ...point, time: Date.parse(point.at) }));
   const last = history.at(-1);
   if (!last) return h("p", { class: "empty muted" }, "The history begins when every node of this site has answered.");
-  const from = Math.min(history[0].time, last.time - 3600000);
+  const from = history[0].time;
   /** @type {Line[]} */
   const lines = [
     { name: "Used", look: "area", points: history.map((point) => [point.time, point.used_bytes]) },
     { name: "Size", look: "limit", points: history.map((point) => [point.time, point.total_bytes]) },
   ];
-  let to = last.time;
+  let to = Math.max(last.time, from + 5 * 60000);
   if (site.forecast?.full) {
     // The forecast is drawn at most twice as far ahead as the history reaches back.
     to = Math.min(Date.parse(site.forecast.full), last.time + 2 * (last.time - from));

@@ -2,10 +2,11 @@
 
 import { get } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
+import { count } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { live } from "../lib/load.js";
 import { access } from "../lib/session.js";
-import { messageOf, note, pageHeader } from "../lib/ui.js";
+import { button, messageOf, note, pageHeader } from "../lib/ui.js";
 import { attention, examine, issuesOf } from "./overview/attention.js";
 import { protection } from "./overview/protection.js";
 import { picture } from "./overview/sites.js";
@@ -58,9 +59,10 @@ export default function overview({ signal }) {
     const verdict = verdictOf(status, issues.filter((issue) => issue.serious).length);
     if (announced.textContent !== verdict.title) fill(announced, verdict.title);
     return [
-      summary(verdict, status),
+      summary(verdict, status, issues.length),
       picture(status, space.data, signal),
-      h("div", { class: "grid overview-lists" }, attention(issues, checked, reload), protection(status, counts)),
+      protection(status, counts),
+      attention(issues, checked, reload),
     ];
   }, statusMillis);
   const lead = `The whole archive, as node ${access.node} sees it. This page updates by itself.`;
@@ -103,17 +105,20 @@ function slow(left, request) {
 /**
  * @param {Verdict} verdict
  * @param {Status} status
+ * @param {number} issues
  * @returns {HTMLElement}
  */
-function summary({ tone, title, text }, status) {
+function summary({ tone, title, text }, status, issues) {
+  const showIssues = () => document.getElementById("attention")?.focus();
   const { data, stores, commitment, quorum } = status.survives;
   const normal = normalLevel(status.survive);
   return h("section", { class: "card verdict", "aria-label": "Verdict" },
     h("div", { class: `verdict-head ${tone}` },
       h("span", { class: "verdict-icon" }, icon(tone === "good" ? "shield" : tone)),
-      h("div", null, h("h2", null, title), h("p", null, text))),
+      h("div", null, h("h2", null, title), h("p", null, text)),
+      issues > 0 && button(count(issues, "warning"), showIssues, { icon: "warn" })),
     h("ul", { class: "verdict-services" },
-      service("Viewing images", data, normal, "Some are unreadable"),
+      service("Viewing images", data, normal, "Limited"),
       service("Receiving images", status.not_storing ? "lost" : stores, normal, "Refused"),
       service("Confirming storage to scanners", commitment, normal, "Waiting", "Scanners must keep their images"),
       service("Corrections and settings", quorum, normal, "Paused", "Most nodes must answer")));

@@ -13,6 +13,7 @@ import { named } from "./overview/verdict.js";
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Line, Point} from "../lib/plot.js" */
 /** @import {Visit} from "../lib/route.js" */
+/** @import {Column} from "../lib/ui.js" */
 
 /** @typedef {Schemas["history.TrafficReport"]} Report */
 /** @typedef {Schemas["history.Work"]} Work */
@@ -114,7 +115,9 @@ function latency(report, name, kind, blank) {
     { name: "Typical", look: "dots", points: pointsOf(report, (work) => work[kind].median_ms || null) },
     { name: "Slowest 1%", look: "dots", colour: 3, points: pointsOf(report, (work) => work[kind].p99_ms || null) },
   ];
-  return card({ title: name, actions: whole.count > 0 && note(`typically ${millis(whole.median_ms)}`) },
+  return card({ title: name },
+    h("p", null, h("span", { class: "stat-value" }, whole.count > 0 ? millis(whole.median_ms) : "–"),
+      whole.count > 0 && h("span", { class: "muted" }, " typically")),
     plot({ name, lines, format: millis, least: 10, blank, ...period(report) }));
 }
 
@@ -131,16 +134,18 @@ function millis(ms) {
  * @returns {HTMLElement}
  */
 function byNode(report) {
-  /** @type {(title: string, figure: (work: Work) => string | 0) => import("../lib/ui.js").Column<Schemas["history.NodeWork"]>} */
-  const column = (title, figure) => ({ title, class: "end nowrap", cell: (node) => (!node.error && figure(node.work)) || "–" });
+  /** @type {(title: string, figure: (work: Work) => string) => Column<Schemas["history.NodeWork"]>} */
+  const column = (title, figure) => ({ title, class: "end nowrap", cell: (node) => (node.error ? "–" : figure(node.work)) });
+  /** @param {Schemas["history.Timing"]} timing */
+  const typical = (timing) => (timing.count > 0 ? millis(timing.median_ms) : "–");
   const nodes = (report.nodes ?? []).toSorted((a, b) => a.site.localeCompare(b.site) || a.name.localeCompare(b.name));
   return table("Work by node", nodes, [
     { title: "Node", cell: (node) => [h("strong", null, node.name), node.error && note(`No figures: ${node.error}.`)] },
     { title: "Site", cell: (node) => node.site },
     column("Received", (work) => bytes(work.stored_bytes)),
     column("Sent", (work) => bytes(work.read_bytes)),
-    column("Typical store", (work) => (work.stores.count ? millis(work.stores.median_ms) : 0)),
-    column("Typical send", (work) => (work.reads.count ? millis(work.reads.median_ms) : 0)),
-    column("Typical search", (work) => (work.searches.count ? millis(work.searches.median_ms) : 0)),
+    column("Typical store", (work) => typical(work.stores)),
+    column("Typical send", (work) => typical(work.reads)),
+    column("Typical search", (work) => typical(work.searches)),
   ]);
 }

@@ -2,7 +2,7 @@
 
 import { get } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { count, sentence } from "../../lib/format.js";
+import { count } from "../../lib/format.js";
 import { icon } from "../../lib/icons.js";
 import { loading } from "../../lib/load.js";
 import { href } from "../../lib/route.js";
@@ -33,7 +33,7 @@ const examinersMax = 2;
 
 /** @type {[check: RegExp, title: string, page?: string][]} */
 const topics = [
-  [/^fsync$/, "A disk is slow or cannot write", "/disks"],
+  [/^fsync$/, "Writing to a disk is slow", "/disks"],
   [/^space$/, "Disk space is low", "/capacity"],
   [/^disk /, "A disk has failed", "/disks"],
   [/^file system$/, "Data is on unsuitable storage"],
@@ -41,17 +41,18 @@ const topics = [
   [/^buffers$/, "Network buffers are small"],
   [/^descriptors$/, "The limit on open files is low"],
   [/^clock$/, "A clock is wrong"],
-  [/^link to /, "A connection between nodes is poor or broken"],
+  [/^link to /, "A connection between nodes is poor"],
   [/^ready$/, "A node is not ready", "/nodes"],
   [/^catalogs$/, "The nodes' indexes differ"],
   [/^deletions$/, "Deletions are frozen"],
   [/^certificate$|^CA |\.(tls_)?cert$/, "A certificate expires soon"],
-  [/^key lock$/, "The disk key is not locked away"],
+  [/^key lock$/, "The key to the disks needs protection"],
   [/^recovery key$/, "The recovery key is still on a node", "/backups"],
   [/^key (backup|escrow)$/, "The key backup needs attention", "/backups"],
   [/^copy$/, "The off-ring copy needs attention", "/backups"],
   [/^retention rules$/, "A retention rule needs attention", "/retention"],
-  [/^http auth$/, "The archive is open without a sign-in"],
+  [/^http (auth|proxy)$/, "The archive is open without a sign-in"],
+  [/^audit /, "The audit log needs attention"],
 ];
 
 /**
@@ -92,7 +93,7 @@ export function issuesOf(status, checkups) {
   for (const { node, findings } of all) {
     for (const { check, health, found, remedy = "" } of findings ?? []) {
       if (health === "ok" || health === "unknown" || down.some((name) => check === `link to ${name}`)) continue;
-      const [, title = sentence(`${check} `).replace(/ \.$/, ""), page] = topics.find(([is]) => is.test(check)) ?? [];
+      const { title, page } = topicOf(check, found);
       const issue = issues.get(title + remedy) ?? { title, serious: false, remedy, page, reports: [] };
       issue.serious ||= health === "bad";
       if (!issue.reports.some((r) => r.node === node && r.found === found)) issue.reports.push({ node, found });
@@ -101,6 +102,18 @@ export function issuesOf(status, checkups) {
   }
   const sorted = [...issues.values()].sort((a, b) => Number(b.serious) - Number(a.serious));
   return down.length > 0 ? [silence(down), ...sorted] : sorted;
+}
+
+/**
+ * @param {string} check
+ * @param {string} found
+ * @returns {{title: string, page?: string}}
+ */
+function topicOf(check, found) {
+  if (check === "fsync" && !found.startsWith("median")) return { title: "A node cannot write to its disk", page: "/disks" };
+  if (found.startsWith("no answer")) return { title: "Two nodes cannot reach each other" };
+  const [, title, page] = topics.find(([is]) => is.test(check)) ?? [];
+  return { title: title ?? check[0].toUpperCase() + check.slice(1), page };
 }
 
 /**
@@ -138,7 +151,7 @@ function findingsOf({ concerns, repair, poison }) {
 export function attention(issues, { data, error }, reload) {
   const passed = data?.flatMap((checkup) => checkup.findings ?? []).filter((f) => f.health === "ok").length ?? 0;
   return card({ title: "Needs attention", actions: button("Check again", reload, { kind: "small" }) },
-    issues.length > 0 && h("ul", { class: "issues" }, issues.map(issueItem)),
+    issues.length > 0 && h("ul", { class: "issues", id: "attention", tabindex: -1, "data-key": "issues" }, issues.map(issueItem)),
     error && banner("warn", "The checks did not finish", h("p", null, error)),
     data && issues.length === 0 && banner("good", "Nothing needs your attention"),
     data ? note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`) : !error && loading("Checking the nodes…"));
@@ -170,5 +183,5 @@ function issueItem({ title, serious, remedy, page, reports }) {
 function withCode(text) {
   const word = "(?! (?:and|or|to|on|for|when|again|shows|lists|names)\\b) [\\w-]+";
   const code = new RegExp(`((?<!the )osteon(?:${word})+|sysctl -w(?: [\\w.]+=\\d+)+|\\b[a-z_]+(?:\\.[a-z_]{3,})+\\b)`);
-  return text.split(code).map((part, i) => (i % 2 ? h("code", null, part) : part));
+  return text.replaceAll(" %", "%").split(code).map((part, i) => (i % 2 ? h("code", null, part) : part));
 }

@@ -52,7 +52,7 @@ function classes(report) {
  * @returns {{tone: Tone, label: string}}
  */
 function describe(level, wanted) {
-  if (level === "lost") return { tone: "bad", label: "Cannot be read now" };
+  if (level === "lost") return { tone: "bad", label: "Unreadable, unless a node still has a recent copy" };
   if (level === "none") return { tone: "warn", label: "Readable, but without a spare" };
   const tone = meets(level, wanted) ? "good" : meets(level, normalLevel(wanted)) ? "info" : "warn";
   return { tone, label: `Can lose ${losses[level]}` };

@@ -20,7 +20,8 @@ import { losses, named, sitesOf } from "./verdict.js";
 
 /** @type {Record<string, string>} */
 const states = {
-  cordoned: "Takes no new images", draining: "Being emptied", drained: "Emptied", paused: "In maintenance", joining: "Joining",
+  cordoned: "Takes no new images", draining: "Being emptied", drained: "Emptied", paused: "In maintenance",
+  revoked: "Revoked",
 };
 
 /**
@@ -86,10 +87,10 @@ function nodeState(node, status) {
 function nodeButton(node, status, signal) {
   const [tone, state] = nodeState(node, status);
   const ask = () => explainLoss("node", node.name, !node.live, signal);
-  return h("button", { type: "button", class: `site-node ${tone}`, "data-key": node.node, onclick: ask },
+  return h("button", { type: "button", class: `site-node ${tone}`, "data-key": `node ${node.name}`, onclick: ask },
     icon("server"),
-    h("span", { class: "site-node-name" }, h("span", { class: "visually-hidden" }, "Node "), h("strong", null, node.name),
-      node.node === status.node && h("span", { class: "muted small" }, " this node")),
+    h("span", { class: "site-node-name" }, h("span", { class: "visually-hidden" }, "Node "), h("strong", null, node.name), " ",
+      node.node === status.node && h("span", { class: "muted small nowrap" }, "this node")),
     " ", h("span", { class: "site-node-state small" }, state));
 }
 
@@ -118,7 +119,12 @@ function explainLoss(kind, name, isDown, signal) {
   const content = load(AbortSignal.any([signal, closed.signal]),
     (options) => get("/api/v1/whatif", { ...options, query: { [kind]: name } }), effects);
   const title = isDown ? `If ${kind} ${name} stays away` : `If ${kind} ${name} were lost now`;
-  showDialog({ title, content }).addEventListener("close", () => closed.abort());
+  showDialog({ title, content }).addEventListener("close", () => {
+    closed.abort();
+    // The picture may have been drawn anew, so the browser cannot return the focus by itself.
+    const opener = document.querySelector(`[data-key="${CSS.escape(`${kind} ${name}`)}"]`);
+    if (opener instanceof HTMLElement) opener.focus();
+  });
 }
 
 /** @type {Record<string, [Tone, string, string]>} */

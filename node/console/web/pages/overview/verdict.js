@@ -15,7 +15,7 @@ const levels = ["lost", "none", "node", "site", "site+node", "two-sites"];
 export const losses = {
   node: "any one node",
   site: "any one site",
-  "site+node": "any site and one more node",
+  "site+node": "any site plus one node",
   "two-sites": "any two sites",
 };
 
@@ -97,7 +97,7 @@ function cutOff(status) {
   const nodes = status.nodes ?? [];
   const wholeSite = nodes.every((node) => node.live === (node.site === status.site));
   const { data, stores } = status.survives;
-  const reading = { lost: "Some images cannot be read here.", unknown: "" }[data]
+  const reading = { lost: "Images that need those nodes cannot be read here.", unknown: "" }[data]
     ?? "Every image that this node knows can still be read here.";
   const storing = stores === "lost" || status.not_storing ? "New images are refused." : "New images are still accepted.";
   return verdict("bad", wholeSite ? `Site ${status.site} is cut off from the other sites` : "Too few nodes answer",
