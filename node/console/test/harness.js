@@ -32,7 +32,8 @@ export function launchOptions() {
 // Other options go to Playwright's newContext. The test fails if a script throws, breaks the content
 // security policy, opens an alert, or asks another host.
 export async function openConsole(t, address, { user, path = "", ...options } = {}) {
-  const context = await (await (browser ??= chromium.launch(launchOptions()))).newContext({ viewport: { width: 1360, height: 900 }, ...options });
+  browser ??= chromium.launch(launchOptions());
+  const context = await (await browser).newContext({ viewport: { width: 1360, height: 900 }, ...options });
   context.setDefaultTimeout(patienceMillis);
   const faults = [];
   t.after(async () => {
