@@ -62,7 +62,7 @@ function showJoin({ token, expires }, { site, name, witness }) {
         "Install Osteon on the new machine and configure it like your other nodes. Then run these commands there:"),
       command(`${join}${witness ? " --witness" : ""}\nsudo systemctl enable --now osteon`),
       h("p", null, "The node appears on this page when it has joined. Scanners and viewers need no change."),
-      note(`Keep the command secret: its token lets one machine join the ring until ${moment(expires)}. It is not shown again.`),
+      note(`Keep the command secret: it lets one machine join until ${moment(expires)}. It is not shown again.`),
     ],
   });
 }
