@@ -54,6 +54,7 @@ func TestANodeKnowsTheHistoryOfAnother(t *testing.T) {
 		b.Kill()
 		a.PowerCut(1)
 		a.Start()
+		ring.Await("a1 has replayed its log", func() bool { return len(a.Node().Topology()) == 2 })
 		site := getFromAdmin[reports.CapacityReport](t, a, "/v1/capacity").Sites[1]
 		if site.Total != 1000<<30 || site.Used>>20 < 400<<10-1 || len(site.History) != 1 || site.Nodes[0].Error == "" {
 			t.Errorf("after a restart without b1, a1 reports %+v", site)

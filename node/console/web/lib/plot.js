@@ -113,7 +113,8 @@ function drawLine(line, index, scale) {
   const dots = drawn.filter((run) => run.length === 1 || line.look === "dots").flat();
   return svg("g", { class: classOf(line, index) },
     svg("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" }, drawn.map((run) => [
-      line.look === "area" && svg("polygon", { points: [[run[0][0], 100], ...run, [run[run.length - 1][0], 100]].join(" ") }),
+      line.look === "area" && svg("polygon",
+        { points: [[run[0][0], 100], ...run, [run[run.length - 1][0], 100]].join(" ") }),
       svg("polyline", { points: run.join(" ") }),
     ])),
     dots.map(([x, y]) => svg("circle", { cx: `${x}%`, cy: `${y}%`, r: 2.5 })));
@@ -139,7 +140,8 @@ function followCursor({ lines, format }, scale, { figure, area, legend }) {
     for (const end of ["x1", "x2"]) cursor.setAttribute(end, `${time ? scale.x(time) : 0}%`);
     fill(legend, lines.map((line, i) => {
       const value = line.points.find((point) => point[0] === time)?.[1];
-      return h("span", { class: classOf(line, i) }, line.name, typeof value === "number" && h("strong", null, format(value)));
+      return h("span", { class: classOf(line, i) }, line.name,
+        typeof value === "number" && h("strong", null, format(value)));
     }), time && h("time", null, new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" })));
   }
 

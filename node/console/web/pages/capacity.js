@@ -70,16 +70,20 @@ function headline(sites) {
   const grow = "Add a disk or a node at that site.";
   /** @type {(tone: Tone, title: string, text: string) => HTMLElement} */
   const say = (tone, title, text) => banner(tone, title, h("p", null, text));
-  if (!first?.site.total_bytes) return say("warn", "No node has reported its space", "Check the nodes on the overview.");
+  if (!first?.site.total_bytes) {
+    return say("warn", "No node has reported its space", "Check the nodes on the overview.");
+  }
   const name = `Site ${first.site.site}`;
   if (first.days === 0) return say("bad", `${name} is full`, grow);
   if (first.outlook) {
-    return say(first.tone, `${name} will be full ${sites.length > 1 ? "first, " : ""}around ${day(first.site.forecast?.full)}`,
+    const when = `${sites.length > 1 ? "first, " : ""}around ${day(first.site.forecast?.full)}`;
+    return say(first.tone, `${name} will be full ${when}`,
       `That is in ${roughly(first.days)}, if it keeps growing as it has. ${first.tone === "info" ? "" : grow}`);
   }
   if (first.tone === "warn") return say("warn", `${name} is ${Math.round(100 * first.fraction)}% full`, grow);
   if (sites.every((site) => site.forecast)) {
-    return say("good", "No site is running out of space", "At the recent rate, the space lasts for more than 20 years.");
+    return say("good", "No site is running out of space",
+      "At the recent rate, the space lasts for more than 20 years.");
   }
   const known = sites.every((site) => site.nodes?.every((node) => node.at));
   return say("info", known ? "Every site has room" : "The nodes that answer have room",
@@ -99,7 +103,8 @@ function siteCard(site) {
     h("div", { class: "capacity" },
       h("div", { class: "stack" },
         site.total_bytes > 0 && [
-          h("p", null, h("span", { class: "stat-value" }, bytes(site.room_bytes)), h("span", { class: "muted" }, " left for images")),
+          h("p", null, h("span", { class: "stat-value" }, bytes(site.room_bytes)),
+            h("span", { class: "muted" }, " left for images")),
           facts([
             ["Used", `${bytes(site.used_bytes)} of ${bytes(site.total_bytes)}`],
             ["Growth", growth || (forecast ? "None" : "Known after one day")],

@@ -32,8 +32,10 @@ export default function performancePage({ query, signal }) {
   const chosen = spans.find(({ span }) => span === query.get("span")) ?? spans[0];
   return [
     pageHeader("Performance", { lead: "How much all nodes receive and send, and how long scanners and viewers wait." }),
-    tabs(spans.map(({ span, label }) => ({ label, href: href("/performance", { span }), current: span === chosen.span }))),
-    live(signal, (options) => get("/api/v1/traffic", { ...options, query: { span: chosen.span } }), render, chosen.refreshMillis),
+    tabs(spans.map(({ span, label }) =>
+      ({ label, href: href("/performance", { span }), current: span === chosen.span }))),
+    live(signal, (options) => get("/api/v1/traffic", { ...options, query: { span: chosen.span } }), render,
+      chosen.refreshMillis),
   ];
 }
 
@@ -43,7 +45,7 @@ export default function performancePage({ query, signal }) {
  */
 function render(report) {
   const { total } = report;
-  const missing = (report.nodes ?? []).filter((node) => node.error).map((node) => node.name);
+  const missing = (report.nodes ?? []).filter((node) => node.error).map((node) => node.name).sort();
   return [
     missing.length > 0 && banner("warn", `These figures leave out ${named("node", missing)}`,
       h("p", null, "The table at the end of this page says why.")),
@@ -62,7 +64,7 @@ function render(report) {
       latency(report, "Time to send an image", "reads", "No images were sent"),
       latency(report, "Time to search", "searches", "Nobody searched")),
     card({ title: "By node" }, byNode(report)),
-    note("Times include the transfer, so slow networks and large images raise them. A node counts from its last start."),
+    note("Times include the transfer, so a slow network raises them. A node counts from its last start."),
   ];
 }
 
@@ -73,7 +75,8 @@ function render(report) {
  */
 function pointsOf(report, value) {
   const steps = report.steps ?? [];
-  return steps.map((work, i) => [Date.parse(report.at) - (steps.length - 1 - i) * report.step_seconds * 1000, value(work)]);
+  return steps.map((work, i) => [Date.parse(report.at) - (steps.length - 1 - i) * report.step_seconds * 1000,
+    value(work)]);
 }
 
 /**
@@ -97,7 +100,8 @@ function throughput(report, name, format, least, amounts) {
   /** @type {Line[]} */
   const lines = ["Received", "Sent"].map((label, i) => (
     { name: label, look: "area", points: pointsOf(report, (work) => amounts(work)[i] / report.step_seconds) }));
-  const blank = report.steps?.length ? "No images moved in this time" : `The first figures take ${count(report.step_seconds, "second")}`;
+  const blank = report.steps?.length ? "No images moved in this time"
+    : `The first figures take ${count(report.step_seconds, "second")}`;
   return card({ title: name }, plot({ name, lines, format, least, blank, ...period(report) }));
 }
 
@@ -135,7 +139,8 @@ function millis(ms) {
  */
 function byNode(report) {
   /** @type {(title: string, figure: (work: Work) => string) => Column<Schemas["history.NodeWork"]>} */
-  const column = (title, figure) => ({ title, class: "end nowrap", cell: (node) => (node.error ? "–" : figure(node.work)) });
+  const column = (title, figure) =>
+    ({ title, class: "end nowrap", cell: (node) => (node.error ? "–" : figure(node.work)) });
   /** @param {Schemas["history.Timing"]} timing */
   const typical = (timing) => (timing.count > 0 ? millis(timing.median_ms) : "–");
   const nodes = (report.nodes ?? []).toSorted((a, b) => a.site.localeCompare(b.site) || a.name.localeCompare(b.name));

@@ -70,7 +70,8 @@ export async function examine(status, options) {
       const { name } = node;
       checkups.push(await get("/api/v1/nodes/{node}/doctor", { ...options, path: { node: name } }).catch((error) => {
         const remedy = "Check again, or run osteon doctor on that node.";
-        return { node: name, findings: [{ check: "a node was not checked", health: "warning", found: messageOf(error), remedy }] };
+        const finding = { check: "a node was not checked", health: "warning", found: messageOf(error), remedy };
+        return { node: name, findings: [finding] };
       }));
     }
   };
@@ -110,7 +111,9 @@ export function issuesOf(status, checkups) {
  * @returns {{title: string, page?: string}}
  */
 function topicOf(check, found) {
-  if (check === "fsync" && !found.startsWith("median")) return { title: "A node cannot write to its disk", page: "/disks" };
+  if (check === "fsync" && !found.startsWith("median")) {
+    return { title: "A node cannot write to its disk", page: "/disks" };
+  }
   if (found.startsWith("no answer")) return { title: "Two nodes cannot reach each other" };
   const [, title, page] = topics.find(([is]) => is.test(check)) ?? [];
   return { title: title ?? check[0].toUpperCase() + check.slice(1), page };
@@ -135,11 +138,14 @@ function silence(names) {
 function findingsOf({ concerns, repair, poison }) {
   /** @type {[number | undefined, string, string, string][]} */
   const counted = [
-    [repair.unmendable, "some data cannot be rebuilt", "bad", "Bring back the missing nodes and disks. Keep every backup."],
+    [repair.unmendable, "some data cannot be rebuilt", "bad",
+      "Bring back the missing nodes and disks. Keep every backup."],
     [repair.stuck, "repair has no place for rebuilt data", "warning", "Bring back the missing nodes, or add a node."],
-    [poison?.length, "received objects made a node fail", "warning", "Run osteon status to see them, and report the fault."],
+    [poison?.length, "received objects made a node fail", "warning",
+      "Run osteon status to see them, and report the fault."],
   ];
-  return [...concerns ?? [], ...counted.filter(([n]) => n).map(([, check, health, remedy]) => ({ check, health, remedy, found: "" }))];
+  return [...concerns ?? [], ...counted.filter(([n]) => n).map(([, check, health, remedy]) =>
+    ({ check, health, remedy, found: "" }))];
 }
 
 /**
@@ -151,10 +157,12 @@ function findingsOf({ concerns, repair, poison }) {
 export function attention(issues, { data, error }, reload) {
   const passed = data?.flatMap((checkup) => checkup.findings ?? []).filter((f) => f.health === "ok").length ?? 0;
   return card({ title: "Needs attention", actions: button("Check again", reload, { kind: "small" }) },
-    issues.length > 0 && h("ul", { class: "issues", id: "attention", tabindex: -1, "data-key": "issues" }, issues.map(issueItem)),
+    issues.length > 0 && h("ul", { class: "issues", id: "attention", tabindex: -1, "data-key": "issues" },
+      issues.map(issueItem)),
     error && banner("warn", "The checks did not finish", h("p", null, error)),
     data && issues.length === 0 && banner("good", "Nothing needs your attention"),
-    data ? note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`) : !error && loading("Checking the nodes…"));
+    data ? note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`)
+      : !error && loading("Checking the nodes…"));
 }
 
 /**
@@ -172,7 +180,8 @@ function issueItem({ title, serious, remedy, page, reports }) {
       h("h3", null, h("span", { class: "visually-hidden" }, serious ? "Problem: " : "Warning: "), title),
       h("p", { class: "muted" }, withCode(remedy), " ", page && h("a", { href: href(page) }, `Open ${page.slice(1)}`)),
       findings.length > 0 && h("details", null,
-        h("summary", { class: "small", "data-key": title + remedy }, `Found on ${count(new Set(reports.map((r) => r.node)).size, "node")}`),
+        h("summary", { class: "small", "data-key": title + remedy },
+          `Found on ${count(new Set(reports.map((r) => r.node)).size, "node")}`),
         findings)));
 }
 

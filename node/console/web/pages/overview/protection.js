@@ -72,11 +72,14 @@ function pending({ repair, waiting, survives }, report) {
     fresh > 0 && [`${count(fresh, "new image waits", "new images wait")} to be spread over the ring. `,
       survives.quorum === "lost" ? "That resumes when most nodes answer." : "That begins once a study is complete."],
     waiting > 0 && `This node has received ${count(waiting, "more image")} that the ring has not listed yet.`,
-    repair.shards > 0 && [`${bytes(repair.bytes)} must be rebuilt or moved${repair.paused ? ", but repair is paused" : ""}. `, jobs],
+    repair.shards > 0
+      && [`${bytes(repair.bytes)} must be rebuilt or moved. `, repair.paused && "Repair is paused. ", jobs],
     weak && (report.down ?? []).length > 0
-      && "Protection returns when the missing nodes do. If they stay away, the ring rebuilds their share where it has room.",
+      && "Protection returns with the missing nodes. If they stay away, the ring rebuilds their share where it can.",
   ].filter((line) => line !== false);
-  if (lines.length === 0) return stored.length > 0 && !weak && note("Every image has its full protection. Nothing is waiting.");
+  if (lines.length === 0) {
+    return stored.length > 0 && !weak && note("Every image has its full protection. Nothing is waiting.");
+  }
   return h("div", { class: "stack tight" },
     h("h3", null, "Not yet fully protected"), lines.map((line) => h("p", { class: "muted" }, line)));
 }

@@ -32,9 +32,10 @@ const states = {
  */
 export function picture(status, capacity, signal) {
   const sites = sitesOf(status.nodes ?? []);
+  const layout = sites.length > 1 && sites.length <= 4 ? "joined" : "";
   const hint = note("Select a site or a node to see what its loss would mean.");
   return card({ title: "Sites and nodes", actions: hint },
-    h("ul", { class: `sites ${sites.length > 1 && sites.length <= 4 ? "joined" : ""}` }, sites.map(({ name, nodes }) => {
+    h("ul", { class: `sites ${layout}` }, sites.map(({ name, nodes }) => {
       const [tone, state] = siteState(nodes, status);
       const space = capacity?.sites?.find((site) => site.site === name);
       const ask = () => explainLoss("site", name, tone === "bad", signal);
@@ -89,7 +90,8 @@ function nodeButton(node, status, signal) {
   const ask = () => explainLoss("node", node.name, !node.live, signal);
   return h("button", { type: "button", class: `site-node ${tone}`, "data-key": `node ${node.name}`, onclick: ask },
     icon("server"),
-    h("span", { class: "site-node-name" }, h("span", { class: "visually-hidden" }, "Node "), h("strong", null, node.name), " ",
+    h("span", { class: "site-node-name" }, h("span", { class: "visually-hidden" }, "Node "),
+      h("strong", null, node.name), " ",
       node.node === status.node && h("span", { class: "muted small nowrap" }, "this node")),
     " ", h("span", { class: "site-node-state small" }, state));
 }
@@ -151,13 +153,16 @@ function effects(report) {
       ? banner("bad", `${count(unreadable.studies, "study")} could not be read in full`,
         h("p", null, `That is ${count(unreadable.instances, "image")}, or ${bytes(unreadable.bytes)}. `,
           `${count(readable.studies, "study")} would stay available.`))
-      : banner(steps.length > 0 ? "warn" : "good", "Every image would stay available", h("p", null, readable.instances > 0
-        ? `The other nodes can serve ${count(readable.studies, "study")}, ${bytes(readable.bytes)} in all.`
-        : "The archive holds no images yet.")),
+      : banner(steps.length > 0 ? "warn" : "good", "Every image would stay available",
+        h("p", null, readable.instances > 0
+          ? `The other nodes can serve ${count(readable.studies, "study")}, ${bytes(readable.bytes)} in all.`
+          : "The archive holds no images yet.")),
     facts([
       ["Receiving images", line(receiving[report.stores])],
-      ["Confirming storage", line(report.commits ? ["good", "Continues"] : ["warn", "Waits", "scanners keep their images"])],
-      ["Corrections and settings", line(report.quorum ? ["good", "Continue"] : ["bad", "Stop", "too few nodes are left"])],
+      ["Confirming storage", line(report.commits ? ["good", "Continues"]
+        : ["warn", "Waits", "scanners keep their images"])],
+      ["Corrections and settings",
+        line(report.quorum ? ["good", "Continue"] : ["bad", "Stop", "too few nodes are left"])],
       ["After that", !lost && readable.instances > 0
         && (further ? `You could still lose ${further}.` : "One more failure could make images unreadable.")],
       ["Already away", list(report.down_already ?? [])],

@@ -99,7 +99,8 @@ function cutOff(status) {
   const { data, stores } = status.survives;
   const reading = { lost: "Images that need those nodes cannot be read here.", unknown: "" }[data]
     ?? "Every image that this node knows can still be read here.";
-  const storing = stores === "lost" || status.not_storing ? "New images are refused." : "New images are still accepted.";
+  const storing = stores === "lost" || status.not_storing ? "New images are refused."
+    : "New images are still accepted.";
   return verdict("bad", wholeSite ? `Site ${status.site} is cut off from the other sites` : "Too few nodes answer",
     `This node cannot reach ${outageOf(nodes).names || "a majority of the ring"}. The network may be broken, or the `
     + `nodes may be down. ${reading} ${storing}`);
@@ -121,12 +122,14 @@ function allAnswer(status, problems) {
     return verdict("warn", "Some images are not fully protected", margin(data));
   }
   if (!status.ready) {
-    return verdict("warn", "This node is not up to date", `${sentence(status.not_ready ?? "")} This page may be behind.`);
+    return verdict("warn", "This node is not up to date",
+      `${sentence(status.not_ready ?? "")} This page may be behind.`);
   }
   const oneSite = data === "node" ? " The loss of a whole site is not covered." : "";
   const text = `You can lose ${losses[data]} right now and still read every image.${oneSite}`;
   if (problems === 0) return verdict("good", "Your data is safe", text);
-  return verdict("warn", `Your data is protected, but ${count(problems, "problem needs", "problems need")} attention`, text);
+  return verdict("warn", `Your data is protected, but ${count(problems, "problem needs", "problems need")} attention`,
+    text);
 }
 
 /**
@@ -134,7 +137,9 @@ function allAnswer(status, problems) {
  * @returns {string} what else may fail before an image becomes unreadable
  */
 function margin(level) {
-  if (level === "unknown") return "The node is counting which images are protected. In a large archive that takes minutes.";
+  if (level === "unknown") {
+    return "The node is counting which images are protected. In a large archive that takes minutes.";
+  }
   if (level === "none") return "Some images have no spare: one more failure would make them unreadable.";
   return `You can still lose ${losses[level]} and read every image.`;
 }
