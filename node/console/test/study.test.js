@@ -140,6 +140,10 @@ test("reports, documents and tags stay text, and the study downloads", async (t)
   };
   await choose(page, "Letter");
   assert.equal(await saved("Save the PDF"), script);
+  const pdf = await page.request.get(await page.getByRole("link", { name: "Save the PDF" }).evaluate((link) => link.href));
+  assert.equal(pdf.headers()["content-type"], "application/pdf");
+  assert.equal(pdf.headers()["x-content-type-options"], "nosniff");
+  assert.match(pdf.headers()["content-security-policy"], /^default-src 'none'(?!.*script-src)/);
   await choose(page, "Summary");
   assert.equal(await saved("Save the CDA document"), script);
   assert.equal(await page.evaluate(() => window.ran), undefined);

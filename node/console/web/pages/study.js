@@ -78,7 +78,8 @@ function performed(study) {
  */
 function header(uid, study) {
   const [id, issuer, born] = ["00100020", "00100021", "00100030"].map((tag) => text(study, tag));
-  const person = [id && `ID ${id}${issuer && ` (${issuer})`}`, born && `Born ${dicomDate(born)}`, sexes[text(study, "00100040")]];
+  const sex = sexes[text(study, "00100040")];
+  const person = [id && `ID ${id}${issuer && ` (${issuer})`}`, born && `Born ${dicomDate(born)}`, sex];
   const subject = [text(study, "00081030") || text(study, "00080061"), performed(study)];
   return pageHeader(patientName(study), {
     back,
@@ -123,7 +124,10 @@ function actions(uid, study, series, reload) {
     study: uid,
     patientID: text(study, "00100020"),
     issuer: text(study, "00100021"),
-    series: series.map((one) => ({ uid: one.uid, label: `${seriesName(one)} (${one.modality}, ${count(one.size, "file")})` })),
+    series: series.map((one) => ({
+      uid: one.uid,
+      label: `${seriesName(one)} (${one.modality}, ${count(one.size, "file")})`,
+    })),
   }, reload));
   return buttons.hasChildNodes() && buttons;
 }
@@ -142,7 +146,7 @@ function hiddenStudy(uid, signal, reload) {
     if (!report?.versions?.length) return notFound();
     return [
       banner("warn", "This study is hidden",
-        h("p", null, "Its files were rejected or have expired. They are still stored, but no search or viewer finds them."),
+        h("p", null, "Its files were rejected or have expired. They are still stored, but no search finds them."),
         actions(uid, undefined, [], reload)),
       card({ title: "Where it is stored" }, storageView(report)),
     ];
@@ -151,6 +155,7 @@ function hiddenStudy(uid, signal, reload) {
 
 /** @returns {HTMLElement} */
 function notFound() {
-  return empty("This study was not found", "It may have been deleted or moved, or it is outside what your role may see.",
+  return empty("This study was not found",
+    "It may have been deleted or moved, or it is outside what your role may see.",
     linkButton("Search for studies", back.href));
 }

@@ -79,7 +79,8 @@ export function saveLink(label, href, name, kind) {
  */
 function pdf(href) {
   if (!navigator.pdfViewerEnabled) {
-    return empty("This browser does not show PDFs", "Save the PDF to read it.", saveLink("Save the PDF", href, "document.pdf"));
+    return empty("This browser does not show PDFs", "Save the PDF to read it.",
+      saveLink("Save the PDF", href, "document.pdf"));
   }
   return [
     h("iframe", { class: "study-media", src: `${href}#navpanes=0&view=FitH`, title: "PDF document" }),
@@ -119,8 +120,8 @@ function report(text) {
     h("div", { class: "report-content" }, lines.map(({ indent, words }, i) => {
       const [name, value] = nameAndValue(words);
       const heading = words !== "" && !value && lines[i + 1]?.indent > indent;
-      const line = h("p", { class: heading && "report-heading" },
-        value ? [h("span", { class: "muted" }, `${name}: `), value] : words);
+      const line = h("p", { class: heading ? "report-heading" : value !== "" && indent === 0 && "report-item" },
+        value ? [h("span", { class: "report-name" }, `${name}: `), value] : words);
       line.style.setProperty("--indent", String(indent));
       return line;
     })));

@@ -33,7 +33,11 @@ export function stackOfImages(instances) {
  * @returns {Stack}
  */
 export function stackOfFrames(instance) {
-  return { length: instance.frames, instance: () => instance, rendered: (i) => `${instance.path}/frames/${i + 1}/rendered` };
+  return {
+    length: instance.frames,
+    instance: () => instance,
+    rendered: (i) => `${instance.path}/frames/${i + 1}/rendered`,
+  };
 }
 
 export class Frames {

@@ -70,7 +70,8 @@ export function seriesBrowser(all, patient, signal) {
 
   choose(all.find((series) => series.uid === here().query.get("series")) ?? images[0] ?? others[0]);
   return h("div", { class: "study-browser" },
-    h("nav", { class: "study-series", "aria-label": "Series" }, group("Images", images), group("Reports and other", others)),
+    h("nav", { class: "study-series", "aria-label": "Series" },
+      group("Images", images), group("Reports and other", others)),
     pane);
 }
 
@@ -95,7 +96,7 @@ export function successive(signal) {
 function tile(series, onclick) {
   const picture = h("span", { class: "study-thumbnail" });
   picture.append(withoutImages[series.modality] ? icon("document") : h("img", {
-    src: url(`${series.path}/thumbnail`), alt: "", loading: "lazy", onerror: () => fill(picture, icon("document")),
+    src: url(`${series.path}/thumbnail`), alt: "", loading: "lazy", onerror: () => fill(picture, icon("image")),
   }));
   const size = count(series.size, "file");
   return h("button", { type: "button", class: "study-tile", onclick }, picture,

@@ -41,11 +41,15 @@ function explanation({ survives, state, wanted, packs, versions }) {
   const down = (packs ?? []).some((pack) => pack.shards?.some((shard) => !shard.live));
   const fresh = (versions ?? []).some((version) => version.holders?.length);
   return [
-    state === "spooled" && "Some of it is still on the one node that received it. It is copied as soon as another answers.",
-    state !== "spooled" && fresh && "It arrived recently and is kept as whole copies. It is spread over the nodes once it is complete.",
+    state === "spooled"
+      && "Some of it is still on the one node that received it. It is copied as soon as another answers.",
+    state !== "spooled" && fresh
+      && "It arrived recently and is kept as whole copies. It is spread over the nodes once it is complete.",
     down && "Some of its pieces are on nodes or disks that do not answer.",
-    wanted && losses[wanted] && `It should survive the loss of ${losses[wanted]}, and is stored again when the nodes allow that.`,
-    survives.data === "lost" && "Tell an admin: the nodes that hold it must come back, or it must be restored from a backup.",
+    wanted && losses[wanted]
+      && `It should survive the loss of ${losses[wanted]}, and is stored again when the nodes allow that.`,
+    survives.data === "lost"
+      && "Tell an admin: the nodes that hold it must come back, or it must be restored from a backup.",
     survives.data === "none" && !down && state !== "spooled" && "An admin can add or restart nodes to protect it.",
   ].flatMap((sentence) => sentence || []);
 }
@@ -66,7 +70,8 @@ function places({ packs, versions }) {
   /** @type {(site: string) => [string, Content]} */
   const atSite = (site) => [`Site ${site}`,
     row([...new Set(shards.filter((shard) => shard.site === site).map((shard) => shard.node))].sort().map(nodeBadge))];
-  return [...sites.map(atSite), ["Copies on", holders.length > 0 && row(holders.map((node) => badge("neutral", node)))]];
+  const copies = holders.length > 0 && row(holders.map((node) => badge("neutral", node)));
+  return [...sites.map(atSite), ["Copies on", copies]];
 }
 
 /**
@@ -87,9 +92,9 @@ export function storageView(report) {
     ]),
     may("retrieve") && report.instances > 0 && verifier(report.study),
     !!report.packs?.length && disclosure("Details",
-      note("A study is encrypted into packs. Each pack is cut into data and parity pieces, which go to different nodes."),
+      note("A study is encrypted into packs. The data and parity pieces of a pack go to different nodes."),
       table("Packs", report.packs, [
-        { title: "Pack", class: "mono", cell: (pack) => pack.pack },
+        { title: "Pack", cell: (pack) => h("code", null, pack.pack) },
         { title: "Data + parity", cell: (pack) => pack.geometry },
         { title: "Size", class: "nowrap", cell: (pack) => bytes(pack.bytes) },
         { title: "Nodes", cell: (pack) => list((pack.shards ?? []).map((shard) => shard.node)) },
@@ -112,7 +117,8 @@ function verifier(uid) {
       ? banner("good", `${count(report.good, "file")} read back, each exactly as it was received`)
       : banner("bad", `${count(bad, "file")} of ${report.instances} could not be read back intact`,
         h("p", null, "Tell an admin."),
-        disclosure("Details", h("ul", { class: "small" }, report.faults?.slice(0, 20).map((fault) => h("li", null, fault))))));
+        disclosure("Details",
+          h("ul", { class: "small" }, report.faults?.slice(0, 20).map((fault) => h("li", null, fault))))));
   };
   return [row(button("Check every file", verify, { kind: "small", icon: "shield" })), result];
 }

@@ -44,7 +44,8 @@ function* linesOf(set, keywords, parent) {
   for (const tag of Object.keys(set).sort()) {
     const attribute = /** @type {Attribute} */ (set[tag]);
     const name = spaced(keywords.get(tag) ?? "") || privateName(set, tag);
-    const line = { tag: `(${tag.slice(0, 4)},${tag.slice(4)})`, name, vr: attribute.vr, value: valueOf(attribute), depth, parent };
+    const written = `(${tag.slice(0, 4)},${tag.slice(4)})`;
+    const line = { tag: written, name, vr: attribute.vr, value: valueOf(attribute), depth, parent };
     yield line;
     for (const [i, item] of (attribute.vr === "SQ" ? attribute.Value ?? [] : []).entries()) {
       const itemLine = { tag: "", name: `Item ${i + 1}`, vr: "", value: "", depth: depth + 1, parent: line };
@@ -101,7 +102,8 @@ function matching(lines, filter) {
   const found = new Set();
   const kept = new Set();
   for (const line of lines) {
-    if (!found.has(line.parent) && ![line.tag, line.name, line.value].some((part) => fold(part).includes(wanted))) continue;
+    const matches = [line.tag, line.name, line.value].some((part) => fold(part).includes(wanted));
+    if (!matches && !found.has(line.parent)) continue;
     found.add(line);
     for (let /** @type {Line | undefined} */ at = line; at && !kept.has(at); at = at.parent) kept.add(at);
   }
@@ -120,7 +122,8 @@ function browser(lines) {
     const found = matching(lines, filter.value);
     if (found.length === 0) return fill(results, empty("No tag matches", "Try a part of a name, such as “pixel”."));
     fill(results, tagTable(found.slice(0, most)), found.length > most && h("div", { class: "row" },
-      button("Show more", () => showMore(most), { kind: "small" }), note(`${number(most)} of ${count(found.length, "line")}`)));
+      button("Show more", () => showMore(most), { kind: "small" }),
+      note(`${number(most)} of ${count(found.length, "line")}`)));
   }
   /** @param {number} most */
   function showMore(most) {
@@ -139,7 +142,7 @@ function browser(lines) {
  */
 function tagTable(lines) {
   return table("DICOM tags", lines, [
-    { title: "Tag", class: "mono nowrap", cell: (line) => line.tag },
+    { title: "Tag", class: "nowrap", cell: (line) => h("code", null, line.tag) },
     { title: "Name", cell: nameCell },
     { title: "VR", class: "muted", cell: (line) => line.vr },
     { title: "Value", cell: valueCell },
@@ -162,6 +165,7 @@ function nameCell({ name, depth, tag }) {
  */
 function valueCell({ value }) {
   if (value.length <= valueLengthMax) return value;
+  /** @type {HTMLElement} */
   const cell = h("div", null, value.slice(0, valueLengthMax), "… ",
     button("Show all", () => fill(cell, value), { kind: "small" }));
   return cell;

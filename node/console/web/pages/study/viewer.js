@@ -6,6 +6,7 @@ import { select } from "../../lib/form.js";
 import { number } from "../../lib/format.js";
 import { icon } from "../../lib/icons.js";
 import { failure } from "../../lib/load.js";
+import { access } from "../../lib/session.js";
 import { banner, button, disclosure, facts, messageOf, row } from "../../lib/ui.js";
 import { fetchHeader, text } from "./dicomweb.js";
 import { Frames } from "./frames.js";
@@ -73,6 +74,7 @@ export class Viewer {
     this.presets.options[this.presets.length - 1].hidden = true;
     this.invertButton = button("Invert", () => this.toggleInvert(), { kind: "small" });
     this.playButton = button(null, () => this.togglePlay(), { kind: "small" });
+    /** @type {HTMLInputElement} */
     this.slider = h("input", {
       type: "range", min: 1, max: stack.length, value: 1, "aria-label": "Image number",
       oninput: () => this.scroll(this.slider.valueAsNumber - 1 - this.index),
@@ -104,7 +106,8 @@ export class Viewer {
       element.ariaPressed = String(tool === this.tool);
       return element;
     });
-    const fullScreen = () => (document.fullscreenElement ? document.exitFullscreen() : this.element.requestFullscreen());
+    const fullScreen = () =>
+      (document.fullscreenElement ? document.exitFullscreen() : this.element.requestFullscreen());
     return h("div", { class: "row spread" },
       h("div", { class: "viewer-tools", role: "group", "aria-label": "What a drag does" }, buttons),
       row(this.presets, this.invertButton, button("Reset", () => this.reset(), { kind: "small" }),
@@ -210,7 +213,8 @@ export class Viewer {
 
   async adoptFrameRate() {
     const header = await this.currentHeader();
-    const [frameMillis, recommended, cine] = ["00181063", "00082144", "00180040"].map((tag) => Number(text(header, tag)));
+    const [frameMillis, recommended, cine] = ["00181063", "00082144", "00180040"]
+      .map((tag) => Number(text(header, tag)));
     const rate = frameMillis > 0 ? 1000 / frameMillis : recommended || cine;
     if (rate > 0) this.rate.valueAsNumber = Math.max(1, Math.min(Math.round(rate), 60));
   }
@@ -218,7 +222,8 @@ export class Viewer {
   /** @returns {Promise<Dataset | undefined>} undefined if it cannot be read; the viewer works without */
   currentHeader() {
     if (this.header?.of !== this.instance) {
-      this.header = { of: this.instance, set: fetchHeader(this.instance, { signal: this.signal }).catch(() => undefined) };
+      const set = fetchHeader(this.instance, { signal: this.signal }).catch(() => undefined);
+      this.header = { of: this.instance, set };
     }
     return this.header.set;
   }
@@ -258,7 +263,7 @@ export class Viewer {
       if (this.signal.aborted) return false;
       this.canvas.hidden = true; // the previous image must not stand under this image's number
       this.setPlaying(false);
-      fill(this.problem, imageFailure(error, () => {
+      fill(this.problem, imageFailure(error, this.stack.instance(index), () => {
         this.shown = null;
         return this.draw();
       }));
@@ -301,12 +306,20 @@ function twice(name) {
 
 /**
  * @param {unknown} error
+ * @param {Instance} instance
  * @param {() => unknown} retry
  * @returns {HTMLElement}
  */
-function imageFailure(error, retry) {
-  if (!(error instanceof RequestError && [406, 413].includes(error.status))) return failure(error, retry);
+function imageFailure(error, instance, retry) {
+  if (!(error instanceof RequestError && [404, 406, 413].includes(error.status))) return failure(error, retry);
+  const details = disclosure("Details", h("p", { class: "small" }, messageOf(error)));
+  if (error.status === 404) {
+    return banner("warn", "This image is not in the study",
+      h("p", null, "It was moved or rejected, or it never arrived. Reload the page."), details);
+  }
+  const needsCodec = error.status === 406 && /\.4\.(9[01]|20[1-3])$/.test(instance.syntax);
   return banner("warn", "The preview cannot show this image",
-    h("p", null, "Open the study in another viewer, or download the file."),
-    disclosure("Details", h("p", { class: "small" }, messageOf(error))));
+    h("p", null, access.ohif ? "Open the study in OHIF, or download it." : "Download it, and open it in a viewer."),
+    needsCodec && h("p", null, "It is a JPEG 2000 image. Its preview needs the program osteon-codec on this node."),
+    details);
 }
