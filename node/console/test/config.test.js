@@ -59,7 +59,8 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
   await press(page, "Test <b>CT1");
   await page.getByText("<b>CT1 answers").waitFor();
   await press(page, "Close");
-  assert.deepEqual((await json("ae", "show", "<b>CT1")).services, ["store", "query", "commitment", "worklist", "mpps"]);
+  const { services, from } = await json("ae", "show", "<b>CT1");
+  assert.deepEqual([services, from], [["store", "query", "commitment", "worklist", "mpps"], ["127.0.0.1/32"]]);
 
   // An edit keeps the settings that it does not touch.
   await ring.osteon(["ae", "add", "WS1", "--from", "10.1.2.3", "--view", "InstitutionName=A, B", "--issuer", "NORTH"]);
@@ -91,7 +92,7 @@ test("a retention rule shows its effect before it is set", async (t) => {
   await confirm(page, "Set the rule images?", "Set rule", "policy");
   await page.getByRole("row", { name: /images CT, MR 10 years after the study/ }).waitFor();
   await type(page, "Expired by", "2200-01-01");
-  await page.getByRole("link", { name: ct.uid }).waitFor();
+  await page.getByRole("row", { name: /Doe, Jane P7 CT Head/ }).waitFor();
   await press(page, "Remove images");
   await confirm(page, "Remove the rule images?", "Remove rule", "mistake");
   await page.getByText("Every study is kept for ever").waitFor();
@@ -138,9 +139,11 @@ test("the audit log is searched by patient, exported and verified", async (t) =>
   await page.getByText("No record matches").waitFor();
   await type(page, "Issuer of the ID", "NORTH");
   await press(page, "Search");
+  await page.getByRole("table").waitFor();
   await page.reload();
   await page.getByRole("row", { name: /tests.*Store images.*P7/ }).waitFor();
-  const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: /CSV/ }).click()]);
+  const link = page.getByRole("link", { name: "Download as CSV" });
+  const [download] = await Promise.all([page.waitForEvent("download"), link.click()]);
   const csv = await readFile(await download.path(), "utf8");
   assert.ok(csv.includes(ct.uid) && !csv.includes("/v1/users"), csv);
   await press(page, "Verify the log");

@@ -76,7 +76,8 @@ function confirmEdit(before, after) {
     }),
     verb: "Save changes",
     async apply(reason) {
-      await post("/api/v1/ae", { ...after, replace: true }, { reason });
+      const record = { ...after, source: undefined, replace: true }; // only answers have a source
+      await post("/api/v1/ae", record, { reason });
       toast(`${before.title} was changed.`);
     },
   });
@@ -125,18 +126,33 @@ function section(summary, ...fields) {
 }
 
 /**
+ * @param {string[]} addresses each as HOST:PORT
+ * @returns {string[]} the hosts that are IP addresses
+ */
+function ipAddresses(addresses) {
+  const hosts = addresses.map((address) => /^(\d+(?:\.\d+){3})(?::|$)|^\[([\da-f:.]+)\]/i.exec(address));
+  return [...new Set(hosts.flatMap((host) => (host ? [host[1] ?? host[2]] : [])))];
+}
+
+/**
  * @param {AE} ae
  * @returns {Editor<Partial<AE>>}
  */
 function connectionEditor(ae) {
   const addresses = input({ value: addressesOf(ae).join(", "), placeholder: "10.1.2.3:104" });
   const from = input({ value: originsOf(ae), placeholder: "Any address" });
+  // As with osteon ae add, a new device may by default call only from its own IP addresses.
+  let followsAddress = ae.title === "";
+  from.addEventListener("input", () => (followsAddress = false));
+  addresses.addEventListener("input", () => {
+    if (followsAddress) from.value = ipAddresses(valuesOf(addresses)).join(", ");
+  });
   const allowed = checkboxes("The device may", services, ae.services ?? []);
   return {
     content: [
       columns(
-        field("Address and port", addresses, "Needed to send it studies and reports. Put a comma before a fallback."),
-        field("May call from", from, "IP addresses or networks, such as 10.1.2.0/24, separated by commas.")),
+        field("Address and port", addresses, "Needed to test it, and to send it studies and reports."),
+        field("May call from", from, "IP addresses or networks, separated by commas.")),
       allowed.content,
     ],
     read() {
@@ -180,7 +196,7 @@ function securityEditor(ae) {
         choice("The device must call over TLS", required),
         choice("Call the device over TLS", dial),
         choice("The device must identify its user", user)),
-      field("Certificates", certificates, "The SHA-256 fingerprint of each certificate of the device, one on each line."),
+      field("Certificates", certificates, "SHA-256 fingerprints of its certificates, one on each line."),
       columns(
         field("Certificate authorities", cas, "Names that you registered with osteon ca add, one on each line."),
         field("Names in its certificate", names, "With none, any certificate of these authorities is accepted."))),
@@ -199,7 +215,8 @@ function securityEditor(ae) {
  * @returns {Editor<Partial<AE>>}
  */
 function compatibilityEditor(ae) {
-  const [issuer, charset, reportAddress, reportTitle] = [ae.issuer, ae.character_set, ae.commitment, ae.commitment_title]
+  const [issuer, charset, reportAddress, reportTitle] = [ae.issuer, ae.character_set, ae.commitment,
+    ae.commitment_title]
     .map((value) => input({ value }));
   const aliases = linesInput(ae.aliases);
   const ack = select(Object.entries(ackPolicies), ae.ack);

@@ -130,8 +130,10 @@ function action(e, aes, reload) {
   if (ae && e.why === unregistered) return badge("good", "Now registered");
   if (!may("admin")) return null;
   if (isStillUnknown(e, aes)) {
-    const register = async () => await addAE(aes.map(({ title }) => title), { title: e.calling, from: [e.from] }) && reload();
+    const taken = aes.map(({ title }) => title);
+    const register = async () => await addAE(taken, { title: e.calling, from: [e.from] }) && reload();
     return button("Register this caller", register, { kind: "small", name: `Register this caller: ${e.calling}` });
   }
-  return ae?.source === "ring" && button(`Edit ${ae.title}`, async () => await editAE(ae) && reload(), { kind: "small" });
+  return ae?.source === "ring" && button(`Edit ${ae.title}`, async () => await editAE(ae) && reload(),
+    { kind: "small" });
 }

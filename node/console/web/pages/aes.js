@@ -22,7 +22,7 @@ import { twoLines } from "./config-parts.js";
 /** @type {Record<string, [result: string, remedy: string]>} by the step of a C-ECHO that failed */
 const echoFailures = {
   registry: ["has no address", "Edit the device, and enter its address and port."],
-  connect: ["cannot be reached", "Check that it is switched on, that its address is right, and that no firewall blocks it."],
+  connect: ["cannot be reached", "Check that it is on, that its address is right, and that no firewall blocks it."],
   associate: ["did not accept the call", "Check its AE title here, and register this archive on the device."],
   echo: ["accepted the call, but failed the C-ECHO", "Look at the device's own log."],
   release: ["answered, but did not end the call properly", "Look at the device's own log."],
@@ -71,8 +71,9 @@ function deviceList(signal, reload) {
     }
     return table("Registered devices", aes, [
       { title: "AE title", cell: (ae) => row(h("strong", null, ae.title), marks(ae)) },
-      { title: "Address", cell: (ae) => twoLines(addressesOf(ae).join(", ") || "None", `Calls from ${originsOf(ae) || "anywhere"}`) },
-      { title: "May", cell: (ae) => twoLines(servicesOf(ae), ae.notices?.length ? `Is sent: ${phrase(notices, ae.notices)}` : "") },
+      { title: "Address", cell: (ae) => addressesOf(ae).join(", ") || "None" },
+      { title: "Calls from", cell: (ae) => originsOf(ae) || "Anywhere" },
+      { title: "May", cell: (ae) => twoLines(servicesOf(ae), forwardingOf(ae)) },
       { title: "Actions", hideTitle: true, class: "end", cell: (ae) => actions(ae, reload) },
     ]);
   });
@@ -101,17 +102,24 @@ function servicesOf(ae) {
 
 /**
  * @param {ListedAE} ae
+ * @returns {string}
+ */
+function forwardingOf(ae) {
+  return ae.notices?.length ? `Is sent: ${phrase(notices, ae.notices)}` : "";
+}
+
+/**
+ * @param {ListedAE} ae
  * @param {() => unknown} reload
  * @returns {HTMLElement}
  */
 function actions(ae, reload) {
   /** @type {(label: string, act: () => unknown, kind?: string) => HTMLElement} */
   const action = (label, act, kind = "") => button(label, act, { kind: `small ${kind}`, name: `${label} ${ae.title}` });
-  const record = { ...ae, source: undefined }; // a request must not have the field
   return row(
     may("operate") && !!ae.address && action("Test", () => showEcho(ae.title)),
     may("admin") && ae.source === "ring"
-      ? [action("Edit", async () => await editAE(record) && reload()),
+      ? [action("Edit", async () => await editAE(ae) && reload()),
         action("Remove", async () => await removeAE(ae) && reload(), "danger")]
       : action("Details", () => showSettings(ae)));
 }
@@ -144,7 +152,7 @@ function showEcho(title) {
  * @returns {HTMLElement}
  */
 function echoResult(test) {
-  if (test.ok) return banner("good", `${test.title} answers`, h("p", null, `It replied from ${test.address} in ${test.ms} ms.`));
+  if (test.ok) return banner("good", `${test.title} answers`, h("p", null, `At ${test.address}, in ${test.ms} ms.`));
   const [result, remedy] = echoFailures[test.step ?? ""] ?? ["failed the test", sentence(test.do ?? "")];
   return banner("bad", `${test.title} ${result}`, h("p", null, remedy), note(sentence(test.why ?? "")));
 }
@@ -155,7 +163,7 @@ function echoResult(test) {
  */
 function destination(status) {
   const [, host, port] = /^(.*):(\d+)$/.exec(status.dimse) ?? [];
-  if (!port) return h("p", null, `Node ${status.name} takes no plain DICOM connections. Open the console at another node.`);
+  if (!port) return h("p", null, `Node ${status.name} has no port for DICOM without TLS.`);
   const listensEverywhere = ["", "0.0.0.0", "[::]"].includes(host);
   return [
     facts([

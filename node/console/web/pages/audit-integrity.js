@@ -21,7 +21,8 @@ export function verifyLog() {
   const result = load(closed.signal, (options) => post("/api/v1/audit/verify", null, options), report);
   result.ariaLive = "polite";
   const about = note("Each node checks its copy against signed checkpoints, and the copies are compared.");
-  showDialog({ title: "Verify the audit log", content: [about, result] }).addEventListener("close", () => closed.abort());
+  showDialog({ title: "Verify the audit log", content: [about, result] })
+    .addEventListener("close", () => closed.abort());
 }
 
 /**
@@ -41,7 +42,8 @@ function report(found, again) {
     losses.length > 0 && banner(open.length > 0 ? "bad" : "neutral",
       open.length > 0 ? "Records were lost, and an admin must explain why" : "Earlier losses were explained",
       bullets(losses.map(lossText)),
-      open.length > 0 && may("admin") && button("Explain the loss", async () => await accept(open) && again(), { kind: "small" })),
+      open.length > 0 && may("admin")
+        && button("Explain the loss", async () => await accept(open) && again(), { kind: "small" })),
     skipped.length > 0 && banner("warn", `${count(skipped.length, "node")} could not be checked`,
       bullets(skipped.map(({ node, why }) => sentence(`Node ${node}: ${why}`)))),
   ];

@@ -3,7 +3,7 @@
 import { send } from "../lib/api.js";
 import { showDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { bytes, count, day, number, sentence, toDate } from "../lib/format.js";
+import { bytes, count, day, number, toDate } from "../lib/format.js";
 import { href, studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { badge, button, facts, table } from "../lib/ui.js";
@@ -27,7 +27,9 @@ const operations = new Map(Object.entries({
 let knowsRoutes = false;
 
 /** @type {Record<string, string>} */
-const callerKinds = { person: "Person", token: "Token", ae: "Device", anonymous: "Not signed in", node: "Node", system: "Osteon" };
+const callerKinds = {
+  person: "Person", token: "Token", ae: "Device", anonymous: "Not signed in", node: "Node", system: "Osteon",
+};
 
 /** @type {Record<string, string>} */
 const doors = { dimse: "DICOM", dicomweb: "DICOMweb", api: "Console or admin API", socket: "Command line" };
@@ -40,7 +42,8 @@ const doors = { dimse: "DICOM", dicomweb: "DICOMweb", api: "Console or admin API
 export async function learnRoutes(options) {
   if (knowsRoutes) return;
   /** @type {{paths: Record<string, Record<string, {summary?: string}>>} | null} */
-  const api = await send("GET", "/api/v1/openapi.json", null, options).then((answer) => answer.json()).catch(() => null);
+  const api = await send("GET", "/api/v1/openapi.json", null, options).then((answer) => answer.json())
+    .catch(() => null);
   for (const [path, methods] of Object.entries(api?.paths ?? {})) {
     for (const [method, { summary }] of Object.entries(methods)) {
       if (summary) operations.set(`${method.toUpperCase()} ${path.replace(/^\/api/, "")}`, summary.replace(/\.$/, ""));
@@ -55,7 +58,15 @@ export async function learnRoutes(options) {
  */
 function operationOf(r) {
   const name = r.operation || r.action;
-  return operations.get(name) ?? name.charAt(0).toUpperCase() + name.slice(1);
+  return operations.get(name) ?? capitalised(name);
+}
+
+/**
+ * @param {string} text
+ * @returns {string}
+ */
+function capitalised(text) {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /**
@@ -99,7 +110,8 @@ function caller(r) {
 function what(r) {
   const remarks = [r.object, r.instances > 0 && count(r.instances, "instance"), r.reason && `Reason: ${r.reason}`,
     r.emergency && `Emergency: ${r.emergency}`];
-  return twoLines([operationOf(r), r.emergency && [" ", badge("warn", "Emergency")]], remarks.filter(Boolean).join(" · "));
+  return twoLines([operationOf(r), r.emergency && [" ", badge("warn", "Emergency")]], remarks.filter(Boolean)
+    .join(" · "));
 }
 
 /**
@@ -141,7 +153,7 @@ function showRecord(r) {
     facts([
       ["When", period], ["Who", r.user ? `${r.user} (${(callerKinds[r.kind] ?? r.kind).toLowerCase()})` : caller(r)],
       ["On behalf of", r.on_behalf_of], ["From", r.from], ["Through", doors[r.door ?? ""] ?? r.door],
-      ["Concerning", r.object], ["Reason", r.reason], ["Emergency", r.emergency], ["Result", sentence(r.outcome)],
+      ["Concerning", r.object], ["Reason", r.reason], ["Emergency", r.emergency], ["Result", capitalised(r.outcome)],
       ["Requests", r.requests > 1 && number(r.requests)],
       ["Data", r.instances > 0 && `${count(r.instances, "instance")}, ${bytes(r.bytes)}`],
       ["Served by", `Node ${r.node}, site ${r.site}`],
@@ -150,7 +162,8 @@ function showRecord(r) {
     ]),
     subjects.length > 0 && table("Patients and studies", subjects, [
       { title: "Patient", cell: patientLink },
-      { title: "Study", class: "mono", cell: ({ study }) => study && h("a", { href: href("/audit", { study }) }, study) },
+      { title: "Study", cell: ({ study }) => study
+        && h("a", { href: href("/audit", { study }), class: "mono" }, study) },
       may("query") && {
         title: "Link", hideTitle: true, class: "end nowrap",
         cell: ({ study }) => study && h("a", { href: studyHref(study) }, "Open study"),

@@ -21,8 +21,11 @@ import { checkbox } from "./config-parts.js";
 /** @typedef {{records: AuditRecord[], next: string}} Found */
 
 const pageSize = 100;
-// One page reads on past hidden status checks, but only so far.
+// One page reads on past hidden routine look-ups, but only so far.
 const requestsMax = 5;
+// These look-ups of an admin change nothing, and show neither patients nor secrets.
+const settingsLookUp =
+  /^GET \/v1\/(users|sessions|session-policy|http-tokens|providers|audit\/retention)(\/\{name\})?$/;
 
 /**
  * @param {Visit} visit
@@ -44,7 +47,7 @@ export default function render({ query, signal }) {
   });
   return [
     pageHeader("Audit log", {
-      lead: "Who did what to which patient, at any node. Your searches here are recorded too.",
+      lead: "Who did what to which patient, at any node.",
       actions: [csv, button("Verify the log", verifyLog, { icon: "shield" })],
     }),
     form, results, logRetention(signal),
@@ -67,11 +70,12 @@ function searchForm(search, run) {
   const valueOf = (box) => (box.type === "checkbox" ? (box.checked ? "true" : "") : box.value.trim());
   const form = h("form", { class: "card stack", role: "search", "aria-label": "Audit records" },
     h("div", { class: "filters config-search" },
-      field("Patient ID", boxes.patient), field("Issuer of the ID", boxes.issuer), field("User, token or device", boxes.user),
+      field("Patient ID", boxes.patient), field("Issuer of the ID", boxes.issuer),
+        field("User, token or device", boxes.user),
       field("Study UID", boxes.study), field("First day", boxes.from), field("Last day", boxes.to)),
     h("div", { class: "row spread" },
       h("div", { class: "filters" },
-        choice("Only emergency access", boxes.emergency), choice("Show status checks", boxes.routine)),
+        choice("Only emergency access", boxes.emergency), choice("Show routine look-ups", boxes.routine)),
       row(button("Clear", clear, { kind: "quiet" }), h("button", { class: "button primary" }, "Search"))));
 
   function clear() {
@@ -123,7 +127,8 @@ function filterOf({ patient, issuer, user, study, from, to, emergency }) {
  * @returns {boolean}
  */
 function isShown(record, search) {
-  return !!search.routine || record.action !== "observe" || !!record.failed;
+  const isRoutine = record.action === "observe" || settingsLookUp.test(record.operation ?? "");
+  return !!search.routine || !isRoutine || !!record.failed || !!record.subjects?.length;
 }
 
 /**
@@ -155,14 +160,14 @@ function resultList({ records, next }, search) {
   const shown = records.filter((record) => isShown(record, search));
   const hidden = records.length - shown.length;
   const nothing = hidden > 0 || next
-    ? empty("This page has nothing to show", "Turn on “Show status checks”, or go on to older records.")
+    ? empty("This page has nothing to show", "Turn on “Show routine look-ups”, or go on to older records.")
     : empty("No record matches",
       "IDs and names must match exactly, case included. After a merge, search for the patient's former ID too.");
   return [
     shown.length > 0 ? recordTable(shown) : card({}, nothing),
     h("div", { class: "row spread" },
       h("div", { role: "status" }, note(`${count(shown.length, "record")}, newest first.`,
-        hidden > 0 && ` ${count(hidden, "status check")} hidden; the CSV has them too.`)),
+        hidden > 0 && ` ${count(hidden, "routine look-up")} hidden; the CSV has them too.`)),
       row(search.page && linkButton("Newest records", href("/audit", { ...search, page: "" })),
         next && linkButton("Older records", href("/audit", { ...search, page: next })))),
   ];

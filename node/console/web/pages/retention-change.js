@@ -9,7 +9,6 @@ import { banner, disclosure, note, table, toast } from "../lib/ui.js";
 import { bullets, columns, nameHint, nameInput, valuesOf } from "./config-parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
-/** @import {Content} from "../lib/dom.js" */
 
 /** @typedef {Schemas["catalog.RetentionRule"]} Rule */
 /** @typedef {Schemas["curate.Expired"]} Expired */
@@ -28,7 +27,8 @@ export function today() {
  */
 export function periodOf(rule) {
   const start = rule.last_visit ? "the patient's latest study" : "the study";
-  return `${count(rule.years, "year")} after ${start}${rule.until_age ? `, and until the patient is ${rule.until_age}` : ""}`;
+  const age = rule.until_age ? `, and until the patient is ${rule.until_age}` : "";
+  return `${count(rule.years, "year")} after ${start}${age}`;
 }
 
 /**
@@ -41,15 +41,14 @@ export function scopeOf(rule) {
 
 /**
  * @param {Rule[]} rules
- * @param {(rule: Rule) => Content} [actions]
- * @returns {HTMLElement}
+ * @returns {HTMLElement} one row for each period, with the modalities that have it
  */
-export function ruleTable(rules, actions) {
-  return table("Retention rules", rules, [
-    { title: "Rule", cell: (rule) => h("strong", null, rule.name) },
-    { title: "Applies to", cell: scopeOf },
-    { title: "Keeps them for", cell: periodOf },
-    !!actions && { title: "Actions", hideTitle: true, class: "end", cell: actions },
+function periodTable(rules) {
+  /** @param {string} period */
+  const scopes = (period) => rules.filter((rule) => periodOf(rule) === period).map(scopeOf).join(", ");
+  return table("Periods", [...new Set(rules.map(periodOf))], [
+    { title: "Applies to", cell: scopes },
+    { title: "Keeps them for", cell: (period) => period },
   ]);
 }
 
@@ -71,7 +70,7 @@ export function editRule(taken, old) {
       !old && field("Name", name, nameHint),
       field("Modalities", modalities, "DICOM codes, such as MG, US. Leave it empty for all studies."),
       columns(field("Years to keep", years), field("Counted from", start)),
-      field("Also keep until the patient's age is", age, "Optional. A study without a birth date is then kept for ever."),
+      field("Also keep until the age of", age, "Optional. A study without a birth date is then kept for ever."),
     ],
     verb: "Preview the effect",
     submit() {
@@ -98,7 +97,7 @@ export async function applyPreset() {
   const about = h("div", { class: "stack" });
   const where = select(presets.map((preset) => [preset.name, preset.where]), "", { onchange: () => describe() });
   const chosen = () => presets[where.selectedIndex];
-  const describe = () => fill(about, ruleTable(chosen().rules ?? []), h("p", null, chosen().look),
+  const describe = () => fill(about, periodTable(chosen().rules ?? []), h("p", null, chosen().look),
     disclosure("Legal sources", bullets((chosen().sources ?? []).map((source) =>
       h("a", { href: source.url, target: "_blank", rel: "noreferrer" }, source.says)))));
   describe();
@@ -124,19 +123,20 @@ function confirmRules(title, verb, changes) {
     title,
     verb,
     async effect() {
-      const [lines, expiry, { approvers }] = await Promise.all([
+      const [runs, expiry, { approvers }] = await Promise.all([
         Promise.all(changes.map(rehearse)), compareExpiry(changes), get("/api/v1/requests"),
       ]);
-      mustAsk = lines.some((line) => line.mustAsk);
+      mustAsk = runs.some((run) => run.mustAsk);
       const mayAsk = (approvers?.length ?? 0) >= 2 && changes.some((rule) => rule.years === 0);
       const approval = (mustAsk || mayAsk) && banner("info",
         mustAsk ? "Two approvers must agree" : "Two approvers must agree if studies could be deleted sooner",
         h("p", null, "They get a request with your reason, and the rules stay as they are until they approve it."));
-      return { content: [expiry, lines.map((line) => h("p", null, line.text)), approval] };
+      return { content: [expiry, summary(changes, runs[0].matched), approval] };
     },
     async apply(reason) {
       if (!mustAsk && await store(changes, reason)) return toast("The retention rules were changed.");
-      await post("/api/v1/requests", { id: requestID(), kind: "set retention", rules: changes, why: reason }, { reason });
+      const request = { id: requestID(), kind: "set retention", rules: changes, why: reason };
+      await post("/api/v1/requests", request, { reason });
       toast("The change waits for two approvers.", "info");
     },
   });
@@ -151,21 +151,32 @@ function needsApproval(error) {
 }
 
 /**
- * Has the node check a rule, and describes it.
+ * Has the node check a rule and count its studies. A removal has no dry run.
  * @param {Rule} rule
- * @returns {Promise<{text: string, mustAsk: boolean}>}
+ * @returns {Promise<{matched: number, mustAsk: boolean}>}
  */
 async function rehearse(rule) {
-  if (rule.years === 0) {
-    return { text: "Its studies then follow the other rules. A study that no rule covers is kept for ever.", mustAsk: false };
-  }
+  if (rule.years === 0) return { matched: 0, mustAsk: false };
   let mustAsk = false;
   const { matched } = await post("/api/v1/dry-run/retention", { rule }).catch((error) => {
     if (!needsApproval(error)) throw error;
     mustAsk = true;
     return post("/api/v1/dry-run/retention", { rule, ask: true, why: "dry run" });
   });
-  return { text: `The rule ${rule.name} covers ${count(matched, "study")} today. It keeps each for ${periodOf(rule)}.`, mustAsk };
+  return { matched, mustAsk };
+}
+
+/**
+ * @param {Rule[]} changes
+ * @param {number} matched the number of studies that the first rule covers
+ * @returns {HTMLElement}
+ */
+function summary(changes, matched) {
+  if (changes.length > 1) return periodTable(changes);
+  const [rule] = changes;
+  return h("p", null, rule.years === 0
+    ? "Its studies then follow the other rules. A study that no rule covers is kept for ever."
+    : `The rule ${rule.name} covers ${count(matched, "study")} today. It keeps each for ${periodOf(rule)}.`);
 }
 
 /**

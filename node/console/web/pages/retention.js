@@ -3,22 +3,19 @@
 import { get, post } from "../lib/api.js";
 import { confirmChange } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { field, input } from "../lib/form.js";
-import { count, dicomDate, moment, number } from "../lib/format.js";
+import { moment } from "../lib/format.js";
 import { load } from "../lib/load.js";
-import { keepQuery, studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
-import { badge, banner, button, card, command, empty, note, pageHeader, row, table } from "../lib/ui.js";
+import { banner, button, card, command, empty, note, pageHeader, row, table } from "../lib/ui.js";
 import { bullets } from "./config-parts.js";
-import { applyPreset, editRule, expiredMax, periodOf, removeRule, ruleTable, scopeOf, today } from "./retention-change.js";
+import { applyPreset, editRule, periodOf, removeRule, scopeOf } from "./retention-change.js";
+import { dueStudies } from "./retention-due.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Region} from "../lib/load.js" */
 /** @import {Visit} from "../lib/route.js" */
-/** @import {Expired, Rule} from "./retention-change.js" */
-
-const rowsMax = 100;
+/** @import {Rule} from "./retention-change.js" */
 
 /**
  * @param {Visit} visit
@@ -28,20 +25,16 @@ export default function render({ query, signal }) {
   /** @type {Region[]} */
   const regions = [];
   const reload = () => regions.forEach((region) => region.reload());
-  const rules = load(signal, (options) => get("/api/v1/retention", options), (stored) => ruleList(stored ?? [], reload));
-  const lead = "How long studies are kept. If several rules cover a study, the longest wins. Without a rule, a study is kept for ever.";
+  const rules = load(signal, (options) => get("/api/v1/retention", options),
+    (stored) => ruleList(stored ?? [], reload));
+  const lead = "How long studies are kept. If several rules cover a study, the longest wins. "
+    + "Without a rule, a study is kept for ever.";
   if (!may("admin")) return [pageHeader("Retention", { lead }), rules];
 
-  const day = input({ type: "date", value: query.get("at") ?? today(), max: "9999-12-31" });
-  const due = load(signal, (options) => get("/api/v1/retention/due", { ...options, query: { at: day.value || today() } }),
-    (studies) => dueList(studies ?? [], day.value || today()));
-  day.addEventListener("change", () => {
-    keepQuery({ at: day.value });
-    due.reload();
-  });
+  const due = dueStudies(query, signal);
   const waiting = load(signal, (options) => get("/api/v1/requests", options), (state) => safeguards(state, reload));
   waiting.classList.add("config-optional");
-  regions.push(rules, waiting, due);
+  regions.push(rules, waiting, due.region);
   const add = async () => {
     const taken = (await get("/api/v1/retention", { signal }) ?? []).map(typedName);
     if (await editRule(taken)) reload();
@@ -50,10 +43,7 @@ export default function render({ query, signal }) {
     button("Use a country's preset", async () => await applyPreset() && reload()),
     button("Add a rule", add, { kind: "primary", icon: "plus" }),
   ];
-  return [
-    pageHeader("Retention", { lead, actions }), rules, waiting,
-    card({ title: "What is due" }, row(field("Expired by", day)), due),
-  ];
+  return [pageHeader("Retention", { lead, actions }), rules, waiting, due.content];
 }
 
 /**
@@ -91,8 +81,14 @@ function ruleList(stored, reload) {
   /** @param {Rule} rule */
   const actions = (rule) => row(
     button("Edit", async () => await editRule([], rule) && reload(), { kind: "small", name: `Edit ${rule.name}` }),
-    button("Remove", async () => await removeRule(rule) && reload(), { kind: "small danger", name: `Remove ${rule.name}` }));
-  return ruleTable(joinParts(stored), may("admin") ? actions : undefined);
+    button("Remove", async () => await removeRule(rule) && reload(),
+      { kind: "small danger", name: `Remove ${rule.name}` }));
+  return table("Retention rules", joinParts(stored), [
+    { title: "Rule", class: "nowrap", cell: (rule) => h("strong", null, rule.name) },
+    { title: "Applies to", cell: scopeOf },
+    { title: "Keeps them for", cell: periodOf },
+    may("admin") && { title: "Actions", hideTitle: true, class: "end", cell: actions },
+  ]);
 }
 
 /**
@@ -134,27 +130,4 @@ function requestCard(request, reload) {
       isOpen ? `${request.approvals?.length ?? 0} of 2 approvals. Each approver signs with this command:`
         : request.ends && `It takes effect on ${moment(request.ends)}.`),
     isOpen && command(`osteon erase approve ${request.id} --as NAME --key KEYFILE`));
-}
-
-/**
- * @param {Expired[]} studies
- * @param {string} day
- * @returns {Content}
- */
-function dueList(studies, day) {
-  if (studies.length === 0) {
-    return h("p", { class: "muted" }, `No study is due by ${dicomDate(day)}. Choose a later day to look ahead.`);
-  }
-  const total = `${studies.length >= expiredMax ? "At least " : ""}${count(studies.length, "study")}`;
-  return [
-    h("p", null, h("strong", null, `${total} by ${dicomDate(day)}.`),
-      " An expired study is hidden within an hour, and deleted after 30 days. A hold on the study prevents this."),
-    table("Studies that are due", studies.toSorted((a, b) => a.until.localeCompare(b.until)).slice(0, rowsMax), [
-      { title: "Expires", class: "nowrap", cell: (e) => dicomDate(e.until.slice(0, "YYYY-MM-DD".length)) },
-      { title: "Study", class: "mono", cell: (e) => h("a", { href: studyHref(e.study) }, e.study) },
-      { title: "Rule", cell: (e) => e.rule },
-      { title: "Then", cell: (e) => (e.held ? badge("info", "Kept by a hold") : "Deleted") },
-    ]),
-    studies.length > rowsMax && note(`The table shows ${number(rowsMax)} of them. For more: osteon retention due --at ${day}`),
-  ];
 }

@@ -70,7 +70,8 @@ export async function addUser() {
     verb: "Add user",
     async submit() {
       const grants = roles.read().map(({ grant }) => grant);
-      const user = await post("/api/v1/users", { name: name.value.trim(), password: password.value, grants, totp: totp.checked });
+      const user = await post("/api/v1/users",
+        { name: name.value.trim(), password: password.value, grants, totp: totp.checked });
       await finish(user, `${user.name} can now sign in.`);
     },
   });
@@ -126,7 +127,7 @@ function personCards(user, reload) {
   const action = (label, change, kind) => button(label, async () => await change(user) && reload(), { kind });
   const rights = card({ title: "Rights", actions: !user.provider && action("Change roles", editRoles) },
     table("Rights", user.grants ?? [], [
-      { title: "Role", cell: (right) => twoLines(h("strong", null, roleName(right.role)), personRoles[right.role]?.[1]) },
+      { title: "Role", cell: (right) => twoLines(roleName(right.role), personRoles[right.role]?.[1]) },
       { title: "Covers", cell: (right) => (limitsOf(right) ? `Only ${limitsOf(right)}` : "The whole archive") },
       { title: "Why", cell: (right) => (user.provider ? sentence(right.because ?? "") : "Given to this local user") },
     ]));
@@ -227,9 +228,10 @@ function setTOTP(user, totp) {
   return confirmChange({
     title: totp ? `Set up an authenticator app for ${user.name}?` : `Stop asking ${user.name} for a code?`,
     undoable: totp,
-    effect: () => ({ content: [h("p", null, effect), totp && ownAccount(user, "Have your authenticator app at hand.")] }),
+    effect: () => ({ content: [h("p", null, effect), totp && ownAccount(user, "Have your phone at hand.")] }),
     verb: totp ? "Show the QR code" : "Stop asking",
-    apply: (reason) => changeUser(user, { totp }, reason, `${user.name} ${totp ? "now needs" : "no longer needs"} a code.`),
+    apply: (reason) => changeUser(user, { totp }, reason,
+      `${user.name} ${totp ? "now needs" : "no longer needs"} a code.`),
   });
 }
 
@@ -241,7 +243,7 @@ async function removeUser(user) {
   const removed = await confirmChange({
     title: `Remove ${user.name}?`,
     effect: async () => ({
-      content: [h("p", null, `${user.name} is signed out and cannot sign in again. The audit log keeps the user's records.`),
+      content: [h("p", null, `${user.name} is signed out and cannot sign in again. The audit records stay.`),
         ownAccount(user, "You lock yourself out."), await lastAdmin(user)],
     }),
     verb: "Remove user",

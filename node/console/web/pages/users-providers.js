@@ -30,7 +30,8 @@ export function providerList(signal) {
   return load(signal, (options) => get("/api/v1/providers", options), (providers, reload) => {
     if (providers?.length) return providers.map((provider) => providerCard(provider, reload));
     return card({}, empty("Single sign-on is not set up",
-      "Add your hospital's directory or OpenID provider. People then use their own accounts, and their groups decide their roles."));
+      "Add your hospital's directory or OpenID provider. "
+      + "People then use their own accounts, and their groups decide their roles."));
   });
 }
 
@@ -88,7 +89,8 @@ function editGroups({ name, groups }) {
         content: [facts(changes), note("People lose a role at once. A new group counts from their next sign-in.")],
       }),
       verb: "Change groups",
-      apply: (reason) => put("/api/v1/providers/{name}/groups", { groups: mappings(roles.read()) }, { path: { name }, reason }),
+      apply: (reason) => put("/api/v1/providers/{name}/groups", { groups: mappings(roles.read()) },
+        { path: { name }, reason }),
     });
   };
   return formDialog({ title: `Groups of ${name}`, content: roles.content, verb: "Review changes", submit });
@@ -113,7 +115,7 @@ export async function addProvider() {
     wide: true,
     content: [
       access.caller === "anonymous" && banner("warn", "Add a local admin first",
-        h("p", null, "Once a provider exists, everybody must sign in. A local admin gets in even if the provider fails.")),
+        h("p", null, "Afterwards everybody must sign in. A local admin gets in even if the provider fails.")),
       columns(field("Name", name, "It ends the names of its users, as in NAME@sso."), field("Kind", kind)),
       shown, roles.content,
     ],
@@ -205,12 +207,15 @@ function ldapEditor({ ldap, ca } = { name: "", groups: [] }) {
         field("Account that searches", bind, "Its DN. Leave it empty to search anonymously."),
         field("Password of that account", secret)),
       disclosure("Advanced settings", columns(
-        field("User filter", filter, "Optional. {user} stands for the name that a person types."), authorityField(authority))),
+        field("User filter", filter, "Optional. {user} stands for the name that a person types."),
+          authorityField(authority))),
     ],
     read: () => ({
       secret: secret.value,
       ca: authority.value.trim(),
-      ldap: { urls: valuesOf(urls), base_dn: base.value.trim(), bind_dn: bind.value.trim(), user_filter: filter.value.trim() },
+      ldap: {
+        urls: valuesOf(urls), base_dn: base.value.trim(), bind_dn: bind.value.trim(), user_filter: filter.value.trim(),
+      },
     }),
   };
 }
@@ -223,7 +228,8 @@ function showTest({ name, ldap }) {
   const closed = new AbortController();
   const user = input();
   const result = load(closed.signal,
-    (options) => post("/api/v1/providers/{name}/test", { user: user.value.trim() }, { ...options, path: { name } }), testResult);
+    (options) => post("/api/v1/providers/{name}/test", { user: user.value.trim() }, { ...options, path: { name } }),
+      testResult);
   result.ariaLive = "polite";
   const lookUp = ldap && h("form", { class: "filters" },
     field("Which roles would this user get?", user), h("button", { class: "button" }, "Look up"));
@@ -261,8 +267,9 @@ function removeProvider({ name }) {
       const open = (await get("/api/v1/sessions") ?? []).filter((session) => usesProvider(session.user));
       return {
         content: [
-          h("p", null, `Nobody can sign in through ${name} afterwards. This ends ${count(open.length, "open session")}.`),
-          usesProvider(access.name) && banner("warn", "You signed in through this provider", h("p", null, "You lock yourself out.")),
+          h("p", null, `Nobody can sign in through ${name} again. This ends ${count(open.length, "open session")}.`),
+          usesProvider(access.name)
+            && banner("warn", "You signed in through this provider", h("p", null, "You lock yourself out.")),
         ],
       };
     },

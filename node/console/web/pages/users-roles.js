@@ -44,7 +44,8 @@ export function roleName(role) {
  * @returns {string} such as "site b and issuer NORTH", or "" if there is no limit
  */
 export function limitsOf({ sites, issuers, view }) {
-  return [sites?.length && `site ${sites.join(" or ")}`, issuers?.length && `issuer ${issuers.join(" or ")}`, ...(view ?? [])]
+  return [sites?.length && `site ${sites.join(" or ")}`, issuers?.length && `issuer ${issuers.join(" or ")}`,
+    ...(view ?? [])]
     .filter(Boolean).join(" and ");
 }
 
@@ -97,7 +98,8 @@ export function rolesEditor(assignments) {
     /** @type {HTMLElement} */ (entry.querySelector("input, select")).focus();
   }, { kind: "small", icon: "plus" });
   assignments.forEach(append);
-  return { content: h("div", { class: "stack tight" }, box, row(more)), read: () => [...readers.values()].map((read) => read()) };
+  return { content: h("div", { class: "stack tight" }, box, row(more)), read: () => [...readers.values()]
+    .map((read) => read()) };
 }
 
 /**
@@ -107,7 +109,8 @@ export function rolesEditor(assignments) {
  */
 function assignmentEditor({ group, grant }, drop) {
   const name = group === undefined ? undefined : input({ required: true, value: group, placeholder: "radiology" });
-  const role = select(Object.keys(personRoles).map((key) => [key, roleName(key)]), grant.role, { onchange: () => explain() });
+  const role = select(Object.keys(personRoles).map((key) => [key, roleName(key)]), grant.role,
+    { onchange: () => explain() });
   const about = note();
   const limits = limitsEditor(grant);
   const explain = () => {
@@ -117,9 +120,11 @@ function assignmentEditor({ group, grant }, drop) {
   explain();
   return {
     content: h("div", { class: "stack tight config-role" },
-      h("div", { class: "filters" }, name && field("Group", name), field("Role", role), button("Remove", drop, { kind: "quiet" })),
+      h("div", { class: "filters" }, name && field("Group", name), field("Role", role),
+        button("Remove", drop, { kind: "quiet" })),
       about, limits.content),
-    read: () => ({ group: name?.value.trim(), grant: { role: role.value, ...(limits.content.hidden ? {} : limits.read()) } }),
+    read: () => ({ group: name?.value.trim(),
+      grant: { role: role.value, ...(limits.content.hidden ? {} : limits.read()) } }),
   };
 }
 

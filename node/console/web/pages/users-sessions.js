@@ -20,12 +20,13 @@ import { personHref } from "./users-people.js";
  * @returns {Region}
  */
 export function sessionList(signal) {
-  return load(signal, (options) => Promise.all([get("/api/v1/sessions", options), get("/api/v1/session-policy", options)]),
+  return load(signal, (options) => Promise.all([get("/api/v1/sessions", options),
+    get("/api/v1/session-policy", options)]),
     ([sessions, policy], reload) => {
       const idle = secondsOf(policy.idle);
       return [
         sessions?.length ? sessionTable(sessions, reload)
-          : card({}, empty("Nobody is signed in", "People appear here while they use the console or the command line.")),
+          : card({}, empty("Nobody is signed in", "People appear here once they sign in.")),
         card({ title: "Automatic sign-out", actions: button("Change", async () => await setIdle(idle) && reload()) },
           h("p", null, `A session ends after ${duration(idle)} without use, and after 12 hours at the latest.`)),
       ];
@@ -51,8 +52,8 @@ function sessionTable(sessions, reload) {
   const end = (s) =>
     button("Sign out", async () => await endSession(s) && reload(), { kind: "small", name: `Sign out ${s.user}` });
   return table("Open sessions", sessions.toReversed(), [
-    { title: "User", cell: (s) => row(h("a", { href: personHref(s.user) }, s.user), s.access_token && badge("neutral", "Access token")) },
-    { title: "From", cell: (s) => s.from },
+    { title: "User", cell: (s) => h("a", { href: personHref(s.user) }, s.user) },
+    { title: "From", cell: (s) => row(s.from, s.access_token && badge("neutral", "Access token")) },
     { title: "Signed in", class: "nowrap", cell: (s) => moment(s.began) },
     { title: "Last active", cell: (s) => when(s.last_used) },
     { title: "Actions", hideTitle: true, class: "end", cell: end },
@@ -71,7 +72,7 @@ function endSession({ id, user, began }) {
     async apply(reason) {
       const ended = await remove("/api/v1/sessions/{id}", { path: { id }, reason });
       if (ended.ring_wide) toast(`${user} was signed out.`);
-      else toast("The session has ended here. Nodes that cannot be reached accept it until they are connected again.", "warn");
+      else toast("The session has ended here. Unreachable nodes accept it until they are connected again.", "warn");
     },
   });
 }
@@ -96,7 +97,7 @@ function setIdle(seconds) {
     title: "Change the automatic sign-out",
     undoable: true,
     effect: () => ({
-      content: field("Minutes without use", minutes, "An unattended screen shows patients for this long. It applies to every node."),
+      content: field("Minutes without use", minutes, "An unattended screen shows patients for this long."),
     }),
     verb: "Save",
     apply: (reason) => put("/api/v1/session-policy", { idle: `${minutes.valueAsNumber}m` }, { reason }),

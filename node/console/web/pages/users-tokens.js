@@ -28,8 +28,10 @@ export function tokenList(signal) {
     }
     /** @param {Token} token */
     const actions = (token) => row(
-      linkButton("Activity", href("/audit", { user: token.name }), { kind: "small", name: `Activity of ${token.name}` }),
-      button("Revoke", async () => await revoke(token) && reload(), { kind: "small danger", name: `Revoke ${token.name}` }));
+      linkButton("Activity", href("/audit", { user: token.name }),
+        { kind: "small", name: `Activity of ${token.name}` }),
+      button("Revoke", async () => await revoke(token) && reload(),
+        { kind: "small danger", name: `Revoke ${token.name}` }));
     return table("Tokens", tokens, [
       { title: "Name", cell: (token) => h("strong", null, token.name) },
       { title: "Roles", cell: (token) => twoLines(rolesOf(token), limitsOf(token) && `Only ${limitsOf(token)}`) },
@@ -59,8 +61,10 @@ function expiry({ expires }) {
 
 /** @returns {Promise<boolean>} */
 export async function createToken() {
-  const name = nameInput((await get("/api/v1/http-tokens") ?? []).map((token) => token.name), { placeholder: "viewer" });
-  const valid = select([["1d", "A day"], ["30d", "30 days"], ["365d", "A year"], ["0s", "Until it is revoked"]], "365d");
+  const name = nameInput((await get("/api/v1/http-tokens") ?? []).map((token) => token.name),
+    { placeholder: "viewer" });
+  const valid = select([["1d", "A day"], ["30d", "30 days"], ["365d", "A year"], ["0s", "Until it is revoked"]],
+    "365d");
   const roles = checkboxes("Roles", tokenRoles, ["read"]);
   const limits = limitsEditor({});
   return formDialog({

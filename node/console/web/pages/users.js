@@ -17,8 +17,8 @@ const adding = { kind: "primary", icon: "plus" };
 
 const parts = [
   { tab: "", label: "Local users", list: userList, verb: "Add a user", act: addUser, look: adding },
-  { tab: "providers", label: "Single sign-on", list: providerList, verb: "Add a provider", act: addProvider, look: adding },
-  { tab: "tokens", label: "Tokens for programs", list: tokenList, verb: "Create a token", act: createToken, look: adding },
+  { tab: "sso", label: "Single sign-on", list: providerList, verb: "Add a provider", act: addProvider, look: adding },
+  { tab: "tokens", label: "Tokens", list: tokenList, verb: "Create a token", act: createToken, look: adding },
   { tab: "sessions", label: "Signed in now", list: sessionList, verb: "Sign out everybody", act: endAllSessions },
 ];
 
