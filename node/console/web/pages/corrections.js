@@ -67,7 +67,8 @@ async function fetchCorrections(patient, options) {
 function matching(all, text, signal, reload) {
   const words = text.toLowerCase().split(/\s+/);
   const found = all.filter((c) => {
-    const texts = [titleOf(c), c.patient, c.to, c.study, c.why, c.by, c.undoneBy, c.undoneWhy, ...Object.values(c.values ?? {})];
+    const texts = [titleOf(c), c.patient, c.to, c.study, c.why, c.by, c.undoneBy, c.undoneWhy,
+      ...Object.values(c.values ?? {})];
     return words.every((word) => texts.some((known) => known?.toLowerCase().includes(word)));
   });
   if (found.length === 0) return empty("No correction matches", "Check the spelling, or search for less.");

@@ -17,7 +17,8 @@ export default function render({ signal }) {
   return [
     pageHeader("Holds", {
       lead: "While a study is on hold, neither a person nor a retention rule can delete it.",
-      actions: may("hold") && button("Place a hold…", () => placeHold(null, holds.reload), { kind: "primary", icon: "lock" }),
+      actions: may("hold") && button("Place a hold…", () => placeHold(null, holds.reload),
+        { kind: "primary", icon: "lock" }),
     }),
     holds,
   ];
@@ -32,9 +33,12 @@ function holdTable(studies, reload) {
   const rows = studies.flatMap((held) => (held.holds ?? []).map((hold) => ({ held, hold })));
   return table("Holds", rows, [
     { title: "Patient", cell: ({ held }) => patientCell(held.summary) },
-    { title: "Study", cell: ({ held }) => [studyLink(held.summary), held.summary.hidden && note("Hidden from searches")] },
+    { title: "Study", cell: ({ held }) =>
+      [studyLink(held.summary), held.summary.hidden && note("Hidden from searches")] },
     { title: "Reason", class: "wraps", cell: ({ hold }) => hold.reason },
     { title: "Placed", cell: ({ hold }) => [h("div", { class: "nowrap" }, moment(hold.at)), note(hold.by)] },
-    may("hold") && { title: "Release", hideTitle: true, class: "end", cell: ({ held, hold }) => releaseButton(held, hold, reload) },
+    may("hold") && {
+      title: "Release", hideTitle: true, class: "end", cell: ({ held, hold }) => releaseButton(held, hold, reload),
+    },
   ]);
 }

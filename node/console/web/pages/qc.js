@@ -21,7 +21,7 @@ export default function render({ query, signal }) {
   return [
     pageHeader("Quality control", {
       lead: showsRejected
-        ? "Rejected images are hidden from searches and viewers. They can be restored until they are deleted."
+        ? "Rejected images are hidden, not deleted. You can restore them here."
         : "Osteon never overwrites an image. When two images conflict, it keeps both and asks you.",
     }),
     tabs([
@@ -43,7 +43,8 @@ function questions(signal) {
   /** @param {Schemas["admin.Question"]} question */
   const link = ({ id }) => href("/qc", { id });
   return load(signal, (options) => get("/api/v1/qc", options), (all) => (!all?.length
-    ? empty("No open questions", "A question appears here when a device sends an image that conflicts with a stored one.")
+    ? empty("No open questions",
+      "A question appears here when a device sends an image that conflicts with a stored one.")
     : [
       note(`${count(all.length, "open question")}, the oldest first`),
       inPages(all, (page) => load(signal, (options) => summaries(page.map(({ study }) => study), options),

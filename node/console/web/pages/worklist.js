@@ -32,7 +32,9 @@ const statuses = {
 /** @type {import("../pages.js").Render} */
 export default function render({ query, signal }) {
   const showsPerformed = query.get("show") === "performed";
-  const { content, actions } = showsPerformed ? { content: performed(signal), actions: null } : scheduled(query, signal);
+  const { content, actions } = showsPerformed
+    ? { content: performed(signal), actions: null }
+    : scheduled(query, signal);
   return [
     pageHeader("Worklist", {
       lead: showsPerformed ? "The procedures that modalities have reported, the latest first."
@@ -59,8 +61,12 @@ function today() {
  * @returns {{content: Content, actions: Content}}
  */
 function scheduled(query, signal) {
-  const day = input({ type: "date", value: query.get("day") === "all" ? "" : query.get("day") ?? today(), max: "9999-12-31" });
-  const search = input({ type: "search", value: query.get("q"), placeholder: "Patient, accession number, modality or station" });
+  const day = input({
+    type: "date", value: query.get("day") === "all" ? "" : query.get("day") ?? today(), max: "9999-12-31",
+  });
+  const search = input({
+    type: "search", value: query.get("q"), placeholder: "Patient, accession number, modality or station",
+  });
   const finished = input({ type: "checkbox", checked: query.has("finished") });
   const remember = () => keepQuery({ day: day.value || "all", q: search.value, finished: finished.checked });
   /** @param {string} value */
@@ -74,7 +80,8 @@ function scheduled(query, signal) {
   let redraw = () => {};
   const entries = load(signal, (options) => fetchEntries(day.value, finished.checked, options), (all, reload) => {
     const box = h("div", { class: "stack" });
-    redraw = () => fill(box, all.length > 0 ? entryList(all, search.value, edit, reload) : noEntries(day.value, showDay));
+    redraw = () =>
+      fill(box, all.length > 0 ? entryList(all, search.value, edit, reload) : noEntries(day.value, showDay));
     redraw();
     return box;
   });
@@ -89,7 +96,8 @@ function scheduled(query, signal) {
       button("Add an entry…", () => edit(), { kind: "primary", icon: "plus" }),
     ],
     content: [
-      h("div", { class: "filters worklist-filters" }, field("Day", day), field("Search", search), choice("Include finished", finished)),
+      h("div", { class: "filters worklist-filters" }, field("Day", day), field("Search", search),
+        choice("Include finished", finished)),
       entries,
     ],
   };
@@ -141,9 +149,12 @@ function entryList(all, text, edit, reload) {
   return [
     all.length > entriesMax && banner("warn", `There are more than ${number(entriesMax)} entries`,
       h("p", null, "The list and the search cover only the first ones. Choose a day, or leave out the finished ones.")),
-    found.length === 0 ? empty("No entry matches", "Check the spelling, or choose another day.") : inPages(found, (page) =>
+    found.length === 0 ? empty("No entry matches", "Check the spelling, or choose another day.")
+      : inPages(found, (page) =>
       table("Scheduled procedures", page, [
-        { title: "Start", class: "nowrap", cell: (e) => [h("strong", null, dicomTime(e.time)), note(dicomDate(e.date))] },
+        {
+          title: "Start", class: "nowrap", cell: (e) => [h("strong", null, dicomTime(e.time)), note(dicomDate(e.date))],
+        },
         { title: "Patient", cell: (e) => [patientName(e), note(patientLabel(patientKey(e.id, e.issuer)))] },
         { title: "Procedure", cell: (e) => [e.description, e.accession && note(e.accession)] },
         { title: "Modality", cell: (e) => [e.modality, note(e.station.replaceAll("\\", ", "))] },
@@ -152,7 +163,8 @@ function entryList(all, text, edit, reload) {
           title: "Actions", hideTitle: true, class: "end",
           cell: (e) => row(
             button("Edit…", () => edit(e), { kind: "small", name: `Edit the entry of ${nameOf(e.name)}` }),
-            button("Remove…", () => removeEntry(e, reload), { kind: "small", name: `Remove the entry of ${nameOf(e.name)}` })),
+            button("Remove…", () => removeEntry(e, reload),
+              { kind: "small", name: `Remove the entry of ${nameOf(e.name)}` })),
         },
       ])),
   ];
@@ -187,14 +199,17 @@ function statusBadge(status) {
  * @returns {HTMLElement}
  */
 function performed(signal) {
-  return load(signal, (options) => get("/api/v1/mpps", { ...options, query: { limit: performedMax } }), (steps) => (!steps?.length
-    ? empty("No modality has reported a procedure", "A modality reports its procedures by MPPS. Allow that service for its AE.")
+  return load(signal, (options) => get("/api/v1/mpps", { ...options, query: { limit: performedMax } }), (steps) =>
+    (!steps?.length
+    ? empty("No modality has reported a procedure",
+      "A modality reports its procedures by MPPS. Allow that service for its AE.")
     : [
       steps.length === performedMax && note(`These are the latest ${count(performedMax, "procedure")}.`),
       inPages(steps, (page) => table("Performed procedures", page, [
         { title: "Began", class: "nowrap", cell: (step) => moment(step.began) },
         { title: "Status", cell: (step) => statusBadge(step.status) },
-        { title: "Images", cell: (step) => row((step.studies ?? []).map((uid) => h("a", { href: studyHref(uid) }, "Open the study"))) },
+        { title: "Images", cell: (step) =>
+          row((step.studies ?? []).map((uid) => h("a", { href: studyHref(uid) }, "Open the study"))) },
       ])),
     ]));
 }

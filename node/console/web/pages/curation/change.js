@@ -19,7 +19,7 @@ import { attributeName, attributeValue, patientLink, plainly, studyLink, summari
  * @param {object} spec
  * @param {string} spec.title
  * @param {string} spec.verb
- * @param {Partial<Schemas["admin.CorrectionRequest"]>} spec.request
+ * @param {Partial<Schemas["admin.CorrectionRequest.Input"]>} spec.request
  * @param {(touched: Schemas["curate.CorrectionEffect"]) => Content | Promise<Content>} spec.preview
  * @param {string} spec.done the message after the correction
  * @param {(made: Correction) => unknown} spec.after
@@ -33,7 +33,7 @@ export async function confirmCorrection({ title, verb, request, preview, done, a
     title, verb, undoable: true,
     effect: async () => {
       const { touched } = await post("/api/v1/dry-run/corrections", { ...request, why: "preview" }).catch(plainly);
-      const promise = note("The stored originals do not change. You can undo this at any time under Corrections.");
+      const promise = note("The stored originals do not change. You can undo this under Corrections.");
       return { content: [await preview(touched), promise] };
     },
     apply: async (reason) => {
@@ -100,7 +100,8 @@ export function subjectOf(correction, studies) {
   const changes = kind.endsWith("correct") ? Object.entries(values ?? {}) : [];
   return [
     h("div", null, source, target ? [" → ", target] : owner && [" of ", patientLink(owner)]),
-    changes.map(([keyword, value]) => note(`${attributeName(keyword)}: ${attributeValue(keyword, value) || "emptied"}`)),
+    changes.map(([keyword, value]) =>
+      note(`${attributeName(keyword)}: ${attributeValue(keyword, value) || "emptied"}`)),
   ];
 }
 
@@ -116,7 +117,8 @@ export async function undoCorrection(correction) {
       content: [
         h("p", null, kinds[kind]?.[1], question && " The question returns to quality control."),
         facts([
-          ["Correction", [h("div", null, titleOf(correction)), subjectOf(correction, await summaries([study, toUID]))]],
+          ["Correction",
+            [h("div", null, titleOf(correction)), subjectOf(correction, await summaries([study, toUID]))]],
           ["Made", `${moment(correction.at)} by ${correction.by}`],
           ["Because", correction.why],
         ]),

@@ -109,7 +109,9 @@ function otherAttribute(example) {
     if (value.value.trim()) throw new RequestError(-1, "Enter the DICOM keyword of the other attribute.");
     return [];
   };
-  return { element: disclosure("Another attribute", beside(field("DICOM keyword", keyword), field("New value", value))), read };
+  return {
+    element: disclosure("Another attribute", beside(field("DICOM keyword", keyword), field("New value", value))), read,
+  };
 }
 
 /**
@@ -122,7 +124,7 @@ function changesOf(editors) {
 }
 
 /**
- * @param {Partial<Schemas["admin.CorrectionRequest"]>} request
+ * @param {Partial<Schemas["admin.CorrectionRequest.Input"]>} request
  * @param {Change[]} changes
  * @param {() => unknown} reload
  * @returns {Promise<boolean>}

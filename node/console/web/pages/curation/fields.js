@@ -28,7 +28,9 @@ export function editor(keyword, label, before, { hint, ...attributes } = {}) {
     : input({ type: (isDate && "date") || (isTime && "time") || "text", value, ...attributes });
   const initial = control.value;
   const typed = () => (isDate || isTime ? control.value.replace(/[-:]/g, "") : control.value.trim());
-  return { keyword, before, element: field(label, control, hint), read: () => (control.value === initial ? before : typed()) };
+  return {
+    keyword, before, element: field(label, control, hint), read: () => (control.value === initial ? before : typed()),
+  };
 }
 
 /**
@@ -41,8 +43,9 @@ export function nameEditor(before, required) {
   const [first, ...spellings] = before.split("=");
   const parts = first.split("^");
   const labels = ["Family name", "Given name", "Middle name"];
+  const rule = { pattern: "[^\\^=\\\\]*", title: "A name without ^, = or \\" };
   const boxes = labels.map((_, i) =>
-    input({ value: parts[i], required: required && i === 0, pattern: "[^\\^=\\\\]*", title: "A name without ^, = or \\" }));
+    input({ value: parts[i], required: required && i === 0, ...rule }));
   const read = () => {
     if (boxes.every((box) => box.value === box.defaultValue)) return before;
     const name = [...boxes.map((box) => box.value.trim()), ...parts.slice(boxes.length)].join("^");

@@ -34,7 +34,8 @@ export async function manageHolds(uid, reload) {
       studyFacts(summary),
       table("Holds", holds, [
         { title: "Reason", class: "wraps", cell: (hold) => [hold.reason, note(`${moment(hold.at)} by ${hold.by}`)] },
-        { title: "Actions", hideTitle: true, class: "end", cell: (hold) => releaseButton({ summary, holds }, hold, changed) },
+        { title: "Actions", hideTitle: true, class: "end", cell: (hold) =>
+          releaseButton({ summary, holds }, hold, changed) },
       ]),
       h("div", null, button("Place another hold…", () => placeHold(summary, changed))),
     ],
@@ -123,7 +124,8 @@ async function requestRelease(summary, { approvers, requests }) {
         h("p", null, "Their approval releases all holds that the study has now. It can then be deleted again."))],
     }),
     apply: (reason) =>
-      post("/api/v1/requests", { id, kind: "release", studies: [summary.study], why: reason }, { reason }).catch(plainly),
+      post("/api/v1/requests", { id, kind: "release", studies: [summary.study], why: reason },
+        { reason }).catch(plainly),
   });
   if (!isRequested) return;
   showDialog({

@@ -15,7 +15,7 @@ import { nameOf, patientKey, patientLabel, sexOf, studyLabel, summaryOf } from "
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {PatientTarget, StudyTarget} from "../curation.js" */
 
-/** @typedef {Partial<Schemas["admin.CorrectionRequest"]>} Request */
+/** @typedef {Partial<Schemas["admin.CorrectionRequest.Input"]>} Request */
 
 /**
  * Merges a patient into another one, and then shows that other patient.
@@ -27,8 +27,11 @@ export function mergePatient({ patientID, issuer, name }) {
   const other = patientPicker("Patient to keep", patient);
   const id = idFields(issuer);
   const destination = alternatives("Merge into", [
-    { label: "Another patient in the archive", content: other.element, read: () => ({ to: other.chosen(), new: false }) },
-    { label: "A patient ID that is not in the archive yet", content: id.element, read: () => ({ to: id.read(), new: true }) },
+    {
+      label: "Another patient in the archive", content: other.element, read: () => ({ to: other.chosen(), new: false }),
+    },
+    { label: "A patient ID that is not in the archive yet", content: id.element, read: () =>
+      ({ to: id.read(), new: true }) },
   ]);
   return formDialog({
     title: "Merge the patient", verb: "Preview",
@@ -89,12 +92,14 @@ function studyDestination({ patientID, issuer }) {
   const id = idFields(issuer);
   const { editors, content } = patientEditors({ name: "", birth_date: "", sex: "" }, true);
   /** @returns {Request} */
+  const readKnown = () => ({ to: other.chosen() });
+  /** @returns {Request} */
   const readNew = () => ({
     to: id.read(), new: true,
     values: Object.fromEntries(editors.map(({ keyword, read }) => [keyword, read()]).filter(([, value]) => value)),
   });
   return alternatives("Move to", [
-    { label: "Another patient in the archive", content: other.element, read: () => ({ to: other.chosen() }) },
+    { label: "Another patient in the archive", content: other.element, read: readKnown },
     { label: "A patient who is not in the archive yet", content: [id.element, content], read: readNew },
   ]);
 }
@@ -109,7 +114,9 @@ function seriesDestination(target) {
   return alternatives("Move to", /** @type {{label: string, content?: Content, read: () => Request}[]} */ ([
     { label: "Another study in the archive", content: study.element, read: () => ({ toStudy: study.chosen() }) },
     { label: "A new study of this patient", read: () => ({ new: true }) },
-    { label: "A new study of another patient", content: other.element, read: () => ({ new: true, to: other.chosen() }) },
+    {
+      label: "A new study of another patient", content: other.element, read: () => ({ new: true, to: other.chosen() }),
+    },
   ]));
 }
 

@@ -50,7 +50,9 @@ function picker(label, placeholder, search) {
     if (!value) throw new RequestError(-1, `${label}: search, and choose one of the matches.`);
     return value;
   };
-  return { element: h("div", { class: "stack tight" }, field(label, box), h("div", { class: "picker" }, results)), chosen };
+  return {
+    element: h("div", { class: "stack tight" }, field(label, box), h("div", { class: "picker" }, results)), chosen,
+  };
 }
 
 /**
@@ -83,7 +85,8 @@ export function studyPicker(label, near) {
     const filters = text ? [{ accession: text }, { patient: text }, { name: text }] : own;
     const answers = await Promise.all(filters.map((filter) =>
       post("/api/v1/search/studies", { ...filter, limit: matchesMax + 2 }, options)));
-    return answers.flatMap((answer) => answer.studies ?? []).filter(({ study }) => study !== near?.study).map((line) => ({
+    const lines = answers.flatMap((answer) => answer.studies ?? []);
+    return lines.filter(({ study }) => study !== near?.study).map((line) => ({
       value: line.study,
       label: studyLabel(line),
       detail: [nameOf(line.patient_name), patientLabel(patientKey(line.patient_id, line.issuer)), line.accession]

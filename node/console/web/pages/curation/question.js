@@ -38,7 +38,7 @@ const versionAnswers = [
 const kinds = {
   digest: {
     title: "Two versions of one image",
-    lead: "A device sent an image again under the same ID, but with different content. Which version is right?",
+    lead: "A device sent an image again, with different content. Which version is right?",
     columns: ["First version, shown now", "Later version"],
     answers: versionAnswers,
   },
@@ -69,6 +69,8 @@ const kinds = {
     ],
   },
 };
+
+const identifyingKeywords = /^(Patient(Name|ID|BirthDate|Sex)|IssuerOfPatientID|Study(Date|Description))$/;
 
 /** @type {Record<Answer, string>} */
 const actionOf = { keep: "curate", serve: "curate", both: "curate", readmit: "readmit", discard: "delete" };
@@ -104,7 +106,8 @@ export function questionPage(id, signal) {
       h("h2", null, "Your answer"),
       h("div", { class: "grid answers" }, kind.answers.filter(([answer]) => may(actionOf[answer]))
         .map(([answer, label, effect]) => card({}, h("p", null, effect),
-          button(label, () => decide(question, answer, label, effect), { kind: answer === "discard" ? "danger" : "" })))),
+          button(label, () => decide(question, answer, label, effect),
+            { kind: answer === "discard" ? "danger" : "" })))),
     ];
   });
   return [header, body];
@@ -122,7 +125,8 @@ function context(question, studies) {
     facts([
       ["Patient", study && [nameOf(study.patient_name), " · ", patientLink(study.patient)]],
       ["Study", studyLink(study)],
-      ["First version is in", first && [studyLink(first), ` of ${nameOf(first.patient_name)} · `, patientLink(first.patient)]],
+      ["First version is in",
+        first && [studyLink(first), ` of ${nameOf(first.patient_name)} · `, patientLink(first.patient)]],
       ["Arrived", moment(question.at)],
     ]),
     disclosure("Details", facts([
@@ -152,10 +156,11 @@ function differences(question, { columns: [served, other] }) {
     served !== "" && { title: served, class: "wraps", cell: (d) => marked(d.Keyword, d.Served, d.Other) },
     { title: other, class: "wraps", cell: (d) => marked(d.Keyword, d.Other, served ? d.Served : d.Other) },
   ]));
-  const identifying = all.filter(({ Keyword }) => /^(Patient(Name|ID|BirthDate|Sex)|IssuerOfPatientID|Study(Date|Description))$/.test(Keyword));
+  const identifying = all.filter(({ Keyword }) => identifyingKeywords.test(Keyword));
   const rest = all.filter((d) => !identifying.includes(d));
   if (identifying.length === 0 || !["patient", "erased"].includes(question.kind)) {
-    return [sideBySide([...identifying, ...rest], "Differences"), note("Pixels and sequences are compared by their size only.")];
+    return [sideBySide([...identifying, ...rest], "Differences"),
+      note("Pixels and sequences are compared by their size only.")];
   }
   return [
     sideBySide(identifying, "Differences"),
@@ -176,7 +181,8 @@ function marked(keyword, value, counterpart) {
   let to = own.length;
   while (from < to && own[from] === theirs[from]) from++;
   while (to > from && own[to - 1] === theirs[to - 1 - own.length + theirs.length]) to--;
-  return [own.slice(0, from).join(""), from < to && h("mark", null, own.slice(from, to).join("")), own.slice(to).join("")];
+  return [own.slice(0, from).join(""), from < to && h("mark", null, own.slice(from, to).join("")),
+    own.slice(to).join("")];
 }
 
 /**
@@ -189,13 +195,14 @@ function marked(keyword, value, counterpart) {
 async function decide(question, answer, label, effect) {
   const isFinal = answer === "discard" || answer === "readmit";
   const path = { id: question.id, uid: question.study };
+  const instances = [question.sopInstanceUID];
   /** @type {Schemas["admin.Correction"] | undefined} */
   let made;
   /** @param {string} reason */
   const request = async (reason) => {
     const options = { path, reason };
     if (answer === "discard") await remove("/api/v1/qc/{id}", options);
-    else if (answer === "readmit") await post("/api/v1/studies/{uid}/readmit", { instances: [question.sopInstanceUID], reason }, options);
+    else if (answer === "readmit") await post("/api/v1/studies/{uid}/readmit", { instances, reason }, options);
     else made = await post("/api/v1/qc/{id}", { answer, why: reason }, options);
   };
   const isAnswered = await confirmChange({
@@ -203,7 +210,7 @@ async function decide(question, answer, label, effect) {
     effect: () => ({
       content: [
         h("p", null, effect),
-        isFinal ? banner("warn", "This cannot be undone") : note("You can undo this at any time under Corrections."),
+        isFinal ? banner("warn", "This cannot be undone") : note("You can undo this under Corrections."),
       ],
     }),
     apply: (reason) => request(reason).catch(plainly),

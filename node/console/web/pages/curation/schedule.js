@@ -47,7 +47,8 @@ export function entryOf(set) {
     return textOf(isInStep ? set[stepSequence]?.Value?.[0] ?? {} : set, tag);
   };
   return {
-    set, study: text("StudyInstanceUID"), step: text("ScheduledProcedureStepID"), status: text("ScheduledProcedureStepStatus"),
+    set, study: text("StudyInstanceUID"), step: text("ScheduledProcedureStepID"),
+    status: text("ScheduledProcedureStepStatus"),
     name: text("PatientName"), id: text("PatientID"), issuer: text("IssuerOfPatientID"),
     birth_date: text("PatientBirthDate"), sex: text("PatientSex"), accession: text("AccessionNumber"),
     description: text("ScheduledProcedureStepDescription") || text("RequestedProcedureDescription"),
@@ -66,7 +67,8 @@ function setValue(set, keyword, text) {
   const [tag, vr, isInStep] = attributes[keyword];
   const [Alphabetic, Ideographic, Phonetic] = text.split("=");
   const values = vr === "PN" ? [{ Alphabetic, Ideographic, Phonetic }] : text.split("\\");
-  (isInStep ? set[stepSequence].Value?.[0] : set)[tag] = text ? { vr, Value: values } : { vr };
+  const owner = isInStep ? set[stepSequence].Value?.[0] : set;
+  owner[tag] = text ? { vr, Value: values } : { vr };
 }
 
 /**
@@ -158,7 +160,8 @@ export async function fetchFromRIS(reload) {
   await formDialog({
     title: "Fetch the worklist from a RIS", verb: "Apply",
     content: [
-      h("p", null, "Osteon asks the RIS for its entries from today on. It removes the entries that the RIS no longer lists."),
+      h("p", null, "Osteon asks the RIS for its entries from today on. ",
+        "It removes the entries that the RIS no longer lists."),
       sources.map(({ ae, every }) => note(`${ae} is asked every ${String(every).replace(/(\D)(0m)?0s$/, "$1")}.`)),
       field("AE title of the RIS", title, "An admin must have added it, with its address, under Devices."),
       field("When", rhythm),
@@ -185,7 +188,8 @@ function reportFetch(result) {
     title: "The worklist may be incomplete",
     content: [
       h("p", null, summary),
-      result.refused > 0 && banner("warn", `${count(result.refused, "entry")} could not be used`, sentence(result.why ?? "")),
+      result.refused > 0 && banner("warn", `${count(result.refused, "entry")} could not be used`,
+        sentence(result.why ?? "")),
       result.unproven && banner("warn", "The RIS may have more entries", sentence(result.unproven)),
     ],
   });

@@ -167,7 +167,7 @@ const errorKinds = new RegExp("^((the object cannot be understood|in conflict wi
 export function plainly(error) {
   if (!(error instanceof RequestError)) throw error;
   throw new RequestError(error.status, error.message.replace(errorKinds, "")
-    .replace(/^(\w+): want /, (_, keyword) => `${attributeName(keyword)}: enter `));
+    .replace(/^([A-Z]\w+): (want )?/, (_, keyword, want) => `${attributeName(keyword)}: ${want ? "enter " : ""}`));
 }
 
 /**
