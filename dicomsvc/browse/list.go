@@ -57,12 +57,14 @@ type Page struct {
 	Partial bool `json:"partial"`
 }
 
-// Config is what a Lister is made with. All fields are required.
+// Config is what a Lister is made with. All fields but RowsMax are required.
 type Config struct {
 	Guard   *access.Guard
 	Catalog *catalog.Catalog
 	Backlog *backlog.Queue
 	Query   *query.Service
+	// RowsMax is the most studies that are kept in memory. Zero selects the default.
+	RowsMax int
 }
 
 // A Lister answers requests for the study list. It is safe for concurrent use.
@@ -74,7 +76,7 @@ type Lister struct {
 // New returns a Lister. It reads nothing before the first request.
 func New(cfg Config) *Lister {
 	return &Lister{cfg: cfg, index: index{
-		source: source{cfg.Catalog, cfg.Backlog}, rowsMax: rowsMax, lock: make(chan struct{}, 1),
+		source: source{cfg.Catalog, cfg.Backlog}, rowsMax: cmp.Or(cfg.RowsMax, rowsMax), lock: make(chan struct{}, 1),
 	}}
 }
 

@@ -1,4 +1,4 @@
-package browse_test
+package nodetest_test
 
 import (
 	"bytes"
@@ -20,32 +20,34 @@ import (
 	"osteon/raft/catalog"
 )
 
-// An archive is a node with a Lister whose policy and audit trail belong to the test.
-type archive struct {
+// A listed is a node with a Lister whose policy and audit trail belong to the test.
+type listed struct {
 	*testing.T
 	node   *node.Node
+	config browse.Config
 	lister *browse.Lister
 	limits []access.Limit // nil: the caller is not limited
 	shown  []access.Subject
 }
 
-func (a *archive) Record(_ context.Context, r access.Record) { a.shown = r.Subjects }
-func (a *archive) Refusal() error                            { return nil }
+func (a *listed) Record(_ context.Context, r access.Record) { a.shown = r.Subjects }
+func (a *listed) Refusal() error                            { return nil }
 
-// withArchive runs a test on a ring whose first node has the studies 1 to 4.
-func withArchive(t *testing.T, test func(a *archive, r *nodetest.Ring)) {
+// withListed runs a test on a ring whose first node has the studies 1 to 4.
+func withListed(t *testing.T, test func(a *listed, r *nodetest.Ring)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := nodetest.New(t, nodetest.Config{})
 		defer r.Close()
-		a := &archive{T: t, node: r.Found("a1", "a").Node()}
+		a := &listed{T: t, node: r.Found("a1", "a").Node()}
 		guard := access.New(access.Config{Recorder: a, Trail: a, Now: time.Now, Policy: access.Policy{
 			Limits: func(catalog.Principal, access.Action) ([]access.Limit, bool) { return a.limits, a.limits != nil },
 		}})
 		queue := a.node.Archive().Backlog()
-		a.lister = browse.New(browse.Config{
+		a.config = browse.Config{
 			Guard: guard, Catalog: a.node.Catalog(), Backlog: queue,
 			Query: query.New(query.Config{Finder: query.NewFinder(guard, queue, nil)}),
-		})
+		}
+		a.lister = browse.New(a.config)
 		a.store("1", "Müller^Anna", "P1", "NORTH", "20240301", "CT")
 		a.store("2", "Meyer^Jan", "P2", "NORTH", "20240101", "MR")
 		a.store("3", "Adler^Zoe", "P1", "SOUTH", "20240201", "CT")
@@ -55,7 +57,7 @@ func withArchive(t *testing.T, test func(a *archive, r *nodetest.Ring)) {
 	})
 }
 
-func (a *archive) store(study, name, id, issuer, date, modality string) {
+func (a *listed) store(study, name, id, issuer, date, modality string) {
 	a.Helper()
 	d := &dicom.Dataset{}
 	d.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192")
@@ -75,7 +77,7 @@ func (a *archive) store(study, name, id, issuer, date, modality string) {
 	}
 }
 
-func (a *archive) decide(command catalog.Command) {
+func (a *listed) decide(command catalog.Command) {
 	a.Helper()
 	by := catalog.Principal{Kind: catalog.PrincipalPerson, Name: "curator"}
 	if results, _, err := a.node.Catalog().Do(a.Context(), by, command); err != nil || results[0].Code != catalog.CodeOK {
@@ -84,7 +86,7 @@ func (a *archive) decide(command catalog.Command) {
 }
 
 // want checks the numbers of the studies on a page, and that the audit record names just those.
-func (a *archive) want(q browse.Request, studies string, total int) browse.Page {
+func (a *listed) want(q browse.Request, studies string, total int) browse.Page {
 	a.Helper()
 	if q.Limit == 0 {
 		q.Limit = 10
@@ -103,8 +105,8 @@ func (a *archive) want(q browse.Request, studies string, total int) browse.Page 
 	return page
 }
 
-func TestListSortsAllMatches(t *testing.T) {
-	withArchive(t, func(a *archive, _ *nodetest.Ring) {
+func TestStudyListSortsAllMatches(t *testing.T) {
+	withListed(t, func(a *listed, _ *nodetest.Ring) {
 		if first := a.want(browse.Request{}, "1324", 4).Studies[0]; first.PatientName != "Müller^Anna" || first.Modalities != "CT" {
 			a.Errorf("the first study is %+v", first)
 		}
@@ -130,8 +132,8 @@ func TestListSortsAllMatches(t *testing.T) {
 	})
 }
 
-func TestListFollowsChanges(t *testing.T) {
-	withArchive(t, func(a *archive, _ *nodetest.Ring) {
+func TestStudyListFollowsChanges(t *testing.T) {
+	withListed(t, func(a *listed, _ *nodetest.Ring) {
 		a.want(browse.Request{Sort: "patient"}, "3214", 4)
 		a.store("5", "Berg^Ola", "P5", "NORTH", "20250101", "CT")
 		a.want(browse.Request{Sort: "patient"}, "35214", 5)
@@ -151,8 +153,8 @@ func TestListFollowsChanges(t *testing.T) {
 	})
 }
 
-func TestListAtASiteThatIsCutOff(t *testing.T) {
-	withArchive(t, func(a *archive, r *nodetest.Ring) {
+func TestStudyListAtASiteThatIsCutOff(t *testing.T) {
+	withListed(t, func(a *listed, r *nodetest.Ring) {
 		r.Join("a2", "a")
 		r.Join("b1", "b")
 		r.Join("c1", "c")
@@ -170,8 +172,8 @@ func TestListAtASiteThatIsCutOff(t *testing.T) {
 	})
 }
 
-func TestListKeepsToLimits(t *testing.T) {
-	withArchive(t, func(a *archive, _ *nodetest.Ring) {
+func TestStudyListKeepsToLimits(t *testing.T) {
+	withListed(t, func(a *listed, _ *nodetest.Ring) {
 		a.limits = []access.Limit{{Issuers: []string{"NORTH"}}}
 		a.want(browse.Request{Limit: 1, Offset: 1}, "2", 3)
 		a.want(browse.Request{PatientID: "P1"}, "14", 2)
@@ -187,9 +189,10 @@ func TestListKeepsToLimits(t *testing.T) {
 	})
 }
 
-func TestListOfAnArchiveTooLargeForMemory(t *testing.T) {
-	withArchive(t, func(a *archive, _ *nodetest.Ring) {
-		a.lister.SetRowsMax(3)
+func TestStudyListOfAnArchiveTooLargeForMemory(t *testing.T) {
+	withListed(t, func(a *listed, _ *nodetest.Ring) {
+		a.config.RowsMax = 3
+		a.lister = browse.New(a.config)
 		a.want(browse.Request{Sort: "patient"}, "3214", 4)
 		a.want(browse.Request{Modality: "ct", Date: "..2024-02-15"}, "3", 1)
 		a.want(browse.Request{ID: "p2"}, "2", 1)
