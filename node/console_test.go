@@ -93,6 +93,10 @@ func TestAuditLogHasReasonsAndNoPolls(t *testing.T) {
 	}
 	send("POST", "/repair/pause", "Osteon-Reason", url.PathEscape("Umzug:\nRäume 1+2"))
 	send("GET", "/status", "Osteon-Background", "1")
+	if code, text := askWith(t, n, token, "POST", "/api/v1/ae", `{"title": "STUDY", "views": [{"keys": ["PatientID=4711"]}]}`); code != http.StatusOK {
+		t.Fatalf("add an AE: %d %s", code, text)
+	}
+	send("GET", "/ae", "Osteon-Background", "1")    // its view names a patient
 	send("GET", "/users", "Osteon-Background", "1") // only the ring's state can be read without a record
 
 	reasons := map[string]string{}
@@ -101,6 +105,9 @@ func TestAuditLogHasReasonsAndNoPolls(t *testing.T) {
 		return nil
 	}); err != nil {
 		t.Fatal(err)
+	}
+	if _, recorded := reasons["GET /v1/ae"]; !recorded {
+		t.Error("a poll that showed a patient ID left no record")
 	}
 	const want = "Umzug: Räume 1+2"
 	_, polled := reasons["GET /v1/status"]

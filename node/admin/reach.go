@@ -61,12 +61,16 @@ func (c call) shown(uid string) string {
 	if c.blind {
 		return hidden
 	}
+	c.visit.noteIdentifier()
 	return uid
 }
 
 // shownViews returns the views of an AE as the caller may see them. A view can name a patient.
 func (c call) shownViews(views []config.AEView) []config.AEView {
 	if !c.blind {
+		if len(views) > 0 {
+			c.visit.noteIdentifier()
+		}
 		return views
 	}
 	var shown []config.AEView

@@ -21,6 +21,8 @@ type visit struct {
 	// patient is the patient whom the request names, and subjects are those whom its answer shows.
 	patient  catalog.PatientKey
 	subjects []access.Subject
+	// identifies is set if a report on the ring showed a study's UID or an AE's view.
+	identifies bool
 }
 
 // beginVisit returns the visit of r, and a copy of r whose calls belong to it.
@@ -43,6 +45,12 @@ func beginVisit(route Route, r *http.Request) (*visit, *http.Request) {
 func patientKeyOf(text string) catalog.PatientKey {
 	id, issuer, _ := strings.Cut(text, "^^^")
 	return catalog.PatientKey{ID: strings.TrimSpace(id), Issuer: strings.TrimSpace(issuer)}
+}
+
+func (v *visit) noteIdentifier() {
+	if v != nil {
+		v.identifies = true
+	}
 }
 
 func (v *visit) addObject(text string) { v.Object = strings.TrimSpace(v.Object + " " + text) }
@@ -79,7 +87,7 @@ func (v *visit) end(c call, guard *access.Guard, err error) {
 	case err != nil:
 	case act == Anyone, act == SignedIn && (v.route.Method == http.MethodGet || v.Recorded()):
 		return // nothing was shown or changed, or the sign-in has its own record
-	case act == access.Observe && people.InBackground(c.request):
+	case act == access.Observe && !v.identifies && people.InBackground(c.request):
 		return // a page that stays open would add an entry every few seconds
 	case len(v.subjects) == 0 && (v.Changed() || v.Recorded() && act.Reads()):
 		return
