@@ -46,7 +46,7 @@ async function openStudy(page, address, description) {
 test("the first image of a CT of 500 slices", async (t) => {
   // The studies stay as they arrived, so that sealing does not compete with the browser.
   const ring = await startRing({ sites: 3, flags: ["--seal-quiet", "1h"] });
-  let context;
+  let context = null;
   t.after(async () => {
     await context?.close();
     await ring.stop();

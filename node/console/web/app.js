@@ -141,7 +141,7 @@ async function render(title, module, params) {
     scrollTo(0, 0);
     (/** @type {HTMLElement | null} */ (main.querySelector("[autofocus]")) ?? main).focus({ preventScroll: true });
   } catch (error) {
-    if (!signal.aborted) fill(main, pageHeader(title), failure(error, () => location.reload()));
+    if (!signal.aborted) fill(main, h("div", { class: "stack" }, pageHeader(title), failure(error, () => location.reload())));
   }
 }
 

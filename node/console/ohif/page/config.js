@@ -1,13 +1,16 @@
 // Configures OHIF for the node that serves it. Every address derives from this script's own, so the
 // viewer works under any sub-path of a proxy.
 (() => {
-  const viewerRoot = new URL(".", document.currentScript.src);
+  const viewerRoot = new URL(".", /** @type {HTMLScriptElement} */ (document.currentScript).src);
   const consoleRoot = new URL("..", viewerRoot);
   const dicomWeb = new URL("dicom-web", consoleRoot).href;
 
   let checking = false;
 
-  /** Sends a visitor who may not read studies to the console, which comes back after a sign-in. */
+  /**
+   * Sends a visitor who may not read studies to the console, which comes back after a sign-in.
+   * @returns {Promise<void>}
+   */
   async function checkAccess() {
     if (checking) return;
     checking = true;
@@ -20,15 +23,14 @@
     location.replace(`${consoleRoot}#/ohif?${new URLSearchParams({ to })}`);
   }
 
+  /** @returns {void} */
   function returnToConsole() {
     const study = new URLSearchParams(location.search).get("StudyInstanceUIDs")?.split(",")[0];
     location.assign(`${consoleRoot}#/studies${study ? `/${encodeURIComponent(study)}` : ""}`);
   }
 
   console.time("scriptToView"); // OHIF ends this timer, and warns if it is missing
-  window.PUBLIC_URL = viewerRoot.pathname;
-  window.browserImportFunction = (module) => import(module);
-  window.config = {
+  const config = {
     routerBasename: viewerRoot.pathname,
     extensions: [],
     modes: [],
@@ -67,12 +69,15 @@
         // URI counts. OHIF keeps the transformed URI only if it begins with startsWith.
         bulkDataURI: {
           enabled: true,
-          transform: (uri) => uri.replace(/^.*\/studies\//, () => `${dicomWeb}/studies/`),
+          transform: (/** @type {string} */ uri) => uri.replace(/^.*\/studies\//, () => `${dicomWeb}/studies/`),
           startsWith: dicomWeb,
           prefixWith: dicomWeb,
         },
       },
     }],
   };
+  // eslint-disable-next-line no-unsanitized/method -- OHIF names its own modules
+  const browserImportFunction = (/** @type {string} */ module) => import(module);
+  Object.assign(window, { PUBLIC_URL: viewerRoot.pathname, browserImportFunction, config });
   checkAccess();
 })();

@@ -22,7 +22,7 @@ const operations = new Map(Object.entries({
   "WADO-RS": "View or download images", "WADO-URI": "View or download images", "C-GET": "Retrieve images",
   "C-MOVE": "Send images to a device", "N-ACTION": "Confirm that images are safe", MPPS: "Report an examination",
   forward: "Forward a study", association: "Connect over DICOM", changes: "Follow the change feed",
-  "emergency access": "Begin emergency access",
+  "GET worklist": "Read the worklist", "emergency access": "Begin emergency access",
 }));
 let knowsRoutes = false;
 
@@ -108,7 +108,8 @@ function caller(r) {
  * @returns {Content}
  */
 function what(r) {
-  const remarks = [r.object, r.instances > 0 && count(r.instances, "instance"), r.reason && `Reason: ${r.reason}`,
+  const remarks = [r.object, r.instances > 0 && count(r.instances, r.action === "query" ? "result" : "instance"),
+    r.reason && `Reason: ${r.reason}`,
     r.emergency && `Emergency: ${r.emergency}`];
   return twoLines([operationOf(r), r.emergency && [" ", badge("warn", "Emergency")]], remarks.filter(Boolean)
     .join(" · "));

@@ -69,7 +69,7 @@ function siteCard(site, ring) {
     : button("Pause", () => pauseSite(site, ring), { kind: "small", icon: "pause", name: `Pause site ${site}` });
   return card({ title: `Site ${site}`, actions: may("operate") && maintenance },
     h("div", { class: "ring-even" }, table(`Nodes of site ${site}`, nodes, [
-      { title: "Node", cell: (node) => [h("strong", null, node.name), node.node === ring.self && " (this console)"] },
+      { title: "Node", cell: (node) => [h("strong", null, node.name), node.node === ring.self && " (this node)"] },
       { title: "State", cell: stateOf },
       { title: "Free space", cell: freeSpace },
       { title: "Address", cell: (node) => h("code", null, node.address) },
@@ -96,7 +96,7 @@ const states = {
  */
 function stateOf({ live: up, state }) {
   const duty = state !== "active" && badge(...(states[state] ?? ["neutral", state]));
-  return row(up ? badge("good", "Up") : badge(state === "paused" ? "neutral" : "bad", "Down"), duty);
+  return row(up ? badge("good", "Online") : badge(state === "paused" ? "neutral" : "bad", "Down"), duty);
 }
 
 /**

@@ -61,7 +61,8 @@ export default function studies({ query, signal }) {
   for (const part of [search.box, results]) {
     part.addEventListener("keydown", (event) => moveFocus(/** @type {KeyboardEvent} */ (event), search.box, results));
   }
-  const lead = access.limited && "Your role is limited to some studies. Only those are listed.";
+  const lead = access.limited && ["Your role is limited to some studies. Only those are listed. ",
+    may("emergency") && h("a", { href: href("/account") }, "Emergency access")];
   return [pageHeader("Studies", { lead }), search.form, announcement, results];
 }
 
@@ -103,7 +104,7 @@ function listing(page, view) {
   if (found.length === 0) return [partial, h("div", { class: "card" }, nothing(page, view))];
   const byArrival = view.sort === "-received";
   const arrival = button("Last received first", () => view.go(byArrival ? defaultSort : "-received", 1),
-    { kind: "small quiet" });
+    { kind: "small", icon: "clock" });
   arrival.ariaPressed = String(byArrival);
   return [
     partial,
