@@ -3,14 +3,19 @@
 package node
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -23,7 +28,49 @@ import (
 	"osteon/raft/catalog"
 )
 
-var listStudies = flag.Int("list.studies", 100_000, "studies in the catalog of TestStudyListSpeed")
+var (
+	listStudies = flag.Int("list.studies", 100_000, "studies in the catalog of TestStudyListSpeed")
+	listDir     = flag.String("list.dir", "", "keep the node of TestStudyListSpeed here, and use it again")
+)
+
+// listNode starts a node without the archive's loops. The generated studies have no bytes, so the
+// sealer and the repairer would try them again and again. stop must be called.
+func listNode(t *testing.T, dir string) (n *running, stop func()) {
+	cfg, yes := testConfig(t, dir), true
+	cfg.HTTP.Auth = &yes
+	if address, err := os.ReadFile(dir + ".link"); err == nil {
+		cfg.Link.Listen, cfg.Link.Advertise = string(address), string(address)
+	} else {
+		if err := os.WriteFile(dir+".link", []byte(cfg.Link.Listen), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	opened, err := Open(cfg, config.Env{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n = &running{Node: opened}
+	if err := n.presence.Start(); err != nil {
+		t.Fatal(err)
+	}
+	run, cancel := context.WithCancel(t.Context())
+	var loops sync.WaitGroup
+	loops.Go(func() { n.member.Run(run, n.keys.CatchUp) })
+	for _, loop := range []func(context.Context){n.presence.Run, n.keys.Run, n.audit.recorder.Run, n.archive.Backlog().Run} {
+		loops.Go(func() { loop(run) })
+	}
+	front, stopFront := context.WithCancel(run)
+	n.servers.Start(front, make(chan error, 1))
+	await(t, "node ready", func() bool { return n.Ready() == nil })
+	return n, sync.OnceFunc(func() {
+		if err := n.windDown(t.Context(), stopFront, func() { cancel(); loops.Wait() }); err != nil {
+			t.Error(err)
+		}
+	})
+}
 
 // listItem returns the one instance of a generated study. A patient has three studies on average.
 func listItem(t *testing.T, n *running, study int) catalog.AddItem {
@@ -84,12 +131,13 @@ func liveHeap() int64 {
 // study arrives before each request.
 func TestStudyListSpeed(t *testing.T) {
 	const target, runs = 200 * time.Millisecond, 9
-	yes := true
-	n, client := registryNode(t, func(c *config.Config) {
-		c.HTTP.Auth = &yes
-		c.Seal.Quiet, c.Seal.Old = config.Duration(time.Hour), config.Duration(2*time.Hour)
-	})
-	stored := 0
+	dir := cmp.Or(*listDir, filepath.Join(t.TempDir(), "a1"))
+	n, stop := listNode(t, dir)
+	defer func() { stop() }()
+	stored, err := n.Catalog().CountStudies(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	add := func(studies int) {
 		var batch catalog.Add
 		for range studies {
@@ -99,12 +147,19 @@ func TestStudyListSpeed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for stored < *listStudies {
-		add(250)
+	if stored < *listStudies {
+		for stored < *listStudies {
+			add(250)
+		}
+		stop() // the first request must find the catalog's cache empty
+		n, stop = listNode(t, dir)
 	}
+	client := admin.Dial(dir)
 	tokens := map[string]string{}
-	for name, req := range map[string]admin.HTTPTokenRequest{"all": {}, "issuer": {Issuers: []string{"NORTH"}}, "site": {Sites: []string{"a"}}} {
-		req.Name, req.Roles = name, []string{"clinician"}
+	for name, req := range map[string]admin.HTTPTokenRequest{
+		"all": {}, "issuer": {Issuers: []string{"NORTH"}}, "site": {Sites: []string{"a"}},
+	} {
+		req.Name, req.Roles = fmt.Sprint(name, time.Now().Unix()), []string{"clinician"}
 		tokens[name] = roleToken(t, client, req)
 	}
 	ask := func(caller, fields string) (total int, wall, cpu time.Duration) {
@@ -119,7 +174,11 @@ func TestStudyListSpeed(t *testing.T) {
 	}
 	before := liveHeap()
 	total, wall, cpu := ask("all", `"sort": "-date"`)
+	if total != stored {
+		t.Errorf("the list has %d studies, want %d", total, stored)
+	}
 	t.Logf("the first request reads %d studies: %v, CPU %v, %d MB of heap", total, wall, cpu, (liveHeap()-before)>>20)
+	defer func() { t.Logf("the heap was %d MB at the start and is %d MB now", before>>20, liveHeap()>>20) }()
 
 	requests := [][2]string{{"issuer", `"text": "anna"`}, {"site", `"text": "anna"`}, {"all", `"patient_id": "P0000100"`}}
 	for _, order := range []string{"-date", "patient", "id", "accession", "description", "modality", "instances", "-received"} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"osteon/raft/catalog"
 )
@@ -19,12 +20,12 @@ type index struct {
 	lock    chan struct{} // a mutex for the fields below, which a cancelled request stops waiting for
 
 	tooMany bool
-	begun   bool   // change and mark are set
-	loaded  bool   // every study was read once
-	cursor  string // the UID after which the next studies are read
-	change  uint64 // the last entry of the change feed that the rows include
-	mark    uint64 // the same for the backlog
-	rows    map[string]*row
+	begun   bool              // change and mark are set
+	loaded  bool              // every study was read once
+	cursor  string            // the UID after which the next studies are read
+	change  uint64            // the last entry of the change feed that the rows include
+	mark    uint64            // the same for the backlog
+	rows    []*row            // by UID
 	sorted  map[string][]*row // by the name of an order; a slice is replaced, never changed
 	hidden  []string          // studies with nothing to show, in the order of their next recheck
 }
@@ -53,10 +54,28 @@ func (x *index) inOrder(ctx context.Context, order string, stale []string) ([]*r
 	if err != nil {
 		return nil, err
 	}
+	return x.sortedBy(order), nil
+}
+
+// sortedBy returns the rows in an order, which it keeps up to date from then on.
+func (x *index) sortedBy(order string) []*row {
 	if _, ok := x.sorted[order]; !ok {
-		x.sorted[order] = slices.SortedFunc(maps.Values(x.rows), orders[order])
+		from := x.rows
+		if order != dateOrder {
+			from = x.sortedBy(dateOrder)
+		}
+		x.sorted[order] = sortedBy(order, from)
 	}
-	return x.sorted[order], nil
+	return x.sorted[order]
+}
+
+// find returns the row of a study, or nil.
+func (x *index) find(uid string) *row {
+	at, found := slices.BinarySearchFunc(x.rows, uid, func(r *row, uid string) int { return strings.Compare(r.uid(), uid) })
+	if !found {
+		return nil
+	}
+	return x.rows[at]
 }
 
 func (x *index) forget() {
@@ -102,7 +121,7 @@ func (x *index) begin(ctx context.Context) (err error) {
 	if studies > x.rowsMax {
 		return errTooMany
 	}
-	x.begun, x.rows, x.sorted = true, make(map[string]*row, studies), map[string][]*row{}
+	x.begun, x.rows, x.sorted = true, make([]*row, 0, studies), map[string][]*row{}
 	return nil
 }
 
@@ -165,20 +184,15 @@ func (x *index) recheck(ctx context.Context) error {
 
 // update reads studies again. It changes nothing if it fails.
 func (x *index) update(ctx context.Context, uids []string) error {
-	slices.Sort(uids)
+	readings, err := x.readAll(ctx, uids)
+	if err != nil {
+		return err
+	}
 	var removed, added []*row
-	var hidden []string
-	for _, uid := range slices.Compact(uids) {
-		study, stored, err := x.read(ctx, uid)
-		if err != nil {
-			return err
-		}
-		var now *row
-		was := x.rows[uid]
-		if study != nil {
-			now = newRow(study)
-		} else if stored && (was != nil || !x.loaded) {
-			hidden = append(hidden, uid)
+	for _, r := range readings {
+		was, now := x.find(r.uid), r.row
+		if now == nil && r.stored && (was != nil || !x.loaded) {
+			x.hidden = append(x.hidden, r.uid)
 		}
 		if sameRow(was, now) {
 			continue
@@ -190,18 +204,16 @@ func (x *index) update(ctx context.Context, uids []string) error {
 			added = append(added, now)
 		}
 	}
-	x.hidden = append(x.hidden, hidden...)
 	if len(removed)+len(added) == 0 {
 		return nil
 	}
-	for _, r := range removed {
-		delete(x.rows, r.uid)
-	}
-	for _, r := range added {
-		x.rows[r.uid] = r
+	if len(removed) == 0 && (len(x.rows) == 0 || byUID(x.rows[len(x.rows)-1], added[0]) < 0) {
+		x.rows = append(x.rows, added...) // the first reading goes by UID, and needs no copies
+	} else {
+		x.rows = splice(x.rows, removed, added, byUID)
 	}
 	for order, list := range x.sorted {
-		x.sorted[order] = splice(list, removed, added, orders[order])
+		x.sorted[order] = splice(list, removed, added, comparison(order))
 	}
 	return nil
 }

@@ -7,14 +7,21 @@ const (
 	textBytesMax = 256
 	termsMax     = 12
 
-	// rowsMax is the most studies that are kept in memory. A row takes about 600 bytes.
+	// rowsMax is the most studies that are kept in memory. A study with texts of usual length takes
+	// about 200 bytes, and 8 more for each further order in use.
 	rowsMax = 1_000_000
+	// fieldBytesMax is how much of each text of a study is searched and sorted by. DICOM allows less.
+	fieldBytesMax = 1024
 	// candidatesMax is the most studies that one request takes from an index of the catalog.
 	candidatesMax = 10_000
 	// soundsMax is the most studies that are offered because the patient's name sounds alike.
 	soundsMax = 500
 	// readBatch is how many UIDs or feed entries are read at once.
 	readBatch = 1000
+	// readersMax is how many goroutines read studies at once, and readerShare the fewest that each gets.
+	readersMax, readerShare = 4, 250
+	// prefetchRows is how many rows a scan fetches from memory at once.
+	prefetchRows = 64
 	// recheckBatch is how many hidden studies, and how many others, each request reads again.
 	recheckBatch = 100
 	// attemptsMax is how often a page is chosen if its studies keep changing meanwhile.

@@ -203,17 +203,14 @@ func (s *search) bySound(ctx context.Context) (Page, error) {
 func (s *search) pageOf(ctx context.Context, rows []*row, f *filter) (Page, error) {
 	page := Page{Studies: []Study{}}
 	s.stale = nil
-	for i, r := range rows {
-		if s.descending {
-			r = rows[len(rows)-1-i]
-		}
-		if s.issuers != nil && !slices.Contains(s.issuers, r.issuer) || !f.matches(r) {
+	for r := range scan(rows, s.descending) {
+		if !s.allowsIssuer(r) || !f.matches(r) {
 			continue
 		}
 		position := page.Total - s.Offset
 		onPage := position >= 0 && position < s.Limit
 		if onPage || s.checkEach {
-			if covered, err := s.reach.Covers(ctx, r.uid); err != nil {
+			if covered, err := s.reach.Covers(ctx, r.uid()); err != nil {
 				return Page{}, err
 			} else if !covered {
 				continue
@@ -232,9 +229,13 @@ func (s *search) pageOf(ctx context.Context, rows []*row, f *filter) (Page, erro
 	return page, nil
 }
 
+func (s *search) allowsIssuer(r *row) bool {
+	return s.issuers == nil || slices.Contains(s.issuers, r.issuer.Value())
+}
+
 // show adds a study to the page as the catalog has it now, unless it no longer matches.
 func (s *search) show(ctx context.Context, page *Page, r *row, f *filter) error {
-	study, _, err := s.index.read(ctx, r.uid)
+	study, _, err := s.index.read(ctx, r.uid())
 	if err != nil {
 		return err
 	}
@@ -243,9 +244,9 @@ func (s *search) show(ctx context.Context, page *Page, r *row, f *filter) error 
 		now = newRow(study)
 	}
 	if !sameRow(r, now) {
-		s.stale = append(s.stale, r.uid)
+		s.stale = append(s.stale, r.uid())
 	}
-	if now != nil && f.matches(now) && (s.PatientID == "" || study.PatientID == s.PatientID) {
+	if now != nil && s.allowsIssuer(now) && f.matches(now) && (s.PatientID == "" || study.PatientID == s.PatientID) {
 		page.Studies = append(page.Studies, *study)
 	}
 	return nil

@@ -55,6 +55,7 @@ type term struct {
 	spellings [][]string // several words if the term has punctuation, as in Smith-Jones
 	code      string     // the term as a modality
 	day       string     // the term as a date, or empty
+	letters   uint64     // the lettersOf that all forms but day have in common
 	hasDigit  bool
 	unspaced  bool // of a script that puts no spaces between words
 }
@@ -73,6 +74,10 @@ func parseTerms(text string) ([]term, error) {
 			continue // punctuation between words
 		}
 		t.code = " " + t.folded + " "
+		t.letters = lettersOf(t.folded)
+		for _, list := range t.spellings {
+			t.letters &= lettersOf(strings.Join(list, ""))
+		}
 		first, _ := utf8.DecodeRuneInString(raw)
 		t.unspaced = unicode.In(first, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
 		if day, err := parse.Date(raw); err == nil {
@@ -111,9 +116,15 @@ func (t *term) inID(id string, loose bool) bool {
 }
 
 func (t *term) inAny(r *row, loose bool) bool {
-	return t.inWords(r.name, loose) || t.inID(r.id, loose) || t.inID(r.accession, loose) ||
-		t.inWords(r.description, loose) || strings.Contains(r.modalities, t.code) ||
-		t.day != "" && (t.day == r.date || t.day == r.birth) || t.raw == r.uid
+	if t.day != "" && (t.day == r.get(fieldDate) || t.day == r.get(fieldBirth)) || t.raw == r.uid() {
+		return true
+	}
+	if t.letters&^r.letters != 0 {
+		return false
+	}
+	return t.inWords(r.get(fieldName), loose) || t.inID(r.get(fieldID), loose) ||
+		t.inID(r.get(fieldAccession), loose) || t.inWords(r.get(fieldDescription), loose) ||
+		strings.Contains(r.get(fieldModalities), t.code)
 }
 
 // A filter is the parsed conditions of a Request.
@@ -155,17 +166,18 @@ func (f *filter) hasTerms() bool {
 }
 
 func (f *filter) matches(r *row) bool {
-	if f.from != "" && r.date < f.from || f.to != "" && (r.date > f.to || r.date == "") {
+	if date := r.get(fieldDate); f.from != "" && date < f.from || f.to != "" && (date > f.to || date == "") {
 		return false
 	}
-	if len(f.modalities) > 0 && !slices.ContainsFunc(f.modalities, func(code string) bool { return strings.Contains(r.modalities, code) }) {
+	has := func(code string) bool { return strings.Contains(r.get(fieldModalities), code) }
+	if len(f.modalities) > 0 && !slices.ContainsFunc(f.modalities, has) {
 		return false
 	}
 	return all(f.text, func(t *term) bool { return t.inAny(r, f.loose) }) &&
-		all(f.name, func(t *term) bool { return t.inWords(r.name, f.loose) }) &&
-		all(f.id, func(t *term) bool { return t.inID(r.id, f.loose) }) &&
-		all(f.accession, func(t *term) bool { return t.inID(r.accession, f.loose) }) &&
-		all(f.description, func(t *term) bool { return t.inWords(r.description, f.loose) })
+		all(f.name, func(t *term) bool { return t.inWords(r.get(fieldName), f.loose) }) &&
+		all(f.id, func(t *term) bool { return t.inID(r.get(fieldID), f.loose) }) &&
+		all(f.accession, func(t *term) bool { return t.inID(r.get(fieldAccession), f.loose) }) &&
+		all(f.description, func(t *term) bool { return t.inWords(r.get(fieldDescription), f.loose) })
 }
 
 func all(terms []term, ok func(*term) bool) bool {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -37,6 +38,26 @@ func TestTypedWords(t *testing.T) {
 	}
 }
 
+func TestOverlongTextsLeaveOtherFieldsWhole(t *testing.T) {
+	long := strings.Repeat("word ", 20_000)
+	r := newRow(&Study{UID: "2.25.7", PatientName: long, Description: long, PatientID: "P1"})
+	if r.uid() != "2.25.7" || r.get(fieldID) != "p1" || len(r.text) > 3*fieldBytesMax {
+		t.Errorf("the row has UID %.20q, ID %.20q and %d bytes", r.uid(), r.get(fieldID), len(r.text))
+	}
+}
+
+func TestScanYieldsEachRowOnce(t *testing.T) {
+	var rows []*row
+	for n := range 2*prefetchRows + 2 {
+		backward := slices.Collect(scan(rows, true))
+		slices.Reverse(backward)
+		if !slices.Equal(slices.Collect(scan(rows, false)), rows) || !slices.Equal(backward, rows) {
+			t.Fatalf("a scan of %d rows differs from them", n)
+		}
+		rows = append(rows, newRow(&Study{}))
+	}
+}
+
 // Whatever matches as typed also matches loosely.
 func FuzzParseFilter(f *testing.F) {
 	f.Add("Müller, Anna 2024-01-31", "MUELLER^ANNA")
@@ -58,7 +79,8 @@ func FuzzParseFilter(f *testing.F) {
 func TestSpliceKeepsEveryOrder(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	digit := func() string { return strconv.Itoa(random.IntN(3)) }
-	for name, compare := range orders {
+	for name := range orders {
+		compare := comparison(name)
 		rows := map[string]*row{}
 		var list []*row
 		for range 200 {
@@ -76,6 +98,10 @@ func TestSpliceKeepsEveryOrder(t *testing.T) {
 			}
 			if list = splice(list, removed, added, compare); !slices.Equal(list, slices.SortedFunc(maps.Values(rows), compare)) {
 				t.Fatalf("the order %s differs from a fresh sort", name)
+			}
+			x := index{rows: slices.SortedFunc(maps.Values(rows), byUID), sorted: map[string][]*row{}}
+			if !slices.Equal(list, x.sortedBy(name)) {
+				t.Fatalf("the order %s differs from the sort by keys", name)
 			}
 		}
 	}

@@ -1,10 +1,11 @@
 package browse
 
 import (
-	"cmp"
 	"fmt"
+	"iter"
 	"strings"
 	"time"
+	"unique"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
@@ -72,80 +73,95 @@ func digits(date string) string {
 	}, date)
 }
 
+// A field is one of the texts of a row.
+type field int
+
+const (
+	fieldName        field = iota // as searchable returns it
+	fieldDescription              // the same
+	fieldID                       // folded
+	fieldAccession                // folded
+	fieldModalities               // folded, with a space before and after each
+	fieldDate
+	fieldTime
+	fieldBirth
+	fieldCount
+)
+
 // A row holds what is needed to match and sort one study. It is never changed.
 type row struct {
-	uid, issuer       string
-	id, accession     string // folded
-	name, description string // as searchable returns them
-	modalities        string // folded, with a space before and after each
-	date, time, birth string
-	instances         int
-	received          int64
+	text      string                 // the fields, and then the UID
+	bounds    [fieldCount + 1]uint16 // where each field and the UID begin in text
+	instances uint32
+	received  int64
+	issuer    unique.Handle[string]
+	letters   uint64 // lettersOf the fields that typed words are looked for in
 }
 
+func (r *row) get(f field) string { return r.text[r.bounds[f]:r.bounds[f+1]] }
+func (r *row) uid() string        { return r.text[r.bounds[fieldCount]:] }
+
 func newRow(s *Study) *row {
-	r := &row{
-		uid: s.UID, issuer: s.Issuer, id: fold(s.PatientID), accession: fold(s.Accession),
-		name: searchable(s.PatientName), description: searchable(s.Description),
-		modalities: " " + strings.ReplaceAll(strings.ToLower(s.Modalities), "/", " ") + " ",
-		date:       s.Date, time: s.Time, birth: s.BirthDate, instances: s.Instances, received: s.Received.UnixNano(),
+	r := &row{instances: uint32(s.Instances), received: s.Received.UnixNano(), issuer: unique.Make(s.Issuer)}
+	texts := [fieldCount + 1]string{
+		fieldName: searchable(s.PatientName), fieldDescription: searchable(s.Description),
+		fieldID: fold(s.PatientID), fieldAccession: fold(s.Accession),
+		fieldModalities: " " + strings.ReplaceAll(strings.ToLower(s.Modalities), "/", " ") + " ",
+		fieldDate:       s.Date, fieldTime: s.Time, fieldBirth: s.BirthDate, fieldCount: s.UID,
 	}
-	// One allocation holds all texts, so that a scan of the rows misses the CPU's cache less often.
-	fields := []*string{&r.name, &r.description, &r.id, &r.accession, &r.modalities, &r.date, &r.time, &r.birth, &r.issuer, &r.uid}
-	texts := make([]string, len(fields))
-	for i, field := range fields {
-		texts[i] = *field
+	for f := range fieldCount {
+		texts[f] = texts[f][:min(len(texts[f]), fieldBytesMax)]
+		r.bounds[f+1] = r.bounds[f] + uint16(len(texts[f]))
 	}
-	all := strings.Join(texts, "")
-	for _, field := range fields {
-		*field, all = all[:len(*field)], all[len(*field):]
-	}
+	r.text = strings.Join(texts[:], "")
+	r.letters = lettersOf(r.text[:r.bounds[fieldDate]])
 	return r
+}
+
+// lettersOf returns a bit for each kind of byte in a text. A text cannot contain a word that has a
+// bit which the text lacks, so a search passes most rows without reading their texts.
+func lettersOf(text string) (bits uint64) {
+	for i := range len(text) {
+		bits |= 1 << ((text[i] ^ text[i]>>6<<5) & 63) // digits and small letters get different bits
+	}
+	return bits
+}
+
+// prefetch reads bytes of each row, so that the CPU fetches the rows from memory all at once.
+// Sorted rows are scattered, and a scan would otherwise wait for each in turn. The result only
+// keeps the compiler from dropping the reads.
+//
+//go:noinline
+func prefetch(rows []*row) (sum byte) {
+	for _, r := range rows {
+		sum += r.text[0] + r.text[r.bounds[fieldDate]-1] // the modalities are never empty
+	}
+	return sum
+}
+
+// scan yields the rows, from the last to the first if backward is set.
+func scan(rows []*row, backward bool) iter.Seq[*row] {
+	return func(yield func(*row) bool) {
+		for rest := rows; len(rest) > 0; {
+			n := min(len(rest), prefetchRows)
+			var block []*row
+			if backward {
+				rest, block = rest[:len(rest)-n], rest[len(rest)-n:]
+			} else {
+				block, rest = rest[:n], rest[n:]
+			}
+			prefetch(block)
+			for i, r := range block {
+				if backward {
+					r = block[n-1-i]
+				}
+				if !yield(r) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // sameRow reports whether two rows are equal. Either may be nil.
 func sameRow(a, b *row) bool { return a == b || a != nil && b != nil && *a == *b }
-
-// orders holds the ascending order for each value of Request.Sort. No two studies are equal in any.
-var orders = map[string]func(a, b *row) int{
-	"date":        byDate,
-	"patient":     byPatient,
-	"id":          byID,
-	"accession":   newestWithin(func(a, b *row) int { return strings.Compare(a.accession, b.accession) }),
-	"description": newestWithin(func(a, b *row) int { return strings.Compare(a.description, b.description) }),
-	"modality":    newestWithin(func(a, b *row) int { return strings.Compare(a.modalities, b.modalities) }),
-	"instances":   newestWithin(func(a, b *row) int { return cmp.Compare(a.instances, b.instances) }),
-	"received":    newestWithin(func(a, b *row) int { return cmp.Compare(a.received, b.received) }),
-}
-
-func byDate(a, b *row) int {
-	if a.date != b.date {
-		return strings.Compare(a.date, b.date)
-	}
-	return cmp.Or(strings.Compare(a.time, b.time), strings.Compare(a.uid, b.uid))
-}
-
-// byPatient keeps the studies of each patient together, even among namesakes.
-func byPatient(a, b *row) int {
-	if order := strings.Compare(a.name, b.name); order != 0 {
-		return order
-	}
-	return byID(a, b)
-}
-
-var byID = newestWithin(func(a, b *row) int {
-	if order := strings.Compare(a.id, b.id); order != 0 {
-		return order
-	}
-	return strings.Compare(a.issuer, b.issuer)
-})
-
-// newestWithin breaks the ties of an order by date, newest first.
-func newestWithin(first func(a, b *row) int) func(a, b *row) int {
-	return func(a, b *row) int {
-		if order := first(a, b); order != 0 {
-			return order
-		}
-		return byDate(b, a)
-	}
-}

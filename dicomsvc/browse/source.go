@@ -1,11 +1,13 @@
 package browse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
@@ -33,6 +35,40 @@ func (s source) read(ctx context.Context, uid string) (line *Study, stored bool,
 	return &described, true, err
 }
 
+// A reading is the state of one study. Its row is nil if the study has nothing to show.
+type reading struct {
+	uid    string
+	row    *row
+	stored bool
+}
+
+// readAll reads each of the studies once, and returns them by UID. It reorders uids.
+func (s source) readAll(ctx context.Context, uids []string) ([]reading, error) {
+	slices.Sort(uids)
+	uids = slices.Compact(uids)
+	readings := make([]reading, len(uids))
+	share := max(readerShare, (len(uids)+readersMax-1)/readersMax)
+	var readers sync.WaitGroup
+	var errs [readersMax]error
+	for from := 0; from < len(uids); from += share {
+		readers.Go(func() {
+			for i := from; i < min(from+share, len(uids)); i++ {
+				study, stored, err := s.read(ctx, uids[i])
+				if err != nil {
+					errs[from/share] = err
+					return
+				}
+				readings[i] = reading{uid: uids[i], stored: stored}
+				if study != nil {
+					readings[i].row = newRow(study)
+				}
+			}
+		})
+	}
+	readers.Wait()
+	return readings, cmp.Or(errs[:]...)
+}
+
 // candidates returns the rows of the studies that the catalog finds for any of the queries, in an
 // ascending order. cut is set if a query had more than most matches. A patientID that is not empty
 // must match to the letter; the catalog would take * and ? in it for wildcards.
@@ -57,7 +93,7 @@ func (s source) candidates(ctx context.Context, queries []catalog.Query, most in
 			rows = append(rows, newRow(study))
 		}
 	}
-	slices.SortFunc(rows, orders[order])
+	slices.SortFunc(rows, comparison(order))
 	return rows, cut, nil
 }
 

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -199,5 +201,26 @@ func TestStudyListOfAnArchiveTooLargeForMemory(t *testing.T) {
 		if !a.want(browse.Request{Text: "anna us"}, "4", 1).Partial {
 			a.Error("a search that left out descriptions is given as complete")
 		}
+	})
+}
+
+// Several goroutines read so many studies, and several requests wait for them.
+func TestStudyListOfManyStudiesAtOnce(t *testing.T) {
+	withListed(t, func(a *listed, _ *nodetest.Ring) {
+		for n := 100; n < 360; n++ {
+			a.store(strconv.Itoa(n), "Berg^Ola", "Q"+strconv.Itoa(n), "NORTH", "20200101", "CT")
+		}
+		a.config.Guard = a.node.Archive().Guard() // the test's own recorder is for one goroutine
+		lister := browse.New(a.config)
+		var requests sync.WaitGroup
+		for sort, first := range map[string]string{"id": "2.25.100", "-id": "2.25.359", "-date": "2.25.359"} {
+			requests.Go(func() {
+				page, err := lister.List(a.Context(), catalog.Principal{}, browse.Request{Text: "berg", Sort: sort, Limit: 1})
+				if err != nil || page.Total != 260 || page.Studies[0].UID != first {
+					a.Errorf("by %s: got %+v, error %v; want %s of 260", sort, page, err, first)
+				}
+			})
+		}
+		requests.Wait()
 	})
 }
