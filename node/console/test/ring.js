@@ -66,7 +66,8 @@ export async function startRing({ sites = 1, nodes = 1, flags = [] } = {}) {
       await ring.osteon(["user", "add", name, "--role", role, "--password-file", file, ...flags]);
     },
 
-    // Stores instances from instances.js by STOW-RS.
+    // Stores instances from instances.js by STOW-RS, and waits until the node's catalog lists them.
+    // Without a quorum the catalog cannot, so it returns on the acknowledgement.
     async store(instances, node = ring.nodes[0]) {
       ring.token ??= JSON.parse(await ring.osteon(["token", "create", "--http", "--name", "tests", "--role", "store", "--json"])).token;
       const parts = instances.flatMap((file) => ["--part-boundary\r\nContent-Type: application/dicom\r\n\r\n", file, "\r\n"]);
@@ -82,6 +83,10 @@ export async function startRing({ sites = 1, nodes = 1, flags = [] } = {}) {
         return answer.status !== 401 && answer;
       });
       if (!response.ok) throw new Error(`store: status ${response.status}: ${await response.text()}`);
+      await eventually("the catalog lists the instances", async () => {
+        const status = JSON.parse(await ring.osteon(["status", "--json"], node).catch((error) => error.stdout));
+        return status.waiting === 0 || status.survives.quorum === "lost";
+      });
     },
 
     // Ends a node at once, as a power cut would.
