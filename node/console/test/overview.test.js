@@ -44,6 +44,53 @@ async function askLoss(page, site, expected) {
 
 const verdict = (page, name) => page.getByRole("region", { name: "Verdict" }).getByRole("heading", { name }).waitFor();
 
+function deferred() {
+  let resolve;
+  return { promise: new Promise((settle) => (resolve = settle)), resolve };
+}
+
+test("the verdict claims no more than the checks have shown", async (t) => {
+  const page = await signIn(t);
+  const region = page.getByRole("region", { name: "Verdict" });
+  const survives = { data: "site", stores: "site", commitment: "site", quorum: "site" };
+  const real = await (await page.request.get(`${ring.node("a1").http}/api/v1/status`)).json();
+  const nodes = real.nodes.map((node) => ({ ...node, live: true }));
+  const status = { ...real, nodes, survives, ready: true, concerns: [] };
+  let doctor = deferred();
+  await page.route("**/api/v1/status", (route) => route.fulfill({ json: status }));
+  await page.route("**/doctor", async (route) => {
+    const [node, findings] = [route.request().url().split("/").at(-2), await doctor.promise];
+    await (findings ? route.fulfill({ json: { node, findings } }) : route.fulfill({ status: 503 }));
+  });
+  const checkAgain = () => page.getByRole("button", { name: "Check again" }).click();
+  await page.reload();
+  assert.equal(await region.getByRole("heading").textContent(), "Checking the nodes…");
+  status.failed_disks = ["/mnt/disk2"];
+  status.damaged_shards = 4;
+  await verdict(page, "2 problems need attention");
+  await page.getByRole("heading", { name: "A disk has failed" }).waitFor();
+  await page.getByRole("heading", { name: "Damage was found on a disk" }).waitFor();
+
+  // The doctor reports the same disk, which must count once.
+  status.damaged_shards = 0;
+  doctor.resolve([{ check: "disk /mnt/disk2", health: "bad", found: "failed" },
+    { check: "clock", health: "warning", found: "2 s ahead" }]);
+  await region.getByRole("button", { name: "1 problem, 1 warning", exact: true }).waitFor();
+  status.failed_disks = [];
+  doctor = deferred();
+  await checkAgain();
+  await page.getByText("Checking the nodes again…").waitFor();
+  assert.match(await region.getByRole("heading").textContent(), /1 problem needs attention/);
+
+  doctor.resolve(null);
+  await page.getByRole("heading", { name: "Problem: A node was not checked" }).waitFor();
+  doctor = { promise: [] };
+  status.counted = "2024-01-31T12:00:00Z";
+  await checkAgain();
+  await verdict(page, "Your data is safe");
+  assert.match(await region.textContent(), /one site and still read every image. This is as of the count on .* 2024/);
+});
+
 test("the first page follows the loss of a site, and the study still opens", async (t) => {
   const page = await signIn(t);
   await page.getByText("Every image has its full protection").waitFor();
@@ -104,12 +151,12 @@ test("the console works at a site that is cut off", async (t) => {
 });
 
 test("the verdict is good only if the data is protected and every node answers", () => {
-  const judge = ({ down = [], survives, ...more }, problems = 0) => {
+  const judge = ({ down = [], survives, ...more }, problems = 0, checked = { data: [] }) => {
     const nodes = ["a1", "a2", "b1", "b2", "c1",
       "c2"].map((name) => ({ name, site: name[0], live: !down.includes(name) }));
     const levels = { data: "site+node", stores: "site", commitment: "site", quorum: "site", ...survives };
     const { tone, title } = verdictOf({ site: "a", ready: true, survive: "site+node", nodes, survives: levels,
-      ...more }, problems);
+      ...more }, problems, checked);
     return `${tone}: ${title}`;
   };
   for (const [status, expected] of [
@@ -126,4 +173,7 @@ test("the verdict is good only if the data is protected and every node answers",
     [{ down: ["a2", "b1", "b2", "c1"], survives: { quorum: "lost" } }, "bad: Too few nodes answer"],
   ]) assert.equal(judge(status), expected);
   assert.equal(judge({}, 1), "warn: Your data is protected, but 1 problem needs attention");
+  assert.equal(judge({}, 0, {}), "neutral: Checking the nodes…");
+  assert.equal(judge({}, 0, { error: "timeout" }), "warn: Your data is protected, but the checks did not finish");
+  assert.equal(judge({ survives: { data: "lost" } }, 0, {}), "bad: Some images cannot be read");
 });

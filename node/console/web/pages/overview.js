@@ -15,12 +15,14 @@ import { losses, meets, normalLevel, verdictOf } from "./overview/verdict.js";
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Fetching} from "../lib/load.js" */
 /** @import {Visit} from "../lib/route.js" */
+/** @import {Issue} from "./overview/attention.js" */
 /** @import {Status, Verdict} from "./overview/verdict.js" */
 
 /**
- * The last result of a slow request. Both fields are missing until the request ends.
+ * The last result of a slow request. It has neither data nor error until the first request ends.
+ * The field again is set while a repeat that the user asked for is running.
  * @template T
- * @typedef {{data?: T, error?: string}} Slow
+ * @typedef {{data?: T, error?: string, again?: boolean}} Slow
  */
 
 const statusMillis = 2000;
@@ -56,10 +58,10 @@ export default function overview({ signal }) {
 
   const region = live(signal, fetchAll, ({ status, space, counts, checked }, reload) => {
     const issues = issuesOf(status, checked.data ?? []);
-    const verdict = verdictOf(status, issues.filter((issue) => issue.serious).length);
+    const verdict = verdictOf(status, issues.filter((issue) => issue.serious).length, checked);
     if (announced.textContent !== verdict.title) fill(announced, verdict.title);
     return [
-      summary(verdict, status, issues.length),
+      summary(verdict, status, issues),
       picture(status, space.data, signal),
       protection(status, counts),
       attention(issues, checked, reload),
@@ -87,7 +89,7 @@ function slow(left, request) {
     const now = JSON.stringify(status.nodes?.map((node) => [node.node, node.live, node.state]));
     const changed = now !== ring || !background;
     if (!changed && performance.now() - endedAt < maxAgeMillis) return result;
-    if (changed) result = {};
+    if (changed) result = now === ring ? { ...result, again: true } : {};
     running.abort();
     const own = (running = new AbortController());
     [ring, endedAt] = [now, Infinity];
@@ -105,18 +107,21 @@ function slow(left, request) {
 /**
  * @param {Verdict} verdict
  * @param {Status} status
- * @param {number} issues
+ * @param {Issue[]} issues
  * @returns {HTMLElement}
  */
 function summary({ tone, title, text }, status, issues) {
   const showIssues = () => document.getElementById("attention")?.focus();
   const { data, stores, commitment, quorum } = status.survives;
   const normal = normalLevel(status.survive);
+  const problems = issues.filter((issue) => issue.serious).length;
+  const warnings = issues.length - problems;
+  const tally = [problems && count(problems, "problem"), warnings && count(warnings, "warning")].filter(Boolean);
   return h("section", { class: "card verdict", "aria-label": "Verdict" },
     h("div", { class: `verdict-head ${tone}` },
       h("span", { class: "verdict-icon" }, icon(tone === "good" ? "shield" : tone)),
       h("div", null, h("h2", null, title), h("p", null, text)),
-      issues > 0 && button(count(issues, "warning"), showIssues, { icon: "warn" })),
+      tally.length > 0 && button(tally.join(", "), showIssues, { icon: "warn" })),
     h("ul", { class: "verdict-services" },
       service("Viewing images", data, normal, "Limited"),
       service("Receiving images", status.not_storing ? "lost" : stores, normal, "Refused"),

@@ -70,7 +70,7 @@ export async function examine(status, options) {
       const { name } = node;
       checkups.push(await get("/api/v1/nodes/{node}/doctor", { ...options, path: { node: name } }).catch((error) => {
         const remedy = "Check again, or run osteon doctor on that node.";
-        const finding = { check: "a node was not checked", health: "warning", found: messageOf(error), remedy };
+        const finding = { check: "a node was not checked", health: "bad", found: messageOf(error), remedy };
         return { node: name, findings: [finding] };
       }));
     }
@@ -88,7 +88,8 @@ export async function examine(status, options) {
  */
 export function issuesOf(status, checkups) {
   const down = (status.nodes ?? []).filter((node) => !node.live).map((node) => node.name);
-  const all = [...checkups, { node: status.name, findings: findingsOf(status) }];
+  const own = checkups.find(({ node }) => node === status.name)?.findings ?? [];
+  const all = [...checkups, { node: status.name, findings: [...findingsOf(status), ...damageOf(status, own)] }];
   /** @type {Map<string, Issue>} */
   const issues = new Map();
   for (const { node, findings } of all) {
@@ -149,20 +150,38 @@ function findingsOf({ concerns, repair, poison }) {
 }
 
 /**
+ * The status is fresher than the doctor's last run, so it is the first to show damage at this node.
+ * @param {Status} status
+ * @param {Finding[]} known the doctor's findings at this node
+ * @returns {Finding[]} the damage that the doctor has not reported yet
+ */
+function damageOf({ failed_disks: disks, damaged_shards: shards }, known) {
+  const findings = (disks ?? []).filter((path) => !known.some(({ check }) => check === `disk ${path}`)).map((path) => ({
+    check: `disk ${path}`, health: "bad", found: `the disk at ${path} is not used`,
+    remedy: "Replace the disk, or retire it.",
+  }));
+  if (!shards || known.some(({ check, health }) => check === "shards" && health === "bad")) return findings;
+  return [...findings, {
+    check: "shards", health: "bad", found: `${count(shards, "damaged or missing shard")}, not repaired yet`,
+    remedy: "The node repairs the damage by itself if it can. Replace the disk if the number keeps growing.",
+  }];
+}
+
+/**
  * @param {Issue[]} issues
  * @param {Slow<Checkup[]>} checked
  * @param {() => Promise<void>} reload
  * @returns {HTMLElement}
  */
-export function attention(issues, { data, error }, reload) {
+export function attention(issues, { data, error, again }, reload) {
   const passed = data?.flatMap((checkup) => checkup.findings ?? []).filter((f) => f.health === "ok").length ?? 0;
   return card({ title: "Needs attention", actions: button("Check again", reload, { kind: "small" }) },
     issues.length > 0 && h("ul", { class: "issues", id: "attention", tabindex: -1, "data-key": "issues" },
       issues.map(issueItem)),
     error && banner("warn", "The checks did not finish", h("p", null, error)),
     data && issues.length === 0 && banner("good", "Nothing needs your attention"),
-    data ? note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`)
-      : !error && loading("Checking the nodes…"));
+    data && note(`${count(passed, "check")} passed on ${count(data.length, "node")}.`),
+    again ? loading("Checking the nodes again…") : !data && !error && loading("Checking the nodes…"));
 }
 
 /**

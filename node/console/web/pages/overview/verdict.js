@@ -1,12 +1,13 @@
 // Turns the status of a ring into one answer to "is my data safe?". It touches no DOM.
 
-import { count, list, sentence } from "../../lib/format.js";
+import { count, list, moment, sentence } from "../../lib/format.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
 /** @import {Tone} from "../../lib/ui.js" */
 
 /** @typedef {Schemas["health.Status"]} Status */
 /** @typedef {Schemas["health.NodeStatus"]} NodeStatus */
+/** @typedef {import("../overview.js").Slow<unknown>} Checked */
 /** @typedef {{tone: Tone, title: string, text: string}} Verdict */
 
 const levels = ["lost", "none", "node", "site", "site+node", "two-sites"];
@@ -69,9 +70,22 @@ export function outageOf(nodes) {
 /**
  * @param {Status} status
  * @param {number} problems the number of serious findings of the doctor
+ * @param {Checked} checked the doctor's last run
  * @returns {Verdict}
  */
-export function verdictOf(status, problems) {
+export function verdictOf(status, problems, checked) {
+  const { tone, title, text } = judge(status, problems, checked);
+  const isDated = status.counted && status.survives.data !== "unknown";
+  return verdict(tone, title, isDated ? `${text} This is as of the count on ${moment(status.counted)}.` : text);
+}
+
+/**
+ * @param {Status} status
+ * @param {number} problems
+ * @param {Checked} checked
+ * @returns {Verdict}
+ */
+function judge(status, problems, checked) {
   if (status.survives.quorum === "lost") return cutOff(status);
   const { names, many } = outageOf(status.nodes ?? []);
   const down = names && `${names[0].toUpperCase()}${names.slice(1)} ${many ? "are" : "is"} down`;
@@ -85,7 +99,7 @@ export function verdictOf(status, problems) {
       `${sentence(status.not_storing ?? "no node is left for their second copy")} ${margin(data)}`);
   }
   if (down) return verdict("warn", data === "unknown" ? down : `${down}, but every image is available`, margin(data));
-  return allAnswer(status, problems);
+  return allAnswer(status, problems, checked);
 }
 
 /**
@@ -109,9 +123,10 @@ function cutOff(status) {
 /**
  * @param {Status} status
  * @param {number} problems
+ * @param {Checked} checked
  * @returns {Verdict}
  */
-function allAnswer(status, problems) {
+function allAnswer(status, problems, checked) {
   const { data } = status.survives;
   if (data === "unknown") return verdict("neutral", "Checking your data…", margin(data));
   if (status.note) {
@@ -126,10 +141,14 @@ function allAnswer(status, problems) {
       `${sentence(status.not_ready ?? "")} This page may be behind.`);
   }
   const oneSite = data === "node" ? " The loss of a whole site is not covered." : "";
-  const text = `You can lose ${losses[data]} right now and still read every image.${oneSite}`;
-  if (problems === 0) return verdict("good", "Your data is safe", text);
-  return verdict("warn", `Your data is protected, but ${count(problems, "problem needs", "problems need")} attention`,
-    text);
+  const now = status.counted ? "" : " right now";
+  const text = `You can lose ${losses[data]}${now} and still read every image.${oneSite}`;
+  if (problems > 0) {
+    return verdict("warn", `Your data is protected, but ${count(problems, "problem needs", "problems need")} attention`,
+      text);
+  }
+  if (checked.error) return verdict("warn", "Your data is protected, but the checks did not finish", text);
+  return checked.data ? verdict("good", "Your data is safe", text) : verdict("neutral", "Checking the nodes…", text);
 }
 
 /**
