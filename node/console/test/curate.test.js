@@ -5,6 +5,8 @@ import { checkAccessible, eventually, openConsole, settled, shot, startRing, stu
 const unknown = study({ name: "Trauma^Unknown", id: "TEMP1", issuer: "NORTH", birth: "19700101" });
 const doe = study({ name: "Doe^Jane^^Dr", id: "4711", issuer: "NORTH", description: "CT Chest", accession: "A17" });
 const namesake = study({ name: "Roe^Richard", id: "4711", issuer: "SOUTH", sex: "M" });
+// The API would read this ID as that of Jane Doe.
+const marked = study({ name: "Caret^Carl", id: "4711^^^NORTH", slices: 1 });
 // Either series may be stored first, so both carry the same study attributes.
 const abdomen = { name: "Meier^Anna", id: "M1", description: "CT Abdomen", accession: "A20" };
 const meier = study(abdomen);
@@ -17,7 +19,7 @@ const later = study({ ...twice, uid: first.uid, series: first.series,
 let ring;
 before(async () => {
   ring = await startRing();
-  await ring.store([unknown, doe, namesake, meier, scout, first].flatMap(({ files }) => files));
+  await ring.store([unknown, doe, namesake, marked, meier, scout, first].flatMap(({ files }) => files));
   await ring.store(later.files);
   await ring.addUser("carol", "curator");
   await ring.addUser("root", "admin");
@@ -45,6 +47,28 @@ async function confirm(page, verb, reason) {
   await click(dialog(page), verb);
   await page.waitForFunction(() => !document.querySelector("dialog"));
 }
+
+test("a patient ID that would address another patient is refused", async (t) => {
+  const page = await open(t, "carol", "/patient?id=TEMP1&issuer=NORTH");
+  await click(page, "Merge…");
+  await page.getByLabel("Patient to keep").fill("caret");
+  assert.ok(await page.getByRole("radio", { name: "Caret, Carl" }).isDisabled());
+  await dialog(page).getByText(/mistaken for another patient/).waitFor();
+  await page.getByLabel("A patient ID that is not in the archive yet").check();
+  await dialog(page).getByRole("textbox", { name: /patient ID$/i }).first().fill("NEW^");
+  await click(page, "Preview");
+  await dialog(page).getByRole("alert").getByText(/mistaken for another patient/).waitFor();
+  await click(page, "Cancel");
+
+  await visit(page, `/patient?id=${encodeURIComponent("4711^^^NORTH")}`);
+  assert.match(await page.locator("main").textContent(), /Caret, Carl/);
+  assert.equal(await page.getByRole("link", { name: "History" }).count(), 0);
+  for (const name of ["Correct…", "Merge…"]) {
+    await click(page, name);
+    assert.match(await dialog(page).textContent(), /mistaken for another patient/);
+    await click(page, "Close");
+  }
+});
 
 test("a curator merges two patients after a preview, and undoes the merge", async (t) => {
   const page = await open(t, "carol", "/patient?id=TEMP1&issuer=NORTH");
@@ -146,12 +170,23 @@ test("quality control shows two versions side by side and takes an answer", asyn
   await shot(page, "qc-question");
   await checkAccessible(page);
   await click(page, "Use the later one");
+  await dialog(page).getByText("You can undo this").waitFor();
+  assert.match(await dialog(page).textContent(), /Okafor, Ada · Q1.*CT Head.*left side.*right side/);
   await confirm(page, "Confirm", "The technician corrected the side");
   await page.getByText("No open questions").waitFor();
   assert.deepEqual(await found(page, `studies/${first.uid}/metadata`, "00204000"), ["Marker on the right side"]);
   await visit(page, "/corrections");
   await page.getByRole("row", { name: /Switched to the later image/ }).waitFor();
   await shot(page, "corrections");
+
+  await page.route("**/api/v1/qc/mixed", (route) => route.fulfill({ json: {
+    id: "mixed", kind: "patient", study: first.uid, differences: [
+      { Keyword: "PatientName", Served: "Okafor^Ada", Other: "Roe^Rita" },
+      { Keyword: "PatientID", Served: "Q1", Other: "R2" }],
+  } }));
+  await visit(page, "/qc?id=mixed");
+  await click(page, "This image's patient is right");
+  await dialog(page).getByText("Roe, Rita · R2").waitFor();
 });
 
 test("a curator adds, edits and removes a worklist entry", async (t) => {

@@ -1,6 +1,8 @@
 // The buttons with which a curator changes a study or a patient. The dialogs are in curation/.
 
 import { get } from "../lib/api.js";
+import { showDialog } from "../lib/dialog.js";
+import { h } from "../lib/dom.js";
 import { href } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { button, linkButton } from "../lib/ui.js";
@@ -8,6 +10,7 @@ import { correctPatient, correctStudy } from "./curation/correct.js";
 import { manageHolds } from "./curation/hold.js";
 import { mergePatient, moveStudy } from "./curation/move.js";
 import { rejectStudy, restoreStudy } from "./curation/reject.js";
+import { idRefusal } from "./curation/shared.js";
 
 /**
  * @typedef {object} StudyTarget
@@ -63,6 +66,14 @@ function restoreButton(uid, reload) {
  */
 export function patientActions(target, reload) {
   if (!may("curate") || !target.patientID) return [];
+  const refusal = idRefusal(target.patientID);
+  if (refusal) {
+    const refuse = () => showDialog({
+      title: "This patient cannot be corrected or merged",
+      content: [h("p", null, refusal), h("p", null, "Open each study instead, and move it to the right patient.")],
+    });
+    return [button("Correct…", refuse), button("Merge…", refuse)];
+  }
   return [
     button("Correct…", () => correctPatient(target, reload)),
     button("Merge…", () => mergePatient(target)),

@@ -1,5 +1,6 @@
 // The dialogs that merge patients, and that move a study or a series.
 
+import { RequestError } from "../../lib/api.js";
 import { formDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { field, input } from "../../lib/form.js";
@@ -9,7 +10,7 @@ import { banner, table } from "../../lib/ui.js";
 import { confirmCorrection } from "./change.js";
 import { beside, patientEditors } from "./fields.js";
 import { alternatives, patientPicker, scopeSelect, showPart, studyPicker } from "./pick.js";
-import { nameOf, patientKey, patientLabel, sexOf, studyLabel, summaryOf } from "./shared.js";
+import { idRefusal, nameOf, patientKey, patientLabel, sexOf, studyLabel, summaryOf } from "./shared.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
 /** @import {Content} from "../../lib/dom.js" */
@@ -24,7 +25,7 @@ import { nameOf, patientKey, patientLabel, sexOf, studyLabel, summaryOf } from "
  */
 export function mergePatient({ patientID, issuer, name }) {
   const patient = patientKey(patientID, issuer);
-  const other = patientPicker("Patient to keep", patient);
+  const other = patientPicker("Patient to keep", { patientID, issuer });
   const id = idFields(issuer);
   const destination = alternatives("Merge into", [
     {
@@ -88,7 +89,7 @@ export function moveStudy(target, reload) {
  * @returns {{element: HTMLFieldSetElement, read: () => Request}}
  */
 function studyDestination({ patientID, issuer }) {
-  const other = patientPicker("Right patient", patientKey(patientID, issuer));
+  const other = patientPicker("Right patient", { patientID, issuer });
   const id = idFields(issuer);
   const { editors, content } = patientEditors({ name: "", birth_date: "", sex: "" }, true);
   /** @returns {Request} */
@@ -110,7 +111,7 @@ function studyDestination({ patientID, issuer }) {
  */
 function seriesDestination(target) {
   const study = studyPicker("Right study", target);
-  const other = patientPicker("Patient of the new study", patientKey(target.patientID, target.issuer));
+  const other = patientPicker("Patient of the new study", target);
   return alternatives("Move to", /** @type {{label: string, content?: Content, read: () => Request}[]} */ ([
     { label: "Another study in the archive", content: study.element, read: () => ({ toStudy: study.chosen() }) },
     { label: "A new study of this patient", read: () => ({ new: true }) },
@@ -156,7 +157,11 @@ function idFields(issuer) {
   const issuedBy = input({ value: issuer, maxlength: 64 });
   return {
     element: beside(field("Patient ID", id), field("Issuer of the ID", issuedBy)),
-    read: () => patientKey(id.value.trim(), issuedBy.value.trim()),
+    read() {
+      const refusal = idRefusal(id.value.trim());
+      if (refusal) throw new RequestError(-1, refusal);
+      return patientKey(id.value.trim(), issuedBy.value.trim());
+    },
   };
 }
 

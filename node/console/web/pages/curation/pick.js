@@ -6,13 +6,13 @@ import { choice, field, group, input, select } from "../../lib/form.js";
 import { count, dicomDate } from "../../lib/format.js";
 import { load } from "../../lib/load.js";
 import { note } from "../../lib/ui.js";
-import { nameOf, patientKey, patientLabel, sexOf, studyLabel } from "./shared.js";
+import { idRefusal, nameOf, patientKey, patientLabel, sexOf, studyLabel } from "./shared.js";
 
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Fetching} from "../../lib/load.js" */
-/** @import {StudyTarget} from "../curation.js" */
+/** @import {PatientTarget, StudyTarget} from "../curation.js" */
 
-/** @typedef {{value: string, label: string, detail: string}} Found */
+/** @typedef {{value: string, label: string, detail: string, disabled?: boolean}} Found */
 /** @typedef {{element: HTMLElement, chosen: () => string}} Picker */
 
 const matchesMax = 6;
@@ -32,7 +32,8 @@ function picker(label, placeholder, search) {
     if (found.length === 0) return note(box.value.trim() ? "Nothing matches. Check the spelling." : "Type to search.");
     return [
       h("div", { class: "stack tight", role: "radiogroup", "aria-label": "Matches" }, found.slice(0, matchesMax)
-        .map((item) => choice(item.label, input({ type: "radio", name, value: item.value }), item.detail))),
+        .map(({ label, value, detail, disabled }) =>
+          choice(label, input({ type: "radio", name, value, disabled }), detail))),
       found.length > matchesMax && note("There are more matches. Type more to narrow them down."),
     ];
   });
@@ -57,7 +58,7 @@ function picker(label, placeholder, search) {
 
 /**
  * @param {string} label
- * @param {string} except the patient who is not offered
+ * @param {PatientTarget} except the patient who is not offered
  * @returns {Picker} its value is a patient as the API writes it
  */
 export function patientPicker(label, except) {
@@ -65,12 +66,17 @@ export function patientPicker(label, except) {
     const filters = text ? [{ patient: text }, { patient: `${text}*` }, { name: text }] : [];
     const answers = await Promise.all(filters.map((filter) =>
       post("/api/v1/search/patients", { ...filter, limit: matchesMax + 2 }, options)));
-    return answers.flatMap((answer) => answer.patients ?? []).filter(({ id }) => id).map((patient) => {
+    const others = answers.flatMap((answer) => answer.patients ?? [])
+      .filter(({ id, issuer }) => id && (id !== except.patientID || (issuer ?? "") !== (except.issuer ?? "")));
+    return others.map((patient) => {
+      const refusal = idRefusal(patient.id);
+      // Its key could equal that of another match, and hide that match.
+      if (refusal) return { value: refusal, label: nameOf(patient.name), detail: refusal, disabled: true };
       const value = patientKey(patient.id, patient.issuer);
       const born = patient.birth_date && `born ${dicomDate(patient.birth_date)}`;
       const detail = [patientLabel(value), born, sexOf(patient.sex), count(patient.studies, "study")];
       return { value, label: nameOf(patient.name), detail: detail.filter(Boolean).join(" · ") };
-    }).filter(({ value }) => value !== except);
+    });
   });
 }
 
@@ -81,7 +87,8 @@ export function patientPicker(label, except) {
  */
 export function studyPicker(label, near) {
   return picker(label, "Name, patient ID or accession number", async (text, options) => {
-    const own = near?.patientID ? [{ patient: `${near.patientID}^^^${near.issuer ?? ""}` }] : [];
+    const own = near?.patientID && !idRefusal(near.patientID)
+      ? [{ patient: `${near.patientID}^^^${near.issuer ?? ""}` }] : [];
     const filters = text ? [{ accession: text }, { patient: text }, { name: text }] : own;
     const answers = await Promise.all(filters.map((filter) =>
       post("/api/v1/search/studies", { ...filter, limit: matchesMax + 2 }, options)));

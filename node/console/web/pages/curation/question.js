@@ -9,7 +9,10 @@ import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { banner, button, card, disclosure, facts, note, pageHeader, table, toast } from "../../lib/ui.js";
 import { offerUndo } from "./change.js";
-import { attributeName, attributeValue, nameOf, patientLink, plainly, studyLink, summaries } from "./shared.js";
+import {
+  attributeName, attributeValue, nameOf, patientKey, patientLabel, patientLink, plainly, studyFacts, studyLabel,
+  studyLink, summaries,
+} from "./shared.js";
 
 /** @import {Schemas} from "../../lib/api.js" */
 /** @import {Content} from "../../lib/dom.js" */
@@ -106,7 +109,8 @@ export function questionPage(id, signal) {
       h("h2", null, "Your answer"),
       h("div", { class: "grid answers" }, kind.answers.filter(([answer]) => may(actionOf[answer]))
         .map(([answer, label, effect]) => card({}, h("p", null, effect),
-          button(label, () => decide(question, answer, label, effect),
+          button(label, () => decide(question, answer, label,
+            [h("p", null, effect), subject(question, answer, studies), differences(question, kind)]),
             { kind: answer === "discard" ? "danger" : "" })))),
     ];
   });
@@ -188,8 +192,40 @@ function marked(keyword, value, counterpart) {
 /**
  * @param {Question} question
  * @param {Answer} answer
+ * @param {Map<string | undefined, Summary>} studies
+ * @returns {Content} the patient and the study that an answer changes, and where the images go
+ */
+function subject(question, answer, studies) {
+  const study = studies.get(question.study);
+  const first = question.servedStudy !== question.study && studies.get(question.servedStudy);
+  const moves = question.kind === "patient" && answer !== "keep";
+  return [
+    study ? studyFacts(study) : facts([["Study Instance UID", h("code", null, question.study)]]),
+    first && facts([["First version is in",
+      `${studyLabel(first)} of ${nameOf(first.patient_name)} · ${patientLabel(first.patient)}`]]),
+    moves && study && facts([[answer === "serve" ? "The study moves to" : "The series moves to",
+      h("strong", null, namedPatient(question, study))]]),
+  ];
+}
+
+/**
+ * @param {Question} question
+ * @param {Summary} study supplies the attributes that do not differ
+ * @returns {string} the patient whom the image in question names
+ */
+function namedPatient({ differences }, study) {
+  /** @param {string} keyword */
+  const own = (keyword) => differences?.find(({ Keyword }) => Keyword === keyword)?.Other;
+  const [id, issuer] = study.patient.split("^^^");
+  const key = patientKey(own("PatientID") ?? id, own("IssuerOfPatientID") ?? issuer);
+  return `${nameOf(own("PatientName") ?? study.patient_name)} · ${patientLabel(key)}`;
+}
+
+/**
+ * @param {Question} question
+ * @param {Answer} answer
  * @param {string} label
- * @param {string} effect
+ * @param {Content} effect
  * @returns {Promise<void>}
  */
 async function decide(question, answer, label, effect) {
@@ -206,10 +242,10 @@ async function decide(question, answer, label, effect) {
     else made = await post("/api/v1/qc/{id}", { answer, why: reason }, options);
   };
   const isAnswered = await confirmChange({
-    title: label, verb: answer === "discard" ? "Delete for good" : "Confirm", undoable: !isFinal,
+    title: label, verb: answer === "discard" ? "Delete for good" : "Confirm", undoable: !isFinal, wide: true,
     effect: () => ({
       content: [
-        h("p", null, effect),
+        effect,
         isFinal ? banner("warn", "This cannot be undone") : note("You can undo this under Corrections."),
       ],
     }),

@@ -26,6 +26,17 @@ export function patientKey(id, issuer) {
 }
 
 /**
+ * The API ends a patient ID at the first issuer mark, so it would read these IDs as shorter ones.
+ * @param {string} id
+ * @returns {string} why a correction cannot name this patient ID, or "" if it can
+ */
+export function idRefusal(id) {
+  if (!id.includes(issuerMark) && !id.endsWith("^")) return "";
+  return `The ID ${id} cannot be used here. An ID that contains ^^^ or ends in ^ could be mistaken for another `
+    + "patient's.";
+}
+
+/**
  * @param {string} key
  * @returns {string} such as "4711 (NORTH)"
  */
