@@ -34,6 +34,24 @@ async function confirm(page, title, verb, reason) {
   await dialog(page, title).waitFor({ state: "detached" });
 }
 
+// Saves a change, and returns the dialog's error, or "saved" if the dialog has closed.
+async function refusal(page, title) {
+  await type(dialog(page, title), "Reason", "stale");
+  await press(dialog(page, title), "Save changes");
+  await page.waitForFunction(() => !document.querySelector("dialog:last-of-type button[aria-busy]"));
+  return (await dialog(page, title).getByRole("alert").allTextContents())[0] ?? "saved";
+}
+
+test("an edit does not bring back a provider that was removed", async (t) => {
+  const page = await open(t, "/users");
+  let providers = [{ name: "sso", groups: [], oidc: { issuer: "https://127.0.0.1", client_id: "osteon" } }];
+  await page.route("**/api/v1/providers", (route) => route.fulfill({ json: providers }));
+  await visit(page, "/users?tab=sso");
+  await press(page, "Change connection: sso");
+  providers = [];
+  assert.match(await refusal(page, "Change the connection to sso"), /Somebody has removed sso/);
+});
+
 test("an admin adds, tests, edits and removes an AE", async (t) => {
   const page = await open(t, "/aes");
   await press(page, "Add a device");
@@ -72,6 +90,16 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
   await page.getByRole("row", { name: "May call from 10.1.2.3 10.1.2.0/24" }).waitFor();
   await confirm(page, "Change WS1?", "Save changes", "moved to DHCP");
   assert.deepEqual(await json("ae", "show", "WS1"), { ...original, from: ["10.1.2.0/24"] });
+
+  // An edit does not revert what another admin has changed since the page was loaded.
+  await page.getByRole("row", { name: /WS1.*10.1.2.0\/24/ }).waitFor();
+  await press(page, "Edit WS1");
+  await type(page, "May call from", "10.1.3.0/24");
+  await press(page, "Review changes");
+  await ring.osteon(["ae", "add", "WS1", "--from", "10.9.9.9", "--replace"]);
+  assert.match(await refusal(page, "Change WS1?"), /Somebody has changed WS1/);
+  assert.deepEqual((await json("ae", "show", "WS1")).from, ["10.9.9.9/32"]);
+  await page.reload();
 
   await press(page, "Remove WS1");
   await confirm(page, "Remove WS1?", "Remove device", "scrapped");

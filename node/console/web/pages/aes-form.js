@@ -1,6 +1,6 @@
 // The dialogs that register, edit and remove an AE.
 
-import { post, remove } from "../lib/api.js";
+import { get, post, remove } from "../lib/api.js";
 import { confirmChange, formDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { choice, field, input, select } from "../lib/form.js";
@@ -8,7 +8,7 @@ import { banner, disclosure, facts, table, toast } from "../lib/ui.js";
 import {
   ackPolicies, addressesOf, degradedPolicies, notices, originsOf, services, settingsOf, usualServices,
 } from "./aes-words.js";
-import { checkbox, checkboxes, columns, linesInput, nameInput, valuesOf } from "./config-parts.js";
+import { checkbox, checkboxes, columns, linesInput, nameInput, requireUnchanged, valuesOf } from "./config-parts.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {AE} from "./aes-words.js" */
@@ -76,6 +76,7 @@ function confirmEdit(before, after) {
     }),
     verb: "Save changes",
     async apply(reason) {
+      requireUnchanged(before.title, before, (await get("/api/v1/ae"))?.find(({ title }) => title === before.title));
       const record = { ...after, source: undefined, replace: true }; // only answers have a source
       await post("/api/v1/ae", record, { reason });
       toast(`${before.title} was changed.`);

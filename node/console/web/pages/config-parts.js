@@ -1,5 +1,6 @@
 // Controls and cells that the pages for devices, retention, users and the audit log share.
 
+import { RequestError } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { choice, group, input } from "../lib/form.js";
 import { ago, moment } from "../lib/format.js";
@@ -14,6 +15,21 @@ import { note } from "../lib/ui.js";
  */
 
 export const nameHint = "Letters, digits, dots, hyphens and underscores.";
+
+/**
+ * Throws if a record is no longer as the page loaded it. Saving replaces the whole record, and so
+ * would revert another admin's change or bring back a removed record.
+ * @template T
+ * @param {string} name
+ * @param {T} loaded
+ * @param {T | undefined} current
+ * @returns {void}
+ */
+export function requireUnchanged(name, loaded, current) {
+  if (JSON.stringify(current) === JSON.stringify(loaded)) return;
+  throw new RequestError(409, `Somebody has ${current ? "changed" : "removed"} ${name} since this page was loaded. `
+    + "Nothing was saved. Reload the page to see the current settings.");
+}
 
 /**
  * A required text box that refuses the names that are in use.

@@ -8,7 +8,7 @@ import { count, sentence } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { access, refreshAccess } from "../lib/session.js";
 import { banner, button, card, command, disclosure, empty, facts, note, table, toast } from "../lib/ui.js";
-import { bullets, columns, linesInput, nameInput, valuesOf } from "./config-parts.js";
+import { bullets, columns, linesInput, nameInput, requireUnchanged, valuesOf } from "./config-parts.js";
 import { grantText, roleChanges, rolesEditor } from "./users-roles.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -76,9 +76,19 @@ function mappings(assignments) {
 
 /**
  * @param {Provider} provider
+ * @returns {Promise<void>} fails if the provider was changed or removed since it was loaded
+ */
+async function requireCurrent(provider) {
+  const current = (await get("/api/v1/providers"))?.find(({ name }) => name === provider.name);
+  requireUnchanged(provider.name, provider, current);
+}
+
+/**
+ * @param {Provider} provider
  * @returns {Promise<boolean>}
  */
-function editGroups({ name, groups }) {
+function editGroups(provider) {
+  const { name, groups } = provider;
   const roles = rolesEditor(groups ?? []);
   const submit = () => {
     const changes = roleChanges(groups ?? [], roles.read());
@@ -89,8 +99,10 @@ function editGroups({ name, groups }) {
         content: [facts(changes), note("People lose a role at once. A new group counts from their next sign-in.")],
       }),
       verb: "Change groups",
-      apply: (reason) => put("/api/v1/providers/{name}/groups", { groups: mappings(roles.read()) },
-        { path: { name }, reason }),
+      async apply(reason) {
+        await requireCurrent(provider);
+        await put("/api/v1/providers/{name}/groups", { groups: mappings(roles.read()) }, { path: { name }, reason });
+      },
     });
   };
   return formDialog({ title: `Groups of ${name}`, content: roles.content, verb: "Review changes", submit });
@@ -147,7 +159,10 @@ function editProvider(provider) {
       ],
     }),
     verb: "Save changes",
-    apply: (reason) => post("/api/v1/providers", { ...provider, ...server.read(), replace: true }, { reason }),
+    async apply(reason) {
+      await requireCurrent(provider);
+      await post("/api/v1/providers", { ...provider, ...server.read(), replace: true }, { reason });
+    },
   });
 }
 
