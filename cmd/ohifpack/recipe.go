@@ -38,6 +38,9 @@ var pinned = recipe{
 		// open it in this origin. Without the value it asks for /rendered, which is always a PDF.
 		{"*.js", "      instance,\n      tag: 'EncapsulatedDocument',", "      instance: { ...instance, EncapsulatedDocument: undefined },\n      tag: 'EncapsulatedDocument',", 1},
 
+		// The outer slices of a series often show only air, which looks like a viewer that has failed.
+		{"*.js", `custom: 'sopInstanceLocation'`, `custom: 'sopInstanceLocation', defaultValue: { preset: 'middle' }`, 1},
+
 		// The arrow in the header leads back to the console.
 		{"*.js", `const onClickReturnButton = () => {`, `const onClickReturnButton = () => { return window.config.returnToConsole();`, 1},
 	},

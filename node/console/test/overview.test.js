@@ -109,6 +109,7 @@ test("the first page follows the loss of a site, and the study still opens", asy
   const [viewer] = await Promise.all([page.context().waitForEvent("page"),
     page.getByRole("link", { name: "Open in OHIF" }).click()]);
   await seeSlices(viewer);
+  await viewer.getByText("(2/3)").waitFor(); // the middle slice
   await viewer.close();
 
   await visit(page, "/overview");

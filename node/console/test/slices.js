@@ -1,9 +1,9 @@
 // Tells whether OHIF shows an image.
 
 // Runs in the browser. Returns true if much of the viewport's canvas is gray, as a slice is and an
-// empty viewport is not.
+// empty viewport is not. OHIF draws thumbnails on other canvases, which must not count.
 export function sliceIsDrawn() {
-  const canvas = document.querySelector(".viewport-element canvas");
+  const canvas = document.querySelector(".cornerstone-viewport-element canvas");
   if (!canvas?.width || !canvas.height) return false;
   const side = 32;
   const small = new OffscreenCanvas(side, side).getContext("2d", { willReadFrequently: true });
