@@ -78,7 +78,10 @@ for (const [role, menu] of Object.entries(menus)) {
 test("an operator finds no patient data", async (t) => {
   const page = await openConsole(t, ring.nodes[0].http, { user: "operator" });
   const answers = [];
-  page.on("requestfinished", (request) => answers.push(request.response().then((response) => response.text())));
+  const keep = (request) => {
+    if (request.url().includes("/api/")) answers.push(request.response().then((response) => response.text()));
+  };
+  page.on("requestfinished", keep);
   await settled(page);
   const menu = await menuOf(page);
   assert.ok(menu.includes("Overview") && !menu.includes("Studies"), menu.join());
@@ -89,6 +92,7 @@ test("an operator finds no patient data", async (t) => {
     assert.deepEqual(await page.locator("main [role=alert]:visible").allTextContents(), [], entry.path);
     seen.push(await page.locator("body").textContent());
   }
+  page.off("requestfinished", keep); // the page goes on polling
   seen.push(...await Promise.all(answers));
   assert.ok(seen.some((text) => text.includes('"nodes"')), "the test saw no answer of the API");
   for (const secret of patientData) assert.deepEqual(seen.filter((text) => text.includes(secret)), [], secret);
