@@ -256,7 +256,9 @@ func TestClosesWhereStatisticsFail(t *testing.T) {
 }
 
 // After Rewrite no table, log or MANIFEST is one of those before, and what was deleted is in none.
-func TestRewriteLeavesNothingOld(t *testing.T) {
+func TestRewriteLeavesNothingOld(t *testing.T) { synctest.Test(t, rewriteLeavesNothingOld) }
+
+func rewriteLeavesNothingOld(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
 	o.DisableAutomaticCompactions = true
@@ -289,6 +291,7 @@ func TestRewriteLeavesNothingOld(t *testing.T) {
 	if err := Rewrite(t.Context(), db); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // Pebble deletes old tables only once its collector of statistics has released them
 	db.TestOnlyWaitForCleaning()
 	for _, name := range list() {
 		f, err := fs.Open("/db/" + name)
