@@ -58,7 +58,7 @@ func TestRoutes(t *testing.T) {
 	}{
 		{"GET", "/ohif/", 200, `src="app.bundle.1f.js"`},
 		{"GET", "/ohif/viewer?StudyInstanceUIDs=1.2", 200, `src="app.bundle.1f.js"`},
-		{"GET", "/ohif/config.js", 200, "window.config"},
+		{"GET", "/ohif/config.js", 200, "routerBasename"},
 		{"GET", "/ohif/missing.js", 404, ""},
 		{"GET", "/ohif/viewer/deeper", 404, ""},
 		{"GET", "/ohif/../dist/README", 404, ""},
