@@ -84,6 +84,12 @@ export function ago(time) {
   return seconds > 0 ? `${duration(seconds)} ago` : `in ${duration(-seconds)}`;
 }
 
+/** @returns {string} today in the browser's time zone, as YYYY-MM-DD */
+export function today() {
+  const now = new Date();
+  return new Date(now.getTime() - now.getTimezoneOffset() * 60000).toISOString().split("T")[0];
+}
+
 /**
  * @param {string | undefined} da a DICOM date
  * @returns {string} such as "31 Jan 2024"; a malformed date stays as it is

@@ -4,7 +4,7 @@ import { get, post, remove, RequestError } from "../lib/api.js";
 import { confirmChange, formDialog } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { field, input, select } from "../lib/form.js";
-import { count, number } from "../lib/format.js";
+import { count, number, today } from "../lib/format.js";
 import { banner, disclosure, note, table, toast } from "../lib/ui.js";
 import { bullets, columns, nameHint, nameInput, valuesOf } from "./config-parts.js";
 
@@ -15,11 +15,6 @@ import { bullets, columns, nameHint, nameInput, valuesOf } from "./config-parts.
 
 /** The node lists at most this many expired studies. */
 export const expiredMax = 10000;
-
-/** @returns {string} the browser's date, as YYYY-MM-DD */
-export function today() {
-  return new Date(Date.now() - new Date().getTimezoneOffset() * 60000).toISOString().slice(0, "YYYY-MM-DD".length);
-}
 
 /**
  * @param {Rule} rule

@@ -3,12 +3,12 @@
 import { get, send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { field, input } from "../lib/form.js";
-import { count, dicomDate, personName } from "../lib/format.js";
+import { count, dicomDate, personName, today } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { keepQuery, studyHref } from "../lib/route.js";
 import { badge, card, note, row, table } from "../lib/ui.js";
 import { twoLines } from "./config-parts.js";
-import { expiredMax, today } from "./retention-change.js";
+import { expiredMax } from "./retention-change.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Fetching, Region} from "../lib/load.js" */

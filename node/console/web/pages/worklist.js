@@ -3,7 +3,7 @@
 import { get, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { choice, field, input } from "../lib/form.js";
-import { count, dicomDate, dicomTime, moment, number } from "../lib/format.js";
+import { count, dicomDate, dicomTime, moment, number, today } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { href, keepQuery, patientHref, studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
@@ -47,12 +47,6 @@ export default function render({ query, signal }) {
     ]),
     content,
   ];
-}
-
-/** @returns {string} today in the browser's time zone, as the value of a date input */
-function today() {
-  const now = new Date();
-  return new Date(now.getTime() - now.getTimezoneOffset() * 60000).toISOString().split("T")[0];
 }
 
 /**
