@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -13,7 +14,7 @@ import (
 // The manifest of a section lists the instances of one study in a pack, with all that is needed to serve
 // them and to rebuild the catalog from packs alone. Little-endian; v is an unsigned varint.
 //
-//	head    32  magic "OSTMANI\x01" | index bytes 8 | headers bytes 8 | 0 4 | CRC32C 4 of the 28 before
+//	head    32  magic "OSTMANI", version 1 | index bytes 8 | headers bytes 8 | 0 4 | CRC32C 4 of the 28 before
 //	index       zstd of the records below | CRC32C 4 of the compressed bytes
 //	headers     groups, each zstd of (length v, bytes)* in order of the series' instances | CRC32C 4
 //
@@ -21,7 +22,10 @@ import (
 //	  series   = UID string | groups v (offset in headers v, bytes v, instances v)*
 //	  instance = series v | version 32 | digest 32 | SOP Instance UID string | SOP Class v | syntax v |
 //	             offset v | size v | pixel offset v | calling AE v | node 16 | time v (Unix ms) |
-//	             header kept 1 | frames v (gap since the end of the frame before, zigzag v; length v)*
+//	             header kept 1 | frames v (gap since the end of the frame before, zigzag v; length v)* |
+//	             stored v (only in version 2; 0 for a data set that is stored as it was received)
+//
+// A manifest has version 2 only if one of its instances is stored in a container (package compress).
 //
 // SOP Class, syntax and AE are numbers into the strings. The index alone says where everything is; the
 // headers of one series are one stretch, so that the metadata of a series is one read.
@@ -51,8 +55,9 @@ type ManifestInstance struct {
 	SeriesInstanceUID string
 	TransferSyntaxUID string
 	Digest            [32]byte // SHA-256 of the data set
-	Offset            int64    // pack address of the data set
+	Offset            int64    // pack address of the stored copy
 	Size              int64    // bytes of the data set
+	Stored            int64    // bytes of the container; 0 if the data set is stored as it was received
 	PixelOffset       int64    // of the pixel data element in the data set, or Size without one
 	Frames            []Frame  // may be nil
 	Provenance        Provenance
@@ -61,6 +66,9 @@ type ManifestInstance struct {
 	// HeaderKept says that the manifest has the raw header bytes.
 	HeaderKept bool
 }
+
+// StoredBytes returns how many bytes the instance takes in the pack.
+func (in *ManifestInstance) StoredBytes() int64 { return cmp.Or(in.Stored, in.Size) }
 
 // HeaderGroup is one compressed run of headers of a series.
 type HeaderGroup struct {
@@ -92,6 +100,8 @@ type ManifestBuilder struct {
 	order  []*seriesBuilder
 	codec  *Codec
 	frames int
+	// containers is set once an instance has a stored length, which needs version 2.
+	containers bool
 }
 
 // seriesBuilder gathers the headers of a series.
@@ -142,6 +152,7 @@ func (b *ManifestBuilder) Add(in ManifestInstance, header []byte) (int, error) {
 		return 0, fmt.Errorf("instance %d of the manifest: too many instances or frames for one pack: %w", ordinal, ErrManifest)
 	}
 	in.Ordinal = ordinal
+	b.containers = b.containers || in.Stored != 0
 	in.HeaderKept = len(header) > 0 && len(header) <= HeaderBytesMax
 	s := b.series[in.SeriesInstanceUID]
 	if s == nil {
@@ -183,13 +194,13 @@ func (b *ManifestBuilder) Bytes() ([]byte, error) {
 		headersAt += int64(len(s.packed))
 		b.m.Series = append(b.m.Series, ManifestSeries{SeriesInstanceUID: s.uid, Groups: s.groups})
 	}
-	raw := appendIndex(nil, &b.m, b.series)
+	raw := appendIndex(nil, &b.m, b.series, b.containers)
 	if len(raw) > manifestIndexMax {
 		return nil, fmt.Errorf("manifest index of %d bytes: want at most %d: %w", len(raw), manifestIndexMax, ErrManifest)
 	}
 	index := b.codec.appendCompressed(nil, raw)
 	index = appendSum(index, index)
-	out := appendHead(make([]byte, 0, manifestHeadBytes+len(index)+int(headersAt)), int64(len(index)), headersAt)
+	out := appendHead(make([]byte, 0, manifestHeadBytes+len(index)+int(headersAt)), int64(len(index)), headersAt, b.containers)
 	out = append(out, index...)
 	for _, s := range b.order {
 		out = append(out, s.packed...)
@@ -210,6 +221,9 @@ func checkInstance(in ManifestInstance) error {
 	if in.Offset < 0 || in.Size < 0 || in.Offset > packBytesMax || in.Size > packBytesMax ||
 		in.PixelOffset < 0 || in.PixelOffset > in.Size {
 		return fmt.Errorf("instance at %d of %d bytes with pixel data at %d: %w", in.Offset, in.Size, in.PixelOffset, ErrManifest)
+	}
+	if in.Stored < 0 || in.Stored > packBytesMax || in.Stored != 0 && in.Stored == in.Size {
+		return fmt.Errorf("container of %d bytes for an instance of %d: %w", in.Stored, in.Size, ErrManifest)
 	}
 	for _, f := range in.Frames {
 		if f.Offset < 0 || f.Length < 0 || f.Offset > in.Size || f.Length > in.Size-f.Offset {

@@ -18,6 +18,10 @@ const (
 	manifestMagic     = "OSTMANI\x01"
 	manifestHeadBytes = 32
 	manifestSumBytes  = 4
+	// manifestVersionAt is the offset of the version, which is the last byte of the magic.
+	manifestVersionAt = 7
+	// manifestContainers is the version whose instances have a stored length.
+	manifestContainers = 2
 )
 
 func manifestSum(b []byte) uint32 {
@@ -36,9 +40,12 @@ func appendString(dst []byte, s string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-func appendHead(dst []byte, indexBytes, headersBytes int64) []byte {
+func appendHead(dst []byte, indexBytes, headersBytes int64, containers bool) []byte {
 	start := len(dst)
 	dst = append(dst, manifestMagic...)
+	if containers {
+		dst[start+manifestVersionAt] = manifestContainers
+	}
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(indexBytes))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(headersBytes))
 	dst = binary.LittleEndian.AppendUint32(dst, 0)
@@ -59,8 +66,8 @@ func parseHead(b []byte) (indexBytes, headersBytes int64, err error) {
 	if len(b) < manifestHeadBytes || string(b[:7]) != manifestMagic[:7] {
 		return 0, 0, fmt.Errorf("no manifest head: %w", ErrManifest)
 	}
-	if b[7] != manifestMagic[7] {
-		return 0, 0, fmt.Errorf("manifest version %d: %w", b[7], ErrManifestVersion)
+	if v := b[manifestVersionAt]; v != manifestMagic[manifestVersionAt] && v != manifestContainers {
+		return 0, 0, fmt.Errorf("manifest version %d: %w", v, ErrManifestVersion)
 	}
 	if manifestSum(b[:28]) != binary.LittleEndian.Uint32(b[28:]) {
 		return 0, 0, fmt.Errorf("manifest head checksum differs: %w", ErrManifest)
@@ -89,13 +96,16 @@ func (t *interned) of(s string) uint64 {
 }
 
 // appendIndex writes the records of the index, not compressed.
-func appendIndex(dst []byte, m *Manifest, series map[string]*seriesBuilder) []byte {
+func appendIndex(dst []byte, m *Manifest, series map[string]*seriesBuilder, containers bool) []byte {
 	table := interned{number: make(map[string]uint64)}
 	var instances []byte
 	for i := range m.Instances {
 		in := &m.Instances[i]
 		instances = binary.AppendUvarint(instances, uint64(series[in.SeriesInstanceUID].number))
 		instances = appendInstance(instances, in, &table)
+		if containers {
+			instances = binary.AppendUvarint(instances, uint64(in.Stored))
+		}
 	}
 	dst = appendString(dst, m.StudyInstanceUID)
 	dst = binary.AppendUvarint(dst, uint64(len(table.all)))
@@ -157,7 +167,7 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decode manifest index: %w", err)
 	}
-	d := decoder{b: raw}
+	d := decoder{b: raw, containers: b[manifestVersionAt] == manifestContainers}
 	m := d.manifest(manifestHeadBytes+indexBytes, headersBytes)
 	if d.bad || len(d.b) > 0 {
 		return nil, fmt.Errorf("decode manifest index: %d bytes from its end: %w", len(d.b), ErrManifest)
@@ -213,8 +223,9 @@ func unpack(b []byte, limit int64) ([]byte, error) {
 
 // decoder reads records; after the first fault bad is set and everything reads as zero.
 type decoder struct {
-	b   []byte
-	bad bool
+	b          []byte
+	bad        bool
+	containers bool // instances end with their stored length
 }
 
 func (d *decoder) uvarint() uint64 {
@@ -345,6 +356,10 @@ func (d *decoder) instance(table []string, frames *int64) ManifestInstance {
 		f.Length = d.count(in.Size - f.Offset)
 		end = f.Offset + f.Length
 		in.Frames = append(in.Frames, f)
+	}
+	if d.containers {
+		in.Stored = d.count(packBytesMax)
+		d.bad = d.bad || in.Stored != 0 && in.Stored == in.Size
 	}
 	return in
 }

@@ -118,11 +118,13 @@ func TestManifestInPack(t *testing.T) {
 func TestManifestLimits(t *testing.T) {
 	b := NewManifestBuilder("1.2")
 	for name, in := range map[string]ManifestInstance{
-		"long UID":      {SOPInstanceUID: string(make([]byte, 300))},
-		"negative size": {Size: -1},
-		"pixel offset":  {Size: 10, PixelOffset: 11},
-		"frame outside": {Size: 10, Frames: []Frame{{5, 6}}},
-		"frame before":  {Size: 10, Frames: []Frame{{-1, 2}}},
+		"long UID":                          {SOPInstanceUID: string(make([]byte, 300))},
+		"negative size":                     {Size: -1},
+		"pixel offset":                      {Size: 10, PixelOffset: 11},
+		"frame outside":                     {Size: 10, Frames: []Frame{{5, 6}}},
+		"negative stored length":            {Size: 10, Stored: -1},
+		"container as long as its data set": {Size: 10, Stored: 10},
+		"frame before":                      {Size: 10, Frames: []Frame{{-1, 2}}},
 	} {
 		if _, err := b.Add(in, nil); !errors.Is(err, ErrManifest) {
 			t.Errorf("%s: %v", name, err)
@@ -163,9 +165,9 @@ func TestManifestFlippedByteIsFound(t *testing.T) {
 		}
 	}
 	future := bytes.Clone(whole)
-	future[7] = 2
+	future[7] = 3
 	if _, err := DecodeManifest(future); !errors.Is(err, ErrManifestVersion) {
-		t.Errorf("version 2: %v", err)
+		t.Errorf("version 3: %v", err)
 	}
 }
 
@@ -218,6 +220,29 @@ func TestManifestGolden(t *testing.T) {
 	}
 }
 
+// A pack with a container has a manifest of version 2. Every other pack keeps version 1, which
+// older releases read.
+func TestManifestWithContainersGolden(t *testing.T) {
+	ins, headers := sliceInstances(4, 2, 100)
+	if version := buildManifest(t, ins, headers)[manifestVersionAt]; version != 1 {
+		t.Errorf("a manifest without containers has version %d", version)
+	}
+	ins[1].Stored, ins[3].Stored = 170_000, 526_200
+	built := buildManifest(t, ins, headers)
+	for i := range ins {
+		ins[i].Ordinal, ins[i].HeaderKept = i, true
+	}
+	for _, encoded := range [][]byte{built, goldenFile(t, "manifest-v2.golden", built)} {
+		m, err := DecodeManifest(encoded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if encoded[manifestVersionAt] != 2 || !reflect.DeepEqual(m.Instances, ins) {
+			t.Errorf("version %d with %+v", encoded[manifestVersionAt], m.Instances)
+		}
+	}
+}
+
 // Packs of version 1 must read for ever, and the same input gives the same bytes.
 func TestPackGolden(t *testing.T) {
 	spec := specOf(place.Geometry{K: 2, M: 1}, 2)
@@ -240,6 +265,8 @@ func TestPackGolden(t *testing.T) {
 
 func FuzzManifest(f *testing.F) {
 	ins, headers := sliceInstances(4, 2, 100)
+	f.Add(buildManifest(f, ins, headers))
+	ins[1].Stored = 170_000
 	f.Add(buildManifest(f, ins, headers))
 	f.Add([]byte(manifestMagic))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -266,10 +293,11 @@ func FuzzManifestIndex(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(raw)
-	f.Add([]byte{})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		d := decoder{b: b}
+	f.Add(raw, false)
+	f.Add(raw, true)
+	f.Add([]byte{}, false)
+	f.Fuzz(func(t *testing.T, b []byte, containers bool) {
+		d := decoder{b: b, containers: containers}
 		m := d.manifest(100, 1000)
 		if d.bad {
 			return
