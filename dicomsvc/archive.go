@@ -87,8 +87,10 @@ type Config struct {
 	Directory access.Directory
 	// Catalogued makes Put wait until the catalog applied the instance here (ack: catalogued).
 	Catalogued bool
-	Seal       seal.Policy
-	Scrub      repair.ScrubPolicy
+	// Uncompressed makes this node store and seal data sets without compressing them.
+	Uncompressed bool
+	Seal         seal.Policy
+	Scrub        repair.ScrubPolicy
 	// Local keeps which shards this node has, and how far it has come with reading them again; nil: that is forgotten at its end.
 	Local  *local.DB
 	Repair repair.Policy

@@ -53,8 +53,9 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 			Quiet: time.Duration(n.cfg.Seal.Quiet), Old: time.Duration(n.cfg.Seal.Old), Bytes: n.cfg.Seal.Bytes,
 			Anew: time.Duration(n.cfg.Seal.Anew),
 		},
-		Repair: n.repairPolicy(),
-		Scrub:  scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
+		Uncompressed: !n.cfg.Storage.Compresses(),
+		Repair:       n.repairPolicy(),
+		Scrub:        scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
 		Trail: n.audit.recorder, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {

@@ -39,6 +39,9 @@ type Stats struct {
 	ShardsMended, ShardsQuarantined     atomic.Int64
 	CommitmentsReported                 atomic.Int64 // Storage Commitment requests that this node answered
 
+	// CompressMismatches counts chunks that were stored raw because they decoded to other bytes.
+	CompressMismatches atomic.Int64
+
 	ReadBytes atomic.Int64 // bytes of stored objects that were read for callers
 	// Stores, Reads and Searches time the callers' operations, including the transfer of their data.
 	Stores, Reads, Searches Latency

@@ -21,6 +21,7 @@ type Config struct {
 	Link    LinkConfig    `yaml:"link" json:"link"`
 	Ack     AckConfig     `yaml:"ack" json:"ack"`
 	Seal    SealConfig    `yaml:"seal" json:"seal"`
+	Storage StorageConfig `yaml:"storage" json:"storage"`
 	Commit  CommitConfig  `yaml:"commit" json:"commit"`
 	Repair  RepairConfig  `yaml:"repair" json:"repair"`
 	Journal JournalConfig `yaml:"journal" json:"journal"`
@@ -147,6 +148,15 @@ type SealConfig struct {
 	// Anew is how long no node must have come or gone before packs are sealed anew, where that makes them safer or smaller. Default 5m.
 	Anew Duration `yaml:"anew" json:"anew"`
 }
+
+// StorageConfig says in which form data sets are stored.
+type StorageConfig struct {
+	// Compress makes this node compress what it receives and what it seals. Default true.
+	Compress *bool `yaml:"compress" json:"compress"`
+}
+
+// Compresses returns storage.compress, which defaults to true.
+func (c StorageConfig) Compresses() bool { return c.Compress == nil || *c.Compress }
 
 // CommitConfig is when Storage Commitment succeeds.
 type CommitConfig struct {

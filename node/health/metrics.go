@@ -32,6 +32,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	counter("osteon_archive_sealed_packs_total", "Packs sealed by this node.", func() float64 { return float64(s.Sealed.Load()) })
 	counter("osteon_archive_sealed_bytes_total", "Bytes sealed by this node.", func() float64 { return float64(s.SealedBytes.Load()) })
 	counter("osteon_archive_resealed_packs_total", "Packs that this node replaced by safer or smaller ones.", func() float64 { return float64(s.Resealed.Load()) })
+	counter("osteon_archive_compression_mismatches_total", "Chunks stored uncompressed because their compressed form decoded to other bytes. Suspect this node's memory or processor.", func() float64 { return float64(s.CompressMismatches.Load()) })
 	counter("osteon_archive_failed_seals_total", "Sealing attempts that failed.", func() float64 { return float64(s.SealFailed.Load()) })
 	counter("osteon_archive_held_back_total", "Answers to senders that waited because instances arrived faster than the catalog applied them.", func() float64 { return float64(s.HeldBack.Load()) })
 	counter("osteon_archive_bad_shards_total", "Shards found missing, corrupt or out of reach while reading.", func() float64 { return float64(s.BadShards.Load()) })

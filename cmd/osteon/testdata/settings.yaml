@@ -30,6 +30,7 @@ sections:
   link: The connections between nodes.
   ack: When a store is acknowledged. See [P1](guarantees.md#p1-acknowledgement).
   seal: When studies move from the journal into erasure-coded packs.
+  storage: How images are [compressed](guide/compression.md) and checked.
   commit: When Storage Commitment succeeds. See [P3](guarantees.md#p3-storage-commitment).
   repair: How the shards of a lost node are rebuilt.
   journal: The journal, and the hot copies that stay in it after sealing.
@@ -94,6 +95,7 @@ settings:
   seal.old: Seal an instance after this long, even if its study is still growing.
   seal.bytes: Seal a study when it has this many unsealed bytes.
   seal.anew: Reseal packs to make them safer or smaller only after no node has come or gone for this long.
+  storage.compress: Compress the objects that this node receives or seals, without loss. An upgraded ring starts to compress after `osteon upgrade finalize`. With `false`, what is already compressed stays so and stays readable. Use the same value on all nodes.
   commit.floor: "The loss that an instance's pack must survive, counting live nodes only, before it is committed: `none`, `node`, `site`, `site+node` or `two-sites`. Use the same value on all nodes."
   repair.rate: The most bytes of shards that this node rebuilds per second. The limit is four times higher if two more losses would lose data, and is lifted if one would.
   repair.grace: How long a node may be down before its shards are rebuilt elsewhere, provided that the data is safe without it. Use the same value on all nodes.
@@ -159,6 +161,7 @@ defaults:
   http.public_root: from the request
   http.http3: "`true`"
   link.advertise: "`link.listen`"
+  storage.compress: "`true`"
   commit.floor: "`site` with several sites, else `node` with several nodes, else `none`"
   journal.segment_bytes: 256 MiB
   journal.hot_bytes: a fifth of the disk
