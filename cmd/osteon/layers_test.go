@@ -106,6 +106,8 @@ var rooms = map[string]int{
 	"dicomsvc/parse":    0,
 	"dicomsvc/textfile": 0,
 
+	"erasure/compress/gradient": 0,
+
 	"erasure/direct": 0,
 	"erasure/place":  0,
 	"erasure/plant":  0,
