@@ -258,6 +258,7 @@ func (s *state) putPack(row *encodeRow, c *Seal, versions []sealedVersion) error
 		Roots: c.Roots, WrappedKey: c.WrappedKey, ManifestOffset: c.ManifestOffset, ManifestSize: c.ManifestSize,
 		Instances: len(versions), SealedAt: s.now,
 	}}
+	pack.Containers, pack.SavedBytes = countContainers(versions)
 	for first := 0; first < len(versions); {
 		n := tableLength(versions[first:])
 		if err := s.putTable(seq, uint32(first), versions[first:first+n]); err != nil {

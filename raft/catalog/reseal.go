@@ -195,7 +195,7 @@ func keyDead(seq uint32) []byte { return binary.BigEndian.AppendUint32(keyOf(tab
 // Dead is what was deleted of a pack and still takes space in its shards.
 type Dead struct {
 	Versions int
-	Bytes    int64
+	Bytes    int64 // of their data sets as received; compare it with Pack.ReceivedBytes
 }
 
 func appendDead(b []byte, dead Dead) []byte {

@@ -427,7 +427,11 @@ type packRow struct {
 }
 
 func (r *packRow) encode() []byte {
-	b := append(make([]byte, 0, 1024), rowVersion)
+	version := byte(rowVersion)
+	if r.Containers > 0 {
+		version = compressedPackVersion
+	}
+	b := append(make([]byte, 0, 1024), version)
 	b = append(b, r.ID[:]...)
 	b = append(b, r.Encode[:]...)
 	b = appendString(b, r.Study)
@@ -445,12 +449,18 @@ func (r *packRow) encode() []byte {
 	for _, n := range r.firsts {
 		b = appendUint(b, uint64(n))
 	}
+	if version == compressedPackVersion {
+		b = appendInt(appendUint(b, uint64(r.Containers)), r.SavedBytes)
+	}
 	return b
 }
 
 func decodePackRow(b []byte) (*packRow, error) {
 	d := &decoder{b: b}
-	d.version(rowVersion)
+	version := d.byte()
+	if version != rowVersion && version != compressedPackVersion {
+		d.fail()
+	}
 	r := &packRow{}
 	d.fixed(r.ID[:])
 	d.fixed(r.Encode[:])
@@ -466,6 +476,9 @@ func decodePackRow(b []byte) (*packRow, error) {
 	r.SealedAt = d.time()
 	for n := d.count(MaxPackVersions); n > 0; n-- {
 		r.firsts = append(r.firsts, uint32(d.uint()))
+	}
+	if version == compressedPackVersion {
+		r.Containers, r.SavedBytes = d.size(MaxPackVersions), d.int()
 	}
 	return r, rowError("pack", d)
 }

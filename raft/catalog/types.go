@@ -196,14 +196,18 @@ type Pack struct {
 	Generation     uint64 // of the placement
 	CellBytes      int
 	BlockBytes     int
-	StreamBytes    int64 // of the encrypted stream that is cut into shards
-	PlainBytes     int64
+	StreamBytes    int64      // of the encrypted stream that is cut into shards
+	PlainBytes     int64      // of that stream before encryption; see also ReceivedBytes
 	Roots          [][32]byte // one for each shard, in shard order
 	WrappedKey     []byte
 	ManifestOffset int64 // in the plain stream
 	ManifestSize   int64
 	Instances      int       // versions in it
 	SealedAt       time.Time // ring time
+	// Containers counts the versions that are stored in compressed form. SavedBytes is the size of
+	// their data sets minus their stored length, so it is negative if they did not shrink.
+	Containers int
+	SavedBytes int64
 }
 
 // EncodeState tells what became of an attempt to encode a pack.

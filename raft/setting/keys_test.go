@@ -54,3 +54,8 @@ func TestAFaultyValueNamesItsSetting(t *testing.T) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
+
+func TestStoredBytesOfTheCompressionJob(t *testing.T) {
+	job := CompressionJob{Since: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), Bytes: 7, Problems: map[string]string{"ab": "why"}}
+	stores(t, Compression, job, "compress/job", `{"since":"2026-03-01T12:00:00Z","bytes":7,"problems":{"ab":"why"}}`)
+}
