@@ -71,6 +71,8 @@ type testMesh struct {
 	mu   sync.Mutex
 	list []place.Node
 
+	streamClasses sync.Map // holds a streamClass for each stream that was opened
+
 	syncing atomic.Pointer[func(path string)] // told of every sync of a file before it begins
 }
 
@@ -99,7 +101,8 @@ func (m meshOf) Handle(kind link.Kind, h func(context.Context, link.Stream)) {
 	m.self.handlers[kind] = h
 }
 
-func (m meshOf) OpenStream(ctx context.Context, id place.NodeID, _ link.Class, kind link.Kind) (link.Stream, error) {
+func (m meshOf) OpenStream(ctx context.Context, id place.NodeID, class link.Class, kind link.Kind) (link.Stream, error) {
+	m.mesh.streamClasses.Store(streamClass{kind, class}, true)
 	if !slices.ContainsFunc(m.mesh.nodes, func(n *testStore) bool { return n.node.ID == id }) {
 		return nil, link.ErrUnreachable
 	}

@@ -10,6 +10,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
+	"osteon/raft/link"
 )
 
 // ReadCell fills dst with the cell that shard i, of data or parity, has in a stripe and returns its length; dst has room for
@@ -76,7 +77,7 @@ func (s *Store) withoutOwn(ref PackRef) PackRef {
 }
 
 func (s *Store) mend(ctx context.Context, ref PackRef, d *disk, h shard.Header, root [32]byte, pace func(n int64) error) error {
-	from, err := s.openSealed(ctx, ref, nil)
+	from, err := s.openSealed(ctx, ref, link.ClassShard, nil)
 	if err != nil {
 		return err
 	}

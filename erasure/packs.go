@@ -9,6 +9,7 @@ import (
 
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
+	"osteon/raft/link"
 	"osteon/raft/vault"
 )
 
@@ -38,10 +39,10 @@ type SealedPack struct {
 // OpenSealed opens a pack through the shards of its placement: those here first, then those of this
 // site, then the rest. Nothing is read yet. Errors are those of OpenPack.
 func (s *Store) OpenSealed(ctx context.Context, ref PackRef) (*SealedPack, error) {
-	return s.openSealed(ctx, ref, func(index int, err error) { s.cfg.BadShard(ref.Pack, index, err) })
+	return s.openSealed(ctx, ref, link.ClassBulk, func(index int, err error) { s.cfg.BadShard(ref.Pack, index, err) })
 }
 
-func (s *Store) openSealed(ctx context.Context, ref PackRef, onBad func(index int, err error)) (*SealedPack, error) {
+func (s *Store) openSealed(ctx context.Context, ref PackRef, class link.Class, onBad func(index int, err error)) (*SealedPack, error) {
 	p := &SealedPack{size: ref.PlainBytes}
 	spec := PackSpec{
 		Ring: s.cfg.Ring, Pack: ref.Pack, Encode: ref.Encode, Geometry: ref.Geometry,
@@ -66,7 +67,7 @@ func (s *Store) openSealed(ctx context.Context, ref PackRef, onBad func(index in
 			p.sources = append(p.sources, own)
 		case s.cfg.Mesh == nil || node.ID != slot.Node:
 		default:
-			remote := &remoteSource{store: s, node: slot.Node, at: at, flags: flagNoChecksum}
+			remote := &remoteSource{store: s, node: slot.Node, at: at, class: class, flags: flagNoChecksum}
 			source.Shard, source.Pace = remote, s.pace(slot.Node)
 			source.Down = !node.Live // it may have come back a moment ago
 			if slot.Site == s.cfg.Site {

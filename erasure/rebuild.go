@@ -12,6 +12,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
+	"osteon/raft/link"
 )
 
 // RebuildSpec says which shard of a pack shall lie at this node.
@@ -229,7 +230,7 @@ func (s *Store) sourceOf(node place.NodeID, at shardAddress) shardCloser {
 	if node == s.cfg.Self {
 		return &ownSource{store: s, at: at}
 	}
-	return &remoteSource{store: s, node: node, at: at}
+	return &remoteSource{store: s, node: node, at: at, class: link.ClassShard}
 }
 
 func (r *rebuilding) close() {

@@ -124,7 +124,7 @@ type remoteSink struct {
 
 func (s *Store) newRemoteSink(ctx context.Context, slot place.Slot, h shard.Header, generation uint64) (*remoteSink, error) {
 	node := slot.Node
-	st, err := s.cfg.Mesh.OpenStream(ctx, node, link.ClassBulk, link.KindShardWrite)
+	st, err := s.cfg.Mesh.OpenStream(ctx, node, link.ClassShard, link.KindShardWrite)
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +326,8 @@ type remoteSource struct {
 	store *Store
 	node  place.NodeID
 	at    shardAddress
-	flags byte // flagNoChecksum where tags or a shard's root cover what is read
+	class link.Class // ClassBulk for a reader, ClassShard for repair
+	flags byte       // flagNoChecksum where tags or a shard's root cover what is read
 
 	mu     sync.Mutex
 	idle   []link.Stream
@@ -411,7 +412,7 @@ func (r *remoteSource) take(ctx context.Context) (link.Stream, error) {
 		return st, nil
 	}
 	r.mu.Unlock()
-	return r.store.cfg.Mesh.OpenStream(ctx, r.node, link.ClassBulk, link.KindShardRead)
+	return r.store.cfg.Mesh.OpenStream(ctx, r.node, r.class, link.KindShardRead)
 }
 
 func (r *remoteSource) keep(st link.Stream) {

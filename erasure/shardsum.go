@@ -256,7 +256,7 @@ type summer struct {
 // ask fills sum, or returns the shards that could not be read there.
 func (h *summer) ask(ctx context.Context, q *sumRequest, sum []byte) (failed map[int]error, err error) {
 	if h.stream == nil {
-		if h.stream, err = h.store.cfg.Mesh.OpenStream(ctx, h.node, link.ClassBulk, link.KindShardSum); err != nil {
+		if h.stream, err = h.store.cfg.Mesh.OpenStream(ctx, h.node, link.ClassShard, link.KindShardSum); err != nil {
 			return nil, err
 		}
 	}

@@ -89,6 +89,7 @@ func BenchmarkBulk(b *testing.B) {
 				wg.Wait()
 			}
 			b.StopTimer()
+			b.ReportMetric(float64(from.Stats().Peers[0].PacketsLost)/(float64(b.N)*total/1e9), "lost/GB")
 			b.ReportMetric((cpuSeconds()-cpu)/(float64(b.N)*total/1e9), "cpu-s/GB")
 		})
 	}

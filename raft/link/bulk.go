@@ -15,11 +15,12 @@ import (
 	"osteon/erasure/place"
 )
 
-// Bulk says how streams of ClassBulk travel.
+// Bulk says how streams of ClassBulk and ClassShard travel.
 type Bulk int
 
 const (
-	// BulkAuto takes TCP while the peer's answers, which costs a third of QUIC's processor time, and else QUIC.
+	// BulkAuto sends ClassShard over QUIC. It sends ClassBulk over TCP, which costs less processor
+	// time, or over QUIC if the peer does not answer on TCP.
 	BulkAuto Bulk = iota
 	// BulkQUIC takes QUIC always.
 	BulkQUIC

@@ -141,8 +141,11 @@ func (l *Link) conns() []*conn {
 // failed dial it fails at once for a while. The stream shows at the peer when something is written or read.
 // The caller closes it. ctx bounds the opening only.
 func (l *Link) OpenStream(ctx context.Context, node place.NodeID, class Class, kind Kind) (Stream, error) {
-	if class == ClassBulk && l.cfg.Bulk != BulkQUIC {
+	if class == ClassBulk && l.cfg.Bulk != BulkQUIC || class == ClassShard && l.cfg.Bulk == BulkTCP {
 		return l.openBulk(ctx, node, kind)
+	}
+	if class == ClassShard {
+		class = ClassBulk
 	}
 	return l.openQUIC(ctx, node, class, kind)
 }

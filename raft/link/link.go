@@ -3,7 +3,7 @@
 //
 //	l, err := link.Open(link.Config{Conn: udp, Identity: id, Resolve: addresses, Now: clock})
 //	l.Handle(link.KindShardRead, serveShard)
-//	s, err := l.OpenStream(ctx, node, link.ClassBulk, link.KindShardRead)
+//	s, err := l.OpenStream(ctx, node, link.ClassShard, link.KindShardRead)
 //
 // # Connections
 //
@@ -14,7 +14,8 @@
 //
 // # Lines
 //
-// Streams of class bulk travel over TCP (Config.Bulk), which costs a third of QUIC's processor time. A line is a TCP connection under
+// By default (Config.Bulk) streams of class shard travel over QUIC, and streams of class bulk over TCP, which costs less
+// processor time. A line is a TCP connection under
 // TLS 1.3 (protocol osteon-bulk/1) that carries one stream at a time, opened by the side that dialled. When a stream has ended cleanly
 // at both ends the line rests for the next one. Identities, hello, admission and the ends of connections are those of QUIC. Where no line
 // comes about, BulkAuto takes QUIC, and tries again later. After the hellos both sides send frames:
@@ -114,13 +115,17 @@ const (
 	ClassControl Class = iota
 	// ClassRaft carries Raft's own traffic.
 	ClassRaft
-	// ClassBulk carries instances and shards, over Config.BulkConns connections in turn.
+	// ClassBulk carries the data that a sender or a reader waits for. It prefers TCP. Over QUIC it
+	// uses Config.BulkConns connections in turn.
 	ClassBulk
+	// ClassShard carries the shards of sealing and repair. It takes the QUIC connections of ClassBulk,
+	// or TCP if Config.Bulk is BulkTCP. A peer cannot tell it from ClassBulk.
+	ClassShard
 
-	classes = 3
+	classes = 3 // that a hello can name
 )
 
-// String returns "control", "raft" or "bulk".
+// String returns "control", "raft", "bulk" or "shard".
 func (c Class) String() string {
 	switch c {
 	case ClassControl:
@@ -129,6 +134,8 @@ func (c Class) String() string {
 		return "raft"
 	case ClassBulk:
 		return "bulk"
+	case ClassShard:
+		return "shard"
 	}
 	return fmt.Sprintf("class %d", int(c))
 }
@@ -171,7 +178,7 @@ type Config struct {
 	// Join, when set, answers one request of a node without certificate; nil response or error: refused.
 	// Only the text of a *RemoteError is told to the outsider. It runs concurrently, at most joinsMax at once.
 	Join func(ctx context.Context, request []byte) (response []byte, err error)
-	// Bulk says how streams of ClassBulk travel; the zero value is BulkAuto.
+	// Bulk says how streams of ClassBulk and ClassShard travel; the zero value is BulkAuto.
 	Bulk Bulk
 	// Listener takes the TCP connections of peers for bulk, best at the port of Conn, where peers look for it. The link owns
 	// it and closes it. nil: peers reach this node over QUIC only.
@@ -270,7 +277,7 @@ func Open(cfg Config) (*Link, error) {
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.handlers.init()
 	l.tr = &quic.Transport{
-		Conn:                cfg.Conn,
+		Conn:                withOffload(cfg.Conn),
 		VerifySourceAddress: func(net.Addr) bool { return l.half.Load() >= handshakesVerifyMin },
 		ConnContext:         l.countHandshake,
 	}
@@ -410,7 +417,7 @@ func (l *Link) quicConfig(class Class) *quic.Config {
 		KeepAlivePeriod:                keepAlive,
 		InitialStreamReceiveWindow:     or(w.StreamInitial, windowStreamInitial),
 		MaxStreamReceiveWindow:         or(w.StreamMax, windowStreamMax),
-		InitialConnectionReceiveWindow: 2 * or(w.StreamInitial, windowStreamInitial),
+		InitialConnectionReceiveWindow: or(w.ConnMax, windowConnMax), // so that stalled streams leave room for the others
 		MaxConnectionReceiveWindow:     or(w.ConnMax, windowConnMax),
 		MaxIncomingStreams:             streamsIncomingMax,
 		MaxIncomingUniStreams:          -1,
