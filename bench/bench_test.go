@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -273,5 +276,60 @@ func TestSuiteDoesTheLoadsNamed(t *testing.T) {
 	}
 	if len(report.Notes) == 0 || !strings.Contains(report.Notes[0], "cannot keep this rate") {
 		t.Errorf("notes %q", report.Notes)
+	}
+}
+
+// A contender starts empty in each round, and leaves nothing behind.
+func TestSuiteStartsContendersAfresh(t *testing.T) {
+	dir, starts := t.TempDir(), 0
+	contender := func(_ context.Context, own string) (*Archive, error) {
+		if turns, _ := os.ReadDir(dir); len(turns) != 1 {
+			t.Errorf("%d directories exist at the start of a turn, want 1", len(turns))
+		}
+		starts++
+		s := &sink{}
+		kept := func() int64 {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return 5000 + 100*int64(s.stores)
+		}
+		return &Archive{Target: startSink(t, s), Differs: "keeps nothing", Kept: kept}, os.WriteFile(filepath.Join(own, "data"), nil, 0o600)
+	}
+	absent := func(context.Context, string) (*Archive, error) { return nil, ErrAbsent }
+	suite := Suite{Contenders: []Contender{absent, contender}, Dir: dir, Rounds: 3, Loads: []string{"store"}, Associations: []int{1}, Duration: 2 * time.Nanosecond,
+		Source: func(seed uint64) *Source { return NewSource(Profiles["tiny"], seed) }}
+	report := NewReport(nil)
+	if err := suite.Run(t.Context(), report); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := os.ReadDir(dir); starts != 3 || len(left) != 0 || len(report.Rows) != 3 || len(report.Notes) != 2 {
+		t.Errorf("%d starts, %d directories left, %d rows, notes %q; want 3, 0, 3 and two notes", starts, len(left), len(report.Rows), report.Notes)
+	}
+	for _, row := range report.Rows {
+		if want := float64(100*row.Instances) / float64(row.Bytes); row.KeptPerByte != want {
+			t.Errorf("kept %v for each byte, want %v", row.KeptPerByte, want)
+		}
+	}
+}
+
+func TestLoadEndsWhenItIsStopped(t *testing.T) {
+	load := Load{Count: 100, stop: new(atomic.Bool)}
+	result, err := run(t.Context(), Target{}, "work", load, func(_ context.Context, _, n int) (done, error) {
+		load.stop.Store(n == 4)
+		return done{}, nil
+	})
+	if err != nil || result.Operations != 5 {
+		t.Errorf("%d operations, %v; want 5", result.Operations, err)
+	}
+}
+
+func TestCompareCountsTheTimeUntilSealed(t *testing.T) {
+	row := func(rate, drained, kept float64, rss int64) Row {
+		return Row{Scenario: "C-STORE", PerSecond: rate, Seconds: 60, DrainedSeconds: drained, KeptPerByte: kept, RSSBytes: rss}
+	}
+	theirs := row(100, 0, 1, 900)
+	got := Compare([]Row{row(300, 30, 0.5, 10), row(300, 60, 0.4, 30), row(300, 0.1, 0.9, 20)}, []Row{theirs, theirs, theirs})
+	if len(got) != 1 || got[0].PerSecond != 3 || got[0].Sealed != 2 || got[0].KeptPerByte != 0.5 || got[0].RSSBytes != 30 {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -301,7 +301,7 @@ func (f *file) writeTo(w io.Writer, in *Instance) (int64, error) {
 	if err != nil {
 		return int64(n), err
 	}
-	rest, err := io.Copy(w, h.rest)
+	rest, err := pour(w, h.rest)
 	return int64(n) + rest, nameless(err)
 }
 

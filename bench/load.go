@@ -32,6 +32,8 @@ type Load struct {
 	Skip int
 	// Progress, if not nil, sees what was done so far once a second.
 	Progress func(done, errors int64, bytes int64, elapsed time.Duration)
+
+	stop *atomic.Bool // if not nil, the load ends once it is true
 }
 
 // Latencies are recorded in microseconds, up to ten minutes, to three digits.
@@ -63,6 +65,8 @@ type Result struct {
 	Links []LinkBytes
 	// Drained is how long after the load the archive had finished what it puts off; Processes and Links include that time.
 	Drained time.Duration
+	// Kept is how much Archive.Kept had grown by then; 0: unknown.
+	Kept int64
 	// Beside says that other loads ran at the same time: what the processes and links did cannot be divided by this one's bytes.
 	Beside bool
 }
@@ -153,7 +157,7 @@ func run(ctx context.Context, target Target, scenario string, load Load, op oper
 
 // due returns when the n-th operation of a load begins, false when there is none.
 func (l Load) due(start time.Time, n int) (time.Time, bool) {
-	if l.Count > 0 && n >= l.Count {
+	if l.Count > 0 && n >= l.Count || n > 0 && l.stop != nil && l.stop.Load() {
 		return start, false
 	}
 	switch {

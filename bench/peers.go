@@ -28,7 +28,10 @@ type Archive struct {
 	Drained func(ctx context.Context) (bool, error)
 	// Stranger returns the archive as the client of a node sees it that holds none of its images; nil: it has no such node.
 	Stranger func(ctx context.Context) (Target, error)
+	// Kept returns the bytes on disk that hold its images for good: for Osteon, the shards. Nil: unknown.
+	Kept func() int64
 
+	closed    func() // if not nil, Close calls it after the processes have ended
 	processes []*exec.Cmd
 	exited    []chan struct{}
 	log       string // of the process that was started last
@@ -52,6 +55,9 @@ func (a *Archive) Close() {
 			a.processes[i].Process.Kill()
 			<-exited
 		}
+	}
+	if a.closed != nil {
+		a.closed()
 	}
 }
 
@@ -183,6 +189,7 @@ func StartOrthanc(ctx context.Context, dir string, receiver *Receiver) (*Archive
 		return nil, err
 	}
 	a := &Archive{Differs: "one copy on one disk, not encrypted; each file is fsynced, SQLite's journal by its default"}
+	a.Kept = func() int64 { return fileBytes(dir) }
 	a.Target = Target{Name: "orthanc", DIMSE: fmt.Sprintf("127.0.0.1:%d", ports[0]), AET: "ORTHANC"}
 	if orthancWeb() != "" {
 		a.Web = fmt.Sprintf("http://127.0.0.1:%d/dicom-web", ports[1])

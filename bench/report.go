@@ -61,6 +61,9 @@ type Row struct {
 	RSSBytes  int64              `json:"rssBytes,omitempty"` // of the largest process
 	// WrittenPerByte is what the archive's processes wrote to disk for each byte of data sets moved.
 	WrittenPerByte float64 `json:"writtenPerByte,omitempty"`
+	// KeptPerByte is how much the archive's lasting data grew for each byte of data sets stored. For
+	// Osteon that is the shard files of all nodes.
+	KeptPerByte float64 `json:"keptPerByte,omitempty"`
 	// DrainedSeconds is how long after the load the archive had finished what it puts off. CPUPerGB, WrittenPerByte, Processes and
 	// Links include it.
 	DrainedSeconds float64 `json:"drainedSeconds,omitempty"`
@@ -138,6 +141,7 @@ func (r *Report) Add(result *Result) error {
 		row.CPUPerGB = 0
 	} else if result.Bytes > 0 {
 		row.WrittenPerByte = float64(written) / float64(result.Bytes)
+		row.KeptPerByte = float64(result.Kept) / float64(result.Bytes)
 	}
 	r.Rows = append(r.Rows, row)
 	return nil
@@ -165,11 +169,11 @@ func ReadReport(from io.Reader) (*Report, error) {
 // Table writes rows, findings and notes for people.
 func (r *Report) Table(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "target\twork\tworkers\tper s\tMB/s\tp50 ms\tp99 ms\tmax ms\terrors\tCPU s/GB\tRSS MiB\twritten a byte\tsent a byte")
+	fmt.Fprintln(t, "target\twork\tworkers\tper s\tMB/s\tp50 ms\tp99 ms\tmax ms\terrors\tCPU s/GB\tRSS MiB\twritten a byte\tsent a byte\tkept a byte")
 	for _, row := range r.Rows {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%s\t%s\t%s\t%s\n", row.Target, row.Scenario, row.Workers, row.PerSecond, row.MBSecond,
+		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f\t%d\t%s\t%s\t%s\t%s\t%s\n", row.Target, row.Scenario, row.Workers, row.PerSecond, row.MBSecond,
 			row.Latency["p50"], row.Latency["p99"], row.Latency["max"], row.Errors, known(row.CPUPerGB, "%.1f"), known(float64(row.RSSBytes>>20), "%.0f"),
-			known(row.WrittenPerByte, "%.2f"), known(row.SentPerByte(), "%.2f"))
+			known(row.WrittenPerByte, "%.2f"), known(row.SentPerByte(), "%.2f"), known(row.KeptPerByte, "%.3f"))
 	}
 	if len(r.Findings) > 0 {
 		fmt.Fprintln(t, "\nscenario\tstep\tfinding\tvalue\t")
@@ -215,6 +219,12 @@ type Ratio struct {
 	High      float64 `json:"high"`
 	P50, P99  float64 // median ratios of latencies, theirs / ours; above 1: ours is faster
 	CPU       float64 // median ratio of processor time for a byte, ours / theirs; 0: unknown
+	// Sealed is PerSecond with the time added that each archive needed after the load to finish its
+	// work. It is 0 if neither needed any.
+	Sealed float64 `json:"sealed,omitempty"`
+	// KeptPerByte is the median of our rows, and RSSBytes their maximum. They are not ratios.
+	KeptPerByte float64 `json:"keptPerByte,omitempty"`
+	RSSBytes    int64   `json:"rssBytes,omitempty"`
 }
 
 // Compare pairs the rows of two targets by their work, in the order in which they were measured, and returns a ratio
@@ -265,11 +275,24 @@ func Compare(ours, theirs []Row) (out []Ratio) {
 			Work: fmt.Sprintf("%s%s, %d workers", k.target, k.scenario, k.workers), Pairs: n, PerSecond: median(rate), Low: rate[0], High: rate[n-1],
 			P50: at("p50"), P99: at("p99"), CPU: median(ratio(func(a, b Row) float64 { return a.CPUPerGB / max(b.CPUPerGB, 1e-9) })),
 		})
+		last := &out[len(out)-1]
 		if a[0].CPUPerGB == 0 || b[0].CPUPerGB == 0 {
-			out[len(out)-1].CPU = 0
+			last.CPU = 0
+		}
+		if a[0].DrainedSeconds > 0 || b[0].DrainedSeconds > 0 {
+			last.Sealed = median(ratio(func(a, b Row) float64 { return a.sealedPerSecond() / max(b.sealedPerSecond(), 1e-9) }))
+		}
+		last.KeptPerByte = median(ratio(func(a, _ Row) float64 { return a.KeptPerByte }))
+		for _, row := range a {
+			last.RSSBytes = max(last.RSSBytes, row.RSSBytes)
 		}
 	}
 	return out
+}
+
+// sealedPerSecond is the rate from the start of the load until the archive had finished its work.
+func (r Row) sealedPerSecond() float64 {
+	return r.PerSecond * r.Seconds / max(r.Seconds+r.DrainedSeconds, 1e-9)
 }
 
 func median(sorted []float64) float64 {
@@ -280,9 +303,10 @@ func median(sorted []float64) float64 {
 // WriteRatios writes what Compare found for people.
 func WriteRatios(w io.Writer, ours, theirs string, ratios []Ratio) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "%s / %s\tthroughput\tlow - high\tp50 faster\tp99 faster\tCPU a byte\tpairs\n", ours, theirs)
+	fmt.Fprintf(t, "%s / %s\tthroughput\tlow - high\tp50 faster\tp99 faster\tCPU a byte\tpairs\tuntil sealed\tkept a byte\tRSS MiB\n", ours, theirs)
 	for _, r := range ratios {
-		fmt.Fprintf(t, "%s\t%.2fx\t%.2f - %.2f\t%.2fx\t%.2fx\t%s\t%d\n", r.Work, r.PerSecond, r.Low, r.High, r.P50, r.P99, known(r.CPU, "%.2fx"), r.Pairs)
+		fmt.Fprintf(t, "%s\t%.2fx\t%.2f - %.2f\t%.2fx\t%.2fx\t%s\t%d\t%s\t%s\t%s\n", r.Work, r.PerSecond, r.Low, r.High, r.P50, r.P99, known(r.CPU, "%.2fx"), r.Pairs,
+			known(r.Sealed, "%.2fx"), known(r.KeptPerByte, "%.3f"), known(float64(r.RSSBytes>>20), "%.0f"))
 	}
 	return t.Flush()
 }

@@ -112,7 +112,7 @@ func StartRing(ctx context.Context, cfg RingConfig) (*Ring, error) {
 		}
 	})
 	r.Target = r.target(r.nodes[0])
-	r.Drained = r.drained
+	r.Drained, r.Kept = r.drained, r.shardBytes
 	if cfg.Sites > 1 {
 		r.Stranger = r.stranger
 	}
@@ -230,6 +230,14 @@ func (r *Ring) drained(ctx context.Context) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// shardBytes returns the size of the shard files of all nodes that run.
+func (r *Ring) shardBytes() (total int64) {
+	for _, n := range r.up() {
+		total += fileBytes(filepath.Join(n.Dir, "shards"))
+	}
+	return total
 }
 
 // leader returns the ID of the node that leads, "" while none does.

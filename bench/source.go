@@ -2,8 +2,6 @@ package bench
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
-	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -34,6 +32,7 @@ func (p Profile) PixelBytes() int64 {
 
 // Profiles are the studies of a hospital, by name. Sizes are those of common devices, uncompressed; "small" is a
 // presentation state or a report, "tiny" hardly more than a header: it fills catalogs fast.
+// The pixels compress like those of real images, except in "noise", which is a CT of random bits.
 var Profiles = map[string]Profile{
 	"ct":    {"ct", "CT", "1.2.840.10008.5.1.4.1.1.2", 512, 512, 1, 16, 12, 200, 2},
 	"mr":    {"mr", "MR", "1.2.840.10008.5.1.4.1.1.4", 320, 320, 1, 16, 12, 240, 6},
@@ -41,12 +40,10 @@ var Profiles = map[string]Profile{
 	"dx":    {"dx", "DX", "1.2.840.10008.5.1.4.1.1.1.1", 3056, 2544, 1, 16, 14, 3, 1},
 	"us":    {"us", "US", "1.2.840.10008.5.1.4.1.1.3.1", 600, 800, 90, 8, 8, 30, 1},
 	"dbt":   {"dbt", "MG", "1.2.840.10008.5.1.4.1.1.13.1.3", 3328, 2560, 60, 16, 10, 4, 1},
+	"noise": {incompressible, "CT", "1.2.840.10008.5.1.4.1.1.2", 512, 512, 1, 16, 16, 200, 2},
 	"small": {"small", "PR", "1.2.840.10008.5.1.4.1.1.7", 64, 64, 1, 16, 12, 20, 1},
 	"tiny":  {"tiny", "OT", "1.2.840.10008.5.1.4.1.1.7", 8, 8, 1, 16, 12, 100, 2},
 }
-
-// blockBytes is how much pixel data share one pair of offsets into the noise.
-const blockBytes = 64 << 10
 
 // Source has the instances of one sender: number n is always the same for one profile, or directory, and seed. It is safe
 // for concurrent use.
@@ -55,8 +52,7 @@ type Source struct {
 	Seed    uint64
 	root    string     // what its UIDs begin with
 	files   *Directory // nil: instances are generated
-	texture []byte     // what an image is like: samples around a slow wave
-	grain   []byte     // what changes from block to block: low bits only
+	pixels  pixels
 	from    time.Time
 
 	mu      sync.Mutex
@@ -67,23 +63,7 @@ type Source struct {
 func NewSource(p Profile, seed uint64) *Source {
 	kind := fnv.New32a()
 	io.WriteString(kind, p.Name)
-	s := &Source{Profile: p, Seed: seed, root: rootOf(kind.Sum32(), seed), texture: make([]byte, 4*blockBytes), grain: make([]byte, 4*blockBytes),
-		from: time.Date(2015, 1, 1, 0, 0, 0, 0, time.UTC)}
-	noise := rand.New(rand.NewPCG(seed, 0x05e0))
-	// About 9 of the 12 bits of a CT slice are noise to a compressor: 1.8:1 in a 16-bit sample.
-	grainBits := max(p.Stored-4, 4)
-	if p.SampleBits == 8 {
-		for i := range s.texture {
-			s.texture[i] = byte(i>>9)&0x70 | byte(noise.Uint32()&0x0F)
-			s.grain[i] = byte(noise.Uint32()) & 0x0F
-		}
-		return s
-	}
-	for i := 0; i < len(s.texture); i += 2 {
-		binary.LittleEndian.PutUint16(s.texture[i:], uint16(i>>12)<<grainBits&(1<<p.Stored-1))
-		binary.LittleEndian.PutUint16(s.grain[i:], uint16(noise.Uint32())&(1<<grainBits-1))
-	}
-	return s
+	return &Source{Profile: p, Seed: seed, root: rootOf(kind.Sum32(), seed), pixels: newPixels(p, seed), from: time.Date(2015, 1, 1, 0, 0, 0, 0, time.UTC)}
 }
 
 // Instance is one object of a Source; its bytes are made, or read, when they are written.
@@ -228,20 +208,11 @@ func (in *Instance) WriteTo(w io.Writer) (written int64, err error) {
 		return in.size, err
 	}
 	n, err := w.Write(in.head)
-	written = int64(n)
-	buf := transfers.Get().(*[transferBytes]byte)
-	defer transfers.Put(buf)
-	dice := rand.New(rand.NewPCG(in.source.Seed, in.number))
-	for left := in.source.Profile.PixelBytes(); left > 0 && err == nil; left -= blockBytes {
-		draw := dice.Uint64()
-		texture := in.source.texture[draw%(3*blockBytes)&^7:]
-		grain := in.source.grain[draw>>32%(3*blockBytes)&^7:]
-		b := buf[:min(left, blockBytes)]
-		subtle.XORBytes(b, texture[:len(b)], grain[:len(b)])
-		n, err = w.Write(b)
-		written += int64(n)
+	if err != nil {
+		return int64(n), err
 	}
-	return written, err
+	written, err = in.source.pixels.write(w, in.source.Profile.PixelBytes(), rand.New(rand.NewPCG(in.source.Seed, in.number)))
+	return int64(n) + written, err
 }
 
 // digestsMax bounds the digests that a Source remembers.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,10 @@ import (
 // is as kind to each.
 type Suite struct {
 	Archives []*Archive
+	// Contenders take their turns after the Archives. Each starts empty in every round, in a directory
+	// below Dir that is deleted after its turn. A store load ends early if that disk is nearly full.
+	Contenders []Contender
+	Dir        string
 	// Source returns what is stored under a seed.
 	Source func(seed uint64) *Source
 	// Duration is how long each load lasts. Default 10 s.
@@ -19,7 +24,8 @@ type Suite struct {
 	// Rounds is how often everything is done. Default 1.
 	Rounds int
 	// Loads names what is done, all if it is empty: "store" (C-STORE over each number of associations), "window", "stow", "reads" (all queries and
-	// retrievals, of what one of these three has stored) and "small".
+	// retrievals, of what one of these three has stored), "studies" (of those reads, only whole studies by C-GET and
+	// WADO-RS, for 5 s each at most) and "small".
 	Loads []string
 	// Associations are the numbers of senders, each a load of its own. Default 1 and 4.
 	Associations []int
@@ -34,6 +40,8 @@ type Suite struct {
 }
 
 func (s Suite) does(load string) bool { return len(s.Loads) == 0 || slices.Contains(s.Loads, load) }
+
+func (s Suite) doesReads() bool { return s.does("reads") || s.does("studies") }
 
 // stored is what one archive holds of one source.
 type stored struct {
@@ -69,6 +77,12 @@ func (s Suite) Run(ctx context.Context, report *Report) error {
 				return err
 			}
 		}
+		for _, start := range s.Contenders {
+			t := &turn{Suite: s, report: report, seed: uint64(1000 * (round + 1))}
+			if err := t.fresh(ctx, start, round+1 >= s.Rounds); err != nil {
+				return err
+			}
+		}
 	}
 	for _, t := range turns {
 		if err := t.last(ctx); err != nil {
@@ -95,7 +109,7 @@ func (t *turn) round(ctx context.Context) error {
 	if err := t.stores(ctx); err != nil {
 		return err
 	}
-	if t.does("reads") {
+	if t.doesReads() {
 		if t.held.count == 0 {
 			t.note(fmt.Sprintf("%s: no store load was without errors, so it was asked for nothing", t.a.Name))
 			return nil
@@ -110,9 +124,7 @@ func (t *turn) round(ctx context.Context) error {
 	if t.a.Serial || !t.does("small") {
 		return nil
 	}
-	return t.store(ctx, NewSource(Profiles["small"], t.nextSeed()), func(source *Source) (*Result, error) {
-		return Store(ctx, t.a.Target, source, 0, Load{Workers: smallSenders, Duration: t.Duration})
-	})
+	return t.store(ctx, NewSource(Profiles["small"], t.nextSeed()), Load{Workers: smallSenders}, Store)
 }
 
 // last does what changes an archive, so that another round would measure something else.
@@ -120,7 +132,7 @@ func (t *turn) last(ctx context.Context) error {
 	if t.held.count == 0 {
 		return nil
 	}
-	if t.a.Stranger != nil && t.does("reads") {
+	if t.a.Stranger != nil && t.doesReads() {
 		at, err := t.a.Stranger(ctx)
 		if err == nil {
 			err = t.reads(ctx, at)
@@ -147,7 +159,7 @@ func (t *turn) last(ctx context.Context) error {
 
 // longSeries asks for the metadata of a series as long as those of a modern CT.
 func (t *turn) longSeries(ctx context.Context) error {
-	if t.a.Web == "" || t.held.source.files != nil {
+	if t.a.Web == "" || t.held.source.files != nil || !t.does("reads") {
 		return nil
 	}
 	p := t.held.source.Profile
@@ -197,6 +209,22 @@ func (t *turn) note(what string) {
 	t.report.Notes = append(t.report.Notes, what)
 }
 
+func (t *turn) noteOnce(what string) {
+	if !slices.Contains(t.report.Notes, what) {
+		t.report.Notes = append(t.report.Notes, what)
+	}
+}
+
+// sender is Store, or a function like it.
+type sender func(ctx context.Context, target Target, source *Source, first int, load Load) (*Result, error)
+
+func (a *Archive) kept() int64 {
+	if a.Kept == nil {
+		return 0
+	}
+	return a.Kept()
+}
+
 func (t *turn) add(result *Result, err error) error {
 	if err != nil && result != nil && result.Errors > 0 {
 		t.note(err.Error())
@@ -211,9 +239,14 @@ func (t *turn) add(result *Result, err error) error {
 }
 
 // store does one store load and waits until the archive has finished what it puts off: what that costs belongs to the load.
-func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*Result, error)) error {
+func (t *turn) store(ctx context.Context, source *Source, load Load, send sender) error {
+	load.Duration, load.stop = t.Duration, new(atomic.Bool)
+	if t.Dir != "" {
+		load.Progress = func(int64, int64, int64, time.Duration) { load.stop.CompareAndSwap(false, isDiskLow(t.Dir)) }
+	}
+	kept := t.a.kept()
 	usage := t.a.watch(ctx)
-	result, err := send(source)
+	result, err := send(ctx, t.a.Target, source, 0, load)
 	if err != nil {
 		usage.used(ctx) // ends it
 		return t.add(result, err)
@@ -223,7 +256,10 @@ func (t *turn) store(ctx context.Context, source *Source, send func(*Source) (*R
 	if err != nil {
 		return err
 	}
-	result.Processes, result.Links = processes, links
+	result.Processes, result.Links, result.Kept = processes, links, max(t.a.kept()-kept, 0)
+	if load.stop.Load() {
+		t.note(fmt.Sprintf("%s: %s ended after %.0f s because the disk was nearly full; use a shorter -d, or --dir on a larger disk", t.a.Name, result.Scenario, result.Elapsed.Seconds()))
+	}
 	if t.a.Drained != nil {
 		result.Drained = drained
 		t.Say("%s: finished its work %.1f s after the load", t.a.Name, drained.Seconds())
@@ -242,6 +278,8 @@ const (
 	windowOffered = 8
 	// drainMax is how long an archive is waited for to finish its work.
 	drainMax = 30 * time.Minute
+	// studiesTimeMax is the longest that each read of the load "studies" lasts.
+	studiesTimeMax = 5 * time.Second
 	// smallSenders is how many associations send small objects.
 	smallSenders = 8
 	// longSeries is how many instances a long series has, each of sliceBytesMax at most.
@@ -253,28 +291,35 @@ func (t *turn) stores(ctx context.Context) error {
 	loads := []Load{}
 	for _, n := range t.Associations {
 		if t.does("store") && (n == 1 || !t.a.Serial) {
-			loads = append(loads, Load{Workers: n, Duration: t.Duration})
+			loads = append(loads, Load{Workers: n})
 		}
 	}
 	if t.does("window") && !t.a.Serial {
-		loads = append(loads, Load{Workers: 1, Window: windowOffered, Duration: t.Duration})
+		loads = append(loads, Load{Workers: 1, Window: windowOffered})
 	}
 	for _, load := range loads {
-		if err := t.store(ctx, t.Source(t.nextSeed()), func(source *Source) (*Result, error) { return Store(ctx, t.a.Target, source, 0, load) }); err != nil {
+		if err := t.store(ctx, t.Source(t.nextSeed()), load, Store); err != nil {
 			return err
 		}
 	}
 	if t.a.Web == "" || !t.does("stow") {
 		return nil
 	}
-	return t.store(ctx, t.Source(t.nextSeed()), func(source *Source) (*Result, error) {
-		return StoreWeb(ctx, t.a.Target, source, 0, 50, Load{Workers: 1, Duration: t.Duration})
+	return t.store(ctx, t.Source(t.nextSeed()), Load{Workers: 1}, func(ctx context.Context, target Target, source *Source, first int, load Load) (*Result, error) {
+		return StoreWeb(ctx, target, source, first, 50, load)
 	})
 }
 
 // reads asks for what the archive holds.
 func (t *turn) reads(ctx context.Context, at Target) error {
 	source, count, load := t.held.source, t.held.count, t.asking()
+	if !t.does("reads") {
+		load.Duration = min(load.Duration, studiesTimeMax)
+		if err := t.add(Get(ctx, at, source, count, Wanted{}, load)); err != nil || at.Web == "" {
+			return err
+		}
+		return t.add(GetWeb(ctx, at, source, count, Wanted{}, load))
+	}
 	work := []func() (*Result, error){
 		func() (*Result, error) { return Find(ctx, at, source, count, Searches[0], load) },
 		func() (*Result, error) { return Get(ctx, at, source, count, Wanted{}, load) },

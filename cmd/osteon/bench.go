@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -53,7 +52,7 @@ func (t benchTarget) target() (bench.Target, error) {
 
 // benchData says what is stored, or was.
 type benchData struct {
-	Profile string `help:"Kind of study to generate: ct, mr, cr, dx, us, dbt, small or tiny. Default: ct." values:"ct,mr,cr,dx,us,dbt,small,tiny" placeholder:"KIND" xor:"data"`
+	Profile string `help:"Kind of study to generate: ct, mr, cr, dx, us, dbt, small, tiny, or noise, which does not compress. Default: ct." values:"ct,mr,cr,dx,us,dbt,small,tiny,noise" placeholder:"KIND" xor:"data"`
 	From    string `help:"Send the DICOM files under DIR repeatedly, instead of generated ones. PATIENT NAMES AND IMAGES ARE SENT UNCHANGED. Only UIDs, Patient IDs and accession numbers are replaced." type:"existingdir" placeholder:"DIR" xor:"data"`
 }
 
@@ -287,10 +286,10 @@ func (c *benchViewCmd) Run(ctx context.Context, g *Globals) error {
 type benchPeersCmd struct {
 	benchData
 	Duration     time.Duration `short:"d" help:"Duration of each workload." default:"10s"`
-	Rounds       int           `help:"Number of rounds. The archives take turns in each round." default:"1"`
+	Rounds       int           `help:"Number of rounds. The archives take turns in each round, and start it empty." default:"1"`
 	Sites        []int         `help:"Osteon rings to measure, each given by its number of sites." default:"1,3"`
 	Survive      string        `help:"Failure that rings of several sites must survive: site, site+node or two-sites. Default: the strongest possible, which with three sites means three copies." enum:",site,site+node,two-sites" default:""`
-	Loads        []string      `help:"Workloads to measure, from: ${enum}." enum:"store,window,stow,reads,small" default:"store,window,stow,reads,small"`
+	Loads        []string      `help:"Workloads to measure, from: ${enum}. The workload studies is the part of reads that retrieves whole studies." enum:"store,window,stow,reads,studies,small" default:"store,window,stow,reads,small"`
 	Associations []int         `help:"Numbers of parallel connections for the store workload. Each number is measured separately." default:"1,4"`
 	Peers        []string      `help:"Other archives to measure, from: ${enum}." enum:"bare,checked,dcmqrscp,orthanc" default:"bare,checked,dcmqrscp,orthanc"`
 	Catalog      int           `help:"Finally, store N more small instances in each archive and repeat the searches." placeholder:"N"`
@@ -302,8 +301,10 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if slices.ContainsFunc(c.Associations, func(n int) bool { return n < 1 }) {
 		return fmt.Errorf("%w: --associations wants numbers from 1 on", term.ErrUsage)
 	}
-	stores := func(load string) bool { return load != "reads" && load != "small" }
-	if slices.Contains(c.Loads, "reads") && !slices.ContainsFunc(c.Loads, stores) {
+	has := func(loads ...string) bool {
+		return slices.ContainsFunc(c.Loads, func(load string) bool { return slices.Contains(loads, load) })
+	}
+	if has("reads", "studies") && !has("store", "window", "stow") {
 		return fmt.Errorf("%w: --loads reads asks for what store, window or stow have stored; name one of these too", term.ErrUsage)
 	}
 	sources, err := c.sources(ctx, g)
@@ -322,28 +323,16 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	defer receiver.Close()
 
 	report := bench.NewReport(benchArgs())
-	suite := bench.Suite{Source: sources, Duration: c.Duration, Rounds: c.Rounds, Loads: c.Loads, Associations: c.Associations, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
+	suite := bench.Suite{Dir: dir, Source: sources, Duration: c.Duration, Rounds: c.Rounds, Loads: c.Loads, Associations: c.Associations, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
 	for _, sites := range c.Sites {
-		cfg := bench.RingConfig{Binary: binary, Dir: filepath.Join(dir, fmt.Sprintf("osteon%d", sites)), Sites: sites, Receiver: receiver}
+		cfg := bench.RingConfig{Binary: binary, Sites: sites, Receiver: receiver}
 		if sites > 1 {
 			cfg.Survive = c.Survive
 		}
-		r, err := bench.StartRing(ctx, cfg)
-		if err != nil {
-			return err
-		}
-		defer r.Close()
-		suite.Archives = append(suite.Archives, r.Archive)
+		suite.Contenders = append(suite.Contenders, bench.RingContender(cfg))
 	}
 	if !c.Only {
-		peers, err := c.peers(ctx, binary, dir, receiver, report)
-		for _, a := range peers {
-			defer a.Close()
-		}
-		suite.Archives = append(suite.Archives, peers...)
-		if err != nil {
-			return err
-		}
+		suite.Contenders = append(suite.Contenders, c.peers(binary, receiver)...)
 	}
 	if err := suite.Run(ctx, report); err != nil {
 		return errors.Join(err, finish(g, report, c.Out)) // what was measured until then counts
@@ -365,8 +354,8 @@ func (c *benchBareCmd) Run(ctx context.Context) error {
 	return bench.ServeBare(ctx, c.Dir, c.Address, c.Checked)
 }
 
-// peers starts the other archives that are installed; those that are not are named in the report.
-func (c *benchPeersCmd) peers(ctx context.Context, binary, dir string, receiver *bench.Receiver, report *bench.Report) (started []*bench.Archive, err error) {
+// peers returns the other archives that were asked for.
+func (c *benchPeersCmd) peers(binary string, receiver *bench.Receiver) (peers []bench.Contender) {
 	type starter func(context.Context, string, *bench.Receiver) (*bench.Archive, error)
 	bare := func(checked bool) starter {
 		return func(ctx context.Context, dir string, _ *bench.Receiver) (*bench.Archive, error) {
@@ -377,24 +366,11 @@ func (c *benchPeersCmd) peers(ctx context.Context, binary, dir string, receiver 
 		name  string
 		start starter
 	}{{"bare", bare(false)}, {"checked", bare(true)}, {"dcmqrscp", bench.StartDCMQRSCP}, {"orthanc", bench.StartOrthanc}} { // ratios are to the last
-		if !slices.Contains(c.Peers, peer.name) {
-			continue
-		}
-		dir := filepath.Join(dir, peer.name)
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			return started, err
-		}
-		a, err := peer.start(ctx, dir, receiver)
-		switch {
-		case errors.Is(err, bench.ErrAbsent):
-			report.Notes = append(report.Notes, err.Error())
-		case err != nil:
-			return started, err
-		default:
-			started = append(started, a)
+		if slices.Contains(c.Peers, peer.name) {
+			peers = append(peers, func(ctx context.Context, dir string) (*bench.Archive, error) { return peer.start(ctx, dir, receiver) })
 		}
 	}
-	return started, nil
+	return peers
 }
 
 // benchDir makes a directory for archives that bench starts itself; remove deletes it. That may have tens of gigabytes, so until then a terminal that goes

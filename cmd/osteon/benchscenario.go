@@ -18,7 +18,7 @@ type benchScenarioCmd struct {
 	All       bool            `help:"Run all scenarios."`
 	Duration  time.Duration   `short:"d" help:"Duration of each workload. In the day scenario, the length of the whole day." default:"10s"`
 	Instances int             `help:"For the scale scenario: number of instances in the largest catalog." default:"10000"`
-	Profile   string          `help:"Kind of study to store: ct, mr, cr, dx, us, dbt, small or tiny. Default: set by the scenario." values:"ct,mr,cr,dx,us,dbt,small,tiny"`
+	Profile   string          `help:"Kind of study to store: ct, mr, cr, dx, us, dbt, small, tiny or noise. Default: set by the scenario." values:"ct,mr,cr,dx,us,dbt,small,tiny,noise"`
 	Sites     int             `help:"Number of sites. Default: set by the scenario."`
 	Nodes     int             `help:"Number of nodes per site. Default: set by the scenario."`
 	Studies   int             `help:"For the day scenario: number of studies. Default: depends on the duration."`
