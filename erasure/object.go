@@ -35,6 +35,7 @@ type Object interface {
 // The journal read stream (kind KindJournalRead), little-endian: the reader sends version u8 = 1, key
 // [32], offset u64, length u64; the holder answers status u8 (0 = held), size u64 of
 // the whole object and then the bytes asked for. A holder that fails in the middle resets the stream.
+// Offsets and sizes are those of the stored copy. If the range is outside it, no bytes follow the size.
 const (
 	journalReadVersion = 1
 	journalReadRequest = 1 + 32 + 8 + 8
@@ -43,6 +44,10 @@ const (
 
 // OpenJournalled opens an unsealed version: this node's copy if it has one, else the first of holders
 // that answers; a read that fails goes on at the next holder. ErrUnavailable when nobody has it.
+//
+// size is that of the data set. The object has the stored bytes of the first copy, which may be
+// compressed: see NewDataSet. A read skips copies of another length, and its error then wraps
+// ErrOtherForm.
 func (s *Store) OpenJournalled(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
 	if local, err := s.journal.OpenObject(key); err == nil {
 		return &held{store: s, key: key, size: local.Size(), local: local, holders: holders}, nil
@@ -53,12 +58,13 @@ func (s *Store) OpenJournalled(ctx context.Context, key journal.Key, size int64,
 }
 
 // OpenElsewhere opens an unsealed version at the first of holders that answers, never from this node's
-// journal. ErrUnavailable when nobody has it.
+// journal. ErrUnavailable when nobody has it. The object has stored bytes, as in OpenJournalled.
 func (s *Store) OpenElsewhere(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
-	o := &held{store: s, key: key, size: size, holders: holders}
+	o := &held{store: s, key: key, size: size, holders: holders, opening: true}
 	if err := o.CopyRange(ctx, io.Discard, 0, 0); err != nil {
 		return nil, err
 	}
+	o.opening = false
 	return o, nil
 }
 
@@ -69,6 +75,7 @@ type held struct {
 	size    int64
 	local   *journal.Object // nil: not here
 	holders []place.NodeID
+	opening bool // the first holder that answers sets size
 }
 
 func (o *held) Size() int64 { return o.size }
@@ -190,8 +197,12 @@ func (o *held) askRemote(ctx context.Context, node place.NodeID, patience time.D
 		return errNotHeld
 	}
 	r.idle = readIdle
-	if size := int64(binary.LittleEndian.Uint64(answer[1:])); size != o.size {
-		return fmt.Errorf("holder has %d bytes, want %d", size, o.size)
+	size := int64(binary.LittleEndian.Uint64(answer[1:]))
+	if o.opening && size >= 0 {
+		o.size = size
+	}
+	if size != o.size {
+		return fmt.Errorf("%w: holder has %d bytes, want %d", ErrOtherForm, size, o.size)
 	}
 	if copied, err := io.Copy(w, io.LimitReader(r, n)); err != nil {
 		return fmt.Errorf("read from holder: %w", err)
@@ -254,11 +265,12 @@ func (s *Store) answerJournalRead(ctx context.Context, st link.Stream) error {
 		return errors.Join(err, werr, st.CloseWrite())
 	}
 	defer object.Close()
-	if off < 0 || n < 0 || off > object.Size() || n > object.Size()-off {
-		return fmt.Errorf("journal read of %d bytes at %d of %d", n, off, object.Size())
-	}
-	out := bufio.NewWriterSize(st, 256<<10)
 	answer := binary.LittleEndian.AppendUint64([]byte{0}, uint64(object.Size()))
+	if off < 0 || n < 0 || off > object.Size() || n > object.Size()-off {
+		_, werr := st.Write(answer) // the size tells the reader that this copy has another form
+		return errors.Join(fmt.Errorf("journal read of %d bytes at %d of %d", n, off, object.Size()), werr, st.CloseWrite())
+	}
+	out := bufio.NewWriterSize(st, int(min(n, 256<<10))+len(answer))
 	if _, err := out.Write(answer); err != nil {
 		return err
 	}

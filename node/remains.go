@@ -116,7 +116,10 @@ func (r *Remains) journalled(ctx context.Context, key journal.Key) (*rescue.Jour
 	out.PackLeft = func() (int, error) { return leftIn(ctx, r.member.Catalog(), known.Pack) }
 	out.Open = func() (erasure.Object, error) {
 		o, err := r.journal.OpenObject(key)
-		return journalObject{o}, err
+		if err != nil {
+			return nil, err
+		}
+		return erasure.NewDataSet(journalObject{o}, in.Size, in.Digest), nil
 	}
 	return out, nil
 }

@@ -105,11 +105,15 @@ func (m *Upkeep) compare(ctx context.Context) error {
 // refetch journals a version again from another holder.
 func (m *Upkeep) refetch(ctx context.Context, l catalog.Located) error {
 	q := m.queue
-	from, err := q.store.OpenElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, l.Holders)
-	if err != nil {
-		return status.FromStore(err)
+	item, err := m.fetchFrom(ctx, l, l.Holders)
+	if errors.Is(err, status.ErrCorrupt) || errors.Is(err, erasure.ErrOtherForm) { // try each copy separately
+		for _, holder := range l.Holders {
+			if one, oneErr := m.fetchFrom(ctx, l, []place.NodeID{holder}); oneErr == nil {
+				item, err = one, nil
+				break
+			}
+		}
 	}
-	item, err := q.JournalAgain(ctx, l, from)
 	if err != nil {
 		return err
 	}
@@ -120,15 +124,25 @@ func (m *Upkeep) refetch(ctx context.Context, l catalog.Located) error {
 	return nil
 }
 
-// JournalAgain copies a known version into this node's journal, checks its digest and rebuilds its
-// note. It closes from.
+func (m *Upkeep) fetchFrom(ctx context.Context, l catalog.Located, holders []place.NodeID) (catalog.AddItem, error) {
+	from, err := m.queue.store.OpenElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
+	if err != nil {
+		return catalog.AddItem{}, status.FromStore(err)
+	}
+	return m.queue.JournalAgain(ctx, l, from)
+}
+
+// JournalAgain copies the stored bytes of a known version into this node's journal, so a compressed
+// copy stays compressed. It checks the digest of the data set and rebuilds the note. It closes from.
 func (q *Queue) JournalAgain(ctx context.Context, l catalog.Located, from erasure.Object) (item catalog.AddItem, err error) {
 	o := retrieve.NewObject(ctx, l, from)
 	defer o.Close()
 	to := q.store.Journal().Begin()
 	defer to.Abort()
 	hash := sha256.New()
-	in := io.TeeReader(o.Raw(), io.MultiWriter(hash, to))
+	data := o.Tee(to)
+	defer data.Close()
+	in := io.TeeReader(data, hash)
 	scanner := dicom.NewScanner(in, l.Instance.TransferSyntaxUID, dicom.Limits{})
 	header, err := scanner.Header()
 	if err != nil {

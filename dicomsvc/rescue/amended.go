@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -181,13 +182,13 @@ func (o *watched) CopyRange(ctx context.Context, w io.Writer, off, n int64) erro
 	return err
 }
 
-// packed is an instance in a pack.
+// packed is the stored bytes of an instance in a pack.
 type packed struct {
 	pack *erasure.PackReader
 	in   *erasure.ManifestInstance
 }
 
-func (p packed) Size() int64  { return p.in.Size }
+func (p packed) Size() int64  { return cmp.Or(p.in.Stored, p.in.Size) }
 func (p packed) Close() error { return nil }
 func (p packed) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
 	return p.pack.CopyRange(ctx, w, p.in.Offset+off, n)

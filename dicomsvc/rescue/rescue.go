@@ -74,7 +74,7 @@ type Journalled struct {
 	Again bool
 	// PackLeft returns how many instances of Pack are not deleted, as far as the journal's node knows. May be nil.
 	PackLeft func() (int, error)
-	// Open gives its bytes. Run closes them.
+	// Open gives its data set as it was received. Run closes it.
 	Open func() (erasure.Object, error)
 }
 
@@ -497,7 +497,7 @@ var (
 
 // instance writes one instance of a pack, unless it is there.
 func (r *run) instance(ctx context.Context, p *erasure.PackReader, study string, in *erasure.ManifestInstance) error {
-	done, err := r.file(ctx, study, in, packed{p, in})
+	done, err := r.file(ctx, study, in, erasure.NewDataSet(packed{p, in}, in.Size, in.Digest))
 	if err == nil {
 		r.count(done, in)
 	}

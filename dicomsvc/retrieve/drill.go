@@ -98,7 +98,7 @@ func (r *survivorReader) read(ctx context.Context, l catalog.Located) error {
 		if err := r.open(ctx, l.Pack); err != nil {
 			return err
 		}
-		o.from = packed{r.pack, l.Entry.Offset}
+		o.from = dataSetOf(l, packed{r.pack, l.Entry})
 	} else {
 		from, err := r.openJournalled(ctx, l)
 		if err != nil {
@@ -107,11 +107,11 @@ func (r *survivorReader) read(ctx context.Context, l catalog.Located) error {
 		defer from.Close()
 		o.from = from
 	}
-	_, err := o.WriteStored(io.Discard)
+	_, err := o.writeHashed(io.Discard)
 	return err
 }
 
-// openJournalled opens a copy at a survivor: here when this node is one.
+// openJournalled opens the data set at a survivor: here when this node is one.
 func (r *survivorReader) openJournalled(ctx context.Context, l catalog.Located) (erasure.Object, error) {
 	src := r.source
 	var holders []place.NodeID
@@ -120,15 +120,17 @@ func (r *survivorReader) openJournalled(ctx context.Context, l catalog.Located) 
 			holders = append(holders, id)
 		}
 	}
-	open := src.cfg.Store.OpenElsewhere
-	if !r.away(src.cfg.Ring.Self()) {
+	open, here := src.cfg.Store.OpenElsewhere, !r.away(src.cfg.Ring.Self())
+	if here {
 		open = src.cfg.Store.OpenJournalled
 	}
 	from, err := open(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
 	if err != nil {
 		return nil, status.FromStore(err)
 	}
-	return from, nil
+	data := src.decode(l, from)
+	data.copies = func(context.Context, catalog.Located) []opener { return src.journalCopies(l, here, holders) }
+	return data, nil
 }
 
 func (r *survivorReader) open(ctx context.Context, id place.PackID) error {

@@ -16,6 +16,9 @@ const (
 	headerGroupsAtOnce = 4
 	// fetchBytesMax is the largest object that is read and checked whole before it is sent.
 	fetchBytesMax = 1 << 20
+	// unhashedBytesMax is the largest compressed object that a whole read does not hash. An unhashed
+	// read that changes to another copy starts again, and the client waits meanwhile.
+	unhashedBytesMax = 1 << 30
 	// aheadShared objects are made ready while others are sent, divided by the number of readers when one begins, since many of them keep disks, lines and
 	// processors busy anyway; for each at least aheadMin and at most aheadMax.
 	aheadShared = 16

@@ -29,6 +29,8 @@ type Object struct {
 	reading  *load.Meter
 	began    time.Time // when a caller opened the object; set with reading
 	opener   *Service  // set with reading
+	// trustChunks lets a whole read of a container rely on its checksums instead of the SHA-256.
+	trustChunks bool
 }
 
 // copyRange copies n stored bytes to w, and counts them if a caller opened the object.
@@ -92,8 +94,9 @@ func (f *fill) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo writes the whole data set as received, or with the header that corrections give it. The SHA-256 of what was received is checked
-// on the way and the last bytes are withheld when it differs: ErrCorrupt.
+// WriteTo writes the whole data set as received, or with the header that corrections give it. It withholds the
+// last bytes and returns ErrCorrupt unless the data set is the one that was received. A plain copy is
+// hashed. A compressed copy has its chunks checked, and the SHA-256 in its trailer compared.
 func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	if o.whole != nil {
 		n, err := w.Write(o.whole.Bytes())
@@ -105,8 +108,8 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	return o.WriteStored(w)
 }
 
-// WriteStored is WriteTo without corrections: it writes the data set as it was received.
-func (o *Object) WriteStored(w io.Writer) (int64, error) {
+// writeHashed writes the data set as it was received, and computes its SHA-256 on the way.
+func (o *Object) writeHashed(w io.Writer) (int64, error) {
 	out := &guarded{w: w, hash: sha256.New(), left: o.instance.Size}
 	if err := o.copyRange(out, 0, o.instance.Size); err != nil {
 		return out.n, status.FromRead(err)
@@ -244,9 +247,10 @@ func (r *inflated) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// NewObject returns the version l as an Object whose bytes come from from. Close closes from.
+// NewObject returns the version l as an Object whose stored bytes, plain or compressed, come from
+// from. Close closes from.
 func NewObject(ctx context.Context, l catalog.Located, from erasure.Object) *Object {
-	return &Object{ctx: ctx, instance: NewInstance(l), from: from}
+	return &Object{ctx: ctx, instance: NewInstance(l), from: dataSetOf(l, from)}
 }
 
 // A RawReader reads an object as it was received. It does not check the digest.

@@ -52,7 +52,7 @@ func (s *Service) Open(ctx context.Context, p catalog.Principal, in *Instance) (
 	}
 	o.reading, o.began, o.opener = s.cfg.Meter, began, s
 	s.cfg.Meter.BeginRead()
-	if _, cold := o.from.(*packCopy); cold {
+	if from, ok := o.from.(*anyCopy); ok && from.cold {
 		s.cfg.OnColdRead(p, in.shownIn)
 	}
 	if in.correction == nil {

@@ -27,6 +27,8 @@ type SourceConfig struct {
 	Vault   *vault.Vault
 	// Directory names the character sets of senders.
 	Directory access.Directory
+	// HashReads makes every whole read compute the SHA-256, also of a compressed copy.
+	HashReads bool
 	Log       *slog.Logger
 }
 
@@ -78,38 +80,51 @@ func (src *Source) moved(ctx context.Context, was catalog.Located) (now catalog.
 }
 
 func (src *Source) openLocated(ctx context.Context, in *Instance) (*Object, error) {
-	l := in.located
+	stored, err := src.openNearest(ctx, in.located)
+	if err != nil {
+		return nil, err
+	}
+	return &Object{ctx: ctx, instance: in, from: src.decode(in.located, stored), trustChunks: !src.cfg.HashReads}, nil
+}
+
+// openNearest opens the stored bytes of the nearest copy of a version.
+func (src *Source) openNearest(ctx context.Context, l catalog.Located) (erasure.Object, error) {
 	key := journal.Key(l.Instance.Version)
 	if l.State != catalog.VersionSealed {
-		from, err := src.cfg.Store.OpenJournalled(ctx, key, in.Size, l.Holders)
+		from, err := src.cfg.Store.OpenJournalled(ctx, key, l.Instance.Size, l.Holders)
 		if err != nil {
 			return nil, status.FromStore(err)
 		}
-		return &Object{ctx: ctx, instance: in, from: &journalCopy{Object: from, source: src, located: l}}, nil
+		return &journalCopy{Object: from, source: src, located: l}, nil
 	}
 	if hot, err := src.cfg.Store.OpenHot(key); err == nil {
-		return &Object{ctx: ctx, instance: in, from: &journalCopy{Object: hot, source: src, located: l}}, nil
+		return &journalCopy{Object: hot, source: src, located: l}, nil
 	}
 	from, err := src.openPacked(ctx, l)
 	if errors.Is(err, status.ErrUnavailable) {
 		if hot := src.hotNearby(ctx, l); hot != nil {
-			return &Object{ctx: ctx, instance: in, from: hot}, nil
+			return hot, nil
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Object{ctx: ctx, instance: in, from: from}, nil
+	return from, nil
 }
 
-// hotNearby opens a hot copy at another node that is up, nil when there is none: on an island too few shards of a pack can be reached.
-func (src *Source) hotNearby(ctx context.Context, l catalog.Located) erasure.Object {
-	var near []place.NodeID
+// nearby returns the other data nodes that are up. Any of them may have a hot copy.
+func (src *Source) nearby() (near []place.NodeID) {
 	for _, m := range src.cfg.Ring.Nodes() {
 		if m.Live && m.Data && m.ID != src.cfg.Ring.Self() {
 			near = append(near, m.ID)
 		}
 	}
+	return near
+}
+
+// hotNearby opens a hot copy at another node that is up, nil when there is none: on an island too few shards of a pack can be reached.
+func (src *Source) hotNearby(ctx context.Context, l catalog.Located) erasure.Object {
+	near := src.nearby()
 	if len(near) == 0 {
 		return nil
 	}
@@ -120,14 +135,16 @@ func (src *Source) hotNearby(ctx context.Context, l catalog.Located) erasure.Obj
 	return hot
 }
 
-// packed is one version in an open pack.
+// packed is the stored bytes of one version in an open pack.
 type packed struct {
 	*erasure.SealedPack
-	at int64 // where its data set begins
+	entry catalog.SealEntry
 }
 
+func (p packed) Size() int64 { return p.entry.Size }
+
 func (p packed) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	return p.SealedPack.CopyRange(ctx, w, p.at+off, n)
+	return p.SealedPack.CopyRange(ctx, w, p.entry.Offset+off, n)
 }
 
 // packCopy is a version in its pack. A read that fails goes on where the version is then: packs are sealed anew, and the shards of the
@@ -138,7 +155,8 @@ type packCopy struct {
 	located catalog.Located
 }
 
-// OpenPacked opens a sealed version in its pack, even if there is a hot copy. The caller closes it.
+// OpenPacked opens the stored bytes of a sealed version in its pack, even if there is a hot copy.
+// They may be compressed: see NewObject. The caller closes the object.
 func (src *Source) OpenPacked(ctx context.Context, l catalog.Located) (erasure.Object, error) {
 	from, err := src.openPacked(ctx, l)
 	if err != nil {
@@ -156,7 +174,7 @@ func (src *Source) openPacked(ctx context.Context, l catalog.Located) (*packCopy
 	if err != nil {
 		return nil, status.FromRead(err)
 	}
-	return &packCopy{packed: packed{pack, l.Entry.Offset}, source: src, located: l}, nil
+	return &packCopy{packed: packed{pack, l.Entry}, source: src, located: l}, nil
 }
 
 func (p *packCopy) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
@@ -169,6 +187,9 @@ func (p *packCopy) CopyRange(ctx context.Context, w io.Writer, off, n int64) err
 		l, moved := p.source.moved(ctx, p.located)
 		if !moved && errors.Is(err, erasure.ErrUnavailable) {
 			if hot := p.source.hotNearby(ctx, p.located); hot != nil {
+				if other := otherForm(p, hot); other != nil {
+					return errors.Join(err, other, hot.Close())
+				}
 				return errors.Join(hot.CopyRange(ctx, w, off+out.n, n-out.n), hot.Close())
 			}
 		}
@@ -178,6 +199,9 @@ func (p *packCopy) CopyRange(ctx context.Context, w io.Writer, off, n int64) err
 		now, nerr := p.source.openPacked(ctx, l)
 		if nerr != nil {
 			return errors.Join(err, nerr)
+		}
+		if other := otherForm(p, now); other != nil {
+			return errors.Join(err, other, now.Close())
 		}
 		p.SealedPack.Close()
 		*p = *now
@@ -210,5 +234,8 @@ func (j *journalCopy) CopyRange(ctx context.Context, w io.Writer, off, n int64) 
 		return errors.Join(err, perr)
 	}
 	defer pack.Close()
+	if other := otherForm(j, pack); other != nil {
+		return errors.Join(err, other)
+	}
 	return pack.CopyRange(ctx, w, off+out.n, n-out.n)
 }

@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,7 @@ func NewWarmer(cfg WarmerConfig) *Warmer {
 // status.ErrNotFound for an unknown study, status.ErrFull if hot copies have no space for it, and
 // status.ErrLimit if the queue is full.
 func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) {
-	s, err := w.cfg.Catalog.Study(ctx, study)
+	_, err = w.cfg.Catalog.Study(ctx, study)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return false, fmt.Errorf("%w: %w", status.ErrNotFound, err)
 	}
@@ -78,8 +79,12 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	if err != nil || len(cold) == 0 {
 		return err == nil, err
 	}
-	if allowed := w.cfg.Store.HotAllowed(); s.Bytes > allowed {
-		return false, fmt.Errorf("%w: the study has %d bytes, and hot copies may take %d here: see journal.hot_bytes", status.ErrFull, s.Bytes, allowed)
+	size, err := w.storedBytes(ctx, study)
+	if err != nil {
+		return false, err
+	}
+	if allowed := w.cfg.Store.HotAllowed(); size > allowed {
+		return false, fmt.Errorf("%w: the study has %d bytes, and hot copies may take %d here: see journal.hot_bytes", status.ErrFull, size, allowed)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,6 +100,18 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	default:
 	}
 	return false, nil
+}
+
+// storedBytes returns the space that the hot copies of a study take. They keep the form that they
+// have in their packs. An unsealed instance counts with its size as received.
+func (w *Warmer) storedBytes(ctx context.Context, study string) (size int64, err error) {
+	for l, err := range w.cfg.Catalog.Served(ctx, study, "") {
+		if err != nil {
+			return 0, err
+		}
+		size += cmp.Or(l.Entry.Size, l.Instance.Size)
+	}
+	return size, nil
 }
 
 // cold returns the instances of a study that are not in this node's journal. The others count as used now.
@@ -183,14 +200,14 @@ func (w *Warmer) ended(study string, err error) {
 
 // bring journals the sealed instances of a study that are not here.
 func (w *Warmer) bring(ctx context.Context, study string) error {
-	s, err := w.cfg.Catalog.Study(ctx, study)
+	size, err := w.storedBytes(ctx, study)
 	if status.IsNotFound(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if w.isRead(study) && s.Bytes > w.cfg.Store.HotAllowed()/warmPart {
+	if w.isRead(study) && size > w.cfg.Store.HotAllowed()/warmPart {
 		return nil
 	}
 	cold, err := w.cold(ctx, study)
@@ -201,7 +218,7 @@ func (w *Warmer) bring(ctx context.Context, study string) error {
 		if l.State != catalog.VersionSealed { // its turn comes when it is asked for again
 			continue
 		}
-		if err := w.pace.Wait(ctx, l.Instance.Size); err != nil {
+		if err := w.pace.Wait(ctx, l.Entry.Size); err != nil {
 			return err
 		}
 		if err := w.instance(ctx, l); err != nil {

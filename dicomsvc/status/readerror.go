@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"osteon/erasure"
+	"osteon/erasure/compress"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
@@ -22,7 +23,7 @@ func FromRead(err error) error {
 		return nil
 	case errors.Is(err, erasure.ErrUnavailable):
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
-	case errors.Is(err, erasure.ErrPackCorrupt), errors.Is(err, journal.ErrCorrupt):
+	case errors.Is(err, erasure.ErrPackCorrupt), errors.Is(err, journal.ErrCorrupt), errors.Is(err, compress.ErrCorrupt):
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	default:
 		return err

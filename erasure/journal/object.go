@@ -167,6 +167,10 @@ func corruptAt(s *segment, offset uint32) error {
 // Size returns the object's size in bytes.
 func (o *Object) Size() int64 { return o.entry.size }
 
+// MarkCorrupt lists the object under Corrupt. A reader calls it when the bytes are authentic but
+// their content is damaged.
+func (o *Object) MarkCorrupt() { o.j.markCorrupt(o.key, o.entry) }
+
 // ReadAt reads authenticated bytes. It fails with ErrCorrupt, after which the key is listed by
 // Corrupt, or ErrClosed.
 func (o *Object) ReadAt(p []byte, off int64) (int, error) {
