@@ -89,8 +89,10 @@ type Config struct {
 	Catalogued bool
 	// Uncompressed makes this node store and seal data sets without compressing them.
 	Uncompressed bool
-	Seal         seal.Policy
-	Scrub        repair.ScrubPolicy
+	// HashReads makes every whole read compute the SHA-256, also of a compressed copy.
+	HashReads bool
+	Seal      seal.Policy
+	Scrub     repair.ScrubPolicy
 	// Local keeps which shards this node has, and how far it has come with reading them again; nil: that is forgotten at its end.
 	Local  *local.DB
 	Repair repair.Policy
@@ -199,6 +201,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.store = store
 	a.source = retrieve.NewSource(retrieve.SourceConfig{
 		RingID: cfg.Ring, Ring: a.ring, Catalog: cfg.Catalog, Store: store, Vault: cfg.Vault, Directory: cfg.Directory, Log: cfg.Log,
+		HashReads: cfg.HashReads,
 	})
 	a.workflowService = workflow.New(workflow.Config{
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Backlog: a.backlog, Tasks: a.tasks,

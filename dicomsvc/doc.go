@@ -14,7 +14,7 @@
 //   - No catalog record without bytes: an instance is offered only after the fsync of its journal record,
 //     a pack is recorded only after every shard was fsynced, read back and verified.
 //   - No byte is freed before an applied Seal lists its version.
-//   - Whole objects leave with their SHA-256 checked: the last bytes are withheld when it differs.
+//   - Whole objects are checked as they leave: the last bytes are withheld if the check fails.
 //   - Every call carries a Principal; who may do what is decided in package access and nowhere else.
 //
 // Front ends never see shards, journals or Raft. Package status chooses the status codes of both

@@ -54,6 +54,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 			Anew: time.Duration(n.cfg.Seal.Anew),
 		},
 		Uncompressed: !n.cfg.Storage.Compresses(),
+		HashReads:    n.cfg.Storage.HashReads,
 		Repair:       n.repairPolicy(),
 		Scrub:        scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
 		Trail: n.audit.recorder, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,

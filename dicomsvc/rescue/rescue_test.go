@@ -74,6 +74,8 @@ type version struct {
 	id   [32]byte
 	// altered: what was received had another SHA-256.
 	altered bool
+	// stored is the container that holds data; nil: data is stored plain.
+	stored []byte
 }
 
 func newVersion(uid string, seed uint64, size int) version {
@@ -120,12 +122,16 @@ func (b *bones) seal(study string, versions ...version) PackEntry {
 			if v.altered {
 				digest[0] ^= 1
 			}
-			if _, err := w.Write(v.data); err != nil {
+			stored := v.data
+			if v.stored != nil {
+				stored = v.stored
+			}
+			if _, err := w.Write(stored); err != nil {
 				return err
 			}
 			if _, err := m.Add(erasure.ManifestInstance{
 				Version: v.id, SOPInstanceUID: v.uid, SOPClassUID: ctClass, SeriesInstanceUID: study + ".1", TransferSyntaxUID: syntax,
-				Digest: digest, Offset: at, Size: int64(len(v.data)), PixelOffset: int64(len(v.data)),
+				Digest: digest, Offset: at, Size: int64(len(v.data)), PixelOffset: int64(len(v.data)), Stored: int64(len(v.stored)),
 			}, nil); err != nil {
 				return err
 			}

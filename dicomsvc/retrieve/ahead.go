@@ -11,7 +11,7 @@ import (
 // wholes has the memory of fetched objects, a *bytes.Buffer each.
 var wholes sync.Pool
 
-// Fetch reads an object of at most fetchBytesMax whole and checks its digest, so that [Object.WriteTo] has it at once and cannot fail any
+// Fetch reads an object of at most fetchBytesMax whole and checks it, so that [Object.WriteTo] has it at once and cannot fail any
 // more for want of shards. It leaves a larger one as it is. Errors are those of WriteTo.
 func (o *Object) Fetch() error {
 	if o.Size() > fetchBytesMax {

@@ -13,8 +13,10 @@
 //	defer object.Close()
 //	_, err = object.WriteTo(w)
 //
-// [Object.WriteTo] compares the SHA-256 recorded at arrival and withholds the last bytes if it
-// differs, so no client receives a damaged object whole.
+// A copy is stored plain or compressed, and an [Object] hides which: all its offsets are those of
+// the data set. [Object.WriteTo] hashes a plain copy. Of a compressed copy it checks each chunk, and
+// compares the SHA-256 in the trailer with the catalog's. It withholds the last bytes if a check
+// fails, so no client receives a damaged object whole. copies.go explains how a read fails over.
 //
 // A Source caches headers, so that a metadata request touches no pixel data. A version's bytes
 // never change, so no entry goes stale. Each cache has its own mutex, which is never held during a

@@ -11,6 +11,9 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// RequireHash makes every whole read of the object compute its SHA-256, also if it is compressed.
+func (o *Object) RequireHash() { o.trustChunks = false }
+
 // WriteStored is WriteTo without corrections: it writes the data set as it was received.
 func (o *Object) WriteStored(w io.Writer) (int64, error) {
 	if !o.trustChunks || o.Container() == nil || o.instance.Size > unhashedBytesMax {

@@ -87,6 +87,7 @@ func (h *studyAPI) exportInstance(c call, out *tar.Writer, in *retrieve.Instance
 		return err
 	}
 	defer o.Close()
+	o.RequireHash()
 	meta := dicom.AppendMeta(nil, in.SOPClassUID, in.SOPInstanceUID, in.TransferSyntaxUID, dul.ImplementationClassUID, dul.ImplementationVersion, "")
 	header := &tar.Header{
 		Name: fmt.Sprintf("%08d.dcm", number), Mode: 0o600, Size: int64(len(meta)) + o.Size(), Format: tar.FormatPAX,

@@ -153,6 +153,8 @@ type SealConfig struct {
 type StorageConfig struct {
 	// Compress makes this node compress what it receives and what it seals. Default true.
 	Compress *bool `yaml:"compress" json:"compress"`
+	// HashReads makes every whole read compute the SHA-256, also of a compressed copy.
+	HashReads bool `yaml:"hash_reads" json:"hash_reads"`
 }
 
 // Compresses returns storage.compress, which defaults to true.

@@ -212,6 +212,7 @@ func (rep *Reporter) verifyInstance(ctx context.Context, p catalog.Principal, in
 		return err
 	}
 	defer func() { err = errors.Join(err, o.Close()) }()
+	o.RequireHash()
 	_, err = o.WriteTo(io.Discard)
 	return err
 }

@@ -96,6 +96,7 @@ settings:
   seal.bytes: Seal a study when it has this many unsealed bytes.
   seal.anew: Reseal packs to make them safer or smaller only after no node has come or gone for this long.
   storage.compress: Compress the objects that this node receives or seals, without loss. An upgraded ring starts to compress after `osteon upgrade finalize`. With `false`, what is already compressed stays so and stays readable. Use the same value on all nodes.
+  storage.hash_reads: Compute the SHA-256 of every whole object that this node sends. Without it, a compressed object has the checksum of each chunk compared instead, which takes less CPU. See [P4](guarantees.md#p4-fidelity).
   commit.floor: "The loss that an instance's pack must survive, counting live nodes only, before it is committed: `none`, `node`, `site`, `site+node` or `two-sites`. Use the same value on all nodes."
   repair.rate: The most bytes of shards that this node rebuilds per second. The limit is four times higher if two more losses would lose data, and is lifted if one would.
   repair.grace: How long a node may be down before its shards are rebuilt elsewhere, provided that the data is safe without it. Use the same value on all nodes.
