@@ -17,9 +17,6 @@ func (a *Archive) OpenVersion(ctx context.Context, l catalog.Located) (*retrieve
 	return a.source.Open(ctx, retrieve.NewInstance(l))
 }
 
-// SourceForTest returns the reader of stored instances.
-func (a *Archive) SourceForTest() *retrieve.Source { return a.source }
-
 // CompareNow does one round of what contentLoop does.
 func (a *Archive) CompareNow(ctx context.Context) error {
 	return curate.NewWorker(curate.WorkerConfig{Service: a.curateService}).SettleDuplicates(ctx)
