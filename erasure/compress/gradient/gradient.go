@@ -2,11 +2,13 @@
 // upper and upper left neighbours and packs the residuals of 16 samples with as many bits as the
 // largest needs. Any bytes come back unchanged under any layout: a wrong layout only costs space.
 //
-// docs/compression-format.md defines the format. The vector code and the portable code write the
+// docs/compression-pixels.md defines the format. The vector code and the portable code write the
 // same bytes, and the build tag purego leaves the vector code out.
 package gradient
 
 import "errors"
+
+//go:generate go run -C generate . -out ../kernels_amd64.s
 
 // Limits of a Layout.
 const (
@@ -25,6 +27,8 @@ const (
 	// history is how many samples before a block, and before the row above it, a vector kernel
 	// may read.
 	history = 16
+
+	vectorBytes = 32 // bytes of samples that a vector kernel handles at once
 )
 
 var (
@@ -142,13 +146,13 @@ func newPlane(data []byte, l Layout) plane {
 
 // span returns the end of the run of blocks that begins at block b and that one kernel handles.
 // The portable kernel takes the edges: the first block, the blocks in which the second row begins,
-// and a partial last block. It also takes rows so short that a group depends on itself.
+// and a partial last block. It also takes rows so short that a vector depends on itself.
 func (p *plane) span(b int, vector bool) (end int, isVector bool) {
 	whole := p.samples / blockSamples
 	firstRowEnd := p.row / blockSamples
 	interior := (p.row + history + blockSamples - 1) / blockSamples
 	switch {
-	case !vector || p.row < groupSamples || b >= whole:
+	case !vector || p.row*p.size < vectorBytes || b >= whole:
 		return p.blocks, false
 	case b == 0:
 		return 1, false
