@@ -138,7 +138,7 @@ type plane struct {
 func newPlane(data []byte, l Layout) plane {
 	n := len(data) / l.SampleBytes
 	return plane{
-		data: data[:n*l.SampleBytes], size: l.SampleBytes, bigEndian: l.BigEndian,
+		data: data[:n*l.SampleBytes], size: l.SampleBytes, bigEndian: l.BigEndian && l.SampleBytes == 2,
 		left: l.Samples, row: l.RowBytes / l.SampleBytes,
 		samples: n, blocks: (n + blockSamples - 1) / blockSamples,
 	}
