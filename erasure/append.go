@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"slices"
 	"time"
 
@@ -321,10 +320,15 @@ func (r *replication) copy(node place.Node) error {
 	}
 	defer object.Close()
 	p := r.store.startPartner(r.ctx, node)
-	if err := p.copy(object, io.Discard); err != nil {
+	read := crc32.New(castagnoli)
+	if err := p.copy(object, read); err != nil {
 		return err
 	}
-	p.commit(r.key, r.size, r.sum, r.note)
+	sum := r.sum
+	if object.Size() != r.size { // a resend has replaced the record by one in another form
+		sum = read.Sum32()
+	}
+	p.commit(r.key, object.Size(), sum, r.note)
 	return p.wait()
 }
 
