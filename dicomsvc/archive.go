@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/commitment"
+	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/exchange"
@@ -150,6 +151,7 @@ type Archive struct {
 	repairer    *repair.Repairer
 	scrubber    *repair.Scrubber
 	copier      *offsite.Copier
+	compressor  *compressor.Compressor
 	sealer      *seal.Sealer
 	warmer      *seal.Warmer
 
@@ -211,6 +213,7 @@ func Open(cfg Config) (*Archive, error) {
 		Catalog: cfg.Catalog, Ring: a.ring, Guard: a.guard, Meter: &a.meter, Backlog: a.backlog, Source: a.source, Tasks: a.tasks,
 		Call: cfg.Call, Floor: cfg.CommitFloor, Now: cfg.Now, Rand: cfg.Rand, Log: cfg.Log,
 	})
+	a.compressor = &compressor.Compressor{Off: cfg.Uncompressed, Reached: cfg.Catalog.Reached, Stats: a.meter.Stats(), Log: cfg.Log}
 	a.warmer = seal.NewWarmer(a.warmerConfig())
 	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, Now: cfg.Now, OnColdRead: a.warmer.NoteRead})
 	a.repairer = repair.New(a.repairConfig())
@@ -227,7 +230,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.backlog.Replay(store, a.source, a.sealer.ReleaseFound)
 	a.ingestService = ingest.New(ingest.Config{
 		Ring: a.ring, Guard: a.guard, Meter: &a.meter, Catalog: cfg.Catalog, Store: store, Backlog: a.backlog, Source: a.source,
-		Finder: a.finder, Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
+		Compressor: a.compressor, Finder: a.finder, Catalogued: cfg.Catalogued, Now: cfg.Now, Log: cfg.Log,
 		SentAgain: func(ctx context.Context, l *catalog.Located, arrival time.Time) error {
 			return a.curator.SentAgain(ctx, l, arrival)
 		},

@@ -2,6 +2,7 @@ package dicomsvc_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -37,6 +38,8 @@ type cluster struct {
 	ring  place.RingID
 	nodes []*member
 	slow  atomic.Int64 // nanoseconds that each proposal takes longer
+
+	edition atomic.Int64 // that the ring has reached; 0: the newest
 
 	mu      sync.Mutex
 	entries []ring.Entry
@@ -119,7 +122,8 @@ func patient(_ *dicomsvc.Config, e *erasure.Config) {
 func (m *member) start() {
 	m.t.Helper()
 	var err error
-	if m.cat, err = catalog.Open(catalog.Config{FS: m.vault.FS(), Dir: m.dir + "/catalog", MAC: m.vault.MAC, Now: time.Now}); err != nil {
+	edition := func() int { return cmp.Or(int(m.c.edition.Load()), catalog.Edition) }
+	if m.cat, err = catalog.Open(catalog.Config{FS: m.vault.FS(), Dir: m.dir + "/catalog", MAC: m.vault.MAC, Now: time.Now, Edition: edition}); err != nil {
 		m.t.Fatal(err)
 	}
 	m.cat.SetProposer(proposer{m})

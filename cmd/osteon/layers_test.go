@@ -66,6 +66,7 @@ var rooms = map[string]int{
 	"dicomsvc/query":               11,
 	"dicomsvc/backlog":             10,
 	"dicomsvc/retrieve":            9,
+	"dicomsvc/compressor":          8,
 	"dicomsvc/transform":           8,
 	"dicomsvc/cluster":             7,
 	"dicomsvc/audit/replica":       8,

@@ -10,6 +10,9 @@
 // Put succeeds only after the journals that the acknowledgement rule demands have synced the bytes.
 // It needs no quorum, unless the acknowledgement also promises a catalog entry.
 //
+// Put compresses an object before the journals see it, so both copies are containers. Its size and
+// its digest are those of the data set as it was received.
+//
 // Put never holds a whole object. It buffers the header only until it knows the study.
 //
 // Put overwrites nothing. Different content under a known SOP Instance UID becomes a further

@@ -2,12 +2,14 @@ package ingest
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
 	"sync"
 
+	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
@@ -32,6 +34,12 @@ func (p *intakes) putBuffer(b *bytes.Buffer) {
 	}
 }
 
+// A sink takes the bytes of a data set: the journals do, or the compressor in front of them.
+type sink interface {
+	io.Writer
+	Take(n int64, fill func([]byte) int, see func([]byte)) (int, error)
+}
+
 // intake passes the sender's bytes to the scanner and the same bytes to the hash and, once the study is
 // known, to the journals.
 type intake struct {
@@ -39,7 +47,9 @@ type intake struct {
 	hash    hash.Hash
 	content *contentSum // nil: nothing is stored under the UID
 	to      *erasure.Append
-	early   *bytes.Buffer // what came before to was known
+	packed  *compressor.Writer // writes to to; nil if the object is not compressed, and after end
+	sink    sink               // packed, or else to
+	early   *bytes.Buffer      // what came before to was known
 	size    int64
 	meter   *load.Meter // counts for all senders
 	readErr error       // the sender's stream broke
@@ -51,10 +61,36 @@ type intake struct {
 	spillAt int
 }
 
+// open directs the bytes into the journals, through a container if c compresses.
+func (in *intake) open(to *erasure.Append, c *compressor.Compressor, syntax string) {
+	in.to, in.sink = to, to
+	if in.packed = c.Begin(to, syntax); in.packed != nil {
+		in.sink = in.packed
+	}
+}
+
+// end completes the container, if there is one. It frees the compressor's memory before the sender
+// begins to wait for the disks.
+func (in *intake) end(digest [sha256.Size]byte) error {
+	packed := in.packed
+	if packed == nil {
+		return nil
+	}
+	in.packed, in.sink = nil, nil
+	defer packed.Close()
+	if err := packed.End(digest); err != nil {
+		return status.FromStore(err)
+	}
+	return nil
+}
+
 // abandon ends the content digest and gives up the journals' records, unless they were committed.
 func (in *intake) abandon() {
 	if in.content != nil {
 		in.content.stop()
+	}
+	if in.packed != nil {
+		in.packed.Close()
 	}
 	if in.to != nil {
 		in.to.Abort()
@@ -71,7 +107,7 @@ func (in *intake) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Skip implements dicom.Skipper: bulk data go from the sender into the memory of the journals without a copy between.
+// Skip implements dicom.Skipper: bulk data go from the sender into the memory of the sink without a copy between.
 func (in *intake) Skip(n int64) (done int64, err error) {
 	if in.to == nil {
 		return io.CopyN(io.Discard, in, n)
@@ -88,7 +124,7 @@ func (in *intake) Skip(n int64) (done int64, err error) {
 		return filled
 	}
 	for done < n && err == nil {
-		taken, perr := in.to.Take(n-done, fill, in.digest)
+		taken, perr := in.sink.Take(n-done, fill, in.digest)
 		if done += int64(taken); perr != nil {
 			in.putErr = status.FromStore(perr)
 			return done, in.putErr
@@ -131,7 +167,7 @@ func (in *intake) keep(p []byte) error {
 		return nil
 	}
 	in.compare(p)
-	if _, err := in.to.Write(p); err != nil {
+	if _, err := in.sink.Write(p); err != nil {
 		in.putErr = status.FromStore(err)
 		return in.putErr
 	}
@@ -141,7 +177,7 @@ func (in *intake) keep(p []byte) error {
 // release moves what was held back into the journals.
 func (in *intake) release() error {
 	in.compare(in.early.Bytes())
-	_, err := in.to.Write(in.early.Bytes())
+	_, err := in.sink.Write(in.early.Bytes())
 	return err
 }
 

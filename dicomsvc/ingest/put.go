@@ -144,7 +144,7 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 		if req.Identified != nil {
 			req.Identified(facts.SOPClassUID, facts.SOPInstanceUID)
 		}
-		in.to = s.cfg.Store.Begin(ctx, []byte(facts.StudyInstanceUID))
+		in.open(s.cfg.Store.Begin(ctx, []byte(facts.StudyInstanceUID)), s.cfg.Compressor, req.TransferSyntaxUID)
 		in.to.WhenDegraded(degraded[sender.Degraded])
 		known = &lookup{catalog: s.cfg.Catalog, uid: facts.SOPInstanceUID}
 		if stored = s.resent(ctx, known); stored != nil {
@@ -181,6 +181,9 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 		return result, err
 	}
 	pixelOffset := scanner.Offset()
+	if in.packed != nil {
+		in.packed.ExpectPixels(scanner)
+	}
 	if err := scanner.Rest(); err != nil {
 		return result, in.explain(err)
 	}
@@ -193,6 +196,9 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	req.TransferSyntaxUID = scanner.TransferSyntax()
 	in.hash.Sum(result.Digest[:0])
 	result.Size = in.size
+	if err := in.end(result.Digest); err != nil {
+		return result, err
+	}
 	item, err := backlog.NewItem(facts, catalog.Instance{
 		TransferSyntaxUID: req.TransferSyntaxUID, Digest: result.Digest, Size: result.Size, PixelOffset: pixelOffset,
 		PatientKey: catalog.PatientKey{Issuer: req.Issuer}, ReceivedAt: s.cfg.Now(), ReceivedBy: s.cfg.Ring.Self(), CallingAE: req.CallingAE,

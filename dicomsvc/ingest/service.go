@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
@@ -24,6 +25,8 @@ type Config struct {
 	Store   *erasure.Store
 	Backlog *backlog.Queue
 	Source  *retrieve.Source
+	// Compressor says whether objects are compressed on their way into the journals.
+	Compressor *compressor.Compressor
 	// Finder keeps a sender whose role is limited to the studies within its limits.
 	Finder *query.Finder
 	// Catalogued makes Put wait until the local catalog has applied the instance. A sender's AE

@@ -2,137 +2,245 @@ package retrieve
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"iter"
 	"math"
+	"slices"
 
+	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/compress"
 	"osteon/erasure/plant"
 )
 
 // A Copier copies objects into a pack, one after the other, and reuses its memory.
 type Copier struct {
-	// Pace blocks until n more bytes may be copied.
+	// Pace blocks until n more stored bytes may be copied.
 	Pace func(n int) error
+	// Compressor compresses the objects that are not compressed yet. It may be nil.
+	Compressor *compressor.Compressor
+	// Decode treats containers like plain copies: they are decoded, hashed and compressed again.
+	// That is slower, but the read can then change to any other copy.
+	Decode bool
 
-	scanner dicom.Scanner
-	pass    sealCopy
+	scanner  dicom.Scanner
+	scanErr  error // why the current object cannot be described
+	head     headKeeper
+	pixelsAt int64 // where the header of the current object ends
 }
 
-// Copy writes a whole object to w and checks its digest. It returns the object's description for
-// the manifest. An object that cannot be described is still copied, because its bytes were
-// acknowledged; its description is nil.
+// Copy writes a whole object to w, compressed if it was or if the Compressor is on. It checks a
+// plain copy against its digest, and a container against its checksums and its trailer.
+//
+// Copy returns the object's description for the manifest. An object that cannot be described is
+// still copied, because its bytes were acknowledged; its description is nil.
 func (c *Copier) Copy(w io.Writer, o *Object) ([]byte, error) {
-	pass, scanner := &c.pass, &c.scanner
-	*pass = sealCopy{to: w, pace: c.Pace, hash: sha256.New(), kept: pass.kept[:0]}
-	defer pass.begin(o)()
-	scanner.Reset(pass, o.instance.TransferSyntaxUID, dicom.LeanLimits)
-	_, scanErr := scanner.Header()
-	at := scanner.Offset()
-	pass.until = at + pixelHeadBytes
-	if scanErr == nil {
-		scanErr = scanner.Rest()
+	var err error
+	if container := o.Container(); container != nil && !c.Decode {
+		err = c.passContainer(w, o, container)
+	} else {
+		err = c.copyPlain(w, o)
 	}
-	if _, err := pass.Skip(math.MaxInt64); err != io.EOF {
+	if err != nil {
 		return nil, err
 	}
-	var digest [sha256.Size]byte
-	pass.hash.Sum(digest[:0])
-	if digest != o.instance.Digest && !plant.Is(plant.SealDigestNotCompared) || pass.size != o.Size() {
-		return nil, fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", status.ErrCorrupt)
+	return c.describe(o), nil
+}
+
+// passContainer writes a container unchanged. It decodes only the chunks that the scanner reads.
+func (c *Copier) passContainer(w io.Writer, o *Object, container compress.Stored) error {
+	stored, end := pull(o.ctx, container, container.Size(), func(p []byte) error {
+		if _, err := w.Write(p); err != nil {
+			return err
+		}
+		return c.Pace(len(p))
+	})
+	defer end()
+	digest := o.instance.Digest
+	if plant.Is(plant.SealDigestNotCompared) {
+		digest = [sha256.Size]byte{}
 	}
-	if scanErr != nil || at > erasure.HeaderBytesMax { // a manifest keeps no longer header
-		return nil, nil
+	stream := compress.NewStream(stored, o.instance.Size, digest)
+	defer stream.Close()
+	return status.FromRead(c.scan(stream, o, nil))
+}
+
+// copyPlain hashes the data set while it writes it.
+func (c *Copier) copyPlain(w io.Writer, o *Object) error {
+	hash := sha256.New()
+	plain, end := pull(o.ctx, o.from, o.instance.Size, func(p []byte) error {
+		hash.Write(p)
+		return c.Pace(len(p))
+	})
+	defer end()
+	plain.tee = w
+	packed := c.Compressor.Begin(w, o.instance.TransferSyntaxUID)
+	if packed != nil {
+		defer packed.Close()
+		plain.tee = packed
+	}
+	if err := c.scan(plain, o, packed); err != nil {
+		return status.FromRead(err)
+	}
+	var digest [sha256.Size]byte
+	hash.Sum(digest[:0])
+	if digest != o.instance.Digest && !plant.Is(plant.SealDigestNotCompared) || plain.size != o.instance.Size {
+		return fmt.Errorf("%w: SHA-256 differs from the one recorded at arrival", status.ErrCorrupt)
+	}
+	if packed == nil {
+		return nil
+	}
+	return packed.End(digest)
+}
+
+// scan reads a data set to its end and keeps what describe needs. It returns only errors of from.
+// It tells packed, if that is not nil, where the pixels lie.
+func (c *Copier) scan(from skipReader, o *Object, packed *compressor.Writer) error {
+	c.head = headKeeper{from: from, kept: c.head.kept[:0], until: erasure.HeaderBytesMax + pixelHeadBytes}
+	c.scanner.Reset(&c.head, o.instance.TransferSyntaxUID, dicom.LeanLimits)
+	_, c.scanErr = c.scanner.Header()
+	c.pixelsAt = c.scanner.Offset()
+	c.head.until = min(c.head.until, c.pixelsAt+pixelHeadBytes)
+	if c.scanErr == nil {
+		if packed != nil {
+			packed.ExpectPixels(&c.scanner)
+		}
+		c.scanErr = c.scanner.Rest()
+	}
+	if _, err := c.head.Skip(math.MaxInt64); err != io.EOF {
+		return err
+	}
+	return nil
+}
+
+// describe returns the description of the object that scan has read, or nil if it has none.
+func (c *Copier) describe(o *Object) []byte {
+	scanner, at := &c.scanner, c.pixelsAt
+	if c.scanErr != nil || at > erasure.HeaderBytesMax { // a manifest keeps no longer header
+		return nil
 	}
 	deflated := scanner.Syntax().Deflated
-	head := pass.kept[:min(at+pixelHeadBytes, int64(len(pass.kept)))]
+	head := c.head.kept[:min(at+pixelHeadBytes, int64(len(c.head.kept)))]
 	if deflated {
 		inflated, err := io.ReadAll(io.LimitReader(o.Section(0, at+pixelHeadBytes), at+pixelHeadBytes))
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, nil
+			return nil
 		}
 		head = inflated
 	}
 	blob, err := appendDescription(head, deflated, scanner.Frames())
 	if err != nil {
-		return nil, nil
+		return nil
 	}
-	return blob, nil
+	return blob
 }
 
-// sealCopy passes an object through, in the pieces in which its source has it: each goes to the pack and the hash, and is then there to be read or skipped. The
-// beginning is kept until the header has been scanned.
-type sealCopy struct {
-	to   io.Writer
-	pace func(n int) error
-	hash hash.Hash
+// A skipReader can pass over bytes more cheaply than it reads them.
+type skipReader interface {
+	io.Reader
+	dicom.Skipper
+}
 
-	next  func() ([]byte, bool)
-	piece []byte // what is not read yet; it is the source's
-	err   error  // why there is no further piece
+// headKeeper passes a data set on and keeps its beginning. It repeats the first error of its source.
+type headKeeper struct {
+	from  skipReader
 	kept  []byte
-	until int64 // how much to keep; 0 while that is not known
-	size  int64
+	until int64 // how many bytes to keep
+	err   error
+}
+
+func (k *headKeeper) lacking() int64 { return max(0, k.until-int64(len(k.kept))) }
+
+func (k *headKeeper) Read(p []byte) (n int, err error) {
+	if k.err == nil {
+		n, k.err = k.from.Read(p)
+		k.kept = append(k.kept, p[:min(int64(n), k.lacking())]...)
+	}
+	return n, k.err
+}
+
+// Skip implements dicom.Skipper. It reads the bytes that must be kept and skips the others.
+func (k *headKeeper) Skip(n int64) (done int64, err error) {
+	for k.err == nil && done < n && k.lacking() > 0 {
+		have, want := len(k.kept), int(min(n-done, k.lacking()))
+		k.kept = slices.Grow(k.kept, want)
+		var got int
+		got, k.err = k.from.Read(k.kept[have : have+want])
+		k.kept = k.kept[:have+got]
+		done += int64(got)
+	}
+	if k.err == nil && done < n {
+		var skipped int64
+		skipped, k.err = k.from.Skip(n - done)
+		done += skipped
+	}
+	return done, k.err
+}
+
+// pulled turns the pieces that a source writes into a stream to read from, without a buffer.
+type pulled struct {
+	// tee, if not nil, gets the bytes as they are read or skipped, so never ahead of the reader.
+	tee   io.Writer
+	next  func() ([]byte, bool)
+	piece []byte // the unread part of the source's current piece
+	size  int64  // bytes that the source has written
+	err   error  // why there is no further piece
 }
 
 // errEnough ends a read of which nothing more is wanted.
 var errEnough = errors.New("nothing more is wanted")
 
-// begin makes o the source, until the function that it returns is called.
-func (c *sealCopy) begin(o *Object) (end func()) {
-	c.next, end = iter.Pull(func(yield func([]byte) bool) {
-		err := o.from.CopyRange(o.ctx, writerFunc(func(p []byte) error {
-			if err := c.pass(p); err != nil || yield(p) {
+// pull returns a stream of the first n bytes of from, and the function that ends it. see gets each
+// piece before it can be read.
+func pull(ctx context.Context, from compress.Stored, n int64, see func([]byte) error) (s *pulled, end func()) {
+	s = new(pulled)
+	s.next, end = iter.Pull(func(yield func([]byte) bool) {
+		err := from.CopyRange(ctx, writerFunc(func(p []byte) error {
+			s.size += int64(len(p))
+			if err := see(p); err != nil || yield(p) {
 				return err
 			}
 			return errEnough
-		}), 0, o.instance.Size)
-		c.err = cmp.Or(status.FromRead(err), io.EOF)
+		}), 0, n)
+		s.err = cmp.Or(s.err, err, io.EOF)
 	})
-	return end
+	return s, end
 }
 
-func (c *sealCopy) pass(p []byte) error {
-	c.hash.Write(p)
-	c.size += int64(len(p))
-	if _, err := c.to.Write(p); err != nil {
-		return err
+// take returns up to n bytes, or the reason why there are none.
+func (s *pulled) take(n int64) (b []byte, err error) {
+	for s.err == nil && len(s.piece) == 0 {
+		s.piece, _ = s.next()
 	}
-	return c.pace(len(p))
-}
-
-// take returns up to n bytes, none when err says why.
-func (c *sealCopy) take(n int64) (b []byte, err error) {
-	for more := true; len(c.piece) == 0; {
-		if c.piece, more = c.next(); !more {
-			return nil, c.err
+	if s.err != nil {
+		return nil, s.err
+	}
+	n = min(n, int64(len(s.piece)))
+	b, s.piece = s.piece[:n], s.piece[n:]
+	if s.tee != nil {
+		if _, s.err = s.tee.Write(b); s.err != nil {
+			return nil, s.err
 		}
-	}
-	n = min(n, int64(len(c.piece)))
-	b, c.piece = c.piece[:n], c.piece[n:]
-	const most = erasure.HeaderBytesMax + pixelHeadBytes
-	if lacking := min(cmp.Or(c.until, most), most) - int64(len(c.kept)); lacking > 0 {
-		c.kept = append(c.kept, b[:min(n, lacking)]...)
 	}
 	return b, nil
 }
 
-func (c *sealCopy) Read(p []byte) (int, error) {
-	b, err := c.take(int64(len(p)))
+func (s *pulled) Read(p []byte) (int, error) {
+	b, err := s.take(int64(len(p)))
 	return copy(p, b), err
 }
 
-// Skip is that of a dicom.Skipper.
-func (c *sealCopy) Skip(n int64) (done int64, err error) {
+// Skip implements dicom.Skipper.
+func (s *pulled) Skip(n int64) (done int64, err error) {
 	for done < n && err == nil {
 		var b []byte
-		b, err = c.take(n - done)
+		b, err = s.take(n - done)
 		done += int64(len(b))
 	}
 	return done, err

@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/compress"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
@@ -87,6 +88,7 @@ type sealing struct {
 	shun   map[place.DiskID]bool      // disks of this node that did not take theirs
 	anew   *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
 	small  bool                       // no more than sealSmallBytes were due
+	decode bool                       // a container could not be copied as it is, so all are decoded
 	whole  bool                       // the last attempt took every journalled version that there was
 }
 
@@ -104,7 +106,12 @@ type attempt struct {
 	unlinked error // why earlier backups may not open this pack; nil if they do
 
 	manifestOffset, manifestSize int64
+	saved                        int64 // bytes of the data sets, less those of their stored copies
 }
+
+// errMustDecode stops an encode at a container that is damaged, or that was replaced by a copy in
+// another form. A read that decodes can continue in another copy.
+var errMustDecode = errors.New("container not copied")
 
 // unreadableError names a version that stopped an encode.
 type unreadableError struct {
@@ -151,6 +158,10 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		var unreadable *unreadableError
 		var sink *erasure.SinkError
 		switch {
+		case ctx.Err() == nil && errors.Is(err, errMustDecode):
+			tries-- // this happens only once
+			job.decode = true
+			s.cfg.Log.Warn("compressed copy cannot be sealed as it is, reading all copies of the version", "err", err)
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
@@ -209,7 +220,7 @@ func (t *attempt) seal(ctx context.Context) error {
 	}
 	s.cfg.Meter.Stats().Sealed.Add(1)
 	s.cfg.Commitments.Sealed()
-	s.cfg.Meter.Stats().SealedBytes.Add(info.PlainBytes)
+	s.cfg.Meter.Stats().SealedBytes.Add(info.PlainBytes + t.saved)
 	s.cfg.Log.Info("pack sealed", "pack", t.pack, "geometry", t.plan.Geometry.String(), "survives", string(t.plan.Survives),
 		"instances", len(t.versions), "bytes", info.PlainBytes, "ms", s.cfg.Now().Sub(began).Milliseconds())
 	if t.anew != nil {
@@ -364,10 +375,13 @@ func (t *attempt) begin(ctx context.Context) error {
 	return t.sealer.cfg.Ring.Propose(ctx, begin)
 }
 
-// write streams every version into the pack, checked against its digest, and then the manifest.
+// write streams every version into the pack, and then the manifest.
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	manifest := w.NewManifestBuilder(t.study)
-	c := retrieve.Copier{Pace: func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) }}
+	c := retrieve.Copier{
+		Pace:       func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) },
+		Compressor: t.sealer.cfg.Compressor, Decode: t.decode,
+	}
 	for _, v := range t.versions {
 		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
 			return err
@@ -391,20 +405,28 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 		return t.unreadable(ctx, in.Version, err)
 	}
 	defer o.Close()
-	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), Size: in.Size, PixelOffset: in.PixelOffset}
+	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), PixelOffset: in.PixelOffset}
 	out := &tally{w: w}
 	blob, err := c.Copy(out, o)
-	if err != nil && out.err == nil {
+	switch {
+	case out.err != nil:
+		return out.err
+	case !t.decode && (errors.Is(err, compress.ErrCorrupt) || errors.Is(err, erasure.ErrOtherForm)):
+		return fmt.Errorf("%w: version %s: %w", errMustDecode, in.Version, err)
+	case err != nil:
 		return t.unreadable(ctx, in.Version, err)
 	}
-	if err != nil {
-		return err
+	entry.Size = out.n
+	var stored int64
+	if entry.Size != in.Size { // only a container differs in length from its data set
+		stored = entry.Size
 	}
+	t.saved += in.Size - entry.Size
 	t.entries = append(t.entries, entry)
 	_, err = manifest.Add(erasure.ManifestInstance{
 		Version: in.Version, SOPInstanceUID: in.SOPInstanceUID, SOPClassUID: in.SOPClassUID,
 		SeriesInstanceUID: in.SeriesInstanceUID, TransferSyntaxUID: in.TransferSyntaxUID,
-		Digest: in.Digest, Offset: entry.Offset, Size: in.Size, PixelOffset: in.PixelOffset,
+		Digest: in.Digest, Offset: entry.Offset, Size: in.Size, Stored: stored, PixelOffset: in.PixelOffset,
 		Provenance: erasure.Provenance{CallingAE: in.CallingAE, Node: in.ReceivedBy, At: in.ReceivedAt},
 	}, blob)
 	return err

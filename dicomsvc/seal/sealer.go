@@ -12,6 +12,7 @@ import (
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
@@ -64,6 +65,8 @@ type Config struct {
 	Backlog     *backlog.Queue
 	Meter       *load.Meter
 	Commitments Commitments
+	// Compressor says whether plain copies are compressed on their way into a pack.
+	Compressor *compressor.Compressor
 	// Endangered reports whether a study has an unsealed version whose second copy is lost.
 	Endangered func(study string) bool
 	// LostShards returns how many shards the ring has to rebuild before it does optional work.
