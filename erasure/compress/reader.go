@@ -19,6 +19,8 @@ const (
 	nearlyWhole = 64 << 10
 	// maxPrefix is the longest read from offset 0 that does without the index.
 	maxPrefix = 1 << 20
+	// maxHeader is the longest read from offset 0 that is assumed to end with a chunk, as a header does.
+	maxHeader = 32 << 10
 )
 
 // Reader reads ranges of the data set in a container. It is safe for concurrent use if its Stored is.
@@ -48,8 +50,9 @@ func (r *Reader) Size() int64 { return r.index.size }
 // any byte of it. Errors of the Stored and of w are returned as they are.
 //
 // A whole or nearly whole read makes one request of the Stored, and withholds its last chunk until
-// the trailer has the expected size and digest. A read of up to 1 MiB from offset 0 also makes one
-// request, but does not see the trailer. Any other read first checks the trailer and reads the index.
+// the trailer has the expected size and digest. A read of up to 1 MiB from offset 0 does not see the
+// trailer. It also makes one request, or two if it is short and ends early in a long chunk. Any other
+// read first checks the trailer and reads the index.
 //
 // If w has an AvailableBuffer method, as bytes.Buffer does, chunks are decoded into that buffer.
 func (r *Reader) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
@@ -86,9 +89,12 @@ func (r *Reader) CopyRange(ctx context.Context, w io.Writer, off, n int64) error
 		}
 		return s.deliver(s.withheld)
 	case s.from == 0 && n <= maxPrefix:
-		// No chunk is longer than its content, so one step covers the chunks and their headers.
-		step := n + n/8 + MaxChunk + 1024
-		for at := int64(0); at < stored && s.offset < s.to; at += step {
+		// No chunk is longer than its content, so this covers a range that ends with a chunk.
+		step := n + n/8 + 1024
+		if n > maxHeader {
+			step += MaxChunk
+		}
+		for at := int64(0); at < stored && s.offset < s.to; at, step = at+step, step+MaxChunk {
 			if err := s.fetch(ctx, r.index.stored, at, min(step, stored-at)); err != nil {
 				return err
 			}
