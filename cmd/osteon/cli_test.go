@@ -825,3 +825,13 @@ func running(pid int) bool {
 	after := raw[bytes.LastIndexByte(raw, ')')+1:]
 	return err == nil && !bytes.HasPrefix(bytes.TrimSpace(after), []byte("Z"))
 }
+
+func TestUpgradeCheckAnnouncesCompression(t *testing.T) {
+	for edition, want := range map[int]bool{4: true, 5: false} {
+		var out strings.Builder
+		printUpgrade(&out, member.Upgrade{Edition: edition, Newest: 5})
+		if strings.Contains(out.String(), "stored compressed") != want {
+			t.Errorf("the ring uses edition %d: %s", edition, out.String())
+		}
+	}
+}

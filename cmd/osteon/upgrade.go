@@ -9,6 +9,7 @@ import (
 
 	"osteon/node/admin"
 	"osteon/node/member"
+	"osteon/raft/catalog"
 )
 
 type upgradeCmd struct {
@@ -42,6 +43,9 @@ func printUpgrade(w io.Writer, u member.Upgrade) {
 		fmt.Fprintf(w, "next: upgrade and start %s; before each restart, osteon node restart-check NODE\n", strings.Join(u.Waits, ", "))
 	default:
 		fmt.Fprintln(w, "every node runs the new release; next: osteon upgrade finalize")
+		if u.Edition < catalog.EditionCompressed {
+			fmt.Fprintln(w, "after that, new images are stored compressed, and older releases cannot read them")
+		}
 	}
 }
 
@@ -65,5 +69,8 @@ func (upgradeFinalizeCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 	if err != nil {
 		return err
 	}
-	return g.print(u, func(w io.Writer) { printUpgrade(w, u) })
+	return g.print(u, func(w io.Writer) {
+		printUpgrade(w, u)
+		fmt.Fprintln(w, "to compress studies that were sealed without compression: osteon job compress")
+	})
 }
