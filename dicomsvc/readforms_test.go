@@ -259,3 +259,54 @@ func TestHashedReadsOfContainers(t *testing.T) {
 		}
 	}
 }
+
+// seal seals the instance, and waits until both holders have made hot copies of their records.
+func (f *forms) seal() {
+	f.t.Helper()
+	if err := f.outsider.archive.Sealer().SealNow(f.t.Context(), "1.2"); err != nil {
+		f.t.Fatal(err)
+	}
+	for _, m := range f.holders {
+		eventually(f.t, "the record is released", func() bool { return m.archive.Store().Journal().Stats().Released == 1 })
+	}
+}
+
+// A read that began in plain journal records continues in the compressed pack.
+func TestReadFollowsPlainCopyIntoContainer(t *testing.T) {
+	t.Parallel()
+	f := newForms(t, nil)
+	for _, m := range f.holders {
+		f.replace(m, f.data)
+	}
+	o := f.open(f.outsider)
+	f.seal()
+	for _, m := range f.holders {
+		m.archive.Store().Journal().Drop(f.key())
+	}
+	if o.Container() != nil || f.open(f.outsider).Container() == nil {
+		t.Fatal("want plain records and a compressed pack")
+	}
+	f.checkReads("after the seal", o)
+}
+
+// A hot copy has the bytes of its pack. If it is damaged, the pack serves the read and the copy goes.
+func TestHotCopyIsAContainer(t *testing.T) {
+	t.Parallel()
+	f := newForms(t, nil)
+	f.seal()
+	m := f.outsider
+	if _, err := m.archive.Warmer().Warm(t.Context(), "1.2"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the study is warm", func() bool { return m.archive.Warmer().Status().Brought == 1 })
+	hot := f.storedAt(m)
+	if !bytes.Equal(hot, f.storedAt(f.holders[0])) || len(hot) == 0 || len(hot) > len(f.data)/2 {
+		t.Fatalf("the hot copy has %d of %d bytes, want the container that was received", len(hot), len(f.data))
+	}
+	f.checkReads("hot copy", f.open(m))
+	f.replace(m, flippedAt(hot, 60))
+	f.checkReads("damaged hot copy", f.open(m))
+	if f.storedAt(m) != nil {
+		t.Error("the damaged hot copy is still served")
+	}
+}
