@@ -58,7 +58,7 @@ func BenchmarkBulk(b *testing.B) {
 				_ = s.Close()
 			})
 			for range 50 { // let all connections come up
-				_, err := roundTrip(b.Context(), from, to.Self().Node, ClassBulk, KindShardWrite, "x")
+				_, err := roundTrip(b.Context(), from, to.Self().Node, ClassShard, KindShardWrite, "x")
 				must(b, err)
 			}
 			b.SetBytes(total)
@@ -68,7 +68,7 @@ func BenchmarkBulk(b *testing.B) {
 				var wg sync.WaitGroup
 				for range tt.streams {
 					wg.Go(func() {
-						s, err := from.OpenStream(b.Context(), to.Self().Node, ClassBulk, KindShardWrite)
+						s, err := from.OpenStream(b.Context(), to.Self().Node, ClassShard, KindShardWrite)
 						if err != nil {
 							b.Error(err)
 							return

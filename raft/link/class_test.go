@@ -75,7 +75,7 @@ func TestStalledShardsHoldUpNothingElse(t *testing.T) {
 		}
 	}
 	text := strings.Repeat("x", 100_000)
-	for _, class := range []Class{ClassRaft, ClassShard} {
+	for _, class := range []Class{ClassRaft, ClassBulk, ClassShard} {
 		if got, err := roundTrip(ctx, a, to, class, KindAdmin, text); got != text || err != nil {
 			t.Errorf("class %v: %d bytes, %v", class, len(got), err)
 		}

@@ -31,6 +31,8 @@ type conn struct {
 	ends   time.Time   // when the first of the two certificates runs out
 	expiry *time.Timer // ends the connection then
 
+	discovers bool // this node discovers the path MTU: see watchPath
+
 	resting  *time.Timer // of a line in peer.idle; Link.mu guards it
 	sparedAt uint64      // 1 + the frames that an accepted line had received when SpareLines last asked for it; the same
 }
@@ -109,7 +111,11 @@ func (l *Link) refusal(err error) *RefusedError {
 
 // ours is what this node says in a hello.
 func (l *Link) ours(class Class) hello {
-	return hello{Class: class, Ring: l.identity.Load().Ring, Epoch: l.epoch.Load(), Boot: l.cfg.Boot, Instance: l.instance}
+	h := hello{Class: class, Ring: l.identity.Load().Ring, Epoch: l.epoch.Load(), Boot: l.cfg.Boot, Instance: l.instance}
+	if class == ClassShard {
+		h.Class, h.Features = ClassBulk, featureShards
+	}
+	return h
 }
 
 // greetCaller reads the caller's hello and answers it once the caller was admitted.
@@ -125,7 +131,7 @@ func (l *Link) greetCaller(q *quic.Conn) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := l.newConn(q.ConnectionState().TLS.PeerCertificates, theirs.Class, theirs)
+	c, err := l.newConn(q.ConnectionState().TLS.PeerCertificates, theirs.connClass(), theirs)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +168,7 @@ func (l *Link) greetPeer(ctx context.Context, q *quic.Conn, class Class) (*conn,
 	if err != nil {
 		return nil, err
 	}
-	c.q, c.dialed = q, true
+	c.q, c.dialed, c.discovers = q, true, l.discovers(class)
 	return c, l.admit(c)
 }
 
@@ -210,6 +216,9 @@ func (l *Link) serve(c *conn) {
 	if c.class == ClassControl {
 		wg.Go(func() { l.sendDatagrams(c) })    // both end with the connection
 		wg.Go(func() { l.receiveDatagrams(c) }) //
+	}
+	if c.discovers {
+		wg.Go(func() { l.watchPath(c) }) // ends with the connection
 	}
 	for {
 		s, err := c.q.AcceptStream(l.ctx)

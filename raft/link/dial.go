@@ -18,11 +18,11 @@ import (
 
 // peer is what the link remembers of one other node. Link.mu guards it.
 type peer struct {
-	conns   [classes][]*conn
-	turn    [classes]int   // round robin over conns
-	dialing [classes]*dial // at most one attempt of a class at a time
-	pending [][]byte       // datagrams waiting for the first control connection
-	backoff                // of all dials
+	conns   [connClasses][]*conn
+	turn    [connClasses]int   // round robin over conns
+	dialing [connClasses]*dial // at most one attempt of a class at a time
+	pending [][]byte           // datagrams waiting for the first control connection
+	backoff                    // of all dials
 
 	lines       []*conn       // every line, dialled or accepted
 	idle        []*conn       // of lines: dialled and between two streams, the one used last at the end
@@ -78,16 +78,28 @@ func (p *peer) all() []*conn {
 	return append(all, p.lines...)
 }
 
-// pick returns a live connection of a class, each in turn; nil if there is none.
+// pick returns a live connection of a class, each in turn; nil if there is none. It prefers those
+// on which this node can send large packets.
 func (p *peer) pick(class Class) *conn {
 	cs := p.conns[class]
+	large := p.discovering(class) > 0
 	for range cs {
 		p.turn[class] = (p.turn[class] + 1) % len(cs)
-		if c := cs[p.turn[class]]; c.alive() {
+		if c := cs[p.turn[class]]; c.alive() && (c.discovers || !large) {
 			return c
 		}
 	}
 	return nil
+}
+
+// discovering counts the live connections of a class on which this node discovers the path MTU.
+func (p *peer) discovering(class Class) (n int) {
+	for _, c := range p.conns[class] {
+		if c.discovers && c.alive() {
+			n++
+		}
+	}
+	return n
 }
 
 // backoff spaces out attempts that fail.
@@ -143,9 +155,6 @@ func (l *Link) conns() []*conn {
 func (l *Link) OpenStream(ctx context.Context, node place.NodeID, class Class, kind Kind) (Stream, error) {
 	if class == ClassBulk && l.cfg.Bulk != BulkQUIC || class == ClassShard && l.cfg.Bulk == BulkTCP {
 		return l.openBulk(ctx, node, kind)
-	}
-	if class == ClassShard {
-		class = ClassBulk
 	}
 	return l.openQUIC(ctx, node, class, kind)
 }
@@ -213,10 +222,14 @@ func (l *Link) connect(ctx context.Context, node place.NodeID, class Class) (*co
 // lately. It returns the dial to wait for, or why there is none. mu is held.
 func (l *Link) dialMore(p *peer, node place.NodeID, class Class, served bool) (*dial, error) {
 	want := 1
-	if class == ClassBulk {
+	if class == ClassBulk || class == ClassShard {
 		want = l.cfg.BulkConns
 	}
-	if served && len(p.conns[class]) >= want {
+	have := len(p.conns[class])
+	if l.discovers(class) {
+		have = p.discovering(class) // the peer's connections serve until this node has its own
+	}
+	if served && have >= want {
 		return nil, nil
 	}
 	if d := p.dialing[class]; d != nil {
@@ -282,7 +295,9 @@ func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place
 		cancel()
 	}
 	l.mu.Unlock()
-	q, err := l.tr.Dial(ctx, addr, l.clientTLS(protocolMesh, node, verdict), l.quicConfig(class))
+	config := l.quicConfig(class)
+	config.DisablePathMTUDiscovery = !l.discovers(class)
+	q, err := l.tr.Dial(ctx, addr, l.clientTLS(protocolMesh, node, verdict), config)
 	l.mu.Lock()
 	d.cancel, d.answered = nil, err == nil
 	l.mu.Unlock()

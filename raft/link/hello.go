@@ -12,6 +12,9 @@ import (
 const (
 	helloBytes   = 64
 	helloVersion = 1
+
+	// featureShards marks a connection of ClassShard. Older releases treat it as one of ClassBulk.
+	featureShards = 1 << 0
 )
 
 var (
@@ -27,6 +30,14 @@ type hello struct {
 	Epoch    uint64
 	Boot     uint64
 	Instance [16]byte
+}
+
+// connClass returns the class of the connection that a caller's hello opens.
+func (h hello) connClass() Class {
+	if h.Class == ClassBulk && h.Features&featureShards != 0 {
+		return ClassShard
+	}
+	return h.Class
 }
 
 func castagnoli(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }

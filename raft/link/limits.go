@@ -20,8 +20,13 @@ const (
 
 	// packetBytes is the size of a full QUIC packet, the least that a path must carry (RFC 9000 §14). quic-go would look for larger ones that pass, but
 	// never goes back: when the path gets narrower, as behind a VPN that takes over, what fills a packet would be lost for ever while small ones keep the
-	// connection open.
+	// connection open. Only shard connections use larger packets, under the guard of watchPath.
 	packetBytes = 1200
+
+	probeInterval   = 500 * time.Millisecond // between two probes of a path while data is sent
+	probePatience   = 8 * time.Second        // the least wait for the answer to a probe
+	probeRoundTrips = 8                      // the same in round trips, for slow lines with long queues
+	probeBytes      = 3000                   // enough to fill at least one packet
 
 	streamsIncomingMax  = 1024             // streams a peer may hold open on one connection; each costs a goroutine
 	peerConnsMax        = 8                // accepted connections of one peer and class; the oldest is closed beyond it

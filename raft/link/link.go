@@ -7,7 +7,7 @@
 //
 // # Connections
 //
-// Two nodes share up to one connection of class control, one of class raft and Config.BulkConns of class bulk, so
+// Two nodes share up to one connection of class control, one of class raft and Config.BulkConns each of the classes bulk and shard, so
 // that a bulk transfer never stands before a heartbeat. Whoever dials, both sides open streams on it; when both dial at once both
 // connections live. A node that cannot be reached fails fast: after a failed dial the next attempts fail at once for
 // 250 ms, growing to 2 s, until the peer itself makes contact.
@@ -37,7 +37,7 @@
 //
 //	 0 magic "OSLK"  (the answer: "OSLW")
 //	 4 version u8 = 1 | class u8 | zero u16
-//	 8 features u32          bits a release may use; unknown bits are ignored
+//	 8 features u32          bit 0: this bulk connection is of class shard; unknown bits are ignored
 //	12 ring     16 bytes
 //	28 ring epoch u64        bumped by an unsafe recovery; both sides must agree
 //	36 boot     u64          how often this node was started; 0 when not kept
@@ -104,6 +104,7 @@ const (
 	KindShardSum      Kind = 12
 	KindSpare         Kind = 13 // the link's own: see SpareLines
 	KindAudit         Kind = 14
+	KindProbe         Kind = 15 // the link's own: tests whether full packets arrive
 )
 
 // Class says which connection to a peer carries a stream. Streams of different classes do not wait for each other.
@@ -118,11 +119,12 @@ const (
 	// ClassBulk carries the data that a sender or a reader waits for. It prefers TCP. Over QUIC it
 	// uses Config.BulkConns connections in turn.
 	ClassBulk
-	// ClassShard carries the shards of sealing and repair. It takes the QUIC connections of ClassBulk,
-	// or TCP if Config.Bulk is BulkTCP. A peer cannot tell it from ClassBulk.
+	// ClassShard carries the shards of sealing and repair. It has QUIC connections of its own, or takes
+	// TCP if Config.Bulk is BulkTCP. Its streams fail with ErrLost if the path MTU shrinks.
 	ClassShard
 
-	classes = 3 // that a hello can name
+	classes     = 3 // that a hello can name; it shows ClassShard as ClassBulk with featureShards
+	connClasses = 4 // that a connection can have
 )
 
 // String returns "control", "raft", "bulk" or "shard".
@@ -157,7 +159,7 @@ type Windows struct {
 // Config is what Open needs. Conn, Identity and Now are required.
 type Config struct {
 	// Conn is the node's UDP socket. The link owns it and closes it. A real socket is not to be wrapped: only a
-	// bare *net.UDPConn can use segmentation offload, which halves the cost of sending. Simulated networks give
+	// bare *net.UDPConn can use offloads and path MTU discovery, which more than halve the cost. Simulated networks give
 	// their own, with addresses of type *net.UDPAddr.
 	Conn net.PacketConn
 	// Identity is this node's certificate and its ring's CA; SetIdentity replaces it while running.
@@ -185,7 +187,7 @@ type Config struct {
 	Listener net.Listener
 	// Dial makes a TCP connection to a node's address; nil: this node sends bulk over QUIC only.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// BulkConns is how many bulk connections are kept to each peer, 1 to BulkConnsMax; 0 means 1.
+	// BulkConns is how many connections of ClassBulk, and of ClassShard, are kept to each peer, 1 to BulkConnsMax; 0 means 1.
 	BulkConns int
 	Windows   Windows
 	// Now is the clock for certificates and back-off.
@@ -215,6 +217,8 @@ type Link struct {
 	callers  callers    // unfinished handshakes over TCP
 	buffers  *sync.Pool // of gather
 	sparing  singleflight.Group
+
+	probePatience time.Duration // tests shorten it
 
 	mu     sync.Mutex
 	peers  map[place.NodeID]*peer
@@ -262,7 +266,7 @@ func Open(cfg Config) (*Link, error) {
 	l := &Link{
 		cfg: cfg, log: cfg.Log, peers: make(map[place.NodeID]*peer),
 		inbound: semaphore.NewWeighted(inboundBytesMax), joins: make(chan struct{}, joinsMax),
-		buffers: newGatherPool(),
+		buffers: newGatherPool(), probePatience: probePatience,
 	}
 	if l.log == nil {
 		l.log = slog.New(slog.DiscardHandler)
@@ -291,6 +295,7 @@ func Open(cfg Config) (*Link, error) {
 	}
 	l.ln = ln
 	l.HandleCall(KindSpare, l.serveSpare)
+	l.Handle(KindProbe, serveProbe)
 	l.wg.Add(1)
 	go l.acceptLoop() // ends when Close closes the listener
 	if cfg.Listener != nil {

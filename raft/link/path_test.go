@@ -3,8 +3,11 @@ package link
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -128,6 +131,105 @@ func TestF31PathGetsNarrower(t *testing.T) {
 	for _, mtu := range []int64{1400, 1280} {
 		widest.Store(mtu - 28)
 		call()
+	}
+}
+
+// Shards use larger packets than other traffic. If the path narrows in silence, their connection is
+// replaced by one whose packets fit. A stream of a sender or a reader continues.
+func TestF31ShardsFollowThePathMTU(t *testing.T) {
+	t.Parallel()
+	r := newRing(t)
+	ctx := testContext(t)
+	a, b := r.open(newNode(t), nil), r.open(newNode(t), nil)
+	a.probePatience = 300 * time.Millisecond
+	b.Handle(KindAdmin, echo)
+	var limit, large atomic.Int64
+	r.relay(b, func(p []byte) [][]byte {
+		size := int64(len(p))
+		if size > limit.Load() {
+			return nil
+		}
+		if size > max(limit.Load()-50, packetBytes) {
+			large.Add(1)
+		}
+		return [][]byte{p}
+	})
+	limit.Store(1500 - 28)
+	bulk, err := a.OpenStream(ctx, b.Self().Node, ClassBulk, KindAdmin)
+	must(t, err)
+	defer bulk.Close()
+	defer context.AfterFunc(ctx, func() { Abort(bulk) })()
+	defer context.AfterFunc(ctx, func() { a.MarkDown(b.Self().Node) })()
+	sent, got := noise(31, 50_000), make([]byte, 50_000)
+	for _, mtu := range []int64{1500, 1380, 1280} {
+		limit.Store(mtu - 28)
+		large.Store(0)
+		for large.Load() < 200 { // until the packets have grown to what the path carries
+			echoed, err := roundTrip(ctx, a, b.Self().Node, ClassShard, KindAdmin, string(sent))
+			if ctx.Err() != nil || err == nil && echoed != string(sent) {
+				t.Fatalf("MTU %d: %d packets filled it, %d bytes came back: %v", mtu, large.Load(), len(echoed), err)
+			}
+			if _, err = bulk.Write(sent); err == nil {
+				_, err = io.ReadFull(bulk, got)
+			}
+			if err != nil || !bytes.Equal(got, sent) {
+				t.Fatalf("MTU %d: the bulk stream broke: %v", mtu, err)
+			}
+		}
+	}
+}
+
+// Only the node that dialled can send large packets, so each node sends shards on its own connection.
+func TestShardsTakeTheSendersConnection(t *testing.T) {
+	_, a, b := bulkPair(t, BulkQUIC)
+	ctx := testContext(t)
+	_, err := roundTrip(ctx, a, b.Self().Node, ClassShard, KindAdmin, "x")
+	must(t, err)
+	for own := 0; own < 3; runtime.Gosched() {
+		c, err := b.connect(ctx, a.Self().Node, ClassShard)
+		must(t, errors.Join(err, ctx.Err()))
+		if c.dialed {
+			own++
+		} else if own > 0 {
+			t.Fatal("the node went back to the peer's connection")
+		}
+	}
+}
+
+// A peer of an older release does not know probes. Its refusal proves that the packet arrived.
+func TestProbesAreAnswered(t *testing.T) {
+	_, a, b := bulkPair(t, BulkQUIC)
+	ctx := testContext(t)
+	c, err := a.connect(ctx, b.Self().Node, ClassShard)
+	must(t, err)
+	b.handlers.close() // the time of grace is over
+	for _, handler := range []func(context.Context, Stream){serveProbe, nil} {
+		b.Handle(KindProbe, handler)
+		if probeIsLost(c, time.Minute) {
+			t.Errorf("no answer; the peer knows probes: %t", handler != nil)
+		}
+	}
+	if !c.alive() {
+		t.Error("a probe ended the connection")
+	}
+}
+
+// A receiver that has stopped reading has not lost its path.
+func TestFlowControlIsNotALostProbe(t *testing.T) {
+	r := newRing(t)
+	ctx := testContext(t)
+	const window = 64 << 10
+	a, b := r.open(newNode(t), nil), r.open(newNode(t), func(c *Config) { c.Windows.ConnMax = window })
+	b.Handle(KindShardWrite, func(ctx context.Context, s Stream) { <-ctx.Done(); Abort(s) })
+	c, err := a.connect(ctx, b.Self().Node, ClassShard)
+	must(t, err)
+	s, err := a.OpenStream(ctx, b.Self().Node, ClassShard, KindShardWrite)
+	must(t, err)
+	defer Abort(s)
+	_, err = s.Write(make([]byte, window-probeBytes/2))
+	must(t, err)
+	if probeIsLost(c, time.Millisecond) {
+		t.Error("a probe that could not be sent counts as lost")
 	}
 }
 

@@ -23,7 +23,7 @@ type Stats struct {
 // PeerStats describes the live connections to one peer.
 type PeerStats struct {
 	Peer                     Peer
-	Conns                    [classes]int // by Class, over QUIC
+	Conns                    [classes]int // by Class, over QUIC; ClassShard counts as ClassBulk
 	Lines                    int          // TCP connections for bulk
 	RTT                      time.Duration
 	BytesSent, BytesReceived uint64
@@ -55,7 +55,7 @@ func (l *Link) Stats() Stats {
 			continue
 		}
 		q := conn.q.ConnectionStats()
-		p.Conns[conn.class]++
+		p.Conns[min(conn.class, ClassBulk)]++
 		p.PacketsLost += q.PacketsLost
 		if p.RTT == 0 || q.SmoothedRTT < p.RTT {
 			p.RTT = q.SmoothedRTT
@@ -131,7 +131,7 @@ func (l *Link) RTT(node place.NodeID) (time.Duration, bool) {
 	l.mu.Lock()
 	p := l.peers[node]
 	var c *conn
-	for class := Class(0); p != nil && c == nil && class < classes; class++ {
+	for class := Class(0); p != nil && c == nil && class < connClasses; class++ {
 		c = p.pick(class)
 	}
 	l.mu.Unlock()
