@@ -17,7 +17,7 @@ type Contender func(ctx context.Context, dir string) (*Archive, error)
 // RingContender returns a Contender for a ring of Osteon. It ignores cfg.Dir.
 func RingContender(cfg RingConfig) Contender {
 	return func(ctx context.Context, dir string) (*Archive, error) {
-		cfg.Dir = filepath.Join(dir, "ring")
+		cfg.Dir = filepath.Join(dir, "r") // short, because the path of a socket is limited
 		r, err := StartRing(ctx, cfg)
 		if err != nil {
 			return nil, err
@@ -33,8 +33,8 @@ func RingContender(cfg RingConfig) Contender {
 // fresh gives one round to a new archive, and then deletes the archive's data. The disk therefore
 // holds one turn at a time, and every round starts from the same state.
 func (t *turn) fresh(ctx context.Context, start Contender, isLastRound bool) (err error) {
-	dir, err := os.MkdirTemp(t.Dir, "turn-")
-	if err != nil {
+	dir := filepath.Join(t.Dir, "turn")
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	defer func() {

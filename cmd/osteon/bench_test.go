@@ -48,7 +48,12 @@ func TestBenchLeavesNothingBehind(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if said, err := bufio.NewReader(output).ReadString('\n'); err != nil || c.rounds == endless && len(processesIn(dir)) < 3 {
+			said, err := bufio.NewReader(output).ReadString('\n')
+			running := c.rounds != endless
+			for wait := newPatience(time.Minute); err == nil && !running && !wait.over(); { // each round starts its own ring
+				running = len(processesIn(dir)) >= 3
+			}
+			if err != nil || !running {
 				t.Fatalf("processes %v, want bench, dev and a node: %q, %v", processesIn(dir), said, err)
 			}
 			if err := c.end(cmd, output); err != nil {
