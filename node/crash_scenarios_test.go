@@ -159,7 +159,7 @@ func actIngest(ctx context.Context, w *crashWorld) error {
 	go func() { // waited for below
 		done <- storeMany(ctx, w, 1, 300, 90_000, 4000)
 	}()
-	err := storeMany(ctx, w, 2, 20_000, 600_000, 100)
+	err := storeMany(ctx, w, 2, 20_000, 600_000, 100, 600_000) // the first large one compresses
 	err = errors.Join(err, <-done)
 	if err == nil {
 		err = w.await("offers applied", w.settled)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/ingest"
 	"osteon/erasure/place"
 	"osteon/node"
@@ -166,6 +167,7 @@ func (w *crashWorld) isStruck() bool {
 }
 
 // dataset makes the bytes of one instance with size bytes of pixels, the same for the same numbers.
+// Every third instance is an image that compresses, and the others are noise.
 func dataset(study, instance, size int) (uid string, data []byte, err error) {
 	uid = fmt.Sprintf("2.25.%d.1.%d", study, instance)
 	d := new(dicom.Dataset)
@@ -174,8 +176,12 @@ func dataset(study, instance, size int) (uid string, data []byte, err error) {
 	d.SetStrings(dicom.StudyInstanceUID, fmt.Sprintf("2.25.%d", study))
 	d.SetStrings(dicom.SeriesInstanceUID, fmt.Sprintf("2.25.%d.1", study))
 	d.SetStrings(dicom.PatientID, "P")
-	if data, err = d.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil {
-		return uid, nil, err
+	isImage := instance%3 == 0
+	if isImage {
+		dicomtest.Image{Rows: size/100 + 1, Columns: 50, Bits: 16}.AddTo(d, uint64(instance))
+	}
+	if data, err = d.Encode(nil, dicom.ExplicitVRLittleEndian); err != nil || isImage {
+		return uid, data, err
 	}
 	pixels := make([]byte, size&^1) // Pixel Data (7FE0,0010), OW, behind everything else
 	rng := rand.NewChaCha8([32]byte{byte(study), byte(instance), byte(instance >> 8)})

@@ -266,6 +266,7 @@ func (w *Workload) Check(sealed bool) []error {
 		}
 	}
 	w.checkCopies(ctx)
+	w.checkForms(ctx)
 	w.checkShards(ctx, !sealed)
 	if sealed {
 		w.checkJournals(ctx)

@@ -21,6 +21,7 @@ import (
 
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/node"
@@ -207,6 +208,9 @@ func damageObject(study, number int) []byte {
 	d.SetStrings(dicom.SeriesInstanceUID, fmt.Sprintf("2.25.%d.1", study))
 	d.SetStrings(dicom.PatientID, "P")
 	d.SetStrings(dicom.ImageComments, strings.Repeat(fmt.Sprintf("%d of %d. ", number, study), 200))
+	if number%3 != 0 { // a third each: only a zstd chunk, also predicted pixels, also raw pixels
+		dicomtest.Image{Rows: 40, Columns: 33, Bits: 16, Noise: number%3 == 2}.AddTo(d, uint64(number))
+	}
 	b, err := d.Encode(nil, dicom.ExplicitVRLittleEndian)
 	if err != nil {
 		panic(err)

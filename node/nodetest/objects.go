@@ -1,11 +1,14 @@
 package nodetest
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/raft/catalog"
 )
 
@@ -16,6 +19,7 @@ type object struct {
 	data               []byte
 	version            catalog.VersionID
 	digest             [32]byte
+	shrinks            bool // compression saves at least a quarter
 }
 
 func (o *object) String() string {
@@ -29,7 +33,7 @@ const (
 	bigBytes = 300 << 10
 )
 
-// newObject makes a data set with random pixels.
+// newObject makes a data set with random or compressible content.
 func newObject(rng *rand.Rand, study int, instance int, version int) (*object, error) {
 	o := &object{
 		study: fmt.Sprintf("2.25.%d", 1000+study), number: version,
@@ -53,7 +57,7 @@ func newObject(rng *rand.Rand, study int, instance int, version int) (*object, e
 	d.SetStrings(dicom.PatientName, fmt.Sprintf("Name^%d", study))
 	d.SetStrings(dicom.Modality, "OT")
 	d.SetStrings(dicom.InstanceNumber, fmt.Sprint(instance))
-	d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OB, Value: pixels})
+	o.shrinks = fill(d, pixels) && size > 2000
 	var err error
 	if o.data, err = d.Encode(nil, objectSyntax); err != nil {
 		return nil, err
@@ -61,4 +65,32 @@ func newObject(rng *rand.Rand, study int, instance int, version int) (*object, e
 	o.digest = sha256.Sum256(o.data)
 	o.version = catalog.VersionOf(o.uid, objectSyntax, o.digest)
 	return o, nil
+}
+
+// fill gives d about as many bytes as noise has, so that every method of compression gets its share
+// of objects. The noise chooses the kind. fill reports whether the content compresses.
+func fill(d *dicom.Dataset, noise []byte) bool {
+	columns := 20 + int(noise[1])%13
+	if len(noise) >= bigBytes {
+		columns *= 11
+	}
+	m, rowBytes := dicomtest.Image{Columns: columns, Bits: 16}, 2*columns
+	switch noise[0] % 8 {
+	case 0: // one gray frame
+	case 1:
+		m.Frames, rowBytes = 3, 3*rowBytes
+	case 2:
+		m.Bits, m.Photometric, m.Planar, rowBytes = 8, "RGB", noise[2]%2 == 0, 3*columns
+	case 3: // no pixels, and for a big object a header of several chunks
+		d.Set(dicom.Element{Tag: dicom.TextValue, VR: dicom.UT, Value: bytes.Repeat(fmt.Appendf(nil, "%x", noise[:10]), len(noise)/20)})
+		return true
+	case 4:
+		m.Noise = true
+	default: // the header does not describe the pixels
+		d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OB, Value: noise})
+		return false
+	}
+	m.Rows = len(noise)/rowBytes + 1
+	m.AddTo(d, binary.LittleEndian.Uint64(noise[2:]))
+	return !m.Noise && (m.Bits == 16 || len(noise) >= bigBytes)
 }

@@ -331,6 +331,9 @@ func (w *Workload) read(ctx context.Context, n *node.Node, in *retrieve.Instance
 		w.fault("%s at %s gives %d bytes that nobody sent", in.SOPInstanceUID, name, got.Len())
 		return "wrong bytes"
 	}
+	if err := w.readRange(object, sent, name); err != nil {
+		return err.Error()
+	}
 	return "read " + version.String()
 }
 

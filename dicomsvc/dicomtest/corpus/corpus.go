@@ -136,3 +136,18 @@ func Files(t testing.TB) []string {
 	}
 	return names
 }
+
+// RealCT returns the paths of the uncompressed CT slices in the directory real-ct beside the corpus.
+// It skips the test if that directory does not exist.
+func RealCT(t testing.TB) []string {
+	t.Helper()
+	dir := filepath.Join(Dir(t), "..", "real-ct")
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+		t.Skipf("no corpus of CT slices at %s", dir)
+	}
+	paths, err := filepath.Glob(filepath.Join(dir, "*", "*"))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("list the series in %s: %d files, %v", dir, len(paths), err)
+	}
+	return paths
+}
