@@ -120,8 +120,8 @@ type LinkConfig struct {
 	Listen string `yaml:"listen" json:"listen"`
 	// Advertise is host:port where other nodes find this one. Default: Listen.
 	Advertise string `yaml:"advertise" json:"advertise"`
-	// Bulk is how objects and shards travel: tcp, which costs a third of the processor time, quic (one UDP port and nothing
-	// else), or auto: tcp where the other node's answers, else quic. Default auto.
+	// Bulk is how objects and shards travel: tcp (least CPU), quic (one UDP port), or auto, the default.
+	// With auto, sealing and repair use QUIC, and stores and reads use TCP if the other node answers.
 	Bulk string `yaml:"bulk" json:"bulk"`
 }
 

@@ -221,9 +221,9 @@ func TestFlowControlIsNotALostProbe(t *testing.T) {
 	const window = 64 << 10
 	a, b := r.open(newNode(t), nil), r.open(newNode(t), func(c *Config) { c.Windows.ConnMax = window })
 	b.Handle(KindShardWrite, func(ctx context.Context, s Stream) { <-ctx.Done(); Abort(s) })
-	c, err := a.connect(ctx, b.Self().Node, ClassShard)
+	c, err := a.connect(ctx, b.Self().Node, ClassBulk) // no other probe uses up its window
 	must(t, err)
-	s, err := a.OpenStream(ctx, b.Self().Node, ClassShard, KindShardWrite)
+	s, err := a.OpenStream(ctx, b.Self().Node, ClassBulk, KindShardWrite)
 	must(t, err)
 	defer Abort(s)
 	_, err = s.Write(make([]byte, window-probeBytes/2))
