@@ -4,6 +4,14 @@ import "osteon/erasure/plant"
 
 // table has a row for every planted bug; TestEveryBugHasARow holds it against the package.
 var table = []row{
+	{plant.CompressedBeforeFinalize, "dicomsvc", "^TestCompressionWaitsForTheUpgrade$"},
+	{plant.RoundTripSkipped, "erasure/compress", "^TestAChunkThatDoesNotDecodeToItsInputIsStoredRaw$"},
+	{plant.ContainerNotPadded, "erasure/compress", "^TestAContainerNeverHasTheLengthOfItsDataSet$"},
+	{plant.ChunkSumSkipped, "erasure/compress", "^TestEveryChangedByteAndEveryTruncationIsDetected$"},
+	{plant.DecodedSumSkipped, "erasure/compress", "^TestAChunkThatDecodesToOtherBytesIsDetected$"},
+	{plant.TrailerNotCompared, "erasure/compress", "^TestAnotherDataSetIsRefused$"},
+	{plant.ResumeNotCompared, "dicomsvc", "^TestWrongContainerIsNotDeliveredWhole$"},
+	{plant.RequiredHashSkipped, "dicomsvc", "^TestHashedReadsOfContainers$"},
 	{plant.AckBeforeFsync, "erasure/journal", "^TestCrash$|^TestSlowSync$"},
 	{plant.FsyncErrorIgnored, "erasure/journal", "^TestFence$"},
 	{plant.SegmentNameNotSynced, "erasure/journal", "^TestCrash$"},

@@ -20,6 +20,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/load"
 	"osteon/erasure/compress"
+	"osteon/erasure/plant"
 	"osteon/raft/catalog"
 )
 
@@ -36,7 +37,7 @@ type Compressor struct {
 
 // On reports whether this node compresses the data sets that it receives and seals.
 func (c *Compressor) On() bool {
-	return c != nil && !c.Off && c.Reached(catalog.EditionCompressed)
+	return c != nil && !c.Off && (c.Reached(catalog.EditionCompressed) || plant.Is(plant.CompressedBeforeFinalize))
 }
 
 // A Writer compresses one data set. The caller must close it.

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"osteon/dicomsvc/status"
+	"osteon/erasure/plant"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -16,7 +17,7 @@ func (o *Object) RequireHash() { o.trustChunks = false }
 
 // WriteStored is WriteTo without corrections: it writes the data set as it was received.
 func (o *Object) WriteStored(w io.Writer) (int64, error) {
-	if !o.trustChunks || o.Container() == nil || o.instance.Size > unhashedBytesMax {
+	if !o.trustChunks && !plant.Is(plant.RequiredHashSkipped) || o.Container() == nil || o.instance.Size > unhashedBytesMax {
 		return o.writeHashed(w)
 	}
 	if b, ok := w.(*bytes.Buffer); ok { // the container decodes into it directly
@@ -71,7 +72,7 @@ func (r *resumed) Write(p []byte) (int, error) {
 	skipped := int(min(r.skip, int64(len(p))))
 	r.skip -= int64(skipped)
 	r.sum = crc32.Update(r.sum, castagnoli, p[:skipped])
-	if r.skip == 0 && r.sum != r.want {
+	if r.skip == 0 && r.sum != r.want && !plant.Is(plant.ResumeNotCompared) {
 		return skipped, fmt.Errorf("%w: two copies of the instance differ", status.ErrCorrupt)
 	}
 	if skipped == len(p) {

@@ -11,6 +11,7 @@ import (
 	"hash/crc32"
 
 	"osteon/erasure/compress/gradient"
+	"osteon/erasure/plant"
 )
 
 var (
@@ -140,6 +141,9 @@ func (h *header) checkShape(position int64) error {
 
 // verify checks every stored byte of a record without decoding it.
 func (h *header) verify(position, offset int64, body []byte) error {
+	if plant.Is(plant.ChunkSumSkipped) {
+		return nil
+	}
 	if be.Uint32(h[20:]) != h.recordSum(position, body) || h.kind() == kindRaw && h.contentSum() != checksum(offset, body) {
 		return corrupt("the record at stored byte %d fails its checksum", position)
 	}
@@ -166,7 +170,7 @@ func (id identity) checkTrailer(body []byte) (root entry, err error) {
 	if size := int64(be.Uint64(body)); size != id.size {
 		return entry{}, corrupt("it holds %d bytes, but %d are expected", size, id.size)
 	}
-	if id.digest != [32]byte{} && id.digest != [32]byte(body[8:]) {
+	if id.digest != [32]byte{} && id.digest != [32]byte(body[8:]) && !plant.Is(plant.TrailerNotCompared) {
 		return entry{}, corrupt("its SHA-256 is not the expected one")
 	}
 	return entry{position: int64(be.Uint64(body[40:])), length: int64(be.Uint32(body[48:]))}, nil
@@ -203,7 +207,7 @@ func (c *cursor) pass(dst, body []byte) error {
 		if err := h.decode(dst, body); err != nil {
 			return corrupt("the chunk at stored byte %d does not decode: %v", c.position, err)
 		}
-		if h.contentSum() != checksum(c.offset, dst) {
+		if h.contentSum() != checksum(c.offset, dst) && !plant.Is(plant.DecodedSumSkipped) {
 			return corrupt("the chunk at stored byte %d decodes to the wrong bytes", c.position)
 		}
 	}

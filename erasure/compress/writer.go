@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"io"
+
+	"osteon/erasure/plant"
 )
 
 // holdBack is how many of the latest bytes stay unencoded while no region covers them.
@@ -116,7 +118,7 @@ func (w *Writer) chunk(data []byte, r Region) {
 	*h = header{}
 	body := w.encode(h, *room, data, r)
 	h.setContent(w.done.Size, data)
-	if h.kind() != kindRaw && !decodesTo(h, body, data) {
+	if h.kind() != kindRaw && !decodesTo(h, body, data) && !plant.Is(plant.RoundTripSkipped) {
 		w.done.Mismatches++
 		clear(h[:8])
 		h[0], body = kindRaw, data
@@ -195,7 +197,7 @@ func (w *Writer) Finish(digest [32]byte) (Summary, error) {
 	}
 	root := w.page(level)
 	// Readers tell a container from a plain copy by its length alone.
-	if w.done.Stored+trailerSize == w.done.Size {
+	if w.done.Stored+trailerSize == w.done.Size && !plant.Is(plant.ContainerNotPadded) {
 		w.head = header{kindPadding}
 		w.record(nil)
 	}

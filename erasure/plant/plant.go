@@ -14,6 +14,22 @@ type Bug string
 
 // The bugs, from the bottom of the store path upwards.
 const (
+	// CompressedBeforeFinalize: a node writes containers while older releases may be in the ring.
+	CompressedBeforeFinalize Bug = "compressed-before-finalize"
+	// RoundTripSkipped: a compressed chunk is stored without being decoded and compared first.
+	RoundTripSkipped Bug = "round-trip-skipped"
+	// ContainerNotPadded: a container may have the length of its data set, and then passes for it.
+	ContainerNotPadded Bug = "container-not-padded"
+	// ChunkSumSkipped: the stored bytes of a container's records are not checked.
+	ChunkSumSkipped Bug = "chunk-sum-skipped"
+	// DecodedSumSkipped: the decoded bytes of a chunk are not checked.
+	DecodedSumSkipped Bug = "decoded-sum-skipped"
+	// TrailerNotCompared: the SHA-256 in a container's trailer is not compared with the catalog's.
+	TrailerNotCompared Bug = "trailer-not-compared"
+	// ResumeNotCompared: a read continues in a second copy although its beginning differs from what was sent.
+	ResumeNotCompared Bug = "resume-not-compared"
+	// RequiredHashSkipped: a container is read without a SHA-256 although a setting or a drill asks for it.
+	RequiredHashSkipped Bug = "required-hash-skipped"
 	// AckBeforeFsync: the journal confirms a commit without having synced its segment.
 	AckBeforeFsync Bug = "ack-before-fsync"
 	// FsyncErrorIgnored: after a failed sync the journal goes on as if it had succeeded.
