@@ -28,6 +28,8 @@ type PlanRequest struct {
 	Cores     int
 	// Measured are the rates to go by. Default: Measured.
 	Measured []Measurement
+	// Ratio is the number of bytes received for each byte stored. Default 1: nothing shrinks.
+	Ratio float64
 }
 
 // Measurement is what storing cost a ring, sealing included.
@@ -87,6 +89,9 @@ func MeasuredIn(r *Report) (list []Measurement, err error) {
 type Plan struct {
 	YearBytes float64 `json:"yearBytes"` // received in the first year
 	KeptBytes float64 `json:"keptBytes"` // at the end, as received
+	// CompressedBytes is KeptBytes after compression by Ratio, without redundancy.
+	CompressedBytes float64 `json:"compressedBytes"`
+	Ratio           float64 `json:"ratio"`
 	// PeakMBSecond is what arrives in the busiest hour of the last year, in 10^6 bytes a second at all sites together.
 	PeakMBSecond float64 `json:"peakMBPerSecond"`
 	PeakCores    float64 `json:"peakCores"` // that storing and sealing then keep busy, in all
@@ -119,17 +124,21 @@ const (
 	repairRate    = 16 << 20
 	nodesMax      = 20 // a site
 	layoutsMax    = 3
+	ratioMax      = 100
 )
 
 // NewPlan says what is needed.
 func NewPlan(q PlanRequest) (*Plan, error) {
 	q.KeepYears, q.Disks, q.Cores = cmp.Or(q.KeepYears, 10), cmp.Or(q.Disks, 12), cmp.Or(q.Cores, 16)
-	q.DiskBytes = cmp.Or(q.DiskBytes, 16e12)
+	q.DiskBytes, q.Ratio = cmp.Or(q.DiskBytes, 16e12), cmp.Or(q.Ratio, 1)
 	if q.Measured == nil {
 		q.Measured = Measured
 	}
 	if q.StudiesPerYear <= 0 || q.Sites <= 0 || q.Sites > 26 || q.KeepYears < 0 || q.Disks < 0 || q.Cores < 0 || q.DiskBytes < 0 || q.Growth <= -1 {
 		return nil, errors.New("want studies a year, 1 to 26 sites, and no negative number")
+	}
+	if !(q.Ratio >= 1 && q.Ratio <= ratioMax) {
+		return nil, fmt.Errorf("compression ratio %g: want 1 to %d", q.Ratio, ratioMax)
 	}
 	perStudy, mix, err := studyBytes(q.Mix)
 	if err != nil {
@@ -142,6 +151,7 @@ func NewPlan(q PlanRequest) (*Plan, error) {
 		p.PeakMBSecond = year / workdays * busiest() / 3600 / 1e6
 		year *= 1 + q.Growth
 	}
+	p.Ratio, p.CompressedBytes = q.Ratio, p.KeptBytes/q.Ratio
 	p.PeakCores = p.PeakMBSecond / 1e3 * p.Measurement.CPUPerGB
 	var missing error
 	for nodes := 1; nodes <= nodesMax && len(p.Layouts) < layoutsMax; nodes++ {
@@ -179,7 +189,7 @@ func (p *Plan) layout(q PlanRequest, perSite int) (l Layout, err error) {
 		return l, err
 	}
 	l = Layout{NodesPerSite: perSite, Geometry: plan.Geometry.String(), Overhead: plan.Geometry.Overhead(), Survives: plan.Survives}
-	l.StoredBytes = p.KeptBytes * l.Overhead
+	l.StoredBytes = p.CompressedBytes * l.Overhead
 	perNode := l.StoredBytes / float64(len(nodes))
 	l.DisksPerNode = int(math.Ceil(perNode / (q.DiskBytes * diskFull)))
 	l.RepairDays = perNode / float64(max(len(nodes)-1, 1)*repairRate) / 86400
@@ -198,11 +208,11 @@ func (p *Plan) crossing(plan place.Plan, sites, perSite int) float64 {
 		}
 	}
 	// A second copy while it is fresh, and the shards of other sites once it is sealed; readers fetch the data that their site lacks.
-	stored := 1 + float64(plan.Geometry.N()-here)/k
+	stored := (1 + float64(plan.Geometry.N()-here)/k) / p.Ratio
 	if p.Measurement.SentPerByte > 0 && p.Measurement.Sites == sites && perSite == 1 {
 		stored = p.Measurement.SentPerByte
 	}
-	return stored + readsPerStudy*max(0, k-float64(here))/k
+	return stored + readsPerStudy*max(0, k-float64(here))/k/p.Ratio
 }
 
 // studyBytes returns the mean size of a study and the mix in words.
@@ -264,6 +274,7 @@ func (p *Plan) assume(q PlanRequest, mix string, perStudy float64) {
 	m := p.Measurement
 	say := func(format string, args ...any) { p.Assumptions = append(p.Assumptions, fmt.Sprintf(format, args...)) }
 	say("a study has %.0f MB as received: %s", perStudy/1e6, mix)
+	say("images compress %g to 1; osteon status shows the ratio of a running ring, and images that arrive compressed have 1", q.Ratio)
 	say("%g %% more studies each year; everything is kept %d years", 100*q.Growth, q.KeepYears)
 	say("%d working days a year, %.0f %% of a day's studies in its busiest hour, spread evenly over the sites", workdays, 100*busiest())
 	say("a node has up to %d disks of %.0f TB and %d cores; disks are filled to %.0f %%, cores to %.0f %%", q.Disks, q.DiskBytes/1e12, q.Cores, 100*diskFull, 100*coresBusy)

@@ -130,6 +130,11 @@ func TestPlan(t *testing.T) {
 			t.Errorf("%+v does not hold %g bytes safely", l, p.KeptBytes)
 		}
 	}
+	small := plan(PlanRequest{StudiesPerYear: 100_000, Sites: 3, KeepYears: 2, Growth: 1, Mix: mix, Ratio: 4})
+	if got, plain := small.Layouts[0], p.Layouts[0]; small.KeptBytes != p.KeptBytes || 4*small.CompressedBytes != p.KeptBytes ||
+		4*got.StoredBytes != plain.StoredBytes || 4*got.LineMbit != plain.LineMbit {
+		t.Errorf("at 4 to 1: %+v, want a quarter of the disk and bandwidth of %+v", small, p)
+	}
 	if more := plan(PlanRequest{StudiesPerYear: 10_000_000, Sites: 3, KeepYears: 2, Growth: 1, Mix: mix}); more.Layouts[0].NodesPerSite <= p.Layouts[0].NodesPerSite {
 		t.Errorf("a hundred times the studies need %d nodes a site, as many as before", more.Layouts[0].NodesPerSite)
 	}
@@ -138,6 +143,7 @@ func TestPlan(t *testing.T) {
 		says string
 	}{
 		{PlanRequest{Sites: 3}, "studies a year"},
+		{PlanRequest{StudiesPerYear: 1, Sites: 3, Ratio: 0.5}, "compression ratio 0.5"},
 		{PlanRequest{StudiesPerYear: 1, Sites: 3, Mix: map[string]float64{"xray": 1}}, "mix xray=1"},
 		{PlanRequest{StudiesPerYear: 1, Sites: 1, Survive: place.SurviveSite}, "cannot survive"},
 	} {

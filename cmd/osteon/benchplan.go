@@ -20,12 +20,13 @@ type benchPlanCmd struct {
 	DiskTB  float64            `name:"disk-tb" help:"Size of a disk in TB." default:"16"`
 	Disks   int                `help:"Maximum number of disks per node." default:"12"`
 	Cores   int                `help:"Number of CPU cores per node." default:"16"`
+	Ratio   float64            `help:"Compression ratio: bytes received for each byte stored. Uncompressed CT reaches about 3, and images that arrive compressed 1." default:"2"`
 	Rates   string             `help:"Use the rates in this report from osteon bench peers. Default: the rates built into this program." type:"existingfile" placeholder:"FILE"`
 }
 
 func (c *benchPlanCmd) Run(g *Globals) error {
 	request := bench.PlanRequest{StudiesPerYear: c.Studies, Mix: c.Mix, Sites: c.Sites, KeepYears: c.Keep, Growth: c.Growth / 100,
-		Survive: place.Survive(c.Survive), DiskBytes: c.DiskTB * 1e12, Disks: c.Disks, Cores: c.Cores}
+		Survive: place.Survive(c.Survive), DiskBytes: c.DiskTB * 1e12, Disks: c.Disks, Cores: c.Cores, Ratio: c.Ratio}
 	if c.Rates != "" {
 		report, err := readReport(c.Rates)
 		if err != nil {
@@ -44,6 +45,7 @@ func (c *benchPlanCmd) Run(g *Globals) error {
 
 func printPlan(w io.Writer, sites int, p *bench.Plan) {
 	fmt.Fprintf(w, "received  %.1f TB in the first year, %.1f TB kept in the end\n", p.YearBytes/1e12, p.KeptBytes/1e12)
+	fmt.Fprintf(w, "stored    %.1f TB in the end at a compression of %g to 1, before redundancy\n", p.CompressedBytes/1e12, p.Ratio)
 	fmt.Fprintf(w, "peak      %.1f MB/s arrive in the busiest hour and keep %.1f cores busy in all\n\n", p.PeakMBSecond, p.PeakCores)
 	t := newTable(w, "NODES", "DISKS A NODE", "DISKS", "STORED TB", "SHARDS", "SURVIVES", "BANDWIDTH PER SITE", "TIME TO REBUILD A NODE")
 	for _, l := range p.Layouts {
