@@ -340,6 +340,10 @@ var examples = map[string][]example{
 	"job list": {
 		{"See how long a drain or repair will take.", "osteon job list"},
 	},
+	"job compress": {
+		{"After an upgrade, compress the studies that an earlier release stored.", "osteon job compress"},
+		{"Stop compressing them.", "osteon job compress --stop"},
+	},
 	"repair status": {
 		{"See how much data still has to be rebuilt.", "osteon repair status"},
 	},

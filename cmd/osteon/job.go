@@ -11,7 +11,33 @@ import (
 )
 
 type jobCmd struct {
-	List jobListCmd `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time."`
+	List     jobListCmd     `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time."`
+	Compress jobCompressCmd `cmd:"" help:"Compress the studies that were sealed without compression, as a throttled job in the whole ring."`
+}
+
+type jobCompressCmd struct {
+	Stop bool `help:"Stop the job. A later start continues with the remaining studies."`
+}
+
+func (c jobCompressCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	change := client.StartCompression
+	if c.Stop {
+		change = client.StopCompression
+	}
+	r, err := change(ctx)
+	if err != nil {
+		return err
+	}
+	return g.print(r, func(w io.Writer) {
+		switch {
+		case c.Stop:
+			fmt.Fprintln(w, "the job is stopped; each node finishes the pack that it is writing")
+		case r.Job == nil || r.Job.LeftBytes == 0:
+			fmt.Fprintln(w, "every pack is compressed already")
+		default:
+			fmt.Fprintf(w, "compressing %d packs (%s); osteon job list shows the progress\n", r.Job.Left, term.Bytes(r.Job.LeftBytes))
+		}
+	})
 }
 
 type jobListCmd struct{}

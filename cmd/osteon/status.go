@@ -54,6 +54,13 @@ func printStatus(w io.Writer, s health.Status) {
 	if !s.Counted.IsZero() {
 		fmt.Fprintf(w, "counted   the data line uses the count of %s; run osteon survive for a fresh count\n", s.Counted.Local().Format(time.TimeOnly))
 	}
+	if u := s.Usage; u != nil && u.ReceivedBytes > 0 {
+		fmt.Fprintf(w, "sealed    %s received, %s stored (%.2f to 1), %s on disks with redundancy\n",
+			term.Bytes(u.ReceivedBytes), term.Bytes(u.StoredBytes), u.Ratio, term.Bytes(u.ShardBytes))
+		if u.UncompressedPacks > 0 {
+			fmt.Fprintf(w, "          %s is not compressed; see osteon job compress --help\n", term.Bytes(u.UncompressedBytes))
+		}
+	}
 	if r := s.Repair; r.Shards+r.Resting+r.Unreadable > 0 {
 		fmt.Fprintf(w, "repair    %s\n", repairLine(r))
 	}

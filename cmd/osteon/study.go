@@ -116,7 +116,7 @@ func printStudy(w io.Writer, r health.StudyReport) {
 		fmt.Fprintf(w, "wanted    %s: the study will be resealed when the ring can meet this level\n", r.Wanted.Phrase())
 	}
 	for _, p := range r.Packs {
-		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, term.Bytes(p.Bytes), survivalText(p.Survives, outOfReach))
+		fmt.Fprintf(w, "pack      %s  %s, %s, %s\n", p.Pack, p.Geometry, packSize(p), survivalText(p.Survives, outOfReach))
 		for i, s := range p.Shards {
 			state := ""
 			switch {
@@ -174,4 +174,11 @@ func (c studySealCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 		return err
 	}
 	return g.print(map[string]string{"study": c.UID, "state": "sealed"}, func(w io.Writer) { fmt.Fprintln(w, "sealed") })
+}
+
+func packSize(p health.PackReport) string {
+	if p.StoredBytes == 0 || p.StoredBytes == p.Bytes { // an older node does not report StoredBytes
+		return term.Bytes(p.Bytes)
+	}
+	return term.Bytes(p.Bytes) + " stored as " + term.Bytes(p.StoredBytes)
 }

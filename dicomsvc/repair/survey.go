@@ -142,7 +142,7 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 			return nil, false, err
 		} else if anew {
 			status.Weak++
-			status.WeakBytes += p.PlainBytes
+			status.WeakBytes += p.ReceivedBytes()
 		}
 		plan := r.plan(p, &v)
 		status.Resting += plan.resting

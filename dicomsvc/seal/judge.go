@@ -24,7 +24,7 @@ type resealJudge struct {
 	nodes []place.Node
 	plan  place.Plan    // of a new pack on the nodes that are up
 	floor place.Survive // that somebody waits for, with the nodes that are up; empty: nobody
-	bytes int64         // what one pack takes
+	bytes int64         // the most that one pack takes, counted as received
 	hold  bool          // reseals that only save space must wait, because they would make backups stale
 }
 
@@ -33,7 +33,7 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 	r := &renewal{plan: j.plan, lazy: true}
 	room, versions := j.bytes, catalog.MaxPackVersions
 	take := func(p *catalog.StudyPack, why string, lazy bool) {
-		size, left := p.PlainBytes-p.Dead.Bytes, p.Instances-p.Dead.Versions
+		size, left := p.ReceivedBytes()-p.Dead.Bytes, p.Instances-p.Dead.Versions
 		if len(r.packs) > 0 && (size > room || left > versions || len(r.packs) == catalog.MaxReplaced) {
 			return
 		}
@@ -78,7 +78,7 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 	if !j.plan.Survives.Meets(j.plan.Wanted) && !j.plan.Survives.Meets(whole) && !plant.Is(plant.ResealWeaker) {
 		return "", false // nothing is worth being weaker
 	}
-	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.PlainBytes/resealDeadShare {
+	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.ReceivedBytes()/resealDeadShare {
 		return "part of it was deleted", true
 	}
 	old, new := p.Geometry, j.plan.Geometry
@@ -104,18 +104,18 @@ func (j *resealJudge) many(packs []catalog.StudyPack) []*catalog.StudyPack {
 	var small []*catalog.StudyPack
 	for i := range packs {
 		whole := place.Survives(packs[i].Geometry, packs[i].Placement, nil)
-		if packs[i].PlainBytes < j.bytes/2 && (j.plan.Survives.Meets(whole) || j.plan.Survives.Meets(j.plan.Wanted)) {
+		if packs[i].ReceivedBytes() < j.bytes/2 && (j.plan.Survives.Meets(whole) || j.plan.Survives.Meets(j.plan.Wanted)) {
 			small = append(small, &packs[i])
 		}
 	}
-	slices.SortStableFunc(small, func(a, b *catalog.StudyPack) int { return cmp.Compare(a.PlainBytes, b.PlainBytes) })
+	slices.SortStableFunc(small, func(a, b *catalog.StudyPack) int { return cmp.Compare(a.ReceivedBytes(), b.ReceivedBytes()) })
 	var total int64
 	joined := 0
 	for i, p := range small {
-		if total += p.PlainBytes; total > j.bytes {
+		if total += p.ReceivedBytes(); total > j.bytes {
 			break
 		}
-		if total >= 2*p.PlainBytes {
+		if total >= 2*p.ReceivedBytes() {
 			joined = i + 1
 		}
 	}

@@ -177,3 +177,40 @@ func TestSurveyJudgesLayoutsOnce(t *testing.T) {
 		t.Errorf("%d layouts judged, want 2", len(w.known))
 	}
 }
+
+// The deleted part of a pack is counted as received, so the pack must be too.
+func TestDeletedShareOfACompressedPack(t *testing.T) {
+	nodes := ringOf(1, 1, 1)
+	j := &resealJudge{nodes: nodes, plan: planned(t, nodes, ""), bytes: 1000}
+	for dead, want := range map[int64]bool{60: false, 75: true} {
+		p := packIn(1, j.plan, 100, dead)
+		p.Containers, p.SavedBytes = p.Instances, 200
+		if due := j.due([]catalog.StudyPack{p}) != nil; due != want {
+			t.Errorf("%d of 300 bytes deleted: due %t, want %t", dead, due, want)
+		}
+	}
+}
+
+func TestCompressionNeverWeakensAPack(t *testing.T) {
+	three, four := ringOf(2, 2, 2), ringOf(2, 2, 2, 2)
+	for _, test := range []struct {
+		name string
+		old  place.Plan
+		now  []place.Node
+		want place.Survive
+		may  bool
+	}{
+		{"nothing changed", planned(t, three, ""), three, "", true},
+		{"a single node", planned(t, ringOf(1), ""), ringOf(1), "", true},
+		{"more is wanted", planned(t, three, place.SurviveSite), three, place.SurviveTwoSites, true},
+		{"less is wanted", planned(t, three, place.SurviveTwoSites), three, place.SurviveSite, false},
+		{"one site is left", planned(t, three, ""), down(down(three, "b"), "c"), "", false},
+		{"a site is away, so copies would replace parity", planned(t, three, place.SurviveSite), down(three, "c"), place.SurviveSite, false},
+		{"a site is away that the pack does not need", planned(t, three, place.SurviveSite), down(four, "d"), place.SurviveSite, true},
+	} {
+		p := packIn(1, test.old, 100, 0)
+		if got := mayCompress(&p.Pack, planned(t, test.now, test.want), test.now); got != test.may {
+			t.Errorf("%s: got %t, want %t", test.name, got, test.may)
+		}
+	}
+}

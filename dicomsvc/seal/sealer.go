@@ -109,7 +109,7 @@ func New(ctx context.Context, cfg Config) (*Sealer, error) {
 // Run seals, reseals, releases journal records and reports stable studies until ctx ends.
 func (s *Sealer) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context){s.sealLoop, s.resealLoop, s.releaseLoop, s.stableLoop} {
+	for _, loop := range []func(context.Context){s.sealLoop, s.resealLoop, s.compressLoop, s.releaseLoop, s.stableLoop} {
 		loops.Go(func() { loop(ctx) })
 	}
 	loops.Wait()

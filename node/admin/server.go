@@ -102,7 +102,8 @@ type Config struct {
 func New(cfg Config) *Server {
 	m, env := cfg.Member, cfg.Member.Env()
 	h := handlers{
-		ring: &ringAPI{member: m, cat: m.Catalog(), health: cfg.Health, duties: cfg.Duties},
+		ring:        &ringAPI{member: m, cat: m.Catalog(), health: cfg.Health, duties: cfg.Duties},
+		compression: &compressionAPI{member: m, health: cfg.Health, sealer: cfg.Sealer},
 		storage: &storageAPI{
 			member: m, disks: cfg.Disks, repairer: cfg.Repairer, scrubber: cfg.Scrubber,
 			copier: cfg.Copier, copyTo: cfg.CopyTo,

@@ -29,8 +29,9 @@ type handlers struct {
 	history *historyAPI
 	relay   *relayAPI
 
-	emergency *emergencyAPI
-	access    *accessAPI
+	emergency   *emergencyAPI
+	access      *accessAPI
+	compression *compressionAPI
 }
 
 // table lists every route.
@@ -74,6 +75,12 @@ func table(h handlers) []Route {
 		{"GET", "/v1/repair", access.Observe, "Report the shards that wait for repair.", answer(h.storage.repairStatus)},
 		{"POST", "/v1/repair/pause", access.Operate, "Pause repairs in the whole ring.", answer(h.storage.pauseRepair)},
 		{"POST", "/v1/repair/resume", access.Operate, "Resume repairs.", answer(h.storage.resumeRepair)},
+		{"GET", "/v1/compression", access.Observe, "Report the bytes received, the bytes stored and their ratio.",
+			answer(h.compression.report)},
+		{"POST", "/v1/compression/start", access.Operate, "Start the job that compresses old packs.",
+			answer(h.compression.start)},
+		{"POST", "/v1/compression/stop", access.Operate, "Stop the job that compresses old packs.",
+			answer(h.compression.stop)},
 		{"GET", "/v1/copy", access.Observe, "Report the progress of the off-ring copy.", answer(h.storage.copyStatus)},
 		{"POST", "/v1/copy/anew", access.Operate, "Start the off-ring copy from the beginning.",
 			answer(h.storage.restartCopy)},

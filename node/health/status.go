@@ -41,6 +41,9 @@ type Status struct {
 	// Counted is set in a large archive, which is not gone through for each status: Survives.Data is as of then, with the nodes as they are now. For a while after
 	// a start, and after nodes came or went, that is SurviveUnknown.
 	Counted time.Time `json:"counted,omitzero"`
+	// Usage is the size of the sealed images, from the same count. It is missing until a large
+	// archive has been counted.
+	Usage *safety.Usage `json:"usage,omitempty"`
 	// Repair is what waits to be made again elsewhere, as of the last look at all packs.
 	Repair repair.Status `json:"repair"`
 	// Hot are copies in the journal of what is sealed.
@@ -151,6 +154,9 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 	s.Survive = rep.cfg.Policy.Wanted(nodes)
 	var err error
 	if s.Survives, s.Counted, err = rep.cfg.Assessor.Current(ctx, nodes, voters); err != nil {
+		return s, err
+	}
+	if s.Usage, err = rep.cfg.Assessor.Usage(ctx, justCounted); err != nil {
 		return s, err
 	}
 	if len(safety.DataNodes(nodes)) == 1 {

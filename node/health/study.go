@@ -53,6 +53,8 @@ type PackReport struct {
 	Bytes    int64         `json:"bytes"`
 	Survives place.Survive `json:"survives"`
 	Shards   []ShardReport `json:"shards"`
+	// StoredBytes is Bytes after compression, without parity.
+	StoredBytes int64 `json:"stored_bytes"`
 }
 
 // ShardReport is one shard's place.
@@ -144,7 +146,7 @@ func (rep *Reporter) packReports(ctx context.Context, ids []place.PackID) (out [
 			return nil, "", err
 		}
 		report := PackReport{
-			Pack: id, Geometry: p.Geometry.String(), Bytes: p.PlainBytes,
+			Pack: id, Geometry: p.Geometry.String(), Bytes: p.ReceivedBytes(), StoredBytes: p.PlainBytes,
 			Survives: place.Survives(p.Geometry, lost.Strike(p.Placement), rep.topo.Live),
 		}
 		for _, slot := range p.Placement {

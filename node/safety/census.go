@@ -36,6 +36,7 @@ type census struct {
 	nodes []place.Node // as they were then
 	bytes map[place.Survive]int64
 	data  place.Survive // of the weakest; empty: nothing is stored
+	usage Usage
 }
 
 // fits reports whether the census was made with the nodes as they are.
@@ -59,6 +60,9 @@ func (as *Assessor) count(ctx context.Context, most int64) (*census, error) {
 			return errMany
 		}
 		c.bytes[one.survives] += one.bytes
+		if one.row != nil {
+			c.usage.add(one.row)
+		}
 		if c.data == "" || !one.survives.Meets(c.data) {
 			c.data = one.survives
 		}
@@ -154,7 +158,7 @@ func (as *Assessor) figure(read func(*census) float64) float64 {
 	return read(c)
 }
 
-// Register adds the gauges osteon_ring_survives and osteon_archive_bytes.
+// Register adds the gauges osteon_ring_survives and osteon_archive_bytes, and those of Usage.
 func (as *Assessor) Register(reg prometheus.Registerer) {
 	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
 		reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
@@ -170,6 +174,11 @@ func (as *Assessor) Register(reg prometheus.Registerer) {
 	} {
 		gauge("osteon_ring_survives", "What the ring survives now: -1 something is out of reach or does not go on, 0 nothing, 1 a node, 2 a site, 3 a site and a node, 4 two sites.",
 			prometheus.Labels{"of": of}, value)
+	}
+	for _, g := range usageGauges {
+		gauge(g.name, g.help, nil, func() float64 {
+			return as.figure(func(c *census) float64 { return g.read(c.usage) })
+		})
 	}
 	for _, class := range weakClasses {
 		gauge("osteon_archive_bytes", "Bytes of studies by what they survive now, in the whole ring.", prometheus.Labels{"survives": string(class)}, func() float64 {

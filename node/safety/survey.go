@@ -13,9 +13,10 @@ import (
 // stored is one pack, or one journalled version, as a survey meets it.
 type stored struct {
 	study     string
-	pack      place.PackID // zero: not sealed yet
+	pack      place.PackID  // zero: not sealed yet
+	row       *catalog.Pack // nil: not sealed yet
 	instances int
-	bytes     int64
+	bytes     int64          // as received
 	geometry  place.Geometry // of a journalled version: that of copies
 	placement place.Placement
 	survives  place.Survive
@@ -35,7 +36,7 @@ func (as *Assessor) survey(ctx context.Context, live func(place.NodeID) bool, lo
 			return err
 		}
 		s := stored{
-			study: p.Study, pack: p.ID, instances: p.Instances, bytes: p.PlainBytes,
+			study: p.Study, pack: p.ID, instances: p.Instances, bytes: p.ReceivedBytes(), row: p,
 			geometry: p.Geometry, placement: lost.Strike(p.Placement),
 		}
 		s.survives = known.get(s.geometry, s.placement)

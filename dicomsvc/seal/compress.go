@@ -1,0 +1,244 @@
+package seal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// Reasons why a node leaves packs uncompressed. They complete the sentence "node a1 ...".
+const (
+	problemOff    = "has compression turned off: set storage.compress to true and restart the node"
+	problemDisk   = "has no room for new packs: run osteon doctor on that node"
+	problemWeaker = "skips packs that would be less safe or need more redundancy if they were rewritten now: " +
+		"bring back missing nodes or raise osteon survive, or stop the job"
+	problemFailed = "could not rewrite some packs and tries again: see its log"
+)
+
+// StartCompression starts the ring's job that reseals uncompressed packs. It does nothing if the
+// job runs already. bytes is the size of those packs, for the display of progress. It returns
+// status.ErrConflict before the upgrade is finalized, or if this node does not compress.
+func (s *Sealer) StartCompression(ctx context.Context, by catalog.Principal, bytes int64) error {
+	if !s.cfg.Catalog.Reached(catalog.EditionCompressed) {
+		return fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
+	}
+	if !s.cfg.Compressor.On() {
+		return fmt.Errorf("%w: this node %s", status.ErrConflict, problemOff)
+	}
+	job := setting.Compression.Put(setting.CompressionJob{Since: s.cfg.Now().UTC(), Bytes: bytes})
+	return s.cfg.Catalog.UpdateSetting(ctx, by, job.Key, func(was []byte) ([]byte, error) {
+		if len(was) > 0 {
+			return nil, catalog.ErrUnchanged
+		}
+		return job.Value, nil
+	})
+}
+
+// StopCompression stops that job, if it runs. Each node finishes the pack that it is writing.
+func (s *Sealer) StopCompression(ctx context.Context, by catalog.Principal) error {
+	return s.cfg.Ring.ProposeAs(ctx, by, setting.Compression.Remove())
+}
+
+// A compressionPass is one walk of this node over all packs while the job runs. The node reseals
+// the uncompressed packs of the studies that it owns. Nothing but the job's setting is stored:
+// after a restart, or when a lost node's studies get a new owner, the next pass finds the rest.
+type compressionPass struct {
+	sealer  *Sealer
+	job     setting.CompressionJob
+	found   bool   // some pack in the ring was uncompressed
+	worked  bool   // this node compressed a pack
+	problem string // why this node left a pack uncompressed
+}
+
+// errJobOver ends a pass whose job was stopped or has finished.
+var errJobOver = errors.New("the compression job is over")
+
+// compressLoop runs passes while the job's setting exists. It is apart from resealLoop so that a
+// weak pack never waits behind days of compression. Passes that compress nothing back off.
+func (s *Sealer) compressLoop(ctx context.Context) {
+	var last setting.CompressionJob
+	var retry sealRetry
+	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
+		job, err := setting.Compression.Get(s.cfg.Catalog)
+		if status.IsNotFound(err) || job.Since.Equal(last.Since) && s.cfg.Now().Before(retry.at) {
+			continue
+		}
+		pass := &compressionPass{sealer: s, job: job}
+		if err == nil {
+			err = pass.run(ctx)
+		}
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errJobOver) {
+			s.cfg.Log.Warn("a pass of the compression job failed and will be repeated", "err", err)
+		}
+		if pass.worked || !job.Since.Equal(last.Since) {
+			retry = sealRetry{}
+		}
+		last, retry = job, retry.next(s.cfg.Now())
+	}
+}
+
+func (p *compressionPass) run(ctx context.Context) error {
+	s := p.sealer
+	for scanned := uint32(0); ; {
+		if err := p.checkJob(); err != nil {
+			return err
+		}
+		began := s.cfg.Now()
+		studies, last, err := s.cfg.Catalog.PackedStudies(ctx, scanned, resealScan)
+		if err != nil {
+			return err
+		}
+		if last == scanned {
+			return p.report(ctx)
+		}
+		scanned = last
+		if err := p.rest(ctx, began); err != nil {
+			return err
+		}
+		for _, packs := range studies {
+			if !slices.ContainsFunc(packs, func(p catalog.StudyPack) bool { return !p.IsCompressed() }) {
+				continue
+			}
+			p.found = true
+			if err := p.compressStudy(ctx, packs[0].Study); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// checkJob returns errJobOver unless the job of this pass still runs.
+func (p *compressionPass) checkJob() error {
+	job, err := setting.Compression.Get(p.sealer.cfg.Catalog)
+	if status.IsNotFound(err) || err == nil && !job.Since.Equal(p.job.Since) {
+		return errJobOver
+	}
+	return err
+}
+
+// rest throttles the job: it pauses resealRest times as long as the work since began took.
+func (p *compressionPass) rest(ctx context.Context, began time.Time) error {
+	return load.Pause(ctx, min(resealRest*p.sealer.cfg.Now().Sub(began), sealRetryMax))
+}
+
+// awaitTurn blocks while lost shards are rebuilt or new studies wait to be sealed.
+func (p *compressionPass) awaitTurn(ctx context.Context) error {
+	for s := p.sealer; ; {
+		if err := p.checkJob(); err != nil || s.cfg.LostShards() == 0 && !s.pace.IsPressed() {
+			return err
+		}
+		if err := load.Pause(ctx, resealTick); err != nil {
+			return err
+		}
+	}
+}
+
+// compressStudy reseals the uncompressed packs of a study if this node owns it. A study that cannot
+// be resealed sets p.problem, and the pass goes on.
+func (p *compressionPass) compressStudy(ctx context.Context, study string) error {
+	for s := p.sealer; s.sealsHere(study); {
+		if err := p.awaitTurn(ctx); err != nil {
+			return err
+		}
+		began := s.cfg.Now()
+		due, err := p.choose(ctx, study)
+		if err != nil {
+			return err
+		}
+		if due == nil {
+			return p.rest(ctx, began)
+		}
+		sealed, err := s.encodeStudy(ctx, &sealing{study: study, anew: due})
+		if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) && !errors.Is(err, errNoGain) {
+			p.problem = problemFailed
+			s.cfg.Log.Warn("packs were not compressed and will be tried again", "packs", due.packs, "err", err)
+		}
+		p.worked = p.worked || sealed > 0
+		if err := p.rest(ctx, began); err != nil || sealed == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// choose returns the next packs of a study to compress, or nil if none can be compressed now.
+func (p *compressionPass) choose(ctx context.Context, study string) (*renewal, error) {
+	s := p.sealer
+	packs, err := s.cfg.Catalog.StudyPacks(ctx, study)
+	packs = slices.DeleteFunc(packs, func(p catalog.StudyPack) bool { return p.IsCompressed() })
+	switch {
+	case err != nil || len(packs) == 0:
+		return nil, err
+	case !s.cfg.Compressor.On():
+		p.problem = problemOff
+		return nil, nil
+	case s.cfg.Store.Ready() != nil:
+		p.problem = problemDisk
+		return nil, nil
+	}
+	want, err := s.cfg.Ring.Wanted(ctx, study)
+	if err != nil {
+		return nil, err
+	}
+	nodes := s.cfg.Ring.Nodes()
+	plan, err := place.Choose(nodes, want, nil)
+	if err != nil {
+		return nil, err
+	}
+	for i := range packs {
+		if mayCompress(&packs[i].Pack, plan, nodes) {
+			return &renewal{packs: []place.PackID{packs[i].ID}, plan: plan, lazy: true, why: "it is not compressed"}, nil
+		}
+	}
+	p.problem = problemWeaker
+	return nil, nil
+}
+
+// mayCompress reports whether a pack may be replaced by one of the given plan only to compress it.
+// The new pack must survive all that the old one does. It may have more redundancy only if that is
+// not the passing result of a missing node.
+func mayCompress(p *catalog.Pack, plan place.Plan, nodes []place.Node) bool {
+	if !plan.Survives.Meets(place.Survives(p.Geometry, p.Placement, nil)) {
+		return false
+	}
+	allLive := !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.Data && !n.Live })
+	return allLive && !plan.Fallback || plan.Geometry.N()*p.Geometry.K <= p.Geometry.N()*plan.Geometry.K
+}
+
+// report ends the job if the pass found no uncompressed pack. Otherwise it records this node's
+// problem in the job, so that every node can show it.
+func (p *compressionPass) report(ctx context.Context) error {
+	s, self := p.sealer, p.sealer.self.String()
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	return s.cfg.Catalog.UpdateSetting(ctx, s.cfg.Ring.AsNode(), setting.Compression.Name(), func(was []byte) ([]byte, error) {
+		if len(was) == 0 {
+			return nil, catalog.ErrUnchanged
+		}
+		job, err := setting.Compression.Decode(was)
+		switch {
+		case err != nil:
+			return nil, err
+		case !job.Since.Equal(p.job.Since), p.found && job.Problems[self] == p.problem:
+			return nil, catalog.ErrUnchanged
+		case !p.found:
+			s.cfg.Log.Info("every pack is compressed; the compression job ends")
+			return nil, nil
+		case p.problem == "":
+			delete(job.Problems, self)
+		case job.Problems == nil:
+			job.Problems = map[string]string{self: p.problem}
+		default:
+			job.Problems[self] = p.problem
+		}
+		return setting.Compression.Put(job).Value, nil
+	})
+}
