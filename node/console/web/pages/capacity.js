@@ -7,6 +7,7 @@ import { live } from "../lib/load.js";
 import { plot } from "../lib/plot.js";
 import { href } from "../lib/route.js";
 import { badge, banner, card, facts, linkButton, note, pageHeader, progress } from "../lib/ui.js";
+import { compressionCard } from "./compression.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
@@ -35,6 +36,7 @@ export default function capacity({ signal }) {
       sites?.map(siteCard),
       note("Used space includes other files on the same disks. A disk takes no images into its last 5%."),
     ], refreshMillis),
+    live(signal, (options) => get("/api/v1/compression", options), compressionCard, refreshMillis),
   ];
 }
 

@@ -9,6 +9,7 @@ import { live } from "../lib/load.js";
 import { studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { badge, banner, button, card, empty, note, pageHeader, progress, table, toast } from "../lib/ui.js";
+import { stopCompressionButton } from "./compression.js";
 import { askNodes, seconds, twoLines, when } from "./ring/parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -55,7 +56,7 @@ function jobsCard(jobs, repair, reload) {
       h("p", null, "The ring does not rebuild lost data or empty nodes and disks until somebody resumes repairs.")),
     repair.resting > 0 && banner("info", "Some data is on nodes that are away",
       h("p", null, "The ring waits a while for them to come back before it rebuilds that data elsewhere.")),
-    jobs.length > 0 ? jobs.map(jobView)
+    jobs.length > 0 ? jobs.map((job) => jobView(job, reload))
       : empty("No jobs are running",
         "A job appears here when the ring rebuilds lost data, or empties a node or a disk."));
 }
@@ -71,15 +72,17 @@ function jobTitle({ kind, what }) {
     case "repair": return what ? "Repairing damaged data" : "Rebuilding or moving data";
     case "level": return "Spreading data to emptier nodes";
     case "seal anew": return "Raising the protection of stored studies";
+    case "compress": return "Compressing older studies";
     default: return `${kind} ${what}`;
   }
 }
 
 /**
  * @param {Job} job
+ * @param {Reload} reload
  * @returns {HTMLElement}
  */
-function jobView(job) {
+function jobView(job, reload) {
   const done = job.total_bytes > 0 ? 1 - job.left_bytes / job.total_bytes : 0;
   const pace = [
     `${bytes(job.left_bytes)} of ${bytes(job.total_bytes)} left`,
@@ -91,7 +94,8 @@ function jobView(job) {
       job.waits ? badge("warn", "Waiting") : badge("info", `${Math.floor(done * 100)}%`)),
     progress(jobTitle(job), done, job.waits ? "warn" : "info"),
     job.waits && h("p", null, job.waits.startsWith("paused") ? "Repairs are paused." : sentence(job.waits)),
-    note(pace, toDate(job.since) && [" · started ", when(job.since)], job.why && ` · reason: ${job.why}`));
+    note(pace, toDate(job.since) && [" · started ", when(job.since)], job.why && ` · reason: ${job.why}`),
+    job.kind === "compress" && h("div", { class: "row" }, stopCompressionButton(reload)));
 }
 
 /**

@@ -97,6 +97,7 @@ export function storageView(report) {
         { title: "Pack", cell: (pack) => h("code", null, pack.pack) },
         { title: "Data + parity", cell: (pack) => pack.geometry },
         { title: "Size", class: "nowrap", cell: (pack) => bytes(pack.bytes) },
+        { title: "Stored", class: "nowrap", cell: (pack) => bytes(pack.stored_bytes) },
         { title: "Nodes", cell: (pack) => list((pack.shards ?? []).map((shard) => shard.node)) },
       ])),
   ];
