@@ -43,9 +43,6 @@ func NewReader(s Stored, size int64, digest [32]byte) *Reader {
 	return &Reader{index: index{stored: s, identity: identity{size, digest}}}
 }
 
-// Size returns the length of the data set.
-func (r *Reader) Size() int64 { return r.index.size }
-
 // CopyRange writes n bytes of the data set, from off on, to w. It checks each chunk before it writes
 // any byte of it. Errors of the Stored and of w are returned as they are.
 //
