@@ -78,8 +78,30 @@ func install(t *testing.T, program, place string) {
 	}
 }
 
+// packForms counts the packs of the load's studies, as node n reports them.
+func packForms(ctx context.Context, l *load, n *testNode) (plain, compressed int) {
+	for _, study := range l.ledger.studyUIDs() {
+		report, err := n.admin().Study(ctx, study)
+		if errors.Is(err, config.ErrNotFound) { // nothing of it is in the catalog yet
+			continue
+		}
+		if err != nil {
+			l.ring.t.Fatal(err)
+		}
+		for _, p := range report.Packs {
+			if p.StoredBytes == p.Bytes {
+				plain++
+			} else {
+				compressed++
+			}
+		}
+	}
+	return plain, compressed
+}
+
 // TestUpgradeFrom takes a ring of three sites from an older build to this one, node by node and under load, one node back in between: no live node fails a request, nothing is
 // lost, the catalogs of old and new nodes are the same, and what is new is used only once the upgrade is finalized.
+// That includes compression. At the end, the job compresses the old packs, and every node still serves every instance.
 func TestUpgradeFrom(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("it needs the commit of an older release: make upgrade-test FROM=commit")
@@ -132,6 +154,14 @@ func TestUpgradeFrom(t *testing.T) {
 	if err != nil || len(done.Waits) > 0 || done.Edition != mixed.Edition {
 		t.Errorf("all nodes are new: %+v, %v", done, err)
 	}
+	predates := done.Edition < catalog.EditionCompressed
+	r.eventually("a study is sealed", func() bool {
+		plain, compressed := packForms(ctx, l, first)
+		if predates && compressed > 0 {
+			t.Fatalf("%d packs are compressed before the upgrade is finalized", compressed)
+		}
+		return plain+compressed > 0
+	})
 	r.eventually("the upgrade is finalized", func() bool {
 		done, err = last.admin().FinalizeUpgrade(ctx)
 		return !errors.Is(err, config.ErrRing) // else there was no leader for a moment
@@ -145,6 +175,25 @@ func TestUpgradeFrom(t *testing.T) {
 	}
 	l.stop()
 	l.judgeFault(t, began)
+	l.checkHealed(t)
+	r.eventually("a compressed pack is sealed", func() bool {
+		_, compressed := packForms(ctx, l, first)
+		return compressed > 0
+	})
+	plain, compressed := packForms(ctx, l, first)
+	t.Logf("%d plain and %d compressed packs", plain, compressed)
+	if predates && plain == 0 {
+		t.Error("no pack of the older release is left to compress")
+	}
+	if _, err := first.admin().StartCompression(ctx); err != nil {
+		t.Fatal(err)
+	}
+	for ; plain > 0; plain, _ = packForms(ctx, l, first) {
+		r.eventually("the job compresses another old pack", func() bool {
+			left, _ := packForms(ctx, l, first)
+			return left < plain
+		})
+	}
 	l.checkHealed(t)
 	sealed := 0
 	for _, study := range l.ledger.studyUIDs() {
