@@ -226,6 +226,8 @@ func (r *relay) packets(u *net.UDPConn) {
 			close(c)
 		}
 	}()
+	// Shards arrive in bursts. With the default buffer, the relay itself would lose packets.
+	u.SetReadBuffer(wanStreamBytes)
 	b := make([]byte, wanPacketBytes)
 	for {
 		n, from, err := u.ReadFromUDPAddrPort(b)
@@ -238,6 +240,7 @@ func (r *relay) packets(u *net.UDPConn) {
 			if err != nil || !r.wan.own(node) {
 				return
 			}
+			node.(*net.UDPConn).SetReadBuffer(wanStreamBytes)
 			there, back := make(chan parcel, wanQueuePackets), make(chan parcel, wanQueuePackets)
 			r.wan.wait.Go(func() { r.deliver(there, func(p []byte) { node.Write(p) }) }) // all end with Close
 			r.wan.wait.Go(func() { r.deliver(back, func(p []byte) { u.WriteToUDPAddrPort(p, from) }) })
