@@ -300,7 +300,9 @@ func (s *state) putTable(seq, first uint32, versions []sealedVersion) error {
 	}
 	series.parts = append(series.parts, tablePart{seq: seq, first: first, count: uint32(len(versions))})
 	t := &instanceTable{study: name.study, series: name.series, versions: versions}
-	s.set(keyInstances(seq, first), s.sealed.tables.encode(t))
+	if err := s.setTable(seq, first, t); err != nil {
+		return err
+	}
 	for i := range versions {
 		place := hashPlace{seq: seq, ordinal: first + uint32(i)}
 		uid := keyHashUID(s.sealed.keys.hash(versions[i].in.SOPInstanceUID))

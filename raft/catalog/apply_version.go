@@ -267,8 +267,7 @@ func (s *state) markSealed(v VersionID, served bool) error {
 		}
 		if at := int(p.ordinal - pack.firsts[i]); at < len(t.versions) && t.versions[at].in.Version == v {
 			t.versions[at].served = served
-			s.set(keyInstances(p.seq, pack.firsts[i]), s.sealed.tables.encode(t))
-			return nil
+			return s.setTable(p.seq, pack.firsts[i], t)
 		}
 	}
 	return s.fault(fmt.Errorf("%w catalog: a sealed version without its place", ErrMalformed))

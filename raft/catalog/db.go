@@ -57,6 +57,7 @@ func pebbleOptions(cfg Config, cache *pebble.Cache) *pebble.Options {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].FilterType = pebble.TableFilter
 	}
+	o.Levels[len(o.Levels)-1].FilterPolicy = pebble.NoFilterPolicy // no read asks the last level's filters
 	return o
 }
 

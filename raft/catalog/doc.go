@@ -87,7 +87,8 @@
 //	72 number(u64)   73 kind(u8) study series  change feed; the number of the latest change of a kind
 //	90 node encode index(u8)                   shard that moved away from a node, until the node has removed it
 //
-// An instance table is version u8, length of the body, zstd of the body; table.go draws the body.
+// An instance table is version u8, length of the body, zstd of the body; table.go draws the body of
+// version 1, and tabledense.go the body of version 2.
 //
 // # Order of a search
 //

@@ -209,7 +209,9 @@ func (s *state) changeSealed(places []hashPlace, change func(*sealedVersion)) er
 			change(&t.versions[places[0].ordinal-first])
 			places = places[1:]
 		}
-		s.set(keyInstances(at.seq, first), s.sealed.tables.encode(t))
+		if err := s.setTable(at.seq, first, t); err != nil {
+			return err
+		}
 		s.sealed.loaded[at] = t
 	}
 	return nil

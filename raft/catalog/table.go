@@ -30,6 +30,7 @@ func (v *sealedVersion) gone() bool { return v.in.SOPInstanceUID == "" }
 //	body: study | series | n | dictionary of strings | columns...
 //
 // A column holds the values of all n versions one after another, so that like stands beside like.
+// This is the first layout; denseVersion describes the second.
 type instanceTable struct {
 	study, series string
 	versions      []sealedVersion
@@ -39,6 +40,8 @@ type instanceTable struct {
 type tableCodec struct {
 	enc *zstd.Encoder
 	dec *zstd.Decoder
+
+	dense denseCompressor
 }
 
 func newTableCodec() (*tableCodec, error) {
@@ -47,7 +50,8 @@ func newTableCodec() (*tableCodec, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the table compressor: %w", err)
 	}
-	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxTableBytes))
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxTableBytes),
+		zstd.WithDecoderDictRaw(densePresetID, []byte(densePreset)))
 	if err != nil {
 		return nil, fmt.Errorf("make the table decompressor: %w", err)
 	}
@@ -168,7 +172,9 @@ func (v *sealedVersion) flags() byte {
 // body returns the decompressed body of a row.
 func (c *tableCodec) body(row []byte) ([]byte, error) {
 	d := &decoder{b: row}
-	d.version(rowVersion)
+	if version := d.byte(); version != rowVersion && version != denseVersion {
+		d.fail()
+	}
 	n := d.size(maxTableBytes)
 	if d.bad {
 		return nil, fmt.Errorf("%w instance table: header", ErrMalformed)
@@ -180,12 +186,16 @@ func (c *tableCodec) body(row []byte) ([]byte, error) {
 	return body, nil
 }
 
-// decode reverses encode. Its error wraps ErrMalformed.
+// decode reverses encode and encodeDense. Its error wraps ErrMalformed.
 func (c *tableCodec) decode(row []byte) (*instanceTable, error) {
 	body, err := c.body(row)
 	if err != nil {
 		return nil, err
 	}
+	return decodeTableBody(row[0], body)
+}
+
+func decodeTableBody(version byte, body []byte) (*instanceTable, error) {
 	d := &decoder{b: body}
 	t := &instanceTable{study: d.string(maxUIDBytes), series: d.string(maxUIDBytes)}
 	t.versions = make([]sealedVersion, d.count(tableEntries))
@@ -194,7 +204,11 @@ func (c *tableCodec) decode(row []byte) (*instanceTable, error) {
 		words.blobs = append(words.blobs, d.take(d.size(maxAttributesBytes)))
 	}
 	words.strings = make([]string, len(words.blobs))
-	decodeColumns(d, words, t)
+	if version == denseVersion {
+		decodeDense(d, words, t)
+	} else {
+		decodeColumns(d, words, t)
+	}
 	return t, rowError("instance table", d)
 }
 
