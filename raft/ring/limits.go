@@ -80,6 +80,10 @@ const (
 	// damagePause slows a compaction that comes upon damage: Pebble tries it again at once, until the log is closed.
 	damagePause = 100 * time.Millisecond
 
+	// trailingShare is how many times larger a snapshot is than the log that it leaves. A line must be
+	// that many times faster than the log grows, or a follower needs another snapshot after the first.
+	trailingShare = 16
+
 	// probeTime bounds asking a node how far it has come.
 	probeTime = 2 * time.Second
 )

@@ -373,11 +373,21 @@ func (r *Ring) snapshot(ctx context.Context, prepare func() error) error {
 func (r *Ring) trim() error {
 	keep := min(r.cfg.TrailingEntries, r.LastIndex()/2+1)
 	if g := r.store.growth(); g.entries > 0 && g.bytes/g.entries > 0 {
-		keep = min(keep, r.cfg.TrailingBytes/(g.bytes/g.entries))
+		keep = min(keep, r.trailingBytes()/(g.bytes/g.entries)+1)
 	}
 	c := r.raft.ReloadableConfig()
 	c.TrailingLogs = keep
 	return r.raft.ReloadConfig(c)
+}
+
+// trailingBytes returns how much log a snapshot leaves for followers that are behind. It grows with
+// the state: a follower copies a small state faster than it applies a long log.
+func (r *Ring) trailingBytes() uint64 {
+	worth := r.cfg.SnapshotBytes
+	if s := r.snaps.newest(); s != nil {
+		worth = max(worth, uint64(s.meta.streamBytes(len(s.raw)))/trailingShare)
+	}
+	return min(worth, r.cfg.TrailingBytes)
 }
 
 // Transfer hands leadership to the voter that is furthest of those that answer, and returns when it was given up. It

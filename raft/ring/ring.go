@@ -124,6 +124,7 @@ type Config struct {
 	// A snapshot is taken after SnapshotEntries (0: 200,000) or SnapshotBytes (0: 16 MiB) of log, looked at every
 	// SnapshotCheck (0: 10 s). It leaves TrailingEntries (0: 100,000), but not much more than TrailingBytes
 	// (0: 512 MiB) and at most half of all entries so far, for followers that are a little behind.
+	// Nor does it leave much more than SnapshotBytes or a sixteenth of the last snapshot, whichever is larger.
 	SnapshotEntries, SnapshotBytes, TrailingEntries, TrailingBytes uint64
 	SnapshotCheck                                                  time.Duration
 }

@@ -58,6 +58,31 @@ func TestNewNodeIsNotGivenALongLog(t *testing.T) {
 	})
 }
 
+// The log that a snapshot leaves is a sixteenth of the state, within SnapshotBytes and TrailingBytes.
+func TestLogStaysInProportionToTheState(t *testing.T) {
+	const entryBytes = 10 << 10
+	for _, c := range []struct{ floor, ceiling, want uint64 }{{2, 1000, 10}, {30, 1000, 30}, {2, 5, 5}} {
+		synctest.Test(t, func(t *testing.T) {
+			p := form(t, 1, func(cfg *Config) {
+				cfg.SnapshotBytes, cfg.TrailingBytes, cfg.SnapshotCheck = c.floor*entryBytes, c.ceiling*entryBytes, time.Hour
+			})[0]
+			defer p.close(t)
+			for round, entries := range []int{160, 80} {
+				for i := range entries {
+					propose(t, p, fmt.Sprint(round, i, strings.Repeat("x", entryBytes)))
+				}
+				if err := p.ring.Snapshot(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			first, last := p.ring.store.bounds()
+			if kept := last - first + 1; kept+1 < c.want || kept > c.want+1 {
+				t.Errorf("%+v: the log has %d entries", c, kept)
+			}
+		})
+	}
+}
+
 // A snapshot that falls due while the log is purged must not have entries stay: they hold what was erased.
 func TestPurgeBesideASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
