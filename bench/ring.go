@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"os/exec"
@@ -414,21 +413,6 @@ func (r *Ring) run(ctx context.Context, into any, args ...string) error {
 		return nil
 	}
 	return json.Unmarshal(out.Bytes(), into)
-}
-
-// catalogBytes is what a node's catalog and Raft log take on disk.
-func (n ringNode) catalogBytes() (total int64) {
-	for _, part := range []string{"catalog", "raft"} {
-		filepath.WalkDir(filepath.Join(n.Dir, part), func(_ string, d fs.DirEntry, err error) error {
-			if err == nil && d.Type().IsRegular() {
-				if info, err := d.Info(); err == nil { // files come and go meanwhile
-					total += info.Size()
-				}
-			}
-			return nil
-		})
-	}
-	return total
 }
 
 // await polls until done says so.

@@ -269,7 +269,12 @@ func between(path Path) Event {
 func weigh(step string) Event {
 	return func(_ context.Context, p *play) error {
 		n := p.ring.up()[0]
-		p.find(step, "catalog and Raft log, an instance", float64(n.catalogBytes())/float64(max(p.total, 1)), "bytes")
+		use, instances := measureCatalog(n.Dir), float64(max(p.total, 1))
+		p.find(step, "catalog and Raft log, an instance", float64(use.tables+use.buffers+use.log+use.snapshot)/instances, "bytes")
+		p.find(step, "catalog tables, an instance", float64(use.tables)/instances, "bytes")
+		p.find(step, "catalog write-ahead log", float64(use.buffers)/(1<<20), "MiB")
+		p.find(step, "Raft log", float64(use.log)/(1<<20), "MiB")
+		p.find(step, "files that only the snapshot holds", float64(use.snapshot)/(1<<20), "MiB")
 		p.find(step, "resident", float64(residentOf(n.PID))/(1<<20), "MiB")
 		p.find(step, "resident at most", float64(usageOf(n.PID).RSS)/(1<<20), "MiB")
 		return nil
