@@ -13,6 +13,7 @@
 //   - The catalog records an encode before its first byte is written, so every shard has a record.
 //   - A pack counts only once the catalog has applied its Seal, a compare-and-set. Any number of
 //     nodes may seal the same study; all but one lose.
+//   - An intact container enters a pack unchanged. A node that compresses does so with plain copies.
 //   - A failed encode is never resumed. The next attempt has a new ID and a new key.
 //   - A journal record is released only when a pack protects the instance at least as well.
 //   - Sealing yields to senders, see load.SealPace.
