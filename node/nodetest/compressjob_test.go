@@ -67,6 +67,10 @@ func TestOldPacksAreCompressed(t *testing.T) {
 			t.Errorf("start before finalize: %v", err)
 		}
 		s.set(catalog.SettingEdition, "5")
+		held := objects[0].study
+		if _, err := s.node("a1").Node().Archive().Curation().Hold(t.Context(), personPrincipal, held, "lawsuit"); err != nil {
+			t.Fatal(err)
+		}
 
 		s.node("c1").Kill()
 		time.Sleep(10 * time.Second) // the others have noticed
@@ -94,6 +98,9 @@ func TestOldPacksAreCompressed(t *testing.T) {
 		u := s.compression("b1").Usage
 		if u.ReceivedBytes != received || u.StoredBytes != stored || u.UncompressedPacks != 0 || u.ShardBytes < stored*3/2 {
 			t.Errorf("afterwards: %+v, want %d bytes stored as %d", u, received, stored)
+		}
+		if holds, err := s.node("b1").Node().Archive().Curation().Holds(t.Context(), held); err != nil || len(holds) != 1 {
+			t.Errorf("holds afterwards: %+v, %v", holds, err)
 		}
 		s.finish()
 	})
