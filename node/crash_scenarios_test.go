@@ -7,10 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/status"
 	"osteon/node"
 	"osteon/node/disks"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
 
@@ -42,6 +44,7 @@ func crashScenarios() []crashScenario {
 		{name: "snapshot install", nodes: 3, victim: 2, before: beforeInstall, act: actReturn},
 		{name: "seal at the sealer", nodes: 3, before: beforeSeal, act: actSeal},
 		{name: "seal at a shard holder", nodes: 3, victim: 1, before: beforeSeal, act: actSeal},
+		{name: "compression of old packs", nodes: 3, before: beforeCompress, act: actCompress, revive: reviveCompress},
 		{name: "release and evict", nodes: 3, within: "/journal", before: beforeSeal, act: actRelease},
 		{name: "certificate renewal", nodes: 3, victim: 1, act: actRenew},
 		{name: "restart", nodes: 3, victim: 2, before: beforeRestart, act: actReturn},
@@ -275,6 +278,70 @@ func beforeSeal(ctx context.Context, w *crashWorld) error {
 
 func actSeal(ctx context.Context, w *crashWorld) error {
 	return w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().Sealer().SealNow(ctx, "2.25.7") })
+}
+
+// beforeCompress leaves plain packs of three studies in a ring that has just finalized its upgrade.
+func beforeCompress(ctx context.Context, w *crashWorld) error {
+	if err := allRun(ctx, w); err != nil {
+		return err
+	}
+	n := w.nodes[0].Node()
+	if err := n.Member().Do(ctx, n.Member().System(), setting.Edition.Put(catalog.EditionCompressed-1)); err != nil {
+		return err
+	}
+	for study := 30; study < 33; study++ {
+		if err := errors.Join(storeMany(ctx, w, study, 40_000, 300, 20_000), w.await("offers applied", w.settled)); err != nil {
+			return err
+		}
+		if err := n.Archive().Sealer().SealNow(ctx, fmt.Sprint("2.25.", study)); err != nil {
+			return err
+		}
+	}
+	if plain, err := plainPacks(ctx, n); err != nil || plain != 3 {
+		return fmt.Errorf("%d packs are plain before the upgrade is finalized, want 3: %v", plain, err)
+	}
+	_, err := n.Member().FinalizeUpgrade(ctx, n.Member().System())
+	return err
+}
+
+func plainPacks(ctx context.Context, n *node.Node) (plain int, err error) {
+	for p, err := range n.Catalog().AllPacks(ctx) {
+		if err != nil {
+			return 0, err
+		}
+		if !p.IsCompressed() {
+			plain++
+		}
+	}
+	return plain, nil
+}
+
+// actCompress starts the compression job, unless it runs, and waits until it has ended.
+func actCompress(ctx context.Context, w *crashWorld) error {
+	err := w.await("job started", func() error {
+		return w.do(w.nodes[0], func(n *node.Node) error { return n.Archive().Sealer().StartCompression(ctx, n.Member().System(), 0) })
+	})
+	if err != nil {
+		return err
+	}
+	return w.await("packs compressed", func() error {
+		return w.running(func(_ string, n *node.Node) error {
+			if plain, err := plainPacks(ctx, n); err != nil || plain > 0 {
+				return fmt.Errorf("%d packs are plain: %v", plain, err)
+			}
+			if _, err := setting.Compression.Get(n.Catalog()); !status.IsNotFound(err) {
+				return fmt.Errorf("the job still runs: %v", err)
+			}
+			return nil
+		})
+	})
+}
+
+func reviveCompress(ctx context.Context, w *crashWorld) error {
+	if err := allRun(ctx, w); err != nil {
+		return err
+	}
+	return actCompress(ctx, w)
 }
 
 // actRelease seals and waits until the journals have given up what was sealed.

@@ -29,13 +29,14 @@ type options struct {
 	lan, wan       Path
 	gap            time.Duration // between two faults
 	faults         []string
-	rot            bool // one disk flips bits in shards
+	rot            bool  // one disk flips bits in shards
+	forms          forms // only TestSim sets it
 }
 
 func (o options) String() string {
-	return fmt.Sprintf("seed=%d sites=%d per_site=%d survive=%q degraded=%s catalogued=%t phase=%s senders=%d pause=%s quiet=%s anew=%s grace=%s segment=%d hot=%d snapshot=%d commit_wait=%s heartbeat=%s wan=%s loss=%g gap=%s rot=%t faults=%v",
+	return fmt.Sprintf("seed=%d sites=%d per_site=%d survive=%q degraded=%s catalogued=%t phase=%s senders=%d pause=%s quiet=%s anew=%s grace=%s segment=%d hot=%d snapshot=%d commit_wait=%s heartbeat=%s wan=%s loss=%g gap=%s rot=%t forms=%q faults=%v",
 		o.seed, o.sites, o.perSite, o.survive, o.degraded, o.catalogued, o.phase, o.senders, o.pause, o.quiet, o.anew, o.grace, o.segment, o.hot, o.snapshot, o.commitWait, o.heartbeat,
-		o.wan.Delay, o.wan.Loss, o.gap, o.rot, o.faults)
+		o.wan.Delay, o.wan.Loss, o.gap, o.rot, o.forms, o.faults)
 }
 
 // pick returns one of the values; a value given more often is more likely.

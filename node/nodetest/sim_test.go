@@ -18,6 +18,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
@@ -92,6 +93,8 @@ func (c *coverage) report(t *testing.T) {
 // mustReach are states that one seed in so many reaches at least.
 var mustReach = map[string]int{
 	"bit flipped in a shard":                   12,
+	"compression job started under faults":     12,
+	"one version both plain and compressed":    8,
 	"corrected":                                4,
 	"disk lost":                                12,
 	"duplicate stored at two nodes at once":    2,
@@ -126,7 +129,9 @@ func simulate(t *testing.T, seed uint64, cover *coverage) {
 	})
 	defer alarm.Stop()
 	synctest.Test(t, func(t *testing.T) {
-		newSimulation(t, drawOptions(seed), cover.of(seed)).run()
+		opt := drawOptions(seed)
+		opt.forms = formsOf(seed)
+		newSimulation(t, opt, cover.of(seed)).run()
 	})
 }
 
@@ -144,7 +149,8 @@ func newSimulation(t *testing.T, opt options, sometimes func(string)) *simulatio
 	s := &simulation{t: t, opt: opt}
 	s.ring = New(t, Config{
 		Seed: opt.seed, Sometimes: sometimes, LogLevel: slog.LevelInfo,
-		Configure: func(_ string, cfg *config.Config) {
+		Configure: func(name string, cfg *config.Config) {
+			opt.configureForms(name, cfg)
 			cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(opt.quiet), config.Duration(10*opt.quiet)
 			cfg.Seal.Anew = config.Duration(opt.anew)
 			cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = opt.segment, opt.hot
@@ -172,6 +178,9 @@ func (s *simulation) run() {
 	defer s.close()
 	s.ring.Logf("options %s", s.opt)
 	s.build()
+	if s.opt.forms == formsUpgrade {
+		s.setEdition(catalog.EditionCompressed - 1)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.opt.phase)
 	defer cancel()
 	var all sync.WaitGroup
@@ -179,6 +188,7 @@ func (s *simulation) run() {
 	all.Go(func() { s.regs.run(ctx) })
 	all.Go(func() { s.chaos.run(ctx) })
 	all.Go(func() { s.chaos.rot(ctx) })
+	all.Go(func() { s.upgrade(ctx) })
 	all.Wait()
 	s.ring.Logf("healing")
 	for _, err := range s.chaos.heal() {
@@ -204,6 +214,7 @@ func (s *simulation) run() {
 		return
 	}
 	s.load.Check(true)
+	s.checkCompression()
 	s.load.CheckLive()
 }
 
