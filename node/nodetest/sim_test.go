@@ -18,7 +18,6 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
-	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
 
@@ -130,7 +129,7 @@ func simulate(t *testing.T, seed uint64, cover *coverage) {
 	defer alarm.Stop()
 	synctest.Test(t, func(t *testing.T) {
 		opt := drawOptions(seed)
-		opt.forms = formsOf(seed)
+		opt.setForms(formsOf(seed))
 		newSimulation(t, opt, cover.of(seed)).run()
 	})
 }
@@ -179,7 +178,7 @@ func (s *simulation) run() {
 	s.ring.Logf("options %s", s.opt)
 	s.build()
 	if s.opt.forms == formsUpgrade {
-		s.setEdition(catalog.EditionCompressed - 1)
+		s.rewindEdition()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.opt.phase)
 	defer cancel()

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"context"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/status"
@@ -27,6 +28,13 @@ const (
 // formsOf gives half of the seeds the default settings.
 func formsOf(seed uint64) forms {
 	return [...]forms{formsCompressed, formsUpgrade, formsMixed, formsCompressed}[seed%4]
+}
+
+func (o *options) setForms(f forms) {
+	o.forms = f
+	if f == formsUpgrade { // a joining node would replay the edition from before rewindEdition
+		o.faults = slices.DeleteFunc(o.faults, func(name string) bool { return name == "join" })
+	}
 }
 
 func (o options) configureForms(name string, cfg *config.Config) {
@@ -73,6 +81,17 @@ func (s *simulation) setEdition(edition int) {
 		}
 		return true
 	})
+}
+
+// rewindEdition takes a new ring back to the edition before compression. No real ring goes back,
+// so no node may see the higher edition again: the snapshots keep a power cut from restoring it.
+func (s *simulation) rewindEdition() {
+	s.setEdition(catalog.EditionCompressed - 1)
+	for _, at := range s.load.running() {
+		if err := at.Node().Ring().Snapshot(context.Background()); err != nil {
+			s.t.Fatalf("snapshot at %s: %v", at.Name, err)
+		}
+	}
 }
 
 func startCompression(ctx context.Context, n *node.Node) error {
