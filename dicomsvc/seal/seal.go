@@ -16,6 +16,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
+	"osteon/raft/link"
 	"osteon/raft/vault"
 )
 
@@ -86,6 +87,7 @@ type sealing struct {
 	skip   map[catalog.VersionID]bool // cannot be read now
 	avoid  map[place.NodeID]bool      // did not take their shard
 	shun   map[place.DiskID]bool      // disks of this node that did not take theirs
+	redial map[place.NodeID]bool      // were tried again after a lost connection
 	anew   *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
 	small  bool                       // no more than sealSmallBytes were due
 	decode bool                       // a container could not be copied as it is, so all are decoded
@@ -148,7 +150,7 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	job.sealer, job.skip, job.avoid = s, map[catalog.VersionID]bool{}, map[place.NodeID]bool{}
-	job.shun = map[place.DiskID]bool{}
+	job.shun, job.redial = map[place.DiskID]bool{}, map[place.NodeID]bool{}
 	for tries := 1; ; tries++ {
 		t := &attempt{sealing: job}
 		err := t.seal(ctx)
@@ -162,6 +164,9 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 			tries-- // this happens only once
 			job.decode = true
 			s.cfg.Log.Warn("compressed copy cannot be sealed as it is, reading all copies of the version", "err", err)
+		case ctx.Err() == nil && errors.As(err, &sink) && errors.Is(sink, link.ErrLost) && t.mayRedial(sink.Shard):
+			tries-- // this happens only once for each node
+			s.cfg.Log.Warn("connection lost while a shard was sent, sealing again", "node", t.plan.Placement[sink.Shard].Node, "err", err)
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
@@ -323,6 +328,20 @@ func (t *attempt) nodes() []place.Node {
 		}
 	}
 	return nodes
+}
+
+// mayRedial reports whether the holder of a shard is still live and has not yet been tried on a new
+// connection. It notes that try.
+func (t *attempt) mayRedial(shard int) bool {
+	if shard >= len(t.plan.Placement) {
+		return false
+	}
+	id := t.plan.Placement[shard].Node
+	if t.redial[id] {
+		return false
+	}
+	t.redial[id] = true
+	return slices.ContainsFunc(t.nodes(), func(n place.Node) bool { return n.ID == id && n.Live })
 }
 
 // shunDisk leaves out the disk of this node that did not take a shard, and reports whether there are others to take it.
