@@ -11,7 +11,10 @@ import (
 // instead of packetBytes. quic-go raises the size but never lowers it, so a path that narrows would
 // drop every full packet for ever. The link therefore probes the path while it sends, and closes the
 // connection if a probe goes unanswered. Sealing and repair try again, and their new connection
-// discovers the new size. No other class uses discovery, so no sender or reader is interrupted.
+// discovers the new size. No other class uses discovery, so between nodes of this release no sender
+// or reader is interrupted. A node of release 33c290f files the shard connection as ClassBulk and may
+// open streams for senders and readers on it. Those streams can carry enlarged packets, and they
+// fail with ErrLost when the connection is closed.
 
 // discovers reports whether the connections of a class that this node dials discover the path MTU.
 // A simulated network has none.
