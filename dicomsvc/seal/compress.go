@@ -21,7 +21,12 @@ const (
 	problemWeaker = "skips packs that would be less safe or need more redundancy if they were rewritten now: " +
 		"bring back missing nodes or raise osteon survive, or stop the job"
 	problemFailed = "could not rewrite some packs and tries again: see its log"
+	problemLost   = "skips packs that are lost or damaged beyond repair: run osteon doctor"
 )
+
+// lostRecordedMax bounds the list of lost packs in the job's setting. If scrubbing finds more, the
+// job reports problemLost until it is stopped.
+const lostRecordedMax = 1000
 
 // StartCompression starts the ring's job that reseals uncompressed packs. It does nothing if the
 // job runs already. bytes is the size of those packs, for the display of progress. It returns
@@ -53,9 +58,12 @@ func (s *Sealer) StopCompression(ctx context.Context, by catalog.Principal) erro
 type compressionPass struct {
 	sealer  *Sealer
 	job     setting.CompressionJob
-	found   bool   // some pack in the ring was uncompressed
+	found   bool   // some pack in the ring was uncompressed, and is not skipped for good
 	worked  bool   // this node compressed a pack
 	problem string // why this node left a pack uncompressed
+
+	lost, strong int      // packs in the ring that are skipped for good; complete only if !found
+	unrepairable []string // IDs of lost packs that only this node may know of
 }
 
 // errJobOver ends a pass whose job was stopped or has finished.
@@ -104,15 +112,60 @@ func (p *compressionPass) run(ctx context.Context) error {
 			return err
 		}
 		for _, packs := range studies {
-			if !slices.ContainsFunc(packs, func(p catalog.StudyPack) bool { return !p.IsCompressed() }) {
+			packs = slices.DeleteFunc(packs, func(p catalog.StudyPack) bool { return p.IsCompressed() })
+			if len(packs) == 0 {
 				continue
 			}
-			p.found = true
+			if err := p.survey(ctx, packs); err != nil {
+				return err
+			}
 			if err := p.compressStudy(ctx, packs[0].Study); err != nil {
 				return err
 			}
 		}
 	}
+}
+
+// survey notes whether the uncompressed packs of a study keep the job running. Lost packs do not.
+// Neither do packs that mayCompress refuses although every node is in service.
+func (p *compressionPass) survey(ctx context.Context, packs []catalog.StudyPack) error {
+	nodes := p.sealer.cfg.Ring.Nodes()
+	outOfService := func(n place.Node) bool { return n.Data && (!n.Live || n.Paused || n.Cordoned) }
+	for i := range packs {
+		pack := &packs[i].Pack
+		switch {
+		case p.isLost(nodes, pack):
+			p.lost++
+			if p.sealer.cfg.Unrepairable(pack) && len(p.unrepairable) < lostRecordedMax {
+				p.unrepairable = append(p.unrepairable, pack.ID.String())
+			}
+		case p.found || slices.ContainsFunc(nodes, outOfService):
+			p.found = true
+		default:
+			plan, err := p.plan(ctx, pack.Study, nodes)
+			if err != nil {
+				return err
+			}
+			if p.found = mayCompress(pack, plan, nodes); !p.found {
+				p.strong++
+			}
+		}
+	}
+	return nil
+}
+
+// isLost reports whether this node or another one has found that a pack is lost.
+func (p *compressionPass) isLost(nodes []place.Node, pack *catalog.Pack) bool {
+	return p.sealer.isLost(nodes, pack) || slices.Contains(p.job.Lost, pack.ID.String())
+}
+
+// plan returns how a new pack of the study would be placed.
+func (p *compressionPass) plan(ctx context.Context, study string, nodes []place.Node) (place.Plan, error) {
+	want, err := p.sealer.cfg.Ring.Wanted(ctx, study)
+	if err != nil {
+		return place.Plan{}, err
+	}
+	return place.Choose(nodes, want, nil)
 }
 
 // checkJob returns errJobOver unless the job of this pass still runs.
@@ -141,39 +194,48 @@ func (p *compressionPass) awaitTurn(ctx context.Context) error {
 	}
 }
 
-// compressStudy reseals the uncompressed packs of a study if this node owns it. A study that cannot
-// be resealed sets p.problem, and the pass goes on.
+// compressStudy reseals the uncompressed packs of a study if this node owns it. A pack that cannot
+// be resealed sets p.problem, and the pass goes on with the next one.
 func (p *compressionPass) compressStudy(ctx context.Context, study string) error {
+	tried := map[place.PackID]bool{}
 	for s := p.sealer; s.sealsHere(study); {
 		if err := p.awaitTurn(ctx); err != nil {
 			return err
 		}
 		began := s.cfg.Now()
-		due, err := p.choose(ctx, study)
+		due, err := p.choose(ctx, study, tried)
 		if err != nil {
 			return err
 		}
 		if due == nil {
 			return p.rest(ctx, began)
 		}
+		tried[due.packs[0]] = true
 		sealed, err := s.encodeStudy(ctx, &sealing{study: study, anew: due})
 		if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) && !errors.Is(err, errNoGain) {
 			p.problem = problemFailed
 			s.cfg.Log.Warn("packs were not compressed and will be tried again", "packs", due.packs, "err", err)
 		}
 		p.worked = p.worked || sealed > 0
-		if err := p.rest(ctx, began); err != nil || sealed == 0 {
+		if err := p.rest(ctx, began); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// choose returns the next packs of a study to compress, or nil if none can be compressed now.
-func (p *compressionPass) choose(ctx context.Context, study string) (*renewal, error) {
+// choose returns the next packs of a study to compress, or nil if none can be compressed now. It
+// leaves out lost packs and those that this pass has tried.
+func (p *compressionPass) choose(ctx context.Context, study string, tried map[place.PackID]bool) (*renewal, error) {
 	s := p.sealer
 	packs, err := s.cfg.Catalog.StudyPacks(ctx, study)
-	packs = slices.DeleteFunc(packs, func(p catalog.StudyPack) bool { return p.IsCompressed() })
+	nodes := s.cfg.Ring.Nodes()
+	packs = slices.DeleteFunc(packs, func(p catalog.StudyPack) bool { return p.IsCompressed() || tried[p.ID] })
+	left := len(packs)
+	packs = slices.DeleteFunc(packs, func(pack catalog.StudyPack) bool { return p.isLost(nodes, &pack.Pack) })
+	if len(packs) < left && p.problem == "" {
+		p.problem = problemLost
+	}
 	switch {
 	case err != nil || len(packs) == 0:
 		return nil, err
@@ -184,12 +246,7 @@ func (p *compressionPass) choose(ctx context.Context, study string) (*renewal, e
 		p.problem = problemDisk
 		return nil, nil
 	}
-	want, err := s.cfg.Ring.Wanted(ctx, study)
-	if err != nil {
-		return nil, err
-	}
-	nodes := s.cfg.Ring.Nodes()
-	plan, err := place.Choose(nodes, want, nil)
+	plan, err := p.plan(ctx, study, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -213,8 +270,8 @@ func mayCompress(p *catalog.Pack, plan place.Plan, nodes []place.Node) bool {
 	return allLive && !plan.Fallback || plan.Geometry.N()*p.Geometry.K <= p.Geometry.N()*plan.Geometry.K
 }
 
-// report ends the job if the pass found no uncompressed pack. Otherwise it records this node's
-// problem in the job, so that every node can show it.
+// report ends the job if the pass found no pack to wait for. Otherwise it records this node's
+// problem and its lost packs in the job, so that every node knows them.
 func (p *compressionPass) report(ctx context.Context) error {
 	s, self := p.sealer, p.sealer.self.String()
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -224,11 +281,22 @@ func (p *compressionPass) report(ctx context.Context) error {
 			return nil, catalog.ErrUnchanged
 		}
 		job, err := setting.Compression.Decode(was)
+		known := len(job.Lost)
+		for _, id := range p.unrepairable {
+			if len(job.Lost) < lostRecordedMax && !slices.Contains(job.Lost, id) {
+				job.Lost = append(job.Lost, id)
+			}
+		}
 		switch {
 		case err != nil:
 			return nil, err
-		case !job.Since.Equal(p.job.Since), p.found && job.Problems[self] == p.problem:
+		case !job.Since.Equal(p.job.Since), p.found && job.Problems[self] == p.problem && len(job.Lost) == known:
 			return nil, catalog.ErrUnchanged
+		case !p.found && p.lost+p.strong > 0:
+			s.cfg.Log.Warn("the compression job ends and leaves packs uncompressed that are lost (run osteon doctor), "+
+				"or that would be less safe or need more redundancy (raise osteon survive or add nodes, and start the job again)",
+				"lost", p.lost, "kept", p.strong)
+			return nil, nil
 		case !p.found:
 			s.cfg.Log.Info("every pack is compressed; the compression job ends")
 			return nil, nil

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc/status"
@@ -64,12 +65,15 @@ func (rep *Reporter) compressionWaits(run setting.CompressionJob) string {
 	if lost := rep.cfg.Repairer.Status().Awaited; lost > 0 {
 		return fmt.Sprintf("%d lost shards are rebuilt first: osteon repair", lost)
 	}
+	var waits []string
+	told := map[string]bool{}
 	for _, n := range rep.topo.Placed() {
-		if problem := run.Problems[n.ID.String()]; problem != "" && n.Live {
-			return "node " + n.Name + " " + problem
+		if problem := run.Problems[n.ID.String()]; problem != "" && n.Live && !told[problem] {
+			told[problem] = true
+			waits = append(waits, "node "+n.Name+" "+problem)
 		}
 	}
-	return ""
+	return strings.Join(waits, "; ")
 }
 
 // justCounted is the age up to which Status takes the count that it has just caused.

@@ -12,4 +12,6 @@ type CompressionJob struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// Problems says, by node ID, why a node's last pass left packs uncompressed.
 	Problems map[string]string `json:"problems,omitempty"`
+	// Lost lists the IDs of uncompressed packs that a node has found damaged beyond repair.
+	Lost []string `json:"lost,omitempty"`
 }
