@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"hash/crc32"
 	"io"
 	"sync"
 
@@ -14,7 +15,10 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/compress"
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // intakes recycles the memory in which headers wait.
 type intakes struct{ buffers sync.Pool }
@@ -43,17 +47,18 @@ type sink interface {
 // intake passes the sender's bytes to the scanner and the same bytes to the hash and, once the study is
 // known, to the journals.
 type intake struct {
-	source  io.Reader
-	hash    hash.Hash
-	content *contentSum // nil: nothing is stored under the UID
-	to      *erasure.Append
-	packed  *compressor.Writer // writes to to; nil if the object is not compressed, and after end
-	sink    sink               // packed, or else to
-	early   *bytes.Buffer      // what came before to was known
-	size    int64
-	meter   *load.Meter // counts for all senders
-	readErr error       // the sender's stream broke
-	putErr  error       // the journal refused
+	source   io.Reader
+	hash     hash.Hash
+	content  *contentSum // nil: nothing is stored under the UID
+	to       *erasure.Append
+	packed   *compressor.Writer // writes to to; nil if the object is not compressed, and after end
+	sink     sink               // packed, or else to
+	early    *bytes.Buffer      // what came before to was known
+	earlySum uint32             // CRC32C of early, taken before the hash saw the bytes
+	size     int64
+	meter    *load.Meter // counts for all senders
+	readErr  error       // the sender's stream broke
+	putErr   error       // the journal refused
 
 	// spill tries to identify the object before its header has ended, and sets to if it can. It is
 	// called when early passes spillAt, which then doubles.
@@ -163,6 +168,7 @@ func (in *intake) keep(p []byte) error {
 			in.putErr = fmt.Errorf("%w: more than %d bytes before the study is known", status.ErrLimit, headerSpillMax)
 			return in.putErr
 		}
+		in.earlySum = crc32.Update(in.earlySum, castagnoli, p)
 		in.early.Write(p)
 		return nil
 	}
@@ -174,10 +180,14 @@ func (in *intake) keep(p []byte) error {
 	return nil
 }
 
-// release moves what was held back into the journals.
+// release moves what was held back into the journals. It fails if those bytes have changed since
+// they were hashed.
 func (in *intake) release() error {
 	in.compare(in.early.Bytes())
 	_, err := in.sink.Write(in.early.Bytes())
+	if err == nil && crc32.Checksum(in.early.Bytes(), castagnoli) != in.earlySum {
+		return compress.ErrChanged
+	}
 	return err
 }
 

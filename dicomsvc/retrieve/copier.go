@@ -74,17 +74,14 @@ func (c *Copier) passContainer(w io.Writer, o *Object, container compress.Stored
 // copyPlain hashes the data set while it writes it.
 func (c *Copier) copyPlain(w io.Writer, o *Object) error {
 	hash := sha256.New()
-	plain, end := pull(o.ctx, o.from, o.instance.Size, func(p []byte) error {
-		hash.Write(p)
-		return c.Pace(len(p))
-	})
+	plain, end := pull(o.ctx, o.from, o.instance.Size, func(p []byte) error { return c.Pace(len(p)) })
 	defer end()
-	plain.tee = w
 	packed := c.Compressor.Begin(w, o.instance.TransferSyntaxUID)
 	if packed != nil {
 		defer packed.Close()
-		plain.tee = packed
+		w = packed
 	}
+	plain.tee = io.MultiWriter(w, hash) // in this order: see compress.Writer
 	if err := c.scan(plain, o, packed); err != nil {
 		return status.FromRead(err)
 	}

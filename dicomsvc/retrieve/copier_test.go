@@ -160,3 +160,13 @@ func TestCopierReturnsTheErrorOfThePack(t *testing.T) {
 		}
 	}
 }
+
+// Pace runs after the source has delivered a piece and before the compressor has it.
+func TestCopierRefusesAPieceThatChangesInMemory(t *testing.T) {
+	s, c := slope(t, 2), newCopier(true)
+	stored := bytes.Clone(s.data)
+	c.Pace = func(int) error { stored[len(stored)/2] ^= 1; return nil }
+	if _, err := c.Copy(io.Discard, s.from(t, stored)); !errors.Is(err, status.ErrCorrupt) {
+		t.Errorf("%v, want ErrCorrupt", err)
+	}
+}

@@ -19,6 +19,8 @@ var (
 	ErrCorrupt = errors.New("the compressed copy is damaged")
 	// ErrVersion means that a newer release wrote the container.
 	ErrVersion = errors.New("the compressed copy has a newer format: upgrade Osteon to read it")
+	// ErrChanged means that bytes changed between their arrival and their compression.
+	ErrChanged = errors.New("the data changed in memory before it was stored: test this node's memory")
 )
 
 // MaxChunk is the most bytes of a data set that one chunk holds.

@@ -3,6 +3,7 @@ package compress
 import (
 	"bytes"
 	"errors"
+	"hash/crc32"
 	"io"
 
 	"osteon/erasure/plant"
@@ -27,6 +28,10 @@ type Summary struct {
 
 // Writer makes a container. It decodes each chunk and compares it with the input before it writes
 // the chunk. One goroutine uses it. After an error, every call returns that error.
+//
+// Finish fails with ErrChanged if the chunks do not hold the bytes that Write and Take were given.
+// The caller must hash bytes after the writer has them: in see, or after Write. Then no bit can change
+// unnoticed between the SHA-256 and the chunks' checksums.
 type Writer struct {
 	w       io.Writer
 	buffer  *[]byte
@@ -36,6 +41,8 @@ type Writer struct {
 	levels  [][]byte // the index entries that are in no page yet, lowest level first
 	fanOut  int
 	encode  func(h *header, room, data []byte, r Region) []byte
+	given   uint32 // CRC32C of the input, taken as it arrives
+	chunked uint32 // CRC32C of the chunks so far, derived from their checksums
 	done    Summary
 	err     error
 }
@@ -53,6 +60,7 @@ func (w *Writer) Expect(r Region) { w.regions.add(r) }
 // after a parser has read that far ahead.
 func (w *Writer) Write(p []byte) (int, error) {
 	total := len(p)
+	w.given = crc32.Update(w.given, castagnoli, p)
 	for len(p) > 0 && w.drain(false) == nil {
 		if n, r, settled := w.regions.next(w.done.Size); settled && w.held == 0 && len(p) >= n {
 			w.chunk(p[:n], r)
@@ -76,6 +84,7 @@ func (w *Writer) Take(n int64, fill func([]byte) int, see func([]byte)) (int, er
 	room := w.room()
 	room = room[:fill(room[:min(int64(len(room)), n)])]
 	w.held += len(room)
+	w.given = crc32.Update(w.given, castagnoli, room)
 	see(room)
 	return len(room), w.drain(false)
 }
@@ -117,12 +126,14 @@ func (w *Writer) chunk(data []byte, r Region) {
 	h := &w.head
 	*h = header{}
 	body := w.encode(h, *room, data, r)
-	h.setContent(w.done.Size, data)
 	if h.kind() != kindRaw && !decodesTo(h, body, data) && !plant.Is(plant.RoundTripSkipped) {
 		w.done.Mismatches++
 		clear(h[:8])
 		h[0], body = kindRaw, data
 	}
+	// The checksum comes last, so that it also shows a change of data during the steps above.
+	h.setContent(w.done.Size, data)
+	w.chunked = h.contentSum() ^ advance(w.chunked^checksum(w.done.Size, nil), len(data))
 	e := w.record(body)
 	e.offset = w.done.Size
 	w.done.Size += int64(len(data))
@@ -190,6 +201,10 @@ func (w *Writer) Finish(digest [32]byte) (Summary, error) {
 	defer w.Close()
 	if err := w.drain(true); err != nil {
 		return Summary{}, err
+	}
+	if w.chunked != w.given {
+		w.err = ErrChanged
+		return Summary{}, w.err
 	}
 	level := 0
 	for ; level < len(w.levels)-1; level++ {

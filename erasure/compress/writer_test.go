@@ -233,3 +233,30 @@ func TestAClosedWriterRefusesEveryCall(t *testing.T) {
 		t.Errorf("got %v, %v and %v; want %v", errWrite, errTake, errFinish, errClosed)
 	}
 }
+
+// A bit changes after the caller has hashed it, while it waits in the writer or is being encoded.
+func TestInputThatChangesInMemoryFailsTheContainer(t *testing.T) {
+	for name, o := range map[string]object{"pixels": scan(1), "text": {data: text(300_000)}, "noise": {data: noise(1, 300_000)}} {
+		for _, when := range []string{"waiting after Write", "waiting after Take", "before encoding", "after encoding"} {
+			w := o.writer(io.Discard)
+			first := true
+			flip := func(now string, b []byte) {
+				if now == when && first {
+					b[0], first = b[0]^1, false
+				}
+			}
+			w.encode = func(h *header, room, data []byte, r Region) []byte {
+				flip("before encoding", data)
+				defer flip("after encoding", data)
+				return encode(h, room, data, r)
+			}
+			w.Write(o.data[:100])
+			flip("waiting after Write", *w.buffer)
+			w.Take(100, func(p []byte) int { return copy(p, o.data[100:]) }, func(p []byte) { flip("waiting after Take", p) })
+			w.Write(o.data[200:])
+			if _, err := w.Finish(o.identity().digest); err == nil || !strings.Contains(err.Error(), "changed in memory") {
+				t.Errorf("%s, %s: Finish returns %v", name, when, err)
+			}
+		}
+	}
+}
