@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure"
+	"osteon/raft/catalog"
 )
 
 // failingOnce returns the one node of a ring whose disk refuses one read on behalf of a function, after it has done so many. When the test ends it must have.
@@ -98,4 +99,26 @@ func TestPerformedStepOutlastsAFailedRead(t *testing.T) {
 	if err != nil || step.Status != "COMPLETED" || step.Attributes.String(dicom.CommentsOnThePerformedProcedureStep) != "kept" {
 		t.Errorf("got %+v, %v; want it completed with the comment", step, err)
 	}
+}
+
+// The journal's own checks pass here, and only the container's checksums find the damage.
+func TestRejectionNoteInADamagedContainerDoesNotWait(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	c := newCluster(t, []string{"a"}, func(d *dicomsvc.Config, _ *erasure.Config) {
+		d.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	})
+	m, note := c.nodes[0], rejectionNote(t, "113037", "1.2", "1.2.1", "1.2.99.1", "1.2.1.1")
+	c.setQuorum(false)
+	m.mustPut(note)
+	f := &forms{t: t}
+	for record := range m.archive.Store().Journal().Keys { // the note is the only one
+		f.located.Instance.Version = catalog.VersionID(record.Key)
+	}
+	f.replace(m, flippedAt(f.container(note, note), 30))
+	c.setQuorum(true)
+	eventually(t, "nothing waits", func() bool {
+		ahead.Add(int64(time.Second))
+		return m.archive.Backlog().Waiting() == 0
+	})
 }

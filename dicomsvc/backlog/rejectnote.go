@@ -79,7 +79,8 @@ func (q *Queue) readNote(ctx context.Context, item *catalog.AddItem) ([]catalog.
 	defer o.Close()
 	from := o.Raw()
 	header, err := dicom.NewScanner(from, item.Instance.TransferSyntaxUID, dicom.Limits{}).Header()
-	lost := errors.Is(from.Err(), journal.ErrCorrupt) && len(item.Holders) == 1 // no later read gives more; a partner offers its own
+	damaged := errors.Is(from.Err(), journal.ErrCorrupt) || errors.Is(from.Err(), status.ErrCorrupt)
+	lost := damaged && len(item.Holders) == 1 // no later read gives more; a partner offers its own
 	if from.Err() != nil && !lost {
 		return nil, from.Err()
 	}
