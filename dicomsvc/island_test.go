@@ -154,7 +154,7 @@ func TestReadWhileTheInstanceArrivesAgain(t *testing.T) {
 	var meanwhile atomic.Pointer[func()]
 	c := newCluster(t, []string{"a"}, func(_ *dicomsvc.Config, e *erasure.Config) {
 		e.FS = errorfs.Wrap(e.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("OpenJournalled")) {
+			if op.Kind == errorfs.OpFileReadAt && bytes.Contains(debug.Stack(), []byte("OpenStored")) {
 				if do := meanwhile.Swap(nil); do != nil {
 					(*do)()
 				}

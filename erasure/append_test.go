@@ -607,7 +607,7 @@ func TestOpenJournalledGoesOn(t *testing.T) {
 		}
 	}
 	m.nodes[0].fault = refuses
-	o, err := reader.OpenJournalled(context.Background(), key, int64(len(data)), acked.Holders)
+	o, err := reader.OpenStored(context.Background(), key, int64(len(data)), acked.Holders)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -620,7 +620,7 @@ func TestOpenJournalledGoesOn(t *testing.T) {
 	if err := o.CopyRange(context.Background(), io.Discard, 0, o.Size()); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("without holders: %v, want %v", err, ErrUnavailable)
 	}
-	if _, err := reader.OpenElsewhere(context.Background(), key, int64(len(data)), nil); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "%!") {
+	if _, err := reader.OpenStoredElsewhere(context.Background(), key, int64(len(data)), nil); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "%!") {
 		t.Errorf("without the name of a holder: %v, want %v", err, ErrUnavailable)
 	}
 }
@@ -644,7 +644,7 @@ func TestOpenJournalledGoesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	o, err := m.nodes[0].OpenJournalled(t.Context(), key, int64(len(data)), acked.Holders)
+	o, err := m.nodes[0].OpenStored(t.Context(), key, int64(len(data)), acked.Holders)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -672,7 +672,7 @@ func testSilentHolder(t *testing.T, f fault) {
 	reader := m.nodes[slices.IndexFunc(m.nodes, func(s *testStore) bool { return !slices.Contains(acked.Holders, s.node.ID) })]
 	m.nodes[0].fault = f
 	began := time.Now()
-	o, err := reader.OpenJournalled(context.Background(), key, int64(len(data)), acked.Holders)
+	o, err := reader.OpenStored(context.Background(), key, int64(len(data)), acked.Holders)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ func (d *DataSet) Container() compress.Stored {
 }
 
 // CopyRange writes n bytes at off of the data set to w. It returns the errors of the stored copy,
-// of w and of package compress. A damaged container that came from OpenHot is marked as corrupt in
+// of w and of package compress. A damaged container that came from OpenStoredHot is marked as corrupt in
 // the journal, so that it is fetched again or dropped.
 func (d *DataSet) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
 	if d.reader == nil {

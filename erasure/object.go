@@ -42,24 +42,24 @@ const (
 	journalReadAnswer  = 1 + 8
 )
 
-// OpenJournalled opens an unsealed version: this node's copy if it has one, else the first of holders
+// OpenStored opens an unsealed version: this node's copy if it has one, else the first of holders
 // that answers; a read that fails goes on at the next holder. ErrUnavailable when nobody has it.
 //
 // size is that of the data set. The object has the stored bytes of the first copy, which may be
 // compressed: see NewDataSet. A read skips copies of another length, and its error then wraps
 // ErrOtherForm.
-func (s *Store) OpenJournalled(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
+func (s *Store) OpenStored(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
 	if local, err := s.journal.OpenObject(key); err == nil {
 		return &held{store: s, key: key, size: local.Size(), local: local, holders: holders}, nil
 	} else if !errors.Is(err, journal.ErrNotFound) {
 		s.cfg.Log.Error("journal copy unreadable", "err", err)
 	}
-	return s.OpenElsewhere(ctx, key, size, holders)
+	return s.OpenStoredElsewhere(ctx, key, size, holders)
 }
 
-// OpenElsewhere opens an unsealed version at the first of holders that answers, never from this node's
-// journal. ErrUnavailable when nobody has it. The object has stored bytes, as in OpenJournalled.
-func (s *Store) OpenElsewhere(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
+// OpenStoredElsewhere opens an unsealed version at the first of holders that answers, never from this node's
+// journal. ErrUnavailable when nobody has it. The object has stored bytes, as in OpenStored.
+func (s *Store) OpenStoredElsewhere(ctx context.Context, key journal.Key, size int64, holders []place.NodeID) (Object, error) {
 	o := &held{store: s, key: key, size: size, holders: holders, opening: true}
 	if err := o.CopyRange(ctx, io.Discard, 0, 0); err != nil {
 		return nil, err

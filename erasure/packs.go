@@ -162,9 +162,9 @@ func (s *Store) pace(node place.NodeID) *Pace {
 	return p
 }
 
-// OpenHot opens the journal copy of a sealed version, kept after sealing. journal.ErrNotFound when it
-// was evicted.
-func (s *Store) OpenHot(key journal.Key) (Object, error) {
+// OpenStoredHot opens the stored bytes of the journal copy of a sealed version, kept after sealing.
+// It returns journal.ErrNotFound if the copy was evicted.
+func (s *Store) OpenStoredHot(key journal.Key) (Object, error) {
 	local, err := s.journal.OpenObject(key)
 	if err != nil {
 		return nil, err

@@ -125,7 +125,7 @@ func (m *Upkeep) refetch(ctx context.Context, l catalog.Located) error {
 }
 
 func (m *Upkeep) fetchFrom(ctx context.Context, l catalog.Located, holders []place.NodeID) (catalog.AddItem, error) {
-	from, err := m.queue.store.OpenElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
+	from, err := m.queue.store.OpenStoredElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
 	if err != nil {
 		return catalog.AddItem{}, status.FromStore(err)
 	}

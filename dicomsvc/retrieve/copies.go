@@ -88,11 +88,11 @@ func (src *Source) copiesOf(ctx context.Context, l catalog.Located) []opener {
 func (src *Source) journalCopies(l catalog.Located, here bool, nodes []place.NodeID) (copies []opener) {
 	key := journal.Key(l.Instance.Version)
 	if here {
-		copies = append(copies, func(context.Context) (erasure.Object, error) { return src.cfg.Store.OpenHot(key) })
+		copies = append(copies, func(context.Context) (erasure.Object, error) { return src.cfg.Store.OpenStoredHot(key) })
 	}
 	for _, id := range nodes {
 		copies = append(copies, func(ctx context.Context) (erasure.Object, error) {
-			return src.cfg.Store.OpenElsewhere(ctx, key, l.Instance.Size, []place.NodeID{id})
+			return src.cfg.Store.OpenStoredElsewhere(ctx, key, l.Instance.Size, []place.NodeID{id})
 		})
 	}
 	return copies

@@ -120,9 +120,9 @@ func (r *survivorReader) openJournalled(ctx context.Context, l catalog.Located) 
 			holders = append(holders, id)
 		}
 	}
-	open, here := src.cfg.Store.OpenElsewhere, !r.away(src.cfg.Ring.Self())
+	open, here := src.cfg.Store.OpenStoredElsewhere, !r.away(src.cfg.Ring.Self())
 	if here {
-		open = src.cfg.Store.OpenJournalled
+		open = src.cfg.Store.OpenStored
 	}
 	from, err := open(ctx, journal.Key(l.Instance.Version), l.Instance.Size, holders)
 	if err != nil {

@@ -91,13 +91,13 @@ func (src *Source) openLocated(ctx context.Context, in *Instance) (*Object, erro
 func (src *Source) openNearest(ctx context.Context, l catalog.Located) (erasure.Object, error) {
 	key := journal.Key(l.Instance.Version)
 	if l.State != catalog.VersionSealed {
-		from, err := src.cfg.Store.OpenJournalled(ctx, key, l.Instance.Size, l.Holders)
+		from, err := src.cfg.Store.OpenStored(ctx, key, l.Instance.Size, l.Holders)
 		if err != nil {
 			return nil, status.FromStore(err)
 		}
 		return &journalCopy{Object: from, source: src, located: l}, nil
 	}
-	if hot, err := src.cfg.Store.OpenHot(key); err == nil {
+	if hot, err := src.cfg.Store.OpenStoredHot(key); err == nil {
 		return &journalCopy{Object: hot, source: src, located: l}, nil
 	}
 	from, err := src.openPacked(ctx, l)
@@ -128,7 +128,7 @@ func (src *Source) hotNearby(ctx context.Context, l catalog.Located) erasure.Obj
 	if len(near) == 0 {
 		return nil
 	}
-	hot, err := src.cfg.Store.OpenElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, near)
+	hot, err := src.cfg.Store.OpenStoredElsewhere(ctx, journal.Key(l.Instance.Version), l.Instance.Size, near)
 	if err != nil {
 		return nil // the pack's error says more
 	}
