@@ -27,6 +27,18 @@ const (
 	copyCells = 3
 	// sharedFor is how long an open pack takes further readers. Then they get another, which knows of nodes that came and shards that were mended.
 	sharedFor = 2 * time.Second
+	// scanObjectMax is the largest object that a Scan reads through shared stripes. A larger one
+	// wastes little at its borders.
+	scanObjectMax = 1 << 20
+	// scanRanges is how many reads a Scan remembers to recognise neighbours: more than run at once.
+	scanRanges = 16
+	// scanCellsMin is how many cells of a pack of copies a Scan treats as one stripe.
+	scanCellsMin = 2
+	// A Scan keeps scanKeptBytes of stripes for later reads, and at least scanKeptMin stripes.
+	scanKeptBytes = 3 << 19
+	scanKeptMin   = 2
+	// scanBytesMax bounds the stripes of all Scans of a node. Beyond it each read fetches its own range.
+	scanBytesMax = 24 << 20
 	// hedgeLeast and hedgeUsual bound when a slow source gets a second read beside it: never
 	// before hedgeLeast, and after hedgeUsual where nothing has been measured.
 	hedgeLeast = 10 * time.Millisecond

@@ -171,7 +171,7 @@ func (r *PackReader) Close() error {
 // [ErrPackCorrupt], those of ctx.
 func (r *PackReader) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	done := 0
-	err := r.stream(ctx, off, int64(len(p)), func(b []byte) error {
+	err := r.stream(ctx, nil, off, int64(len(p)), func(b []byte) error {
 		done += copy(p[done:], b)
 		return nil
 	})
@@ -181,7 +181,11 @@ func (r *PackReader) ReadAt(ctx context.Context, p []byte, off int64) (int, erro
 // CopyRange writes the n bytes of plaintext at address off to w, fetching the next stripes while it writes.
 // Every byte was authenticated before it is written. Errors as of ReadAt, and w's.
 func (r *PackReader) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	return r.stream(ctx, off, n, func(b []byte) error {
+	return r.copyRange(ctx, nil, w, off, n)
+}
+
+func (r *PackReader) copyRange(ctx context.Context, scan *Scan, w io.Writer, off, n int64) error {
+	return r.stream(ctx, scan, off, n, func(b []byte) error {
 		_, err := w.Write(b)
 		return err
 	})
@@ -201,8 +205,8 @@ func (r *PackReader) ManifestBytes(ctx context.Context, section int) ([]byte, er
 	return b, err
 }
 
-// stream emits the plaintext [off, off+n) in order, region by region.
-func (r *PackReader) stream(ctx context.Context, off, n int64, emit func([]byte) error) error {
+// stream emits the plaintext [off, off+n) in order, region by region. scan may be nil.
+func (r *PackReader) stream(ctx context.Context, scan *Scan, off, n int64, emit func([]byte) error) error {
 	if n == 0 {
 		return nil
 	}
@@ -215,7 +219,7 @@ func (r *PackReader) stream(ctx context.Context, off, n int64, emit func([]byte)
 			continue
 		}
 		take := min(end, g.plain+g.bytes) - off
-		if err := r.streamRegion(ctx, g, off-g.plain, take, emit); err != nil {
+		if err := r.streamRegion(ctx, scan, g, off-g.plain, take, emit); err != nil {
 			return fmt.Errorf("read pack %v at %d: %w", r.spec.Pack, off, err)
 		}
 		off += take
@@ -227,7 +231,7 @@ func (r *PackReader) stream(ctx context.Context, off, n int64, emit func([]byte)
 }
 
 // streamRegion emits [off, off+n) of a region: n > 0 bytes that it has.
-func (r *PackReader) streamRegion(ctx context.Context, g region, off, n int64, emit func([]byte) error) error {
+func (r *PackReader) streamRegion(ctx context.Context, scan *Scan, g region, off, n int64, emit func([]byte) error) error {
 	s := newSealer(r.id, r.spec.Keys[g.section])
 	first, last := off/chunkBytes, (off+n-1)/chunkBytes
 	const sealedBytes = chunkBytes + tagBytes
@@ -265,6 +269,13 @@ func (r *PackReader) streamRegion(ctx context.Context, g region, off, n int64, e
 		return flush()
 	}
 	cut := chunker{size: sealedBytes, left: to - from, carry: (*scratch)[:0:carry]}
+	if scan != nil { // a small object: flushing it in one piece saves the decoder a copy
+		err := scan.segments(ctx, r, g, from, to, func(b []byte) error { return cut.feed(b, open) })
+		if err != nil {
+			return err
+		}
+		return flush()
+	}
 	return r.segments(ctx, from, to, func(b []byte) error {
 		if err := cut.feed(b, open); err != nil {
 			return err

@@ -101,7 +101,11 @@ func (p *SealedPack) Size() int64 { return p.size }
 // CopyRange writes n bytes at off of the plaintext to w, decoding around shards that are missing, bad or
 // slow. Errors: ErrUnavailable, ErrPackCorrupt, ErrRange.
 func (p *SealedPack) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
-	err := p.reader.CopyRange(ctx, w, off, n)
+	return p.copyRange(ctx, nil, w, off, n)
+}
+
+func (p *SealedPack) copyRange(ctx context.Context, scan *Scan, w io.Writer, off, n int64) error {
+	err := p.reader.copyRange(ctx, scan, w, off, n)
 	if errors.Is(err, ErrTooFewShards) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

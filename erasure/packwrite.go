@@ -23,7 +23,8 @@ type Codec struct {
 	coders      map[place.Geometry]*stripe.Coder
 	buffers     map[bufferShape]*stripe.Buffers
 
-	slabs slabs // has its own locks
+	slabs   slabs        // has its own locks
+	scanned atomic.Int64 // bytes of the stripes that Scans hold
 }
 
 type bufferShape struct {

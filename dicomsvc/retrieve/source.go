@@ -144,6 +144,9 @@ type packed struct {
 func (p packed) Size() int64 { return p.entry.Size }
 
 func (p packed) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
+	if scan, ok := ctx.Value(scanKey{}).(*erasure.Scan); ok && n == p.entry.Size {
+		return scan.CopyRange(ctx, p.SealedPack, w, p.entry.Offset+off, n)
+	}
 	return p.SealedPack.CopyRange(ctx, w, p.entry.Offset+off, n)
 }
 

@@ -1,0 +1,138 @@
+package erasure
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+
+	"osteon/erasure/place"
+	"osteon/erasure/shard"
+)
+
+const scanObject, scanObjects = 170_001, 60
+
+// scanFixture is an open pack of scanObjects objects of equal size.
+type scanFixture struct {
+	*testPack
+	from []*memorySource
+	pack *SealedPack
+	scan Scan
+}
+
+func newScanFixture(t *testing.T, g place.Geometry, change func([]*memorySource)) *scanFixture {
+	f := &scanFixture{testPack: encodePack(t, specOf(g, 1), [][2]int{{scanObject * scanObjects, 300_000}})}
+	f.from = f.sources()
+	if change != nil {
+		change(f.from)
+	}
+	f.pack = &SealedPack{reader: f.open(t, f.from, nil)}
+	return f
+}
+
+func (f *scanFixture) read(ctx context.Context, i int) error {
+	var got bytes.Buffer
+	if err := f.scan.CopyRange(ctx, f.pack, &got, int64(i*scanObject), scanObject); err != nil {
+		return err
+	}
+	if !bytes.Equal(got.Bytes(), f.plain[i*scanObject:][:scanObject]) {
+		return fmt.Errorf("object %d differs from what was sealed", i)
+	}
+	return nil
+}
+
+// finish closes the scan, checks that it holds no memory, and returns the bytes read from shards.
+func (f *scanFixture) finish(t *testing.T) (fetched int) {
+	t.Helper()
+	f.scan.Close()
+	f.pack.Close()
+	if left := f.pack.reader.spec.Codec.scanned.Load(); left != 0 {
+		t.Errorf("a closed scan holds %d bytes", left)
+	}
+	for _, s := range f.from {
+		if s == nil {
+			continue
+		}
+		for _, rd := range s.reads {
+			fetched += rd.to - rd.from
+		}
+	}
+	return fetched
+}
+
+func TestScanFetchesEachStripeOnce(t *testing.T) {
+	for _, g := range []place.Geometry{{K: 1, M: 2}, {K: 2, M: 1}, {K: 5, M: 4}} {
+		for lost := range 2 {
+			f := newScanFixture(t, g, func(s []*memorySource) { clear(s[:lost]) })
+			for i := range scanObjects {
+				if err := f.read(t.Context(), i); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got, most := f.finish(t), scanObject*scanObjects*115/100; got > most {
+				t.Errorf("%v with %d lost: fetched %d bytes, want at most %d", g, lost, got, most)
+			}
+		}
+	}
+}
+
+func TestScanOfScatteredObjectsFetchesOnlyTheirChunks(t *testing.T) {
+	f := newScanFixture(t, place.Geometry{K: 5, M: 4}, nil)
+	for i := 0; i < scanObjects; i += 10 {
+		if err := f.read(t.Context(), i); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, most := f.finish(t), scanObjects/10*(scanObject+2*chunkBytes); got > most {
+		t.Errorf("fetched %d bytes, want at most %d", got, most)
+	}
+}
+
+func TestScanLosesOnlyTheDamagedObject(t *testing.T) {
+	const damaged = 7
+	const at = damaged*scanObject + scanObject/2
+	f := newScanFixture(t, place.Geometry{K: 1, M: 0}, func(s []*memorySource) {
+		s[0].before = func(_ context.Context, off int64, n int) error {
+			if off <= at && at < off+int64(n) {
+				return shard.ErrCorrupt
+			}
+			return nil
+		}
+	})
+	for i := range scanObjects {
+		if err := f.read(t.Context(), i); i == damaged && !errors.Is(err, ErrUnavailable) || i != damaged && err != nil {
+			t.Errorf("object %d: %v", i, err)
+		}
+	}
+	f.finish(t)
+}
+
+func TestScanReadsConcurrently(t *testing.T) {
+	for name, room := range map[string]int64{"all memory": scanBytesMax, "one stripe": 2 * cellBytesUsual, "no memory": 0} {
+		f := newScanFixture(t, place.Geometry{K: 2, M: 1}, nil)
+		used := &f.pack.reader.spec.Codec.scanned
+		used.Add(scanBytesMax - room)
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		var readers sync.WaitGroup
+		for first := range 6 {
+			readers.Go(func() {
+				for i := first; i < scanObjects; i += 6 {
+					if i == scanObjects-10 { // a reader that gives up must not fail its neighbours
+						if err := f.read(cancelled, i); err != nil && !errors.Is(err, context.Canceled) {
+							t.Errorf("%s: cancelled read: %v", name, err)
+						}
+					}
+					if err := f.read(t.Context(), i); err != nil {
+						t.Errorf("%s: %v", name, err)
+					}
+				}
+			})
+		}
+		readers.Wait()
+		used.Add(room - scanBytesMax)
+		f.finish(t)
+	}
+}
