@@ -45,9 +45,17 @@ func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.
 	return func(yield func(O) bool) {
 		scan := new(erasure.Scan)
 		defer scan.Close()
-		ctx, stop := context.WithCancel(context.WithValue(ctx, scanKey{}, scan))
+		ctx := context.WithValue(ctx, scanKey{}, scan)
 		depth := min(max(aheadShared/aheads.Add(1), aheadMin), aheadMax)
 		defer aheads.Add(-1)
+		AheadBy(ctx, int(depth), items, ready, drop)(yield)
+	}
+}
+
+// AheadBy is Ahead with a fixed depth of at least 1. It does not reduce the depth of other readers.
+func AheadBy[I, O any](ctx context.Context, depth int, items iter.Seq[I], ready func(context.Context, I) O, drop func(O)) iter.Seq[O] {
+	return func(yield func(O) bool) {
+		ctx, stop := context.WithCancel(ctx)
 		waiting := make(chan chan O, depth-1)
 		go func() { // ends with items or with ctx; the loop waits for it
 			defer close(waiting)

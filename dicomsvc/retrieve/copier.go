@@ -1,6 +1,7 @@
 package retrieve
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -10,6 +11,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sync"
 
 	"osteon/dicomsvc/compressor"
 	"osteon/dicomsvc/dicom"
@@ -35,16 +37,67 @@ type Copier struct {
 	pixelsAt int64 // where the header of the current object ends
 }
 
+// A Prepared is an object that waits for its turn at a Copier. Close it.
+type Prepared struct {
+	object    *Object
+	container *bytes.Buffer // the whole container; nil if Copy reads the object
+	err       error         // why the container could not be read
+}
+
+// containers has the memory of prepared containers, a *bytes.Buffer each.
+var containers sync.Pool
+
+// Prepare takes over o. It reads a container of at most fetchBytesMax, so that Copy does not wait
+// for a disk or another node. Prepare may run concurrently with itself and with Copy.
+func (c *Copier) Prepare(o *Object) *Prepared {
+	p, stored := &Prepared{object: o}, o.Container()
+	if stored == nil || c.Decode || stored.Size() > fetchBytesMax {
+		return p
+	}
+	if p.container, _ = containers.Get().(*bytes.Buffer); p.container == nil {
+		p.container = new(bytes.Buffer)
+	}
+	p.container.Reset()
+	p.container.Grow(int(stored.Size()))
+	p.err = stored.CopyRange(o.ctx, p.container, 0, stored.Size())
+	return p
+}
+
+// Close closes the object and frees what was read of it.
+func (p *Prepared) Close() error {
+	if p.container != nil {
+		containers.Put(p.container)
+		p.container = nil
+	}
+	return p.object.Close()
+}
+
+// readContainer is a container in memory.
+type readContainer []byte
+
+func (m readContainer) Size() int64 { return int64(len(m)) }
+
+func (m readContainer) CopyRange(_ context.Context, w io.Writer, off, n int64) error {
+	_, err := w.Write(m[off : off+n])
+	return err
+}
+
 // Copy writes a whole object to w, compressed if it was or if the Compressor is on. It checks a
 // plain copy against its digest, and a container against its checksums and its trailer.
 //
 // Copy returns the object's description for the manifest. An object that cannot be described is
 // still copied, because its bytes were acknowledged; its description is nil.
-func (c *Copier) Copy(w io.Writer, o *Object) ([]byte, error) {
+func (c *Copier) Copy(w io.Writer, p *Prepared) ([]byte, error) {
 	var err error
-	if container := o.Container(); container != nil && !c.Decode {
+	o := p.object
+	switch container := o.Container(); {
+	case p.err != nil:
+		err = status.FromRead(p.err)
+	case p.container != nil:
+		err = c.passContainer(w, o, readContainer(p.container.Bytes()))
+	case container != nil && !c.Decode:
 		err = c.passContainer(w, o, container)
-	} else {
+	default:
 		err = c.copyPlain(w, o)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package retrieve
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -39,12 +40,21 @@ func (s sealable) from(t *testing.T, stored []byte) *Object {
 func (s sealable) copy(t *testing.T, c *Copier, stored []byte) (written, description []byte) {
 	t.Helper()
 	var out bytes.Buffer
-	description, err := c.Copy(&out, s.from(t, stored))
+	description, err := c.Copy(&out, streamed(s.from(t, stored)))
 	if err != nil {
 		t.Fatal(err)
 	}
+	var again bytes.Buffer
+	p := c.Prepare(s.from(t, stored))
+	defer p.Close()
+	if got, err := c.Copy(&again, p); err != nil || !bytes.Equal(got, description) || !bytes.Equal(again.Bytes(), out.Bytes()) {
+		t.Fatalf("reading ahead changes the copy or its description: %v", err)
+	}
 	return out.Bytes(), description
 }
+
+// streamed returns o as Prepare returns an object that is too large to read ahead.
+func streamed(o *Object) *Prepared { return &Prepared{object: o} }
 
 // slope returns an image that the pixel method shrinks and zstd does not. A private value of
 // headerBytes comes before its pixels.
@@ -142,8 +152,11 @@ func TestCopierRefusesDamage(t *testing.T) {
 		damaged[fmt.Sprint("byte ", at)] = flipped(container, at)
 	}
 	for name, stored := range damaged {
-		if _, err := c.Copy(io.Discard, s.from(t, stored)); !errors.Is(err, status.ErrCorrupt) {
-			t.Errorf("%s: %v, want ErrCorrupt", name, err)
+		for _, p := range []*Prepared{streamed(s.from(t, stored)), c.Prepare(s.from(t, stored))} {
+			if _, err := c.Copy(io.Discard, p); !errors.Is(err, status.ErrCorrupt) {
+				t.Errorf("%s: %v, want ErrCorrupt", name, err)
+			}
+			p.Close()
 		}
 	}
 }
@@ -153,7 +166,7 @@ func TestCopierReturnsTheErrorOfThePack(t *testing.T) {
 	container, _ := s.copy(t, newCopier(true), s.data)
 	for _, compresses := range []bool{false, true} {
 		for _, stored := range [][]byte{s.data, container} {
-			_, err := newCopier(compresses).Copy(writerFunc(func([]byte) error { return full }), s.from(t, stored))
+			_, err := newCopier(compresses).Copy(writerFunc(func([]byte) error { return full }), streamed(s.from(t, stored)))
 			if !errors.Is(err, full) {
 				t.Errorf("compresses %t, %d bytes stored: %v", compresses, len(stored), err)
 			}
@@ -166,7 +179,27 @@ func TestCopierRefusesAPieceThatChangesInMemory(t *testing.T) {
 	s, c := slope(t, 2), newCopier(true)
 	stored := bytes.Clone(s.data)
 	c.Pace = func(int) error { stored[len(stored)/2] ^= 1; return nil }
-	if _, err := c.Copy(io.Discard, s.from(t, stored)); !errors.Is(err, status.ErrCorrupt) {
+	if _, err := c.Copy(io.Discard, c.Prepare(s.from(t, stored))); !errors.Is(err, status.ErrCorrupt) {
 		t.Errorf("%v, want ErrCorrupt", err)
+	}
+}
+
+// unreadableCopy is a stored copy whose reads fail.
+type unreadableCopy struct {
+	inMemory
+	err error
+}
+
+func (u unreadableCopy) CopyRange(context.Context, io.Writer, int64, int64) error { return u.err }
+
+func TestCopierReturnsTheErrorOfReadingAhead(t *testing.T) {
+	s, c, lost := slope(t, 2), newCopier(true), errors.New("holder lost")
+	container, _ := s.copy(t, c, s.data)
+	o := NewObject(t.Context(), s.from(t, container).instance.located, unreadableCopy{container, lost})
+	p := c.Prepare(o)
+	defer p.Close()
+	var out bytes.Buffer
+	if _, err := c.Copy(&out, p); !errors.Is(err, lost) || out.Len() > 0 {
+		t.Errorf("%v after %d bytes, want the error of the read and no bytes", err, out.Len())
 	}
 }

@@ -44,7 +44,7 @@ func TestDigestIsCompared(t *testing.T) {
 		t.Errorf("read of other bytes: %v after %d of %d bytes, want ErrCorrupt and some withheld", err, out.Len(), len(b))
 	}
 	out.Reset()
-	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, objectOf(b, good)); !errors.Is(err, status.ErrCorrupt) {
+	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, streamed(objectOf(b, good))); !errors.Is(err, status.ErrCorrupt) {
 		t.Errorf("seal of other bytes: %v, want ErrCorrupt", err)
 	}
 	b[len(b)/2] ^= 1
@@ -53,7 +53,7 @@ func TestDigestIsCompared(t *testing.T) {
 		t.Errorf("read of the right bytes: %v", err)
 	}
 	out.Reset()
-	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, objectOf(b, good)); err != nil || !bytes.Equal(out.Bytes(), b) {
+	if _, err := (&Copier{Pace: func(int) error { return nil }}).Copy(&out, streamed(objectOf(b, good))); err != nil || !bytes.Equal(out.Bytes(), b) {
 		t.Errorf("seal of the right bytes: %v", err)
 	}
 }

@@ -3,8 +3,14 @@ package seal
 import "time"
 
 const (
-	// sealTick is how often due studies are looked for.
-	sealTick = time.Second
+	// sealTick and sealTickMin are the longest and the shortest pause between two looks for due
+	// studies. A look reads every unsealed study, so each of them is worth sealLookShare of pause.
+	sealTick      = time.Second
+	sealTickMin   = 200 * time.Millisecond
+	sealLookShare = 250 * time.Microsecond
+	// sealAhead is how many versions an encode opens and reads while it writes one. Each takes two
+	// reads of a disk, or two round trips to another node.
+	sealAhead = 3
 	// proposeTimeout bounds a proposal that a later round can repeat.
 	proposeTimeout = 10 * time.Second
 	// stableAtOnce is how many stable studies go into one entry of the log.
@@ -40,7 +46,7 @@ const (
 	// sealRaceWait is how long a sealer on demand waits for the catalog to tell that another one was first; it looks every sealRaceLook.
 	sealRaceWait = 2 * time.Second
 	sealRaceLook = 50 * time.Millisecond
-	// sealBusyBytes is what must reach the ring between two looks for a node without senders to yield as well: its shards go to those
+	// sealBusyBytes is what must reach the ring in a second for a node without senders to yield as well: its shards go to those
 	// that have them.
 	sealBusyBytes = 16 << 20
 	// sealBehindMax is the backlog of due studies at which sealing no longer yields: what is sealed in some 20 s.
@@ -49,7 +55,7 @@ const (
 	sealBehindVersions = 20_000
 	// sealAtOnceMax is how many studies are sealed at once when more than sealAloneMax waits.
 	sealAtOnceMax = 4
-	sealAloneMax  = 256 << 20
+	sealAloneMax  = 32 << 20
 	// sealSeats is how many are if none has more than sealSmallBytes: these mostly wait for syncs and for the ring, which serve many at once.
 	sealSeats      = 12
 	sealSmallBytes = 1 << 20

@@ -13,9 +13,9 @@ import (
 )
 
 // sealLoop seals the studies that are due and whose first live node is this one: one at a time, as many as have seats while more than
-// sealAloneMax waits, since an encode spends part of its time in waiting for disks. Every sealTick it looks anew at what is due, also while it seals.
+// sealAloneMax waits, since an encode spends part of its time in waiting for disks. It looks anew at what is due at least every sealTick, also while it seals.
 func (s *Sealer) sealLoop(ctx context.Context) {
-	tick := time.NewTicker(sealTick)
+	tick := time.NewTimer(sealTick)
 	defer tick.Stop()
 	q := schedule{sealer: s, retries: map[string]sealRetry{}, watch: sealWatch{}, running: map[string]int64{}, ended: make(chan sealEnd)}
 	var seals sync.WaitGroup
@@ -25,7 +25,7 @@ func (s *Sealer) sealLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			q.look(ctx)
+			tick.Reset(q.look(ctx))
 		case e := <-q.ended:
 			q.settle(ctx, e)
 		}
@@ -53,6 +53,7 @@ type schedule struct {
 	watch   sealWatch
 	due     []catalog.StudyDue // and not yet begun since the last look
 	backlog int64              // cost of what this node had to seal at the last look
+	looked  time.Time          // when the last look was
 	running map[string]int64   // seats, by study
 	ended   chan sealEnd
 }
@@ -64,28 +65,33 @@ type sealEnd struct {
 	err    error
 }
 
-// look reads what is due from the catalog.
-func (q *schedule) look(ctx context.Context) {
+// look reads what is due from the catalog, and returns the pause until the next look.
+func (q *schedule) look(ctx context.Context) time.Duration {
 	s := q.sealer
 	if !s.cfg.Ring.Settled() {
 		q.due = nil
-		return
+		return sealTick
 	}
 	unsealed, err := s.Unsealed(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			s.cfg.Log.Error("look for studies to seal", "err", err)
 		}
-		return
+		return sealTick
 	}
-	q.due = q.watch.due(unsealed, s.cfg.Now(), s.cfg.Policy, s.isUrgent)
+	now := s.cfg.Now()
+	q.due = q.watch.due(unsealed, now, s.cfg.Policy, s.isUrgent)
 	maps.DeleteFunc(q.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
 		return !slices.ContainsFunc(q.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
 	var versions int64
 	q.backlog, versions = s.dueCost(q.due)
 	s.pace.SetBehind(q.backlog > sealBehindMax || versions > sealBehindVersions)
-	s.pace.SetBusy(q.watch.fresh() > sealBusyBytes)
+	passed := min(max(now.Sub(q.looked), sealTickMin), sealTick)
+	q.looked = now
+	busy := float64(q.watch.fresh()) > sealBusyBytes*passed.Seconds()
+	s.pace.SetBusy(busy)
+	return q.watch.pause(now, s.cfg.Policy.Quiet, busy && q.backlog > 0)
 }
 
 // isUrgent reports whether a study is to be sealed as soon as nothing comes to it: a commitment
@@ -153,6 +159,26 @@ func (w sealWatch) fresh() (total int64) {
 	return total
 }
 
+// pause returns how long the next look can wait: until the next study has rested for quiet. A sealer
+// that yields to senders looks as soon as it may, because only a look tells it that they have stopped.
+func (w sealWatch) pause(now time.Time, quiet time.Duration, yielding bool) time.Duration {
+	pause := sealTick
+	if yielding {
+		pause = 0
+	}
+	for _, seen := range w {
+		if left := quiet - seen.rest(now); left > 0 {
+			pause = min(pause, left)
+		}
+	}
+	return min(max(pause, sealTickMin, time.Duration(len(w))*sealLookShare), sealTick)
+}
+
+// rest returns for how long nothing has come to the study.
+func (s sealSeen) rest(now time.Time) time.Duration {
+	return max(now.Sub(s.last), now.Sub(s.changed))
+}
+
 // due returns the studies that rest for cfg.Quiet, are older than cfg.Old, or as large as cfg.Bytes, and forgets the ones that
 // are not listed any more. A study that a commitment request waits for, as wanted says, is due at once when nothing comes to it.
 // These come first, then the oldest.
@@ -169,7 +195,7 @@ func (w sealWatch) due(unsealed []catalog.StudyDue, now time.Time, cfg Policy, w
 		}
 		seen.fresh, seen.cost = max(0, costOf(d)-seen.cost), costOf(d)
 		w[d.Study] = seen
-		rests := max(now.Sub(d.Last), now.Sub(seen.changed))
+		rests := seen.rest(now)
 		age := max(now.Sub(d.First), now.Sub(seen.first))
 		asked[d.Study] = (rests >= commitmentRest || age >= commitmentRestMax) && wanted(d.Study, now)
 		if asked[d.Study] || rests >= cfg.Quiet || age >= cfg.Old || d.UnsealedBytes >= cfg.Bytes {

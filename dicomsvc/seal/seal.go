@@ -401,10 +401,20 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 		Pace:       func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) },
 		Compressor: t.sealer.cfg.Compressor, Decode: t.decode,
 	}
-	for _, v := range t.versions {
-		if err := t.writeVersion(ctx, w, manifest, &c, v); err != nil {
+	open := func(ctx context.Context, v catalog.Located) opened {
+		o, err := t.sealer.cfg.Source.Open(ctx, retrieve.NewInstance(v))
+		if err != nil {
+			return opened{version: v, err: err}
+		}
+		return opened{version: v, object: c.Prepare(o)}
+	}
+	for next := range retrieve.AheadBy(ctx, sealAhead, slices.Values(t.versions), open, opened.close) {
+		if err := t.writeVersion(ctx, w, manifest, &c, next); err != nil {
 			return err
 		}
+	}
+	if err := ctx.Err(); err != nil { // the loop may have ended early
+		return err
 	}
 	encoded, err := manifest.Bytes()
 	if err != nil {
@@ -414,19 +424,32 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 	return w.Finish(encoded)
 }
 
-func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *retrieve.Copier, v catalog.Located) error {
+// opened is a version that is ready to be written, or the reason why it could not be opened.
+type opened struct {
+	version catalog.Located
+	object  *retrieve.Prepared
+	err     error
+}
+
+func (o opened) close() {
+	if o.object != nil {
+		o.object.Close()
+	}
+}
+
+// writeVersion copies a version into the pack and closes it.
+func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *retrieve.Copier, next opened) error {
+	defer next.close()
 	if err := c.Pace(sealVersionCost); err != nil {
 		return err
 	}
-	in := v.Instance
-	o, err := t.sealer.cfg.Source.Open(ctx, retrieve.NewInstance(v))
-	if err != nil {
-		return t.unreadable(ctx, in.Version, err)
+	in := next.version.Instance
+	if next.err != nil {
+		return t.unreadable(ctx, in.Version, next.err)
 	}
-	defer o.Close()
 	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), PixelOffset: in.PixelOffset}
 	out := &tally{w: w}
-	blob, err := c.Copy(out, o)
+	blob, err := c.Copy(out, next.object)
 	switch {
 	case out.err != nil:
 		return out.err

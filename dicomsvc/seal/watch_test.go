@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -48,4 +49,33 @@ func TestSealWatch(t *testing.T) {
 	// Requests for images that come one by one are answered out of one pack.
 	check("wanted, rests", wanted, []step{{10, study(0, 10, 1), false}, {11, study(0, 11, 1), false}, {12, study(0, 11, 1), false}, {13, study(0, 11, 1), true}})
 	check("wanted, goes on", wanted, []step{{10, study(0, 10, 1), false}, {20, study(0, 20, 1), false}, {29, study(0, 29, 1), false}, {30, study(0, 30, 1), true}})
+}
+
+func TestPauseBetweenLooks(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	const quiet, ms = time.Minute, time.Millisecond
+	for _, tc := range []struct {
+		name     string
+		studies  int
+		rest     time.Duration
+		yielding bool
+		want     time.Duration
+	}{
+		{"nothing is unsealed", 0, 0, false, sealTick},
+		{"due much later", 1, time.Second, false, sealTick},
+		{"due before the next tick", 1, quiet - 300*ms, false, 300 * ms},
+		{"due in a moment", 1, quiet - ms, false, sealTickMin},
+		{"due already", 1, quiet, false, sealTick},
+		{"yielding", 1, quiet, true, sealTickMin},
+		{"yielding, and a look is costly", 2000, quiet, true, 500 * ms},
+		{"yielding, and a look is very costly", 20_000, quiet, true, sealTick},
+	} {
+		w := sealWatch{}
+		for i := range tc.studies {
+			w[strconv.Itoa(i)] = sealSeen{last: now.Add(-tc.rest), changed: now}
+		}
+		if got := w.pause(now, quiet, tc.yielding); got != tc.want {
+			t.Errorf("%s: pause of %v, want %v", tc.name, got, tc.want)
+		}
+	}
 }
