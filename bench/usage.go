@@ -162,6 +162,7 @@ func scrape(ctx context.Context, url string) (metrics, error) {
 	if err != nil {
 		return nil, err
 	}
+	request.Header.Set("Accept-Encoding", "identity") // gzip would add to the CPU time that is measured
 	response, err := http.DefaultTransport.RoundTrip(request)
 	if err != nil {
 		return nil, err

@@ -325,7 +325,7 @@ func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	report := bench.NewReport(benchArgs())
 	suite := bench.Suite{Dir: dir, Source: sources, Duration: c.Duration, Rounds: c.Rounds, Loads: c.Loads, Associations: c.Associations, Catalog: c.Catalog, Receiver: receiver, Say: sayTo(g.stderr)}
 	for _, sites := range c.Sites {
-		cfg := bench.RingConfig{Binary: binary, Sites: sites, Receiver: receiver}
+		cfg := bench.RingConfig{Binary: binary, Sites: sites, Receiver: receiver, Quiet: peersQuiet}
 		if sites > 1 {
 			cfg.Survive = c.Survive
 		}
@@ -456,3 +456,7 @@ func readReport(path string) (*bench.Report, error) {
 	}
 	return report, nil
 }
+
+// peersQuiet is seal.quiet in a comparison. The last study waits that long before it is sealed, and
+// that idle time counts as work left after the load.
+const peersQuiet = 500 * time.Millisecond
