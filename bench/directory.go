@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -24,7 +25,7 @@ import (
 // other Study, Series and SOP Instance UIDs, Patient IDs and accession numbers in each pass over the list, so that an archive takes them for
 // new. What belongs together stays together; references from one instance to another are not changed.
 //
-// A file is read whenever it is sent: memory holds the list alone. No error names a file, whose name may be a patient's.
+// A file is read whenever it is sent: memory holds the list and at most 16 MiB of headers. No error names a file, whose name may be a patient's.
 type Directory struct {
 	// Bytes is the size of the files on the list. LeftOut counts the other ones: no DICOM instance of a study, or not readable. Notes
 	// counts rejection notes, which are left out because they would hide what they name.
@@ -36,6 +37,7 @@ type Directory struct {
 	patients int
 	kinds    []kind
 	digest   uint32 // of the UIDs on the list
+	heads    heads
 }
 
 // file is an instance on the list.
@@ -43,6 +45,7 @@ type file struct {
 	path                string
 	study, series, kind int // numbers; that of the series is within its study
 	image               bool
+	heads               *heads // of its directory
 }
 
 // folder is a study on the list. Name, date and modality are those of its first instance; "" where no query can ask for them.
@@ -131,7 +134,7 @@ func (d *Directory) read(path string) (*listed, error) {
 		return nil, nil
 	}
 	d.Bytes += info.Size()
-	f := &listed{file: file{path: path, kind: slices.Index(d.kinds, kind{facts.SOPClassUID, head.syntax}), image: head.image},
+	f := &listed{file: file{path: path, heads: &d.heads, kind: slices.Index(d.kinds, kind{facts.SOPClassUID, head.syntax}), image: head.image},
 		patient: facts.Issuer + "\\" + facts.PatientID, study: facts.StudyInstanceUID, series: facts.SeriesInstanceUID, instance: facts.SOPInstanceUID,
 		of: folder{name: head.header.String(dicom.PatientName), date: head.header.String(dicom.StudyDate), modality: head.header.String(dicom.Modality)}}
 	if _, err := time.Parse("20060102", f.of.date); err != nil {
@@ -240,6 +243,7 @@ type head struct {
 	header *dicom.Dataset
 	syntax string
 	image  bool
+	ahead  int       // how many bytes of rest were already read from the file; -1: not known
 	rest   io.Reader // what follows, as it is in the file; nothing where that is deflated, since header then is all there is
 }
 
@@ -251,7 +255,7 @@ func readHead(r io.Reader) (*head, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &head{syntax: syntax}
+	h := &head{syntax: syntax, ahead: -1}
 	if dicom.SyntaxOf(syntax).Deflated {
 		whole, err := io.ReadAll(io.LimitReader(body, headLimits.InflateBytes))
 		if err == nil {
@@ -270,6 +274,9 @@ func readHead(r io.Reader) (*head, error) {
 	}
 	read.Next(int(scanner.Offset()))
 	h.image, h.rest = read.Len() > 0, io.MultiReader(&read, body)
+	if buffered, ok := body.(*bufio.Reader); ok {
+		h.ahead = read.Len() + buffered.Buffered()
+	}
 	return h, nil
 }
 
@@ -280,28 +287,15 @@ func (f *file) writeTo(w io.Writer, in *Instance) (int64, error) {
 		return 0, nameless(err)
 	}
 	defer r.Close()
-	h, err := readHead(r)
-	if err == nil && h.syntax != in.TransferSyntax {
-		err = errors.New("it is not what it was when the directory was read")
-	}
+	b, body, err := f.heads.renamed(f, r, in)
 	if err != nil {
 		return 0, nameless(err)
-	}
-	for tag, value := range map[dicom.Tag]string{
-		dicom.StudyInstanceUID: in.StudyInstanceUID, dicom.SeriesInstanceUID: in.SeriesInstanceUID, dicom.SOPInstanceUID: in.SOPInstanceUID,
-		dicom.PatientID: in.PatientID, dicom.AccessionNumber: in.AccessionNumber,
-	} {
-		h.header.SetStrings(tag, value)
-	}
-	b, err := h.header.Encode(nil, h.syntax)
-	if err != nil {
-		return 0, err
 	}
 	n, err := w.Write(b)
 	if err != nil {
 		return int64(n), err
 	}
-	rest, err := pour(w, h.rest)
+	rest, err := pour(w, body)
 	return int64(n) + rest, nameless(err)
 }
 

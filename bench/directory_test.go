@@ -190,3 +190,28 @@ func BenchmarkDirectory(b *testing.B) {
 	}
 	b.ReportMetric(result.PerSecond(), "instances/s")
 }
+
+// A kept header is sent like a parsed one, and is not used once its file has changed.
+func TestKeptHeadersFollowTheirFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	first := NewSource(Profiles["tiny"], 1).Instance(0)
+	writeFile(t, path, first, first)
+	d, err := ReadDirectory(t.Context(), filepath.Dir(path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, profile := range []string{"tiny", "small"} {
+		content := NewSource(Profiles[profile], 1).Instance(0)
+		writeFile(t, path, content, content)
+		for n := range 3 {
+			kept, parsed := d.Source(1).Instance(n), d.Source(1).Instance(n)
+			parsed.file = &file{path: path}
+			if digestOf(t, kept) != digestOf(t, parsed) {
+				t.Errorf("pass %d over the %s file sent other bytes than the file has", n, profile)
+			}
+		}
+	}
+	if d.heads.of(&d.files[0]) == nil {
+		t.Error("the header was not kept")
+	}
+}
