@@ -35,6 +35,8 @@ type Member struct {
 	started    time.Time
 	onReplayed bool // cat is the temporary catalog that replayed made
 
+	lastEdition atomic.Pointer[editionRead]
+
 	standing  standing
 	fence     fence
 	votes     votes

@@ -18,12 +18,26 @@ import (
 // Nodes are upgraded one after the other. Until all run the new release, and an admin says so, nothing is written to the catalog that
 // the old one would stop at: any node can still go back.
 
-// edition is which commands the ring has agreed to use.
+// editionRead is the edition that a catalog held at one moment.
+type editionRead struct {
+	from    *catalog.Catalog
+	at      catalog.Moment
+	edition int
+}
+
+// edition is which commands the ring has agreed to use. Every store asks, so the setting is read
+// again only after the catalog has changed.
 func (m *Member) edition() int {
-	edition, err := setting.Edition.Get(m.cat)
+	cat := m.cat
+	if last := m.lastEdition.Load(); last != nil && last.from == cat && cat.Still(last.at) {
+		return last.edition
+	}
+	at := cat.Now()
+	edition, err := setting.Edition.Get(cat)
 	if err != nil {
 		return 1
 	}
+	m.lastEdition.Store(&editionRead{cat, at, edition})
 	return edition
 }
 
