@@ -113,15 +113,17 @@ func (a *Append) Abort() {
 // never acknowledged, and Config.Held is told of it.
 func (a *Append) Commit(ctx context.Context, key journal.Key, note []byte) (Acked, error) {
 	began := a.store.cfg.Now()
-	if err := a.parcels.flush(); err != nil {
-		return Acked{}, fmt.Errorf("commit to own journal: %w", err)
-	}
-	first := a.partner
+	first, last := a.partner, a.parcels.open
 	a.partner = nil
 	if first != nil {
+		if last != nil {
+			first.write(last)
+		}
 		first.commit(key, a.size, a.sum, note)
 	}
-	if err := a.own.commit(ctx, key, note); err != nil {
+	err := a.own.commit(ctx, last, key, note)
+	a.parcels.drop()
+	if err != nil {
 		first.abandon()
 		return Acked{}, fmt.Errorf("commit to own journal: %w", err)
 	}

@@ -132,9 +132,6 @@ func (h *holding) commit(ctx context.Context, length int) error {
 		h.writer = h.store.journal.Begin()
 		h.failed = h.store.Ready()
 	}
-	if err := h.parcels.flush(); err != nil {
-		return err
-	}
 	status, text := byte(answerDurable), ""
 	switch {
 	case h.failed != nil:
@@ -143,7 +140,7 @@ func (h *holding) commit(ctx context.Context, length int) error {
 		status, text = answerMismatch, "the bytes that arrived are not the bytes that were sent"
 	default:
 		// A connection that ends now leaves the record in the journal all the same, and whoever keeps it must know.
-		if err := h.writer.Commit(context.WithoutCancel(ctx), key, note); err != nil {
+		if err := h.writer.CommitAfter(context.WithoutCancel(ctx), h.parcels.open.bytes(), key, note); err != nil {
 			status, text = answerOf(err), err.Error()
 		} else {
 			h.writer = nil

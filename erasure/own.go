@@ -25,8 +25,9 @@ type ownCopy struct {
 	slow   bool            // given up because of the disk; valid in state ownGivenUp
 }
 
-// ownOrder is a parcel, or the commit when that is nil.
+// ownOrder is a parcel or the commit. The commit carries the last parcel, if there is one.
 type ownOrder struct {
+	commit bool
 	parcel *parcel
 	ctx    context.Context
 	key    journal.Key
@@ -77,10 +78,14 @@ func (o *ownCopy) send(order ownOrder) error {
 	}
 }
 
-// commit makes the object durable. When it gives up, because the disk stalls or ctx ends, the object may
-// become durable all the same: Config.Held is told then.
-func (o *ownCopy) commit(ctx context.Context, key journal.Key, note []byte) error {
-	if err := o.send(ownOrder{ctx: context.WithoutCancel(ctx), key: key, note: note}); err != nil {
+// commit takes a share of last, which may be nil, and makes the object durable. When it gives up,
+// because the disk stalls or ctx ends, the object may become durable all the same: Config.Held is
+// told then.
+func (o *ownCopy) commit(ctx context.Context, last *parcel, key journal.Key, note []byte) error {
+	if last != nil {
+		last.share()
+	}
+	if err := o.send(ownOrder{commit: true, parcel: last, ctx: context.WithoutCancel(ctx), key: key, note: note}); err != nil {
 		return err
 	}
 	o.over = true
@@ -159,8 +164,8 @@ func (o *ownCopy) work() (committed *ownOrder, err error) {
 		switch {
 		case !more:
 			return committed, err
-		case order.parcel == nil && err == nil:
-			err = o.writer.Commit(order.ctx, order.key, order.note)
+		case order.commit && err == nil:
+			err = o.writer.CommitAfter(order.ctx, order.parcel.bytes(), order.key, order.note)
 			committed = &order
 		case err == nil:
 			if _, werr := o.writer.Write(order.parcel.data); werr != nil {

@@ -28,6 +28,14 @@ func (p *parcel) share() *parcel {
 	return p
 }
 
+// bytes returns the parcel's data. A nil parcel has none.
+func (p *parcel) bytes() []byte {
+	if p == nil {
+		return nil
+	}
+	return p.data
+}
+
 func (p *parcel) release() {
 	if p.users.Add(-1) == 0 {
 		parcels.Put(p)

@@ -122,6 +122,25 @@ func expect(t testing.TB, j *Journal, n, size int) {
 
 var sizes = []int{0, 1, 1000, 4096, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3*chunkBytes + 77}
 
+func TestCommitAfterTakesAnyRest(t *testing.T) {
+	j := open(t, newConfig(t, vfs.NewMem(), "/journal"))
+	n := 0
+	for _, before := range []int{0, 1, chunkBytes} {
+		for _, rest := range append(sizes[:len(sizes):len(sizes)], 2*chunkBytes) {
+			n++
+			key, b, note := content(n, before+rest)
+			w := j.Begin()
+			_, err := w.Write(b[:before])
+			must(t, err)
+			must(t, w.CommitAfter(t.Context(), b[before:], key, note))
+			expect(t, j, n, len(b))
+			if _, want, _ := content(n, len(b)); !bytes.Equal(b, want) {
+				t.Fatal("CommitAfter changed its input, which a partner may still be sent")
+			}
+		}
+	}
+}
+
 func TestPutGetReopen(t *testing.T) {
 	for _, where := range []string{"mem", "disk"} {
 		t.Run(where, func(t *testing.T) {

@@ -112,10 +112,24 @@ func (w *Writer) sealChunk(s spot, plain []byte) []byte {
 // with ctx's error: the object may then still become visible. After a failed Commit the object is not
 // visible unless the outcome is unknown or the journal is fenced. The Writer is done in any case.
 func (w *Writer) Commit(ctx context.Context, key Key, note []byte) error {
+	return w.CommitAfter(ctx, nil, key, note)
+}
+
+// CommitAfter is a Write of last followed by Commit. If only whole chunks came before, it encrypts
+// last from where it is, without a copy.
+func (w *Writer) CommitAfter(ctx context.Context, last []byte, key Key, note []byte) error {
 	if w.done {
 		return ErrClosed
 	}
 	defer w.Abort() // gives back what is left
+	if w.filled > 0 || len(last) > chunkBytes {
+		if _, err := w.Write(last); err != nil {
+			return err
+		}
+		last = w.take()
+	} else {
+		w.size += int64(len(last))
+	}
 	if w.err != nil {
 		return w.err
 	}
@@ -125,7 +139,7 @@ func (w *Writer) Commit(ctx context.Context, key Key, note []byte) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c, err := w.place(key, note)
+	c, err := w.place(last, key, note)
 	w.putBuffer() // many may wait for one sync
 	if err != nil {
 		return err
@@ -139,15 +153,15 @@ func (w *Writer) Commit(ctx context.Context, key Key, note []byte) error {
 }
 
 // place writes the last chunk and the commit record, side by side in one write where it can.
-func (w *Writer) place(key Key, note []byte) (*commit, error) {
+func (w *Writer) place(last []byte, key Key, note []byte) (*commit, error) {
 	if w.buf == nil {
 		w.buf = w.j.buffers.Get().(*buffer)
 	}
 	var chunk, end spot
 	var err error
 	w.j.mu.Lock()
-	if w.filled > 0 {
-		if chunk, err = w.j.reserveLocked(int64(w.filled) + frameOverhead); err == nil {
+	if len(last) > 0 {
+		if chunk, err = w.j.reserveLocked(int64(len(last)) + frameOverhead); err == nil {
 			w.placeChunkLocked(chunk)
 		}
 	}
@@ -165,7 +179,7 @@ func (w *Writer) place(key Key, note []byte) (*commit, error) {
 
 	var frames []byte
 	if chunk.tail != nil {
-		frames = w.sealChunk(chunk, w.take()) // a place that was given away must be written, whatever came after
+		frames = w.sealChunk(chunk, last) // a place that was given away must be written, whatever came after
 	}
 	switch {
 	case err != nil && chunk.tail == nil:
