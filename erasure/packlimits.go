@@ -30,12 +30,12 @@ const (
 	// scanObjectMax is the largest object that a Scan reads through shared stripes. A larger one
 	// wastes little at its borders.
 	scanObjectMax = 1 << 20
-	// scanRanges is how many reads a Scan remembers to recognise neighbours: more than run at once.
+	// scanRanges is how many expected objects a Scan remembers: more than are read at once.
 	scanRanges = 16
 	// scanCellsMin is how many cells of a pack of copies a Scan treats as one stripe.
 	scanCellsMin = 2
 	// A Scan keeps scanKeptBytes of stripes for later reads, and at least scanKeptMin stripes.
-	scanKeptBytes = 3 << 19
+	scanKeptBytes = 2 << 20
 	scanKeptMin   = 2
 	// scanBytesMax bounds the stripes of all Scans of a node. Beyond it each read fetches its own range.
 	scanBytesMax = 24 << 20

@@ -18,12 +18,18 @@ import (
 type Scan struct {
 	mu      sync.Mutex
 	stopped bool
-	recent  [scanRanges]packRange // plaintext ranges of the latest reads
-	reads   int
+	recent  [scanRanges]scanObject // the latest objects that were expected
+	objects int
 	kept    []*scanStripe // oldest first
 }
 
-// packRange is a range of the plaintext or of the stream of one encode.
+// scanObject is where an object lies in the plaintext of a pack.
+type scanObject struct {
+	pack     place.PackID
+	from, to int64
+}
+
+// packRange is a range of the stream of one encode.
 type packRange struct {
 	encode   place.EncodeID
 	from, to int64
@@ -38,9 +44,18 @@ type scanStripe struct {
 	users   int           // reads, plus one while the Scan keeps it; guarded by Scan.mu
 }
 
+// Expect announces that the object of n bytes at off of a pack will be read. Call it in the order
+// of the objects: their concurrent reads start in any order, which hides that they are neighbours.
+func (s *Scan) Expect(pack place.PackID, off, n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recent[s.objects%scanRanges] = scanObject{pack, off, off + n}
+	s.objects++
+}
+
 // CopyRange is SealedPack.CopyRange for one whole object of p.
 func (s *Scan) CopyRange(ctx context.Context, p *SealedPack, w io.Writer, off, n int64) error {
-	if n > scanObjectMax || !s.adjoins(packRange{p.reader.spec.Encode, off, off + n}) {
+	if n > scanObjectMax || !s.adjoins(scanObject{p.reader.spec.Pack, off, off + n}) {
 		return p.CopyRange(ctx, w, off, n)
 	}
 	return p.copyRange(ctx, s, w, off, n)
@@ -54,17 +69,13 @@ func (s *Scan) Close() {
 	s.keepLast(0)
 }
 
-// adjoins records a read, and reports whether it borders on a recent one. Concurrent reads arrive
-// in any order, so both of its ends count.
-func (s *Scan) adjoins(next packRange) bool {
+// adjoins reports whether an object borders on one that was expected recently.
+func (s *Scan) adjoins(o scanObject) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := slices.ContainsFunc(s.recent[:], func(r packRange) bool {
-		return r.encode == next.encode && (r.to == next.from || r.from == next.to)
+	return slices.ContainsFunc(s.recent[:], func(r scanObject) bool {
+		return r.pack == o.pack && (r.to == o.from || r.from == o.to)
 	})
-	s.recent[s.reads%scanRanges] = next
-	s.reads++
-	return found
 }
 
 // segments is PackReader.segments through shared stripes. It fetches nothing outside g.

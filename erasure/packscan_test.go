@@ -12,7 +12,7 @@ import (
 	"osteon/erasure/shard"
 )
 
-const scanObject, scanObjects = 170_001, 60
+const scanObjectBytes, scanObjects = 170_001, 60
 
 // scanFixture is an open pack of scanObjects objects of equal size.
 type scanFixture struct {
@@ -23,7 +23,7 @@ type scanFixture struct {
 }
 
 func newScanFixture(t *testing.T, g place.Geometry, change func([]*memorySource)) *scanFixture {
-	f := &scanFixture{testPack: encodePack(t, specOf(g, 1), [][2]int{{scanObject * scanObjects, 300_000}})}
+	f := &scanFixture{testPack: encodePack(t, specOf(g, 1), [][2]int{{scanObjectBytes * scanObjects, 300_000}})}
 	f.from = f.sources()
 	if change != nil {
 		change(f.from)
@@ -33,11 +33,12 @@ func newScanFixture(t *testing.T, g place.Geometry, change func([]*memorySource)
 }
 
 func (f *scanFixture) read(ctx context.Context, i int) error {
+	f.scan.Expect(f.spec.Pack, int64(i*scanObjectBytes), scanObjectBytes)
 	var got bytes.Buffer
-	if err := f.scan.CopyRange(ctx, f.pack, &got, int64(i*scanObject), scanObject); err != nil {
+	if err := f.scan.CopyRange(ctx, f.pack, &got, int64(i*scanObjectBytes), scanObjectBytes); err != nil {
 		return err
 	}
-	if !bytes.Equal(got.Bytes(), f.plain[i*scanObject:][:scanObject]) {
+	if !bytes.Equal(got.Bytes(), f.plain[i*scanObjectBytes:][:scanObjectBytes]) {
 		return fmt.Errorf("object %d differs from what was sealed", i)
 	}
 	return nil
@@ -71,7 +72,7 @@ func TestScanFetchesEachStripeOnce(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got, most := f.finish(t), scanObject*scanObjects*115/100; got > most {
+			if got, most := f.finish(t), scanObjectBytes*scanObjects*115/100; got > most {
 				t.Errorf("%v with %d lost: fetched %d bytes, want at most %d", g, lost, got, most)
 			}
 		}
@@ -85,14 +86,14 @@ func TestScanOfScatteredObjectsFetchesOnlyTheirChunks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, most := f.finish(t), scanObjects/10*(scanObject+2*chunkBytes); got > most {
+	if got, most := f.finish(t), scanObjects/10*(scanObjectBytes+2*chunkBytes); got > most {
 		t.Errorf("fetched %d bytes, want at most %d", got, most)
 	}
 }
 
 func TestScanLosesOnlyTheDamagedObject(t *testing.T) {
 	const damaged = 7
-	const at = damaged*scanObject + scanObject/2
+	const at = damaged*scanObjectBytes + scanObjectBytes/2
 	f := newScanFixture(t, place.Geometry{K: 1, M: 0}, func(s []*memorySource) {
 		s[0].before = func(_ context.Context, off int64, n int) error {
 			if off <= at && at < off+int64(n) {
@@ -134,5 +135,21 @@ func TestScanReadsConcurrently(t *testing.T) {
 		readers.Wait()
 		used.Add(room - scanBytesMax)
 		f.finish(t)
+	}
+}
+
+func TestScanSharesStripesAmongReadsOutOfOrder(t *testing.T) {
+	f := newScanFixture(t, place.Geometry{K: 2, M: 1}, nil)
+	order := []int{8, 0, 4, 2, 6, 1, 3, 5, 7}
+	for i := range order {
+		f.scan.Expect(f.spec.Pack, int64(i*scanObjectBytes), scanObjectBytes)
+	}
+	for _, i := range order {
+		if err := f.scan.CopyRange(t.Context(), f.pack, new(bytes.Buffer), int64(i*scanObjectBytes), scanObjectBytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := f.finish(t), 4*2*cellBytesUsual; got != want {
+		t.Errorf("fetched %d bytes, want the four stripes that they touch: %d", got, want)
 	}
 }

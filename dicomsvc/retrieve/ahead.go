@@ -48,7 +48,15 @@ func Ahead[I, O any](ctx context.Context, items iter.Seq[I], ready func(context.
 		ctx := context.WithValue(ctx, scanKey{}, scan)
 		depth := min(max(aheadShared/aheads.Add(1), aheadMin), aheadMax)
 		defer aheads.Add(-1)
-		AheadBy(ctx, int(depth), items, ready, drop)(yield)
+		announced := func(next func(I) bool) {
+			items(func(item I) bool {
+				if in, ok := any(item).(*Instance); ok && in != nil {
+					scan.Expect(in.located.Pack, in.located.Entry.Offset, in.located.Entry.Size)
+				}
+				return next(item)
+			})
+		}
+		AheadBy(ctx, int(depth), announced, ready, drop)(yield)
 	}
 }
 
