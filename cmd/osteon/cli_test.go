@@ -39,6 +39,7 @@ var volatile = []string{
 	"ring", "node", "pack", "uptime", "applied", "commit", "address", "dimse", "http", "link", "dir",
 	"root_key", "recovery_key", "free_bytes", "token", "expires", "go", "revision", "time", "version", "advertise", "listen",
 	"first", "last", "kept_since", "ms", "created",
+	"stored_bytes", "shard_bytes", // they depend on zstd's output and on the manifest's times
 }
 
 // golden compares a JSON output with testdata/NAME.golden.

@@ -42,6 +42,8 @@ func newEmptyClinic(t *testing.T) *clinic {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A slow test still finds its studies unsealed.
+	cfg.Seal.Quiet, cfg.Seal.Old = config.Duration(time.Hour), config.Duration(time.Hour)
 	env := config.Env{Now: func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }}
 	if _, err := node.Init(t.Context(), cfg, env, node.InitRequest{RingName: "clinic", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)
