@@ -271,10 +271,7 @@ func (r *PackReader) streamRegion(ctx context.Context, scan *Scan, g region, off
 	cut := chunker{size: sealedBytes, left: to - from, carry: (*scratch)[:0:carry]}
 	if scan != nil { // a small object: flushing it in one piece saves the decoder a copy
 		err := scan.segments(ctx, r, g, from, to, func(b []byte) error { return cut.feed(b, open) })
-		if err != nil {
-			return err
-		}
-		return flush()
+		return cmp.Or(flush(), err)
 	}
 	return r.segments(ctx, from, to, func(b []byte) error {
 		if err := cut.feed(b, open); err != nil {

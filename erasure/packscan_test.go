@@ -153,3 +153,23 @@ func TestScanSharesStripesAmongReadsOutOfOrder(t *testing.T) {
 		t.Errorf("fetched %d bytes, want the four stripes that they touch: %d", got, want)
 	}
 }
+
+// Another copy continues where a read fails, so the read must not keep good bytes back.
+func TestScanDeliversTheBytesBeforeDamage(t *testing.T) {
+	const object, at = 24, 16*cellBytesUsual + 30_000 // in the second of the object's two stripes
+	f := newScanFixture(t, place.Geometry{K: 2, M: 0}, func(s []*memorySource) {
+		s[0].before = func(_ context.Context, off int64, n int) error {
+			if off <= at/2 && at/2 < off+int64(n) {
+				return shard.ErrCorrupt
+			}
+			return nil
+		}
+	})
+	f.scan.Expect(f.spec.Pack, (object-1)*scanObjectBytes, scanObjectBytes)
+	var got bytes.Buffer
+	err := f.scan.CopyRange(t.Context(), f.pack, &got, object*scanObjectBytes, scanObjectBytes)
+	if !errors.Is(err, ErrUnavailable) || got.Len() == 0 || !bytes.HasPrefix(f.plain[object*scanObjectBytes:], got.Bytes()) {
+		t.Errorf("got %d bytes and %v; want the object's first bytes and ErrUnavailable", got.Len(), err)
+	}
+	f.finish(t)
+}
