@@ -63,7 +63,7 @@ func TestRegionOfNativePixels(t *testing.T) {
 	for name, c := range map[string]struct {
 		picture picture
 		syntax  string
-		want    gradient.Layout // zero: no region
+		want    gradient.Layout // zero: the general method
 		frame   int64
 	}{
 		"explicit":                {ct, explicit, gray16, 120},
@@ -84,7 +84,7 @@ func TestRegionOfNativePixels(t *testing.T) {
 		b := c.picture.encode(t, c.syntax)
 		got, ok := regionOf(t, b, c.syntax)
 		want := compress.Region{Offset: int64(len(b) - c.picture.bytes), Length: int64(c.picture.bytes), Pixels: c.want, FrameBytes: c.frame}
-		if ok != c.want.Valid() || ok && got != want {
+		if ok != (c.picture.bytes > 0) || ok && got != want {
 			t.Errorf("%s: got %+v (%t), want %+v", name, got, ok, want)
 		}
 	}

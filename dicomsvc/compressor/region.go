@@ -7,11 +7,12 @@ import (
 )
 
 // pixelRegion describes the pixel data at which the scanner's Header has stopped. It reports false
-// if there are none, or if they are best left to the general method.
+// if there are none. Pixels that the predictor cannot use get a region without a layout, so that
+// a read of the header does not fetch them.
 func pixelRegion(scanner *dicom.Scanner) (compress.Region, bool) {
 	syntax := scanner.Syntax()
 	pixels, ok := scanner.PixelsAhead()
-	if !ok || syntax.Deflated || pixels.Tag != dicom.PixelData || pixels.Length == 0 {
+	if !ok || syntax.Deflated || pixels.Length == 0 {
 		return compress.Region{}, false
 	}
 	region := compress.Region{Offset: pixels.Offset, Length: pixels.Length}
@@ -21,12 +22,16 @@ func pixelRegion(scanner *dicom.Scanner) (compress.Region, bool) {
 		return region, true
 	}
 	header, _ := scanner.Header() // it has succeeded, or there would be no pixels ahead
-	region.Pixels = layoutOf(header, pixels.FrameBits)
+	layout := layoutOf(header, pixels.FrameBits)
+	if pixels.Tag != dicom.PixelData || !layout.Valid() {
+		return region, true
+	}
+	region.Pixels = layout
 	region.Pixels.BigEndian = syntax.BigEndian && region.Pixels.SampleBytes == 2
 	if !fragments { // item headers lie between fragments
 		region.FrameBytes = pixels.FrameBits / 8
 	}
-	return region, region.Pixels.Valid()
+	return region, true
 }
 
 // layoutOf returns how the samples of a row lie in memory (PS3.3 C.7.6.3.1). The layout is not
