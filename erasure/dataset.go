@@ -41,6 +41,13 @@ func (d *DataSet) Container() compress.Stored {
 	return d.stored
 }
 
+// SharePages is [compress.Reader.SharePages]. It does nothing for a plain copy.
+func (d *DataSet) SharePages(p *compress.Pages) {
+	if d.reader != nil {
+		d.reader.SharePages(p)
+	}
+}
+
 // CopyRange writes n bytes at off of the data set to w. It returns the errors of the stored copy,
 // of w and of package compress. A damaged container that came from OpenStoredHot is marked as corrupt in
 // the journal, so that it is fetched again or dropped.

@@ -35,7 +35,11 @@ type anyCopy struct {
 // decode returns the data set of l. stored is its nearest copy.
 func (src *Source) decode(l catalog.Located, stored erasure.Object) *anyCopy {
 	_, cold := stored.(*packCopy)
-	return &anyCopy{DataSet: dataSetOf(l, stored), source: src, located: l, copies: src.copiesOf, cold: cold}
+	data := dataSetOf(l, stored)
+	if l.Instance.Frames > 1 && data.Container() != nil {
+		data.SharePages(src.manifests.outlines.pages(&l.Instance, stored.Size()))
+	}
+	return &anyCopy{DataSet: data, source: src, located: l, copies: src.copiesOf, cold: cold}
 }
 
 func dataSetOf(l catalog.Located, stored erasure.Object) *erasure.DataSet {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure/compress"
 	"osteon/raft/catalog"
 )
 
@@ -20,18 +21,21 @@ const (
 )
 
 // An outline is a part of an object that a request for one frame needs, and that takes a pass over
-// the object to find: either the header with its per-frame groups streamed, or the frame table.
+// the object to find: the header with its per-frame groups streamed, the frame table, or the index
+// of its container.
 // A cached outline is shared and must not be changed.
 type outline struct {
 	header *dicom.Dataset
 	frames *dicom.FrameTable
+	pages  *compress.Pages
 	bytes  int // estimated memory
 }
 
 // outlineKey names an outline. A version's bytes never change, so an outline never goes stale.
 type outlineKey struct {
 	version catalog.VersionID
-	frames  bool // the frame table, not the header
+	frames  bool  // the frame table, not the header
+	stored  int64 // if not 0, the index of the container of this length
 }
 
 // outlineCache keeps the outlines that were used last. Concurrent requests for the same outline
@@ -99,6 +103,10 @@ func (c *outlineCache) claim(key outlineKey) (*outline, <-chan struct{}) {
 func (c *outlineCache) add(key outlineKey, o outline) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.addLocked(key, o)
+}
+
+func (c *outlineCache) addLocked(key outlineKey, o outline) {
 	if c.entries[key] != nil || o.bytes > outlineCacheBytes/2 {
 		return
 	}
@@ -111,6 +119,20 @@ func (c *outlineCache) add(key outlineKey, o outline) {
 		delete(c.entries, old.key)
 		c.bytes -= old.bytes
 	}
+}
+
+// pages returns the index pages that all readers of a container share.
+func (c *outlineCache) pages(in *catalog.Instance, stored int64) *compress.Pages {
+	key := outlineKey{version: in.Version, stored: stored}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if at := c.entries[key]; at != nil {
+		c.order.MoveToFront(at)
+		return at.Value.(*outlineEntry).pages
+	}
+	o := outline{pages: new(compress.Pages), bytes: 4*descriptionOverhead + compress.PagesBytes(in.Size)}
+	c.addLocked(key, o)
+	return o.pages
 }
 
 // hasLongHeader reports whether the header of a multi-frame instance is costly to parse.

@@ -81,7 +81,7 @@ func (s *Service) Frames(ctx context.Context, p catalog.Principal, in *Instance)
 	if in.Frames <= 1 && in.PixelOffset <= erasure.HeaderBytesMax {
 		return s.source.findFrames(ctx, in) // cheap, and too many to cache
 	}
-	o, err := s.source.manifests.outlines.load(ctx, outlineKey{in.located.Instance.Version, true}, func() (outline, error) {
+	o, err := s.source.manifests.outlines.load(ctx, outlineKey{version: in.located.Instance.Version, frames: true}, func() (outline, error) {
 		frames, err := s.source.findFrames(ctx, in)
 		return framesOutline(frames), err
 	})

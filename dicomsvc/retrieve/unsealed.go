@@ -115,7 +115,7 @@ func (src *Source) Prefetch(ctx context.Context, list []*Instance) {
 func (src *Source) Remember(in *catalog.Instance, beginning []byte, frames *dicom.FrameTable) {
 	src.unsealed.keep(in, beginning, frames)
 	if frames != nil && in.Frames > 1 {
-		src.manifests.outlines.add(outlineKey{in.Version, true}, framesOutline(frames))
+		src.manifests.outlines.add(outlineKey{version: in.Version, frames: true}, framesOutline(frames))
 	}
 }
 

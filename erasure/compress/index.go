@@ -44,12 +44,28 @@ type page struct {
 	body     []byte
 }
 
-// index finds chunks in a stored container. It keeps the root and the latest page of each level.
+// Pages keeps the root of one container's index, and the latest page of each level. The zero value
+// is empty. It is safe for concurrent use.
+type Pages struct {
+	root   atomic.Pointer[page]
+	latest [maxLevels]atomic.Pointer[page]
+}
+
+// PagesBytes estimates the memory that Pages come to hold for a data set of this size.
+func PagesBytes(size int64) int {
+	return tailBytes(size) + int(min(size/(fanOut*opaqueChunk), 1))*fanOut*entrySize
+}
+
+// tailBytes is how much of a container's end usually holds the root page and the trailer.
+func tailBytes(size int64) int {
+	return trailerSize + 2*headerSize + int(min(size/(MaxChunk/4)+16, fanOut))*entrySize
+}
+
+// index finds chunks in a stored container.
 type index struct {
 	stored Stored
 	identity
-	root   atomic.Pointer[page]
-	latest [maxLevels]atomic.Pointer[page]
+	*Pages
 }
 
 // find returns the entry of the chunk that holds the data set byte at offset.
@@ -95,8 +111,7 @@ func (x *index) readRoot(ctx context.Context) (*page, error) {
 	if stored < markSize+headerSize+trailerSize {
 		return nil, errCutShort
 	}
-	entries := min(x.size/(MaxChunk/4)+16, fanOut)
-	from := max(0, stored-trailerSize-2*headerSize-entries*entrySize)
+	from := max(0, stored-int64(tailBytes(x.size)))
 	tail, err := x.read(ctx, from, stored-from)
 	if err != nil {
 		return nil, err

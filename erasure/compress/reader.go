@@ -40,8 +40,12 @@ type decoded struct {
 // NewReader returns a reader of the data set with this size and SHA-256. It reads nothing yet. A zero
 // digest is not compared.
 func NewReader(s Stored, size int64, digest [32]byte) *Reader {
-	return &Reader{index: index{stored: s, identity: identity{size, digest}}}
+	return &Reader{index: index{stored: s, identity: identity{size, digest}, Pages: new(Pages)}}
 }
+
+// SharePages makes the reader use index pages that other readers of the same container have read.
+// A range then usually takes one request. Call it before the first read.
+func (r *Reader) SharePages(p *Pages) { r.index.Pages = p }
 
 // CopyRange writes n bytes of the data set, from off on, to w. It checks each chunk before it writes
 // any byte of it. Errors of the Stored and of w are returned as they are.

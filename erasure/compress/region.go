@@ -23,6 +23,9 @@ const (
 	minRegion = 512
 	// maxRegions is the most regions that may lie ahead of a writer. Further ones are ignored.
 	maxRegions = 256
+	// opaqueChunk is the length of chunks that are compressed already. Their frames are often small
+	// tiles, and a read fetches whole chunks.
+	opaqueChunk = MaxChunk / 2
 )
 
 // regions are the hints that lie ahead, in order and without overlap.
@@ -75,6 +78,9 @@ func (rs *regions) next(offset int64) (n int, r Region, settled bool) {
 // toBoundary returns the distance from byte at of the region to the end of its chunk. A chunk holds
 // whole frames if they are small, and otherwise an even share of one frame's rows.
 func (r *Region) toBoundary(at int64) int64 {
+	if r.Opaque {
+		return opaqueChunk - at%opaqueChunk
+	}
 	unit := int64(1)
 	if r.Pixels.Valid() {
 		if unit = int64(r.Pixels.RowBytes); unit > MaxChunk {

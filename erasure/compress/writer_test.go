@@ -118,7 +118,7 @@ func TestEachKindOfDataGetsItsMethod(t *testing.T) {
 		"noise as pixels":     {object{}.add(noise(1, n), pixels), "rr"},
 		"text as pixels":      {object{}.add(text(n), Region{Pixels: gradient.Layout{SampleBytes: 2, Samples: 1, RowBytes: 1022}}), "zzz"},
 		"pixels after noise":  {object{}.add(append(noise(1, n+n/4), image(1, n/4, gray16)...), pixels), "rrg"},
-		"opaque":              {object{}.add(text(n), Region{Opaque: true}), "rr"},
+		"opaque":              {object{}.add(text(n), Region{Opaque: true}), "rrrr"},
 		"unsupported samples": {object{}.add(text(n), Region{Pixels: gradient.Layout{SampleBytes: 4, Samples: 1, RowBytes: 64}}), "zz"},
 		"every kind":          {everyKind(), "zggggrz"},
 	} {
