@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math/rand/v2"
 	"mime/multipart"
 	"net"
 	"net/http"
@@ -166,7 +167,10 @@ func canaryInstances() (out []instance) {
 		d.SetStrings(dicom.StudyDescription, canaryStudy)
 		d.SetStrings(dicom.ReferringPhysicianName, canaryGiven+"^"+canaryFamily)
 		d.Set(dicom.Element{Tag: dicom.NewTag(0x0011, 0x0010), VR: dicom.LO, Value: []byte(canaryOther)})
-		d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OW, Value: bytes.Repeat([]byte(canaryOther), 5000)})
+		pixels := make([]byte, 60_000) // noise stays uncompressed, so only encryption hides its word
+		rand.NewChaCha8([32]byte{}).Read(pixels)
+		copy(pixels[1000:], canaryOther)
+		d.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OW, Value: pixels})
 		d.Set(dicom.Element{Tag: dicom.DataSetTrailingPadding, VR: dicom.OB, Value: []byte(canaryOther)})
 		in.syntax = c.syntax
 		if in.data, err = d.Encode(nil, in.syntax); err != nil {
