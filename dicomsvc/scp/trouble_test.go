@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
+	"osteon/erasure/direct"
 )
 
 // TestBehaviour33BadDestinations: unreachable, refusing, aborting and silent ones cost no more than they have to.
@@ -163,7 +164,8 @@ func (s *service) spoil(put func()) {
 		s.t.Fatal(err)
 	}
 	defer f.Close()
-	at := int64(len(before)+len(after)) / 2
+	// The journal's next write would restore a byte in its last, partly filled block.
+	at := int64(min((len(before)+len(after))/2, len(after)/direct.Align*direct.Align-1))
 	if _, err := f.WriteAt([]byte{after[at] ^ 1}, at); err != nil {
 		s.t.Fatal(err)
 	}
