@@ -116,9 +116,10 @@ func TestF53ResentThousandTimesAtFiveNodes(t *testing.T) {
 		}
 	}
 	wait.Wait()
-	// Nodes that have not heard of each other's copy yet take it for new, once each.
-	if n := stored.Load(); n < 1 || n > int64(len(c.nodes)) {
-		t.Errorf("%d of 1000 were taken for new, want 1 to %d", n, len(c.nodes))
+	// Nodes that have not heard of each other's copy yet take it for new, once each. It may be none:
+	// two partners can each hold the other's copy before they have committed their own.
+	if n := stored.Load(); n > int64(len(c.nodes)) {
+		t.Errorf("%d of 1000 were taken for new, want at most %d", n, len(c.nodes))
 	}
 	if got := audit.outcomes(t); got["identical"] != int(identical.Load()) || got["stored"]+got["identical"] != 1000 {
 		t.Errorf("audit records %v, want %d of identical and 1000 in all", got, identical.Load())
