@@ -168,7 +168,7 @@ func (l *Link) greetPeer(ctx context.Context, q *quic.Conn, class Class) (*conn,
 	if err != nil {
 		return nil, err
 	}
-	c.q, c.dialed, c.discovers = q, true, l.discovers(class)
+	c.q, c.dialed, c.discovers = q, true, discovers(l, class)
 	return c, l.admit(c)
 }
 
@@ -218,7 +218,7 @@ func (l *Link) serve(c *conn) {
 		wg.Go(func() { l.receiveDatagrams(c) }) //
 	}
 	if c.discovers {
-		wg.Go(func() { l.watchPath(c) }) // ends with the connection
+		wg.Go(func() { watchPath(l, c) }) // ends with the connection
 	}
 	for {
 		s, err := c.q.AcceptStream(l.ctx)

@@ -226,7 +226,7 @@ func (l *Link) dialMore(p *peer, node place.NodeID, class Class, served bool) (*
 		want = l.cfg.BulkConns
 	}
 	have := len(p.conns[class])
-	if l.discovers(class) {
+	if discovers(l, class) {
 		have = p.discovering(class) // the peer's connections serve until this node has its own
 	}
 	if served && have >= want {
@@ -296,7 +296,7 @@ func (l *Link) handshake(ctx context.Context, d *dial, addr net.Addr, node place
 	}
 	l.mu.Unlock()
 	config := l.quicConfig(class)
-	config.DisablePathMTUDiscovery = !l.discovers(class)
+	config.DisablePathMTUDiscovery = !discovers(l, class)
 	q, err := l.tr.Dial(ctx, addr, l.clientTLS(protocolMesh, node, verdict), config)
 	l.mu.Lock()
 	d.cancel, d.answered = nil, err == nil

@@ -18,13 +18,13 @@ import (
 
 // discovers reports whether the connections of a class that this node dials discover the path MTU.
 // A simulated network has none.
-func (l *Link) discovers(class Class) bool {
+func discovers(l *Link, class Class) bool {
 	_, socket := l.cfg.Conn.(*net.UDPConn)
 	return socket && class == ClassShard
 }
 
 // watchPath closes a connection whose full packets no longer arrive. It ends with the connection.
-func (l *Link) watchPath(c *conn) {
+func watchPath(l *Link, c *conn) {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	var sent uint64
