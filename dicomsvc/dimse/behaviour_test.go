@@ -619,6 +619,35 @@ func TestBehaviour38EventReport(t *testing.T) {
 	}
 }
 
+func TestWaitEndsCleanlyWhileItAnswersAReport(t *testing.T) {
+	reported := make(chan struct{})
+	s := start(t, &archive{notifying: func(ctx context.Context, r *NRequest) NResponse {
+		return NResponse{Sent: func() {
+			go func() { // ends when the client aborts
+				defer close(reported)
+				r.Session.EventReport(ctx, StorageCommitmentClass, StorageCommitmentModel, 1, &dicom.Dataset{})
+			}()
+		}}
+	}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var c *Client
+	cfg := s.dialConfig(StorageCommitmentClass)
+	cfg.Notify = func(context.Context, *NRequest) NResponse {
+		cancel()
+		c.Abort() // the end of ctx does the same, but in the background
+		return NResponse{}
+	}
+	c = s.dial(t, cfg)
+	if _, err := c.Notify(t.Context(), NRequest{Field: NActionRQ, SOPClass: StorageCommitmentClass, SOPInstance: StorageCommitmentModel, ActionType: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Wait(ctx); err != nil {
+		t.Errorf("Wait after the end of its context: %v", err)
+	}
+	<-reported
+}
+
 // What a handler gets is the data set, byte for byte, without
 // file meta information.
 // Behaviour 42.

@@ -161,15 +161,15 @@ func (c *Client) Wait(ctx context.Context) error {
 	defer stop()
 	for {
 		m, err := c.conn.Read()
+		if err == nil {
+			err = c.serve(ctx, m)
+		}
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return nil
 		case errors.Is(err, dul.ErrReleaseRequested):
 			return errors.Join(err, c.conn.assoc.ReplyRelease())
 		case err != nil:
-			return err
-		}
-		if err := c.serve(ctx, m); err != nil {
 			return err
 		}
 	}
