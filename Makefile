@@ -11,6 +11,9 @@ export GOFLAGS += -trimpath
 export OSTEON_CORPUS := $(abspath $(CORPUS))
 
 TIER := $(GO) run ./cmd/tier
+# The compiler and the linters are faster when they collect garbage less often. Tests run without
+# this setting, because some of them measure memory.
+ROOMY := GOGC=400 GOMEMLIMIT=2GiB
 # The tiers pass -vet=off, because make check has vetted every package.
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
@@ -60,8 +63,8 @@ dev: build ## start an empty ring of three sites here, in the foreground
 check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers too
 	@unformatted=$$("$$($(GO) env GOROOT)/bin/gofmt" -l bench cmd dicomsvc erasure node raft) && [ -z "$$unformatted" ] || { echo "run gofmt on: $$unformatted"; exit 1; }
 	$(GO) mod tidy -diff
-	$(GO) vet -tags full,long $(PACKAGES)
-	$(GO) tool staticcheck -tags full,long $(PACKAGES)
+	$(ROOMY) $(GO) vet -tags full,long $(PACKAGES)
+	$(ROOMY) $(GO) tool staticcheck -tags full,long $(PACKAGES)
 
 .PHONY: test-rest
 test-rest: deps ## what make test-all adds to make test
@@ -96,17 +99,19 @@ e2e: ## the tests of the built program, of both tiers
 
 .PHONY: race
 race: ## the concurrent packages under the race detector (needs gcc)
+	$(ROOMY) CGO_ENABLED=1 $(GO) build -race $(RACE)
 	CGO_ENABLED=1 $(GO) test -race -short -count=1 -p 1 -parallel 8 -timeout 15m $(RACE)
 
 .PHONY: cross
-cross: cross-short ## vet the code for macOS and for Linux on arm64
+cross: ## vet the code for macOS and for Linux on arm64
+	GOOS=darwin GOARCH=arm64 $(GO) vet $(PACKAGES)
 	GOOS=darwin GOARCH=amd64 $(GO) vet $(PACKAGES)
 	GOOS=linux GOARCH=arm64 $(GO) vet $(PACKAGES)
 
 # One pass covers the files for other systems and those for other processors.
 .PHONY: cross-short
 cross-short:
-	GOOS=darwin GOARCH=arm64 nice -n 19 $(GO) vet $(PACKAGES)
+	nice -n 19 $(GO) run ./cmd/crosscheck darwin arm64 $(PACKAGES)
 
 .PHONY: compose-test
 compose-test: deps build ## run compose.yaml's three sites in a private Docker engine (as root)
@@ -139,8 +144,11 @@ sim: ## whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or S
 	$(GO) test -count=1 -timeout 0 -run 'TestSim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
 
 .PHONY: sim-short
-sim-short: ## 80 seeds of sim, and 4 under the race detector (needs gcc); make sim SEEDS=n for more
+sim-short: ## 80 seeds of sim; make sim SEEDS=n for more
 	$(GO) test -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 80
+
+.PHONY: sim-race
+sim-race: ## 4 seeds of sim under the race detector (needs gcc)
 	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 4 -first 81
 
 .PHONY: sim-long
@@ -153,7 +161,7 @@ test-short: ## the quick part of the unit tests
 
 .PHONY: fuzz-short
 fuzz-short: ## fuzz every target of the list in .ci/fuzz for 6 s; fails when one is missing
-	@nice -n 19 .ci/fuzz 6s
+	@GUIDE=package nice -n 19 .ci/fuzz 6s
 
 .PHONY: fuzz
 fuzz: ## the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m

@@ -17,6 +17,7 @@ import (
 var rooms = map[string]int{
 	"cmd/osteon":                   34,
 	"cmd/planted":                  34,
+	"cmd/crosscheck":               34,
 	"cmd/ohifpack":                 34,
 	"cmd/tier":                     34,
 	"cmd/released":                 34,
