@@ -79,6 +79,18 @@ var rooms = map[string]int{
 	"dicomsvc/status":              5,
 	"raft/setting":                 5,
 
+	"node/hospital":        29,
+	"node/hl7sender":       26,
+	"dicomsvc/fhir":        23,
+	"dicomsvc/hl7/outbox":  22,
+	"dicomsvc/hl7/orders":  22,
+	"dicomsvc/hl7/reports": 21,
+	"dicomsvc/prefetch":    21,
+	"dicomsvc/hl7/adt":     20,
+	"dicomsvc/hl7/inbox":   12,
+	"dicomsvc/identity":    8,
+	"dicomsvc/hl7":         0,
+
 	"erasure":      4,
 	"raft/catalog": 4,
 
@@ -149,7 +161,7 @@ var gates = map[string][]string{
 	"go.yaml.in/yaml/v3":                      {"cmd/osteon", "cmd/osteon/devring", "node/config"},
 	"github.com/HdrHistogram/hdrhistogram-go": {"bench"},
 	"github.com/hashicorp/go-hclog":           {"raft/ring"},
-	"golang.org/x/text/encoding":              {"dicomsvc/dicom"},
+	"golang.org/x/text/encoding":              {"dicomsvc/dicom", "dicomsvc/hl7"},
 	"github.com/cockroachdb/pebble/v2/vfs":    nil, // the file system seam: anywhere
 	"github.com/cockroachdb/pebble/v2/bloom":  {"raft/catalog", "raft/ring", "raft/local"},
 }

@@ -46,8 +46,23 @@ const (
 	WorkItem         WorkKind = 2 // a Unified Procedure Step
 	WorkSubscription WorkKind = 3 // of an AE to Unified Procedure Steps
 
-	workKindLast = WorkSubscription
+	// The kinds below need EditionHL7.
+
+	WorkHL7Message WorkKind = 4  // an entry of the log of received HL7 messages
+	WorkHL7Part    WorkKind = 5  // a piece of the text of a received HL7 message
+	WorkHL7Seen    WorkKind = 6  // recognises a repeat of a message that has left the log
+	WorkIdentity   WorkKind = 7  // what ADT messages said of a patient
+	WorkOrder      WorkKind = 8  // an order from an HL7 message
+	WorkReport     WorkKind = 9  // a report from an HL7 message
+	WorkLink       WorkKind = 10 // a link between identities of one patient
+	WorkDoubt      WorkKind = 11 // a question about identities, for quality control
+	WorkOutbound   WorkKind = 12 // an HL7 message that waits to be sent, or the state of its queue
+
+	workKindLast = WorkOutbound
 )
+
+// EditionHL7 is the edition that brought the work kinds from WorkHL7Message on.
+const EditionHL7 = 5
 
 // WorkRecord is one record as the catalog has it.
 type WorkRecord struct {
@@ -85,6 +100,13 @@ type WorkEvent struct {
 }
 
 func (PutWork) number() commandNumber { return numberPutWork }
+
+func (c PutWork) edition() int {
+	if c.Kind >= WorkHL7Message {
+		return EditionHL7
+	}
+	return 1
+}
 
 func (c PutWork) check() error {
 	if c.Kind == 0 || c.Kind > workKindLast || c.Key == "" {
