@@ -11,6 +11,7 @@ import (
 
 	"osteon/node/auth"
 	"osteon/node/config"
+	"osteon/node/listen"
 )
 
 // CheckFiles reports each file that a filled Config names and that this process cannot use. Every
@@ -42,6 +43,11 @@ func CheckFiles(c *config.Config) error {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
+	pair("hl7.tls.cert", c.HL7.TLS.Cert, "hl7.tls.key", c.HL7.TLS.Key)
+	check("hl7.tls.client_ca", c.HL7.TLS.ClientCA, func(path string) error {
+		_, err := listen.ReadCAs(path)
+		return err
+	})
 	pair("audit.syslog.cert", c.Audit.Syslog.Cert, "audit.syslog.key", c.Audit.Syslog.Key)
 	check("audit.syslog.ca", c.Audit.Syslog.CA, readable)
 	check("dimse.users.jwt_keys", c.DIMSE.Users.JWTKeys, auth.CheckJWTKeys)

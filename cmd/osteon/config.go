@@ -23,6 +23,7 @@ type listenFlags struct {
 	AET       string `name:"aet" help:"AE title by which devices call this node." env:"OSTEON_AET"`
 	HTTP      string `name:"http" help:"Address at which to accept HTTP and DICOMweb requests: HOST:PORT, or off." env:"OSTEON_HTTP" placeholder:"ADDR"`
 	HTTPAuth  string `name:"http-auth" help:"Whether HTTP callers on this machine need a token too: true or false." values:"true,false" env:"OSTEON_HTTP_AUTH" placeholder:"BOOL"`
+	HL7       string `name:"hl7" help:"Address at which to accept HL7 messages over MLLP: HOST:PORT, or off." env:"OSTEON_HL7" placeholder:"ADDR"`
 	Link      string `name:"link" help:"UDP address at which to accept connections from other nodes: HOST:PORT." env:"OSTEON_LINK" placeholder:"ADDR"`
 	Advertise string `name:"advertise" help:"Address at which other nodes reach this node, if it differs from --link: HOST:PORT." env:"OSTEON_ADVERTISE" placeholder:"ADDR"`
 	LogLevel  string `name:"log-level" help:"Log level: debug, info, warn or error." values:"debug,info,warn,error" env:"OSTEON_LOG_LEVEL"`
@@ -53,7 +54,7 @@ func (f listenFlags) given(cfg *config.Config) []override {
 		{text(&cfg.DIMSE.Listen), "dimse", "dimse.listen", f.DIMSE}, {text(&cfg.DIMSE.AET), "aet", "dimse.aet", f.AET},
 		{text(&cfg.HTTP.Listen), "http", "http.listen", f.HTTP}, {auth, "http-auth", "http.auth", f.HTTPAuth},
 		{text(&cfg.Link.Listen), "link", "link.listen", f.Link}, {text(&cfg.Link.Advertise), "advertise", "link.advertise", f.Advertise},
-		{text(&cfg.Log.Level), "log-level", "log.level", f.LogLevel},
+		{text(&cfg.HL7.Listen), "hl7", "hl7.listen", f.HL7}, {text(&cfg.Log.Level), "log-level", "log.level", f.LogLevel},
 	}
 	return slices.DeleteFunc(all, func(o override) bool { return o.value == "" })
 }
@@ -85,6 +86,7 @@ func applyVariables(cfg *config.Config) (faults []string) {
 		return on
 	}
 	cfg.HTTP.AuthForNewNode, cfg.HTTP.Trial = read(newNodeAuthVariable), read(devring.TrialVariable)
+	cfg.HL7.AnySender = cfg.HTTP.Trial
 	cfg.HTTP.Demo = cfg.HTTP.Trial && read(devring.DemoVariable)
 	return faults
 }

@@ -18,6 +18,7 @@ type Config struct {
 
 	DIMSE   DIMSEConfig   `yaml:"dimse" json:"dimse"`
 	HTTP    HTTPConfig    `yaml:"http" json:"http"`
+	HL7     HL7Config     `yaml:"hl7" json:"hl7"`
 	Link    LinkConfig    `yaml:"link" json:"link"`
 	Ack     AckConfig     `yaml:"ack" json:"ack"`
 	Seal    SealConfig    `yaml:"seal" json:"seal"`
@@ -218,6 +219,7 @@ func (c *Config) Fill() {
 	setString(&c.Log.Level, "info")
 	setString(&c.Search.Names, "prefix+sound")
 	c.DIMSE.TLS.fill()
+	c.HL7.fill()
 	c.Drill.fill()
 	setDuration(&c.Ack.Wait, 2*time.Second)
 	setDuration(&c.Seal.Quiet, 60*time.Second)

@@ -1,4 +1,4 @@
-// Package listen owns the ports on which a node serves its users: DICOM with and without TLS, HTTP in
+// Package listen owns the ports on which a node serves its users: DICOM and HL7 with and without TLS, HTTP in
 // versions 1.1, 2 and 3, and the admin socket. It also builds the DIMSE and DICOMweb servers behind
 // them. The port for other nodes belongs to package link.
 //

@@ -35,6 +35,7 @@ type Config struct {
 	Dir     string
 	DIMSE   config.DIMSEConfig
 	HTTP    config.HTTPConfig
+	HL7     config.HL7Config
 	Codec   config.CodecConfig
 	Proxies []string
 	// Issuer is the default issuer of patient IDs.
@@ -75,6 +76,7 @@ type Servers struct {
 	http    net.Listener
 	capped  *capped // below http
 	admin   net.Listener
+	hl7     hl7Ports
 
 	codecs    pixel.Codecs
 	httpCert  *auth.KeyPair // nil: none is configured
@@ -139,6 +141,9 @@ func (s *Servers) open() (err error) {
 			s.cfg.Env.Log.Warn("HTTP requires no token, because http.auth is off", "http", s.HTTPAddress(), "risk", auth.AnonymousRisk, "remedy", auth.AnonymousRemedy)
 		}
 	}
+	if err := s.openHL7(); err != nil {
+		return err
+	}
 	s.admin, err = s.listenAdmin()
 	return err
 }
@@ -195,6 +200,7 @@ func (s *Servers) Start(ctx context.Context, failed chan<- error) {
 			s.running.Go(func() { report("dimse", s.scp.Serve(ctx, l)) })
 		}
 	}
+	s.startHL7(ctx, report)
 	if s.http != nil {
 		s.running.Go(func() { report("http", s.web.Serve(s.http)) })
 	}
@@ -227,7 +233,7 @@ func (s *Servers) Shutdown() {
 }
 
 func (s *Servers) close() {
-	for _, l := range append(s.secured, s.dimse, s.http, s.admin) {
+	for _, l := range append(s.secured, s.dimse, s.http, s.admin, s.hl7.plain, s.hl7.secured) {
 		if l != nil {
 			l.Close()
 		}

@@ -155,6 +155,7 @@ func (r *devRing) suggest(example Sample) {
 	r.say("  %s study list --dir %s", program, dir)
 	r.say("  curl %s/dicom-web/studies", first.HTTP)
 	r.say("  storescu -aec %s %s %s", first.AET, strings.Replace(first.DIMSE, ":", " ", 1), shellWord(example.Path))
+	r.say("Node %s accepts HL7 v2 messages from any sender at %s (MLLP).", first.ID, first.HL7)
 	r.say("Open a thumbnail in a browser:")
 	r.say("  %s/dicom-web/studies/%s/series/%s/instances/%s/thumbnail?viewport=512,512", first.HTTP,
 		term.Quote(example.Study), term.Quote(example.Series), term.Quote(example.Instance))

@@ -74,6 +74,7 @@ type devNode struct {
 	AET   string `json:"aet"`
 	DIMSE string `json:"dimse"`
 	HTTP  string `json:"http"`
+	HL7   string `json:"hl7"`
 	Link  string `json:"link"`
 	Dir   string `json:"dir"`
 
@@ -203,7 +204,8 @@ func (r *devRing) announce() {
 
 func (r *devRing) endpoints() {
 	for _, n := range r.Nodes {
-		r.say("  %-4s site %-2s  DIMSE %s@%s  DICOMweb http://%s/dicom-web  pid %d  %s", n.ID, n.Site, n.AET, n.DIMSE, strings.TrimPrefix(n.HTTP, "http://"), r.pid(n), n.Dir)
+		r.say("  %-4s site %-2s  DIMSE %s@%s  DICOMweb http://%s/dicom-web  HL7 %s  pid %d  %s",
+			n.ID, n.Site, n.AET, n.DIMSE, strings.TrimPrefix(n.HTTP, "http://"), n.HL7, r.pid(n), n.Dir)
 	}
 	r.say("The web console is at %s/ and at every other node.", r.Nodes[0].HTTP)
 }
@@ -232,7 +234,7 @@ func (r *devRing) configure() error {
 			}
 			r.Nodes = append(r.Nodes, &devNode{
 				ID: id, Site: site, AET: cfg.DIMSE.AET, DIMSE: cfg.DIMSE.Listen,
-				HTTP: "http://" + cfg.HTTP.Listen, Link: cfg.Link.Listen, Dir: dir,
+				HTTP: "http://" + cfg.HTTP.Listen, HL7: cfg.HL7.Listen, Link: cfg.Link.Listen, Dir: dir,
 			})
 		}
 	}
@@ -248,14 +250,15 @@ func (r *devRing) config(id, dir string) (config.Config, error) {
 		return cfg, err
 	}
 	cfg.Dir = dir
-	for i, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
+	// The link comes last, because release frees its port first.
+	for i, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.HL7.Listen, &cfg.Link.Listen} {
 		if *listen != "" {
 			if at, err := netip.ParseAddrPort(*listen); err == nil {
 				_, _ = claimPort(int(at.Port())) // of an earlier run, or claimed already; if it is another's, the node says so
 			}
 			continue
 		}
-		port, err := r.choosePort([]string{"DIMSE", "HTTP", "link"}[i])
+		port, err := r.choosePort([]string{"DIMSE", "HTTP", "HL7", "link"}[i])
 		if err != nil {
 			return cfg, err
 		}

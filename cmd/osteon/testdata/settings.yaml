@@ -27,6 +27,7 @@ sections:
   general: Top-level settings.
   dimse: The listeners for classic DICOM (C-STORE, C-FIND and so on). See also [access control](guide/access-control.md).
   http: The listener for DICOMweb, `/healthz`, `/readyz` and `/metrics`.
+  hl7: The listeners for [HL7 v2](guide/hl7.md) over MLLP. Only registered senders are accepted.
   link: The connections between nodes.
   ack: When a store is acknowledged. See [P1](guarantees.md#p1-acknowledgement).
   seal: When studies move from the journal into erasure-coded packs.
@@ -50,7 +51,7 @@ settings:
   survive: "The loss that new packs must survive: `node`, `site`, `site+node` or `two-sites`. Overrides the ring's setting on this node. Prefer `osteon survive set`."
   issuer: The Issuer of Patient ID (0010,0021) for objects that arrive without one, unless the sending AE has its own. Use the same value on all nodes of a site.
   promiscuous: Accept associations from AEs that are not registered. Allowed only if all DICOM listeners are on loopback and there are no proxies.
-  proxies: Addresses or networks of load balancers. Their DICOM and HTTP connections must start with a PROXY protocol version 2 header, which gives the caller's address.
+  proxies: Addresses or networks of load balancers. Their DICOM, HL7 and HTTP connections must start with a PROXY protocol version 2 header, which gives the caller's address.
   dimse.listen: "`host:port` for DICOM without TLS, or `off`."
   dimse.aet: The node's AE title.
   dimse.associations_max: The most associations open at once.
@@ -84,6 +85,11 @@ settings:
   http.http3: With TLS, also serve HTTP/3 on the UDP port of the same number.
   http.connections_max: The most connections open at once.
   http.connections_per_host: The most connections from one address.
+  hl7.listen: "`host:port` for MLLP without TLS, or `off`. The usual port is 2575."
+  hl7.tls.listen: "`host:port` for MLLP over TLS 1.2 or 1.3, or `off`."
+  hl7.tls.cert: PEM file with the certificate that the node shows to senders. The node picks up a renewed file within seconds.
+  hl7.tls.key: PEM file with the certificate's private key.
+  hl7.tls.client_ca: PEM file with CA certificates. If it is set, each sender on the TLS port must show a certificate that one of them signed.
   link.listen: "`host:port` for UDP, and for TCP unless `bulk` is `quic`."
   link.advertise: The `host:port` at which other nodes reach this node.
   link.bulk: "How images and shards travel. `tcp` uses the least CPU. `quic` needs only the UDP port. `auto` sends the shards of sealing and repair over QUIC; stores and reads use TCP if the other node answers there, and QUIC otherwise."
