@@ -74,7 +74,7 @@ func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item 
 		return nil, err
 	}
 	svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
-	record, err := svc.work(ctx, catalog.WorkScheduled, item.key())
+	record, err := svc.scheduledItem(ctx, item)
 	switch {
 	case err != nil:
 		return nil, err
@@ -85,7 +85,11 @@ func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item 
 	if err != nil {
 		return nil, err
 	}
-	return svc.worklistEntry(ctx, waiting, record.Body)
+	body, err := svc.present(ctx, record.Body, "")
+	if err != nil {
+		return nil, err
+	}
+	return svc.worklistEntry(ctx, waiting, body)
 }
 
 // worklistEntry decodes an entry and puts the status of its step into it.
@@ -112,6 +116,12 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	filter.filter = filter.filter.Optional(selectsEntry)
+	stored, station := storedKeys(keys)
+	rough, err := svc.newWorkFilter(stored, how)
+	if err != nil {
+		return err
+	}
+	rough.filter = rough.filter.Optional(selectsEntry)
 	byStatus, err := catalog.NewFilter(statusKeys)
 	if err != nil {
 		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
@@ -121,17 +131,25 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	low, high := filter.bounds(date)
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
+	for record, err := range svc.scheduled(ctx, low, high) {
 		if err != nil {
-			return fmt.Errorf("%w: %w", status.ErrResources, err)
+			return err
 		}
-		if ok, err := filter.match(record.Body); !ok || err != nil {
-			if err != nil {
-				return err
-			}
+		body := record.Body
+		ok, err := rough.match(body)
+		if ok {
+			body, err = svc.present(ctx, body, station)
+		}
+		if ok && err == nil {
+			ok, err = filter.match(body)
+		}
+		if err != nil {
+			return err
+		}
+		if !ok {
 			continue
 		}
-		item, err := svc.worklistEntry(ctx, performed, record.Body)
+		item, err := svc.worklistEntry(ctx, performed, body)
 		if err != nil {
 			return err
 		}
