@@ -61,6 +61,9 @@ func (s *state) correct(c Correction) (Result, error) {
 	if err := s.list(target, func(ids [][16]byte) [][16]byte { return append(ids, r.ID) }); err != nil {
 		return Result{}, err
 	}
+	if err := s.endSuperseded(r); err != nil {
+		return Result{}, err
+	}
 	return Result{}, s.follow(r)
 }
 
@@ -135,9 +138,9 @@ func (s *state) checkPatients(r *CorrectionRecord) (Result, error) {
 		return refusal, err
 	}
 	switch {
-	case row == nil || row.studies == 0:
+	case (row == nil || row.studies == 0) && !r.Ahead:
 		return refuse(CodeUnknown, "no study belongs to the patient"), nil
-	case row.studies > maxCorrectedStudies:
+	case row != nil && row.studies > maxCorrectedStudies:
 		return refuse(CodeInvalid, "the patient has more than 10000 studies"), nil
 	case r.Kind == CorrectPatient:
 		return Result{}, nil
@@ -412,7 +415,7 @@ func (s *state) identify(study *studyRow) error {
 	}
 	study.patient, study.patientSet, study.names = id.patient, was.patientSet, was.names
 	if id.replaced {
-		study.patientSet = id.set
+		study.patientSet = id.attributes(was)
 	}
 	if id.renamed {
 		study.names = id.names

@@ -46,7 +46,7 @@ func decodeCarryCorrection(d *decoder) (Command, error) {
 	switch {
 	case d.bad:
 		return CarryCorrection{}, nil
-	case len(row) > 0 && row[0] != correctionVersion:
+	case len(row) > 0 && !knownCorrectionVersion(row[0]):
 		return nil, fmt.Errorf("%w: correction version %d", ErrUnknownCommand, row[0])
 	}
 	r, err := decodeCorrectionRow(row)

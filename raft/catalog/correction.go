@@ -57,6 +57,12 @@ type Correction struct {
 	// QC is the kind of the QC item about Version that this settles, 0 for none.
 	QC  QCKind
 	Why string
+	// Ahead lets CorrectPatient and MergePatient name a patient who has no study yet. It also makes
+	// room below the limit of corrections in force. It needs EditionHL7.
+	Ahead bool
+	// KeepOwn makes MergePatient set PatientAttributes on top of each study's own patient
+	// attributes, instead of replacing them all. It needs EditionHL7.
+	KeepOwn bool
 
 	names []string // folded component groups of the name in PatientAttributes
 }
@@ -98,6 +104,9 @@ func (c Correct) check() error {
 	if r.Kind < CorrectPatient || r.Kind > KeepVersion || r.QC > QCErased || r.ID == [16]byte{} {
 		return invalid("Correction", "want an ID and known kinds")
 	}
+	if err := r.checkFlags(); err != nil {
+		return err
+	}
 	if len(r.PatientAttributes) > maxCorrectionBytes || len(r.Attributes) > maxCorrectionBytes {
 		return invalid("Correction", "more than 32 KiB of attributes")
 	}
@@ -123,7 +132,11 @@ func (c UndoCorrection) check() error { return checkText("UndoCorrection.Why", c
 //	names: count, strings
 //
 // A patient is issuer and id. A row goes on with what became of it, see encode.
-const correctionVersion = 1
+// Version 2 has a byte of flags behind the version, and is written only if one is set.
+const (
+	correctionVersion        = 1
+	correctionVersionFlagged = 2
+)
 
 func appendPatientKey(b []byte, k PatientKey) []byte {
 	return appendString(appendString(b, k.Issuer), k.ID)
@@ -134,7 +147,7 @@ func (d *decoder) patientKey() PatientKey {
 }
 
 func appendCorrection(b []byte, c *Correction) []byte {
-	b = append(append(append(b, correctionVersion), c.ID[:]...), byte(c.Kind))
+	b = append(append(c.appendLayout(b), c.ID[:]...), byte(c.Kind))
 	b = appendPatientKey(b, c.Patient)
 	b = append(appendString(appendString(b, c.Study), c.Series), c.Version[:]...)
 	b = appendString(appendPatientKey(b, c.To), c.ToUID)
@@ -147,7 +160,8 @@ func appendCorrection(b []byte, c *Correction) []byte {
 }
 
 // decodeCorrection reads what appendCorrection wrote behind the version.
-func decodeCorrection(d *decoder) (c Correction) {
+func decodeCorrection(version byte, d *decoder) (c Correction) {
+	c.decodeFlags(version, d)
 	d.fixed(c.ID[:])
 	c.Kind = CorrectionKind(d.byte())
 	c.Patient = d.patientKey()
@@ -176,10 +190,11 @@ func (c UndoCorrection) append(b []byte, _ *blobWriter) []byte {
 func decodeCorrectionCommand(n commandNumber, d *decoder) (Command, error) {
 	switch n {
 	case numberCorrect:
-		if v := d.byte(); v != correctionVersion && !d.bad {
+		v := d.byte()
+		if !knownCorrectionVersion(v) && !d.bad {
 			return nil, fmt.Errorf("%w: correction version %d", ErrUnknownCommand, v)
 		}
-		return Correct{decodeCorrection(d)}, nil
+		return Correct{decodeCorrection(v, d)}, nil
 	case numberUndoCorrection:
 		var c UndoCorrection
 		d.fixed(c.ID[:])
@@ -211,8 +226,12 @@ func (r *CorrectionRecord) encode() []byte {
 
 func decodeCorrectionRow(b []byte) (*CorrectionRecord, error) {
 	d := &decoder{b: b}
-	d.version(correctionVersion)
-	r := &CorrectionRecord{Correction: decodeCorrection(d), Number: d.uint()}
+	version := byte(correctionVersion)
+	if len(b) > 0 && knownCorrectionVersion(b[0]) {
+		version = b[0]
+	}
+	d.version(version)
+	r := &CorrectionRecord{Correction: decodeCorrection(version, d), Number: d.uint()}
 	r.By, r.At = d.principal(), d.time()
 	r.UndoneBy, r.UndoneAt, r.UndoneWhy = d.principal(), d.time(), d.string(maxStringBytes)
 	r.stored = d.string(maxUIDBytes)
@@ -306,6 +325,7 @@ type identity struct {
 	patient  PatientKey
 	replaced bool   // another patient than the objects name: all attributes of the patient are those of set
 	set      []byte // where replaced
+	onTop    bool   // set goes on top of the study's own patient attributes
 	renamed  bool   // names are those of the patient, folded
 	names    []string
 	patients []byte    // what was corrected of the patient
@@ -344,8 +364,7 @@ func (c rulings) identity(study string, named PatientKey) (identity, error) {
 		}
 		after = r.Number
 		id.note(r)
-		id.patient, id.replaced, id.set = r.To, true, r.PatientAttributes
-		id.renamed, id.names = true, r.names
+		id.giveTo(r)
 	}
 	edits, err := c.of(appendPatientTarget(nil, id.patient))
 	for _, r := range edits {

@@ -415,7 +415,7 @@ func (v *view) uncorrectedPatient(key PatientKey) ([]byte, error) {
 		}
 		id, err := v.rulings().identity(uid, was.patient)
 		if id.replaced {
-			return id.set, err
+			return id.attributes(was), err
 		}
 		return was.patientSet, err
 	}
