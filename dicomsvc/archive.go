@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/notify"
@@ -145,6 +146,7 @@ type Archive struct {
 	guard   *access.Guard
 	ring    *cluster.View
 
+	identities  *identity.Service
 	tasks       *notify.Runner
 	commitments *commitment.Service
 	deliverer   *exchange.Deliverer
@@ -218,8 +220,10 @@ func Open(cfg Config) (*Archive, error) {
 	a.retrieveService = retrieve.New(retrieve.Config{Source: a.source, Guard: a.guard, Meter: &a.meter, Now: cfg.Now, OnColdRead: a.warmer.NoteRead})
 	a.repairer = repair.New(a.repairConfig())
 	a.finder = query.NewFinder(a.guard, a.backlog, a.source)
+	a.identities = identity.New(a.identityConfig())
 	a.queryService = query.New(query.Config{
 		Finder: a.finder, Catalog: cfg.Catalog, Ring: a.ring, Meter: &a.meter, LocalTime: cfg.LocalTime, Now: cfg.Now, Log: cfg.Log,
+		Identities: a.identities,
 	})
 	if a.sealer, err = seal.New(context.Background(), a.sealConfig()); err != nil {
 		a.backlog.Close()
@@ -251,7 +255,7 @@ func (a *Archive) Run(ctx context.Context) {
 	go a.copier.Run(ctx) // ends with ctx; Close waits for it, though not for a share that hangs
 	for _, loop := range []func(context.Context){
 		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.deliverer.Run, a.scrubber.Run,
-		a.repairer.Run, a.warmer.Run,
+		a.repairer.Run, a.warmer.Run, a.identities.Run,
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it

@@ -49,6 +49,8 @@ type Policy struct {
 	Allow func(p catalog.Principal, act Action) bool
 	// Quality reports whether p still sees instances that were rejected for quality; nil: nobody does.
 	Quality func(p catalog.Principal) bool
+	// Links reports whether the DICOM queries of p follow patient links; nil: nobody's do.
+	Links func(p catalog.Principal) bool
 	// Limits returns the studies for which Allow holds: all if limited is false, and otherwise those
 	// within any of the limits. nil: nobody is limited.
 	Limits func(p catalog.Principal, act Action) (limits []Limit, limited bool)

@@ -64,6 +64,9 @@ func (f *Finder) studiesOf(ctx context.Context, p catalog.Principal, s Selection
 		return nil, err
 	}
 	defer done()
+	if len(s.StudyInstanceUIDs) > 0 && f.guard.FollowsLinks(p) {
+		s.Issuer = "" // the caller may have found these studies under a linked identity
+	}
 	return s.studies(ctx, f.guard.Reader(r, p), p)
 }
 

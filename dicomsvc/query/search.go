@@ -24,6 +24,10 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		c, err := s.finder.guard.Begin(p, access.Query)
 		c.Study = studyOf(q)
 		defer func() { c.End(ctx, err) }()
+		q := q
+		if err == nil {
+			q, err = s.withLinks(ctx, c.Who, q)
+		}
 		if err != nil {
 			yield(nil, err)
 			return

@@ -5,16 +5,19 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/load"
 	"osteon/raft/catalog"
 )
 
-// Config is what a Service is made with. All fields but LocalTime are required.
+// Config is what a Service is made with. All fields but LocalTime and Identities are required.
 type Config struct {
 	Finder  *Finder
 	Catalog *catalog.Catalog
 	Ring    *cluster.View
 	Meter   *load.Meter
+	// Identities holds the links between patients. If it is nil, no query follows links.
+	Identities *identity.Service
 	// LocalTime returns the time zone of stored dates and times that name no offset from UTC. If
 	// it is nil or returns nil, that zone is unknown.
 	LocalTime func() *time.Location

@@ -50,7 +50,7 @@ type AE struct {
 }
 
 // services are the words for the services of an AE, in the order of their bits.
-var services = []string{"store", "query", "retrieve", "commitment", "worklist", "mpps", "quality"}
+var services = []string{"store", "query", "retrieve", "commitment", "worklist", "mpps", "quality", "links"}
 
 func servicesOf(words []string) (bits catalog.Services, err error) {
 	for _, word := range words {

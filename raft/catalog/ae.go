@@ -16,12 +16,13 @@ const (
 	ServiceWorklist
 	ServiceMPPS
 	ServiceQuality // no service, but the quality view: queries and retrievals give what was rejected for quality, too
+	ServiceLinks   // no service either: a query for a patient also finds the linked identities
 
 	servicesKnown = 1<<iota - 1
 )
 
-// AllServices are all that there are but ServiceQuality, which is asked for by name.
-const AllServices Services = servicesKnown &^ ServiceQuality
+// AllServices are all that there are but ServiceQuality and ServiceLinks, which are asked for by name.
+const AllServices Services = servicesKnown &^ (ServiceQuality | ServiceLinks)
 
 // Notices are what an AE is sent without asking, as bits.
 type Notices uint8

@@ -54,6 +54,9 @@ func (s *state) correct(c Correction) (Result, error) {
 	s.setCount(metaCorrections, r.Number)
 	s.ruled = nil
 	s.set(keyID(tableCorrection, r.ID), r.encode())
+	if err := s.indexMerge(r); err != nil {
+		return Result{}, err
+	}
 	target := r.target()
 	if target == nil {
 		return Result{}, nil

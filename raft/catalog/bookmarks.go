@@ -143,7 +143,7 @@ func (s *search) identity() [sha256.Size]byte {
 		keys[i] = fmt.Sprintf("%#v", k)
 	}
 	slices.Sort(keys)
-	return sha256.Sum256(fmt.Appendf(nil, "%q %v %v", keys, s.q.Extended, s.v.quality))
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %v %v", keys, s.q.Patients, s.q.Extended, s.v.quality))
 }
 
 // studyState changes when instances of a study are stored, sealed, rejected or deleted, and with

@@ -74,6 +74,7 @@
 //	87 target   88 target                      the corrections in force of a patient, study or series; what it had before
 //	89 study series                            study in which a series is shown that was moved
 //	8a study series study                      the same from the other side: shown in, series, stored in
+//	8d patient id                              merge, by the patient who received the studies
 //	8b 1 version   8b 2 uid                    version served under a UID of its own, and back
 //	74 kind key                                planned work   75 kind index key   its index   76 number(u64)   event
 //	77 uid                                     performed procedure step   78 uid id   a message of it

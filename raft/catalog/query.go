@@ -8,6 +8,9 @@ import (
 type Query struct {
 	Level Level
 	Keys  []Key
+	// Patients, if not empty, admits only matches of exactly these patients. It selects no index, so
+	// Keys should name their IDs too.
+	Patients []PatientKey
 	// Offset matches are passed over, and at most Limit follow; 0 is no limit.
 	Offset, Limit int
 	// Relational allows keys of any level without the unique keys of the levels above. Without it
@@ -52,10 +55,12 @@ type Match struct {
 	OnlyStudy string
 	// Provisional tells that pending items of With have a part in it.
 	Provisional bool
+	// Named is set if the patient is one of Query.Patients.
+	Named bool
 }
 
 // IssuedBy reports whether a patient ID that is said to be the issuer's can mean the patient: it is, or nobody is known to have issued it.
-// An empty issuer can mean anybody.
+// An empty issuer can mean anybody. A patient whom the query named exactly is always meant.
 func (m *Match) IssuedBy(issuer string) bool {
-	return issuer == "" || m.PatientKey.Issuer == "" || m.PatientKey.Issuer == issuer
+	return m.Named || issuer == "" || m.PatientKey.Issuer == "" || m.PatientKey.Issuer == issuer
 }

@@ -109,6 +109,9 @@ func (t *Bearer) layout() byte {
 
 // edition: records in the latest layouts are as new as a command that older releases do not know, and so are notices.
 func (c PutAE) edition() int {
+	if c.AE.Services&ServiceLinks != 0 {
+		return EditionHL7
+	}
 	if c.AE.Notices >= NoticeStudies {
 		return 3
 	}

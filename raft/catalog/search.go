@@ -341,6 +341,9 @@ func (s *search) offer(r *record) (more bool, err error) {
 	if r.study != nil && r.study.instances == 0 || r.study == nil && r.patient.instances == 0 {
 		return true, nil
 	}
+	if len(s.q.Patients) > 0 && !slices.Contains(s.q.Patients, r.patientKey()) {
+		return true, nil
+	}
 	if ok, err := s.all(s.late, r); !ok || err != nil {
 		return true, err
 	}
@@ -362,7 +365,7 @@ func (s *search) match(r *record) (*Match, error) {
 		return nil, err
 	}
 	s.q.Extended.Adjust(d)
-	m := &Match{Attributes: d, PatientKey: r.patientKey(), OnlyStudy: r.onlyStudy}
+	m := &Match{Attributes: d, PatientKey: r.patientKey(), OnlyStudy: r.onlyStudy, Named: len(s.q.Patients) > 0}
 	over := s.v.over
 	switch {
 	case r.version != nil:

@@ -1,0 +1,218 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A Kind tells what a doubt is about. It is one lower-case word, or several joined by hyphens.
+type Kind string
+
+// The kinds of doubts. A caller of Raise may add its own.
+const (
+	Duplicate     Kind = "duplicate"      // patients have the same name, birth date and sex
+	TwoPatients   Kind = "two-patients"   // the identifiers of a message name two patients
+	ReversedMerge Kind = "reversed-merge" // a message merges in the opposite direction of a merge
+	IDTaken       Kind = "id-taken"       // a message changes an ID to that of another patient
+	OtherPatient  Kind = "other-patient"  // a message names a study or an order of another patient
+)
+
+// An Answer is a person's response to a doubt.
+type Answer string
+
+// The answers to a doubt.
+const (
+	AnswerKeep Answer = "keep" // change nothing, and close the question
+	AnswerLink Answer = "link" // the patients are one person
+)
+
+// A Doubt is a question about identities. Raise needs Kind, Patients and Why.
+type Doubt struct {
+	ID       string               `json:"id"`
+	Kind     Kind                 `json:"kind"`
+	Patients []catalog.PatientKey `json:"patients"`
+	// Why tells a person, in whole sentences, what is doubtful and what was left undone.
+	Why string `json:"why"`
+	// Message is the ID under which the HL7 log shows the message that raised the doubt.
+	Message string    `json:"message,omitempty"`
+	At      time.Time `json:"at"`
+
+	// Identities describes the patients. Doubts fills it in.
+	Identities []Identity `json:"-"`
+}
+
+// Answers returns the answers that fit the doubt.
+func (d Doubt) Answers() []Answer {
+	if len(d.Patients) < 2 || d.Kind == ReversedMerge {
+		return []Answer{AnswerKeep}
+	}
+	return []Answer{AnswerLink, AnswerKeep}
+}
+
+// doubtRecord is the body of a WorkDoubt record.
+type doubtRecord struct {
+	Version int `json:"version"`
+	Doubt
+	Answer     Answer    `json:"answer,omitempty"`
+	AnsweredBy string    `json:"answered_by,omitempty"`
+	AnsweredAt time.Time `json:"answered_at,omitzero"`
+	AnswerWhy  string    `json:"answer_why,omitempty"`
+}
+
+// indexOpen begins the index of an open doubt, and its time follows.
+const indexOpen = "open "
+
+// idOf names a doubt by its kind and its patients, and by its message if it reports one event.
+// Every message about a patient can repeat the same two identifiers, so those are asked about once.
+func (s *Service) idOf(d Doubt) string {
+	parts := []string{string(d.Kind), d.Message}
+	if d.Kind == TwoPatients {
+		parts[1] = ""
+	}
+	for _, k := range slices.SortedFunc(slices.Values(d.Patients), compare) {
+		parts = append(parts, k.ID, k.Issuer)
+	}
+	return string(d.Kind) + "-" + s.digest(parts...)[:16]
+}
+
+// Raise puts a doubt before quality control. Raising it again changes nothing, even after it was
+// answered. Raise checks no permission.
+func (s *Service) Raise(ctx context.Context, d Doubt) error {
+	if d.Kind == "" || d.Why == "" {
+		return fmt.Errorf("%w: a doubt needs a kind and a reason", status.ErrMalformed)
+	}
+	d.Patients = d.Patients[:min(len(d.Patients), groupMax)]
+	d.Why = strings.ToValidUTF8(d.Why[:min(len(d.Why), whyBytesMax)], "")
+	d.ID, d.At = s.idOf(d), s.cfg.Now().UTC()
+	if _, err := s.cfg.Catalog.Work(ctx, catalog.WorkDoubt, d.ID); !status.IsNotFound(err) {
+		return err
+	}
+	change := catalog.PutWork{Kind: catalog.WorkDoubt, Key: d.ID, Index: indexOpen + d.At.Format(time.RFC3339)}
+	err := s.put(ctx, s.cfg.Ring.AsSystem(), change, doubtRecord{Version: recordVersion, Doubt: d})
+	if errors.Is(err, catalog.ErrRaced) {
+		return nil
+	}
+	return err
+}
+
+// Doubts returns the open doubts within the limits of p, who needs access.Curate: the raised ones,
+// oldest first, and then the likely duplicates.
+func (s *Service) Doubts(ctx context.Context, p catalog.Principal) (list []Doubt, err error) {
+	c, err := s.cfg.Guard.Begin(p, access.Curate)
+	c.Operation = "list identity questions"
+	if err == nil {
+		_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum, the local catalog has to do
+		list, err = s.open(ctx, c.Who)
+	}
+	if err == nil && len(list) == 0 {
+		return nil, nil // nothing was shown
+	}
+	for _, d := range list {
+		for _, key := range d.Patients {
+			c.Show(ctx, "", key)
+		}
+	}
+	c.End(ctx, err)
+	return list, err
+}
+
+func (s *Service) open(ctx context.Context, p catalog.Principal) (list []Doubt, err error) {
+	for record, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkDoubt, indexOpen, indexOpen) {
+		var r doubtRecord
+		if err == nil {
+			err = decode(record.Body, &r)
+		}
+		if err == nil {
+			list, err = s.appendWithin(ctx, p, list, r.Doubt)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(list) == doubtsListedMax {
+			break
+		}
+	}
+	proposals, err := s.proposals(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	return append(list, proposals...), nil
+}
+
+// appendWithin describes d and appends it to list, if p may curate all of its patients.
+func (s *Service) appendWithin(ctx context.Context, p catalog.Principal, list []Doubt, d Doubt) ([]Doubt, error) {
+	if err := s.require(ctx, p, d.Patients...); errors.Is(err, access.ErrBeyondLimit) {
+		return list, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, key := range d.Patients {
+		id, err := s.describe(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		d.Identities = append(d.Identities, id)
+	}
+	return append(list, d), nil
+}
+
+// Settle answers the open doubt with an ID, and returns it. Errors are those of Link, and
+// status.ErrNotFound.
+func (s *Service) Settle(ctx context.Context, p catalog.Principal, id string, answer Answer, why string) (d Doubt, err error) {
+	c, err := s.cfg.Guard.BeginChange(p, access.Curate)
+	c.Operation, c.Object = "answer identity question", id[:min(len(id), keyRunesMax)]
+	defer func() { c.End(ctx, err) }()
+	if err == nil {
+		err = checkWhy(why)
+	}
+	if err != nil {
+		return d, err
+	}
+	err = s.decide(ctx, func() error {
+		list, err := s.open(ctx, c.Who)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(list, func(d Doubt) bool { return d.ID == id })
+		if i < 0 {
+			return fmt.Errorf("%w: quality control asks no such question; see osteon qc list", status.ErrNotFound)
+		}
+		d = list[i]
+		for _, key := range d.Patients {
+			c.Show(ctx, "", key)
+		}
+		return s.settle(ctx, c.Who, d, answer, why)
+	})
+	return d, err
+}
+
+func (s *Service) settle(ctx context.Context, by catalog.Principal, d Doubt, answer Answer, why string) error {
+	if !slices.Contains(d.Answers(), answer) {
+		return fmt.Errorf("%w: the answer %.20q does not fit this question; want one of %v", status.ErrMalformed, answer, d.Answers())
+	}
+	if answer == AnswerLink {
+		for _, other := range d.Patients[1:] {
+			if other == d.Patients[0] {
+				continue
+			}
+			if _, err := s.Link(ctx, by, Change{Patient: d.Patients[0], Other: other, Why: why}); err != nil {
+				return err
+			}
+		}
+	}
+	was, err := s.cfg.Catalog.Work(ctx, catalog.WorkDoubt, d.ID)
+	if err != nil && !status.IsNotFound(err) { // a proposal has no record until it is answered
+		return err
+	}
+	r := doubtRecord{Version: recordVersion, Doubt: d, Answer: answer, AnsweredBy: by.Name, AnsweredAt: s.cfg.Now().UTC(), AnswerWhy: why}
+	return s.put(ctx, by, catalog.PutWork{Kind: catalog.WorkDoubt, Key: d.ID, Base: was.Number, Index: "settled"}, r)
+}

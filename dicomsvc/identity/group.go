@@ -1,0 +1,252 @@
+package identity
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A link is the last decision about a pair of patients. One that was removed stays as a record, so
+// that neither an older message nor a list of identifiers brings it back.
+type link struct {
+	Version  int                   `json:"version"`
+	Patients [2]catalog.PatientKey `json:"patients"` // in the order of compare
+	Pointer  bool                  `json:"pointer,omitempty"`
+	Removed  bool                  `json:"removed,omitempty"`
+	At       time.Time             `json:"at,omitzero"`
+	By       string                `json:"by,omitempty"`
+	Why      string                `json:"why,omitempty"`
+
+	number uint64 // of the record; 0 if there is none
+}
+
+func compare(a, b catalog.PatientKey) int {
+	return cmp.Or(cmp.Compare(a.Issuer, b.Issuer), cmp.Compare(a.ID, b.ID))
+}
+
+func pairOf(a, b catalog.PatientKey) [2]catalog.PatientKey {
+	if compare(a, b) > 0 {
+		a, b = b, a
+	}
+	return [2]catalog.PatientKey{a, b}
+}
+
+func (s *Service) pairKey(pair [2]catalog.PatientKey) string {
+	return s.digest(pair[0].ID, pair[0].Issuer, pair[1].ID, pair[1].Issuer)
+}
+
+// indexOf begins with the digest of the ID alone, so that the issuers of an ID can be listed.
+func (s *Service) indexOf(k catalog.PatientKey) string {
+	return s.digest(k.ID)[:20] + s.digest(k.ID, k.Issuer)[:20]
+}
+
+// read returns the record of a pair, or a removed link without a number if there is none.
+func (s *Service) read(ctx context.Context, pair [2]catalog.PatientKey) (link, error) {
+	record, err := s.cfg.Catalog.Work(ctx, catalog.WorkLink, s.pairKey(pair))
+	if status.IsNotFound(err) {
+		return link{Patients: pair, Removed: true}, nil
+	}
+	if err != nil {
+		return link{}, err
+	}
+	l := link{number: record.Number}
+	return l, decode(record.Body, &l)
+}
+
+// linksAt returns the links, removed ones included, whose index begins with prefix.
+func (s *Service) linksAt(ctx context.Context, prefix string) (links []link, err error) {
+	for record, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkLink, prefix, prefix) {
+		l := link{number: record.Number}
+		if err == nil {
+			err = decode(record.Body, &l)
+		}
+		if err == nil && l.Pointer {
+			l, err = s.read(ctx, l.Patients)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if l.number != 0 {
+			links = append(links, l)
+		}
+	}
+	return links, nil
+}
+
+// survivor returns the key under which a patient's studies are now.
+func (s *Service) survivor(ctx context.Context, key catalog.PatientKey) (catalog.PatientKey, error) {
+	keys, err := s.cfg.Catalog.MergedKeys(ctx, key)
+	if err != nil {
+		return key, err
+	}
+	return keys[0], nil
+}
+
+// An edge is a link with merges applied to both of its ends.
+type edge struct {
+	link
+	from, to catalog.PatientKey
+}
+
+// A group holds the identities of one person, and every link that starts at one of them.
+type group struct {
+	members []catalog.PatientKey // the first is the one that was asked for
+	edges   []edge
+}
+
+func (g *group) has(key catalog.PatientKey) bool { return slices.Contains(g.members, key) }
+
+// groupOf follows links from a patient. It does not pass through the patients in avoid.
+func (s *Service) groupOf(ctx context.Context, key catalog.PatientKey, avoid ...catalog.PatientKey) (g group, err error) {
+	if key, err = s.survivor(ctx, key); err != nil {
+		return g, err
+	}
+	g.members = []catalog.PatientKey{key}
+	for i := 0; i < len(g.members); i++ {
+		edges, err := s.edgesOf(ctx, g.members[i])
+		if err != nil {
+			return g, err
+		}
+		g.edges = append(g.edges, edges...)
+		for _, e := range edges {
+			if !e.Removed && !g.has(e.to) && !slices.Contains(avoid, e.to) {
+				g.members = append(g.members, e.to)
+			}
+		}
+	}
+	return g, nil
+}
+
+// edgesOf returns the links of a surviving patient, and of those that were merged into it.
+func (s *Service) edgesOf(ctx context.Context, key catalog.PatientKey) (edges []edge, err error) {
+	keys, err := s.cfg.Catalog.MergedKeys(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range keys {
+		links, err := s.linksAt(ctx, s.indexOf(k))
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range links {
+			other := l.Patients[0]
+			if other == k {
+				other = l.Patients[1]
+			}
+			if other, err = s.survivor(ctx, other); err != nil {
+				return nil, err
+			}
+			if other != key {
+				edges = append(edges, edge{l, key, other})
+			}
+		}
+	}
+	return edges, nil
+}
+
+// Linked returns all identities of a patient, with merges applied. The first is key itself, or the
+// patient that it was merged into. Linked reads the local catalog and checks no permission.
+func (s *Service) Linked(ctx context.Context, key catalog.PatientKey) ([]catalog.PatientKey, error) {
+	if key.ID == "" {
+		return []catalog.PatientKey{key}, nil
+	}
+	g, err := s.groupOf(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(g.members[1:], compare)
+	return g.members, nil
+}
+
+// WithID returns the identities that have an ID, from any issuer, and have a study or a link. It
+// checks no permission.
+func (s *Service) WithID(ctx context.Context, id string) (keys []catalog.PatientKey, err error) {
+	links, err := s.linksAt(ctx, s.digest(id)[:20])
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range links {
+		if !l.Removed {
+			keys = append(keys, l.Patients[:]...)
+		}
+	}
+	q := queryFor(catalog.LevelPatient, catalog.PatientKey{ID: id})
+	q.Patients = nil
+	for m, err := range s.cfg.Catalog.Search(ctx, s.cfg.Ring.AsSystem(), q) {
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, m.PatientKey)
+	}
+	keys = slices.DeleteFunc(keys, func(k catalog.PatientKey) bool { return k.ID != id })
+	slices.SortFunc(keys, compare)
+	return slices.Compact(keys), nil
+}
+
+// An Identity is one of a person's records. The attributes are empty while it has no study.
+type Identity struct {
+	ID        string `json:"id"`
+	Issuer    string `json:"issuer"`
+	Name      string `json:"name,omitempty"`
+	BirthDate string `json:"birth_date,omitempty"`
+	Sex       string `json:"sex,omitempty"`
+	// LinkedAt, LinkedBy and Why describe the link through which the identity was reached.
+	LinkedAt time.Time `json:"linked_at,omitzero"`
+	LinkedBy string    `json:"linked_by,omitempty"`
+	Why      string    `json:"why,omitempty"`
+}
+
+func (s *Service) describe(ctx context.Context, key catalog.PatientKey) (Identity, error) {
+	id := Identity{ID: key.ID, Issuer: key.Issuer}
+	for m, err := range s.cfg.Catalog.Search(ctx, s.cfg.Ring.AsSystem(), queryFor(catalog.LevelPatient, key)) {
+		if err != nil {
+			return id, err
+		}
+		d := m.Attributes
+		id.Name, id.BirthDate, id.Sex = d.String(dicom.PatientName), d.String(dicom.PatientBirthDate), d.String(dicom.PatientSex)
+		break
+	}
+	return id, nil
+}
+
+// Identities is Linked for a caller, who needs access.Query. A limited caller gets the identities
+// that have a study within its limits, and none at all if the first has no such study.
+func (s *Service) Identities(ctx context.Context, p catalog.Principal, key catalog.PatientKey) (list []Identity, err error) {
+	c, err := s.cfg.Guard.Begin(p, access.Query)
+	c.Operation = "list patient links"
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.groupOf(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(g.members[1:], compare)
+	for i, member := range g.members {
+		seen, err := s.sees(ctx, c.Who, access.Query, member)
+		if err != nil || !seen && i == 0 {
+			return nil, err
+		}
+		if !seen {
+			continue
+		}
+		id, err := s.describe(ctx, member)
+		if err != nil {
+			return nil, err
+		}
+		_, limited := s.cfg.Guard.Limits(c.Who, access.Query) // a reason may name a hidden identity
+		if n := slices.IndexFunc(g.edges, func(e edge) bool { return e.to == member && !e.Removed }); i > 0 && !limited {
+			id.LinkedAt, id.LinkedBy, id.Why = g.edges[n].At, g.edges[n].By, g.edges[n].Why
+		}
+		c.Show(ctx, "", member)
+		list = append(list, id)
+	}
+	return list, nil
+}

@@ -1,0 +1,159 @@
+// Package identity knows which patient identities are one person. A link joins two identities
+// without merging them: each keeps its studies and attributes. A doubt is a question about
+// identities that a person answers in quality control.
+//
+// Both are work records of the catalog with a JSON body. Their keys are keyed hashes.
+//
+//	kind       key                 index            body
+//	WorkLink   pair of patients    first patient    Link
+//	WorkLink   "to" and the pair   second patient   the pair; written first, never changed
+//	WorkDoubt  Doubt.ID            open or settled  Doubt
+//
+// A link is stored under the keys that its patients had when it was made. Merges are applied when
+// it is read, so a link follows a merge and returns when the merge is undone.
+package identity
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Service needs. All fields are required.
+type Config struct {
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+	Guard   *access.Guard
+	// Covers reports whether a study is within the limits of p for an action.
+	Covers func(ctx context.Context, p catalog.Principal, act access.Action, study string) (bool, error)
+	Now    func() time.Time
+	Rand   io.Reader
+	Log    *slog.Logger
+}
+
+// A Service keeps links and doubts. It is safe for concurrent use.
+type Service struct {
+	cfg       Config
+	namesakes namesakes
+}
+
+// New returns a Service. Likely duplicates are proposed only while Run runs.
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, namesakes: namesakes{wanted: make(chan struct{}, 1), scanned: make(chan struct{})}}
+}
+
+// recordVersion is the version of the JSON bodies.
+const recordVersion = 1
+
+// digest returns a keyed hash of the parts, in hexadecimal.
+func (s *Service) digest(parts ...string) string {
+	sum := s.cfg.Catalog.UIDHash(fmt.Sprintf("%q", parts))
+	return hex.EncodeToString(sum[:16])
+}
+
+// decode reads the body of a record into v.
+func decode(body []byte, v any) error {
+	var head struct{ Version int }
+	if err := json.Unmarshal(body, &head); err != nil {
+		return fmt.Errorf("read identity record: %w", err)
+	}
+	if head.Version != recordVersion {
+		return fmt.Errorf("read identity record: version %d is unknown; upgrade this node", head.Version)
+	}
+	return json.Unmarshal(body, v)
+}
+
+// put writes v as the body of a record. The error wraps catalog.ErrRaced if the record has changed.
+func (s *Service) put(ctx context.Context, by catalog.Principal, change catalog.PutWork, v any) (err error) {
+	if change.Body, err = json.Marshal(v); err != nil {
+		return err
+	}
+	if _, err := io.ReadFull(s.cfg.Rand, change.Change[:]); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
+	defer cancel()
+	switch err = s.cfg.Ring.ProposeAs(ctx, by, change); {
+	case err == nil, errors.Is(err, catalog.ErrRaced):
+		return err
+	case errors.Is(err, catalog.ErrEdition):
+		return fmt.Errorf("%w: %w", status.ErrConflict, err)
+	}
+	return status.Undecided(err)
+}
+
+// decide catches up with the ring and runs change, again if another node changed a record first.
+func (s *Service) decide(ctx context.Context, change func() error) error {
+	for try := 1; ; try++ {
+		if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil {
+			return err
+		}
+		err := change()
+		if !errors.Is(err, catalog.ErrRaced) {
+			return err
+		}
+		if try == triesMax {
+			return status.Undecided(err)
+		}
+	}
+}
+
+// sees reports whether p may apply an action to a patient. A limited principal needs one of the
+// patient's studies within its limits.
+func (s *Service) sees(ctx context.Context, p catalog.Principal, act access.Action, key catalog.PatientKey) (bool, error) {
+	if _, limited := s.cfg.Guard.Limits(p, act); !limited {
+		return true, nil
+	}
+	for m, err := range s.cfg.Catalog.Search(ctx, p, queryFor(catalog.LevelStudy, key)) {
+		if err != nil {
+			return false, err
+		}
+		if covered, err := s.cfg.Covers(ctx, p, act, m.StudyInstanceUID); covered || err != nil {
+			return covered, err
+		}
+	}
+	return false, nil
+}
+
+// require returns access.ErrBeyondLimit unless p may curate all of the patients.
+func (s *Service) require(ctx context.Context, p catalog.Principal, keys ...catalog.PatientKey) error {
+	if len(keys) == 0 && !s.cfg.Guard.PermitsAll(p, access.Curate) {
+		return access.ErrBeyondLimit
+	}
+	for _, key := range keys {
+		seen, err := s.sees(ctx, p, access.Curate, key)
+		if err != nil {
+			return err
+		}
+		if !seen {
+			return access.ErrBeyondLimit
+		}
+	}
+	return nil
+}
+
+func queryFor(level catalog.Level, key catalog.PatientKey) *catalog.Query {
+	return &catalog.Query{
+		Level: level, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}},
+		Patients: []catalog.PatientKey{key},
+	}
+}
+
+// text writes a patient as ID or ID^^^ISSUER.
+func text(k catalog.PatientKey) string {
+	if k.Issuer == "" {
+		return k.ID
+	}
+	return k.ID + "^^^" + k.Issuer
+}
