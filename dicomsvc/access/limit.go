@@ -16,6 +16,8 @@ type Limit struct {
 	Issuers []string
 	// Keys must all match the study.
 	Keys []catalog.Key
+	// Patients are the patients to whom the study may belong.
+	Patients []catalog.PatientKey
 }
 
 // ErrBeyondLimit denies an action that the caller's role allows for some studies only. It does not
@@ -68,7 +70,7 @@ func (g *Guard) BeginForAll(p catalog.Principal, act Action) (Call, error) {
 func (g *Guard) BeginForAllSites(p catalog.Principal, act Action) (Call, error) {
 	c, err := g.Begin(p, act)
 	limits, limited := g.Limits(c.Who, act)
-	onlyView := func(l Limit) bool { return len(l.Sites)+len(l.Issuers) == 0 }
+	onlyView := func(l Limit) bool { return len(l.Sites)+len(l.Issuers)+len(l.Patients) == 0 }
 	if err == nil && limited && !slices.ContainsFunc(limits, onlyView) {
 		err = ErrBeyondLimit
 	}

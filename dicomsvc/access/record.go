@@ -46,6 +46,7 @@ type Subject struct {
 const (
 	DoorDIMSE    = "dimse"
 	DoorDICOMweb = "dicomweb"
+	DoorFHIR     = "fhir"
 	DoorAPI      = "api"
 	DoorSocket   = "socket"
 )

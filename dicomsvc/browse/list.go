@@ -136,7 +136,7 @@ func (l *Lister) newSearch(p catalog.Principal, q Request) (s *search, err error
 		s.issuers = []string{}
 		for _, limit := range limits {
 			s.issuers = append(s.issuers, limit.Issuers...)
-			s.checkEach = s.checkEach || len(limit.Sites)+len(limit.Keys) > 0
+			s.checkEach = s.checkEach || len(limit.Sites)+len(limit.Keys)+len(limit.Patients) > 0
 		}
 		if slices.ContainsFunc(limits, func(limit access.Limit) bool { return len(limit.Issuers) == 0 }) {
 			s.issuers = nil

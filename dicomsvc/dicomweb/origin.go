@@ -5,13 +5,15 @@ import (
 	"strings"
 )
 
-// rootOf returns the absolute URL of the service as the client sees it, without a slash at the end:
-// Config.PublicRoot if set, else what a proxy says in Forwarded (RFC 7239) or X-Forwarded-*, else the
+func (s *Server) rootOf(r *http.Request) string { return Root(r, s.cfg.PublicRoot, s.cfg.Prefix) }
+
+// Root returns the absolute URL of the service at path as the client sees it, without a slash at the end:
+// publicRoot if set, else what a proxy says in Forwarded (RFC 7239) or X-Forwarded-*, else the
 // request's own scheme and host. Values that are no scheme, host or path are ignored, so that nothing but
 // a URL can be built from them.
-func (s *Server) rootOf(r *http.Request) string {
-	if s.cfg.PublicRoot != "" {
-		return strings.TrimSuffix(s.cfg.PublicRoot, "/")
+func Root(r *http.Request, publicRoot, path string) string {
+	if publicRoot != "" {
+		return strings.TrimSuffix(publicRoot, "/")
 	}
 	scheme, host := "http", r.Host
 	if r.TLS != nil {
@@ -42,7 +44,7 @@ func (s *Server) rootOf(r *http.Request) string {
 	if !isHost(host) {
 		host = "localhost"
 	}
-	return scheme + "://" + host + prefix + s.cfg.Prefix
+	return scheme + "://" + host + prefix + path
 }
 
 // first returns the first entry of a comma separated header field: the proxy nearest to the client.

@@ -84,7 +84,7 @@ func within(ctx context.Context, r *catalog.Reader, uid string, limits []access.
 }
 
 func meets(ctx context.Context, r *catalog.Reader, uid string, l access.Limit, site func(*catalog.Study) (string, error)) (bool, error) {
-	if covered, err := r.Covers(ctx, uid, l.Keys); !covered || err != nil || len(l.Issuers)+len(l.Sites) == 0 {
+	if covered, err := r.Covers(ctx, uid, l.Keys); !covered || err != nil || len(l.Issuers)+len(l.Sites)+len(l.Patients) == 0 {
 		return covered, err
 	}
 	study, err := r.Study(ctx, uid)
@@ -93,6 +93,9 @@ func meets(ctx context.Context, r *catalog.Reader, uid string, l access.Limit, s
 	}
 	if err != nil || len(l.Issuers) > 0 && !slices.Contains(l.Issuers, study.PatientKey.Issuer) {
 		return false, err
+	}
+	if len(l.Patients) > 0 && !slices.Contains(l.Patients, study.PatientKey) {
+		return false, nil
 	}
 	if len(l.Sites) == 0 {
 		return true, nil
