@@ -30,10 +30,13 @@ const (
 	// pendingItemsMax is how many entries wait in memory, some 4 KB each with their place in the overlay.
 	// The rest wait on disk; see overflow.
 	pendingItemsMax = 16384
-	// messagesAtOnce is how many messages are read and proposed at once, messageBytesMax the size of the largest: what a log
-	// entry may hold.
-	messagesAtOnce  = 16
-	messageBytesMax = 1 << 20
+	// One offer takes up to messagesAtOnce messages, and no more once it has offerMessageBytes. It gets
+	// offerTimePerMiB beyond offerTimeout, so that a large message passes a slow line.
+	messagesAtOnce    = 256
+	offerMessageBytes = 4 << 20
+	offerTimePerMiB   = 4 * time.Second
+	// messageBytesMax bounds a message. The largest is an HL7 message of 32 MiB with its records.
+	messageBytesMax = 34 << 20
 	// noteWait is how long the sender of a rejection note waits for its effect.
 	noteWait = 2 * time.Second
 	// mendRetry is the pause between two rounds over journal records that could not be mended.

@@ -37,6 +37,7 @@ type MessageKind byte
 const (
 	MessagePerformed  MessageKind = 1 // of a Modality Performed Procedure Step
 	MessageCommitment MessageKind = 2 // a Storage Commitment request
+	MessageHL7        MessageKind = 3 // an HL7 message; it needs catalog.EditionHL7
 )
 
 // errMessage is returned for the note of a message where that of an instance was expected.
@@ -287,16 +288,19 @@ func untilNext(now, next time.Time) time.Duration {
 
 // offerMessages proposes what the catalog does not have yet.
 func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
-	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
-	defer cancel()
 	var commands []catalog.Command
 	var offered []*Message
 	var unread []*Message
+	var lasts []int // for each offered message, the place of its last command
+	size := 0
 	for _, m := range list {
+		if size >= offerMessageBytes {
+			break
+		}
 		if slices.ContainsFunc(unread, m.follows) {
 			continue
 		}
-		command, err := q.commandOf(ctx, m)
+		own, bytes, err := q.commandsOf(ctx, m)
 		var refused syscall.Errno
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -308,15 +312,18 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 		case err != nil:
 			q.cfg.Log.Error("journalled message cannot be read; its other holder offers it", "err", err)
 			q.messages.settle(m, err)
-		case command == nil:
+		case len(own) == 0:
 			q.settleMessage(m, nil)
 		default:
-			commands, offered = append(commands, command), append(offered, m)
+			commands, offered = append(commands, own...), append(offered, m)
+			lasts, size = append(lasts, len(commands)-1), size+bytes
 		}
 	}
 	if len(commands) == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, offerTimeout+time.Duration(size>>20)*offerTimePerMiB)
+	defer cancel()
 	results, index, err := q.catalog.Do(ctx, q.cfg.Ring.AsNode(), commands...)
 	if err != nil {
 		return err
@@ -325,20 +332,39 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 		return err
 	}
 	for i, m := range offered {
-		if errors.Is(results[i].Err(), catalog.ErrUnknownCommand) { // a catalog that stopped decides nothing
-			return results[i].Err()
+		result := results[lasts[i]]
+		switch {
+		case errors.Is(result.Err(), catalog.ErrUnknownCommand): // a catalog that stopped decides nothing
+			return result.Err()
+		case m.kind == MessageHL7 && result.Code == catalog.CodeRaced: // a repeat was first
+			q.settleMessage(m, nil)
+		default:
+			q.settleMessage(m, result.Err())
 		}
-		q.settleMessage(m, results[i].Err())
 	}
 	return nil
 }
 
-// commandOf returns what is to be proposed for a message, nil when the catalog has it.
-func (q *Queue) commandOf(ctx context.Context, m *Message) (catalog.Command, error) {
+// commandsOf returns the commands that bring a message to the catalog, and the size of the message.
+// There are none if the catalog has it.
+func (q *Queue) commandsOf(ctx context.Context, m *Message) (commands []catalog.Command, size int, err error) {
 	body, err := q.ReadMessage(m.key)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
+	if m.kind == MessageHL7 {
+		commands, err = q.recordCommands(ctx, m, body)
+		return commands, len(body), err
+	}
+	command, err := q.commandOf(ctx, m, body)
+	if command == nil {
+		return nil, 0, err
+	}
+	return []catalog.Command{command}, len(body), err
+}
+
+// commandOf returns what is to be proposed for a message, nil when the catalog has it.
+func (q *Queue) commandOf(ctx context.Context, m *Message, body []byte) (catalog.Command, error) {
 	if m.kind == MessageCommitment {
 		return q.commitmentCommand(ctx, body)
 	}
