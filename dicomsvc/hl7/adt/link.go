@@ -1,0 +1,91 @@
+package adt
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/identity"
+	"osteon/raft/catalog"
+)
+
+// linkRepeats links a patient with the identifiers of other issuers in the same PID.
+func (j *job) linkRepeats(ctx context.Context, key catalog.PatientKey, p Patient) error {
+	done := []string{key.Issuer}
+	for _, id := range p.IDs {
+		if slices.Contains(done, id.Issuer) {
+			continue
+		}
+		done = append(done, id.Issuer)
+		other, ok, err := j.resolve(ctx, Patient{IDs: ofIssuer(p.IDs, id.Issuer), own: true})
+		if ok && other != key {
+			err = j.linkRepeat(ctx, key, other, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// linkRepeat links two identifiers of one PID, unless the other's studies have another birth date.
+func (j *job) linkRepeat(ctx context.Context, key, other catalog.PatientKey, p Patient) error {
+	linked, err := j.cfg.Identity.Linked(ctx, key)
+	if err != nil || slices.Contains(linked, other) {
+		return err
+	}
+	traits, err := j.traits(ctx, other)
+	if err != nil {
+		return err
+	}
+	born, theirs := p.Values[dicom.PatientBirthDate], traits[dicom.PatientBirthDate]
+	if born != "" && len(theirs) > 0 && !slices.Contains(theirs, born) {
+		why := fmt.Sprintf("One PID segment names %s and %s, whose studies have another birth date. They were not linked.", label(key), label(other))
+		return j.doubt(ctx, identity.TwoPatients, why, key, other)
+	}
+	return j.changeLink(ctx, link, identity.Change{Patient: key, Other: other, Implied: true})
+}
+
+// linkRecords applies an A24 or an A37 to the patient of the first PID and each of the others.
+func (j *job) linkRecords(ctx context.Context, act action, subjects []subject) error {
+	keys := make([]catalog.PatientKey, len(subjects))
+	for i, s := range subjects {
+		key, ok, err := j.resolve(ctx, s.Patient)
+		if !ok {
+			return err
+		}
+		keys[i] = key
+	}
+	for _, other := range keys[1:] {
+		if other == keys[0] {
+			j.say("Both PID segments name %s, so nothing changed.", label(other))
+		} else if err := j.changeLink(ctx, act, identity.Change{Patient: keys[0], Other: other}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) changeLink(ctx context.Context, act action, c identity.Change) error {
+	c.Why, c.At, c.Message = j.source(), j.At, j.messageID()
+	change, word := j.cfg.Identity.Link, "linked"
+	if act == unlink {
+		change, word = j.cfg.Identity.Unlink, "unlinked"
+	}
+	outcome, err := change(ctx, j.Who, c)
+	if err != nil {
+		return err
+	}
+	both := label(c.Patient) + " and " + label(c.Other)
+	switch outcome {
+	case identity.Overruled:
+		j.say("%s were not %s, because another decision stands.", both, word)
+	case identity.Doubted:
+		j.effect.Doubt = true
+		j.say("%s were not %s. Quality control was asked.", both, word)
+	default:
+		j.say("%s are %s.", both, word)
+	}
+	return nil
+}

@@ -1,0 +1,131 @@
+package adt
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+const recordVersion = 1
+
+// record is the body of a catalog.WorkIdentity: what ADT messages said of one patient.
+type record struct {
+	Version int    `json:"version"`
+	Issuer  string `json:"issuer,omitempty"`
+	ID      string `json:"id,omitempty"`
+	// Values are keyed by DICOM keyword.
+	Values map[string]value `json:"values,omitempty"`
+	// Deleted is the receipt time of the last A29. Older messages are ignored.
+	Deleted time.Time `json:"deleted,omitzero"`
+	// Position is set only in the record positionKey. It is the last change that Run has handled.
+	Position uint64 `json:"position,omitempty"`
+
+	number uint64 // of the work record; 0 if there is none
+}
+
+// value is one attribute of a record.
+type value struct {
+	Text string `json:"text"`
+	// Stated is the receipt time of the last message that had this value.
+	Stated time.Time `json:"stated"`
+	// Since, Message and Source describe the message that changed the attribute to this value.
+	Since   time.Time `json:"since"`
+	Message string    `json:"message"`
+	Source  string    `json:"source"`
+	// Correction is the ID of the correction that enforces the value, if one was needed.
+	Correction []byte `json:"correction,omitempty"`
+}
+
+// positionKey names the record with the position in the change feed. No patient has this key.
+const positionKey = "position"
+
+// keyOf returns the key of a patient's record. A hash keeps long IDs within the limit of a key.
+func keyOf(patient catalog.PatientKey) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", patient.Issuer, patient.ID))
+	return hex.EncodeToString(sum[:16])
+}
+
+func (r *record) patient() catalog.PatientKey { return catalog.PatientKey{Issuer: r.Issuer, ID: r.ID} }
+
+// load returns a record, which is empty if none is stored.
+func load(ctx context.Context, c *catalog.Reader, key string) (*record, error) {
+	stored, err := c.Work(ctx, catalog.WorkIdentity, key)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return &record{Version: recordVersion, Values: map[string]value{}}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decode(stored)
+}
+
+func decode(stored catalog.WorkRecord) (*record, error) {
+	r := &record{Values: map[string]value{}, number: stored.Number}
+	if json.Unmarshal(stored.Body, r) != nil || r.Version != recordVersion {
+		return nil, fmt.Errorf("%w: patient record %s cannot be read by this release", catalog.ErrMalformed, stored.Key)
+	}
+	return r, nil
+}
+
+// change stores what edit makes of a record, and returns the result. edit reports whether it
+// changed anything. It runs again if another change came first.
+func (s *Service) change(ctx context.Context, key string, edit func(*record) bool) (*record, error) {
+	for {
+		r, err := load(ctx, s.cfg.Catalog.Reader, key)
+		if err != nil || !edit(r) {
+			return r, err
+		}
+		put := catalog.PutWork{Kind: catalog.WorkIdentity, Key: key, Base: r.number}
+		if put.Body, err = json.Marshal(r); err != nil {
+			return nil, err
+		}
+		if _, err := io.ReadFull(s.cfg.Rand, put.Change[:]); err != nil {
+			return nil, err
+		}
+		if err := s.cfg.Ring.Propose(ctx, put); !errors.Is(err, catalog.ErrRaced) {
+			return r, err
+		}
+	}
+}
+
+// state takes the values of a message into r, and reports whether r changed. from describes the
+// message, and has no Text.
+func (r *record) state(values map[dicom.Tag]string, from value) (changed bool) {
+	if from.Stated.Before(r.Deleted) {
+		return false
+	}
+	for tag, text := range values {
+		was, known := r.Values[tag.Keyword()]
+		switch {
+		case known && was.Text == text && from.Stated.After(was.Stated):
+			was.Stated = from.Stated
+			r.Values[tag.Keyword()], changed = was, true
+		case !known || was.Text != text && !from.Stated.Before(was.Stated):
+			from.Text = text
+			r.Values[tag.Keyword()], changed = from, true
+		}
+	}
+	return changed
+}
+
+// forget removes the values that were stated up to a time, and reports whether r changed.
+func (r *record) forget(at time.Time) (changed bool) {
+	if !at.After(r.Deleted) {
+		return false
+	}
+	for keyword, v := range r.Values {
+		if !v.Stated.After(at) {
+			delete(r.Values, keyword)
+		}
+	}
+	r.Deleted = at
+	return true
+}

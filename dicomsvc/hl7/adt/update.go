@@ -1,0 +1,116 @@
+package adt
+
+import (
+	"context"
+	"slices"
+
+	"osteon/raft/catalog"
+)
+
+// update applies the PID of an admission, a registration or an update.
+func (j *job) update(ctx context.Context, p Patient) error {
+	key, ok, err := j.resolve(ctx, p)
+	if !ok {
+		return err
+	}
+	if !slices.Contains(p.IDs, key) {
+		j.say("%s was merged into %s.", label(p.IDs[0]), label(key))
+	}
+	r, err := j.store(ctx, key, p)
+	if err != nil {
+		return err
+	}
+	return j.spread(ctx, r, p)
+}
+
+// store takes the values of a PID into a patient's record, and returns the record.
+func (j *job) store(ctx context.Context, key catalog.PatientKey, p Patient) (*record, error) {
+	if err := j.startWatch(ctx); err != nil {
+		return nil, err
+	}
+	from := value{Stated: j.At.UTC(), Since: j.At.UTC(), Message: j.messageID(), Source: j.source()}
+	return j.change(ctx, keyOf(key), func(r *record) bool {
+		r.Issuer, r.ID = key.Issuer, key.ID
+		return r.state(p.Values, from)
+	})
+}
+
+// spread corrects the studies that differ from a record, and links the identifiers of the PID.
+func (j *job) spread(ctx context.Context, r *record, p Patient) error {
+	key := r.patient()
+	studies, err := j.cfg.Catalog.PatientStudies(ctx, key)
+	if err != nil {
+		return err
+	}
+	if r, err = j.enforce(ctx, j.Who, r, studies); err != nil {
+		return err
+	}
+	if err := j.describeUpdate(ctx, key, p, r, studies); err != nil {
+		return err
+	}
+	if p.vagueBirth {
+		j.say("PID-7 is not a full birth date, and was left out.")
+	}
+	return j.linkRepeats(ctx, key, p)
+}
+
+// describeUpdate adds to the effect what became of the message's values in r.
+func (j *job) describeUpdate(ctx context.Context, key catalog.PatientKey, p Patient, r *record, studies []catalog.PatientStudy) error {
+	var corrected, undone, outdated bool
+	for tag, text := range p.Values {
+		v, stated := r.Values[tag.Keyword()]
+		outdated = outdated || !stated || v.Text != text
+		if v.Message != j.messageID() || len(v.Correction) != len(catalog.Correction{}.ID) {
+			continue
+		}
+		c, err := j.cfg.Catalog.Correction(ctx, [16]byte(v.Correction))
+		if err != nil {
+			return err
+		}
+		corrected, undone = corrected || !c.Undone(), undone || c.Undone()
+		if !slices.Contains(j.effect.Corrections, c.Number) {
+			j.effect.Corrections = append(j.effect.Corrections, c.Number)
+		}
+	}
+	slices.Sort(j.effect.Corrections)
+	switch {
+	case corrected:
+		j.say("Corrected the studies of %s.", label(key))
+		j.nameStudies(studies)
+	case undone:
+		j.say("The correction of %s was undone, and stays undone.", label(key))
+	case outdated:
+		j.say("Newer values for %s were kept.", label(key))
+	case len(studies) == 0:
+		j.say("Noted %s for studies that come later.", label(key))
+	default:
+		j.say("No study of %s changed.", label(key))
+	}
+	return nil
+}
+
+func (j *job) nameStudies(studies []catalog.PatientStudy) {
+	for _, study := range studies {
+		if len(j.effect.Studies) < studiesNamedMax && !slices.Contains(j.effect.Studies, study.StudyInstanceUID) {
+			j.effect.Studies = append(j.effect.Studies, study.StudyInstanceUID)
+		}
+	}
+}
+
+// forget applies an A29. It removes what ADT said of the patient. Studies, corrections, merges and
+// links stay.
+func (j *job) forget(ctx context.Context, p Patient) error {
+	key, ok, err := j.resolve(ctx, p)
+	if !ok {
+		return err
+	}
+	if !slices.Contains(p.IDs, key) { // registries delete the old record after a merge
+		key = p.IDs[0]
+		j.name(key)
+	}
+	_, err = j.change(ctx, keyOf(key), func(r *record) bool { return r.forget(j.At.UTC()) })
+	if err == nil {
+		j.say("Removed the ADT data of %s. Studies and their corrections stay.", label(key))
+	}
+	return err
+}
