@@ -1,0 +1,187 @@
+package reports
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+const (
+	basicTextSR     = "1.2.840.10008.5.1.4.1.1.88.11"
+	encapsulatedPDF = "1.2.840.10008.5.1.4.1.1.104.1"
+
+	// statusScheme is the private coding scheme of the Series Description Code Sequence. It marks
+	// the series of a report and holds its Status where the catalog can read it.
+	statusScheme = "99OSTEON"
+	// senderScheme stands for the sender's own codes in OBX-3.
+	senderScheme = "99HL7"
+
+	// firstSeriesNumber puts reports after the images.
+	firstSeriesNumber = 9001
+
+	layoutDA = "20060102"
+	layoutTM = "150405.000000"
+	layoutDT = "20060102150405-0700"
+)
+
+// objectUID derives the SOP Instance UID of a report's text (n = 0) or of its nth PDF.
+func (r *report) objectUID(study string, n int) string {
+	return dicom.DeriveUID("hl7 report", r.ID, study, strconv.Itoa(n))
+}
+
+// objects builds the DICOM objects of a report for one study. The study's other versions give the
+// series number and the predecessor.
+func (r *report) objects(study *catalog.Study, others []Version) ([]*dicom.Dataset, error) {
+	common, err := fromStudy(study)
+	if err != nil {
+		return nil, err
+	}
+	number := firstSeriesNumber
+	var predecessor *Version
+	for i, v := range others {
+		if !v.Received.Before(r.Received) {
+			continue
+		}
+		number += 2
+		if v.Procedure == r.Procedure && replaces(r.Status, v.Status) {
+			predecessor = &others[i]
+		}
+	}
+	for tag, value := range map[dicom.Tag]string{
+		dicom.InstanceCreationDate: r.Received.Format(layoutDA), dicom.InstanceCreationTime: r.Received.Format(layoutTM),
+		dicom.ContentDate: r.Issued.Format(layoutDA), dicom.ContentTime: r.Issued.Format("150405"),
+		dicom.Manufacturer: "Osteon", dicom.ProtocolName: r.Procedure,
+	} {
+		common.SetStrings(tag, value)
+	}
+	dicom.SetItems(common, dicom.SeriesDescriptionCodeSequence, code(string(r.Status), statusScheme, r.Status.title()))
+	dicom.SetItems(common, dicom.ConceptNameCodeSequence, code("18748-4", "LN", "Diagnostic Imaging Report"))
+
+	start := func(n int, class, modality, form string) *dicom.Dataset {
+		d := common.Clone()
+		for tag, value := range map[dicom.Tag]string{
+			dicom.SOPClassUID: class, dicom.SOPInstanceUID: r.objectUID(study.StudyInstanceUID, n), dicom.Modality: modality,
+			dicom.SeriesInstanceUID: dicom.DeriveUID("hl7 report series", r.ID, study.StudyInstanceUID, modality),
+			dicom.SeriesDescription: r.Status.title() + form + ", " + r.Issued.Format("2006-01-02 15:04"),
+			dicom.SeriesNumber:      strconv.Itoa(number + min(n, 1)), dicom.InstanceNumber: strconv.Itoa(max(n, 1)),
+		} {
+			d.SetStrings(tag, value)
+		}
+		return d
+	}
+	var objects []*dicom.Dataset
+	if len(r.Sections) > 0 {
+		d := start(0, basicTextSR, "SR", "")
+		r.addText(d)
+		addPredecessor(d, predecessor)
+		objects = append(objects, d)
+	}
+	for i, pdf := range r.PDFs {
+		d := start(i+1, encapsulatedPDF, "DOC", " (PDF)")
+		r.addPDF(d, pdf)
+		addPredecessor(d, predecessor)
+		objects = append(objects, d)
+	}
+	return objects, nil
+}
+
+// fromStudy returns the patient and study attributes as the images brought them. Corrections then
+// apply to the report as they do to the images, and so does undoing them.
+func fromStudy(study *catalog.Study) (*dicom.Dataset, error) {
+	d := dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.StudyInstanceUID, study.StudyInstanceUID)
+	required := []dicom.Tag{
+		dicom.PatientName, dicom.PatientID, dicom.PatientBirthDate, dicom.PatientSex,
+		dicom.StudyDate, dicom.StudyTime, dicom.AccessionNumber, dicom.ReferringPhysicianName, dicom.StudyID,
+	}
+	for _, tag := range required {
+		d.SetStrings(tag)
+	}
+	copied := append(required, dicom.IssuerOfPatientID, dicom.IssuerOfPatientIDQualifiersSequence,
+		dicom.IssuerOfAccessionNumberSequence, dicom.StudyDescription, dicom.InstitutionName)
+	for _, known := range [][]byte{study.PatientAttributes, study.StudyAttributes} {
+		set, err := dicom.Decode(known, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+		if err != nil {
+			return nil, fmt.Errorf("%w: attributes of a study: %w", status.ErrCorrupt, err)
+		}
+		for _, tag := range copied {
+			if el := set.Get(tag); el != nil {
+				d.Set(*el)
+			}
+		}
+	}
+	return d, nil
+}
+
+// addText completes a Basic Text SR (PS3.3 §A.35.1).
+func (r *report) addText(d *dicom.Dataset) {
+	d.SetStrings(dicom.ValueType, "CONTAINER")
+	d.SetStrings(dicom.ContinuityOfContent, "SEPARATE")
+	d.SetStrings(dicom.ObservationDateTime, r.Issued.Format(layoutDT))
+	d.SetStrings(dicom.CompletionFlagDescription, r.Status.title())
+	d.SetStrings(dicom.CompletionFlag, "PARTIAL")
+	d.SetStrings(dicom.VerificationFlag, "UNVERIFIED")
+	dicom.SetItems(d, dicom.ReferencedPerformedProcedureStepSequence)
+	dicom.SetItems(d, dicom.PerformedProcedureCodeSequence)
+	signed := r.Status == Final || r.Status == Corrected || r.Status == Appended
+	if signed {
+		d.SetStrings(dicom.CompletionFlag, "COMPLETE")
+		d.SetStrings(dicom.PreliminaryFlag, "FINAL")
+	} else if r.Status == Preliminary {
+		d.SetStrings(dicom.PreliminaryFlag, "PRELIMINARY")
+	}
+	if signed && r.Author != "" { // DICOM allows VERIFIED only with a name
+		observer := dicom.ItemWith(dicom.VerifyingObserverName, r.Author, dicom.VerifyingOrganization, cmp.Or(r.Organization, "Unknown"),
+			dicom.VerificationDateTime, r.Issued.Format(layoutDT))
+		dicom.SetItems(observer, dicom.VerifyingObserverIdentificationCodeSequence)
+		d.SetStrings(dicom.VerificationFlag, "VERIFIED")
+		dicom.SetItems(d, dicom.VerifyingObserverSequence, observer)
+	}
+	var items []*dicom.Dataset
+	for _, s := range r.Sections {
+		name := code("121070", "DCM", "Findings")
+		if s.Name != "" {
+			name = code(cmp.Or(s.Code, "TEXT"), senderScheme, s.Name)
+		}
+		item := dicom.ItemWith(dicom.RelationshipType, "CONTAINS", dicom.ValueType, "TEXT", dicom.TextValue, s.text())
+		dicom.SetItems(item, dicom.ConceptNameCodeSequence, name)
+		items = append(items, item)
+	}
+	dicom.SetItems(d, dicom.ContentSequence, items...)
+}
+
+// addPDF completes an Encapsulated PDF (PS3.3 §A.45.1).
+func (r *report) addPDF(d *dicom.Dataset, pdf []byte) {
+	d.SetStrings(dicom.ConversionType, "SD")
+	d.SetStrings(dicom.BurnedInAnnotation, "YES")
+	d.SetStrings(dicom.AcquisitionDateTime, r.Issued.Format(layoutDT))
+	d.SetStrings(dicom.DocumentTitle, r.Status.title())
+	d.SetStrings(dicom.MIMETypeOfEncapsulatedDocument, "application/pdf")
+	d.SetInt(dicom.EncapsulatedDocumentLength, len(pdf))
+	if len(pdf)%2 == 1 {
+		pdf = append(pdf[:len(pdf):len(pdf)], 0)
+	}
+	d.Set(dicom.Element{Tag: dicom.EncapsulatedDocument, VR: dicom.OB, Value: pdf})
+}
+
+func addPredecessor(d *dicom.Dataset, v *Version) {
+	if v == nil {
+		return
+	}
+	object, class := v.Text, basicTextSR
+	if object.SOPInstanceUID == "" {
+		object, class = v.PDFs[0], encapsulatedPDF
+	}
+	series := dicom.ItemWith(dicom.SeriesInstanceUID, object.SeriesInstanceUID)
+	dicom.SetItems(series, dicom.ReferencedSOPSequence, dicom.ItemWith(dicom.ReferencedSOPClassUID, class, dicom.ReferencedSOPInstanceUID, object.SOPInstanceUID))
+	study := dicom.ItemWith(dicom.StudyInstanceUID, d.String(dicom.StudyInstanceUID))
+	dicom.SetItems(study, dicom.ReferencedSeriesSequence, series)
+	dicom.SetItems(d, dicom.PredecessorDocumentsSequence, study)
+}
+
+func code(value, scheme, meaning string) *dicom.Dataset {
+	return dicom.ItemWith(dicom.CodeValue, value, dicom.CodingSchemeDesignator, scheme, dicom.CodeMeaning, meaning)
+}

@@ -1,0 +1,241 @@
+package reports
+
+import (
+	"cmp"
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/hl7/inbox"
+	"osteon/raft/catalog"
+)
+
+// A report is one OBR of a message, with its observations.
+type report struct {
+	address
+	content
+}
+
+// An address says which studies a report belongs to.
+type address struct {
+	// ID is the same for every repeat of the message.
+	ID         string               `json:"id"`
+	Message    string               `json:"message"`
+	Received   time.Time            `json:"received"`
+	Patients   []catalog.PatientKey `json:"patients"`
+	StudyUID   string               `json:"study_uid,omitempty"`
+	Accessions []string             `json:"accessions,omitempty"`
+}
+
+// content is what a report says.
+type content struct {
+	Status       Status    `json:"status"`
+	Issued       time.Time `json:"issued"`
+	Procedure    string    `json:"procedure,omitempty"`
+	Author       string    `json:"author,omitempty"`
+	Organization string    `json:"organization,omitempty"`
+	Sections     []section `json:"sections,omitempty"`
+	PDFs         [][]byte  `json:"pdfs,omitempty"`
+
+	// omitted counts the attachments that were absent or cannot be shown.
+	omitted int
+}
+
+// A section is the text of consecutive observations that have the same identifier.
+type section struct {
+	Code  string   `json:"code,omitempty"`
+	Name  string   `json:"name,omitempty"`
+	Lines []string `json:"lines"`
+}
+
+// An order is an OBR with the segments that belong to it.
+type order struct {
+	patient hl7.Group
+	hl7.Group
+}
+
+// read returns the reports of a message. An OBR without any result gives none.
+func read(r inbox.Received) ([]report, error) {
+	orders := splitOrders(r.Message)
+	switch {
+	case len(orders) == 0:
+		return nil, hl7.Faultf(hl7.CodeSegmentSequence, "OBR", "the message has no OBR segment, so it names no examination")
+	case len(orders) > reportsMax:
+		return nil, hl7.Faultf(hl7.CodeTooLong, "OBR", "the message has more than %d OBR segments; send them in several messages", reportsMax)
+	}
+	var list []report
+	for i, o := range orders {
+		a, err := readAddress(r, o)
+		if err != nil {
+			return nil, err
+		}
+		a.ID = a.Message + "-" + strconv.Itoa(i+1)
+		c, err := readContent(r, o)
+		if err != nil {
+			return nil, err
+		}
+		if len(c.Sections) == 0 && len(c.PDFs) == 0 {
+			continue
+		}
+		if a.StudyUID == "" && len(a.Accessions) == 0 {
+			return nil, hl7.Faultf(hl7.CodeRequiredField, r.Sender.Path("accession")[0],
+				"the report has no accession number and no Study Instance UID; send one in OBR-18 or ZDS-1, or map the sender's accession field")
+		}
+		// Each report of a message has its own time of receipt, by which List tells them apart.
+		a.Received = a.Received.Add(time.Duration(i) * time.Microsecond)
+		list = append(list, report{a, c})
+	}
+	return list, nil
+}
+
+// splitOrders cuts a message before each OBR, or before the ORC that precedes it.
+func splitOrders(m *hl7.Message) []order {
+	var orders []order
+	var current order
+	hasOBR := false
+	for _, s := range m.Segments {
+		if hasOBR && (s.Name == "PID" || s.Name == "ORC" || s.Name == "OBR") {
+			orders = append(orders, current)
+			current, hasOBR = order{patient: current.patient}, false
+		}
+		switch {
+		case s.Name == "PID":
+			current = order{patient: hl7.Group{Segments: []hl7.Segment{s}}}
+		case s.Name == "OBR":
+			hasOBR = true
+		case !hasOBR && (s.Name == "OBX" || s.Name == "NTE"):
+			continue // about the patient or the order, and no part of the report
+		}
+		current.Segments = append(current.Segments, s)
+	}
+	if hasOBR {
+		orders = append(orders, current)
+	}
+	return orders
+}
+
+func readAddress(r inbox.Received, o order) (a address, err error) {
+	a.Message, a.Received = hex.EncodeToString(r.ID[:]), r.At.UTC().Truncate(time.Microsecond)
+	var ids hl7.Value
+	for _, path := range r.Sender.Path("patient_id") {
+		if ids = o.patient.Get(path); ids.Empty() {
+			ids = o.Get(path)
+		}
+		if !ids.Empty() {
+			break
+		}
+	}
+	if a.Patients, err = r.Sender.Patients(ids); err != nil {
+		return a, err
+	}
+	for _, path := range r.Sender.Path("accession") {
+		number := oneLine(o.Get(path).Component(1).Text(), loBytesMax)
+		if number == "" || slices.Contains(a.Accessions, number) {
+			continue
+		}
+		a.Accessions = append(a.Accessions, number)
+		if path == "OBR-18" || strings.HasPrefix(path, "IPC") {
+			break // these fields mean the accession number, whereas an order number only may be one
+		}
+	}
+	for _, path := range r.Sender.Path("study_uid") {
+		a.StudyUID = cmp.Or(a.StudyUID, o.Get(path).Component(1).Trimmed())
+	}
+	for _, obx := range o.All("OBX") {
+		if namesStudy(obx) {
+			a.StudyUID = cmp.Or(a.StudyUID, obx.Field(5).Component(1).Trimmed())
+		}
+	}
+	if !dicom.UsableUID(a.StudyUID) {
+		a.StudyUID = "" // no study can have it, so the accession number has to do
+	}
+	return a, nil
+}
+
+// namesStudy reports whether an observation holds the Study Instance UID and no text.
+func namesStudy(obx hl7.Segment) bool {
+	for n := 1; n <= 2; n++ {
+		switch strings.ToUpper(strings.ReplaceAll(obx.Field(3).Component(n).Text(), " ", "")) {
+		case "113014", "110180", "DICOMSTUDY", "STUDYINSTANCEUID", "STUDYUID":
+			return true
+		}
+	}
+	return false
+}
+
+func readContent(r inbox.Received, o order) (content, error) {
+	zone, err := r.Sender.Location()
+	if err != nil {
+		return content{}, err
+	}
+	c := content{
+		Status:       readStatus(o),
+		Issued:       r.At.In(zone).Truncate(time.Second),
+		Procedure:    oneLine(codeName(o.Get("OBR-4")), loBytesMax),
+		Author:       oneLine(cmp.Or(o.Get("OBR-32").StaffName(), o.Get("OBX-16").StaffName()), loBytesMax),
+		Organization: oneLine(cmp.Or(r.Message.Get("MSH-4.1").Trimmed(), r.Sender.Name), loBytesMax),
+	}
+	// A wrong time is no reason to refuse a report, because the time of its message is close.
+	for _, v := range []hl7.Value{o.Get("OBR-22"), r.Message.Get("MSH-7")} {
+		if t, err := v.Time(); err == nil && t.Precision >= hl7.Day {
+			c.Issued = t.Instant(zone).Truncate(time.Second)
+			break
+		}
+	}
+	if err := c.readObservations(o); err != nil {
+		return content{}, err
+	}
+	if c.Status == Cancelled && len(c.Sections) == 0 && len(c.PDFs) == 0 {
+		c.addLines("", "", "The report was cancelled.")
+	}
+	return c, nil
+}
+
+// readStatus reads OBR-25 (table 0123), or else the first OBX-11 (table 0085).
+func readStatus(o order) Status {
+	switch strings.ToUpper(o.Get("OBR-25.1").Trimmed()) {
+	case "F":
+		return Final
+	case "C", "M":
+		return Corrected
+	case "P", "R", "A", "I", "S", "O", "N":
+		return Preliminary
+	case "X":
+		return Cancelled
+	case "B":
+		return Appended
+	}
+	switch strings.ToUpper(o.Get("OBX-11.1").Trimmed()) {
+	case "F", "U":
+		return Final
+	case "C", "A":
+		return Corrected
+	case "P", "R", "S", "I":
+		return Preliminary
+	case "X", "D", "W":
+		return Cancelled
+	case "B":
+		return Appended
+	}
+	return Unknown
+}
+
+func codeName(v hl7.Value) string {
+	return cmp.Or(v.Component(2).Trimmed(), v.Component(9).Trimmed(), v.Component(1).Trimmed())
+}
+
+// oneLine makes a text fit a DICOM string of at most size bytes.
+func oneLine(text string, size int) string {
+	text = strings.TrimSpace(strings.Map(func(r rune) rune {
+		if r == '\\' || unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text))
+	return strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), size)], ""))
+}
