@@ -44,6 +44,7 @@ func (n *Node) openServers() (err error) {
 	if err != nil {
 		return err
 	}
+	n.openHospital()
 	n.health = n.newReporter()
 	n.history = history.New(history.Config{
 		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks,

@@ -12,6 +12,7 @@ import (
 	"osteon/node/disks"
 	"osteon/node/health"
 	"osteon/node/history"
+	"osteon/node/hospital"
 	"osteon/node/idp"
 	"osteon/node/keys"
 	"osteon/node/listen"
@@ -47,6 +48,8 @@ type Node struct {
 	providers *idp.Registry
 	dialer    *auth.Dialer
 	dimseCert *auth.KeyPair // nil: none is configured
+
+	hospital *hospital.Services
 
 	servers *listen.Servers
 	health  *health.Reporter

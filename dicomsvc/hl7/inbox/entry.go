@@ -28,7 +28,7 @@ type Entry struct {
 	ID       string    `json:"id"`
 	Received time.Time `json:"received"`
 	State    State     `json:"state"`
-	// Ack is the original-mode code of the answer: AA, AE or AR.
+	// Ack is the original-mode code of the answer: AA, AE or AR. It is empty if there was no frame.
 	Ack string `json:"ack"`
 
 	// Sender is the registered name. It is empty if Unknown is set.

@@ -5,7 +5,7 @@ import "time"
 const (
 	// MessageBytesMax bounds one message. It leaves room for a PDF of 24 MB in base64.
 	MessageBytesMax = 32 << 20
-	// ConnectionsMax bounds the open connections of a node. An interface uses one or two.
+	// ConnectionsMax bounds the open connections of a port. An interface uses one or two.
 	ConnectionsMax = 256
 	// RateMax is the number of messages a second that one connection may send before it is slowed down.
 	RateMax = 2000
@@ -55,6 +55,10 @@ const (
 	pruneEvery  = time.Hour
 	pruneAtOnce = 512
 
+	// scanMax bounds the entries that are read for one page of the log.
+	scanMax = 200_000
+	// outcomeWait is how long a replay waits for its outcome.
+	outcomeWait = 5 * time.Second
 	// waitingCachedMax bounds the parsed messages that Waiting keeps between calls.
 	waitingCachedMax = 20000
 	// identifiersMax bounds the trusted identifiers of one patient.

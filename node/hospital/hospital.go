@@ -1,0 +1,63 @@
+// Package hospital composes a node's HL7 services: the sender registry, the inbox with its
+// handlers, and their background work.
+package hospital
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/hl7/inbox"
+	"osteon/node/config"
+	"osteon/node/hl7sender"
+	"osteon/raft/catalog"
+)
+
+// Config is what New needs.
+type Config struct {
+	Archive *dicomsvc.Archive
+	Catalog *catalog.Catalog
+	// Node and Site are the names of this node and its site.
+	Node, Site string
+	Settings   *config.Config
+	// LocalTime returns the time zone of this node, or nil if it has none.
+	LocalTime func() *time.Location
+	Env       config.Env
+}
+
+// Services are the HL7 services of one node.
+type Services struct {
+	senders *hl7sender.Registry
+	inbox   *inbox.Inbox
+	loops   []func(context.Context)
+}
+
+// New connects the services. Their background work begins with Run.
+func New(cfg Config) *Services {
+	a, env := cfg.Archive, cfg.Env
+	s := &Services{}
+	s.senders = hl7sender.NewRegistry(hl7sender.Config{Catalog: cfg.Catalog, AnySender: cfg.Settings.HL7.AnySender, Log: env.Log})
+	s.inbox = inbox.New(inbox.Config{
+		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Backlog: a.Backlog(), Find: s.senders.Find,
+		Node: cfg.Node, Site: cfg.Site, Issuer: cfg.Settings.Issuer, LocalTime: cfg.LocalTime,
+		Now: env.Now, Rand: env.Rand, Log: env.Log,
+	})
+	s.loops = append(s.loops, s.inbox.Run)
+	return s
+}
+
+// Run does the background work until ctx ends.
+func (s *Services) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	for _, loop := range s.loops {
+		running.Go(func() { loop(ctx) })
+	}
+	running.Wait()
+}
+
+// Senders returns the registry of the systems that exchange HL7 messages with the ring.
+func (s *Services) Senders() *hl7sender.Registry { return s.senders }
+
+// Inbox returns the service that receives HL7 messages and keeps their log.
+func (s *Services) Inbox() *inbox.Inbox { return s.inbox }
