@@ -10,6 +10,6 @@ ENV OSTEON_DIR=/data/node
 # A node that this image creates requires HTTP tokens on loopback too. An existing volume keeps its behaviour.
 ENV OSTEON_NEW_NODE_HTTP_AUTH=true
 VOLUME /data
-EXPOSE 7400/udp 7400/tcp 11112/tcp 8104/tcp
+EXPOSE 7400/udp 7400/tcp 11112/tcp 8104/tcp 2575/tcp
 ENTRYPOINT ["/osteon"]
 CMD ["serve"]

@@ -26,6 +26,9 @@ http:                          # DICOMweb, /healthz, /readyz, /metrics
   # tls_key: /etc/osteon/http.key
   # origins: [https://viewer.hospital.example]   # web viewers whose pages ask this node themselves
 
+# hl7:                         # HL7 v2 over MLLP; register each sender with: osteon hl7 sender add
+#   listen: 0.0.0.0:2575
+
 # issuer: HOSPITAL A           # of patient IDs in objects that name no issuer, alike at all nodes of a site; an AE may have its own
 
 # copy:                        # a copy of everything outside of the ring, alike at all nodes (docs/guide/off-ring-copy.md)

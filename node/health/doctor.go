@@ -102,7 +102,8 @@ type shownPair struct {
 }
 
 func (rep *Reporter) shown() []shownPair {
-	return []shownPair{{"dimse.tls.cert", rep.cfg.Servers.DIMSECertificate()}, {"http.tls_cert", rep.cfg.Servers.HTTPCertificate()}}
+	s := rep.cfg.Servers
+	return []shownPair{{"dimse.tls.cert", s.DIMSECertificate()}, {"http.tls_cert", s.HTTPCertificate()}, {"hl7.tls.cert", s.HL7Certificate()}}
 }
 
 func (rep *Reporter) examineDisk(ctx context.Context, note noting) {

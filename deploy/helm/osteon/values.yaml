@@ -23,6 +23,9 @@ dimse:
   port: 11112
   tls: ""                       # secret with tls.crt and tls.key; it turns on DICOM over TLS at port 2762
 
+hl7:
+  port: 0                       # usually 2575; it turns on HL7 v2 over MLLP at the service that scanners call
+
 web:                            # DICOMweb, for viewers. It goes out over TLS only; callers need a token (osteon token create --http)
   tls: ""                       # secret with tls.crt and tls.key; empty: DICOMweb answers inside each pod and nowhere else
   type: LoadBalancer

@@ -30,6 +30,9 @@ spec:
     {{- if .Values.dimse.tls }}
     - {name: dicom-tls, port: 2762, targetPort: 2762}
     {{- end }}
+    {{- if (.Values.hl7).port }}
+    - {name: hl7, port: {{ .Values.hl7.port }}, targetPort: 2575}
+    {{- end }}
 {{- if .Values.web.tls }}
 ---
 apiVersion: v1
