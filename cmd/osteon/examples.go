@@ -133,6 +133,12 @@ var examples = map[string][]example{
 	"patient unmerge": {
 		{"Undo the merge of the patient TRAUMA17.", `osteon patient unmerge TRAUMA17 --reason "merged in error"`},
 	},
+	"patient link": {
+		{"Record that the IDs of two hospitals are one person.", `osteon patient link 'P1001^^^NORTH' 'S208^^^SOUTH' --reason "same insurance number"`},
+	},
+	"patient unlink": {
+		{"Separate two people who were linked in error.", `osteon patient unlink 'P1001^^^NORTH' 'S208^^^SOUTH' --reason twins`},
+	},
 	"patient correct": {
 		{"Correct a birth date.", `osteon patient correct P1001 --set PatientBirthDate=19700131 --reason "typing error"`},
 		{"Preview the correction of a name.", `osteon patient correct P1001 --set 'PatientName=DOE^JANE' --reason "name changed" --dry-run`},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 )
 
 type qcCmd struct {
-	List    qcListCmd    `cmd:"" help:"List the open questions: instances that conflict with stored ones."`
+	List    qcListCmd    `cmd:"" help:"List the open questions: instances that conflict with stored ones, and doubts about who a patient is."`
 	Show    qcShowCmd    `cmd:"" help:"Show how the two versions in a question differ."`
 	Resolve qcResolveCmd `cmd:"" help:"Answer a question: keep the served version, serve the other version, or serve both."`
 	Discard qcDiscardCmd `cmd:"" help:"Permanently delete the conflicting version. The served version stays."`
@@ -32,12 +33,22 @@ func (qcListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 			fmt.Fprintln(w, "No questions are open.")
 			return
 		}
-		t := newTable(w, "QUESTION", "SINCE", "STUDY", "INSTANCE")
-		defer t.flush()
-		for _, q := range list {
-			t.row(q.ID, q.At.Local().Format(time.DateTime), q.Study, q.SOPInstanceUID)
+		images := slices.DeleteFunc(slices.Clone(list), func(q admin.Question) bool { return q.Doubt != nil })
+		if len(images) > 0 {
+			printImageQuestions(w, images)
+		}
+		if len(images) < len(list) {
+			printDoubts(w, slices.DeleteFunc(list, func(q admin.Question) bool { return q.Doubt == nil }))
 		}
 	})
+}
+
+func printImageQuestions(w io.Writer, list []admin.Question) {
+	t := newTable(w, "QUESTION", "SINCE", "STUDY", "INSTANCE")
+	defer t.flush()
+	for _, q := range list {
+		t.row(q.ID, q.At.Local().Format(time.DateTime), q.Study, q.SOPInstanceUID)
+	}
 }
 
 type qcShowCmd struct {
@@ -61,6 +72,10 @@ func (c qcShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 }
 
 func printQuestion(w io.Writer, q admin.Question) {
+	if q.Doubt != nil {
+		printDoubt(w, q)
+		return
+	}
 	fmt.Fprintf(w, "%s: %s\ninstance  %s\nstudy     %s\nseries    %s\n", q.ID, asked[q.Kind], q.SOPInstanceUID, q.Study, q.Series)
 	if q.ServedStudy != "" {
 		fmt.Fprintln(w, "served in", q.ServedStudy)
@@ -81,7 +96,7 @@ func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 type qcResolveCmd struct {
 	ID     string `arg:"" help:"ID of the question, as shown by osteon qc list."`
-	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances." enum:"keep,serve,both"`
+	Answer string `arg:"" help:"keep: the served version is right. serve: the other version is right. both: they are two different instances. For a question about patients, link: they are one person; keep: change nothing." enum:"keep,serve,both,link"`
 	Why    string `help:"Reason for the change. It is recorded in the history." required:""`
 }
 
@@ -89,6 +104,9 @@ func (c qcResolveCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 	decided, err := client.Settle(ctx, c.ID, admin.Answer{Answer: curate.Answer(c.Answer), Why: c.Why})
 	if err != nil {
 		return err
+	}
+	if decided.Number == 0 { // a question about patients
+		return g.print(decided, func(w io.Writer) { fmt.Fprintf(w, "%s: answered with %s\n", decided.Question, decided.Kind) })
 	}
 	return g.print(decided, func(w io.Writer) { printCorrection(w, decided) })
 }

@@ -30,6 +30,8 @@ type tokenCreateCmd struct {
 	Role   []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, clinician, curator, operator, auditor, admin (everything)." values:"read,store,clinician,curator,operator,auditor,admin"`
 	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
 	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
+
+	FollowLinks bool `help:"Let a search of the HTTP token for one patient also find the studies of linked identities."`
 }
 
 func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
@@ -38,6 +40,8 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: a node joins one site: give --site once", term.ErrUsage)
 	case c.HTTP && (c.Name == "" || len(c.Role) == 0):
 		return fmt.Errorf("%w: an HTTP token needs --name and --role, such as --role read", term.ErrUsage)
+	case !c.HTTP && c.FollowLinks:
+		return fmt.Errorf("%w: --follow-links is for HTTP tokens: add --http", term.ErrUsage)
 	case !c.HTTP && (c.Name != "" || len(c.Role)+len(c.View)+len(c.Issuer) > 0):
 		return fmt.Errorf("%w: --name, --role, --issuer and --view are for HTTP tokens: add --http", term.ErrUsage)
 	}
@@ -60,7 +64,7 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admin.Client) error {
-	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: c.Issuer}
+	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: c.Issuer, FollowLinks: c.FollowLinks}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
 			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)

@@ -165,11 +165,39 @@ func (s *Service) appendWithin(ctx context.Context, p catalog.Principal, list []
 	return append(list, d), nil
 }
 
+// Doubt returns one of Doubts by its ID. The error wraps status.ErrNotFound if it is not open.
+func (s *Service) Doubt(ctx context.Context, p catalog.Principal, id string) (d Doubt, err error) {
+	c, err := s.cfg.Guard.Begin(p, access.Curate)
+	c.Operation = "show identity question"
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return d, err
+	}
+	_ = s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum, the local catalog has to do
+	return s.find(ctx, &c, id)
+}
+
+// find returns an open doubt, and notes its patients in the audit record.
+func (s *Service) find(ctx context.Context, c *access.Call, id string) (Doubt, error) {
+	list, err := s.open(ctx, c.Who)
+	if err != nil {
+		return Doubt{}, err
+	}
+	i := slices.IndexFunc(list, func(d Doubt) bool { return d.ID == id })
+	if i < 0 {
+		return Doubt{}, fmt.Errorf("%w: quality control asks no such question; see osteon qc list", status.ErrNotFound)
+	}
+	for _, key := range list[i].Patients {
+		c.Show(ctx, "", key)
+	}
+	return list[i], nil
+}
+
 // Settle answers the open doubt with an ID, and returns it. Errors are those of Link, and
 // status.ErrNotFound.
 func (s *Service) Settle(ctx context.Context, p catalog.Principal, id string, answer Answer, why string) (d Doubt, err error) {
 	c, err := s.cfg.Guard.BeginChange(p, access.Curate)
-	c.Operation, c.Object = "answer identity question", id[:min(len(id), keyRunesMax)]
+	c.Operation = "answer identity question"
 	defer func() { c.End(ctx, err) }()
 	if err == nil {
 		err = checkWhy(why)
@@ -177,18 +205,9 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, id string, an
 	if err != nil {
 		return d, err
 	}
-	err = s.decide(ctx, func() error {
-		list, err := s.open(ctx, c.Who)
-		if err != nil {
+	err = s.decide(ctx, func() (err error) {
+		if d, err = s.find(ctx, &c, id); err != nil {
 			return err
-		}
-		i := slices.IndexFunc(list, func(d Doubt) bool { return d.ID == id })
-		if i < 0 {
-			return fmt.Errorf("%w: quality control asks no such question; see osteon qc list", status.ErrNotFound)
-		}
-		d = list[i]
-		for _, key := range d.Patients {
-			c.Show(ctx, "", key)
 		}
 		return s.settle(ctx, c.Who, d, answer, why)
 	})

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
@@ -19,28 +18,19 @@ import (
 )
 
 // traits are what likely duplicates have in common. The name holds the family and the given name,
-// without case, accents and punctuation.
+// without case and accents.
 type traits struct{ name, born, sex string }
 
-// traitsOf returns the traits of a match. ok is false without an ID, a name or a birth date.
+// traitsOf returns the traits of a match. ok is false without an ID, a family name or a birth date.
 func traitsOf(m *catalog.Match) (t traits, ok bool) {
 	d := m.Attributes
 	name := dicom.FoldName(d.String(dicom.PatientName))
 	name, _, _ = strings.Cut(strings.TrimLeft(name, "="), "=")
 	family, rest, _ := strings.Cut(name, "^")
 	given, _, _ := strings.Cut(rest, "^")
-	t = traits{letters(family) + "^" + letters(given), d.String(dicom.PatientBirthDate), strings.ToUpper(d.String(dicom.PatientSex))}
+	t = traits{strings.TrimSpace(family) + "^" + strings.TrimSpace(given), d.String(dicom.PatientBirthDate), strings.ToUpper(d.String(dicom.PatientSex))}
 	_, err := time.Parse("20060102", t.born)
-	return t, m.PatientKey.ID != "" && t.name != "^" && err == nil
-}
-
-func letters(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return r
-		}
-		return -1
-	}, s)
+	return t, m.PatientKey.ID != "" && strings.TrimSpace(family) != "" && err == nil
 }
 
 // namesakes remembers which patients share their traits. It is derived from the catalog: one scan
@@ -160,7 +150,11 @@ func (s *Service) findNamesakes(ctx context.Context, key catalog.PatientKey) err
 		return err
 	}
 	var keys []catalog.PatientKey
-	q := catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientBirthDate, VR: dicom.DA, Values: []string{own.born}}}}
+	family, _, _ := strings.Cut(own.name, "^")
+	q := catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{
+		{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{family + "*"}}, // selects the index by name
+		{Tag: dicom.PatientBirthDate, VR: dicom.DA, Values: []string{own.born}},
+	}}
 	err = s.eachPatient(ctx, q, func(t traits, key catalog.PatientKey) {
 		if t == own {
 			keys = withKey(keys, key)
@@ -246,13 +240,41 @@ func (s *Service) undecidedPairs(ctx context.Context, t traits, keys []catalog.P
 			if err != nil {
 				return nil, err
 			}
-			if !decided {
-				pairs = append(pairs, s.proposal(earlier.members[0], key))
+			if decided {
+				continue
 			}
+			d := s.proposal(earlier.members[0], key)
+			if d.At, err = s.knownSince(ctx, d.Patients); err != nil {
+				return nil, err
+			}
+			pairs = append(pairs, d)
 		}
 		people = append(people, g)
 	}
 	return pairs, nil
+}
+
+// knownSince returns the time from which each of the patients had a study.
+func (s *Service) knownSince(ctx context.Context, keys []catalog.PatientKey) (since time.Time, err error) {
+	for _, key := range keys {
+		var first time.Time
+		for m, err := range s.cfg.Catalog.Search(ctx, s.cfg.Ring.AsSystem(), queryFor(catalog.LevelStudy, key)) {
+			if err != nil {
+				return since, err
+			}
+			study, err := s.cfg.Catalog.Study(ctx, m.StudyInstanceUID)
+			if err != nil && !status.IsNotFound(err) {
+				return since, err
+			}
+			if err == nil && (first.IsZero() || study.First.Before(first)) {
+				first = study.First
+			}
+		}
+		if first.After(since) {
+			since = first
+		}
+	}
+	return since, nil
 }
 
 // decided reports whether two people were unlinked, or a proposal to link them was answered.
@@ -272,7 +294,7 @@ func (s *Service) decided(ctx context.Context, one, other group) (bool, error) {
 
 func (s *Service) proposal(a, b catalog.PatientKey) Doubt {
 	d := Doubt{
-		Kind: Duplicate, Patients: []catalog.PatientKey{a, b}, At: s.cfg.Now().UTC(),
+		Kind: Duplicate, Patients: []catalog.PatientKey{a, b},
 		Why: fmt.Sprintf("%s and %s have the same name, birth date and sex. They may be one person.", text(a), text(b)),
 	}
 	d.ID = s.idOf(d)

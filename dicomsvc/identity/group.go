@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -193,6 +194,7 @@ func (s *Service) WithID(ctx context.Context, id string) (keys []catalog.Patient
 type Identity struct {
 	ID        string `json:"id"`
 	Issuer    string `json:"issuer"`
+	Studies   int    `json:"studies"`
 	Name      string `json:"name,omitempty"`
 	BirthDate string `json:"birth_date,omitempty"`
 	Sex       string `json:"sex,omitempty"`
@@ -209,6 +211,7 @@ func (s *Service) describe(ctx context.Context, key catalog.PatientKey) (Identit
 			return id, err
 		}
 		d := m.Attributes
+		id.Studies, _ = strconv.Atoi(d.String(dicom.NumberOfPatientRelatedStudies)) // the catalog computes it
 		id.Name, id.BirthDate, id.Sex = d.String(dicom.PatientName), d.String(dicom.PatientBirthDate), d.String(dicom.PatientSex)
 		break
 	}
@@ -229,6 +232,7 @@ func (s *Service) Identities(ctx context.Context, p catalog.Principal, key catal
 		return nil, err
 	}
 	slices.SortFunc(g.members[1:], compare)
+	_, limited := s.cfg.Guard.Limits(c.Who, access.Query) // a reason may name a hidden identity
 	for i, member := range g.members {
 		seen, err := s.sees(ctx, c.Who, access.Query, member)
 		if err != nil || !seen && i == 0 {
@@ -241,7 +245,6 @@ func (s *Service) Identities(ctx context.Context, p catalog.Principal, key catal
 		if err != nil {
 			return nil, err
 		}
-		_, limited := s.cfg.Guard.Limits(c.Who, access.Query) // a reason may name a hidden identity
 		if n := slices.IndexFunc(g.edges, func(e edge) bool { return e.to == member && !e.Removed }); i > 0 && !limited {
 			id.LinkedAt, id.LinkedBy, id.Why = g.edges[n].At, g.edges[n].By, g.edges[n].Why
 		}

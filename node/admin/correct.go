@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
@@ -64,6 +65,8 @@ type Patient struct {
 	Values  map[string]string `json:"values,omitempty"`
 	// Corrections are those that name the patient, or a study of his, undone ones included.
 	Corrections []Correction `json:"corrections"`
+	// Links are the other identities of the same person.
+	Links []identity.Identity `json:"links,omitempty"`
 }
 
 // Question is one of quality control.
@@ -77,6 +80,8 @@ type Question struct {
 	At             time.Time `json:"at"`
 	// Differences are in the answer about one question.
 	Differences []curate.Difference `json:"differences,omitempty"`
+	// Doubt is set if the question is about patients. It then names no instance, series or study.
+	Doubt *Doubt `json:"doubt,omitempty"`
 }
 
 // Answer is what `qc resolve` sends.

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
@@ -70,6 +71,7 @@ type Config struct {
 	Query      *query.Service
 	Retrieve   *retrieve.Service
 	Curate     *curate.Service
+	Identities *identity.Service
 	Sealer     *seal.Sealer
 	Warmer     *seal.Warmer
 	Repairer   *repair.Repairer
@@ -137,6 +139,7 @@ func New(cfg Config) *Server {
 		people:    &peopleAPI{people: cfg.People},
 		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}
+	h.links = &identityAPI{member: m, identities: cfg.Identities, fix: h.fix}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

@@ -18,6 +18,7 @@ type handlers struct {
 	study   *studyAPI
 	browse  *browseAPI
 	fix     *correctionAPI
+	links   *identityAPI
 	removal *removalAPI
 	key     *keyAPI
 	token   *tokenAPI
@@ -150,13 +151,19 @@ func table(h handlers) []Route {
 		{"POST", "/v1/dry-run/corrections", access.Curate, "Check a correction and report its effect.",
 			answerTo(correctionBytesMax, h.fix.preview).withinLimits()},
 		{"GET", "/v1/patient", access.Curate, "Show a patient's attributes, studies and corrections.",
-			answer(h.fix.patient).requiring("id").onPort().withinLimits()},
-		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.fix.questions).onPort().withinLimits()},
+			answer(h.links.patient).requiring("id").onPort().withinLimits()},
+		{"POST", "/v1/search/links", access.Query, "List the linked identities of a patient.",
+			answerTo(correctionBytesMax, h.links.search).withinLimits()},
+		{"POST", "/v1/patient/link", access.Curate, "Link two identities of one person.",
+			answerTo(correctionBytesMax, h.links.link).withinLimits()},
+		{"POST", "/v1/patient/unlink", access.Curate, "Separate two linked identities.",
+			answerTo(correctionBytesMax, h.links.unlink).withinLimits()},
+		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.links.questions).onPort().withinLimits()},
 		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
-			answer(h.fix.showQuestion).onPort().withinLimits()},
-		{"POST", "/v1/qc/{id}", access.Curate, "Answer a question.", answerTo(correctionBytesMax, h.fix.settle).onPort().withinLimits()},
+			answer(h.links.showQuestion).onPort().withinLimits()},
+		{"POST", "/v1/qc/{id}", access.Curate, "Answer a question.", answerTo(correctionBytesMax, h.links.settle).onPort().withinLimits()},
 		{"DELETE", "/v1/qc/{id}", access.Delete, "Delete the version that a question is about.",
-			answer(h.fix.discard).onPort()},
+			answer(h.links.discard).onPort()},
 
 		// Rejection, deletion and retention.
 		{"POST", "/v1/studies/{uid}/reject", access.Reject, "Hide instances of a study.",

@@ -39,6 +39,8 @@ type HTTPToken struct {
 	// patients of one of the issuers.
 	Sites   []string `json:"sites,omitempty"`
 	Issuers []string `json:"issuers,omitempty"`
+	// FollowLinks is set if a search for a patient also finds the linked identities.
+	FollowLinks bool `json:"follow_links,omitempty"`
 }
 
 // Sees describes the studies that the token can find, for people.
@@ -53,7 +55,11 @@ func (t HTTPToken) Sees() string {
 	if len(t.Issuers) > 0 {
 		limits = append(limits, "issuer "+strings.Join(t.Issuers, " or "))
 	}
-	return cmp.Or(strings.Join(limits, " and "), "all studies")
+	sees := cmp.Or(strings.Join(limits, " and "), "all studies")
+	if t.FollowLinks {
+		sees += ", following patient links"
+	}
+	return sees
 }
 
 // NewHTTPToken is a token and, this once, the word that its bearer shows.
@@ -74,6 +80,8 @@ type HTTPTokenRequest struct {
 	// patients of one of the issuers.
 	Sites   []string `json:"sites,omitempty"`
 	Issuers []string `json:"issuers,omitempty"`
+	// FollowLinks makes a search for a patient find the linked identities too.
+	FollowLinks bool `json:"follow_links,omitempty"`
 }
 
 // tokenAPI issues HTTP tokens and join tokens.
@@ -98,6 +106,7 @@ func listedToken(t role.Token) HTTPToken {
 	for _, g := range t.Grants {
 		listed.Roles = append(listed.Roles, string(g.Role))
 		listed.View, listed.Sites, listed.Issuers = g.View, g.Sites, g.Issuers
+		listed.FollowLinks = g.FollowLinks
 	}
 	return listed
 }
@@ -110,7 +119,8 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	if strings.HasPrefix(req.Name, auth.ConfigTokenPrefix) {
 		return t, fmt.Errorf("%w: name %s: names that begin with %s are those of http.tokens in the configuration", config.ErrUsage, req.Name, auth.ConfigTokenPrefix)
 	}
-	grants, err := role.ForToken(req.Roles, role.Grant{Sites: req.Sites, Issuers: req.Issuers, View: req.View}, h.member.Topology().Placed())
+	limit := role.Grant{Sites: req.Sites, Issuers: req.Issuers, View: req.View, FollowLinks: req.FollowLinks}
+	grants, err := role.ForToken(req.Roles, limit, h.member.Topology().Placed())
 	if err != nil {
 		return t, err
 	}

@@ -23,7 +23,7 @@ func (r *Registry) UsePeople(people People) { r.people = people }
 
 // Policy returns the policy of the archive.
 func (r *Registry) Policy() access.Policy {
-	return access.Policy{Allow: r.Allow, Quality: r.SeesRejected, Limits: r.Limits, ReadOnly: r.readOnly, Emergency: r.EmergencyReason}
+	return access.Policy{Allow: r.Allow, Quality: r.SeesRejected, Links: r.followsLinks, Limits: r.Limits, ReadOnly: r.readOnly, Emergency: r.EmergencyReason}
 }
 
 // Allow reports whether p may act. A registered AE may use the services in its record, and an
@@ -113,6 +113,17 @@ func (r *Registry) SeesRejected(p catalog.Principal) bool {
 	}
 	ae := r.ae(p.Name)
 	return ae != nil && ae.Services&catalog.ServiceQuality != 0
+}
+
+// followsLinks reports whether the AE or the token of p is set to follow patient links.
+func (r *Registry) followsLinks(p catalog.Principal) bool {
+	if p.Kind == catalog.PrincipalAE {
+		if ae := r.ae(p.Name); ae != nil && ae.Services&catalog.ServiceLinks != 0 {
+			return true
+		}
+	}
+	grants, _ := r.granted(p)
+	return slices.ContainsFunc(grants, func(g role.Grant) bool { return g.FollowLinks })
 }
 
 // serviceFor names the service that an AE needs for an action.

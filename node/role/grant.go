@@ -32,6 +32,8 @@ type Grant struct {
 	Issuers []string `json:"issuers,omitempty"`
 	// View limits the grant to studies that match every KEYWORD=VALUE.
 	View []string `json:"view,omitempty"`
+	// FollowLinks makes a DICOM query for a patient find the linked identities too, within the limits.
+	FollowLinks bool `json:"follow_links,omitempty"`
 	// Because names the source of the grant, such as "local user" or "group X at provider Y".
 	Because string `json:"because,omitempty"`
 }

@@ -58,7 +58,7 @@ func grantsKey(t catalog.Bearer) setting.Key[json.RawMessage] {
 func PutToken(cat *catalog.Catalog, t catalog.Bearer, grants []Grant) (_ []catalog.Command, err error) {
 	fits := true
 	for _, g := range grants {
-		if bit := slices.Index(recorded, g.Role); bit >= 0 && len(g.Sites)+len(g.Issuers) == 0 {
+		if bit := slices.Index(recorded, g.Role); bit >= 0 && len(g.Sites)+len(g.Issuers) == 0 && !g.FollowLinks {
 			t.Roles |= 1 << bit
 		} else {
 			fits = false

@@ -13,9 +13,10 @@ export const services = {
   worklist: ["Read the worklist", "Modality Worklist"],
   mpps: ["Report examinations", "MPPS"],
   quality: ["See images rejected for quality", "For quality assurance"],
+  links: ["Find the studies of linked patients", "For viewers that span hospitals"],
 };
 
-export const usualServices = Object.keys(services).filter((name) => name !== "quality");
+export const usualServices = Object.keys(services).filter((name) => name !== "quality" && name !== "links");
 
 /** @type {Record<string, string[]>} */
 export const notices = {

@@ -1,5 +1,5 @@
-// A patient's timeline. A patient is an ID together with its issuer. Other records that may be the
-// same person are pointed to, but their studies are never mixed in.
+// A patient's timeline. A patient is an ID together with its issuer. The timeline includes linked
+// identities. Other records that may be the same person are pointed to, but never mixed in.
 
 import { post } from "../lib/api.js";
 import { h } from "../lib/dom.js";
@@ -7,18 +7,22 @@ import { count, dicomDate, dicomTime, list } from "../lib/format.js";
 import { load } from "../lib/load.js";
 import { href, patientHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
-import { banner, card, empty, linkButton, note, pageHeader, row, table } from "../lib/ui.js";
+import { banner, button, card, empty, linkButton, note, pageHeader, row, table } from "../lib/ui.js";
 import { patientActions } from "./curation.js";
+import { linkedIdentities, linkPatient } from "./curation/links.js";
+import { idRefusal, patientKey, patientLabel } from "./curation/shared.js";
 import { birthAndSex, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Fetching} from "../lib/load.js" */
 /** @import {Visit} from "../lib/route.js" */
+/** @import {Identity} from "./curation/links.js" */
 /** @import {Study} from "./studyline.js" */
 
 /**
  * @typedef {object} Found
- * @property {Study[]} own the patient's studies, newest first
+ * @property {Identity[]} identities the patient, and then the linked identities
+ * @property {Study[]} all the studies of these identities, newest first
  * @property {Study[]} others the studies with the same ID from other issuers
  * @property {boolean} cut the ID has more studies than the node lists
  */
@@ -36,18 +40,35 @@ export default function patient({ query, signal }) {
     return [pageHeader("Patient", { back }), card({}, empty("No patient is chosen",
       "Find a study, and click the patient's name.", linkButton("Search the studies", href("/studies"))))];
   }
-  return load(signal, (options) => fetchStudies(id, issuer, options), ({ own, others, cut }, reload) => {
-    if (own.length === 0) return [pageHeader(`Patient ${id}`, { back }), unknown(id, issuer), sameID(others)];
-    const actions = patientActions({ patientID: id, issuer, name: own[0].patient_name }, reload);
+  return load(signal, (options) => fetchPatient(id, issuer, options), ({ identities, all, others, cut }, reload) => {
+    if (all.length === 0) {
+      return [pageHeader(`Patient ${id}`, { back }), unknown(id, issuer), linkedIdentities(identities, reload),
+        sameID(others)];
+    }
+    const own = all.find((study) => isOf(study, { id, issuer }));
+    const head = own ?? { ...all[0], patient_id: id, issuer };
+    const actions = own ? patientActions({ patientID: id, issuer, name: own.patient_name }, reload) : [];
+    if (may("curate") && identities.length > 0) actions.push(button("Link…", () => linkPatient(identities[0], reload)));
+    const unlinked = (/** @type {Study[]} */ found) => found.filter((s) => !identities.some((i) => isOf(s, i)));
     return [
-      pageHeader(patientName(own[0]), { back, lead: identity(own[0]), actions }),
+      pageHeader(patientName(head), { back, lead: identity(head), actions }),
       cut && banner("warn", "This timeline is not complete", h("p", null, "Search the study list by this patient ID.")),
-      disagreement(own),
-      card({ title: "Timeline" }, h("p", { class: "muted" }, summary(own)), timeline(own)),
+      disagreement(all),
+      card({ title: "Timeline" }, h("p", { class: "muted" }, summary(all)), timeline(all, head)),
+      linkedIdentities(identities, reload),
       sameID(others),
-      own[0].birth_date && load(signal, (options) => fetchNamesakes(own[0], options), namesakes),
+      head.birth_date && load(signal, (options) => fetchNamesakes(head, options), (s) => namesakes(unlinked(s))),
     ];
   });
+}
+
+/**
+ * @param {Study} study
+ * @param {{id: string, issuer: string}} patient
+ * @returns {boolean}
+ */
+function isOf(study, { id, issuer }) {
+  return study.patient_id === id && study.issuer === issuer;
 }
 
 /**
@@ -56,16 +77,45 @@ export default function patient({ query, signal }) {
  * @param {Fetching} options
  * @returns {Promise<Found>}
  */
-async function fetchStudies(id, issuer, options) {
+async function fetchPatient(id, issuer, options) {
+  const identities = await fetchIdentities(id, issuer, options);
+  const patients = [{ id, issuer }, ...identities];
+  const pages = await Promise.all(distinct(patients.map((p) => p.id)).map((each) => fetchStudies(each, options)));
+  const found = pages.flatMap((page) => page.studies);
+  const all = found.filter((study) => patients.some((p) => isOf(study, p)));
+  if (pages.length > 1) all.sort((a, b) => (b.date + b.time).localeCompare(a.date + a.time));
+  const others = pages[0].studies.filter((study) => !patients.some((p) => isOf(study, p)));
+  return { identities, all, others, cut: pages.some((page) => page.cut) };
+}
+
+/**
+ * @param {string} id
+ * @param {string} issuer
+ * @param {Fetching} options
+ * @returns {Promise<Identity[]>} none for a patient who was merged away, or whom the API cannot name
+ */
+async function fetchIdentities(id, issuer, options) {
+  if (idRefusal(id)) return [];
+  const { identities } = await post("/api/v1/search/links", { patient: patientKey(id, issuer) }, options)
+    .catch((error) => {
+      if (error.status !== 400) throw error;
+      return { identities: [] }; // images can carry an ID that is not valid
+    });
+  return identities?.[0]?.id === id && identities[0].issuer === issuer ? identities : [];
+}
+
+/**
+ * @param {string} id
+ * @param {Fetching} options
+ * @returns {Promise<{studies: Study[], cut: boolean}>} the studies with this ID, from any issuer
+ */
+async function fetchStudies(id, options) {
   /** @type {Map<string, Study>} */
   const byUID = new Map();
   for (let offset = 0; ; offset += pageSize) {
     const page = await post("/api/v1/search/list", { patient_id: id, offset, limit: pageSize }, options);
     for (const study of page.studies ?? []) byUID.set(study.study, study);
-    if (page.total > offset + pageSize) continue;
-    const all = [...byUID.values()];
-    const own = all.filter((s) => s.issuer === issuer);
-    return { own, others: all.filter((s) => s.issuer !== issuer), cut: page.partial };
+    if (page.total <= offset + pageSize) return { studies: [...byUID.values()], cut: page.partial };
   }
 }
 
@@ -123,13 +173,14 @@ function disagreement(studies) {
 
 /**
  * @param {Study[]} studies newest first
+ * @param {Study} head the study whose patient heads the page
  * @returns {HTMLElement}
  */
-function timeline(studies) {
+function timeline(studies, head) {
   const yearOf = (/** @type {Study} */ study) => study.date.slice(0, "2024".length) || "No date";
   return h("div", { class: "timeline" }, distinct(studies.map(yearOf)).map((year) => [
     h("h3", null, year),
-    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, studies[0]))),
+    h("ol", null, studies.filter((study) => yearOf(study) === year).map((study) => entry(study, head))),
   ]));
 }
 
@@ -144,6 +195,8 @@ function entry(study, latest) {
   const details = [
     study.institution, count(study.series, "series", "series"), count(study.instances, "image"),
     study.accession && `Accession ${study.accession}`,
+    !isOf(study, { id: latest.patient_id, issuer: latest.issuer })
+      && `Linked ID ${patientLabel(patientKey(study.patient_id, study.issuer))}`,
   ];
   return h("li", null,
     h("div", { class: "timeline-date" }, dicomDate(study.date).replace(/ \d{4}$/, ""), note(dicomTime(study.time))),

@@ -47,7 +47,7 @@ export function tokenList(signal) {
  * @returns {string}
  */
 function rolesOf(token) {
-  return token.roles?.map(roleName).join(", ") ?? "";
+  return `${token.roles?.map(roleName).join(", ") ?? ""}${token.follow_links ? " (follows patient links)" : ""}`;
 }
 
 /**
@@ -67,15 +67,21 @@ export async function createToken() {
     "365d");
   const roles = checkboxes("Roles", tokenRoles, ["read"]);
   const limits = limitsEditor({});
+  const searches = checkboxes("Searches", { links: ["Follow patient links", "Also finds linked identities"] }, []);
   return formDialog({
     title: "Create a token",
     wide: true,
-    content: [columns(field("Name", name, nameHint), field("Valid for", valid)), roles.content, limits.content],
+    content: [
+      columns(field("Name", name, nameHint), field("Valid for", valid)),
+      roles.content, searches.content, limits.content,
+    ],
     verb: "Create token",
     async submit() {
       if (roles.read().length === 0) throw new Error("Choose at least one role");
-      const created = await post("/api/v1/http-tokens",
-        { name: name.value.trim(), valid: valid.value, roles: roles.read(), ...limits.read() });
+      const created = await post("/api/v1/http-tokens", {
+        name: name.value.trim(), valid: valid.value, roles: roles.read(), ...limits.read(),
+        follow_links: searches.read().length > 0,
+      });
       showDialog({
         title: `The token ${created.name}`,
         content: [

@@ -9,6 +9,7 @@ import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
 import { banner, button, card, disclosure, facts, note, pageHeader, table, toast } from "../../lib/ui.js";
 import { offerUndo } from "./change.js";
+import { doubtBody, doubtTitle } from "./links.js";
 import {
   attributeName, attributeValue, nameOf, patientKey, patientLabel, patientLink, plainly, studyFacts, studyLabel,
   studyLink, summaries,
@@ -82,8 +83,8 @@ const actionOf = { keep: "curate", serve: "curate", both: "curate", readmit: "re
  * @param {Question} question
  * @returns {string}
  */
-export function questionTitle({ kind }) {
-  return (kinds[kind] ?? kinds.digest).title;
+export function questionTitle({ kind, doubt }) {
+  return doubt ? doubtTitle(kind) : (kinds[kind] ?? kinds.digest).title;
 }
 
 /**
@@ -101,6 +102,10 @@ export function questionPage(id, signal) {
     });
     return { question, studies: await summaries([question.study, question.servedStudy], options) };
   }, ({ question, studies }) => {
+    if (question.doubt) {
+      header.replaceWith(header = pageHeader(questionTitle(question), { back, lead: question.doubt.why }));
+      return doubtBody(question.id, question.doubt);
+    }
     const kind = kinds[question.kind] ?? kinds.digest;
     header.replaceWith(header = pageHeader(kind.title, { back, lead: kind.lead }));
     return [
