@@ -1,0 +1,166 @@
+package fhir
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+type bundle struct {
+	ResourceType string  `json:"resourceType"`
+	Type         string  `json:"type"`
+	Timestamp    string  `json:"timestamp"`
+	Total        *int    `json:"total,omitempty"`
+	Link         []link  `json:"link"`
+	Entry        []entry `json:"entry,omitempty"`
+}
+
+type link struct {
+	Relation string `json:"relation"`
+	URL      string `json:"url"`
+}
+
+type entry struct {
+	FullURL  string `json:"fullUrl"`
+	Resource any    `json:"resource"`
+	Search   struct {
+		Mode string `json:"mode"`
+	} `json:"search"`
+}
+
+// read returns one resource. A resource beyond the caller's limits looks like one that is missing.
+func (q *request) read(k *kind, id string) (any, []resource, error) {
+	r, found, err := q.lookUp(k, id)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !found:
+		return nil, nil, problemf(http.StatusNotFound, "not-found", "there is no %s with this id that you may see; search %s/%[1]s for it", k.name, q.base)
+	}
+	return r.body, []resource{r}, nil
+}
+
+func (q *request) lookUp(k *kind, id string) (r resource, found bool, err error) {
+	for m, err := range k.find(q, byID(id)) {
+		if err == nil {
+			r, err = m.build()
+		}
+		return r, err == nil, err
+	}
+	return r, false, nil
+}
+
+// search returns one page of matches, with the resources that _include adds.
+func (q *request) search(k *kind) (any, []resource, error) {
+	s, err := parseSearch(k, q.params, q.lenient)
+	if err != nil {
+		return nil, nil, err
+	}
+	page, seen, complete, err := q.pageOf(k, s)
+	if err != nil {
+		return nil, nil, err
+	}
+	var shown []resource
+	for weight := 0; len(shown) < len(page) && weight < pageWeightMax; {
+		r, err := page[len(shown)].build()
+		if err != nil {
+			return nil, nil, err
+		}
+		shown, weight = append(shown, r), weight+r.weight
+	}
+	matches := len(shown)
+	b := bundle{ResourceType: "Bundle", Type: "searchset", Timestamp: instant(q.cfg.Now()), Link: []link{q.link("self", k, s, s.offset)}}
+	if complete {
+		b.Total = &seen
+	}
+	if matches > 0 && s.offset+matches < seen {
+		b.Link = append(b.Link, q.link("next", k, s, s.offset+matches))
+	}
+	if shown, err = q.withIncluded(shown, s.includes); err != nil {
+		return nil, nil, err
+	}
+	for i, r := range shown {
+		e := entry{FullURL: q.base + "/" + r.ref, Resource: r.body}
+		if e.Search.Mode = "match"; i >= matches {
+			e.Search.Mode = "include"
+		}
+		b.Entry = append(b.Entry, e)
+	}
+	return b, shown, nil
+}
+
+// pageOf returns the matches of the requested page, and how many matches it has seen. If complete
+// is set, those were all.
+func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete bool, err error) {
+	sorted, end := s.sortBy != "" && s.count > 0, s.offset+s.count
+	for m, err := range k.find(q, s.criteria) {
+		if err == nil && (s.dates[paramUpdated.name] != nil || s.sortBy == paramUpdated.name) {
+			updated, failed := m.updated()
+			if err = failed; err == nil && !s.dates[paramUpdated.name].hold(instantPeriod(updated.UTC())) {
+				continue
+			}
+			if s.sortBy == paramUpdated.name {
+				m.date = updated
+			}
+		}
+		if err != nil {
+			return nil, 0, false, err
+		}
+		if seen++; sorted || seen > s.offset && seen <= end {
+			page = append(page, m)
+		}
+		switch {
+		case sorted && seen > sortMax:
+			return nil, 0, false, problemf(http.StatusBadRequest, "too-costly", "_sort takes at most %d matches; narrow the search or leave _sort out", sortMax)
+		case !sorted && !s.accurate && seen > end+countAhead:
+			return page, seen, false, nil
+		}
+	}
+	if sorted {
+		slices.SortStableFunc(page, func(a, b match) int {
+			if s.descending {
+				a, b = b, a
+			}
+			return a.date.Compare(b.date)
+		})
+		page = page[min(s.offset, seen):min(end, seen)]
+	}
+	return page, seen, true, nil
+}
+
+// withIncluded appends each resource that the matches refer to once, if the caller may read it.
+func (q *request) withIncluded(matches []resource, includes []string) ([]resource, error) {
+	all, have := matches, map[string]bool{}
+	for _, r := range matches {
+		have[r.ref] = true
+	}
+	for _, r := range matches {
+		for _, include := range includes {
+			for _, ref := range r.refs[include] {
+				name, id, _ := strings.Cut(ref, "/")
+				if have[ref] || !q.inScope(name, 'r') {
+					continue
+				}
+				have[ref] = true
+				included, found, err := q.lookUp(kindNamed(name), id)
+				if err != nil {
+					return nil, err
+				}
+				if found {
+					all = append(all, included)
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
+func (q *request) link(relation string, k *kind, s *search, offset int) link {
+	params := maps.Clone(s.used)
+	if params.Del("_offset"); offset > 0 {
+		params.Set("_offset", strconv.Itoa(offset))
+	}
+	return link{relation, strings.TrimSuffix(q.base+"/"+k.name+"?"+params.Encode(), "?")}
+}

@@ -1,0 +1,196 @@
+package fhir
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// criteria are the conditions of a search, by parameter. Every clause of every parameter must hold.
+type criteria struct {
+	tokens map[string][]clause
+	dates  map[string]dateClauses
+}
+
+// A clause is one occurrence of a parameter. It holds if any of its values matches.
+type clause []token
+
+// A token is a value of the form [SYSTEM|]VALUE. A reference is kept in value.
+type token struct {
+	system, value string
+	// qualified is set if the token has a bar. With an empty system it matches values without one.
+	qualified bool
+}
+
+// in reports whether the token accepts a value of one of the systems; "" stands for no system.
+func (t token) in(systems ...string) bool { return !t.qualified || slices.Contains(systems, t.system) }
+
+// admits reports whether the clauses of a parameter hold for a resource with some codes.
+func (c criteria) admits(name, system string, codes ...string) bool {
+	for _, values := range c.tokens[name] {
+		if !slices.ContainsFunc(values, func(t token) bool { return t.in(system) && (t.value == "" || slices.Contains(codes, t.value)) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func byID(id string) criteria {
+	return criteria{tokens: map[string][]clause{"_id": {{{value: id}}}}}
+}
+
+// A search is what the parameters of a request ask for.
+type search struct {
+	criteria
+	count, offset int
+	// accurate asks for the total at any cost.
+	accurate bool
+	// sortBy is a date parameter, or empty.
+	sortBy     string
+	descending bool
+	includes   []string
+	// used holds the parameters that were applied, for the links of the Bundle.
+	used url.Values
+}
+
+const patientIdentifier = "patient.identifier"
+
+// aliases gives the parameter that another spelling means.
+var aliases = map[string]string{
+	"subject": "patient", "subject:Patient": "patient", "patient:Patient": "patient",
+	"subject.identifier": patientIdentifier, "subject:Patient.identifier": patientIdentifier, "patient:Patient.identifier": patientIdentifier,
+	"patient:identifier": patientIdentifier, "subject:identifier": patientIdentifier,
+}
+
+// parseSearch reads the parameters of a search. An unknown parameter is an error unless lenient is
+// set: a misspelt patient parameter must not return the studies of everybody.
+func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
+	s := &search{criteria: criteria{map[string][]clause{}, map[string]dateClauses{}}, count: pageDefault, used: url.Values{}}
+	values := 0
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		for _, value := range params[name] {
+			if values += 1 + strings.Count(value, ","); values > valuesMax {
+				return nil, problemf(http.StatusBadRequest, "too-costly", "the search has more than %d values; split it", valuesMax)
+			}
+			err := s.add(k, name, value)
+			switch {
+			case err == nil:
+				s.used.Add(name, value)
+			case !lenient || err.code != "not-supported":
+				return nil, err
+			}
+		}
+	}
+	if params.Get("_summary") == "count" || s.count == 0 {
+		s.count, s.accurate = 0, true
+	}
+	return s, nil
+}
+
+func unsupported(format string, args ...any) *problem {
+	return problemf(http.StatusBadRequest, "not-supported", format, args...)
+}
+
+func (s *search) add(k *kind, name, value string) *problem {
+	if !utf8.ValidString(value) {
+		return invalid("the value of %.40q is not UTF-8", name)
+	}
+	switch name {
+	case "_format", "_pretty":
+	case "_summary", "_elements": // FHIR lets a server return more than these ask for
+	case "_total":
+		s.accurate = value == "accurate"
+	case "_count", "_offset":
+		n, err := strconv.ParseUint(value, 10, 30)
+		if err != nil {
+			return invalid("%s=%.40q: want a whole number from 0 to 1000000000", name, value)
+		}
+		if name == "_count" {
+			s.count = min(int(n), pageMax)
+		} else {
+			s.offset = int(n)
+		}
+	case "_sort":
+		by, descending := strings.CutPrefix(value, "-")
+		if by == "" || by != k.dateParam && by != paramUpdated.name || !slices.Contains(k.paramNames(), by) {
+			return unsupported("_sort=%.40q: a search can be sorted by one of its date parameters; put - before it for the newest first", value)
+		}
+		s.sortBy, s.descending = by, descending
+	case "_include":
+		return s.include(k, value)
+	default:
+		return s.restrict(k, name, value)
+	}
+	return nil
+}
+
+func (s *search) include(k *kind, value string) *problem {
+	source, rest, _ := strings.Cut(value, ":")
+	name, _, _ := strings.Cut(rest, ":")
+	switch {
+	case value == "*" || source == k.name && name == "*":
+		s.includes = append(s.includes, k.includes...)
+	case source == k.name && slices.Contains(k.includes, name):
+		s.includes = append(s.includes, name)
+	default:
+		return unsupported("_include=%.60q is not supported; want %s:NAME with a name from %q", value, k.name, k.includes)
+	}
+	return nil
+}
+
+func (s *search) restrict(k *kind, spelt, value string) *problem {
+	name := spelt
+	if alias, ok := aliases[spelt]; ok {
+		name = alias
+	}
+	i := slices.IndexFunc(k.params, func(p param) bool { return p.name == name || p.name == "patient" && name == patientIdentifier })
+	if i < 0 {
+		return unsupported("%s has no search parameter %.60q; use %s", k.name, spelt, strings.Join(k.paramNames(), ", "))
+	}
+	var tokens clause
+	var dates []dateCondition
+	for _, text := range splitEscaped(value, ',') {
+		if k.params[i].kind == "date" {
+			condition, ok := parseDateCondition(text)
+			if !ok {
+				return invalid("%s=%.60q: want a date such as 2024-03-31 or ge2024-03-31T08:00:00Z; the prefixes are eq, ne, gt, lt, ge, le, sa and eb", spelt, text)
+			}
+			dates = append(dates, condition)
+			continue
+		}
+		t := token{value: unescape(text)}
+		if parts := splitEscaped(text, '|'); len(parts) > 1 {
+			t = token{unescape(parts[0]), unescape(strings.Join(parts[1:], "|")), true}
+		}
+		if t.value == "" && (t.system == "" || name != "modality") {
+			return invalid("%s has an empty value; give a value or leave the parameter out", spelt)
+		}
+		tokens = append(tokens, t)
+	}
+	if dates != nil {
+		s.dates[name] = append(s.dates[name], dates)
+	} else {
+		s.tokens[name] = append(s.tokens[name], tokens)
+	}
+	return nil
+}
+
+// splitEscaped splits text at each separator that no backslash precedes.
+func splitEscaped(text string, separator byte) (parts []string) {
+	start := 0
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case separator:
+			parts, start = append(parts, text[start:i]), i+1
+		}
+	}
+	return append(parts, text[start:])
+}
+
+var unescape = strings.NewReplacer(`\\`, `\`, `\,`, ",", `\|`, "|", `\$`, "$").Replace

@@ -1,0 +1,100 @@
+package fhir
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/access"
+)
+
+// A kind is a resource type.
+type kind struct {
+	name     string
+	action   access.Action
+	params   []param
+	includes []string
+	// dateParam names the parameter by which _sort can order, besides _lastUpdated.
+	dateParam string
+	// find yields the matches of a search in a stable order.
+	find func(*request, criteria) iter.Seq2[match, error]
+}
+
+// A param is a search parameter.
+type param struct{ name, kind, help string }
+
+// A match is a resource that has been found but not built yet, because it may lie outside the page.
+type match struct {
+	date    time.Time
+	updated func() (time.Time, error)
+	build   func() (resource, error)
+}
+
+// A resource is ready to be sent.
+type resource struct {
+	// ref is the relative reference, such as Patient/123.
+	ref  string
+	body any
+	// refs holds the references that _include can follow, by the name of the search parameter.
+	refs     map[string][]string
+	subjects []access.Subject
+	// weight counts against pageWeightMax.
+	weight int
+}
+
+var (
+	paramID      = param{"_id", "token", "The id of the resource"}
+	paramUpdated = param{"_lastUpdated", "date", "When the last instance arrived, or the patient was last corrected or merged"}
+	studyParams  = []param{
+		paramID, paramUpdated,
+		{"patient", "reference", "The patient, with merges and links followed; also as patient.identifier"},
+		{"subject", "reference", "The same as patient"},
+		{"identifier", "token", "The Study Instance UID (urn:dicom:uid|urn:oid:UID) or the accession number"},
+		{"modality", "token", "A modality of the study"},
+	}
+)
+
+var kinds = []*kind{
+	{
+		name: "ImagingStudy", action: access.Query, dateParam: "started", find: (*request).findStudies,
+		params:   append(slices.Clip(studyParams), param{"started", "date", "When the study began"}, param{"status", "token", "Always available"}),
+		includes: []string{"patient", "subject", "endpoint"},
+	},
+	{
+		name: "Patient", action: access.Query, find: (*request).findPatients,
+		params:   []param{paramID, paramUpdated, {"identifier", "token", "A patient ID; that of a merged patient finds the survivor"}},
+		includes: []string{"link"},
+	},
+	{
+		name: "Endpoint", action: access.Query, find: (*request).findEndpoints,
+		params: []param{paramID},
+	},
+}
+
+func kindNamed(name string) *kind {
+	if i := slices.IndexFunc(kinds, func(k *kind) bool { return k.name == name }); i >= 0 {
+		return kinds[i]
+	}
+	return nil
+}
+
+func (k *kind) paramNames() (names []string) {
+	for _, p := range k.params {
+		names = append(names, p.name)
+	}
+	return names
+}
+
+// stream turns a function that visits matches into an iterator. visit returns false to stop.
+func stream(each func(visit func(match) bool) error) iter.Seq2[match, error] {
+	return func(yield func(match, error) bool) {
+		stopped := false
+		err := each(func(m match) bool {
+			stopped = !yield(m, nil)
+			return !stopped
+		})
+		if err != nil && !stopped {
+			yield(match{}, err)
+		}
+	}
+}

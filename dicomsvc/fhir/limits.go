@@ -1,0 +1,21 @@
+package fhir
+
+import "time"
+
+const (
+	// pageDefault and pageMax bound the matches in one Bundle.
+	pageDefault = 50
+	pageMax     = 1000
+	// pageWeightMax ends a page early. An instance weighs 1, and so do 200 bytes of a report.
+	pageWeightMax = 50_000
+	// countAhead is how many matches beyond its page a search reads to learn its total.
+	countAhead = 1000
+	// sortMax bounds the matches of a search with _sort, because they are held in memory.
+	sortMax = 20_000
+	// queryBytesMax bounds the parameters of a search.
+	queryBytesMax = 32 << 10
+	// valuesMax bounds the values of all parameters of a search together.
+	valuesMax = 500
+	// transferPatience is how long a client may take to send its request or to read the answer.
+	transferPatience = 5 * time.Minute
+)

@@ -1,0 +1,236 @@
+package fhir
+
+import (
+	"iter"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+type patientResource struct {
+	head
+	Identifier []identifier  `json:"identifier"`
+	Active     bool          `json:"active"`
+	Name       []humanName   `json:"name,omitempty"`
+	Gender     string        `json:"gender,omitempty"`
+	BirthDate  string        `json:"birthDate,omitempty"`
+	Link       []patientLink `json:"link,omitempty"`
+}
+
+type patientLink struct {
+	Other reference `json:"other"`
+	Type  string    `json:"type"`
+}
+
+var genders = map[string]string{"M": "male", "F": "female", "O": "other"}
+
+// A patient is one identity that the caller may see.
+type patient struct {
+	key catalog.PatientKey
+	// attributes is nil if nothing but a merge or a link tells of the patient.
+	attributes *dicom.Dataset
+	// identities is the result of identitiesOf. It begins with another key if the patient was merged.
+	identities []catalog.PatientKey
+}
+
+// patientAt returns nil if the archive knows nothing of a key, or the caller may not see it.
+func (q *request) patientAt(key catalog.PatientKey) (p *patient, err error) {
+	p = &patient{key: key}
+	if p.identities, err = q.identitiesOf(key); err != nil || p.identities == nil {
+		return nil, err
+	}
+	if p.identities[0] != key {
+		return p, nil
+	}
+	if p.attributes, err = q.attributesOf(key); err != nil {
+		return nil, err
+	}
+	if p.attributes != nil || len(p.identities) > 1 {
+		return p, nil
+	}
+	err = q.withCatalog(func(r *catalog.Reader) error {
+		merged, err := r.MergedKeys(q.ctx, key)
+		if len(merged) < 2 {
+			p = nil
+		}
+		return err
+	})
+	return p, err
+}
+
+func (q *request) withCatalog(read func(*catalog.Reader) error) error {
+	r, done, err := q.cfg.Archive.Backlog().Reader()
+	if err != nil {
+		return err
+	}
+	defer done()
+	return read(r)
+}
+
+func (q *request) findPatients(c criteria) iter.Seq2[match, error] {
+	return stream(func(visit func(match) bool) error {
+		var keys selection[catalog.PatientKey]
+		err := keys.narrowBy(c.tokens["_id"], func(t token) ([]catalog.PatientKey, error) {
+			key, err := resolvePatientID(q.ctx, q.cfg.Archive, t.value, q.cfg.Issuer)
+			return []catalog.PatientKey{key}, err
+		})
+		if err != nil {
+			return err
+		}
+		err = keys.narrowBy(c.tokens["identifier"], func(t token) (survivors []catalog.PatientKey, err error) {
+			people, err := q.identified(t)
+			for _, identities := range people {
+				survivors = append(survivors, identities[0])
+			}
+			return survivors, err
+		})
+		if err != nil {
+			return err
+		}
+		if !keys.narrowed {
+			keys = q.ownPatients()
+		}
+		if !keys.narrowed {
+			return q.eachPatient(visit)
+		}
+		for _, key := range keys.members {
+			p, err := q.patientAt(key)
+			if err != nil || p != nil && !visit(q.patientMatch(p)) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// eachPatient visits the patients who have an ID and a study within the caller's limits.
+func (q *request) eachPatient(visit func(match) bool) error {
+	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, queryOf(catalog.LevelPatient)) {
+		if err != nil || m.PatientKey.ID != "" && !visit(q.patientMatch(&patient{key: m.PatientKey, attributes: m.Attributes})) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (q *request) patientMatch(p *patient) match {
+	return match{
+		updated: func() (time.Time, error) { return q.patientUpdated(p.key) },
+		build:   func() (resource, error) { return q.buildPatient(p) },
+	}
+}
+
+func (q *request) patientRef(key catalog.PatientKey) string {
+	return "Patient/" + patientID(key, q.cfg.Issuer)
+}
+
+// patientIdentifierOf returns a patient's ID. attributes may be nil.
+func patientIdentifierOf(key catalog.PatientKey, attributes *dicom.Dataset) identifier {
+	if key.Issuer == "" {
+		attributes = nil
+	}
+	return authorityOf(key.Issuer, attributes, dicom.IssuerOfPatientIDQualifiersSequence).identifier("MR", clean(key.ID))
+}
+
+func (q *request) buildPatient(p *patient) (r resource, err error) {
+	if p.identities == nil {
+		if p.identities, err = q.cfg.Archive.Identities().Linked(q.ctx, p.key); err != nil {
+			return r, err
+		}
+	}
+	updated, err := q.patientUpdated(p.key)
+	if err != nil {
+		return r, err
+	}
+	body := &patientResource{
+		head:       headOf("Patient", patientID(p.key, q.cfg.Issuer), updated),
+		Identifier: []identifier{patientIdentifierOf(p.key, p.attributes)}, Active: p.identities[0] == p.key,
+	}
+	if d := p.attributes; d != nil {
+		body.Name, body.Gender = namesOf(d.String(dicom.PatientName)), genders[d.String(dicom.PatientSex)]
+		body.BirthDate = momentOf(d.String(dicom.PatientBirthDate), "", "", time.UTC).text
+	}
+	r = resource{ref: body.ref(), body: body, refs: map[string][]string{}, subjects: []access.Subject{{Patient: p.key}}}
+	addLink := func(kind string, other catalog.PatientKey) {
+		body.Link = append(body.Link, patientLink{reference{Reference: q.patientRef(other)}, kind})
+		r.refs["link"] = append(r.refs["link"], q.patientRef(other))
+		r.subjects = append(r.subjects, access.Subject{Patient: other})
+	}
+	if !body.Active {
+		addLink("replaced-by", p.identities[0])
+		return r, nil
+	}
+	for _, other := range p.identities[1:] {
+		seen, err := q.sees(other)
+		if err != nil {
+			return r, err
+		}
+		if seen {
+			addLink("seealso", other)
+		}
+	}
+	return r, q.withCatalog(func(cat *catalog.Reader) error {
+		merged, err := cat.MergedKeys(q.ctx, p.key)
+		for _, former := range merged[min(1, len(merged)):] {
+			old := patientIdentifierOf(former, nil)
+			old.Use = "old"
+			body.Identifier = append(body.Identifier, old)
+		}
+		return err
+	})
+}
+
+// correctedAt returns when a patient was last corrected, or another patient was merged into it.
+func (q *request) correctedAt(cat *catalog.Reader, key catalog.PatientKey) (at time.Time, err error) {
+	at, known := q.corrected[key]
+	if known || key.ID == "" {
+		return at, nil
+	}
+	merged, err := cat.MergedKeys(q.ctx, key)
+	if err != nil {
+		return at, err
+	}
+	for _, k := range merged {
+		corrections, err := cat.PatientCorrections(q.ctx, k)
+		if err != nil {
+			return at, err
+		}
+		for _, c := range corrections {
+			at = later(at, c.At)
+		}
+	}
+	if len(q.corrected) < sortMax {
+		q.corrected[key] = at
+	}
+	return at, nil
+}
+
+// patientUpdated returns the later of the last correction and the last arrival of an instance.
+func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err error) {
+	err = q.withCatalog(func(cat *catalog.Reader) error {
+		if at, err = q.correctedAt(cat, key); err != nil {
+			return err
+		}
+		studies, err := cat.PatientStudies(q.ctx, key)
+		for _, s := range studies {
+			study, err := cat.Study(q.ctx, s.StudyInstanceUID)
+			if err == nil {
+				at = later(at, study.Last)
+			} else if !status.IsNotFound(err) {
+				return err
+			}
+		}
+		return err
+	})
+	return at, err
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

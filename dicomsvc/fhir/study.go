@@ -1,0 +1,277 @@
+package fhir
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+type imagingStudy struct {
+	head
+	Identifier        []identifier `json:"identifier"`
+	Status            string       `json:"status"`
+	Modality          []coding     `json:"modality,omitempty"`
+	Subject           reference    `json:"subject"`
+	Started           string       `json:"started,omitempty"`
+	Referrer          reference    `json:"referrer,omitzero"`
+	Endpoint          []reference  `json:"endpoint"`
+	NumberOfSeries    int          `json:"numberOfSeries"`
+	NumberOfInstances int          `json:"numberOfInstances"`
+	ProcedureCode     []concept    `json:"procedureCode,omitempty"`
+	Description       string       `json:"description,omitempty"`
+	Series            []*series    `json:"series,omitempty"`
+}
+
+type series struct {
+	UID               string     `json:"uid"`
+	Number            *int       `json:"number,omitempty"`
+	Modality          coding     `json:"modality"`
+	Description       string     `json:"description,omitempty"`
+	NumberOfInstances int        `json:"numberOfInstances"`
+	BodySite          coding     `json:"bodySite,omitzero"`
+	Laterality        coding     `json:"laterality,omitzero"`
+	Started           string     `json:"started,omitempty"`
+	Instance          []instance `json:"instance,omitempty"`
+}
+
+type instance struct {
+	UID      string `json:"uid"`
+	SOPClass coding `json:"sopClass"`
+	Number   *int   `json:"number,omitempty"`
+	Title    string `json:"title,omitempty"`
+}
+
+var lateralities = map[string]coding{
+	"L": {codingSchemes["SCT"], "419161000", "Unilateral left"},
+	"R": {codingSchemes["SCT"], "419465000", "Unilateral right"},
+}
+
+func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
+	return stream(func(visit func(match) bool) error {
+		if !c.admits("status", "http://hl7.org/fhir/imagingstudy-status", "available") {
+			return nil
+		}
+		var uids selection[string]
+		if err := uids.narrowBy(c.tokens["_id"], func(t token) ([]string, error) { return usable(t.value), nil }); err != nil {
+			return err
+		}
+		return q.eachStudy(c, uids, func(m *catalog.Match) (bool, error) {
+			return visit(match{
+				date:    q.started(m.Attributes).low,
+				updated: func() (time.Time, error) { return q.studyUpdated(m) },
+				build:   func() (resource, error) { return q.buildStudy(m) },
+			}), nil
+		})
+	})
+}
+
+// usable returns uid as a list, or none if no study can have that UID.
+func usable(uid string) []string {
+	if !dicom.UsableUID(uid) || strings.ContainsAny(uid, "*?") {
+		return nil
+	}
+	return []string{uid}
+}
+
+// eachStudy visits the studies among uids that meet the criteria and the caller's limits.
+func (q *request) eachStudy(c criteria, uids selection[string], visit func(*catalog.Match) (more bool, err error)) error {
+	patients, err := q.patientsOf(c)
+	if err != nil || patients.empty() {
+		return err
+	}
+	if err := uids.narrowBy(c.tokens["identifier"], q.studiesIdentified); err != nil || uids.empty() {
+		return err
+	}
+	query := queryOf(catalog.LevelStudy, patients.members...)
+	if uids.narrowed {
+		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: uids.members})
+	}
+	if days := c.dates["started"].dicomRange(); days != "" {
+		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{days}})
+	}
+	if clauses := c.tokens["modality"]; clauses != nil {
+		modalities := catalog.Key{Tag: dicom.ModalitiesInStudy, VR: dicom.CS}
+		for _, t := range clauses[0] {
+			modalities.Values = append(modalities.Values, cmp.Or(literal(t.value), "*"))
+		}
+		query.Keys = append(query.Keys, modalities)
+	}
+	// The keys only narrow the scan: DICOM matching is wider than that of FHIR.
+	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, query) {
+		if err != nil {
+			return err
+		}
+		d := m.Attributes
+		if !c.admits("modality", systemDCM, d.Strings(dicom.ModalitiesInStudy)...) || !c.dates["started"].hold(q.started(d).period) {
+			continue
+		}
+		if more, err := visit(m); !more || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// studiesIdentified returns the UIDs of the studies that have a UID or an accession number.
+func (q *request) studiesIdentified(t token) (uids []string, err error) {
+	if t.in(systemUID) {
+		uids = usable(strings.TrimPrefix(t.value, oidPrefix))
+	}
+	if t.system == systemUID || strings.HasPrefix(t.value, oidPrefix) {
+		return uids, nil
+	}
+	key := catalog.Key{Tag: dicom.AccessionNumber, VR: dicom.SH, Values: []string{literal(t.value)}}
+	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key}}) {
+		if err != nil {
+			return nil, err
+		}
+		if d := m.Attributes; d.String(dicom.AccessionNumber) == t.value && accessionAuthority(d).matches(t) {
+			uids = append(uids, m.StudyInstanceUID)
+		}
+	}
+	return uids, nil
+}
+
+func accessionAuthority(d *dicom.Dataset) authority {
+	return authorityOf("", d, dicom.IssuerOfAccessionNumberSequence)
+}
+
+func (q *request) started(study *dicom.Dataset) moment {
+	return q.momentIn(study, dicom.StudyDate, dicom.StudyTime)
+}
+
+func (q *request) momentIn(d *dicom.Dataset, date, clock dicom.Tag) moment {
+	return momentOf(d.String(date), d.String(clock), d.String(dicom.TimezoneOffsetFromUTC), q.zone)
+}
+
+// studyUpdated returns the later of the last arrival and the last correction of the patient.
+func (q *request) studyUpdated(m *catalog.Match) (time.Time, error) {
+	if m.Provisional { // the catalog has not timed the newest instances yet
+		return q.cfg.Now(), nil
+	}
+	cat, done, err := q.cfg.Archive.Backlog().ReaderOf(q.ctx, backlog.OutlineOf(m.StudyInstanceUID))
+	if err != nil {
+		return time.Time{}, err
+	}
+	defer done()
+	study, err := cat.Study(q.ctx, m.StudyInstanceUID)
+	if status.IsNotFound(err) { // deleted since the search
+		return q.cfg.Now(), nil
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	corrected, err := q.correctedAt(cat, m.PatientKey)
+	return later(study.Last, corrected), err
+}
+
+// studyIdentifiers returns the Study Instance UID and the accession number.
+func studyIdentifiers(m *catalog.Match) []identifier {
+	list := []identifier{{System: systemUID, Value: oidPrefix + m.StudyInstanceUID}}
+	if accession := text(m.Attributes, dicom.AccessionNumber); accession != "" {
+		list = append(list, accessionAuthority(m.Attributes).identifier("ACSN", accession))
+	}
+	return list
+}
+
+// subjectOf refers to the patient of a study. A patient without an ID has no resource.
+func (q *request) subjectOf(m *catalog.Match) reference {
+	subject := reference{Display: displayName(m.Attributes.String(dicom.PatientName))}
+	if m.PatientKey.ID == "" {
+		subject.Display = cmp.Or(subject.Display, "Unidentified patient")
+		return subject
+	}
+	subject.Reference, subject.Identifier = q.patientRef(m.PatientKey), new(patientIdentifierOf(m.PatientKey, m.Attributes))
+	return subject
+}
+
+func (q *request) buildStudy(m *catalog.Match) (resource, error) {
+	updated, err := q.studyUpdated(m)
+	if err != nil {
+		return resource{}, err
+	}
+	d := m.Attributes
+	body := &imagingStudy{
+		head: headOf("ImagingStudy", m.StudyInstanceUID, updated), Identifier: studyIdentifiers(m), Status: "available",
+		Subject: q.subjectOf(m), Started: q.started(d).text, Endpoint: []reference{{Reference: endpointRef}},
+		Referrer:      reference{Display: displayName(d.String(dicom.ReferringPhysicianName))},
+		ProcedureCode: conceptsOf(d, dicom.ProcedureCodeSequence), Description: text(d, dicom.StudyDescription),
+	}
+	for _, modality := range d.Strings(dicom.ModalitiesInStudy) {
+		if modality = code(modality); modality != "" {
+			body.Modality = append(body.Modality, coding{System: systemDCM, Code: modality})
+		}
+	}
+	if body.Series, err = q.seriesOf(m.StudyInstanceUID); err != nil {
+		return resource{}, err
+	}
+	body.NumberOfSeries = len(body.Series)
+	for _, s := range body.Series {
+		body.NumberOfInstances += s.NumberOfInstances
+	}
+	subject := nonEmpty(body.Subject.Reference)
+	return resource{
+		ref: body.ref(), body: body, weight: body.NumberOfInstances,
+		refs:     map[string][]string{"patient": subject, "subject": subject, "endpoint": {endpointRef}},
+		subjects: []access.Subject{{Study: m.StudyInstanceUID, Patient: m.PatientKey}},
+	}, nil
+}
+
+// seriesOf lists the series and instances of a study that the caller may see, by their numbers.
+func (q *request) seriesOf(study string) (list []*series, err error) {
+	cat, done, err := q.cfg.Archive.Backlog().ReaderOf(q.ctx, backlog.AboutStudy(study))
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	byUID := map[string]*series{}
+	keys := []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}
+	for m, err := range cat.Search(q.ctx, q.who, &catalog.Query{Level: catalog.LevelImage, Keys: keys, Relational: true}) {
+		if err != nil {
+			return nil, err
+		}
+		d, s := m.Attributes, byUID[m.SeriesInstanceUID]
+		if s == nil {
+			s = &series{
+				UID: m.SeriesInstanceUID, Number: unsigned(d, dicom.SeriesNumber), Description: text(d, dicom.SeriesDescription),
+				Modality: coding{System: systemDCM, Code: cmp.Or(code(d.String(dicom.Modality)), "OT")},
+				BodySite: coding{Display: text(d, dicom.BodyPartExamined)}, Laterality: lateralities[d.String(dicom.Laterality)],
+				Started: q.momentIn(d, dicom.SeriesDate, dicom.SeriesTime).text,
+			}
+			byUID[s.UID], list = s, append(list, s)
+		}
+		s.NumberOfInstances++
+		s.Instance = append(s.Instance, instance{
+			UID: m.SOPInstanceUID, SOPClass: coding{System: systemURI, Code: oidPrefix + d.String(dicom.SOPClassUID)},
+			Number: unsigned(d, dicom.InstanceNumber), Title: text(d, dicom.DocumentTitle),
+		})
+	}
+	slices.SortStableFunc(list, func(a, b *series) int { return compareNumbers(a.Number, b.Number) })
+	for _, s := range list {
+		slices.SortStableFunc(s.Instance, func(a, b instance) int { return compareNumbers(a.Number, b.Number) })
+	}
+	return list, nil
+}
+
+// unsigned returns an attribute as a FHIR unsignedInt, or nil if it is none.
+func unsigned(d *dicom.Dataset, tag dicom.Tag) *int {
+	if n, ok := d.Int(tag); ok && n >= 0 && n <= math.MaxInt32 {
+		return &n
+	}
+	return nil
+}
+
+// compareNumbers puts missing numbers last.
+func compareNumbers(a, b *int) int {
+	last := math.MaxInt
+	return cmp.Compare(*cmp.Or(a, &last), *cmp.Or(b, &last))
+}
