@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 
+	"osteon/dicomsvc/fhir"
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/history"
@@ -39,7 +40,7 @@ func (n *Node) openServers() (err error) {
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
 		Archive: n.archive, Registry: n.registry, Users: n.users, People: n.people, Dialer: n.dialer, Certificate: n.dimseCert,
 		Behind: n.member.Lag, Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
-		Env: n.env,
+		FHIR: fhir.New(fhirConfig(n)), Env: n.env,
 	})
 	if err != nil {
 		return err

@@ -52,6 +52,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	n.providers = idp.NewRegistry(n.member.Catalog(), n.env)
 	n.people = people.New(peopleConfig(n))
 	n.registry.UsePeople(n.people)
+	n.registry.UseLaunches(launches(n))
 	n.openSafety()
 	n.keys, n.presence = n.newKeeper(), n.newPresence()
 	if err := n.openAuth(); err != nil {

@@ -30,6 +30,9 @@ func (r *Registry) Policy() access.Policy {
 // unknown AE may use all if the node is promiscuous. A token or a signed-in person may do what its
 // roles allow. The admin socket and the ring itself may do everything.
 func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
+	if l := r.launchOf(p); l != nil {
+		return l.allows(p, act)
+	}
 	if grants, byRoles := r.inForce(p); byRoles && !role.Allow(grants, act) {
 		return false
 	}
@@ -45,6 +48,9 @@ func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
 
 // Limits returns the studies for which the roles of p allow an action; see access.Policy.Limits.
 func (r *Registry) Limits(p catalog.Principal, act access.Action) (limits []access.Limit, limited bool) {
+	if l := r.launchOf(p); l != nil {
+		return r.limitsOf(l, act), true
+	}
 	grants, byRoles := r.inForce(p)
 	if !byRoles {
 		return nil, false

@@ -34,6 +34,8 @@ type Registry struct {
 	people      People // nil until UsePeople
 	emergencies emergencies
 
+	launches func(catalog.Principal) *Launch // nil until UseLaunches
+
 	mu sync.Mutex // held while the catalog is read, so that a change is read once
 
 	book    *book

@@ -66,12 +66,16 @@ func (p *provider) checkToken(ctx context.Context, token string,
 	case c["cnf"] != nil:
 		return none, rejected("the token is bound to a key, and only bearer tokens are supported")
 	}
+	launch, err := launchOf(c)
+	if err != nil {
+		return none, err
+	}
 	found, err := o.account(ctx, d, c, token)
 	if err != nil {
 		return none, err
 	}
 	id, err := p.identity(found)
-	return people.AccessToken{Identity: id, Issued: c.time("iat"), Expires: c.time("exp")}, err
+	return people.AccessToken{Identity: id, Issued: c.time("iat"), Expires: c.time("exp"), Launch: launch}, err
 }
 
 // peek returns the type and the claims of a JWT, without verifying anything.

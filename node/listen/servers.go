@@ -53,6 +53,8 @@ type Config struct {
 	Users    *auth.Users
 	People   *people.Service
 	Dialer   *auth.Dialer
+	// FHIR serves /fhir on the HTTP port. It may be nil.
+	FHIR http.Handler
 	// Certificate is shown on the DICOM TLS ports. It may be nil if there are none.
 	Certificate *auth.KeyPair
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/fhir"
 	"osteon/node/auth"
 	"osteon/node/console"
 	"osteon/node/console/ohif"
@@ -68,6 +69,10 @@ func (s *Servers) webServer() (*http.Server, error) {
 		r.URL.Path = "/dicom-web/changes"
 		watched.ServeHTTP(w, r)
 	})
+	if s.cfg.FHIR != nil {
+		mux.Handle(fhir.Path, s.anonymous.handler(s.cfg.FHIR))
+		mux.Handle(fhir.Path+"/", s.anonymous.handler(s.cfg.FHIR))
+	}
 	mux.Handle("/", console.New())
 	mux.Handle(ohif.Path, ohif.Handler())
 	mux.Handle(strings.TrimSuffix(ohif.Path, "/"), ohif.Handler()) // the mux's own redirect would lose a sub-path

@@ -202,7 +202,8 @@ func (s *Service) verify(ctx context.Context, token string) (entry, error) {
 	case err != nil:
 		return entry{}, s.providerDown(err)
 	}
-	if t.Identity, err = s.admissible(t.Identity); err != nil {
+	needsRole := t.Launch == nil || !t.Launch.Scoped
+	if t.Identity, err = s.admissible(t.Identity); err != nil && (needsRole || err != errNoRole) {
 		return entry{}, err
 	}
 	stamp, err := s.stamp(t.Identity) // before the cutoffs are read: a later one changes the stamp
@@ -218,17 +219,26 @@ func (s *Service) verify(ctx context.Context, token string) (entry, error) {
 			return entry{}, ErrRejected
 		}
 	}
-	return entry{claims: claims{Identity: t.Identity, Began: t.Issued.UTC(), Expires: t.Expires.UTC()}, Stamp: stamp, Bearer: true}, nil
+	return entry{claims: claims{Identity: t.Identity, Began: t.Issued.UTC(), Expires: t.Expires.UTC()}, Stamp: stamp, Bearer: true, launch: t.Launch}, nil
 }
 
 // Rights returns the grants of a person whom Authenticate has named on this node. ok is false once
-// the session has ended. It does not block, and the caller must not change the result.
+// the session has ended. It does not block, and the caller must not change the result. A token for
+// one patient has no grants here; see LaunchOf.
 func (s *Service) Rights(p catalog.Principal) (grants []role.Grant, ok bool) {
-	e, known := s.sessions.get(p.Session)
-	if !known || p.Kind != catalog.PrincipalPerson || p.Name != e.String() {
+	e, known := s.entryOf(p)
+	if !known {
 		return nil, false
 	}
-	return s.grantsOf(e)
+	if grants, ok = s.grantsOf(e); e.launch != nil {
+		return nil, ok
+	}
+	return grants, ok
+}
+
+func (s *Service) entryOf(p catalog.Principal) (e entry, known bool) {
+	e, known = s.sessions.get(p.Session)
+	return e, known && p.Kind == catalog.PrincipalPerson && p.Name == e.String()
 }
 
 // grantsOf returns the grants of a session, and whether it is neither expired nor revoked.

@@ -31,6 +31,8 @@ type AccessToken struct {
 	Identity
 	// Issued is zero if the token does not say.
 	Issued, Expires time.Time
+	// Launch is set if the token is for one patient.
+	Launch *Launch
 }
 
 // ErrRejected is wrapped by a provider that found a password or a token to be wrong, or that does

@@ -218,11 +218,13 @@ func (s *Service) admissible(id Identity) (Identity, error) {
 		return len(grants) <= len(base)
 	})
 	if len(id.Groups)+len(base) == 0 {
-		return id, &Refusal{Status: http.StatusForbidden, What: "none of the user's groups has a role here",
-			Remedy: "ask an administrator to map one of the groups to a role"}
+		return id, errNoRole
 	}
 	return id, nil
 }
+
+var errNoRole error = &Refusal{Status: http.StatusForbidden, What: "none of the user's groups has a role here",
+	Remedy: "ask an administrator to map one of the groups to a role"}
 
 func isName(name string) bool {
 	return name != "" && len(name) <= nameBytesMax && utf8.ValidString(name) &&
