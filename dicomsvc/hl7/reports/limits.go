@@ -14,6 +14,9 @@ const (
 	// sectionsMax bounds the content items of a report. Later sections are joined to the last one.
 	sectionsMax = 500
 
+	// textBytesMax bounds the text of a report. DICOMweb would not render a longer value.
+	textBytesMax = 4 << 20
+
 	// studiesMax bounds the studies that are looked at for one accession number.
 	studiesMax = 1000
 
@@ -28,7 +31,7 @@ const (
 	// tried again, or expired, every sweepPasses passes.
 	passEvery   = 500 * time.Millisecond
 	doubtPasses = 20
-	sweepPasses = 7200 * 6
+	sweepPasses = int(6 * time.Hour / passEvery)
 
 	// The lengths of DICOM's LO and SH values, in bytes.
 	loBytesMax = 64

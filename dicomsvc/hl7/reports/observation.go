@@ -43,8 +43,15 @@ func (c *content) readObservations(o order) error {
 	if err := c.addAttachment(file); err != nil {
 		return err
 	}
-	c.Sections = slices.DeleteFunc(c.Sections, func(s section) bool { return s.text() == "" })
+	size := 0
+	c.Sections = slices.DeleteFunc(c.Sections, func(s section) bool {
+		text := s.text()
+		size += len(text)
+		return text == ""
+	})
 	switch {
+	case size > textBytesMax:
+		return hl7.Faultf(hl7.CodeTooLong, "OBX-5", "the text of the report is longer than %d MiB; send it as a PDF", textBytesMax>>20)
 	case c.omitted == 0:
 	case len(c.Sections) == 0 && len(c.PDFs) == 0:
 		return hl7.Faultf(hl7.CodeDataType, "OBX-5", "the report has no text, and its attachment is empty or is not a PDF; send text, or a PDF in Base64 in OBX-5.5")

@@ -120,7 +120,7 @@ func splitOrders(m *hl7.Message) []order {
 }
 
 func readAddress(r inbox.Received, o order) (a address, err error) {
-	a.Message, a.Received = hex.EncodeToString(r.ID[:]), r.At.UTC().Truncate(time.Microsecond)
+	a.Message, a.Received = hex.EncodeToString(r.ID[:16]), r.At.UTC().Truncate(time.Microsecond)
 	var ids hl7.Value
 	for _, path := range r.Sender.Path("patient_id") {
 		if ids = o.patient.Get(path); ids.Empty() {

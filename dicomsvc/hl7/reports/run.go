@@ -1,0 +1,198 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// A filer is the memory of Run. A node that takes over begins with a sweep of all waiting reports,
+// so nothing is lost with it.
+type filer struct {
+	*Service
+	passes int
+	// seen is the last entry of the change feed that was looked at.
+	seen uint64
+	// due holds the IDs of reports to try, and failed those to try again a little later.
+	due, failed map[string]bool
+}
+
+// Run files waiting reports when their images come, until ctx ends. Every node runs it, and one
+// of them does the work.
+func (s *Service) Run(ctx context.Context) {
+	var f *filer
+	for range s.cfg.Ring.SettledTicks(ctx, passEvery) {
+		if !s.cfg.Ring.Owns("hl7 reports", place.NodeID{}) {
+			f = nil
+			continue
+		}
+		if f == nil {
+			f = &filer{Service: s, due: map[string]bool{}, failed: map[string]bool{}}
+		}
+		if err := f.pass(ctx); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Warn("waiting reports could not be read", "error", err)
+		}
+	}
+}
+
+func (f *filer) pass(ctx context.Context) (err error) {
+	states := []string{stateNew}
+	if f.passes%doubtPasses == 0 {
+		states = append(states, stateDoubt)
+		maps.Copy(f.due, f.failed)
+		clear(f.failed)
+	}
+	if f.passes%sweepPasses == 0 {
+		states = append(states, stateWaiting)
+		f.seen, err = f.cfg.Catalog.LastChange(ctx)
+	} else if err = f.followChanges(ctx); errors.Is(err, catalog.ErrTooOld) {
+		f.passes = 0
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, state := range states {
+		for record, err := range f.cfg.Catalog.WorkBetween(ctx, catalog.WorkReport, state, state) {
+			if err != nil {
+				return err
+			}
+			if !f.failed[record.Key] {
+				f.due[record.Key] = true
+			}
+		}
+	}
+	f.passes++
+	f.tryDue(ctx)
+	return nil
+}
+
+// followChanges marks the reports that name a study which got images or was corrected.
+func (f *filer) followChanges(ctx context.Context) error {
+	for {
+		changes, _, err := f.cfg.Catalog.Changes(ctx, f.seen, changesPage)
+		if err != nil || len(changes) == 0 {
+			return err
+		}
+		studies := map[string]bool{}
+		for _, c := range changes {
+			if c.Kind == catalog.ChangeStored || c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected {
+				studies[c.StudyInstanceUID] = true
+			}
+		}
+		if f.anyWaits(ctx) {
+			for study := range studies {
+				if err := f.markReportsOf(ctx, study); err != nil {
+					return err
+				}
+			}
+		}
+		f.seen = changes[len(changes)-1].Number
+	}
+}
+
+// anyWaits spares a ring without waiting reports a search for each new study. After an error it
+// reports true.
+func (f *filer) anyWaits(ctx context.Context) bool {
+	for range f.cfg.Catalog.WorkBetween(ctx, catalog.WorkReport, "", "") {
+		return true
+	}
+	return false
+}
+
+func (f *filer) markReportsOf(ctx context.Context, study string) error {
+	values := []string{study}
+	query := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{key(dicom.StudyInstanceUID, study)}}
+	for m, err := range f.cfg.Catalog.Search(ctx, f.cfg.Ring.AsSystem(), query) {
+		if err != nil {
+			return err
+		}
+		values = append(values, m.Attributes.String(dicom.AccessionNumber))
+	}
+	for _, value := range values {
+		index := lookupIndex(value)
+		for record, err := range f.cfg.Catalog.WorkBetween(ctx, catalog.WorkReport, index, index) {
+			if err != nil {
+				return err
+			}
+			f.due[string(record.Body)] = true
+		}
+	}
+	return nil
+}
+
+// tryDue tries the due reports in the order of their receipt, so that each finds its predecessor.
+func (f *filer) tryDue(ctx context.Context) {
+	type waiting struct {
+		record catalog.WorkRecord
+		head   head
+	}
+	fail := func(id string, err error) {
+		if f.failed[id] = true; ctx.Err() == nil {
+			f.cfg.Log.Warn("a waiting report could not be filed, and will be tried again", "report", id, "error", err)
+		}
+	}
+	var list []waiting
+	for id := range f.due {
+		var w waiting
+		var err error
+		if w.record, err = f.cfg.Catalog.Work(ctx, catalog.WorkReport, id); err == nil {
+			w.head, err = decodeHead(w.record.Body)
+		}
+		if err == nil {
+			list = append(list, w)
+		} else if !status.IsNotFound(err) {
+			fail(id, err)
+		}
+	}
+	clear(f.due)
+	slices.SortFunc(list, func(a, b waiting) int {
+		return cmp.Or(a.head.Received.Compare(b.head.Received), cmp.Compare(a.head.ID, b.head.ID))
+	})
+	for _, w := range list {
+		if err := f.try(ctx, w.record, w.head); err != nil {
+			fail(w.head.ID, err)
+		}
+	}
+}
+
+// try files a waiting report if its study has come, and drops it if it has waited too long.
+func (s *Service) try(ctx context.Context, record catalog.WorkRecord, h head) error {
+	found, err := s.locate(ctx, h.address)
+	if err != nil {
+		return err
+	}
+	if len(found.studies) > 0 {
+		r, err := s.load(ctx, h)
+		if err == nil {
+			err = s.file(ctx, s.cfg.Ring.AsSystem(), r, found.studies)
+		}
+		if err != nil && !errors.Is(err, errRemoved) {
+			return err
+		}
+		return s.remove(ctx, h)
+	}
+	if s.cfg.Now().Sub(h.Received) > WaitMax && s.cfg.Now().Sub(record.At) > WaitMax {
+		s.cfg.Log.Warn("a report was dropped because no images came for it", "message", h.Message, "received", h.Received)
+		return s.remove(ctx, h)
+	}
+	state := stateWaiting
+	if found.doubtful() {
+		state = stateDoubt
+	}
+	if state == record.Index {
+		return nil
+	}
+	if err := s.raise(ctx, h.address, found); err != nil {
+		return err
+	}
+	record.Index = state
+	return s.replace(ctx, record.Number, record)
+}
