@@ -172,7 +172,7 @@ func (a *applier) apply(ctx context.Context, code string, r *record) (_ Effect, 
 	if err != nil {
 		return Effect{}, err
 	}
-	h := a.handlers[code]
+	h := a.handler(code)
 	if h == nil {
 		return Effect{}, fmt.Errorf("%w: this node has no handler for %s messages", status.ErrUnsupported, code)
 	}

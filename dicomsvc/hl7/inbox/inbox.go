@@ -16,7 +16,9 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,14 +63,14 @@ type Stats struct {
 
 // An Inbox is the HL7 service of one node. It is safe for concurrent use.
 type Inbox struct {
-	cfg      Config
-	handlers map[string]Handler
-	stats    Stats
-	large    chan struct{} // holds a token for each large message in memory
-	cache    waitingCache
+	cfg   Config
+	stats Stats
+	large chan struct{} // holds a token for each large message in memory
+	cache waitingCache
 
 	mu sync.Mutex
 
+	handlers    map[string]Handler
 	lastReceipt time.Time
 	strangers   time.Time // when the allowance for unknown callers is full again
 }
@@ -78,11 +80,26 @@ func New(cfg Config) *Inbox {
 	return &Inbox{cfg: cfg, handlers: map[string]Handler{}, large: make(chan struct{}, largeAtOnce)}
 }
 
-// Handle sets the handler of some message codes (MSH-9.1). Call it before Serve and Run.
+// Handle sets the handler of some message codes (MSH-9.1).
 func (in *Inbox) Handle(h Handler, codes ...string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	for _, code := range codes {
 		in.handlers[code] = h
 	}
+}
+
+func (in *Inbox) handler(code string) Handler {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.handlers[code]
+}
+
+// codes returns the message codes that have a handler, sorted.
+func (in *Inbox) codes() []string {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return slices.Sorted(maps.Keys(in.handlers))
 }
 
 // Stats returns the live counters.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -101,7 +100,7 @@ func (in *Inbox) sameReceipt(ctx context.Context, e Entry) bool {
 
 // latestJournalled returns the keys of the latest messages of each type in this node's backlog.
 func (in *Inbox) latestJournalled() (keys []journal.Key) {
-	for _, subject := range append(slices.Collect(maps.Keys(in.handlers)), subjectRefused) {
+	for _, subject := range append(in.codes(), subjectRefused) {
 		some := in.cfg.Backlog.MessagesAbout(backlog.MessageHL7, subject)
 		keys = append(keys, some[max(0, len(some)-PageMax):]...)
 	}

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -115,9 +114,10 @@ func (in *Inbox) receiptTime(ctx context.Context) time.Time {
 	return at.UTC()
 }
 
-// newest returns the time of the latest entry in the local catalog.
+// newest returns the time of the latest entry in the local catalog. It skips entries from a clock
+// that is far ahead.
 func (in *Inbox) newest(ctx context.Context) (at time.Time, ok bool) {
-	for w, err := range in.cfg.Catalog.WorkBetween(ctx, catalog.WorkHL7Message, "", "") {
+	for w, err := range in.cfg.Catalog.WorkBetween(ctx, catalog.WorkHL7Message, newestFirst(in.cfg.Now().Add(clockLeadMax)), "") {
 		if err == nil {
 			at, ok = timeOfNewestFirst(w.Index)
 		}
@@ -253,10 +253,10 @@ func (in *Inbox) check(it *intake, raw []byte) (err error) {
 		return hl7.Faultf(hl7.CodeProcessingID, "MSH-11", "the processing ID is %.10q, but sender %s is registered for %s; "+
 			"send test traffic to a test ring, or change the sender with osteon hl7 sender set", got, r.Sender, want)
 	}
-	h := in.handlers[code]
+	h := in.handler(code)
 	if h == nil {
 		return hl7.Faultf(hl7.CodeMessageType, "MSH-9", "messages of type %.10q are not supported; send only %s",
-			code, strings.Join(slices.Sorted(maps.Keys(in.handlers)), ", "))
+			code, strings.Join(in.codes(), ", "))
 	}
 	return h.Check(r.received(m))
 }

@@ -1,0 +1,13 @@
+package inbox
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	AttemptsMax    = attemptsMax
+	StrangersBurst = strangersBurst
+)
+
+func (in *Inbox) Prune(ctx context.Context, now time.Time) error { return in.prune(ctx, now) }
