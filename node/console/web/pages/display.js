@@ -1,0 +1,93 @@
+// Opens the studies that a link from the health record names (IHE Invoke Image Display). One study
+// opens in the viewer. Several studies, or any doubt about the patient, give a list.
+
+import { post } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { count, dicomDate } from "../lib/format.js";
+import { load } from "../lib/load.js";
+import { href, patientHref, studyHref } from "../lib/route.js";
+import { access } from "../lib/session.js";
+import { banner, card, empty, linkButton, note, pageHeader, table } from "../lib/ui.js";
+import { birthAndSex, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Render} from "../pages.js" */
+/** @import {Study} from "./studyline.js" */
+
+const title = "Images from the record";
+
+/** @type {Render} */
+export default function display({ query, signal }) {
+  const link = query.get("link");
+  if (!link) return [pageHeader(title), nothing("This link names no images", "Open the images from the health record again.")];
+  return [pageHeader(title), load(signal, (options) => post("/api/v1/search/display", { query: link }, options), (found) => {
+    const studies = found.studies ?? [];
+    if (studies.length === 0) {
+      return nothing("No images were found", access.limited
+        ? "They may not have arrived yet, or they are outside what your role may see."
+        : "They may not have arrived yet, or they are filed under another number.");
+    }
+    if (studies.length === 1 && !found.ambiguous && found.missing === 0) {
+      open(studies[0]);
+      return note("Opening the viewer…");
+    }
+    return [
+      found.ambiguous && banner("warn", "Check that you choose the right patient",
+        h("p", null, "The link does not identify one patient. Different hospitals can use the same number.")),
+      found.missing > 0 && banner("warn", `${count(found.missing, "study")} of this link could not be found`),
+      [...byPatient(studies)].map(([timeline, own]) => patientCard(timeline, own)),
+    ];
+  })];
+}
+
+/**
+ * Replaces this page, so that the Back button leads to the record.
+ * @param {Study} study
+ * @returns {void}
+ */
+function open(study) {
+  const viewer = viewLink(study);
+  location.replace((viewer && viewer.getAttribute("href")) || studyHref(study.study));
+}
+
+/**
+ * @param {Study[]} studies
+ * @returns {Map<string, Study[]>} the studies by the address of their patient's timeline
+ */
+function byPatient(studies) {
+  /** @type {Map<string, Study[]>} */
+  const patients = new Map();
+  for (const study of studies) {
+    const key = study.patient_id ? patientHref(study.patient_id, study.issuer) : studyHref(study.study);
+    patients.set(key, [...patients.get(key) ?? [], study]);
+  }
+  return patients;
+}
+
+/**
+ * @param {string} timeline
+ * @param {Study[]} studies of one patient, newest first
+ * @returns {Content}
+ */
+function patientCard(timeline, studies) {
+  const [latest] = studies;
+  const id = latest.patient_id && `Patient ID ${latest.patient_id}, ${latest.issuer ? `issued by ${latest.issuer}` : "no issuer"}`;
+  return card({ title: patientName(latest) },
+    h("p", null, [birthAndSex(latest), id].filter(Boolean).join(" · "), id && [" · ", h("a", { href: timeline }, "Timeline")]),
+    table(`Studies of ${patientName(latest)}. ${id}`, studies, [
+      { title: "Date", cell: (study) => dicomDate(study.date) },
+      { title: "Study", cell: studyLink },
+      { title: "Modality", cell: modalityBadges },
+      { title: "Accession", cell: (study) => study.accession },
+      { title: "Viewer", cell: (study) => viewLink(study) || linkButton("Open", studyHref(study.study), { kind: "small" }) },
+    ]));
+}
+
+/**
+ * @param {string} heading
+ * @param {string} advice
+ * @returns {Content}
+ */
+function nothing(heading, advice) {
+  return card({}, empty(heading, advice, linkButton("Search the studies", href("/studies"))));
+}
