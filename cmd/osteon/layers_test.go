@@ -87,6 +87,7 @@ var rooms = map[string]int{
 	"dicomsvc/hl7/reports": 21,
 	"dicomsvc/prefetch":    21,
 	"dicomsvc/hl7/adt":     20,
+	"dicomsvc/display":     13,
 	"dicomsvc/hl7/inbox":   12,
 	"dicomsvc/identity":    8,
 	"dicomsvc/hl7":         0,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/fhir"
 	"osteon/node/auth"
 	"osteon/node/console"
@@ -74,6 +75,7 @@ func (s *Servers) webServer() (*http.Server, error) {
 		mux.Handle(fhir.Path+"/", s.anonymous.handler(s.cfg.FHIR))
 	}
 	mux.Handle("/", console.New())
+	mux.HandleFunc(display.Path, display.Redirect)
 	mux.Handle(ohif.Path, ohif.Handler())
 	mux.Handle(strings.TrimSuffix(ohif.Path, "/"), ohif.Handler()) // the mux's own redirect would lose a sub-path
 	s.mux = mux
