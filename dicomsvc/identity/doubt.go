@@ -156,7 +156,7 @@ func (s *Service) appendWithin(ctx context.Context, p catalog.Principal, list []
 		return nil, err
 	}
 	for _, key := range d.Patients {
-		id, err := s.describe(ctx, key)
+		id, err := s.describe(ctx, p, access.Curate, key)
 		if err != nil {
 			return nil, err
 		}

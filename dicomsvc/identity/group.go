@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -204,14 +203,17 @@ type Identity struct {
 	Why      string    `json:"why,omitempty"`
 }
 
-func (s *Service) describe(ctx context.Context, key catalog.PatientKey) (Identity, error) {
-	id := Identity{ID: key.ID, Issuer: key.Issuer}
+// describe returns a patient's attributes, and counts the studies to which p may apply an action.
+func (s *Service) describe(ctx context.Context, p catalog.Principal, act access.Action, key catalog.PatientKey) (id Identity, err error) {
+	id = Identity{ID: key.ID, Issuer: key.Issuer}
+	if id.Studies, err = s.countWithin(ctx, p, act, key); err != nil {
+		return id, err
+	}
 	for m, err := range s.cfg.Catalog.Search(ctx, s.cfg.Ring.AsSystem(), queryFor(catalog.LevelPatient, key)) {
 		if err != nil {
 			return id, err
 		}
 		d := m.Attributes
-		id.Studies, _ = strconv.Atoi(d.String(dicom.NumberOfPatientRelatedStudies)) // the catalog computes it
 		id.Name, id.BirthDate, id.Sex = d.String(dicom.PatientName), d.String(dicom.PatientBirthDate), d.String(dicom.PatientSex)
 		break
 	}
@@ -234,16 +236,13 @@ func (s *Service) Identities(ctx context.Context, p catalog.Principal, key catal
 	slices.SortFunc(g.members[1:], compare)
 	_, limited := s.cfg.Guard.Limits(c.Who, access.Query) // a reason may name a hidden identity
 	for i, member := range g.members {
-		seen, err := s.sees(ctx, c.Who, access.Query, member)
-		if err != nil || !seen && i == 0 {
+		id, err := s.describe(ctx, c.Who, access.Query, member)
+		hidden := limited && id.Studies == 0
+		if err != nil || hidden && i == 0 {
 			return nil, err
 		}
-		if !seen {
+		if hidden {
 			continue
-		}
-		id, err := s.describe(ctx, member)
-		if err != nil {
-			return nil, err
 		}
 		if n := slices.IndexFunc(g.edges, func(e edge) bool { return e.to == member && !e.Removed }); i > 0 && !limited {
 			id.LinkedAt, id.LinkedBy, id.Why = g.edges[n].At, g.edges[n].By, g.edges[n].Why

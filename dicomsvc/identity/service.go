@@ -115,15 +115,25 @@ func (s *Service) sees(ctx context.Context, p catalog.Principal, act access.Acti
 	if _, limited := s.cfg.Guard.Limits(p, act); !limited {
 		return true, nil
 	}
+	n, err := s.countWithin(ctx, p, act, key)
+	return n > 0, err
+}
+
+// countWithin counts the studies of a patient that are within the limits of p for an action.
+func (s *Service) countWithin(ctx context.Context, p catalog.Principal, act access.Action, key catalog.PatientKey) (n int, err error) {
 	for m, err := range s.cfg.Catalog.Search(ctx, p, queryFor(catalog.LevelStudy, key)) {
 		if err != nil {
-			return false, err
+			return 0, err
 		}
-		if covered, err := s.cfg.Covers(ctx, p, act, m.StudyInstanceUID); covered || err != nil {
-			return covered, err
+		covered, err := s.cfg.Covers(ctx, p, act, m.StudyInstanceUID)
+		if err != nil {
+			return 0, err
+		}
+		if covered {
+			n++
 		}
 	}
-	return false, nil
+	return n, nil
 }
 
 // require returns access.ErrBeyondLimit unless p may curate all of the patients.
