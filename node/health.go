@@ -12,7 +12,7 @@ func (n *Node) newReporter() *health.Reporter {
 		Registry: n.registry, Users: n.users, Servers: n.servers,
 		Store: a.Store(), Stats: a.Stats(), Backlog: a.Backlog(),
 		Ring: a.Ring(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(), Copier: a.Offsite(),
-		Recorder: n.audit.recorder, Syslog: n.audit.syslog,
+		Recorder: n.audit.recorder, Syslog: n.audit.syslog, HL7Inbox: n.hospital.Inbox(),
 		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.Commitment().Oldest, CountDeliveries: a.Deliverer().CountDeliveries,
 		Instances: a.Instances, Open: a.Open,
 	})

@@ -15,7 +15,8 @@ const concernsTimeout = 2 * time.Second
 // Doctor, status and the metrics all report them, so each check must be quick. A finding's Check
 // becomes a metric label: it is a fixed word and names no patient.
 func (rep *Reporter) concerns(ctx context.Context) []Finding {
-	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns())
+	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
+		rep.inboxConcerns(ctx))
 }
 
 // openConcerns returns the concerns that an admin must act on.

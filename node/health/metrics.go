@@ -40,6 +40,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	counter("osteon_audit_lost_records_total", "Audit records that were lost because they could not be written.", func() float64 { return float64(rep.cfg.Recorder.State().Lost) })
 	rep.commitmentMetrics(gauge)
 	rep.deliveryMetrics(gauge)
+	rep.inboxMetrics(counter, gauge)
 	rep.scrubMetrics(counter, gauge)
 	rep.repairMetrics(counter, gauge)
 	rep.copyMetrics(counter, gauge)

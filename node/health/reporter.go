@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/offsite"
@@ -59,6 +60,8 @@ type Config struct {
 	Recorder *recorder.Recorder
 	// Syslog is nil if there is no audit repository.
 	Syslog *atna.Sender
+	// HL7Inbox may be nil.
+	HL7Inbox *inbox.Inbox
 
 	// Poison lists the objects that made this node fail, and Holds the legal holds on a study.
 	Poison func() []ingest.Poisoned
