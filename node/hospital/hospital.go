@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/hl7/reports"
 	"osteon/node/config"
 	"osteon/node/hl7sender"
 	"osteon/raft/catalog"
@@ -44,6 +45,12 @@ func New(cfg Config) *Services {
 		Now: env.Now, Rand: env.Rand, Log: env.Log,
 	})
 	s.loops = append(s.loops, s.inbox.Run)
+	oru := reports.New(reports.Config{
+		Ring: a.Ring(), Catalog: cfg.Catalog, Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy,
+		Now: env.Now, Log: env.Log,
+	})
+	s.inbox.Handle(oru, "ORU")
+	s.loops = append(s.loops, oru.Run)
 	return s
 }
 

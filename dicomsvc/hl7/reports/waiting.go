@@ -113,7 +113,10 @@ func (s *Service) replace(ctx context.Context, base uint64, record catalog.WorkR
 	change := catalog.PutWork{Kind: catalog.WorkReport, Key: record.Key, Base: base, Index: record.Index, Body: record.Body}
 	name := sha256.Sum256(append(fmt.Appendf(nil, "%d %s ", base, record.Index), record.Body...))
 	copy(change.Change[:], name[:])
-	return s.cfg.Ring.ProposeAs(ctx, s.cfg.Ring.AsSystem(), change)
+	if err := s.cfg.Ring.ProposeAs(ctx, s.cfg.Ring.AsSystem(), change); err != nil {
+		return fmt.Errorf("%w: %w", status.ErrUnavailable, err)
+	}
+	return nil
 }
 
 // errRemoved means that the removal of a waiting report had begun.
