@@ -23,6 +23,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Fetcher:   a.Fetcher(), Deliverer: a.Deliverer(), Commitment: a.Commitment(), Workflow: a.Workflow(),
 		Backlog: a.Backlog(), Query: a.Queries(), Retrieve: a.Retrieval(), Curate: a.Curation(), Identities: a.Identities(),
 		Sealer: a.Sealer(), Warmer: a.Warmer(), Repairer: a.Repairer(), Scrubber: a.Scrubber(),
+		Outbox: n.hospital.Outbox(), Display: n.hospital.Display(),
 		OHIF:       ohif.Included(),
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,

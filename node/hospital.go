@@ -7,7 +7,7 @@ func (n *Node) openHospital() {
 	self := n.member.Self()
 	n.hospital = hospital.New(hospital.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
-		Settings: &n.cfg, LocalTime: n.localTime, Env: n.env,
+		Settings: &n.cfg, LocalTime: n.localTime, Dial: n.dialer.DialHost, Env: n.env,
 	})
 	n.servers.HandleHL7(n.hospital.Inbox().Serve)
 }

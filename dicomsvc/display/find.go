@@ -25,8 +25,8 @@ type Finder struct {
 	Linked func(context.Context, catalog.PatientKey) ([]catalog.PatientKey, error)
 	// Issuer is the issuer of patient IDs that name none.
 	Issuer string
-	// Zone is the time zone of the studies' dates and times.
-	Zone *time.Location
+	// Zone returns the time zone of the studies' dates and times, or nil for the machine's zone.
+	Zone func() *time.Location
 }
 
 // Found is the answer to a Link.
@@ -43,7 +43,7 @@ type Found struct {
 // Find returns the studies of a link that lie within the limits of p. Errors: status.ErrMalformed,
 // ErrDenied and ErrLimit.
 func (f *Finder) Find(ctx context.Context, p catalog.Principal, link Link) (found Found, err error) {
-	r, err := parse(link.Query, f.Zone)
+	r, err := parse(link.Query, cmp.Or(f.Zone(), time.Local))
 	switch {
 	case err != nil:
 		return Found{}, err

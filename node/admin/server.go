@@ -14,7 +14,9 @@ import (
 	"osteon/dicomsvc/commitment"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/query"
@@ -81,6 +83,8 @@ type Config struct {
 	Deliverer  *exchange.Deliverer
 	Commitment *commitment.Service
 	Workflow   *workflow.Service
+	Outbox     *outbox.Outbox
+	Display    *display.Finder
 
 	// The audit log.
 	AuditStore *audit.Store
@@ -140,6 +144,7 @@ func New(cfg Config) *Server {
 		work:      &workAPI{member: m, workflow: cfg.Workflow},
 	}
 	h.links = &identityAPI{member: m, identities: cfg.Identities, fix: h.fix}
+	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

@@ -29,6 +29,7 @@ type handlers struct {
 	idp     *providerAPI
 	history *historyAPI
 	relay   *relayAPI
+	out     *outgoingAPI
 
 	emergency   *emergencyAPI
 	access      *accessAPI
@@ -129,6 +130,8 @@ func table(h handlers) []Route {
 			answerTo(filterBytesMax, h.study.findPatients).withPages().withinLimits()},
 		{"POST", "/v1/search/list", access.Query, "Search studies by typed words, and list a page of the sorted matches.",
 			answerTo(filterBytesMax, h.browse.list).withinLimits()},
+		{"POST", "/v1/search/display", access.Query, "Find the studies that an IHE Invoke Image Display link names.",
+			answerTo(correctionBytesMax, h.out.find).withinLimits()},
 		{"GET", "/v1/studies-after", access.Curate, "List a page of study UIDs, hidden studies included.",
 			paged(h.study.page).withQuery("uid")},
 		{"GET", "/v1/studies/{uid}", access.Query, "Report where a study is stored.", answer(h.study.show).withinLimits()},
@@ -158,6 +161,9 @@ func table(h handlers) []Route {
 			answerTo(correctionBytesMax, h.links.link).withinLimits()},
 		{"POST", "/v1/patient/unlink", access.Curate, "Separate two linked identities.",
 			answerTo(correctionBytesMax, h.links.unlink).withinLimits()},
+		{"GET", "/v1/hl7/queue", access.Observe, "List the queues of outgoing HL7 messages.", answer(h.out.queues)},
+		{"POST", "/v1/hl7/queue/retry", access.Operate, "Send an HL7 receiver's refused and waiting messages now.",
+			answerTo(filterBytesMax, h.out.retry)},
 		{"GET", "/v1/qc", access.Curate, "List the open questions of quality control.", answer(h.links.questions).onPort().withinLimits()},
 		{"GET", "/v1/qc/{id}", access.Curate, "Show a question with the attributes that differ.",
 			answer(h.links.showQuestion).onPort().withinLimits()},

@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/offsite"
@@ -69,6 +70,8 @@ type Config struct {
 	// OldestCommitment counts the open Storage Commitment requests, and CountDeliveries the studies
 	// that AEs are owed. Both also return the time of the oldest.
 	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
+	// HL7Queues returns the queues of outgoing HL7 messages. It may be nil.
+	HL7Queues func(context.Context) ([]outbox.Queue, error)
 	// Instances and Open read a study for Verify. They check the caller's permissions.
 	Instances func(context.Context, catalog.Principal, query.Selection) iter.Seq2[*retrieve.Instance, error]
 	Open      func(context.Context, catalog.Principal, *retrieve.Instance) (*retrieve.Object, error)

@@ -4,11 +4,14 @@ package hospital
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/node/config"
 	"osteon/node/hl7sender"
@@ -22,6 +25,8 @@ type Config struct {
 	// Node and Site are the names of this node and its site.
 	Node, Site string
 	Settings   *config.Config
+	// Dial connects to a system that receives HL7 messages.
+	Dial func(ctx context.Context, address string, overTLS bool) (net.Conn, error)
 	// LocalTime returns the time zone of this node, or nil if it has none.
 	LocalTime func() *time.Location
 	Env       config.Env
@@ -31,6 +36,8 @@ type Config struct {
 type Services struct {
 	senders *hl7sender.Registry
 	inbox   *inbox.Inbox
+	outbox  *outbox.Outbox
+	display *display.Finder
 	loops   []func(context.Context)
 }
 
@@ -51,6 +58,7 @@ func New(cfg Config) *Services {
 	})
 	s.inbox.Handle(oru, "ORU")
 	s.loops = append(s.loops, oru.Run)
+	s.openOutgoing(cfg)
 	return s
 }
 

@@ -28,6 +28,7 @@ export const pages = [
   { path: "/studies", title: "Studies", action: "query", module: "studies", group: "Patients", icon: "search" },
   { path: "/studies/{uid}", title: "Study", action: "query", module: "study", under: "/studies" },
   { path: "/patient", title: "Patient", action: "query", module: "patient", under: "/studies" },
+  { path: "/display", title: "Images from the record", action: "query", module: "display", under: "/studies" },
   { path: "/ohif", title: "OHIF viewer", action: "retrieve", module: "ohif", under: "/studies" },
   { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
   { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
