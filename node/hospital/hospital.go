@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/display"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/hl7/reports"
@@ -59,6 +60,11 @@ func New(cfg Config) *Services {
 	s.inbox.Handle(oru, "ORU")
 	s.loops = append(s.loops, oru.Run)
 	s.openOutgoing(cfg)
+	patients := adt.New(adt.Config{
+		Ring: a.Ring(), Catalog: cfg.Catalog, Curate: a.Curation(), Identity: a.Identities(), Now: env.Now, Rand: env.Rand, Log: env.Log,
+	})
+	s.inbox.Handle(patients, "ADT")
+	s.loops = append(s.loops, patients.Run)
 	return s
 }
 

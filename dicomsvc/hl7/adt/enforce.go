@@ -59,13 +59,21 @@ func agrees(tag dicom.Tag, study, stated string) bool {
 	return true
 }
 
-// differing returns the attributes of r that are to be enforced and that some study has otherwise.
-func (r *record) differing(studies []catalog.PatientStudy, inForce []*catalog.CorrectionRecord) ([]dicom.Tag, error) {
-	open := slices.DeleteFunc(slices.Clone(attributes), func(tag dicom.Tag) bool {
-		v, stated := r.Values[tag.Keyword()]
-		_, _, overruled := v.overruled(tag, inForce)
-		return !stated || overruled || v.undone(inForce)
-	})
+// enforcedBy returns the correction from ADT that gives the attribute the value v now, or nil.
+func (v value) enforcedBy(tag dicom.Tag, inForce []*catalog.CorrectionRecord) *catalog.CorrectionRecord {
+	for _, c := range slices.Backward(inForce) {
+		if set, err := decodeSet(c.PatientAttributes); err == nil && c.Kind == catalog.CorrectPatient && set.Get(tag) != nil {
+			if c.Ahead && set.String(tag) == v.Text {
+				return c
+			}
+			break
+		}
+	}
+	return nil
+}
+
+// differing returns those of the attributes open that some study has otherwise than r.
+func (r *record) differing(open []dicom.Tag, studies []catalog.PatientStudy) ([]dicom.Tag, error) {
 	var tags []dicom.Tag
 	for _, study := range studies {
 		set, err := decodeSet(study.PatientAttributes)
@@ -92,22 +100,45 @@ func (s *Service) enforce(ctx context.Context, who catalog.Principal, r *record,
 	if err != nil {
 		return nil, err
 	}
-	tags, err := r.differing(studies, inForce)
-	if err != nil || len(tags) == 0 {
-		return r, err
+	var open []dicom.Tag
+	enforced := map[dicom.Tag][16]byte{}
+	for _, tag := range attributes {
+		v, stated := r.Values[tag.Keyword()]
+		if _, _, overruled := v.overruled(tag, inForce); !stated || overruled || v.undone(inForce) {
+			continue
+		}
+		if c := v.enforcedBy(tag, inForce); c != nil { // also after a crash, or if the studies were read before it
+			enforced[tag] = c.ID
+		} else {
+			open = append(open, tag)
+		}
 	}
-	correction, err := r.correction(tags, inForce)
+	tags, err := r.differing(open, studies)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.cfg.Curate.CorrectAhead(ctx, who, correction); err != nil {
-		return nil, err
-	}
-	return s.change(ctx, keyOf(r.patient()), func(now *record) (changed bool) {
+	if len(tags) > 0 {
+		c, err := r.correction(tags, inForce)
+		if err == nil {
+			_, err = s.cfg.Curate.CorrectAhead(ctx, who, c)
+		}
+		if err != nil {
+			return nil, err
+		}
 		for _, tag := range tags {
+			enforced[tag] = c.ID
+		}
+	}
+	return s.mark(ctx, r, enforced)
+}
+
+// mark notes which corrections enforce the values of r, so that an undo can be recognised.
+func (s *Service) mark(ctx context.Context, r *record, enforced map[dicom.Tag][16]byte) (*record, error) {
+	return s.change(ctx, keyOf(r.patient()), func(now *record) (changed bool) {
+		for tag, id := range enforced {
 			v := now.Values[tag.Keyword()]
-			if v.Message == r.Values[tag.Keyword()].Message && !bytes.Equal(v.Correction, correction.ID[:]) {
-				v.Correction = correction.ID[:]
+			if v.Message == r.Values[tag.Keyword()].Message && !bytes.Equal(v.Correction, id[:]) {
+				v.Correction = id[:]
 				now.Values[tag.Keyword()], changed = v, true
 			}
 		}

@@ -121,11 +121,19 @@ func (s *Service) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, er
 			err = j.merge(ctx, act, subjects[i])
 		}
 	}
-	if errors.Is(err, status.ErrConflict) && !errors.Is(err, catalog.ErrRaced) || errors.Is(err, status.ErrMalformed) {
-		err = hl7.Faultf(hl7.CodeDuplicateKey, "PID", "%s", strings.Join(append(j.sentences, "Refused: "+err.Error()), " "))
-	}
 	j.effect.Summary = strings.Join(j.sentences, " ")
-	return j.effect, err
+	return j.effect, classify(err, j.effect.Summary)
+}
+
+// classify tells the inbox whether to try again. done describes what the message has changed so far.
+func classify(err error, done string) error {
+	switch {
+	case err == nil, errors.Is(err, catalog.ErrRaced), errors.Is(err, catalog.ErrMalformed), errors.Is(err, status.ErrDenied):
+		return err // tried a few times
+	case errors.Is(err, status.ErrConflict), errors.Is(err, status.ErrMalformed):
+		return hl7.Faultf(hl7.CodeDuplicateKey, "PID", "%s", strings.TrimSpace(done+" The archive refused the change: "+err.Error()))
+	}
+	return fmt.Errorf("%w: %w", status.ErrUnavailable, err)
 }
 
 // A job is one message while it is applied.
