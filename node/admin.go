@@ -28,6 +28,9 @@ func (n *Node) openAdmin() listen.Routes {
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
 		Demo: n.cfg.HTTP.Demo,
+		HL7: admin.HL7Config{
+			Senders: n.hospital.Senders(), Inbox: n.hospital.Inbox(), Addresses: n.servers.HL7Addresses, AnySender: n.cfg.HL7.AnySender,
+		},
 	})
 	socket := http.NewServeMux()
 	n.api.Mount(socket, func(r *http.Request) catalog.Principal { return socketUser(r, n.socketCaller()) })

@@ -201,6 +201,30 @@ var examples = map[string][]example{
 	"ae log": {
 		{"Find out why a scanner was refused in the last hour.", "osteon ae log --ae CT1 --since 1h"},
 	},
+	"hl7 sender add": {
+		{"Register a RIS that writes RIS into MSH-3.", "osteon hl7 sender add RIS --from 10.0.5.8 --issuer NORTH"},
+		{"Register a system whose messages are in Latin-1.", "osteon hl7 sender add HIS --from 10.0.5.9 --character-set 8859/1"},
+	},
+	"hl7 sender list": {
+		{"List the registered senders.", "osteon hl7 sender list"},
+	},
+	"hl7 sender show": {
+		{"Show the settings of one sender.", "osteon hl7 sender show RIS"},
+	},
+	"hl7 sender set": {
+		{"Read the accession number from the placer order number.", "osteon hl7 sender set RIS --field accession=ORC-2.1"},
+		{"Tell the RIS when images are available.", "osteon hl7 sender set RIS --address 10.0.5.8:2575 --notify images"},
+	},
+	"hl7 sender remove": {
+		{"Remove a system that is out of service.", "osteon hl7 sender remove RIS"},
+	},
+	"hl7 log": {
+		{"See which messages were refused in the last hour, and why.", "osteon hl7 log --state refused --since 1h"},
+		{"Show one message in full.", "osteon hl7 log 3f2a9c0d51e84b7a9d6c02e1b5f87a43"},
+	},
+	"hl7 replay": {
+		{"Apply a message after you corrected its sender.", "osteon hl7 replay 3f2a9c0d51e84b7a9d6c02e1b5f87a43"},
+	},
 	"ca add": {
 		{"Trust the hospital's certificate authority.", "osteon ca add hospital hospital-ca.pem"},
 	},

@@ -64,6 +64,7 @@ type cli struct {
 
 	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and migrate studies from another archive."`
 	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`
+	HL7        hl7Cmd        `cmd:"" name:"hl7" group:"Connect devices" brief:"Connect HIS and RIS" help:"Register the systems that send HL7 messages, see what each message changed, and replay messages."`
 	Worklist   worklistCmd   `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
 	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
 	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`

@@ -33,6 +33,7 @@ type Client struct {
 	aeClient
 	peopleClient
 	providerClient
+	hl7Client
 }
 
 // A conn sends requests to one node.
@@ -60,7 +61,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

@@ -86,6 +86,8 @@ type Config struct {
 	Outbox     *outbox.Outbox
 	Display    *display.Finder
 
+	HL7 HL7Config
+
 	// The audit log.
 	AuditStore *audit.Store
 	Replicas   *replica.Keeper
@@ -145,6 +147,7 @@ func New(cfg Config) *Server {
 	}
 	h.links = &identityAPI{member: m, identities: cfg.Identities, fix: h.fix}
 	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
+	h.hl7 = &hl7API{HL7Config: cfg.HL7, member: m, people: cfg.People, now: env.Now, log: env.Log}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

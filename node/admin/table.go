@@ -29,6 +29,7 @@ type handlers struct {
 	idp     *providerAPI
 	history *historyAPI
 	relay   *relayAPI
+	hl7     *hl7API
 	out     *outgoingAPI
 
 	emergency   *emergencyAPI
@@ -296,6 +297,18 @@ func table(h handlers) []Route {
 		{"GET", "/v1/cas", access.Observe, "List the CAs that prove AEs.", answer(h.ae.listCAs)},
 		{"POST", "/v1/cas", access.Admin, "Register a CA.", answerTo(caBytesMax, h.ae.addCA)},
 		{"DELETE", "/v1/cas/{name}", access.Admin, "Remove a CA.", answer(h.ae.removeCA)},
+
+		// HL7. A sender can change patient data, and its messages hold patient data.
+		{"GET", "/v1/hl7/setup", access.Observe, "Show the node's HL7 ports and the default field mapping.", answer(h.hl7.setup)},
+		{"GET", "/v1/hl7/senders", access.Observe, "List the registered HL7 senders.", answer(h.hl7.senders)},
+		{"POST", "/v1/hl7/senders", access.Admin, "Register an HL7 sender.", answerTo(hl7SenderBytesMax, h.hl7.addSender)},
+		{"POST", "/v1/hl7/senders/{name}", access.Admin, "Change some settings of an HL7 sender.",
+			answerTo(hl7SenderBytesMax, h.hl7.changeSender)},
+		{"DELETE", "/v1/hl7/senders/{name}", access.Admin, "Remove an HL7 sender.", answer(h.hl7.removeSender)},
+		{"GET", "/v1/hl7/messages", access.Curate, "List the HL7 messages of the ring, newest first.",
+			paged(h.hl7.messages).withQuery(hl7Filters...)},
+		{"GET", "/v1/hl7/messages/{id}", access.Curate, "Show an HL7 message with its effect.", answer(h.hl7.message)},
+		{"POST", "/v1/hl7/messages/{id}/replay", access.Curate, "Apply an HL7 message again.", answer(h.hl7.replay)},
 
 		// Exchange with other archives.
 		{"POST", "/v1/ae/{title}/find", access.Curate, "List the matching studies of another archive.",

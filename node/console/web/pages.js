@@ -33,9 +33,11 @@ export const pages = [
   { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
   { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
   { path: "/corrections", title: "Corrections", action: "curate", module: "corrections", group: "Patients", icon: "edit" },
+  { path: "/hl7", title: "HL7 messages", action: "curate", module: "hl7", group: "Patients", icon: "document" },
   { path: "/holds", title: "Holds", action: "curate", module: "holds", group: "Patients", icon: "lock" },
 
   { path: "/aes", title: "Devices (AEs)", action: "observe", module: "aes", group: "Setup", icon: "plug" },
+  { path: "/hl7-senders", title: "HL7 senders", action: "observe", module: "hl7-senders", group: "Setup", icon: "plug" },
   { path: "/nodes", title: "Nodes", action: "observe", module: "nodes", group: "Setup", icon: "server" },
   { path: "/disks", title: "Disks", action: "observe", module: "disks", group: "Setup", icon: "disk" },
   { path: "/backups", title: "Backups", action: "observe", module: "backups", group: "Setup", icon: "box" },

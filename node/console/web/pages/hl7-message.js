@@ -70,7 +70,7 @@ function outcome(message, reload) {
       message.unknown_sender && may("admin") && button("Register this sender", () => addSender(message), { kind: "small" }),
       message.state === "waiting"
         ? button("Refresh", reload, { kind: "small" })
-        : may("admin") && button("Replay", async () => await replay(message) && reload(), { kind: "small" })));
+        : !message.truncated && button("Replay", () => replay(message, reload), { kind: "small" })));
 }
 
 /**
@@ -105,9 +105,10 @@ function text(message) {
 
 /**
  * @param {Detail} message
+ * @param {() => Promise<void>} reload
  * @returns {Promise<boolean>}
  */
-function replay(message) {
+function replay(message, reload) {
   return confirmChange({
     title: "Replay this message?",
     undoable: true,
@@ -120,6 +121,9 @@ function replay(message) {
       const entry = await post("/api/v1/hl7/messages/{id}/replay", null, { path: { id: message.id }, reason });
       const hasFailed = entry.state === "failed" || entry.state === "refused";
       toast(hasFailed ? "The replay did not succeed." : "The message was replayed.", hasFailed ? "warn" : "good");
+      // A refused message that passes now has a new entry.
+      if (entry.id === message.id) reload();
+      else location.href = href("/hl7", { message: entry.id });
     },
   });
 }
