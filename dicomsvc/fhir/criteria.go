@@ -40,7 +40,7 @@ func (c criteria) admits(name, system string, codes ...string) bool {
 }
 
 func byID(id string) criteria {
-	return criteria{tokens: map[string][]clause{"_id": {{{value: id}}}}}
+	return criteria{map[string][]clause{"_id": {{{value: id}}}}, map[string]dateClauses{}}
 }
 
 // A search is what the parameters of a request ask for.

@@ -61,6 +61,11 @@ var kinds = []*kind{
 		includes: []string{"patient", "subject", "endpoint"},
 	},
 	{
+		name: "DiagnosticReport", action: access.Retrieve, dateParam: "date", find: (*request).findReports,
+		params:   append(slices.Clip(studyParams), param{"date", "date", "When the study began"}, param{"status", "token", "The status of the version in force"}),
+		includes: []string{"patient", "subject"},
+	},
+	{
 		name: "Patient", action: access.Query, find: (*request).findPatients,
 		params:   []param{paramID, paramUpdated, {"identifier", "token", "A patient ID; that of a merged patient finds the survivor"}},
 		includes: []string{"link"},

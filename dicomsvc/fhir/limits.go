@@ -16,6 +16,10 @@ const (
 	queryBytesMax = 32 << 10
 	// valuesMax bounds the values of all parameters of a search together.
 	valuesMax = 500
+	// stringBytesMax is FHIR's limit for a string. A longer report is sent only as an attachment.
+	stringBytesMax = 1 << 20
+	// reportBytesMax bounds the object that holds a report's text. No HL7 message is as long.
+	reportBytesMax = 256 << 20
 	// transferPatience is how long a client may take to send its request or to read the answer.
 	transferPatience = 5 * time.Minute
 )

@@ -6,6 +6,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -30,7 +31,7 @@ var genders = map[string]string{"M": "male", "F": "female", "O": "other"}
 // A patient is one identity that the caller may see.
 type patient struct {
 	key catalog.PatientKey
-	// attributes is nil if nothing but a merge or a link tells of the patient.
+	// attributes come from the studies, or from ADT if there is none. They are nil after a merge.
 	attributes *dicom.Dataset
 	// identities is the result of identitiesOf. It begins with another key if the patient was merged.
 	identities []catalog.PatientKey
@@ -48,12 +49,20 @@ func (q *request) patientAt(key catalog.PatientKey) (p *patient, err error) {
 	if p.attributes, err = q.attributesOf(key); err != nil {
 		return nil, err
 	}
-	if p.attributes != nil || len(p.identities) > 1 {
+	if p.attributes != nil {
 		return p, nil
 	}
 	err = q.withCatalog(func(r *catalog.Reader) error {
+		stated, err := adt.Current(q.ctx, r, key)
+		if err != nil {
+			return err
+		}
+		p.attributes = new(dicom.Dataset)
+		for tag, value := range stated.Values {
+			p.attributes.SetStrings(tag, value)
+		}
 		merged, err := r.MergedKeys(q.ctx, key)
-		if len(merged) < 2 {
+		if len(stated.Values) == 0 && len(merged) < 2 && len(p.identities) < 2 {
 			p = nil
 		}
 		return err
