@@ -128,7 +128,7 @@ func readDelimiters(header []byte) (*syntax, *Fault) {
 func (m *Message) split(text string, syn *syntax) *Fault {
 	end := "\r"
 	if i := strings.IndexAny(text, "\r\n"); i >= 0 && text[i] == '\n' {
-		end = "\n"
+		end, text = "\n", strings.ReplaceAll(text, "\r", "\n")
 	}
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\r\n"), end) {
 		line = strings.TrimRight(strings.TrimLeft(line, "\r\n\t "), "\r")

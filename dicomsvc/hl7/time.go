@@ -46,7 +46,7 @@ func (v Value) Time() (Time, error) {
 		return Time{}, fmt.Errorf("%s is not a valid date or time; write YYYYMMDD, then optionally HHMMSS and an offset such as +0100", quote(text))
 	}
 	parts := compactTime.FindStringSubmatch(isoTime.ReplaceAllString(text, "$1$2$3$4$5$6"))
-	if parts == nil {
+	if parts == nil || parts[2] != "" && len(parts[1]) < len("YYYYMMDDHHMMSS") {
 		return invalid()
 	}
 	digits, fraction, offset := parts[1], parts[2], strings.Replace(parts[3], ":", "", 1)
