@@ -16,6 +16,8 @@ import (
 // pdfInBase64 is how "%PDF-" begins in Base64.
 const pdfInBase64 = "JVBERi"
 
+const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/="
+
 // readObservations turns the OBX and NTE segments of an order into sections and PDFs.
 func (c *content) readObservations(o order) error {
 	var file attachment
@@ -24,13 +26,13 @@ func (c *content) readObservations(o order) error {
 		case s.Name == "NTE":
 			c.addLines("NTE", "Note", lines(s.Field(3))...)
 		case s.Name != "OBX" || namesStudy(s):
-		case isAttachment(s):
+		case isAttachment(s) || file.isContinuedAsText(s):
 			encoding, data := encapsulated(s.Field(5))
 			if !file.isContinuedBy(data) {
 				if err := c.addAttachment(file); err != nil {
 					return err
 				}
-				file = attachment{present: true}
+				file = attachment{present: true, asText: !isEncapsulated(s)}
 			}
 			if err := file.add(encoding, data); err != nil {
 				return err
@@ -139,9 +141,11 @@ func observationLines(obx hl7.Segment) []string {
 	return text
 }
 
+func isEncapsulated(obx hl7.Segment) bool { return strings.EqualFold(obx.Field(2).Trimmed(), "ED") }
+
 // isAttachment goes by the data as well as by OBX-2, because senders mislabel PDFs.
 func isAttachment(obx hl7.Segment) bool {
-	if strings.EqualFold(obx.Field(2).Trimmed(), "ED") {
+	if isEncapsulated(obx) {
 		return true
 	}
 	_, data := encapsulated(obx.Field(5))
@@ -173,7 +177,9 @@ func encapsulated(v hl7.Value) (encoding, data string) {
 // An attachment collects a file, which a sender may spread over several OBX segments.
 type attachment struct {
 	present bool
-	data    []byte
+	// asText is set if the first piece did not have the type ED.
+	asText bool
+	data   []byte
 	// carry holds the Base64 digits that do not yet fill a group of four.
 	carry string
 }
@@ -185,8 +191,17 @@ func (a *attachment) isContinuedBy(data string) bool {
 	if !isPDF(a.data) || strings.HasPrefix(data, pdfInBase64) {
 		return false
 	}
-	ended := bytes.Contains(a.data[max(0, len(a.data)-16):], []byte("%%EOF"))
-	return !ended || len(data) <= 8 // the last piece may hold only the line break after the end mark
+	return !a.hasEnded() || len(data) <= 8 // the last piece may hold only the line break after the end mark
+}
+
+func (a *attachment) hasEnded() bool {
+	return bytes.Contains(a.data[max(0, len(a.data)-16):], []byte("%%EOF"))
+}
+
+// isContinuedAsText reports whether an observation continues a PDF that was labelled as text.
+func (a *attachment) isContinuedAsText(obx hl7.Segment) bool {
+	data := obx.Field(5).Trimmed()
+	return a.asText && (!a.hasEnded() || a.carry != "" || strings.HasSuffix(data, "=")) && a.isContinuedBy(data) && strings.Trim(data, base64Digits) == ""
 }
 
 func (a *attachment) add(encoding, data string) error {

@@ -179,7 +179,7 @@ func (s *Service) try(ctx context.Context, record catalog.WorkRecord, h head) er
 		}
 		return s.remove(ctx, h)
 	}
-	if s.cfg.Now().Sub(h.Received) > WaitMax && s.cfg.Now().Sub(record.At) > WaitMax {
+	if s.cfg.Now().Sub(h.Received) > WaitMax {
 		s.cfg.Log.Warn("a report was dropped because no images came for it", "message", h.Message, "received", h.Received)
 		return s.remove(ctx, h)
 	}

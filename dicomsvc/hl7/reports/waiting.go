@@ -114,7 +114,7 @@ func (s *Service) replace(ctx context.Context, base uint64, record catalog.WorkR
 	name := sha256.Sum256(append(fmt.Appendf(nil, "%d %s ", base, record.Index), record.Body...))
 	copy(change.Change[:], name[:])
 	if err := s.cfg.Ring.ProposeAs(ctx, s.cfg.Ring.AsSystem(), change); err != nil {
-		return fmt.Errorf("%w: %w", status.ErrUnavailable, err)
+		return status.Undecided(err)
 	}
 	return nil
 }

@@ -1,0 +1,189 @@
+package reports
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/hl7/inbox"
+	"osteon/raft/catalog"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+const (
+	testHead = "MSH|^~\\&|RIS|NORTH|||20260304101500+0100||ORU^R01|C1|P|2.5.1\rPID|1||P1^^^NORTH||Roe^Al\r"
+	testOBR  = "OBR|1|PLACER|FILLER|71020^Chest||||||||||||||A1|||||||F|||||||7&Müller&Eva\r"
+	testPDF  = "%PDF-1.4\n1 0 obj<</Type/Catalog>>endobj\ntrailer<</Root 1 0 R>>\n%%EOF\n"
+)
+
+func received(text string) (inbox.Received, error) {
+	m, err := hl7.Parse([]byte(text), hl7.Defaults{})
+	return inbox.Received{
+		ID: [32]byte{1}, At: time.Date(2026, 3, 4, 9, 15, 1, 0, time.UTC), Message: m,
+		Sender: inbox.Sender{Name: "ris", Issuer: "NORTH", Issuers: []string{inbox.AnyIssuer}},
+	}, err
+}
+
+func readText(t *testing.T, text string) ([]report, error) {
+	t.Helper()
+	r, err := received(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return read(r)
+}
+
+// objectsOf returns the objects of a report as they are after storing.
+func objectsOf(t *testing.T, r report, others ...Version) (objects []*dicom.Dataset) {
+	t.Helper()
+	built, err := r.objects(&catalog.Study{StudyInstanceUID: "2.25.1"}, others)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range built {
+		b, err := d.Encode(nil, dicom.ExplicitVRLittleEndian)
+		if err == nil {
+			d, err = dicom.Decode(b, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		objects = append(objects, d)
+	}
+	return objects
+}
+
+func TestHL7Behaviour25TextReports(t *testing.T) {
+	for observations, want := range map[string]string{
+		"OBX|1|TX|||one\rOBX|2|TX\rOBX|3|TX|||  two & 10^3~three\\.br\\four\rOBX|4|TX": "one\n\n  two & 10^3\nthree\nfour",
+		"OBX|1|FT|71020&GDT||Clear.\rOBX|2|FT|71020&IMP||Größe normal.\rNTE|1||Called": "Findings: Clear.\nImpression: Größe normal.\nNote: Called",
+		"OBX|1|NM|D^Dose||12|mGy|1-10|H\rOBX|2|CE|R^Result||N^Normal^L":                "Dose: 12 mGy (reference range 1-10) [H]\nResult: Normal",
+		"OBX|1|ST|113014^DICOM Study^DCM||2.25.1\rOBX|2|TX|||only this":                "only this",
+		"OBX|1|ED|||^application^pdf^Base64^aXQgaXMgdGV4dA==":                          "it is text",
+		"OBX|1|TX|||text\rOBX|2|ED|||^application^pdf^Base64^":                         "Findings: text\nAttachment: An attachment of this report was empty or not a PDF, and is not shown.",
+	} {
+		list, err := readText(t, testHead+testOBR+observations)
+		if err != nil {
+			t.Fatalf("%q: %v", observations, err)
+		}
+		if objects := objectsOf(t, list[0]); len(objects) != 1 || Text(objects[0]) != want {
+			t.Errorf("%q: %d objects, text %q, want %q", observations, len(objects), Text(objects[0]), want)
+		}
+	}
+}
+
+func TestHL7Behaviour25PDFReports(t *testing.T) {
+	digits := base64.StdEncoding.EncodeToString([]byte(testPDF))
+	forms := []string{
+		"OBX|1|ED|||^application^pdf^Base64^" + digits,
+		"OBX|1|ED|||^TEXT^XML^A^" + digits,
+		"OBX|1|ED|||^PDF^Base64^" + digits,
+		"OBX|1|TX|||" + strings.TrimRight(digits, "="),
+		"OBX|1|ED|||^^^Base64^" + digits[:30] + `\X0D0A\` + digits[30:60] + "~" + digits[60:],
+		"OBX|1|ED|||^AP^PDF^Hex^" + hex.EncodeToString([]byte(testPDF)),
+	}
+	for cut := 8; cut < len(digits); cut++ {
+		forms = append(forms, "OBX|1|ED|||^^^Base64^"+digits[:cut]+"\rOBX|2|ED|||^^^Base64^"+digits[cut:])
+	}
+	forms = append(forms, "OBX|1|TX|||"+digits[:30]+"\rOBX|2|TX|||"+digits[30:])
+	for _, observations := range forms {
+		list, err := readText(t, testHead+testOBR+observations)
+		if err != nil {
+			t.Fatalf("%q: %v", observations, err)
+		}
+		objects := objectsOf(t, list[0])
+		if len(objects) != 1 || !objects[0].Has(dicom.EncapsulatedDocument) {
+			t.Fatalf("%q: %d objects, want one PDF", observations, len(objects))
+		}
+		if size, _ := objects[0].Int(dicom.EncapsulatedDocumentLength); string(objects[0].Get(dicom.EncapsulatedDocument).Value[:size]) != testPDF {
+			t.Errorf("%q: the PDF has changed", observations)
+		}
+	}
+}
+
+func TestEachOrderIsAReport(t *testing.T) {
+	list, err := readText(t, testHead+"OBX|1|NM|Weight||70\rORC|RE|O1\rOBR|1\rOBX|1|TX|||a||||||P\rZDS|2.25.7\rORC|RE|O2\rOBR|2\r"+
+		"PID|2||P2^^^NORTH\r"+testOBR+"OBX|1|ST|^Study Instance UID||2.25.8\rOBX|2|TX|||b")
+	var got []string
+	for _, r := range list {
+		got = append(got, fmt.Sprintln(r.Patients[0].ID, r.Accessions, r.StudyUID, r.Status, r.Sections[0].Lines))
+	}
+	if want := []string{"P1 [O1] 2.25.7 preliminary [a]\n", "P2 [A1] 2.25.8 final [b]\n"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("reports = %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestReportRefusals(t *testing.T) {
+	for text, want := range map[string]string{
+		testHead:                            "no OBR",
+		testHead + "OBR|1\rOBX|1|TX|||text": "no accession number",
+		strings.Replace(testHead, "P1^^^NORTH", "", 1) + testOBR:                 "no patient ID",
+		testHead + testOBR + "OBX|1|ED|||^^^Base64^JVBERi0x!!!!":                 "not valid BASE64",
+		testHead + testOBR + "OBX|1|ED|||^^^Base64^AAECAw==":                     "not a PDF",
+		testHead + strings.Repeat(testOBR, reportsMax+1):                         "OBR segments",
+		testHead + testOBR + "OBX|1|TX|||" + strings.Repeat("x", textBytesMax+1): "longer than",
+	} {
+		_, err := readText(t, text)
+		if fault := new(hl7.Fault); !errors.As(err, &fault) || !strings.Contains(fault.Reason, want) {
+			t.Errorf("%.200q: %v, want a Fault with %q", text, err, want)
+		}
+	}
+}
+
+func TestWaitingReportGolden(t *testing.T) {
+	list, err := readText(t, testHead+testOBR+"OBX|1|TX|IMP^Impression||Clear.\rOBX|2|ED|||^^^Base64^JVBERi0xLjQK\rZDS|2.25.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	records, err := list[0].records()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []byte
+	for _, r := range records {
+		got = fmt.Appendf(got, "%s\t%s\t%s\n", r.Key, r.Index, r.Body)
+	}
+	const name = "testdata/waiting-v1.tsv"
+	if *update {
+		if err := os.WriteFile(name, got, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, err := os.ReadFile(name); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("records:\n%s\nwant:\n%s%v", got, want, err)
+	}
+	if _, err := decodeHead(bytes.Replace(records[len(records)-1].Body, []byte(`"version":1`), []byte(`"version":2`), 1)); err == nil {
+		t.Error("a record of a later version was read")
+	}
+}
+
+// FuzzReport checks that a report which is accepted can also be stored.
+func FuzzReport(f *testing.F) {
+	f.Add("OBX|1|TX|A&IMP^x||a~b\rNTE|||c\rOBX|2|ED|||^^^Base64^JVBERi0xL\rOBX|3|ED|||^^^Base64^jQK\rOBR|2|O\rOBX|1|SN|||<^5|g|1|H")
+	f.Fuzz(func(t *testing.T, observations string) {
+		r, err := received(testHead + testOBR + observations)
+		if err != nil {
+			return
+		}
+		list, err := read(r)
+		if fault := new(hl7.Fault); err != nil && !errors.As(err, &fault) {
+			t.Fatalf("error %v is no Fault", err)
+		}
+		for _, rep := range list {
+			if _, err := rep.records(); err != nil || len(objectsOf(t, rep)) == 0 {
+				t.Fatalf("the report cannot be kept: %v", err)
+			}
+		}
+	})
+}
