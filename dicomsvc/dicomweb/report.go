@@ -26,7 +26,7 @@ func readReport(d *dicom.Dataset, root string) (head []reportLine, title string,
 	for _, line := range []reportLine{
 		{name: "Patient", text: sentence(personName(d.String(dicom.PatientName)), d.String(dicom.PatientID), isoDate(d.String(dicom.PatientBirthDate)), d.String(dicom.PatientSex))},
 		{name: "Study", text: sentence(isoDate(d.String(dicom.StudyDate)), d.String(dicom.StudyDescription), d.String(dicom.AccessionNumber))},
-		{name: "Status", text: sentence(strings.ToLower(d.String(dicom.CompletionFlag)), strings.ToLower(d.String(dicom.VerificationFlag)))},
+		{name: "Status", text: sentence(d.String(dicom.CompletionFlagDescription), strings.ToLower(d.String(dicom.CompletionFlag)), strings.ToLower(d.String(dicom.VerificationFlag)))},
 	} {
 		if line.text != "" {
 			head = append(head, line)
