@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -38,9 +37,8 @@ type Config struct {
 
 // A Service keeps the ring's planned and performed work. It is safe for concurrent use.
 type Service struct {
-	cfg     Config
-	steps   waitingSteps
-	overlay atomic.Pointer[Overlay]
+	cfg   Config
+	steps waitingSteps
 }
 
 // New returns a Service.

@@ -74,7 +74,7 @@ func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item 
 		return nil, err
 	}
 	svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
-	record, err := svc.scheduledItem(ctx, item)
+	record, err := svc.work(ctx, catalog.WorkScheduled, item.key())
 	switch {
 	case err != nil:
 		return nil, err
@@ -85,11 +85,7 @@ func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item 
 	if err != nil {
 		return nil, err
 	}
-	body, err := svc.present(ctx, record.Body, "")
-	if err != nil {
-		return nil, err
-	}
-	return svc.worklistEntry(ctx, waiting, body)
+	return svc.worklistEntry(ctx, waiting, record.Body)
 }
 
 // worklistEntry decodes an entry and puts the status of its step into it.
@@ -116,12 +112,6 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	filter.filter = filter.filter.Optional(selectsEntry)
-	stored, station := storedKeys(keys)
-	rough, err := svc.newWorkFilter(stored, how)
-	if err != nil {
-		return err
-	}
-	rough.filter = rough.filter.Optional(selectsEntry)
 	byStatus, err := catalog.NewFilter(statusKeys)
 	if err != nil {
 		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
@@ -131,25 +121,17 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	low, high := filter.bounds(date)
-	for record, err := range svc.scheduled(ctx, low, high) {
+	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
-		body := record.Body
-		ok, err := rough.match(body)
-		if ok {
-			body, err = svc.present(ctx, body, station)
-		}
-		if ok && err == nil {
-			ok, err = filter.match(body)
-		}
-		if err != nil {
-			return err
-		}
-		if !ok {
+		if ok, err := filter.match(record.Body); !ok || err != nil {
+			if err != nil {
+				return err
+			}
 			continue
 		}
-		item, err := svc.worklistEntry(ctx, performed, body)
+		item, err := svc.worklistEntry(ctx, performed, record.Body)
 		if err != nil {
 			return err
 		}
