@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 
 	"osteon/dicomsvc/textfile"
 	"osteon/node/auth"
@@ -62,14 +61,9 @@ func (s *Servers) hl7TLS(at config.Port) (cfg *tls.Config, err error) {
 
 // ReadCAs reads a PEM file with at least one certificate.
 func ReadCAs(path string) (*x509.CertPool, error) {
-	f, err := os.Open(path)
+	pem, err := textfile.ReadFile(path, caFileBytesMax)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close()
-	pem, err := textfile.Read(f, caFileBytesMax)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
