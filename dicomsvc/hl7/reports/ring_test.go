@@ -18,7 +18,6 @@ import (
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/ingest"
-	"osteon/node"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
 )
@@ -43,8 +42,6 @@ func withHospital(t *testing.T, test func(h hospital)) {
 	})
 }
 
-func (h hospital) node() *node.Node { return h.machine.Node() }
-
 func (h hospital) must(err error) {
 	h.Helper()
 	if err != nil {
@@ -61,11 +58,11 @@ func (h hospital) image(study string, of catalog.PatientKey, accession string) {
 		dicom.StudyInstanceUID, study, dicom.Modality, "OT", dicom.PatientID, of.ID, dicom.PatientName, "Roe^Al", dicom.AccessionNumber, accession,
 	).Encode(nil, dicom.ExplicitVRLittleEndian)
 	h.must(err)
-	_, err = h.node().Archive().Put(h.Context(), ingest.PutRequest{
+	_, err = h.machine.Node().Archive().Put(h.Context(), ingest.PutRequest{
 		Principal: system, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body), Issuer: of.Issuer,
 	})
 	h.must(err)
-	h.must(h.node().Archive().Backlog().AwaitStudy(h.Context(), study))
+	h.must(h.machine.Node().Archive().Backlog().AwaitStudy(h.Context(), study))
 }
 
 // report applies an ORU message twice, as happens after a crash.
@@ -79,8 +76,8 @@ func (h hospital) report(id, accession, state, segments string) inbox.Effect {
 	raw := append(b.Bytes(), segments...)
 	m, err := hl7.Parse(raw, hl7.Defaults{})
 	h.must(err)
-	a := h.node().Archive()
-	s := reports.New(reports.Config{Ring: a.Ring(), Catalog: h.node().Catalog(), Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy})
+	a := h.machine.Node().Archive()
+	s := reports.New(reports.Config{Ring: a.Ring(), Catalog: h.machine.Node().Catalog(), Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy})
 	r := inbox.Received{ID: sha256.Sum256(raw), At: h.machine.Clock.Now(), Sender: inbox.Sender{Name: "ris", Issuer: "NORTH"}, Who: system, Message: m}
 	h.must(s.Check(r))
 	_, err = s.Apply(h.Context(), r)
@@ -93,7 +90,7 @@ func (h hospital) report(id, accession, state, segments string) inbox.Effect {
 // versions describes the reports of a study.
 func (h hospital) versions(study string) string {
 	h.Helper()
-	list, err := reports.List(h.Context(), h.node().Catalog().Reader, study)
+	list, err := reports.List(h.Context(), h.machine.Node().Catalog().Reader, study)
 	h.must(err)
 	var words []string
 	for _, v := range list {
@@ -117,19 +114,19 @@ func (h hospital) awaitVersions(study, want string) {
 func (h hospital) awaitClean() {
 	h.Helper()
 	h.ring.Await("no waiting report", func() bool {
-		for range h.node().Catalog().WorkBetween(h.Context(), catalog.WorkReport, "", "") {
+		for range h.machine.Node().Catalog().WorkBetween(h.Context(), catalog.WorkReport, "", "") {
 			return false
 		}
 		return true
 	})
-	for item, err := range h.node().Catalog().QC(h.Context()) {
+	for item, err := range h.machine.Node().Catalog().QC(h.Context()) {
 		h.Errorf("quality control asks %v, %v", item.Kind, err)
 	}
 }
 
 func (h hospital) merge(from, into catalog.PatientKey) *catalog.CorrectionRecord {
 	h.Helper()
-	record, err := h.node().Archive().Curation().Correct(h.Context(), system, curate.Decision{
+	record, err := h.machine.Node().Archive().Curation().Correct(h.Context(), system, curate.Decision{
 		Correction: catalog.Correction{Kind: catalog.MergePatient, Patient: from, To: into, Why: "same person"},
 	})
 	h.must(err)
@@ -174,10 +171,10 @@ func TestHL7Behaviour24ReportFindsItsStudies(t *testing.T) {
 		merge := h.merge(patient("P2"), patient("P1"))
 		h.report("P2", "A2", "P", "OBX|1|TX|||under the old ID")
 		h.report("P1", "A2", "F", "OBX|1|TX|||under the new ID")
-		_, err := h.node().Archive().Curation().UndoCorrection(h.Context(), system, merge.Number, "two people")
+		_, err := h.machine.Node().Archive().Curation().UndoCorrection(h.Context(), system, merge.Number, "two people")
 		h.must(err)
 		h.awaitVersions("2.25.4", "(preliminary) final")
-		for item, err := range h.node().Catalog().QC(h.Context()) {
+		for item, err := range h.machine.Node().Catalog().QC(h.Context()) {
 			h.Errorf("quality control asks %v, %v", item.Kind, err)
 		}
 	})
@@ -213,7 +210,7 @@ func TestReportForAnotherPatientIsNotGuessed(t *testing.T) {
 		h.image("2.25.3", patient("P2"), "A3")
 		byNumber, byUID := h.report("P2", "A1", "F", "OBX|1|TX|||text"), h.report("P3", "", "F", "OBX|1|TX|||text\rZDS|2.25.2")
 		time.Sleep(2 * time.Second)
-		identities := h.node().Archive().Identities()
+		identities := h.machine.Node().Archive().Identities()
 		doubts, err := identities.Doubts(h.Context(), system)
 		h.must(err)
 		doubts = slices.DeleteFunc(doubts, func(d identity.Doubt) bool { return d.Kind != identity.OtherPatient })
