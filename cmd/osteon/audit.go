@@ -106,8 +106,21 @@ func (c auditListCmd) filter(g *Globals) (url.Values, error) {
 	if c.Limit < 0 {
 		return nil, errors.New("--limit is negative")
 	}
+	filter, err := logFilter(map[string]string{"patient": c.Patient, "study": c.Study, "user": c.User, "since": c.Since, "until": c.Until})
+	if err != nil {
+		return nil, err
+	}
+	if c.Emergency {
+		filter.Set("emergency", "true")
+	}
+	return filter, nil
+}
+
+// logFilter turns the flags that are set into query parameters. It resolves --since and --until in
+// the user's time zone.
+func logFilter(flags map[string]string) (url.Values, error) {
 	filter := url.Values{}
-	for name, text := range map[string]string{"patient": c.Patient, "study": c.Study, "user": c.User, "since": c.Since, "until": c.Until} {
+	for name, text := range flags {
 		if text != "" && (name == "since" || name == "until") {
 			at, err := inquiry.ParseTime(text, time.Now())
 			if err != nil {
@@ -118,9 +131,6 @@ func (c auditListCmd) filter(g *Globals) (url.Values, error) {
 		if text != "" {
 			filter.Set(name, text)
 		}
-	}
-	if c.Emergency {
-		filter.Set("emergency", "true")
 	}
 	return filter, nil
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc/audit/inquiry"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/node/admin"
 )
@@ -58,22 +57,12 @@ func (c hl7LogCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 
 // filter returns the flags as query parameters. Times are fixed here, in the user's time zone.
 func (c hl7LogCmd) filter() (url.Values, error) {
-	filter := url.Values{}
-	for name, text := range map[string]string{
+	filter, err := logFilter(map[string]string{
 		"sender": c.Sender, "type": c.Type, "state": c.State, "patient": c.Patient, "control-id": c.ControlID, "since": c.Since, "until": c.Until,
-	} {
-		if text != "" && (name == "since" || name == "until") {
-			at, err := inquiry.ParseTime(text, time.Now())
-			if err != nil {
-				return nil, fmt.Errorf("--%s: %w", name, err)
-			}
-			text = at.Format(time.RFC3339Nano)
-		}
-		if text != "" {
-			filter.Set(name, text)
-		}
-	}
+	})
 	switch {
+	case err != nil:
+		return nil, err
 	case c.Limit < 1:
 		return nil, errors.New("--limit must be at least 1")
 	case c.ID != "" && len(filter) > 0:
