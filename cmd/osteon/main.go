@@ -68,7 +68,6 @@ type cli struct {
 	Worklist   worklistCmd   `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
 	MPPS       mppsCmd       `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
 	Commitment commitmentCmd `cmd:"" group:"Connect devices" brief:"Show open confirmations" help:"Show open Storage Commitment requests, in which a device asks the ring to confirm that its images are safely stored."`
-	Token      tokenCmd      `cmd:"" group:"Connect devices" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
 
 	Login     loginCmd     `cmd:"" group:"People and audit" brief:"Sign in at a remote node" help:"Sign in at the node that --url names. Later commands with that URL use the sign-in."`
 	Logout    logoutCmd    `cmd:"" group:"People and audit" brief:"Sign out" help:"End your session at the node that --url names, and delete the stored sign-in."`
@@ -76,6 +75,7 @@ type cli struct {
 	User      userCmd      `cmd:"" group:"People and audit" brief:"Manage local users" help:"Manage the people who sign in with a password that the ring keeps, and show why a person has a right."`
 	Session   sessionCmd   `cmd:"" group:"People and audit" brief:"List and end sign-ins" help:"List and revoke the sessions of people who have signed in, and set when idle sessions end."`
 	IdP       idpCmd       `cmd:"" name:"idp" group:"People and audit" brief:"Set up single sign-on" help:"Manage the identity providers at which people sign in: OpenID Connect, LDAP and Active Directory."`
+	Token     tokenCmd     `cmd:"" group:"People and audit" brief:"Issue join and HTTP tokens" help:"Create tokens with which nodes join. Create, list and revoke tokens for HTTP clients."`
 	Audit     auditCmd     `cmd:"" group:"People and audit" brief:"Show who did what" help:"List, export and verify the audit log, which records who did what to which patient and study."`
 
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
