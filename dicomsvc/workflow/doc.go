@@ -13,5 +13,7 @@
 // A message of a performed step is journalled like an instance and needs no quorum. Reads merge the
 // messages that wait in the backlog with those that the catalog has applied.
 //
+// An [Overlay] adds the HL7 orders that wait for the catalog.
+//
 // The Service's only state is a cache of the waiting messages, under its own mutex.
 package workflow

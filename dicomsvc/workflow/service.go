@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -37,8 +38,9 @@ type Config struct {
 
 // A Service keeps the ring's planned and performed work. It is safe for concurrent use.
 type Service struct {
-	cfg   Config
-	steps waitingSteps
+	cfg     Config
+	steps   waitingSteps
+	overlay atomic.Pointer[Overlay]
 }
 
 // New returns a Service.

@@ -74,7 +74,7 @@ func (svc *Service) WorklistItem(ctx context.Context, p catalog.Principal, item 
 		return nil, err
 	}
 	svc.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
-	record, err := svc.work(ctx, catalog.WorkScheduled, item.key())
+	record, err := svc.scheduledItem(ctx, item)
 	switch {
 	case err != nil:
 		return nil, err
@@ -112,6 +112,10 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	filter.filter = filter.filter.Optional(selectsEntry)
+	station, err := svc.newStationFilter(keys, how)
+	if err != nil {
+		return err
+	}
 	byStatus, err := catalog.NewFilter(statusKeys)
 	if err != nil {
 		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
@@ -121,14 +125,18 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		return err
 	}
 	low, high := filter.bounds(date)
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
+	for record, err := range svc.scheduled(ctx, low, high) {
 		if err != nil {
-			return fmt.Errorf("%w: %w", status.ErrResources, err)
+			return err
 		}
-		if ok, err := filter.match(record.Body); !ok || err != nil {
-			if err != nil {
-				return err
-			}
+		ok, err := filter.match(record.Body)
+		if !ok && err == nil {
+			ok, err = station.match(record.Body)
+		}
+		if err != nil {
+			return err
+		}
+		if !ok {
 			continue
 		}
 		item, err := svc.worklistEntry(ctx, performed, record.Body)
@@ -140,6 +148,7 @@ func (svc *Service) worklist(ctx context.Context, keys []catalog.Key, how catalo
 		if !period.holds(step) {
 			continue
 		}
+		station.assign(step)
 		word := step.String(dicom.ScheduledProcedureStepStatus)
 		if len(statusKeys) == 0 && (word == stepCompleted || word == stepDiscontinued) || !byStatus.MatchText(dicom.ScheduledProcedureStepStatus, word) {
 			continue

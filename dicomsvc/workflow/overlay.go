@@ -1,0 +1,109 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// An Overlay adds the HL7 orders that wait for the catalog to the stored worklist.
+type Overlay interface {
+	// Waiting returns the entries that acknowledged orders will add or replace. A nil data set
+	// stands for an entry that they will remove. The caller changes nothing in the result.
+	// A query calls Waiting once. It needs no quorum.
+	Waiting(ctx context.Context) (map[WorklistItem]*dicom.Dataset, error)
+}
+
+// SetOverlay makes all later reads of the worklist use o.
+func (svc *Service) SetOverlay(o Overlay) { svc.overlay.Store(&o) }
+
+// waitingEntries returns the overlay's changes, ordered by index. A removal has no body.
+func (svc *Service) waitingEntries(ctx context.Context) ([]catalog.WorkRecord, error) {
+	o := svc.overlay.Load()
+	if o == nil {
+		return nil, nil
+	}
+	entries, err := (*o).Waiting(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", status.ErrResources, err)
+	}
+	records := make([]catalog.WorkRecord, 0, len(entries))
+	for item, set := range entries {
+		record := catalog.WorkRecord{Kind: catalog.WorkScheduled, Key: item.key()}
+		if set != nil {
+			if record.Body, err = encodeSet(set); err != nil {
+				return nil, err
+			}
+			record.Index = stepOf(set).String(dicom.ScheduledProcedureStepStartDate)
+		}
+		records = append(records, record)
+	}
+	slices.SortFunc(records, compareRecords)
+	return records, nil
+}
+
+func compareRecords(a, b catalog.WorkRecord) int {
+	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Key, b.Key))
+}
+
+func stepOf(entry *dicom.Dataset) *dicom.Dataset {
+	return entry.Get(dicom.ScheduledProcedureStepSequence).Items[0]
+}
+
+// scheduled yields the stored entries between two dates and all waiting entries, by date.
+func (svc *Service) scheduled(ctx context.Context, low, high string) iter.Seq2[catalog.WorkRecord, error] {
+	return func(yield func(catalog.WorkRecord, error) bool) {
+		// The waiting entries are read first, so that one that is applied meanwhile is not missed.
+		waiting, err := svc.waitingEntries(ctx)
+		if err != nil {
+			yield(catalog.WorkRecord{}, err)
+			return
+		}
+		replaced := make(map[string]bool, len(waiting))
+		for _, record := range waiting {
+			replaced[record.Key] = true
+		}
+		waiting = slices.DeleteFunc(waiting, func(r catalog.WorkRecord) bool { return r.Body == nil })
+		for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
+			if err != nil {
+				yield(record, fmt.Errorf("%w: %w", status.ErrResources, err))
+				return
+			}
+			for ; len(waiting) > 0 && compareRecords(waiting[0], record) < 0; waiting = waiting[1:] {
+				if !yield(waiting[0], nil) {
+					return
+				}
+			}
+			if !replaced[record.Key] && !yield(record, nil) {
+				return
+			}
+		}
+		for _, record := range waiting {
+			if !yield(record, nil) {
+				return
+			}
+		}
+	}
+}
+
+// scheduledItem returns one entry, waiting or stored. It returns nil if there is none.
+func (svc *Service) scheduledItem(ctx context.Context, item WorklistItem) (*catalog.WorkRecord, error) {
+	waiting, err := svc.waitingEntries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(waiting, func(r catalog.WorkRecord) bool { return r.Key == item.key() })
+	switch {
+	case at < 0:
+		return svc.work(ctx, catalog.WorkScheduled, item.key())
+	case waiting[at].Body == nil:
+		return nil, nil
+	}
+	return &waiting[at], nil
+}
