@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/hl7/orders"
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/hl7/reports"
 	"osteon/node/config"
@@ -37,6 +38,7 @@ type Config struct {
 type Services struct {
 	senders *hl7sender.Registry
 	inbox   *inbox.Inbox
+	orders  *orders.Service
 	outbox  *outbox.Outbox
 	display *display.Finder
 	loops   []func(context.Context)
@@ -63,8 +65,14 @@ func New(cfg Config) *Services {
 	patients := adt.New(adt.Config{
 		Ring: a.Ring(), Catalog: cfg.Catalog, Curate: a.Curation(), Identity: a.Identities(), Now: env.Now, Rand: env.Rand, Log: env.Log,
 	})
-	s.inbox.Handle(patients, "ADT")
-	s.loops = append(s.loops, patients.Run)
+	s.orders = orders.New(orders.Config{
+		Catalog: cfg.Catalog, Ring: a.Ring(), Workflow: a.Workflow(), Identities: a.Identities(), Waiting: s.inbox.Waiting,
+		Rand: env.Rand, Log: env.Log,
+	})
+	a.Workflow().SetOverlay(s.orders)
+	s.inbox.Handle(s.orders, orders.Codes()...)
+	s.inbox.Handle(s.orders.Following(patients), "ADT")
+	s.loops = append(s.loops, patients.Run, s.orders.Run)
 	return s
 }
 

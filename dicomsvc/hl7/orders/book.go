@@ -1,0 +1,269 @@
+package orders
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/workflow"
+	"osteon/raft/catalog"
+)
+
+// A book applies orders to steps in memory, on top of the local catalog. Apply stores the changed
+// steps. The overlay only shows them, so an island's worklist is what the ring will decide.
+type book struct {
+	catalog *catalog.Reader
+	steps   map[string]*step
+	// stored has the IDs that the catalog lists for the hash of a number, and added has the others.
+	stored, added map[string][]string
+	changed       []*step
+	isChanged     map[*step]bool
+}
+
+func newBook(r *catalog.Reader) *book {
+	return &book{
+		catalog: r, steps: map[string]*step{}, stored: map[string][]string{}, added: map[string][]string{},
+		isChanged: map[*step]bool{},
+	}
+}
+
+// enter applies an order of a patient, and returns what became of each step, in words. After an
+// *hl7.Fault the book is unchanged.
+func (b *book) enter(ctx context.Context, o *order, patient catalog.PatientKey) (outcomes []string, err error) {
+	for i := range o.changes {
+		if err := b.admit(ctx, o, &o.changes[i], patient); err != nil {
+			return nil, err
+		}
+	}
+	claimed := map[*step]bool{}
+	for i := range o.changes {
+		c := &o.changes[i]
+		own, others, err := b.related(ctx, o, c, patient)
+		if err != nil {
+			return nil, err
+		}
+		targets := c.targets(own, claimed)
+		if len(targets) == 0 {
+			targets = []*step{b.create(o, c, patient, own)}
+		}
+		for _, s := range targets {
+			claimed[s] = true
+			was := *s
+			taken := c.apply(o, s)
+			s.name(own, len(others) > 0)
+			b.note(s)
+			outcomes = append(outcomes, wordFor(&was, s, taken))
+		}
+	}
+	return outcomes, nil
+}
+
+// admit refuses a change whose numbers belong to another patient. Taking it would put two patients
+// into one study, or cancel the wrong patient's examination.
+func (b *book) admit(ctx context.Context, o *order, c *change, patient catalog.PatientKey) error {
+	own, others, err := b.related(ctx, o, c, patient)
+	if err != nil {
+		return err
+	}
+	if len(own)+len(others) >= stepsMax && len(c.targets(own, nil)) == 0 {
+		return hl7.Faultf(hl7.CodeDuplicateKey, "ORC-2", "%d steps already have this order number or accession number; give each order its own", stepsMax)
+	}
+	for _, s := range others {
+		if same(c.numbers.Accession, s.Numbers.Accession) || same(c.numbers.Study, s.Study) ||
+			c.verb != verbNew && c.fits(s.Numbers) && len(c.targets(own, nil)) == 0 {
+			if s.ordered() && s.State != cancelled {
+				return hl7.Faultf(hl7.CodeDuplicateKey, "PID-3", "another patient has an order with this number or Study UID. "+
+					"Cancel that order or merge the patients, then replay this message")
+			}
+		}
+	}
+	return nil
+}
+
+// related returns the steps that share a number with a change: the patient's own, and the others.
+func (b *book) related(ctx context.Context, o *order, c *change, patient catalog.PatientKey) (own, others []*step, err error) {
+	var ids []string
+	for _, h := range c.numbers.hashes(o.patients[0].Issuer) {
+		if _, loaded := b.stored[h]; !loaded {
+			if b.stored[h], err = stepsUnder(ctx, b.catalog, h); err != nil {
+				return nil, nil, err
+			}
+		}
+		ids = slices.Concat(ids, b.stored[h], b.added[h])
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		s, err := b.step(ctx, id)
+		if errors.Is(err, catalog.ErrNotFound) {
+			continue // forgotten
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		survivor, err := b.catalog.Survivor(ctx, s.patient())
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case survivor == patient || slices.Contains(o.patients, s.patient()):
+			own = append(own, s)
+		default:
+			others = append(others, s)
+		}
+	}
+	return own, others, nil
+}
+
+func (b *book) step(ctx context.Context, id string) (*step, error) {
+	if s := b.steps[id]; s != nil {
+		return s, nil
+	}
+	record, err := b.catalog.Work(ctx, catalog.WorkOrder, stepKey(id))
+	if err != nil {
+		return nil, err
+	}
+	s, err := decodeStep(record)
+	if err == nil {
+		b.steps[id] = s
+	}
+	return s, err
+}
+
+// targets returns the steps that a change is about. A status is about all steps that it fits. Any
+// other change is about one step, which no earlier part of the message has claimed.
+func (c *change) targets(steps []*step, claimed map[*step]bool) (list []*step) {
+	for _, s := range steps {
+		if c.fits(s.Numbers) && (c.verb == verbStatus && c.values == nil || s.ordered() && (c.verb == verbStatus || !claimed[s])) {
+			list = append(list, s)
+		}
+	}
+	if len(list) < 2 {
+		return list
+	}
+	best := slices.MaxFunc(list, func(x, y *step) int { return cmp.Compare(c.likeness(x), c.likeness(y)) })
+	if c.verb != verbStatus || same(c.numbers.Step, best.StepID) {
+		return []*step{best}
+	}
+	return list
+}
+
+// create adds a step for a change. Its ID does not depend on the message, so that all nodes derive
+// the same one.
+func (b *book) create(o *order, c *change, patient catalog.PatientKey, related []*step) *step {
+	n := c.numbers
+	s := &step{
+		Version: recordVersion, Issuer: o.patients[0].Issuer, Numbers: n, PatientID: patient.ID, PatientIssuer: patient.Issuer,
+		Site: o.site, State: scheduled, First: o.at,
+	}
+	for i := 0; s.ID == "" || b.steps[s.ID] != nil; i++ {
+		s.ID = hash(s.Issuer, patient.ID, n.Accession, n.Placer, n.Filler, n.Study, n.Procedure, n.Step, strconv.Itoa(i))
+	}
+	for _, early := range related {
+		if !early.ordered() && c.fits(early.Numbers) && !early.StateAt.Before(s.StateAt) {
+			s.State, s.StateAt, s.Sent, s.Starts = early.State, early.StateAt, early.Sent, slices.Clone(early.Starts)
+		}
+	}
+	b.steps[s.ID] = s
+	return s
+}
+
+// name sets the Study UID and the step ID of the worklist entry. A derived one never changes,
+// unless a message gives the real one. reused says that another patient had these numbers.
+func (s *step) name(related []*step, reused bool) {
+	if !s.ordered() {
+		return
+	}
+	was := formerItem{s.Study, s.StepID}
+	s.Study = cmp.Or(s.Numbers.Study, s.Study, s.deriveStudy(related, reused))
+	s.StepID = cmp.Or(s.Numbers.Step, s.StepID, strings.ToUpper(s.ID[:shortChars]))
+	now := formerItem{s.Study, s.StepID}
+	s.Former = slices.DeleteFunc(s.Former, func(f formerItem) bool { return f == now })
+	if was.Study != "" && was != now {
+		s.Former = append(s.Former[max(0, len(s.Former)-startsMax):], was)
+	}
+}
+
+// deriveStudy returns a Study UID from the issuer and the accession number. The steps of one
+// requested procedure share it, and each further procedure under the accession gets its own.
+func (s *step) deriveStudy(related []*step, reused bool) string {
+	accession := s.Values.get(dicom.AccessionNumber)
+	parts := []string{"hl7 order", s.Issuer, accession}
+	further := false
+	for _, r := range related {
+		if r == s || !r.ordered() || r.Values.get(dicom.AccessionNumber) != accession {
+			continue
+		}
+		if r.Numbers.Procedure == s.Numbers.Procedure {
+			return r.Study
+		}
+		further = true
+	}
+	if further {
+		parts = append(parts, "procedure", s.Numbers.Procedure)
+	}
+	// Order numbers of different systems can be equal, so they alone do not name a study.
+	if reused || s.Numbers.Accession == "" {
+		parts = append(parts, "patient", s.PatientID)
+	}
+	return dicom.DeriveUID(parts...)
+}
+
+// hashes returns the hashes of the numbers that lead to a step.
+func (s *step) hashes() []string {
+	n := s.Numbers
+	n.Study = cmp.Or(s.Study, n.Study)
+	return n.hashes(s.Issuer)
+}
+
+// note records that a step has changed.
+func (b *book) note(s *step) {
+	if !b.isChanged[s] {
+		b.changed, b.isChanged[s] = append(b.changed, s), true
+	}
+	for _, h := range s.hashes() {
+		if !slices.Contains(b.added[h], s.ID) {
+			b.added[h] = append(b.added[h], s.ID)
+		}
+	}
+}
+
+// entries returns the worklist entries of the changed steps. nil stands for a removed entry.
+func (b *book) entries(ctx context.Context) (map[workflow.WorklistItem]*dicom.Dataset, error) {
+	entries := map[workflow.WorklistItem]*dicom.Dataset{}
+	for _, s := range b.changed {
+		for _, f := range s.Former {
+			entries[f.item()] = nil
+		}
+		if s.ordered() {
+			entries[s.item()] = nil
+		}
+	}
+	for _, s := range b.changed {
+		if s.listed() {
+			entry, err := s.currentEntry(ctx, b.catalog)
+			if err != nil {
+				return nil, err
+			}
+			entries[s.item()] = entry
+		}
+	}
+	return entries, nil
+}
+
+// wordFor completes the phrase "1 step ..." for the log.
+func wordFor(was, s *step, taken bool) string {
+	word := strings.ToLower(string(s.State))
+	switch {
+	case !s.ordered():
+		return "not known yet, noted as " + word
+	case !taken:
+		return "left alone, already " + word
+	case was.ordered() && was.State == s.State && !s.State.final():
+		return "changed"
+	}
+	return word
+}

@@ -1,0 +1,154 @@
+package orders
+
+import (
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+// verb is what a message does to a step.
+type verb int
+
+const (
+	verbNone   verb = iota
+	verbNew         // orders the step
+	verbChange      // changes the step, and orders it if it is unknown
+	verbStatus      // changes only the state
+)
+
+// An order is one message, read.
+type order struct {
+	// patients are the trusted identifiers in PID-3, ours first.
+	patients []catalog.PatientKey
+	// at is the receipt time in the sender's zone, and sent is MSH-7.
+	at, sent time.Time
+	// site is where the appointments take place unless a change names another site.
+	site    string
+	changes []change
+}
+
+// A change is what a message says about one step.
+type change struct {
+	verb    verb
+	state   state
+	numbers numbers
+	// values is nil if the message does not describe a procedure.
+	values values
+	start  time.Time
+	site   string
+}
+
+// differ reports whether two numbers are both known and not the same.
+func differ(a, b string) bool { return a != "" && b != "" && a != b }
+
+// same reports whether two numbers are both known and the same.
+func same(a, b string) bool { return a != "" && a == b }
+
+// fits reports whether a change can be about a step with these numbers.
+func (c *change) fits(n numbers) bool {
+	m := c.numbers
+	if differ(m.Accession, n.Accession) || differ(m.Procedure, n.Procedure) || differ(m.Step, n.Step) {
+		return false
+	}
+	if differ(m.Study, n.Study) && (c.verb == verbNew || !same(m.Step, n.Step) && !same(m.Placer, n.Placer) && !same(m.Filler, n.Filler)) {
+		return false
+	}
+	// A step ID within one accession or study outranks the order numbers.
+	named := same(m.Step, n.Step) && (same(m.Accession, n.Accession) || same(m.Study, n.Study))
+	if !named && (differ(m.Placer, n.Placer) || differ(m.Filler, n.Filler)) {
+		return false
+	}
+	return same(m.accession(), n.accession()) || same(m.Placer, n.Placer) || same(m.Filler, n.Filler) || same(m.Study, n.Study)
+}
+
+// accession returns the accession number, or the order number that stands in for it.
+func (n numbers) accession() string {
+	for _, number := range []string{n.Accession, n.Filler} {
+		if number != "" {
+			return number
+		}
+	}
+	return n.Placer
+}
+
+// likeness ranks the steps that a change fits.
+func (c *change) likeness(s *step) (score int) {
+	for _, alike := range []bool{
+		same(c.numbers.Step, s.StepID),
+		same(c.numbers.Study, s.Study),
+		same(c.values.get(dicom.RequestedProcedureCodeSequence), s.Values.get(dicom.RequestedProcedureCodeSequence)),
+		same(c.values.get(dicom.Modality), s.Values.get(dicom.Modality)),
+		!s.State.final(),
+	} {
+		if score *= 2; alike {
+			score++
+		}
+	}
+	return score
+}
+
+// reorders reports whether a change orders a cancelled step anew. Some systems move an appointment
+// in this way. A repeat of an earlier message has a start time that the step has had.
+func (c *change) reorders(o *order, s *step) bool {
+	return c.verb == verbNew && s.State == cancelled && o.at.After(s.StateAt) && !o.sent.Before(s.Sent) &&
+		!c.start.IsZero() && len(s.Starts) > 0 && !slices.ContainsFunc(s.Starts, c.start.Equal)
+}
+
+// apply changes a step. It reports false if the step has ended and the change tried to reopen it.
+func (c *change) apply(o *order, s *step) (taken bool) {
+	if c.reorders(o, s) {
+		s.State = scheduled
+	}
+	// A new order that was written before the step's last message is a repeat under a new control ID.
+	repeat := c.verb == verbNew && !o.sent.IsZero() && o.sent.Before(s.Sent)
+	taken = !s.State.final() || c.state.final()
+	if c.values != nil && (c.verb != verbStatus || !s.ordered()) {
+		c.describe(o, s, taken && !repeat && !o.at.Before(s.Changed))
+	}
+	switch {
+	case c.state == "" || !taken:
+	case c.state.final() && !s.State.final(), !repeat && !o.at.Before(s.StateAt):
+		s.State, s.StateAt = c.state, o.at
+	}
+	if !c.start.IsZero() && len(s.Starts) < startsMax && !slices.ContainsFunc(s.Starts, c.start.Equal) {
+		s.Starts = append(s.Starts, c.start)
+	}
+	if o.sent.After(s.Sent) {
+		s.Sent = o.sent
+	}
+	return taken
+}
+
+// describe copies the values of a change into a step. Unless the change is the newest, it only
+// fills in what no other message has set or deleted.
+func (c *change) describe(o *order, s *step, newest bool) {
+	if !s.ordered() {
+		s.Values, newest = values{}, true
+	}
+	_, hadStart := s.Values[dicom.ScheduledProcedureStepStartDate.Keyword()]
+	if _, hasStart := c.values[dicom.ScheduledProcedureStepStartDate.Keyword()]; hasStart && (newest || !hadStart) {
+		s.Start = c.start
+	}
+	accession := s.Values.get(dicom.AccessionNumber)
+	for keyword, text := range c.values {
+		if _, known := s.Values[keyword]; newest || !known {
+			s.Values[keyword] = text
+		}
+	}
+	if newest {
+		s.Numbers, s.Changed = c.numbers.or(s.Numbers), o.at
+	} else {
+		s.Numbers = s.Numbers.or(c.numbers)
+	}
+	// An order number only stands in for the accession number until a message gives one.
+	if s.Numbers.Accession != "" {
+		s.Values.set(dicom.AccessionNumber, s.Numbers.Accession)
+	} else if accession != "" {
+		s.Values.set(dicom.AccessionNumber, accession)
+	}
+	if newest && c.site != "" {
+		s.Site = c.site
+	}
+}

@@ -1,0 +1,108 @@
+package orders
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
+	"osteon/dicomsvc/hl7/inbox"
+	"osteon/raft/catalog"
+)
+
+// This file keeps the patient of each stored worklist entry up to date.
+
+// patientTags are the attributes that an update or a merge can change.
+var patientTags = []dicom.Tag{
+	dicom.PatientName, dicom.PatientID, dicom.IssuerOfPatientID, dicom.IssuerOfPatientIDQualifiersSequence,
+	dicom.PatientBirthDate, dicom.PatientSex,
+}
+
+// patientHash stands for a patient in the records that lead to steps.
+func patientHash(key catalog.PatientKey) string { return hash("patient", key.Issuer, key.ID) }
+
+// currentEntry returns the entry of a listed step after updates and merges of its patient. What
+// ADT says of a patient outranks the PID of any order, as it does for the images.
+func (s *step) currentEntry(ctx context.Context, r *catalog.Reader) (*dicom.Dataset, error) {
+	entry := s.entry()
+	if err := adt.Follow(ctx, r, entry, time.Time{}); err != nil {
+		return nil, err
+	}
+	setDefault(entry, dicom.PatientName, unknownName)
+	return entry, nil
+}
+
+// Following returns a handler that applies a message with patients, and then updates the worklist
+// entries of the patients that the message names.
+func (svc *Service) Following(patients inbox.Handler) inbox.Handler { return follower{patients, svc} }
+
+type follower struct {
+	inbox.Handler
+	orders *Service
+}
+
+func (f follower) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, error) {
+	effect, err := f.Handler.Apply(ctx, r)
+	if err != nil {
+		return effect, err
+	}
+	return effect, f.orders.follow(ctx, r.Who, effect.Patients)
+}
+
+// follow updates the entries of some patients, and of all who were merged with them.
+func (svc *Service) follow(ctx context.Context, by catalog.Principal, patients []catalog.PatientKey) error {
+	b, keys := newBook(svc.cfg.Catalog.Reader), map[catalog.PatientKey]bool{}
+	for _, patient := range patients {
+		survivor, err := b.catalog.Survivor(ctx, patient)
+		if err != nil {
+			return err
+		}
+		merged, err := b.catalog.MergedKeys(ctx, survivor)
+		if err != nil {
+			return err
+		}
+		for _, key := range append(merged, patient, survivor) {
+			keys[key] = true
+		}
+	}
+	for key := range keys {
+		ids, err := stepsUnder(ctx, b.catalog, patientHash(key))
+		if err != nil {
+			return err
+		}
+		for _, id := range ids {
+			s, err := b.step(ctx, id)
+			if err == nil {
+				err = svc.refresh(ctx, by, s)
+			} else if errors.Is(err, catalog.ErrNotFound) {
+				continue // forgotten
+			}
+			if err != nil {
+				return fmt.Errorf("update the patient of a worklist entry: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// refresh writes the current patient into the entry of a step. It changes nothing else, and it does
+// not bring back an entry that somebody has removed.
+func (svc *Service) refresh(ctx context.Context, by catalog.Principal, s *step) error {
+	if !s.listed() {
+		return nil
+	}
+	return svc.cfg.Workflow.AmendWorklistItem(ctx, by, s.item(), func(stored *dicom.Dataset) error {
+		entry, err := s.currentEntry(ctx, svc.cfg.Catalog.Reader)
+		if err != nil {
+			return err
+		}
+		for _, tag := range patientTags {
+			if stored.Remove(tag); entry.Has(tag) {
+				stored.Set(*entry.Get(tag))
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,28 @@
+package orders
+
+import "time"
+
+const (
+	// stepsMax bounds the steps in one message, and the steps that share one number.
+	stepsMax = 256
+	// stationsMax bounds the station AE titles of one step.
+	stationsMax = 64
+	// allergiesMax bounds the allergies in an entry.
+	allergiesMax = 256
+	// startsMax is how many of its start times a step remembers, to recognise repeats.
+	startsMax = 32
+
+	// shortChars and longChars are the lengths of DICOM's SH and LO values. AE and CS are as
+	// long as SH.
+	shortChars = 16
+	longChars  = 64
+	// numberChars is the length that HL7 allows for an order number.
+	numberChars = 199
+
+	// kept is how long a step is remembered after its appointment and its last message. It exceeds
+	// the 90 days of a worklist entry. forgetEvery is how often the leader looks for old steps.
+	kept        = 100 * 24 * time.Hour
+	forgetEvery = 6 * time.Hour
+	// forgetAtOnce bounds the records that one proposal removes.
+	forgetAtOnce = 256
+)
