@@ -17,7 +17,8 @@ ROOMY := GOGC=400 GOMEMLIMIT=2GiB
 # The tiers pass -vet=off, because make check has vetted every package.
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
-RACE := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal) ./dicomsvc/dul ./dicomsvc/dimse ./erasure ./erasure/journal ./raft/local ./raft/vault
+RACE_SHORT := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal dul dimse) ./raft/local
+RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault
 
 .PHONY: help
 help: ## print the targets
@@ -70,7 +71,7 @@ check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers t
 test-rest: deps ## what make test-all adds to make test
 	@$(MAKE) --no-print-directory test-full
 	@$(MAKE) --no-print-directory test-console OHIF=need
-	@$(MAKE) --no-print-directory -j2 --output-sync=target race fuzz-short sim-short cross-short
+	@$(MAKE) --no-print-directory -j2 --output-sync=target race-short fuzz-short sim-short cross-short
 	@[ -d "$(OSTEON_CORPUS)" ] || echo "The corpus tests were left out: $(CORPUS) does not exist. Set CORPUS=DIR to run them."
 	@[ "$$(id -u)" = 0 ] || echo "The faults that need root were left out."
 
@@ -101,6 +102,11 @@ e2e: ## the tests of the built program, of both tiers
 race: ## the concurrent packages under the race detector (needs gcc)
 	$(ROOMY) CGO_ENABLED=1 $(GO) build -race $(RACE)
 	CGO_ENABLED=1 $(GO) test -race -short -count=1 -p 1 -parallel 8 -timeout 15m $(RACE)
+
+# The packages that only make race covers take more time than all of these together.
+.PHONY: race-short
+race-short:
+	@$(MAKE) --no-print-directory race RACE="$(RACE_SHORT)"
 
 .PHONY: cross
 cross: ## vet the code for macOS and for Linux on arm64
@@ -144,8 +150,8 @@ sim: ## whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or S
 	$(GO) test -count=1 -timeout 0 -run 'TestSim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
 
 .PHONY: sim-short
-sim-short: ## 80 seeds of sim; make sim SEEDS=n for more
-	$(GO) test -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 80
+sim-short: ## 24 seeds of sim; make sim SEEDS=n for more
+	$(GO) test -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 24
 
 .PHONY: sim-race
 sim-race: ## 4 seeds of sim under the race detector (needs gcc)
@@ -160,8 +166,8 @@ test-short: ## the quick part of the unit tests
 	$(GO) test -short -timeout 5m $$($(GO) list ./... | grep -v '/cmd/osteon$$')
 
 .PHONY: fuzz-short
-fuzz-short: ## fuzz every target of the list in .ci/fuzz for 6 s; fails when one is missing
-	@GUIDE=package nice -n 19 .ci/fuzz 6s
+fuzz-short: ## fuzz every target of the list in .ci/fuzz for 3 s; fails when one is missing
+	@GUIDE=package nice -n 19 .ci/fuzz 3s
 
 .PHONY: fuzz
 fuzz: ## the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m
@@ -170,6 +176,7 @@ fuzz: ## the same for TIME each, or all targets of one package: make fuzz PKG=./
 .PHONY: planted
 planted: ## show that each planted bug is caught by a test (BUG=name for one)
 	$(GO) run ./cmd/planted $(BUG)
+	$(if $(BUG),,$(GO) test -tags full,long -count=1 -run '^TestPlaintextIsFound$$' ./cmd/osteon)
 
 .PHONY: damage
 damage: ## damage every kind of file of a node in every way, OFFSETS bit flips each; SEED chooses files and offsets

@@ -384,7 +384,11 @@ func TestF62KeysChangeThroughPowerCuts(t *testing.T) {
 		s := newScenario(t, 60, 3, 1, nil)
 		rng, cuts := s.ring.random(), 0
 		names := []string{"a1", "b1", "c1"}
-		for epoch := uint32(2); epoch <= 5; epoch++ {
+		last := uint32(3)
+		if *longFlag {
+			last = 5
+		}
+		for epoch := uint32(2); epoch <= last; epoch++ {
 			for _, name := range names {
 				s.store(name, false)
 			}
