@@ -18,7 +18,8 @@ const (
 	issuerMark = ".."
 	digestMark = "..."
 	// stemBytesMax is how much of the patient ID a shortened id keeps.
-	stemBytesMax = 37
+	stemBytesMax = idBytesMax - len(digestMark) - 2*digestBytes
+	digestBytes  = 12
 )
 
 // patientID returns the id of a Patient resource. An id has at most 64 letters, digits, hyphens and
@@ -44,7 +45,7 @@ func patientID(key catalog.PatientKey, defaultIssuer string) string {
 		stem = next
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q%q", key.ID, key.Issuer))
-	return stem + digestMark + hex.EncodeToString(sum[:12])
+	return stem + digestMark + hex.EncodeToString(sum[:digestBytes])
 }
 
 func escapeID(s string) string {
@@ -90,11 +91,17 @@ func parsePatientID(id, defaultIssuer string) catalog.PatientKey {
 	return catalog.PatientKey{ID: unescapeID(id), Issuer: defaultIssuer}
 }
 
+// stemOf returns the start of the patient ID in a shortened id.
+func stemOf(id string) (stem string, shortened bool) {
+	stem, digest, _ := strings.Cut(id, digestMark)
+	return unescapeID(stem), len(digest) == 2*digestBytes && strings.Trim(digest, "0123456789abcdef") == ""
+}
+
 // resolvePatientID returns the patient that an id means. The ID of the key is empty if a shortened
 // id fits nobody.
 func resolvePatientID(ctx context.Context, a *dicomsvc.Archive, id, defaultIssuer string) (catalog.PatientKey, error) {
-	stem, digest, _ := strings.Cut(id, digestMark)
-	if len(digest) != 24 || strings.Trim(digest, "0123456789abcdef") != "" {
+	stem, shortened := stemOf(id)
+	if !shortened {
 		return parsePatientID(id, defaultIssuer), nil
 	}
 	r, done, err := a.Backlog().Reader()
@@ -102,7 +109,7 @@ func resolvePatientID(ctx context.Context, a *dicomsvc.Archive, id, defaultIssue
 		return catalog.PatientKey{}, err
 	}
 	defer done()
-	like := catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{literal(unescapeID(stem)) + "*"}}
+	like := catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{literal(stem) + "*"}}
 	for m, err := range r.Search(ctx, catalog.Principal{}, &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{like}}) {
 		if err != nil {
 			return catalog.PatientKey{}, err

@@ -1,0 +1,124 @@
+package fhir
+
+import (
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"osteon/raft/catalog"
+)
+
+func TestPatientIDsAreValidAndDistinct(t *testing.T) {
+	random, valid := rand.New(rand.NewPCG(25, 5)), regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
+	pieces := []string{"a", "2E", ".", "..", "-", "^", "ü", " ", "0123456789"}
+	draw := func(least int) (s string) {
+		for range least + random.IntN(8) {
+			s += pieces[random.IntN(len(pieces))]
+		}
+		return s
+	}
+	for _, issuer := range []string{"", "HOME"} {
+		owners := map[string]catalog.PatientKey{}
+		for range 5000 {
+			key := catalog.PatientKey{ID: draw(1), Issuer: draw(0)}
+			id := patientID(key, issuer)
+			if other, taken := owners[id]; taken && other != key || !valid.MatchString(id) {
+				t.Fatalf("%q has the id %q, which is invalid or belongs to %q", key, id, other)
+			}
+			owners[id] = key
+			if _, shortened := stemOf(id); !shortened && parsePatientID(id, issuer) != key {
+				t.Fatalf("the id %q of %q reads as %q", id, key, parsePatientID(id, issuer))
+			}
+		}
+	}
+	if got := parsePatientID("123", "HOME"); got != (catalog.PatientKey{ID: "123", Issuer: "HOME"}) {
+		t.Errorf("a bare ID reads as %q", got)
+	}
+}
+
+// The range that narrows the catalog's scan must never cut off a study that matches.
+func TestTheDICOMRangeIncludesEveryMatch(t *testing.T) {
+	random := rand.New(rand.NewPCG(25, 6))
+	draw := func() time.Time { return time.Date(2023, 12, 28, random.IntN(200), 0, 0, 0, time.UTC) }
+	layouts := []string{"2006", "2006-01", time.DateOnly, "2006-01-02T15:04", "2006-01-02T15:04:05+14:00", "2006-01-02T15:04:05-12:00"}
+	matches := 0
+	for range 5000 {
+		text := datePrefixes[random.IntN(len(datePrefixes))] + draw().Format(layouts[random.IntN(len(layouts))])
+		c, ok := parseDateCondition(text)
+		if !ok {
+			t.Fatalf("%q is refused", text)
+		}
+		at, clauses := draw(), dateClauses{{c}}
+		day := at.Format("20060102")
+		if !clauses.hold(momentOf(day, at.Format("15"), []string{"", "+1400", "-1200"}[random.IntN(3)], time.UTC).period) {
+			continue
+		}
+		matches++
+		if from, to, _ := strings.Cut(clauses.dicomRange(), "-"); day < from || to != "" && day > to {
+			t.Fatalf("%s matches %s, but the range is %s", at, text, clauses.dicomRange())
+		}
+	}
+	if matches < 1000 {
+		t.Errorf("only %d cases matched", matches)
+	}
+}
+
+func TestLenientSearchDropsUnknownParameters(t *testing.T) {
+	s, err := parseSearch(kindNamed("ImagingStudy"), url.Values{"colour": {"red"}, "identifier": {`a\|b|c\,d`}}, true)
+	if err != nil || s.used.Has("colour") || s.tokens["identifier"][0][0] != (token{"a|b", "c,d", true}) {
+		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+func TestParametersComeFromAForm(t *testing.T) {
+	r := httptest.NewRequest(http.MethodPost, "/fhir/Patient/_search?_count=1", strings.NewReader("identifier=A%7C1"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if params, err := paramsOf(r); err != nil || params.Encode() != "_count=1&identifier=A%7C1" {
+		t.Errorf("got %v, %v", params, err)
+	}
+}
+
+func TestOriginsAndThePublicRoot(t *testing.T) {
+	s := New(Config{PublicRoot: "https://pacs.example/a/dicom-web", Origins: []string{"https://app.example"}, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+	ask := func(method, path, origin string) (allowed bool, body string) {
+		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
+		r.Header.Set("Origin", origin)
+		s.ServeHTTP(w, r)
+		text, _ := io.ReadAll(w.Body)
+		return w.Header().Get("Access-Control-Allow-Origin") == origin, string(text)
+	}
+	if allowed, body := ask("GET", "/fhir/metadata", "https://other.example"); !allowed || !strings.Contains(body, `"https://pacs.example/a/fhir"`) {
+		t.Errorf("metadata: allowed %v, %.300s", allowed, body)
+	}
+	for origin, want := range map[string]bool{"https://app.example": true, "https://other.example": false} {
+		if allowed, _ := ask("OPTIONS", "/fhir/Patient", origin); allowed != want {
+			t.Errorf("%s: allowed %v", origin, allowed)
+		}
+	}
+}
+
+// FuzzSearch checks that the link of a Bundle asks for the same search again.
+func FuzzSearch(f *testing.F) {
+	f.Add(`patient=a.2E..b&started=ge2024-01-01T10:00:00.5+01:00,2020&identifier=x|y\,z&_include=*&_sort=-started&_count=0`)
+	f.Fuzz(func(t *testing.T, raw string) {
+		parsePatientID(raw, "")
+		params, _ := url.ParseQuery(raw)
+		for _, k := range kinds {
+			s, err := parseSearch(k, params, true)
+			if err != nil {
+				continue
+			}
+			s.dates["started"].dicomRange()
+			if again, err := parseSearch(k, s.used, false); err != nil || again.used.Encode() != s.used.Encode() {
+				t.Fatalf("%s?%s: %v", k.name, s.used.Encode(), err)
+			}
+		}
+	})
+}
