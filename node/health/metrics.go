@@ -41,6 +41,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	rep.commitmentMetrics(gauge)
 	rep.deliveryMetrics(gauge)
 	rep.inboxMetrics(counter, gauge)
+	rep.prefetchMetrics(gauge)
 	rep.scrubMetrics(counter, gauge)
 	rep.repairMetrics(counter, gauge)
 	rep.copyMetrics(counter, gauge)

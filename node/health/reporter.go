@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/offsite"
+	"osteon/dicomsvc/prefetch"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/retrieve"
@@ -72,6 +73,8 @@ type Config struct {
 	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
 	// HL7Queues returns the queues of outgoing HL7 messages. It may be nil.
 	HL7Queues func(context.Context) ([]outbox.Queue, error)
+	// Prefetch counts the earlier studies for appointments. It may be nil.
+	Prefetch func() prefetch.Status
 	// Instances and Open read a study for Verify. They check the caller's permissions.
 	Instances func(context.Context, catalog.Principal, query.Selection) iter.Seq2[*retrieve.Instance, error]
 	Open      func(context.Context, catalog.Principal, *retrieve.Instance) (*retrieve.Object, error)

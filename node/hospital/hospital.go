@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/hl7/orders"
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/prefetch"
 	"osteon/node/config"
 	"osteon/node/hl7sender"
 	"osteon/raft/catalog"
@@ -36,12 +37,13 @@ type Config struct {
 
 // Services are the HL7 services of one node.
 type Services struct {
-	senders *hl7sender.Registry
-	inbox   *inbox.Inbox
-	orders  *orders.Service
-	outbox  *outbox.Outbox
-	display *display.Finder
-	loops   []func(context.Context)
+	senders  *hl7sender.Registry
+	inbox    *inbox.Inbox
+	orders   *orders.Service
+	outbox   *outbox.Outbox
+	display  *display.Finder
+	prefetch *prefetch.Service
+	loops    []func(context.Context)
 }
 
 // New connects the services. Their background work begins with Run.
@@ -73,6 +75,7 @@ func New(cfg Config) *Services {
 	s.inbox.Handle(s.orders, orders.Codes()...)
 	s.inbox.Handle(s.orders.Following(patients), "ADT")
 	s.loops = append(s.loops, patients.Run, s.orders.Run)
+	s.openPrefetch(cfg)
 	return s
 }
 
