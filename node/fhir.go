@@ -26,7 +26,7 @@ func launches(n *Node) func(catalog.Principal) *auth.Launch {
 			return nil
 		}
 		return &auth.Launch{Opens: l.Opens, Grants: grants, NeedsRole: !l.Scoped, Patients: func() ([]catalog.PatientKey, error) {
-			return fhir.PatientsOf(context.Background(), n.archive, l.Patient, n.cfg.Issuer)
+			return fhir.PatientsOf(context.Background(), n.archive, l.Patient)
 		}}
 	}
 }

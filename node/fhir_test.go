@@ -53,6 +53,7 @@ var fhirStudies = []struct{ patient, issuer, modality, date, time, offset string
 func newFHIRRing(t *testing.T) *fhirRing {
 	n, client := registryNode(t, func(c *config.Config) {
 		c.Search.Timezone, c.HL7.Listen, c.HL7.AnySender = "Europe/Berlin", "127.0.0.1:0", true
+		c.Issuer = "NORTH" // a bare Patient id must not take it
 	})
 	f := &fhirRing{n, client, roleToken(t, client, admin.HTTPTokenRequest{Name: "root", Roles: []string{"admin"}})}
 	for i := 1; i < len(fhirStudies); i++ {
@@ -305,6 +306,7 @@ func (f *fhirRing) testIdentities(t *testing.T) {
 	f.get(t, f.token, "Patient/OLD..NORTH", 200).want(t, map[string]string{"active": "false", "link.0.type": "replaced-by", "link.0.other.reference": "Patient/P-1..NORTH"})
 	f.get(t, f.token, "Patient/P-1..NORTH", 200).want(t, map[string]string{"link.0.type": "seealso", "identifier.1.use": "old", "identifier.1.value": "OLD"})
 	f.get(t, f.token, "Patient/NEW..NORTH", 200).want(t, map[string]string{"name.0.family": "Roe"})
+	f.finds(t, f.token, map[string]string{"Patient?identifier=NORTH|NEW&_lastUpdated=gt2001": "NEW..NORTH"})
 }
 
 func (f *fhirRing) testReports(t *testing.T) {
@@ -341,7 +343,7 @@ func (f *fhirRing) testRoles(t *testing.T) {
 	east := roleToken(t, f.client, admin.HTTPTokenRequest{Name: "east", Roles: []string{"read"}, Issuers: []string{"1.2.3.4"}})
 	f.finds(t, east, map[string]string{
 		"ImagingStudy": "4", "ImagingStudy?patient.identifier=E9": "4", "ImagingStudy?patient=P-1..NORTH": "", "ImagingStudy?identifier=ACC-1": "",
-		"ImagingStudy?patient.identifier=P-1": "", "Patient?_include=*": "E9..1.2E2.2E3.2E4", "Patient?identifier=NORTH|NEW": "", "DiagnosticReport": "",
+		"ImagingStudy?patient.identifier=P-1": "", "Patient?_include=*": "E9..1.2.3.4", "Patient?identifier=NORTH|NEW": "", "DiagnosticReport": "",
 	})
 	f.get(t, east, "Patient/E9..1.2.3.4", 200).want(t, map[string]string{"link": "<nil>"})
 	for _, path := range []string{"ImagingStudy/2.25.88.1", "Patient/P-1..NORTH", "Patient/OLD..NORTH"} {
@@ -351,6 +353,10 @@ func (f *fhirRing) testRoles(t *testing.T) {
 	await(t, "the audit log has the search", func() bool {
 		_, text := askWith(t, f.running, f.token, "GET", "/api/v1/audit?user=east&study=2.25.88.4", "")
 		return strings.Contains(text, "FHIR search ImagingStudy") && strings.Contains(text, "E9")
+	})
+	await(t, "the audit log names the study of the refused read", func() bool {
+		_, text := askWith(t, f.running, f.token, "GET", "/api/v1/audit?user=east&study=2.25.88.1", "")
+		return strings.Contains(text, "FHIR read ImagingStudy")
 	})
 }
 
@@ -418,6 +424,7 @@ func (f *fhirRing) testSMART(t *testing.T) {
 			}
 		}
 	}
+	f.testEveryRouteWith(t, sign("P-1..SOUTH", "patient/*.* user/*.*", "admins"))
 	images := sign("P-1..SOUTH", "patient/ImagingStudy.read")
 	f.finds(t, images, map[string]string{"ImagingStudy?_include=*": "3 dicom-web", "ImagingStudy?patient=P-1..NORTH": "", "ImagingStudy?patient.identifier=P-1": "3"})
 	f.get(t, images, "Patient/P-1..SOUTH", 403)
@@ -436,4 +443,54 @@ func (f *fhirRing) testSMART(t *testing.T) {
 	for _, patient := range []any{nil, "", 7} {
 		f.get(t, sign(patient, "patient/*.read", "admins"), "ImagingStudy", 401)
 	}
+}
+
+// testEveryRouteWith checks that a token for the patient of study 3 shows no other patient's data.
+func (f *fhirRing) testEveryRouteWith(t *testing.T, token string) {
+	foreign := regexp.MustCompile(`2\.25\.88\.[^3]|NORTH|ACC-[^3]`)
+	other := roleStudy{uid: "2.25.88.1", patient: "P-1", issuer: "NORTH"}
+	for _, route := range f.api.Routes() {
+		if !route.Guarded() {
+			continue
+		}
+		if code, text := askRoute(t, f.running, token, route, other); code != 403 {
+			t.Errorf("%s %s: %d %.100s, want 403", route.Method, route.Path, code, text)
+		}
+		if !route.OnPort {
+			continue
+		}
+		if code, text := askWith(t, f.running, token, route.Method, "/admin"+pathParameter.ReplaceAllString(route.Path, "1"), "{}"); code != 403 {
+			t.Errorf("%s /admin%s: %d %.100s, want 403", route.Method, route.Path, code, text)
+		}
+	}
+	for _, path := range []string{
+		"/dicom-web/studies?PatientID=P-1&includefield=all", "/dicom-web/series", "/dicom-web/instances", "/dicom-web/changes?since=0", "/changes?since=0",
+		"/fhir/ImagingStudy?_include=*", "/fhir/ImagingStudy?identifier=urn:oid:2.25.88.3", "/fhir/Patient?identifier=P-1&_include=*",
+	} {
+		if code, text := askWith(t, f.running, token, "GET", path, ""); code != 200 || foreign.MatchString(text) || !strings.Contains(text, "2.25.88.3") && !strings.Contains(text, "SOUTH") {
+			t.Errorf("%s: %d %.300s, want the token's patient alone", path, code, text)
+		}
+	}
+	if _, text := askWith(t, f.running, token, "GET", "/dicom-web/studies/count", ""); strings.Join(regexp.MustCompile(`\d+`).FindAllString(text, -1), " ") != "1" {
+		t.Errorf("the count of studies is %s, want 1", text)
+	}
+	const study, series, instance = "/dicom-web/studies/@", "/dicom-web/studies/@/series/@.1", "/dicom-web/studies/@/series/@.1/instances/@.1.1"
+	for _, path := range []string{
+		study + "/metadata", study + "/series", study + "/instances", study + "/bulkdata", series, series + "/metadata",
+		instance, instance + "/metadata", instance + "/frames/1", instance + "/bulkdata/7FE00010", instance + "/rendered", study + "/thumbnail",
+		"/dicom-web/studies/2.25.88.3/series/@.1/instances/@.1.1", "/dicom-web/instances?SOPInstanceUID=@.1.1",
+		"/dicom-web/wado?requestType=WADO&contentType=application/dicom&studyUID=@&seriesUID=@.1&objectUID=@.1.1",
+	} {
+		// Another patient's study must look like one that does not exist.
+		ask := func(uid string) (int, string) {
+			return askWith(t, f.running, token, "GET", strings.ReplaceAll(path, "@", uid), "")
+		}
+		code, text := ask(other.uid)
+		if missing, _ := ask("2.25.404"); code != missing || foreign.MatchString(text) {
+			t.Errorf("%s: %d %.300s, want %d as for a missing study", path, code, text, missing)
+		}
+	}
+	f.finds(t, token, map[string]string{"DiagnosticReport": "", "Patient": "P-1..SOUTH", "Patient?identifier=NORTH|OLD": "", "ImagingStudy?identifier=ACC-1": ""})
+	f.get(t, token, "Patient/P-1..NORTH", 404)
+	f.get(t, token, "DiagnosticReport/"+f.get(t, f.token, "DiagnosticReport", 200).ids()[0], 404)
 }

@@ -66,6 +66,10 @@ var aliases = map[string]string{
 	"patient:identifier": patientIdentifier, "subject:identifier": patientIdentifier,
 }
 
+// mayBeEmpty lists the parameters that are ignored when they have no value, as FHIR asks. One that
+// names a patient or a study is refused instead, because the search would find those of everybody.
+var mayBeEmpty = []string{"modality", "started", "date", "status", "_lastUpdated", "_count", "_sort", "_include", "_total"}
+
 // parseSearch reads the parameters of a search. An unknown parameter is an error unless lenient is
 // set: a misspelt patient parameter must not return the studies of everybody.
 func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
@@ -76,8 +80,14 @@ func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
 			if values += 1 + strings.Count(value, ","); values > valuesMax {
 				return nil, problemf(http.StatusBadRequest, "too-costly", "the search has more than %d values; split it", valuesMax)
 			}
+			if value == "" && slices.Contains(mayBeEmpty, name) {
+				continue
+			}
 			err := s.add(k, name, value)
 			switch {
+			case name == "_elements", name == "_summary" && value != "count": // not applied
+			case err == nil && name == "_count":
+				s.used.Set(name, strconv.Itoa(s.count))
 			case err == nil:
 				s.used.Add(name, value)
 			case !lenient || err.code != "not-supported":
@@ -149,6 +159,10 @@ func (s *search) restrict(k *kind, spelt, value string) *problem {
 	}
 	i := slices.IndexFunc(k.params, func(p param) bool { return p.name == name || p.name == "patient" && name == patientIdentifier })
 	if i < 0 {
+		// Lenient handling must not drop a known parameter because of its modifier or chain.
+		if end := strings.IndexAny(name, ":."); end > 0 && slices.Contains(k.paramNames(), name[:end]) {
+			return invalid("%.60q: this server does not support that modifier or chain; use plain %s", spelt, name[:end])
+		}
 		return unsupported("%s has no search parameter %.60q; use %s", k.name, spelt, strings.Join(k.paramNames(), ", "))
 	}
 	var tokens clause

@@ -24,22 +24,24 @@ func TestPatientIDsAreValidAndDistinct(t *testing.T) {
 		}
 		return s
 	}
-	for _, issuer := range []string{"", "HOME"} {
-		owners := map[string]catalog.PatientKey{}
-		for range 5000 {
-			key := catalog.PatientKey{ID: draw(1), Issuer: draw(0)}
-			id := patientID(key, issuer)
-			if other, taken := owners[id]; taken && other != key || !valid.MatchString(id) {
-				t.Fatalf("%q has the id %q, which is invalid or belongs to %q", key, id, other)
-			}
-			owners[id] = key
-			if _, shortened := stemOf(id); !shortened && parsePatientID(id, issuer) != key {
-				t.Fatalf("the id %q of %q reads as %q", id, key, parsePatientID(id, issuer))
-			}
+	owners := map[string]catalog.PatientKey{}
+	for range 10000 {
+		key := catalog.PatientKey{ID: draw(1), Issuer: draw(0)}
+		id := patientID(key)
+		if other, taken := owners[id]; taken && other != key || !valid.MatchString(id) {
+			t.Fatalf("%q has the id %q, which is invalid or belongs to %q", key, id, other)
+		}
+		owners[id] = key
+		if _, shortened := stemOf(id); !shortened && parsePatientID(id) != key {
+			t.Fatalf("the id %q of %q reads as %q", id, key, parsePatientID(id))
 		}
 	}
-	if got := parsePatientID("123", "HOME"); got != (catalog.PatientKey{ID: "123", Issuer: "HOME"}) {
+	if got := parsePatientID("123"); got != (catalog.PatientKey{ID: "123"}) {
 		t.Errorf("a bare ID reads as %q", got)
+	}
+	oid, alike := patientID(catalog.PatientKey{ID: "7", Issuer: "1.23.24"}), patientID(catalog.PatientKey{ID: "7", Issuer: "1#$"})
+	if oid != "7..1.23.24" || alike == oid {
+		t.Errorf("an OID gives %q, and an issuer whose escapes look like it gives %q", oid, alike)
 	}
 }
 
@@ -47,10 +49,11 @@ func TestPatientIDsAreValidAndDistinct(t *testing.T) {
 func TestTheDICOMRangeIncludesEveryMatch(t *testing.T) {
 	random := rand.New(rand.NewPCG(25, 6))
 	draw := func() time.Time { return time.Date(2023, 12, 28, random.IntN(200), 0, 0, 0, time.UTC) }
-	layouts := []string{"2006", "2006-01", time.DateOnly, "2006-01-02T15:04", "2006-01-02T15:04:05+14:00", "2006-01-02T15:04:05-12:00"}
+	layouts := []string{"2006", "2006-01", time.DateOnly, "2006-01-02T15:04", time.RFC3339}
+	zones := []*time.Location{time.UTC, time.FixedZone("", 14*3600), time.FixedZone("", -12*3600)}
 	matches := 0
 	for range 5000 {
-		text := datePrefixes[random.IntN(len(datePrefixes))] + draw().Format(layouts[random.IntN(len(layouts))])
+		text := datePrefixes[random.IntN(len(datePrefixes))] + draw().In(zones[random.IntN(len(zones))]).Format(layouts[random.IntN(len(layouts))])
 		c, ok := parseDateCondition(text)
 		if !ok {
 			t.Fatalf("%q is refused", text)
@@ -74,6 +77,25 @@ func TestLenientSearchDropsUnknownParameters(t *testing.T) {
 	s, err := parseSearch(kindNamed("ImagingStudy"), url.Values{"colour": {"red"}, "identifier": {`a\|b|c\,d`}}, true)
 	if err != nil || s.used.Has("colour") || s.tokens["identifier"][0][0] != (token{"a|b", "c,d", true}) {
 		t.Errorf("got %+v, %v", s, err)
+	}
+}
+
+func TestLenientSearchRefusesModifiersAndChains(t *testing.T) {
+	for _, name := range []string{"identifier:not", "patient:missing", "patient.name", "subject:Group"} {
+		if _, err := parseSearch(kindNamed("ImagingStudy"), url.Values{name: {"x"}}, true); err == nil {
+			t.Errorf("%s is dropped, so the search finds every study", name)
+		}
+	}
+}
+
+func TestTheSelfLinkHasOnlyAppliedParameters(t *testing.T) {
+	params, _ := url.ParseQuery("modality=&started=&_summary=true&_elements=id&_count=5000&identifier=A")
+	s, err := parseSearch(kindNamed("ImagingStudy"), params, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := s.used.Encode(); got != "_count=1000&identifier=A" {
+		t.Errorf("got %s", got)
 	}
 }
 
@@ -108,7 +130,7 @@ func TestOriginsAndThePublicRoot(t *testing.T) {
 func FuzzSearch(f *testing.F) {
 	f.Add(`patient=a.2E..b&started=ge2024-01-01T10:00:00.5+01:00,2020&identifier=x|y\,z&_include=*&_sort=-started&_count=0`)
 	f.Fuzz(func(t *testing.T, raw string) {
-		parsePatientID(raw, "")
+		parsePatientID(raw)
 		params, _ := url.ParseQuery(raw)
 		for _, k := range kinds {
 			s, err := parseSearch(k, params, true)

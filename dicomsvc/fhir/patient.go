@@ -83,7 +83,7 @@ func (q *request) findPatients(c criteria) iter.Seq2[match, error] {
 	return stream(func(visit func(match) bool) error {
 		var keys selection[catalog.PatientKey]
 		err := keys.narrowBy(c.tokens["_id"], func(t token) ([]catalog.PatientKey, error) {
-			key, err := resolvePatientID(q.ctx, q.cfg.Archive, t.value, q.cfg.Issuer)
+			key, err := resolvePatientID(q.ctx, q.cfg.Archive, t.value)
 			return []catalog.PatientKey{key}, err
 		})
 		if err != nil {
@@ -133,7 +133,7 @@ func (q *request) patientMatch(p *patient) match {
 }
 
 func (q *request) patientRef(key catalog.PatientKey) string {
-	return "Patient/" + patientID(key, q.cfg.Issuer)
+	return "Patient/" + patientID(key)
 }
 
 // patientIdentifierOf returns a patient's ID. attributes may be nil.
@@ -155,7 +155,7 @@ func (q *request) buildPatient(p *patient) (r resource, err error) {
 		return r, err
 	}
 	body := &patientResource{
-		head:       headOf("Patient", patientID(p.key, q.cfg.Issuer), updated),
+		head:       headOf("Patient", patientID(p.key), updated),
 		Identifier: []identifier{patientIdentifierOf(p.key, p.attributes)}, Active: p.identities[0] == p.key,
 	}
 	if d := p.attributes; d != nil {
@@ -217,13 +217,21 @@ func (q *request) correctedAt(cat *catalog.Reader, key catalog.PatientKey) (at t
 	return at, nil
 }
 
-// patientUpdated returns the later of the last correction and the last arrival of an instance.
+// patientUpdated returns the later of the last correction and the last arrival of an instance. For
+// a patient without studies, the last ADT message takes the place of the arrival.
 func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err error) {
 	err = q.withCatalog(func(cat *catalog.Reader) error {
 		if at, err = q.correctedAt(cat, key); err != nil {
 			return err
 		}
 		studies, err := cat.PatientStudies(q.ctx, key)
+		if err == nil && len(studies) == 0 {
+			record, err := adt.Current(q.ctx, cat, key)
+			for _, stated := range record.Stated {
+				at = later(at, stated)
+			}
+			return err
+		}
 		for _, s := range studies {
 			study, err := cat.Study(q.ctx, s.StudyInstanceUID)
 			if err == nil {

@@ -25,15 +25,21 @@ const (
 // patientID returns the id of a Patient resource. An id has at most 64 letters, digits, hyphens and
 // dots, so any other byte, and a dot, is written as a dot and two hexadecimal digits.
 //
-//	ID..ISSUER       the usual form
-//	ID               no issuer, if there is no default issuer either
-//	STEM...DIGEST    the start of the ID and a hash of the key, if the other forms are too long
-func patientID(key catalog.PatientKey, defaultIssuer string) string {
+//	ID..ISSUER       the usual form; an issuer that is an OID keeps its dots
+//	ID               no issuer
+//	STEM...DIGEST    the start of the ID and a hash of the key, if the other forms do not fit
+//
+// The default issuer plays no part. It can differ between sites, and an id must mean the same
+// person at every node.
+func patientID(key catalog.PatientKey) string {
 	id := escapeID(key.ID)
-	if key.Issuer+defaultIssuer != "" {
+	switch {
+	case isOID(key.Issuer):
+		id += issuerMark + key.Issuer
+	case key.Issuer != "":
 		id += issuerMark + escapeID(key.Issuer)
 	}
-	if len(id) <= idBytesMax {
+	if len(id) <= idBytesMax && parsePatientID(id) == key { // an escaped issuer can look like an OID
 		return id
 	}
 	stem := ""
@@ -80,15 +86,16 @@ func unescapeID(s string) string {
 	return string(plain)
 }
 
-// parsePatientID reads an id that is not shortened, or ID^^^ISSUER. A bare ID has the default issuer.
-func parsePatientID(id, defaultIssuer string) catalog.PatientKey {
+// parsePatientID reads an id that is not shortened, or ID^^^ISSUER. A bare ID has no issuer.
+func parsePatientID(id string) catalog.PatientKey {
 	if value, issuer, ok := strings.Cut(id, "^^^"); ok {
 		return catalog.PatientKey{ID: value, Issuer: issuer}
 	}
-	if value, issuer, ok := strings.Cut(id, issuerMark); ok {
-		return catalog.PatientKey{ID: unescapeID(value), Issuer: unescapeID(issuer)}
+	value, issuer, _ := strings.Cut(id, issuerMark)
+	if !isOID(issuer) {
+		issuer = unescapeID(issuer)
 	}
-	return catalog.PatientKey{ID: unescapeID(id), Issuer: defaultIssuer}
+	return catalog.PatientKey{ID: unescapeID(value), Issuer: issuer}
 }
 
 // stemOf returns the start of the patient ID in a shortened id.
@@ -99,10 +106,10 @@ func stemOf(id string) (stem string, shortened bool) {
 
 // resolvePatientID returns the patient that an id means. The ID of the key is empty if a shortened
 // id fits nobody.
-func resolvePatientID(ctx context.Context, a *dicomsvc.Archive, id, defaultIssuer string) (catalog.PatientKey, error) {
+func resolvePatientID(ctx context.Context, a *dicomsvc.Archive, id string) (catalog.PatientKey, error) {
 	stem, shortened := stemOf(id)
 	if !shortened {
-		return parsePatientID(id, defaultIssuer), nil
+		return parsePatientID(id), nil
 	}
 	r, done, err := a.Backlog().Reader()
 	if err != nil {
@@ -114,7 +121,7 @@ func resolvePatientID(ctx context.Context, a *dicomsvc.Archive, id, defaultIssue
 		if err != nil {
 			return catalog.PatientKey{}, err
 		}
-		if patientID(m.PatientKey, defaultIssuer) == id {
+		if patientID(m.PatientKey) == id {
 			return m.PatientKey, nil
 		}
 	}
@@ -127,8 +134,8 @@ func literal(value string) string { return strings.ReplaceAll(value, "*", "?") }
 
 // PatientsOf returns the identities that the patient claim of a SMART token means: the patient after
 // merges, and the linked identities. The claim is a Patient id or ID^^^ISSUER.
-func PatientsOf(ctx context.Context, a *dicomsvc.Archive, claim, defaultIssuer string) ([]catalog.PatientKey, error) {
-	key, err := resolvePatientID(ctx, a, strings.TrimPrefix(claim, "Patient/"), defaultIssuer)
+func PatientsOf(ctx context.Context, a *dicomsvc.Archive, claim string) ([]catalog.PatientKey, error) {
+	key, err := resolvePatientID(ctx, a, strings.TrimPrefix(claim, "Patient/"))
 	if err != nil || key.ID == "" {
 		return nil, err
 	}

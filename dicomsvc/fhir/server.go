@@ -184,9 +184,9 @@ func (s *Server) answer(h http.Header, r *http.Request, path string) (any, error
 	case strings.ContainsAny(id, "/$") || id == "_history":
 		return nil, problemf(http.StatusNotFound, "not-supported", "this server has no histories, compartments or operations; use %s/ID or %[1]s?PARAMETERS", name)
 	case id == "" || id == "_search":
-		return q.guarded(r.Context(), k, 's', func() (any, []resource, error) { return q.search(k) })
+		return q.guarded(r.Context(), k, 's', "", func() (any, []resource, error) { return q.search(k) })
 	}
-	return q.guarded(r.Context(), k, 'r', func() (any, []resource, error) { return q.read(k, id) })
+	return q.guarded(r.Context(), k, 'r', id, func() (any, []resource, error) { return q.read(k, id) })
 }
 
 func (s *Server) newRequest(r *http.Request) (*request, error) {
@@ -250,12 +250,17 @@ func acceptsJSON(format, accept string) bool {
 }
 
 // guarded runs an interaction as one call of the guard, and records the resources that it shows.
-func (q *request) guarded(ctx context.Context, k *kind, interaction byte, run func() (any, []resource, error)) (answer any, err error) {
+// id is that of a read.
+func (q *request) guarded(ctx context.Context, k *kind, interaction byte, id string, run func() (any, []resource, error)) (answer any, err error) {
 	operation := "FHIR read "
 	if interaction == 's' {
 		operation = "FHIR search "
 	}
-	ctx = access.WithRequest(ctx, &access.Request{Operation: operation + k.name})
+	audited := &access.Request{Operation: operation + k.name}
+	if k.name == "ImagingStudy" && usable(id) != nil { // a refused read names its study too
+		audited.Study = id
+	}
+	ctx = access.WithRequest(ctx, audited)
 	call, err := q.cfg.Archive.Guard().Begin(q.who, k.action)
 	defer func() { call.End(ctx, err) }()
 	switch {

@@ -120,7 +120,7 @@ func (q *request) referenced(t token) ([]catalog.PatientKey, error) {
 	if t.qualified || strings.Contains(id, "/") {
 		return nil, invalid("patient takes Patient/ID of this server; search by a patient ID with patient.identifier=SYSTEM|VALUE")
 	}
-	key, err := resolvePatientID(q.ctx, q.cfg.Archive, id, q.cfg.Issuer)
+	key, err := resolvePatientID(q.ctx, q.cfg.Archive, id)
 	if err != nil {
 		return nil, err
 	}
