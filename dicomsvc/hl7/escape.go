@@ -12,8 +12,8 @@ var standard = &syntax{field: '|', component: '^', repeat: '~', escape: '\\', su
 
 // Escape makes a text safe as one value of a message with the delimiters |^~\&.
 func Escape(text string) string {
-	if text == null {
-		return `\X2222\`
+	if (Value{raw: text}).Null() {
+		return strings.ReplaceAll(strings.Replace(text, null, `\X2222\`, 1), "\t", `\X09\`)
 	}
 	var b strings.Builder
 	for i := range len(text) {

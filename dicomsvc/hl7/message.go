@@ -7,6 +7,7 @@ package hl7
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -124,11 +125,13 @@ func readDelimiters(header []byte) (*syntax, *Fault) {
 }
 
 // split cuts the text into segments. The end of MSH shows how segments end. Where that is CR, a
-// lone LF is text.
+// lone LF is text, except as mendLineEnds says.
 func (m *Message) split(text string, syn *syntax) *Fault {
 	end := "\r"
 	if i := strings.IndexAny(text, "\r\n"); i >= 0 && text[i] == '\n' {
 		end, text = "\n", strings.ReplaceAll(text, "\r", "\n")
+	} else {
+		text = mendLineEnds(text, syn.field)
 	}
 	for line := range strings.SplitSeq(strings.TrimRight(text, "\r\n"), end) {
 		line = strings.TrimRight(strings.TrimLeft(line, "\r\n\t "), "\r")
@@ -142,6 +145,8 @@ func (m *Message) split(text string, syn *syntax) *Fault {
 			return Faultf(CodeSegmentSequence, "", `segment %d begins with %s, which is not a segment name; write a line break in a field as \.br\`, number, quote(name))
 		case name == "MSH" && number > 1:
 			return Faultf(CodeSegmentSequence, "MSH", "segment %d begins a second message; send each message in its own frame", number)
+		case strings.Contains(line, "\x0bMSH"+string(syn.field)):
+			return Faultf(CodeSegmentSequence, "", "the message broke off in segment %d, where another frame begins; send both messages again", number)
 		case number > SegmentsMax:
 			return Faultf(CodeTooLong, "", "the message has more than %d segments; send it in parts", SegmentsMax)
 		case strings.Count(line, string(syn.repeat)) > RepeatsMax:
@@ -150,6 +155,39 @@ func (m *Message) split(text string, syn *syntax) *Fault {
 		m.Segments = append(m.Segments, Segment{Name: name, text: line, syntax: syn})
 	}
 	return nil
+}
+
+// usualSegments are the segments of patient messages, orders and reports.
+var usualSegments = strings.Fields("AL1 DG1 EVN GT1 IN1 IPC MRG NK1 NTE OBR OBX ORC PD1 PID PV1 PV2 ROL SFT TQ1 ZDS")
+
+// mendLineEnds repairs a message with mixed line ends, whose segments would otherwise vanish in the
+// field before them. An LF before a usual segment becomes CR, except in the free text of OBX and NTE.
+func mendLineEnds(text string, field byte) string {
+	var mended []byte
+	freeText := false
+	for at := 0; ; {
+		n := strings.IndexAny(text[at:], "\r\n")
+		if n < 0 {
+			break
+		}
+		at += n + 1
+		next := text[at:]
+		afterCR := text[at-1] == '\r' || at >= 2 && text[at-2] == '\r'
+		if !afterCR {
+			if freeText || len(next) < 4 || next[3] != field || !slices.Contains(usualSegments, next[:3]) {
+				continue
+			}
+			if mended == nil {
+				mended = []byte(text)
+			}
+			mended[at-1] = '\r'
+		}
+		freeText = strings.HasPrefix(next, "OBX") || strings.HasPrefix(next, "NTE")
+	}
+	if mended == nil {
+		return text
+	}
+	return string(mended)
 }
 
 func (m *Message) checkHeader() *Fault {

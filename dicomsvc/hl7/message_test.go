@@ -72,6 +72,8 @@ func TestHL7Behaviour09SegmentEnds(t *testing.T) {
 		}
 	}
 	wantTexts(t, mustParse(t, testHeader+"\rOBX|1|TX|||one\nPID|two\r", Defaults{}), map[string]string{"OBX-5": "one\nPID", "PID-1": ""})
+	wantTexts(t, mustParse(t, testHeader+"\r\nEVN|A08\nPID|1||7|||||F|||Main St\nUSA|x\nPV1|1|O\r\n", Defaults{}),
+		map[string]string{"PID-8": "F", "PID-11": "Main St\nUSA", "PID-12": "x", "PV1-2": "O"})
 	wantTexts(t, mustParse(t, testHeader+"\nPID|1||7\rPV1|1|O\n", Defaults{}), map[string]string{"PID-3": "7", "PV1-2": "O"})
 }
 
@@ -161,7 +163,7 @@ func TestHL7Behaviour13EmptyAndNull(t *testing.T) {
 	for _, c := range []struct {
 		raw         string
 		empty, null bool
-	}{{``, true, false}, {`^^&~`, true, false}, {`""`, false, true}, {`""^""`, false, false}, {`"a"`, false, false}} {
+	}{{``, true, false}, {`^^&~`, true, false}, {`""`, false, true}, {`"" `, false, true}, {`""^""`, false, false}, {`"a"`, false, false}} {
 		if v := field(t, c.raw); v.Empty() != c.empty || v.Null() != c.null {
 			t.Errorf("%q: empty %t, null %t", c.raw, v.Empty(), v.Null())
 		}
@@ -247,16 +249,17 @@ func TestHL7Behaviour17NamesAndSex(t *testing.T) {
 
 func TestParseRefusals(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                       "does not begin with an MSH",
-		"<ADT_A01/>":                             "not XML",
-		"FHS|^~\\&\r" + testHeader:               "batches",
-		"\xff\xfeM\x00":                          "UTF-16",
-		"MSH|^^\\&|A":                            "delimiters",
-		"MSH|^~\\&|A":                            "type is missing",
-		"MSH|^~\\&|A||||||ADT^A01":               "control ID is missing",
-		"MSH|^~\\&|A||||||ADT^A01|1|P|3.0":       "version",
-		testHeader + "\r" + testHeader:           "second message",
-		testHeader + "\rOBX|1|TX|||one\rtwo|||F": `segment 3 begins with "two"`,
+		"":                                 "does not begin with an MSH",
+		"<ADT_A01/>":                       "not XML",
+		"FHS|^~\\&\r" + testHeader:         "batches",
+		"\xff\xfeM\x00":                    "UTF-16",
+		"MSH|^^\\&|A":                      "delimiters",
+		"MSH|^~\\&|A":                      "type is missing",
+		"MSH|^~\\&|A||||||ADT^A01":         "control ID is missing",
+		"MSH|^~\\&|A||||||ADT^A01|1|P|3.0": "version",
+		testHeader + "\rPID|||47\x0b" + testHeader:                "broke off",
+		testHeader + "\r" + testHeader:                            "second message",
+		testHeader + "\rOBX|1|TX|||one\rtwo|||F":                  `segment 3 begins with "two"`,
 		testHeader + strings.Repeat("|", headerBytesMax):          "longer than",
 		testHeader + strings.Repeat("\rNTE", SegmentsMax):         "segments",
 		testHeader + "\rPID|" + strings.Repeat("~", RepeatsMax+1): "repeats",

@@ -24,7 +24,7 @@ func (v Value) Empty() bool {
 
 // Null reports whether the value is "", which deletes what the receiver has. The parts of a null
 // value are null too.
-func (v Value) Null() bool { return v.raw == null }
+func (v Value) Null() bool { return strings.Trim(v.raw, " \t") == null }
 
 // Text returns the whole value with its escape sequences resolved. Delimiters in it stay as they
 // are. The text of a null value is empty.
