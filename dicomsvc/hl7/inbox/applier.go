@@ -25,6 +25,7 @@ type applier struct {
 // A retry is a message whose handler failed. It holds up the later messages about its patients.
 type retry struct {
 	attempts int
+	faults   int // the attempts that failed for another reason than the state of the ring
 	due      time.Time
 }
 
@@ -66,20 +67,28 @@ func (a *applier) run(ctx context.Context) {
 			<-wait.Done()
 		}
 		cancel()
-		_ = load.Pause(ctx, roundGather) // the loop looks at ctx
+		_ = load.Pause(ctx, wakePause) // the loop looks at ctx
 	}
 }
 
 // round applies the messages that are due and records the outcomes. It reports whether there were any.
 func (a *applier) round(ctx context.Context) (worked bool, err error) {
-	if jobs, err := a.plan(ctx, 1); len(jobs) == 0 || err != nil {
+	jobs, err := a.plan(ctx, roundMax)
+	if len(jobs) == 0 || err != nil {
+		return false, err
+	}
+	// An earlier message that another node received can still be on its way to the catalog. So the
+	// round waits for it, and leaves the messages that are newer than these to the next round.
+	newest := jobs[len(jobs)-1].work.Index
+	if err := load.Pause(ctx, roundGather); err != nil {
 		return false, err
 	}
 	// A node that is cut off or behind would apply what another node has applied already.
 	if err := a.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
 		return false, err
 	}
-	jobs, err := a.plan(ctx, roundMax)
+	jobs, err = a.plan(ctx, roundMax)
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j.work.Index > newest })
 	if len(jobs) == 0 || err != nil {
 		return false, err
 	}
@@ -158,7 +167,7 @@ func (a *applier) try(ctx context.Context, j *job) {
 	effect, err := a.apply(ctx, j.ticket.Code, r)
 	var fault *hl7.Fault
 	j.record, j.err = r, err
-	j.final = err == nil || errors.As(err, &fault) || !passing(err) && a.retries[r.ID].attempts+1 >= attemptsMax
+	j.final = err == nil || errors.As(err, &fault) || !passing(err) && a.retries[r.ID].faults+1 >= attemptsMax
 	if err == nil {
 		r.State, r.Error, r.Effect, r.Doubt = Applied, "", clip(effect.Summary, textBytesMax), effect.Doubt
 		r.Studies = effect.Studies[:min(len(effect.Studies), listedMax)]
@@ -251,6 +260,9 @@ func (a *applier) postpone(j *job) {
 	r := a.retries[j.work.Key]
 	r.due = a.cfg.Now().Add(min(retryFirst<<min(r.attempts, attemptsMax), retryMax))
 	r.attempts++
+	if !passing(j.err) {
+		r.faults++
+	}
 	a.retries[j.work.Key] = r
 	a.cfg.Log.Warn("HL7 message not applied, will be tried again", "message", j.work.Key, "attempts", r.attempts, "kind", status.Kind(j.err))
 }

@@ -157,13 +157,14 @@ func TestMessagesOfOnePatientKeepTheirOrder(t *testing.T) {
 		}
 		w.ring.Await("all are applied", func() bool { return len(w.done()) >= count })
 		last := map[string]int{}
+		lastAt := map[string]time.Time{}
 		for _, r := range w.done() {
 			i, _ := strconv.Atoi(r.Message.ControlID())
 			patient := r.Message.Get("PID-3").Text()
 			if before, ok := last[patient]; ok && before >= i {
-				w.Errorf("patient %s: message %d was applied after %d", patient, i, before)
+				w.Errorf("patient %s: message %d of %v was applied after %d of %v", patient, i, r.At, before, lastAt[patient])
 			}
-			last[patient] = i
+			last[patient], lastAt[patient] = i, r.At
 		}
 	})
 }
@@ -276,6 +277,10 @@ func TestLog(t *testing.T) {
 		w.setOutcome(func(inbox.Received) error { return status.ErrUnavailable })
 		c.send(message("7", "P1"), "AA")
 		time.Sleep(time.Second)
+		w.ring.Node("a1").Clock.Set(10 * time.Minute)
+		if found := fmt.Sprint(w.ring.Node("a1").Node().Health().Doctor(w.Context())); !strings.Contains(found, "HL7 message has waited 10m") {
+			w.Errorf("the doctor does not report the waiting message: %s", found)
+		}
 		count := func(after time.Duration) (n [3]int) {
 			if err := in.Prune(w.Context(), time.Now().Add(after)); err != nil {
 				w.Fatal(err)
@@ -303,6 +308,39 @@ func TestStrangersCannotFillTheLog(t *testing.T) {
 		time.Sleep(time.Second)
 		if got := len(w.log("a1", inbox.Filter{Limit: inbox.PageMax})); got < inbox.StrangersBurst || got > inbox.StrangersBurst+1 {
 			w.Errorf("the log has %d entries, want %d", got, inbox.StrangersBurst)
+		}
+	})
+}
+
+func TestRetriesOfALargeRefusedMessageAreLoggedOnce(t *testing.T) {
+	inWorld(t, oneNode, func(w *world) {
+		c := w.connect("a1")
+		for range 3 {
+			c.send(message("1", "", "ZZZ|"+strings.Repeat("x", 100_000)), "AE")
+			time.Sleep(time.Minute)
+		}
+		if got := len(w.log("a1", inbox.Filter{})); got != 1 {
+			w.Errorf("the log has %d entries, want 1", got)
+		}
+	})
+}
+
+func TestAnOutageDoesNotUseUpTheAttempts(t *testing.T) {
+	inWorld(t, oneNode, func(w *world) {
+		attempts := 0
+		w.setOutcome(func(inbox.Received) error {
+			switch attempts++; {
+			case attempts <= inbox.AttemptsMax:
+				return status.ErrUnavailable
+			case attempts == inbox.AttemptsMax+1:
+				return status.ErrConflict
+			}
+			return nil
+		})
+		w.connect("a1").send(message("1", "P"), "AA")
+		time.Sleep(3 * time.Minute)
+		if e := w.log("a1", inbox.Filter{})[0]; e.State != inbox.Applied {
+			w.Errorf("the message is %s: %s", e.State, e.Error)
 		}
 	})
 }

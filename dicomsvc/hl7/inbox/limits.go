@@ -19,6 +19,8 @@ const (
 	// A message above largeBytes needs one of largeAtOnce places, which bounds a node's memory.
 	largeBytes  = 1 << 20
 	largeAtOnce = 4
+	// smallBytes holds a usual message without an attachment.
+	smallBytes = 16 << 10
 	// frameTimeout bounds the arrival of one message, from its first byte.
 	frameTimeout = 5 * time.Minute
 	// writeTimeout bounds a TLS handshake and the writing of an acknowledgement.
@@ -40,7 +42,9 @@ const (
 	roundMax    = 256
 	applyAtOnce = 16
 	// roundGather lets messages that different nodes received at almost the same time sort themselves.
-	roundGather = 25 * time.Millisecond
+	roundGather = 50 * time.Millisecond
+	// wakePause keeps the applier from looking at every change of a busy catalog.
+	wakePause = 25 * time.Millisecond
 	// idleCheck is how often the applier looks for retries and for a change of owner.
 	idleCheck = 500 * time.Millisecond
 	// applyTimeout bounds one call of a handler, proposeTimeout one proposal.

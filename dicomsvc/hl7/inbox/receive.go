@@ -189,10 +189,21 @@ func (in *Inbox) examine(a arrival, e Entry) intake {
 	if r.State, r.Ack, r.Error = Refused, "AE", clip(it.fault.Error(), textBytesMax); it.fault.Reject {
 		r.Ack = "AR"
 	}
-	// A refusal has an ID of its own, because the same message may be accepted later. A sender
-	// that keeps trying gets one entry a minute.
-	r.setDigest(digest([]byte(r.Digest), []byte(r.Error), []byte(oldestFirst(r.Received.Truncate(time.Minute)))))
+	// A refusal has an ID of its own, because the same message may be accepted later.
+	r.setDigest(digest([]byte(r.Digest), []byte(r.Error), []byte(oldestFirst(r.Received.Truncate(refusalPeriod(len(a.raw)))))))
 	return it
+}
+
+// refusalPeriod returns how often the log takes a refused message that its sender keeps trying.
+// Each entry holds the whole message, so the retries of a PDF would otherwise fill the catalog.
+func refusalPeriod(size int) time.Duration {
+	switch {
+	case size > largeBytes:
+		return 24 * time.Hour
+	case size > smallBytes:
+		return time.Hour
+	}
+	return time.Minute
 }
 
 // describe copies the header's fields into the entry. m may be nil.

@@ -87,11 +87,19 @@ func (s Sender) Patients(field hl7.Value) ([]catalog.PatientKey, error) {
 	if len(all) == 0 {
 		return nil, hl7.Faultf(101, "PID-3", "the message has no patient ID")
 	}
+	other := func(id hl7.Identifier) bool { return slices.Contains(otherIdentifiers, strings.ToUpper(id.Type)) }
+	// Many systems name the hospital as the authority of visit and insurance numbers too.
+	hasPatientID := map[string]bool{}
+	for _, id := range all {
+		if issuer, trusted := s.issuerOf(id); trusted && !other(id) {
+			hasPatientID[issuer] = true
+		}
+	}
 	var ranked [3][]catalog.PatientKey
 	for _, id := range all {
 		issuer, trusted := s.issuerOf(id)
 		bare := id.Namespace == "" && id.UniversalID == ""
-		if !trusted || bare && len(all) > 1 && slices.Contains(otherIdentifiers, id.Type) {
+		if !trusted || other(id) && (bare && len(all) > 1 || hasPatientID[issuer]) {
 			continue
 		}
 		if !fitsLO(id.ID) || !fitsLO(issuer) {
