@@ -49,7 +49,7 @@ func (b *book) enter(ctx context.Context, o *order, patient catalog.PatientKey) 
 		}
 		targets := c.targets(own, claimed)
 		if len(targets) == 0 {
-			targets = []*step{b.create(o, c, patient, own)}
+			targets = []*step{b.create(o, c, own)}
 		}
 		for _, s := range targets {
 			claimed[s] = true
@@ -153,8 +153,8 @@ func (c *change) targets(steps []*step, claimed map[*step]bool) (list []*step) {
 
 // create adds a step for a change. Its ID does not depend on the message, so that all nodes derive
 // the same one.
-func (b *book) create(o *order, c *change, patient catalog.PatientKey, related []*step) *step {
-	n := c.numbers
+func (b *book) create(o *order, c *change, related []*step) *step {
+	n, patient := c.numbers, o.named
 	s := &step{
 		Version: recordVersion, Issuer: o.patients[0].Issuer, Numbers: n, PatientID: patient.ID, PatientIssuer: patient.Issuer,
 		Site: o.site, State: scheduled, First: o.at,

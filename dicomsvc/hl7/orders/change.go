@@ -22,6 +22,8 @@ const (
 type order struct {
 	// patients are the trusted identifiers in PID-3, ours first.
 	patients []catalog.PatientKey
+	// named is the identifier under which new steps are kept.
+	named catalog.PatientKey
 	// at is the receipt time in the sender's zone, and sent is MSH-7.
 	at, sent time.Time
 	// site is where the appointments take place unless a change names another site.

@@ -80,6 +80,8 @@ func newWard(t testing.TB) *ward {
 	w.must(err)
 	w.quorum = &soloRing{cat: cat, left: -1}
 	cat.SetProposer(w.quorum)
+	_, _, err = cat.Do(t.Context(), system, catalog.PutSetting{Key: catalog.SettingEdition, Value: fmt.Append(nil, catalog.EditionHL7)})
+	w.must(err)
 	topology := func() []place.Node {
 		return []place.Node{node, {ID: place.NodeID{2}, Name: "b1", Site: "b", Data: true}}
 	}
@@ -98,7 +100,7 @@ func newWard(t testing.TB) *ward {
 	t.Cleanup(func() { w.must(errors.Join(a.Close(), cat.Close())) })
 	w.archive = a
 	w.svc = New(Config{
-		Catalog: cat, Ring: a.Ring(), Workflow: a.Workflow(), Identities: a.Identities(), Rand: rand.Reader, Log: log,
+		Catalog: cat, Ring: a.Ring(), Workflow: a.Workflow(), Identities: a.Identities(), Now: time.Now, Rand: rand.Reader, Log: log,
 		Waiting: func(context.Context, ...string) ([]inbox.Received, error) { return w.waiting, nil },
 	})
 	w.adt = adt.New(adt.Config{Ring: a.Ring(), Catalog: cat, Curate: a.Curation(), Identity: a.Identities(), Now: time.Now, Rand: rand.Reader, Log: log})

@@ -1,14 +1,17 @@
 package orders
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -87,6 +90,46 @@ func (svc *Service) follow(ctx context.Context, by catalog.Principal, patients [
 	return nil
 }
 
+// runSweeps sweeps until ctx ends, but not while the catalog stands still.
+func (svc *Service) runSweeps(ctx context.Context) {
+	var swept uint64
+	for range cluster.Ticks(ctx, sweepEvery) {
+		applied := svc.cfg.Catalog.Applied()
+		if applied == swept || !svc.cfg.Ring.Leads() {
+			continue
+		}
+		if err := svc.sweep(ctx, svc.cfg.Now().Add(-sweepBack)); err == nil {
+			swept = applied
+		} else if ctx.Err() == nil {
+			svc.cfg.Log.Warn("patients of worklist entries not updated, will be tried again", "err", err)
+		}
+	}
+}
+
+// sweep refreshes the open steps that are due from a time on. No message announces a correction
+// that a person makes or undoes, so only a sweep brings it to the worklist. One step's error does
+// not hold up the others, and the first one is returned.
+func (svc *Service) sweep(ctx context.Context, from time.Time) (first error) {
+	seen := map[place.SiteID]bool{}
+	for _, n := range svc.cfg.Ring.Nodes() {
+		if seen[n.Site] {
+			continue
+		}
+		seen[n.Site] = true
+		for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkOrder, stepIndex(string(n.Site), from), siteIndex(string(n.Site))) {
+			if err != nil {
+				return err
+			}
+			s, err := decodeStep(record)
+			if err == nil && !s.State.final() {
+				err = svc.refresh(ctx, svc.cfg.Ring.AsSystem(), s)
+			}
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
 // refresh writes the current patient into the entry of a step. It changes nothing else, and it does
 // not bring back an entry that somebody has removed.
 func (svc *Service) refresh(ctx context.Context, by catalog.Principal, s *step) error {
@@ -94,6 +137,14 @@ func (svc *Service) refresh(ctx context.Context, by catalog.Principal, s *step) 
 		return nil
 	}
 	return svc.cfg.Workflow.AmendWorklistItem(ctx, by, s.item(), func(stored *dicom.Dataset) error {
+		// An order may have changed the step since the caller read it.
+		record, err := svc.cfg.Catalog.Work(ctx, catalog.WorkOrder, stepKey(s.ID))
+		if err == nil && record.Number != s.base {
+			s, err = decodeStep(record)
+		}
+		if err != nil || !s.listed() {
+			return err
+		}
 		entry, err := s.currentEntry(ctx, svc.cfg.Catalog.Reader)
 		if err != nil {
 			return err

@@ -8,7 +8,7 @@ const (
 	// stationsMax bounds the station AE titles of one step.
 	stationsMax = 64
 	// allergiesMax bounds the allergies in an entry.
-	allergiesMax = 256
+	allergiesMax = 128
 	// startsMax is how many of its start times a step remembers, to recognise repeats.
 	startsMax = 32
 
@@ -23,6 +23,10 @@ const (
 	// the 90 days of a worklist entry. forgetEvery is how often the leader looks for old steps.
 	kept        = 100 * 24 * time.Hour
 	forgetEvery = 6 * time.Hour
+	// sweepEvery is how often the leader looks for entries whose patient a person has corrected, and
+	// sweepBack is how long after its appointment it still looks at a step.
+	sweepEvery = 15 * time.Second
+	sweepBack  = 3 * 24 * time.Hour
 	// forgetAtOnce bounds the records that one proposal removes.
 	forgetAtOnce = 256
 )

@@ -224,6 +224,65 @@ func TestEntriesFollowUpdatesAndMerges(t *testing.T) {
 	w.want("PL2\nPL3", accession)
 }
 
+func TestEntriesFollowCorrectionsOfPeople(t *testing.T) {
+	t.Parallel()
+	w := newWard(t)
+	w.send(orm, pid, "ORC|NW|PL1", "OBR|1")
+	merge := w.send("ADT^A40", "PID|1||P2||Roe^Anna", "MRG|P1")
+	w.send(orm, pid, "ORC|NW|PL2", "OBR|1")
+	w.send("ADT^A08", "PID|1||P2||Roe^Anne")
+	w.want("P2|Roe^Anne\nP2|Roe^Anne", dicom.PatientID, dicom.PatientName)
+
+	list, err := w.archive.Curation().Corrections(t.Context(), system)
+	w.must(err)
+	for _, c := range slices.Backward(list) {
+		if c.Number >= merge.Corrections[0] && !c.Undone() {
+			_, err := w.archive.Curation().UndoCorrection(t.Context(), system, c.Number, "two people")
+			w.must(err)
+		}
+	}
+	w.must(w.svc.sweep(t.Context(), w.clock.Add(-sweepBack)))
+	w.want("P1|Müller^Anna\nP1|Müller^Anna", dicom.PatientID, dicom.PatientName)
+
+	w.quorum.allow(0) // a sweep that finds nothing to change proposes nothing
+	w.must(w.svc.sweep(t.Context(), w.clock.Add(-sweepBack)))
+}
+
+func TestUpdateBringsBackNoRemovedEntry(t *testing.T) {
+	t.Parallel()
+	w := newWard(t)
+	w.send(omi, pid, "ORC|NW|PL1", "OBR|1", "IPC|A1||1.2.3|S1", "IPC|A1||1.2.3|S2")
+	w.must(w.archive.Workflow().RemoveWorklistItem(t.Context(), system, formerItem{"1.2.3", "S1"}.item()))
+	w.send("ADT^A08", `PID|1||P1||Weiß^Anna||""`)
+	w.want("S2|Weiß^Anna|", stepID, dicom.PatientName, dicom.PatientBirthDate)
+}
+
+// An overlay that decoded the stored entries would allocate for each of them.
+func TestQueryDoesNoWorkPerEntryWhenNothingWaits(t *testing.T) {
+	w := newWard(t)
+	allocations := func(from, to int) float64 {
+		for i := from; i < to; i++ {
+			w.send(orm, pid, fmt.Sprint("ORC|NW|PL", i), "OBR|1")
+		}
+		keys := []catalog.Key{key(dicom.PatientID, "nobody")}
+		query := testing.AllocsPerRun(20, func() { w.wantFor(keys, "", accession) })
+		filter, err := catalog.NewFilter(keys)
+		w.must(err)
+		return query - testing.AllocsPerRun(20, func() {
+			for record, err := range w.svc.cfg.Catalog.WorkBetween(t.Context(), catalog.WorkScheduled, "", "") {
+				if err != nil || filter.Match(record.Body) {
+					t.Errorf("the scan found an entry or failed: %v", err)
+				}
+			}
+		})
+	}
+	few, many := allocations(0, 1), allocations(1, 101)
+	t.Logf("allocations beyond a bare scan: %.0f with 1 entry, %.0f with 101", few, many)
+	if many-few >= 100 {
+		t.Error("a query allocates more than a bare scan for each entry")
+	}
+}
+
 func TestApplyResumesAfterEachProposal(t *testing.T) {
 	t.Parallel()
 	w := newWard(t)

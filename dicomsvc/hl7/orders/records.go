@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
@@ -23,8 +24,10 @@ func stepKey(id string) string         { return stepPrefix + id }
 func numberKey(hash, id string) string { return hash + "/" + stepKey(id) }
 func numberIndex(hash string) string   { return "number/" + hash + "/" }
 
+func siteIndex(site string) string { return stepPrefix + hash(site) + "/" }
+
 func stepIndex(site string, due time.Time) string {
-	return stepPrefix + hash(site) + "/" + due.UTC().Format("20060102150405")
+	return siteIndex(site) + due.UTC().Format("20060102150405")
 }
 
 // stepsUnder returns the IDs of the steps that have the number with this hash.
@@ -85,8 +88,12 @@ func (svc *Service) propose(ctx context.Context, by catalog.Principal, puts []ca
 	return err
 }
 
-// Run removes old steps until ctx ends. Only the leader does the work.
+// Run keeps the patients of the entries current and removes old steps, until ctx ends. Only the
+// leader does the work.
 func (svc *Service) Run(ctx context.Context) {
+	var sweeping sync.WaitGroup
+	sweeping.Go(func() { svc.runSweeps(ctx) })
+	defer sweeping.Wait()
 	for range cluster.Ticks(ctx, forgetEvery) {
 		if !svc.cfg.Ring.Leads() {
 			continue

@@ -30,6 +30,7 @@ type Config struct {
 	Identities *identity.Service
 	// Waiting is inbox.Inbox.Waiting.
 	Waiting func(ctx context.Context, codes ...string) ([]inbox.Received, error)
+	Now     func() time.Time
 	Rand    io.Reader
 	Log     *slog.Logger
 }
@@ -102,10 +103,18 @@ func (svc *Service) enter(ctx context.Context, b *book, r inbox.Received) ([]cat
 	if len(rivals) > 0 {
 		o.changes = slices.DeleteFunc(o.changes, func(c change) bool { return c.verb != verbStatus || !c.state.final() })
 	}
+	// A step keeps the ID that the order named, so that it returns to that patient if a merge is undone.
+	first, err := b.catalog.Survivor(ctx, o.patients[0])
+	if err != nil {
+		return nil, nil, err
+	}
+	if o.named = patient; first == patient {
+		o.named = o.patients[0]
+	}
 	for i := range o.changes {
 		c := &o.changes[i]
 		c.site = svc.siteNamed(c.site)
-		if patient != o.patients[0] { // the qualifiers describe another ID
+		if o.named != o.patients[0] { // the qualifiers describe another ID
 			for _, tag := range qualifierTags {
 				delete(c.values, tag.Keyword())
 			}
