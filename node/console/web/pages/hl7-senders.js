@@ -31,7 +31,7 @@ export default function render({ signal }) {
   ]);
   return [
     pageHeader("HL7 senders", {
-      lead: "The hospital and radiology information systems that may send patient updates and reports.",
+      lead: "The hospital and radiology information systems that may send patient updates, orders and reports.",
       actions: [
         may("curate") && linkButton("Messages", href("/hl7")),
         may("admin") && button("Add a sender", async () => await addSender() && region.reload(), { kind: "primary", icon: "plus" }),

@@ -38,7 +38,7 @@ export default function render({ query, signal }) {
   });
   return [
     pageHeader("HL7 messages", {
-      lead: "The patient updates and reports that reached any node, and what each one changed.",
+      lead: "The patient updates, orders and reports that reached any node, and what each one changed.",
       actions: [button("Refresh", results.reload), may("observe") && linkButton("Senders", href("/hl7-senders"))],
     }),
     form, results,
