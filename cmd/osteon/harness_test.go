@@ -134,8 +134,8 @@ func speaks(t testing.TB, cmd *exec.Cmd) *output {
 }
 
 type testNode struct {
-	ID, Site, AET, DIMSE, HTTP, Link, Dir string
-	PID                                   int
+	ID, Site, AET, DIMSE, HTTP, HL7, Link, Dir string
+	PID                                        int
 
 	// dialer connects to the node's listeners where this process cannot: from its network namespace.
 	dialer func(ctx context.Context, network, address string) (net.Conn, error)

@@ -182,6 +182,12 @@ test("single sign-on behind a proxy returns to the page that was asked for", asy
   assert.equal(page.url(), `${proxy.address}/#${path}`);
   const states = asked.map((to) => Buffer.from(new URL(to).searchParams.get("state")?.split(".")[0] ?? "", "base64url"));
   assert.doesNotMatch([...asked, ...states].join(" "), /q(=|%3D)doe/);
+
+  // A link from the health record survives the same round trip.
+  await page.context().clearCookies();
+  await page.goto(`${proxy.address}/IHEInvokeImageDisplay?requestType=STUDY&studyUID=${ct.uid}`);
+  await signInAs("alice");
+  await page.waitForURL((url) => url.href.startsWith(proxy.address) && /(UIDs=|studies\/)[\d.]+/.exec(url.href)?.[0].endsWith(ct.uid), { waitUntil: "commit" });
   assert.deepEqual(proxy.strays, []);
 });
 
