@@ -68,12 +68,33 @@ func (o *Outbox) describe(ctx context.Context, event record) (*notice, error) {
 	if n.order, err = o.orderOf(ctx, event.Study, n.date); err != nil {
 		return nil, err
 	}
-	if ordered := n.order.String(dicom.PatientID); ordered != "" && ordered != n.patient.ID {
-		n.order = new(dicom.Dataset) // the study was moved to another patient
+	if err := o.reconcile(ctx, n, patient.String(dicom.IssuerOfPatientID)); err != nil {
+		return nil, err
 	}
 	n.sets = []*dicom.Dataset{patient, set, n.order}
 	n.stepID = firstItem(n.order, dicom.ScheduledProcedureStepSequence).String(dicom.ScheduledProcedureStepID)
 	return n, nil
+}
+
+// reconcile compares the patient of a study with the patient of its order. issuer is the one that
+// the images name. Many modalities drop the issuer, and the order then supplies it. The order of
+// another patient is left out of the notice.
+func (o *Outbox) reconcile(ctx context.Context, n *notice, issuer string) error {
+	ordered := catalog.PatientKey{ID: n.order.String(dicom.PatientID), Issuer: n.order.String(dicom.IssuerOfPatientID)}
+	if ordered.ID == "" || ordered.ID == n.patient.ID && ordered.Issuer == "" {
+		return nil
+	}
+	ordered.Issuer = cmp.Or(ordered.Issuer, o.cfg.Issuer)
+	survivor, err := o.cfg.Catalog.Survivor(ctx, ordered)
+	switch {
+	case err != nil:
+		return err
+	case issuer == "" && ordered.ID == n.patient.ID:
+		n.patient = survivor
+	case survivor != n.patient && ordered != n.patient:
+		n.order = new(dicom.Dataset)
+	}
+	return nil
 }
 
 var documentModalities = []string{"DOC", "KO", "PR", "SR"}

@@ -317,6 +317,30 @@ func TestOnlyNewImagesOfOwnPatientsAreAnnounced(t *testing.T) {
 	})
 }
 
+// Many modalities drop the issuer. The order then tells which hospital the patient belongs to.
+func TestImagesWithoutIssuerBelongToTheHospitalOfTheirOrder(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.schedule()
+		w.store(1, "", classCT)
+		w.stabilise()
+		w.expect(3*tick, "PID-3.4", "NORTH")
+		w.set(func() { w.ris.Issuer = "SOUTH" })
+		w.store(1, "", classCT)
+		w.stabilise()
+		w.expect(3*tick, "PID-3.4")
+	})
+}
+
+func TestOrderOfAnotherIssuersPatientIsNotQuoted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.set(func() { w.ris.Issuer = "SOUTH" })
+		w.schedule()
+		w.store(1, "SOUTH", classCT)
+		w.stabilise()
+		w.expect(3*tick, "ORC-2", "")
+	})
+}
+
 func TestQueueOutlivesItsNodeAndKeepsItsOrder(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.set(func() { w.down, w.hangsUp = true, true })
