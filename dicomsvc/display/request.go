@@ -110,11 +110,14 @@ func parsePatient(params map[string]string, zone *time.Location) (r request, err
 	cx := strings.Split(params["patientid"]+"^^^", "^")
 	authority := strings.Split(cx[3]+"&", "&")
 	r.patient = hl7.Identifier{ID: cxEscapes.Replace(cx[0]), Namespace: cxEscapes.Replace(authority[0]), UniversalID: authority[1]}
+	_, cutOff := params["iso"] // the end of ID^^^&OID&ISO, if its ampersands are not encoded
 	switch {
 	case r.patient.ID == "":
 		return r, malformed("requestType=PATIENT wants patientID=ID^^^ISSUER")
 	case strings.ContainsAny(r.patient.ID+r.patient.Namespace+r.patient.UniversalID, wildcards):
 		return r, malformed("patientID takes no wildcard and no backslash")
+	case cutOff && r.patient.Namespace == "":
+		return r, malformed("the issuer in patientID is cut off; write each & in it as %%26")
 	}
 	if text := params["mostrecentresults"]; text != "" {
 		if r.mostRecent, err = strconv.Atoi(text); err != nil || r.mostRecent < 0 {

@@ -96,3 +96,13 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// An authority that is cut off at a raw ampersand must not be taken for the ring's own.
+func TestAuthorityWithRawAmpersands(t *testing.T) {
+	if _, err := parse("requestType=PATIENT&patientID=4711^^^&1.2.3&ISO", time.UTC); err == nil || !strings.Contains(err.Error(), "%26") {
+		t.Errorf("got %v, want advice to encode the ampersands", err)
+	}
+	if r, err := parse("requestType=PATIENT&patientID=4711^^^NORTH&1.2.3&ISO", time.UTC); err != nil || r.patient.Namespace != "NORTH" {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
