@@ -222,6 +222,10 @@ var examples = map[string][]example{
 		{"See which messages were refused in the last hour, and why.", "osteon hl7 log --state refused --since 1h"},
 		{"Show one message in full.", "osteon hl7 log 3f2a9c0d51e84b7a9d6c02e1b5f87a43"},
 	},
+	"hl7 queue": {
+		{"See whether the RIS takes its messages.", "osteon hl7 queue"},
+		{"Send the messages that it refused again.", "osteon hl7 queue --retry RIS"},
+	},
 	"hl7 replay": {
 		{"Apply a message after you corrected its sender.", "osteon hl7 replay 3f2a9c0d51e84b7a9d6c02e1b5f87a43"},
 	},

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/hl7/outbox"
 	"osteon/node/hl7sender"
 )
 
@@ -68,4 +69,14 @@ func (a hl7Client) HL7Message(ctx context.Context, id string) (d inbox.Detail, e
 // ReplayHL7 applies a message of the log again, with its sender's current settings.
 func (a hl7Client) ReplayHL7(ctx context.Context, id string) (e inbox.Entry, err error) {
 	return e, a.call(ctx, "POST", "/v1/hl7/messages/"+url.PathEscape(id)+"/replay", nil, &e)
+}
+
+// HL7Queues returns the queue of outgoing messages of each receiver.
+func (a hl7Client) HL7Queues(ctx context.Context) (list []outbox.Queue, err error) {
+	return list, a.call(ctx, "GET", "/v1/hl7/queue", nil, &list)
+}
+
+// RetryHL7Queue sends a receiver's refused and waiting messages now. Errors: ErrNotFound, ErrRing.
+func (a hl7Client) RetryHL7Queue(ctx context.Context, receiver string) (r HL7Retried, err error) {
+	return r, a.call(ctx, "POST", "/v1/hl7/queue/retry", HL7Retry{receiver}, &r)
 }
