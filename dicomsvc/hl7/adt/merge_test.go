@@ -166,3 +166,13 @@ func TestFollowBringsADataSetUpToDate(t *testing.T) {
 		t.Errorf("after its undo: %s", got)
 	}
 }
+
+func TestAccountNumberIsNoPatientID(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	prior, stranger := s.image("2", "Doe^Jane", "19700101"), s.image("777", "Roe^Ann", "19800101")
+	s.send("A40", "PID|||1^^^HOSP^MR||Doe^Jane", "MRG|2^^^HOSP^MR~777^^^HOSP^AN")
+	s.want(prior, "1|Doe^Jane|19700101|F")
+	s.send("A08", "PID|||777^^^HOSP^VN~3^^^HOSP^MR||New^Born")
+	s.want(stranger, "777|Roe^Ann|19800101|F")
+}

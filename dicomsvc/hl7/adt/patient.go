@@ -27,6 +27,7 @@ type Patient struct {
 	path        string // where the IDs were found
 	identifiers []hl7.Identifier
 	vagueBirth  bool // PID-7 is left out, because it is no full date or a placeholder
+	strangeSex  bool // PID-8 is left out, because its code is not in table 0001
 }
 
 // ReadPatient reads a PID segment of a message. It uses no catalog. Its error is an *hl7.Fault.
@@ -41,9 +42,7 @@ func ReadPatient(r inbox.Received, pid hl7.Segment) (Patient, error) {
 	if err := p.readName(pid.Field(5)); err != nil {
 		return p, err
 	}
-	if sex := pid.Field(8); !sex.Empty() {
-		p.Values[dicom.PatientSex] = sex.Sex()
-	}
+	p.readSex(pid.Field(8))
 	return p, p.readBirth(r, pid.Field(7))
 }
 
@@ -86,6 +85,16 @@ func (p *Patient) readName(field hl7.Value) error {
 	}
 	p.Values[dicom.PatientName] = name
 	return nil
+}
+
+// readSex deletes the value only for a null or for "unknown". A local code says nothing to us.
+func (p *Patient) readSex(field hl7.Value) {
+	code := strings.ToUpper(field.Component(1).Trimmed())
+	if sex := field.Sex(); sex != "" || code == "U" || code == "UNKNOWN" || field.Component(1).Null() {
+		p.Values[dicom.PatientSex] = sex
+	} else {
+		p.strangeSex = code != ""
+	}
 }
 
 func (p *Patient) readBirth(r inbox.Received, field hl7.Value) error {

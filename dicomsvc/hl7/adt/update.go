@@ -51,6 +51,9 @@ func (j *job) spread(ctx context.Context, r *record, p Patient) error {
 	if p.vagueBirth {
 		j.say("PID-7 is not a full birth date, and was left out.")
 	}
+	if p.strangeSex {
+		j.say("PID-8 is not a code of HL7 table 0001, and was left out.")
+	}
 	return j.linkRepeats(ctx, key, p)
 }
 

@@ -286,3 +286,16 @@ func TestGoldenRecord(t *testing.T) {
 		t.Error("a record of a newer version was read")
 	}
 }
+
+func TestUnknownSexCodeDeletesNothing(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	study := s.image("1", "Doe^Jane", "19700101")
+	effect := s.send("A08", "PID|||1||Roe^Jane||19700101|W")
+	s.want(study, "1|Roe^Jane|19700101|F")
+	if !strings.Contains(effect.Summary, "PID-8") {
+		t.Errorf("the effect does not mention the code: %s", effect.Summary)
+	}
+	s.send("A08", "PID|||1|||||u")
+	s.want(study, "1|Roe^Jane|19700101|")
+}
