@@ -133,7 +133,7 @@ func markSuperseded(list []Version) {
 			continue
 		}
 		if before, ok := current[list[i].Procedure]; ok {
-			if !replaces(list[i].Status, list[before].Status) {
+			if !replaces(list[i], list[before]) {
 				list[i].Superseded = true
 				continue
 			}
@@ -144,12 +144,16 @@ func markSuperseded(list []Version) {
 }
 
 // replaces reports whether a version replaces one that came before it. A preliminary report that
-// comes late replaces no signed one, and an addendum stands beside its report.
-func replaces(later, earlier Status) bool {
-	if later == Appended || earlier == Appended {
+// comes late replaces no signed one, and an addendum stands beside its report. A correction is
+// not replaced by a signed report that was issued before it.
+func replaces(later, earlier Version) bool {
+	switch {
+	case later.Status == Appended || earlier.Status == Appended:
 		return false
+	case earlier.Status == Corrected && (later.Status == Final || later.Status == Corrected):
+		return !later.Issued.Before(earlier.Issued)
 	}
-	return later != Preliminary || earlier != Final && earlier != Corrected
+	return later.Status != Preliminary || earlier.Status != Final && earlier.Status != Corrected
 }
 
 // Text returns the text of a version, given the header of its Basic Text SR.

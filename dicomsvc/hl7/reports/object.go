@@ -47,7 +47,7 @@ func (r *report) objects(study *catalog.Study, others []Version) ([]*dicom.Datas
 			continue
 		}
 		number += 2
-		if v.Procedure == r.Procedure && replaces(r.Status, v.Status) {
+		if v.Procedure == r.Procedure && replaces(Version{Status: r.Status, Issued: r.Issued}, v) {
 			predecessor = &others[i]
 		}
 	}

@@ -132,11 +132,14 @@ func observationLines(obx hl7.Segment) []string {
 	if unit := obx.Field(6).Component(1).Trimmed(); unit != "" {
 		*last += " " + unit
 	}
-	if normal := obx.Field(7).Trimmed(); normal != "" {
+	normal := obx.Field(7).Trimmed()
+	if normal != "" {
 		*last += " (reference range " + normal + ")"
-		if flag := obx.Field(8).Component(1).Trimmed(); flag != "" {
-			*last += " [" + flag + "]"
-		}
+	}
+	// Senders repeat a flag on every line of prose, where it would only clutter the text.
+	prose := slices.Contains([]string{"TX", "FT", "ST", ""}, strings.ToUpper(obx.Field(2).Trimmed()))
+	if flag := obx.Field(8).Component(1).Trimmed(); flag != "" && (normal != "" || !prose) {
+		*last += " [" + flag + "]"
 	}
 	return text
 }

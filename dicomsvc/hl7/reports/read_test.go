@@ -69,6 +69,7 @@ func TestHL7Behaviour25TextReports(t *testing.T) {
 		"OBX|1|TX|||one\rOBX|2|TX\rOBX|3|TX|||  two & 10^3~three\\.br\\four\rOBX|4|TX": "one\n\n  two & 10^3\nthree\nfour",
 		"OBX|1|FT|71020&GDT||Clear.\rOBX|2|FT|71020&IMP||Größe normal.\rNTE|1||Called": "Findings: Clear.\nImpression: Größe normal.\nNote: Called",
 		"OBX|1|NM|D^Dose||12|mGy|1-10|H\rOBX|2|CE|R^Result||N^Normal^L":                "Dose: 12 mGy (reference range 1-10) [H]\nResult: Normal",
+		"OBX|1|NM|D^Dose||12|mGy||HH\rOBX|2|TX|T^Text||Clear.|||N":                     "Dose: 12 mGy [HH]\nText: Clear.",
 		"OBX|1|ST|113014^DICOM Study^DCM||2.25.1\rOBX|2|TX|||only this":                "only this",
 		"OBX|1|ED|||^application^pdf^Base64^aXQgaXMgdGV4dA==":                          "it is text",
 		"OBX|1|TX|||text\rOBX|2|ED|||^application^pdf^Base64^":                         "Findings: text\nAttachment: An attachment of this report was empty or not a PDF, and is not shown.",

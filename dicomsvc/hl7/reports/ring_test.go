@@ -225,3 +225,20 @@ func TestReportForAnotherPatientIsNotGuessed(t *testing.T) {
 		h.awaitClean()
 	})
 }
+
+func TestAnOlderReportThatIsSentAgainReplacesNoCorrection(t *testing.T) {
+	withHospital(t, func(h hospital) {
+		h.image("2.25.1", patient("P1"), "A1")
+		signed := func(state, at string) {
+			h.report("P1", "A1", "", "OBR||||71020^Chest"+strings.Repeat("|", 14)+"A1||||"+at+"|||"+state+"\rOBX|1|TX|||text")
+		}
+		signed("C", "20260304110000")
+		signed("F", "20260304100000")
+		signed("C", "20260304103000")
+		list, err := reports.List(h.Context(), h.machine.Node().Catalog().Reader, "2.25.1")
+		h.must(err)
+		if len(list) != 3 || list[0].Superseded || !list[1].Superseded || !list[2].Superseded {
+			h.Errorf("only the first version should be current: %+v", list)
+		}
+	})
+}
