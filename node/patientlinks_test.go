@@ -149,6 +149,9 @@ func (r *linkRing) testQueries(t *testing.T) {
 			t.Fatalf("link %s: %+v, %v", other, links, err)
 		}
 	}
+	if shown, err := r.client.Patient(t.Context(), "Q4^^^MPI"); err != nil || len(shown.Links) != 3 {
+		t.Errorf("a patient with links and no study: got %+v, %v; want three links", shown, err)
+	}
 	plain := roleToken(t, r.client, admin.HTTPTokenRequest{Name: "plain", Roles: []string{"read"}})
 	follows := roleToken(t, r.client, admin.HTTPTokenRequest{Name: "follows", Roles: []string{"read"}, FollowLinks: true})
 	const person = "Q1^^^N Q2^^^S Q3^^^W"

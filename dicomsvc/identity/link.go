@@ -136,7 +136,8 @@ func (s *Service) link(ctx context.Context, by catalog.Principal, c Change) (Out
 	if a, b, found := sameIssuer(own.members, other.members); found && c.Implied {
 		why := fmt.Sprintf("A message lists %s with %s. That link would join %s and %s, which have the same issuer.",
 			text(c.Patient), text(c.Other), text(a), text(b))
-		return Doubted, s.Raise(ctx, Doubt{Kind: TwoPatients, Patients: []catalog.PatientKey{c.Patient, c.Other}, Why: why, Message: c.Message})
+		named := withKey(withKey([]catalog.PatientKey{c.Patient, c.Other}, a), b) // a reader must be allowed to see them all
+		return Doubted, s.Raise(ctx, Doubt{Kind: TwoPatients, Patients: named, Why: why, Message: c.Message})
 	}
 	return Changed, s.write(ctx, by, c, pairOf(c.Patient, c.Other), false)
 }

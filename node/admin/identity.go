@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -91,14 +93,19 @@ func (h *identityAPI) change(c call, req LinkRequest,
 // patient adds the linked identities to the report on a patient.
 func (h *identityAPI) patient(c call) (Patient, error) {
 	report, err := h.fix.patient(c)
-	if err != nil {
+	if err != nil && !errors.Is(err, config.ErrNotFound) {
 		return report, err
 	}
-	links, err := h.search(c, LinkSearch{report.Patient})
-	if len(links.Identities) > 1 {
-		report.Links = links.Identities[1:]
+	links, linksErr := h.search(c, LinkSearch{c.query.Get("id")})
+	if len(links.Identities) < 2 {
+		return report, cmp.Or(err, linksErr)
 	}
-	return report, err
+	if own := links.Identities[0]; err != nil { // the patient has links, but no study yet
+		name := patientText(catalog.PatientKey{ID: own.ID, Issuer: own.Issuer})
+		report = Patient{Patient: name, Studies: []string{}, Corrections: []Correction{}}
+	}
+	report.Links = links.Identities[1:]
+	return report, nil
 }
 
 func (h *identityAPI) questions(c call) ([]Question, error) {
