@@ -25,4 +25,13 @@ const (
 	changesInCallMax = 16 * changesAtOnce
 	// scanWait is how long a list waits for the scan of all patients.
 	scanWait = 5 * time.Second
+	// erasureEvery is how often a node looks for erased studies. After a failure, the pause doubles
+	// up to erasureRetryMax.
+	erasureEvery    = 2 * time.Second
+	erasureRetryMax = time.Minute
+	// removedAtOnce bounds the removals in one proposal.
+	removedAtOnce = 512
+	// clockSkewMax is how far a message's receipt time may lie after an erasure and still count as
+	// earlier. The two times come from different nodes.
+	clockSkewMax = 10 * time.Second
 )

@@ -47,6 +47,10 @@ func (h *keyAPI) beginEpoch(c call) (none, error) {
 	if since, err := h.cat.Uncovered(c.ctx); err != nil || since.IsZero() {
 		return none{}, errors.Join(err, fmt.Errorf("%w: nothing was erased since the keys were changed", config.ErrUsage))
 	}
+	if left, err := h.cat.ErasedStudies(c.ctx); err != nil || len(left) > 0 {
+		return none{}, errors.Join(err, fmt.Errorf("%w: the HL7 records of %d erased studies are still being removed; "+
+			"try again in a minute, and look for waiting messages with osteon hl7 log", config.ErrUsage, len(left)))
+	}
 	return none{}, h.keys.BeginEpoch(c.ctx, c.by)
 }
 

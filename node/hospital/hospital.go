@@ -76,6 +76,8 @@ func New(cfg Config) *Services {
 	s.inbox.Handle(s.orders.Following(patients), "ADT")
 	s.loops = append(s.loops, patients.Run, s.orders.Run)
 	s.openPrefetch(cfg)
+	// The inbox comes first, because a message that still waits can write to the others.
+	s.loops = append(s.loops, func(ctx context.Context) { a.Identities().RunErasure(ctx, s.inbox, patients, oru, s.outbox) })
 	return s
 }
 

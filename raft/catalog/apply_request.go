@@ -281,9 +281,9 @@ func (s *state) erase(r *RequestRecord, left *int) error {
 		if err != nil {
 			return err
 		}
-		instances, bytes := 0, int64(0)
+		instances, bytes, patient := 0, int64(0), PatientKey{}
 		if row != nil {
-			instances, bytes = row.versions, row.bytes
+			instances, bytes, patient = row.versions, row.bytes, row.patient
 		}
 		moved, err := s.hasMoved(uid)
 		if err != nil {
@@ -307,7 +307,7 @@ func (s *state) erase(r *RequestRecord, left *int) error {
 			r.Kept, r.KeptWhy = r.Kept+1, result.Detail
 			continue
 		}
-		if err := firstError(s.forgetCorrections(uid), s.eraseInCopies(uid)); err != nil {
+		if err := firstError(s.forgetCorrections(uid), s.eraseInCopies(uid), s.noteErased(uid, patient)); err != nil {
 			return err
 		}
 		r.Erased = append(r.Erased, s.sealed.keys.hash(uid))

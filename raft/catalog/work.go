@@ -57,8 +57,9 @@ const (
 	WorkLink       WorkKind = 10 // a link between identities of one patient
 	WorkDoubt      WorkKind = 11 // a question about identities, for quality control
 	WorkOutbound   WorkKind = 12 // an HL7 message that waits to be sent, or the state of its queue
+	WorkErased     WorkKind = 13 // an erased study that other work records may still name
 
-	workKindLast = WorkOutbound
+	workKindLast = WorkErased
 )
 
 // EditionHL7 is the edition that brought the work kinds from WorkHL7Message on.

@@ -1,0 +1,187 @@
+package identity
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// Erased lists what an erasure has removed from the archive.
+type Erased struct {
+	Studies map[string]bool
+	// Patients are those whose last study was erased, and the IDs that were merged into them. Each
+	// has the time of the erasure.
+	Patients map[catalog.PatientKey]time.Time
+}
+
+// Has reports whether a patient was erased.
+func (e Erased) Has(key catalog.PatientKey) bool { _, ok := e.Patients[key]; return ok }
+
+// Covers reports whether a patient was erased after a message was received.
+func (e Erased) Covers(key catalog.PatientKey, received time.Time) bool {
+	at, ok := e.Patients[key]
+	return ok && !received.After(at.Add(clockSkewMax))
+}
+
+// A Holder keeps work records that name patients or studies.
+type Holder interface {
+	// Erasable returns the records that an erasure must remove, in a safe order for their removal.
+	// After an error, it is asked again later.
+	Erasable(context.Context, Erased) ([]catalog.PutWork, error)
+}
+
+// RunErasure removes the links, the doubts and the holders' records that name what was erased. It
+// asks the holders in their order. One node of the ring does the work. It returns when ctx ends.
+func (s *Service) RunErasure(ctx context.Context, holders ...Holder) {
+	holders = append(slices.Clone(holders), s)
+	var failures int
+	var due time.Time
+	for range s.cfg.Ring.SettledTicks(ctx, erasureEvery) {
+		wait := due.Sub(s.cfg.Now())
+		if wait > 0 && wait <= erasureRetryMax || !s.cfg.Ring.Owns("erased patients", place.NodeID{}) {
+			continue
+		}
+		err := s.finishErasures(ctx, holders)
+		if err == nil || ctx.Err() != nil {
+			failures = 0
+			continue
+		}
+		s.cfg.Log.Warn("HL7 and identity records of an erased patient not removed, will be tried again", "err", err)
+		due, failures = s.cfg.Now().Add(min(erasureEvery<<failures, erasureRetryMax)), min(failures+1, triesMax)
+	}
+}
+
+func (s *Service) finishErasures(ctx context.Context, holders []Holder) error {
+	if studies, err := s.cfg.Catalog.ErasedStudies(ctx); len(studies) == 0 || err != nil {
+		return err
+	}
+	if err := s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+		return err
+	}
+	studies, err := s.cfg.Catalog.ErasedStudies(ctx)
+	if len(studies) == 0 || err != nil {
+		return err
+	}
+	erased, err := s.erasedBy(ctx, studies)
+	if err != nil {
+		return err
+	}
+	for _, h := range holders {
+		removals, err := h.Erasable(ctx, erased)
+		if err == nil {
+			err = s.remove(ctx, removals)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	var done []catalog.PutWork
+	for _, study := range studies {
+		done = append(done, study.Done)
+	}
+	return s.remove(ctx, done)
+}
+
+// erasedBy finds the patients whom the erasure of some studies has left without any.
+func (s *Service) erasedBy(ctx context.Context, studies []catalog.ErasedStudy) (Erased, error) {
+	e := Erased{Studies: map[string]bool{}, Patients: map[catalog.PatientKey]time.Time{}}
+	merged := map[catalog.PatientKey][]catalog.PatientKey{}
+	for _, study := range studies {
+		if e.Studies[study.Study] = true; study.Patient.ID == "" {
+			continue
+		}
+		keys, err := s.cfg.Catalog.MergedKeys(ctx, study.Patient)
+		if err != nil {
+			return e, err
+		}
+		for _, key := range keys {
+			if merged[key] = keys; !e.Has(key) || study.At.After(e.Patients[key]) {
+				e.Patients[key] = study.At
+			}
+		}
+	}
+	left, err := s.cfg.Catalog.PatientsWithStudies(ctx, e.Patients)
+	maps.DeleteFunc(e.Patients, func(key catalog.PatientKey, _ time.Time) bool {
+		return slices.ContainsFunc(merged[key], func(k catalog.PatientKey) bool { return left[k] })
+	})
+	return e, err
+}
+
+// remove applies removals in their order. It fails if one of the records has changed.
+func (s *Service) remove(ctx context.Context, removals []catalog.PutWork) error {
+	for batch := range slices.Chunk(removals, removedAtOnce) {
+		commands := make([]catalog.Command, len(batch))
+		for i, put := range batch {
+			commands[i] = put
+		}
+		ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
+		results, index, err := s.cfg.Catalog.Do(ctx, s.cfg.Ring.AsSystem(), commands...)
+		if err == nil {
+			err = s.cfg.Catalog.WaitApplied(ctx, index)
+		}
+		cancel()
+		for _, result := range results {
+			if err == nil {
+				err = result.Err()
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Erasable returns the links and doubts that name an erased patient. It first links the identities
+// that only such a patient connects, because they are still one person.
+func (s *Service) Erasable(ctx context.Context, e Erased) (removals []catalog.PutWork, err error) {
+	if len(e.Patients) == 0 {
+		return nil, nil
+	}
+	gone := slices.SortedFunc(maps.Keys(e.Patients), compare)
+	for _, key := range gone {
+		if err := s.bridge(ctx, key, gone); err != nil {
+			return nil, err
+		}
+	}
+	for _, kind := range []catalog.WorkKind{catalog.WorkLink, catalog.WorkDoubt} {
+		for w, err := range s.cfg.Catalog.WorkBetween(ctx, kind, "", "") {
+			var named struct{ Patients []catalog.PatientKey }
+			if err == nil {
+				err = decode(w.Body, &named)
+			}
+			if err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(named.Patients, e.Has) {
+				removals = append(removals, w.Removal())
+			}
+		}
+	}
+	return removals, nil
+}
+
+// bridge makes the group of a patient hold together without the patients in gone.
+func (s *Service) bridge(ctx context.Context, key catalog.PatientKey, gone []catalog.PatientKey) error {
+	g, err := s.groupOf(ctx, key)
+	if err != nil {
+		return err
+	}
+	rest := slices.DeleteFunc(g.members, func(k catalog.PatientKey) bool { return slices.Contains(gone, k) })
+	for i := 1; i < len(rest); i++ {
+		joined, err := s.groupOf(ctx, rest[0], gone...)
+		if err == nil && !joined.has(rest[i]) {
+			c := Change{Why: "Both were linked to an identity that has been erased."}
+			err = s.write(ctx, s.cfg.Ring.AsSystem(), c, pairOf(rest[0], rest[i]), false)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
