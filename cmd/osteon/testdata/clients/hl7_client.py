@@ -1,6 +1,7 @@
 """Speaks HL7 over MLLP with python-hl7.
 
 send HOST:PORT FILE...  sends each file as it is, and prints one line of JSON about each answer.
+                        It awaits no answer to a file that is named as unanswered:FILE.
 receive                 prints its address, then one line for each message, which it accepts.
 """
 
@@ -9,7 +10,7 @@ import json
 import sys
 
 import hl7
-from hl7.client import MLLPClient
+from hl7.client import CR, EB, SB, MLLPClient
 from hl7.mllp import start_hl7_server
 
 
@@ -23,8 +24,13 @@ def field(message, segment, number):
 def send(address, *files):
     host, port = address.rsplit(":", 1)
     with MLLPClient(host, int(port)) as client:
+        client.socket.settimeout(30)
         for name in files:
-            with open(name, "rb") as file:
+            with open(name.removeprefix("unanswered:"), "rb") as file:
+                if name.startswith("unanswered:"):
+                    client.socket.sendall(SB + file.read() + EB + CR)
+                    print("{}")
+                    continue
                 frame = client.send_message(file.read())
             ack = hl7.parse(frame.strip(b"\x0b\x1c\r").decode("latin-1"))
             print(json.dumps({
