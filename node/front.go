@@ -35,6 +35,7 @@ func (n *Node) openAuth() (err error) {
 func (n *Node) openServers() (err error) {
 	cfg := &n.cfg
 	names, _ := cfg.Search.NameMatching() // Validate has looked
+	n.transfer = newTransfer(n)
 	n.servers, err = listen.Open(listen.Config{
 		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, HL7: cfg.HL7, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),

@@ -19,6 +19,7 @@ import (
 	"osteon/node/member"
 	"osteon/node/people"
 	"osteon/node/safety"
+	"osteon/node/transfer"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
 )
@@ -50,6 +51,7 @@ type Node struct {
 	dimseCert *auth.KeyPair // nil: none is configured
 
 	hospital *hospital.Services
+	transfer *transfer.Services
 
 	servers *listen.Servers
 	health  *health.Reporter

@@ -57,6 +57,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	loops.Go(func() { n.history.Run(run) })
 	loops.Go(func() { n.hospital.Run(run) })
+	loops.Go(func() { n.transfer.Run(run) })
 	loops.Go(func() { n.audit.recorder.Run(run) })
 	if n.audit.syslog != nil {
 		loops.Go(func() { n.audit.syslog.Run(run) })

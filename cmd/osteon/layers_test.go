@@ -92,6 +92,16 @@ var rooms = map[string]int{
 	"dicomsvc/identity":    8,
 	"dicomsvc/hl7":         0,
 
+	"node/transfer":            29,
+	"dicomsvc/migrate/verify":  23,
+	"dicomsvc/migrate/through": 22,
+	"dicomsvc/migrate":         21,
+	"dicomsvc/importer":        21,
+	"dicomsvc/peer":            20,
+	"dicomsvc/migrate/idmap":   18,
+	"dicomsvc/migrate/ledger":  8,
+	"dicomsvc/wrap":            5,
+
 	"erasure":      4,
 	"raft/catalog": 4,
 

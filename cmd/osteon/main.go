@@ -85,19 +85,19 @@ type cli struct {
 	Repair  repairCmd  `cmd:"" group:"Run the ring" brief:"Show or pause rebuilds" help:"Show, pause and resume the rebuilding of data that was on lost nodes."`
 	Upgrade upgradeCmd `cmd:"" group:"Run the ring" brief:"Check, finalize an upgrade" help:"Check which release each node runs, and finalize an upgrade."`
 
-	Doctor     doctorCmd     `cmd:"" group:"Check safety" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
-	Survive    surviveCmd    `cmd:"" group:"Check safety" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
-	Whatif     whatifCmd     `cmd:"" group:"Check safety" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
-	Drill      drillCmd      `cmd:"" group:"Check safety" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`
-	Scrub      scrubCmd      `cmd:"" group:"Check safety" brief:"Check disks for damage" help:"Show or speed up the scrub, which reads this node's data back and repairs damage."`
-	Durability durabilityCmd `cmd:"" group:"Check safety" brief:"Estimate the risk of loss" help:"Estimate the probability of losing data, from stated failure rates and repair times."`
+	Doctor     doctorCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
+	Survive    surviveCmd    `cmd:"" group:"Check safety, back up and recover" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
+	Whatif     whatifCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
+	Drill      drillCmd      `cmd:"" group:"Check safety, back up and recover" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`
+	Scrub      scrubCmd      `cmd:"" group:"Check safety, back up and recover" brief:"Check disks for damage" help:"Show or speed up the scrub, which reads this node's data back and repairs damage."`
+	Durability durabilityCmd `cmd:"" group:"Check safety, back up and recover" brief:"Estimate the risk of loss" help:"Estimate the probability of losing data, from stated failure rates and repair times."`
 
-	Backup  backupCmd  `cmd:"" group:"Back up and recover" brief:"Back up settings and keys" help:"Write the ring's settings, corrections and data keys to an encrypted file. The file contains no images."`
-	Key     keyCmd     `cmd:"" group:"Back up and recover" brief:"Export and verify keys" help:"Export the keys that decrypt sealed studies, verify an export, and set up automatic key backups."`
-	Copy    copyCmd    `cmd:"" group:"Back up and recover" brief:"Show the off-ring copy" help:"Show this node's progress in copying its data to storage outside the ring (the off-ring copy)."`
-	Restore restoreCmd `cmd:"" group:"Back up and recover" brief:"Create a ring from backup" help:"Create a new ring from the settings in a backup. Then bring the images back with osteon rescue."`
-	Rescue  rescueCmd  `cmd:"" group:"Back up and recover" brief:"Read images without a ring" help:"Rebuild DICOM files from shard files and exported keys, without a running ring."`
-	Recover recoverCmd `cmd:"" group:"Back up and recover" brief:"Go on after losing quorum" help:"Restart the ring with the remaining nodes after a majority of its voters is permanently lost."`
+	Backup  backupCmd  `cmd:"" group:"Check safety, back up and recover" brief:"Back up settings and keys" help:"Write the ring's settings, corrections and data keys to an encrypted file. The file contains no images."`
+	Key     keyCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Export and verify keys" help:"Export the keys that decrypt sealed studies, verify an export, and set up automatic key backups."`
+	Copy    copyCmd    `cmd:"" group:"Check safety, back up and recover" brief:"Show the off-ring copy" help:"Show this node's progress in copying its data to storage outside the ring (the off-ring copy)."`
+	Restore restoreCmd `cmd:"" group:"Check safety, back up and recover" brief:"Create a ring from backup" help:"Create a new ring from the settings in a backup. Then bring the images back with osteon rescue."`
+	Rescue  rescueCmd  `cmd:"" group:"Check safety, back up and recover" brief:"Read images without a ring" help:"Rebuild DICOM files from shard files and exported keys, without a running ring."`
+	Recover recoverCmd `cmd:"" group:"Check safety, back up and recover" brief:"Go on after losing quorum" help:"Restart the ring with the remaining nodes after a majority of its voters is permanently lost."`
 
 	Bench       benchCmd       `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
 	Dev         devCmd         `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`

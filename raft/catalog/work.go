@@ -59,7 +59,11 @@ const (
 	WorkOutbound   WorkKind = 12 // an HL7 message that waits to be sent, or the state of its queue
 	WorkErased     WorkKind = 13 // an erased study that other work records may still name
 
-	workKindLast = WorkErased
+	WorkMigration   WorkKind = 14 // the job that copies another archive, or a part of its state
+	WorkRemoteStudy WorkKind = 15 // a study that another archive has, and whether it is copied
+	WorkRemoteIndex WorkKind = 16 // finds a WorkRemoteStudy by one of its attributes
+
+	workKindLast = WorkRemoteIndex
 )
 
 // EditionHL7 is the edition that brought the work kinds from WorkHL7Message on.

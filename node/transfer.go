@@ -1,0 +1,12 @@
+package node
+
+import "osteon/node/transfer"
+
+// newTransfer connects the services that bring studies in and send them out.
+func newTransfer(n *Node) *transfer.Services {
+	self := n.member.Self()
+	return transfer.New(transfer.Config{
+		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
+		Settings: &n.cfg, Env: n.env,
+	})
+}

@@ -1,0 +1,41 @@
+// Package transfer composes the services that bring studies into the ring and send them out.
+package transfer
+
+import (
+	"context"
+	"sync"
+
+	"osteon/dicomsvc"
+	"osteon/node/config"
+	"osteon/raft/catalog"
+)
+
+// Config is what New needs.
+type Config struct {
+	Archive *dicomsvc.Archive
+	Catalog *catalog.Catalog
+	// Node and Site are the names of this node and its site.
+	Node, Site string
+	Settings   *config.Config
+	Env        config.Env
+}
+
+// Services are the transfer services of one node.
+type Services struct {
+	loops []func(context.Context)
+}
+
+// New connects the services. Their background work begins with Run.
+func New(cfg Config) *Services {
+	s := &Services{}
+	return s
+}
+
+// Run does the background work until ctx ends.
+func (s *Services) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	for _, loop := range s.loops {
+		running.Go(func() { loop(ctx) })
+	}
+	running.Wait()
+}
