@@ -58,11 +58,12 @@ type cli struct {
 	Patient   patientCmd   `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
 	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
 	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
+	Migrate   migrateCmd   `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
 	Retention retentionCmd `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
 	Erase     eraseCmd     `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
 	Approver  approverCmd  `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
-	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and migrate studies from another archive."`
+	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and fetch studies from another archive."`
 	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`
 	HL7        hl7Cmd        `cmd:"" name:"hl7" group:"Connect devices" brief:"Connect HIS and RIS" help:"Register the systems that send HL7 messages, see what each message changed, and replay messages."`
 	Worklist   worklistCmd   `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`

@@ -1,0 +1,5 @@
+package main
+
+type migrateCmd struct {
+	Checks migrateCheckCmds `embed:""`
+}

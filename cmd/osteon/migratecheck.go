@@ -1,0 +1,4 @@
+package main
+
+// migrateCheckCmds are the commands of osteon migrate that only examine the old archive.
+type migrateCheckCmds struct{}
