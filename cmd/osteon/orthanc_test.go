@@ -31,6 +31,7 @@ type orthanc struct {
 	dir        string
 	httpPort   int
 	findLimit  int // of the matches of a C-FIND at every level; 0: none
+	process    *exec.Cmd
 }
 
 // newOrthanc chooses the ports, which a ring has to know before Orthanc knows the ring.
@@ -69,7 +70,8 @@ func (o *orthanc) start(nodes []*testNode) {
 		"DicomAet": o.title, "DicomPort": dicomPort, "HttpPort": o.httpPort, "RemoteAccessAllowed": false, "AuthenticationEnabled": false,
 		"DicomModalities": modalities, "DicomWeb": map[string]any{"Enable": true, "Root": "/dicom-web/", "Servers": servers},
 		"LimitFindResults": o.findLimit, "LimitFindInstances": o.findLimit,
-		"ConcurrentJobs": 8, "DicomScuTimeout": 60, // tests hold up several at once
+		"SyncStorageArea": false,
+		"ConcurrentJobs":  8, "DicomScuTimeout": 60, // tests hold up several at once
 	})
 	if err != nil {
 		o.t.Fatal(err)
@@ -78,7 +80,9 @@ func (o *orthanc) start(nodes []*testNode) {
 	if err := os.WriteFile(file, config, 0o600); err != nil {
 		o.t.Fatal(err)
 	}
-	said := speaks(o.t, exec.Command(path, file))
+	o.process = exec.Command(path, file)
+	o.process.Env = append(os.Environ(), "TCP_NODELAY=1") // DCMTK otherwise waits 40 ms for each message
+	said := speaks(o.t, o.process)
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		if _, err := o.ask(http.MethodGet, "/system", nil); err == nil {
 			return
@@ -86,6 +90,12 @@ func (o *orthanc) start(nodes []*testNode) {
 			o.t.Fatalf("Orthanc does not answer: %v\n%s", err, said.bytes())
 		}
 	}
+}
+
+// kill ends Orthanc as kill -9 does. A later start finds its studies again.
+func (o *orthanc) kill() {
+	o.process.Process.Kill()
+	o.process.Wait()
 }
 
 // ask sends a request, whose body is bytes or becomes JSON, and returns the answer.
