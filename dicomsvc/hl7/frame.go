@@ -33,12 +33,13 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 	tooLarge := false
 	for {
 		chunk, err := r.ReadSlice(frameEnd)
+		ended := err == nil && !textFollows(r)
 		switch {
-		case err == nil:
+		case ended:
 			chunk = chunk[:len(chunk)-1]
 		case errors.Is(err, io.EOF):
 			return nil, io.ErrUnexpectedEOF
-		case !errors.Is(err, bufio.ErrBufferFull):
+		case err != nil && !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
 		}
 		if !tooLarge {
@@ -47,7 +48,7 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 				content = bytes.Clone(content[:min(limit, headerBytesMax)])
 			}
 		}
-		if err != nil {
+		if !ended {
 			continue
 		}
 		if r.Buffered() > 0 {
@@ -60,6 +61,16 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 		}
 		return content, nil
 	}
+}
+
+// textFollows reports whether more text has arrived behind an end byte, which is then part of the
+// message. It does not wait, because some peers send nothing after the end byte.
+func textFollows(r *bufio.Reader) bool {
+	if r.Buffered() == 0 {
+		return false
+	}
+	next, _ := r.Peek(1) // cannot fail: the byte is buffered
+	return next[0] > ' '
 }
 
 func skipToFrame(r *bufio.Reader) error {
