@@ -1,4 +1,4 @@
-package prefetch_test
+package hospital_test
 
 import (
 	"bufio"
