@@ -1,0 +1,85 @@
+package wrap
+
+import (
+	"cmp"
+	"encoding/binary"
+	"path"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+)
+
+// The private block that the package comment describes.
+const (
+	creator = "OSTEON ORIGINAL 1"
+
+	privateGroup dicom.Tag = 0x7FD10000
+	creatorTag             = privateGroup | 0x0010
+	nameTag                = privateGroup | 0x1001
+	kindTag                = privateGroup | 0x1002
+	lengthTag              = privateGroup | 0x1003
+	fileTag                = privateGroup | 0x1004
+)
+
+// Place says which attribute of an object holds the original file.
+type Place int
+
+// The places of a file.
+const (
+	InDocument  Place = iota // the Encapsulated Document
+	InPixelData              // the only fragment of the Pixel Data
+	InPrivate                // the private block
+)
+
+func (p Place) tag() dicom.Tag {
+	return [...]dicom.Tag{dicom.EncapsulatedDocument, dicom.PixelData, fileTag}[p]
+}
+
+// Original locates the file in a wrapped object.
+type Original struct {
+	Kind Kind
+	// Name is safe as the name of a download: it is no path, and its extension fits the Kind.
+	Name string
+	// Size is the file's length. The attribute that holds it may have one more byte of padding.
+	Size int64
+	// Element holds the file. It is nil if the file is the only frame of the Pixel Data.
+	Element *dicom.Element
+}
+
+func noteOriginal(d *dicom.Dataset, name string, kind Kind, size int64) {
+	text := func(tag dicom.Tag, vr dicom.VR, value string) {
+		d.Set(dicom.Element{Tag: tag, VR: vr, Value: []byte(value + " "[:len(value)%2])})
+	}
+	text(creatorTag, dicom.LO, creator)
+	text(nameTag, dicom.UT, name)
+	text(kindTag, dicom.CS, string(kind))
+	d.Set(dicom.Element{Tag: lengthTag, VR: dicom.UL, Value: binary.LittleEndian.AppendUint32(nil, uint32(size))})
+}
+
+// Find returns where the original file lies in an object with this header and transfer syntax. It
+// reports false if the object was not wrapped, or if another system has since transcoded it.
+func Find(header *dicom.Dataset, syntax string) (Original, bool) {
+	// The values are read as bytes, because a transfer in Implicit VR turns them into UN.
+	value := func(tag dicom.Tag) []byte {
+		if el := header.Get(tag); el != nil {
+			return el.Value
+		}
+		return nil
+	}
+	text := func(tag dicom.Tag) string { return strings.TrimRight(string(value(tag)), " \x00") }
+	kind, length := Kind(text(kindTag)), value(lengthTag)
+	if text(creatorTag) != creator || kind.MediaType() == "" || len(length) != 4 {
+		return Original{}, false
+	}
+	o := Original{Kind: kind, Name: cmp.Or(baseName(text(nameTag)), "document"), Size: int64(binary.LittleEndian.Uint32(length))}
+	if !hasExtension(o.Name, kind) {
+		o.Name += formats[kind].extensions[0]
+	}
+	o.Element = cmp.Or(header.Get(fileTag), header.Get(dicom.EncapsulatedDocument))
+	return o, o.Element != nil || kind == JPEG && syntax == dicom.JPEGBaseline8Bit || kind == MP4 && dicom.SyntaxOf(syntax).Video
+}
+
+func hasExtension(name string, kind Kind) bool {
+	return slices.Contains(formats[kind].extensions, strings.ToLower(path.Ext(name)))
+}
