@@ -70,6 +70,8 @@ type FetchRequest struct {
 	By string
 	// Issuer is who issued the Patient IDs in its objects where neither they nor the AE's record say.
 	Issuer string
+	// Pace, if not nil, is told of the bytes that arrive, and may block to limit the rate.
+	Pace func(bytes int64)
 }
 
 // How studies are fetched.
@@ -124,6 +126,11 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 	if err := s.cfg.Backlog.Ready(); err != nil { // the other archive would send all for nothing
 		return f.result, err
 	}
+	defer func() {
+		if err == nil {
+			err = f.paceMoved(ctx)
+		}
+	}()
 	conn := s.queryConn(r.AE)
 	defer conn.Close(ctx)
 	client, err := conn.Client(ctx)
@@ -284,7 +291,7 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 	}
 	sender := catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}
 	_, err := f.cfg.Ingest.Put(ctx, ingest.PutRequest{
-		Principal: sender, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance, TransferSyntaxUID: r.Syntax, Body: r.Data,
+		Principal: sender, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance, TransferSyntaxUID: r.Syntax, Body: f.paced(r.Data),
 		CallingAE: f.AE, Issuer: cmp.Or(f.cfg.Guard.Directory().Sender(sender).Issuer, f.Issuer),
 	})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/peer"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -22,12 +23,16 @@ type Config struct {
 
 // Services are the transfer services of one node.
 type Services struct {
+	// Peers opens other archives.
+	Peers *peer.Opener
+
 	loops []func(context.Context)
 }
 
 // New connects the services. Their background work begins with Run.
 func New(cfg Config) *Services {
 	s := &Services{}
+	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
 	return s
 }
 

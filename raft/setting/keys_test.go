@@ -59,3 +59,8 @@ func TestStoredBytesOfTheCompressionJob(t *testing.T) {
 	job := CompressionJob{Since: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC), Bytes: 7, Problems: map[string]string{"ab": "why"}}
 	stores(t, Compression, job, "compress/job", `{"since":"2026-03-01T12:00:00Z","bytes":7,"problems":{"ab":"why"}}`)
 }
+
+func TestStoredBytesOfAWebPeer(t *testing.T) {
+	stores(t, WebPeers.Key("OLD"), WebPeer{URL: "https://old/dw", Token: "t", User: "u", Password: "p", CA: "c"},
+		"ae/dicomweb/OLD", `{"url":"https://old/dw","token":"t","user":"u","password":"p","ca":"c"}`)
+}
