@@ -57,6 +57,8 @@ type Match struct {
 	Provisional bool
 	// Named is set if the patient is one of Query.Patients.
 	Named bool
+	// Absent is set if the match describes an AbsentStudy.
+	Absent bool
 }
 
 // IssuedBy reports whether a patient ID that is said to be the issuer's can mean the patient: it is, or nobody is known to have issued it.
