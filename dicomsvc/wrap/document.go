@@ -21,11 +21,7 @@ const (
 	loinc = "2.16.840.1.113883.6.1"
 )
 
-// describePDF completes an Encapsulated PDF (PS3.3 §A.45.1).
-func describePDF(d *dicom.Dataset, file *io.SectionReader) (content, error) {
-	return describeDocument(d, encapsulatedPDF, "application/pdf", file.Size()), nil
-}
-
+// describeDocument completes an Encapsulated Document (PS3.3 §A.45).
 func describeDocument(d *dicom.Dataset, class, media string, size int64) content {
 	d.SetStrings(dicom.ConversionType, "WSD")
 	d.SetStrings(dicom.BurnedInAnnotation, "YES")

@@ -87,6 +87,8 @@ func New(target Target, name string, file io.ReaderAt, size int64) (*Object, err
 	target.complete(d, hex.EncodeToString(digest.Sum(nil)))
 	d.SetStrings(dicom.SOPClassUID, o.content.class)
 	d.SetStrings(dicom.Modality, o.content.modality)
+	// The private block is not indexed. The console tells a wrapped file by this text instead.
+	d.SetStrings(dicom.ProtocolName, "Imported "+string(o.Kind)+" file")
 	noteOriginal(d, name, o.Kind, size)
 
 	o.Header, o.SOPClassUID, o.TransferSyntaxUID = d, o.content.class, o.content.syntax
@@ -99,9 +101,15 @@ func New(target Target, name string, file io.ReaderAt, size int64) (*Object, err
 func describe(kind Kind, d *dicom.Dataset, file *io.SectionReader) (content, error) {
 	switch kind {
 	case PDF:
-		return describePDF(d, file)
+		return describeDocument(d, encapsulatedPDF, "application/pdf", file.Size()), nil
 	case CDA:
 		return describeCDA(d, file)
+	case JPEG:
+		return describeJPEG(d, file)
+	case PNG:
+		return describePNG(d, file)
+	case MP4:
+		return describeMP4(d, file)
 	}
 	return content{}, ErrUnknown
 }
