@@ -1,0 +1,26 @@
+package importer
+
+const (
+	// PreviewBytes is how much of a file a preview needs as a rule.
+	PreviewBytes = 256 << 10
+	// memoryBytesMax is how much of an upload a spool keeps in memory before it uses the disk.
+	memoryBytesMax = 2 << 20
+	// spoolStepBytes is how much a spool reads from its source at a time.
+	spoolStepBytes = 64 << 10
+	// diskFreeBytesMin is the space that spools leave for the node's databases. A spool checks it
+	// after every diskCheckBytes.
+	diskFreeBytesMin = 1 << 30
+	diskCheckBytes   = 16 << 20
+	// nestingMax bounds archives inside archives. People zip ISO images, and zip a few of those.
+	nestingMax = 3
+	// parallelFiles is how many files of an archive are stored at once. Each waits for two syncs.
+	parallelFiles = 4
+	// parallelDocuments is how many documents a node wraps at once. Each may hold a decoded picture.
+	parallelDocuments = 2
+	// textBytesMax bounds an attribute in a Result, as the catalog bounds it.
+	textBytesMax = 1 << 10
+	// inflatedBytesMax bounds a deflated data set that gets another patient, as ingest bounds others.
+	inflatedBytesMax = 2 << 30
+	// matchesMax bounds the search for a target.
+	matchesMax = 1000
+)

@@ -1,0 +1,25 @@
+package media
+
+import "osteon/dicomsvc/wrap"
+
+const (
+	// HeadBytes is how much of a file Sniff needs.
+	HeadBytes = max(wrap.SniffBytes, descriptorsAt+sectorBytes)
+	// ArchiveBytesMax bounds an archive. A dual-layer Blu-ray disc holds 50 GB.
+	ArchiveBytesMax = 64 << 30
+	// FilesMax bounds the entries of an archive. A DVD of MR images has about 40,000.
+	FilesMax = 200_000
+
+	// An archive may unpack to expansionMax times its size, and always to expansionFreeBytes. Images
+	// shrink to a third, but empty segmentations shrink a thousandfold.
+	expansionMax       = 200
+	expansionFreeBytes = 1 << 30
+	expandedBytesMax   = 256 << 30
+
+	// indexBytesMax bounds the table of contents of an archive, and a DICOMDIR.
+	indexBytesMax = 64 << 20
+	// folderDepthMax bounds the folders of a disc image. ISO 9660 allows 8 levels.
+	folderDepthMax = 64
+	// nameBytesMax bounds the name of an entry. A longer name loses its beginning.
+	nameBytesMax = 1 << 10
+)

@@ -1,0 +1,153 @@
+package media
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+)
+
+// An Item is a file and what an import should do with it.
+type Item struct {
+	File
+	Kind Kind
+	// Skip says why the file is passed over. Err says why it cannot be imported. At most one is set.
+	Skip string
+	Err  error
+}
+
+// BesideImages is why a document on a disc is passed over.
+const BesideImages = "it lies beside DICOM files, where it usually belongs to the viewer; to import it, name the file itself"
+
+// Identify reads the beginning of a file that the user named, and decides about it.
+func Identify(f File) Item {
+	r, err := f.Open()
+	if err != nil {
+		return Item{File: f, Kind: Other, Err: err}
+	}
+	defer r.Close()
+	head, err := ReadHead(r)
+	if err != nil {
+		return Item{File: f, Kind: Other, Err: fmt.Errorf("read the file: %w", err)}
+	}
+	item := Item{File: f, Kind: Sniff(head)}
+	base := strings.ToLower(path.Base(f.Name))
+	switch {
+	case item.Kind == Directory:
+		item.Skip = "a DICOMDIR only lists other files"
+	case item.Kind != Other:
+	case strings.HasPrefix(base, "._"): // macOS writes one beside every file
+		item.Skip = "file attributes of macOS"
+	case slices.Contains([]string{".dcm", ".zip", ".iso"}, path.Ext(base)):
+		item.Err = fmt.Errorf("the name ends in %s, but the content is something else; the file may be damaged", path.Ext(base))
+	default:
+		item.Skip = "not a DICOM file, a document or an archive"
+	}
+	return item
+}
+
+// Survey decides about all files of one folder or archive. The result also has a failed item for
+// each file that a DICOMDIR lists and that is missing. The only error is that of ctx.
+func Survey(ctx context.Context, files []File) ([]Item, error) {
+	items := make([]Item, len(files))
+	for i, f := range files {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		item := Identify(f)
+		if item.Kind == Archive && !slices.Contains([]string{"", ".zip", ".iso", ".img"}, strings.ToLower(path.Ext(f.Name))) {
+			item.Kind, item.Skip = Other, "a program or an office file in ZIP format"
+		}
+		items[i] = item
+	}
+	if HasImages(items) {
+		SkipDocuments(items)
+	}
+	return checkDirectories(items), nil
+}
+
+// HasImages reports whether the items include DICOM files, or archives that may hold some.
+func HasImages(items []Item) bool {
+	return slices.ContainsFunc(items, func(item Item) bool { return item.Kind != Document && item.Kind != Other })
+}
+
+// SkipDocuments passes over the documents among items.
+func SkipDocuments(items []Item) {
+	for i := range items {
+		if items[i].Kind == Document && items[i].Err == nil {
+			items[i].Skip = BesideImages
+		}
+	}
+}
+
+// checkDirectories fails the files that a DICOMDIR lists, but that are missing or are not DICOM.
+// Without this, a scratched disc would pass for a complete one.
+func checkDirectories(items []Item) []Item {
+	listed := map[string]string{}
+	for i, item := range items {
+		if item.Kind != Directory || item.Size > indexBytesMax {
+			continue
+		}
+		names, err := readDirectory(item.File)
+		if err != nil {
+			items[i].Skip = "the DICOMDIR cannot be read, so the files were not compared with it"
+		}
+		for _, name := range names {
+			if name = path.Join(path.Dir(item.Name), name); len(listed) < FilesMax {
+				listed[foldName(name)] = name
+			}
+		}
+	}
+	for i, item := range items {
+		key := foldName(item.Name)
+		if _, ok := listed[key]; ok && item.Kind == Other && item.Err == nil {
+			items[i].Skip, items[i].Err = "", errors.New("the DICOMDIR lists this file, but it is not DICOM; the disc may be damaged")
+		}
+		delete(listed, key)
+	}
+	for _, name := range slices.Sorted(maps.Values(listed)) {
+		items = append(items, Item{File: File{Name: name}, Kind: DICOM, Err: errors.New("the DICOMDIR lists this file, but it is missing; ask for a complete copy")})
+	}
+	return items
+}
+
+// foldName removes what operating systems and copying programs change in the names of a disc.
+func foldName(name string) string {
+	name = strings.ToLower(path.Clean(name))
+	for _, suffix := range []string{";1", ".", ".dcm"} {
+		name = strings.TrimSuffix(name, suffix)
+	}
+	return name
+}
+
+// readDirectory returns the paths that a DICOMDIR lists, relative to its folder (PS3.3 §F.3).
+func readDirectory(f File) (names []string, err error) {
+	r, err := f.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	_, syntax, body, err := dicom.ReadPart10(r)
+	if err != nil {
+		return nil, err
+	}
+	set, err := dicom.NewScanner(io.LimitReader(body, indexBytesMax), syntax, dicom.Limits{}).Header()
+	if err != nil {
+		return nil, err
+	}
+	for _, record := range dicom.ItemsOf(set, dicom.DirectoryRecordSequence) {
+		if inUse, ok := record.Int(dicom.RecordInUseFlag); ok && inUse == 0 || record.String(dicom.DirectoryRecordType) == "PRIVATE" {
+			continue
+		}
+		if name := strings.Join(record.Strings(dicom.ReferencedFileID), "/"); name != "" {
+			names = append(names, label(name))
+		}
+	}
+	return names, nil
+}

@@ -1,0 +1,228 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/wrap"
+	"osteon/raft/catalog"
+)
+
+// An object is a DICOM file whose header has been read.
+type object struct {
+	header *dicom.Dataset
+	syntax string
+	// data is the data set, and the header ends in it at pixelsAt.
+	data     *spool
+	pixelsAt int64
+	spools   []*spool
+}
+
+// newSpool returns a spool that is closed with the object.
+func (o *object) newSpool(cfg *Config, source io.Reader) *spool {
+	s := &spool{cfg: cfg, source: source}
+	o.spools = append(o.spools, s)
+	return s
+}
+
+func (o *object) close() {
+	for _, s := range o.spools {
+		s.close()
+	}
+}
+
+// dicom imports a DICOM file. Only its header is held; the pixels flow through.
+func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
+	_, syntax, body, err := dicom.ReadPart10(u.rest(0))
+	if err != nil {
+		return damaged(err)
+	}
+	o := &object{syntax: syntax}
+	defer o.close()
+	o.data = o.newSpool(&r.cfg, body)
+	scanner := dicom.NewScanner(o.data.reader(), syntax, dicom.LeanLimits)
+	o.header, err = scanner.Header()
+	if r.preview && o.data.err == io.EOF && u.size+u.passed < u.Size {
+		if err != nil {
+			o.header = scanner.Partial()
+		}
+		if err = nil; !o.header.Has(dicom.SeriesInstanceUID) {
+			return errPartial
+		}
+	}
+	if err != nil {
+		return damaged(err)
+	}
+	o.pixelsAt = scanner.Offset()
+	result.describe(o.header)
+	if dicom.NonPatient(o.header.String(dicom.SOPClassUID)) {
+		result.Outcome, result.Reason = Skipped, status.ErrNonPatient.Error()
+		return nil
+	}
+	facts, err := dicom.ExtractFacts(o.header)
+	if err != nil {
+		return damaged(err)
+	}
+	held, err := r.lookUp(ctx, facts.StudyInstanceUID, facts.SOPInstanceUID)
+	if err != nil {
+		return err
+	}
+	if result.Warning, err = r.checkPatient(ctx, o.header, held); err != nil {
+		return err
+	}
+	if r.preview {
+		result.Outcome = held.outcome()
+		return nil
+	}
+	put := ingest.PutRequest{TransferSyntaxUID: syntax, Body: o.data.rest(0), Issuer: r.cfg.Issuer, ClaimedUID: facts.SOPInstanceUID}
+	if r.target != nil {
+		// A second run must produce the same bytes, so it takes the date of the first.
+		at := r.cfg.Now()
+		if held.instance != nil {
+			at = held.instance.ReceivedAt
+		}
+		put.Issuer = r.target.key.Issuer
+		if put.Body, err = r.coerce(o, at); err != nil {
+			return fmt.Errorf("change the patient: %w", err)
+		}
+		put.TransferSyntaxUID = o.syntax
+	}
+	return r.put(ctx, put, result)
+}
+
+func damaged(err error) error {
+	return fmt.Errorf("the DICOM file is damaged or incomplete (%w); get a new copy", err)
+}
+
+// document wraps a document as a DICOM object and stores it.
+func (r *run) document(ctx context.Context, u upload, result *Result) error {
+	if r.target == nil {
+		return fmt.Errorf("%w; name one, and import the file again", wrap.ErrTarget)
+	}
+	if err := u.whole(); err != nil {
+		return err
+	}
+	select {
+	case r.wrapping <- struct{}{}:
+		defer func() { <-r.wrapping }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	t := r.target
+	o, err := wrap.New(wrap.Target{Patient: t.patient, Study: t.study, Order: t.order, Date: r.cfg.Now()}, u.Name, u.spool, u.size)
+	if err != nil {
+		return err
+	}
+	result.describe(o.Header)
+	held, err := r.lookUp(ctx, o.StudyInstanceUID, o.SOPInstanceUID)
+	if err != nil {
+		return err
+	}
+	if r.preview || held.instance != nil { // the UID stands for the content and the target
+		result.Outcome = held.outcome()
+		return nil
+	}
+	body, err := o.DataSet()
+	if err != nil {
+		return err
+	}
+	return r.put(ctx, ingest.PutRequest{TransferSyntaxUID: o.TransferSyntaxUID, Body: body, Issuer: t.key.Issuer, ClaimedUID: o.SOPInstanceUID}, result)
+}
+
+func (r *run) put(ctx context.Context, req ingest.PutRequest, result *Result) error {
+	req.Principal = r.who
+	stored, err := r.cfg.Put(ctx, req)
+	switch {
+	case errors.Is(err, status.ErrMalformed):
+		return fmt.Errorf("%w; the file may be damaged, so get a new copy", err)
+	case err != nil:
+		return err
+	case stored.Outcome.Warns():
+		result.Outcome, result.Reason = Kept, stored.Comment
+	case stored.Outcome == ingest.OutcomeIdentical:
+		result.Outcome = Duplicate
+	default:
+		result.Outcome = Stored
+	}
+	return nil
+}
+
+// holding is what the archive has of an object. A field is nil if it has nothing.
+type holding struct {
+	study    *catalog.Study
+	instance *catalog.Instance // the served version
+}
+
+func (h holding) outcome() Outcome {
+	if h.instance != nil {
+		return Duplicate
+	}
+	return Fresh
+}
+
+func (r *run) lookUp(ctx context.Context, study, instance string) (h holding, err error) {
+	reader, done, err := r.cfg.Backlog.ReaderOf(ctx, backlog.Subject{Studies: []string{study}, Instances: []string{instance}, Outline: true})
+	if err != nil {
+		return h, err
+	}
+	defer done()
+	switch found, err := reader.Study(ctx, study); {
+	case err == nil && found.Instances > 0:
+		h.study = found
+	case err != nil && !status.IsNotFound(err):
+		return h, err
+	}
+	versions, err := reader.Locate(ctx, instance)
+	if err != nil && !status.IsNotFound(err) {
+		return h, err
+	}
+	for i := range versions {
+		if versions[i].Served {
+			h.instance = &versions[i].Instance
+		}
+	}
+	return h, nil
+}
+
+// checkPatient refuses to split a study between two patients. It warns if the birth date shows that
+// the file is about to go to another person.
+func (r *run) checkPatient(ctx context.Context, header *dicom.Dataset, held holding) (warning string, err error) {
+	born := header.String(dicom.PatientBirthDate)
+	differs := func(other string) bool { return born != "" && other != "" && born != other }
+	if t := r.target; t != nil {
+		switch {
+		case t.key.ID == "":
+			return "", errors.New("the named study has no patient ID to file this study under; name a patient")
+		case held.study != nil && held.study.PatientKey != t.key:
+			return "", errors.New("the archive has this study under another patient; move it with osteon study move")
+		case differs(t.BirthDate):
+			return "the birth date in the file differs from that of the chosen patient", nil
+		}
+		return "", nil
+	}
+	key := patientOf(header)
+	if key.ID == "" || held.study != nil || !r.cfg.Guard.PermitsAll(r.who, access.Query) {
+		return "", nil
+	}
+	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
+	_, attributes, err := r.cfg.Catalog.Patient(ctx, key)
+	if status.IsNotFound(err) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	local, err := dicom.Decode(attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil || !differs(local.String(dicom.PatientBirthDate)) {
+		return "", err
+	}
+	return "a patient in the archive has the same ID and another birth date", nil
+}

@@ -1,0 +1,200 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// An Address names a local patient, study or order. With a study or an order, Patient is optional,
+// and must then be its patient.
+type Address struct {
+	// Patient matches any issuer if it names none and the ID is unique.
+	Patient catalog.PatientKey
+	// Study is a Study Instance UID, and Order is the accession number of a worklist entry.
+	Study, Order string
+}
+
+// A Target is what the archive knows about an Address.
+type Target struct {
+	Subject
+	key                   catalog.PatientKey
+	patient, study, order *dicom.Dataset // study and order may be nil
+}
+
+// An AddressError says that an Address does not name exactly one target.
+type AddressError struct {
+	text string
+	kind error
+}
+
+func (e *AddressError) Error() string { return e.text }
+
+// Unwrap returns status.ErrNotFound or status.ErrMalformed.
+func (e *AddressError) Unwrap() error { return e.kind }
+
+func notFound(text string) error { return &AddressError{text, status.ErrNotFound} }
+func unclear(text string) error  { return &AddressError{text, status.ErrMalformed} }
+
+// identityTags are the attributes that an imported object takes from its local patient.
+var identityTags = []dicom.Tag{dicom.PatientName, dicom.PatientBirthDate, dicom.PatientSex}
+
+// Resolve looks an Address up with the rights and limits of the principal. A patient who has no
+// study yet is found on the worklist. Errors: *AddressError, ErrDenied.
+func (s *Service) Resolve(ctx context.Context, p catalog.Principal, a Address) (*Target, error) {
+	t := &Target{}
+	var found *dicom.Dataset
+	var err error
+	switch {
+	case a.Study != "" && a.Order != "":
+		return nil, unclear("name a study or an order, not both")
+	case a.Study != "":
+		if t.study, err = s.findStudy(ctx, p, a.Study); t.study == nil && err == nil {
+			err = notFound("no study has that UID; osteon study list shows the studies")
+		}
+		found = t.study
+	case a.Order != "":
+		if t.order, err = s.findOrder(ctx, p, a); err == nil && t.order.String(dicom.StudyInstanceUID) != "" {
+			t.study, err = s.findStudy(ctx, p, t.order.String(dicom.StudyInstanceUID))
+		}
+		if found = t.order; err == nil && t.study != nil {
+			if found = t.study; !admits(patientOf(t.order), patientOf(t.study)) {
+				err = unclear("the order's study belongs to another patient; correct one of them, or name the study")
+			}
+		}
+	case a.Patient.ID != "":
+		found, err = s.findPatient(ctx, p, a.Patient)
+	default:
+		return nil, unclear("name a patient, a study or an order")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if t.key = patientOf(found); a.Patient.ID != "" && !admits(a.Patient, t.key) {
+		return nil, unclear("the study belongs to another patient than the one named; check both")
+	}
+	if t.study == nil && t.order != nil {
+		t.key.Issuer = cmp.Or(t.key.Issuer, s.cfg.Issuer) // as the modality's images will get it
+	}
+	t.patient = dicom.ItemWith(dicom.PatientID, t.key.ID)
+	if t.key.Issuer != "" {
+		t.patient.SetStrings(dicom.IssuerOfPatientID, t.key.Issuer)
+	}
+	for _, tag := range identityTags {
+		t.patient.SetStrings(tag, found.String(tag))
+	}
+	if t.Subject = subjectOf(t.patient); t.study != nil || t.order != nil {
+		t.Subject = subjectOf(found)
+		t.Patient = patientText(t.key)
+	}
+	return t, nil
+}
+
+// admits reports whether key is the patient that somebody has named, perhaps without the issuer.
+func admits(named, key catalog.PatientKey) bool {
+	return named.ID == key.ID && (named.Issuer == "" || named.Issuer == key.Issuer)
+}
+
+func keyOf(tag dicom.Tag, value string) []catalog.Key {
+	return []catalog.Key{{Tag: tag, VR: dicom.VROf(tag), Values: []string{value}}}
+}
+
+// search returns the matches whose attribute has exactly the value, each with its patient's issuer.
+func (s *Service) search(ctx context.Context, p catalog.Principal, level catalog.Level, tag dicom.Tag, value string) (found []*dicom.Dataset, err error) {
+	for m, err := range s.cfg.Query.Search(ctx, p, &catalog.Query{Level: level, Keys: keyOf(tag, value), Limit: matchesMax}) {
+		if err != nil {
+			return nil, err
+		}
+		if m.PatientKey.Issuer != "" {
+			m.Attributes.SetStrings(dicom.IssuerOfPatientID, m.PatientKey.Issuer)
+		}
+		if m.Attributes.String(tag) == value {
+			found = append(found, m.Attributes)
+		}
+	}
+	return found, nil
+}
+
+// scheduled returns the worklist entries whose attribute has exactly the value.
+func (s *Service) scheduled(ctx context.Context, p catalog.Principal, tag dicom.Tag, value string) (found []*dicom.Dataset, err error) {
+	for entry, err := range s.cfg.Workflow.Worklist(ctx, p, keyOf(tag, value), catalog.Extended{}) {
+		if err != nil {
+			return nil, err
+		}
+		if entry.String(tag) == value {
+			if found = append(found, entry); len(found) == matchesMax {
+				break
+			}
+		}
+	}
+	return found, nil
+}
+
+// findStudy returns nil if there is no such study.
+func (s *Service) findStudy(ctx context.Context, p catalog.Principal, uid string) (*dicom.Dataset, error) {
+	if !dicom.UsableUID(uid) {
+		return nil, unclear("the study must be named by its Study Instance UID, such as 1.2.840.113619.2.55")
+	}
+	found, err := s.search(ctx, p, catalog.LevelStudy, dicom.StudyInstanceUID, uid)
+	if len(found) == 0 {
+		return nil, err
+	}
+	return found[0], nil
+}
+
+func (s *Service) findOrder(ctx context.Context, p catalog.Principal, a Address) (*dicom.Dataset, error) {
+	found, err := s.scheduled(ctx, p, dicom.AccessionNumber, a.Order)
+	if err != nil {
+		return nil, err
+	}
+	if a.Patient.ID != "" {
+		found = slices.DeleteFunc(found, func(d *dicom.Dataset) bool { return !admits(a.Patient, patientOf(d)) })
+	}
+	if len(found) == 0 {
+		return nil, notFound("no such order is on the worklist; if its exam is done, name the study instead")
+	}
+	if slices.ContainsFunc(found, func(d *dicom.Dataset) bool { return patientOf(d) != patientOf(found[0]) }) {
+		return nil, unclear("orders of several patients have that accession number; name the patient too")
+	}
+	return found[0], nil
+}
+
+func (s *Service) findPatient(ctx context.Context, p catalog.Principal, named catalog.PatientKey) (*dicom.Dataset, error) {
+	found, err := s.search(ctx, p, catalog.LevelPatient, dicom.PatientID, named.ID)
+	isOther := func(d *dicom.Dataset) bool { return !admits(named, patientOf(d)) }
+	if found = slices.DeleteFunc(found, isOther); len(found) == 0 && err == nil && s.cfg.Guard.Permits(p, access.Worklist) {
+		found, err = s.scheduled(ctx, p, dicom.PatientID, named.ID)
+		for i, entry := range found {
+			if patientOf(entry).Issuer == "" && s.cfg.Issuer != "" {
+				found[i] = entry.Clone()
+				found[i].SetStrings(dicom.IssuerOfPatientID, s.cfg.Issuer)
+			}
+		}
+		found = slices.DeleteFunc(found, isOther)
+	}
+	if err != nil {
+		return nil, err
+	}
+	byIssuer := map[string]*dicom.Dataset{}
+	for _, d := range slices.Backward(found) {
+		byIssuer[patientOf(d).Issuer] = d
+	}
+	switch {
+	case len(found) == 0:
+		return nil, notFound("no patient with a study or an order has that ID; check the ID, or schedule an order for a new patient first")
+	case byIssuer[named.Issuer] != nil:
+		return byIssuer[named.Issuer], nil
+	case len(byIssuer) > 1:
+		issuers := strings.Join(slices.Sorted(maps.Keys(byIssuer)), ", ")
+		return nil, unclear(fmt.Sprintf("several issuers use that patient ID (%s); write it as ID^^^ISSUER", issuers))
+	}
+	return found[0], nil
+}
