@@ -27,7 +27,8 @@ func (n *Node) openAdmin() listen.Routes {
 		OHIF:       ohif.Included(),
 		AuditStore: n.audit.store, Replicas: n.audit.replicas, Recorder: n.audit.recorder,
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
-		Demo: n.cfg.HTTP.Demo,
+		Demo:     n.cfg.HTTP.Demo,
+		Transfer: n.transfer,
 		HL7: admin.HL7Config{
 			Senders: n.hospital.Senders(), Inbox: n.hospital.Inbox(), Addresses: n.servers.HL7Addresses, AnySender: n.cfg.HL7.AnySender,
 		},

@@ -100,6 +100,7 @@ var rooms = map[string]int{
 	"dicomsvc/peer":            20,
 	"dicomsvc/migrate/idmap":   18,
 	"dicomsvc/migrate/ledger":  8,
+	"dicomsvc/importer/media":  6,
 	"dicomsvc/wrap":            5,
 
 	"erasure":      4,

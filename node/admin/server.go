@@ -36,6 +36,7 @@ import (
 	"osteon/node/member"
 	"osteon/node/people"
 	"osteon/node/safety"
+	"osteon/node/transfer"
 	"osteon/raft/catalog"
 )
 
@@ -87,6 +88,8 @@ type Config struct {
 	Display    *display.Finder
 
 	HL7 HL7Config
+	// Transfer holds the services for migration and import.
+	Transfer *transfer.Services
 
 	// The audit log.
 	AuditStore *audit.Store
@@ -148,6 +151,7 @@ func New(cfg Config) *Server {
 	h.links = &identityAPI{member: m, identities: cfg.Identities, fix: h.fix}
 	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
 	h.hl7 = &hl7API{HL7Config: cfg.HL7, member: m, people: cfg.People, now: env.Now, log: env.Log}
+	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

@@ -31,6 +31,7 @@ type handlers struct {
 	relay   *relayAPI
 	hl7     *hl7API
 	out     *outgoingAPI
+	imports *importAPI
 
 	emergency   *emergencyAPI
 	access      *accessAPI
@@ -319,6 +320,12 @@ func table(h handlers) []Route {
 			linesTo(fetchRequestMax, h.peer.fetch).onPort()},
 		{"GET", "/v1/owed", access.Query, "List the studies that are queued for delivery.", answer(h.peer.owed).withinLimits()},
 		{"GET", "/v1/commitments", access.Observe, "List the open Storage Commitment requests.", answer(h.peer.commitments)},
+
+		// Files, discs and documents.
+		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, a ZIP archive or an ISO image.", h.imports.store()},
+		{"POST", "/v1/import/preview", access.Store, "Report what the import of a file would store.", h.imports.preview()},
+		{"GET", "/v1/import/target", access.Query, "Show the patient, study or order that an import names.",
+			answer(h.imports.target).withQuery(addressQuery...).withinLimits()},
 
 		// Scheduled and performed work.
 		{"GET", "/v1/worklist", access.Worklist, "List the Modality Worklist.",

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/peer"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -25,6 +26,8 @@ type Config struct {
 type Services struct {
 	// Peers opens other archives.
 	Peers *peer.Opener
+	// Importer stores uploaded files.
+	Importer *importer.Service
 
 	loops []func(context.Context)
 }
@@ -33,6 +36,7 @@ type Services struct {
 func New(cfg Config) *Services {
 	s := &Services{}
 	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
+	s.Importer = newImporter(cfg)
 	return s
 }
 
