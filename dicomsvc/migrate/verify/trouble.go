@@ -1,0 +1,160 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Trouble is one kind of problem that a migration will meet.
+type Trouble struct {
+	Kind string `json:"kind"`
+	// Count is a number of Patient IDs for the kinds shared-id and id-taken, and otherwise of studies.
+	Count  int    `json:"count"`
+	Advice string `json:"advice"`
+	// Examples are the first cases.
+	Examples []string `json:"examples"`
+}
+
+// troubles are the kinds, the most dangerous first.
+var troubles = []Trouble{
+	{Kind: "id-taken", Advice: "The ring has these Patient IDs for other people. Give the source its own issuer before you start."},
+	{Kind: "shared-id", Advice: "The source has these Patient IDs with different names or birth dates. Check whether each is one person."},
+	{Kind: "uid-taken", Advice: "The ring has these Study Instance UIDs for other people. Correct one side before you start."},
+	{Kind: "no-id", Advice: "These studies have no Patient ID. After the copy, give each its patient with osteon study move."},
+	{Kind: "no-uid", Advice: "These studies have no usable UID and cannot be retrieved. Export them at the source, and import the files."},
+	{Kind: "already-here", Advice: "The ring has these studies. Only their missing instances are copied."},
+	{Kind: "no-date", Advice: "These studies have no valid date. They are copied last."},
+	{Kind: "empty", Advice: "These studies have no instances at the source."},
+}
+
+// A person is what tells two people with one ID apart.
+type person struct {
+	family, given, born string
+	reported            bool
+}
+
+func personOf(set *dicom.Dataset) person {
+	alphabetic, _, _ := strings.Cut(set.String(dicom.PatientName), "=")
+	parts := strings.Split(alphabetic+"^", "^")
+	fold := func(name string) string { return strings.Clone(dicom.FoldName(strings.TrimSpace(name))) }
+	return person{family: fold(parts[0]), given: fold(parts[1]), born: strings.Clone(set.String(dicom.PatientBirthDate))}
+}
+
+// isOther reports whether q seems to be somebody else. A new family name alone does not count if
+// the birth date is the same.
+func (p person) isOther(q person) bool {
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	return differ(p.born, q.born) || differ(p.given, q.given) || differ(p.family, q.family) && (p.born == "" || q.born == "")
+}
+
+func (p person) String() string {
+	return fmt.Sprintf("%s, born %s", cmp.Or(strings.TrimSpace(p.given+" "+p.family), "no name"), cmp.Or(p.born, unknown))
+}
+
+// A checker looks for trouble in the studies of a source.
+type checker struct {
+	*Service
+	call   *access.Call
+	people map[catalog.PatientKey]person
+	found  map[string]*Trouble
+}
+
+func (c *checker) check(ctx context.Context, study listed, who person, instances int) error {
+	if yearOf(study.date) == unknown {
+		c.note(ctx, "no-date", study, "study "+study.uid)
+	}
+	if instances == 0 {
+		c.note(ctx, "empty", study, "study "+study.uid)
+	}
+	if study.patient.ID == "" {
+		c.note(ctx, "no-id", study, "study "+study.uid)
+	} else if err := c.checkPatient(ctx, study, who); err != nil {
+		return err
+	}
+	if !dicom.UsableUID(study.uid) {
+		c.note(ctx, "no-uid", study, fmt.Sprintf("patient %s, accession number %s", study.patient.ID, cmp.Or(study.accession, unknown)))
+		return nil
+	}
+	held, err := c.cfg.Backlog.Study(ctx, backlog.AboutStudy(study.uid))
+	if status.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	ours, err := decodePerson(held.PatientAttributes)
+	if ours.isOther(who) {
+		c.note(ctx, "uid-taken", study, fmt.Sprintf("study %s: %v at the source; %v here", study.uid, who, ours))
+	} else {
+		c.note(ctx, "already-here", study, "study "+study.uid)
+	}
+	return err
+}
+
+func (c *checker) checkPatient(ctx context.Context, study listed, who person) error {
+	if first, seen := c.people[study.patient]; seen {
+		if !first.reported && first.isOther(who) {
+			first.reported = true
+			c.note(ctx, "shared-id", study, fmt.Sprintf("ID %s: %v; %v", study.patient.ID, first, who))
+		}
+		c.people[study.patient] = person{cmp.Or(first.family, who.family), cmp.Or(first.given, who.given), cmp.Or(first.born, who.born), first.reported}
+		return nil
+	}
+	c.people[study.patient] = who
+	key, err := c.cfg.Catalog.Survivor(ctx, study.patient)
+	if err != nil {
+		return err
+	}
+	_, attributes, err := c.cfg.Catalog.Patient(ctx, key)
+	if status.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	ours, err := decodePerson(attributes)
+	if ours.isOther(who) {
+		c.note(ctx, "id-taken", study, fmt.Sprintf("ID %s: %v at the source; %v here", study.patient.ID, who, ours))
+	}
+	return err
+}
+
+func decodePerson(attributes []byte) (person, error) {
+	set, err := dicom.Decode(attributes, dicom.ExplicitVRLittleEndian, dicom.Limits{})
+	if err != nil {
+		return person{}, err
+	}
+	set.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192") // the catalog keeps UTF-8
+	return personOf(set), nil
+}
+
+func (c *checker) note(ctx context.Context, kind string, study listed, example string) {
+	t := c.found[kind]
+	if t == nil {
+		t = new(Trouble)
+		c.found[kind] = t
+	}
+	if t.Count++; len(t.Examples) < examplesMax {
+		t.Examples = append(t.Examples, example)
+		c.call.Show(ctx, study.uid, study.patient)
+	}
+}
+
+func (c *checker) list() []Trouble {
+	list := []Trouble{}
+	for _, t := range troubles {
+		if found := c.found[t.Kind]; found != nil {
+			t.Count, t.Examples = found.Count, found.Examples
+			list = append(list, t)
+		}
+	}
+	return list
+}
