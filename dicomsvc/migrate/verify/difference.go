@@ -3,6 +3,7 @@ package verify
 import (
 	"bytes"
 	"encoding/csv"
+	"fmt"
 	"strconv"
 
 	"osteon/dicomsvc/audit/inquiry"
@@ -75,4 +76,15 @@ func (d Difference) row() string {
 	w.UseCRLF = true
 	_ = w.WriteAll([][]string{cells}) // a buffer cannot fail
 	return line.String()
+}
+
+// String describes the difference in one line, without the patient.
+func (d Difference) String() string {
+	switch {
+	case d.Instance != "":
+		return fmt.Sprintf("%s: instance %s of study %s: %s", d.Kind, d.Instance, d.Study, d.Cause)
+	case d.Study != "":
+		return fmt.Sprintf("%s: study %s: %s", d.Kind, d.Study, d.Cause)
+	}
+	return fmt.Sprintf("%s: %s", d.Kind, d.Cause)
 }
