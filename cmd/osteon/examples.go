@@ -195,6 +195,15 @@ var examples = map[string][]example{
 		{"Migrate all studies since 2015.", "osteon ae fetch OLDPACS --date 20150101-"},
 		{"Fetch one study.", "osteon ae fetch OLDPACS 2.25.1234567"},
 	},
+	"migrate inventory": {
+		{"See what an old archive has before you copy it.", "osteon migrate inventory OLDPACS --issuer NORTH"},
+	},
+	"migrate report": {
+		{"Find out whether the old archive may be turned off.", "osteon migrate report OLDPACS --csv differences.csv --summary summary.json"},
+	},
+	"migrate verify": {
+		{"Check a summary and its list of differences.", "osteon migrate verify summary.json --csv differences.csv"},
+	},
 	"ae owed": {
 		{"See which studies are queued for delivery.", "osteon ae owed"},
 	},

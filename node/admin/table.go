@@ -24,6 +24,7 @@ type handlers struct {
 	token   *tokenAPI
 	ae      *aeAPI
 	peer    *exchangeAPI
+	check   *checkAPI
 	work    *workAPI
 	people  *peopleAPI
 	idp     *providerAPI
@@ -318,6 +319,12 @@ func table(h handlers) []Route {
 			linesTo(fetchRequestMax, h.peer.streamStudies).onPort()},
 		{"POST", "/v1/ae/{title}/fetch", access.Curate, "Fetch a study from another archive.",
 			linesTo(fetchRequestMax, h.peer.fetch).onPort()},
+		{"POST", "/v1/ae/{title}/inventory", access.Curate, "Count the studies of another archive, and find trouble for a migration.",
+			linesTo(checkBytesMax, h.check.inventory)},
+		{"POST", "/v1/ae/{title}/report", access.Curate, "Compare another archive with the ring, and sign the result.",
+			linesTo(checkBytesMax, h.check.report)},
+		{"POST", "/v1/migration-reports/verify", access.Observe, "Check the signed summary of a migration report.",
+			answerTo(checkBytesMax, h.check.checkSummary)},
 		{"GET", "/v1/owed", access.Query, "List the studies that are queued for delivery.", answer(h.peer.owed).withinLimits()},
 		{"GET", "/v1/commitments", access.Observe, "List the open Storage Commitment requests.", answer(h.peer.commitments)},
 

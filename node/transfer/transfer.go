@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/importer"
+	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -20,6 +21,8 @@ type Config struct {
 	Node, Site string
 	Settings   *config.Config
 	Env        config.Env
+	// Signer signs the summaries of migration reports.
+	Signer verify.Signer
 }
 
 // Services are the transfer services of one node.
@@ -28,6 +31,8 @@ type Services struct {
 	Peers *peer.Opener
 	// Importer stores uploaded files.
 	Importer *importer.Service
+	// Verify makes the inventory and the report of a migration.
+	Verify *verify.Service
 
 	loops []func(context.Context)
 }
@@ -36,6 +41,7 @@ type Services struct {
 func New(cfg Config) *Services {
 	s := &Services{}
 	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
+	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	return s
 }
