@@ -15,6 +15,7 @@ func (n *Node) newReporter() *health.Reporter {
 		Recorder: n.audit.recorder, Syslog: n.audit.syslog, HL7Inbox: n.hospital.Inbox(),
 		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.Commitment().Oldest, CountDeliveries: a.Deliverer().CountDeliveries,
 		HL7Queues: n.hospital.Outbox().Summary, Prefetch: n.hospital.Prefetch().Status,
-		Instances: a.Instances, Open: a.Open,
+		Migrations: n.transfer.Migrations().Summary,
+		Instances:  a.Instances, Open: a.Open,
 	})
 }

@@ -1,6 +1,9 @@
 package node
 
-import "osteon/node/hospital"
+import (
+	"osteon/dicomsvc/identity"
+	"osteon/node/hospital"
+)
 
 // openHospital connects the HL7 services to the archive and the HL7 ports.
 func (n *Node) openHospital() {
@@ -8,6 +11,7 @@ func (n *Node) openHospital() {
 	n.hospital = hospital.New(hospital.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
 		Settings: &n.cfg, LocalTime: n.localTime, Dial: n.dialer.DialHost, Env: n.env,
+		Holders: []identity.Holder{n.transfer.Migrations()},
 	})
 	n.servers.HandleHL7(n.hospital.Inbox().Serve)
 }

@@ -7,6 +7,6 @@ func newTransfer(n *Node) *transfer.Services {
 	self := n.member.Self()
 	return transfer.New(transfer.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
-		Settings: &n.cfg, Env: n.env, Signer: n.member.Link(),
+		Settings: &n.cfg, LocalTime: n.localTime, Env: n.env, Signer: n.member.Link(),
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 // Job is long work of the ring, as the catalog shows it: the same at every node.
 type Job struct {
-	Kind  string    `json:"kind"`  // drain, retire, repair, level, seal anew, compress
+	Kind  string    `json:"kind"`  // drain, retire, repair, level, seal anew, migrate, compress
 	What  string    `json:"what"`  // the node, site, disk or packs that it is about; empty for the ring
 	Since time.Time `json:"since"` // ring time
 	Why   string    `json:"why,omitempty"`
@@ -50,8 +50,8 @@ func (j *Job) estimateHeld(s repair.Status, now time.Time) {
 	j.Rate, j.Remaining = together.Rate, together.Remaining
 }
 
-// Jobs lists the long-running work of the ring: drains, retirements, repair, levelling, resealing
-// and compression.
+// Jobs lists the long-running work of the ring: drains, retirements, repair, levelling, resealing,
+// migration and compression.
 func (rep *Reporter) Jobs(ctx context.Context) ([]Job, error) {
 	all := []Job{}
 	for _, of := range []func(context.Context) ([]Job, error){rep.drains, rep.retirements} {
@@ -74,6 +74,11 @@ func (rep *Reporter) Jobs(ctx context.Context) ([]Job, error) {
 		}
 	}
 	all = append(all, sealAnewJobs(s, rep.env.Now())...)
+	migrations, err := rep.migrationJobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = append(all, migrations...)
 	compression, err := rep.compressionJob(ctx)
 	if compression != nil {
 		all = append(all, *compression)

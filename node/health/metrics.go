@@ -42,6 +42,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	rep.deliveryMetrics(gauge)
 	rep.inboxMetrics(counter, gauge)
 	rep.prefetchMetrics(gauge)
+	rep.migrationMetrics(gauge)
 	rep.scrubMetrics(counter, gauge)
 	rep.repairMetrics(counter, gauge)
 	rep.copyMetrics(counter, gauge)

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/load"
+	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/prefetch"
 	"osteon/dicomsvc/query"
@@ -73,6 +74,8 @@ type Config struct {
 	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
 	// HL7Queues returns the queues of outgoing HL7 messages. It may be nil.
 	HL7Queues func(context.Context) ([]outbox.Queue, error)
+	// Migrations returns the state of each migration. It may be nil.
+	Migrations func(context.Context) ([]migrate.Status, error)
 	// Prefetch counts the earlier studies for appointments. It may be nil.
 	Prefetch func() prefetch.Status
 	// Instances and Open read a study for Verify. They check the caller's permissions.

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/hl7/orders"
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/prefetch"
 	"osteon/node/config"
 	"osteon/node/hl7sender"
@@ -28,6 +29,8 @@ type Config struct {
 	// Node and Site are the names of this node and its site.
 	Node, Site string
 	Settings   *config.Config
+	// Holders are the other services whose records an erasure must reach.
+	Holders []identity.Holder
 	// Dial connects to a system that receives HL7 messages.
 	Dial func(ctx context.Context, address string, overTLS bool) (net.Conn, error)
 	// LocalTime returns the time zone of this node, or nil if it has none.
@@ -77,7 +80,8 @@ func New(cfg Config) *Services {
 	s.loops = append(s.loops, patients.Run, s.orders.Run)
 	s.openPrefetch(cfg)
 	// The inbox comes first, because a message that still waits can write to the others.
-	s.loops = append(s.loops, func(ctx context.Context) { a.Identities().RunErasure(ctx, s.inbox, patients, oru, s.outbox) })
+	holders := append([]identity.Holder{s.inbox, patients, oru, s.outbox}, cfg.Holders...)
+	s.loops = append(s.loops, func(ctx context.Context) { a.Identities().RunErasure(ctx, holders...) })
 	return s
 }
 

@@ -4,9 +4,11 @@ package transfer
 import (
 	"context"
 	"sync"
+	"time"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/importer"
+	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
 	"osteon/node/config"
@@ -19,8 +21,10 @@ type Config struct {
 	Catalog *catalog.Catalog
 	// Node and Site are the names of this node and its site.
 	Node, Site string
-	Settings   *config.Config
-	Env        config.Env
+	// LocalTime returns the time zone of this node, or nil if it has none.
+	LocalTime func() *time.Location
+	Settings  *config.Config
+	Env       config.Env
 	// Signer signs the summaries of migration reports.
 	Signer verify.Signer
 }
@@ -34,13 +38,15 @@ type Services struct {
 	// Verify makes the inventory and the report of a migration.
 	Verify *verify.Service
 
-	loops []func(context.Context)
+	migrations *migrate.Service
+	loops      []func(context.Context)
 }
 
 // New connects the services. Their background work begins with Run.
 func New(cfg Config) *Services {
 	s := &Services{}
 	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
+	s.openMigrations(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	return s

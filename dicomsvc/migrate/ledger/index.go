@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"osteon/raft/catalog"
@@ -16,22 +17,25 @@ type Field string
 const (
 	ByPatientID Field = "p"
 	ByAccession Field = "a"
-	ByName      Field = "n"
+	// ByName finds a study by each of the catalog.NameTerms of its patient.
+	ByName Field = "n"
 )
 
 var fields = []Field{ByPatientID, ByAccession, ByName}
 
-func (f Field) of(s Study) string {
+// of returns the values by which a study is found.
+func (f Field) of(s Study) []string {
+	values := []string{s.Accession}
 	switch f {
 	case ByPatientID:
-		return s.Patient.ID
-	case ByAccession:
-		return s.Accession
+		values = []string{s.Patient.ID}
+	case ByName:
+		values = catalog.NameTerms(s.Name)
 	}
-	return s.Name
+	return slices.DeleteFunc(values[:min(len(values), termsMax)], func(v string) bool { return v == "" })
 }
 
-func (f Field) key(study string) string { return string(f) + " " + study }
+func (f Field) key(n int, study string) string { return string(f) + strconv.Itoa(n) + " " + study }
 
 // index returns the start of the index of a value. It ignores case.
 func (f Field) index(value string) string {
@@ -51,15 +55,22 @@ func (l *Ledger) Find(ctx context.Context, f Field, value string, prefix bool) i
 		if len(jobs) == 0 {
 			return
 		}
-		index := f.index(value)
+		index, seen := f.index(value), map[string]bool{}
 		if !prefix {
 			index += `\`
 		}
-		for w, err := range l.catalog.WorkBetween(ctx, catalog.WorkRemoteIndex, index, index) {
+		for w, err := range l.reader.WorkBetween(ctx, catalog.WorkRemoteIndex, index, index) {
 			var s Study
 			var ok bool
+			_, key, _ := strings.Cut(w.Key, " ")
+			if seen[key] {
+				continue
+			}
+			if f == ByName { // several terms of one name can match
+				seen[key] = true
+			}
 			if err == nil {
-				s, ok, err = l.studyAt(ctx, strings.TrimPrefix(w.Key, f.key("")))
+				s, ok, err = l.studyAt(ctx, key)
 			}
 			if err != nil {
 				yield(Study{}, err)
@@ -74,31 +85,35 @@ func (l *Ledger) Find(ctx context.Context, f Field, value string, prefix bool) i
 }
 
 // missingRows returns the changes that make the index rows fit a study.
-func (l *Ledger) missingRows(ctx context.Context, s Study) (changes []catalog.PutWork, err error) {
-	for _, f := range fields {
-		w, err := l.get(ctx, catalog.WorkRemoteIndex, f.key(studyKey(s.Source, s.UID)))
-		if err != nil {
-			return nil, err
-		}
-		switch value, index := f.of(s), f.index(f.of(s))+`\`; {
-		case value == "" && w.Number != 0:
-			changes = append(changes, w.Removal())
-		case value != "" && w.Index != index:
-			changes = append(changes, put(w.Kind, w.Key, index, w.Number, nil))
-		}
-	}
-	return changes, nil
+func (l *Ledger) missingRows(ctx context.Context, s Study) ([]catalog.PutWork, error) {
+	return l.rowChanges(ctx, studyKey(s.Source, s.UID), s)
 }
 
-func (l *Ledger) rowRemovals(ctx context.Context, study string) (changes []catalog.PutWork, err error) {
+// rowRemovals returns the changes that remove the index rows of a study.
+func (l *Ledger) rowRemovals(ctx context.Context, key string) ([]catalog.PutWork, error) {
+	return l.rowChanges(ctx, key, Study{})
+}
+
+func (l *Ledger) rowChanges(ctx context.Context, key string, s Study) (changes []catalog.PutWork, err error) {
+	var removals []catalog.PutWork
 	for _, f := range fields {
-		w, err := l.get(ctx, catalog.WorkRemoteIndex, f.key(study))
-		if err != nil {
-			return nil, err
-		}
-		if w.Number != 0 {
-			changes = append(changes, w.Removal())
+		for n, values := 0, f.of(s); ; n++ {
+			w, err := l.get(ctx, catalog.WorkRemoteIndex, f.key(n, key))
+			if err != nil {
+				return nil, err
+			}
+			if n < len(values) {
+				if index := f.index(values[n]) + `\`; w.Index != index {
+					changes = append(changes, put(w.Kind, w.Key, index, w.Number, nil))
+				}
+				continue
+			}
+			if w.Number == 0 {
+				break
+			}
+			removals = append(removals, w.Removal())
 		}
 	}
-	return changes, nil
+	slices.Reverse(removals) // an interrupted removal leaves no hole in the numbers
+	return append(changes, removals...), nil
 }

@@ -69,9 +69,14 @@ type Progress struct {
 	Round  int       `json:"round,omitempty"`
 	// Gaps is empty if that listing was complete.
 	Gaps []remote.Gap `json:"gaps,omitempty"`
-	// Worked is the time spent on recent studies, and Done their number. They give the speed.
-	Worked time.Duration `json:"worked,omitempty"`
-	Done   float64       `json:"done,omitempty"`
+	// ListingTook is how long that listing ran.
+	ListingTook time.Duration `json:"listing_took,omitempty"`
+	// Bytes is how much the job has received, without what readers fetched at other nodes.
+	Bytes int64 `json:"bytes,omitempty"`
+	// Worked is the time spent on recent studies, Done their number and DoneBytes their size.
+	DoneBytes int64         `json:"done_bytes,omitempty"`
+	Worked    time.Duration `json:"worked,omitempty"`
+	Done      float64       `json:"done,omitempty"`
 	// Trouble says why the job makes no progress, and TroubleSince since when.
 	Trouble      string    `json:"trouble,omitempty"`
 	TroubleSince time.Time `json:"trouble_since,omitzero"`
@@ -82,7 +87,7 @@ func progressKey(source string) string { return "progress " + source }
 
 // AllJobs returns every job in the order of the sources, including the stopped ones.
 func (l *Ledger) AllJobs(ctx context.Context) (jobs []Job, err error) {
-	for w, err := range l.catalog.WorkBetween(ctx, catalog.WorkMigration, "j", "j") {
+	for w, err := range l.reader.WorkBetween(ctx, catalog.WorkMigration, "j", "j") {
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +115,7 @@ func (l *Ledger) Jobs(ctx context.Context) (jobs []Job, err error) {
 // Job returns the job of a source, even a stopped one. The error wraps catalog.ErrNotFound if
 // there is none.
 func (l *Ledger) Job(ctx context.Context, source string) (Job, error) {
-	w, err := l.catalog.Work(ctx, catalog.WorkMigration, jobKey(source))
+	w, err := l.reader.Work(ctx, catalog.WorkMigration, jobKey(source))
 	if err != nil {
 		return Job{}, fmt.Errorf("migration: %w", err)
 	}

@@ -5,12 +5,12 @@
 //	kind             key                 index
 //	WorkMigration    job SOURCE          j
 //	WorkMigration    progress SOURCE     p
-//	WorkMigration    map SOURCE\ID       m SOURCE\
 //	WorkRemoteStudy  SOURCE\UID          STATE SOURCE\DATE, with the digits inverted
-//	WorkRemoteIndex  FIELD SOURCE\UID    FIELD VALUE\
+//	WorkRemoteIndex  FIELDn SOURCE\UID   FIELD VALUE\
 //
-// An AE title cannot contain a backslash. The inverted date puts the newest study first. A copied
-// study has no attributes and no index rows, so its record holds no patient data but the UID.
+// An AE title cannot contain a backslash. n numbers the values of a field from 0.
+// The inverted date puts the newest study first. A copied study has no attributes and no index
+// rows, so its record holds no patient data but the UID.
 package ledger
 
 import (
@@ -29,12 +29,18 @@ const recordVersion = 1
 
 // A Ledger reads and writes the records. It has no state of its own, and is safe for concurrent use.
 type Ledger struct {
+	reader  *catalog.Reader
 	catalog *catalog.Catalog
 	ring    *cluster.View
 }
 
 // New returns a Ledger. ring may be nil if the caller only reads.
-func New(c *catalog.Catalog, ring *cluster.View) *Ledger { return &Ledger{catalog: c, ring: ring} }
+func New(c *catalog.Catalog, ring *cluster.View) *Ledger {
+	return &Ledger{reader: c.Reader, catalog: c, ring: ring}
+}
+
+// At returns a Ledger that only reads, and sees what r sees.
+func At(r *catalog.Reader) *Ledger { return &Ledger{reader: r} }
 
 type envelope[T any] struct {
 	Version int `json:"version"`
@@ -62,7 +68,7 @@ func put(kind catalog.WorkKind, key, index string, base uint64, record any) cata
 
 // get returns a record. Its number is zero if there is none.
 func (l *Ledger) get(ctx context.Context, kind catalog.WorkKind, key string) (catalog.WorkRecord, error) {
-	w, err := l.catalog.Work(ctx, kind, key)
+	w, err := l.reader.Work(ctx, kind, key)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return catalog.WorkRecord{Kind: kind, Key: key}, nil
 	}

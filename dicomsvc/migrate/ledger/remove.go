@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"context"
-	"slices"
 
 	"osteon/raft/catalog"
 )
@@ -46,9 +45,6 @@ func (l *Ledger) Purge(ctx context.Context, job Job) error {
 			return err
 		}
 	}
-	if err := l.PutMappings(ctx, job.Source, nil); err != nil {
-		return err
-	}
 	progress, err := l.get(ctx, catalog.WorkMigration, progressKey(job.Source))
 	if err != nil {
 		return err
@@ -57,14 +53,23 @@ func (l *Ledger) Purge(ctx context.Context, job Job) error {
 	return l.commitAll(ctx, progress.Removal(), self.Removal())
 }
 
-// Erasable returns the commands that remove erased studies, and the mappings of erased patients.
-// Studies that were never copied are not erased with a patient's other studies: they stay listed,
-// and so do the mappings that they need.
-func (l *Ledger) Erasable(ctx context.Context, studies map[string]bool, erased func(catalog.PatientKey) bool) (removals []catalog.PutWork, err error) {
-	jobs, err := l.AllJobs(ctx)
+// Remove removes a study of a source, unless its record has changed since it was read.
+func (l *Ledger) Remove(ctx context.Context, s Study) error {
+	w := catalog.WorkRecord{Kind: catalog.WorkRemoteStudy, Key: studyKey(s.Source, s.UID), Number: s.Number}
+	rows, err := l.rowRemovals(ctx, w.Key)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	made, err := l.commit(ctx, w.Removal())
+	if err == nil && made[0] {
+		_, err = l.commit(ctx, rows...)
+	}
+	return err
+}
+
+// Erasable returns the commands that remove erased studies from every job.
+func (l *Ledger) Erasable(ctx context.Context, studies map[string]bool) (removals []catalog.PutWork, err error) {
+	jobs, err := l.AllJobs(ctx)
 	for _, job := range jobs {
 		for uid := range studies {
 			more, err := l.studyRemovals(ctx, job.Source, uid)
@@ -73,30 +78,6 @@ func (l *Ledger) Erasable(ctx context.Context, studies map[string]bool, erased f
 			}
 			removals = append(removals, more...)
 		}
-		for w, err := range l.catalog.WorkBetween(ctx, catalog.WorkMigration, mappingShelf(job.Source), mappingShelf(job.Source)) {
-			if err != nil {
-				return nil, err
-			}
-			m, err := decode[Mapping](w)
-			if err != nil {
-				return nil, err
-			}
-			if !erased(m.To) {
-				continue
-			}
-			var pending []string
-			for s, err := range l.Find(ctx, ByPatientID, m.To.ID, false) {
-				if err != nil {
-					return nil, err
-				}
-				if s.Patient == m.To {
-					pending = append(pending, s.UID)
-				}
-			}
-			if !slices.ContainsFunc(pending, func(uid string) bool { return !studies[uid] }) {
-				removals = append(removals, w.Removal())
-			}
-		}
 	}
-	return removals, nil
+	return removals, err
 }

@@ -38,15 +38,16 @@ type Study struct {
 	// Attributes is the source's study-level answer in Explicit VR Little Endian and UTF-8, as
 	// catalog.Filter matches it. The issuer and the ID mapping are applied.
 	Attributes []byte `json:"attributes,omitempty"`
-	// Patient is the identity that the study will have here, and Original the one at the source.
+	// Patient is the identity that the study will have here.
 	Patient   catalog.PatientKey `json:"patient,omitzero"`
-	Original  catalog.PatientKey `json:"original,omitzero"`
 	Accession string             `json:"accession,omitempty"`
 	Name      string             `json:"name,omitempty"`
 
 	// Why says what went wrong in the last try. Tries counts the failed tries in a row.
 	Why   string `json:"why,omitempty"`
 	Tries int    `json:"tries,omitempty"`
+	// Gone means that the source did not find the study in the last try.
+	Gone bool `json:"gone,omitempty"`
 	// Fetcher is the node that is fetching the study, if any. It rewrites the record with a higher
 	// Beat while it works. Urgent tells it that a reader waits.
 	Fetcher place.NodeID `json:"fetcher,omitzero"`
@@ -92,7 +93,7 @@ func shelf(state State, source string) string { return string(state[:1]) + " " +
 func (s Study) put() catalog.PutWork {
 	if s.State == Copied {
 		s.Attributes, s.Accession, s.Name = nil, "", ""
-		s.Patient, s.Original = catalog.PatientKey{}, catalog.PatientKey{}
+		s.Patient = catalog.PatientKey{}
 	}
 	order := inverted(s.When)
 	if order == "" {
@@ -156,7 +157,7 @@ func (l *Ledger) Studies(ctx context.Context, source string, states ...State) it
 func (l *Ledger) Dated(ctx context.Context, source string, state State, from, to string) iter.Seq2[Study, error] {
 	prefix := shelf(state, source)
 	return func(yield func(Study, error) bool) {
-		for w, err := range l.catalog.WorkBetween(ctx, catalog.WorkRemoteStudy, prefix+inverted(digits(to)), prefix+inverted(digits(from))) {
+		for w, err := range l.reader.WorkBetween(ctx, catalog.WorkRemoteStudy, prefix+inverted(digits(to)), prefix+inverted(digits(from))) {
 			var s Study
 			if err == nil {
 				s, err = decodeStudy(w)

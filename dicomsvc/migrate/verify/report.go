@@ -147,7 +147,7 @@ func (r *report) list(ctx context.Context) (studies []listed, inList int, err er
 		}
 		if !seen[known.UID] {
 			seen[known.UID] = true
-			studies = append(studies, listed{uid: known.UID, accession: known.Accession, patient: known.Original, date: known.When[:min(8, len(known.When))]})
+			studies = append(studies, listed{uid: known.UID, accession: known.Accession, patient: known.Patient, date: known.When[:min(8, len(known.When))]})
 		}
 	}
 	return studies, inList, nil

@@ -1,0 +1,222 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/migrate/ledger"
+	"osteon/dicomsvc/notify"
+)
+
+// A runner runs one job on the node that owns it. All that another node needs to take over is in
+// the ledger.
+type runner struct {
+	*Service
+	source string
+	ctx    context.Context
+	stop   context.CancelFunc
+	pacer  pacer
+	// work wakes the copier, and relist the lister.
+	work, relist chan struct{}
+
+	state    sync.Mutex // guards the fields below; taken after Service.mu
+	current  ledger.Job
+	hours    hours
+	progress ledger.Progress
+	// changes counts the changes of studies, so that a recount can tell whether it was overtaken.
+	changes int
+	// busy is the number of running fetches, and busySince the end of the time that Worked includes.
+	busy      int
+	busySince time.Time
+	// failures counts the failed rounds of fetches in a row. The last ended at failed.
+	failures int
+	failed   time.Time
+	// copyTrouble and listTrouble say why the copier and the lister fail.
+	copyTrouble, listTrouble string
+}
+
+func newRunner(ctx context.Context, s *Service, job ledger.Job) *runner {
+	r := &runner{
+		Service: s, source: job.Source, current: job, hours: hoursOf(job), pacer: pacer{now: s.cfg.Now, rate: job.Rate},
+		work: make(chan struct{}, 1), relist: make(chan struct{}, 1),
+	}
+	r.ctx, r.stop = context.WithCancel(ctx)
+	return r
+}
+
+// follow adopts the changes of the job. It returns false if they need a new runner.
+func (r *runner) follow(job ledger.Job) bool {
+	r.state.Lock()
+	defer r.state.Unlock()
+	if job.Stopped != r.current.Stopped || !job.Started.Equal(r.current.Started) {
+		return false
+	}
+	if job.Number != r.current.Number {
+		r.current, r.hours, r.failures = job, hoursOf(job), 0
+		r.pacer.setRate(job.Rate)
+		wake(r.work)
+		wake(r.relist)
+	}
+	return true
+}
+
+func (r *runner) snapshot() (ledger.Job, ledger.Progress) {
+	r.state.Lock()
+	defer r.state.Unlock()
+	return r.current, r.progress
+}
+
+// mayCopy reports whether the job may load the source now.
+func (r *runner) mayCopy() bool {
+	r.state.Lock()
+	defer r.state.Unlock()
+	return r.ctx.Err() == nil && !r.current.Paused && r.hours.include(r.cfg.Now())
+}
+
+// run works until the runner is stopped. After an early return, Service.Run starts a new runner.
+func (r *runner) run() {
+	defer r.stop()
+	if !r.cfg.Ring.TryCatchUp(r.ctx, cluster.CatchUpTimeout) {
+		return
+	}
+	job, _ := r.snapshot()
+	if job.Stopped {
+		if err := r.ledger.Purge(r.ctx, job); err != nil && r.ctx.Err() == nil {
+			r.cfg.Log.Warn("the records of a stopped migration were not removed and will be tried again", "source", r.source, "err", err)
+		}
+		return
+	}
+	progress, err := r.ledger.Progress(r.ctx, r.source)
+	if err != nil || !r.cfg.Ring.Owns("migrate "+r.source, progress.Node) {
+		return // Service.assign reports the error
+	}
+	r.state.Lock()
+	r.progress = progress
+	r.state.Unlock()
+	r.cfg.Log.Info("this node runs a migration", "source", r.source)
+	var running sync.WaitGroup
+	for _, loop := range []func(context.Context){r.listAll, r.listRecent, r.copy, r.recount, r.report} {
+		running.Go(func() { loop(r.ctx) })
+	}
+	running.Wait()
+}
+
+// occupy counts a running fetch until free is called.
+func (r *runner) occupy() (free func()) {
+	add := func(n int) {
+		r.state.Lock()
+		defer r.state.Unlock()
+		r.clock()
+		r.busy += n
+	}
+	add(1)
+	return sync.OnceFunc(func() {
+		add(-1)
+		wake(r.work)
+	})
+}
+
+// clock adds the time in which fetches were running to the progress. The caller holds state.
+func (r *runner) clock() {
+	now, p := r.cfg.Now(), &r.progress
+	if r.busy > 0 && r.copyTrouble == "" {
+		p.Worked += max(now.Sub(r.busySince), 0)
+	}
+	if r.busySince = now; p.Worked > speedMemory {
+		p.Worked, p.Done, p.DoneBytes = p.Worked/2, p.Done/2, p.DoneBytes/2
+	}
+}
+
+// tried notes the end of a fetch. trouble is nil if the source and the ring worked.
+func (r *runner) tried(trouble error) {
+	r.state.Lock()
+	defer r.state.Unlock()
+	if trouble == nil {
+		r.failures, r.copyTrouble = 0, ""
+		return
+	}
+	if !r.resting() { // fetches that fail together count once
+		r.failures, r.failed = r.failures+1, r.cfg.Now()
+	}
+	r.copyTrouble = notify.Reason(trouble)
+}
+
+// resting reports whether the copier pauses after a failure. The caller holds state.
+func (r *runner) resting() bool {
+	return r.failures > 0 && !r.passed(r.failed, backoff(r.failures, sourceRetryMax))
+}
+
+// recorded counts a change of a study. A study that is new or removed has no state on that side.
+func (r *runner) recorded(before, after ledger.Study, bytes int64) {
+	r.state.Lock()
+	defer r.state.Unlock()
+	p := &r.progress
+	if before.State != "" {
+		p.Add(before, -1)
+	}
+	if after.State != "" {
+		p.Add(after, 1)
+	}
+	p.Bytes, p.DoneBytes, r.changes = p.Bytes+bytes, p.DoneBytes+bytes, r.changes+1
+	if after.State == ledger.Copied {
+		p.Done++
+	}
+}
+
+// recount corrects the counts for what other nodes have fetched, and for a takeover.
+func (r *runner) recount(ctx context.Context) {
+	var counted uint64
+	for rest := time.Duration(0); pause(ctx, rest, nil); {
+		rest = tick
+		number, err := r.cfg.Catalog.WorkNumber()
+		if err != nil || number == counted {
+			continue
+		}
+		r.state.Lock()
+		before, changes := r.progress.Counts, r.changes
+		r.state.Unlock()
+		sum, err := r.ledger.Count(ctx, r.source)
+		if err != nil {
+			continue // the copier reads the same records, and reports the error
+		}
+		r.state.Lock()
+		c := &r.progress.Counts
+		rest += time.Duration(sum.Studies) * scanPause
+		if r.changes == changes {
+			counted = number
+		}
+		// Changes made during the scan are kept. One that the scan also saw counts twice until the next.
+		c.Studies, c.Copied, c.Failed = c.Studies+sum.Studies-before.Studies, c.Copied+sum.Copied-before.Copied, c.Failed+sum.Failed-before.Failed
+		c.Instances, c.CopiedInstances = c.Instances+sum.Instances-before.Instances, c.CopiedInstances+sum.CopiedInstances-before.CopiedInstances
+		r.state.Unlock()
+	}
+}
+
+// report writes the progress to the ledger whenever it has changed.
+func (r *runner) report(ctx context.Context) {
+	var written ledger.Progress
+	for rest := time.Duration(0); pause(ctx, rest, nil); rest = tick {
+		r.state.Lock()
+		r.clock()
+		p := &r.progress
+		trouble := cmp.Or(r.copyTrouble, r.listTrouble)
+		switch {
+		case trouble != "" && p.Trouble == "":
+			p.TroubleSince = r.cfg.Now()
+			r.cfg.Log.Warn("a migration has stalled and will go on by itself; osteon migrate status says why", "source", r.source)
+		case trouble == "":
+			p.TroubleSince = time.Time{}
+		}
+		p.Node, p.Trouble = r.cfg.Ring.Self(), trouble
+		now := *p
+		r.state.Unlock()
+		now.Copied = min(now.Copied, now.Studies) // see recount
+		if !reflect.DeepEqual(now, written) && r.ledger.PutProgress(ctx, r.source, now) == nil {
+			written = now
+		}
+	}
+}

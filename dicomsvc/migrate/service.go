@@ -1,0 +1,167 @@
+// Package migrate copies other archives into the ring.
+//
+// Each source has one job. One live node runs it, and another takes over if that node is lost:
+//
+//   - The lister (list.go) writes the source's studies into the ledger, and repeats the listing.
+//   - The copier (copy.go) fetches the studies of worklist patients first, then the newest.
+//   - The runner (runner.go) reports their progress to the ledger.
+//
+// Any node fetches a study at once for a reader (demand.go). A claim in the study's record keeps two
+// nodes from fetching it together (flight.go). If they do, ingest stores each instance only once.
+package migrate
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/migrate/ledger"
+	"osteon/dicomsvc/peer"
+	"osteon/raft/catalog"
+)
+
+// Config is what a Service needs.
+type Config struct {
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+	Guard   *access.Guard
+	// Curate records the ID mappings.
+	Curate *curate.Service
+	// Open opens a source on behalf of the ring.
+	Open func(ctx context.Context, title string) (peer.Archive, error)
+	// Ready returns an error while this node cannot store.
+	Ready func() error
+	// Expected returns the Patient IDs on the worklist, with their linked IDs, the earliest first.
+	Expected func(context.Context) ([]string, error)
+	// SetIssuer writes an issuer into the record of an AE, which decides for C-MOVE.
+	SetIssuer func(ctx context.Context, by catalog.Principal, title, issuer string) error
+	// Issuer is the ring's own issuer of Patient IDs.
+	Issuer string
+	// Zone returns the time zone of this node's site, or nil if it has none.
+	Zone func() *time.Location
+	Now  func() time.Time
+	Log  *slog.Logger
+}
+
+// A Service runs this node's share of the migrations. It is safe for concurrent use.
+type Service struct {
+	cfg    Config
+	ledger *ledger.Ledger
+	// life ends when Run does. Fetches use it, because they outlive the reader who asked.
+	life    context.Context
+	end     context.CancelFunc
+	flying  sync.WaitGroup
+	demands chan struct{} // a semaphore
+	changed chan struct{} // wakes Run
+
+	mu      sync.Mutex
+	flights map[flightKey]*flight
+	runners map[string]*runner // by source
+}
+
+// New returns a Service. Its jobs run while Run does.
+func New(cfg Config) *Service {
+	s := &Service{
+		cfg: cfg, ledger: ledger.New(cfg.Catalog, cfg.Ring), demands: make(chan struct{}, demandsMax), changed: make(chan struct{}, 1),
+		flights: map[flightKey]*flight{}, runners: map[string]*runner{},
+	}
+	s.life, s.end = context.WithCancel(context.Background())
+	return s
+}
+
+// Ledger returns the records of the migrations.
+func (s *Service) Ledger() *ledger.Ledger { return s.ledger }
+
+// Erasable implements identity.Holder. A study that was never copied is not erased with the
+// patient's other studies, and stays listed.
+func (s *Service) Erasable(ctx context.Context, erased identity.Erased) ([]catalog.PutWork, error) {
+	return s.ledger.Erasable(ctx, erased.Studies)
+}
+
+// Run runs the jobs that fall to this node, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	for pause(ctx, tick, s.changed) {
+		if !s.cfg.Ring.Settled() {
+			continue
+		}
+		if err := s.assign(ctx, &running); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Error("migrations cannot be read", "err", err)
+		}
+	}
+	s.mu.Lock()
+	s.end()
+	s.mu.Unlock()
+	running.Wait()
+	s.flying.Wait()
+}
+
+// assign starts a runner for each job that this node owns, and stops the other runners. A job stays
+// with its node for as long as that node is up.
+func (s *Service) assign(ctx context.Context, running *sync.WaitGroup) error {
+	jobs, err := s.ledger.AllJobs(ctx)
+	if err != nil {
+		return err
+	}
+	owned := map[string]ledger.Job{}
+	for _, job := range jobs {
+		progress, err := s.ledger.Progress(ctx, job.Source)
+		if err != nil {
+			return err
+		}
+		if s.cfg.Ring.Owns("migrate "+job.Source, progress.Node) {
+			owned[job.Source] = job
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for source, r := range s.runners {
+		if job, ok := owned[source]; !ok || !r.follow(job) {
+			r.stop()
+		}
+	}
+	for source, job := range owned {
+		if s.runners[source] != nil {
+			continue
+		}
+		r := newRunner(ctx, s, job)
+		s.runners[source] = r
+		running.Go(func() {
+			r.run()
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(s.runners, source)
+		})
+	}
+	return nil
+}
+
+// pause waits for a duration or a signal. It returns false if ctx has ended.
+func pause(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-signal:
+	}
+	return ctx.Err() == nil
+}
+
+// wake signals a channel that has a buffer of one.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// passed reports whether d has passed since a time. It also has if the clock was set back as far.
+func (s *Service) passed(since time.Time, d time.Duration) bool {
+	return s.cfg.Now().Sub(since).Abs() >= d
+}
