@@ -41,7 +41,7 @@ type Table []Row
 func Parse(data []byte, sourceIssuer, ringIssuer string) (Table, error) {
 	table, err := parseTable(data, sourceIssuer, ringIssuer)
 	if err != nil {
-		return nil, fmt.Errorf("%w: ID table: %w", status.ErrMalformed, err)
+		return nil, malformed{fmt.Errorf("ID table: %w", err)}
 	}
 	return table, nil
 }
@@ -244,3 +244,8 @@ func cleanID(value string) (string, error) {
 	}
 	return parse.ID(value)
 }
+
+// malformed is status.ErrMalformed without its text, which speaks of a DICOM object.
+type malformed struct{ error }
+
+func (malformed) Is(target error) bool { return target == status.ErrMalformed }

@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,7 +68,7 @@ func (s *Service) Inventory(ctx context.Context, p catalog.Principal, req Invent
 		return inv, err
 	}
 	if req.Rate < 0 {
-		return inv, fmt.Errorf("%w: the rate is negative", status.ErrMalformed)
+		return inv, malformed{errors.New("the rate is negative")}
 	}
 	source, err := s.cfg.Open(ctx, p, req.Source)
 	if err != nil {

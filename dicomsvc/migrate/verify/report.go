@@ -46,7 +46,7 @@ func (s *Service) Report(ctx context.Context, p catalog.Principal, req ReportReq
 		return signed, err
 	}
 	if req.Sample < 0 || req.Sample > SampleMax {
-		return signed, fmt.Errorf("%w: the sample has 1 to %d instances", status.ErrMalformed, SampleMax)
+		return signed, malformed{fmt.Errorf("the sample has 1 to %d instances", SampleMax)}
 	}
 	var seed [32]byte
 	if _, err := io.ReadFull(s.cfg.Rand, seed[:]); err != nil {

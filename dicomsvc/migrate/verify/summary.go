@@ -3,6 +3,7 @@ package verify
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -80,14 +81,19 @@ func (s *Service) Check(signed Signed) (summary Summary, err error) {
 		err = json.Unmarshal(said.Body, &summary)
 	}
 	if err != nil {
-		return Summary{}, fmt.Errorf("%w: this is no signed summary of a migration report: %v", status.ErrMalformed, err)
+		return Summary{}, malformed{fmt.Errorf("this is no signed summary of a migration report: %v", err)}
 	}
 	if _, err := s.cfg.Signer.Check(summaryLabel, said, summary.At); err != nil {
-		return Summary{}, fmt.Errorf("%w: no node of this ring signed the summary: %v", status.ErrMalformed, err)
+		return Summary{}, malformed{fmt.Errorf("no node of this ring signed the summary: %v", err)}
 	}
 	want, _ := json.Marshal(summary)
 	if got, err := json.Marshal(signed.Summary); err != nil || !bytes.Equal(got, want) {
-		return Summary{}, fmt.Errorf("%w: the summary was changed after it was signed", status.ErrMalformed)
+		return Summary{}, malformed{errors.New("the summary was changed after it was signed")}
 	}
 	return summary, nil
 }
+
+// malformed is status.ErrMalformed without its text, which speaks of a DICOM object.
+type malformed struct{ error }
+
+func (malformed) Is(target error) bool { return target == status.ErrMalformed }
