@@ -58,7 +58,7 @@ func (s *Service) Start(ctx context.Context, by catalog.Principal, r Request) (_
 		// A new round makes the job list again what a stopped one has already removed.
 		job = ledger.Job{
 			Source: r.Source, Parallel: ParallelDefault, StartedBy: cmp.Or(by.User, by.Name), Started: s.cfg.Now(),
-			Round: job.Round, Number: job.Number,
+			Round: job.Round + 1, Number: job.Number,
 		}
 	case err != nil:
 		return Status{}, err
@@ -66,10 +66,13 @@ func (s *Service) Start(ctx context.Context, by catalog.Principal, r Request) (_
 	if err := s.setLimits(&job, r); err != nil {
 		return Status{}, err
 	}
+	issuer := job.Issuer
 	if err := s.setIdentity(ctx, by, &job, r); err != nil {
 		return Status{}, err
 	}
-	job.Round++
+	if r.Mapping != nil || job.Issuer != issuer { // the listed studies need their new identities
+		job.Round++
+	}
 	if err := s.put(ctx, job); err != nil {
 		return Status{}, err
 	}

@@ -27,7 +27,8 @@ var listedTags = []dicom.Tag{
 
 // listAll lists the whole source when an admin asks for it, and again at intervals. Only this finds
 // new studies with old dates, and old studies that have grown. A listing that an admin asks for
-// ignores the hours and a pause, because queries depend on it.
+// ignores the hours and a pause, because queries depend on it. Any other begins within the hours.
+// It may end after them, or a long one would never end.
 func (r *runner) listAll(ctx context.Context) {
 	failures := 0
 	for rest := time.Duration(0); pause(ctx, rest, r.relist); {
@@ -42,7 +43,7 @@ func (r *runner) listAll(ctx context.Context) {
 		if errors.Is(err, errInterrupted) || ctx.Err() != nil {
 			continue
 		}
-		r.listed(err)
+		r.listed(&r.wholeTrouble, err)
 		if err != nil {
 			failures++
 			rest = backoff(failures, min(max(sourceRetryMax, r.cfg.Now().Sub(began)), listRetryMax))
@@ -62,9 +63,9 @@ func (r *runner) listAll(ctx context.Context) {
 func (r *runner) listRecent(ctx context.Context) {
 	for pause(ctx, recentEvery, nil) {
 		if job, p := r.snapshot(); !job.Paused && r.passed(p.Listed, recentEvery) {
-			l := &listing{runner: r, job: job, always: true}
-			if _, err := l.run(ctx, r.recentDate()+"-"); ctx.Err() == nil {
-				r.listed(err)
+			l := &listing{runner: r, job: job}
+			if _, err := l.run(ctx, r.recentDate()+"-"); ctx.Err() == nil && !errors.Is(err, errInterrupted) {
+				r.listed(&r.recentTrouble, err)
 			}
 		}
 	}
@@ -75,12 +76,15 @@ func (r *runner) recentDate() string {
 }
 
 // listed notes the end of a listing.
-func (r *runner) listed(err error) {
+func (r *runner) listed(trouble *string, err error) {
 	r.state.Lock()
 	defer r.state.Unlock()
-	if r.listTrouble = ""; err != nil {
-		r.listTrouble = "the source cannot be listed: " + notify.Reason(err)
-	} else if r.progress.Copied+r.progress.Failed >= r.progress.Studies {
+	if err != nil {
+		*trouble = "the source cannot be listed: " + notify.Reason(err)
+		return
+	}
+	*trouble, r.recentTrouble = "", ""
+	if r.progress.Copied+r.progress.Failed >= r.progress.Studies {
 		r.copyTrouble = "" // no fetch may come that would clear it
 	}
 }
@@ -116,7 +120,7 @@ func (r *runner) listWhole(ctx context.Context, job ledger.Job, always bool) ([]
 type listing struct {
 	*runner
 	job ledger.Job
-	// always makes the listing go on outside the hours and in a pause.
+	// always makes the listing go on in a pause.
 	always bool
 	gone   map[string]ledger.Study
 
@@ -143,7 +147,7 @@ func (l *listing) run(ctx context.Context, dates string) ([]remote.Gap, error) {
 	}
 	l.flushed = l.cfg.Now()
 	report, err := source.Studies(ctx, keys, func(answer *dicom.Dataset) error {
-		if !l.always && !l.mayCopy() {
+		if job, _ := l.snapshot(); job.Paused && !l.always {
 			return errInterrupted
 		}
 		if err := l.add(ctx, answer); err != nil || len(l.after) < ledger.BatchMax && !l.passed(l.flushed, tick) {
@@ -240,6 +244,15 @@ func (l *listing) describe(ctx context.Context, study *ledger.Study, answer *dic
 
 // flush writes the noted changes. One that loses a race is noted again by the next listing.
 func (l *listing) flush(ctx context.Context) error {
+	note := func(flushing int) {
+		l.state.Lock()
+		defer l.state.Unlock()
+		l.flushing, l.flushes = l.flushing+flushing, l.flushes+1
+	}
+	if len(l.after) > 0 {
+		note(1)
+		defer note(-1)
+	}
 	made, err := l.ledger.PutStudies(ctx, l.after...)
 	for i, ok := range made {
 		if ok {

@@ -35,8 +35,10 @@ type runner struct {
 	// failures counts the failed rounds of fetches in a row. The last ended at failed.
 	failures int
 	failed   time.Time
-	// copyTrouble and listTrouble say why the copier and the lister fail.
-	copyTrouble, listTrouble string
+	// flushing is the number of listings that are writing, and flushes counts their writes.
+	flushing, flushes int
+	// These say why the copier, the whole listing and the listing of recent days fail.
+	copyTrouble, wholeTrouble, recentTrouble string
 }
 
 func newRunner(ctx context.Context, s *Service, job ledger.Job) *runner {
@@ -177,7 +179,7 @@ func (r *runner) recount(ctx context.Context) {
 			continue
 		}
 		r.state.Lock()
-		before, changes := r.progress.Counts, r.changes
+		before, changes, flushes := r.progress.Counts, r.changes, r.flushes
 		r.state.Unlock()
 		sum, err := r.ledger.Count(ctx, r.source)
 		if err != nil {
@@ -186,6 +188,10 @@ func (r *runner) recount(ctx context.Context) {
 		r.state.Lock()
 		c := &r.progress.Counts
 		rest += time.Duration(sum.Studies) * scanPause
+		if r.flushing > 0 || r.flushes != flushes { // a whole batch could count twice
+			r.state.Unlock()
+			continue
+		}
 		if r.changes == changes {
 			counted = number
 		}
@@ -203,7 +209,13 @@ func (r *runner) report(ctx context.Context) {
 		r.state.Lock()
 		r.clock()
 		p := &r.progress
-		trouble := cmp.Or(r.copyTrouble, r.listTrouble)
+		if !r.hours.include(r.cfg.Now()) { // nothing is tried that could end the trouble
+			r.copyTrouble = ""
+			if p.Round == r.current.Round {
+				r.wholeTrouble = ""
+			}
+		}
+		trouble := cmp.Or(r.copyTrouble, r.wholeTrouble, r.recentTrouble)
 		switch {
 		case trouble != "" && p.Trouble == "":
 			p.TroubleSince = r.cfg.Now()
@@ -214,7 +226,6 @@ func (r *runner) report(ctx context.Context) {
 		p.Node, p.Trouble = r.cfg.Ring.Self(), trouble
 		now := *p
 		r.state.Unlock()
-		now.Copied = min(now.Copied, now.Studies) // see recount
 		if !reflect.DeepEqual(now, written) && r.ledger.PutProgress(ctx, r.source, now) == nil {
 			written = now
 		}

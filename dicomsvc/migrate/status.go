@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -84,12 +85,32 @@ func (s *Service) Summary(ctx context.Context) ([]Status, error) {
 	return list, err
 }
 
+// progress returns the last report of a job. Its counts lag, so the ledger itself decides whether
+// any study waits or has failed.
+func (s *Service) progress(ctx context.Context, source string) (ledger.Progress, error) {
+	p, err := s.ledger.Progress(ctx, source)
+	waiting := p.Studies - p.Copied - p.Failed
+	settle := func(state ledger.State, count *int64) {
+		some, failure := s.ledger.Any(ctx, source, state)
+		if *count, err = max(*count, 1), cmp.Or(err, failure); !some {
+			*count = 0
+		}
+	}
+	settle(ledger.Waiting, &waiting) // first, because a waiting study can fail meanwhile
+	settle(ledger.Failed, &p.Failed)
+	p.Studies = max(p.Studies, waiting+p.Failed)
+	if p.Copied = p.Studies - waiting - p.Failed; p.Copied == p.Studies {
+		p.CopiedInstances = p.Instances
+	}
+	return p, err
+}
+
 func (s *Service) status(ctx context.Context, job ledger.Job) (Status, error) {
-	p, err := s.ledger.Progress(ctx, job.Source)
+	p, err := s.progress(ctx, job.Source)
 	st := Status{
 		Source: job.Source, Issuer: job.Issuer, Rate: job.Rate, Hours: job.Hours, Zone: job.Zone, Parallel: job.Parallel,
 		Mappings: job.Mappings, StartedBy: job.StartedBy, Started: job.Started, Node: p.Node,
-		Studies: p.Studies, Copied: p.Copied, Failed: p.Failed, Waiting: max(p.Studies-p.Copied-p.Failed, 0),
+		Studies: p.Studies, Copied: p.Copied, Failed: p.Failed, Waiting: p.Studies - p.Copied - p.Failed,
 		Instances: p.Instances, CopiedInstances: p.CopiedInstances, Bytes: p.Bytes, Listed: p.Listed, Gaps: p.Gaps,
 	}
 	h, now := hoursOf(job), s.cfg.Now()

@@ -151,6 +151,14 @@ func (l *Ledger) Studies(ctx context.Context, source string, states ...State) it
 	}
 }
 
+// Any reports whether a source has a study in a state.
+func (l *Ledger) Any(ctx context.Context, source string, state State) (bool, error) {
+	for _, err := range l.Studies(ctx, source, state) {
+		return err == nil, err
+	}
+	return false, nil
+}
+
 // Dated yields the studies of a source in one state whose date is in a range, newest first. The
 // bounds are inclusive, and are YYYYMMDD or a longer prefix of Study.When. An empty bound is open.
 // Studies without a date come last, and only if from is empty.
@@ -193,7 +201,12 @@ func (l *Ledger) PutStudies(ctx context.Context, studies ...Study) (made []bool,
 	}
 	made, changes = made[first:], nil
 	for i, s := range studies {
-		if made[i] && s.State == Copied {
+		useless := made[i] && s.State == Copied
+		if !made[i] { // the study may have been copied or erased meanwhile
+			now, ok, err := l.Study(ctx, s.Source, s.UID)
+			useless = err == nil && (!ok || now.State == Copied)
+		}
+		if useless {
 			rows, err := l.rowRemovals(ctx, studyKey(s.Source, s.UID))
 			if err != nil {
 				return made, err
