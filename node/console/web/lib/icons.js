@@ -34,6 +34,7 @@ const outlines = {
   theme: `${ring}M12 3v18M12 8l5-3M12 13l8-5M12 18l9-5`,
   plus: "M12 5v14M5 12h14",
   download: "M12 4v11M7 11l5 5 5-5M5 20h14",
+  upload: "M12 15V4M7 8l5-5 5 5M5 20h14",
   external: "M14 4h6v6M20 4l-9 9M18 14v6H4V6h6",
   play: "M7 5v14l12-7z",
   pause: "M8 5v14M16 5v14",

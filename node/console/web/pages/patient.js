@@ -11,6 +11,7 @@ import { banner, button, card, empty, linkButton, note, pageHeader, row, table }
 import { patientActions } from "./curation.js";
 import { linkedIdentities, linkPatient } from "./curation/links.js";
 import { idRefusal, patientKey, patientLabel } from "./curation/shared.js";
+import { addDocumentButton } from "./import/document.js";
 import { birthAndSex, modalityBadges, patientName, studyLink, viewLink } from "./studyline.js";
 
 /** @import {Content} from "../lib/dom.js" */
@@ -49,6 +50,10 @@ export default function patient({ query, signal }) {
     const head = own ?? { ...all[0], patient_id: id, issuer };
     const actions = own ? patientActions({ patientID: id, issuer, name: own.patient_name }, reload) : [];
     if (may("curate") && identities.length > 0) actions.push(button("Link…", () => linkPatient(identities[0], reload)));
+    const key = patientKey(id, issuer);
+    const adding = own && !idRefusal(id)
+      && addDocumentButton({ patient: key }, [["Patient", `${patientName(own)} · ${patientLabel(key)}`]], reload);
+    if (adding) actions.unshift(adding);
     const unlinked = (/** @type {Study[]} */ found) => found.filter((s) => !identities.some((i) => isOf(s, i)));
     return [
       pageHeader(patientName(head), { back, lead: identity(head), actions }),

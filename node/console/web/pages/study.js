@@ -9,6 +9,7 @@ import { href, patientHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
 import { banner, card, empty, facts, linkButton, pageHeader, row } from "../lib/ui.js";
 import { studyActions } from "./curation.js";
+import { addDocumentButton } from "./import/document.js";
 import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
 import { seriesBrowser, seriesName, successive } from "./study/series.js";
@@ -36,7 +37,7 @@ export default function studyPage({ params: { uid }, signal }) {
     placeholder.remove();
     if (!study) return [pageHeader("Study", { back }), hiddenStudy(uid, showing, reload)];
     return [
-      header(uid, study),
+      header(uid, study, reload),
       stale && banner("warn", "This node is cut off from the other sites",
         h("p", null, "Images and changes that arrived elsewhere since then may be missing here.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing),
@@ -74,9 +75,10 @@ function performed(study) {
 /**
  * @param {string} uid
  * @param {Dataset} study
+ * @param {() => Promise<void>} reload
  * @returns {HTMLElement}
  */
-function header(uid, study) {
+function header(uid, study, reload) {
   const [id, issuer, born] = ["00100020", "00100021", "00100030"].map((tag) => text(study, tag));
   const sex = sexes[text(study, "00100040")];
   const person = [id && `ID ${id}${issuer && ` (${issuer})`}`, born && `Born ${dicomDate(born)}`, sex];
@@ -86,6 +88,8 @@ function header(uid, study) {
     lead: [person, subject].map((words) => h("p", null, words.filter(Boolean).join(" · "))),
     actions: [
       id && linkButton("Patient timeline", patientHref(id, issuer), { icon: "person" }),
+      addDocumentButton({ study: uid },
+        [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]], reload),
       may("retrieve") && [
         saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
         access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),

@@ -1,0 +1,93 @@
+// Asks under which local patient, study or order an import is filed, and has the user confirm it.
+
+import { send } from "../../lib/api.js";
+import { formDialog } from "../../lib/dialog.js";
+import { h } from "../../lib/dom.js";
+import { field, input } from "../../lib/form.js";
+import { count, number } from "../../lib/format.js";
+import { may } from "../../lib/session.js";
+import { banner, facts, note, table } from "../../lib/ui.js";
+import { alternatives, patientPicker, studyPicker } from "../curation/pick.js";
+import { inPages, nameOf, plainly } from "../curation/shared.js";
+import { groups, identity } from "./views.js";
+
+/** @import {Line} from "./upload.js" */
+
+/** @typedef {{patient?: string, study?: string, order?: string}} Target */
+
+/**
+ * @param {{images: Line[], documents: Line[]}} contents
+ * @returns {{element: HTMLElement, read: () => Target | null}} null keeps the patients of the files
+ */
+export function targetChooser({ images, documents }) {
+  if (!may("query")) {
+    return { element: note("Your role cannot search, so the files are stored under the patients that they name."), read: () => null };
+  }
+  const order = input({ required: true, maxlength: 64, pattern: ".*\\S.*" });
+  const patient = patientPicker("Patient", { patientID: "" });
+  const study = studyPicker("Study");
+  const imagesStay = images.length > 0 ? " DICOM files keep their own studies, under the same patient." : "";
+  /** @type {{label: string, hint: string, content?: HTMLElement, read: () => Target | null}[]} */
+  const options = [{
+    label: "A local patient", content: patient.element, read: () => ({ patient: patient.chosen() }),
+    hint: images.length > 0 ? "For a disc from another hospital. The files keep a record of the original identity."
+      : "The documents are not added to an existing study.",
+  }, {
+    label: "An order",
+    hint: documents.length > 0 ? `Documents go into the study of a worklist entry.${imagesStay}`
+      : "The patient of a worklist entry. Use this for a patient who has no study here yet.",
+    content: field("Accession number", order), read: () => ({ order: order.value.trim() }),
+  }];
+  if (documents.length > 0) {
+    options.splice(1, 0, {
+      label: "A study", hint: `Documents are added to that study.${imagesStay}`,
+      content: study.element, read: () => ({ study: study.chosen() }),
+    });
+  }
+  if (images.length > 0 || documents.length === 0) {
+    options.unshift({
+      label: "The patients named in the files", read: () => null,
+      hint: documents.length > 0 ? "The DICOM files are stored as they are. The documents will fail, since they name no patient."
+        : "The files are stored as they are.",
+    });
+  }
+  return alternatives("File under", options);
+}
+
+/**
+ * Shows whose record the target is, beside the people whom the files name.
+ * @param {Target} target
+ * @param {Line[]} images
+ * @param {AbortSignal} signal
+ * @returns {Promise<boolean>} whether the user agrees
+ */
+export async function confirmTarget(target, images, signal) {
+  /** @type {Partial<Line>} */
+  const local = await (await send("GET", "/api/v1/import/target", null, { query: target, signal }).catch(plainly)).json();
+  const people = groups(images, (line) => [line.patient, line.patient_name, line.birth_date]);
+  const differs = (/** @type {"birth_date" | "sex"} */ key) =>
+    images.some((line) => line[key] && local[key] && line[key] !== local[key]);
+  const doubts = [
+    people.length > 1 && `The files name ${count(people.length, "patient")}. All of them would be filed under this one.`,
+    differs("birth_date") && "The date of birth in the files is not that of the local patient.",
+    differs("sex") && "The sex in the files is not that of the local patient.",
+  ].filter(Boolean);
+  return formDialog({
+    title: "File under this patient?",
+    verb: doubts.length > 0 ? "Import anyway" : "Import",
+    danger: doubts.length > 0,
+    submit: () => true,
+    content: [
+      facts([
+        ["Local patient", [h("strong", null, nameOf(local.patient_name)), note(identity(local))]],
+        ["Study", local.description],
+        ["Accession number", local.accession],
+      ]),
+      people.length > 0 && inPages(people, (page) => table("Patients in the files", page, [
+        { title: "The files say", class: "wraps", cell: ([l]) => [nameOf(l.patient_name), note(identity(l))] },
+        { title: "Files", class: "end", cell: (all) => number(all.length) },
+      ])),
+      doubts.length > 0 && banner("warn", "This may be another person", doubts.map((doubt) => h("p", null, doubt))),
+    ],
+  });
+}
