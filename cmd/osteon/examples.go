@@ -210,6 +210,26 @@ var examples = map[string][]example{
 	"ae log": {
 		{"Find out why a scanner was refused in the last hour.", "osteon ae log --ae CT1 --since 1h"},
 	},
+	"migrate start": {
+		{"Copy an old archive at night, at 20 MB a second at most.", "osteon migrate start OLDPACS --rate 20MB --hours 19:00-06:00"},
+		{"Keep another facility's Patient IDs apart, and map the known ones.", "osteon migrate start SOUTHPACS --issuer SOUTH --map ids.csv"},
+		{"Lift the limits of a running migration.", "osteon migrate start OLDPACS --rate none --hours always"},
+	},
+	"migrate list": {
+		{"See how far each migration is.", "osteon migrate list"},
+	},
+	"migrate status": {
+		{"See the remaining time, and why studies failed.", "osteon migrate status OLDPACS"},
+	},
+	"migrate pause": {
+		{"Spare the old archive during its maintenance.", "osteon migrate pause OLDPACS"},
+	},
+	"migrate resume": {
+		{"Continue, and retry the failed studies.", "osteon migrate resume OLDPACS"},
+	},
+	"migrate stop": {
+		{"End the migration after a clean report.", "osteon migrate stop OLDPACS"},
+	},
 	"hl7 sender add": {
 		{"Register a RIS that writes RIS into MSH-3.", "osteon hl7 sender add RIS --from 10.0.5.8 --issuer NORTH"},
 		{"Register a system whose messages are in Latin-1.", "osteon hl7 sender add HIS --from 10.0.5.9 --character-set 8859/1"},

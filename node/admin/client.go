@@ -34,6 +34,7 @@ type Client struct {
 	peopleClient
 	providerClient
 	hl7Client
+	migrationClient
 	importClient
 }
 
@@ -62,7 +63,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, importClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, importClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

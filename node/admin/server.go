@@ -151,6 +151,7 @@ func New(cfg Config) *Server {
 	h.links = &identityAPI{member: m, identities: cfg.Identities, fix: h.fix}
 	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
 	h.hl7 = &hl7API{HL7Config: cfg.HL7, member: m, people: cfg.People, now: env.Now, log: env.Log}
+	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}

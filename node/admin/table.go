@@ -31,6 +31,7 @@ type handlers struct {
 	history *historyAPI
 	relay   *relayAPI
 	hl7     *hl7API
+	migrate *migrationAPI
 	out     *outgoingAPI
 	imports *importAPI
 
@@ -319,6 +320,15 @@ func table(h handlers) []Route {
 			linesTo(fetchRequestMax, h.peer.streamStudies).onPort()},
 		{"POST", "/v1/ae/{title}/fetch", access.Curate, "Fetch a study from another archive.",
 			linesTo(fetchRequestMax, h.peer.fetch).onPort()},
+		{"GET", "/v1/migrations", access.Observe, "List the migrations with their progress.", answer(h.migrate.list)},
+		{"POST", "/v1/migrations", access.Curate, "Start a migration from another archive, or change a running one.",
+			answerTo(migrationRequestMax, h.migrate.start)},
+		{"POST", "/v1/migrations/{source}/pause", access.Curate, "Pause a migration.", answer(h.migrate.pause)},
+		{"POST", "/v1/migrations/{source}/resume", access.Curate, "Resume a migration, and retry its failed studies.",
+			answer(h.migrate.resume)},
+		{"DELETE", "/v1/migrations/{source}", access.Curate, "End a migration. The copied studies stay.", answer(h.migrate.stop)},
+		{"GET", "/v1/migrations/{source}/failures", access.Curate, "List the studies that a migration could not copy.",
+			answer(h.migrate.failures)},
 		{"POST", "/v1/ae/{title}/inventory", access.Curate, "Count the studies of another archive, and find trouble for a migration.",
 			linesTo(checkBytesMax, h.check.inventory)},
 		{"POST", "/v1/ae/{title}/report", access.Curate, "Compare another archive with the ring, and sign the result.",
