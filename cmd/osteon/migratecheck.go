@@ -114,12 +114,12 @@ func (c migrateReportCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 	if c.CSV != "" && filepath.Clean(c.CSV) == filepath.Clean(c.Summary) {
 		return fmt.Errorf("%w: --csv and --summary need different files", term.ErrUsage)
 	}
-	csv, err := beginOutput(c.CSV)
+	csv, err := beginReportFile(c.CSV)
 	if err != nil {
 		return err
 	}
 	defer csv.discard()
-	summary, err := beginOutput(c.Summary)
+	summary, err := beginReportFile(c.Summary)
 	if err != nil {
 		return err
 	}
@@ -164,26 +164,26 @@ func printSummary(w io.Writer, s verify.Summary) {
 	fmt.Fprintln(w, term.Escape(s.Verdict))
 }
 
-// An output replaces its file only when it is complete, so a failed run keeps the previous one.
+// A reportFile replaces its file only when it is complete, so a failed run keeps the previous one.
 // Without a path it discards what is written.
-type output struct {
+type reportFile struct {
 	io.Writer
 	path string
 	file *os.File
 }
 
-func beginOutput(path string) (output, error) {
+func beginReportFile(path string) (reportFile, error) {
 	if path == "" {
-		return output{Writer: io.Discard}, nil
+		return reportFile{Writer: io.Discard}, nil
 	}
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return output{}, fmt.Errorf("%w: %s is not a regular file", term.ErrUsage, path)
+		return reportFile{}, fmt.Errorf("%w: %s is not a regular file", term.ErrUsage, path)
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial-")
-	return output{file, path, file}, err
+	return reportFile{file, path, file}, err
 }
 
-func (o output) keep() error {
+func (o reportFile) keep() error {
 	if o.file == nil {
 		return nil
 	}
@@ -193,7 +193,7 @@ func (o output) keep() error {
 	return os.Rename(o.file.Name(), o.path)
 }
 
-func (o output) discard() {
+func (o reportFile) discard() {
 	if o.file != nil {
 		o.file.Close()
 		os.Remove(o.file.Name())
