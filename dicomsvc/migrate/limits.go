@@ -37,6 +37,8 @@ const (
 	sourceRetryMax = 15 * time.Second
 	studyRetryMax  = 6 * time.Hour
 	demandRetryMax = 10 * time.Second
+	// handOverAfter is how long a job stalls on one node before the next node tries it.
+	handOverAfter = time.Minute
 	// listRetryMax ends the pause after a failed listing, which may have loaded the source for long.
 	listRetryMax = time.Minute
 

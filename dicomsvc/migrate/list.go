@@ -83,7 +83,7 @@ func (r *runner) listed(trouble *string, err error) {
 		*trouble = "the source cannot be listed: " + notify.Reason(err)
 		return
 	}
-	*trouble, r.recentTrouble = "", ""
+	*trouble, r.recentTrouble, r.inherited = "", "", ""
 	if r.progress.Copied+r.progress.Failed >= r.progress.Studies {
 		r.copyTrouble = "" // no fetch may come that would clear it
 	}

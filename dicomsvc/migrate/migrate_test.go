@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
@@ -130,6 +131,52 @@ func TestAnOutageStallsTheJobAndFailsNoStudy(t *testing.T) {
 		}
 		w.awaitState(UpToDate, 2*sourceRetryMax)
 		old.wantWhole()
+	})
+}
+
+func TestAStalledJobFindsANodeThatReachesTheSource(t *testing.T) {
+	inWorld(t, func(w *world, old *source) {
+		old.fill(3, 1)
+		w.set(func() { w.walled = [3]bool{true, true, true} })
+		w.start(Request{})
+		stalled, owner := w.awaitState(Stalled, time.Minute), w.owner()
+		w.set(func() { w.walled[(owner+2)%3] = false })
+		time.Sleep(3 * handOverAfter / 2)
+		if st := w.status(); st.Node == stalled.Node || !st.StalledSince.Equal(stalled.StalledSince) {
+			w.Errorf("at the second node: %+v", st)
+		}
+		w.awaitState(UpToDate, handOverAfter)
+		old.wantWhole()
+	})
+}
+
+func TestAMappingReachesStudiesThatAreAlreadyListed(t *testing.T) {
+	inWorld(t, func(w *world, old *source) {
+		old.fill(2, 1)
+		w.start(Request{Issuer: "NORTH", Hours: closed})
+		w.awaitState(OutsideHours, time.Minute)
+		w.start(Request{Mapping: []byte("old id;new id\r\nP1;4711\r\n")})
+		st := w.awaitState(OutsideHours, time.Minute)
+		got := []catalog.PatientKey{w.record("1.1").Patient, w.record("1.2").Patient}
+		if st.Mappings != 1 || !slices.Equal(got, []catalog.PatientKey{{Issuer: "RING", ID: "4711"}, {Issuer: "NORTH", ID: "P2"}}) {
+			w.Errorf("%d mappings, patients %v", st.Mappings, got)
+		}
+	})
+}
+
+func TestADeletedStudyIsNotListedAgain(t *testing.T) {
+	inWorld(t, func(w *world, old *source) {
+		old.fill(2, 1)
+		ring := w.nodes[0].cfg.Ring
+		w.must(ring.Propose(w.Context(), catalog.Add{Items: []catalog.AddItem{{Holders: []place.NodeID{{1}}, Instance: catalog.Instance{
+			Version: catalog.VersionID{1}, SOPClassUID: "1.2.840.10008.5.1.4.1.1.2", TransferSyntaxUID: "1.2.840.10008.1.2.1", Size: 1,
+			StudyInstanceUID: "1.1", SeriesInstanceUID: "1.1.1", SOPInstanceUID: "1.1.1.1",
+		}}}}))
+		w.must(ring.ProposeAs(w.Context(), admin, catalog.Delete{Removal: catalog.Removal{Study: "1.1"}, Why: "test", Shown: true}))
+		w.start(Request{})
+		if st := w.awaitState(UpToDate, time.Minute); st.Studies != 1 || !slices.Equal(old.fetched(), []string{"1.2"}) {
+			w.Errorf("fetched %v: %+v", old.fetched(), st)
+		}
 	})
 }
 

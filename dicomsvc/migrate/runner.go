@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/notify"
+	"osteon/erasure/place"
 )
 
 // A runner runs one job on the node that owns it. All that another node needs to take over is in
@@ -39,6 +41,8 @@ type runner struct {
 	flushing, flushes int
 	// These say why the copier, the whole listing and the listing of recent days fail.
 	copyTrouble, wholeTrouble, recentTrouble string
+	// inherited is the trouble of the previous node. It stands until something succeeds here.
+	inherited string
 }
 
 func newRunner(ctx context.Context, s *Service, job ledger.Job) *runner {
@@ -97,7 +101,7 @@ func (r *runner) run() {
 		return // Service.assign reports the error
 	}
 	r.state.Lock()
-	r.progress = progress
+	r.progress, r.inherited = progress, progress.Trouble
 	r.state.Unlock()
 	r.cfg.Log.Info("this node runs a migration", "source", r.source)
 	var running sync.WaitGroup
@@ -138,7 +142,7 @@ func (r *runner) tried(trouble error) {
 	r.state.Lock()
 	defer r.state.Unlock()
 	if trouble == nil {
-		r.failures, r.copyTrouble = 0, ""
+		r.failures, r.copyTrouble, r.inherited = 0, "", ""
 		return
 	}
 	if !r.resting() { // fetches that fail together count once
@@ -202,20 +206,22 @@ func (r *runner) recount(ctx context.Context) {
 	}
 }
 
-// report writes the progress to the ledger whenever it has changed.
+// report writes the progress to the ledger whenever it has changed. It hands a stalled job to
+// the next node, because a firewall or a broken line may cut only some nodes off from the source.
 func (r *runner) report(ctx context.Context) {
 	var written ledger.Progress
+	advanced := r.cfg.Now()
 	for rest := time.Duration(0); pause(ctx, rest, nil); rest = tick {
 		r.state.Lock()
 		r.clock()
 		p := &r.progress
 		if !r.hours.include(r.cfg.Now()) { // nothing is tried that could end the trouble
-			r.copyTrouble = ""
+			r.copyTrouble, r.inherited = "", ""
 			if p.Round == r.current.Round {
 				r.wholeTrouble = ""
 			}
 		}
-		trouble := cmp.Or(r.copyTrouble, r.wholeTrouble, r.recentTrouble)
+		trouble := cmp.Or(r.copyTrouble, r.wholeTrouble, r.recentTrouble, r.inherited)
 		switch {
 		case trouble != "" && p.Trouble == "":
 			p.TroubleSince = r.cfg.Now()
@@ -225,9 +231,31 @@ func (r *runner) report(ctx context.Context) {
 		}
 		p.Node, p.Trouble = r.cfg.Ring.Self(), trouble
 		now := *p
+		// A listing that fails must not interrupt studies that arrive.
+		if trouble == "" || r.current.Paused || now.Studies != written.Studies || r.busy > 0 && r.copyTrouble == "" {
+			advanced = r.cfg.Now()
+		}
 		r.state.Unlock()
+		if r.passed(advanced, handOverAfter) {
+			now.Node = r.successor()
+		}
 		if !reflect.DeepEqual(now, written) && r.ledger.PutProgress(ctx, r.source, now) == nil {
-			written = now
+			if written = now; now.Node != r.cfg.Ring.Self() {
+				r.stop()
+			}
 		}
 	}
+}
+
+// successor returns the live data node that follows this one in the order of the IDs.
+func (r *runner) successor() place.NodeID {
+	self := r.cfg.Ring.Self()
+	ids := []place.NodeID{self}
+	for _, n := range r.cfg.Ring.Nodes() {
+		if n.Live && n.Data && n.ID != self {
+			ids = append(ids, n.ID)
+		}
+	}
+	slices.SortFunc(ids, func(a, b place.NodeID) int { return slices.Compare(a[:], b[:]) })
+	return ids[(slices.Index(ids, self)+1)%len(ids)]
 }

@@ -19,6 +19,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/migrate/ledger"
@@ -53,6 +54,7 @@ type world struct {
 	mu       sync.Mutex
 	dead     [3]bool
 	noQuorum bool
+	walled   [3]bool // these nodes cannot reach any source
 	sources  map[string]*source
 	issuers  map[string]string
 	worklist []string
@@ -147,6 +149,9 @@ func (w *world) boot(i int) {
 			}},
 		}),
 		Open: func(_ context.Context, title string) (peer.Archive, error) {
+			if read(w, func() bool { return w.walled[i] }) {
+				return &source{w: w, down: true}, nil
+			}
 			if s := read(w, func() *source { return w.sources[title] }); s != nil {
 				return s, nil
 			}
@@ -159,6 +164,7 @@ func (w *world) boot(i int) {
 			return nil
 		},
 	})
+	s.cfg.Issuer, s.cfg.Curate = "RING", curate.New(curate.Config{Catalog: w.cat, Guard: s.cfg.Guard, Ring: s.cfg.Ring, Now: time.Now, Log: s.cfg.Log})
 	s.life = context.WithValue(s.life, nodeKey{}, i)
 	ctx, cancel := context.WithCancel(context.WithValue(context.Background(), nodeKey{}, i))
 	var running sync.WaitGroup
