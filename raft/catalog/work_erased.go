@@ -24,7 +24,11 @@ type ErasedStudy struct {
 
 // noteErased leaves a WorkErased record, unless the ring has no record that it could concern.
 func (s *state) noteErased(study string, patient PatientKey) error {
-	if any, err := s.hasWork(WorkHL7Message, WorkOutbound); !any || err != nil {
+	any, err := s.hasWork(WorkHL7Message, WorkOutbound)
+	if !any && err == nil {
+		any, err = s.hasWork(WorkMigration, WorkRemoteIndex)
+	}
+	if !any || err != nil {
 		return err
 	}
 	hash := s.sealed.keys.hash(study)

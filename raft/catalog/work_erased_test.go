@@ -2,8 +2,14 @@ package catalog
 
 import "testing"
 
-// An erasure leaves a note only in a ring with HL7 records. No key change covers it until the note is removed.
+// An erasure leaves a note only in a ring with HL7 or migration records. No key change covers it
+// until the note is removed.
 func TestErasureIsNotCoveredWhileWorkRecordsMayNameIt(t *testing.T) {
+	t.Run("link", func(t *testing.T) { testErasureNote(t, WorkLink) })
+	t.Run("migration", func(t *testing.T) { testErasureNote(t, WorkRemoteStudy) })
+}
+
+func testErasureNote(t *testing.T, kind WorkKind) {
 	c := guardedTest(t)
 	before, after := ct(1, 1, 1), ct(2, 1, 1)
 	mustOK(t, apply(t, c, at(2), PutSetting{Key: SettingEdition, Value: []byte("5")}, items(t, before, after)))
@@ -29,7 +35,7 @@ func TestErasureIsNotCoveredWhileWorkRecordsMayNameIt(t *testing.T) {
 	if notes := erase(toErase(1, before)); len(notes) > 0 {
 		t.Fatalf("a ring without HL7 records has the notes %v", notes)
 	}
-	mustOK(t, apply(t, c, at(3), PutWork{Kind: WorkLink, Key: "k", Change: [16]byte{1}, Body: []byte("{}")}))
+	mustOK(t, apply(t, c, at(3), PutWork{Kind: kind, Key: "k", Change: [16]byte{1}, Body: []byte("{}")}))
 	notes := erase(toErase(2, after))
 	if len(notes) != 1 || notes[0].Study != after.studyUID() || notes[0].Patient != study.PatientKey {
 		t.Fatalf("got the notes %+v, want one for %v", notes, study.PatientKey)
