@@ -180,7 +180,10 @@ func beginReportFile(path string) (reportFile, error) {
 		return reportFile{}, fmt.Errorf("%w: %s is not a regular file", term.ErrUsage, path)
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial-")
-	return reportFile{file, path, file}, err
+	if err != nil {
+		return reportFile{}, fmt.Errorf("%w: cannot write %s: %w", term.ErrUsage, path, errors.Unwrap(err))
+	}
+	return reportFile{file, path, file}, nil
 }
 
 func (o reportFile) keep() error {
