@@ -54,7 +54,7 @@ async function instancesOf(page, uid) {
 
 test("a dropped disc is previewed and imported, and its viewer is passed over", async (t) => {
   // A browser lists a folder 100 entries at a time.
-  const outside = study({ name: "<b id=injected>^Otto", id: "X1", slices: 105, size: 8 });
+  const outside = study({ name: "<i>Ek</i>^Otto", id: "<b id=injected>", slices: 105, size: 8 });
   const large = study({ name: "Large^Lars", id: "X2", slices: 2, size: 512 });
   const page = await open(t);
   await settled(page);
@@ -64,7 +64,7 @@ test("a dropped disc is previewed and imported, and its viewer is passed over", 
     "viewer/manual.pdf": pdf("manual"), "autorun.inf": "[autorun]",
   });
   await rows(page, "Studies found").first().waitFor();
-  assert.match(await rows(page, "Studies found").filter({ hasText: "Otto" }).innerText(), /<b id=injected>, Otto.*105.*New/s);
+  assert.match(await rows(page, "Studies found").filter({ hasText: "Otto" }).innerText(), /<i>Ek<\/i>, Otto.*<b id=injected>.*105.*New/s);
   await page.getByText("2 files passed over").click();
   assert.match(await page.getByRole("table", { name: "Files passed over" }).innerText(), /disc\/viewer\/manual.pdf/);
   assert.deepEqual(await instancesOf(page, outside.uid), []);
@@ -122,9 +122,8 @@ test("a document goes to an order, and an unknown order is refused", async (t) =
   const page = await open(t, "/worklist");
   await press(page, "Add an entry…");
   const form = page.getByRole("dialog");
-  for (const [label, text] of [[/^Family name/, "Order"], [/^Patient ID/, "O1"], [/^Accession/, "ORD1"], [/^Modality/, "CT"]]) {
-    await form.getByLabel(label).fill(text);
-  }
+  const entry = { "Family name": "Order", "Patient ID": "O1", "Accession number": "ORD1", Time: "10:30", Modality: "CT", Station: "CT1" };
+  for (const [label, text] of Object.entries(entry)) await form.getByLabel(label, { exact: true }).fill(text);
   await form.locator("[type=submit]").click();
   await form.waitFor({ state: "detached" });
 
@@ -159,6 +158,21 @@ test("after a lost connection and a stop, only the rest is sent again", async (t
   await press(page, "Try the rest again");
   await page.getByText("3 files stored").waitFor();
   assert.deepEqual(sent.sort(), ["IM0", "IM1"]);
+});
+
+test("an answer that ends early is a failure, and leaving the page is reported", async (t) => {
+  const page = await open(t);
+  await choose(page, { "short.zip": zip(numbered("IM", study({ id: "S1" }))) });
+  const isImport = (url) => url.pathname.endsWith("/v1/import");
+  await page.route(isImport, (route) => route.fulfill({ body: '{"name":"short.zip/IM0","outcome":"stored","of":3}\n' }));
+  await press(page, "Import");
+  assert.equal(await result(page), "1 file stored and 1 failed");
+
+  await page.route(isImport, () => {});
+  await press(page, "Try the rest again");
+  await page.getByRole("progressbar").waitFor();
+  await visit(page, "/studies");
+  await page.getByText("The import stopped when you left its page").waitFor();
 });
 
 test("files without images or documents leave nothing to import", async (t) => {

@@ -43,6 +43,8 @@ export async function upload(path, body, { query, signal, onSent, onLine }) {
   const request = new XMLHttpRequest();
   let read = 0;
   let isMalformed = false;
+  let [answered, promised] = [0, 1];
+  let isArchive = false;
   const readLines = () => {
     if (request.status !== 200 || isMalformed) return;
     const text = request.responseText;
@@ -50,6 +52,9 @@ export async function upload(path, body, { query, signal, onSent, onLine }) {
       const line = parse(text.slice(read, end));
       isMalformed = !line?.outcome;
       if (isMalformed) return;
+      answered++;
+      promised = Math.max(promised, line.of ?? 0);
+      isArchive ||= line.of > 0;
       onLine(line);
     }
   };
@@ -64,9 +69,10 @@ export async function upload(path, body, { query, signal, onSent, onLine }) {
     request.send(body);
   });
   signal.removeEventListener("abort", abort);
+  if (answered > 0 && !isArchive) return; // a plain file has one line, so a later stop changes nothing
   signal.throwIfAborted();
   if (request.status !== 200) throw refusal(request);
-  if (read === 0 || read < request.responseText.length) {
+  if (answered < promised || read < request.responseText.length) {
     throw new RequestError(502, "The answer of the node was not complete. Try again.");
   }
 }

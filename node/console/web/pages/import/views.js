@@ -190,6 +190,7 @@ export function resultView(lines) {
         title: "Study", class: "wraps",
         cell: ([l]) => (may("query") && l.study ? h("a", { href: studyHref(l.study) }, studyName(l)) : studyName(l)),
       },
+      { title: "Patient in the files", class: "wraps", cell: ([l]) => nameOf(l.patient_name) },
       { title: "Stored", class: "end", cell: (all) => number(withOutcome(all, "stored").length) },
       { title: "Already stored", class: "end", cell: (all) => number(withOutcome(all, "duplicate").length) },
     ])),
