@@ -56,6 +56,7 @@ var capabilities = []capability{
 	{[]string{inInstance + "/rendered", inInstance + "/frames/{frames}/rendered"}, "RetrieveRendered", http.MethodGet, nil, everyImage,
 		[]string{"accept", "window", "viewport", "quality", "annotation", "iccprofile"}},
 	{[]string{inInstance + "/rendered"}, "RetrieveRenderedDocument", http.MethodGet, nil, everyText, []string{"accept"}},
+	{[]string{inInstance + "/original"}, "RetrieveImportedFile", http.MethodGet, nil, nil, nil},
 	{[]string{inStudy + "/thumbnail", inSeries + "/thumbnail", inInstance + "/thumbnail", inInstance + "/frames/{frames}/thumbnail"}, "RetrieveThumbnail", http.MethodGet, nil, everyImage,
 		[]string{"accept", "viewport"}},
 	{[]string{"mwlitems", "modality-scheduled-procedure-steps"}, "SearchForModalityScheduledProcedureSteps", http.MethodGet, nil, everyDocument, everySearch},

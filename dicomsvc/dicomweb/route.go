@@ -24,11 +24,12 @@ const (
 	resBulk      resource = "bulkdata"
 	resRendered  resource = "rendered" // a study, a series, an instance, or frames in list
 	resThumbnail resource = "thumbnail"
-	resCount     resource = "count"   // how many results a search has
-	resRoot      resource = "service" // its capabilities
-	resWADO      resource = "wado"    // the URI service
-	resChanges   resource = "changes" // the change feed
-	resReject    resource = "reject"  // whatever the UIDs name
+	resOriginal  resource = "original" // the file from which an instance was imported
+	resCount     resource = "count"    // how many results a search has
+	resRoot      resource = "service"  // its capabilities
+	resWADO      resource = "wado"     // the URI service
+	resChanges   resource = "changes"  // the change feed
+	resReject    resource = "reject"   // whatever the UIDs name
 )
 
 // target is a parsed path: the resource and the UIDs in front of it (PS3.18 §10.1).
@@ -216,6 +217,9 @@ func (p *pathReader) instances(t target) (target, *problem) {
 		if t.list != "" && len(p.rest) > 0 {
 			return p.render(t)
 		}
+		return t, p.end()
+	case name == string(resOriginal):
+		t.resource = resOriginal
 		return t, p.end()
 	case name == "bulkdata" && len(p.rest) > 0:
 		t.resource = resBulk

@@ -339,6 +339,8 @@ func (s *Server) dispatch(w http.ResponseWriter, r *request) *problem {
 			return s.bulkAll(w, r)
 		}
 		return s.frames(w, r)
+	case resOriginal:
+		return sendOriginal(s, w, r)
 	case resRendered, resThumbnail:
 		if r.instance == "" && r.resource == resRendered {
 			return s.renderedAll(w, r)

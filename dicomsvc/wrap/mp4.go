@@ -21,12 +21,12 @@ const (
 // movie is what the boxes of an MP4 file say about its first video track.
 type movie struct {
 	raster
-	video, audio bool
+	video bool
 	// fragmented says that the sample table does not list all frames.
-	fragmented     bool
-	syntax, method string // empty if DICOM has no transfer syntax for the codec
-	frames         uint32
-	seconds        float64
+	fragmented bool
+	syntax     string // empty unless the video is in an H.264 transfer syntax
+	frames     uint32
+	seconds    float64
 }
 
 // describeMP4 completes a Video Photographic Image (PS3.3 §A.32.7), with the file as its Pixel Data.
@@ -39,7 +39,7 @@ func describeMP4(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 		return describeRaw(d), nil
 	}
 	m.describe(d, "YBR_PARTIAL_420")
-	markLossy(d, m.method)
+	markLossy(d, "ISO_14496_10")
 	d.SetStrings(dicom.ImageType, "ORIGINAL", "PRIMARY")
 	d.SetInt(dicom.NumberOfFrames, int(m.frames))
 	d.SetStrings(dicom.FrameTime, strconv.FormatFloat(1000*m.seconds/float64(m.frames), 'g', 8, 64))
@@ -50,8 +50,8 @@ func describeMP4(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 	dicom.SetItems(d, dicom.AcquisitionContextSequence)
 	dicom.SetItems(d, dicom.AnatomicRegionSequence,
 		dicom.ItemWith(dicom.CodeValue, "261665006", dicom.CodingSchemeDesignator, "SCT", dicom.CodeMeaning, "Unknown"))
-	if m.audio {
-		dicom.SetItems(d, dicom.MultiplexedAudioChannelsDescriptionCodeSequence)
+	if d.String(dicom.ContentTime) == "" {
+		d.Remove(dicom.ContentTime) // the VL Image Module forbids an empty one
 	}
 	return content{class: videoPhotographic, syntax: m.syntax, modality: "XC", place: InPixelData}, nil
 }
@@ -84,10 +84,7 @@ func readMP4(file *io.SectionReader) (movie, error) {
 			continue
 		}
 		media := r.find(track, "mdia")
-		switch handler := string(r.front(r.find(media, "hdlr"), 12)[8:]); {
-		case handler == "soun":
-			m.audio = true
-		case handler == "vide" && !m.video:
+		if handler := string(r.front(r.find(media, "hdlr"), 12)[8:]); handler == "vide" && !m.video {
 			m.readTrack(r, media)
 		}
 	}
@@ -124,16 +121,10 @@ func (m *movie) readTrack(r *boxReader, media box) {
 	fixed := r.front(entry, visualEntryBytes)
 	m.raster = raster{int(binary.BigEndian.Uint16(fixed[24:])), int(binary.BigEndian.Uint16(fixed[26:])), 3, 8}
 	entry.start += visualEntryBytes
-	switch entry.name {
-	case "avc1", "avc3":
+	// HEVC has transfer syntaxes too, but Debian's dciodvfy cannot read objects that use them.
+	if entry.name == "avc1" || entry.name == "avc3" {
 		config := r.front(r.find(entry, "avcC"), 4)
-		m.syntax, m.method = avcSyntax(config[1], config[3]), "ISO_14496_10"
-	case "hvc1", "hev1":
-		// Main 10 has a transfer syntax too, but the video classes allow only 8 bits.
-		config := r.front(r.find(entry, "hvcC"), 13)
-		if profile, level := config[1]&0x3F, config[12]; profile == 1 && level <= 153 { // Main tier, up to level 5.1
-			m.syntax, m.method = dicom.HEVCMP51, "ISO_23008_2"
-		}
+		m.syntax = avcSyntax(config[1], config[3])
 	}
 }
 

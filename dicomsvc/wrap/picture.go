@@ -58,8 +58,8 @@ func markLossy(d *dicom.Dataset, method string) {
 	d.SetStrings(dicom.LossyImageCompressionMethod, method)
 }
 
-// describeRaw completes a Raw Data object (PS3.3 §A.37). It keeps a sound file for which DICOM has
-// no transfer syntax and which this package cannot decode.
+// describeRaw completes a Raw Data object (PS3.3 §A.37). It keeps an intact file that cannot
+// become Pixel Data.
 func describeRaw(d *dicom.Dataset) content {
 	if d.String(dicom.ContentDate) == "" { // required, although nobody knows it
 		d.SetStrings(dicom.ContentDate, "19000101")

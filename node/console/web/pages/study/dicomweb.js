@@ -26,6 +26,8 @@ import { bytes } from "../../lib/format.js";
  * @property {string} syntax the transfer syntax in which it is stored
  * @property {number} side the longer side of its image in pixels, or 0 if it has no image
  * @property {number} frames
+ * @property {number} pixels how many pixels one frame has
+ * @property {string} imported the kind of file from which it was imported, such as "PNG", or ""
  */
 
 const dicomJSON = { Accept: "application/dicom+json" };
@@ -108,7 +110,7 @@ export async function fetchStudy(uid, options) {
  * @returns {Promise<Instance[]>} in the order of their Instance Numbers
  */
 export async function fetchInstances(series, options) {
-  const { matches } = await search(`${series.path}/instances`, options);
+  const { matches } = await search(`${series.path}/instances`, { ...options, query: { includefield: "ProtocolName" } });
   return matches.map((match) => ({
     path: `${series.path}/instances/${encodeURIComponent(text(match, "00080018"))}`,
     number: text(match, "00200013"),
@@ -116,6 +118,8 @@ export async function fetchInstances(series, options) {
     syntax: text(match, "00083002"),
     side: Math.max(Number(text(match, "00280010")), Number(text(match, "00280011"))) || 0,
     frames: Math.max(Math.floor(Number(text(match, "00280008"))) || 1, 1),
+    pixels: Number(text(match, "00280010")) * Number(text(match, "00280011")) || 0,
+    imported: /^Imported (PDF|JPEG|PNG|MP4|CDA) file$/.exec(text(match, "00181030"))?.[1] ?? "",
   })).sort(byNumber);
 }
 

@@ -11,10 +11,12 @@ import { downloadURL, fetchText } from "./dicomweb.js";
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Instance} from "./dicomweb.js" */
 
-/** @typedef {"image" | "video" | "report" | "pdf" | "file" | "other"} Kind */
+/** @typedef {"image" | "picture" | "video" | "report" | "pdf" | "file" | "other"} Kind */
 
 const storage = "1.2.840.10008.5.1.4.1.1.";
 const greyPresentationState = `${storage}11.1`;
+// The node renders no larger colour image. The browser shows such a picture from its imported file.
+const renderedPixelsMax = 2 ** 26 / 3;
 
 /** @type {Record<string, [name: string, extension: string] | undefined>} */
 const files = {
@@ -28,7 +30,9 @@ const files = {
  * @param {Instance} instance
  * @returns {Kind}
  */
-export function kindOf({ sopClass, syntax, side }) {
+export function kindOf({ sopClass, syntax, side, pixels, imported }) {
+  if (imported === "MP4") return "video";
+  if (["JPEG", "PNG"].includes(imported) && (pixels === 0 || pixels > renderedPixelsMax)) return "picture";
   if (/^1\.2\.840\.10008\.1\.2\.4\.10[0-8](\.1)?$/.test(syntax)) return "video";
   if (sopClass === `${storage}104.1`) return "pdf";
   if (files[sopClass]) return "file";
@@ -43,17 +47,20 @@ export function kindOf({ sopClass, syntax, side }) {
  */
 export function documentView(instance, signal) {
   const rendered = `${instance.path}/rendered`;
+  const original = instance.imported && url(`${instance.path}/original`);
   switch (kindOf(instance)) {
     case "report":
       return load(signal, (options) => fetchText(rendered, "text/plain", options), report);
     case "pdf":
       return pdf(url(rendered, { query: { accept: "application/pdf" } }));
     case "video":
-      return video(url(rendered), instance);
+      return video(original || url(rendered), instance);
+    case "picture":
+      return picture(original);
     case "file": {
       const [name, extension] = files[instance.sopClass] ?? [];
       return empty(`This is a ${name}`, "Save it, and open it in a program that you trust.",
-        saveLink(`Save the ${name}`, url(rendered), `document.${extension}`));
+        saveLink(`Save the ${name}`, original || url(rendered), `document.${extension}`));
     }
     default:
       return empty("This object has no image or text to show",
@@ -87,6 +94,21 @@ function pdf(href) {
     row(linkButton("Open in a new tab", href, { icon: "external", kind: "small", newTab: true }),
       saveLink("Save the PDF", href, "document.pdf", "small")),
   ];
+}
+
+/**
+ * @param {string} href
+ * @returns {HTMLElement}
+ */
+function picture(href) {
+  /** @type {HTMLImageElement} */
+  const image = h("img", {
+    class: "study-media", src: href, alt: "Imported picture",
+    onerror: () => image.replaceWith(empty("This browser cannot show the picture",
+      "Save it, and open it in a picture viewer.", saveLink("Save the picture", href, ""))),
+  });
+  image.style.objectFit = "contain";
+  return image;
 }
 
 /**

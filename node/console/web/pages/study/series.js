@@ -30,7 +30,9 @@ const withoutImages = {
   RTRECORD: "Treatment record", REG: "Registration", M3D: "3D model", ANN: "Annotations", RWV: "Value map",
 };
 
-const kindNames = { image: "Clip", video: "Video", report: "Report", pdf: "PDF", file: "Document", other: "Object" };
+const kindNames = {
+  image: "Clip", picture: "Picture", video: "Video", report: "Report", pdf: "PDF", file: "Document", other: "Object",
+};
 
 /**
  * @param {Series} series
@@ -135,6 +137,9 @@ function seriesView(series, parts, patient, signal) {
   const body = h("div", { class: "stack tight" });
   const nextSignal = successive(signal);
   let current = () => parts[0].first;
+  // An import gives each file a series of its own.
+  const original = parts[0].first.imported !== "" &&
+    saveLink("Download original", url(`${parts[0].first.path}/original`), "", "small quiet");
 
   /** @param {Part} part */
   function show({ first, stack }) {
@@ -154,6 +159,7 @@ function seriesView(series, parts, patient, signal) {
     h("div", { class: "row spread" },
       row(h("h2", null, seriesName(series)), parts.length > 1 && chooser),
       row(button("DICOM tags", () => showTags(current()), { kind: "small quiet", icon: "search" }),
+        original,
         saveLink("Download series", downloadURL(series.path, "application/zip"), "", "small quiet"))),
     body,
   ];

@@ -1,0 +1,59 @@
+package dicomweb
+
+import (
+	"mime"
+	"net/http"
+
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/wrap"
+)
+
+// sendOriginal sends the file from which an instance was imported, whole or in ranges. The resource
+// is our own, and has one representation whatever the client accepts.
+func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
+	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
+		if err != nil {
+			return failure(err)
+		}
+		file, ok := wrap.Find(found.Header, found.Instance.TransferSyntaxUID)
+		if !ok {
+			return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
+		}
+		return sendWrapped(s, w, r, found.Instance, file)
+	}
+	return notFound()
+}
+
+func sendWrapped(s *Server, w http.ResponseWriter, r *request, in *retrieve.Instance, file wrap.Original) *problem {
+	source := in
+	if file.Element == nil {
+		source = retrieve.AsReceived(in) // the frame table counts from the received bytes
+	}
+	obj, err := s.archive.Open(r.Context(), r.who, source)
+	if err != nil {
+		return failure(err)
+	}
+	defer obj.Close()
+	var body payload
+	switch {
+	case file.Element == nil:
+		table, err := s.archive.Frames(r.Context(), r.who, in)
+		if err == nil && table != nil {
+			stored := pixels{server: s, in: in, table: table, obj: obj, syntax: in.TransferSyntaxUID, width: 1}
+			body, err = stored.payload(1)
+		}
+		if err != nil {
+			return failure(err)
+		}
+	case file.Element.Bulk != nil:
+		body = s.bulkPayload(obj, file.Element, in.TransferSyntaxUID)
+	default:
+		body = inMemory(file.Element.Value)
+	}
+	if body.copy == nil || body.size != file.Size && body.size != file.Size+file.Size%2 {
+		return newProblem(http.StatusNotFound, "another system has changed the imported file in this instance", "retrieve the instance itself")
+	}
+	body.size = file.Size
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.Name}))
+	return s.sendPayload(w, r, file.Kind.MediaType(), etagOf(in.Digest[:], "original"), body)
+}

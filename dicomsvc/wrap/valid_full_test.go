@@ -1,0 +1,37 @@
+//go:build full
+
+package wrap
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"osteon/dicomsvc/dicom"
+)
+
+// TestObjectsAreValid has dciodvfy check every kind of object, for every kind of target.
+func TestObjectsAreValid(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("dciodvfy"); err != nil {
+		t.Skip("dciodvfy is not installed")
+	}
+	iods := map[string]string{
+		encapsulatedPDF: "EncapsulatedPDF", encapsulatedCDA: "EncapsulatedCDA", secondaryCapture: "SCImage",
+		videoPhotographic: "VideoPhotographicImage", rawData: "RawData",
+	}
+	name := filepath.Join(t.TempDir(), "object.dcm")
+	for _, target := range []Target{patient, orderTarget(), {Study: dicom.ItemWith(dicom.StudyInstanceUID, "1.2.8")}} {
+		for _, s := range samples() {
+			o := must(New(target, s.name, bytes.NewReader(s.file), int64(len(s.file))))
+			must(0, os.WriteFile(name, must(io.ReadAll(must(o.Part10()))), 0o600))
+			out, err := exec.Command("dciodvfy", name).CombinedOutput()
+			if err != nil || !bytes.Contains(out, []byte(iods[s.class])) || bytes.Contains(out, []byte("Error")) {
+				t.Errorf("%s: dciodvfy: %v\n%s", s.name, err, out)
+			}
+		}
+	}
+}
