@@ -14,6 +14,8 @@ const (
 	fieldBytesMax = 1024
 	// candidatesMax is the most studies that one request takes from an index of the catalog.
 	candidatesMax = 10_000
+	// absentMax is the most studies that one request takes from those that a migration has not copied.
+	absentMax = 2000
 	// soundsMax is the most studies that are offered because the patient's name sounds alike.
 	soundsMax = 500
 	// readBatch is how many UIDs or feed entries are read at once.

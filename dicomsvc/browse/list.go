@@ -111,6 +111,9 @@ func (l *Lister) List(ctx context.Context, p catalog.Principal, q Request) (page
 type search struct {
 	Request
 	index      *index
+	query      *query.Service
+	who        catalog.Principal
+	absent     map[string]*Study // the candidates that a migration has not copied, by UID
 	filter     filter
 	order      string
 	descending bool
@@ -123,7 +126,7 @@ type search struct {
 }
 
 func (l *Lister) newSearch(p catalog.Principal, q Request) (s *search, err error) {
-	s = &search{Request: q, index: &l.index, reach: l.cfg.Query.Reach(p, access.Query)}
+	s = &search{Request: q, index: &l.index, query: l.cfg.Query, who: p, reach: l.cfg.Query.Reach(p, access.Query)}
 	s.order, s.descending = strings.CutPrefix(cmp.Or(q.Sort, "-date"), "-")
 	switch {
 	case orders[s.order] == nil:
@@ -152,6 +155,15 @@ func (s *search) run(ctx context.Context) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
+	queries := s.filter.indexedQueries()
+	if s.PatientID != "" {
+		queries = []catalog.Query{s.filter.queryFor(dicom.PatientID, s.PatientID, 0)}
+	}
+	rows, cut, err := s.withAbsent(ctx, rows, queries, s.PatientID == "")
+	if err != nil {
+		return Page{}, err
+	}
+	partial = partial || cut
 	f := s.filter
 	page, err := s.pageOf(ctx, rows, &f)
 	if err == nil && page.Total == 0 && f.hasTerms() {
@@ -192,6 +204,9 @@ func (s *search) bySound(ctx context.Context) (Page, error) {
 	queries := []catalog.Query{f.queryFor(dicom.PatientName, typed(name), catalog.NamesByPrefix|catalog.NamesBySound)}
 	rows, cut, err := s.index.candidates(ctx, queries, soundsMax, s.order, "")
 	if err != nil {
+		return Page{}, err
+	}
+	if rows, _, err = s.withAbsent(ctx, rows, queries, false); err != nil {
 		return Page{}, err
 	}
 	page, err := s.pageOf(ctx, rows, &f)
@@ -239,9 +254,16 @@ func (s *search) show(ctx context.Context, page *Page, r *row, f *filter) error 
 	if err != nil {
 		return err
 	}
+	absent := s.absent[r.uid()]
+	if study == nil {
+		study = absent
+	}
 	var now *row
 	if study != nil {
 		now = newRow(study)
+	}
+	if absent != nil {
+		study.Awaited, study.Series, study.Instances = true, max(study.Series, absent.Series), max(study.Instances, absent.Instances)
 	}
 	if !sameRow(r, now) {
 		s.stale = append(s.stale, r.uid())

@@ -30,6 +30,8 @@ type Study struct {
 	Instances  int    `json:"instances"`
 	// Received is when the latest instance arrived.
 	Received time.Time `json:"received"`
+	// Awaited is set if a migration has not copied the whole study yet. Opening the study copies it.
+	Awaited bool `json:"awaited,omitempty"`
 }
 
 // describe returns the line of a study.
@@ -103,6 +105,9 @@ func (r *row) uid() string        { return r.text[r.bounds[fieldCount]:] }
 
 func newRow(s *Study) *row {
 	r := &row{instances: uint32(s.Instances), received: s.Received.UnixNano(), issuer: unique.Make(s.Issuer)}
+	if s.Received.IsZero() {
+		r.received = 0
+	}
 	texts := [fieldCount + 1]string{
 		fieldName: searchable(s.PatientName), fieldDescription: searchable(s.Description),
 		fieldID: fold(s.PatientID), fieldAccession: fold(s.Accession),

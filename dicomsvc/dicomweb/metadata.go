@@ -21,20 +21,26 @@ func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
 	if bad != nil {
 		return bad
 	}
+	shortfall := r.allowShortfall()
 	etag, bad := s.metadataTag(r, docs)
 	if bad != nil {
 		return bad
 	}
 	h := w.Header()
-	if notModified(w, r, etag) {
+	code := http.StatusOK
+	if shortfall.Happened() {
+		code = http.StatusPartialContent // PS3.18 §10.4.3.1
+		r.warn(h, incompleteWarning)
+		h.Set("Cache-Control", "no-store")
+	} else if notModified(w, r, etag) {
 		return nil
 	}
 	h.Set("Content-Type", docs.contentType())
 	if r.Method == http.MethodHead {
-		w.WriteHeader(http.StatusOK)
+		w.WriteHeader(code)
 		return nil
 	}
-	out := &reply{w: w, status: http.StatusOK}
+	out := &reply{w: w, status: code}
 	err := s.zipped(out, r, func(w io.Writer) error { return s.writeMetadata(w, r, docs) })
 	if err == nil {
 		err = out.finish()

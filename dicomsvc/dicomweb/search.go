@@ -8,6 +8,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 )
 
@@ -118,6 +119,7 @@ func (s *Server) search(w http.ResponseWriter, r *request) *problem {
 		q.limit = most
 	}
 	a := &answer{server: s, request: r, query: q, docs: docs, project: projectionOf(r.target, q), capped: capped}
+	a.shortfall = r.allowShortfall()
 	a.reply = &reply{w: w, status: http.StatusOK, early: a.foresee}
 	err := s.zipped(a.reply, r, a.write)
 	if err != nil {
@@ -159,6 +161,8 @@ type answer struct {
 	stats   dicomsvc.QueryStats // of the search under way
 	sent    int
 	more    bool // there are results beyond the cap
+
+	shortfall *query.Shortfall
 }
 
 // header sets the fields of the answer.
@@ -172,6 +176,9 @@ func (a *answer) header(more bool) {
 	warnings := a.query.warnings
 	if more {
 		warnings = append(warnings, "There are additional results that can be requested.")
+	}
+	if a.shortfall.Happened() {
+		warnings = append(warnings, incompleteWarning)
 	}
 	for _, text := range warnings {
 		a.request.warn(h, text)

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -217,6 +218,13 @@ func (q *request) buildStudy(m *catalog.Match) (resource, error) {
 	body.NumberOfSeries = len(body.Series)
 	for _, s := range body.Series {
 		body.NumberOfInstances += s.NumberOfInstances
+	}
+	// A study that a migration has not copied yet has the old archive's counts, and fewer series.
+	if d.String(dicom.InstanceAvailability) == "NEARLINE" {
+		for tag, count := range map[dicom.Tag]*int{dicom.NumberOfStudyRelatedSeries: &body.NumberOfSeries, dicom.NumberOfStudyRelatedInstances: &body.NumberOfInstances} {
+			n, _ := strconv.Atoi(d.String(tag)) // the catalog wrote it
+			*count = max(*count, n)
+		}
 	}
 	subject := nonEmpty(body.Subject.Reference)
 	return resource{

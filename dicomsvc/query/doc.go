@@ -12,6 +12,9 @@
 // The Service checks the principal, writes the audit record, and hides the studies outside the
 // principal's limits. Workers that have no client use the [Finder] below it.
 //
+// During a migration, clients also find the studies that are not copied yet, and a request for
+// their series or instances fetches them. See Elsewhere.
+//
 // Between calls, the package keeps only a cache of the sites of studies. A catalog reader pins a
 // snapshot of the database, so listings read in pages and a long search renews its reader.
 package query

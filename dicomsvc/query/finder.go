@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
@@ -20,6 +21,8 @@ type Finder struct {
 	backlog *backlog.Queue
 	source  *retrieve.Source
 	sites   siteCache
+
+	elsewhere atomic.Pointer[Elsewhere] // see Service.ReadThrough
 }
 
 // NewFinder returns a Finder that sees the applied catalog and the instances that wait in queue.

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -35,7 +36,8 @@ func (s Selection) check() error {
 // Instances yields the served versions that sel names, study by study, series by series, by Instance
 // Number. Nothing is yielded when nothing matches. It reads a page at a time and holds no reader while the
 // caller is at work. Errors: ErrDenied, ErrMalformed, ErrLimit, ErrUnavailable when a study changed so that
-// its listing cannot go on.
+// its listing cannot go on. It first waits for what a migration has not copied yet, and ends with
+// ErrIncomplete if that does not come.
 func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[*retrieve.Instance, error] {
 	return func(yield func(*retrieve.Instance, error) bool) {
 		c, err := s.finder.guard.Begin(p, access.Retrieve)
@@ -45,6 +47,8 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 			err = sel.check()
 		}
 		if err == nil {
+			incomplete := s.await(ctx, c.Who, access.Retrieve, sel)
+			yield = untilStopped(yield, &incomplete)
 			view, found := s.finder.scopeOf(c.Who, access.Retrieve), false
 			visit := func(in *retrieve.Instance) bool {
 				found = true
@@ -64,6 +68,7 @@ func (s *Service) Instances(ctx context.Context, p catalog.Principal, sel Select
 			if named && !found && err == nil && s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study) {
 				err = s.finder.selected(ctx, c.Who, sel, visit)
 			}
+			err = cmp.Or(err, incomplete)
 		}
 		if err != nil {
 			yield(nil, err)

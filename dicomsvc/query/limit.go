@@ -28,7 +28,7 @@ func (s *Service) Reach(p catalog.Principal, act access.Action) Reach { return s
 func (r Reach) All() bool { return r.scope == nil }
 
 // Covers reports whether all of the studies are within the limits. It ignores empty UIDs. Under a
-// limit, a study that does not exist is not covered.
+// limit, a study that does not exist is not covered. One that a migration awaits can be found and read.
 func (r Reach) Covers(ctx context.Context, studies ...string) (bool, error) {
 	for _, uid := range studies {
 		if uid == "" {

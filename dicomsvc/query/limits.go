@@ -14,6 +14,9 @@ const (
 	// how many series, each of which may take a read from another site: a long CT, or a study. Their matches take some 15 MB.
 	headersMatchedMax = 5000
 	headersSeriesMax  = 20
+	// arrivalPauseMin and arrivalPauseMax bound the growing pause between two looks for the instances
+	// that a migration has fetched.
+	arrivalPauseMin, arrivalPauseMax = 10 * time.Millisecond, 500 * time.Millisecond
 	// selectionMax bounds the unique keys of one retrieve request.
 	selectionMax = 10000
 	// scopeKnownMax bounds the studies of which one call remembers whether the caller's view covers them.

@@ -12,6 +12,8 @@ import (
 // study. It belongs to one call.
 type scope struct {
 	finder  *Finder
+	who     catalog.Principal
+	action  access.Action
 	limits  []access.Limit
 	nothing bool            // no study is covered
 	known   map[string]bool // by Study Instance UID
@@ -24,7 +26,7 @@ func (f *Finder) scopeOf(p catalog.Principal, act access.Action) *scope {
 	if !limited {
 		return nil
 	}
-	return &scope{finder: f, limits: limits, nothing: len(limits) == 0, known: map[string]bool{}}
+	return &scope{finder: f, who: p, action: act, limits: limits, nothing: len(limits) == 0, known: map[string]bool{}}
 }
 
 // study reports whether a study is covered.
@@ -45,7 +47,12 @@ func (s *scope) study(ctx context.Context, uid string) (bool, error) {
 	}
 	defer done()
 	site := func(study *catalog.Study) (string, error) { return s.finder.siteOf(ctx, study) }
-	if covered, err = within(ctx, r, uid, s.limits, site); err == nil && len(s.known) < scopeKnownMax {
+	if covered, err = within(ctx, r, uid, s.limits, site); !covered && err == nil {
+		if covered, err = s.absentWithin(ctx, r, uid); covered {
+			return true, err // not remembered: the stored attributes decide once it is here
+		}
+	}
+	if err == nil && len(s.known) < scopeKnownMax {
 		s.known[uid] = covered
 	}
 	return covered, err

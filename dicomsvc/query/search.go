@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,21 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 		defer s.countSearch(s.cfg.Now())
 		yield = disclosing(ctx, &c, yield)
 		q, take := s.inLocalTime(q), yield
+		var incomplete error
+		if q.Level > catalog.LevelStudy && q.Check() == nil {
+			incomplete = s.await(ctx, c.Who, access.Query, Selection{StudyInstanceUIDs: subjectOf(q).Studies})
+			yield = untilStopped(yield, &incomplete)
+			take = yield
+		}
+		absent, err := s.withAbsent(ctx, c.Who, q, yield)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		if absent != nil {
+			defer absent.close()
+			q, take = absent.query, absent.give
+		}
 		headers := s.byHeaders(ctx, c.Who, q, yield)
 		if headers != nil {
 			q, take = headers.first()
@@ -63,7 +79,10 @@ func (s *Service) Search(ctx context.Context, p catalog.Principal, q *catalog.Qu
 			err = headers.finish()
 			c.Instances -= headers.hidden
 		}
-		if err != nil {
+		if absent != nil && err == nil {
+			err = absent.finish(&c)
+		}
+		if err = cmp.Or(err, incomplete); err != nil {
 			yield(nil, err)
 		}
 	}

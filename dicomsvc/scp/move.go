@@ -37,7 +37,7 @@ func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progre
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
 	m := &move{transfer: t, request: r, addresses: addresses}
-	err = m.run(ctx, work)
+	err = t.rounds(ctx, func() error { return m.run(ctx, work) })
 	result := t.result(ctx)
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Log.Warn("move destination failed", "session", t.session, "err", err)

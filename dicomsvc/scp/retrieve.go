@@ -86,6 +86,7 @@ type transfer struct {
 	session  uint64
 	progress *dimse.Progress
 	list     []wanted
+	arriving *query.Selection // if set, list is filled in rounds
 	listed   time.Time
 	bare     bool // bulk data stay here
 	cut      *frameCut
@@ -107,6 +108,10 @@ func (s *Server) begin(ctx context.Context, r *dimse.FindRequest, operation uint
 	}
 	t := &transfer{server: s, caller: c, session: r.Session.ID, progress: p}
 	t.stop = t.report()
+	if s.cfg.Archive.Queries().Awaits(ctx, c.principal, sel) {
+		t.arriving = &sel
+		return t, nil
+	}
 	err = t.collect(ctx, sel)
 	if err == nil && frames != nil {
 		t.cut, err = t.frames(ctx, sel, *frames)
@@ -265,9 +270,12 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 	t.bare = r.SOPClass == dimse.WithoutBulkDataGet
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()
-	_, err = t.send(ctx, work, t.list, g.Syntaxes, func(a dimse.StoreArgs) (uint16, error) {
-		a.Priority = r.Priority
-		return g.Store(a)
+	err = t.rounds(ctx, func() error {
+		_, err := t.send(ctx, work, t.list, g.Syntaxes, func(a dimse.StoreArgs) (uint16, error) {
+			a.Priority = r.Priority
+			return g.Store(a)
+		})
+		return err
 	})
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Log.Warn("retrieval broken off", "session", t.session, "err", err)

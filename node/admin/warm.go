@@ -93,7 +93,7 @@ func (h *studyAPI) studiesToWarm(c call, req WarmRequest) (studies []string, err
 		if err != nil {
 			return nil, err
 		}
-		if m.PatientKey == key {
+		if m.PatientKey == key && !m.Absent {
 			studies = append(studies, m.StudyInstanceUID)
 		}
 	}

@@ -47,6 +47,7 @@ func New(cfg Config) *Services {
 	s := &Services{}
 	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
 	s.openMigrations(cfg)
+	s.openReadThrough(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	return s

@@ -1,0 +1,245 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// ErrIncomplete says that a study could not be fetched in full from the archive that it is migrated
+// from. It wraps status.ErrUnavailable.
+var ErrIncomplete = fmt.Errorf("%w: the old archive did not send the whole study; try again, or see osteon migrate status", status.ErrUnavailable)
+
+// A Shortfall records that an answer lacks instances, for a front end that can say so.
+type Shortfall struct{ happened atomic.Bool }
+
+type shortfallKey struct{}
+
+// AllowShortfall returns a context in which Search and Instances end without ErrIncomplete if a
+// part of the study is here. They set the Shortfall before they yield anything.
+func AllowShortfall(ctx context.Context) (context.Context, *Shortfall) {
+	s := new(Shortfall)
+	return context.WithValue(ctx, shortfallKey{}, s), s
+}
+
+// Happened reports whether an answer lacked instances.
+func (s *Shortfall) Happened() bool { return s != nil && s.happened.Load() }
+
+// awaitedOf returns the awaited studies that sel names and view covers.
+func (s *Service) awaitedOf(ctx context.Context, p catalog.Principal, view *scope, sel Selection) (list []awaited, err error) {
+	e, err := s.finder.elsewhereFor(ctx, p)
+	if e == nil || len(sel.StudyInstanceUIDs)+len(sel.PatientIDs) == 0 {
+		return nil, err
+	}
+	if len(sel.StudyInstanceUIDs) > 0 && s.finder.guard.FollowsLinks(p) {
+		sel.Issuer = "" // as in studiesOf
+	}
+	r, done, err := s.finder.backlog.ReaderOf(ctx, backlog.Subject{Studies: sel.StudyInstanceUIDs, Outline: true})
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	for a, err := range eachAwaited(ctx, e, r, Clues{catalog.Clues{Studies: sel.StudyInstanceUIDs, PatientIDs: sel.PatientIDs}, true}) {
+		if err != nil {
+			return nil, err
+		}
+		if len(sel.PatientIDs) > 0 && (!slices.Contains(sel.PatientIDs, a.Patient.ID) || !(&catalog.Match{PatientKey: a.Patient}).IssuedBy(sel.Issuer)) {
+			continue
+		}
+		if covered, err := view.study(ctx, a.UID); err != nil {
+			return nil, err
+		} else if covered {
+			list = append(list, a)
+		}
+	}
+	return list, nil
+}
+
+// fetch copies the studies one after another. The cause of a failure is left to the migration's
+// status, because it names hosts and other details that a reader has no right to.
+func (s *Service) fetch(ctx context.Context, p catalog.Principal, studies []awaited) (failure error) {
+	e := *s.finder.elsewhere.Load()
+	for _, a := range studies {
+		if err := e.Fetch(ctx, a.UID); ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if err != nil {
+			failure = ErrIncomplete
+		}
+		s.cfg.Ring.GatherWhole(ctx, p, a.UID) // another node may have received the instances
+	}
+	return failure
+}
+
+// await fetches the awaited studies that sel names. It returns once they are whole, or once the
+// instances that sel names by UID are here. After ErrIncomplete the caller yields what there is,
+// and then that error.
+func (s *Service) await(ctx context.Context, p catalog.Principal, act access.Action, sel Selection) error {
+	shortfall, _ := ctx.Value(shortfallKey{}).(*Shortfall)
+	if shortfall.Happened() {
+		return nil // this request has tried already
+	}
+	studies, err := s.awaitedOf(ctx, p, s.finder.scopeOf(p, act), sel)
+	if len(studies) == 0 {
+		return err
+	}
+	if named := len(set(sel.SOPInstanceUIDs)); named > 0 {
+		return s.watch(ctx, p, sel, studies, func(arrived []*retrieve.Instance) bool {
+			named -= len(arrived)
+			return named > 0
+		})
+	}
+	if err = s.fetch(ctx, p, studies); shortfall == nil || !errors.Is(err, ErrIncomplete) {
+		return err
+	}
+	listErr := s.finder.selected(ctx, p, sel, func(*retrieve.Instance) bool {
+		shortfall.happened.Store(true)
+		err = nil
+		return false
+	})
+	return cmp.Or(listErr, err)
+}
+
+// untilStopped returns yield, and clears the error that is to be yielded last once the consumer stops.
+func untilStopped[T any](yield func(T, error) bool, last *error) func(T, error) bool {
+	if *last == nil {
+		return yield
+	}
+	return func(v T, err error) bool {
+		more := yield(v, err)
+		if !more {
+			*last = nil
+		}
+		return more
+	}
+}
+
+// watch calls each with the instances of sel that are here, and then with those that arrive while
+// the studies are fetched. It ends early, without an error, if each returns false.
+func (s *Service) watch(ctx context.Context, p catalog.Principal, sel Selection, studies []awaited, each func([]*retrieve.Instance) bool) error {
+	seen := map[string]bool{}
+	look := func() (more bool, err error) {
+		var arrived []*retrieve.Instance
+		err = s.finder.selected(ctx, p, sel, func(in *retrieve.Instance) bool {
+			if !seen[in.SOPInstanceUID] {
+				seen[in.SOPInstanceUID] = true
+				arrived = append(arrived, in)
+			}
+			return true
+		})
+		return err == nil && (len(arrived) == 0 || each(arrived)), err
+	}
+	if len(sel.SOPInstanceUIDs) > 0 { // they may all be here, which needs no fetch
+		if more, err := look(); !more {
+			return err
+		}
+	}
+	fetching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	fetched := make(chan error, 1)
+	go func() { fetched <- s.fetch(fetching, p, studies) }() // ends with fetching
+	for pause := arrivalPauseMin; ; pause = min(pause*3/2, arrivalPauseMax) {
+		var failure error
+		ended := false
+		select {
+		case failure = <-fetched:
+			ended = true
+		case <-time.After(pause):
+		}
+		if more, err := look(); !more {
+			return err
+		}
+		if ended {
+			return failure
+		}
+	}
+}
+
+// Awaits reports whether sel names a study that a migration has not copied yet, within the limits
+// of p. A front end should then call Arrivals, which also reports any error.
+func (s *Service) Awaits(ctx context.Context, p catalog.Principal, sel Selection) bool {
+	if len(sel.SOPInstanceUIDs) > 0 {
+		return false // Instances waits for no more than these
+	}
+	studies, _ := s.awaitedOf(ctx, p, s.finder.scopeOf(p, access.Retrieve), sel) // Instances meets the error again
+	return len(studies) > 0
+}
+
+// An Arrival is the instances that have come since the last Arrival.
+type Arrival struct {
+	Instances []*retrieve.Instance
+	// Missing estimates how many are still to come. It is 0 if that is unknown.
+	Missing int
+}
+
+// Arrivals is Instances for a caller that does not need the whole list first. It fetches the
+// studies that are not copied yet, and yields their instances as they come. The first Arrival is
+// empty. It ends with ErrIncomplete unless everything has come.
+func (s *Service) Arrivals(ctx context.Context, p catalog.Principal, sel Selection) iter.Seq2[Arrival, error] {
+	return func(yield func(Arrival, error) bool) {
+		c, err := s.finder.guard.Begin(p, access.Retrieve)
+		c.Study = only(sel.StudyInstanceUIDs)
+		defer func() { c.End(ctx, err) }()
+		if err == nil {
+			err = sel.check()
+		}
+		if err == nil {
+			err = s.arrivals(ctx, &c, sel, yield)
+		}
+		if err != nil {
+			yield(Arrival{}, err)
+		}
+	}
+}
+
+func (s *Service) arrivals(ctx context.Context, c *access.Call, sel Selection, yield func(Arrival, error) bool) error {
+	view := s.finder.scopeOf(c.Who, access.Retrieve)
+	studies, err := s.awaitedOf(ctx, c.Who, view, sel)
+	if err != nil {
+		return err
+	}
+	owed, missing := map[string]int{}, 0
+	if len(sel.SeriesInstanceUIDs)+len(sel.SOPInstanceUIDs) == 0 { // only whole studies have counts
+		for _, a := range studies {
+			owed[a.UID], missing = a.Instances, missing+a.Instances
+		}
+	}
+	if !yield(Arrival{Missing: missing}, nil) {
+		return nil
+	}
+	if len(studies) == 0 { // copied since the caller asked
+		s.cfg.Ring.GatherWhole(ctx, c.Who, c.Study)
+	}
+	view = s.finder.scopeOf(c.Who, access.Retrieve) // the stored attributes decide from here on
+	var failure error
+	err = s.watch(ctx, c.Who, sel, studies, func(arrived []*retrieve.Instance) bool {
+		var covered []*retrieve.Instance
+		for _, in := range arrived {
+			var ok bool
+			if ok, failure = view.study(ctx, in.ShownIn()); failure != nil {
+				return false
+			}
+			if !ok {
+				continue
+			}
+			if owed[in.ShownIn()] > 0 {
+				owed[in.ShownIn()]--
+				missing--
+			}
+			c.Read(ctx, in.ShownIn(), in.Size)
+			covered = append(covered, in)
+		}
+		return yield(Arrival{covered, missing}, nil)
+	})
+	return cmp.Or(failure, err)
+}
