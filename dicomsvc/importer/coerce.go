@@ -47,18 +47,12 @@ func (r *run) coerce(o *object, at time.Time) (io.Reader, error) {
 		o.data, o.syntax = inflated, dicom.ExplicitVRLittleEndian
 	}
 
-	notes := len(dicom.ItemsOf(o.header, dicom.OriginalAttributesSequence))
+	original := o.header.Clone()
 	correction := transform.Correction{Change: change, Study: own.Study, Instance: o.header.String(dicom.SOPInstanceUID)}
 	if err := correction.Apply(o.header); err != nil {
 		return nil, err
 	}
-	for _, note := range dicom.ItemsOf(o.header, dicom.OriginalAttributesSequence)[notes:] {
-		note.SetStrings(dicom.AttributeModificationDateTime, at.UTC().Format("20060102"))
-		note.SetStrings(dicom.ReasonForTheAttributeModification, "COERCE")
-		if source := o.header.Get(dicom.InstitutionName); source != nil && source.Bulk == nil {
-			note.Set(dicom.Element{Tag: dicom.SourceOfPreviousValues, VR: dicom.LO, Value: source.Value})
-		}
-	}
+	noteOriginal(o.header, original, at)
 	sections := func(off, n int64) io.Reader { return io.NewSectionReader(o.data, off, n) }
 	header, err := transform.EncodeHeader(o.header, sections, o.syntax, o.syntax)
 	if err != nil {
@@ -69,6 +63,29 @@ func (r *run) coerce(o *object, at time.Time) (io.Reader, error) {
 		return nil, err
 	}
 	return io.MultiReader(front.rest(0), o.data.rest(o.pixelsAt)), nil
+}
+
+// noteOriginal turns the note of a correction into that of an import. A correction blanks the former
+// patient in all notes, because that was a wrong person. Here it is the same person.
+func noteOriginal(header, original *dicom.Dataset, at time.Time) {
+	if header.Charset() != original.Charset() {
+		original.ToUTF8()
+	}
+	notes, earlier := dicom.ItemsOf(header, dicom.OriginalAttributesSequence), dicom.ItemsOf(original, dicom.OriginalAttributesSequence)
+	for _, note := range notes[copy(notes, earlier):] {
+		for _, modified := range dicom.ItemsOf(note, dicom.ModifiedAttributesSequence) {
+			for i, el := range modified.Elements {
+				if was := original.Get(el.Tag); was != nil {
+					modified.Elements[i] = *was
+				}
+			}
+		}
+		note.SetStrings(dicom.AttributeModificationDateTime, at.UTC().Format("20060102"))
+		note.SetStrings(dicom.ReasonForTheAttributeModification, "COERCE")
+		if source := original.Get(dicom.InstitutionName); source != nil && source.Bulk == nil {
+			note.Set(dicom.Element{Tag: dicom.SourceOfPreviousValues, VR: dicom.LO, Value: source.Value})
+		}
+	}
 }
 
 // A boundedReader fails once its source has given more than a number of bytes.
