@@ -167,6 +167,11 @@ var examples = map[string][]example{
 	"qc undo": {
 		{"Undo decision 12 and reopen its conflict.", `osteon qc undo 12 --reason "kept the wrong version"`},
 	},
+	"import": {
+		{"See which patients and studies a disc holds.", "osteon import /media/cdrom --dry-run"},
+		{"File an outside study under a local patient.", "osteon import outside.zip --patient 12345"},
+		{"Add a report to a study.", "osteon import report.pdf --study 2.25.1234567"},
+	},
 	"export": {
 		{"Write one study as DICOM files.", "osteon export 2.25.1234567 --out /mnt/transfer"},
 		{"Write every study; run it again to resume.", "osteon export --all --out /mnt/transfer"},

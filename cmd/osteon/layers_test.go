@@ -23,6 +23,7 @@ var rooms = map[string]int{
 	"cmd/released":                 34,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/credential":        33,
+	"cmd/osteon/upload":            33,
 	"cmd/osteon/term":              0,
 	"node/openapi":                 0,
 	"dicomsvc/phantom/phantomtest": 5,

@@ -57,6 +57,7 @@ type cli struct {
 	Study     studyCmd     `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
 	Patient   patientCmd   `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
 	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
+	Import    importCmd    `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
 	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
 	Migrate   migrateCmd   `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
 	Retention retentionCmd `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
