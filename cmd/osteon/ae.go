@@ -26,7 +26,7 @@ type aeCmd struct {
 	List   aeListCmd   `cmd:"" help:"List the devices that are registered with the ring or in this node's configuration."`
 	Show   aeShowCmd   `cmd:"" help:"Show all settings of a device."`
 	Remove aeRemoveCmd `cmd:"" help:"Unregister a device. The studies that it stored are kept."`
-	Test   aeTestCmd   `cmd:"" help:"Test the connection to a device with C-ECHO, and report which step fails."`
+	Test   aeTestCmd   `cmd:"" help:"Test the connection to a device with C-ECHO, or to a DICOMweb server with a search, and report which step fails."`
 	Find   aeFindCmd   `cmd:"" help:"Search another archive for studies."`
 	Fetch  aeFetchCmd  `cmd:"" help:"Copy studies from another archive into the ring: those named, or all that match, day by day. Run it again to fetch what is still missing."`
 	Owed   aeOwedCmd   `cmd:"" help:"List the studies that are queued for delivery to devices, or that wait for a device's Storage Commitment (see osteon ae add --notify)."`
@@ -42,6 +42,7 @@ type aeAddCmd struct {
 	Issuer     string   `help:"Issuer of Patient ID (0010,0021) to assume when the device sends none."`
 	Commitment string   `help:"Address to which the device's Storage Commitment reports are sent. Default: the --address." placeholder:"HOST:PORT"`
 	aeMoreFlags
+	aeWebFlags
 	Replace bool `help:"Replace all settings of a device that is already registered under this title."`
 }
 
@@ -71,11 +72,18 @@ func (c aeAddCmd) request() (admin.AEAdd, error) {
 	if err := c.aeMoreFlags.apply(&add.AE); err != nil {
 		return add, err
 	}
+	var err error
+	if add.DICOMweb, err = c.aeWebFlags.settings(); err != nil {
+		return add, err
+	}
 	if len(c.Address) > 0 {
 		add.Address, add.Addresses = c.Address[0], c.Address[1:]
 	}
 	if slices.Equal(c.From, []string{anywhere}) {
 		add.From = nil
+		if add.DICOMweb != nil { // for which the default is nowhere
+			add.From = []string{"0.0.0.0/0", "::/0"}
+		}
 		return add, nil
 	}
 	for _, address := range c.Address {
@@ -83,7 +91,7 @@ func (c aeAddCmd) request() (admin.AEAdd, error) {
 			add.From = append(add.From, at.Addr().Unmap().String())
 		}
 	}
-	if len(add.From) == 0 {
+	if len(add.From) == 0 && (add.DICOMweb == nil || len(c.Address) > 0) {
 		return add, fmt.Errorf("%w: from where may %s call? name its IP address or network with --from, or --from any", term.ErrUsage, c.Title)
 	}
 	return add, nil
@@ -98,6 +106,7 @@ func printAE(w io.Writer, ae admin.ListedAE) {
 	}
 	t.row("title", ae.Title)
 	t.row("addresses", addresses)
+	printWeb(t, ae.DICOMweb)
 	t.row("calls from", fromText(ae.AE))
 	t.row("may", strings.Join(ae.Services, ", "))
 	for _, line := range []struct{ name, text string }{
@@ -114,6 +123,9 @@ func printAE(w io.Writer, ae admin.ListedAE) {
 func fromText(ae config.AE) string {
 	if len(ae.From) == 0 {
 		return "anywhere"
+	}
+	if slices.Equal(ae.From, []string{admin.Nowhere}) {
+		return "nowhere"
 	}
 	return strings.Join(ae.From, ", ")
 }
@@ -213,6 +225,9 @@ func (aeListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 		t := newTable(w, "TITLE", "ADDRESS", "CALLS FROM", "MAY", "RECORDED IN")
 		defer t.flush()
 		for _, ae := range list {
+			if ae.Address == "" && ae.DICOMweb != nil {
+				ae.Address = ae.DICOMweb.URL
+			}
 			t.row(ae.Title, ae.Address, fromText(ae.AE), strings.Join(ae.Services, ","), sourceText(ae))
 		}
 	})
@@ -231,7 +246,11 @@ func (c aeTestCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 	}
 	err = g.print(t, func(w io.Writer) {
 		if t.OK {
-			fmt.Fprintf(w, "%s at %s answered C-ECHO in %d ms\n", t.Title, t.Address, t.MS)
+			service := "C-ECHO"
+			if strings.Contains(t.Address, "://") {
+				service = "QIDO-RS"
+			}
+			fmt.Fprintf(w, "%s at %s answered %s in %d ms\n", t.Title, t.Address, service, t.MS)
 			return
 		}
 		fmt.Fprintf(w, "%s at %s: %s failed\n  why: %s\n  do:  %s\n", t.Title, orNone(t.Address), t.Step, term.Escape(t.Why), t.Do)

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -70,8 +71,6 @@ type FetchRequest struct {
 	By string
 	// Issuer is who issued the Patient IDs in its objects where neither they nor the AE's record say.
 	Issuer string
-	// Pace, if not nil, is told of the bytes that arrive, and may block to limit the rate.
-	Pace func(bytes int64)
 }
 
 // How studies are fetched.
@@ -109,21 +108,30 @@ type NotFetched struct {
 // status.ErrUnsupported; status.ErrLimit; those of backlog.Queue.Ready and of the dialer;
 // *dimse.StatusError.
 func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (result Fetched, err error) {
-	c, err := s.cfg.Guard.BeginForAll(r.Principal, access.Curate)
-	c.Study, c.Outcome = r.StudyInstanceUID, "fetch from "+r.AE
-	c.Object = r.AE
+	return s.Connect(r.Principal, r.AE, nil).Fetch(ctx, r, nil, progress)
+}
+
+// Fetch is Fetcher.Fetch with the session's principal and AE. pace, if not nil, is told of the bytes
+// that arrive, and may block to limit the rate.
+func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
+	r.Principal, r.AE = s.by, s.ae
+	c, err := s.begin("fetch from")
+	c.Study = r.StudyInstanceUID
 	defer func() {
 		c.Instances = result.Received
 		c.End(ctx, err)
 	}()
-	f := &fetch{cfg: &s.cfg, FetchRequest: r, progress: progress, result: Fetched{Study: r.StudyInstanceUID}, refused: map[string]string{}, beside: map[string]bool{}}
+	f := &fetch{
+		cfg: &s.fetcher.cfg, FetchRequest: r, web: s.web, pace: pace, progress: progress,
+		result: Fetched{Study: r.StudyInstanceUID}, refused: map[string]string{}, beside: map[string]bool{},
+	}
 	if err != nil {
 		return f.result, err
 	}
 	if !dicom.UsableUID(r.StudyInstanceUID) {
 		return f.result, fmt.Errorf("%w: the study is not named by a UID", status.ErrMalformed)
 	}
-	if err := s.cfg.Backlog.Ready(); err != nil { // the other archive would send all for nothing
+	if err := f.cfg.Backlog.Ready(); err != nil { // the other archive would send all for nothing
 		return f.result, err
 	}
 	defer func() {
@@ -131,18 +139,15 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 			err = f.paceMoved(ctx)
 		}
 	}()
-	conn := s.queryConn(r.AE)
-	defer conn.Close(ctx)
-	client, err := conn.Client(ctx)
+	finder, takes, done, err := s.open(ctx)
 	if err != nil {
 		return f.result, err
 	}
-	takes := map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
-	contents, err := remote.ContentsOf(ctx, conn, r.StudyInstanceUID)
+	contents, err := remote.ContentsOf(ctx, finder, r.StudyInstanceUID)
+	done()
 	if err != nil {
 		return f.result, listingError(err)
 	}
-	conn.Close(ctx)
 	for _, in := range contents.Instances {
 		f.listed = append(f.listed, listedInstance{in.Series, in.Class, in.UID})
 	}
@@ -161,7 +166,7 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 	for _, in := range f.missing {
 		delete(f.beside, in.uid)
 	}
-	for _, by := range []string{FetchByGet, FetchByMove} { // the second where nothing comes by the first
+	for _, by := range []string{FetchByWADO, FetchByGet, FetchByMove} { // the second where nothing comes by the first
 		if takes[by] && (r.By == "" || r.By == by) && len(f.missing) > 0 && f.result.Received == 0 {
 			f.result.By = by
 			if err := f.conclude(ctx, f.retrieve(ctx)); err != nil {
@@ -179,6 +184,8 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 type fetch struct {
 	FetchRequest
 	cfg      *FetcherConfig
+	web      *webclient.Client // nil for DIMSE
+	pace     func(bytes int64)
 	progress func(Fetched)
 	listed   []listedInstance
 	missing  []listedInstance
@@ -238,6 +245,9 @@ func (f *fetch) units() (units []*dicom.Dataset) {
 // retrieve asks for unit after unit and returns the first thing that went wrong; what the AE could not send of one is no reason not to ask for the next.
 func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	f.sent = 0
+	if f.result.By == FetchByWADO {
+		return f.retrieveWeb(ctx)
+	}
 	call := notify.Call{Title: f.AE, Patience: fetchPatience}
 	if f.result.By == FetchByGet {
 		call.Contexts, call.Roles = fetchContexts(f.missing)
@@ -289,17 +299,24 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 		f.came(f.sent + 1)
 		return dimse.StoreResponse{}
 	}
-	sender := catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}
-	_, err := f.cfg.Ingest.Put(ctx, ingest.PutRequest{
-		Principal: sender, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance, TransferSyntaxUID: r.Syntax, Body: f.paced(r.Data),
-		CallingAE: f.AE, Issuer: cmp.Or(f.cfg.Guard.Directory().Sender(sender).Issuer, f.Issuer),
-	})
+	_, err := f.store(ctx, ingest.PutRequest{SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance, TransferSyntaxUID: r.Syntax, Body: r.Data})
 	if err != nil {
-		f.refused[r.SOPInstance] = "this node did not take it: " + status.Kind(err) + "; " + status.Remedy(err)
+		f.refused[r.SOPInstance] = notTaken(err)
 		return dimse.StoreResponse{Status: status.DIMSE(err)}
 	}
 	f.came(f.sent + 1)
 	return dimse.StoreResponse{}
+}
+
+// store stores an instance in the name of the AE.
+func (f *fetch) store(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
+	r.Principal, r.CallingAE, r.Body = catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}, f.AE, f.paced(r.Body)
+	r.Issuer = cmp.Or(f.cfg.Guard.Directory().Sender(r.Principal).Issuer, f.Issuer)
+	return f.cfg.Ingest.Put(ctx, r)
+}
+
+func notTaken(err error) string {
+	return "this node did not take it: " + status.Kind(err) + "; " + status.Remedy(err)
 }
 
 // came tells how many have been sent.
@@ -330,7 +347,7 @@ func (f *fetch) conclude(ctx context.Context, wrong error) error {
 			return errors.Join(wrong, err)
 		}
 		f.missing, f.result.Received = missing, len(asked)-len(missing)
-		if len(missing) == 0 || f.result.By == FetchByGet || f.result.Received+beside >= f.sent || !f.cfg.Now().Before(late) {
+		if len(missing) == 0 || f.result.By != FetchByMove || f.result.Received+beside >= f.sent || !f.cfg.Now().Before(late) {
 			break
 		}
 		select {

@@ -49,7 +49,7 @@ func (w *wholeFetch) run(ctx context.Context, takes map[string]bool) (err error)
 		return nil
 	}
 	var wrong error
-	for _, by := range []string{FetchByGet, FetchByMove} { // C-MOVE may bring classes that C-GET had no context for
+	for _, by := range []string{FetchByWADO, FetchByGet, FetchByMove} { // C-MOVE may bring classes that C-GET had no context for
 		if !takes[by] || w.By != "" && w.By != by {
 			continue
 		}
@@ -169,6 +169,9 @@ func (w *wholeFetch) summarize(wrong error) {
 
 // retrieveStudy asks for the whole study. failure is what the AE answered other than success.
 func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err error) {
+	if by == FetchByWADO {
+		return w.retrieveStudyWeb(ctx)
+	}
 	call := notify.Call{Title: w.AE, Patience: fetchPatience}
 	query := dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, w.StudyInstanceUID)}
 	if by == FetchByGet {
@@ -239,14 +242,20 @@ func (w *wholeFetch) await(ctx context.Context, n int) error {
 
 // takeUnlessDeleted stores an instance of a C-GET. It drops an instance that was deleted in the ring.
 func (w *wholeFetch) takeUnlessDeleted(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResponse {
-	if !w.beside[r.SOPInstance] {
-		erased, err := w.isErased(ctx, r.SOPInstance)
-		if err != nil {
-			return dimse.StoreResponse{Status: status.DIMSE(err)}
-		}
-		if erased || w.deleted[r.SOPInstance] {
-			w.deleted[r.SOPInstance], w.beside[r.SOPInstance] = true, true
-		}
+	if err := w.noteIfDeleted(ctx, r.SOPInstance); err != nil {
+		return dimse.StoreResponse{Status: status.DIMSE(err)}
 	}
 	return w.take(ctx, r)
+}
+
+// noteIfDeleted marks an instance that was deleted in the ring, so that it is not stored again.
+func (w *wholeFetch) noteIfDeleted(ctx context.Context, instance string) error {
+	if w.beside[instance] || instance == "" {
+		return nil
+	}
+	erased, err := w.isErased(ctx, instance)
+	if erased || w.deleted[instance] {
+		w.deleted[instance], w.beside[instance] = true, true
+	}
+	return err
 }

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"strings"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/remote"
@@ -32,20 +31,25 @@ var errStopped = errors.New("the caller wants no more studies")
 // everything: that is ErrUnsupported. Other errors: ErrDenied, ErrLimit, those of the dialer,
 // *dimse.StatusError.
 func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
+	return s.Connect(p, ae, nil).Find(ctx, keys)
+}
+
+// Find is Fetcher.FindAt with the session's principal and AE.
+func (s *Session) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
-		c, err := s.cfg.Guard.BeginForAll(p, access.Curate)
-		c.Object, c.Outcome = ae, "find at "+ae
+		c, err := s.begin("find at")
 		defer func() { c.End(ctx, err) }()
-		conn := s.queryConn(ae)
-		defer conn.Close(ctx)
-		if err == nil {
-			_, err = conn.Client(ctx)
-		}
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		report, err := remote.Studies(ctx, conn, keys, func(study *dicom.Dataset) error {
+		finder, _, done, err := s.open(ctx)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer done()
+		report, err := remote.Studies(ctx, finder, keys, func(study *dicom.Dataset) error {
 			if wanted, err := searched(keys, study); !wanted {
 				return err
 			}
@@ -61,7 +65,7 @@ func (s *Fetcher) FindAt(ctx context.Context, p catalog.Principal, ae string, ke
 		if errors.Is(err, errStopped) {
 			err = nil
 		} else if err != nil {
-			yield(nil, fmt.Errorf("search at %s: %w", ae, listingError(err)))
+			yield(nil, fmt.Errorf("search at %s: %w", s.ae, listingError(err)))
 		}
 	}
 }

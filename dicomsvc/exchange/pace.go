@@ -8,12 +8,12 @@ import (
 	"osteon/dicomsvc/status"
 )
 
-// paced returns a reader that reports the bytes of body to Pace.
+// paced returns a reader that reports the bytes of body to pace.
 func (f *fetch) paced(body io.Reader) io.Reader {
-	if f.Pace == nil {
+	if f.pace == nil {
 		return body
 	}
-	return pacedReader{body, f.Pace}
+	return pacedReader{body, f.pace}
 }
 
 type pacedReader struct {
@@ -29,10 +29,10 @@ func (p pacedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// paceMoved reports the bytes of a C-MOVE to Pace. They went to any node's listener, so they are
+// paceMoved reports the bytes of a C-MOVE to pace. They went to any node's listener, so they are
 // taken from the catalog: the instances received, at the study's mean size.
 func (f *fetch) paceMoved(ctx context.Context) error {
-	if f.Pace == nil || f.result.By != FetchByMove || f.result.Received == 0 {
+	if f.pace == nil || f.result.By != FetchByMove || f.result.Received == 0 {
 		return nil
 	}
 	r, done, err := f.cfg.Backlog.ReaderOf(ctx, backlog.AboutStudy(f.StudyInstanceUID))
@@ -46,10 +46,10 @@ func (f *fetch) paceMoved(ctx context.Context) error {
 		}
 		bytes, n = bytes+l.Instance.Size, n+1
 	}
-	done() // before Pace blocks
+	done() // before pace blocks
 	if err != nil && !status.IsNotFound(err) {
 		return err
 	}
-	f.Pace(bytes * int64(f.result.Received) / max(n, 1))
+	f.pace(bytes * int64(f.result.Received) / max(n, 1))
 	return nil
 }

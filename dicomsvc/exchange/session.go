@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -29,15 +30,21 @@ type Session struct {
 	fetcher *Fetcher
 	by      catalog.Principal
 	ae      string
+	web     *webclient.Client
 }
 
-// Connect returns a session with a registered AE. Each call opens its own associations.
-func (s *Fetcher) Connect(by catalog.Principal, ae string) *Session {
-	return &Session{fetcher: s, by: by, ae: ae}
+// Connect returns a session with a registered AE. web is the AE's DICOMweb server. If it is nil,
+// each call opens its own associations.
+func (s *Fetcher) Connect(by catalog.Principal, ae string, web *webclient.Client) *Session {
+	return &Session{fetcher: s, by: by, ae: ae, web: web}
 }
 
 // Close ends the session.
-func (s *Session) Close(context.Context) {}
+func (s *Session) Close(context.Context) {
+	if s.web != nil {
+		s.web.Close()
+	}
+}
 
 func (s *Session) begin(what string) (access.Call, error) {
 	c, err := s.fetcher.cfg.Guard.BeginForAll(s.by, access.Curate)
@@ -45,10 +52,19 @@ func (s *Session) begin(what string) (access.Call, error) {
 	return c, err
 }
 
-// finder returns what answers queries, and a function that ends its connection.
-func (s *Session) finder(ctx context.Context) (remote.Finder, func()) {
+// open returns what answers queries, the ways in which the AE sends, and a function that ends the
+// association.
+func (s *Session) open(ctx context.Context) (finder remote.Finder, takes map[string]bool, done func(), err error) {
+	if s.web != nil {
+		return s.web, map[string]bool{FetchByWADO: true}, func() {}, nil
+	}
 	conn := s.fetcher.queryConn(s.ae)
-	return conn, func() { conn.Close(ctx) }
+	client, err := conn.Client(ctx)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	takes = map[string]bool{FetchByGet: client.Accepts(dimse.StudyRootGet, ""), FetchByMove: client.Accepts(dimse.StudyRootMove, "")}
+	return conn, takes, func() { conn.Close(ctx) }, nil
 }
 
 // Studies calls each once for every study that matches keys; see remote.Studies. The audit record
@@ -59,7 +75,10 @@ func (s *Session) Studies(ctx context.Context, keys *dicom.Dataset, each func(*d
 	if err != nil {
 		return report, err
 	}
-	finder, done := s.finder(ctx)
+	finder, _, done, err := s.open(ctx)
+	if err != nil {
+		return report, err
+	}
 	defer done()
 	report, err = remote.Studies(ctx, finder, keys, func(study *dicom.Dataset) error {
 		if wanted, err := searched(keys, study); !wanted {
@@ -86,16 +105,13 @@ func (s *Session) Contents(ctx context.Context, study string) (contents remote.C
 	if err != nil {
 		return contents, err
 	}
-	finder, done := s.finder(ctx)
+	finder, _, done, err := s.open(ctx)
+	if err != nil {
+		return contents, err
+	}
 	defer done()
 	contents, err = remote.ContentsOf(ctx, finder, study)
 	return contents, listingError(err)
-}
-
-// Fetch is Fetcher.Fetch with the session's principal and AE.
-func (s *Session) Fetch(ctx context.Context, r FetchRequest, progress func(Fetched)) (Fetched, error) {
-	r.Principal, r.AE = s.by, s.ae
-	return s.fetcher.Fetch(ctx, r, progress)
 }
 
 func checkUIDs(uids ...string) error {
@@ -124,6 +140,9 @@ func (s *Session) Read(ctx context.Context, study, series, instance string, use 
 	}
 	if err != nil {
 		return err
+	}
+	if s.web != nil {
+		return s.readWeb(ctx, []string{study, series, instance}, use)
 	}
 	keys := dicom.ItemWith(dicom.QueryRetrieveLevel, "IMAGE", dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, series, dicom.SOPInstanceUID, instance)
 	before, err := s.versions(ctx, study, instance)

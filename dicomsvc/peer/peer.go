@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -86,20 +87,33 @@ func (o *Opener) For(p catalog.Principal) *Opener { return &Opener{cfg: o.cfg, b
 // Open returns the archive that is registered under an AE title. It does not connect yet. The error
 // wraps status.ErrNotFound if the title has no address.
 func (o *Opener) Open(_ context.Context, title string) (Archive, error) {
-	_, err := setting.WebPeers.Key(title).Get(o.cfg.Settings)
-	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	web, err := Web(o.cfg.Settings, title, o.cfg.Dial)
+	if err != nil {
 		return nil, err
 	}
-	if ae, _ := o.cfg.Guard.Directory().Lookup(title); len(ae.Addresses) == 0 {
+	if ae, _ := o.cfg.Guard.Directory().Lookup(title); web == nil && len(ae.Addresses) == 0 {
 		return nil, fmt.Errorf("%w: no archive with an address is registered as %.20q: register it with osteon ae add and --address or --dicomweb",
 			status.ErrNotFound, title)
 	}
-	return archive{o.cfg.Fetcher.Connect(o.by, title)}, nil
+	return archive{o.cfg.Fetcher.Connect(o.by, title, web)}, nil
+}
+
+// Web returns a client for the AE's DICOMweb server, or nil if it has none. The client asks no
+// policy and writes no audit record.
+func Web(settings setting.Source, title string, dial webclient.Dialer) (*webclient.Client, error) {
+	server, err := setting.WebPeers.Key(title).Get(settings)
+	switch {
+	case errors.Is(err, catalog.ErrNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return webclient.New(server, dial), nil
 }
 
 // archive adapts an exchange.Session to Archive.
 type archive struct{ *exchange.Session }
 
 func (a archive) Fetch(ctx context.Context, r FetchRequest, progress func(exchange.Fetched)) (exchange.Fetched, error) {
-	return a.Session.Fetch(ctx, exchange.FetchRequest{StudyInstanceUID: r.Study, Issuer: r.Issuer, Pace: r.Pace}, progress)
+	return a.Session.Fetch(ctx, exchange.FetchRequest{StudyInstanceUID: r.Study, Issuer: r.Issuer}, r.Pace, progress)
 }

@@ -15,6 +15,7 @@ import (
 	"osteon/node/member"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // AETest is what `ae test` prints.
@@ -22,7 +23,7 @@ type AETest struct {
 	Title   string `json:"title"`
 	Address string `json:"address"`
 	OK      bool   `json:"ok"`
-	// Step is the one that failed: registry, connect, associate, echo or release; empty when all is well.
+	// Step is the one that failed: registry, connect, associate, echo, release or search; empty when all is well.
 	Step string `json:"step,omitempty"`
 	Why  string `json:"why,omitempty"`
 	Do   string `json:"do,omitempty"`
@@ -47,6 +48,7 @@ func (h *aeAPI) show(c call) (ListedAE, error) { return h.showAE(c, c.path("titl
 // ListedAE is an AE and where it is recorded.
 type ListedAE struct {
 	config.AE
+	DICOMweb *DICOMweb `json:"dicomweb,omitempty"`
 	// Source is ring, for the registry that all nodes share, or file, for the configuration of this node.
 	Source string `json:"source"`
 	// Shadowed: the ring has a record of this title, which counts instead.
@@ -67,6 +69,8 @@ func (h *aeAPI) aes(c call) []ListedAE {
 		l.Views = c.shownViews(l.Views)
 		if seen[ae.Title] = true; ae.FromFile {
 			l.Source = SourceFile
+		} else {
+			l.DICOMweb = h.shownWeb(ae.Title)
 		}
 		list = append(list, l)
 	}
@@ -86,6 +90,8 @@ func (h *aeAPI) showAE(c call, title string) (ListedAE, error) {
 // AEAdd is what `ae add` asks for.
 type AEAdd struct {
 	config.AE
+	// DICOMweb is set if the AE is searched and fetched from over DICOMweb.
+	DICOMweb *DICOMweb `json:"dicomweb,omitempty"`
 	// Replace takes the place of a record of the same title.
 	Replace bool `json:"replace"`
 }
@@ -94,6 +100,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err := typed.CleanViews(req.Views); err != nil {
 		return ListedAE{}, fmt.Errorf("%w: views: %w", config.ErrUsage, err)
 	}
+	req.webDefaults()
 	record, err := req.Record()
 	if err != nil {
 		return ListedAE{}, fmt.Errorf("%w: %w", config.ErrUsage, err)
@@ -108,7 +115,11 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	if err == nil && known.Source == SourceRing && !req.Replace {
 		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", config.ErrUsage, req.Title, req.Title)
 	}
-	if err := h.member.Do(c.ctx, c.by, catalog.PutAE{AE: record}); err != nil {
+	web, err := h.webCommands(record.Title, req.DICOMweb)
+	if err != nil {
+		return ListedAE{}, err
+	}
+	if err := h.member.Do(c.ctx, c.by, append(web, catalog.PutAE{AE: record})...); err != nil {
 		return ListedAE{}, fmt.Errorf("register the AE: %w", err)
 	}
 	h.log.Info("AE registered", "title", record.Title, "addresses", record.Addresses, "from", record.From, "services", config.ServiceNames(record.Services))
@@ -128,7 +139,11 @@ func (h *aeAPI) remove(c call) (none, error) {
 	case known.Source == SourceFile:
 		return none{}, fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", config.ErrUsage, title)
 	}
-	if err := h.member.Do(c.ctx, c.by, catalog.RemoveAE{Title: title}); err != nil {
+	web, err := h.webCommands(title, nil)
+	if err != nil {
+		return none{}, err
+	}
+	if err := h.member.Do(c.ctx, c.by, append(web, catalog.RemoveAE{Title: title})...); err != nil {
 		return none{}, fmt.Errorf("remove the AE: %w", err)
 	}
 	h.log.Info("AE removed", "title", title)
@@ -138,6 +153,9 @@ func (h *aeAPI) remove(c call) (none, error) {
 // test calls an AE with C-ECHO, at each of its addresses until one answers, and says at which step that fails.
 func (h *aeAPI) test(c call) (AETest, error) {
 	title := c.path("title")
+	if server, err := setting.WebPeers.Key(title).Get(h.member.Catalog()); err == nil {
+		return h.testWeb(c.ctx, title, server), nil
+	}
 	t := AETest{Title: title}
 	addresses := h.registry.Addresses(title)
 	if len(addresses) == 0 {

@@ -84,7 +84,12 @@ func (h *exchangeAPI) findAt(c call, req FindRequest, each func(RemoteStudy)) er
 		}
 		keys.SetStrings(tag, values...)
 	}
-	for found, err := range h.fetcher.FindAt(c.ctx, c.by, c.path("title"), keys) {
+	source, err := h.session(c)
+	if err != nil {
+		return err
+	}
+	defer source.Close(c.ctx)
+	for found, err := range source.Find(c.ctx, keys) {
 		if err != nil {
 			return err
 		}
@@ -161,9 +166,12 @@ func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) erro
 	}
 	told := h.now()
 	title := c.path("title")
-	result, err := h.fetcher.Fetch(c.ctx, exchange.FetchRequest{
-		Principal: c.by, AE: title, StudyInstanceUID: req.Study, By: by, Issuer: h.issuer,
-	}, func(f exchange.Fetched) {
+	source, err := h.session(c)
+	if err != nil {
+		return err
+	}
+	defer source.Close(c.ctx)
+	result, err := source.Fetch(c.ctx, exchange.FetchRequest{StudyInstanceUID: req.Study, By: by, Issuer: h.issuer}, nil, func(f exchange.Fetched) {
 		if now := h.now(); now.Sub(told) >= fetchTold {
 			told = now
 			out.send(fetchLine{Fetched: f})

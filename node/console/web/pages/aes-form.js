@@ -6,7 +6,7 @@ import { h } from "../lib/dom.js";
 import { choice, field, input, select } from "../lib/form.js";
 import { banner, disclosure, facts, table, toast } from "../lib/ui.js";
 import {
-  ackPolicies, addressesOf, degradedPolicies, notices, originsOf, services, settingsOf, usualServices,
+  ackPolicies, addressesOf, degradedPolicies, notices, originsOf, services, settingsOf, usualServices, webAuths,
 } from "./aes-words.js";
 import { checkbox, checkboxes, columns, linesInput, nameInput, requireUnchanged, valuesOf } from "./config-parts.js";
 
@@ -110,7 +110,8 @@ export function removeAE(ae) {
  * @returns {Editor<Partial<AE>>}
  */
 function settingsEditor(ae) {
-  const parts = [connectionEditor(ae), forwardingEditor(ae), securityEditor(ae), compatibilityEditor(ae)];
+  const parts = [connectionEditor, forwardingEditor, securityEditor, webEditor, compatibilityEditor]
+    .map((editor) => editor(ae));
   return {
     content: parts.map((part) => part.content),
     read: () => Object.assign({}, ...parts.map((part) => part.read())),
@@ -208,6 +209,34 @@ function securityEditor(ae) {
         certificates: valuesOf(certificates), cas: valuesOf(cas), names: valuesOf(names),
       },
     }),
+  };
+}
+
+/**
+ * @param {AE} ae
+ * @returns {Editor<Partial<AE>>}
+ */
+function webEditor({ dicomweb: web }) {
+  const url = input({ value: web?.url, placeholder: "https://pacs.example.org/dicom-web" });
+  const auth = select(Object.entries(webAuths), web?.auth);
+  const user = input({ value: web?.user, autocomplete: "off" });
+  const secret = input({ type: "password", autocomplete: "new-password" });
+  const ca = linesInput(web?.ca ? [web.ca] : []);
+  return {
+    content: section("DICOMweb server",
+      columns(
+        field("DICOMweb URL", url, "Searches and migrations use it instead of the address and port."),
+        field("Sign in with", auth),
+        field("User name", user, "Only with a password."),
+        field("Token or password", secret, web?.auth ? "Leave it empty to keep the stored one." : "It is not shown again.")),
+      field("CA certificate", ca, "PEM text, if a private CA signed the server's certificate.")),
+    read() {
+      if (url.value.trim() === "") return { dicomweb: undefined };
+      if (secret.value && !auth.value) throw new Error("Choose whether the secret is a token or a password");
+      const credentials = auth.value === "password"
+        ? { user: user.value.trim(), password: secret.value } : { token: secret.value };
+      return { dicomweb: { url: url.value.trim(), auth: auth.value, ca: ca.value, ...credentials } };
+    },
   };
 }
 

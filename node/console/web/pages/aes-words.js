@@ -41,6 +41,9 @@ export const degradedPolicies = {
   refuse: "Refuse its images",
 };
 
+/** @type {Record<string, string>} */
+export const webAuths = { "": "Nothing", token: "A bearer token", password: "A user name and password" };
+
 /**
  * @param {Record<string, string[]>} options
  * @param {string[] | null | undefined} chosen
@@ -74,8 +77,13 @@ export function originsOf(ae) {
  */
 export function settingsOf(ae) {
   const views = ae.views?.map(({ alias, keys }) => `${keys?.join(" and ")}${alias ? ` when it calls ${alias}` : ""}`);
+  const web = ae.dicomweb;
   return [
     ["Address", addressesOf(ae).join(", ")],
+    ["DICOMweb URL", web?.url ?? ""],
+    ["Signs in to DICOMweb with", web?.auth ? [webAuths[web.auth], web.user].filter(Boolean).join(": ") : ""],
+    ["DICOMweb token or password", web?.token || web?.password ? "A new one" : ""],
+    ["CA for DICOMweb", web?.ca?.trim() ?? ""],
     ["May call from", originsOf(ae) || "Any address"],
     ["May", phrase(services, Object.keys(services).filter((name) => ae.services?.includes(name)))],
     ["Finds", views?.join("; ") || "All studies"],

@@ -25,6 +25,7 @@ const echoFailures = {
   connect: ["cannot be reached", "Check that it is on, that its address is right, and that no firewall blocks it."],
   associate: ["did not accept the call", "Check its AE title here, and register this archive on the device."],
   echo: ["accepted the call, but failed the C-ECHO", "Look at the device's own log."],
+  search: ["did not answer a DICOMweb search", "Check its URL, and its token or password."],
   release: ["answered, but did not end the call properly", "Look at the device's own log."],
 };
 
@@ -71,8 +72,8 @@ function deviceList(signal, reload) {
     }
     return table("Registered devices", aes, [
       { title: "AE title", cell: (ae) => row(h("strong", null, ae.title), marks(ae)) },
-      { title: "Address", cell: (ae) => addressesOf(ae).join(", ") || "None" },
-      { title: "Calls from", cell: (ae) => originsOf(ae) || "Anywhere" },
+      { title: "Address", cell: (ae) => addressesOf(ae).join(", ") || ae.dicomweb?.url || "None" },
+      { title: "Calls from", cell: (ae) => originsOf(ae).replace(/^0\.0\.0\.0$/, "Nowhere") || "Anywhere" },
       { title: "May", cell: (ae) => twoLines(servicesOf(ae), forwardingOf(ae)) },
       { title: "Actions", hideTitle: true, class: "end", cell: (ae) => actions(ae, reload) },
     ]);
@@ -117,7 +118,7 @@ function actions(ae, reload) {
   /** @type {(label: string, act: () => unknown, kind?: string) => HTMLElement} */
   const action = (label, act, kind = "") => button(label, act, { kind: `small ${kind}`, name: `${label} ${ae.title}` });
   return row(
-    may("operate") && !!ae.address && action("Test", () => showEcho(ae.title)),
+    may("operate") && !!(ae.address || ae.dicomweb) && action("Test", () => showEcho(ae)),
     may("admin") && ae.source === "ring"
       ? [action("Edit", async () => await editAE(ae) && reload()),
         action("Remove", async () => await removeAE(ae) && reload(), "danger")]
@@ -135,16 +136,17 @@ function showSettings(ae) {
 }
 
 /**
- * @param {string} title
+ * @param {ListedAE} ae
  * @returns {void}
  */
-function showEcho(title) {
+function showEcho({ title, dicomweb }) {
   const closed = new AbortController();
   const result = load(closed.signal,
     (options) => post("/api/v1/ae/{title}/test", null, { ...options, path: { title } }),
     (test, again) => [echoResult(test), row(button("Test again", again, { kind: "small" }))]);
   result.ariaLive = "polite";
-  showDialog({ title: `Test ${title} with a C-ECHO`, content: result }).addEventListener("close", () => closed.abort());
+  showDialog({ title: `Test ${title} with a ${dicomweb ? "search" : "C-ECHO"}`, content: result })
+    .addEventListener("close", () => closed.abort());
 }
 
 /**
