@@ -180,6 +180,7 @@ var examples = map[string][]example{
 	"ae add": {
 		{"Register a scanner that may store images and read the worklist.", "osteon ae add CT1 --from 10.0.5.21 --allow store,worklist"},
 		{"Register a workstation that also receives images by C-MOVE.", "osteon ae add VIEWER1 --address 10.0.5.40:11112"},
+		{"Register another archive that speaks DICOMweb.", "osteon ae add OLDWEB --dicomweb https://pacs.example.org/dicom-web"},
 	},
 	"ae list": {
 		{"List the registered devices.", "osteon ae list"},
