@@ -1,6 +1,6 @@
 //go:build full
 
-package peer
+package peer_test
 
 import (
 	"errors"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/remote"
 	"osteon/raft/setting"
@@ -79,7 +80,7 @@ func TestDICOMwebOfOrthanc(t *testing.T) {
 	}
 	study, _, _ := uids(0, 0)
 	for _, want := range []int{instances, 0} {
-		got, err := source.Fetch(t.Context(), FetchRequest{Study: study}, nil)
+		got, err := source.Fetch(t.Context(), peer.FetchRequest{Study: study}, nil)
 		if err != nil || got.Received != want || got.Listed != instances || len(got.Failed) > 0 || got.Unproven != "" {
 			t.Errorf("fetched %+v (%v), want %d new instances", got, err, want)
 		}

@@ -1,4 +1,4 @@
-package peer
+package peer_test
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/status"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
@@ -39,7 +40,7 @@ func object(study, n int) (data, file []byte) {
 }
 
 // openWeb founds a ring, registers a DICOMweb server in it and opens that server.
-func openWeb(t *testing.T, server setting.WebPeer) Archive {
+func openWeb(t *testing.T, server setting.WebPeer) peer.Archive {
 	t.Helper()
 	ring := nodetest.New(t, nodetest.Config{})
 	t.Cleanup(ring.Close)
@@ -48,7 +49,7 @@ func openWeb(t *testing.T, server setting.WebPeer) Archive {
 	if err := n.Member().Do(t.Context(), catalog.Principal{}, setting.WebPeers.Key("OLD").Put(server), record); err != nil {
 		t.Fatal(err)
 	}
-	opener := NewOpener(Config{Guard: n.Archive().Guard(), Fetcher: n.Archive().Fetcher(), Settings: n.Catalog(), Dial: new(net.Dialer).DialContext})
+	opener := peer.NewOpener(peer.Config{Guard: n.Archive().Guard(), Fetcher: n.Archive().Fetcher(), Settings: n.Catalog(), Dial: new(net.Dialer).DialContext})
 	if _, err := opener.Open(t.Context(), "OTHER"); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("an unknown title: %v", err)
 	}
@@ -61,7 +62,7 @@ func openWeb(t *testing.T, server setting.WebPeer) Archive {
 }
 
 // expectRead checks that the first instance of a study is read byte for byte.
-func expectRead(t *testing.T, source Archive, number int) {
+func expectRead(t *testing.T, source peer.Archive, number int) {
 	t.Helper()
 	study, series, instance := uids(number, 0)
 	var got []byte
@@ -106,13 +107,13 @@ func TestABrokenInstanceIsNamedAndFetchedLater(t *testing.T) {
 	}))
 	defer server.Close()
 	source := openWeb(t, setting.WebPeer{URL: server.URL})
-	got, err := source.Fetch(t.Context(), FetchRequest{Study: study}, nil)
+	got, err := source.Fetch(t.Context(), peer.FetchRequest{Study: study}, nil)
 	if err != nil || got.Received != 2 || len(got.Failed) != 1 || got.Failed[0].SOPInstanceUID != broken {
 		t.Fatalf("first fetch: %+v, %v", got, err)
 	}
 	mended.Store(true)
 	var paced int64
-	got, err = source.Fetch(t.Context(), FetchRequest{Study: study, Pace: func(n int64) { paced += n }}, nil)
+	got, err = source.Fetch(t.Context(), peer.FetchRequest{Study: study, Pace: func(n int64) { paced += n }}, nil)
 	if data, _ := object(0, 1); err != nil || got.Here != 2 || got.Received != 1 || paced != int64(len(data)) {
 		t.Errorf("second fetch: %+v, %d bytes, %v", got, paced, err)
 	}
