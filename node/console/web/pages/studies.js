@@ -147,7 +147,9 @@ function columns(view) {
   /** @type {(main: Content, remark: string) => Content} */
   const twoLines = (main, remark) => [main, remark && note(remark)];
   /** @type {(study: Study) => string} */
-  const when = (study) => (view.sort.endsWith("received") ? `Received ${ago(study.received)}` : dicomTime(study.time));
+  const arrival = (study) => (study.awaited ? "Not copied yet" : `Received ${ago(study.received)}`);
+  /** @type {(study: Study) => string} */
+  const when = (study) => (view.sort.endsWith("received") ? arrival(study) : dicomTime(study.time));
   return [
     { ...sortable(view, "Patient", "patient"), class: "wraps", cell: (s) => twoLines(patientLink(s), birthAndSex(s)) },
     { ...sortable(view, "Patient ID", "id"), class: "code", cell: (s) => twoLines(s.patient_id, s.issuer) },

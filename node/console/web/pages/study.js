@@ -32,13 +32,15 @@ export default function studyPage({ params: { uid }, signal }) {
   if (!/^[\w.-]+$/.test(uid)) return [pageHeader("Study", { back }), notFound()];
   const nextSignal = successive(signal);
   const placeholder = pageHeader("Study", { back });
-  return [placeholder, load(signal, (options) => fetchStudy(uid, options), ({ study, series, stale }, reload) => {
+  return [placeholder, load(signal, (options) => fetchStudy(uid, options), ({ study, series, ...is }, reload) => {
     const showing = nextSignal();
     placeholder.remove();
     if (!study) return [pageHeader("Study", { back }), hiddenStudy(uid, showing, reload)];
     return [
       header(uid, study, reload),
-      stale && banner("warn", "This node is cut off from the other sites",
+      is.incomplete && banner("warn", "This study is incomplete",
+        h("p", null, "The old archive did not send all of its images. Reload the page to try again.")),
+      is.stale && banner("warn", "This node is cut off from the other sites",
         h("p", null, "Images and changes that arrived elsewhere since then may be missing here.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing),
       h("div", { class: "grid study-cards" },

@@ -72,18 +72,19 @@ export function downloadURL(path, media) {
 /**
  * @param {string} path
  * @param {Options} options
- * @returns {Promise<{matches: Dataset[], stale: boolean}>} stale if the node is cut off from the ring
+ * @returns {Promise<{matches: Dataset[], stale: boolean, incomplete: boolean}>} stale if the node is cut off from the ring
  */
 async function search(path, options) {
   const response = await send("GET", path, null, { ...options, headers: dicomJSON });
   const stale = /has not heard/.test(response.headers.get("Warning") ?? "");
-  return { matches: response.status === 204 ? [] : await response.json(), stale };
+  const incomplete = /study is incomplete/.test(response.headers.get("Warning") ?? "");
+  return { matches: response.status === 204 ? [] : await response.json(), stale, incomplete };
 }
 
 /**
  * @param {string} uid
  * @param {Options} options
- * @returns {Promise<{study: Dataset | undefined, series: Series[], stale: boolean}>}
+ * @returns {Promise<{study: Dataset | undefined, series: Series[], stale: boolean, incomplete: boolean}>}
  */
 export async function fetchStudy(uid, options) {
   const [studies, series] = await Promise.all([
@@ -93,6 +94,7 @@ export async function fetchStudy(uid, options) {
   return {
     study: studies.matches.find((match) => text(match, "0020000D") === uid),
     stale: studies.stale,
+    incomplete: series.incomplete,
     series: series.matches.map((match) => ({
       uid: text(match, "0020000E"),
       path: `${studyPath(uid)}/series/${encodeURIComponent(text(match, "0020000E"))}`,
