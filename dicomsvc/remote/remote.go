@@ -8,7 +8,7 @@
 //	defer conn.Close(ctx)
 //	report, err := remote.Studies(ctx, conn, keys, func(study *dicom.Dataset) error { ... })
 //
-// The list is complete if err is nil and report.Gaps is empty. That verdict rests on three
+// The list is complete if err is nil and report.Gaps is empty. That verdict rests on four
 // assumptions about the archive:
 //
 //   - A limit that is not signalled is the same for every query of a level, and is at least 2.
@@ -17,6 +17,7 @@
 //   - The archive takes wildcards in UIDs, or returns a study that lacks a value for every query on
 //     that attribute (PS3.4 C.2.2.1.2). An archive that does neither can hide a study that lacks a
 //     value and that no other attribute tells apart from a full answer's worth of studies.
+//   - If an archive that sends limited answers sends no match for IDs that end in "_" or "%", it has none.
 package remote
 
 import (

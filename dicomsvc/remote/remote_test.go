@@ -25,6 +25,7 @@ type mockArchive struct {
 	refuses      bool   // a limited answer has no matches
 	emptyMatches bool   // a record without a value matches every key, as the standard demands
 	uidWildcards bool
+	candidates   bool // as Orthanc: the limit applies to what matches without the blanks at the ends
 	queries      int
 }
 
@@ -48,6 +49,9 @@ func (m *mockArchive) Find(_ context.Context, keys *dicom.Dataset) iter.Seq2[*di
 		found := slices.Clone(m.records)
 		for _, key := range keys.Elements {
 			if text := keys.String(key.Tag); text != "" && text != "*" && key.Tag != dicom.QueryRetrieveLevel {
+				if m.candidates {
+					text = strings.Trim(text, blanks)
+				}
 				found = slices.DeleteFunc(found, func(r record) bool { return !m.matches(key.Tag, text, r[key.Tag]) })
 			}
 		}
@@ -58,6 +62,9 @@ func (m *mockArchive) Find(_ context.Context, keys *dicom.Dataset) iter.Seq2[*di
 			found = found[:m.limit]
 		}
 		for _, r := range found {
+			if id := patientID.of(keys); m.candidates && id != "" && !m.matches(dicom.PatientID, id, r[dicom.PatientID]) {
+				continue
+			}
 			match := new(dicom.Dataset)
 			for _, key := range keys.Elements {
 				match.SetStrings(key.Tag, r[key.Tag])
@@ -117,6 +124,16 @@ func TestLimitedAnswersAreSplit(t *testing.T) {
 				t.Errorf("studies that differ in %s, %+v: %d studies, %+v", name, m, n, report)
 			}
 		}
+	}
+}
+
+func TestLimitOnCandidatesDoesNotSplitForever(t *testing.T) {
+	m := &mockArchive{limit: 20, status: dimse.StatusCancel, candidates: true}
+	for i := range 30 {
+		m.records = append(m.records, study(i, "20240131", "0800", fmt.Sprint("P", 10*i), ""))
+	}
+	if n, report := list(t, m, dicom.StudyDate, "20240131"); n != 30 || len(report.Gaps) > 0 || m.queries > 2000 {
+		t.Errorf("%d of 30 studies by %d queries, with %d gaps", n, m.queries, len(report.Gaps))
 	}
 }
 

@@ -232,6 +232,9 @@ func (s *search) divide(ctx context.Context, keys *dicom.Dataset, parts []part, 
 			return nil, err
 		}
 		maps.Copy(got, a.ids)
+		if p.blank && s.signals && a.count == 0 {
+			continue // the limit met the candidates of the whole query, and so would that of each part
+		}
 		if s.mayBeCut(a) && (p.repeats == nil || !p.repeats(a.sample)) {
 			cut[i] = a
 		}

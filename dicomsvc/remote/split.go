@@ -28,6 +28,8 @@ type part struct {
 	divide func(sample []*dicom.Dataset) []part
 	// repeats, if not nil, reports whether the archive took the value for that of other parts.
 	repeats func(sample []*dicom.Dataset) bool
+	// blank is set if the value has only blanks beside its wildcard.
+	blank bool
 }
 
 func indivisible([]*dicom.Dataset) []part { return nil }
@@ -131,6 +133,9 @@ const (
 	// wildcards of SQL on.
 	aliased      = "abcdefghijklmnopqrstuvwxyz_%"
 	idCharacters = uidCharacters + "ABCDEFGHIJKLMNOPQRSTUVWXYZ !\"#$&'()+,-/:;<=>@[]^`{|}~" + aliased
+	// blanks are characters that Orthanc drops at the ends of a value when it chooses candidates. It
+	// applies its limit to the candidates, and only then compares them with the real value.
+	blanks = " _%"
 	// patternMax is the length of the longest UID or ID.
 	patternMax = 64
 )
@@ -179,6 +184,7 @@ func (p pattern) parts(head, tail string) (parts []part) {
 			continue
 		}
 		next := part{value: h + "*" + t, divide: func([]*dicom.Dataset) []part { return p.parts(h, t) }}
+		next.blank = strings.Trim(added, blanks) == ""
 		if strings.Contains(aliased, c) && !strings.ContainsAny(added, "*?") {
 			next.repeats = func(sample []*dicom.Dataset) bool {
 				return slices.ContainsFunc(sample, func(match *dicom.Dataset) bool { return p.differsAt(p.of(match), added, c) })
