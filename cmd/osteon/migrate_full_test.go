@@ -163,27 +163,40 @@ func (m *migrationRun) listsAll(when string, n *testNode, want []string) {
 	if err != nil {
 		m.t.Fatalf("%s: C-FIND: %v", when, err)
 	}
-	got := map[string][]string{"C-FIND": nil, "QIDO-RS": nil}
+	got := map[string][]string{"C-FIND": nil}
 	for _, match := range matches {
 		got["C-FIND"] = append(got["C-FIND"], match.String(dicom.StudyInstanceUID))
 	}
-	for offset := 0; offset < len(want); offset += 70 {
-		_, body := fetchURL(m.t, fmt.Sprintf("%s/dicom-web/studies?limit=70&offset=%d", httpOf(n), offset), "application/dicom+json")
-		var page []struct {
-			UID struct{ Value []string } `json:"0020000D"`
+	// A study that arrives between two pages changes the order, so only pages of one order count.
+	m.ring.eventually("the order of the studies holds for a few requests", func() bool {
+		before := m.page(n, 0, len(want)+1)
+		got["QIDO-RS"], got["QIDO-RS in pages"] = before, nil
+		for offset := 0; offset < len(want); offset += 70 {
+			got["QIDO-RS in pages"] = append(got["QIDO-RS in pages"], m.page(n, offset, 70)...)
 		}
-		if err := json.Unmarshal(body, &page); err != nil {
-			m.t.Fatalf("%s: QIDO-RS from %d: %v: %.200s", when, offset, err, body)
-		}
-		for _, study := range page {
-			got["QIDO-RS"] = append(got["QIDO-RS"], study.UID.Value...)
-		}
-	}
+		return slices.Equal(before, m.page(n, 0, len(want)+1))
+	})
 	for service, uids := range got {
 		if slices.Sort(uids); !slices.Equal(uids, want) {
 			m.t.Errorf("%s: %s lists %d studies (%d different ones), want %d", when, service, len(uids), len(slices.Compact(uids)), len(want))
 		}
 	}
+}
+
+// page returns the UIDs in one page of a QIDO-RS search for all studies.
+func (m *migrationRun) page(n *testNode, offset, limit int) (uids []string) {
+	m.t.Helper()
+	_, body := fetchURL(m.t, fmt.Sprintf("%s/dicom-web/studies?limit=%d&offset=%d", httpOf(n), limit, offset), "application/dicom+json")
+	var page []struct {
+		UID struct{ Value []string } `json:"0020000D"`
+	}
+	if err := json.Unmarshal(body, &page); err != nil {
+		m.t.Fatalf("QIDO-RS from %d: %v: %.200s", offset, err, body)
+	}
+	for _, study := range page {
+		uids = append(uids, study.UID.Value...)
+	}
+	return uids
 }
 
 // notCopied fails if the ring has any instance of the study.

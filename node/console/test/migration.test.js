@@ -34,6 +34,7 @@ test("an admin takes the inventory, migrates with an ID table, pauses, reports a
   await page.getByRole("dialog").getByText("two different times of day").waitFor();
   await page.getByLabel("Hours").fill("");
   await page.getByLabel("Rate limit").fill("2.5");
+  await page.getByLabel("Issuer of its Patient IDs").fill("NORTH");
   await page.getByLabel("Table of ID mappings").setInputFiles({
     name: "ids.csv", mimeType: "text/csv", buffer: Buffer.from("\ufeffOld ID;New ID\r\nOLD-1;NEW-1\r\n", "utf16le"),
   });

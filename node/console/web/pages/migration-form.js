@@ -27,7 +27,7 @@ export function editMigration(source, job) {
       field("Hours", hours, "Leave it empty to copy around the clock. A study that somebody opens is fetched at any time."),
       field("Studies at once", parallel),
       field("Issuer of its Patient IDs", issuer, "Set it if another facility may use the same IDs for other people."),
-      field("Table of ID mappings", table, "Optional. A CSV file with the columns “old id” and “new id”. The original IDs are kept."),
+      field("Table of ID mappings", table, "Optional. A CSV file with the columns “old id” and “new id”. It needs an issuer. The original IDs are kept."),
     ],
     submit: async () => post("/api/v1/migrations", {
       source, rate: Math.round(Number(rate.value) * 1e6), hours: hours.value, parallel: Number(parallel.value),
