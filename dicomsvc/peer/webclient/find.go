@@ -83,9 +83,13 @@ func queryOf(keys *dicom.Dataset) (query, error) {
 		}
 	}
 	parameters.Set("includefield", strings.Join(included, ","))
-	q.target += "?" + strings.ReplaceAll(parameters.Encode(), "+", "%20")
+	q.target += "?" + plainDelimiters.Replace(parameters.Encode())
 	return q, err
 }
+
+// plainDelimiters leaves unescaped what RFC 3986 allows in a query. Orthanc matches nothing for an
+// escaped wildcard.
+var plainDelimiters = strings.NewReplacer("+", "%20", "%2A", "*", "%2C", ",", "%3F", "?")
 
 // pathOf returns the path of a study, a series or an instance.
 func pathOf(uids ...string) (path string, err error) {
