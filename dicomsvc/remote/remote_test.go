@@ -214,3 +214,14 @@ func TestListIsCompleteOrUnproven(t *testing.T) {
 		t.Errorf("only %d of %d lists were proven", proven, seeds)
 	}
 }
+
+// Orthanc answers a QIDO-RS search with one match more than its limit.
+func TestOneMoreThanARoundNumberIsSuspected(t *testing.T) {
+	m := &mockArchive{limit: 21}
+	for i := range 30 {
+		m.records = append(m.records, study(i, "20240131", "0800", "P", "A"))
+	}
+	if n, report := list(t, m, dicom.StudyDate, "20240131"); len(report.Gaps) == 0 {
+		t.Errorf("%d of 30 studies are reported as the complete list", n)
+	}
+}

@@ -88,9 +88,10 @@ func (s *search) mayBeCut(a *answer) bool {
 // suspicious reports whether there is more reason to assume a limit than that one answer is the longest.
 func (s *search) suspicious() bool { return s.limited || isRound(s.longest) }
 
-// isRound reports whether n is a number that people or programs choose as a limit.
+// isRound reports whether n is a number that people or programs choose as a limit. Orthanc
+// answers a QIDO-RS search with one match more than its limit.
 func isRound(n int) bool {
-	return n > 0 && n%5 == 0 || n%100 == 99 || n >= 16 && n&(n-1) == 0 || n >= 127 && n&(n+1) == 0
+	return n > 0 && n%5 == 0 || n > 10 && n%10 == 1 || n%100 == 99 || n >= 16 && n&(n-1) == 0 || n >= 127 && n&(n+1) == 0
 }
 
 // ask sends a query. It stops reading after most records, unless most is 0.
