@@ -167,14 +167,14 @@ func (m *migrationRun) listsAll(when string, n *testNode, want []string) {
 	for _, match := range matches {
 		got["C-FIND"] = append(got["C-FIND"], match.String(dicom.StudyInstanceUID))
 	}
-	// A study that arrives between two pages changes the order, so only pages of one order count.
-	m.ring.eventually("the order of the studies holds for a few requests", func() bool {
-		before := m.page(n, 0, len(want)+1)
-		got["QIDO-RS"], got["QIDO-RS in pages"] = before, nil
+	got["QIDO-RS"] = m.page(n, 0, len(want)+1)
+	// Pages shift while studies arrive, so they must agree with one answer only once none does.
+	m.ring.eventually(when+": the pages of QIDO-RS add up to its whole answer", func() bool {
+		var paged []string
 		for offset := 0; offset < len(want); offset += 70 {
-			got["QIDO-RS in pages"] = append(got["QIDO-RS in pages"], m.page(n, offset, 70)...)
+			paged = append(paged, m.page(n, offset, 70)...)
 		}
-		return slices.Equal(before, m.page(n, 0, len(want)+1))
+		return slices.Equal(paged, m.page(n, 0, len(want)+1))
 	})
 	for service, uids := range got {
 		if slices.Sort(uids); !slices.Equal(uids, want) {
