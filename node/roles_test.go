@@ -141,6 +141,7 @@ func askRoute(t *testing.T, n *running, token string, route admin.Route, s roleS
 
 // rolesOfAction repeats what the manual promises. The role admin may do everything.
 var rolesOfAction = map[access.Action][]string{
+	access.Store:      {"store", "curator"},
 	access.Query:      {"read", "clinician", "curator"},
 	access.Retrieve:   {"read", "clinician", "curator"},
 	access.Worklist:   {"read", "clinician", "curator"},

@@ -95,7 +95,7 @@ var rooms = map[string]int{
 
 	"node/transfer":            29,
 	"dicomsvc/migrate/verify":  23,
-	"dicomsvc/migrate/through": 22,
+	"dicomsvc/migrate/through": 23,
 	"dicomsvc/migrate":         21,
 	"dicomsvc/importer":        21,
 	"dicomsvc/peer":            20,
