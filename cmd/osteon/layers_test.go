@@ -105,6 +105,14 @@ var rooms = map[string]int{
 	"dicomsvc/importer/media":  6,
 	"dicomsvc/wrap":            5,
 
+	"dicomsvc/share":        23,
+	"dicomsvc/route":        23,
+	"dicomsvc/webhook":      22,
+	"dicomsvc/dispatch":     21,
+	"dicomsvc/deid/results": 13,
+	"dicomsvc/deid/project": 12,
+	"dicomsvc/deid":         9,
+
 	"erasure":      4,
 	"raft/catalog": 4,
 

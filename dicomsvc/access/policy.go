@@ -19,6 +19,10 @@ const (
 	Perform Action = "perform"
 	// BreakGlass begins emergency access.
 	BreakGlass Action = "emergency"
+	// Share creates links that open studies without an account.
+	Share Action = "share"
+	// Send queues studies for a registered AE or DICOMweb server.
+	Send Action = "send"
 )
 
 // Actions of administrators. Admin covers every operation that has no action of its own.

@@ -49,7 +49,7 @@ type SignInProvider struct {
 // everyAction lists the actions that a role can allow.
 var everyAction = []access.Action{
 	access.Query, access.Retrieve, access.Store, access.Commit, access.Worklist, access.MPPS, access.Schedule,
-	access.Perform, access.BreakGlass, access.Curate, access.Reject, access.Restore, access.Delete, access.Readmit,
+	access.Perform, access.BreakGlass, access.Share, access.Send, access.Curate, access.Reject, access.Restore, access.Delete, access.Readmit,
 	access.Hold, access.Erase, access.Observe, access.Operate, access.Audit, access.Admin,
 }
 

@@ -63,7 +63,12 @@ const (
 	WorkRemoteStudy WorkKind = 15 // a study that another archive has, and whether it is copied
 	WorkRemoteIndex WorkKind = 16 // finds a WorkRemoteStudy by one of its attributes
 
-	workKindLast = WorkRemoteIndex
+	WorkShare     WorkKind = 17 // a link that opens some studies, or the state of its PIN
+	WorkPseudonym WorkKind = 18 // leads from de-identified UIDs and IDs back to the originals
+	WorkSend      WorkKind = 19 // a study that waits for a destination, or the state of its queue
+	WorkRouted    WorkKind = 20 // what the routes have seen of a study, or their cursor
+
+	workKindLast = WorkRouted
 )
 
 // EditionHL7 is the edition that brought the work kinds from WorkHL7Message on.

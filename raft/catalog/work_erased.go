@@ -26,7 +26,7 @@ type ErasedStudy struct {
 func (s *state) noteErased(study string, patient PatientKey) error {
 	any, err := s.hasWork(WorkHL7Message, WorkOutbound)
 	if !any && err == nil {
-		any, err = s.hasWork(WorkMigration, WorkRemoteIndex)
+		any, err = s.hasWork(WorkMigration, WorkRouted)
 	}
 	if !any || err != nil {
 		return err
