@@ -59,6 +59,7 @@ type cli struct {
 	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
 	Import    importCmd    `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
 	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
+	Route     routeCmd     `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
 	Migrate   migrateCmd   `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
 	Retention retentionCmd `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
 	Erase     eraseCmd     `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`

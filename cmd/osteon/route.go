@@ -1,0 +1,5 @@
+package main
+
+type routeCmd struct {
+	Rules routeRuleCmds `embed:""`
+}
