@@ -85,13 +85,17 @@ func load(files fs.FS, name string) (file, error) {
 	return file{plain: plain, packed: packed.Bytes(), hash: fmt.Sprintf("%x", sum[:12])}, err
 }
 
-func (s site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
+func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+}
+
+func (s site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	setSecurityHeaders(h)
 	name, inConsole := strings.CutPrefix(r.URL.Path, "/console/")
 	switch {
 	case r.URL.Path == "/":
@@ -106,7 +110,7 @@ func (s site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.serveFile(w, r, "icon.svg")
 	case r.URL.Path == "/console":
 		redirect(w, "./")
-	case inConsole && (name == "" || name == "index.html"): // the page's relative URLs work only at /
+	case inConsole && (name == "" || path.Ext(name) == ".html"): // the page's relative URLs work only at /
 		redirect(w, "../")
 	case inConsole:
 		s.serveFile(w, r, name)
