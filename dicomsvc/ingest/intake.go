@@ -160,6 +160,9 @@ func (in *intake) keep(p []byte) error {
 	if in.to == nil && in.spill != nil && in.early.Len()+len(p) > in.spillAt {
 		in.spillAt = min(2*in.spillAt, headerSpillMax)
 		if in.putErr = in.spill(); in.putErr != nil {
+			if in.putErr == errClaimed {
+				in.early.Write(p) // the Refiler reads the object from its beginning
+			}
 			return in.putErr
 		}
 	}

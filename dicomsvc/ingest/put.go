@@ -67,6 +67,8 @@ type PutRequest struct {
 	// OwnNote marks a rejection note that the archive wrote for a rejection which it has authorized.
 	// The limits of the principal are not checked again.
 	OwnNote bool
+
+	refiled bool // a Refiler made this request
 }
 
 // A PutResult describes the object that Put acknowledged.
@@ -78,6 +80,8 @@ type PutResult struct {
 	Spooled                                                          bool
 	// Comment explains an outcome other than OutcomeStored; it fits an Error Comment (64 characters).
 	Comment string
+
+	filedIn string // the study to which a Refiler moved the object
 }
 
 // Put stores one object. When it succeeds, the journals that the acknowledgement rule demands have
@@ -109,7 +113,7 @@ func (s *Service) Put(ctx context.Context, req PutRequest) (PutResult, error) {
 		c.Instances, c.Bytes, c.Outcome = 1, result.Size, result.Outcome.String()
 		s.stats.Stores.Observe(s.cfg.Now().Sub(began))
 	}
-	c.Study = result.StudyInstanceUID
+	c.Study = cmp.Or(result.filedIn, result.StudyInstanceUID)
 	c.End(ctx, err)
 	return result, err
 }
@@ -138,6 +142,7 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	var (
 		known  *lookup
 		stored *catalog.Located
+		refile Refile
 	)
 	// begin opens the journals for an object that is identified, and moves what was held back there.
 	begin := func(facts dicom.Facts) error {
@@ -163,9 +168,18 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 		if err != nil {
 			return err
 		}
+		if refile, err = s.claim(ctx, req, scanner.Partial()); err != nil {
+			return err
+		}
+		if refile != nil {
+			return errClaimed
+		}
 		return begin(facts)
 	}
 	header, err := scanner.Header()
+	if refile != nil {
+		return s.putRefiled(ctx, req, refile, in, result, patient)
+	}
 	if err != nil {
 		return result, in.explain(err)
 	}
@@ -173,6 +187,11 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	facts, err := identify(s.cfg.Catalog, req, header, sender.CharacterSet, &result)
 	if facts.PatientID != "" {
 		*patient = catalog.PatientKey{Issuer: cmp.Or(facts.Issuer, req.Issuer), ID: facts.PatientID}
+	}
+	if err == nil && in.to == nil {
+		if refile, err = s.claim(ctx, req, header); refile != nil {
+			return s.putRefiled(ctx, req, refile, in, result, patient)
+		}
 	}
 	if err == nil && in.to == nil {
 		err = begin(facts)

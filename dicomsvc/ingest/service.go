@@ -3,6 +3,7 @@ package ingest
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -45,6 +46,7 @@ type Service struct {
 	stats   *load.Stats
 	intakes intakes
 	poison  poison
+	refiler atomic.Pointer[Refiler]
 }
 
 // New returns a Service. The backlog must have been replayed before the first Put.
