@@ -43,7 +43,7 @@ export class RequestError extends Error {
   }
 }
 
-/** The window receives this event when the node no longer accepts the session. */
+/** The window receives this event when the node no longer accepts the session or the share link. */
 export const sessionEnded = "osteon-session-ended";
 
 /**
@@ -94,7 +94,7 @@ export async function send(method, path, body, options = {}) {
     throw new RequestError(0, "This node does not answer. Check the network, or open the console at another node.");
   }
   if (response.ok) return response;
-  if (response.status === 401) dispatchEvent(new Event(sessionEnded));
+  if (response.status === 401 || response.status === 410) dispatchEvent(new Event(sessionEnded));
   throw new RequestError(response.status, await problemText(response));
 }
 

@@ -30,6 +30,9 @@ import { bytes } from "../../lib/format.js";
  * @property {string} imported the kind of file from which it was imported, such as "PNG", or ""
  */
 
+/** What the viewer offers. The page of a view-only share link turns the downloads off. */
+export const offers = { downloads: true };
+
 const dicomJSON = { Accept: "application/dicom+json" };
 // The header of a whole-slide image can be large enough to crash a tablet's browser.
 const textBytesMax = 32e6;

@@ -6,7 +6,7 @@ import { url } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { load } from "../../lib/load.js";
 import { empty, facts, linkButton, row } from "../../lib/ui.js";
-import { downloadURL, fetchText } from "./dicomweb.js";
+import { downloadURL, fetchText, offers } from "./dicomweb.js";
 
 /** @import {Content} from "../../lib/dom.js" */
 /** @import {Instance} from "./dicomweb.js" */
@@ -63,6 +63,7 @@ export function documentView(instance, signal) {
         saveLink(`Save the ${name}`, original || url(rendered), `document.${extension}`));
     }
     default:
+      if (!offers.downloads) return empty("This object has no image or text to show", "Its content is in its DICOM tags.");
       return empty("This object has no image or text to show",
         "Its content is in its DICOM tags. To work with it, download it and open it in a program made for its kind.",
         saveLink("Download the DICOM file", downloadURL(instance.path, "application/dicom"), "object.dcm"));

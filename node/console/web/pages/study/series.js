@@ -8,7 +8,7 @@ import { icon } from "../../lib/icons.js";
 import { load } from "../../lib/load.js";
 import { here, keepQuery } from "../../lib/route.js";
 import { button, empty, note, row } from "../../lib/ui.js";
-import { downloadURL, fetchInstances } from "./dicomweb.js";
+import { downloadURL, fetchInstances, offers } from "./dicomweb.js";
 import { documentView, kindOf, saveLink } from "./documents.js";
 import { stackOfFrames, stackOfImages } from "./frames.js";
 import { showTags } from "./tags.js";
@@ -159,8 +159,10 @@ function seriesView(series, parts, patient, signal) {
     h("div", { class: "row spread" },
       row(h("h2", null, seriesName(series)), parts.length > 1 && chooser),
       row(button("DICOM tags", () => showTags(current()), { kind: "small quiet", icon: "search" }),
-        original,
-        saveLink("Download series", downloadURL(series.path, "application/zip"), "", "small quiet"))),
+        offers.downloads && [
+          original,
+          saveLink("Download series", downloadURL(series.path, "application/zip"), "", "small quiet"),
+        ])),
     body,
   ];
 }

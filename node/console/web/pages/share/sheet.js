@@ -1,0 +1,37 @@
+// The printable page of a new link. It names no patient and has no PIN, because paper can get lost.
+// The command line writes the same words, in dicomsvc/share/handout.
+
+import { h, svg } from "../../lib/dom.js";
+import { moment } from "../../lib/format.js";
+
+// A QR code needs a white border of this many modules.
+const quietZone = 4;
+
+/**
+ * @param {string[]} rows of "1" (black) and "0" (white)
+ * @returns {SVGSVGElement} black on white in both themes, since not every scanner reads the reverse
+ */
+export function qrCode(rows) {
+  const side = rows.length + 2 * quietZone;
+  const runs = rows.flatMap((row, y) => [...row.matchAll(/1+/g)]
+    .map(({ 0: run, index }) => `M${index + quietZone} ${y + quietZone}h${run.length}v1h-${run.length}z`));
+  return svg("svg", {
+    class: "qr", role: "img", "aria-label": "QR code of the link", viewBox: `0 0 ${side} ${side}`,
+    "shape-rendering": "crispEdges",
+  }, svg("rect", { width: side, height: side, fill: "#fff" }), svg("path", { d: runs.join(""), fill: "#000" }));
+}
+
+/**
+ * @param {{url: string, qr?: string[] | null, expires: string, has_pin: boolean}} link
+ * @returns {HTMLElement} as a child of the body, it is hidden on the screen and is all that prints
+ */
+export function sheet(link) {
+  return h("div", { class: "sheet" },
+    h("h1", null, "Your medical images"),
+    h("p", null, "Scan this code with the camera of your phone, or type the address into a browser."),
+    link.qr && qrCode(link.qr),
+    h("p", null, h("code", null, link.url)),
+    link.has_pin && h("p", null, "The link asks for a PIN. You get the PIN separately."),
+    h("p", null, "The link works until ", h("strong", null, moment(link.expires)), ". You need no account and no app."),
+    h("p", null, "This page is a key to your images. Give it only to people who may see them."));
+}
