@@ -1,0 +1,89 @@
+// The button that shares a study by link, and the dialog that shows the new link once.
+
+import { get, post } from "../../lib/api.js";
+import { formDialog, showDialog } from "../../lib/dialog.js";
+import { fill, h } from "../../lib/dom.js";
+import { choice, field, input, select } from "../../lib/form.js";
+import { moment } from "../../lib/format.js";
+import { href } from "../../lib/route.js";
+import { may } from "../../lib/session.js";
+import { button, command, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
+import { qrCode, sheet } from "./sheet.js";
+
+/** @import {Answer} from "../../lib/api.js" */
+
+/** @type {[string, string][]} */
+const periods = [["1h", "1 hour"], ["1d", "1 day"], ["7d", "7 days"], ["30d", "30 days"], ["90d", "90 days"], ["365d", "1 year"]];
+const noteLengthMax = 200;
+
+/**
+ * @param {string} study the study's UID
+ * @param {[string, string][]} about says in words which study it is
+ * @returns {HTMLElement | false} false if the user may not share
+ */
+export function shareButton(study, about) {
+  return may("share") && button("Share…", () => share(study, about), { icon: "link" });
+}
+
+/**
+ * @param {string} study
+ * @param {[string, string][]} about
+ * @returns {Promise<void>}
+ */
+async function share(study, about) {
+  const recipient = input({ maxlength: noteLengthMax });
+  const valid = select(periods, "7d");
+  const pin = h("input", { type: "checkbox" });
+  const download = h("input", { type: "checkbox" });
+  const identity = identityField();
+  await formDialog({
+    title: "Share by link",
+    verb: "Create the link",
+    content: [
+      facts(about),
+      field("For whom", recipient, "Optional. The note helps you find the link later. The recipient does not see it."),
+      field("Valid for", valid),
+      identity.element,
+      choice("Ask for a PIN", pin, "Osteon chooses the PIN. Without one, everybody who has the link sees the study."),
+      choice("Allow download", download, "The recipient can save the DICOM files as a ZIP archive."),
+      h("p", null, h("a", { href: href("/shares", { study }) }, "Earlier links to this study")),
+    ],
+    submit: async () => showLink(await post("/api/v1/shares", {
+      studies: [study], valid: valid.value, pin: pin.checked, download: download.checked,
+      profile: identity.menu.value, note: recipient.value.trim(),
+    })),
+  });
+}
+
+/** @returns {{element: HTMLElement, menu: HTMLSelectElement}} the menu's value is a profile's name, or "" */
+function identityField() {
+  const menu = select([["", "Shown"], ["basic", "Removed (basic profile)"]], "");
+  const hint = h("span", null, "Removing it leaves out files that may show the identity in an image or a document.");
+  get("/api/v1/deidentify/profiles").then((profiles) => {
+    const others = (profiles ?? []).filter(({ name }) => name !== "basic");
+    menu.append(...others.map(({ name }) => h("option", { value: name }, `Removed (profile ${name})`)));
+  }, (error) => fill(hint, hint.textContent, ` The other profiles could not be listed. ${messageOf(error)}`));
+  return { element: field("Patient's identity", menu, hint), menu };
+}
+
+/**
+ * @param {Answer<"/api/v1/shares", "post">} link
+ * @returns {void}
+ */
+function showLink(link) {
+  const printed = sheet(link);
+  document.body.append(printed);
+  showDialog({
+    title: "The link is ready",
+    content: [
+      h("p", null, `It works until ${moment(link.expires)}. Copy or print it now: Osteon cannot show it again.`),
+      h("div", { role: "group", "aria-label": "Link" }, command(link.url)),
+      link.pin && h("div", { class: "stack tight", role: "group", "aria-label": "PIN" },
+        h("h3", null, "PIN"), command(link.pin),
+        note("Pass on the PIN in another way than the link, such as by phone. The printed page does not have it.")),
+      link.qr && qrCode(link.qr),
+      row(button("Print", () => print(), { icon: "document" }),
+        linkButton("Open the link", link.url, { icon: "external", newTab: true })),
+    ],
+  }).addEventListener("close", () => printed.remove());
+}
