@@ -31,6 +31,7 @@ export const pages = [
   { path: "/display", title: "Images from the record", action: "query", module: "display", under: "/studies" },
   { path: "/ohif", title: "OHIF viewer", action: "retrieve", module: "ohif", under: "/studies" },
   { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
+  { path: "/shares", title: "Shares", action: "share", module: "shares", group: "Patients", icon: "link" },
   { path: "/import", title: "Import", action: "store", module: "import", group: "Patients", icon: "upload" },
   { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
   { path: "/corrections", title: "Corrections", action: "curate", module: "corrections", group: "Patients", icon: "edit" },

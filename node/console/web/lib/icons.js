@@ -36,6 +36,7 @@ const outlines = {
   download: "M12 4v11M7 11l5 5 5-5M5 20h14",
   upload: "M12 15V4M7 8l5-5 5 5M5 20h14",
   external: "M14 4h6v6M20 4l-9 9M18 14v6H4V6h6",
+  link: "M10 14l4-4M11 7l1.5-1.5a4.2 4.2 0 0 1 6 6L17 13M13 17l-1.5 1.5a4.2 4.2 0 0 1-6-6L7 11",
   play: "M7 5v14l12-7z",
   pause: "M8 5v14M16 5v14",
   undo: "M8 5 4 9l4 4M4 9h10a5.5 5.5 0 0 1 0 11h-3",

@@ -10,6 +10,7 @@ import { access, may } from "../lib/session.js";
 import { banner, card, empty, facts, linkButton, pageHeader, row } from "../lib/ui.js";
 import { studyActions } from "./curation.js";
 import { addDocumentButton } from "./import/document.js";
+import { shareButton } from "./share/create.js";
 import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
 import { seriesBrowser, seriesName, successive } from "./study/series.js";
@@ -92,6 +93,7 @@ function header(uid, study, reload) {
       id && linkButton("Patient timeline", patientHref(id, issuer), { icon: "person" }),
       addDocumentButton({ study: uid },
         [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]], reload),
+      shareButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
       may("retrieve") && [
         saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
         access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),
