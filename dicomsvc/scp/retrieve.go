@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
@@ -90,7 +91,8 @@ type transfer struct {
 	listed   time.Time
 	bare     bool // bulk data stay here
 	cut      *frameCut
-	stop     func() // ends the pending responses on a timer, and waits for that
+	shipment *exchange.Shipment // nil unless Ship sends the instances
+	stop     func()             // ends the pending responses on a timer, and waits for that
 
 	mu sync.Mutex
 
@@ -162,6 +164,9 @@ func notBegun(err error) dimse.Result {
 
 // done counts one sub-operation by its status.
 func (t *transfer) done(instance string, status uint16, err error) {
+	if t.shipment != nil {
+		t.shipment.Done(instance, failureOf(status, err))
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.counters.Remaining--
@@ -296,7 +301,7 @@ func (t *transfer) send(ctx, work context.Context, list []wanted, takes func(cla
 		if errors.Is(err, dimse.ErrCancelled) && ctx.Err() != nil {
 			return n, err // before it began
 		}
-		if why := whyFailed(status, err); why != "" && ctx.Err() == nil {
+		if why := whyFailed(status, err); why != "" && ctx.Err() == nil && t.shipment == nil {
 			t.server.cfg.Log.Warn("sub-operation failed", "session", t.session, "err", why)
 		}
 		t.done(list[n].instance, status, err)
@@ -385,7 +390,9 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 		return &parcel{err: err}
 	}
 	p := &parcel{object: o, args: dimse.StoreArgs{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID, Syntax: syntax, From: o}}
-	if syntax != in.TransferSyntaxUID {
+	if t.shipment != nil {
+		p.args.SOPInstance, p.args.From, p.err = t.shipment.Prepare(ctx, in, o, syntax)
+	} else if syntax != in.TransferSyntaxUID {
 		p.args.From, p.err = transform.Rewrite(ctx, t.server.cfg.Codecs, o, in.TransferSyntaxUID, syntax)
 	} else {
 		p.err = o.Fetch() // one that cannot be read costs a sub-operation and not the association

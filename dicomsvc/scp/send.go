@@ -18,9 +18,9 @@ import (
 // Send sends instances to a registered AE, as to a C-MOVE destination but of our own accord: each in a syntax that it takes, on as few associations as the
 // presentation contexts allow. ErrNotTaken: it has not taken all of them, or lets nobody in who has nothing else; those that are gone since they were listed do not count.
 func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference) error {
-	addresses := s.cfg.Destination(title)
-	if len(addresses) == 0 {
-		return fmt.Errorf("%w: no address of the AE is registered: osteon ae add --replace %s --address HOST:PORT", status.ErrNotFound, title)
+	addresses, err := s.addressesOf(title)
+	if err != nil {
+		return err
 	}
 	ctx = access.WithRequest(ctx, &access.Request{Operation: "forward", Object: title})
 	t := &transfer{server: s, caller: &caller{principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}}}
@@ -31,6 +31,39 @@ func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference)
 	if err := t.collect(ctx, sel); err != nil {
 		return err
 	}
+	if err := s.sendTo(ctx, title, addresses, t); err != nil {
+		return err
+	}
+	if n := t.count(); n.Failed > 0 {
+		return fmt.Errorf("%w: %d of %d instances", exchange.ErrNotTaken, n.Failed, n.Failed+n.Completed+n.Warning)
+	}
+	return nil
+}
+
+// Ship sends a shipment as Send would. An instance that fails is reported only to the shipment. The
+// error says why the destination was given up.
+func (s *Server) Ship(ctx context.Context, shipment exchange.Shipment) error {
+	addresses, err := s.addressesOf(shipment.To)
+	if err != nil {
+		return err
+	}
+	t := &transfer{server: s, caller: &caller{principal: dicomsvc.Principal{Kind: dicomsvc.PrincipalSystem}}, shipment: &shipment}
+	for _, in := range shipment.Instances { // without found, so each is looked up again before it leaves
+		t.list = append(t.list, wanted{instance: in.SOPInstanceUID, class: in.SOPClassUID, syntax: in.TransferSyntaxUID})
+	}
+	t.counters.Remaining = len(t.list)
+	return s.sendTo(ctx, shipment.To, addresses, t)
+}
+
+func (s *Server) addressesOf(title string) ([]string, error) {
+	addresses := s.cfg.Destination(title)
+	if len(addresses) == 0 {
+		return nil, fmt.Errorf("%w: no address of the AE is registered: osteon ae add --replace %s --address HOST:PORT", status.ErrNotFound, title)
+	}
+	return addresses, nil
+}
+
+func (s *Server) sendTo(ctx context.Context, title string, addresses []string, t *transfer) error {
 	m := &move{transfer: t, request: &dimse.MoveRequest{Destination: title}, addresses: addresses}
 	if err := cmp.Or(m.run(ctx, ctx), context.Cause(ctx)); err != nil {
 		var rejected *dul.Rejection
@@ -39,8 +72,13 @@ func (s *Server) Send(ctx context.Context, title string, list []dimse.Reference)
 		}
 		return fmt.Errorf("send to %s: %w", title, err)
 	}
-	if n := t.count(); n.Failed > 0 {
-		return fmt.Errorf("%w: %d of %d instances", exchange.ErrNotTaken, n.Failed, n.Failed+n.Completed+n.Warning)
-	}
 	return nil
+}
+
+// failureOf returns the result of a sub-operation as an error. A warning is no failure.
+func failureOf(status uint16, err error) error {
+	if err != nil || dimse.IsSuccess(status) || dimse.IsWarning(status) {
+		return err
+	}
+	return errors.New(whyFailed(status, nil))
 }

@@ -1,0 +1,304 @@
+// Package dispatch queues studies for destinations and sends them: to AEs by C-STORE, to DICOMweb
+// servers by STOW-RS, and to sinks such as webhooks.
+//
+// Each destination has one queue in the catalog, and one node at a time works on it. That node
+// records its progress, so another node resumes after a crash. Every instance is sent at least
+// once. The queue holds UIDs and no other patient data.
+//
+// All records are of the kind catalog.WorkSend, with a JSON body. Their index starts with a shelf:
+//
+//	q DESTINATION TIME  a study that waits until TIME, or is being sent
+//	f DESTINATION TIME  a study that failed; it stays until somebody retries or cancels it
+//	d AGE               a study that was sent or cancelled, newest first
+//	p DESTINATION       the pause of a destination that could not be reached
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/peer"
+	"osteon/dicomsvc/peer/webclient"
+	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// KindWebhook is the kind of the sink that calls webhooks.
+const KindWebhook = "webhook"
+
+// An Item asks that a study be sent.
+type Item struct {
+	Study string `json:"study"`
+	// Kind names a Sink. If it is empty, To is the title of an AE or a DICOMweb server.
+	Kind string `json:"kind,omitempty"`
+	To   string `json:"to"`
+	// Profile names the de-identification profile. If it is empty, the study leaves as it is.
+	Profile string `json:"profile,omitempty"`
+	// Route names the route that asks. It is empty if a user asks.
+	Route string `json:"route,omitempty"`
+	// Change is the entry of the change feed that triggered the route. A repeat is ignored.
+	Change uint64 `json:"change,omitempty"`
+}
+
+// A Sink is a kind of destination that takes a study in one call. It must be safe for concurrent use.
+type Sink interface {
+	// Check returns an error unless the sink knows the destination.
+	Check(ctx context.Context, to string) error
+	// Deliver returns nil once the destination has accepted the job. An error that wraps ErrRefused
+	// concerns this study only. Any other error pauses the destination's queue. Errors are stored
+	// and logged, so they must hold no secret and no patient data.
+	Deliver(ctx context.Context, job Job) error
+}
+
+// A Job is a study for a Sink.
+type Job struct {
+	// ID stays the same over retries. It changes when the study is queued again.
+	ID        string
+	Item      Item
+	Queued    time.Time
+	Study     catalog.Study
+	Instances []*retrieve.Instance
+}
+
+// ErrRefused means that a destination answered and did not take a study. It may take others.
+var ErrRefused = exchange.ErrNotTaken
+
+// A Cleaner de-identifies an open object into a transfer syntax. It returns the new SOP Instance
+// UID and the data set, or a *HeldBack error. Calls may overlap.
+type Cleaner func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error)
+
+// HeldBack is the error for an object that a profile does not let out.
+type HeldBack struct{ Reason string }
+
+func (h *HeldBack) Error() string { return "held back: " + h.Reason }
+
+// Profiles gives access to the de-identification profiles.
+type Profiles interface {
+	// Names lists the profiles.
+	Names(ctx context.Context) ([]string, error)
+	// Cleaner returns the cleaner for some instances of one study, once the ring can reverse their
+	// pseudonyms. The error wraps status.ErrNotFound if there is no such profile.
+	Cleaner(ctx context.Context, profile string, list []*retrieve.Instance) (Cleaner, error)
+}
+
+// Config is what New needs. All fields but Profiles and Skip are required.
+type Config struct {
+	Catalog   *catalog.Catalog
+	Ring      *cluster.View
+	Guard     *access.Guard
+	Queries   *query.Service
+	Retrieval *retrieve.Service
+	// Ship sends instances by C-STORE, and Dial connects to DICOMweb servers.
+	Ship     func(context.Context, exchange.Shipment) error
+	Dial     webclient.Dialer
+	Codecs   func() pixel.Codecs
+	Profiles Profiles
+	// Skip reports whether routes must leave out an instance, such as a result that came back.
+	Skip func(*retrieve.Instance) bool
+	Now  func() time.Time
+	Log  *slog.Logger
+}
+
+// A Queue holds the studies that wait for destinations. It is safe for concurrent use.
+type Queue struct {
+	cfg   Config
+	tasks *notify.Runner
+	sinks map[string]Sink
+}
+
+// New returns a Queue that sends nothing until Run is called.
+func New(cfg Config) *Queue {
+	tasks := notify.New(notify.Config{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log})
+	return &Queue{cfg: cfg, tasks: tasks, sinks: map[string]Sink{}}
+}
+
+// Register adds a kind of destination. Call it before the Queue is used.
+func (q *Queue) Register(kind string, sink Sink) { q.sinks[kind] = sink }
+
+// Check returns an error unless the destination and the profile of an item exist.
+func (q *Queue) Check(ctx context.Context, item Item) error {
+	if err := q.checkDestination(ctx, item); err != nil || item.Profile == "" {
+		return err
+	}
+	names, err := q.profileNames(ctx)
+	for _, name := range names {
+		if name == item.Profile {
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: there is no de-identification profile %.64q; the profiles are: %s", status.ErrNotFound, item.Profile, strings.Join(names, ", "))
+}
+
+func (q *Queue) checkDestination(ctx context.Context, item Item) error {
+	if item.Kind != "" {
+		sink, ok := q.sinks[item.Kind]
+		if !ok {
+			return fmt.Errorf("%w: destinations of the kind %.20q", status.ErrUnsupported, item.Kind)
+		}
+		return sink.Check(ctx, item.To)
+	}
+	if ae, known := q.cfg.Guard.Directory().Lookup(item.To); known {
+		if protocol, err := q.protocolOf(ae); protocol != "" || err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: no destination with an address is registered as %.20q: register it with osteon ae add and --address or --dicomweb",
+		status.ErrNotFound, item.To)
+}
+
+// protocolOf returns how studies reach an AE, or "" if it has no address.
+func (q *Queue) protocolOf(ae catalog.AE) (string, error) {
+	web, err := peer.Web(q.cfg.Catalog, ae.Title, q.cfg.Dial)
+	switch {
+	case web != nil:
+		return "dicomweb", nil
+	case err == nil && len(ae.Addresses) > 0:
+		return "dimse", nil
+	}
+	return "", err
+}
+
+func (q *Queue) profileNames(ctx context.Context) ([]string, error) {
+	if q.cfg.Profiles == nil {
+		return nil, nil
+	}
+	return q.cfg.Profiles.Names(ctx)
+}
+
+// Add queues studies, and returns their entries once the ring has stored them. p needs access.Send
+// for every study. If one item is not valid, none is queued.
+//
+// A user's item sends the whole study. A route's item sends what the destination does not have yet.
+// A route's item is dropped if its study is gone, and an unknown destination shows as a failure.
+func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (entries []Entry, err error) {
+	c, err := q.cfg.Guard.Begin(p, access.Send)
+	c.Operation = "queue a send"
+	defer func() { c.End(ctx, err) }()
+	if err != nil {
+		return nil, err
+	}
+	if len(items) == 0 || len(items) > ItemsMax {
+		return nil, fmt.Errorf("%w: name from 1 to %d studies in one request", status.ErrLimit, ItemsMax)
+	}
+	c.Object = items[0].label()
+	if items[0].Route == "" {
+		if err := q.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+			return nil, err
+		}
+	}
+	var admitted []record
+	for _, item := range items {
+		study, err := q.admit(ctx, c.Who, item)
+		if item.Route != "" && status.IsNotFound(err) {
+			continue
+		}
+		c.Show(ctx, item.Study, study.PatientKey)
+		if err != nil {
+			return nil, err
+		}
+		admitted = append(admitted, newRecord(item, c.Who, study.Instances))
+	}
+	for _, asked := range admitted {
+		r, err := q.enqueue(ctx, asked)
+		if err != nil {
+			return entries, err
+		}
+		entries = append(entries, r.Entry)
+	}
+	return entries, nil
+}
+
+// admit checks an item, and returns its study.
+func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (study catalog.Study, err error) {
+	if item.Study == "" || len(item.Study) > uidBytesMax {
+		return study, fmt.Errorf("%w: a Study Instance UID has from 1 to %d characters", status.ErrLimit, uidBytesMax)
+	}
+	if item.Route == "" {
+		if err := q.Check(ctx, item); err != nil {
+			return study, err
+		}
+		q.cfg.Ring.GatherWhole(ctx, p, item.Study)
+	}
+	for _, action := range []access.Action{access.Send, access.Retrieve} {
+		if covered, err := q.cfg.Queries.Reach(p, action).Covers(ctx, item.Study); err != nil {
+			return study, err
+		} else if !covered || !q.cfg.Guard.Permits(p, action) {
+			return study, access.ErrBeyondLimit
+		}
+	}
+	study, err = q.study(ctx, item.Study)
+	if study.Instances == 0 && err == nil {
+		err = fmt.Errorf("%w: the archive shows no study %q; osteon study list finds its UID", status.ErrNotFound, item.Study)
+	}
+	return study, err
+}
+
+// study returns a study, or the zero value if the catalog does not have it.
+func (q *Queue) study(ctx context.Context, uid string) (catalog.Study, error) {
+	study, err := q.cfg.Catalog.Study(ctx, uid)
+	switch {
+	case status.IsNotFound(err):
+		return catalog.Study{}, nil
+	case err != nil:
+		return catalog.Study{}, err
+	}
+	return *study, nil
+}
+
+// enqueue stores a new record, or starts the next round of the record with the same ID.
+func (q *Queue) enqueue(ctx context.Context, asked record) (record, error) {
+	r, err := q.update(ctx, asked.ID, func(r *record) error {
+		switch {
+		case r.base == 0, asked.Route == "" && !r.waits():
+			asked.Round, asked.base = r.Round, r.base
+			*r = asked
+		case asked.Route != "" && asked.Change != 0 && asked.Change <= r.Change:
+			return errUnchanged
+		}
+		r.Change = asked.Change
+		r.Round++
+		if !r.waits() {
+			r.Queued = q.now()
+		}
+		if r.State != Sending { // otherwise the sender sees the new round, and starts again
+			r.requeue(r.Queued)
+		}
+		return nil
+	})
+	if errors.Is(err, errUnchanged) {
+		return r, nil
+	}
+	if err == nil && asked.Route == "" {
+		err = q.wake(ctx, asked.destination())
+	}
+	return r, err
+}
+
+func (q *Queue) now() time.Time { return q.cfg.Now().UTC() }
+
+// label describes the destination of an item for the audit log.
+func (i Item) label() string {
+	label := strings.TrimSpace(fmt.Sprintf("%.20s %.64s", i.Kind, i.To))
+	if i.Profile != "" {
+		label += fmt.Sprintf(", de-identified by %.64s", i.Profile)
+	}
+	if i.Route != "" {
+		label += fmt.Sprintf(", route %.64s", i.Route)
+	}
+	return label
+}

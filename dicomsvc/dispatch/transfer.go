@@ -1,0 +1,296 @@
+package dispatch
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/peer"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
+	"osteon/raft/catalog"
+)
+
+// errGone ends the entry of a study that has nothing left to send.
+var errGone = errors.New("the study was deleted, rejected or merged before it was sent")
+
+// A studyError is a failure that says nothing about the destination's health.
+type studyError struct{ error }
+
+// A finalError is a failure that another attempt would only repeat.
+type finalError struct{ error }
+
+func concernsStudy(err error) bool {
+	return errors.Is(err, ErrRefused) || errors.Is(err, errGone) || errors.As(err, new(*studyError)) || errors.As(err, new(*finalError))
+}
+
+// A transfer is one attempt to send a study.
+type transfer struct {
+	*Queue
+	began   record
+	call    access.Call
+	clean   Cleaner // nil without a profile
+	reached bool    // the destination answered
+
+	mu sync.Mutex
+
+	all          []*retrieve.Instance // nil until the study is listed
+	position     map[string]int       // in all, by SOP Instance UID
+	list, marks  []byte               // as in record
+	sent         int
+	failed, held int
+	problems     []Problem
+	firstFailure string
+	changed      bool // since the last save
+}
+
+// runWatched runs the transfer and records its progress. It stops if the entry is overtaken.
+func (t *transfer) runWatched(ctx context.Context) error {
+	work, stop := context.WithCancel(ctx)
+	defer stop()
+	result := make(chan error, 1)
+	go func() { result <- t.run(work) }() // ends with work at the latest; the loop waits for it
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for {
+		select {
+		case err := <-result:
+			return err
+		case <-ticker.C:
+			if errors.Is(t.save(ctx, nil), errOvertaken) {
+				stop()
+			} // after another error, the next save carries this progress too
+		}
+	}
+}
+
+// save records the progress, and lets finish change the record further if it is not nil.
+func (t *transfer) save(ctx context.Context, finish func(*record)) error {
+	_, err := t.update(ctx, t.began.ID, func(r *record) error {
+		if r.State != Sending || r.Turn != t.began.Turn {
+			return errOvertaken
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if finish == nil && !t.changed {
+			return errUnchanged
+		}
+		if t.changed = false; t.all != nil {
+			r.Instances, r.Sent, r.Failed, r.HeldBack = len(t.all), t.sent, t.failed, t.held
+			r.List, r.Marks, r.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
+		}
+		if finish != nil {
+			finish(r)
+		}
+		return nil
+	})
+	return err
+}
+
+// run sends what the destination lacks.
+func (t *transfer) run(ctx context.Context) (err error) {
+	item := t.began.Item
+	study, missing, err := t.plan(ctx)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	if err := t.Check(ctx, item); status.IsNotFound(err) {
+		return &finalError{err}
+	} else if err != nil {
+		return &studyError{err}
+	}
+	t.call, err = t.cfg.Guard.Begin(t.cfg.Ring.AsSystem(), access.Retrieve)
+	t.call.Operation, t.call.Object, t.call.Study, t.call.Patient = "send", item.label(), item.Study, study.PatientKey
+	defer func() { t.call.End(context.WithoutCancel(ctx), err) }()
+	if err != nil {
+		return err
+	}
+	if item.Kind != "" {
+		err = t.announce(ctx, study, missing)
+	} else {
+		err = t.ship(ctx, missing)
+	}
+	if err == nil || errors.Is(err, ErrRefused) {
+		t.reached = true
+	}
+	return cmp.Or(err, t.verdict())
+}
+
+// plan lists the study, and returns the instances that earlier attempts have not sent.
+func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*retrieve.Instance, err error) {
+	r := &t.began
+	all, shown := []*retrieve.Instance{}, 0
+	sum := sha256.New()
+	for in, err := range t.cfg.Queries.Instances(access.Undisclosed(ctx), t.cfg.Ring.AsSystem(), query.Selection{StudyInstanceUIDs: []string{r.Study}}) {
+		if err != nil {
+			return study, nil, &studyError{err}
+		}
+		if shown++; r.Route == "" || t.routable(in) {
+			revision := in.Revision()
+			sum.Write(revision[:])
+			all = append(all, in)
+		}
+	}
+	if study, err = t.study(ctx, r.Study); err != nil {
+		return study, nil, &studyError{err}
+	}
+	if shown == 0 {
+		return study, nil, errGone
+	}
+	lacks := map[*retrieve.Instance]bool{}
+	for _, in := range r.Has.Missing(all) {
+		lacks[in] = true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.all, t.position, t.list, t.marks, t.changed = all, map[string]int{}, sum.Sum(nil), make([]byte, (len(all)+7)/8), true
+	if bytes.Equal(t.list, r.List) {
+		copy(t.marks, r.Marks)
+	}
+	for i, in := range all {
+		if t.position[in.SOPInstanceUID] = i; lacks[in] && !t.marked(i) {
+			missing = append(missing, in)
+		} else {
+			t.mark(i)
+		}
+	}
+	return study, missing, nil
+}
+
+// routable reports whether a route may send an instance. It never goes back to where it came from.
+func (t *transfer) routable(in *retrieve.Instance) bool {
+	if t.began.Kind == "" && in.Located().Instance.CallingAE == t.began.To {
+		return false
+	}
+	return t.cfg.Skip == nil || !t.cfg.Skip(in)
+}
+
+func (t *transfer) marked(i int) bool { return t.marks[i/8]&(1<<(i%8)) != 0 }
+
+func (t *transfer) mark(i int) {
+	t.marks[i/8] |= 1 << (i % 8)
+	t.sent++
+}
+
+// holdings describes the instances that the destination has. The caller holds the mutex.
+func (t *transfer) holdings() exchange.Holdings {
+	var sent []*retrieve.Instance
+	for i, in := range t.all {
+		if t.marked(i) {
+			sent = append(sent, in)
+		}
+	}
+	return exchange.HoldingsOf(sent)
+}
+
+// announce passes the study to its sink.
+func (t *transfer) announce(ctx context.Context, study catalog.Study, missing []*retrieve.Instance) error {
+	r := &t.began
+	t.call.Instances = len(t.all)
+	job := Job{ID: digest(r.ID, r.Queued.Format(time.RFC3339Nano), string(t.list)), Item: r.Item, Queued: r.Queued, Study: study, Instances: t.all}
+	if err := t.sinks[r.Kind].Deliver(ctx, job); err != nil {
+		return err
+	}
+	for _, in := range missing {
+		t.done(in.SOPInstanceUID, nil)
+	}
+	return nil
+}
+
+// ship sends instances to an AE or a DICOMweb server.
+func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err error) {
+	item := t.began.Item
+	if item.Profile != "" {
+		if t.clean, err = t.cfg.Profiles.Cleaner(ctx, item.Profile, list); err != nil {
+			return &studyError{err}
+		}
+	}
+	web, err := peer.Web(t.cfg.Catalog, item.To, t.cfg.Dial)
+	if err != nil {
+		return err
+	}
+	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done}
+	if web != nil {
+		defer web.Close()
+		err = t.stow(ctx, web, shipment)
+	} else {
+		err = t.cfg.Ship(ctx, shipment)
+	}
+	if err != nil { // the instances that were left have no fault of their own
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.failed, t.problems = 0, slices.DeleteFunc(t.problems, func(p Problem) bool { return !p.HeldBack })
+	}
+	return err
+}
+
+// prepare implements exchange.Shipment.Prepare.
+func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error) {
+	uid, body = in.SOPInstanceUID, o
+	switch {
+	case t.clean != nil:
+		uid, body, err = t.clean(ctx, in, o, syntax)
+	case syntax != in.TransferSyntaxUID:
+		body, err = transform.Rewrite(ctx, t.cfg.Codecs(), o, in.TransferSyntaxUID, syntax)
+	default:
+		err = o.Fetch() // an unreadable object then costs no connection
+	}
+	audited := func(w io.Writer) (int64, error) {
+		t.call.Read(ctx, t.began.Study, in.Size)
+		return body.WriteTo(w)
+	}
+	return uid, writerTo(audited), err
+}
+
+type writerTo func(io.Writer) (int64, error)
+
+func (f writerTo) WriteTo(w io.Writer) (int64, error) { return f(w) }
+
+// done implements exchange.Shipment.Done.
+func (t *transfer) done(instance string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.changed = true
+	var held *HeldBack
+	problem := Problem{Instance: instance}
+	switch {
+	case err == nil:
+		t.mark(t.position[instance])
+		return
+	case errors.As(err, &held):
+		t.held++
+		problem.HeldBack, problem.Reason = true, notify.Reason(errors.New(held.Reason))
+	default:
+		t.failed++
+		problem.Reason = notify.Reason(err)
+		t.firstFailure = cmp.Or(t.firstFailure, problem.Reason)
+	}
+	if len(t.problems) < problemsMax {
+		t.problems = append(t.problems, problem)
+	}
+}
+
+// verdict returns an error if objects failed, or if the profile let none out.
+func (t *transfer) verdict() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.failed > 0:
+		return &studyError{fmt.Errorf("%d of %d objects were not delivered: %s", t.failed, len(t.all), t.firstFailure)}
+	case t.sent == 0:
+		return &finalError{fmt.Errorf("the profile held back every object: %s", t.problems[0].Reason)}
+	}
+	return nil
+}

@@ -1,0 +1,32 @@
+package exchange
+
+import (
+	"context"
+	"io"
+
+	"osteon/dicomsvc/retrieve"
+)
+
+// A Shipment is a list of instances for a registered AE. Its caller checks the policy and writes
+// the audit record.
+type Shipment struct {
+	To        string
+	Instances []*retrieve.Instance
+	// Prepare returns the SOP Instance UID and the data set that leave for an open object, in the
+	// given transfer syntax. Calls may overlap.
+	Prepare func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error)
+	// Done reports the result of an instance, by its stored UID. Calls do not overlap.
+	Done func(instance string, err error)
+}
+
+// Holdings is a compact description of the instances that a destination has of a study. In a large
+// study it describes whole series only.
+type Holdings []byte
+
+// HoldingsOf describes a list of instances.
+func HoldingsOf(list []*retrieve.Instance) Holdings { return joined(studyParts(list)) }
+
+// Missing returns the instances of a study that the destination lacks, or has in another revision.
+func (h Holdings) Missing(study []*retrieve.Instance) []*retrieve.Instance {
+	return (&delivered{Parts: h}).missing(study)
+}
