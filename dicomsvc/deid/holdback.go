@@ -1,0 +1,153 @@
+package deid
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
+)
+
+// A Cause is the kind of reason for which an object is held back.
+type Cause string
+
+// The causes.
+const (
+	InPixels   Cause = "pixels"     // the pixels may show text or a face
+	InDocument Cause = "document"   // the object embeds a document
+	InContent  Cause = "content"    // video, sound or raw data
+	Unreadable Cause = "unreadable" // a part of the object cannot be inspected or masked
+)
+
+// HeldBack is the error for an object that may identify the patient in a way that the profile
+// cannot remove. Trying again does not help. It wraps status.ErrUnsupported.
+type HeldBack struct {
+	Cause Cause
+	// Reason is a sentence for the user, with the next step. It quotes no patient data.
+	Reason string
+}
+
+func (h *HeldBack) Error() string { return "held back: " + h.Reason }
+
+// Unwrap returns status.ErrUnsupported.
+func (h *HeldBack) Unwrap() error { return status.ErrUnsupported }
+
+func heldBack(cause Cause, format string, args ...any) error {
+	return &HeldBack{cause, fmt.Sprintf(format, args...)}
+}
+
+// pixelPlan says what must happen to the pixels of an object that may leave.
+type pixelPlan struct {
+	regions   []Region
+	spareBits bool // an overlay lies in the unused bits of the pixel cells
+	allowed   bool // the object leaves only because the profile allows it
+}
+
+func (p pixelPlan) changes() bool { return len(p.regions) > 0 || p.spareBits }
+
+const storageRoot = "1.2.840.10008.5.1.4.1.1."
+
+// under reports whether a SOP class is one of the branches below storageRoot, or lies in one.
+func under(class string, branches ...string) bool {
+	rest, ok := strings.CutPrefix(class, storageRoot)
+	return ok && slices.ContainsFunc(branches, func(b string) bool { return strings.HasPrefix(rest+".", b+".") })
+}
+
+func (c *Cleaner) allows(kind, class string) bool {
+	return slices.Contains(c.profile.Allow, kind) || slices.Contains(c.profile.Allow, class)
+}
+
+// Check returns the *HeldBack that Header would return for the pixels, document or content of an
+// object, or nil. It does not change d.
+func (c *Cleaner) Check(d *dicom.Dataset) error {
+	_, err := c.judge(d)
+	return err
+}
+
+// judge decides from the original header whether an object may leave.
+func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
+	class := d.String(dicom.SOPClassUID)
+	image := d.Has(dicom.Rows) || d.Has(dicom.PixelData)
+	plan := pixelPlan{regions: c.regions(d), spareBits: hasEmbeddedOverlay(d) && c.treatmentOf(dicom.OverlayData, dicom.OW, place{}) != kept}
+	var held error
+	kind := class
+	switch sign := signOfText(d, class); {
+	case d.Has(dicom.PixelDataProviderURL):
+		return plan, heldBack(Unreadable, "its pixels are on another server; store the image with its pixels")
+	case d.Has(dicom.EncapsulatedDocument) || under(class, "104"):
+		kind, held = AllowDocuments, heldBack(InDocument, "it embeds a document, which may name the patient; allow %q in the profile to send it as it is", AllowDocuments)
+	case class == storageRoot+"66", under(class, "9.4"), !image && dicom.SOPClassName(class) == "":
+		held = heldBack(InContent, "it holds sound, raw data or content of an unknown kind; allow its SOP class in the profile to send it with a clean header")
+	case !image:
+	case is(d, dicom.RecognizableVisualFeatures, "YES"):
+		kind, held = AllowPixels, heldBack(InPixels, "its header says that the patient can be recognised in it; allow %q in the profile to send it as it is", AllowPixels)
+	case sign != "" && len(plan.regions) == 0:
+		kind, held = AllowPixels, heldBack(InPixels, "%s; add a mask for its device and size to the profile, or allow its SOP class", sign)
+	}
+	if held != nil && !c.allows(kind, class) {
+		return plan, held
+	}
+	plan.allowed = held != nil
+	return plan, nil
+}
+
+// signOfText says why an image may show text, or returns "".
+func signOfText(d *dicom.Dataset, class string) string {
+	switch {
+	case d.Has(dicom.BurnedInAnnotation) && !is(d, dicom.BurnedInAnnotation, "NO", ""):
+		return "its header says that it has burned-in text"
+	case is(d, dicom.SpecimenLabelInImage, "YES"), under(class, "77.1.6") && is(d, dicom.ImageType, "LABEL", "OVERVIEW") && !is(d, dicom.SpecimenLabelInImage, "NO"):
+		return "it shows the label of a slide"
+	case is(d, dicom.BurnedInAnnotation, "NO"):
+		return ""
+	case under(class, "66"): // segmentations
+		return ""
+	case under(class, "3", "3.1", "6") || is(d, dicom.Modality, "US", "IVUS"):
+		return "ultrasound images often show text"
+	case under(class, "7") || d.Has(dicom.ConversionType) && !under(class, "481") || is(d, dicom.Modality, "SC", "OT", "DOC", "HC"),
+		is(d, dicom.ImageType, "SCREEN SAVE", "SCREENSAVE", "SCREENSHOT", "SCREEN_SAVE", "DOSE_INFO", "PROTOCOL", "CT_SOM5 PROT"):
+		return "screen captures and scans often show text"
+	case under(class, "77") && !under(class, "77.1.6") || is(d, dicom.Modality, "XC", "ES"):
+		return "photographs and endoscopic images often show text"
+	case dicom.SOPClassName(class) == "":
+		return "images of an unknown SOP class may show text"
+	}
+	return ""
+}
+
+// is reports whether one of the attribute's values is one of terms, apart from case.
+func is(d *dicom.Dataset, tag dicom.Tag, terms ...string) bool {
+	return slices.ContainsFunc(d.Strings(tag), func(v string) bool { return slices.Contains(terms, strings.ToUpper(v)) })
+}
+
+// regions returns the regions of all masks that match an image.
+func (c *Cleaner) regions(d *dicom.Dataset) []Region {
+	matches := func(want string, tag dicom.Tag) bool {
+		want = strings.TrimSpace(want)
+		return want == "" || strings.EqualFold(want, d.String(tag))
+	}
+	rows, _ := d.Int(dicom.Rows)
+	columns, _ := d.Int(dicom.Columns)
+	var regions []Region
+	for _, m := range c.profile.Masks {
+		if m.Rows == rows && m.Columns == columns && matches(m.Manufacturer, dicom.Manufacturer) &&
+			matches(m.Model, dicom.ManufacturerModelName) && matches(m.Station, dicom.StationName) {
+			regions = append(regions, m.Regions...)
+		}
+	}
+	return regions
+}
+
+// hasEmbeddedOverlay reports whether an overlay lies in the pixel cells (PS3.3 §C.9.2, retired).
+func hasEmbeddedOverlay(d *dicom.Dataset) bool {
+	for i := range d.Elements {
+		tag := d.Elements[i].Tag
+		if isOverlay(tag) && tag.Element() == dicom.OverlayBitsAllocated.Element() {
+			if bits, _ := d.Int(tag); bits > 1 && !d.Has(dicom.NewTag(tag.Group(), dicom.OverlayData.Element())) {
+				return d.Has(dicom.Rows)
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,280 @@
+package deid
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/transform"
+)
+
+// A Request describes a stored object and the form in which it should leave.
+type Request struct {
+	From string // the transfer syntax in which the object is stored
+	// To is Explicit or Implicit VR Little Endian, or else From or empty for the stored syntax.
+	// Deflated objects and masked images cannot keep theirs, and leave in Explicit VR Little Endian.
+	To      string
+	Patient PatientKey   // zero: the patient that the header names
+	Codecs  pixel.Codecs // decode frames for masks and for another syntax
+}
+
+// Cleaned is a de-identified object. It is good while the stored object is open, and belongs to one
+// goroutine at a time.
+type Cleaned struct {
+	Outcome
+	Header *dicom.Dataset // the new data set, up to the pixel data; do not change it
+	Syntax string         // the transfer syntax of what WriteTo writes
+
+	parts []part
+}
+
+// part is a piece of the new data set.
+type part struct {
+	size  int64
+	write func(io.Writer) error
+}
+
+// Object de-identifies a stored object, with the corrections that apply to it. It holds the header
+// in memory and reads the pixel data of a large object while that is written. ctx also ends that
+// later work.
+//
+// Errors: a *HeldBack, status.ErrUnsupported for a syntax that cannot be written,
+// status.ErrCorrupt, and those of o.
+func (c *Cleaner) Object(ctx context.Context, o transform.Stored, r Request) (*Cleaned, error) {
+	src, err := readSource(o, r.From)
+	if err != nil {
+		return nil, err
+	}
+	d := src.set
+	plan, err := c.judge(d)
+	if err != nil {
+		return nil, err
+	}
+	if dicom.SyntaxOf(r.From).Video && !c.allows(AllowPixels, d.String(dicom.SOPClassUID)) {
+		return nil, heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it as it is")
+	}
+	out := &Cleaned{Header: d}
+	if out.Syntax, err = r.syntax(plan); err != nil {
+		return nil, err
+	}
+	pixels, err := src.pixels(ctx, r.Codecs, plan, out.Syntax)
+	if err != nil {
+		return nil, err
+	}
+	if out.Outcome, err = c.header(d, r.Patient, plan); err != nil {
+		return nil, err
+	}
+	after := new(dicom.Dataset)
+	if i := slices.IndexFunc(d.Elements, func(el dicom.Element) bool { return el.Tag == src.pixelTag }); i >= 0 && pixels != nil {
+		after.Elements, d.Elements = d.Elements[i+1:], d.Elements[:i:i]
+		after.Remove(src.pixelTag) // a second copy would pass no filter
+	}
+	if err := out.encode(d, src); err != nil {
+		return nil, err
+	}
+	out.parts = append(out.parts, pixels...)
+	if err := out.encode(after, src); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// syntax returns the transfer syntax in which the object leaves.
+func (r Request) syntax(plan pixelPlan) (string, error) {
+	switch to := cmp.Or(r.To, r.From); {
+	case to == dicom.ExplicitVRLittleEndian, to == dicom.ImplicitVRLittleEndian:
+		return to, nil
+	case to != r.From:
+		return "", fmt.Errorf("%w: a de-identified object leaves uncompressed or in its stored transfer syntax", status.ErrUnsupported)
+	case plan.changes(), dicom.SyntaxOf(to).Deflated:
+		return dicom.ExplicitVRLittleEndian, nil
+	}
+	return r.From, nil
+}
+
+// encode appends the elements of d.
+func (o *Cleaned) encode(d *dicom.Dataset, src *source) error {
+	if d.Len() == 0 {
+		return nil
+	}
+	encoded, err := transform.EncodeHeader(d, src.Section, src.syntax, o.Syntax)
+	if err != nil {
+		return err
+	}
+	o.parts = append(o.parts, part{encoded.Size(), func(w io.Writer) error {
+		_, err := encoded.WriteTo(w)
+		return err
+	}})
+	return nil
+}
+
+// Meta returns what precedes the data set in a file: an empty preamble and new File Meta Information.
+func (o *Cleaned) Meta() []byte {
+	return dicom.AppendMeta(nil, o.Header.String(dicom.SOPClassUID), o.Instance.New, o.Syntax, dul.ImplementationClassUID, dul.ImplementationVersion, "")
+}
+
+// Size returns the length of the data set, without Meta.
+func (o *Cleaned) Size() (n int64) {
+	for _, p := range o.parts {
+		n += p.size
+	}
+	return n
+}
+
+// WriteTo writes the data set, without Meta. It may be called again. If the stored object turns out
+// to be damaged, WriteTo fails before it has written all of Size.
+func (o *Cleaned) WriteTo(w io.Writer) (int64, error) {
+	out := &counter{w: w}
+	for _, p := range o.parts {
+		start := out.n
+		if err := p.write(out); err != nil {
+			return out.n, err
+		}
+		if out.n-start != p.size {
+			return out.n, fmt.Errorf("%w: read %d bytes of a value of %d", status.ErrCorrupt, out.n-start, p.size)
+		}
+	}
+	return out.n, nil
+}
+
+type counter struct {
+	w io.Writer
+	n int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// source is a stored object with its parsed and corrected data set.
+type source struct {
+	stored   transform.Stored
+	syntax   string
+	set      *dicom.Dataset
+	frames   *dicom.FrameTable
+	pixelTag dicom.Tag
+	whole    []byte // the stored bytes of a small object that is not deflated
+	// unread says that the pixel data have not been read, so that the digest is still unchecked.
+	unread bool
+}
+
+func readSource(o transform.Stored, syntax string) (*source, error) {
+	var correction *transform.Correction
+	if c, ok := o.(transform.Correctable); ok {
+		o, correction = c.Uncorrected()
+	}
+	s := &source{stored: o, syntax: syntax}
+	var err error
+	switch {
+	case o.Size() <= keepBytes && !dicom.SyntaxOf(syntax).Deflated:
+		whole := bytes.NewBuffer(make([]byte, 0, o.Size()))
+		if _, err = o.WriteTo(whole); err == nil {
+			s.whole = whole.Bytes()
+			err = s.scan(whole)
+		}
+	case !s.scanHeader():
+		err = s.scanStream()
+	}
+	if err == nil && correction != nil {
+		err = correction.Apply(s.set)
+	}
+	return s, err
+}
+
+// scan parses the whole data set.
+func (s *source) scan(r io.Reader) error {
+	scanner := dicom.TakeScanner(r, s.syntax, dicom.LeanLimits)
+	defer dicom.ReturnScanner(scanner)
+	if err := scanner.Rest(); err != nil {
+		return fmt.Errorf("%w: read the stored data set: %w", status.ErrCorrupt, err)
+	}
+	s.set, s.frames = scanner.Dataset(), scanner.Frames()
+	if el := scanner.PixelElement(); el != nil {
+		s.pixelTag = el.Tag
+	}
+	return nil
+}
+
+// scanHeader parses only the header of a native image that ends with its pixel data, so that the
+// image is read once. It reports false for other objects and on errors, which scanStream meets again.
+func (s *source) scanHeader() bool {
+	if syntax := dicom.SyntaxOf(s.syntax); syntax.Deflated || syntax.Encapsulated {
+		return false
+	}
+	scanner := dicom.NewScanner(s.stored.Section(0, s.stored.Size()), s.syntax, dicom.LeanLimits)
+	header, err := scanner.Header()
+	if err != nil {
+		return false
+	}
+	el, err := scanner.PixelReference()
+	if err != nil || el == nil || el.Bulk == nil || el.Bulk.Length <= 0 || el.Bulk.Offset+el.Bulk.Length != s.stored.Size() {
+		return false
+	}
+	header.Set(*el)
+	s.set, s.frames, s.pixelTag, s.unread = header, scanner.Frames(), el.Tag, true
+	return true
+}
+
+// scanStream parses the whole object while the store checks its digest.
+func (s *source) scanStream() error {
+	r, w := io.Pipe()
+	done := make(chan error, 1)
+	go func() { // ends when the object is read or r is closed
+		_, err := s.stored.WriteTo(w)
+		w.CloseWithError(err)
+		done <- err
+	}()
+	err := s.scan(r)
+	if err == nil {
+		_, err = io.Copy(io.Discard, r)
+	}
+	r.Close()
+	if read := <-done; read != nil && !errors.Is(read, io.ErrClosedPipe) {
+		return read
+	}
+	return err
+}
+
+// Section reads n bytes at off.
+func (s *source) Section(off, n int64) io.Reader {
+	if size := int64(len(s.whole)); size > 0 {
+		return bytes.NewReader(s.whole[min(off, size):min(off+n, size)])
+	}
+	return s.stored.Section(off, n)
+}
+
+// copyPixels writes the n bytes of the pixel data, which begin at off.
+func (s *source) copyPixels(w io.Writer, off, n int64) (err error) {
+	if s.unread {
+		_, err = s.stored.WriteTo(&skipper{w, off})
+	} else {
+		_, err = io.Copy(w, s.Section(off, n))
+	}
+	return err
+}
+
+// skipper drops the first bytes that are written to it.
+type skipper struct {
+	w    io.Writer
+	skip int64
+}
+
+func (s *skipper) Write(p []byte) (int, error) {
+	drop := int(min(s.skip, int64(len(p))))
+	s.skip -= int64(drop)
+	if drop == len(p) {
+		return drop, nil
+	}
+	n, err := s.w.Write(p[drop:])
+	return drop + n, err
+}
