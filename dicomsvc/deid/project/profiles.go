@@ -1,0 +1,184 @@
+package project
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// Basic is the name of the built-in profile, which retains nothing and cannot be changed.
+const Basic = "basic"
+
+// A document is a profile as the catalog stores it.
+type document struct {
+	Version int          `json:"version"`
+	Profile deid.Profile `json:"profile"`
+}
+
+func decodeProfile(stored []byte) (deid.Profile, error) {
+	var d document
+	if err := json.Unmarshal(stored, &d); err != nil {
+		return deid.Profile{}, fmt.Errorf("read a de-identification profile: %w", err)
+	}
+	if d.Version != version {
+		return deid.Profile{}, fmt.Errorf("a de-identification profile has version %d; upgrade this node", d.Version)
+	}
+	return d.Profile, nil
+}
+
+// An invalid error is a fault in what the caller typed.
+type invalid struct{ error }
+
+func (invalid) Is(target error) bool { return target == status.ErrMalformed }
+
+var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)
+
+// Name returns a typed profile name as it is stored. Names ignore case.
+func Name(typed string) string { return strings.ToLower(parse.Trim(typed)) }
+
+func notFound(name string) error {
+	return fmt.Errorf("%w: no de-identification profile is named %.50q; osteon deidentify profile list shows their names", status.ErrNotFound, name)
+}
+
+func basic() deid.Profile {
+	p := deid.Basic()
+	p.Name = Basic
+	return p
+}
+
+// Profile returns a profile from this node's catalog. It checks no principal, because a profile
+// holds no patient data and no secret. Errors: status.ErrNotFound.
+func (s *Service) Profile(name string) (deid.Profile, error) {
+	if name = Name(name); name == Basic {
+		return basic(), nil
+	}
+	stored, err := setting.DeidProfile.Key(name).Get(s.cfg.Catalog)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return deid.Profile{}, notFound(name)
+	} else if err != nil {
+		return deid.Profile{}, err
+	}
+	return decodeProfile(stored)
+}
+
+// Profiles returns the basic profile, and then the others by name.
+func (s *Service) Profiles(ctx context.Context) ([]deid.Profile, error) {
+	s.cfg.Ring.TryCatchUp(ctx, catchUpTimeout)
+	list := []deid.Profile{basic()}
+	for entry, err := range setting.DeidProfile.Each(ctx, s.cfg.Catalog) {
+		if err != nil {
+			return nil, err
+		}
+		p, err := decodeProfile(entry.Stored)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, p)
+	}
+	return list, nil
+}
+
+// Add stores a new profile and its key. Errors: status.ErrMalformed, status.ErrConflict.
+func (s *Service) Add(ctx context.Context, by catalog.Principal, p deid.Profile) (deid.Profile, error) {
+	p.Name = Name(p.Name)
+	return p, s.change(ctx, by, "add de-identification profile", p.Name, func(was []byte) ([]byte, error) {
+		if was != nil {
+			return nil, fmt.Errorf("%w: the profile %s exists; change it with osteon deidentify profile set", status.ErrConflict, p.Name)
+		}
+		all, err := setting.DeidProfile.All(ctx, s.cfg.Catalog)
+		if err != nil {
+			return nil, err
+		}
+		if len(all) >= profilesMax {
+			return nil, invalid{fmt.Errorf("the ring has %d profiles, which is the limit; remove one first", profilesMax)}
+		}
+		stored, err := encodeProfile(p)
+		if err == nil {
+			_, err = s.key(ctx, p.Name) // so that the next backup has it
+		}
+		return stored, err
+	})
+}
+
+// Change edits a profile and returns it as stored. The key stays, so UIDs and pseudonyms do too.
+// edit may run more than once. Errors: status.ErrNotFound, status.ErrMalformed.
+func (s *Service) Change(ctx context.Context, by catalog.Principal, name string, edit func(*deid.Profile)) (p deid.Profile, err error) {
+	name = Name(name)
+	err = s.change(ctx, by, "change de-identification profile", name, func(was []byte) (_ []byte, err error) {
+		if was == nil {
+			return nil, notFound(name)
+		}
+		if p, err = decodeProfile(was); err != nil {
+			return nil, err
+		}
+		edit(&p)
+		p.Name = name
+		return encodeProfile(p)
+	})
+	return p, err
+}
+
+// Remove removes a profile. Its key stays, so that late results still find their patient.
+// Errors: status.ErrNotFound, and status.ErrConflict while something uses the profile.
+func (s *Service) Remove(ctx context.Context, by catalog.Principal, name string) error {
+	name = Name(name)
+	return s.change(ctx, by, "remove de-identification profile", name, func(was []byte) ([]byte, error) {
+		if was == nil {
+			return nil, notFound(name)
+		}
+		for _, find := range s.users {
+			if user, err := find(ctx, name); err != nil {
+				return nil, err
+			} else if user != "" {
+				return nil, fmt.Errorf("%w: %s uses the profile %s; change or remove that first", status.ErrConflict, user, name)
+			}
+		}
+		return nil, nil
+	})
+}
+
+// AddUser protects profiles that are in use from removal. find names something that uses a
+// profile, such as "the route ai", or returns "". Call AddUser before the node serves requests.
+func (s *Service) AddUser(find func(ctx context.Context, profile string) (string, error)) {
+	s.users = append(s.users, find)
+}
+
+func encodeProfile(p deid.Profile) ([]byte, error) {
+	if err := p.Validate(); err != nil {
+		return nil, invalid{err}
+	}
+	stored, err := json.Marshal(document{version, p})
+	if len(stored) > DocumentBytesMax {
+		return nil, invalid{fmt.Errorf("the profile is larger than %d KiB; remove some exceptions or masks", DocumentBytesMax>>10)}
+	}
+	return stored, err
+}
+
+func (s *Service) change(ctx context.Context, by catalog.Principal, operation, name string, next func(was []byte) ([]byte, error)) (err error) {
+	call, err := s.cfg.Guard.BeginForAll(by, access.Admin)
+	call.Operation = operation
+	defer func() { call.End(ctx, err) }()
+	switch {
+	case err != nil:
+		return err
+	case len(name) > nameBytesMax || !namePattern.MatchString(name):
+		return invalid{fmt.Errorf("%.50q is not a profile name; use up to %d letters, digits, dots, hyphens and underscores, as in lung-trial", name, nameBytesMax)}
+	case name == Basic:
+		return fmt.Errorf("%w: the profile basic is built in; add a profile with another name", status.ErrConflict)
+	}
+	call.Object = name
+	if err := s.prepare(ctx); err != nil {
+		return err
+	}
+	return s.cfg.Catalog.UpdateSetting(ctx, call.Who, setting.DeidProfile.Key(name).Name(), next)
+}

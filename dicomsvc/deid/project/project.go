@@ -1,0 +1,93 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A Project is a profile with its key, as they were when it was opened. Open one for each request
+// or delivery, so that changes and corrections take effect. It is safe for concurrent use.
+type Project struct {
+	Profile deid.Profile
+	// Cleaner gives new UIDs, and cleans headers and search answers. Pass it the key from Remember.
+	Cleaner *deid.Cleaner
+
+	service *Service
+
+	mu         sync.Mutex
+	remembered map[string]deid.PatientKey // by original Study Instance UID
+}
+
+// Open returns the project of a profile. It needs a quorum only to create the key of the basic
+// profile, once. Errors: status.ErrNotFound.
+func (s *Service) Open(ctx context.Context, name string) (*Project, error) {
+	profile, err := s.Profile(name)
+	if errors.Is(err, status.ErrNotFound) && s.cfg.Ring.TryCatchUp(ctx, catchUpTimeout) {
+		profile, err = s.Profile(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	key, err := s.key(ctx, profile.Name)
+	if err != nil {
+		return nil, err
+	}
+	cleaner, err := deid.New(profile, key)
+	if err != nil {
+		return nil, fmt.Errorf("open the profile %s: %w", profile.Name, err)
+	}
+	return &Project{Profile: profile, Cleaner: cleaner, service: s, remembered: map[string]deid.PatientKey{}}, nil
+}
+
+// Remember records the way back to a study, and must succeed before any of its data leaves. It
+// returns the study's patient, so that all its objects get one pseudonym and one date offset. The
+// first call for a study needs a quorum; later ones write nothing. Errors: status.ErrNotFound.
+func (p *Project) Remember(ctx context.Context, study string) (deid.PatientKey, error) {
+	p.mu.Lock()
+	patient, ok := p.remembered[study]
+	p.mu.Unlock()
+	if ok {
+		return patient, nil
+	}
+	cfg := &p.service.cfg
+	found, err := cfg.Catalog.Study(ctx, study)
+	if errors.Is(err, catalog.ErrNotFound) { // acknowledged a moment ago
+		cfg.Applied(ctx, study)
+		found, err = cfg.Catalog.Study(ctx, study)
+	}
+	if errors.Is(err, catalog.ErrNotFound) {
+		return patient, fmt.Errorf("%w: the ring's catalog does not have the study; if it has just arrived, try again", status.ErrNotFound)
+	} else if err != nil {
+		return patient, err
+	}
+	patient = deid.PatientKey{ID: found.PatientKey.ID, Issuer: found.PatientKey.Issuer, Study: study}
+	r := record{Profile: p.Profile.Name, Study: study, Issuer: patient.Issuer, Patient: patient.ID}
+	if err := p.service.store(ctx, r, p.Cleaner.UID(study), p.Cleaner.Pseudonym(patient)); err != nil {
+		return patient, fmt.Errorf("record the study's pseudonym, which needs a quorum of the ring: %w", err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.remembered) >= studiesCached {
+		clear(p.remembered)
+	}
+	p.remembered[study] = patient
+	return patient, nil
+}
+
+// Object remembers the study of an instance, and then de-identifies o, its open object. to is as in
+// deid.Request; empty keeps the stored syntax if possible. Errors: *deid.HeldBack, and those of
+// Remember and of deid.Cleaner.Object.
+func (p *Project) Object(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, to string) (*deid.Cleaned, error) {
+	patient, err := p.Remember(ctx, in.ShownIn())
+	if err != nil {
+		return nil, err
+	}
+	return p.Cleaner.Object(ctx, o, deid.Request{From: in.TransferSyntaxUID, To: to, Patient: patient, Codecs: p.service.cfg.Codecs()})
+}

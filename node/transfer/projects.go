@@ -1,0 +1,27 @@
+package transfer
+
+import (
+	"context"
+	"iter"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+)
+
+func newProjects(cfg Config) *project.Service {
+	a := cfg.Archive
+	return project.New(project.Config{
+		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Codecs: cfg.Codecs, Rand: cfg.Env.Rand,
+		Headers: func(ctx context.Context, study string) iter.Seq2[*retrieve.Described, error] {
+			return a.Queries().Headers(ctx, a.Ring().AsSystem(), query.Selection{StudyInstanceUIDs: []string{study}})
+		},
+		Applied: func(ctx context.Context, study string) {
+			ctx, cancel := context.WithTimeout(ctx, cluster.CatchUpTimeout)
+			defer cancel()
+			a.Backlog().Applied(ctx, study)
+			a.Ring().GatherAll(ctx, study)
+		},
+	})
+}
