@@ -1,7 +1,6 @@
 package node
 
 import (
-	"osteon/dicomsvc/identity"
 	"osteon/node/hospital"
 )
 
@@ -11,7 +10,7 @@ func (n *Node) openHospital() {
 	n.hospital = hospital.New(hospital.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
 		Settings: &n.cfg, LocalTime: n.localTime, Dial: n.dialer.DialHost, Env: n.env,
-		Holders: []identity.Holder{n.transfer.Migrations()},
+		Holders: n.transfer.Holders,
 	})
 	n.servers.HandleHL7(n.hospital.Inbox().Serve)
 }

@@ -1,6 +1,9 @@
 package node
 
-import "osteon/node/transfer"
+import (
+	"osteon/dicomsvc/pixel"
+	"osteon/node/transfer"
+)
 
 // newTransfer connects the services that bring studies in and send them out.
 func newTransfer(n *Node) *transfer.Services {
@@ -8,5 +11,6 @@ func newTransfer(n *Node) *transfer.Services {
 	return transfer.New(transfer.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
 		Settings: &n.cfg, LocalTime: n.localTime, Env: n.env, Signer: n.member.Link(),
+		Codecs: func() pixel.Codecs { return n.servers.Codecs() },
 	})
 }

@@ -7,10 +7,13 @@ import (
 	"time"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
+	"osteon/dicomsvc/pixel"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -27,6 +30,8 @@ type Config struct {
 	Env       config.Env
 	// Signer signs the summaries of migration reports.
 	Signer verify.Signer
+	// Codecs returns the frame codecs. It may be called once the node serves requests.
+	Codecs func() pixel.Codecs
 }
 
 // Services are the transfer services of one node.
@@ -37,6 +42,10 @@ type Services struct {
 	Importer *importer.Service
 	// Verify makes the inventory and the report of a migration.
 	Verify *verify.Service
+	// Projects holds the de-identification profiles.
+	Projects *project.Service
+	// Holders keep records that the erasure of a patient must remove.
+	Holders []identity.Holder
 
 	migrations *migrate.Service
 	loops      []func(context.Context)
@@ -48,6 +57,8 @@ func New(cfg Config) *Services {
 	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
 	s.openMigrations(cfg)
 	s.openReadThrough(cfg)
+	s.Projects = newProjects(cfg)
+	s.Holders = append(s.Holders, s.migrations, s.Projects)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	return s

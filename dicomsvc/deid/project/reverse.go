@@ -26,7 +26,9 @@ type record struct {
 	Patient string `json:"patient,omitempty"`
 }
 
-func (r record) patient() catalog.PatientKey { return catalog.PatientKey{Issuer: r.Issuer, ID: r.Patient} }
+func (r record) patient() catalog.PatientKey {
+	return catalog.PatientKey{Issuer: r.Issuer, ID: r.Patient}
+}
 
 func decodeRecord(w catalog.WorkRecord) (r record, err error) {
 	if err := json.Unmarshal(w.Body, &r); err != nil {

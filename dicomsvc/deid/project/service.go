@@ -47,7 +47,7 @@ type Config struct {
 	Headers func(ctx context.Context, study string) iter.Seq2[*retrieve.Described, error]
 	// Applied waits a short time until the catalog has what this node acknowledged of a study.
 	Applied func(ctx context.Context, study string)
-	Codecs func() pixel.Codecs
+	Codecs  func() pixel.Codecs
 	Rand    io.Reader
 }
 
