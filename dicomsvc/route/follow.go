@@ -1,0 +1,250 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/notify"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// Run applies the rules to the studies that become stable, until ctx ends. One node of the ring
+// does the work at a time.
+func (s *Service) Run(ctx context.Context) {
+	followers := map[string]*follower{}
+	var swept time.Time
+	var unreadable pacer
+	for range s.cfg.Ring.SettledTicks(ctx, tick) {
+		if !s.cfg.Ring.Owns("routes", place.NodeID{}) {
+			continue
+		}
+		rules, err := s.rules(ctx)
+		if now := s.cfg.Now(); unreadable.due(now) && unreadable.note(now, err) && ctx.Err() == nil {
+			s.cfg.Log.Error("some routes cannot be read and send nothing", "err", err)
+		}
+		before, studies := followers, map[uint64]*study{}
+		followers = map[string]*follower{}
+		for _, r := range rules {
+			f := before[r.Name]
+			if f == nil || f.when != r.When {
+				f = &follower{Service: s, name: r.Name, when: r.When}
+				f.condition, f.broken = compile(r.When)
+			}
+			followers[r.Name] = f
+			f.tick(ctx, studies)
+		}
+		if now := s.cfg.Now(); now.Sub(swept).Abs() >= sweepEvery {
+			swept = now
+			if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
+				s.cfg.Log.Warn("old records of routes not removed, will be tried again", "err", err)
+			}
+		}
+	}
+}
+
+// A pacer spaces out attempts that keep failing.
+type pacer struct {
+	failures int
+	last     time.Time
+}
+
+func (p *pacer) due(now time.Time) bool {
+	return p.failures == 0 || now.Sub(p.last).Abs() >= min(notify.Backoff(p.failures), pauseMax)
+}
+
+// note records the result of an attempt, and reports whether it failed.
+func (p *pacer) note(now time.Time, err error) bool {
+	if p.failures, p.last = p.failures+1, now; err == nil {
+		p.failures = 0
+	}
+	return err != nil
+}
+
+// A follower applies one rule. Only Run's goroutine uses it.
+type follower struct {
+	*Service
+	name, when string
+	condition  condition
+	broken     error // if this release cannot compile the stored condition
+	pace       pacer
+	// looked is ahead of the stored cursor while the feed has nothing for the rule. It is valid only
+	// while the cursor's record has the number lookedFrom.
+	looked, lookedFrom uint64
+}
+
+var errNoQuorum = errors.New("this node cannot reach a quorum")
+
+// tick advances the rule. studies caches the studies that were read, by the number of their change.
+func (f *follower) tick(ctx context.Context, studies map[uint64]*study) {
+	if !f.pace.due(f.cfg.Now()) {
+		return
+	}
+	more, err := true, f.broken
+	for n := 0; n < pagesPerTick && more && err == nil; n++ {
+		more, err = f.advance(ctx, studies)
+	}
+	// The ring reports a missing quorum itself, and routing should resume as soon as there is one.
+	if !errors.Is(err, errNoQuorum) && f.pace.note(f.cfg.Now(), err) && ctx.Err() == nil {
+		f.cfg.Log.Warn("route waits and will be tried again", "route", f.name, "err", err)
+	}
+}
+
+// advance handles one page of the feed, and reports whether another follows.
+func (f *follower) advance(ctx context.Context, studies map[uint64]*study) (more bool, err error) {
+	cursor, err := f.get(ctx, shelfCursor, f.name, "")
+	if err != nil || cursor.base == 0 {
+		return false, err
+	}
+	if f.lookedFrom != cursor.base {
+		f.looked, f.lookedFrom = cursor.Change, cursor.base
+	}
+	changes, last, err := f.cfg.Catalog.Changes(ctx, f.looked, page)
+	if errors.Is(err, catalog.ErrTooOld) {
+		return false, f.skipTo(ctx, cursor, last)
+	}
+	if err != nil || len(changes) == 0 {
+		return false, err
+	}
+	upTo := changes[len(changes)-1].Number
+	var p plan
+	for _, c := range changes {
+		if c.Kind != catalog.ChangeStable {
+			continue
+		}
+		if err := f.decide(ctx, &p, cursor, c, studies); err != nil {
+			return false, err
+		}
+	}
+	if len(p.records) > 0 || upTo-cursor.Change >= cursorLag {
+		if err := f.carryOut(ctx, p, cursor, upTo); err != nil {
+			return false, err
+		}
+	}
+	f.looked = upTo
+	return upTo < last, nil
+}
+
+// A plan is what one page of the feed asks for.
+type plan struct {
+	selected []catalog.ChangeEntry
+	records  []catalog.Command
+	faults   int
+}
+
+// decide evaluates the rule for a study that became stable.
+func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog.ChangeEntry, studies map[uint64]*study) (err error) {
+	uid := c.StudyInstanceUID
+	st, cached := studies[c.Number]
+	if !cached {
+		if st, err = f.readStudy(ctx, uid); err != nil {
+			return err
+		}
+		studies[c.Number] = st
+	}
+	if st == nil {
+		return nil
+	}
+	fault, err := f.get(ctx, shelfFault, f.name, uid)
+	if err != nil {
+		return err
+	}
+	holds, err := f.condition.holds(st.fields)
+	if err != nil {
+		fault.At, fault.Why = c.At, notify.Reason(err)
+		p.records, p.faults = append(p.records, fault.put()), p.faults+1
+		return nil
+	}
+	if fault.base != 0 {
+		p.records = append(p.records, fault.remove())
+	}
+	if !holds {
+		return nil
+	}
+	rule, err := f.rule(f.name)
+	if err != nil {
+		return err
+	}
+	mark, err := f.get(ctx, shelfMark, f.name, uid)
+	if err != nil {
+		return err
+	}
+	if now, isNew := st.news(rule.Rule, mark, cursor.At, c.At); isNew {
+		mark.At, mark.Content = c.At, now.String()
+		p.selected, p.records = append(p.selected, c), append(p.records, mark.put())
+	}
+	return nil
+}
+
+// news returns the instances that count for a rule, and whether the rule has yet to act on them.
+// The rule was turned on at the time on, and the study became stable at the time stable.
+func (st *study) news(r Rule, mark record, on, stable time.Time) (now content, isNew bool) {
+	// Results of a study that was not de-identified carry no mark. They are recognised by their
+	// sender, or by their SOP class if the destination is a webhook. Acting on them would loop.
+	now = st.content(func(from source) bool {
+		if r.Webhook != "" {
+			return !from.isDerived
+		}
+		return !strings.EqualFold(from.sender, r.To)
+	})
+	if now.count == 0 && r.Webhook == "" {
+		return now, false
+	}
+	if now.count == 0 { // a study of documents alone is announced once
+		return now, mark.base == 0
+	}
+	ignoresSome := st.hasResults || now.count < st.all().count
+	if mark.base != 0 {
+		return now, mark.Content != now.String()
+	}
+	// Without a mark, only their age tells whether the instances that count are what just arrived.
+	isOld := now.newest.Before(on) || stable.Sub(now.newest) > marksKept
+	return now, !ignoresSome || !isOld
+}
+
+// carryOut queues the selected studies, and only then stores the records and the cursor.
+func (f *follower) carryOut(ctx context.Context, p plan, cursor record, upTo uint64) error {
+	// A node that lags must not send by a rule that was changed or turned off.
+	if !f.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
+		return errNoQuorum
+	}
+	current, err := f.get(ctx, shelfCursor, f.name, "")
+	if err != nil || current.base != cursor.base {
+		return err // the next page starts from the new cursor
+	}
+	if len(p.selected) > 0 {
+		rule, err := f.rule(f.name)
+		if err != nil {
+			return err
+		}
+		if rule.When != f.when {
+			return errors.New("its condition has just changed")
+		}
+		if err := f.cfg.Queue(ctx, rule.Rule, p.selected); err != nil {
+			return err
+		}
+		cursor.Matched, cursor.Last = cursor.Matched+int64(len(p.selected)), p.selected[len(p.selected)-1].At
+	}
+	if p.faults > 0 {
+		f.cfg.Log.Error("a route's condition failed and studies were not routed; see osteon route list", "route", f.name, "studies", p.faults)
+	}
+	cursor.Change = upTo
+	_, err = f.commit(ctx, f.cfg.Ring.AsNode(), append(p.records, cursor.put())...)
+	return err
+}
+
+// skipTo moves a cursor that has fallen out of the feed, and leaves a fault that names no study.
+func (f *follower) skipTo(ctx context.Context, cursor record, last uint64) error {
+	fault, err := f.get(ctx, shelfFault, f.name, "")
+	if err != nil {
+		return err
+	}
+	fault.At, fault.Why = f.cfg.Now(), "the route fell behind the change feed and skipped studies; find them with osteon route test"
+	f.cfg.Log.Error(fault.Why, "route", f.name)
+	cursor.Change = last
+	_, err = f.commit(ctx, f.cfg.Ring.AsNode(), fault.put(), cursor.put())
+	return err
+}

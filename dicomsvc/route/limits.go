@@ -1,0 +1,38 @@
+package route
+
+import "time"
+
+const (
+	// RulesMax bounds the work that one stable study causes.
+	RulesMax = 200
+	// ConditionBytesMax leaves room for a list of a few hundred Patient IDs.
+	ConditionBytesMax = 16 << 10
+	// TestDefault and TestMax are the numbers of studies that a dry run looks at. It reads the list
+	// of instances of each.
+	TestDefault = 200
+	TestMax     = 10_000
+
+	nameBytesMax = 64
+	urlBytesMax  = 2048
+
+	// costMax stops a condition after some tens of milliseconds. A usual one costs less than 100.
+	costMax = 1_000_000
+	// nestingMax bounds the depth of loops such as exists and all.
+	nestingMax = 3
+
+	tick          = 500 * time.Millisecond
+	commitTimeout = 15 * time.Second
+	// pauseMax bounds the wait of a rule whose studies could not be queued.
+	pauseMax = 30 * time.Second
+	// page and pagesPerTick keep one rule's backlog from delaying the other rules.
+	page         = 256
+	pagesPerTick = 8
+	// cursorLag is how many changes may pass without a match before the cursor is stored anyway.
+	cursorLag = 1024
+
+	// marksKept is how long a rule remembers a study. Results return well within that time.
+	marksKept  = 30 * 24 * time.Hour
+	sweepEvery = 10 * time.Minute
+	// faultsShown is how many of a rule's latest faults its status lists.
+	faultsShown = 10
+)

@@ -1,0 +1,281 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// A Request adds a rule or changes one. A field that is nil keeps its value.
+type Request struct {
+	// Name is read only when a rule is added.
+	Name string  `json:"name,omitempty"`
+	When *string `json:"when,omitempty"`
+	// To replaces a webhook, and Webhook replaces an AE.
+	To      *string `json:"to,omitempty"`
+	Webhook *string `json:"webhook,omitempty"`
+	Profile *string `json:"profile,omitempty"`
+	// On turns the rule on or off. A new rule is on by default.
+	On *bool `json:"on,omitempty"`
+}
+
+// A Status is a rule and what it has done since it was turned on.
+type Status struct {
+	Rule
+	On    bool      `json:"on"`
+	Since time.Time `json:"since,omitzero"`
+	// Matched counts how often a study was queued. LastMatch is the latest time.
+	Matched   int64     `json:"matched"`
+	LastMatch time.Time `json:"last_match,omitzero"`
+	// Failed counts the studies for which the condition failed. Faults lists the latest of them.
+	Failed int     `json:"failed"`
+	Faults []Fault `json:"faults,omitempty"`
+}
+
+// A Fault is a study that was not routed, because the condition could not be evaluated.
+type Fault struct {
+	Study string    `json:"study"`
+	At    time.Time `json:"at"`
+	Why   string    `json:"why"`
+}
+
+// List returns the rules in the order of their names. Errors: status.ErrDenied.
+func (s *Service) List(ctx context.Context, by catalog.Principal) (list []Status, err error) {
+	call, err := s.cfg.Guard.BeginForAll(by, access.Admin)
+	call.Operation = "list routes"
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
+		return nil, err
+	}
+	rules, err := s.rules(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list = make([]Status, len(rules))
+	for i, r := range rules {
+		if list[i], err = s.status(ctx, r.Rule); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func (s *Service) status(ctx context.Context, r Rule) (Status, error) {
+	cursor, err := s.get(ctx, shelfCursor, r.Name, "")
+	if err != nil {
+		return Status{}, err
+	}
+	st := Status{Rule: r, On: cursor.base != 0, Since: cursor.At, Matched: cursor.Matched, LastMatch: cursor.Last}
+	for f, err := range s.records(ctx, shelfFault+r.Name+" ") {
+		if err != nil {
+			return Status{}, err
+		}
+		st.Failed++
+		st.Faults = append(st.Faults[max(0, len(st.Faults)+1-faultsShown):], Fault{Study: f.Study, At: f.At, Why: f.Why})
+	}
+	slices.Reverse(st.Faults)
+	return st, nil
+}
+
+// Failing returns the number of faults of each rule that has some. It serves health checks.
+func (s *Service) Failing(ctx context.Context) (map[string]int, error) {
+	failing := map[string]int{}
+	for f, err := range s.records(ctx, shelfFault) {
+		if err != nil {
+			return nil, err
+		}
+		failing[f.Rule]++
+	}
+	return failing, nil
+}
+
+// Add saves a new rule. It applies to the studies that become stable from now on.
+// Errors: status.ErrDenied, status.ErrMalformed, status.ErrConflict, and those of Config.Check.
+func (s *Service) Add(ctx context.Context, by catalog.Principal, req Request) (st Status, err error) {
+	err = s.change(ctx, by, "add route", req.Name, func(call *access.Call, name string) error {
+		existing, err := setting.Route.All(ctx, s.cfg.Catalog)
+		if err != nil {
+			return err
+		}
+		for _, e := range existing {
+			if e.ID == name {
+				return kindError{fmt.Errorf("route %s already exists; change it with osteon route set", name), status.ErrConflict}
+			}
+		}
+		if len(existing) >= RulesMax {
+			return invalid("a ring has at most %d routes; join the conditions for one destination with ||", RulesMax)
+		}
+		if req.On == nil {
+			req.On = new(true)
+		}
+		st, err = s.save(ctx, call, storedRule{Rule: Rule{Name: name}}, req)
+		return err
+	})
+	return st, err
+}
+
+// Set changes a rule. Studies that it has already queued keep their destination and profile.
+// Errors: those of Add, and status.ErrNotFound.
+func (s *Service) Set(ctx context.Context, by catalog.Principal, name string, req Request) (st Status, err error) {
+	err = s.change(ctx, by, "change route", name, func(call *access.Call, name string) error {
+		old, err := s.rule(name)
+		if err == nil {
+			st, err = s.save(ctx, call, old, req)
+		}
+		return err
+	})
+	return st, err
+}
+
+// Remove removes a rule and drops the studies that it has queued.
+// Errors: status.ErrDenied, status.ErrNotFound.
+func (s *Service) Remove(ctx context.Context, by catalog.Principal, name string) error {
+	return s.change(ctx, by, "remove route", name, func(_ *access.Call, name string) error {
+		if _, err := s.rule(name); errors.Is(err, status.ErrNotFound) {
+			return err
+		}
+		// The rule goes last, so that a removal that failed halfway can be repeated.
+		if err := s.turnOff(ctx, by, name); err != nil {
+			return err
+		}
+		if err := s.cfg.Cancel(ctx, name); err != nil {
+			return err
+		}
+		removals, err := s.faultRemovals(ctx, name)
+		if err == nil {
+			_, err = s.commit(ctx, by, append(removals, setting.Route.Key(name).Remove())...)
+		}
+		return err
+	})
+}
+
+// change runs one guarded change of a rule on a current catalog.
+func (s *Service) change(ctx context.Context, by catalog.Principal, operation, name string, do func(*access.Call, string) error) (err error) {
+	name = strings.ToLower(strings.TrimSpace(name))
+	call, err := s.cfg.Guard.BeginChange(by, access.Admin)
+	call.Operation, call.Object = operation, fmt.Sprintf("%.*s", nameBytesMax, name)
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
+		return err
+	}
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	if err := s.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+		return err
+	}
+	return do(&call, name)
+}
+
+// applyTo returns the rule as the request leaves it.
+func (req Request) applyTo(r Rule) Rule {
+	if req.To != nil && *req.To != "" {
+		r.Webhook = ""
+	} else if req.Webhook != nil && *req.Webhook != "" {
+		r.To = ""
+	}
+	for field, value := range map[*string]*string{&r.When: req.When, &r.To: req.To, &r.Webhook: req.Webhook, &r.Profile: req.Profile} {
+		if value != nil {
+			*field = strings.TrimSpace(*value)
+		}
+	}
+	r.Profile = strings.ToLower(r.Profile)
+	return r
+}
+
+func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, req Request) (Status, error) {
+	r := storedRule{Rule: req.applyTo(old.Rule)}
+	if err := r.validate(); err != nil {
+		return Status{}, err
+	}
+	turnsOn, turnsOff := req.On != nil && *req.On, req.On != nil && !*req.On
+	// A rule whose destination has been removed can still be turned off.
+	if r.Rule != old.Rule || !turnsOff {
+		if err := s.cfg.Check(ctx, r.Rule); err != nil {
+			return Status{}, err
+		}
+	}
+	call.Object += r.auditText(req.On)
+	r.Changed, r.ChangedBy = s.cfg.Now().UTC(), call.Who.Name
+	var err error
+	commands := []catalog.Command{r.put()}
+	if r.When != old.When {
+		removals, err := s.faultRemovals(ctx, r.Name)
+		if err != nil {
+			return Status{}, err
+		}
+		commands = append(commands, removals...)
+	}
+	if turnsOff {
+		err = s.turnOff(ctx, call.Who, r.Name)
+	} else if turnsOn {
+		commands, err = s.withCursor(ctx, r.Name, commands)
+	}
+	if err == nil {
+		_, err = s.commit(ctx, call.Who, commands...)
+	}
+	if err != nil {
+		return Status{}, err
+	}
+	return s.status(ctx, r.Rule)
+}
+
+// auditText describes where a rule sends. It omits a webhook's path, which can hold a token.
+func (r Rule) auditText(on *bool) string {
+	text := " to=" + r.To
+	if u, err := url.Parse(r.Webhook); r.Webhook != "" && err == nil {
+		text = " webhook=" + u.Host
+	}
+	if r.Profile != "" {
+		text += " profile=" + r.Profile
+	}
+	if on != nil {
+		text += fmt.Sprint(" on=", *on)
+	}
+	return text
+}
+
+// withCursor adds the command that starts a rule at the end of the feed, unless the rule is on.
+func (s *Service) withCursor(ctx context.Context, name string, commands []catalog.Command) ([]catalog.Command, error) {
+	cursor, err := s.get(ctx, shelfCursor, name, "")
+	if err != nil || cursor.base != 0 {
+		return commands, err
+	}
+	cursor.At = s.cfg.Now().UTC()
+	cursor.Change, err = s.cfg.Catalog.LastChange(ctx)
+	return append(commands, cursor.put()), err
+}
+
+// turnOff removes a rule's cursor. It tries again if the cursor has just advanced.
+func (s *Service) turnOff(ctx context.Context, by catalog.Principal, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for {
+		cursor, err := s.get(ctx, shelfCursor, name, "")
+		if err != nil || cursor.base == 0 {
+			return err
+		}
+		if raced, err := s.commit(ctx, by, cursor.remove()); err != nil || !raced {
+			return err
+		}
+	}
+}
+
+func (s *Service) faultRemovals(ctx context.Context, name string) (removals []catalog.Command, err error) {
+	for f, err := range s.records(ctx, shelfFault+name+" ") {
+		if err != nil {
+			return nil, err
+		}
+		removals = append(removals, f.remove())
+	}
+	return removals, nil
+}
