@@ -1,6 +1,9 @@
 package node
 
 import (
+	"context"
+
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/pixel"
 	"osteon/node/transfer"
 )
@@ -12,5 +15,6 @@ func newTransfer(n *Node) *transfer.Services {
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
 		Settings: &n.cfg, LocalTime: n.localTime, Env: n.env, Signer: n.member.Link(),
 		Codecs: func() pixel.Codecs { return n.servers.Codecs() },
+		Ship:   func(ctx context.Context, s exchange.Shipment) error { return n.servers.SCP().Ship(ctx, s) },
 	})
 }

@@ -31,10 +31,10 @@ func (f Filter) matches(e *Entry) bool {
 
 func (f Filter) check() error {
 	if len(f.IDs) > ItemsMax {
-		return fmt.Errorf("%w: name at most %d entries in one request", status.ErrLimit, ItemsMax)
+		return invalid{fmt.Errorf("name at most %d entries in one request", ItemsMax)}
 	}
 	if !slices.Contains([]State{"", Waiting, Sending, Sent, Failed, Cancelled}, f.State) {
-		return fmt.Errorf("%w: the state %.20q; use waiting, sending, sent, failed or cancelled", catalog.ErrInvalid, f.State)
+		return invalid{fmt.Errorf("there is no state %.20q; use waiting, sending, sent, failed or cancelled", f.State)}
 	}
 	return nil
 }
@@ -335,7 +335,9 @@ func (q *Queue) Choices(ctx context.Context, p catalog.Principal) (Choices, erro
 			}
 		}
 	}
-	names, err := q.profileNames(ctx)
-	choices.Profiles = append(choices.Profiles, names...)
+	profiles, err := q.cfg.Projects.Profiles(ctx)
+	for _, profile := range profiles {
+		choices.Profiles = append(choices.Profiles, profile.Name)
+	}
 	return choices, err
 }

@@ -17,13 +17,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer"
@@ -75,25 +75,12 @@ type Job struct {
 // ErrRefused means that a destination answered and did not take a study. It may take others.
 var ErrRefused = exchange.ErrNotTaken
 
-// A Cleaner de-identifies an open object into a transfer syntax. It returns the new SOP Instance
-// UID and the data set, or a *HeldBack error. Calls may overlap.
-type Cleaner func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error)
+// An invalid error is a fault in a request.
+type invalid struct{ error }
 
-// HeldBack is the error for an object that a profile does not let out.
-type HeldBack struct{ Reason string }
+func (invalid) Is(target error) bool { return target == status.ErrMalformed }
 
-func (h *HeldBack) Error() string { return "held back: " + h.Reason }
-
-// Profiles gives access to the de-identification profiles.
-type Profiles interface {
-	// Names lists the profiles.
-	Names(ctx context.Context) ([]string, error)
-	// Cleaner returns the cleaner for some instances of one study, once the ring can reverse their
-	// pseudonyms. The error wraps status.ErrNotFound if there is no such profile.
-	Cleaner(ctx context.Context, profile string, list []*retrieve.Instance) (Cleaner, error)
-}
-
-// Config is what New needs. All fields but Profiles and Skip are required.
+// Config is what New needs. All fields but Skip are required.
 type Config struct {
 	Catalog   *catalog.Catalog
 	Ring      *cluster.View
@@ -104,7 +91,7 @@ type Config struct {
 	Ship     func(context.Context, exchange.Shipment) error
 	Dial     webclient.Dialer
 	Codecs   func() pixel.Codecs
-	Profiles Profiles
+	Projects *project.Service
 	// Skip reports whether routes must leave out an instance, such as a result that came back.
 	Skip func(*retrieve.Instance) bool
 	Now  func() time.Time
@@ -132,16 +119,8 @@ func (q *Queue) Check(ctx context.Context, item Item) error {
 	if err := q.checkDestination(ctx, item); err != nil || item.Profile == "" {
 		return err
 	}
-	names, err := q.profileNames(ctx)
-	for _, name := range names {
-		if name == item.Profile {
-			return nil
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("%w: there is no de-identification profile %.64q; the profiles are: %s", status.ErrNotFound, item.Profile, strings.Join(names, ", "))
+	_, err := q.cfg.Projects.Profile(item.Profile)
+	return err
 }
 
 func (q *Queue) checkDestination(ctx context.Context, item Item) error {
@@ -173,13 +152,6 @@ func (q *Queue) protocolOf(ae catalog.AE) (string, error) {
 	return "", err
 }
 
-func (q *Queue) profileNames(ctx context.Context) ([]string, error) {
-	if q.cfg.Profiles == nil {
-		return nil, nil
-	}
-	return q.cfg.Profiles.Names(ctx)
-}
-
 // Add queues studies, and returns their entries once the ring has stored them. p needs access.Send
 // for every study. If one item is not valid, none is queued.
 //
@@ -193,7 +165,7 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 		return nil, err
 	}
 	if len(items) == 0 || len(items) > ItemsMax {
-		return nil, fmt.Errorf("%w: name from 1 to %d studies in one request", status.ErrLimit, ItemsMax)
+		return nil, invalid{fmt.Errorf("name from 1 to %d studies in one request", ItemsMax)}
 	}
 	c.Object = items[0].label()
 	if items[0].Route == "" {
@@ -203,6 +175,7 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 	}
 	var admitted []record
 	for _, item := range items {
+		item.Profile = project.Name(item.Profile)
 		study, err := q.admit(ctx, c.Who, item)
 		if item.Route != "" && status.IsNotFound(err) {
 			continue
@@ -226,7 +199,7 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 // admit checks an item, and returns its study.
 func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (study catalog.Study, err error) {
 	if item.Study == "" || len(item.Study) > uidBytesMax {
-		return study, fmt.Errorf("%w: a Study Instance UID has from 1 to %d characters", status.ErrLimit, uidBytesMax)
+		return study, invalid{fmt.Errorf("a Study Instance UID has from 1 to %d characters", uidBytesMax)}
 	}
 	if item.Route == "" {
 		if err := q.Check(ctx, item); err != nil {

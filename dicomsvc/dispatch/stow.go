@@ -72,13 +72,13 @@ func (q *Queue) post(ctx context.Context, web *webclient.Client, s exchange.Ship
 			continue
 		}
 		defer o.Close()
-		uid, body, err := s.Prepare(ctx, in, o, in.TransferSyntaxUID)
+		out, err := s.Prepare(ctx, in, o, in.TransferSyntaxUID)
 		if err != nil {
 			s.Done(in.SOPInstanceUID, err)
 			continue
 		}
-		meta := dicom.AppendMeta(nil, in.SOPClassUID, uid, in.TransferSyntaxUID, dul.ImplementationClassUID, "", "")
-		posted, files = append(posted, in), append(files, webclient.File{SOPInstanceUID: uid, Write: part10(meta, body)})
+		meta := dicom.AppendMeta(nil, in.SOPClassUID, out.SOPInstanceUID, out.Syntax, dul.ImplementationClassUID, "", "")
+		posted, files = append(posted, in), append(files, webclient.File{SOPInstanceUID: out.SOPInstanceUID, Write: part10(meta, out.DataSet)})
 	}
 	refusals, err := web.Send(ctx, files)
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer"
@@ -41,8 +43,8 @@ type transfer struct {
 	*Queue
 	began   record
 	call    access.Call
-	clean   Cleaner // nil without a profile
-	reached bool    // the destination answered
+	project *project.Project // nil without a profile
+	reached bool             // the destination answered
 
 	mu sync.Mutex
 
@@ -213,7 +215,7 @@ func (t *transfer) announce(ctx context.Context, study catalog.Study, missing []
 func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err error) {
 	item := t.began.Item
 	if item.Profile != "" {
-		if t.clean, err = t.cfg.Profiles.Cleaner(ctx, item.Profile, list); err != nil {
+		if t.project, err = t.cfg.Projects.Open(ctx, item.Profile); err != nil {
 			return &studyError{err}
 		}
 	}
@@ -237,21 +239,26 @@ func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err err
 }
 
 // prepare implements exchange.Shipment.Prepare.
-func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error) {
-	uid, body = in.SOPInstanceUID, o
+func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (out exchange.Outgoing, err error) {
+	out = exchange.Outgoing{SOPInstanceUID: in.SOPInstanceUID, Syntax: syntax}
+	var body io.WriterTo = o
 	switch {
-	case t.clean != nil:
-		uid, body, err = t.clean(ctx, in, o, syntax)
+	case t.project != nil:
+		clean, err := t.project.Object(ctx, in, o, syntax)
+		if err != nil {
+			return out, err
+		}
+		out.SOPInstanceUID, out.Syntax, body = clean.Instance.New, clean.Syntax, clean
 	case syntax != in.TransferSyntaxUID:
 		body, err = transform.Rewrite(ctx, t.cfg.Codecs(), o, in.TransferSyntaxUID, syntax)
 	default:
 		err = o.Fetch() // an unreadable object then costs no connection
 	}
-	audited := func(w io.Writer) (int64, error) {
+	out.DataSet = writerTo(func(w io.Writer) (int64, error) {
 		t.call.Read(ctx, t.began.Study, in.Size)
 		return body.WriteTo(w)
-	}
-	return uid, writerTo(audited), err
+	})
+	return out, err
 }
 
 type writerTo func(io.Writer) (int64, error)
@@ -263,7 +270,7 @@ func (t *transfer) done(instance string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.changed = true
-	var held *HeldBack
+	var held *deid.HeldBack
 	problem := Problem{Instance: instance}
 	switch {
 	case err == nil:

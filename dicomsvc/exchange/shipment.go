@@ -12,11 +12,17 @@ import (
 type Shipment struct {
 	To        string
 	Instances []*retrieve.Instance
-	// Prepare returns the SOP Instance UID and the data set that leave for an open object, in the
-	// given transfer syntax. Calls may overlap.
-	Prepare func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (uid string, body io.WriterTo, err error)
+	// Prepare returns what leaves for an open object, if possible in the given transfer syntax.
+	// Calls may overlap.
+	Prepare func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (Outgoing, error)
 	// Done reports the result of an instance, by its stored UID. Calls do not overlap.
 	Done func(instance string, err error)
+}
+
+// Outgoing is an instance as it leaves.
+type Outgoing struct {
+	SOPInstanceUID, Syntax string
+	DataSet                io.WriterTo
 }
 
 // Holdings is a compact description of the instances that a destination has of a study. In a large

@@ -391,7 +391,7 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	}
 	p := &parcel{object: o, args: dimse.StoreArgs{SOPClass: in.SOPClassUID, SOPInstance: in.SOPInstanceUID, Syntax: syntax, From: o}}
 	if t.shipment != nil {
-		p.args.SOPInstance, p.args.From, p.err = t.shipment.Prepare(ctx, in, o, syntax)
+		p.err = t.prepare(ctx, in, p, syntaxes)
 	} else if syntax != in.TransferSyntaxUID {
 		p.args.From, p.err = transform.Rewrite(ctx, t.server.cfg.Codecs, o, in.TransferSyntaxUID, syntax)
 	} else {

@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 )
 
@@ -53,6 +56,19 @@ func (s *Server) Ship(ctx context.Context, shipment exchange.Shipment) error {
 	}
 	t.counters.Remaining = len(t.list)
 	return s.sendTo(ctx, shipment.To, addresses, t)
+}
+
+// prepare fills a parcel with what leaves for a shipment. A masked image cannot stay compressed, so
+// the shipment may answer with another syntax than the one it was asked for.
+func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, p *parcel, takes []string) error {
+	for _, syntax := range []string{p.args.Syntax, dicom.ImplicitVRLittleEndian} {
+		out, err := t.shipment.Prepare(ctx, in, p.object, syntax)
+		if err != nil || slices.Contains(takes, out.Syntax) {
+			p.args.SOPInstance, p.args.Syntax, p.args.From = out.SOPInstanceUID, out.Syntax, out.DataSet
+			return err
+		}
+	}
+	return fmt.Errorf("%w: the receiver takes no uncompressed transfer syntax, which this object needs", status.ErrUnsupported)
 }
 
 func (s *Server) addressesOf(title string) ([]string, error) {

@@ -8,6 +8,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/dispatch"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/migrate"
@@ -32,6 +34,8 @@ type Config struct {
 	Signer verify.Signer
 	// Codecs returns the frame codecs. It may be called once the node serves requests.
 	Codecs func() pixel.Codecs
+	// Ship sends instances to an AE by C-STORE. It may be called once the node serves requests.
+	Ship func(context.Context, exchange.Shipment) error
 }
 
 // Services are the transfer services of one node.
@@ -44,6 +48,8 @@ type Services struct {
 	Verify *verify.Service
 	// Projects holds the de-identification profiles.
 	Projects *project.Service
+	// Dispatch queues studies for their destinations, and sends them.
+	Dispatch *dispatch.Queue
 	// Holders keep records that the erasure of a patient must remove.
 	Holders []identity.Holder
 
@@ -59,6 +65,7 @@ func New(cfg Config) *Services {
 	s.openReadThrough(cfg)
 	s.Projects = newProjects(cfg)
 	s.Holders = append(s.Holders, s.migrations, s.Projects)
+	s.openDispatch(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	return s
