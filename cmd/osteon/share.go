@@ -1,0 +1,123 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/share"
+	"osteon/dicomsvc/share/handout"
+	"osteon/node/admin"
+)
+
+type shareCmd struct {
+	Create shareCreateCmd `cmd:"" help:"Create a link that opens studies in a browser, without an account."`
+	List   shareListCmd   `cmd:"" help:"List your links. An admin sees all links."`
+	Revoke shareRevokeCmd `cmd:"" help:"End a link at every node, also for those who have it open."`
+}
+
+type shareCreateCmd struct {
+	Studies           []string `arg:"" name:"study" help:"Study Instance UIDs."`
+	Valid             string   `help:"How long the link works, such as 12h or 30d. At most 365d." default:"7d" placeholder:"DURATION"`
+	PIN               bool     `name:"pin" help:"Protect the link with a random PIN. Ten wrong PINs in a row lock it."`
+	Download          bool     `help:"Let the recipient download the studies as a ZIP with a DICOMDIR."`
+	Deidentify        bool     `help:"Show the studies de-identified by the basic profile."`
+	DeidentifyProfile string   `help:"Show the studies de-identified by this profile." placeholder:"NAME"`
+	Note              string   `help:"Whom the link is for. The recipient does not see this." placeholder:"TEXT"`
+	Page              string   `help:"Write a printable HTML page with a QR code to this new file." placeholder:"FILE"`
+}
+
+func (c shareCreateCmd) Run(ctx context.Context, g *Globals, client *admin.Client) (err error) {
+	q := share.Request{Studies: c.Studies, Valid: c.Valid, PIN: c.PIN, Download: c.Download, Profile: c.DeidentifyProfile, Note: c.Note}
+	if c.Deidentify {
+		q.Profile = cmp.Or(q.Profile, "basic")
+	}
+	var page *os.File
+	if c.Page != "" { // first, so that a bad path leaves no link behind
+		if page, err = os.OpenFile(c.Page, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+			return fmt.Errorf("%w: --page: %w; name a new file", term.ErrUsage, err)
+		}
+	}
+	l, err := client.CreateShare(ctx, q)
+	if err != nil {
+		if page != nil {
+			page.Close()
+			os.Remove(c.Page)
+		}
+		return err
+	}
+	err = g.print(l, func(w io.Writer) {
+		fmt.Fprintln(w, term.Escape(l.URL))
+		if l.PIN != "" {
+			fmt.Fprintf(w, "PIN %s (pass it on separately from the link)\n", term.Escape(l.PIN))
+		}
+		fmt.Fprintf(escapingWriter{g.stderr}, "The link works until %s and is shown only now. To end it, run: osteon share revoke %s\n",
+			l.Expires.Local().Format(time.DateTime), l.ID)
+	})
+	if page != nil {
+		err = errors.Join(err, handout.Write(page, handout.Link{URL: l.URL, Expires: l.Expires.Local(), PIN: l.HasPIN}), page.Close())
+	}
+	return err
+}
+
+type shareListCmd struct {
+	Study string `arg:"" optional:"" help:"List only the links to this Study Instance UID."`
+}
+
+func (c shareListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Shares(ctx, c.Study)
+	if err != nil {
+		return err
+	}
+	return g.print(list, func(w io.Writer) {
+		if len(list) == 0 {
+			fmt.Fprintln(w, "There are no links. To create one, run: osteon share create STUDY")
+			return
+		}
+		t := newTable(w, "ID", "STATE", "EXPIRES", "OPENED", "CREATOR", "OPTIONS", "STUDY", "NOTE")
+		defer t.flush()
+		for _, l := range list {
+			studies := term.NumberOf(len(l.Studies), "study", "studies")
+			if len(l.Studies) == 1 {
+				studies = l.Studies[0]
+			}
+			t.row(l.ID, l.State, l.Expires.Local().Format(time.DateTime), l.Opened, l.Creator, shareOptions(l), studies, l.Note)
+		}
+	})
+}
+
+func shareOptions(l share.Link) string {
+	var options []string
+	if l.HasPIN {
+		options = append(options, "PIN")
+	}
+	if l.Download {
+		options = append(options, "download")
+	}
+	if l.Profile != "" {
+		options = append(options, "de-identified ("+l.Profile+")")
+	}
+	return strings.Join(options, ", ")
+}
+
+type shareRevokeCmd struct {
+	Link string `arg:"" help:"The link's ID, as shown by osteon share list, or its URL."`
+}
+
+func (c shareRevokeCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	id := share.IDOf(c.Link)
+	if id == "" {
+		return fmt.Errorf("%w: name a link; osteon share list shows the IDs", term.ErrUsage)
+	}
+	l, err := client.RevokeShare(ctx, id)
+	if err != nil {
+		return err
+	}
+	return g.print(l, func(w io.Writer) { fmt.Fprintf(w, "The link %s is revoked at every node.\n", term.Escape(l.ID)) })
+}

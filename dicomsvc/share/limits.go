@@ -1,0 +1,32 @@
+package share
+
+import "time"
+
+const (
+	// ValidDefault is the life of a link whose request names none. ValidMax is the longest life.
+	ValidDefault = 7 * 24 * time.Hour
+	ValidMax     = 365 * 24 * time.Hour
+	// StudiesMax is the most studies in one link.
+	StudiesMax = 200
+	// NoteMax is the most characters in a link's note.
+	NoteMax = 200
+	// RequestBytesMax bounds a Request in JSON.
+	RequestBytesMax = 64 << 10
+	// AttemptsMax is the number of wrong PINs in a row that locks a link.
+	AttemptsMax = 10
+	// KeptFor is how long an expired or revoked link stays in the list.
+	KeptFor = 30 * 24 * time.Hour
+
+	idBytes     = 10
+	secretBytes = 20
+	pinDigits   = 6
+
+	// openBytesMax and openReadMax bound the request that opens a link.
+	openBytesMax = 1 << 10
+	openReadMax  = 10 * time.Second
+	// catchUpMax is how long a request waits for the ring. It outlasts an election.
+	catchUpMax = 4 * time.Second
+	// racesMax is how often a change of a record is tried while others change it too.
+	racesMax   = 32
+	sweepEvery = time.Hour
+)

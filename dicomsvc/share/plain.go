@@ -1,0 +1,79 @@
+package share
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomweb"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/raft/catalog"
+)
+
+// plain is the dicomweb.Source of a link that shows its studies as they are. The archive's guard
+// keeps the holder to those studies.
+type plain struct {
+	archive *dicomsvc.Archive
+	studies []string
+}
+
+// Search names the link's studies in every query, so that no search reads the whole catalog.
+func (s plain) Search(ctx context.Context, p catalog.Principal, q *catalog.Query) iter.Seq2[*catalog.Match, error] {
+	narrowed, studies := *q, slices.Clone(s.studies)
+	narrowed.Keys = nil
+	for _, key := range q.Keys {
+		if key.Tag != dicom.StudyInstanceUID {
+			narrowed.Keys = append(narrowed.Keys, key)
+		} else if slices.ContainsFunc(key.Values, func(v string) bool { return v != "" && v != "*" }) {
+			studies = slices.DeleteFunc(studies, func(uid string) bool { return !slices.Contains(key.Values, uid) })
+		}
+	}
+	if len(studies) == 0 {
+		return func(func(*catalog.Match, error) bool) {}
+	}
+	narrowed.Keys = append(narrowed.Keys, studyKey(studies...))
+	return s.archive.Search(ctx, p, &narrowed)
+}
+
+// corrected never selects instances as they were received: those may name another patient.
+func corrected(sel query.Selection) query.Selection {
+	sel.Original = false
+	return sel
+}
+
+func (s plain) Instances(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error] {
+	return s.archive.Instances(ctx, p, corrected(sel))
+}
+
+func (s plain) Headers(ctx context.Context, p catalog.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error] {
+	return s.archive.LeanHeaders(ctx, p, corrected(sel))
+}
+
+func (s plain) Frames(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (*dicom.FrameTable, error) {
+	return s.archive.Frames(ctx, p, in)
+}
+
+func (s plain) Open(ctx context.Context, p catalog.Principal, in *retrieve.Instance) (dicomweb.Object, error) {
+	o, err := s.archive.Open(ctx, p, in)
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// together is a Source that selects all of its studies, whichever one a request names.
+type together struct {
+	dicomweb.Source
+	selection query.Selection
+}
+
+func (t together) Instances(ctx context.Context, p catalog.Principal, _ query.Selection) iter.Seq2[*retrieve.Instance, error] {
+	return t.Source.Instances(ctx, p, t.selection)
+}
+
+func (t together) Headers(ctx context.Context, p catalog.Principal, _ query.Selection) iter.Seq2[*retrieve.Described, error] {
+	return t.Source.Headers(ctx, p, t.selection)
+}

@@ -1,0 +1,349 @@
+// Package share keeps the links that open studies without an account, and serves them.
+//
+// A link is BASE/share/ID/#SECRET. Browsers do not send the fragment, so no server or proxy logs the
+// secret. The link's page posts the secret and the PIN, and gets a cookie that every node accepts.
+// The catalog holds only hashes of the secret and of that cookie.
+//
+// Each request first catches up with the ring. A revocation therefore holds at every node once it
+// is acknowledged, and a node that is cut off serves no link.
+package share
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"math/big"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"osteon/dicomsvc"
+	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/share/handout"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Config is what New needs. All fields are required.
+type Config struct {
+	Archive *dicomsvc.Archive
+	Catalog *catalog.Catalog
+	Now     func() time.Time
+	Rand    io.Reader
+	Log     *slog.Logger
+}
+
+// A Service creates, lists, revokes and opens links. It is safe for concurrent use.
+type Service struct {
+	cfg   Config
+	guard *access.Guard
+	ring  *cluster.View
+}
+
+// New returns a Service.
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, guard: cfg.Archive.Guard(), ring: cfg.Archive.Ring()}
+}
+
+// A Request asks for a link.
+type Request struct {
+	Studies []string `json:"studies"`
+	// Valid is the life of the link, such as 12h or 7d. The default is 7d.
+	Valid string `json:"valid,omitempty"`
+	// PIN asks for a random PIN, which the recipient must enter.
+	PIN bool `json:"pin,omitempty"`
+	// Download allows whole DICOM files and the ZIP.
+	Download bool `json:"download,omitempty"`
+	// Profile names a de-identification profile. If it is empty, the studies are shown as they are.
+	Profile string `json:"profile,omitempty"`
+	// Note says whom the link is for. The recipient does not see it.
+	Note string `json:"note,omitempty"`
+}
+
+// A State tells whether a link can be opened.
+type State string
+
+// The states of a link.
+const (
+	Active  State = "active"
+	Expired State = "expired"
+	Revoked State = "revoked"
+	Locked  State = "locked" // by wrong PINs
+)
+
+// A Link describes a link without its secret.
+type Link struct {
+	ID         string    `json:"id"`
+	Studies    []string  `json:"studies"`
+	Note       string    `json:"note"`
+	Creator    string    `json:"creator"`
+	Created    time.Time `json:"created"`
+	Expires    time.Time `json:"expires"`
+	State      State     `json:"state"`
+	HasPIN     bool      `json:"has_pin"`
+	Download   bool      `json:"download"`
+	Profile    string    `json:"profile"`
+	Opened     int       `json:"opened"`
+	LastOpened time.Time `json:"last_opened,omitzero"`
+}
+
+// A NewLink is a link with its URL and its PIN, which cannot be shown again.
+type NewLink struct {
+	Link
+	URL string `json:"url"`
+	PIN string `json:"pin,omitempty"`
+	// QR is the QR code of the URL, as rows of 0 and 1.
+	QR []string `json:"qr"`
+}
+
+// A requestError is a fault in a request. It matches status.ErrMalformed without quoting it.
+type requestError string
+
+func (e requestError) Error() string { return string(e) }
+func (requestError) Unwrap() error   { return status.ErrMalformed }
+
+func badRequest(format string, args ...any) error { return requestError(fmt.Sprintf(format, args...)) }
+
+// record checks the request, and returns its link without the secrets.
+func (q Request) record(now time.Time) (r *record, err error) {
+	valid := ValidDefault
+	if q.Valid != "" {
+		if valid, err = parse.Duration(q.Valid); err != nil {
+			return nil, badRequest("valid: %v", err)
+		}
+	}
+	r = &record{
+		Version: recordVersion, Note: parse.Trim(q.Note), Created: now, Expires: now.Add(valid),
+		HasPIN: q.PIN, Download: q.Download, Profile: parse.Trim(q.Profile),
+	}
+	switch {
+	case valid < time.Second || valid > ValidMax:
+		return nil, badRequest("a link cannot be valid for %.40s; choose between 1s and 365d", q.Valid)
+	case len(q.Studies) == 0 || len(q.Studies) > StudiesMax:
+		return nil, badRequest("a link cannot open %d studies; name between 1 and %d", len(q.Studies), StudiesMax)
+	case utf8.RuneCountInString(r.Note) > NoteMax || strings.ContainsFunc(r.Note, unicode.IsControl):
+		return nil, badRequest("the note must be one line of at most %d characters", NoteMax)
+	}
+	for _, text := range q.Studies {
+		uid, err := parse.UID(text)
+		if err != nil || uid == "" || strings.ContainsAny(uid, `*?\`) {
+			return nil, badRequest("%.70q is no Study Instance UID; osteon study list shows the UIDs", text)
+		}
+		if !slices.Contains(r.Studies, uid) {
+			r.Studies = append(r.Studies, uid)
+		}
+	}
+	return r, nil
+}
+
+// Create stores a link. base is the URL at which recipients reach Path. The caller must be allowed
+// to share and to retrieve each study. Errors: ErrDenied, ErrMalformed, ErrNotFound.
+func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, q Request) (made NewLink, err error) {
+	call, err := s.guard.Begin(p, access.Share)
+	call.Operation = "create link"
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
+		return made, err
+	}
+	if call.Emergency != "" {
+		return made, fmt.Errorf("%w: a link would outlast your emergency access; end that access first", status.ErrDenied)
+	}
+	r, err := q.record(s.cfg.Now().UTC())
+	if err != nil {
+		return made, err
+	}
+	r.Creator, r.CreatorKind = p.Name, p.Kind
+	for _, uid := range r.Studies {
+		if err := s.admit(ctx, &call, uid); err != nil {
+			return made, err
+		}
+	}
+	if err := s.checkProfile(ctx, r); err != nil {
+		return made, err
+	}
+	secret, pin, err := r.draw(s.cfg.Rand)
+	if err != nil {
+		return made, fmt.Errorf("draw the link's secret: %w", err)
+	}
+	call.Object = linkName(r.id())
+	made = NewLink{Link: s.describe(r, &usage{}), URL: strings.TrimSuffix(base, "/") + Path + r.id() + "/#" + secret, PIN: pin}
+	if made.QR, err = handout.QR(made.URL); err == nil {
+		err = s.put(ctx, call.Who, r.stored, r.index(), r)
+	}
+	if err != nil {
+		return NewLink{}, err
+	}
+	return made, nil
+}
+
+// admit names a study in the audit record. A study beyond the caller's limits is not found.
+func (s *Service) admit(ctx context.Context, call *access.Call, uid string) error {
+	notFound := fmt.Errorf("study %s: %w; osteon study list shows the studies that you may share", uid, status.ErrNotFound)
+	if !s.guard.Permits(call.Who, access.Retrieve) {
+		return fmt.Errorf("%w: only who may view a study may share it", status.ErrDenied)
+	}
+	queries := s.cfg.Archive.Queries()
+	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{studyKey(uid)}, Limit: 1}
+	var found *catalog.Match
+	for m, err := range queries.Search(access.Undisclosed(ctx), call.Who, q) {
+		if err != nil {
+			return err
+		}
+		found = m
+	}
+	if found == nil {
+		call.Show(ctx, uid, catalog.PatientKey{})
+		return notFound
+	}
+	call.Show(ctx, uid, found.PatientKey)
+	for _, act := range []access.Action{access.Share, access.Retrieve} {
+		if covered, err := queries.Reach(call.Who, act).Covers(ctx, uid); !covered || err != nil {
+			return cmp.Or(err, notFound)
+		}
+	}
+	return nil
+}
+
+func studyKey(uids ...string) catalog.Key {
+	return catalog.Key{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: uids}
+}
+
+// draw gives the record its ID and its hashes.
+func (r *record) draw(random io.Reader) (secret, pin string, err error) {
+	b := make([]byte, idBytes+2*secretBytes)
+	if _, err := io.ReadFull(random, b); err != nil {
+		return "", "", err
+	}
+	r.stored.Key, secret, r.Salt = encode(b[:idBytes]), encode(b[idBytes:idBytes+secretBytes]), b[idBytes+secretBytes:]
+	if r.HasPIN {
+		n, err := rand.Int(random, big.NewInt(int64(math.Pow10(pinDigits))))
+		if err != nil {
+			return "", "", err
+		}
+		pin = fmt.Sprintf("%0*d", pinDigits, n)
+	}
+	r.SecretHash, r.PassHash = hash(secret), hash(r.pass(secret, pin))
+	return secret, pin, nil
+}
+
+func (s *Service) describe(r *record, u *usage) Link {
+	l := Link{
+		ID: r.id(), Studies: r.Studies, Note: r.Note, Creator: r.Creator, Created: r.Created, Expires: r.Expires,
+		State: r.state(s.cfg.Now()), HasPIN: r.HasPIN, Download: r.Download, Profile: r.Profile,
+		Opened: u.Opened, LastOpened: u.LastOpened,
+	}
+	if l.State == Active && u.Wrong >= AttemptsMax {
+		l.State = Locked
+	}
+	return l
+}
+
+// manages reports whether p may list and revoke a link: its creator and admins may.
+func (s *Service) manages(p catalog.Principal, r *record) bool {
+	return p.Kind == r.CreatorKind && p.Name == r.Creator || s.guard.PermitsAll(p, access.Admin)
+}
+
+// subjects returns the studies of a link with their patients, as far as those are still known.
+func (s *Service) subjects(ctx context.Context, r *record) []access.Subject {
+	list := make([]access.Subject, len(r.Studies))
+	for i, uid := range r.Studies {
+		list[i].Study = uid
+		if study, err := s.cfg.Catalog.Study(ctx, uid); err == nil {
+			list[i].Patient = study.PatientKey
+		}
+	}
+	return list
+}
+
+// List returns the caller's links, or all links for an admin, the newest first. If study is not
+// empty, it returns only the links that open that study.
+func (s *Service) List(ctx context.Context, p catalog.Principal, study string) (list []Link, err error) {
+	call, err := s.guard.Begin(p, access.Share)
+	call.Operation = "list links"
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
+		return nil, err
+	}
+	s.ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
+	list = []Link{}
+	for r, err := range s.records(ctx, linkIndex) {
+		if err != nil {
+			return nil, err
+		}
+		if study != "" && !slices.Contains(r.Studies, study) || !s.manages(call.Who, r) {
+			continue
+		}
+		u, err := s.usage(ctx, r.id())
+		if err != nil {
+			return nil, err
+		}
+		for _, subject := range s.subjects(ctx, r) {
+			call.Show(ctx, subject.Study, subject.Patient)
+		}
+		list = append(list, s.describe(r, u))
+	}
+	slices.SortFunc(list, func(a, b Link) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
+	return list, nil
+}
+
+// Revoke ends a link at every node. Revoking it again is no error. Errors: ErrDenied, ErrNotFound.
+func (s *Service) Revoke(ctx context.Context, p catalog.Principal, id string) (l Link, err error) {
+	call, err := s.guard.Begin(p, access.Share)
+	call.Operation = "revoke link"
+	defer func() { call.End(ctx, err) }()
+	if err != nil {
+		return l, err
+	}
+	if err := s.ring.PrepareDecision(ctx, call.Who, ""); err != nil {
+		return l, err
+	}
+	var r *record
+	err = untilUnraced(func() (err error) {
+		r, err = s.record(ctx, id)
+		if errors.Is(err, catalog.ErrNotFound) || err == nil && !s.manages(call.Who, r) {
+			return fmt.Errorf("the link: %w; osteon share list shows the IDs of your links", status.ErrNotFound)
+		}
+		if err != nil {
+			return err
+		}
+		if call.Object, call.Subjects = linkName(id), s.subjects(ctx, r); !r.Revoked.IsZero() {
+			return nil
+		}
+		r.Revoked = s.cfg.Now().UTC()
+		return s.put(ctx, call.Who, r.stored, r.index(), r)
+	})
+	if err != nil {
+		return l, err
+	}
+	u, err := s.usage(ctx, id)
+	if err != nil {
+		return l, err
+	}
+	return s.describe(r, u), nil
+}
+
+// IDOf returns the ID in a link's URL. It returns any other text in lower case.
+func IDOf(text string) string {
+	text, _, _ = strings.Cut(parse.Trim(text), "#")
+	if at := strings.LastIndex(text, Path); at >= 0 {
+		text, _, _ = strings.Cut(text[at+len(Path):], "/")
+	}
+	return strings.ToLower(text)
+}
+
+func (s *Service) checkProfile(ctx context.Context, r *record) error {
+	if r.Profile != "" {
+		return badRequest("this node cannot de-identify a link")
+	}
+	return nil
+}

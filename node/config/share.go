@@ -1,0 +1,41 @@
+package config
+
+import (
+	"net"
+	"net/url"
+)
+
+// ShareConfig says where shared links are served.
+type ShareConfig struct {
+	// Listen is host:port of a listener that serves links and nothing else. Default off.
+	Listen string `yaml:"listen" json:"listen"`
+	// URL is the address with which new links begin.
+	URL string `yaml:"url" json:"url"`
+	// TLSCert and TLSKey are the PEM files of the certificate that Listen shows.
+	TLSCert string `yaml:"tls_cert" json:"tls_cert"`
+	TLSKey  string `yaml:"tls_key" json:"tls_key"`
+}
+
+// validate reports the faults of these settings. The address is checked with all other addresses.
+func (c *ShareConfig) validate(fault func(setting, format string, args ...any)) {
+	switch {
+	case (c.TLSCert == "") != (c.TLSKey == ""):
+		fault("share.tls_cert", "and share.tls_key go together")
+	case c.Listen == Off && c.TLSCert != "":
+		fault("share.tls_cert", "has no effect without a listener: set share.listen")
+	case c.Listen != Off && c.TLSCert == "" && !IsLoopback(c.Listen):
+		fault("share.listen", "%s is not loopback: set share.tls_cert and share.tls_key, or listen on 127.0.0.1", c.Listen)
+	}
+	if c.URL == "" {
+		if host, _, err := net.SplitHostPort(c.Listen); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+			fault("share.url", "is required, because share.listen names no host: give the address that recipients use, such as https://images.example.org")
+		}
+		return
+	}
+	switch u, err := url.Parse(c.URL); {
+	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.ForceQuery || u.Fragment != "":
+		fault("share.url", "%q is no address for links: want https://host, with a port and a path if needed", c.URL)
+	case u.Scheme == "http" && !IsLoopback(net.JoinHostPort(u.Hostname(), "80")):
+		fault("share.url", "%q would send images unencrypted: use https", c.URL)
+	}
+}
