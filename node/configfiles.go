@@ -43,6 +43,7 @@ func CheckFiles(c *config.Config) error {
 		pair("http.tls_cert", c.HTTP.TLSCert, "http.tls_key", c.HTTP.TLSKey)
 	}
 	pair("dimse.tls.cert", c.DIMSE.TLS.Cert, "dimse.tls.key", c.DIMSE.TLS.Key)
+	pair("share.tls_cert", c.Share.TLSCert, "share.tls_key", c.Share.TLSKey)
 	pair("hl7.tls.cert", c.HL7.TLS.Cert, "hl7.tls.key", c.HL7.TLS.Key)
 	check("hl7.tls.client_ca", c.HL7.TLS.ClientCA, func(path string) error {
 		_, err := listen.ReadCAs(path)

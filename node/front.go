@@ -36,12 +36,13 @@ func (n *Node) openServers() (err error) {
 	cfg := &n.cfg
 	names, _ := cfg.Search.NameMatching() // Validate has looked
 	n.transfer = newTransfer(n)
+	n.registry.UseLinks(n.transfer.Links.Scope)
 	n.servers, err = listen.Open(listen.Config{
 		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, HL7: cfg.HL7, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
 		Archive: n.archive, Registry: n.registry, Users: n.users, People: n.people, Dialer: n.dialer, Certificate: n.dimseCert,
 		Behind: n.member.Lag, Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
-		FHIR: fhir.New(fhirConfig(n)), Env: n.env,
+		FHIR: fhir.New(fhirConfig(n)), Share: cfg.Share, Links: n.transfer.Links, Env: n.env,
 	})
 	if err != nil {
 		return err

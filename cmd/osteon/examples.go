@@ -201,6 +201,17 @@ var examples = map[string][]example{
 		{"Migrate all studies since 2015.", "osteon ae fetch OLDPACS --date 20150101-"},
 		{"Fetch one study.", "osteon ae fetch OLDPACS 2.25.1234567"},
 	},
+	"share create": {
+		{"Let a consulting physician view a study for a week.", "osteon share create 1.2.840.113619.2.55.3 --valid 7d --note 'second opinion'"},
+		{"Give a patient a printed page, a PIN and the files.", "osteon share create 1.2.840.113619.2.55.3 --pin --download --page link.html"},
+		{"Show a teaching case without the patient's identity.", "osteon share create 1.2.840.113619.2.55.3 --deidentify"},
+	},
+	"share list": {
+		{"See the links to one study.", "osteon share list 1.2.840.113619.2.55.3"},
+	},
+	"share revoke": {
+		{"End a link that went to the wrong person.", "osteon share revoke k3m7q2xw5tzr4bna"},
+	},
 	"migrate inventory": {
 		{"See what an old archive has before you copy it.", "osteon migrate inventory OLDPACS --issuer NORTH"},
 	},

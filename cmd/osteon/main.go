@@ -58,6 +58,7 @@ type cli struct {
 	Patient   patientCmd   `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
 	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
 	Import    importCmd    `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
+	Share     shareCmd     `cmd:"" group:"Studies and patients" brief:"Share studies by link" help:"Create, list and revoke links that open studies in a browser, without an account."`
 	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
 	Route     routeCmd     `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
 	Migrate   migrateCmd   `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`

@@ -61,6 +61,11 @@ func (s *Server) bearer(r *http.Request) (dicomsvc.Principal, *problem) {
 // authorize refuses, before a body is read, what the archive's policy does not let who do (RFC 6750 §3.1). Methods
 // that no resource has are answered later.
 func (s *Server) authorize(r *http.Request, who dicomsvc.Principal, t target) *problem {
+	if viewer := viewerOf(r.Context()); viewer != nil {
+		if bad := viewer.refusal(r, t); bad != nil {
+			return bad
+		}
+	}
 	err := s.archive.Authorize(r.Context(), who, actionOf(r, t))
 	if err == nil {
 		return nil

@@ -5,7 +5,12 @@ import (
 	"strings"
 )
 
-func (s *Server) rootOf(r *http.Request) string { return Root(r, s.cfg.PublicRoot, s.cfg.Prefix) }
+func (s *Server) rootOf(r *http.Request) string {
+	if viewer := viewerOf(r.Context()); viewer != nil {
+		return viewer.Root
+	}
+	return Root(r, s.cfg.PublicRoot, s.cfg.Prefix)
+}
 
 // Root returns the absolute URL of the service at path as the client sees it, without a slash at the end:
 // publicRoot if set, else what a proxy says in Forwarded (RFC 7239) or X-Forwarded-*, else the

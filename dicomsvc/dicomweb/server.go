@@ -120,13 +120,7 @@ type archive interface {
 }
 
 // object is an open dicomsvc.Object.
-type object interface {
-	Fetch() error
-	io.WriterTo
-	io.Closer
-	Size() int64
-	Section(off, n int64) io.Reader
-}
+type object = Object
 
 // opened makes Open of a dicomsvc.Archive return the interface.
 type opened struct{ *dicomsvc.Archive }

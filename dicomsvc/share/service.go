@@ -136,7 +136,7 @@ func (q Request) record(now time.Time) (r *record, err error) {
 	}
 	for _, text := range q.Studies {
 		uid, err := parse.UID(text)
-		if err != nil || uid == "" || strings.ContainsAny(uid, `*?\`) {
+		if err != nil {
 			return nil, badRequest("%.70q is no Study Instance UID; osteon study list shows the UIDs", text)
 		}
 		if !slices.Contains(r.Studies, uid) {

@@ -36,6 +36,7 @@ type Client struct {
 	hl7Client
 	migrationClient
 	importClient
+	shareClient
 }
 
 // A conn sends requests to one node.
@@ -63,7 +64,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, importClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, importClient{c}, shareClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

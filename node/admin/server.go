@@ -88,6 +88,8 @@ type Config struct {
 	Display    *display.Finder
 
 	HL7 HL7Config
+	// ShareURL returns the address with which a new link begins; see listen.Servers.ShareURL.
+	ShareURL func(*http.Request) (string, error)
 	// Transfer holds the services for migration and import.
 	Transfer *transfer.Services
 
@@ -152,6 +154,7 @@ func New(cfg Config) *Server {
 	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
 	h.hl7 = &hl7API{HL7Config: cfg.HL7, member: m, people: cfg.People, now: env.Now, log: env.Log}
 	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
+	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}

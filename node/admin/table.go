@@ -4,6 +4,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit/inquiry"
 	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/share"
 	"osteon/node/disks"
 	"osteon/node/health"
 )
@@ -31,6 +32,7 @@ type handlers struct {
 	history *historyAPI
 	relay   *relayAPI
 	hl7     *hl7API
+	shares  *shareAPI
 	migrate *migrationAPI
 	out     *outgoingAPI
 	imports *importAPI
@@ -337,6 +339,13 @@ func table(h handlers) []Route {
 			answerTo(checkBytesMax, h.check.checkSummary)},
 		{"GET", "/v1/owed", access.Query, "List the studies that are queued for delivery.", answer(h.peer.owed).withinLimits()},
 		{"GET", "/v1/commitments", access.Observe, "List the open Storage Commitment requests.", answer(h.peer.commitments)},
+
+		// Links that open studies without an account.
+		{"POST", "/v1/shares", access.Share, "Create a link. Only this answer shows its URL and its PIN.",
+			answerTo(share.RequestBytesMax, h.shares.create).withinLimits()},
+		{"GET", "/v1/shares", access.Share, "List the caller's links, or all links for an admin.",
+			answer(h.shares.list).withQuery("study").withinLimits()},
+		{"DELETE", "/v1/shares/{id}", access.Share, "Revoke a link at every node.", answer(h.shares.revoke).withinLimits()},
 
 		// Files, discs and documents.
 		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, a ZIP archive or an ISO image.", h.imports.store()},

@@ -30,6 +30,9 @@ func (r *Registry) Policy() access.Policy {
 // unknown AE may use all if the node is promiscuous. A token or a signed-in person may do what its
 // roles allow. The admin socket and the ring itself may do everything.
 func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
+	if limits, isLink := r.linkLimits(p, act); isLink {
+		return len(limits) > 0
+	}
 	if l := r.launchOf(p); l != nil {
 		return l.allows(p, act)
 	}
@@ -48,6 +51,9 @@ func (r *Registry) Allow(p catalog.Principal, act access.Action) bool {
 
 // Limits returns the studies for which the roles of p allow an action; see access.Policy.Limits.
 func (r *Registry) Limits(p catalog.Principal, act access.Action) (limits []access.Limit, limited bool) {
+	if limits, isLink := r.linkLimits(p, act); isLink {
+		return limits, true
+	}
 	if l := r.launchOf(p); l != nil {
 		return r.limitsOf(l, act), true
 	}

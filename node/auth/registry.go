@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/scp"
 	"osteon/node/config"
@@ -35,6 +36,8 @@ type Registry struct {
 	emergencies emergencies
 
 	launches func(catalog.Principal) *Launch // nil until UseLaunches
+
+	linkScope func(catalog.Principal) ([]access.Limit, bool) // nil until UseLinks
 
 	mu sync.Mutex // held while the catalog is read, so that a change is read once
 

@@ -19,6 +19,7 @@ type Config struct {
 	DIMSE   DIMSEConfig   `yaml:"dimse" json:"dimse"`
 	HTTP    HTTPConfig    `yaml:"http" json:"http"`
 	HL7     HL7Config     `yaml:"hl7" json:"hl7"`
+	Share   ShareConfig   `yaml:"share" json:"share"`
 	Link    LinkConfig    `yaml:"link" json:"link"`
 	Ack     AckConfig     `yaml:"ack" json:"ack"`
 	Seal    SealConfig    `yaml:"seal" json:"seal"`
@@ -220,6 +221,7 @@ func (c *Config) Fill() {
 	setString(&c.Search.Names, "prefix+sound")
 	c.DIMSE.TLS.fill()
 	c.HL7.fill()
+	setString(&c.Share.Listen, Off)
 	c.Drill.fill()
 	setDuration(&c.Ack.Wait, 2*time.Second)
 	setDuration(&c.Seal.Quiet, 60*time.Second)

@@ -33,6 +33,7 @@ func (c *Config) Validate() error {
 		{"dimse.tls.listen", c.DIMSE.TLS.Listen, true}, {"dimse.tls.legacy", c.DIMSE.TLS.Legacy, true},
 		{"dimse.tls.obsolete", c.DIMSE.TLS.Obsolete, true},
 		{"hl7.listen", c.HL7.Listen, true}, {"hl7.tls.listen", c.HL7.TLS.Listen, true},
+		{"share.listen", c.Share.Listen, true},
 		{"link.listen", c.Link.Listen, false}, {"link.advertise", c.Link.Advertise, false},
 	} {
 		if s.mayBeOff && s.address == Off {
@@ -48,6 +49,7 @@ func (c *Config) Validate() error {
 		fault("link.advertise", "%s is no address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
 	}
 	c.HL7.validate(fault)
+	c.Share.validate(fault)
 	c.RootKey.Source().validate("root_key", fault)
 	c.RootKey.Previous.validate("root_key.previous", fault)
 	if _, err := link.ParseBulk(c.Link.Bulk); err != nil {

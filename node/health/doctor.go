@@ -103,7 +103,10 @@ type shownPair struct {
 
 func (rep *Reporter) shown() []shownPair {
 	s := rep.cfg.Servers
-	return []shownPair{{"dimse.tls.cert", s.DIMSECertificate()}, {"http.tls_cert", s.HTTPCertificate()}, {"hl7.tls.cert", s.HL7Certificate()}}
+	return []shownPair{
+		{"dimse.tls.cert", s.DIMSECertificate()}, {"http.tls_cert", s.HTTPCertificate()}, {"hl7.tls.cert", s.HL7Certificate()},
+		{"share.tls_cert", s.ShareCertificate()},
+	}
 }
 
 func (rep *Reporter) examineDisk(ctx context.Context, note noting) {

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/scp"
+	"osteon/dicomsvc/share"
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/people"
@@ -36,6 +37,7 @@ type Config struct {
 	DIMSE   config.DIMSEConfig
 	HTTP    config.HTTPConfig
 	HL7     config.HL7Config
+	Share   config.ShareConfig
 	Codec   config.CodecConfig
 	Proxies []string
 	// Issuer is the default issuer of patient IDs.
@@ -55,6 +57,8 @@ type Config struct {
 	Dialer   *auth.Dialer
 	// FHIR serves /fhir on the HTTP port. It may be nil.
 	FHIR http.Handler
+	// Links serves shared links. It may be nil.
+	Links *share.Service
 	// Certificate is shown on the DICOM TLS ports. It may be nil if there are none.
 	Certificate *auth.KeyPair
 
@@ -79,6 +83,7 @@ type Servers struct {
 	capped  *capped // below http
 	admin   net.Listener
 	hl7     hl7Ports
+	share   sharePort
 
 	codecs    pixel.Codecs
 	httpCert  *auth.KeyPair // nil: none is configured
@@ -143,6 +148,9 @@ func (s *Servers) open() (err error) {
 			s.cfg.Env.Log.Warn("HTTP requires no token, because http.auth is off", "http", s.HTTPAddress(), "risk", auth.AnonymousRisk, "remedy", auth.AnonymousRemedy)
 		}
 	}
+	if err := s.openShare(); err != nil {
+		return err
+	}
 	if err := s.openHL7(); err != nil {
 		return err
 	}
@@ -206,6 +214,10 @@ func (s *Servers) Start(ctx context.Context, failed chan<- error) {
 	if s.http != nil {
 		s.running.Go(func() { report("http", s.web.Serve(s.http)) })
 	}
+	if l := s.share.listener; l != nil {
+		s.cfg.Env.Log.Info("port for links open", "address", address(l), "tls", s.share.cert != nil)
+		s.running.Go(func() { report("share", s.share.server.Serve(l)) })
+	}
 	if s.mux != nil {
 		s.cfg.Env.Log.Info("web console", "url", s.consoleURL())
 	}
@@ -220,7 +232,7 @@ func (s *Servers) Start(ctx context.Context, failed chan<- error) {
 func (s *Servers) Shutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), DrainTimeout)
 	defer cancel()
-	for _, server := range []*http.Server{s.web, s.adminHTTP} {
+	for _, server := range []*http.Server{s.web, s.share.server, s.adminHTTP} {
 		if server == nil {
 			continue
 		}
@@ -235,7 +247,7 @@ func (s *Servers) Shutdown() {
 }
 
 func (s *Servers) close() {
-	for _, l := range append(s.secured, s.dimse, s.http, s.admin, s.hl7.plain, s.hl7.secured) {
+	for _, l := range append(s.secured, s.dimse, s.http, s.admin, s.hl7.plain, s.hl7.secured, s.share.listener) {
 		if l != nil {
 			l.Close()
 		}

@@ -8,4 +8,5 @@ func (s *Services) openLinks(cfg Config) {
 		Archive: cfg.Archive, Catalog: cfg.Catalog, Now: cfg.Env.Now, Rand: cfg.Env.Rand, Log: cfg.Env.Log,
 	})
 	s.loops = append(s.loops, s.Links.Run)
+	s.Holders = append(s.Holders, s.Links)
 }

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/share"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -52,6 +53,8 @@ type Services struct {
 	Dispatch *dispatch.Queue
 	// Holders keep records that the erasure of a patient must remove.
 	Holders []identity.Holder
+	// Links keeps the links that open studies without an account.
+	Links *share.Service
 
 	migrations *migrate.Service
 	loops      []func(context.Context)
@@ -68,6 +71,7 @@ func New(cfg Config) *Services {
 	s.openDispatch(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
+	s.openLinks(cfg)
 	return s
 }
 

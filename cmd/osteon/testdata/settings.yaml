@@ -27,6 +27,7 @@ sections:
   general: Top-level settings.
   dimse: The listeners for classic DICOM (C-STORE, C-FIND and so on). See also [access control](guide/access-control.md).
   http: The listener for DICOMweb, `/healthz`, `/readyz` and `/metrics`.
+  share: Where [shared links](guide/sharing.md) are served. The HTTP port serves them too.
   hl7: The listeners for [HL7 v2](guide/hl7.md) over MLLP. Only registered senders are accepted.
   link: The connections between nodes.
   ack: When a store is acknowledged. See [P1](guarantees.md#p1-acknowledgement).
@@ -90,6 +91,10 @@ settings:
   hl7.tls.cert: PEM file with the certificate that the node shows to senders. The node picks up a renewed file within seconds.
   hl7.tls.key: PEM file with the certificate's private key.
   hl7.tls.client_ca: PEM file with CA certificates. If it is set, each sender on the TLS port must show a certificate that one of them signed.
+  share.listen: "`host:port` of a listener that serves links and nothing else, or `off`. Only this port needs to face the internet. It needs a certificate unless it is on loopback."
+  share.url: "The address with which new links begin, such as `https://images.example.org`. Without it, links name `share.listen` or the HTTP port. Use the same value on all nodes."
+  share.tls_cert: PEM file with the certificate of `share.listen`. The node picks up a renewed file within seconds.
+  share.tls_key: PEM file with the certificate's private key.
   link.listen: "`host:port` for UDP, and for TCP unless `bulk` is `quic`."
   link.advertise: The `host:port` at which other nodes reach this node.
   link.bulk: "How images and shards travel. `tcp` uses the least CPU. `quic` needs only the UDP port. `auto` sends the shards of sealing and repair over QUIC; stores and reads use TCP if the other node answers there, and QUIC otherwise."
