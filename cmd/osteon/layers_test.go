@@ -177,6 +177,9 @@ var gates = map[string][]string{
 	"github.com/prometheus/client_golang":     {"node/health", "node/disks", "node/safety"},
 	"github.com/google/go-tpm":                {"node/rootkey"},
 	"github.com/boombuler/barcode":            {"dicomsvc/share/handout"},
+
+	"github.com/standard-webhooks/standard-webhooks/libraries": {"dicomsvc/webhook"},
+
 	"github.com/pquerna/otp":                  {"node/people"},
 	"golang.org/x/crypto/argon2":              {"node/people"},
 	"filippo.io/age":                          {"dicomsvc/rescue"},

@@ -1,0 +1,19 @@
+package webhook
+
+import "time"
+
+const (
+	// hostsMax bounds the list of allowed hosts.
+	hostsMax = 1000
+	// urlBytesMax bounds the URL of a webhook, and the text that names a host.
+	urlBytesMax = 2000
+	// CABytesMax bounds the PEM text of a host's certificate authorities.
+	CABytesMax = 32 << 10
+	// secretBytes is the length of a signing key. Standard Webhooks allows 24 to 64 bytes.
+	secretBytes = 32
+	// requestTimeout bounds one request from the dial to the answer's header. Standard Webhooks
+	// recommends 15 to 30 seconds.
+	requestTimeout = 30 * time.Second
+	// answerHeaderBytesMax bounds the header of an answer. Its body is never read.
+	answerHeaderBytesMax = 64 << 10
+)
