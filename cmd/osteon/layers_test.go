@@ -164,19 +164,19 @@ func forTests(pkg string) bool {
 
 // gates names, for each engine, the only packages that may import it.
 var gates = map[string][]string{
-	"github.com/hashicorp/raft":               {"raft/ring"},
-	"github.com/hashicorp/memberlist":         {"node/gossip"},
-	"github.com/klauspost/reedsolomon":        {"erasure/stripe"},
-	"github.com/suyashkumar/dicom":            {"dicomsvc/dicom", "dicomsvc/phantom"},
-	"github.com/quic-go/quic-go":              {"raft/link", "node/listen"},
-	"github.com/go-jose/go-jose/v4":           {"node/auth", "node/idp"},
-	"github.com/coreos/go-oidc/v3":            {"node/idp"},
-	"github.com/go-ldap/ldap/v3":              {"node/idp"},
-	"golang.org/x/oauth2":                     {"node/idp", "node/idp/idptest"},
-	"github.com/cockroachdb/pebble/v2":        {"raft/ring", "raft/local", "raft/catalog", "raft/engine", "dicomsvc/audit"},
-	"github.com/prometheus/client_golang":     {"node/health", "node/disks", "node/safety"},
-	"github.com/google/go-tpm":                {"node/rootkey"},
-	"github.com/boombuler/barcode":            {"dicomsvc/share/handout"},
+	"github.com/hashicorp/raft":           {"raft/ring"},
+	"github.com/hashicorp/memberlist":     {"node/gossip"},
+	"github.com/klauspost/reedsolomon":    {"erasure/stripe"},
+	"github.com/suyashkumar/dicom":        {"dicomsvc/dicom", "dicomsvc/phantom"},
+	"github.com/quic-go/quic-go":          {"raft/link", "node/listen"},
+	"github.com/go-jose/go-jose/v4":       {"node/auth", "node/idp"},
+	"github.com/coreos/go-oidc/v3":        {"node/idp"},
+	"github.com/go-ldap/ldap/v3":          {"node/idp"},
+	"golang.org/x/oauth2":                 {"node/idp", "node/idp/idptest"},
+	"github.com/cockroachdb/pebble/v2":    {"raft/ring", "raft/local", "raft/catalog", "raft/engine", "dicomsvc/audit"},
+	"github.com/prometheus/client_golang": {"node/health", "node/disks", "node/safety"},
+	"github.com/google/go-tpm":            {"node/rootkey"},
+	"github.com/boombuler/barcode":        {"dicomsvc/share/handout"},
 
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"dicomsvc/webhook"},
 
