@@ -80,6 +80,8 @@ func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 	case class == storageRoot+"66", under(class, "9.4"), !image && dicom.SOPClassName(class) == "":
 		held = heldBack(InContent, "it holds sound, raw data or content of an unknown kind; allow its SOP class in the profile to send it with a clean header")
 	case !image:
+	case under(class, "77.1.1.1", "77.1.2.1", "77.1.4.1"):
+		kind, held = AllowPixels, errVideo()
 	case is(d, dicom.RecognizableVisualFeatures, "YES"):
 		kind, held = AllowPixels, heldBack(InPixels, "its header says that the patient can be recognised in it; allow %q in the profile to send it as it is", AllowPixels)
 	case sign != "" && len(plan.regions) == 0:
@@ -90,6 +92,10 @@ func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 	}
 	plan.allowed = held != nil
 	return plan, nil
+}
+
+func errVideo() error {
+	return heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it as it is")
 }
 
 // signOfText says why an image may show text, or returns "".

@@ -58,8 +58,10 @@ func (c *Cleaner) Object(ctx context.Context, o transform.Stored, r Request) (*C
 	if err != nil {
 		return nil, err
 	}
-	if dicom.SyntaxOf(r.From).Video && !c.allows(AllowPixels, d.String(dicom.SOPClassUID)) {
-		return nil, heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it as it is")
+	if dicom.SyntaxOf(r.From).Video {
+		if plan.allowed = c.allows(AllowPixels, d.String(dicom.SOPClassUID)); !plan.allowed {
+			return nil, errVideo()
+		}
 	}
 	out := &Cleaned{Header: d}
 	if out.Syntax, err = r.syntax(plan); err != nil {

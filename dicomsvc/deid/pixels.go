@@ -1,7 +1,10 @@
 package deid
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -24,12 +27,16 @@ func (s *source) pixels(ctx context.Context, codecs pixel.Codecs, plan pixelPlan
 	case plan.changes() || bulk.Encapsulated && to != s.syntax:
 		return s.decoded(ctx, codecs, plan, out)
 	case bulk.Encapsulated:
+		end, err := s.endOfFragments(bulk.Offset)
+		if err != nil {
+			return nil, err
+		}
 		frames, _ := s.set.Int(dicom.NumberOfFrames)
-		value := part{bulk.Fragments, func(w io.Writer) error {
-			if hasMetadata(from) {
+		value := part{end - bulk.Offset, func(w io.Writer) error {
+			if hasMetadata(from) || !from.Encapsulated {
 				w = &filter{w: w, change: (&fragments{stream: codestream{left: max(frames, 1)}}).clean}
 			}
-			return s.copyPixels(w, bulk.Offset, bulk.Fragments)
+			return s.copyPixels(w, bulk.Offset, end-bulk.Offset)
 		}}
 		return []part{head(out, el.Tag, el.VR, math.MaxUint32), value}, nil
 	}
@@ -49,6 +56,28 @@ func (s *source) pixels(ctx context.Context, codecs pixel.Codecs, plan pixelPlan
 		vr = dicom.VROf(el.Tag)
 	}
 	return []part{head(out, el.Tag, vr, bulk.Length+pad), value, literal(make([]byte, pad))}, nil
+}
+
+// endOfFragments returns the offset after the delimiter of the encapsulated value that begins at
+// off. It skips the fragments that the frame table knows.
+func (s *source) endOfFragments(off int64) (int64, error) {
+	if last, err := s.frames.Frame(nil, s.frames.Len()-1); err == nil && len(last) > 0 {
+		off = last[len(last)-1].Offset + last[len(last)-1].Length
+	}
+	items := bufio.NewReader(s.Section(off, s.stored.Size()-off))
+	for {
+		var item [8]byte
+		if _, err := io.ReadFull(items, item[:]); err != nil {
+			return 0, fmt.Errorf("find the end of the pixel data: %w", err)
+		}
+		if off += int64(len(item)); !bytes.HasPrefix(item[:], itemTag) {
+			return off, nil
+		}
+		n, err := items.Discard(int(binary.LittleEndian.Uint32(item[4:])))
+		if off += int64(n); err != nil {
+			return 0, fmt.Errorf("find the end of the pixel data: %w", err)
+		}
+	}
 }
 
 func head(syntax dicom.Syntax, tag dicom.Tag, vr dicom.VR, length int64) part {

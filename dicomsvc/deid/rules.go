@@ -32,7 +32,9 @@ type place struct {
 
 // treatmentOf decides about a public attribute.
 func (c *Cleaner) treatmentOf(tag dicom.Tag, vr dicom.VR, at place) treatment {
-	if isOverlay(tag) {
+	if isOverlay(tag) && tag.Element() == dicom.OverlayComments.Element() {
+		return removed
+	} else if isOverlay(tag) {
 		tag = dicom.OverlayData // an overlay without its data is not valid
 	}
 	if e, ok := c.exceptions[attribute{tag: tag}]; ok {
