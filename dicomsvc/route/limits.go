@@ -15,8 +15,8 @@ const (
 	nameBytesMax = 64
 	urlBytesMax  = 2048
 
-	// costMax stops a condition after some tens of milliseconds. A usual one costs less than 100.
-	costMax = 1_000_000
+	// costMax stops a condition that would hold up the other rules. It counts steps of evaluation.
+	costMax = 100_000
 	// nestingMax bounds the depth of loops such as exists and all.
 	nestingMax = 3
 
