@@ -15,7 +15,8 @@ func (n *Node) newReporter() *health.Reporter {
 		Recorder: n.audit.recorder, Syslog: n.audit.syslog, HL7Inbox: n.hospital.Inbox(),
 		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.Commitment().Oldest, CountDeliveries: a.Deliverer().CountDeliveries,
 		HL7Queues: n.hospital.Outbox().Summary, Prefetch: n.hospital.Prefetch().Status,
-		Migrations: n.transfer.Migrations().Summary,
-		Instances:  a.Instances, Open: a.Open,
+		RouteFaults: n.transfer.Routes.Failing,
+		Migrations:  n.transfer.Migrations().Summary,
+		Instances:   a.Instances, Open: a.Open,
 	})
 }

@@ -212,6 +212,24 @@ var examples = map[string][]example{
 	"share revoke": {
 		{"End a link that went to the wrong person.", "osteon share revoke k3m7q2xw5tzr4bna"},
 	},
+	"route add": {
+		{"Send each new CT study to an AI service, de-identified.", `osteon route add ct-ai --when '"CT" in modalities' --to AI --deidentify`},
+		{"Announce every new study.", "osteon route add news --when true --webhook https://ris.example.org/studies"},
+	},
+	"route list": {
+		{"See which routes are on, and whether a condition failed.", "osteon route list"},
+	},
+	"route set": {
+		{"Leave out old studies before a migration.", `osteon route set ct-ai --when '"CT" in modalities && age_days <= 7'`},
+		{"Stop routing new studies.", "osteon route set ct-ai --off"},
+	},
+	"route remove": {
+		{"Remove a route at the end of a project.", "osteon route remove ct-ai"},
+	},
+	"route test": {
+		{"Try a condition before you save it.", `osteon route test --when '"CT" in modalities'`},
+		{"See why a study did or did not match.", "osteon route test ct-ai --study 1.2.840.113619.2.55.3.1"},
+	},
 	"migrate inventory": {
 		{"See what an old archive has before you copy it.", "osteon migrate inventory OLDPACS --issuer NORTH"},
 	},

@@ -164,6 +164,7 @@ func forTests(pkg string) bool {
 
 // gates names, for each engine, the only packages that may import it.
 var gates = map[string][]string{
+	"cel.dev/cel-go":                      {"dicomsvc/route"},
 	"github.com/hashicorp/raft":           {"raft/ring"},
 	"github.com/hashicorp/memberlist":     {"node/gossip"},
 	"github.com/klauspost/reedsolomon":    {"erasure/stripe"},

@@ -35,6 +35,7 @@ type Client struct {
 	providerClient
 	hl7Client
 	migrationClient
+	ruleClient
 	importClient
 	shareClient
 }
@@ -64,7 +65,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, importClient{c}, shareClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, ruleClient{c}, importClient{c}, shareClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

@@ -154,6 +154,7 @@ func New(cfg Config) *Server {
 	h.out = &outgoingAPI{outbox: cfg.Outbox, display: cfg.Display}
 	h.hl7 = &hl7API{HL7Config: cfg.HL7, member: m, people: cfg.People, now: env.Now, log: env.Log}
 	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
+	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}

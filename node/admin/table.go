@@ -34,6 +34,7 @@ type handlers struct {
 	hl7     *hl7API
 	shares  *shareAPI
 	migrate *migrationAPI
+	rules   *ruleAPI
 	out     *outgoingAPI
 	imports *importAPI
 
@@ -322,6 +323,12 @@ func table(h handlers) []Route {
 			linesTo(fetchRequestMax, h.peer.streamStudies).onPort()},
 		{"POST", "/v1/ae/{title}/fetch", access.Curate, "Fetch a study from another archive.",
 			linesTo(fetchRequestMax, h.peer.fetch).onPort()},
+		{"GET", "/v1/routes", access.Admin, "List the routing rules.", answer(h.rules.list)},
+		{"POST", "/v1/routes", access.Admin, "Check and add a routing rule.", answerTo(ruleRequestMax, h.rules.add)},
+		{"POST", "/v1/routes/{name}", access.Admin, "Change a routing rule, or turn it on or off.", answerTo(ruleRequestMax, h.rules.set)},
+		{"DELETE", "/v1/routes/{name}", access.Admin, "Remove a routing rule, and drop the studies that it queued.", answer(h.rules.remove)},
+		{"POST", "/v1/route-tests", access.Admin, "Try a condition on past studies. Nothing is sent.", answerTo(ruleRequestMax, h.rules.test)},
+		{"GET", "/v1/route-fields", access.Admin, "List the fields that the condition of a rule can use.", answer(h.rules.fields)},
 		{"GET", "/v1/migrations", access.Observe, "List the migrations with their progress.", answer(h.migrate.list)},
 		{"POST", "/v1/migrations", access.Curate, "Start a migration from another archive, or change a running one.",
 			answerTo(migrationRequestMax, h.migrate.start)},

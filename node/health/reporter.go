@@ -74,6 +74,8 @@ type Config struct {
 	OldestCommitment, CountDeliveries func(context.Context) (int, time.Time, error)
 	// HL7Queues returns the queues of outgoing HL7 messages. It may be nil.
 	HL7Queues func(context.Context) ([]outbox.Queue, error)
+	// RouteFaults counts the studies for which the condition of each route failed.
+	RouteFaults func(context.Context) (map[string]int, error)
 	// Migrations returns the state of each migration. It may be nil.
 	Migrations func(context.Context) ([]migrate.Status, error)
 	// Prefetch counts the earlier studies for appointments. It may be nil.

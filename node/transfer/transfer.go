@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/pixel"
+	"osteon/dicomsvc/route"
 	"osteon/dicomsvc/share"
 	"osteon/node/config"
 	"osteon/raft/catalog"
@@ -51,6 +52,8 @@ type Services struct {
 	Projects *project.Service
 	// Dispatch queues studies for their destinations, and sends them.
 	Dispatch *dispatch.Queue
+	// Routes holds the rules that queue new studies.
+	Routes *route.Service
 	// Holders keep records that the erasure of a patient must remove.
 	Holders []identity.Holder
 	// Links keeps the links that open studies without an account.
@@ -72,6 +75,7 @@ func New(cfg Config) *Services {
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	s.openLinks(cfg)
+	s.openRoutes(cfg)
 	return s
 }
 

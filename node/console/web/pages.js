@@ -40,6 +40,7 @@ export const pages = [
 
   { path: "/aes", title: "Devices (AEs)", action: "observe", module: "aes", group: "Setup", icon: "plug" },
   { path: "/hl7-senders", title: "HL7 senders", action: "observe", module: "hl7-senders", group: "Setup", icon: "plug" },
+  { path: "/routes", title: "Routes", action: "admin", module: "routes", group: "Setup", icon: "external" },
   { path: "/migration", title: "Migration", action: "observe", module: "migration", group: "Setup", icon: "download" },
   { path: "/nodes", title: "Nodes", action: "observe", module: "nodes", group: "Setup", icon: "server" },
   { path: "/disks", title: "Disks", action: "observe", module: "disks", group: "Setup", icon: "disk" },

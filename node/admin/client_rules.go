@@ -1,0 +1,36 @@
+package admin
+
+import (
+	"context"
+	"net/url"
+
+	"osteon/dicomsvc/route"
+)
+
+// ruleClient holds the calls that manage routing rules.
+type ruleClient struct{ conn }
+
+// RoutingRules lists the rules with what they have done.
+func (a ruleClient) RoutingRules(ctx context.Context) (list []route.Status, err error) {
+	return list, a.call(ctx, "GET", "/v1/routes", nil, &list)
+}
+
+// AddRoutingRule checks and saves a new rule. Errors: ErrUsage, ErrNotFound, ErrRing.
+func (a ruleClient) AddRoutingRule(ctx context.Context, r route.Request) (s route.Status, err error) {
+	return s, a.call(ctx, "POST", "/v1/routes", r, &s)
+}
+
+// SetRoutingRule changes the fields of a rule that r names. Errors: ErrUsage, ErrNotFound, ErrRing.
+func (a ruleClient) SetRoutingRule(ctx context.Context, name string, r route.Request) (s route.Status, err error) {
+	return s, a.call(ctx, "POST", "/v1/routes/"+url.PathEscape(name), r, &s)
+}
+
+// RemoveRoutingRule removes a rule and drops the studies that it queued. Errors: ErrNotFound, ErrRing.
+func (a ruleClient) RemoveRoutingRule(ctx context.Context, name string) error {
+	return a.call(ctx, "DELETE", "/v1/routes/"+url.PathEscape(name), nil, &none{})
+}
+
+// TestRoutingRule tries a condition on past studies, and sends nothing. Errors: ErrUsage, ErrNotFound.
+func (a ruleClient) TestRoutingRule(ctx context.Context, t route.Trial) (r route.Report, err error) {
+	return r, a.call(ctx, "POST", "/v1/route-tests", t, &r)
+}

@@ -1,0 +1,29 @@
+package admin
+
+import "osteon/dicomsvc/route"
+
+// ruleRequestMax leaves room for the longest condition with every character escaped.
+const ruleRequestMax = 8 * route.ConditionBytesMax
+
+// ruleAPI manages the routing rules.
+type ruleAPI struct{ rules *route.Service }
+
+func (a *ruleAPI) list(c call) ([]route.Status, error) { return a.rules.List(c.ctx, c.by) }
+
+func (a *ruleAPI) add(c call, r route.Request) (route.Status, error) {
+	return a.rules.Add(c.ctx, c.by, r)
+}
+
+func (a *ruleAPI) set(c call, r route.Request) (route.Status, error) {
+	return a.rules.Set(c.ctx, c.by, c.path("name"), r)
+}
+
+func (a *ruleAPI) remove(c call) (none, error) {
+	return none{}, a.rules.Remove(c.ctx, c.by, c.path("name"))
+}
+
+func (a *ruleAPI) test(c call, t route.Trial) (route.Report, error) {
+	return a.rules.Test(c.ctx, c.by, t)
+}
+
+func (*ruleAPI) fields(call) ([]route.Field, error) { return route.Fields(), nil }

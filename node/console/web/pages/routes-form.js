@@ -1,0 +1,85 @@
+// The form that adds or changes a route, with a dry run of its condition.
+
+import { get, post } from "../lib/api.js";
+import { formDialog } from "../lib/dialog.js";
+import { fill, h } from "../lib/dom.js";
+import { field, input, select } from "../lib/form.js";
+import { count, dicomDate, number, sentence } from "../lib/format.js";
+import { failure } from "../lib/load.js";
+import { button, disclosure, note, row, table } from "../lib/ui.js";
+
+/** @import {Schemas} from "../lib/api.js" */
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Route} from "./routes.js" */
+
+/**
+ * @param {string[]} names
+ * @param {string} [current] stays a choice even if it no longer exists, so that saving cannot replace it unseen
+ * @returns {[string, string][]}
+ */
+function choices(names, current) {
+  return [...new Set(current ? [...names, current] : names)].toSorted().map((name) => [name, name]);
+}
+
+/**
+ * @param {Route} [route] the route to change
+ * @returns {Promise<boolean>} whether it was saved
+ */
+export async function editRoute(route) {
+  const [aes, profiles, fields] = await Promise.all([get("/api/v1/ae"), get("/api/v1/deidentify/profiles"), get("/api/v1/route-fields")]);
+  const titles = (aes ?? []).filter((ae) => !ae.shadowed && (ae.address || ae.dicomweb)).map((ae) => ae.title);
+  const name = input({ required: true, maxlength: 64, value: route?.name ?? "", readonly: !!route, placeholder: "chest-ai" });
+  /** @type {HTMLTextAreaElement} */
+  const condition = h("textarea", {
+    class: "mono", rows: 3, required: true, spellcheck: "false", autocapitalize: "off",
+    placeholder: '"CT" in modalities && description.matches("(?i)chest")',
+  }, route?.when);
+  const to = select([...choices(titles, route?.to), ["", "A webhook"]], route && (route.to ?? ""));
+  const webhook = input({ type: "url", value: route?.webhook ?? "", placeholder: "https://ai.example.org/studies" });
+  const webhookField = h("div", null, field("Webhook URL", webhook, "Its host must be allowed first."));
+  const showWebhook = () => {
+    webhook.required = to.value === "";
+    webhook.disabled = webhookField.hidden = !webhook.required;
+  };
+  to.addEventListener("change", showWebhook);
+  showWebhook();
+  const profile = select([["", "No, send as it is"], ...choices((profiles ?? []).map((p) => p.name), route?.profile)], route?.profile ?? "");
+
+  const result = h("div", { class: "stack tight", "aria-live": "polite" });
+  const dryRun = async () => fill(result, await post("/api/v1/route-tests", { when: condition.value }).then(reportView, (error) => failure(error)));
+  return formDialog({
+    title: route ? `Route ${route.name}` : "Add a route", verb: "Save", wide: true,
+    content: [
+      field("Name", name),
+      field("Condition", condition, "In CEL, the Common Expression Language. Write true for every study."),
+      disclosure("Fields for conditions", table("Fields", fields ?? [], [
+        { title: "Field", class: "mono", cell: (f) => f.name }, { title: "Type", cell: (f) => f.type }, { title: "Meaning", cell: (f) => f.meaning },
+      ])),
+      row(button("Try on past studies", dryRun, { kind: "small" })), result,
+      field("Destination", to), webhookField, field("De-identify", profile),
+    ],
+    submit: () => {
+      const request = { name: name.value, when: condition.value, to: to.value, webhook: to.value ? "" : webhook.value, profile: profile.value };
+      return route ? post("/api/v1/routes/{name}", request, { path: { name: route.name } }) : post("/api/v1/routes", request);
+    },
+  });
+}
+
+/**
+ * @param {Schemas["route.Report"]} report
+ * @returns {Content}
+ */
+export function reportView({ tested, matched, failed, more, studies }) {
+  return [
+    h("p", null, `Matches: ${number(matched)} of ${more ? "the newest " : ""}${count(tested, "study")}.`,
+      failed > 0 && ` The condition failed for ${number(failed)}.`),
+    !!studies?.length && table("Studies of the dry run", studies, [
+      { title: "Date", cell: (s) => dicomDate(s.date) },
+      { title: "Patient ID", cell: (s) => s.patient_id },
+      { title: "Modalities", cell: (s) => s.modalities?.join(", ") },
+      { title: "Description", cell: (s) => s.description },
+      failed > 0 && { title: "Failure", cell: (s) => s.error && sentence(s.error) },
+    ]),
+    note("Nothing was sent."),
+  ];
+}

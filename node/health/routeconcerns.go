@@ -1,0 +1,27 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// routeConcerns reports the routes whose condition failed for some studies.
+func (rep *Reporter) routeConcerns(ctx context.Context) (findings []Finding) {
+	const check = "route"
+	if rep.cfg.RouteFaults == nil {
+		return nil
+	}
+	faults, err := rep.cfg.RouteFaults(ctx)
+	if err != nil {
+		return []Finding{{Check: check, Health: HealthWarn, Found: fmt.Sprintf("the routes cannot be read: %v", err), Remedy: "Check this node's log."}}
+	}
+	for _, name := range slices.Sorted(maps.Keys(faults)) {
+		findings = append(findings, Finding{
+			Check: check, Health: HealthWarn, Found: fmt.Sprintf("the condition of %s failed; studies not routed: %d", name, faults[name]),
+			Remedy: "Run osteon route list to see the causes, and correct the condition with osteon route set.",
+		})
+	}
+	return findings
+}
