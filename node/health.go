@@ -16,7 +16,7 @@ func (n *Node) newReporter() *health.Reporter {
 		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.Commitment().Oldest, CountDeliveries: a.Deliverer().CountDeliveries,
 		HL7Queues: n.hospital.Outbox().Summary, Prefetch: n.hospital.Prefetch().Status,
 		RouteFaults: n.transfer.Routes.Failing,
-		Migrations:  n.transfer.Migrations().Summary,
-		Instances:   a.Instances, Open: a.Open,
+		Migrations:  n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
+		Instances: a.Instances, Open: a.Open,
 	})
 }

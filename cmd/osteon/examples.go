@@ -86,6 +86,20 @@ var examples = map[string][]example{
 	"study warm": {
 		{"Cache a study at site b before it is needed there.", "osteon study warm 2.25.1234567 --site b"},
 	},
+	"study send": {
+		{"Send a study to a workstation.", "osteon study send 2.25.1234567 --to WORKSTATION"},
+		{"Send it without the patient's identity.", "osteon study send 2.25.1234567 --to RESEARCH --deidentify"},
+	},
+	"route queue": {
+		{"See which studies did not reach their destination.", "osteon route queue --state failed"},
+		{"List the objects of one entry that failed or were held back.", "osteon route queue 3f2a9c0d51e84b7a9d6c"},
+	},
+	"route retry": {
+		{"Send everything for a destination that is up again.", "osteon route retry --to WORKSTATION"},
+	},
+	"route cancel": {
+		{"Give up the failed studies of a route.", "osteon route cancel --route lung-ai --state failed"},
+	},
 	"study move": {
 		{"Assign a study to the right patient.", `osteon study move 2.25.1234567 --patient P1002 --reason "wrong patient selected"`},
 		{"Preview a move and see both patients' names.", `osteon study move 2.25.1234567 --patient P1002 --reason "wrong patient selected" --dry-run`},

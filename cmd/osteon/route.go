@@ -1,5 +1,6 @@
 package main
 
 type routeCmd struct {
-	Rules routeRuleCmds `embed:""`
+	Rules routeRuleCmds  `embed:""`
+	Queue routeQueueCmds `embed:""`
 }

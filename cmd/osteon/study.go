@@ -18,6 +18,7 @@ type studyCmd struct {
 	Verify studyVerifyCmd `cmd:"" help:"Read every instance of a study and check its SHA-256 digest."`
 	Seal   studySealCmd   `cmd:"" help:"Seal a study now: erasure-code it across the nodes without waiting for more instances."`
 	Warm   studyWarmCmd   `cmd:"" help:"Cache a study at a site, so that the site can read it without the others."`
+	Send   studySendCmd   `cmd:"" help:"Send studies to an AE or a DICOMweb server, de-identified if asked."`
 
 	Move    studyMoveCmd    `cmd:"" help:"Move a study to another patient, or move a study or series into another study. The originals are kept."`
 	Correct studyCorrectCmd `cmd:"" help:"Correct attributes of a study or series. The originals are kept."`

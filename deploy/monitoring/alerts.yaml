@@ -162,6 +162,18 @@ groups:
         annotations:
           summary: "An AE that is to have every study has not taken one for more than a day"
           action: "`osteon ae owed` says which and why; `osteon ae test` calls it."
+      - alert: OsteonSendsFailed
+        expr: osteon_send_failed_studies > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Studies did not reach their destination, and Osteon has stopped trying"
+          action: "`osteon route queue --state failed` says why. Then run `osteon route retry` or `osteon route cancel`."
+      - alert: OsteonDestinationUnreachable
+        expr: osteon_send_unreachable_seconds > 15 * 60
+        labels: {severity: warning}
+        annotations:
+          summary: "Studies wait for a destination that has been unreachable for 15 minutes"
+          action: "`osteon doctor` names the destination and the error."
       - alert: OsteonCertificateEnds
         expr: osteon_node_certificate_end_seconds - time() < 14 * 86400
         labels: {severity: warning}

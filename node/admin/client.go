@@ -37,6 +37,7 @@ type Client struct {
 	migrationClient
 	ruleClient
 	importClient
+	sendClient
 	shareClient
 }
 
@@ -65,7 +66,7 @@ func Dial(dir string) *Client {
 }
 
 func newClient(c conn) *Client {
-	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, ruleClient{c}, importClient{c}, shareClient{c}}
+	return &Client{ringClient{c}, studyClient{c}, curationClient{c}, keyClient{c}, aeClient{c}, peopleClient{c}, providerClient{c}, hl7Client{c}, migrationClient{c}, ruleClient{c}, importClient{c}, sendClient{c}, shareClient{c}}
 }
 
 func (a conn) call(ctx context.Context, method, path string, body, into any) error {

@@ -158,6 +158,7 @@ func New(cfg Config) *Server {
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
+	h.send = &sendAPI{queue: cfg.Transfer.Dispatch}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

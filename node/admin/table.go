@@ -37,6 +37,7 @@ type handlers struct {
 	rules   *ruleAPI
 	out     *outgoingAPI
 	imports *importAPI
+	send    *sendAPI
 
 	emergency   *emergencyAPI
 	access      *accessAPI
@@ -353,6 +354,16 @@ func table(h handlers) []Route {
 		{"GET", "/v1/shares", access.Share, "List the caller's links, or all links for an admin.",
 			answer(h.shares.list).withQuery("study").withinLimits()},
 		{"DELETE", "/v1/shares/{id}", access.Share, "Revoke a link at every node.", answer(h.shares.revoke).withinLimits()},
+
+		// The queue of outgoing studies.
+		{"POST", "/v1/sends", access.Send, "Queue studies for an AE or a DICOMweb server.", answerTo(sendBytesMax, h.send.add).withinLimits()},
+		{"POST", "/v1/search/sends", access.Send, "List the entries of the send queue that match a filter.",
+			answerTo(sendBytesMax, h.send.list).withinLimits()},
+		{"POST", "/v1/sends/retry", access.Send, "Send failed and waiting studies now.", answerTo(sendBytesMax, h.send.retry).withinLimits()},
+		{"POST", "/v1/sends/cancel", access.Send, "Take studies out of the send queue.", answerTo(sendBytesMax, h.send.cancel).withinLimits()},
+		{"GET", "/v1/sends/choices", access.Send, "List the destinations and the de-identification profiles.",
+			answer(h.send.choices).withinLimits()},
+		{"GET", "/v1/sends/backlogs", access.Observe, "Count the waiting and failed studies of each destination.", answer(h.send.backlogs)},
 
 		// Files, discs and documents.
 		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, a ZIP archive or an ISO image.", h.imports.store()},

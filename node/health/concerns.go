@@ -16,7 +16,7 @@ const concernsTimeout = 2 * time.Second
 // becomes a metric label: it is a fixed word and names no patient.
 func (rep *Reporter) concerns(ctx context.Context) []Finding {
 	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
-		rep.hl7QueueConcerns(ctx), rep.migrationConcerns(ctx), rep.routeConcerns(ctx),
+		rep.hl7QueueConcerns(ctx), rep.migrationConcerns(ctx), rep.sendConcerns(ctx), rep.routeConcerns(ctx),
 		rep.inboxConcerns(ctx))
 }
 

@@ -43,6 +43,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	rep.inboxMetrics(counter, gauge)
 	rep.prefetchMetrics(gauge)
 	rep.migrationMetrics(gauge)
+	rep.sendMetrics(gauge)
 	rep.scrubMetrics(counter, gauge)
 	rep.repairMetrics(counter, gauge)
 	rep.copyMetrics(counter, gauge)

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/hl7/outbox"
 	"osteon/dicomsvc/ingest"
@@ -78,6 +79,8 @@ type Config struct {
 	RouteFaults func(context.Context) (map[string]int, error)
 	// Migrations returns the state of each migration. It may be nil.
 	Migrations func(context.Context) ([]migrate.Status, error)
+	// Sends returns the backlog of each destination. It may be nil.
+	Sends func(context.Context) ([]dispatch.Backlog, error)
 	// Prefetch counts the earlier studies for appointments. It may be nil.
 	Prefetch func() prefetch.Status
 	// Instances and Open read a study for Verify. They check the caller's permissions.

@@ -32,6 +32,7 @@ export const pages = [
   { path: "/ohif", title: "OHIF viewer", action: "retrieve", module: "ohif", under: "/studies" },
   { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
   { path: "/shares", title: "Shares", action: "share", module: "shares", group: "Patients", icon: "link" },
+  { path: "/sends", title: "Send queue", action: "send", module: "sends", group: "Patients", icon: "external" },
   { path: "/import", title: "Import", action: "store", module: "import", group: "Patients", icon: "upload" },
   { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
   { path: "/corrections", title: "Corrections", action: "curate", module: "corrections", group: "Patients", icon: "edit" },

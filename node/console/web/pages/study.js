@@ -13,6 +13,7 @@ import { addDocumentButton } from "./import/document.js";
 import { shareButton } from "./share/create.js";
 import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
 import { saveLink } from "./study/documents.js";
+import { sendButton } from "./study/send.js";
 import { seriesBrowser, seriesName, successive } from "./study/series.js";
 import { storageView } from "./study/storage.js";
 
@@ -94,6 +95,7 @@ function header(uid, study, reload) {
       addDocumentButton({ study: uid },
         [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]], reload),
       shareButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
+      sendButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
       may("retrieve") && [
         saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
         access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/dispatch"
+	"osteon/node/admin"
+)
+
+type studySendCmd struct {
+	UID               []string `arg:"" help:"Study Instance UIDs."`
+	To                string   `required:"" help:"AE title of the destination, as shown by osteon ae list. It may be a DICOMweb server." placeholder:"NAME"`
+	Deidentify        bool     `help:"De-identify the studies with the basic profile."`
+	DeidentifyProfile string   `help:"De-identify the studies with this profile." placeholder:"NAME"`
+	NoWait            bool     `help:"Return as soon as the studies are queued."`
+}
+
+func (c studySendCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if c.Deidentify {
+		c.DeidentifyProfile = cmp.Or(c.DeidentifyProfile, "basic")
+	}
+	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: c.DeidentifyProfile})
+	if err != nil {
+		return err
+	}
+	if !c.NoWait {
+		bar, told := new(term.Progress), ""
+		entries, err = client.AwaitSends(ctx, entries, func(done, total int, failure string) {
+			if failure != "" && failure != told {
+				bar.Done()
+				told = failure
+				fmt.Fprintf(g.stderr, "osteon: warning: %s; the queue retries\n", term.Escape(failure))
+			}
+			if !bar.Shown() {
+				bar = term.NewProgress(g.stderr, "instances", total)
+			}
+			bar.At(done)
+		})
+		bar.Done()
+	}
+	if perr := g.print(entries, func(w io.Writer) { printSends(w, entries, true) }); perr != nil || c.NoWait {
+		return perr
+	}
+	if err != nil {
+		return fmt.Errorf("stopped waiting, but the studies stay queued; see osteon route queue: %w", err)
+	}
+	return outcomeOfSends(entries)
+}
+
+func outcomeOfSends(entries []dispatch.Entry) error {
+	count, held := map[dispatch.State]int{}, 0
+	for _, e := range entries {
+		count[e.State]++
+		held += e.HeldBack
+	}
+	if rest := len(entries) - count[dispatch.Sent]; rest > 0 {
+		return fmt.Errorf("%w: %s not sent in full, of which %d stay queued; see osteon route queue, and osteon route retry",
+			term.ErrPartly, term.NumberOf(rest, "study was", "studies were"), count[dispatch.Waiting]+count[dispatch.Sending])
+	}
+	if held > 0 {
+		return fmt.Errorf("%w: %s held back", term.ErrPartly, term.NumberOf(held, "object was", "objects were"))
+	}
+	return nil
+}

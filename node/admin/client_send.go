@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"osteon/dicomsvc/dispatch"
+)
+
+const (
+	// sendPoll is how often AwaitSends asks. It gives up after failures without progress for sendStall.
+	sendPoll  = time.Second
+	sendStall = 2 * time.Minute
+)
+
+// sendClient holds the calls for the queue of outgoing studies.
+type sendClient struct{ conn }
+
+// Send queues studies for a destination. Errors: ErrNotFound, ErrUsage, ErrRing.
+func (a sendClient) Send(ctx context.Context, r SendRequest) (entries []dispatch.Entry, err error) {
+	return entries, a.call(ctx, "POST", "/v1/sends", r, &entries)
+}
+
+// Sends lists entries of the queue. Errors: ErrNotFound, ErrUsage.
+func (a sendClient) Sends(ctx context.Context, f dispatch.Filter) (list dispatch.Listing, err error) {
+	return list, a.call(ctx, "POST", "/v1/search/sends", f, &list)
+}
+
+// RetrySends has entries sent again at once. Errors: ErrNotFound, ErrUsage, ErrRing.
+func (a sendClient) RetrySends(ctx context.Context, r SendChange) (changed SendsChanged, err error) {
+	return changed, a.call(ctx, "POST", "/v1/sends/retry", r, &changed)
+}
+
+// CancelSends ends entries that wait or failed. Errors: ErrNotFound, ErrUsage, ErrRing.
+func (a sendClient) CancelSends(ctx context.Context, r SendChange) (changed SendsChanged, err error) {
+	return changed, a.call(ctx, "POST", "/v1/sends/cancel", r, &changed)
+}
+
+// AwaitSends follows entries until all have ended, or until they have failed without progress for
+// two minutes. It returns their last known state, also with an error. progress gets the number of
+// objects that are done, their total, and the current failure, if any.
+func (a sendClient) AwaitSends(ctx context.Context, entries []dispatch.Entry, progress func(done, total int, failure string)) ([]dispatch.Entry, error) {
+	var f dispatch.Filter
+	for _, e := range entries {
+		f.IDs = append(f.IDs, e.ID)
+	}
+	ticker := time.NewTicker(sendPoll)
+	defer ticker.Stop()
+	for stalled, before := time.Duration(0), 0; ; stalled += sendPoll {
+		done, total, open, failure := 0, 0, false, ""
+		for _, e := range entries {
+			done, total = done+e.Sent+e.HeldBack, total+e.Instances
+			if e.State == dispatch.Waiting || e.State == dispatch.Sending {
+				open, failure = true, max(failure, e.Error)
+			}
+		}
+		if progress(done, total, failure); done > before || failure == "" {
+			stalled, before = 0, done
+		}
+		if !open || stalled >= sendStall {
+			return entries, nil
+		}
+		select {
+		case <-ctx.Done():
+			return entries, ctx.Err()
+		case <-ticker.C:
+		}
+		list, err := a.Sends(ctx, f)
+		if err != nil {
+			return entries, err
+		}
+		entries = nil
+		for _, e := range list.Entries {
+			entries = append(entries, e.Entry)
+		}
+	}
+}
