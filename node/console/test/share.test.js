@@ -98,6 +98,8 @@ test("a link from the console opens its study on a phone, reaches no other, and 
   assert.match(await page.getByRole("heading", { level: 1 }).innerText(), /Zimmerli/);
   await eventually("the thumbnail is shown", () => page.locator(".study-thumbnail img").evaluate((img) => img.naturalWidth));
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= phone.viewport.width, "wider than a phone");
+  const stage = await page.locator(".viewer-stage").boundingBox();
+  assert.ok(stage.y + stage.height <= phone.viewport.height, "the image is not on the first screen");
   await checkAccessible(page);
   await shot(page, "link-phone");
 
@@ -155,8 +157,13 @@ test("a view-only link shows several studies, and its next request after a revoc
   assert.equal((await ask(page, "./zip")).status, 403);
   await shot(page, "link-desk");
 
-  await ring.osteon(["share", "revoke", link.id]);
+  await page.context().setOffline(true);
   await menu.selectOption(ct.uid);
+  await page.getByText("Check your internet connection").waitFor();
+  await page.context().setOffline(false);
+
+  await ring.osteon(["share", "revoke", link.id]);
+  await menu.selectOption(prior.uid);
   await heading(page, "This link was revoked").waitFor();
 
   const paper = await page.context().newPage();
@@ -203,4 +210,13 @@ test("a link that does not open says why", async (t) => {
   await eventually("the brief link has expired", () => Date.now() > Date.parse(brief.expires));
   await page.goto(brief.url);
   await heading(page, "This link has expired").waitFor();
+});
+
+test("an admin sees everybody's links, each with its study", async (t) => {
+  await ring.addUser("admin", "admin");
+  await create(ct.uid, "--note", "First");
+  await create(prior.uid, ct.uid, "--note", "Second");
+  const page = await openConsole(t, ring.nodes[0].http, { user: "admin", path: "/shares" });
+  assert.match(await page.getByRole("row", { name: "First" }).innerText(), /CT Head/);
+  assert.match(await page.getByRole("row", { name: "Second" }).innerText(), /Prior[^]*and 1 other study/);
 });

@@ -3,7 +3,7 @@
 
 import { sessionEnded } from "./lib/api.js";
 import { h } from "./lib/dom.js";
-import { loading } from "./lib/load.js";
+import { loading, plainFailures } from "./lib/load.js";
 import { here } from "./lib/route.js";
 import { pinForm, refusalView } from "./link/gate.js";
 import { currentLink, openLink } from "./link/session.js";
@@ -72,6 +72,11 @@ async function check() {
   else show({ refusal });
 }
 
+plainFailures
+  .set(0, ["No connection", "The archive does not answer. Check your internet connection."])
+  .set(403, ["This link does not allow that", "Ask the sender if you need it."])
+  .set(404, ["Not found", "It is no longer in the archive. Ask the sender."])
+  .set(503, ["The images are not available right now", "Try again in a few minutes."]);
 addEventListener(sessionEnded, check);
 addEventListener("hashchange", start);
 document.addEventListener("visibilitychange", check);

@@ -117,6 +117,13 @@ const failures = {
 };
 
 /**
+ * Words that replace the node's message, by status. The page of a share link fills this in, because
+ * its visitors know nothing of nodes and roles.
+ * @type {Map<number, [title: string, advice: string]>}
+ */
+export const plainFailures = new Map();
+
+/**
  * Explains a failed request.
  * @param {unknown} error
  * @param {() => unknown} [retry]
@@ -124,7 +131,8 @@ const failures = {
  */
 export function failure(error, retry) {
   if (!(error instanceof RequestError)) console.error(error);
-  const [title, advice] = failures[error instanceof RequestError ? error.status : -1] ?? ["This did not work", ""];
-  return banner("bad", title, h("p", null, messageOf(error), " ", advice),
+  const status = error instanceof RequestError ? error.status : -1;
+  const [title, advice] = plainFailures.get(status) ?? failures[status] ?? ["This did not work", ""];
+  return banner("bad", title, h("p", null, !plainFailures.has(status) && [messageOf(error), " "], advice),
     retry && button("Try again", retry, { kind: "small" }));
 }

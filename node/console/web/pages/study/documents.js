@@ -15,6 +15,7 @@ import { downloadURL, fetchText, offers } from "./dicomweb.js";
 
 const storage = "1.2.840.10008.5.1.4.1.1.";
 const greyPresentationState = `${storage}11.1`;
+const videoSyntax = /^1\.2\.840\.10008\.1\.2\.4\.10[0-8](\.1)?$/;
 // The node renders no larger colour image. The browser shows such a picture from its imported file.
 const renderedPixelsMax = 2 ** 26 / 3;
 
@@ -33,7 +34,7 @@ const files = {
 export function kindOf({ sopClass, syntax, side, pixels, imported }) {
   if (imported === "MP4") return "video";
   if (["JPEG", "PNG"].includes(imported) && (pixels === 0 || pixels > renderedPixelsMax)) return "picture";
-  if (/^1\.2\.840\.10008\.1\.2\.4\.10[0-8](\.1)?$/.test(syntax)) return "video";
+  if (videoSyntax.test(syntax)) return "video";
   if (sopClass === `${storage}104.1`) return "pdf";
   if (files[sopClass]) return "file";
   if (sopClass.startsWith(`${storage}88.`) || [`${storage}78.6`, `${storage}79.1`].includes(sopClass)) return "report";
@@ -47,8 +48,13 @@ export function kindOf({ sopClass, syntax, side, pixels, imported }) {
  */
 export function documentView(instance, signal) {
   const rendered = `${instance.path}/rendered`;
-  const original = instance.imported && url(`${instance.path}/original`);
-  switch (kindOf(instance)) {
+  const original = instance.imported && offers.downloads ? url(`${instance.path}/original`) : "";
+  const kind = kindOf(instance);
+  const needsOriginal = kind === "picture" || (kind === "video" && !videoSyntax.test(instance.syntax));
+  if (needsOriginal && !original) {
+    return empty(`This link cannot show the ${kind}`, "Ask the sender for a link that allows downloads.");
+  }
+  switch (kind) {
     case "report":
       return load(signal, (options) => fetchText(rendered, "text/plain", options), report);
     case "pdf":
