@@ -189,6 +189,24 @@ var examples = map[string][]example{
 	"export": {
 		{"Write one study as DICOM files.", "osteon export 2.25.1234567 --out /mnt/transfer"},
 		{"Write every study; run it again to resume.", "osteon export --all --out /mnt/transfer"},
+		{"Write a de-identified ZIP file.", "osteon export 2.25.1234567 --deidentify --format zip --out case.zip"},
+	},
+	"deidentify profile add": {
+		{"Keep intervals, age and sex for a trial.", "osteon deidentify profile add trial --retain modified-dates,patient-characteristics"},
+		{"Keep the names of the series.", "osteon deidentify profile add ai --keep SeriesDescription"},
+	},
+	"deidentify profile list": {
+		{"List the profiles.", "osteon deidentify profile list"},
+	},
+	"deidentify profile show": {
+		{"Show what a profile keeps.", "osteon deidentify profile show trial"},
+	},
+	"deidentify profile set": {
+		{"Blank the top of one device's images.", "osteon deidentify profile set trial --mask station=US1,size=800x600,region=800x60+0+0"},
+		{"Withdraw an exception.", "osteon deidentify profile set ai --reset SeriesDescription"},
+	},
+	"deidentify profile remove": {
+		{"Remove the profile of a finished trial.", "osteon deidentify profile remove trial"},
 	},
 
 	"ae add": {

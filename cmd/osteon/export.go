@@ -1,14 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
+	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/rescue"
 	"osteon/node/admin"
 	"osteon/node/config"
@@ -16,17 +21,37 @@ import (
 
 type exportCmd struct {
 	UID string `arg:"" optional:"" help:"Study Instance UID. Omit it with --all."`
-	Out string `help:"Directory to write to. It is created if needed." placeholder:"DIR" required:"" type:"path"`
+	Out string `help:"Directory to write to. It is created if needed. With --format zip and one study, it may be the name of the ZIP file." placeholder:"DIR" required:"" type:"path"`
 
 	All      bool `help:"Export every study, each to its own directory. Studies that were already exported there are skipped."`
 	Original bool `help:"Export the images exactly as they were received, without corrections."`
+
+	Format            export.Format `help:"files (numbered DICOM files), dicomdir (folders with a DICOMDIR, as on a disc) or zip (the same in one ZIP file for each study)." enum:"files,dicomdir,zip" default:"files" placeholder:"FORMAT"`
+	Deidentify        bool          `help:"De-identify the files by the basic profile. Objects that may show the patient's name are held back and listed."`
+	DeidentifyProfile *string       `help:"De-identify the files by this profile." placeholder:"NAME"`
+
+	profile string // empty: the files are not de-identified
 }
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if c.All == (c.UID != "") {
 		return fmt.Errorf("%w: want the UID of a study, or --all", term.ErrUsage)
 	}
+	switch {
+	case c.DeidentifyProfile != nil: // an unset variable in a script must not export originals
+		if c.profile = project.Name(*c.DeidentifyProfile); c.profile == "" {
+			return fmt.Errorf("%w: --deidentify-profile needs a name; osteon deidentify profile list shows them", term.ErrUsage)
+		}
+	case c.Deidentify:
+		c.profile = project.Basic
+	}
+	if c.Original && c.profile != "" {
+		return fmt.Errorf("%w: a de-identified export always has the corrections; leave out --original", term.ErrUsage)
+	}
 	client, err := g.admin()
+	if err == nil && c.profile != "" { // or --all would take a missing profile for hidden studies
+		_, err = client.Profile(ctx, c.profile)
+	}
 	if err != nil {
 		return err
 	}
@@ -36,33 +61,72 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 		}
 		return c.exportAll(ctx, g, client)
 	}
-	files, err := c.study(ctx, client, c.UID, c.Out)
-	switch {
-	case err != nil && files == 0:
-		return fmt.Errorf("nothing exported: %w", err)
-	case err != nil:
-		return fmt.Errorf("%w: files written to %s: %d: %w", term.ErrPartly, c.Out, files, err)
-	}
-	return g.print(map[string]any{"study": c.UID, "files": files, "dir": c.Out}, func(w io.Writer) {
-		fmt.Fprintf(w, "%d files written to %s\n", files, filepath.Clean(c.Out))
-	})
+	return c.exportOne(ctx, g, client)
 }
 
-// study writes the files of one study to dir, which is made when there is such a study, and returns how many are whole.
-func (c exportCmd) study(ctx context.Context, client *admin.Client, uid, dir string) (files int, err error) {
-	export := client.Export
-	if c.Original {
-		export = client.ExportOriginal
+func (c exportCmd) exportOne(ctx context.Context, g *Globals, client *admin.Client) (err error) {
+	to, done := c.Out, save.Result{}
+	if c.Format == export.ZIP && !strings.EqualFold(filepath.Ext(to), ".zip") {
+		to, err = c.place(ctx, client, c.UID)
 	}
-	body, err := export(ctx, uid)
+	if err == nil {
+		done, err = c.study(ctx, client, c.UID, to)
+	}
+	switch {
+	case err != nil && done.Files == 0:
+		return fmt.Errorf("nothing exported: %w", err)
+	case err != nil:
+		return fmt.Errorf("%w: files written to %s: %d: %w", term.ErrPartly, c.Out, done.Files, err)
+	}
+	answer := map[string]any{"study": c.UID, "files": done.Files, "dir": c.Out}
+	if c.Format == export.ZIP && done.Files > 0 {
+		answer["dir"], answer["zip"] = filepath.Dir(to), to
+	}
+	if c.profile != "" {
+		answer["profile"], answer["held_back"] = c.profile, append([]export.Held{}, done.HeldBack...)
+	}
+	return cmp.Or(g.print(answer, func(w io.Writer) {
+		fmt.Fprintf(w, "%d files written to %s\n", done.Files, filepath.Clean(to))
+		for _, held := range done.HeldBack {
+			fmt.Fprintln(w, "held back:", held)
+		}
+	}), heldBack(len(done.HeldBack)))
+}
+
+func heldBack(objects int) error {
+	if objects == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: objects held back because they may identify the patient: %d", term.ErrPartly, objects)
+}
+
+// place returns the directory or ZIP file for a study in Out. Its name is the UID that the files have.
+func (c exportCmd) place(ctx context.Context, client *admin.Client, uid string) (string, error) {
+	if c.profile != "" {
+		names, err := client.Pseudonym(ctx, uid, c.profile)
+		if err != nil {
+			return "", err
+		}
+		uid = names.StudyUID
+	}
+	if c.Format == export.ZIP {
+		return filepath.Join(c.Out, rescue.FileName(uid)+".zip"), nil
+	}
+	return filepath.Join(c.Out, rescue.FileName(uid)), nil
+}
+
+// study writes one study to a directory or a ZIP file, which is created only if the study exists.
+func (c exportCmd) study(ctx context.Context, client *admin.Client, uid, to string) (save.Result, error) {
+	r, write := export.Request{Study: uid, Format: c.Format, Profile: c.profile, Original: c.Original}, save.Dir
+	if c.Format == export.ZIP { // packed here, so that the list of held-back objects can be read
+		r.Format, write = export.DICOMDIR, save.ZIP
+	}
+	body, err := client.Download(ctx, r)
 	if err != nil {
-		return 0, err
+		return save.Result{}, err
 	}
 	defer body.Close()
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return 0, err
-	}
-	return untar(body, dir)
+	return write(body, to)
 }
 
 // exported is what export --all prints.
@@ -74,21 +138,35 @@ type exported struct {
 	// Hidden are studies of which nothing is shown: all of it was rejected.
 	Hidden int `json:"hidden"`
 	Failed int `json:"failed"`
+	// HeldBack lists the objects that the profile held back, by the original UID of their study.
+	HeldBack map[string][]export.Held `json:"held_back,omitempty"`
 }
 
 // exportAll goes on where an earlier one ended: a study's directory gets its name when it is whole.
 func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Client) error {
-	r := exported{Dir: c.Out}
+	r, held := exported{Dir: c.Out, HeldBack: map[string][]export.Held{}}, 0
 	for uid, err := range client.AllStudies(ctx) {
 		if err != nil {
 			return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
 		}
-		dir := filepath.Join(c.Out, rescue.FileName(uid))
-		if _, err := os.Stat(dir); err == nil {
-			r.There++
-			continue
+		var done save.Result
+		to, err := c.place(ctx, client, uid)
+		if err == nil {
+			if _, err := os.Stat(to); err == nil {
+				r.There++
+				continue
+			}
+			done, err = c.whole(ctx, client, uid, to)
 		}
-		files, err := c.whole(ctx, client, uid, dir)
+		if errors.Is(err, config.ErrNotFound) && c.profile != "" {
+			if _, err := client.Profile(ctx, c.profile); err != nil {
+				return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
+			}
+		}
+		for _, object := range done.HeldBack {
+			r.HeldBack[uid], held = append(r.HeldBack[uid], object), held+1
+			fmt.Fprintf(g.stderr, "osteon: study %s: held back: %v\n", uid, object)
+		}
 		switch {
 		case errors.Is(err, config.ErrNotFound):
 			r.Hidden++
@@ -97,9 +175,9 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 		case err != nil:
 			r.Failed++
 			fmt.Fprintf(g.stderr, "osteon: study %s: %v\n", uid, err)
-		default:
+		case done.Files > 0:
 			r.Studies++
-			r.Files += files
+			r.Files += done.Files
 		}
 	}
 	if err := g.print(r, func(w io.Writer) {
@@ -110,30 +188,28 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 	if r.Failed > 0 {
 		return fmt.Errorf("%w: %d studies could not be read: the same command tries them again", term.ErrPartly, r.Failed)
 	}
-	return nil
+	return heldBack(held)
 }
 
 // errNotWritten: the disk here takes no more.
 var errNotWritten = errors.New("cannot write")
 
-// whole exports a study to dir, which is there afterwards with all of it or not at all.
-func (c exportCmd) whole(ctx context.Context, client *admin.Client, uid, dir string) (files int, err error) {
-	part := dir + ".part"
-	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotWritten, err)
+// whole exports a study to a directory or ZIP file, which exists afterwards only if it is complete.
+func (c exportCmd) whole(ctx context.Context, client *admin.Client, uid, to string) (save.Result, error) {
+	part := to + ".part"
+	if err := os.RemoveAll(part); err != nil {
+		return save.Result{}, fmt.Errorf("%w: %w", errNotWritten, err)
 	}
-	files, err = c.study(ctx, client, uid, part)
+	defer os.RemoveAll(part)
+	done, err := c.study(ctx, client, uid, part)
 	var disk *os.PathError
 	if errors.As(err, &disk) {
 		err = fmt.Errorf("%w: %w", errNotWritten, err)
 	}
-	if err == nil {
-		if err = os.Rename(part, dir); err != nil {
+	if err == nil && done.Files > 0 {
+		if err = os.Rename(part, to); err != nil {
 			err = fmt.Errorf("%w: %w", errNotWritten, err)
 		}
 	}
-	if err != nil {
-		_ = os.RemoveAll(part) // the first error counts
-	}
-	return files, err
+	return done, err
 }

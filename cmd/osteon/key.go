@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/rescue"
@@ -92,13 +93,13 @@ func (c keyExportCmd) Run(ctx context.Context, g *Globals) (err error) {
 	sealed, w := io.Pipe()
 	done := make(chan error, 1)
 	var gaps backupGaps
-	go func() { // ends when the table is written, or writeNew gave up and closed the pipe
+	go func() { // ends when the table is written, or NewFile gave up and closed the pipe
 		var err error
 		gaps, err = exportKeys(ctx, client, w, c.To, passphrase)
 		w.CloseWithError(err)
 		done <- err
 	}()
-	err = writeNew(c.Out, sealed)
+	err = save.NewFile(c.Out, func(w io.Writer) error { _, err := io.Copy(w, sealed); return err })
 	sealed.CloseWithError(errors.New("not written"))
 	if kerr := <-done; err == nil {
 		err = kerr

@@ -23,6 +23,7 @@ var rooms = map[string]int{
 	"cmd/released":                 34,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/credential":        33,
+	"cmd/osteon/save":              33,
 	"cmd/osteon/upload":            33,
 	"cmd/osteon/term":              0,
 	"node/openapi":                 0,
@@ -111,6 +112,7 @@ var rooms = map[string]int{
 	"dicomsvc/webhook":       22,
 	"dicomsvc/dispatch":      21,
 	"dicomsvc/deid/results":  13,
+	"dicomsvc/export":        13,
 	"dicomsvc/deid/project":  12,
 	"dicomsvc/deid":          9,
 

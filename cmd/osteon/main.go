@@ -54,17 +54,18 @@ type cli struct {
 	Status statusCmd `cmd:"" group:"Get started" brief:"Show the ring's health" help:"Show the health of this node and the ring: members, votes, and the failures that the ring survives now."`
 	Config configCmd `cmd:"" group:"Get started" brief:"Check the configuration" help:"Check the configuration file."`
 
-	Study     studyCmd     `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
-	Patient   patientCmd   `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
-	QC        qcCmd        `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
-	Import    importCmd    `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
-	Share     shareCmd     `cmd:"" group:"Studies and patients" brief:"Share studies by link" help:"Create, list and revoke links that open studies in a browser, without an account."`
-	Export    exportCmd    `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, to a directory as plain DICOM files."`
-	Route     routeCmd     `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
-	Migrate   migrateCmd   `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
-	Retention retentionCmd `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
-	Erase     eraseCmd     `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
-	Approver  approverCmd  `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
+	Study      studyCmd      `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
+	Patient    patientCmd    `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
+	QC         qcCmd         `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
+	Import     importCmd     `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
+	Share      shareCmd      `cmd:"" group:"Studies and patients" brief:"Share studies by link" help:"Create, list and revoke links that open studies in a browser, without an account."`
+	Export     exportCmd     `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, as DICOM files, with a DICOMDIR or in a ZIP file, de-identified if asked."`
+	Deidentify deidentifyCmd `cmd:"" group:"Studies and patients" brief:"Set what is anonymized" help:"Manage the de-identification profiles that exports, links, sending and routes use."`
+	Route      routeCmd      `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
+	Migrate    migrateCmd    `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
+	Retention  retentionCmd  `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
+	Erase      eraseCmd      `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
+	Approver   approverCmd   `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
 	AE         aeCmd         `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and fetch studies from another archive."`
 	CA         caCmd         `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`

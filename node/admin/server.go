@@ -126,7 +126,7 @@ func New(cfg Config) *Server {
 		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
-			retrieve: cfg.Retrieve, sealer: cfg.Sealer, warmer: cfg.Warmer, log: env.Log,
+			sealer: cfg.Sealer, warmer: cfg.Warmer,
 		},
 		browse: newBrowseAPI(cfg),
 		fix:    &correctionAPI{member: m, cat: m.Catalog(), query: cfg.Query, curate: cfg.Curate},
@@ -157,6 +157,7 @@ func New(cfg Config) *Server {
 	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
+	h.exports = &exportAPI{exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, log: env.Log}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.send = &sendAPI{queue: cfg.Transfer.Dispatch}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}

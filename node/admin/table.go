@@ -3,6 +3,7 @@ package admin
 import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit/inquiry"
+	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/share"
 	"osteon/node/disks"
@@ -37,6 +38,7 @@ type handlers struct {
 	rules   *ruleAPI
 	out     *outgoingAPI
 	imports *importAPI
+	exports *exportAPI
 	send    *sendAPI
 
 	emergency   *emergencyAPI
@@ -146,7 +148,15 @@ func table(h handlers) []Route {
 		{"POST", "/v1/studies/{uid}/verify", access.Retrieve, "Read a study and compare its digests.",
 			answer(h.study.verify).withinLimits()},
 		{"GET", "/v1/studies/{uid}/export", access.Retrieve, "Download a study as a tar of Part 10 files.",
-			download(h.study.export).answering("application/x-tar").withQuery("original").withinLimits()},
+			download(h.exports.tar).answering("application/x-tar").withQuery("original").withinLimits()},
+		{"GET", "/v1/studies/{uid}/files", access.Retrieve, "Download a study in the format zip, or as a tar in the format dicomdir or files.",
+			download(h.exports.files).answering("application/zip").withQuery("format", "original").withinLimits()},
+		{"GET", "/v1/studies/{uid}/deidentified", access.Retrieve, "Download a study de-identified by a profile, in the format zip, dicomdir or files.",
+			download(h.exports.deidentified).answering("application/zip").withQuery("format", "profile").withinLimits()},
+		{"GET", "/v1/studies/{uid}/held-back", access.Retrieve, "List the objects of a study that a de-identification profile holds back.",
+			answer(h.exports.preview).withQuery("profile").withinLimits()},
+		{"GET", "/v1/studies/{uid}/pseudonym", access.Retrieve, "Show the new Study Instance UID and the patient's pseudonym under a profile.",
+			answer(h.exports.pseudonym).withQuery("profile").withinLimits()},
 		{"POST", "/v1/studies/{uid}/seal", access.Operate, "Seal a study now.", answer(h.study.seal)},
 		{"POST", "/v1/warm", access.Retrieve, "Keep hot copies of studies at a site.",
 			answerTo(correctionBytesMax, h.study.warm).withinLimits()},
@@ -304,6 +314,15 @@ func table(h handlers) []Route {
 		{"GET", "/v1/cas", access.Observe, "List the CAs that prove AEs.", answer(h.ae.listCAs)},
 		{"POST", "/v1/cas", access.Admin, "Register a CA.", answerTo(caBytesMax, h.ae.addCA)},
 		{"DELETE", "/v1/cas/{name}", access.Admin, "Remove a CA.", answer(h.ae.removeCA)},
+
+		// De-identification. A profile holds no patient data, and its key is never shown.
+		{"GET", "/v1/deidentify/profiles", access.Retrieve, "List the de-identification profiles.", answer(h.exports.profiles).withinLimits()},
+		{"POST", "/v1/deidentify/profiles", access.Admin, "Add a de-identification profile.",
+			answerTo(project.RequestBytesMax, h.exports.addProfile)},
+		{"GET", "/v1/deidentify/profiles/{name}", access.Retrieve, "Show a de-identification profile.", answer(h.exports.profile).withinLimits()},
+		{"PUT", "/v1/deidentify/profiles/{name}", access.Admin, "Replace the settings of a de-identification profile.",
+			answerTo(project.RequestBytesMax, h.exports.putProfile)},
+		{"DELETE", "/v1/deidentify/profiles/{name}", access.Admin, "Remove a de-identification profile.", answer(h.exports.removeProfile)},
 
 		// HL7. A sender can change patient data, and its messages hold patient data.
 		{"GET", "/v1/hl7/setup", access.Observe, "Show the node's HL7 ports and the default field mapping.", answer(h.hl7.setup)},

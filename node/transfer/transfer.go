@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/migrate"
@@ -50,6 +51,8 @@ type Services struct {
 	Verify *verify.Service
 	// Projects holds the de-identification profiles.
 	Projects *project.Service
+	// Exports writes studies as archives of files.
+	Exports *export.Service
 	// Dispatch queues studies for their destinations, and sends them.
 	Dispatch *dispatch.Queue
 	// Routes holds the rules that queue new studies.
@@ -70,6 +73,7 @@ func New(cfg Config) *Services {
 	s.openMigrations(cfg)
 	s.openReadThrough(cfg)
 	s.Projects = newProjects(cfg)
+	s.Exports = newExports(cfg, s.Projects)
 	s.Holders = append(s.Holders, s.migrations, s.Projects)
 	s.openDispatch(cfg)
 	s.Verify = newVerify(cfg, s.Peers)

@@ -36,7 +36,9 @@ func decodeProfile(stored []byte) (deid.Profile, error) {
 	return d.Profile, nil
 }
 
-// An invalid error is a fault in what the caller typed.
+// Invalid marks err as a fault in what the caller typed: it keeps its text and is status.ErrMalformed.
+func Invalid(err error) error { return invalid{err} }
+
 type invalid struct{ error }
 
 func (invalid) Is(target error) bool { return target == status.ErrMalformed }
@@ -69,6 +71,12 @@ func (s *Service) Profile(name string) (deid.Profile, error) {
 		return deid.Profile{}, err
 	}
 	return decodeProfile(stored)
+}
+
+// Current is Profile after an attempt to catch up with the ring.
+func (s *Service) Current(ctx context.Context, name string) (deid.Profile, error) {
+	s.cfg.Ring.TryCatchUp(ctx, catchUpTimeout)
+	return s.Profile(name)
 }
 
 // Profiles returns the basic profile, and then the others by name.
@@ -110,22 +118,16 @@ func (s *Service) Add(ctx context.Context, by catalog.Principal, p deid.Profile)
 	})
 }
 
-// Change edits a profile and returns it as stored. The key stays, so UIDs and pseudonyms do too.
-// edit may run more than once. Errors: status.ErrNotFound, status.ErrMalformed.
-func (s *Service) Change(ctx context.Context, by catalog.Principal, name string, edit func(*deid.Profile)) (p deid.Profile, err error) {
-	name = Name(name)
-	err = s.change(ctx, by, "change de-identification profile", name, func(was []byte) (_ []byte, err error) {
+// Replace replaces a profile and returns it as stored. The key stays, so UIDs and pseudonyms do too.
+// Errors: status.ErrNotFound, status.ErrMalformed.
+func (s *Service) Replace(ctx context.Context, by catalog.Principal, name string, p deid.Profile) (deid.Profile, error) {
+	p.Name = Name(name)
+	return p, s.change(ctx, by, "change de-identification profile", p.Name, func(was []byte) ([]byte, error) {
 		if was == nil {
-			return nil, notFound(name)
+			return nil, notFound(p.Name)
 		}
-		if p, err = decodeProfile(was); err != nil {
-			return nil, err
-		}
-		edit(&p)
-		p.Name = name
 		return encodeProfile(p)
 	})
-	return p, err
 }
 
 // Remove removes a profile. Its key stays, so that late results still find their patient.
@@ -158,8 +160,8 @@ func encodeProfile(p deid.Profile) ([]byte, error) {
 		return nil, invalid{err}
 	}
 	stored, err := json.Marshal(document{version, p})
-	if len(stored) > DocumentBytesMax {
-		return nil, invalid{fmt.Errorf("the profile is larger than %d KiB; remove some exceptions or masks", DocumentBytesMax>>10)}
+	if len(stored) > documentBytesMax {
+		return nil, invalid{fmt.Errorf("the profile is larger than %d KiB; remove some exceptions or masks", documentBytesMax>>10)}
 	}
 	return stored, err
 }

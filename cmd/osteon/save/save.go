@@ -1,0 +1,120 @@
+// Package save writes the tar stream of an export to this machine, as a directory or a ZIP file.
+// It never overwrites a file, and only the user can read what it creates.
+package save
+
+import (
+	"archive/tar"
+	"archive/zip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/export"
+)
+
+// A Result says what was written, also after an error.
+type Result struct {
+	Files    int // whole DICOM objects; the DICOMDIR does not count
+	HeldBack []export.Held
+}
+
+// Dir writes the files of a tar stream into dir, which it creates if needed.
+func Dir(r io.Reader, dir string) (Result, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return Result{}, err
+	}
+	return each(r, func(name string, content io.Reader) error {
+		file := filepath.Join(dir, filepath.FromSlash(name))
+		if path.Dir(name) != "." {
+			if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+				return err
+			}
+		}
+		return NewFile(file, func(w io.Writer) error { _, err := io.Copy(w, content); return err })
+	})
+}
+
+var errEmpty = errors.New("every object was held back")
+
+// ZIP writes the files of a tar stream into a new ZIP file. It leaves no file after an error, or if
+// there is nothing to put in it.
+func ZIP(r io.Reader, file string) (result Result, err error) {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return result, err
+	}
+	err = NewFile(file, func(w io.Writer) (err error) {
+		out := zip.NewWriter(w)
+		result, err = each(r, func(name string, content io.Reader) error {
+			w, err := out.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store, Modified: time.Now()})
+			if err == nil {
+				_, err = io.Copy(w, content)
+			}
+			return err
+		})
+		switch {
+		case err != nil:
+			return err
+		case result.Files == 0:
+			return errEmpty
+		}
+		return out.Close()
+	})
+	if err != nil && !errors.Is(err, errEmpty) {
+		return Result{}, err
+	}
+	return result, nil
+}
+
+// each passes on the files of a tar stream. It accepts only the names that an export has.
+func each(r io.Reader, write func(name string, content io.Reader) error) (result Result, err error) {
+	for in := tar.NewReader(r); ; {
+		header, err := in.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return result, nil
+		case err != nil:
+			return result, err
+		case header.Typeflag != tar.TypeReg || !expected(header.Name):
+			return result, errors.New("unexpected entry in the export")
+		case header.Name == export.HeldBackJSON:
+			if err := json.NewDecoder(in).Decode(&result.HeldBack); err != nil {
+				return result, fmt.Errorf("read the list of held-back objects: %w", err)
+			}
+			continue
+		}
+		if err := write(header.Name, in); err != nil {
+			return result, err
+		}
+		if header.Name != "DICOMDIR" {
+			result.Files++
+		}
+	}
+}
+
+func expected(name string) bool {
+	inSet := strings.HasPrefix(name, "DICOM/") && strings.Count(name, "/") == 2
+	return fs.ValidPath(name) && name != "." && filepath.IsLocal(name) && !strings.Contains(name, `\`) && (inSet || path.Dir(name) == ".")
+}
+
+// NewFile creates a file that must not exist, and removes it again unless fill succeeds.
+func NewFile(name string, fill func(io.Writer) error) error {
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	err = fill(f)
+	if cerr := f.Close(); err == nil {
+		err = cerr
+	}
+	if err != nil {
+		os.Remove(name)
+	}
+	return err
+}

@@ -1,0 +1,129 @@
+package export
+
+import (
+	"archive/tar"
+	"archive/zip"
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"hash"
+	"io"
+	"math/big"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
+)
+
+// A body is a stream whose size is known before it is written.
+type body interface {
+	io.WriterTo
+	Size() int64
+}
+
+// A file is one object as it leaves.
+type file struct {
+	series                  string // tells one series from the next, and is never written
+	class, instance, syntax string
+	header                  *dicom.Dataset // for the DICOMDIR
+	meta                    []byte
+	body                    body
+}
+
+// An archive is a tar or a ZIP that is being written.
+type archive struct {
+	format Format
+	tar    *tar.Writer
+	zip    *zip.Writer
+	now    time.Time
+
+	files, folders int
+	series         string
+	directory      dicom.Directory
+	instances      hash.Hash // the same files get the same DICOMDIR
+}
+
+func newArchive(format Format, w io.Writer, now time.Time) *archive {
+	a := &archive{format: format, now: now, instances: sha256.New()}
+	if format == ZIP {
+		a.zip = zip.NewWriter(w)
+	} else {
+		a.tar = tar.NewWriter(w)
+	}
+	return a
+}
+
+func (a *archive) add(f file) error {
+	a.files++
+	if a.format == Files {
+		return a.write(fmt.Sprintf("%08d.dcm", a.files), f.meta, f.body)
+	}
+	if f.series != a.series {
+		a.series = f.series
+		a.folders++
+	}
+	name := []string{"DICOM", fmt.Sprintf("S%07d", a.folders), fmt.Sprintf("I%07d", a.files)}
+	a.directory.Add(f.header, f.class, f.instance, f.syntax, name...)
+	fmt.Fprintln(a.instances, f.instance)
+	return a.write(strings.Join(name, "/"), f.meta, f.body)
+}
+
+func (a *archive) write(name string, head []byte, rest body) (err error) {
+	var w io.Writer = a.tar
+	if a.zip != nil {
+		w, err = a.zip.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store, Modified: a.now})
+	} else {
+		err = a.tar.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(head)) + rest.Size(), Format: tar.FormatPAX})
+	}
+	if err == nil {
+		_, err = w.Write(head)
+	}
+	if err == nil {
+		_, err = rest.WriteTo(w)
+	}
+	return err
+}
+
+// close ends the archive with its DICOMDIR and its list of held-back objects.
+func (a *archive) close(held []Held) error {
+	if a.format != Files && a.files > 0 {
+		if err := a.writeDirectory(); err != nil {
+			return err
+		}
+	}
+	if len(held) > 0 {
+		if err := a.writeHeld(held); err != nil {
+			return err
+		}
+	}
+	if a.zip != nil {
+		return a.zip.Close()
+	}
+	return a.tar.Close()
+}
+
+func (a *archive) writeDirectory() error {
+	id := a.instances.Sum(nil)[:16]
+	id[6], id[8] = id[6]&0x0F|0x80, id[8]&0x3F|0x80 // a UUID of version 8
+	uid := "2.25." + new(big.Int).SetBytes(id).String()
+	meta := dicom.AppendMeta(nil, dicom.MediaStorageDirectoryStorage, uid, dicom.ExplicitVRLittleEndian, dul.ImplementationClassUID, dul.ImplementationVersion, "")
+	encoded, err := a.directory.Encode(meta)
+	if err != nil {
+		return err
+	}
+	return a.write("DICOMDIR", nil, bytes.NewReader(encoded))
+}
+
+func (a *archive) writeHeld(held []Held) error {
+	if a.zip == nil {
+		list, _ := json.Marshal(held) // strings and numbers cannot fail
+		return a.write(HeldBackJSON, nil, bytes.NewReader(list))
+	}
+	text := []byte("These objects are not included, because they may identify the patient:\r\n\r\n")
+	for _, h := range held {
+		text = fmt.Append(text, h, "\r\n")
+	}
+	return a.write(HeldBackText, nil, bytes.NewReader(text))
+}

@@ -1,0 +1,139 @@
+// Package export writes a study as an archive of DICOM files, de-identified if asked.
+//
+// Files are numbered, so their names tell nothing. An archive is written as it is read, and a failed
+// one never ends cleanly. The query and retrieve services authorize and audit the reads.
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// Config is what New needs.
+type Config struct {
+	Query    *query.Service
+	Retrieve *retrieve.Service
+	Projects *project.Service
+	Now      func() time.Time
+}
+
+// A Service exports studies. It is safe for concurrent use.
+type Service struct{ cfg Config }
+
+// New returns a Service.
+func New(cfg Config) *Service { return &Service{cfg} }
+
+// A Format is the layout of an export.
+type Format string
+
+// The formats.
+const (
+	Files    Format = "files"    // a tar of numbered files
+	DICOMDIR Format = "dicomdir" // a tar of a file-set: one folder for each series, and a DICOMDIR
+	ZIP      Format = "zip"      // the same file-set in a ZIP (PS3.12 Annex V)
+)
+
+// A Request says what to export.
+type Request struct {
+	Study  string
+	Format Format
+	// Profile names the de-identification profile. Empty: the files are not de-identified.
+	Profile string
+	// Original leaves out the corrections. It cannot be combined with Profile.
+	Original bool
+}
+
+// Write writes the archive to w. named, if not nil, first gets the study's UID as the files have it.
+// Objects that the profile holds back are listed in the archive: see HeldBackJSON and HeldBackText.
+// Errors: status.ErrNotFound, status.ErrMalformed, and those of reading.
+func (s *Service) Write(ctx context.Context, by catalog.Principal, r Request, w io.Writer, named func(uid string)) error {
+	if r.Format != Files && r.Format != DICOMDIR && r.Format != ZIP {
+		return project.Invalid(fmt.Errorf("%.20q is not a format; choose files, dicomdir or zip", r.Format))
+	}
+	job := &job{Config: s.cfg, by: by, out: newArchive(r.Format, w, s.cfg.Now())}
+	uid := r.Study
+	if r.Profile != "" {
+		if r.Original {
+			return project.Invalid(errors.New("a de-identified export always has the corrections; do not ask for the original"))
+		}
+		var err error
+		if job.project, err = s.cfg.Projects.Open(ctx, r.Profile); err != nil {
+			return err
+		}
+		uid = job.project.Cleaner.UID(uid)
+	}
+	if named != nil {
+		named(uid)
+	}
+	found := false
+	for in, err := range s.cfg.Query.Instances(ctx, by, query.Selection{StudyInstanceUIDs: []string{r.Study}, Original: r.Original}) {
+		if err == nil {
+			found, err = true, job.add(ctx, in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !found {
+		return status.ErrNotFound
+	}
+	return job.out.close(job.held)
+}
+
+// A job is one export in progress.
+type job struct {
+	Config
+	by      catalog.Principal
+	project *project.Project // nil: the files leave as they are
+	out     *archive
+	held    []Held
+}
+
+func (j *job) add(ctx context.Context, in *retrieve.Instance) error {
+	o, err := j.Retrieve.Open(ctx, j.by, in)
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+	o.RequireHash()
+	if j.project != nil {
+		return j.addCleaned(ctx, in, o)
+	}
+	f := file{series: in.SeriesInstanceUID, class: in.SOPClassUID, instance: in.SOPInstanceUID, syntax: in.TransferSyntaxUID, body: o}
+	f.meta = dicom.AppendMeta(nil, f.class, f.instance, f.syntax, dul.ImplementationClassUID, dul.ImplementationVersion, "")
+	if j.out.format != Files {
+		if f.header, err = j.Retrieve.Header(ctx, j.by, in); err != nil {
+			return err
+		}
+	}
+	return j.out.add(f)
+}
+
+func (j *job) addCleaned(ctx context.Context, in *retrieve.Instance, o *retrieve.Object) error {
+	clean, err := j.project.Object(ctx, in, o, "")
+	if held := new(deid.HeldBack); errors.As(err, &held) {
+		header, err := j.Retrieve.Header(ctx, j.by, in)
+		if err == nil {
+			j.held = append(j.held, heldOf(in, header, held))
+		}
+		return err
+	} else if err != nil {
+		return err
+	}
+	return j.out.add(file{
+		series: in.SeriesInstanceUID, class: in.SOPClassUID, instance: clean.Instance.New, syntax: clean.Syntax,
+		header: clean.Header, meta: clean.Meta(), body: clean,
+	})
+}

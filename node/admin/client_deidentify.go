@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"context"
+	"io"
+	"net/url"
+
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/export"
+)
+
+const profilesPath = "/v1/deidentify/profiles"
+
+// Download returns a study as an archive, which the caller closes. It breaks off with an error,
+// never at a clean end, when it is not whole. Errors: ErrNotFound, ErrUsage.
+func (a studyClient) Download(ctx context.Context, r export.Request) (io.ReadCloser, error) {
+	route, query := "/files?", url.Values{"format": {string(r.Format)}}
+	switch {
+	case r.Profile != "":
+		route, query["profile"] = "/deidentified?", []string{r.Profile}
+	case r.Format == export.Files && r.Original: // older nodes have this route too
+		return a.ExportOriginal(ctx, r.Study)
+	case r.Format == export.Files:
+		return a.Export(ctx, r.Study)
+	case r.Original:
+		query.Set("original", "")
+	}
+	response, err := a.open(ctx, "GET", "/v1/studies/"+url.PathEscape(r.Study)+route+query.Encode(), nil)
+	if err != nil {
+		return nil, err
+	}
+	return response.Body, nil
+}
+
+// Pseudonym returns what a study and its patient are called under a profile. Errors: ErrNotFound.
+func (a studyClient) Pseudonym(ctx context.Context, uid, profile string) (p export.Pseudonym, err error) {
+	return p, a.call(ctx, "GET", "/v1/studies/"+url.PathEscape(uid)+"/pseudonym?profile="+url.QueryEscape(profile), nil, &p)
+}
+
+// Profiles lists the de-identification profiles.
+func (a studyClient) Profiles(ctx context.Context) (list []deid.Profile, err error) {
+	return list, a.call(ctx, "GET", profilesPath, nil, &list)
+}
+
+// Profile returns a de-identification profile. Errors: ErrNotFound.
+func (a studyClient) Profile(ctx context.Context, name string) (p deid.Profile, err error) {
+	return p, a.call(ctx, "GET", profilesPath+"/"+url.PathEscape(name), nil, &p)
+}
+
+// AddProfile adds a de-identification profile and returns it as stored. Errors: ErrUsage, ErrRing.
+func (a studyClient) AddProfile(ctx context.Context, add deid.Profile) (p deid.Profile, err error) {
+	return p, a.call(ctx, "POST", profilesPath, add, &p)
+}
+
+// ReplaceProfile replaces the profile with the same name. Errors: ErrNotFound, ErrUsage, ErrRing.
+func (a studyClient) ReplaceProfile(ctx context.Context, with deid.Profile) (p deid.Profile, err error) {
+	return p, a.call(ctx, "PUT", profilesPath+"/"+url.PathEscape(with.Name), with, &p)
+}
+
+// RemoveProfile removes a de-identification profile. Errors: ErrNotFound, ErrRing.
+func (a studyClient) RemoveProfile(ctx context.Context, name string) error {
+	return a.call(ctx, "DELETE", profilesPath+"/"+url.PathEscape(name), nil, &none{})
+}

@@ -1,0 +1,97 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"mime"
+
+	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/export"
+	"osteon/node/config"
+)
+
+// exportAPI exports studies, and manages the de-identification profiles.
+type exportAPI struct {
+	exports  *export.Service
+	projects *project.Service
+	log      *slog.Logger
+}
+
+// tar answers with a tar of Part 10 files, in order of series and instance.
+func (h *exportAPI) tar(w *response, c call) error {
+	return h.write(w, c, export.Request{Study: c.uid(), Format: export.Files, Original: c.query.Has("original")}, nil)
+}
+
+// files is tar in any format.
+func (h *exportAPI) files(w *response, c call) error {
+	return h.download(w, c, export.Request{Original: c.query.Has("original")})
+}
+
+// deidentified has a route of its own, so that a lost or misspelt parameter cannot yield originals.
+func (h *exportAPI) deidentified(w *response, c call) error {
+	return h.download(w, c, export.Request{Profile: profileOf(c)})
+}
+
+// profileOf returns the profile that a request names, and notes it for the audit log.
+func profileOf(c call) string {
+	name := cmp.Or(project.Name(c.query.Get("profile")), project.Basic)
+	if c.visit != nil {
+		c.visit.addObject(fmt.Sprintf("profile=%.40s", name))
+	}
+	return name
+}
+
+func (h *exportAPI) download(w *response, c call, r export.Request) error {
+	r.Study, r.Format = c.uid(), export.Format(cmp.Or(c.query.Get("format"), string(export.ZIP)))
+	media, extension := "application/x-tar", ".tar"
+	if r.Format == export.ZIP {
+		media, extension = "application/zip", ".zip"
+	}
+	err := h.write(w, c, r, func(uid string) {
+		w.Header().Set("Content-Type", media)
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": uid + extension}))
+	})
+	if err != nil {
+		w.Header().Del("Content-Disposition")
+	}
+	return err
+}
+
+func (h *exportAPI) write(w *response, c call, r export.Request, named func(string)) error {
+	err := h.exports.Write(c.ctx, c.by, r, w, named)
+	if err != nil && w.started {
+		h.log.Error("export broke off", "err", err)
+	}
+	return err
+}
+
+func (h *exportAPI) preview(c call) (export.Preview, error) {
+	return h.exports.Preview(c.ctx, c.by, c.uid(), profileOf(c))
+}
+
+func (h *exportAPI) pseudonym(c call) (export.Pseudonym, error) {
+	return h.exports.Pseudonym(c.ctx, c.by, c.uid(), profileOf(c))
+}
+
+func (h *exportAPI) profiles(c call) ([]deid.Profile, error) { return h.projects.Profiles(c.ctx) }
+
+func (h *exportAPI) profile(c call) (deid.Profile, error) {
+	return h.projects.Current(c.ctx, c.path("name"))
+}
+
+func (h *exportAPI) addProfile(c call, p deid.Profile) (deid.Profile, error) {
+	return h.projects.Add(c.ctx, c.by, p)
+}
+
+func (h *exportAPI) putProfile(c call, p deid.Profile) (deid.Profile, error) {
+	if p.Name != "" && project.Name(p.Name) != project.Name(c.path("name")) {
+		return p, fmt.Errorf("%w: a profile cannot be renamed, because its key belongs to its name; add another one", config.ErrUsage)
+	}
+	return h.projects.Replace(c.ctx, c.by, c.path("name"), p)
+}
+
+func (h *exportAPI) removeProfile(c call) (none, error) {
+	return none{}, h.projects.Remove(c.ctx, c.by, c.path("name"))
+}

@@ -1,0 +1,10 @@
+package transfer
+
+import (
+	"osteon/dicomsvc/deid/project"
+	"osteon/dicomsvc/export"
+)
+
+func newExports(cfg Config, projects *project.Service) *export.Service {
+	return export.New(export.Config{Query: cfg.Archive.Queries(), Retrieve: cfg.Archive.Retrieval(), Projects: projects, Now: cfg.Env.Now})
+}
