@@ -124,10 +124,10 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	} else {
 		err = t.ship(ctx, missing)
 	}
-	if err == nil || errors.Is(err, ErrRefused) {
-		t.reached = true
+	if t.reached = err == nil || errors.Is(err, ErrRefused); err != nil {
+		return err
 	}
-	return cmp.Or(err, t.verdict())
+	return t.verdict()
 }
 
 // plan lists the study, and returns the instances that earlier attempts have not sent.

@@ -69,7 +69,10 @@ func (n *Node) Env() config.Env {
 		ListenPacket: func(address string) (net.PacketConn, error) { return n.listen(life, address) },
 		Listen:       func(string, string) (net.Listener, error) { return newSilent(), nil },
 		Raft:         n.ring.cfg.Raft,
-		Dial: func(context.Context, string, string) (net.Conn, error) {
+		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+			if dial := n.ring.cfg.Dial; dial != nil {
+				return dial(ctx, n.Name, address)
+			}
 			return nil, fmt.Errorf("%s dials nobody", n.Name)
 		},
 	}

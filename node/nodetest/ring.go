@@ -27,6 +27,8 @@ type Config struct {
 	Seed uint64
 	// Configure changes a node's configuration before it is used.
 	Configure func(name string, cfg *config.Config)
+	// Dial connects a node to a system outside the ring; nil refuses every connection.
+	Dial func(ctx context.Context, node, address string) (net.Conn, error)
 	// Raft changes sizes and timings of Raft.
 	Raft func(*ring.Config)
 	// Sometimes is told of states worth reaching; nil counts none.
