@@ -13,7 +13,7 @@ import (
 // place. The frame keeps its length and its pixels.
 func CleanFrame(syntax string, frame []byte) {
 	if hasMetadata(dicom.SyntaxOf(syntax)) {
-		(&codestream{left: 1}).clean(frame)
+		new(codestream).clean(frame)
 	}
 }
 
@@ -66,14 +66,15 @@ const (
 // codestream blanks metadata in frames of JPEG, JPEG-LS, JPEG 2000 and JPEG XL. It takes them in
 // pieces of any size.
 type codestream struct {
-	left int // frames that have not begun
+	// crowded says that a frame may begin inside a fragment, against PS3.5 §A.4.
+	crowded bool
 
 	state   streamState
 	j2k     bool
 	inTile  bool // in the packets of a JPEG 2000 tile
 	marker  byte
 	head    []byte // the bytes read of a signature, a length, a box's head or a segment's name
-	at      int64  // bytes read of a segment, or since the end of an image in this fragment
+	at      int64  // bytes read of a segment, or of a fragment that follows the end of an image
 	length  int64  // of a segment's or box's content
 	keepBox bool
 }
@@ -151,7 +152,6 @@ func (c *codestream) readHead() {
 // begin starts an image whose first marker is SOI or SOC.
 func (c *codestream) begin(marker byte) {
 	c.j2k, c.inTile = marker == 0x4F, false
-	c.left--
 	c.enter(inData)
 }
 
@@ -182,6 +182,7 @@ func (c *codestream) readMarker(m byte) {
 	case m == 0xFF: // a fill byte
 	case m == 0xD9:
 		c.enter(afterImage)
+		c.at = math.MaxInt32 // far from the start of a fragment
 	case c.j2k && m == 0x93: // SOD
 		c.inTile, c.state = true, inData
 	case c.j2k && m == 0x90: // SOT
@@ -230,9 +231,9 @@ func (c *codestream) trailingByte(b byte) byte {
 	c.marker = b
 	c.at++
 	switch {
-	case afterFF && (b == 0xD8 || b == 0x4F) && (c.left > 0 || c.at == 2):
+	case afterFF && (b == 0xD8 || b == 0x4F) && (c.crowded || c.at == 2):
 		c.begin(b)
-	case c.at == 4 && b == 12 && c.j2k && c.left > 0: // the length of the signature box of JP2
+	case c.at == 4 && b == 12 && c.j2k: // the length of the signature box of JP2
 		c.enter(atBox)
 		c.head = append(c.head, 0, 0, 0, 12)
 	case b != 0xFF:

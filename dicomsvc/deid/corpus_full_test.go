@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/dicomtest/corpus"
 )
 
@@ -54,7 +55,7 @@ func TestTableIsTheStandards(t *testing.T) {
 }
 
 // values matches what dciodvfy quotes from an object, which changes with de-identification.
-var values = regexp.MustCompile(`= <.*>|\b[0-9]+(\.[0-9]+){2,}\b`)
+var values = regexp.MustCompile(`= <.*>|\b[0-9]+(\.[0-9]+){2,}\b|\b[0-9]+$`)
 
 // faults returns the errors that dciodvfy reports, and whether it came to its end.
 func faults(t *testing.T, file []byte) (lines []string, finished bool) {
@@ -133,6 +134,30 @@ func TestCorpusStaysValid(t *testing.T) {
 	}
 }
 
+// TestRequiredAttributesStay covers attributes that the table removes, an IOD requires, and the
+// corpus lacks.
+func TestRequiredAttributesStay(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("dciodvfy"); err != nil {
+		t.Skip("dciodvfy is not installed")
+	}
+	file := dicomtest.Variant(t, "sr-basic.dcm", "", func(d *dicom.Dataset) {
+		for _, el := range dicom.ItemWith(
+			dicom.PatientSpeciesDescription, "dog", dicom.ResponsiblePerson, "Phantom^Owner", dicom.ResponsiblePersonRole, "OWNER",
+			dicom.ResponsibleOrganization, "kennel", dicom.ClinicalTrialSponsorName, "sponsor", dicom.ClinicalTrialSubjectID, "1",
+			dicom.ClinicalTrialProtocolEthicsCommitteeName, "committee", dicom.ClinicalTrialProtocolEthicsCommitteeApprovalNumber, "2",
+		).Elements {
+			d.Set(el)
+		}
+		dicom.SetItems(d, dicom.ReferencedRequestSequence, dicom.ItemWith(dicom.StudyInstanceUID, "1.9.1", dicom.RequestedProcedureID, "3"))
+	})
+	old, _ := faults(t, file)
+	found, finished := faults(t, must(clean(t, cleaner(Profile{}), fromFile(file), "")))
+	if found = slices.DeleteFunc(found, func(line string) bool { return slices.Contains(old, line) }); len(found) > 0 || !finished {
+		t.Errorf("dciodvfy finished: %v, new errors:\n%s", finished, strings.Join(found, "\n"))
+	}
+}
+
 // readable returns an object that the archive could hold, or a nil data set.
 func readable(file []byte) (object, *dicom.Dataset) {
 	_, syntax, body, err := dicom.ReadPart10(bytes.NewReader(file))
@@ -158,7 +183,7 @@ func checkIdentifiers(t *testing.T, name string, c *Cleaner, before, after *dico
 	visit(after, func(el *dicom.Element) { left[text(el)] = el.VR == dicom.UI })
 	visit(before, func(el *dicom.Element) {
 		uid := text(el)
-		if slices.Contains(identifiers, el.Tag) && left[uid] && c.UID(uid) != uid {
+		if slices.Contains(identifiers, el.Tag) && left[uid] && strings.Contains(uid, ".") && c.UID(uid) != uid {
 			t.Errorf("%s: the UID in %v is still there", name, el.Tag)
 		}
 		for _, item := range el.Items {

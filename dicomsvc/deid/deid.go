@@ -176,14 +176,14 @@ func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, plan pixelPlan) (
 func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey) (Outcome, error) {
 	patient = cmp.Or(patient, PatientOf(d))
 	w := walk{Cleaner: c, patient: patient, pseudonym: c.Pseudonym(patient), days: c.Shift(patient), seen: map[string]string{}}
-	w.class = d.String(dicom.SOPClassUID)
 	pair := func(tag dicom.Tag) Pair {
 		uid := d.String(tag)
 		return Pair{uid, w.uid(uid)}
 	}
 	out := Outcome{Patient: patient, Pseudonym: w.pseudonym}
 	out.Study, out.Series, out.Instance = pair(dicom.StudyInstanceUID), pair(dicom.SeriesInstanceUID), pair(dicom.SOPInstanceUID)
-	if err := w.dataset(d, place{}); err != nil {
+	top := place{class: d.String(dicom.SOPClassUID), animal: d.Has(dicom.PatientSpeciesDescription) || d.Has(dicom.PatientSpeciesCodeSequence)}
+	if err := w.dataset(d, top); err != nil {
 		return Outcome{}, err
 	}
 	out.UIDs = w.pairs

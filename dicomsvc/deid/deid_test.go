@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dicomtest"
 )
 
 // TestKeyedValuesNeverChange pins the derivation, because recipients keep these values.
@@ -237,7 +236,7 @@ func TestHoldingBack(t *testing.T) {
 			t.Errorf("%v with %s allowed: %v, method %q", test.pairs, test.allow, err, d.Strings(dicom.DeidentificationMethod))
 		}
 	}
-	video := fromFile(dicomtest.Variant(t, "us-multiframe-jpeg.dcm", dicom.MPEG4HP41, func(d *dicom.Dataset) { d.SetStrings(dicom.BurnedInAnnotation, "NO") }))
+	video := encoded(ct(dicom.BurnedInAnnotation, "NO"), dicom.MPEG4HP41)
 	if _, err := clean(t, cleaner(Profile{}), video, ""); !errors.As(err, new(*HeldBack)) {
 		t.Errorf("video: %v", err)
 	}

@@ -163,12 +163,13 @@ func TestOptionsKeepTheirColumnsOnly(t *testing.T) {
 			if was == nil || was.VR == dicom.SQ {
 				continue
 			}
-			want := r.keep&(1<<i) != 0 || o.name == RetainModifiedDates && r.clean&optShiftedDates != 0 && (was.VR == dicom.TM || was.VR == dicom.SH)
+			want := tag.Group() >= 8 && (r.keep&(1<<i) != 0 || o.name == RetainUIDs && r.basic != "X" && was.VR == dicom.UI) ||
+				o.name == RetainModifiedDates && r.clean&optShiftedDates != 0 && (was.VR == dicom.TM || was.VR == dicom.SH)
 			if got := is != nil && bytes.Equal(is.Value, was.Value); got != want {
 				t.Errorf("%s: %s kept = %v, want %v", o.name, tag.Keyword(), got, want)
 			}
 			if r.keep&(1<<i) == 0 && r.clean&(1<<i) == 0 && tag.Keyword() != "" {
-				if r.basic == "X" && is != nil || r.basic == "Z" && is == nil || r.basic == "D" && (is == nil || is.IsEmpty()) {
+				if r.basic == "X" && is != nil && removedUnlessRequired(tag, place{}) == removed || r.basic == "Z" && is == nil || r.basic == "D" && (is == nil || is.IsEmpty()) {
 					t.Errorf("%s: %s does not follow action %s", o.name, tag.Keyword(), r.basic)
 				}
 			}

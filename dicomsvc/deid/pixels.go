@@ -34,7 +34,7 @@ func (s *source) pixels(ctx context.Context, codecs pixel.Codecs, plan pixelPlan
 		frames, _ := s.set.Int(dicom.NumberOfFrames)
 		value := part{end - bulk.Offset, func(w io.Writer) error {
 			if hasMetadata(from) || !from.Encapsulated {
-				w = &filter{w: w, change: (&fragments{stream: codestream{left: max(frames, 1)}}).clean}
+				w = &filter{w: w, change: (&fragments{stream: codestream{crowded: frames > max(s.frames.Len(), 1)}}).clean}
 			}
 			return s.copyPixels(w, bulk.Offset, end-bulk.Offset)
 		}}

@@ -20,8 +20,8 @@ import (
 func TestPixelsStayInEverySyntax(t *testing.T) {
 	t.Parallel()
 	c := cleaner(Profile{Allow: []string{AllowPixels}})
-	for _, name := range []string{"ct-small.dcm", "mr-implicit.dcm", "mr-bigendian.dcm", "mr-rle.dcm", "sc-deflated.dcm", "seg-deflated-frames.dcm", "us-multiframe-jpeg.dcm"} {
-		o := fromFile(dicomtest.Bytes(t, name))
+	for _, name := range []string{"ct-small.dcm", "mr-implicit.dcm", "mr-bigendian.dcm", "mr-rle.dcm", "sc-deflated.dcm", "dx.dcm"} {
+		o := fromFile(dicomtest.Variant(t, name, map[string]string{"dx.dcm": dicom.JPEGBaseline8Bit}[name], nil))
 		want := must(o.samples())
 		for _, to := range []string{"", explicit, implicit} {
 			out := fromFile(must(clean(t, c, o, to)))
@@ -125,7 +125,7 @@ func markedJPEG() string {
 	must(0, jpeg.Encode(&b, img, nil))
 	s := b.String()
 	return s[:2] + segment(0xE0, "JFIF\x00\x01\x01\x00\x00\x01\x00\x01\x01\x02MARK..") + segment(0xE1, "Exif\x00\x00\xFF\xD8MARK\xFF\xD9") + segment(0xED, "MARK") +
-		s[2:len(s)-2] + segment(0xFE, "MARK") + "\xFF\xD9..\xFF\xD8MARK"
+		s[2:len(s)-2] + segment(0xFE, "MARK") + "\xFF\xD9\xFF\xD8MARK"
 }
 
 func TestMetadataInJPEGFragmentsIsBlanked(t *testing.T) {
@@ -182,7 +182,7 @@ func FuzzCodestream(f *testing.F) {
 		f.Add([]byte(frame), uint8(0))
 	}
 	f.Fuzz(func(t *testing.T, frame []byte, size uint8) {
-		whole, pieces, stream := bytes.Clone(frame), bytes.Clone(frame), codestream{left: 1}
+		whole, pieces, stream := bytes.Clone(frame), bytes.Clone(frame), codestream{}
 		CleanFrame(dicom.JPEGBaseline8Bit, whole)
 		for piece := range slices.Chunk(pieces, int(size)+1) {
 			stream.clean(piece)

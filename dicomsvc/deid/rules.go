@@ -25,7 +25,10 @@ const (
 
 // place says where in an object a data set lies.
 type place struct {
-	depth int
+	class    string // the object's SOP class
+	animal   bool   // the patient has a species
+	depth    int
+	sequence dicom.Tag // the sequence that holds the data set
 	// dummy is set inside a sequence that names a person or an institution, often by a code.
 	dummy bool
 }
@@ -74,7 +77,7 @@ func basicTreatment(tag dicom.Tag, vr dicom.VR, code string, at place) treatment
 	case code == "K", code == "X/Z/U*":
 		return kept
 	case code == "X":
-		return removed
+		return removedUnlessRequired(tag, at)
 	case code == "H":
 		return hashed
 	case tag == dicom.ReferencedStudySequence && at.depth == 0:
@@ -87,6 +90,21 @@ func basicTreatment(tag dicom.Tag, vr dicom.VR, code string, at place) treatment
 		return emptied
 	}
 	return dummied
+}
+
+// removedUnlessRequired handles the action X. The table gives it to a few attributes that some IODs
+// require; those stay, without their values.
+func removedUnlessRequired(tag dicom.Tag, at place) treatment {
+	switch {
+	case tag == dicom.PresentationCreationDate, tag == dicom.PresentationCreationTime,
+		tag == dicom.ClinicalTrialProtocolEthicsCommitteeApprovalNumber,
+		tag == dicom.RadiopharmaceuticalStartDateTime && under(at.class, "130"):
+		return dummied
+	case tag == dicom.RequestedProcedureID && at.sequence == dicom.ReferencedRequestSequence,
+		(tag == dicom.ResponsiblePerson || tag == dicom.ResponsibleOrganization) && at.animal:
+		return emptied
+	}
+	return removed
 }
 
 func (a Action) treatment() treatment {
@@ -131,6 +149,7 @@ var beyondTable = func() map[dicom.Tag]row {
 		dicom.PatientBirthDateInAlternativeCalendar:     {basic: "X"},
 		dicom.PatientDeathDateInAlternativeCalendar:     {basic: "X"},
 		dicom.PatientAlternativeCalendar:                {basic: "X"},
+		dicom.ResponsiblePersonRole:                     {basic: "X"},
 		dicom.StorageMediaFileSetID:                     {basic: "X"},
 		dicom.EncryptedAttributesSequence:               {basic: "X"},
 		dicom.PrivateDataElementCharacteristicsSequence: {basic: "X"},

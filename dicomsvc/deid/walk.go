@@ -15,7 +15,6 @@ type walk struct {
 	patient   PatientKey
 	pseudonym string
 	days      int
-	class     string
 	declared  map[attribute]bool // the private attributes that the header declares safe
 
 	seen  map[string]string // replaced UIDs; nil: they are not recorded
@@ -62,14 +61,14 @@ func (w *walk) element(el *dicom.Element, vr dicom.VR, t treatment, at place) er
 			setText(el, vr, dummyOf(vr))
 			return nil
 		}
-		inside := place{at.depth + 1, at.dummy || t == dummied && !holdsContent(el.Tag)}
-		return w.sequence(el, inside)
+		at.depth, at.sequence, at.dummy = at.depth+1, el.Tag, at.dummy || t == dummied && !holdsContent(el.Tag)
+		return w.sequence(el, at)
 	case t == kept && el.Tag == dicom.PatientAge:
 		if years, err := strconv.Atoi(strings.TrimSuffix(text(el), "Y")); err == nil && years > ageYearsMax {
 			setText(el, vr, "0"+strconv.Itoa(ageYearsMax)+"Y")
 		}
 	case t == kept:
-	case el.Tag == dicom.EncapsulatedDocument && at.depth == 0 && w.allows(AllowDocuments, w.class):
+	case el.Tag == dicom.EncapsulatedDocument && at.depth == 0 && w.allows(AllowDocuments, at.class):
 	case el.Bulk != nil && t == mapped:
 		return heldBack(Unreadable, "the list of UIDs in %v is too long to be replaced", el.Tag)
 	default:
