@@ -297,6 +297,16 @@ var examples = map[string][]example{
 	"migrate stop": {
 		{"End the migration after a clean report.", "osteon migrate stop OLDPACS"},
 	},
+	"route host allow": {
+		{"Let webhooks call a host over HTTPS.", "osteon route host allow ai.example.org"},
+		{"Replace the secret of a host that gets names.", "osteon route host allow ris.example.org:8443 --names --new-secret"},
+	},
+	"route host list": {
+		{"List the hosts that webhooks may call.", "osteon route host list"},
+	},
+	"route host remove": {
+		{"Stop all webhooks to a host.", "osteon route host remove ai.example.org"},
+	},
 	"hl7 sender add": {
 		{"Register a RIS that writes RIS into MSH-3.", "osteon hl7 sender add RIS --from 10.0.5.8 --issuer NORTH"},
 		{"Register a system whose messages are in Latin-1.", "osteon hl7 sender add HIS --from 10.0.5.9 --character-set 8859/1"},

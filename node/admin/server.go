@@ -156,6 +156,7 @@ func New(cfg Config) *Server {
 	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
 	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
+	h.webhook = &webhookAPI{hosts: cfg.Transfer.WebhookHosts}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.exports = &exportAPI{exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, log: env.Log}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}

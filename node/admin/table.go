@@ -37,6 +37,7 @@ type handlers struct {
 	migrate *migrationAPI
 	rules   *ruleAPI
 	out     *outgoingAPI
+	webhook *webhookAPI
 	imports *importAPI
 	exports *exportAPI
 	send    *sendAPI
@@ -323,6 +324,12 @@ func table(h handlers) []Route {
 		{"PUT", "/v1/deidentify/profiles/{name}", access.Admin, "Replace the settings of a de-identification profile.",
 			answerTo(project.RequestBytesMax, h.exports.putProfile)},
 		{"DELETE", "/v1/deidentify/profiles/{name}", access.Admin, "Remove a de-identification profile.", answer(h.exports.removeProfile)},
+
+		// The hosts that webhooks may call.
+		{"GET", "/v1/webhook-hosts", access.Observe, "List the hosts that webhooks may call.", answer(h.webhook.list)},
+		{"POST", "/v1/webhook-hosts", access.Admin, "Let webhooks call a host, or replace its options.",
+			answerTo(webhookHostBytesMax, h.webhook.allow)},
+		{"DELETE", "/v1/webhook-hosts/{host}", access.Admin, "Stop all webhooks to a host.", answer(h.webhook.remove)},
 
 		// HL7. A sender can change patient data, and its messages hold patient data.
 		{"GET", "/v1/hl7/setup", access.Observe, "Show the node's HL7 ports and the default field mapping.", answer(h.hl7.setup)},

@@ -19,6 +19,7 @@ import (
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/route"
 	"osteon/dicomsvc/share"
+	"osteon/dicomsvc/webhook"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -57,6 +58,8 @@ type Services struct {
 	Dispatch *dispatch.Queue
 	// Routes holds the rules that queue new studies.
 	Routes *route.Service
+	// WebhookHosts lists the hosts that webhooks may call.
+	WebhookHosts *webhook.Hosts
 	// Holders keep records that the erasure of a patient must remove.
 	Holders []identity.Holder
 	// Links keeps the links that open studies without an account.
@@ -76,6 +79,8 @@ func New(cfg Config) *Services {
 	s.Exports = newExports(cfg, s.Projects)
 	s.Holders = append(s.Holders, s.migrations, s.Projects)
 	s.openDispatch(cfg)
+	s.openWebhooks(cfg)
+	s.openResults(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
 	s.openLinks(cfg)
