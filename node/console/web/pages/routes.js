@@ -9,6 +9,7 @@ import { href } from "../lib/route.js";
 import { badge, banner, button, card, empty, facts, note, pageHeader, row, table } from "../lib/ui.js";
 import { when } from "./config-parts.js";
 import { editRoute, reportView } from "./routes-form.js";
+import { webhookHosts } from "./routes-hosts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Render} from "../pages.js" */
@@ -29,6 +30,7 @@ export default function routesPage({ signal }) {
       actions: button("Add route", add, { kind: "primary", icon: "plus" }),
     }),
     routes,
+    webhookHosts(signal),
   ];
 }
 
