@@ -1,0 +1,74 @@
+// The de-identified download of a study.
+
+import { get, url } from "../../lib/api.js";
+import { showDialog } from "../../lib/dialog.js";
+import { fill, h } from "../../lib/dom.js";
+import { field, select } from "../../lib/form.js";
+import { count, sentence } from "../../lib/format.js";
+import { load } from "../../lib/load.js";
+import { banner, button, facts, row, table } from "../../lib/ui.js";
+import { saveLink } from "../study/documents.js";
+import { successive } from "../study/series.js";
+import { allowed, retained } from "./words.js";
+
+/** @import {Schemas} from "../../lib/api.js" */
+/** @import {Content} from "../../lib/dom.js" */
+/** @import {Profile} from "./words.js" */
+
+const heldShownMax = 20;
+
+/**
+ * @param {string} uid
+ * @returns {HTMLElement}
+ */
+export function deidentifiedButton(uid) {
+  return button("Download de-identified", async () => {
+    const profiles = await get("/api/v1/deidentify/profiles") ?? [];
+    const open = new AbortController(), nextSignal = successive(open.signal);
+    const chosen = select(profiles.map((p) => [p.name, p.name]));
+    const effect = h("div", { "aria-live": "polite" });
+    const show = () => fill(effect, preview(uid, profiles[chosen.selectedIndex], nextSignal()));
+    chosen.addEventListener("change", show);
+    show();
+    showDialog({ title: "Download de-identified", wide: true, content: [field("Profile", chosen), effect] })
+      .addEventListener("close", () => open.abort());
+  }, { icon: "download" });
+}
+
+/**
+ * @param {string} uid
+ * @param {Profile} profile
+ * @param {AbortSignal} signal
+ * @returns {Content}
+ */
+function preview(uid, profile, signal) {
+  const request = { path: { uid }, query: { profile: profile.name } };
+  return load(signal, (options) => Promise.all([
+    get("/api/v1/studies/{uid}/held-back", { ...options, ...request }), get("/api/v1/studies/{uid}/pseudonym", { ...options, ...request }),
+  ]), ([{ instances, held_back }, { pseudonym }]) => {
+    const held = held_back ?? [], leaving = instances - held.length;
+    return [
+      facts([
+        ["Pseudonym", h("span", { class: "mono" }, pseudonym)], ["Retains", retained(profile)],
+        ["Leaves unchecked", allowed(profile)], ["Content", count(leaving, "object")],
+      ]),
+      held.length > 0 && heldBack(held),
+      leaving > 0 && row(saveLink("Download ZIP", url("/api/v1/studies/{uid}/deidentified", request), "", "primary")),
+    ];
+  });
+}
+
+/**
+ * @param {Schemas["export.Held"][]} held
+ * @returns {Content}
+ */
+function heldBack(held) {
+  return banner("warn", `${count(held.length, "object is", "objects are")} held back`,
+    table("Held-back objects", held.slice(0, heldShownMax), [
+      { title: "Series", cell: (o) => String(o.series_number) },
+      { title: "Instance", cell: (o) => String(o.instance_number) },
+      { title: "Kind", cell: (o) => o.kind },
+      { title: "Reason", cell: (o) => sentence(o.reason) },
+    ]),
+    held.length > heldShownMax && h("p", null, `These are the first ${heldShownMax}. HELDBACK.TXT in the ZIP lists all.`));
+}
