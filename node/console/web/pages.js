@@ -49,6 +49,7 @@ export const pages = [
   { path: "/retention", title: "Retention", action: "observe", module: "retention", group: "Setup", icon: "hourglass" },
 
   { path: "/users", title: "Users and roles", action: "admin", module: "users", group: "Security", icon: "person" },
+  { path: "/deidentify", title: "De-identification", action: "admin", module: "deidentify", group: "Security", icon: "shield" },
   { path: "/audit", title: "Audit log", action: "audit", module: "audit", group: "Security", icon: "eye" },
   { path: "/account", title: "Your account", action: "", module: "account" },
 ];

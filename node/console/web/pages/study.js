@@ -9,6 +9,7 @@ import { href, patientHref } from "../lib/route.js";
 import { access, may } from "../lib/session.js";
 import { banner, card, empty, facts, linkButton, pageHeader, row } from "../lib/ui.js";
 import { studyActions } from "./curation.js";
+import { deidentifiedButton } from "./deidentify/download.js";
 import { addDocumentButton } from "./import/document.js";
 import { shareButton } from "./share/create.js";
 import { downloadURL, fetchStudy, studyPath, text } from "./study/dicomweb.js";
@@ -98,6 +99,7 @@ function header(uid, study, reload) {
       sendButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
       may("retrieve") && [
         saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),
+        deidentifiedButton(uid),
         access.ohif && linkButton("Open in OHIF", ohifURL(uid), { kind: "primary", icon: "external", newTab: true }),
       ],
     ],
