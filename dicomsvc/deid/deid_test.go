@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/transform"
+	"osteon/raft/catalog"
 )
 
 // TestKeyedValuesNeverChange pins the derivation, because recipients keep these values.
@@ -239,5 +241,28 @@ func TestHoldingBack(t *testing.T) {
 	video := encoded(ct(dicom.BurnedInAnnotation, "NO"), dicom.MPEG4HP41)
 	if _, err := clean(t, cleaner(Profile{}), video, ""); !errors.As(err, new(*HeldBack)) {
 		t.Errorf("video: %v", err)
+	}
+}
+
+// corrected is a stored object whose header is corrected when it is served.
+type corrected struct {
+	*memory
+	correction *transform.Correction
+}
+
+func (c corrected) Uncorrected() (transform.Stored, *transform.Correction) {
+	return c.memory, c.correction
+}
+
+func TestCorrectionsApplyFirstAndLeaveNoTrace(t *testing.T) {
+	t.Parallel()
+	c, o := cleaner(Profile{}), encoded(ct(dicom.StudyInstanceUID, "1.9.8.7.6"), explicit)
+	stored := corrected{&memory{b: o.body}, &transform.Correction{Change: new(catalog.Amendment), Study: "1.9.5", Instance: "1.9.6"}}
+	out := must(c.Object(t.Context(), stored, Request{From: explicit}))
+	var b bytes.Buffer
+	must(out.WriteTo(&b))
+	if out.Study != (Pair{"1.9.5", c.UID("1.9.5")}) || out.Header.String(dicom.SOPInstanceUID) != c.UID("1.9.6") ||
+		markers.Match(b.Bytes()) || out.Header.Has(dicom.OriginalAttributesSequence) {
+		t.Errorf("got %+v and %q", out.Outcome, b.Bytes())
 	}
 }

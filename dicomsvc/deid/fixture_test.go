@@ -113,6 +113,9 @@ func clean(t testing.TB, c *Cleaner, o object, to string) ([]byte, error) {
 	if n, err := out.WriteTo(file); err != nil || n != out.Size() {
 		t.Fatalf("WriteTo = %d, %v; want %d bytes", n, err, out.Size())
 	}
+	if again := bytes.NewBuffer(out.Meta()); must(out.WriteTo(again)) != out.Size() || !bytes.Equal(again.Bytes(), file.Bytes()) {
+		t.Fatal("a second WriteTo wrote other bytes")
+	}
 	if !bytes.Equal(stored.b, o.body) {
 		t.Fatal("the stored object changed")
 	}
