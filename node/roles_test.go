@@ -146,6 +146,7 @@ var rolesOfAction = map[access.Action][]string{
 	access.Retrieve:   {"read", "clinician", "curator"},
 	access.Worklist:   {"read", "clinician", "curator"},
 	access.BreakGlass: {"clinician"},
+	access.Share:      {"clinician", "curator"},
 	access.Send:       {"clinician", "curator"},
 	access.Schedule:   {"store", "curator"},
 	access.Curate:     {"curator"},

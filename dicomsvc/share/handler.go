@@ -12,7 +12,6 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
-	"osteon/dicomsvc/status"
 )
 
 // Path precedes the ID in the URL of every link.
@@ -139,7 +138,11 @@ func (h *handler) viewer(r *http.Request, link *record) (*dicomweb.Viewer, error
 		v.Root = strings.TrimSuffix(h.cfg.URL, "/") + path
 	}
 	if link.Profile != "" {
-		return nil, status.ErrUnsupported
+		source, err := h.links.deidentify(r.Context(), link)
+		if err != nil {
+			return nil, err
+		}
+		v.Source, v.Studies, v.Originals = source, source.studies, false
 	}
 	return v, nil
 }
@@ -150,6 +153,11 @@ func (h *handler) describe(w http.ResponseWriter, r *http.Request, link *record)
 		return err
 	}
 	answer := opened{Studies: v.Studies, Expires: link.Expires, Download: link.Download, Deidentified: link.Profile != ""}
+	if source, ok := v.Source.(*deidentified); ok {
+		if answer.HeldBack, err = source.heldBack(r.Context(), v.Who); err != nil {
+			return err
+		}
+	}
 	writeJSON(w, http.StatusOK, answer)
 	return nil
 }

@@ -29,4 +29,15 @@ const (
 	// racesMax is how often a change of a record is tried while others change it too.
 	racesMax   = 32
 	sweepEvery = time.Hour
+
+	// cachedObjectMax is the largest de-identified object that is cached for a viewer. It holds an
+	// unpacked ultrasound loop. fillingMax such objects are made at once.
+	cachedObjectMax  = 96 << 20
+	fillingMax       = 2
+	contentsBytesMax = 256 << 20
+	// listingsBytesMax holds the entries of about 30,000 instances. entryBytes and originalBytes
+	// estimate what one item of a cache takes besides its data.
+	listingsBytesMax = 32 << 20
+	entryBytes       = 512
+	originalBytes    = 256
 )

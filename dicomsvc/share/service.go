@@ -24,9 +24,12 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/sync/semaphore"
+
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/share/handout"
@@ -36,11 +39,12 @@ import (
 
 // Config is what New needs. All fields are required.
 type Config struct {
-	Archive *dicomsvc.Archive
-	Catalog *catalog.Catalog
-	Now     func() time.Time
-	Rand    io.Reader
-	Log     *slog.Logger
+	Archive  *dicomsvc.Archive
+	Catalog  *catalog.Catalog
+	Projects *project.Service
+	Now      func() time.Time
+	Rand     io.Reader
+	Log      *slog.Logger
 }
 
 // A Service creates, lists, revokes and opens links. It is safe for concurrent use.
@@ -48,11 +52,23 @@ type Service struct {
 	cfg   Config
 	guard *access.Guard
 	ring  *cluster.View
+
+	// The caches serve de-identified links.
+	entries   *cache[*entry]
+	originals *cache[string]
+	contents  *cache[content]
+	filling   *semaphore.Weighted // of contents
+	cachedMax int64               // the size of the largest object in contents
 }
 
 // New returns a Service.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, guard: cfg.Archive.Guard(), ring: cfg.Archive.Ring()}
+	s := &Service{
+		cfg: cfg, guard: cfg.Archive.Guard(), ring: cfg.Archive.Ring(), filling: semaphore.NewWeighted(fillingMax), cachedMax: cachedObjectMax,
+		entries: newCache[*entry](listingsBytesMax), originals: newCache[string](listingsBytesMax), contents: newCache[content](contentsBytesMax),
+	}
+	cfg.Projects.AddUser(s.linkUsing)
+	return s
 }
 
 // A Request asks for a link.
@@ -168,8 +184,12 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 			return made, err
 		}
 	}
-	if err := s.checkProfile(ctx, r); err != nil {
-		return made, err
+	if r.Profile != "" {
+		opened, err := s.cfg.Projects.Open(ctx, r.Profile)
+		if err != nil {
+			return made, err
+		}
+		r.Profile = opened.Profile.Name
 	}
 	secret, pin, err := r.draw(s.cfg.Rand)
 	if err != nil {
@@ -339,11 +359,4 @@ func IDOf(text string) string {
 		text, _, _ = strings.Cut(text[at+len(Path):], "/")
 	}
 	return strings.ToLower(text)
-}
-
-func (s *Service) checkProfile(ctx context.Context, r *record) error {
-	if r.Profile != "" {
-		return badRequest("this node cannot de-identify a link")
-	}
-	return nil
 }

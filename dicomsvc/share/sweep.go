@@ -10,10 +10,13 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Run removes the links that ended KeptFor ago. One node of the ring does the work. Run returns
-// when ctx ends.
+// Run empties the caches regularly. At one node of the ring, it also removes the links that ended
+// KeptFor ago. It returns when ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	for range s.ring.SettledTicks(ctx, sweepEvery) {
+		s.entries.clear()
+		s.originals.clear()
+		s.contents.clear()
 		if !s.ring.Owns("ended links", place.NodeID{}) {
 			continue
 		}

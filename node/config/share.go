@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/url"
+	"strings"
 )
 
 // ShareConfig says where shared links are served.
@@ -33,7 +34,7 @@ func (c *ShareConfig) validate(fault func(setting, format string, args ...any)) 
 		return
 	}
 	switch u, err := url.Parse(c.URL); {
-	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.ForceQuery || u.Fragment != "":
+	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || strings.ContainsAny(c.URL, "?# "):
 		fault("share.url", "%q is no address for links: want https://host, with a port and a path if needed", c.URL)
 	case u.Scheme == "http" && !IsLoopback(net.JoinHostPort(u.Hostname(), "80")):
 		fault("share.url", "%q would send images unencrypted: use https", c.URL)

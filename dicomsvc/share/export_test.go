@@ -1,0 +1,12 @@
+package share
+
+import "context"
+
+// Sweep removes the ended links now.
+func (s *Service) Sweep(ctx context.Context) error { return s.sweep(ctx) }
+
+// CacheUpTo sets the size of the largest object that is cached.
+func (s *Service) CacheUpTo(bytes int64) {
+	s.cachedMax = bytes
+	s.contents.clear()
+}
