@@ -208,7 +208,7 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 
 // admit names a study in the audit record. A study beyond the caller's limits is not found.
 func (s *Service) admit(ctx context.Context, call *access.Call, uid string) error {
-	notFound := fmt.Errorf("study %s: %w; osteon study list shows the studies that you may share", uid, status.ErrNotFound)
+	notFound := fmt.Errorf("%w: there is no study %s that you may share; osteon study list shows your studies", status.ErrNotFound, uid)
 	if !s.guard.Permits(call.Who, access.Retrieve) {
 		return fmt.Errorf("%w: only who may view a study may share it", status.ErrDenied)
 	}
@@ -331,7 +331,7 @@ func (s *Service) Revoke(ctx context.Context, p catalog.Principal, id string) (l
 	err = untilUnraced(func() (err error) {
 		r, err = s.record(ctx, id)
 		if errors.Is(err, catalog.ErrNotFound) || err == nil && !s.manages(call.Who, r) {
-			return fmt.Errorf("the link: %w; osteon share list shows the IDs of your links", status.ErrNotFound)
+			return fmt.Errorf("%w: you have no link with that ID; osteon share list shows your links", status.ErrNotFound)
 		}
 		if err != nil {
 			return err
