@@ -64,7 +64,7 @@ func (p *pacer) note(now time.Time, err error) bool {
 	return err != nil
 }
 
-// A follower applies one rule. Only Run's goroutine uses it.
+// A follower applies one rule. It is not safe for concurrent use.
 type follower struct {
 	*Service
 	name, when string
@@ -247,4 +247,32 @@ func (f *follower) skipTo(ctx context.Context, cursor record, last uint64) error
 	cursor.Change = last
 	_, err = f.commit(ctx, f.cfg.Ring.AsNode(), fault.put(), cursor.put())
 	return err
+}
+
+// settle applies a rule up to the end of the feed and stores its cursor there. The stored cursor
+// usually lags, so a new condition would otherwise select studies from before the change.
+func (s *Service) settle(ctx context.Context, r Rule) error {
+	f := &follower{Service: s, name: r.Name, when: r.When}
+	if f.condition, f.broken = compile(r.When); f.broken != nil {
+		return nil // the studies have waited for a condition that works
+	}
+	for {
+		more, err := f.advance(ctx, map[uint64]*study{})
+		if err != nil {
+			return err
+		}
+		cursor, err := s.get(ctx, shelfCursor, r.Name, "")
+		switch {
+		case err != nil || cursor.base == 0:
+			return err
+		case more || cursor.base != f.lookedFrom:
+			continue
+		case cursor.Change == f.looked:
+			return nil
+		}
+		cursor.Change = f.looked
+		if raced, err := s.commit(ctx, s.cfg.Ring.AsNode(), cursor.put()); err != nil || !raced {
+			return err
+		}
+	}
 }

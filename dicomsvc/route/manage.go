@@ -209,6 +209,11 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 	var err error
 	commands := []catalog.Command{r.put()}
 	if r.When != old.When {
+		if !turnsOff {
+			if err := s.settle(ctx, old.Rule); err != nil {
+				return Status{}, err
+			}
+		}
 		removals, err := s.faultRemovals(ctx, r.Name)
 		if err != nil {
 			return Status{}, err

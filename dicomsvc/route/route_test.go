@@ -452,3 +452,20 @@ func TestStoredFormat(t *testing.T) {
 		}
 	})
 }
+
+func TestChangedConditionLeavesPastStudiesAlone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add("a", `"CT" in modalities`)
+		w.store(1, "MR", "MR1")
+		w.expect()
+		w.set("a", Request{When: new("true")})
+		w.expect()
+
+		w.stop()
+		w.store(2, "CT", "CT1") // is due under the old condition
+		w.set("a", Request{When: new(`"MR" in modalities`)})
+		w.store(3, "CT", "CT1")
+		w.start()
+		w.expect("a 2")
+	})
+}
