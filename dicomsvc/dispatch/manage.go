@@ -77,13 +77,13 @@ func (q *Queue) selected(ctx context.Context, p catalog.Principal, f Filter, she
 			return
 		}
 		reach, curated := q.cfg.Queries.Reach(p, access.Send), q.cfg.Queries.Reach(p, access.Curate)
-		curator := q.cfg.Guard.Permits(p, access.Curate)
+		sender, curator := q.cfg.Guard.Permits(p, access.Send), q.cfg.Guard.Permits(p, access.Curate)
 		for r, err := range q.candidates(ctx, f, shelves) {
 			if err == nil && !f.matches(&r.Entry) {
 				continue
 			}
 			visible := false
-			if err == nil && r.By == nameOf(p) {
+			if err == nil && sender && r.By == nameOf(p) {
 				visible, err = reach.Covers(ctx, r.Study)
 			} else if err == nil && curator {
 				visible, err = curated.Covers(ctx, r.Study)
@@ -112,11 +112,8 @@ type Listing struct {
 	More bool `json:"more"`
 }
 
-// List returns the entries that a filter selects and p may see. p needs access.Send.
+// List returns the entries that a filter selects and p may see. p needs access.Query.
 func (q *Queue) List(ctx context.Context, p catalog.Principal, f Filter) (list Listing, err error) {
-	if err := q.cfg.Guard.Authorize(ctx, p, access.Send); err != nil {
-		return list, err
-	}
 	c, err := q.cfg.Guard.Begin(p, access.Query)
 	c.Operation = "list sends"
 	defer func() { c.End(ctx, err) }()

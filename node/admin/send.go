@@ -73,7 +73,7 @@ func (s *sendAPI) cancel(c call, r SendChange) (changed SendsChanged, err error)
 func (r *SendChange) clean() error {
 	r.Study = typedUID(r.Study)
 	if !r.All && len(r.IDs) == 0 && r.To+r.Route+r.Study+string(r.State) == "" {
-		return fmt.Errorf("%w: name entries, a destination, a route, a study or a state, or ask for all", config.ErrUsage)
+		return fmt.Errorf("%w: name entries, a destination, a route, a study or a state, or give --all", config.ErrUsage)
 	}
 	return nil
 }

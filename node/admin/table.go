@@ -383,7 +383,7 @@ func table(h handlers) []Route {
 
 		// The queue of outgoing studies.
 		{"POST", "/v1/sends", access.Send, "Queue studies for an AE or a DICOMweb server.", answerTo(sendBytesMax, h.send.add).withinLimits()},
-		{"POST", "/v1/search/sends", access.Send, "List the entries of the send queue that match a filter.",
+		{"POST", "/v1/search/sends", access.Query, "List the entries of the send queue that match a filter.",
 			answerTo(sendBytesMax, h.send.list).withinLimits()},
 		{"POST", "/v1/sends/retry", access.Send, "Send failed and waiting studies now.", answerTo(sendBytesMax, h.send.retry).withinLimits()},
 		{"POST", "/v1/sends/cancel", access.Send, "Take studies out of the send queue.", answerTo(sendBytesMax, h.send.cancel).withinLimits()},

@@ -66,7 +66,7 @@ function entryCard(entries, reload) {
     table("Outgoing studies", entries.slice(0, entriesShown), [
       { title: "Study", cell: (e) => h("a", { href: studyHref(e.study) }, e.patient_id ? `Patient ${e.patient_id}` : e.study) },
       { title: "To", cell: (e) => [destinationOf(e), e.profile && note(`De-identified by ${e.profile}`)] },
-      { title: "Queued", cell: (e) => [when(e.queued), note(e.route ? `by the route ${e.route}` : `by ${e.by}`)] },
+      { title: "Queued", cell: (e) => [when(e.queued), note(e.route ? `by the route ${e.route}` : `by ${e.by?.replace(/^person /, "")}`)] },
       { title: "State", cell: stateOf },
       { title: "Objects", cell: objectsOf },
       { title: "Actions", class: "end", cell: (e) => actions(e, reload) },
