@@ -196,10 +196,8 @@ func TestARepeatedResultHasTheSameBytes(t *testing.T) {
 		t.Errorf("the bytes differ, or the map was made %d times: %v", a.mapsMade, err)
 	}
 	a.add("1.2.3.4.56", "CT")
-	copied := a.result(1)
-	copied.SetStrings(dicom.SOPInstanceUID, a.UID("1.2.3.4.56"))
-	if d, _, err := a.receive(t, copied, dicom.ExplicitVRLittleEndian); d != nil || err != nil {
-		t.Errorf("the copy of an image that came later counts as a result: %v", err)
+	if _, _, err := a.receive(t, a.result(1), dicom.ExplicitVRLittleEndian); err != nil || a.mapsMade != 2 {
+		t.Errorf("the study has grown, and the map was made %d times: %v", a.mapsMade, err)
 	}
 }
 
@@ -224,6 +222,9 @@ func TestWhereAnObjectGoes(t *testing.T) {
 		"a study of its own that refers to the original": {study: study, change: func(a *archive, d *dicom.Dataset) {
 			d.SetStrings(dicom.StudyInstanceUID, "1.7")
 			dicom.SetItems(d, dicom.CurrentRequestedProcedureEvidenceSequence, dicom.ItemWith(dicom.StudyInstanceUID, a.UID(study)))
+		}},
+		"a copy of an image that was deleted since": {change: func(a *archive, d *dicom.Dataset) {
+			d.SetStrings(dicom.SOPInstanceUID, a.UID("1.2.3.4.54"))
 		}},
 		"an ordinary object, cut off": {change: func(a *archive, d *dicom.Dataset) {
 			a.cutOff = noQuorum

@@ -57,18 +57,15 @@ type claim struct {
 
 // Claim implements ingest.Refiler.
 func (s *Service) Claim(ctx context.Context, header *dicom.Dataset) (ingest.Refile, error) {
+	uid := header.String(dicom.SOPInstanceUID)
+	if isMappedUID(uid) {
+		return nil, nil // a de-identified copy, perhaps of an image that was rejected since
+	}
 	origin, err := s.origin(ctx, header.String(dicom.StudyInstanceUID), header.String(dicom.PatientID))
 	if origin == nil || err != nil {
 		return nil, err
 	}
 	c := claim{origin: origin, arrived: s.cfg.Now()}
-	if c.originals, err = s.originalUIDs(ctx, origin); err != nil {
-		return nil, lookupFailed(err)
-	}
-	uid := header.String(dicom.SOPInstanceUID)
-	if original, ok := c.originals[uid]; ok && original != uid {
-		return nil, nil // a de-identified copy
-	}
 	stored, err := s.cfg.Catalog.Locate(ctx, uid)
 	if err != nil && !status.IsNotFound(err) {
 		return nil, lookupFailed(err)
@@ -78,6 +75,9 @@ func (s *Service) Claim(ctx context.Context, header *dicom.Dataset) (ingest.Refi
 			return nil, nil // a copy under a profile that retains UIDs
 		}
 		c.arrived = stored[0].Instance.ReceivedAt
+	}
+	if c.originals, err = s.originalUIDs(ctx, origin); err != nil {
+		return nil, lookupFailed(err)
 	}
 	return func(ctx context.Context, req ingest.PutRequest, charset string) (ingest.PutRequest, error) {
 		return s.refile(ctx, c, req, charset)
