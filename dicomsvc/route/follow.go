@@ -183,9 +183,11 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 // The rule was turned on at the time on, and the study became stable at the time stable.
 func (st *study) news(r Rule, mark record, on, stable time.Time) (now content, isNew bool) {
 	// Results of a study that was not de-identified carry no mark. They are recognised by their
-	// sender, or by their SOP class if the destination is a webhook. Acting on them would loop.
+	// sender. The SOP class decides for a webhook, and for STOW-RS, which records no sender. Acting
+	// on results would loop.
+	hasImages := st.content(func(from source) bool { return !from.isDerived }).count > 0
 	now = st.content(func(from source) bool {
-		if r.Webhook != "" {
+		if r.Webhook != "" || from.sender == "" && hasImages {
 			return !from.isDerived
 		}
 		return !strings.EqualFold(from.sender, r.To)

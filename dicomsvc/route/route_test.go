@@ -254,6 +254,19 @@ func TestResultsTriggerNothing(t *testing.T) {
 	})
 }
 
+func TestAResultWithoutASenderIsNotSentBack(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.add("ai", "true")
+		w.store(1, "CT", "")
+		w.store(2, "SR", "") // a study of documents alone
+		w.expect("ai 1", "ai 2")
+		w.store(1, "SR", "")
+		w.expect()
+		w.store(1, "CT", "")
+		w.expect("ai 1")
+	})
+}
+
 func TestNoStudyIsLostOrHeldUp(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.add("a", "true")
