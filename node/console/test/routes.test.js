@@ -46,3 +46,33 @@ test("an admin tries a condition, saves the route, turns it on and removes it", 
   await page.getByText("There is no route").waitFor();
   assert.deepEqual(await routes(), []);
 });
+
+test("an admin allows a webhook host, sees its secret once, and removes it", async (t) => {
+  const hosts = async () => JSON.parse(await ring.osteon(["route", "host", "list", "--json"]));
+  const { origin } = new URL(ring.nodes[0].http); // nothing calls it, because no route names it
+  const page = await openConsole(t, ring.nodes[0].http, { user: "root", path: "/routes" });
+  const dialog = page.getByRole("dialog");
+  await press(page, "Allow a host");
+  await dialog.getByLabel("Host and port").fill("*");
+  await press(dialog, "Allow host");
+  await dialog.getByText("without wildcards").waitFor();
+  await dialog.getByLabel("Host and port").fill(origin);
+  await press(dialog, "Allow host");
+  await dialog.getByText(/whsec_/).waitFor();
+  await checkAccessible(page);
+  await shot(page, "webhook-secret");
+  await page.keyboard.press("Escape");
+
+  await press(page, `Edit ${origin}`);
+  await dialog.getByLabel("Send names").check();
+  await press(dialog, "Save");
+  await page.getByText("UIDs and names").waitFor();
+  assert.equal(await page.getByText(/whsec_/).count(), 0);
+  assert.deepEqual((await hosts()).map(({ host, names, secret }) => [host, names, secret]), [[origin, true, undefined]]);
+
+  await press(page, `Remove ${origin}`);
+  await dialog.getByRole("textbox").fill("The service has ended.");
+  await press(dialog, "Remove host");
+  await page.getByText("Webhooks may call no host yet").waitFor();
+  assert.deepEqual(await hosts(), []);
+});
