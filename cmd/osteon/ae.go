@@ -103,6 +103,8 @@ func printAE(w io.Writer, ae admin.ListedAE) {
 	addresses := "none: nothing can be sent to it"
 	if ae.Address != "" {
 		addresses = strings.Join(append([]string{ae.Address}, ae.Addresses...), ", ")
+	} else if ae.DICOMweb != nil {
+		addresses = "none"
 	}
 	t.row("title", ae.Title)
 	t.row("addresses", addresses)

@@ -11,7 +11,7 @@ import (
 
 // aeWebFlags register another archive as a DICOMweb server.
 type aeWebFlags struct {
-	DICOMweb     string `name:"dicomweb" placeholder:"URL" help:"Base URL of the device's DICOMweb services. Searches, fetches and migrations then use it instead of DIMSE."`
+	DICOMweb     string `name:"dicomweb" placeholder:"URL" help:"Base URL of the device's DICOMweb services. Searches, fetches, migrations and sends then use it instead of DIMSE."`
 	TokenFile    string `name:"dicomweb-token-file" placeholder:"FILE" help:"File with a bearer token for --dicomweb."`
 	User         string `name:"dicomweb-user" placeholder:"NAME" help:"User name for --dicomweb (HTTP Basic authentication)."`
 	PasswordFile string `name:"dicomweb-password-file" placeholder:"FILE" help:"File with the password of --dicomweb-user."`
