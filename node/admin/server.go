@@ -22,7 +22,6 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/repair"
-	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure/bucket"
@@ -72,7 +71,6 @@ type Config struct {
 	// The archive's services.
 	Backlog    *backlog.Queue
 	Query      *query.Service
-	Retrieve   *retrieve.Service
 	Curate     *curate.Service
 	Identities *identity.Service
 	Sealer     *seal.Sealer
