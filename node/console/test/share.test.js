@@ -172,16 +172,23 @@ test("a view-only link shows several studies, and its next request after a revoc
 });
 
 test("a de-identified link shows the images, and no answer names the patient", async (t) => {
-  const page = await openLink(t, (await create(ct.uid, "--deidentify")).url);
-  await image(page, "1 of 3").waitFor();
+  await ring.osteon(["deidentify", "profile", "add", "trial"]);
+  const page = await openConsole(t, ring.nodes[0].http, { user: "clinician", path: `/studies/${ct.uid}` });
+  await page.getByRole("button", { name: "Share…" }).click();
+  await page.getByLabel("Patient's identity").selectOption("trial");
+  await page.getByRole("button", { name: "Create the link" }).click();
+  const url = await page.getByRole("link", { name: "Open the link" }).getAttribute("href");
+  await page.goto("about:blank"); // the console's session stays, and must add nothing to the link
   const answers = [];
-  page.on("requestfinished", (request) => answers.push(request.response().then((response) => response.text())));
-  await page.reload();
+  page.on("requestfinished", (request) => {
+    if (request.url().includes("/share/")) answers.push(request.response().then((response) => response.text()));
+  });
+  await page.goto(url);
   await image(page, "1 of 3").waitFor();
   await page.getByText("1 file could not be shared").waitFor();
   await shot(page, "link-deidentified");
   await page.getByRole("button", { name: "DICOM tags" }).click();
-  await page.getByRole("dialog").getByText("PatientIdentityRemoved").waitFor();
+  await page.getByRole("dialog").getByText("Patient Identity Removed").waitFor();
   await settled(page);
   page.removeAllListeners("requestfinished");
   const seen = (await Promise.all(answers)).join();
@@ -214,9 +221,9 @@ test("a link that does not open says why", async (t) => {
 
 test("an admin sees everybody's links, each with its study", async (t) => {
   await ring.addUser("admin", "admin");
-  await create(ct.uid, "--note", "First");
-  await create(prior.uid, ct.uid, "--note", "Second");
+  await create(ct.uid, "--note", "For Alpha");
+  await create(prior.uid, ct.uid, "--note", "For Beta");
   const page = await openConsole(t, ring.nodes[0].http, { user: "admin", path: "/shares" });
-  assert.match(await page.getByRole("row", { name: "First" }).innerText(), /CT Head/);
-  assert.match(await page.getByRole("row", { name: "Second" }).innerText(), /Prior[^]*and 1 other study/);
+  assert.match(await page.getByRole("row", { name: "For Alpha" }).innerText(), /CT Head/);
+  assert.match(await page.getByRole("row", { name: "For Beta" }).innerText(), /Prior[^]*and 1 other study/);
 });
