@@ -117,7 +117,7 @@ func (c profileShowCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 
 func retained(p deid.Profile) string {
 	if len(p.Options) == 0 {
-		return "nothing"
+		return "none"
 	}
 	return strings.NewReplacer("retain-", "", " ", ",", "[", "", "]", "").Replace(fmt.Sprint(p.Options))
 }

@@ -99,6 +99,9 @@ func TestExportDeidentified(t *testing.T) {
 	if err != nil || !bytes.Contains(basic["DICOMDIR"], []byte(names.PatientID)) || !bytes.Contains(basic["DICOMDIR"], []byte(`DICOM\S0000002\I0000002`)) {
 		t.Errorf("the DICOMDIR lacks %+v or the second file: %v", names, err)
 	}
+	if !bytes.Contains(basic["DICOMDIR"], []byte("\x08\x00\x30\x00TM\x06\x00000000")) {
+		t.Error("the DICOMDIR has no Study Time, which is required there")
+	}
 	if !bytes.HasSuffix(basic["DICOM/S0000001/I0000001"], ct.data[len(ct.data)-4096:]) {
 		t.Error("the pixels have changed")
 	}

@@ -132,8 +132,13 @@ func (j *job) addCleaned(ctx context.Context, in *retrieve.Instance, o *retrieve
 	} else if err != nil {
 		return err
 	}
+	header := clean.Header
+	if j.out.files == 0 && header.String(dicom.StudyTime) == "" { // the DICOMDIR's study record requires a time
+		header = header.Clone()
+		header.SetStrings(dicom.StudyTime, "000000")
+	}
 	return j.out.add(file{
 		series: in.SeriesInstanceUID, class: in.SOPClassUID, instance: clean.Instance.New, syntax: clean.Syntax,
-		header: clean.Header, meta: clean.Meta(), body: clean,
+		header: header, meta: clean.Meta(), body: clean,
 	})
 }

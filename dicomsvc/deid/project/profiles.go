@@ -16,7 +16,7 @@ import (
 	"osteon/raft/setting"
 )
 
-// Basic is the name of the built-in profile, which retains nothing and cannot be changed.
+// Basic is the name of the built-in profile, which has no options and cannot be changed.
 const Basic = "basic"
 
 // A document is a profile as the catalog stores it.

@@ -37,7 +37,7 @@ test("an admin adds and changes a profile, and downloads a study under it", asyn
   await press(page, "Review changes");
   await type(page, "Reason", "test");
   await press(page, "Save changes");
-  await page.getByRole("cell", { name: "Shifted dates; Age, sex" }).waitFor();
+  await page.getByRole("cell", { name: "times of day; Age, sex" }).waitFor();
   await shot(page, "deidentify");
   assert.deepEqual(await shown(), {
     name: "trial", options: ["retain-modified-dates", "retain-patient-characteristics"],

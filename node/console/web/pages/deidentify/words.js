@@ -5,7 +5,7 @@
 /** @typedef {Schemas["deid.Profile"]} Profile */
 
 /** @type {[option: string, label: string][]} */
-export const dateOptions = [["retain-modified-dates", "Shifted dates"], ["retain-full-dates", "Real dates"]];
+export const dateOptions = [["retain-modified-dates", "Shifted dates with times of day"], ["retain-full-dates", "Real dates"]];
 
 /** @type {[option: string, label: string][]} */
 export const otherOptions = [
@@ -25,7 +25,7 @@ const labels = new Map([...dateOptions, ...otherOptions, ...allowances]);
 const listed = (words) => words?.map((word) => labels.get(word) ?? word).join("; ") || "Nothing";
 
 /** @type {(profile: Profile) => string} */
-export const retained = (profile) => listed(profile.options);
+export const retained = (profile) => profile.options?.length ? listed(profile.options) : "No options";
 
 /** @type {(profile: Profile) => string} */
 export const allowed = (profile) => listed(profile.allow);
