@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -14,6 +16,14 @@ import (
 
 // incompleteWarning goes with an answer that lacks instances of a study under migration.
 const incompleteWarning = "The study is incomplete: the old archive did not send all of its instances."
+
+func (o opened) Awaits(ctx context.Context, p dicomsvc.Principal, sel query.Selection) bool {
+	return o.Queries().Awaits(ctx, p, sel)
+}
+
+func (o opened) Arrivals(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[query.Arrival, error] {
+	return o.Queries().Arrivals(ctx, p, sel)
+}
 
 // allowShortfall lets r be answered from a part of a study. The answer must then say so.
 func (r *request) allowShortfall() *query.Shortfall {
@@ -58,7 +68,7 @@ func sendArriving(s *Server, w http.ResponseWriter, r *request) *problem {
 // sendAll returns a problem beside the error if the error alone would give the wrong answer.
 func (a arrivalSender) sendAll() (*problem, error) {
 	ctx := a.r.Context()
-	for arrival, err := range a.server.cfg.Archive.Queries().Arrivals(ctx, a.r.who, a.r.selection()) {
+	for arrival, err := range a.server.archive.Arrivals(ctx, a.r.who, a.r.selection()) {
 		if err != nil {
 			return nil, err
 		}

@@ -77,6 +77,13 @@ func (a *fakeArchive) LastChange(context.Context, dicomsvc.Principal) (last uint
 	return last, nil
 }
 
+// Awaits is false, because the fake migrates nothing.
+func (a *fakeArchive) Awaits(context.Context, dicomsvc.Principal, query.Selection) bool { return false }
+
+func (a *fakeArchive) Arrivals(context.Context, dicomsvc.Principal, query.Selection) iter.Seq2[query.Arrival, error] {
+	panic("the fake awaits no study")
+}
+
 func (a *fakeArchive) Authorize(_ context.Context, p dicomsvc.Principal, act access.Action) error {
 	if a.deny != nil && a.deny(p, act) {
 		return fmt.Errorf("%s: %w", act, status.ErrDenied)

@@ -124,7 +124,7 @@ func (p *plan) notAcceptable() *problem {
 // out of the archive with its digest checked.
 func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
 	r.warn(w.Header(), s.stale())
-	if r.Method == http.MethodGet && !r.wantsZIP() && viewerOf(r.Context()) == nil && s.cfg.Archive.Queries().Awaits(r.Context(), r.who, r.selection()) {
+	if r.Method == http.MethodGet && !r.wantsZIP() && viewerOf(r.Context()) == nil && s.archive.Awaits(r.Context(), r.who, r.selection()) {
 		return sendArriving(s, w, r)
 	}
 	p, bad := s.planRetrieve(r)

@@ -111,6 +111,8 @@ type archive interface {
 	Put(ctx context.Context, req ingest.PutRequest) (ingest.PutResult, error)
 	Search(ctx context.Context, p dicomsvc.Principal, q *dicomsvc.Query) iter.Seq2[*dicomsvc.Match, error]
 	Instances(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Instance, error]
+	Awaits(ctx context.Context, p dicomsvc.Principal, sel query.Selection) bool
+	Arrivals(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[query.Arrival, error]
 	Open(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (object, error)
 	Headers(ctx context.Context, p dicomsvc.Principal, sel query.Selection) iter.Seq2[*retrieve.Described, error]
 	Frames(ctx context.Context, p dicomsvc.Principal, in *retrieve.Instance) (*dicom.FrameTable, error)
