@@ -205,11 +205,11 @@ var walls = map[string][]string{
 
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
-	"time.Now":                {"cmd/osteon", "cmd/planted", "node/listen", "node/gossip", "node/config", "bench"},
+	"time.Now":                {"cmd/osteon", "cmd/osteon/save", "cmd/planted", "node/listen", "node/gossip", "node/config", "bench"},
 	"time.Since":              {"cmd/osteon", "cmd/planted", "node/gossip", "bench"},
 	"time.Until":              {"cmd/osteon", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
-	"os.OpenFile":             {"cmd/osteon", "bench"},
+	"os.OpenFile":             {"cmd/osteon", "cmd/osteon/save", "bench"},
 	"os.Create":               {"cmd/osteon", "bench"},
 	"os.ReadFile":             {"cmd/released", "cmd/ohifpack", "cmd/osteon", "node/auth", "bench"},
 	"os.WriteFile":            {"cmd/ohifpack", "cmd/osteon", "bench"},
@@ -219,7 +219,7 @@ var seams = map[string][]string{
 	"net.Listen":              {"cmd/osteon", "node/config", "bench"},
 	"rand.Reader":             {"cmd/osteon", "node/config", "bench"},
 	"rand.Read":               {"cmd/osteon", "bench"},
-	"rand.Int":                {"cmd/osteon", "bench"},
+	"rand.Int":                {"cmd/osteon", "bench", "dicomsvc/share"}, // share passes Config.Rand to it
 	"rand.IntN":               {"cmd/osteon", "bench"},
 	"rand.Float64":            {"cmd/osteon", "bench"},
 	"http.ListenAndServe":     nil,

@@ -14,7 +14,6 @@ import (
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/identity"
 	"osteon/dicomsvc/status"
-	"osteon/node/health"
 	"osteon/raft/catalog"
 )
 
@@ -67,7 +66,11 @@ func TestARefusedObjectFailsItsStudyAndARetrySendsOnlyThat(t *testing.T) {
 				w.Errorf("%s: %+v", title, e)
 			}
 			findings := w.ring.Nodes()[0].Node().Health().Doctor(w.Context()).Findings
-			if !slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Check == "send queue" && f.Health == health.HealthWarn }) {
+			warns := false
+			for _, f := range findings {
+				warns = warns || f.Check == "send queue" && f.Health == "warn"
+			}
+			if !warns {
 				w.Errorf("doctor does not warn: %+v", findings)
 			}
 			d.set(func() { d.refuses, d.received = "", nil })
