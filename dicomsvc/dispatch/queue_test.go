@@ -68,7 +68,7 @@ func TestARefusedObjectFailsItsStudyAndARetrySendsOnlyThat(t *testing.T) {
 			findings := w.ring.Nodes()[0].Node().Health().Doctor(w.Context()).Findings
 			warns := false
 			for _, f := range findings {
-				warns = warns || f.Check == "send queue" && f.Health == "warn"
+				warns = warns || f.Check == "send queue" && f.Health == "warning"
 			}
 			if !warns {
 				w.Errorf("doctor does not warn: %+v", findings)
