@@ -11,13 +11,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/dicomsvc/migrate"
 )
 
 const (
@@ -63,6 +63,7 @@ func TestMigrationSpeed(t *testing.T) {
 	for _, study := range studies {
 		old.keep(study)
 	}
+	syscall.Sync() // Orthanc's files would otherwise reach the disk during the runs
 	source := rateOf(t, studies, func(study []instance) error { return moveToSink(t.Context(), old, r.nodes[0].AET, study[0].study) })
 	if got := sink.instances.Load(); got != benchStudies*benchSlices {
 		t.Fatalf("the sink got %d instances, want %d", got, benchStudies*benchSlices)
@@ -70,7 +71,12 @@ func TestMigrationSpeed(t *testing.T) {
 
 	m, began := &migrationRun{t: t, ring: r, at: r.nodes[0], source: old.title}, time.Now()
 	m.must("start")
-	m.await("all is copied", func(p migrate.Status) bool { return p.Copied == benchStudies })
+	client := r.nodes[0].admin() // polling with the command line would take a fifth of a core
+	r.eventually("all is copied", func() bool {
+		time.Sleep(80 * time.Millisecond)
+		list, err := client.Migrations(t.Context())
+		return err == nil && len(list) == 1 && list[0].Copied == benchStudies
+	})
 	migration := benchStudies * benchSlices / time.Since(began).Seconds()
 
 	share := migration / min(source, own)
