@@ -130,6 +130,31 @@ func TestArchivesShareABudget(t *testing.T) {
 	}
 }
 
+func TestSurveyOpensArchivesWhateverTheirName(t *testing.T) {
+	zipped := rawZIP(zip.FileHeader{Name: "x"})
+	for _, c := range []struct {
+		name    string
+		content []byte
+		want    Kind
+	}{
+		{"1.2.840.113619.2.55", zipped, Archive},
+		{"CT 12.03.2024", zipped, Archive},
+		{"study.zip.download", zipped, Archive},
+		{"disc.cdr", smallISO(), Archive},
+		{"viewer/lib.JAR", zipped, Other},
+		{"letter.docx", zipped, Other},
+	} {
+		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(c.content)), nil }
+		items, err := Survey(t.Context(), []File{{Name: c.name, Size: int64(len(c.content)), Open: open}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := items[0]; got.Kind != c.want || (got.Skip == "") != (c.want == Archive) {
+			t.Errorf("%s: got %s, passed over for %q; want %s", c.name, got.Kind, got.Skip, c.want)
+		}
+	}
+}
+
 func FuzzList(f *testing.F) {
 	f.Add(smallISO()[descriptorsAt:], true)
 	f.Add(rawZIP(zip.FileHeader{Name: "x"}), false)

@@ -52,6 +52,11 @@ func Identify(f File) Item {
 	return item
 }
 
+// packageExtensions end the names of programs and office files in ZIP format. An archive with any
+// other name is opened, because a download is often named by a UID or a date.
+var packageExtensions = strings.Fields(`.jar .war .ear .jmod .apk .ipa .appx .msix .xap .xpi .nupkg .whl .egg .nw .pak
+	.docx .docm .dotx .xlsx .xlsm .xltx .pptx .ppsx .xps .oxps .odt .ods .odp .odg .pages .numbers .key .epub`)
+
 // Survey decides about all files of one folder or archive. The result also has a failed item for
 // each file that a DICOMDIR lists and that is missing. The only error is that of ctx.
 func Survey(ctx context.Context, files []File) ([]Item, error) {
@@ -61,7 +66,7 @@ func Survey(ctx context.Context, files []File) ([]Item, error) {
 			return nil, ctx.Err()
 		}
 		item := Identify(f)
-		if item.Kind == Archive && !slices.Contains([]string{"", ".zip", ".iso", ".img"}, strings.ToLower(path.Ext(f.Name))) {
+		if item.Kind == Archive && slices.Contains(packageExtensions, strings.ToLower(path.Ext(f.Name))) {
 			item.Kind, item.Skip = Other, "a program or an office file in ZIP format"
 		}
 		items[i] = item
