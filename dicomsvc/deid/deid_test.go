@@ -72,6 +72,24 @@ func TestDatesAndDateTimesShiftTogether(t *testing.T) {
 	}
 }
 
+func TestABirthDateInAReportIsRemoved(t *testing.T) {
+	t.Parallel()
+	dated := func(code, scheme string, tag dicom.Tag) *dicom.Dataset {
+		item := dicom.ItemWith(tag, "19500607")
+		dicom.SetItems(item, dicom.ConceptNameCodeSequence, dicom.ItemWith(dicom.CodeValue, code, dicom.CodingSchemeDesignator, scheme))
+		return item
+	}
+	for _, options := range [][]Option{nil, {RetainFullDates}, {RetainModifiedDates}} {
+		d := ct(dicom.SOPClassUID, storageRoot+"88.33")
+		dicom.SetItems(d, dicom.ContentSequence, dated("121031", "DCM", dicom.Date), dated("21112-8", "LN", dicom.DateTime), dated("111060", "DCM", dicom.Date))
+		items := dicom.ItemsOf(cleaned(t, cleaner(Profile{Options: options}), encoded(d, implicit)).set(), dicom.ContentSequence)
+		dummy := dummyOf(dicom.DA)
+		if a, b, study := items[0].String(dicom.Date), items[1].String(dicom.DateTime), items[2].String(dicom.Date); a != dummy || b != dummy || study == dummy {
+			t.Errorf("with %v, the birth dates are %s and %s, and the study's date is %s", options, a, b, study)
+		}
+	}
+}
+
 func TestHeaderRecordsTheMethodAndTheOutcome(t *testing.T) {
 	t.Parallel()
 	c := cleaner(Profile{Options: []Option{RetainPatientCharacteristics}})

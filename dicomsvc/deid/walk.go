@@ -25,7 +25,7 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 	if at.depth > depthMax {
 		return heldBack(Unreadable, "its sequences nest more than %d deep", depthMax)
 	}
-	private := w.privateToKeep(d)
+	private, birth := w.privateToKeep(d), statesBirthDate(d)
 	n := 0
 	for _, el := range d.Elements {
 		vr, t := dicom.VROf(el.Tag), removed
@@ -36,6 +36,12 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 		}
 		if t == removed {
 			continue
+		}
+		if birth && (el.Tag == dicom.Date || el.Tag == dicom.DateTime) {
+			if _, excepted := w.exceptions[attribute{tag: el.Tag}]; !excepted {
+				setText(&el, vr, dummyOf(vr))
+				t = kept
+			}
 		}
 		if err := w.element(&el, vr, t, at); err != nil {
 			return err
