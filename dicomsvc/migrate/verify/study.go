@@ -262,7 +262,7 @@ func (c *comparison) settleDoubt() {
 	count, have := c.contents.Count, c.here+c.deleted
 	c.instances = max(c.instances, have)
 	switch {
-	case count == 0 && len(c.contents.Instances) == 0:
+	case count == 0 && len(c.contents.Instances) == 0 && c.seriesAgree():
 		c.note(Empty, "", "", "the source has no instance of the study")
 	case count > have:
 		c.note(Missing, "", "", fmt.Sprintf("the source counts %d instances, and the ring has %d: %s", count, have, c.whyMissing()))
