@@ -86,6 +86,8 @@ type comparison struct {
 	held     map[string][]catalog.Located
 	packs    map[place.PackID]place.Survive
 	unsealed int
+	// strangers counts the instances that the source neither lists nor has sent.
+	strangers int
 	// weak counts the instances that survive less than a site, by what they survive.
 	weak map[place.Survive]int
 }
@@ -134,6 +136,11 @@ func (c *comparison) run(ctx context.Context) error {
 		}
 	}
 	if c.contents.Doubt != "" {
+		for _, versions := range unlisted {
+			if c.isForeign(versions) {
+				c.strangers++
+			}
+		}
 		c.settleDoubt()
 	}
 	if c.unsealed > 0 {
@@ -233,10 +240,14 @@ func (c *comparison) judge(ctx context.Context, in remote.Instance, versions []c
 	case versions[0].Rejected != 0:
 		c.note(Rejected, in.Series, in.UID, "the instance is stored, but was rejected in the ring")
 	default:
-		foreign := !slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.Instance.CallingAE == c.source })
-		c.candidates = append(c.candidates, pick{study: c.study, series: in.Series, instance: in.UID, foreign: foreign})
+		c.candidates = append(c.candidates, pick{study: c.study, series: in.Series, instance: in.UID, foreign: c.isForeign(versions)})
 	}
 	return nil
+}
+
+// isForeign reports whether all versions of an instance came from other senders than the source.
+func (c *comparison) isForeign(versions []catalog.Located) bool {
+	return !slices.ContainsFunc(versions, func(l catalog.Located) bool { return l.Instance.CallingAE == c.source })
 }
 
 // survives returns what a pack survives on the nodes that are up, without its lost shards.
@@ -257,7 +268,8 @@ func (c *comparison) survives(ctx context.Context, id place.PackID) (place.Survi
 	return c.packs[id], nil
 }
 
-// settleDoubt judges a study whose instances the source does not list completely.
+// settleDoubt judges a study whose instances the source does not list completely. An
+// instance from another sender proves nothing, because it may have been added in the ring.
 func (c *comparison) settleDoubt() {
 	count, have := c.contents.Count, c.here+c.deleted
 	c.instances = max(c.instances, have)
@@ -266,8 +278,8 @@ func (c *comparison) settleDoubt() {
 		c.note(Empty, "", "", "the source has no instance of the study")
 	case count > have:
 		c.note(Missing, "", "", fmt.Sprintf("the source counts %d instances, and the ring has %d: %s", count, have, c.whyMissing()))
-	case count == have && c.seriesAgree():
-	case c.record.State == ledger.Copied && c.seriesAgree():
+	case count == have && c.strangers == 0 && c.seriesAgree():
+	case c.record.State == ledger.Copied && count <= max(c.record.Instances, have-c.strangers) && c.seriesAgree():
 		c.note(Counted, "", "", c.contents.Doubt+"; the migration retrieved the whole study")
 	default:
 		c.note(Unproven, "", "", c.contents.Doubt+"; only a migration of the whole study can show that nothing is missing")

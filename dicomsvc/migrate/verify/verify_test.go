@@ -1,6 +1,7 @@
 package verify_test
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/migrate/idmap"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/migrate/verify"
@@ -34,12 +36,13 @@ func TestReport(t *testing.T) {
 		var old *oldArchive
 		service := serviceOf(a, func() *oldArchive { return old })
 		var csv string
+		var sample int
 		// report wants differences written as KIND:UID. A blocking one ends in "!".
 		report := func(name string, source *oldArchive, want ...string) verify.Signed {
 			t.Helper()
 			var got []string
 			old, csv = source, ""
-			signed, err := service.Report(ctx, admin, verify.ReportRequest{Source: "OLD", Row: func(row string, d *verify.Difference) {
+			signed, err := service.Report(ctx, admin, verify.ReportRequest{Source: "OLD", Sample: sample, Row: func(row string, d *verify.Difference) {
 				if csv += row; d != nil {
 					got = append(got, fmt.Sprintf("%s:%s%s", d.Kind, max(d.Study, d.Instance), map[bool]string{true: "!"}[d.Blocks]))
 				}
@@ -110,6 +113,25 @@ func TestReport(t *testing.T) {
 		if !strings.Contains(csv, "disk error") {
 			t.Errorf("the job's reason is not in %s", csv)
 		}
+
+		// A document that was added here must not stand in for an instance of the source.
+		local, err := image("1.2.1.9").Encode(nil, dicom.ExplicitVRLittleEndian)
+		must(t, err)
+		_, err = a.Node().Archive().Put(ctx, ingest.PutRequest{Principal: admin, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(local)})
+		must(t, err)
+		ring.Await("the catalog has the document", func() bool {
+			_, err := a.Node().Catalog().Locate(ctx, "1.2.1.9")
+			return err == nil
+		})
+		awaitSealed(t, ring, a)
+		sample = 1 // as in a large archive, the sample misses the document
+		oneShort := &oldArchive{images: with(image("1.2.1.3")), capped: "1.2"}
+		report("capped, one short and one added here", oneShort, "deleted:1.1.1.2", "gone:1.9", "unproven:1.2!")
+		_, err = book.PutStudies(ctx, ledger.Study{Source: "OLD", UID: "1.2", State: ledger.Copied, Instances: 2})
+		must(t, err)
+		report("the same, and it arrived after the copy", oneShort, "deleted:1.1.1.2", "gone:1.9", "unproven:1.2!")
+		report("capped, complete and one added here", &oldArchive{images: all, capped: "1.2"}, "counted:1.2", "deleted:1.1.1.2", "gone:1.9")
+		must(t, a.Node().Archive().Curation().Delete(ctx, admin, curate.Removal{Study: "1.2", Instances: []string{"1.2.1.9"}}, "test", true))
 
 		// Each site has a whole copy, so the studies are still safe after the loss of one.
 		c.Kill()
