@@ -82,6 +82,40 @@ func (s *Service) source(ctx context.Context, uids []string) (*catalog.Study, *d
 	return nil, nil, errOriginalGone
 }
 
+// checkReferences refuses a result that still refers to a de-identified study of another patient.
+// The pseudonym alone would misfile such a result: a study that is corrected to another patient
+// leaves its old pseudonym, which still leads to the old patient's other studies.
+func (s *Service) checkReferences(ctx context.Context, header *dicom.Dataset, patient catalog.PatientKey) error {
+	studies := map[string]bool{}
+	mappedStudies(header, dicom.StudyInstanceUID, studies)
+	for uid := range studies {
+		other, err := s.cfg.Projects.Reverse(ctx, uid, "")
+		if err != nil {
+			return lookupFailed(err)
+		}
+		if other != nil && other.Patient != patient {
+			return fmt.Errorf("%w: it refers to a study of another patient than its Patient ID; use the study's UID", status.ErrMalformed)
+		}
+	}
+	return nil
+}
+
+// mappedStudies collects the de-identified study UIDs at any depth. tag names the study in d itself.
+func mappedStudies(d *dicom.Dataset, tag dicom.Tag, studies map[string]bool) {
+	if uid := d.String(tag); isMappedUID(uid) {
+		studies[uid] = true
+	}
+	for i := range d.Elements {
+		el, inner := &d.Elements[i], dicom.StudyInstanceUID
+		if el.Tag == dicom.ReferencedStudySequence || el.Tag == dicom.RTReferencedStudySequence {
+			inner = dicom.ReferencedSOPInstanceUID
+		}
+		for _, item := range el.Items {
+			mappedStudies(item, inner, studies)
+		}
+	}
+}
+
 // extract encodes some attributes of a header as the catalog's amendments hold them.
 func extract(header *dicom.Dataset, tags []dicom.Tag) ([]byte, error) {
 	d := &dicom.Dataset{}

@@ -41,6 +41,9 @@ func (s *Service) refile(ctx context.Context, c claim, req ingest.PutRequest, ch
 		}
 	})
 	fix, err := s.correction(ctx, c, header, referred)
+	if err == nil && c.origin.Study == "" {
+		err = s.checkReferences(ctx, header, fix.Change.PatientKey)
+	}
 	if err != nil {
 		return req, err
 	}

@@ -76,6 +76,8 @@ func (a *archive) Reverse(_ context.Context, uid, patient string) (*project.Orig
 	case uid == a.UID(study):
 		o.Study = study
 		return o, nil
+	case uid == a.UID("1.8"):
+		return &project.Origin{Study: "1.8", Patient: catalog.PatientKey{ID: "P8"}, Studies: []string{"1.8"}}, nil
 	case patient == a.pseudonym:
 		return o, nil
 	case patient == "ANON0000000000000002":
@@ -222,6 +224,20 @@ func TestWhereAnObjectGoes(t *testing.T) {
 		"a study of its own that refers to the original": {study: study, change: func(a *archive, d *dicom.Dataset) {
 			d.SetStrings(dicom.StudyInstanceUID, "1.7")
 			dicom.SetItems(d, dicom.CurrentRequestedProcedureEvidenceSequence, dicom.ItemWith(dicom.StudyInstanceUID, a.UID(study)))
+		}},
+		"a study of its own that refers to another patient's": {err: status.ErrMalformed, change: func(a *archive, d *dicom.Dataset) {
+			d.SetStrings(dicom.StudyInstanceUID, "1.7")
+			dicom.SetItems(d, dicom.CurrentRequestedProcedureEvidenceSequence, dicom.ItemWith(dicom.StudyInstanceUID, a.UID("1.8")))
+		}},
+		"a structure set that refers to another patient's study": {err: status.ErrMalformed, change: func(a *archive, d *dicom.Dataset) {
+			d.SetStrings(dicom.StudyInstanceUID, "1.7")
+			frame := &dicom.Dataset{}
+			dicom.SetItems(frame, dicom.RTReferencedStudySequence, dicom.ItemWith(dicom.ReferencedSOPInstanceUID, a.UID("1.8")))
+			dicom.SetItems(d, dicom.ReferencedFrameOfReferenceSequence, frame)
+		}},
+		"a study of its own that refers to an unknown study": {study: "1.7", change: func(a *archive, d *dicom.Dataset) {
+			d.SetStrings(dicom.StudyInstanceUID, "1.7")
+			dicom.SetItems(d, dicom.CurrentRequestedProcedureEvidenceSequence, dicom.ItemWith(dicom.StudyInstanceUID, a.UID("1.6")))
 		}},
 		"a copy of an image that was deleted since": {change: func(a *archive, d *dicom.Dataset) {
 			d.SetStrings(dicom.SOPInstanceUID, a.UID("1.2.3.4.54"))
