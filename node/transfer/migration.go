@@ -15,7 +15,7 @@ func (s *Services) openMigrations(cfg Config) {
 	a := cfg.Archive
 	s.migrations = migrate.New(migrate.Config{
 		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Curate: a.Curation(), Open: s.Peers.For(a.Ring().AsSystem()).Open,
-		Ready: a.Ready, Expected: cfg.expectedIDs, SetIssuer: cfg.setIssuer, Issuer: cfg.Settings.Issuer,
+		Ready: a.Backlog().Ready, Expected: cfg.expectedIDs, SetIssuer: cfg.setIssuer, Issuer: cfg.Settings.Issuer,
 		Zone: cfg.LocalTime, Now: cfg.Env.Now, Log: cfg.Env.Log,
 	})
 	s.loops = append(s.loops, s.migrations.Run)
