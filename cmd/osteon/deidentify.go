@@ -16,6 +16,20 @@ import (
 	"osteon/node/admin"
 )
 
+// chosenProfile returns the profile that --deidentify and --deidentify-profile choose, or "" for
+// none. It refuses an empty name, so that an unset variable in a script lets no identity leave.
+func chosenProfile(basic bool, named *string) (string, error) {
+	switch {
+	case named == nil && basic:
+		return project.Basic, nil
+	case named == nil:
+		return "", nil
+	case project.Name(*named) == "":
+		return "", fmt.Errorf("%w: --deidentify-profile needs a name; osteon deidentify profile list shows them", term.ErrUsage)
+	}
+	return project.Name(*named), nil
+}
+
 type deidentifyCmd struct {
 	Profile struct {
 		Add    profileAddCmd    `cmd:"" help:"Add a profile: the basic profile with options, exceptions and masks. It gets pseudonyms and UIDs of its own."`

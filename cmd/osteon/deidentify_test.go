@@ -143,3 +143,16 @@ func TestExportDeidentified(t *testing.T) {
 		t.Error("a refused export made a directory")
 	}
 }
+
+func TestAnEmptyProfileLetsNothingLeave(t *testing.T) {
+	for _, line := range [][]string{
+		{"export", "1.2.3", "--out", t.TempDir()}, {"share", "create", "1.2.3"}, {"study", "send", "1.2.3", "--to", "AI"},
+		{"route", "add", "ai", "--when", "true", "--to", "AI"},
+	} {
+		var out, errs strings.Builder
+		code := run(append(line, "--deidentify-profile", "", "--dir", t.TempDir()), &out, &errs)
+		if code != exitUsage || !strings.Contains(errs.String(), "--deidentify-profile needs a name") {
+			t.Errorf("%v: exit code %d: %s", line, code, errs.String())
+		}
+	}
+}

@@ -12,7 +12,6 @@ import (
 
 	"osteon/cmd/osteon/save"
 	"osteon/cmd/osteon/term"
-	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/export"
 	"osteon/dicomsvc/rescue"
 	"osteon/node/admin"
@@ -37,13 +36,9 @@ func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if c.All == (c.UID != "") {
 		return fmt.Errorf("%w: want the UID of a study, or --all", term.ErrUsage)
 	}
-	switch {
-	case c.DeidentifyProfile != nil: // an unset variable in a script must not export originals
-		if c.profile = project.Name(*c.DeidentifyProfile); c.profile == "" {
-			return fmt.Errorf("%w: --deidentify-profile needs a name; osteon deidentify profile list shows them", term.ErrUsage)
-		}
-	case c.Deidentify:
-		c.profile = project.Basic
+	var err error
+	if c.profile, err = chosenProfile(c.Deidentify, c.DeidentifyProfile); err != nil {
+		return err
 	}
 	if c.Original && c.profile != "" {
 		return fmt.Errorf("%w: a de-identified export always has the corrections; leave out --original", term.ErrUsage)

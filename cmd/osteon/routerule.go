@@ -31,12 +31,13 @@ type routeFlags struct {
 }
 
 func (f routeFlags) request() (route.Request, error) {
-	r := route.Request{Name: f.Name, When: f.When, To: f.To, Webhook: f.Webhook, Profile: f.DeidentifyProfile}
-	if r.Profile != nil && strings.TrimSpace(*r.Profile) == "" { // an unset shell variable must not let names out
-		return r, fmt.Errorf("%w: --deidentify-profile is empty; name a profile, or use --deidentify", term.ErrUsage)
+	r := route.Request{Name: f.Name, When: f.When, To: f.To, Webhook: f.Webhook}
+	profile, err := chosenProfile(f.Deidentify, f.DeidentifyProfile)
+	if err != nil {
+		return r, err
 	}
-	if f.Deidentify && r.Profile == nil {
-		r.Profile = new("basic")
+	if profile != "" {
+		r.Profile = &profile
 	}
 	if f.Off {
 		r.On = new(false)

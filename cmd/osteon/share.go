@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,15 +27,15 @@ type shareCreateCmd struct {
 	PIN               bool     `name:"pin" help:"Protect the link with a random PIN. Ten wrong PINs in a row lock it."`
 	Download          bool     `help:"Let the recipient download the studies as a ZIP with a DICOMDIR."`
 	Deidentify        bool     `help:"Show the studies de-identified by the basic profile."`
-	DeidentifyProfile string   `help:"Show the studies de-identified by this profile." placeholder:"NAME"`
+	DeidentifyProfile *string  `help:"Show the studies de-identified by this profile." placeholder:"NAME"`
 	Note              string   `help:"Whom the link is for. The recipient does not see this." placeholder:"TEXT"`
 	Page              string   `help:"Write a printable HTML page with a QR code to this new file." placeholder:"FILE"`
 }
 
 func (c shareCreateCmd) Run(ctx context.Context, g *Globals, client *admin.Client) (err error) {
-	q := share.Request{Studies: c.Studies, Valid: c.Valid, PIN: c.PIN, Download: c.Download, Profile: c.DeidentifyProfile, Note: c.Note}
-	if c.Deidentify {
-		q.Profile = cmp.Or(q.Profile, "basic")
+	q := share.Request{Studies: c.Studies, Valid: c.Valid, PIN: c.PIN, Download: c.Download, Note: c.Note}
+	if q.Profile, err = chosenProfile(c.Deidentify, c.DeidentifyProfile); err != nil {
+		return err
 	}
 	var page *os.File
 	if c.Page != "" { // first, so that a bad path leaves no link behind

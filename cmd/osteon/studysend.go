@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,15 +14,16 @@ type studySendCmd struct {
 	UID               []string `arg:"" help:"Study Instance UIDs."`
 	To                string   `required:"" help:"AE title of the destination, as shown by osteon ae list. It may be a DICOMweb server." placeholder:"NAME"`
 	Deidentify        bool     `help:"De-identify the studies with the basic profile."`
-	DeidentifyProfile string   `help:"De-identify the studies with this profile." placeholder:"NAME"`
+	DeidentifyProfile *string  `help:"De-identify the studies with this profile." placeholder:"NAME"`
 	NoWait            bool     `help:"Return as soon as the studies are queued."`
 }
 
 func (c studySendCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	if c.Deidentify {
-		c.DeidentifyProfile = cmp.Or(c.DeidentifyProfile, "basic")
+	profile, err := chosenProfile(c.Deidentify, c.DeidentifyProfile)
+	if err != nil {
+		return err
 	}
-	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: c.DeidentifyProfile})
+	entries, err := client.Send(ctx, admin.SendRequest{Studies: c.UID, To: c.To, Profile: profile})
 	if err != nil {
 		return err
 	}

@@ -175,7 +175,10 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 	}
 	var admitted []record
 	for _, item := range items {
-		item.Profile = project.Name(item.Profile)
+		named := item.Profile != ""
+		if item.Profile = project.Name(item.Profile); named && item.Profile == "" {
+			return nil, invalid{errors.New("the profile's name is blank; name a profile, or leave it out to send the patient's identity")}
+		}
 		study, err := q.admit(ctx, c.Who, item)
 		if item.Route != "" && status.IsNotFound(err) {
 			continue

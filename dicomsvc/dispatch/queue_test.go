@@ -169,6 +169,9 @@ func TestCancellationPermissionsAndErasure(t *testing.T) {
 		if _, err := q.Add(ctx, person("operator"), good); !errors.Is(err, status.ErrDenied) {
 			w.Errorf("an operator: %v", err)
 		}
+		if _, err := q.Add(ctx, person("ann"), dispatch.Item{Study: study, To: "AE", Profile: " "}); !errors.Is(err, status.ErrMalformed) {
+			w.Errorf("a blank profile: %v", err)
+		}
 		for _, bad := range []dispatch.Item{{Study: "1.2.9", To: "AE"}, {Study: study, To: "NOBODY"}, {Study: study, To: "AE", Profile: "none"}} {
 			if _, err := q.Add(ctx, person("ann"), good, bad); !errors.Is(err, status.ErrNotFound) {
 				w.Errorf("%+v: %v", bad, err)

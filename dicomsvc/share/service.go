@@ -145,6 +145,8 @@ func (q Request) record(now time.Time) (r *record, err error) {
 	switch {
 	case valid < time.Second || valid > ValidMax:
 		return nil, badRequest("a link cannot be valid for %.40s; choose between 1s and 365d", q.Valid)
+	case r.Profile == "" && q.Profile != "":
+		return nil, badRequest("the profile's name is blank; name a profile, or leave it out to show the patient's identity")
 	case len(q.Studies) == 0 || len(q.Studies) > StudiesMax:
 		return nil, badRequest("a link cannot open %d studies; name between 1 and %d", len(q.Studies), StudiesMax)
 	case utf8.RuneCountInString(r.Note) > NoteMax || strings.ContainsFunc(r.Note, unicode.IsControl):

@@ -110,6 +110,7 @@ func TestBadRequestsMakeNoLink(t *testing.T) {
 			{share.Request{Studies: one, Valid: "366d"}, status.ErrMalformed},
 			{share.Request{Studies: one, Note: "a\nb"}, status.ErrMalformed},
 			{share.Request{Studies: []string{first, second}}, status.ErrNotFound},
+			{share.Request{Studies: one, Profile: " "}, status.ErrMalformed},
 			{share.Request{Studies: one, Profile: "missing"}, status.ErrNotFound},
 		} {
 			if _, err := d.links.Create(d.Context(), sender, "https://images.test", c.q); !errors.Is(err, c.want) {
