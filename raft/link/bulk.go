@@ -55,6 +55,8 @@ func (l *Link) openBulk(ctx context.Context, node place.NodeID, kind Kind) (Stre
 	switch {
 	case err == nil:
 		return s, nil
+	case ctx.Err() != nil && !errors.Is(err, ctx.Err()): // the caller's time ended together with ours
+		return nil, fmt.Errorf("%w: node %s: over TCP: %w: %w", ErrUnreachable, node, err, ctx.Err())
 	case l.cfg.Bulk == BulkTCP || ctx.Err() != nil || l.ctx.Err() != nil:
 		return nil, fmt.Errorf("%w: node %s: over TCP: %w", ErrUnreachable, node, err)
 	}
