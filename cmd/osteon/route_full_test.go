@@ -70,27 +70,35 @@ func startStallingRelay(t *testing.T, server string, after int64) *stallingRelay
 	return relay
 }
 
-// holderOf returns the node that has a TCP socket with a local port.
+// holderOf returns the node that has a TCP socket with a local port. It reads each node's own table
+// of sockets, because other tests move threads of this process into network namespaces. It reads
+// again if need be, because the kernel can skip a row while the table changes.
 func (r *testRing) holderOf(port int) *testNode {
 	r.t.Helper()
-	sockets, err := os.ReadFile("/proc/self/net/tcp")
+	i := -1
+	r.eventually(fmt.Sprint("a node has a socket with port ", port), func() bool {
+		i = slices.IndexFunc(r.nodes, func(n *testNode) bool { return hasSocket(r.t, n.PID, port) })
+		return i >= 0
+	})
+	return r.nodes[i]
+}
+
+func hasSocket(t testing.TB, pid, port int) bool {
+	sockets, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/tcp", pid))
 	if err != nil {
-		r.t.Fatal(err)
+		t.Fatal(err)
 	}
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	for line := range strings.Lines(string(sockets)) {
 		fields := strings.Fields(line)
 		if len(fields) < 10 || !strings.HasSuffix(fields[1], fmt.Sprintf(":%04X", port)) {
 			continue
 		}
-		for _, n := range r.nodes {
-			files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.PID))
-			if slices.ContainsFunc(files, func(f string) bool { to, _ := os.Readlink(f); return to == "socket:["+fields[9]+"]" }) {
-				return n
-			}
+		if slices.ContainsFunc(files, func(f string) bool { to, _ := os.Readlink(f); return to == "socket:["+fields[9]+"]" }) {
+			return true
 		}
 	}
-	r.t.Fatalf("no node has a socket with port %d", port)
-	return nil
+	return false
 }
 
 // routedCT returns the slices of an original CT series.
