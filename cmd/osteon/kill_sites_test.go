@@ -60,7 +60,7 @@ func TestEitherOfTwoSitesKilled(t *testing.T) {
 // every live node.
 func TestEachSiteLostBeforeAndAfterSealing(t *testing.T) {
 	t.Parallel()
-	r := startRing(t, 3, 2)
+	r := startRing(t, 3, 2, "--seal-quiet", "1h") // else a slow machine seals while a site is down
 	var sent []instance
 	for i, n := range r.nodes {
 		for number := range 3 {
