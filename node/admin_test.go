@@ -95,6 +95,9 @@ func TestAdminActsAreProposedAsTheCaller(t *testing.T) {
 		server.ServeHTTP(w, httptest.NewRequestWithContext(context.WithValue(t.Context(), spy, true), method, path, strings.NewReader(body)))
 		batches := spy.take()
 		for _, b := range batches {
+			if c, ok := b.Commands[0].(catalog.ChangeSetting); ok && c.Key == "deid/key/basic" {
+				continue // a node creates the key of the built-in profile at its first use
+			}
 			if _, isClock := b.Commands[0].(catalog.ReportNode); !isClock && b.By != want { // a node reports its own time
 				t.Errorf("%s %s: %T was proposed by %+v, want %+v", method, path, b.Commands[0], b.By, want)
 			}
