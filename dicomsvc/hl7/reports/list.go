@@ -110,7 +110,9 @@ func addObject(list []Version, m *catalog.Match) []Version {
 	v := Version{Status: statusOf(set), Procedure: set.String(dicom.ProtocolName)}
 	// A time that does not parse stays zero. Only an object from elsewhere can have one.
 	v.Received, _ = time.Parse(layoutDA+layoutTM, set.String(dicom.InstanceCreationDate)+set.String(dicom.InstanceCreationTime))
-	v.Issued, _ = time.Parse(layoutDT, cmp.Or(set.String(dicom.ObservationDateTime), set.String(dicom.AcquisitionDateTime)))
+	// Sealing drops the times with a zone from the catalog. The series keeps the same time in UTC.
+	inUTC := set.String(dicom.SeriesDate) + set.String(dicom.SeriesTime) + "+0000"
+	v.Issued, _ = time.Parse(layoutDT, cmp.Or(set.String(dicom.ObservationDateTime), set.String(dicom.AcquisitionDateTime), inUTC))
 	i := slices.IndexFunc(list, func(o Version) bool {
 		return o.Received.Equal(v.Received) && o.Procedure == v.Procedure && o.Status == v.Status
 	})

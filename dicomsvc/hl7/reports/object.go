@@ -54,6 +54,7 @@ func (r *report) objects(study *catalog.Study, others []Version) ([]*dicom.Datas
 	for tag, value := range map[dicom.Tag]string{
 		dicom.InstanceCreationDate: r.Received.Format(layoutDA), dicom.InstanceCreationTime: r.Received.Format(layoutTM),
 		dicom.ContentDate: r.Issued.Format(layoutDA), dicom.ContentTime: r.Issued.Format("150405"),
+		dicom.SeriesDate: r.Issued.UTC().Format(layoutDA), dicom.SeriesTime: r.Issued.UTC().Format("150405"),
 		dicom.Manufacturer: "Osteon", dicom.ProtocolName: r.Procedure,
 	} {
 		common.SetStrings(tag, value)

@@ -200,6 +200,8 @@ func TestReportWaitsForItsImages(t *testing.T) {
 		h.ring.AwaitReady()
 		h.awaitVersions("2.25.2", "final")
 		h.awaitClean()
+		time.Sleep(3 * time.Minute) // sealing drops most attributes of an instance from the catalog
+		h.awaitVersions("2.25.1", "(preliminary) final+pdf")
 	})
 }
 
