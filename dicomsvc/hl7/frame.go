@@ -33,13 +33,12 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 	tooLarge := false
 	for {
 		chunk, err := r.ReadSlice(frameEnd)
-		ended := err == nil && !textFollows(r)
 		switch {
-		case ended:
+		case err == nil:
 			chunk = chunk[:len(chunk)-1]
 		case errors.Is(err, io.EOF):
 			return nil, io.ErrUnexpectedEOF
-		case err != nil && !errors.Is(err, bufio.ErrBufferFull):
+		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
 		}
 		if !tooLarge {
@@ -48,7 +47,7 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 				content = bytes.Clone(content[:min(limit, headerBytesMax)])
 			}
 		}
-		if !ended {
+		if err != nil {
 			continue
 		}
 		if r.Buffered() > 0 {
@@ -61,16 +60,6 @@ func ReadFrame(r *bufio.Reader, limit int) ([]byte, error) {
 		}
 		return content, nil
 	}
-}
-
-// textFollows reports whether more text has arrived behind an end byte, which is then part of the
-// message. It does not wait, because some peers send nothing after the end byte.
-func textFollows(r *bufio.Reader) bool {
-	if r.Buffered() == 0 {
-		return false
-	}
-	next, _ := r.Peek(1) // cannot fail: the byte is buffered
-	return next[0] > ' '
 }
 
 func skipToFrame(r *bufio.Reader) error {

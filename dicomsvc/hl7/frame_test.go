@@ -60,10 +60,3 @@ func TestHL7Behaviour02OneWrite(t *testing.T) {
 		t.Errorf("writes = %q, %v", got, err)
 	}
 }
-
-func TestAnEndByteInsideTheTextDoesNotEndTheFrame(t *testing.T) {
-	got, err := ReadFrame(bufio.NewReader(strings.NewReader("\x0bno \x1ctumour\r\x1c\r")), 100)
-	if string(got) != "no \x1ctumour\r" || err != nil {
-		t.Errorf("got %q, %v", got, err)
-	}
-}
