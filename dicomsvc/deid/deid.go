@@ -94,7 +94,26 @@ func (c *Cleaner) UID(uid string) string {
 	}
 	id := c.sum("uid", uid)[:16]
 	id[6], id[8] = id[6]&0x0F|0x80, id[8]&0x3F|0x80 // a UUID of version 8 (RFC 9562)
+	copy(id[len(id)-len(uidMark):], uidMark)
 	return "2.25." + new(big.Int).SetBytes(id).String()
+}
+
+// uidMark ends the UUID of every new UID. It tells them from other UUIDs of version 8, such as those
+// of dicom.DeriveUID, and leaves 98 bits that depend on the key.
+const uidMark = "\xDE\x1D\xED"
+
+// IsUID reports whether uid has the form of those that Cleaner.UID makes (PS3.5 §B.2).
+func IsUID(uid string) bool {
+	digits, ok := strings.CutPrefix(uid, "2.25.")
+	if !ok || len(digits) > 39 {
+		return false
+	}
+	n, ok := new(big.Int).SetString(digits, 10)
+	if !ok || n.BitLen() > 128 {
+		return false
+	}
+	id := n.FillBytes(make([]byte, 16))
+	return id[6]>>4 == 8 && id[8]>>6 == 2 && strings.HasSuffix(string(id), uidMark)
 }
 
 // wellKnown reports whether the standard defines uid: a SOP class, an atlas, a colour palette or

@@ -21,7 +21,7 @@ func TestKeyedValuesNeverChange(t *testing.T) {
 	p := PatientKey{ID: "P1", Issuer: "A"}
 	values := func(c *Cleaner) []string { return []string{c.UID("1.2.3"), c.Pseudonym(p), fmt.Sprint(c.Shift(p))} }
 	c, other := cleaner(Profile{}), must(New(Basic(), bytes.Repeat([]byte{8}, KeyBytes)))
-	if got, want := values(c), []string{"2.25.59732710253521629587385149367227689844", "ANONV6NWUS4QODB6C3UO", "-3557"}; !slices.Equal(got, want) {
+	if got, want := values(c), []string{"2.25.59732710253521629587385149367233945069", "ANONV6NWUS4QODB6C3UO", "-3557"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for i, v := range values(other) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/transform"
@@ -102,7 +103,7 @@ func (s *Service) checkReferences(ctx context.Context, header *dicom.Dataset, pa
 
 // mappedStudies collects the de-identified study UIDs at any depth. tag names the study in d itself.
 func mappedStudies(d *dicom.Dataset, tag dicom.Tag, studies map[string]bool) {
-	if uid := d.String(tag); isMappedUID(uid) {
+	if uid := d.String(tag); deid.IsUID(uid) {
 		studies[uid] = true
 	}
 	for i := range d.Elements {

@@ -267,13 +267,25 @@ func TestTheShapesAreThoseOfTheEngine(t *testing.T) {
 	a := newArchive(t)
 	for i := range 1000 {
 		uid, id := a.UID(fmt.Sprint("1.", i)), a.Pseudonym(deid.PatientKey{ID: fmt.Sprint(i)})
-		if !isMappedUID(uid) || !isPseudonym(id) {
+		if !deid.IsUID(uid) || !isPseudonym(id) {
 			t.Fatalf("%s or %s is not recognised", uid, id)
 		}
 	}
 	for _, other := range []string{"", "2.25.", "2.25.1.2", "2.25.329800735698586629295641978511506172918", "ANON1"} {
-		if isMappedUID(other) || isPseudonym(other) {
+		if deid.IsUID(other) || isPseudonym(other) {
 			t.Errorf("%q is taken for a pseudonym", other)
 		}
+	}
+}
+
+// Storing needs no leader. The study UIDs that orders derive must not pass for de-identified ones.
+func TestAnOrderedStudyDoesNotWaitForTheRing(t *testing.T) {
+	s := New(Config{Projects: newArchive(t), CatchUp: func(context.Context) error {
+		t.Error("the store waited for the ring")
+		return nil
+	}})
+	header := dicom.ItemWith(dicom.SOPInstanceUID, "1.2.3", dicom.PatientID, "P7", dicom.StudyInstanceUID, dicom.DeriveUID("order", "A7"))
+	if refile, err := s.Claim(t.Context(), header); refile != nil || err != nil {
+		t.Errorf("the image is claimed as a result: %v", err)
 	}
 }

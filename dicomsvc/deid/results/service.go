@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
@@ -58,7 +59,7 @@ type claim struct {
 // Claim implements ingest.Refiler.
 func (s *Service) Claim(ctx context.Context, header *dicom.Dataset) (ingest.Refile, error) {
 	uid := header.String(dicom.SOPInstanceUID)
-	if isMappedUID(uid) {
+	if deid.IsUID(uid) {
 		return nil, nil // a de-identified copy, perhaps of an image that was rejected since
 	}
 	origin, err := s.origin(ctx, header.String(dicom.StudyInstanceUID), header.String(dicom.PatientID))
@@ -87,7 +88,7 @@ func (s *Service) Claim(ctx context.Context, header *dicom.Dataset) (ingest.Refi
 // origin returns nil for an object that has no pseudonym of this ring.
 func (s *Service) origin(ctx context.Context, study, patient string) (*project.Origin, error) {
 	anonymous := isPseudonym(patient)
-	if !anonymous && !isMappedUID(study) { // nearly every object ends here
+	if !anonymous && !deid.IsUID(study) { // nearly every object ends here
 		return nil, nil
 	}
 	origin, err := s.cfg.Projects.Reverse(ctx, study, patient)
