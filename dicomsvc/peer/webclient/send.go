@@ -89,10 +89,10 @@ func refusalsIn(text []byte, files []File) (refused []Refusal, err error) {
 		return nil, fmt.Errorf("%w: the receipt of the store is no DICOM JSON", ErrAnswer)
 	}
 	stored, reasons := map[string]bool{}, map[string]uint16{}
-	for _, item := range itemsOf(receipt, dicom.ReferencedSOPSequence) {
+	for _, item := range dicom.ItemsOf(receipt, dicom.ReferencedSOPSequence) {
 		stored[item.String(dicom.ReferencedSOPInstanceUID)] = true
 	}
-	for _, item := range itemsOf(receipt, dicom.FailedSOPSequence) {
+	for _, item := range dicom.ItemsOf(receipt, dicom.FailedSOPSequence) {
 		uid := item.String(dicom.ReferencedSOPInstanceUID)
 		reason, _ := item.Int(dicom.FailureReason)
 		stored[uid], reasons[uid] = false, uint16(reason)
@@ -103,11 +103,4 @@ func refusalsIn(text []byte, files []File) (refused []Refusal, err error) {
 		}
 	}
 	return refused, nil
-}
-
-func itemsOf(d *dicom.Dataset, sequence dicom.Tag) []*dicom.Dataset {
-	if element := d.Get(sequence); element != nil {
-		return element.Items
-	}
-	return nil
 }
