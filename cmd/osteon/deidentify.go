@@ -51,7 +51,7 @@ type profileFlags struct {
 	Empty   []string `sep:"none" help:"Keep an attribute without its value. Repeat for more." placeholder:"ATTRIBUTE"`
 	Replace []string `sep:"none" help:"Give an attribute a fixed value. Repeat for more." placeholder:"ATTRIBUTE=VALUE"`
 	Mask    []string `sep:"none" help:"Blank regions in the images of one device and size, as in model=EPIQ 7,size=1024x768,region=1024x60+0+0. Repeat for more." placeholder:"MASK"`
-	Allow   []string `help:"What may leave although it can show the patient's name, separated by commas: pixels, documents, UIDs of SOP classes; or none." placeholder:"KIND"`
+	Allow   []string `help:"Do not hold back these objects, although they may show the patient's name: pixels, documents or SOP class UIDs, separated by commas; or none." placeholder:"KIND"`
 	File    string   `help:"Start from a JSON file, as osteon deidentify profile show --json prints it." placeholder:"FILE" type:"path"`
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 type routeQueueCmds struct {
-	Queue  routeQueueCmd  `cmd:"" help:"List the studies that wait for a destination, failed, or were sent in the last 7 days."`
+	Queue  routeQueueCmd  `cmd:"" help:"List the studies that are waiting or have failed, and those sent in the last 7 days."`
 	Retry  routeRetryCmd  `cmd:"" help:"Send failed and waiting studies now."`
 	Cancel routeCancelCmd `cmd:"" help:"Take waiting and failed studies out of the queue."`
 }
