@@ -21,6 +21,7 @@ var rooms = map[string]int{
 	"cmd/ohifpack":                 34,
 	"cmd/tier":                     34,
 	"cmd/released":                 34,
+	"internal/releasetest":         0,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/credential":        33,
 	"cmd/osteon/save":              33,
