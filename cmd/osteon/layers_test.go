@@ -213,7 +213,7 @@ var seams = map[string][]string{
 	"os.OpenFile":             {"cmd/osteon", "cmd/osteon/save", "bench"},
 	"os.Create":               {"cmd/osteon", "bench"},
 	"os.ReadFile":             {"cmd/released", "cmd/ohifpack", "cmd/osteon", "node/auth", "bench"},
-	"os.WriteFile":            {"cmd/ohifpack", "cmd/osteon", "bench"},
+	"os.WriteFile":            {"cmd/released", "cmd/ohifpack", "cmd/osteon", "bench"},
 	"os.Getenv":               {"cmd/osteon"},
 	"net.Dial":                {"cmd/osteon", "bench"},
 	"net.DialTimeout":         {"cmd/osteon", "node/config", "bench"},
