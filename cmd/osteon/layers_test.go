@@ -162,7 +162,7 @@ var rooms = map[string]int{
 
 // forTests reports whether a package exists for tests alone. Any test may import it.
 func forTests(pkg string) bool {
-	return pkg == "node/nodetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
+	return pkg == "node/nodetest" || pkg == "internal/releasetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.
