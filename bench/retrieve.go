@@ -174,7 +174,7 @@ type received struct {
 
 	mu    sync.Mutex
 	moved done
-	sums  map[string][sha256.Size]byte // of what has not come yet; nil before the first came
+	due   map[string]int // by UID, the numbers of what has not come yet; nil before the first came
 	err   error
 }
 
@@ -206,22 +206,28 @@ func (r *received) take(uid string, data io.Reader) error {
 
 // expect fails unless an instance is one that has not come yet, by its digest; mu is held.
 func (r *received) expect(uid string, digest []byte) error {
-	if r.sums == nil {
-		r.sums = map[string][sha256.Size]byte{}
-		for i := range r.count {
-			sum, err := r.source.digest(r.first + i)
-			if err != nil {
-				return err
-			}
-			r.sums[r.source.Instance(r.first+i).SOPInstanceUID] = sum
+	if r.due == nil {
+		r.due = map[string]int{}
+		for n := r.first; n < r.first+r.count; n++ {
+			r.due[r.source.Instance(n).SOPInstanceUID] = n
 		}
 	}
-	want, ok := r.sums[uid]
-	delete(r.sums, uid)
-	if !ok || !bytes.Equal(digest, want[:]) {
-		return errors.New("an instance came back with other bytes than were sent, or twice")
+	if n, ok := r.due[uid]; ok {
+		delete(r.due, uid)
+		if same, err := r.source.sent(n, [sha256.Size]byte(digest)); same || err != nil {
+			return err
+		}
 	}
-	return nil
+	return errors.New("an instance came back with other bytes than were sent, or twice")
+}
+
+// sent reports whether this release or an earlier one gives instance n that digest.
+func (s *Source) sent(n int, digest [sha256.Size]byte) (bool, error) {
+	want, err := s.digest(n)
+	if want != digest && s.files == nil {
+		want, err = s.legacy().digest(n)
+	}
+	return want == digest, err
 }
 
 // result is an error unless every instance of the unit came.
@@ -288,6 +294,11 @@ func checkFrame(in *Instance, response *http.Response) (size int64, err error) {
 	} else {
 		frame := in.source.Profile.PixelBytes() / int64(max(in.source.Profile.Frames, 1))
 		in.WriteTo(&window{to: want, skip: int64(len(in.head)), left: frame})
+		if !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
+			want.Reset()
+			older := in.source.legacy().Instance(int(in.number))
+			older.WriteTo(&window{to: want, skip: int64(len(older.head)), left: frame})
+		}
 	}
 	if !bytes.Equal(got.Sum(nil), want.Sum(nil)) {
 		err = errors.New("a frame came back with other bytes than were sent")

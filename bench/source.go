@@ -52,11 +52,17 @@ type Source struct {
 	Seed    uint64
 	root    string     // what its UIDs begin with
 	files   *Directory // nil: instances are generated
-	pixels  pixels
+	pixels  pixelWriter
 	from    time.Time
 
 	mu      sync.Mutex
 	digests map[int][sha256.Size]byte // by number, of instances that were compared
+	older   *Source                   // what legacy returns, once it was needed
+}
+
+// A pixelWriter generates pixel data. The same dice give the same bytes.
+type pixelWriter interface {
+	write(w io.Writer, size int64, dice *rand.Rand) (written int64, err error)
 }
 
 // NewSource returns a source of studies of the profile. Sources of different seeds share no UID and no patient, those of different profiles no UID.
