@@ -26,7 +26,9 @@ func readPage(t *testing.T, name string) string {
 func manualFiles(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	for _, top := range []string{"README.md", "ARCHITECTURE.md", "bench/README.md", "raft/README.md", "docs", "deploy"} {
+	for _, top := range []string{
+		"README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "bench/README.md", "raft/README.md", "docs", "deploy",
+	} {
 		err := fs.WalkDir(os.DirFS(filepath.Join("..", "..")), top, func(name string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				files[name] = readPage(t, name)
