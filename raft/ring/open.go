@@ -51,6 +51,7 @@ func newRing(cfg Config, fsm FSM) *Ring {
 		changed: make(chan struct{}), closed: make(chan struct{}), failed: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.inbox = newInbox(r.ctx.Done())
 	r.reads.r = r
 	return r
 }
@@ -157,7 +158,7 @@ func (r *Ring) startLibrary() error {
 	conf.NoLegacyTelemetry = true
 	conf.Logger = logger
 	conf.NotifyCh = notify
-	rf, err := raft.NewRaft(conf, machine{r}, guard{r.store}, guard{r.store}, r.snaps, witness{r.trans, &r.acked, r.layer.ctx.Done()})
+	rf, err := raft.NewRaft(conf, machine{r}, guard{r.store}, guard{r.store}, r.snaps, witness{r.trans, &r.acked, r.inbox, r.layer.ctx.Done()})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -170,6 +171,8 @@ func (r *Ring) startLibrary() error {
 	}
 	events := make(chan raft.Observation, 64)
 	rf.RegisterObserver(raft.NewObserver(events, false, ofInterest))
+	r.trans.SetHeartbeatHandler(func(rpc raft.RPC) { r.inbox.heartbeat(rf, rpc, r.cfg.Now()) })
+	r.wg.Go(func() { r.inbox.run(r.trans.Consumer()) }) // ends with r.ctx
 	r.cfg.Link.Handle(link.KindRaft, r.layer.serve)
 	r.cfg.Link.Handle(link.KindForward, r.serveForward)
 	r.cfg.Link.Handle(link.KindReadIndex, r.serveForward)

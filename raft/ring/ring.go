@@ -149,6 +149,7 @@ type Ring struct {
 	layer  *streamLayer
 	trans  *raft.NetworkTransport
 	acked  acknowledged
+	inbox  *inbox
 	store  *logStore
 	snaps  *snapStore
 	reads  verifier
@@ -296,6 +297,9 @@ func (r *Ring) LastContact() time.Duration {
 		return 0
 	}
 	last := r.raft.LastContact()
+	if heard := r.inbox.heard.Load(); heard != nil && heard.After(last) { // the library is busy
+		last = *heard
+	}
 	if last.IsZero() {
 		return math.MaxInt64
 	}

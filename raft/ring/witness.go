@@ -45,6 +45,7 @@ func (r *Ring) Acknowledged(node place.NodeID, incarnation uint64) uint64 {
 type witness struct {
 	*raft.NetworkTransport
 	acked  *acknowledged
+	inbox  *inbox
 	closed <-chan struct{}
 }
 
