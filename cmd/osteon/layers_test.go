@@ -21,7 +21,7 @@ var rooms = map[string]int{
 	"cmd/ohifpack":                 34,
 	"cmd/tier":                     34,
 	"cmd/released":                 34,
-	"internal/releasetest":         0,
+	"cmd/internal/releasetest":     0,
 	"cmd/osteon/devring":           33,
 	"cmd/osteon/credential":        33,
 	"cmd/osteon/save":              33,
@@ -162,7 +162,7 @@ var rooms = map[string]int{
 
 // forTests reports whether a package exists for tests alone. Any test may import it.
 func forTests(pkg string) bool {
-	return pkg == "node/nodetest" || pkg == "internal/releasetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
+	return pkg == "node/nodetest" || pkg == "cmd/internal/releasetest" || pkg == "dicomsvc/phantom/phantomtest" || pkg == "node/auth/authtest" || pkg == "node/idp/idptest" || strings.HasPrefix(pkg, "dicomsvc/dicomtest")
 }
 
 // gates names, for each engine, the only packages that may import it.

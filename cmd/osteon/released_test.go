@@ -9,8 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"osteon/cmd/internal/releasetest"
 	"osteon/cmd/osteon/term"
-	"osteon/internal/releasetest"
 	"osteon/node/config"
 	"osteon/node/member"
 )

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/internal/releasetest"
+	"osteon/cmd/internal/releasetest"
 	"osteon/node/config"
 	"osteon/node/nodetest"
 )

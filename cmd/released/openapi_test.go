@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"osteon/internal/releasetest"
+	"osteon/cmd/internal/releasetest"
 )
 
 type apiDocument struct {

@@ -12,7 +12,7 @@ var surveyFiles = []string{
 	"cmd/osteon/released_test.go",
 	"cmd/released/node_test.go",
 	"cmd/released/openapi_test.go",
-	"internal/releasetest/surface.go",
+	"cmd/internal/releasetest/surface.go",
 }
 
 // checkOut clones the repository in the working directory into dir, as it was at commit.
