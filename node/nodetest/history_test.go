@@ -29,7 +29,7 @@ func getFromAdmin[A any](t *testing.T, n *Node, path string) (answer A) {
 func TestANodeKnowsTheHistoryOfAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ring := New(t, Config{Seed: 1})
+		ring := New(t, Config{Seed: 1, Raft: calmRaft})
 		defer ring.Close()
 		a, b := ring.Found("a1", "a"), ring.Join("b1", "b")
 		ring.AwaitReady()

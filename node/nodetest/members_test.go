@@ -127,7 +127,7 @@ func TestNodeStartsWithAWrongClock(t *testing.T) {
 	for name, wrong := range map[string]time.Duration{"ahead": 365 * 24 * time.Hour, "behind": -365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ring := New(t, Config{Seed: 1})
+				ring := New(t, Config{Seed: 1, Raft: calmRaft})
 				defer ring.Close()
 				ring.Found("a1", "a")
 				b := ring.Join("b1", "b")

@@ -58,7 +58,7 @@ func (s *scenario) placedAt(id place.NodeID) (n int) {
 func TestShardsOfALostNodeAreMadeAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newScenario(t, 61, 3, 2, func(cfg *config.Config) {
+		s := newCalmScenario(t, 61, 3, 2, func(cfg *config.Config) {
 			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = config.Duration(2*time.Second), config.Duration(5*time.Minute), 1
 		})
 		objects := s.sealSome(3)
@@ -125,7 +125,7 @@ func TestRepairGoesOnAfterRestarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const grace = 7 * time.Minute // longer than Await has patience
-		s := newScenario(t, 75, 3, 2, func(cfg *config.Config) {
+		s := newCalmScenario(t, 75, 3, 2, func(cfg *config.Config) {
 			cfg.Seal.Quiet, cfg.Repair.Grace, cfg.Repair.Rate = config.Duration(2*time.Second), config.Duration(grace), 1
 		})
 		s.sealSome(2)

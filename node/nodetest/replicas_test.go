@@ -19,7 +19,7 @@ func TestF64CatalogsAreCompared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				s := newScenario(t, 64, 3, 1, nil)
+				s := newCalmScenario(t, 64, 3, 1, nil)
 				s.store("a1", false)
 				s.ring.AwaitReady()
 				for _, name := range differ {

@@ -28,10 +28,34 @@ type scenario struct {
 
 // newScenario builds a ring of that many sites and nodes a site.
 func newScenario(t *testing.T, seed uint64, sites, perSite int, configure func(*config.Config)) *scenario {
+	return buildScenario(t, scenarioOptions(seed, sites, perSite), configure)
+}
+
+// Heartbeats are much of the cost of a virtual minute. These timings are for tests that wait for
+// many minutes and do not judge an election.
+const (
+	calmHeartbeat  = 3 * time.Second
+	calmCommitWait = 400 * time.Millisecond
+)
+
+func calmRaft(cfg *ring.Config) { cfg.Heartbeat, cfg.CommitWait = calmHeartbeat, calmCommitWait }
+
+// newCalmScenario is newScenario with the calm timings.
+func newCalmScenario(t *testing.T, seed uint64, sites, perSite int, configure func(*config.Config)) *scenario {
+	opt := scenarioOptions(seed, sites, perSite)
+	opt.heartbeat, opt.commitWait = calmHeartbeat, calmCommitWait
+	return buildScenario(t, opt, configure)
+}
+
+func scenarioOptions(seed uint64, sites, perSite int) options {
 	opt := drawOptions(seed)
 	opt.sites, opt.perSite, opt.degraded, opt.catalogued, opt.survive = sites, perSite, "local", false, ""
 	opt.wan.Loss, opt.wan.Reorder, opt.wan.Duplicate = 0, 0, 0
 	opt.commitWait, opt.heartbeat = 100*time.Millisecond, 500*time.Millisecond
+	return opt
+}
+
+func buildScenario(t *testing.T, opt options, configure func(*config.Config)) *scenario {
 	s := newSimulation(t, opt, nil)
 	if configure != nil {
 		before := s.ring.cfg.Configure
@@ -254,7 +278,7 @@ func TestF29LongCut(t *testing.T) {
 		if *longFlag {
 			long = 24 * time.Hour
 		}
-		s := newScenario(t, 29, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Minute) })
+		s := newCalmScenario(t, 29, 3, 1, func(cfg *config.Config) { cfg.Seal.Quiet = config.Duration(time.Minute) })
 		s.ring.Join("c2", "c")
 		s.ring.AwaitReady()
 		s.ring.Net.Isolate("c")
