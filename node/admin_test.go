@@ -27,6 +27,7 @@ var pathParameter = regexp.MustCompile(`\{\w+\}`)
 // TestEveryAdminRouteChecksItsAction walks the table with a token that does not exist, and with one
 // that may only read. A denied caller gets 403, and the node reads none of the body.
 func TestEveryAdminRouteChecksItsAction(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	if _, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "reader", Roles: []string{"read"}}); err != nil {
 		t.Fatal(err)
@@ -82,6 +83,7 @@ func (s *proposalSpy) take() (batches []catalog.Batch) {
 // TestAdminActsAreProposedAsTheCaller: the ring's log names the admin who made a change. The test
 // makes real changes, and then sends an empty request to every route of the table.
 func TestAdminActsAreProposedAsTheCaller(t *testing.T) {
+	t.Parallel()
 	n, _ := registryNode(t, func(*config.Config) {})
 	if err := put(n.Node, 1); err != nil {
 		t.Fatal(err)

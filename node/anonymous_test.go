@@ -49,6 +49,7 @@ func accessHealth(t *testing.T, n *running, check string) health.Health {
 
 // The default is decided when the node is created, and not by the image that runs it later.
 func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
+	t.Parallel()
 	no := false
 	for _, createdByImage := range []bool{true, false} {
 		cfg := testConfig(t, filepath.Join(t.TempDir(), "a1"))
@@ -84,6 +85,7 @@ func TestTokenDefaultStaysWithTheDirectory(t *testing.T) {
 }
 
 func TestForwardedRequestWithoutTokenRaisesAlarm(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Trial = true })
 	token, err := client.CreateHTTPToken(t.Context(), admin.HTTPTokenRequest{Name: "viewer", Roles: []string{"read"}})
 	if err != nil {

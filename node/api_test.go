@@ -18,6 +18,7 @@ import (
 
 // Following the Link headers yields each study once, with and without a filter.
 func TestAPIPagesThroughStudies(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	var want []string
 	for i := 1; i <= 5; i++ {

@@ -313,6 +313,7 @@ func badDatagrams() [][]byte {
 
 // B26: what a member says when it returns is recorded only when the others can use it: an address, and a certificate of its own.
 func TestB26ReturnIsChecked(t *testing.T) {
+	t.Parallel()
 	a, b := startPair(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()

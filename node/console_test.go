@@ -24,6 +24,7 @@ func accessOf(t *testing.T, n *running, token string) (a admin.Access) {
 }
 
 func TestAccessNamesWhatACallerMayDo(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	a := accessOf(t, n, "")
 	if a.Caller != "anonymous" || a.Demo || a.HasUsers || a.Node != "a1" || !slices.Equal(a.Actions, []string{"query", "retrieve", "store", "observe"}) {
@@ -56,6 +57,7 @@ func TestAccessNamesWhatACallerMayDo(t *testing.T) {
 }
 
 func TestDemoOpensThePagesButNotTheKeys(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Demo = true })
 	if a := accessOf(t, n, ""); !a.Demo || !slices.Contains(a.Actions, "admin") || slices.Contains(a.Actions, "emergency") {
 		t.Errorf("got %+v", a)
@@ -76,6 +78,7 @@ func TestDemoOpensThePagesButNotTheKeys(t *testing.T) {
 }
 
 func TestAuditLogHasReasonsAndNoPolls(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	token := signInAs(t, client, "ada", role.Grant{Role: role.Admin})
 	send := func(method, path, header, value string) {

@@ -13,6 +13,7 @@ import (
 // An attacker who blocks TLS 1.3 makes the client retry with TLS 1.2 and say so (RFC 7507).
 // The node refuses that retry. Go's TLS client cannot send the signal, so OpenSSL does.
 func TestB27DowngradeIsRefused(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Fatalf("openssl is needed (apt-get install openssl): %v", err)
 	}

@@ -112,6 +112,7 @@ func (s *securedNode) refusedWith(name, says string) {
 // registered with are refused, each with its reason in the log; the same callers as they should be are let in.
 // Behaviour 4.
 func TestB02WhoMayCall(t *testing.T) {
+	t.Parallel()
 	s := newSecuredNode(t, func(*config.Config) {})
 	if _, err := s.admin.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "US1", From: []string{"127.0.0.2"}}}); err != nil {
 		t.Fatal(err)
@@ -153,6 +154,7 @@ func TestB02WhoMayCall(t *testing.T) {
 // 3DES and RC4 are refused too, and the oldest another one that the status marks. Without TLS only AEs of the registry may call, at one address.
 // Behaviours 4, 16.
 func TestB27DICOMOverTLS(t *testing.T) {
+	t.Parallel()
 	s := newSecuredNode(t, func(*config.Config) {})
 	modern, legacy, obsolete, plain := s.servers.TLSAddresses()[0], s.servers.TLSAddresses()[1], s.servers.TLSAddresses()[2], s.servers.DIMSEAddress()
 	ct := s.hospital.IssueRSA("ct1")
@@ -256,6 +258,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 
 // Nobody but people renews what a node shows to callers, and the CAs of AEs: the doctor says when one is about to end.
 func TestF60DoctorTellsWhichCertificatesEnd(t *testing.T) {
+	t.Parallel()
 	s := newSecuredNode(t, func(*config.Config) {})
 	found := map[string]health.Health{}
 	for _, f := range s.Health().Doctor(t.Context()).Findings {

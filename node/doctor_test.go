@@ -10,6 +10,7 @@ import (
 
 // Two consoles can ask the doctor at the same time. Their test writes must not disturb each other.
 func TestDoctorsAtTheSameTime(t *testing.T) {
+	t.Parallel()
 	n, _ := registryNode(t, func(*config.Config) {})
 	var doctors sync.WaitGroup
 	for range 4 {

@@ -27,10 +27,12 @@ func associate(t *testing.T, conn net.Conn, title string) (*dimse.Client, error)
 // TestReserveIsForWhoProvesHimself: over TLS, too, strangers cannot take the last places, which are kept for registered AEs; whoever calls under the
 // title of one without its certificate gets none.
 func TestReserveIsForWhoProvesHimself(t *testing.T) {
+	t.Parallel()
 	yes := true
 	s := newSecuredNode(t, func(c *config.Config) { c.Promiscuous, c.DIMSE.AssociationsMax = &yes, 20 })
+	certificates := map[string]tls.Certificate{"stranger": s.hospital.IssueRSA("stranger"), "ct1": s.hospital.IssueRSA("ct1")}
 	dial := func(name string) net.Conn {
-		conn, err := tls.Dial("tcp", s.servers.TLSAddresses()[0], &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{s.hospital.IssueRSA(name)}})
+		conn, err := tls.Dial("tcp", s.servers.TLSAddresses()[0], &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{certificates[name]}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,6 +68,7 @@ func TestReserveIsForWhoProvesHimself(t *testing.T) {
 // TestCallersBehindAProxy: an AE that is registered for its own address is let in through a configured proxy, in plain and over TLS, and is elsewhere for
 // this node where nobody says otherwise.
 func TestCallersBehindAProxy(t *testing.T) {
+	t.Parallel()
 	s := newSecuredNode(t, func(c *config.Config) { c.Proxies = []string{"127.0.0.2"} })
 	if _, err := s.admin.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "US1", From: []string{"192.0.2.7"}}}); err != nil {
 		t.Fatal(err)

@@ -27,6 +27,7 @@ import (
 
 // TestIssuerOfTheSite: a patient ID that comes without an issuer, over DIMSE or HTTP, is the site's, unless its AE has an issuer of its own.
 func TestIssuerOfTheSite(t *testing.T) {
+	t.Parallel()
 	n, _ := registryNode(t, func(c *config.Config) { c.Issuer, c.AEs = "HOSPITAL", []config.AE{{Title: "LAB1", Issuer: "LAB"}} })
 	encoded := func(study string) []byte {
 		d := object(1)
@@ -86,6 +87,7 @@ func TestIssuerOfTheSite(t *testing.T) {
 
 // TestTimezoneOfTheSite: times that were sent without an offset from UTC are those of the site, unless the node has a time zone of its own.
 func TestTimezoneOfTheSite(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	d := object(1)
 	d.SetStrings(dicom.StudyDate, "20260102")
@@ -131,6 +133,7 @@ func TestTimezoneOfTheSite(t *testing.T) {
 
 // TestAnswersOfANodeThatLags: a search at a node that does not know what the ring decided says so.
 func TestAnswersOfANodeThatLags(t *testing.T) {
+	t.Parallel()
 	n, other := startPair(t)
 	warned := func() bool {
 		r, err := http.Get("http://" + n.servers.HTTPAddress() + "/dicom-web/studies")
@@ -161,6 +164,7 @@ var registered = regexp.MustCompile(`"(GET|POST|PUT|DELETE) (/[^"]*)"|mux\.Handl
 // TestB01EveryRouteAsksForAToken: whatever the node serves of patients is closed to who shows no token, or one of another role. The list is what the
 // DICOMweb service says of itself, and for the rest every pattern in the sources of this package.
 func TestB01EveryRouteAsksForAToken(t *testing.T) {
+	t.Parallel()
 	yes := true
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth = &yes })
 	tokens := map[string]string{}
@@ -271,6 +275,7 @@ func TestB01EveryRouteAsksForAToken(t *testing.T) {
 
 // TestLongPollIsAnswered: a request for changes waits where there are none, and has the next one when it comes.
 func TestLongPollIsAnswered(t *testing.T) {
+	t.Parallel()
 	n, _ := registryNode(t, func(*config.Config) {})
 	waits := make(chan struct{})
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { close(waits) }})

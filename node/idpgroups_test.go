@@ -13,6 +13,7 @@ import (
 // A directory with a bind DN is refused without its password, so the second change would fail if
 // the first had dropped the secret.
 func TestProviderGroupsChangeWithoutTheSecret(t *testing.T) {
+	t.Parallel()
 	_, client := registryNode(t, func(*config.Config) {})
 	ctx := t.Context()
 	mapped := func(r role.Role) []idp.Mapping {

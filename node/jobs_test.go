@@ -11,6 +11,7 @@ import (
 
 // Only the node that is to make a shard knows that it cannot, so the others ask it.
 func TestOthersTellTheirRepair(t *testing.T) {
+	t.Parallel()
 	a, _ := startPair(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()

@@ -35,6 +35,7 @@ func postLogin(t *testing.T, n *running, body string) (*http.Response, string) {
 }
 
 func TestSignInOverHTTP(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	want := func(status int, request string, header ...string) {
 		t.Helper()

@@ -92,6 +92,7 @@ func useDIMSE(t *testing.T, n *running) {
 }
 
 func TestEveryDoorIsOnRecord(t *testing.T) {
+	t.Parallel()
 	workstation, err := net.Listen("tcp", "127.0.0.1:0") // it hangs up on every caller
 	if err != nil {
 		t.Fatal(err)
@@ -184,6 +185,7 @@ func TestEveryDoorIsOnRecord(t *testing.T) {
 }
 
 func TestAuditRetention(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	if r, err := client.AuditRetention(t.Context()); err != nil || r.Years != 6 {
 		t.Errorf("default: %+v, %v", r, err)
@@ -206,6 +208,7 @@ func TestAuditRetention(t *testing.T) {
 }
 
 func TestAuditFailurePolicy(t *testing.T) {
+	t.Parallel()
 	for policy, want := range map[string]int{"continue": http.StatusOK, "refuse": http.StatusServiceUnavailable} {
 		t.Run(policy, func(t *testing.T) {
 			n, client := registryNode(t, func(c *config.Config) { c.Audit.OnFailure = policy })
@@ -232,6 +235,7 @@ func TestAuditFailurePolicy(t *testing.T) {
 }
 
 func TestRestartRecordsAGap(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t, t.TempDir())
 	if _, err := Init(t.Context(), cfg, config.Env{}, InitRequest{RingName: "test", NodeName: "a1", Site: "a"}); err != nil {
 		t.Fatal(err)

@@ -39,6 +39,7 @@ func registryNode(t *testing.T, change func(*config.Config)) (*running, *admin.C
 // record wins over the configuration's.
 // Behaviours 3, 4.
 func TestTheRegistryCountsAtOnce(t *testing.T) {
+	t.Parallel()
 	no := false
 	n, client := registryNode(t, func(c *config.Config) {
 		c.Promiscuous, c.DIMSE.LaxTitles = &no, true
@@ -117,6 +118,7 @@ func TestTheRegistryCountsAtOnce(t *testing.T) {
 // TestHTTPTokensOfTheRing: a token is good from when it is created until it expires or is revoked, for its role; only its hash is
 // kept.
 func TestHTTPTokensOfTheRing(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Tokens = []string{"0123456789abcdef"} })
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()

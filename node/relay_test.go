@@ -13,6 +13,7 @@ import (
 )
 
 func TestOneNodeManagesTheDisksOfAnother(t *testing.T) {
+	t.Parallel()
 	a, b, client := twoSiteRing(t)
 	token := roleToken(t, client, admin.HTTPTokenRequest{Name: "ops", Roles: []string{"operator"}})
 	ask := func(method, path, body string, want int, into any) string {

@@ -12,6 +12,7 @@ import (
 )
 
 func TestRetentionRulesOfTheRing(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()
@@ -40,6 +41,7 @@ func TestRetentionRulesOfTheRing(t *testing.T) {
 
 // What presets set the ring takes, and a dry run asks with them.
 func TestRetentionPresetsAreTaken(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()

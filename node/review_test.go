@@ -13,6 +13,7 @@ import (
 )
 
 func TestHeldAndRejectedStudiesAreListed(t *testing.T) {
+	t.Parallel()
 	yes := true
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth = &yes })
 	northStudy.arrive(t, n)

@@ -165,6 +165,7 @@ var rolesOfAction = map[access.Action][]string{
 // TestEveryRouteAgainstEveryRole walks the table of routes on the HTTP port: without a credential,
 // with limited tokens, and with a token and a user of each role.
 func TestEveryRouteAgainstEveryRole(t *testing.T) {
+	t.Parallel()
 	yes := true
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth = &yes })
 	northStudy.arrive(t, n)
@@ -274,6 +275,7 @@ func wantSees(t *testing.T, n *running, token string, s roleStudy, want bool) {
 }
 
 func TestLimitsAndEmergencyAccess(t *testing.T) {
+	t.Parallel()
 	a, b, client := twoSiteRing(t)
 	tokens := map[string]string{}
 	for _, req := range []admin.HTTPTokenRequest{
@@ -352,6 +354,7 @@ func TestLimitsAndEmergencyAccess(t *testing.T) {
 }
 
 func TestALimitedCuratorChangesOnlyStudiesWithinTheLimit(t *testing.T) {
+	t.Parallel()
 	yes := true
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth = &yes })
 	northStudy.arrive(t, n)
@@ -440,6 +443,7 @@ func TestALimitedCuratorChangesOnlyStudiesWithinTheLimit(t *testing.T) {
 }
 
 func TestTokensWithRolesAndLimits(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	northStudy.arrive(t, n)
 	for _, bad := range []admin.HTTPTokenRequest{
@@ -486,6 +490,7 @@ func TestTokensWithRolesAndLimits(t *testing.T) {
 }
 
 func TestAStudyUnderAForeignPatientIDDoesNotOpenThePatient(t *testing.T) {
+	t.Parallel()
 	a, b, client := twoSiteRing(t)
 	token := roleToken(t, client, admin.HTTPTokenRequest{Name: "b", Roles: []string{"curator"}, Sites: []string{"b"}})
 	roleStudy{"2.25.77003", northStudy.patient, northStudy.issuer, "South Clinic"}.arrive(t, b, a)
@@ -498,6 +503,7 @@ func TestAStudyUnderAForeignPatientIDDoesNotOpenThePatient(t *testing.T) {
 }
 
 func TestRolesOfTheUsersOfPerformedSteps(t *testing.T) {
+	t.Parallel()
 	n, _, client := twoSiteRing(t)
 	work := n.Archive().Workflow()
 	scheduled, set := new(dicom.Dataset), new(dicom.Dataset)

@@ -17,6 +17,7 @@ import (
 
 // Rules that an older release stored as they were typed are reported until they are set again.
 func TestRulesThatMatchNothingAreReported(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(*config.Config) {})
 	ctx := t.Context()
 	check := func(err error) {
@@ -68,7 +69,4 @@ func TestRulesThatMatchNothingAreReported(t *testing.T) {
 	if got := fmt.Sprint(n.policy.Rules()); got != "[{CT   none} {MG   none} {mr   none}]" {
 		t.Errorf("the survive rules are %s", got)
 	}
-}
-
-func TestSitesThatDifferInCase(t *testing.T) {
 }

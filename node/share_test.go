@@ -16,6 +16,7 @@ import (
 // TestALinkReachesNothingButItsStudy tries every route of the API and of DICOMweb against another
 // study, with the link's cookie and its secret, on both ports.
 func TestALinkReachesNothingButItsStudy(t *testing.T) {
+	t.Parallel()
 	yes := true
 	n, client := registryNode(t, func(c *config.Config) { c.HTTP.Auth, c.Share.Listen = &yes, "127.0.0.1:0" })
 	northStudy.arrive(t, n)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestOpenIDSignInBehindASubPath(t *testing.T) {
+	t.Parallel()
 	const prefix, begin = "/imaging/pacs", "/api/v1/login/oidc/sso"
 	op := idptest.StartOIDC(t, "http://127.0.0.1"+prefix+begin+"/callback")
 	n, client := registryNode(t, func(*config.Config) {})

@@ -36,6 +36,7 @@ func votersOf(nodes []place.Node, names ...string) map[place.NodeID]bool {
 
 // Nothing is committed without a quorum, so nobody is told that commitment survives what the quorum does not.
 func TestCommitmentEndsWithTheQuorum(t *testing.T) {
+	t.Parallel()
 	n, _ := registryNode(t, func(*config.Config) {})
 	nodes := ringOf(3, 2)
 	for want, voters := range map[place.Survive][]string{

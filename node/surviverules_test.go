@@ -13,6 +13,7 @@ import (
 
 // What is to be survived is set for the ring and for classes of studies, and refused where the ring cannot meet it.
 func TestSurviveIsSetAndRefused(t *testing.T) {
+	t.Parallel()
 	n, client := registryNode(t, func(c *config.Config) { c.Commit.Floor = place.SurviveSite })
 	ctx, cancel := context.WithTimeout(t.Context(), testPatience)
 	defer cancel()

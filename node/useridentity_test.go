@@ -31,6 +31,7 @@ import (
 // checked is refused, or passed over where that is configured. A user may do what his token and his AE may.
 // Behaviour 15.
 func TestUserIdentities(t *testing.T) {
+	t.Parallel()
 	issuer, other := authtest.NewCA(t, "issuer"), authtest.NewCA(t, "other")
 	keys := filepath.Join(t.TempDir(), "keys.pem")
 	public, err := x509.MarshalPKIXPublicKey(issuer.Key.Public())
@@ -136,6 +137,7 @@ func TestUserIdentities(t *testing.T) {
 }
 
 func TestKerberosTicketWithAddressesIsForThoseCallers(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "keytab")
 	keys, _ := authtest.KerberosRequest(t, "secret")
 	if err := os.WriteFile(path, keys, 0o600); err != nil {
