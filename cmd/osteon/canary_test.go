@@ -565,6 +565,7 @@ func (r *testRing) checkModes() {
 
 // What init makes is its owner's alone, and init says what the root key does not protect.
 func TestInitSaysWhatItsKeyDoesNotProtect(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "node")
 	out, err := exec.Command(osteonBinary(t), "init", "--dir", dir, "--link", "127.0.0.1:0").CombinedOutput()
 	if err != nil {

@@ -138,6 +138,7 @@ func commands(t *testing.T) (out [][]string) {
 }
 
 func TestEveryCommandHasHelpAndJSON(t *testing.T) {
+	t.Parallel()
 	all := commands(t)
 	if len(all) < 12 {
 		t.Fatalf("found %d commands: %v", len(all), all)
@@ -157,6 +158,7 @@ func TestEveryCommandHasHelpAndJSON(t *testing.T) {
 
 // What goes wrong before any node is asked has its exit code, and with --json says so in JSON.
 func TestExitCodesWithoutRing(t *testing.T) {
+	t.Parallel()
 	empty := t.TempDir()
 	missing := filepath.Join(empty, "missing")
 	config := func(text string) string {
@@ -699,6 +701,7 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 // SIGTERM to the leader: its open association goes on to the end, another node leads soon, no store
 // elsewhere fails, and the process ends with 0.
 func TestSIGTERMDrains(t *testing.T) {
+	parallelInCI(t)
 	r, nodes := foundRing(t, t.TempDir(), "a", "b", "c")
 	leader := r.awaitStatus(&nodes[0].testNode, "has a leader", func(s health.Status) bool { return s.Leader != "" }).Leader
 	var victim *served

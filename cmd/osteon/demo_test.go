@@ -18,6 +18,7 @@ import (
 )
 
 func TestDemoOnceAccountsForEveryFile(t *testing.T) {
+	t.Parallel()
 	files := phantomtest.Files(t)
 	instances, ct := len(files), files["head-ct/1"]
 	files["README"] = []byte("These files came on a CD.\n")

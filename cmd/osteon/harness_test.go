@@ -60,7 +60,7 @@ func osteonBinary(t testing.TB) string {
 			return
 		}
 		built.path = filepath.Join(dir, "osteon")
-		build := exec.Command("go", "build", "-o", built.path, ".")
+		build := exec.Command("go", "build", "-ldflags=-w", "-o", built.path, ".")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {
 			built.err = fmt.Errorf("build osteon: %w\n%s", err, out)
@@ -92,6 +92,7 @@ type testRing struct {
 	earlier []devEvent // taken from events while waiting for others
 	said    output     // standard output and error of the process
 	release func()     // called when the process has ended
+	vacate  func()     // lets another large ring start
 }
 
 // output keeps what a process says, which may be read while it speaks.
@@ -207,6 +208,8 @@ func startRingIn(t testing.TB, dir string, sites, nodes int, flags ...string) *t
 func startRingOf(t testing.TB, program *exec.Cmd, dir string, sites, nodes int, flags ...string) *testRing {
 	t.Helper()
 	r := &testRing{t: t, dir: dir, events: make(chan devEvent, 1024), process: program}
+	r.vacate = awaitRoom(t, sites*nodes)
+	waitLongerForPartners(t, dir, sites, nodes)
 	program.Args = append(program.Args, "dev", "--json", "--dir", dir, "--sites", fmt.Sprint(sites), "--nodes", fmt.Sprint(nodes))
 	program.Args = append(program.Args, flags...)
 	r.process.SysProcAttr = tiedTo(syscall.SIGTERM) // no ring outlives its test process
@@ -286,6 +289,7 @@ func (r *testRing) stop() {
 	defer late.Stop()
 	p.Wait()
 	r.release()
+	r.vacate()
 	if r.t.Failed() {
 		r.t.Log(r.logs())
 	}
@@ -684,6 +688,7 @@ func writeDevConfig(t testing.TB, dir, id string, change func(*config.Config)) {
 		}
 		*listen = fmt.Sprintf("127.0.0.1:%d", port)
 	}
+	cfg.Ack.Wait = config.Duration(ackWait())
 	change(&cfg)
 	raw, err := yaml.Marshal(cfg)
 	if err == nil {

@@ -32,6 +32,7 @@ func (m *moduleChecker) Import(path string) (*types.Package, error) {
 
 // A compat.go keeps released names for other people's programs. Ours use the names that it forwards to.
 func TestOurCodeDoesNotUseCompat(t *testing.T) {
+	t.Parallel()
 	m := &moduleChecker{files: map[string][]*ast.File{}, checked: map[string]*types.Package{}, info: types.Info{Uses: map[*ast.Ident]types.Object{}}}
 	for _, s := range readModule(t) {
 		path := "osteon/" + s.pkg

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -206,8 +207,8 @@ var walls = map[string][]string{
 
 // seams are calls that reach past a seam; only the named packages, which own them, may make them.
 var seams = map[string][]string{
-	"time.Now":                {"cmd/osteon", "cmd/osteon/save", "cmd/planted", "node/listen", "node/gossip", "node/config", "bench"},
-	"time.Since":              {"cmd/osteon", "cmd/planted", "node/gossip", "bench"},
+	"time.Now":                {"cmd/osteon", "cmd/osteon/save", "cmd/planted", "cmd/tier", "node/listen", "node/gossip", "node/config", "bench"},
+	"time.Since":              {"cmd/osteon", "cmd/planted", "cmd/tier", "node/gossip", "bench"},
 	"time.Until":              {"cmd/osteon", "bench"},
 	"os.Open":                 {"cmd/osteon", "node", "bench", "dicomsvc/textfile"},
 	"os.OpenFile":             {"cmd/osteon", "cmd/osteon/save", "bench"},
@@ -238,6 +239,18 @@ type source struct {
 
 func readModule(t *testing.T) []source {
 	t.Helper()
+	out, err := parseModule()
+	if err != nil {
+		t.Fatalf("read module: %v", err)
+	}
+	if len(out) < 20 {
+		t.Fatalf("read module: only %d Go files found", len(out))
+	}
+	return out
+}
+
+// parseModule parses the module once for all tests, which must not change the result.
+var parseModule = sync.OnceValues(func() ([]source, error) {
 	root := filepath.Join("..", "..")
 	var out []source
 	fset := token.NewFileSet()
@@ -276,14 +289,8 @@ func readModule(t *testing.T) []source {
 		})
 		return nil
 	})
-	if err != nil {
-		t.Fatalf("read module: %v", err)
-	}
-	if len(out) < 20 {
-		t.Fatalf("read module: only %d Go files found", len(out))
-	}
-	return out
-}
+	return out, err
+})
 
 func TestImportsGoDown(t *testing.T) {
 	for _, s := range readModule(t) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestUserAndSessionCommands(t *testing.T) {
+	t.Parallel()
 	a := newConfigured(t, "{}\n")
 	file := filepath.Join(t.TempDir(), "password.txt")
 	if err := os.WriteFile(file, []byte("\ufeffcorrect horse\r\n"), 0o600); err != nil { // as Notepad saves it
