@@ -7,35 +7,54 @@ COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null)
 # The product is one static binary without cgo; only the race detector needs cgo.
 export CGO_ENABLED := 0
 # With -trimpath everywhere, the program and its tests share one set of compiled packages.
-export GOFLAGS += -trimpath
+# go test need not vet them, because make check does.
+export GOFLAGS += -trimpath -vet=off
 export OSTEON_CORPUS := $(abspath $(CORPUS))
 
 TIER := $(GO) run ./cmd/tier
 # The compiler and the linters are faster when they collect garbage less often. Tests run without
 # this setting, because some of them measure memory.
 ROOMY := GOGC=400 GOMEMLIMIT=2GiB
-# The tiers pass -vet=off, because make check has vetted every package.
+TESTFLAGS := -exec 'env -u GOGC -u GOMEMLIMIT' -count=1
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE_SHORT := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal dul dimse) ./raft/local
-RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault
+RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./node \
+	$(addprefix ./dicomsvc/,hl7/inbox hl7/outbox route dispatch migrate)
+
+# The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
+TEST_STAGES := compile check test-packages+test-simulated
+REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race race-short
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage fuzz-short race helm-test compose-test
+RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
-help: ## print the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /	/' | expand -t 14
+help: # print the targets
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /	/' | expand -t 15
+	@echo; echo "Stages of release-check: $(RELEASE_STAGES)"
+	@echo "docs/testing.md lists the other targets."
 
 .PHONY: run
 run: build ## start three sites here, store generated studies, lose a site, read everything, keep running
 	./$(BINARY) demo
 
 .PHONY: test
-test: check ## the first tier of tests; needs only Go and make
-	$(TIER) -no-skips -- -vet=off -count=1 -timeout 20m -p 2 -parallel 6 $(PACKAGES)
+test: ## the first tier of tests; needs only Go and make
+	@$(TIER) -stages -no-skips $(TEST_STAGES)
 
 .PHONY: test-all
 test-all: ## make test, then the tests that need other programs, root or CORPUS=DIR; installs packages
 	@$(MAKE) --no-print-directory test
 	@$(MAKE) --no-print-directory test-rest
+
+.PHONY: release-check
+release-check: ## the long checks before a release; STAGE=name runs one stage
+	$(if $(filter-out $(RELEASE_STAGES),$(STAGE)),$(error STAGE must be one of: $(RELEASE_STAGES)))
+	@$(TIER) -stages $(or $(STAGE),$(RELEASE_STAGES))
+
+# cmd/tier asks what this machine lacks for a stage, and reports such a stage as not run.
+lacks-%:
+	@sh .ci/lacks $* $(RELEASES)
 
 .PHONY: build
 build: ohif ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
@@ -45,7 +64,7 @@ build: ohif ## build build/osteon, one static binary, and build/osteon-codec if 
 
 # The packer runs on this machine, also when the build is for another.
 .PHONY: ohif
-ohif: ## fetch the OHIF viewer with npm, for later builds to embed; OHIF=need fails where that is not possible
+ohif: # fetch the OHIF viewer with npm, for later builds to embed; OHIF=need fails where that is not possible
 	@GOOS= GOARCH= $(GO) run ./cmd/ohifpack $(if $(filter need,$(OHIF)),-need) node/console/ohif/dist/ohif.zip
 
 .PHONY: install
@@ -67,49 +86,66 @@ check: ## gofmt, go mod tidy, vet and staticcheck, over the tests of all tiers t
 	$(ROOMY) $(GO) vet -tags full,long $(PACKAGES)
 	$(ROOMY) $(GO) tool staticcheck -tags full,long $(PACKAGES)
 
+# Stages that run side by side would each compile the packages that they share.
+.PHONY: compile
+compile:
+	$(ROOMY) $(GO) list -export -test $(PACKAGES) >/dev/null
+
+.PHONY: compile-rest
+compile-rest:
+	@$(ROOMY) $(MAKE) --no-print-directory build OHIF=need
+	$(ROOMY) $(GO) list -export -test -tags full $(PACKAGES) >/dev/null
+	$(ROOMY) CGO_ENABLED=1 $(GO) list -export -test -race $(RACE_SHORT) ./node/nodetest >/dev/null
+
+.PHONY: test-packages
+test-packages:
+	$(ROOMY) $(TIER) -no-skips -- $(TESTFLAGS) -timeout 20m -p 3 -parallel 6 $$($(GO) list $(PACKAGES) | grep -v '/nodetest$$')
+
+# These tests run in virtual time, so a low priority cannot change their results.
+.PHONY: test-simulated
+test-simulated:
+	$(ROOMY) $(TIER) -no-skips -- -count=1 -timeout 30m ./node/nodetest
+
 .PHONY: test-rest
-test-rest: deps ## what make test-all adds to make test
-	@$(MAKE) --no-print-directory test-full
-	@$(MAKE) --no-print-directory test-console OHIF=need
-	@$(MAKE) --no-print-directory -j2 --output-sync=target race-short fuzz-short sim-short cross-short
+test-rest: # what make test-all adds to make test
+	@$(TIER) -stages -no-skips $(REST_STAGES)
 	@[ -d "$(OSTEON_CORPUS)" ] || echo "The corpus tests were left out: $(CORPUS) does not exist. Set CORPUS=DIR to run them."
 	@[ "$$(id -u)" = 0 ] || echo "The faults that need root were left out."
 
 .PHONY: deps
-deps: ## install the programs that make test-all needs (Debian packages need root)
+deps: # install the programs that make test-all needs (Debian packages need root)
 	.ci/deps
 
 # The program's tests run last and alone. Their floods take thousands of ports on other loopback
 # addresses, and DCMTK's servers, which other packages start, need their port on every address.
 .PHONY: test-full
-test-full: ## the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
-	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 2 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
-	$(TIER) -tag full -- -vet=off -count=1 -timeout 25m -p 1 -parallel 6 ./cmd/...
+test-full: # the tests with the build tag full: foreign clients, the browser, faults as root, the corpus
+	$(ROOMY) $(TIER) -tag full -- $(TESTFLAGS) -timeout 25m -p 3 -parallel 6 $(filter-out ./cmd/%,$(PACKAGES))
+	$(ROOMY) $(TIER) -tag full -- $(TESTFLAGS) -timeout 25m -p 1 -parallel 6 ./cmd/...
 
 .PHONY: test-console
-test-console: deps build ## check the console with tsc and eslint, and test it in headless Chromium; SHOTS=DIR takes screenshots
+test-console: deps build # check the console with tsc and eslint, and test it in headless Chromium; SHOTS=DIR takes screenshots
 	cd node/console && npm run --silent check && CONSOLE_SHOTS="$(if $(SHOTS),$(abspath $(SHOTS)))" npm test --silent
 
 .PHONY: unit
-unit: ## the first tier without the tests that start rings of processes
+unit: # the first tier without the tests that start rings of processes
 	$(GO) test -timeout 15m -parallel 4 $$($(GO) list $(PACKAGES) | grep -v '/cmd/osteon$$')
 
 .PHONY: e2e
-e2e: ## the tests of the built program, of both tiers
+e2e: # the tests of the built program, of both tiers
 	$(GO) test -tags full -timeout 25m -parallel 6 ./cmd/osteon
 
 .PHONY: race
-race: ## the concurrent packages under the race detector (needs gcc)
-	$(ROOMY) CGO_ENABLED=1 $(GO) build -race $(RACE)
-	CGO_ENABLED=1 $(GO) test -race -short -count=1 -p 1 -parallel 8 -timeout 15m $(RACE)
+race: sim-race # the simulation and the concurrent packages under the race detector (needs gcc)
+	@$(MAKE) --no-print-directory race-short RACE_SHORT="$(RACE)"
 
 # The packages that only make race covers take more time than all of these together.
 .PHONY: race-short
 race-short:
-	@$(MAKE) --no-print-directory race RACE="$(RACE_SHORT)"
+	$(ROOMY) CGO_ENABLED=1 $(TIER) -- -race -short $(TESTFLAGS) -p 2 -parallel 6 -timeout 20m $(RACE_SHORT)
 
 .PHONY: cross
-cross: ## vet the code for macOS and for Linux on arm64
+cross: # vet the code for macOS and for Linux on arm64
 	GOOS=darwin GOARCH=arm64 $(GO) vet $(PACKAGES)
 	GOOS=darwin GOARCH=amd64 $(GO) vet $(PACKAGES)
 	GOOS=linux GOARCH=arm64 $(GO) vet $(PACKAGES)
@@ -117,73 +153,77 @@ cross: ## vet the code for macOS and for Linux on arm64
 # One pass covers the files for other systems and those for other processors.
 .PHONY: cross-short
 cross-short:
-	nice -n 19 $(GO) run ./cmd/crosscheck darwin arm64 $(PACKAGES)
+	GOGC=400 $(GO) run ./cmd/crosscheck darwin arm64 $(PACKAGES)
 
 .PHONY: compose-test
-compose-test: deps build ## run compose.yaml's three sites in a private Docker engine (as root)
+compose-test: deps build # run compose.yaml's three sites in a private Docker engine (as root)
 	deploy/compose-check
 
 .PHONY: helm-test
-helm-test: deps build ## run the Helm chart in a private Kubernetes cluster (as root)
+helm-test: deps build # run the Helm chart in a private Kubernetes cluster (as root)
 	deploy/helm/check
 
 .PHONY: chaos
-chaos: deps ## inject every fault into rings of processes at full length, and judge the timing (half an hour, as root)
+chaos: deps # inject every fault into rings of processes at full length, and judge the timing (as root)
 	@.ci/chaos $(CHAOS)
 
 .PHONY: load
-load: ## the long form of the load tests: floods, slow sockets, huge objects
+load: # the long form of the load tests: floods, slow sockets, huge objects
 	$(GO) test -tags full,long -timeout 10m -count=1 -v -run 'F13F14|F46|F57' ./dicomsvc ./dicomsvc/dimse ./dicomsvc/dicom
 	$(GO) test -tags full,long -timeout 0 -count=1 -v -run '^TestLongIsland$$' ./dicomsvc -island $(or $(INSTANCES),100000)
 	$(GO) test -tags full,long -timeout 20m -count=1 -v -run 'F46|F47|TestMemoryStaysBounded' ./cmd/osteon -load-long
 
 .PHONY: soak
-soak: ## a ring of three sites under a gentle load for TIME (2h), one fault after the other, SEED; nothing is lost, nothing leaks
+soak: # a ring of three sites under a gentle load for TIME (2h), one fault after the other, SEED; nothing is lost, nothing leaks
 	$(GO) test -tags full,long -count=1 -v -timeout 0 -run '^TestSoak$$' ./cmd/osteon -soak $(or $(TIME),2h) -seed $(or $(SEED),0)
 
 .PHONY: upgrade-test
-upgrade-test: ## take a ring under load from the build of the commit FROM to this one, node by node
+upgrade-test: # take a ring under load from the build of the commit FROM to this one, node by node
 	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestUpgradeFrom$$' ./cmd/osteon -upgrade.from "$(or $(FROM),$(error say from which commit: make upgrade-test FROM=commit))"
 
+.PHONY: upgrades
+upgrades: # upgrade-test from every release
+	@failed=0; for release in $(RELEASES); do $(MAKE) --no-print-directory upgrade-test FROM=$$release || failed=1; done; exit $$failed
+
 .PHONY: sim
-sim: ## whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or SEED=x
+sim: # whole rings under faults on a virtual clock: SEEDS=n from FIRST on, or SEED=x
 	$(GO) test -count=1 -timeout 0 -run 'TestSim$$' -v ./node/nodetest -args -seeds $(or $(SEEDS),20) -first $(or $(FIRST),1) -seed $(or $(SEED),0)
 
 .PHONY: sim-short
-sim-short: ## 24 seeds of sim; make sim SEEDS=n for more
-	$(GO) test -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 24
+sim-short: # seeds 5 to 80 of sim, after the four of make test; make sim SEEDS=n for more
+	$(ROOMY) $(GO) test -count=1 -timeout 30m -run 'TestSim$$' ./node/nodetest -args -first 5 -seeds 76
 
 .PHONY: sim-race
-sim-race: ## 4 seeds of sim under the race detector (needs gcc)
-	CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 20m -run 'TestSim$$' ./node/nodetest -args -seeds 4 -first 81
+sim-race: # 4 seeds of sim under the race detector (needs gcc)
+	$(ROOMY) CGO_ENABLED=1 $(GO) test -race -count=1 -timeout 30m -run 'TestSim$$' ./node/nodetest -args -seeds 4 -first 81
 
 .PHONY: sim-long
-sim-long: ## the scenarios of the simulation at full length: a day's cut, 1,000 rings whose members change (20 minutes of processor time)
+sim-long: # the scenarios of the simulation at full length: a day's cut, 1,000 rings whose members change (20 minutes of processor time)
 	$(GO) test -count=1 -timeout 6h -run 'TestF' ./node/nodetest -args -long
 
 .PHONY: test-short
-test-short: ## the quick part of the unit tests
+test-short: # the quick part of the unit tests
 	$(GO) test -short -timeout 5m $$($(GO) list ./... | grep -v '/cmd/osteon$$')
 
 .PHONY: fuzz-short
-fuzz-short: ## fuzz every target of the list in .ci/fuzz for 3 s; fails when one is missing
-	@GUIDE=package nice -n 19 .ci/fuzz 3s
+fuzz-short: # fuzz every target for 10 s
+	@nice .ci/fuzz 10s
 
 .PHONY: fuzz
-fuzz: ## the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m
+fuzz: # the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m
 	@nice .ci/fuzz $(or $(TIME),2m) $(PKG)
 
 .PHONY: planted
-planted: ## show that each planted bug is caught by a test (BUG=name for one)
-	$(GO) run ./cmd/planted $(BUG)
+planted: # show that each planted bug is caught by a test (BUG=name for one)
+	$(ROOMY) $(GO) run ./cmd/planted $(BUG)
 	$(if $(BUG),,$(GO) test -tags full,long -count=1 -run '^TestPlaintextIsFound$$' ./cmd/osteon)
 
 .PHONY: damage
-damage: ## damage every kind of file of a node in every way, OFFSETS bit flips each; SEED chooses files and offsets
-	$(GO) test -count=1 -timeout 120m -v -run '^TestF15DamagedFiles$$' ./node/nodetest -args -damage.offsets=$(or $(OFFSETS),20) -damage.seed=$(or $(SEED),1) | grep -v '^=== '
+damage: # damage every kind of file of a node in every way, OFFSETS bit flips each; SEED chooses files and offsets
+	$(ROOMY) $(TIER) -- -count=1 -timeout 120m -run '^TestF15DamagedFiles$$' ./node/nodetest -args -damage.offsets=$(or $(OFFSETS),20) -damage.seed=$(or $(SEED),1)
 
 .PHONY: crashpoints
-crashpoints: ## kill nodes at STATES points a scenario of their disks' changes and want each ring to recover
+crashpoints: # kill nodes at STATES points a scenario of their disks' changes and want each ring to recover
 	$(GO) test -count=1 -timeout 60m -v -run '^TestCrashPoints$$' ./node -args -crash.states=$(or $(STATES),45)
 
 .PHONY: golden
@@ -191,7 +231,7 @@ golden: ## refresh golden files; review the difference as behaviour
 	$(GO) test ./... -run Golden -update
 
 .PHONY: pixels
-pixels: ## every frame of every file of the corpus beside the repository against DCMTK, GDCM and OpenJPEG, listed
+pixels: # every frame of every file of the corpus beside the repository against DCMTK, GDCM and OpenJPEG, listed
 	$(GO) test -tags full -count=1 -timeout 60m -v -run '^TestSamplesEqualThoseOfOtherDecoders$$' ./dicomsvc/pixel -args -corpus
 
 .PHONY: bench
@@ -199,16 +239,16 @@ bench: build ## give Osteon, and Orthanc and DCMTK where they are installed, the
 	./$(BINARY) bench peers -d $(or $(TIME),5s) -o build/bench.json
 
 .PHONY: bench-full
-bench-full: build ## the same for 60 s a load, three rounds, then every scenario with a catalog of INSTANCES (10000000): most of a day
+bench-full: build # the same for 60 s a load, three rounds, then every scenario with a catalog of INSTANCES (10000000): most of a day
 	./$(BINARY) bench peers -d 60s --rounds 3 --catalog 100000 -o build/bench-full.json
 	./$(BINARY) bench scenario --all -d 60s --instances $(or $(INSTANCES),10000000) -o build/scenarios.json
 
 .PHONY: microbench
-microbench: ## the packages' own benchmarks
+microbench: # the packages' own benchmarks
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./erasure/... ./dicomsvc/dicom ./raft/catalog ./raft/link ./bench
 
 .PHONY: speed
-speed: time-limits ## measure instances a second, CPU and memory of rings on this machine; TIME for each load (60s)
+speed: time-limits # measure instances a second, CPU and memory of rings on this machine; TIME for each load (60s)
 	$(GO) test -tags full,long -count=1 -v -timeout 30m -run '^TestSpeed$$' ./cmd/osteon -speed $(or $(TIME),60s)
 
 # With the tag long, these tests also judge wall-clock time.
@@ -217,18 +257,18 @@ TIMED := DCMTKWithNagle BadInput Corpus SitesJoinUnderLoad F37NodesLeaveUnderLoa
 	FailFastAndContact F31PathGetsNarrower WANDelays Behaviour17Nagle SilentDestinationIsGivenUpInTime
 
 .PHONY: time-limits
-time-limits: deps ## the tests that judge time, one after the other; needs a quiet machine
+time-limits: deps # the tests that judge time, one after the other; needs a quiet machine
 	$(TIER) -- -tags full,long -count=1 -timeout 30m -p 1 -parallel 1 -run "$$(echo $(TIMED) | tr ' ' '|')" \
 		./cmd/osteon ./dicomsvc ./dicomsvc/dul ./dicomsvc/scp ./node ./node/gossip ./raft/link ./bench
 
 .PHONY: viewer
-viewer: deps build ## open studies in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
+viewer: deps build # open studies in the OHIF viewer, in headless Chromium; the screenshot is build/viewer.png
 	cd node/console && CONSOLE_SHOTS=$(CURDIR)/build node --test test/ohif.test.js
 
 .PHONY: viewer-speed
-viewer-speed: deps build ## measure the time from a click to the first image of a CT of 500 slices; needs a quiet machine
+viewer-speed: deps build # measure the time from a click to the first image of a CT of 500 slices; needs a quiet machine
 	cd node/console && node --test-reporter=spec test/first-image.bench.js
 
 .PHONY: cover
-cover: ## statement coverage of the unit tests
+cover: # statement coverage of the unit tests
 	$(GO) test -cover $$($(GO) list ./... | grep -v '/cmd/osteon$$')

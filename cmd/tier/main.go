@@ -1,10 +1,13 @@
 // Command tier runs one tier of the tests and prints a short report.
 //
 //	tier [-tag TAG] [-no-skips] -- GO-TEST-FLAGS... PACKAGES...
+//	tier -stages [-no-skips] MAKE-TARGETS...
 //
 // Without -tag it runs the tests that have no build tag. With -tag full or -tag long it runs only
 // the tests that the tag adds, so that no test runs twice. The report names every skipped test and
 // the slowest ones. With -no-skips a skipped test fails the run. docs/testing.md describes the tiers.
+//
+// With -stages it runs make targets, and prints the result and the time of each.
 package main
 
 import (
@@ -19,9 +22,16 @@ import (
 
 func main() {
 	tag := flag.String("tag", "", "run only the tests that this build tag adds: full or long")
-	noSkips := flag.Bool("no-skips", false, "fail when a test is skipped")
+	noSkips := flag.Bool("no-skips", false, "fail when a test is skipped or a stage cannot run")
+	stages := flag.Bool("stages", false, "run the named make targets, and print the time of each")
 	flag.Parse()
-	if err := run(*tag, *noSkips, flag.Args()); err != nil {
+	var err error
+	if *stages {
+		err = runStages(os.Stdout, flag.Args(), *noSkips)
+	} else {
+		err = run(*tag, *noSkips, flag.Args())
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "tier:", err)
 		os.Exit(1)
 	}
