@@ -56,7 +56,7 @@ test("the first image of a CT of 500 slices", async (t) => {
   await ring.addUser("clinician", "clinician");
 
   // A profile on disk keeps files and compiled scripts between visits, as a user's browser does.
-  context = await chromium.launchPersistentContext(join(ring.dir, "browser"), launchOptions());
+  context = await chromium.launchPersistentContext(join(ring.dir, "browser"), launchOptions("chromium"));
   context.setDefaultTimeout(patienceMillis);
   const address = ring.nodes[0].http;
   assert.ok((await context.request.post(`${address}/api/v1/login`, { data: { user: "clinician", password } })).ok());

@@ -1,7 +1,7 @@
 // Drives the console in headless Chromium.
 //
 //   OSTEON_BINARY      the program to test; by default build/osteon
-//   CHROMIUM           the browser; by default chromium on the PATH
+//   CHROMIUM           the browser; by default chromium-headless-shell on the PATH
 //   CONSOLE_FROM_DISK  if set, the browser gets the files in web/ instead of the embedded ones
 //   CONSOLE_SHOTS      a folder for screenshots; without it none are taken
 
@@ -20,11 +20,12 @@ export { file, newUID, study } from "./instances.js";
 let browser;
 after(async () => (await browser)?.close());
 
-// Returns the options with which Playwright starts Chromium.
-export function launchOptions() {
+// Returns the options with which Playwright starts Chromium. The headless shell has the same engine
+// as the whole browser, and needs about half the processor time.
+export function launchOptions(program = "chromium-headless-shell") {
   const executablePath = process.env.CHROMIUM
-    ?? process.env.PATH.split(delimiter).map((dir) => join(dir, "chromium")).find(existsSync);
-  assert.ok(executablePath, "chromium is not on the PATH; run make deps, or set CHROMIUM");
+    ?? process.env.PATH.split(delimiter).map((dir) => join(dir, program)).find(existsSync);
+  assert.ok(executablePath, `${program} is not on the PATH; run make deps, or set CHROMIUM`);
   return { executablePath, args: ["--disable-quic", "--enable-unsafe-swiftshader"] };
 }
 
