@@ -1,4 +1,4 @@
-//go:build long && linux
+//go:build full && long && linux
 
 package main
 
@@ -99,9 +99,10 @@ func packForms(ctx context.Context, l *load, n *testNode) (plain, compressed int
 	return plain, compressed
 }
 
-// TestUpgradeFrom takes a ring of three sites from an older build to this one, node by node and under load, one node back in between: no live node fails a request, nothing is
-// lost, the catalogs of old and new nodes are the same, and what is new is used only once the upgrade is finalized.
-// That includes compression. At the end, the job compresses the old packs, and every node still serves every instance.
+// TestUpgradeFrom takes a ring of three sites from an older build to this one, node by node and
+// under load. One node goes back in between. No live node may fail a request, and old and new nodes
+// must have the same catalog. The ring may use what is new, such as compression, only once the
+// upgrade is finalized. The old build first stores upgradeParts, and this build checks them last.
 func TestUpgradeFrom(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("it needs the commit of an older release: make upgrade-test FROM=commit")
@@ -109,9 +110,12 @@ func TestUpgradeFrom(t *testing.T) {
 	ctx := t.Context()
 	old, program := filepath.Join(t.TempDir(), "old"), filepath.Join(t.TempDir(), "osteon")
 	buildCommit(t, *upgradeFrom, old)
+	current := osteonBinary(t)
 	install(t, old, program)
-	r := startRingOf(t, exec.Command(program), t.TempDir(), 3, 1, "--seal-quiet", "5s")
-	l := startSlowLoad(r, seeded(t), 0, soakSlow)
+	r := startRingOf(t, exec.Command(program), t.TempDir(), 3, 1, "--seal-quiet", "2s")
+	parts := storeParts(t, r, old)
+	backup := parts.side(t, r, old, r.nodes[0]).backUp()
+	l := startSlowLoad(r, seeded(t), firstLoadStudy, soakSlow)
 	defer l.stop()
 	began := time.Now()
 	replace := func(n *testNode, with string) {
@@ -136,11 +140,12 @@ func TestUpgradeFrom(t *testing.T) {
 		r.awaitSeen(r.nodes...)
 		r.awaitSameState(r.nodes...)
 	}
-	current := osteonBinary(t)
 	first, last := r.nodes[0], r.nodes[len(r.nodes)-1]
 	replace(first, current)
 	mixed, err := first.admin().CheckUpgrade(ctx)
-	t.Logf("one node is new: %+v, %v", mixed, err)
+	if err != nil || mixed.Edition != parts.edition {
+		t.Fatalf("one node is new in a ring of edition %d: %+v, %v", parts.edition, mixed, err)
+	}
 	if mixed.Edition < mixed.Newest {
 		if _, err := first.admin().FinalizeUpgrade(ctx); err == nil {
 			t.Error("the upgrade was finalized while old nodes are in the ring")
@@ -169,6 +174,9 @@ func TestUpgradeFrom(t *testing.T) {
 	if err != nil || done.Edition != catalog.Edition {
 		t.Errorf("finalize: %+v, %v", done, err)
 	}
+	close(parts.finalized)
+	t.Logf("the upgrade from edition %d to %d took %s", parts.edition, done.Edition,
+		time.Since(began).Round(time.Second))
 	at := time.Now()
 	for _, n := range r.nodes {
 		r.eventually(n.ID+" stores", func() bool { return l.acksAfter(n, at) >= 10 })
@@ -176,6 +184,17 @@ func TestUpgradeFrom(t *testing.T) {
 	l.stop()
 	l.judgeFault(t, began)
 	l.checkHealed(t)
+	checkCompressionJob(t, l, predates)
+	parts.checkUpgraded(r)
+	r.awaitSameState(r.nodes...)
+	r.stop()
+	parts.checkRestored(backup)
+}
+
+// checkCompressionJob compresses the old packs, and wants every node to serve every instance then.
+// predates says that the old build could not compress.
+func checkCompressionJob(t *testing.T, l *load, predates bool) {
+	ctx, r, first := t.Context(), l.ring, l.ring.nodes[0]
 	r.eventually("a compressed pack is sealed", func() bool {
 		_, compressed := packForms(ctx, l, first)
 		return compressed > 0
