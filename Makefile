@@ -207,7 +207,7 @@ test-short: # the quick part of the unit tests
 
 .PHONY: fuzz-short
 fuzz-short: # fuzz every target for 10 s
-	@nice .ci/fuzz 10s
+	@GUIDE=package nice .ci/fuzz 10s
 
 .PHONY: fuzz
 fuzz: # the same for TIME each, or all targets of one package: make fuzz PKG=./dicomsvc/dicom TIME=10m
