@@ -72,6 +72,7 @@ func startFleet(t testing.TB, plan []seat) *fleet {
 // startFleetIn is startFleet in a directory, in which file systems may be mounted for the nodes.
 func startFleetIn(t testing.TB, dir string, plan []seat) *fleet {
 	t.Helper()
+	awaitRoom(t, len(plan))
 	f := &fleet{
 		testRing: &testRing{t: t, dir: dir, events: make(chan devEvent, 1024)},
 		lan:      newLAN(t), members: map[string]*fleetNode{},

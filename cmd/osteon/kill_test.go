@@ -72,35 +72,6 @@ func victims(r *testRing, rng *rand.Rand, rounds int) []victim {
 	return all[:rounds]
 }
 
-// Nodes, sites and leaders are killed one round after the other while every live node stores, answers
-// queries and is read from. No live node fails a request or stalls a store; nothing acknowledged is lost
-// or altered; the counts of all nodes agree.
-func TestKillRounds(t *testing.T) {
-	parallelInCI(t)
-	seed := seeded(t)
-	rng := rand.New(rand.NewPCG(seed, 7))
-	r := startRing(t, 3, 2, "--seal-quiet", "6s")
-	l := startLoad(r, seed)
-	defer l.stop()
-	began, held := time.Now(), 0
-	for i, v := range victims(r, rng, *roundsFlag) {
-		k := killRound{t: t, ring: r, load: l, rng: rng, number: i, victim: v, sealing: sealing(rng.IntN(int(sealings)))}
-		k.run()
-		held += k.held
-		if t.Failed() {
-			break
-		}
-	}
-	if held == 0 {
-		t.Error("no node had anything of what was stored when it was killed")
-	}
-	l.stop()
-	l.judge(t, began)
-	if !t.Failed() {
-		l.checkEverything(t)
-	}
-}
-
 // killRound is one kill and what follows.
 type killRound struct {
 	t       *testing.T

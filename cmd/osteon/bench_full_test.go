@@ -1,0 +1,32 @@
+//go:build full
+
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"osteon/bench"
+)
+
+// TestBenchScenarios plays every scenario on a small ring, as short as it can be, and judges no rate.
+func TestBenchScenarios(t *testing.T) {
+	t.Parallel()
+	for _, s := range bench.Scenarios {
+		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "scenario.json")
+			runBench(t, "scenario", s.Name, "-d", "200ms", "--profile", "small", "--nodes", "1", "--instances", "400", "--studies", "10", "--rtt", "2ms", "-o", file)
+			report, err := readReport(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(report.Rows) == 0 || len(report.Findings) == 0 {
+				t.Errorf("%d loads and %d findings", len(report.Rows), len(report.Findings))
+			}
+			for _, f := range report.Findings {
+				t.Logf("%s: %s: %s", f.Step, f.What, f.Figure())
+			}
+		})
+	}
+}
