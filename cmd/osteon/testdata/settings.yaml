@@ -186,10 +186,6 @@ defaults:
   codec.timeout: "`60s`"
   copy.endpoint: Amazon S3
   copy.region: asked of the service
-  audit.syslog.to: "`host:port` of an IHE ATNA audit repository that takes syslog over TLS. The usual port is 6514."
-  audit.syslog.ca: PEM file of the CAs that vouch for the repository. Without it, the system's CAs count.
-  audit.syslog.cert: PEM file of the certificate that this node shows to the repository.
-  audit.syslog.key: PEM file of that certificate's key.
   aes[].title: required
   aes[].from: any
   aes[].services: all
