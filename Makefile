@@ -12,8 +12,8 @@ export GOFLAGS += -trimpath -vet=off
 export OSTEON_CORPUS := $(abspath $(CORPUS))
 
 TIER := $(GO) run ./cmd/tier
-# The compiler and the linters are faster when they collect garbage less often. Tests run without
-# this setting, because some of them measure memory.
+# The compiler and the linters are faster when they collect garbage less often. So is the simulation.
+# TESTFLAGS hides this setting from other tests, because some of them measure memory.
 ROOMY := GOGC=400 GOMEMLIMIT=2GiB
 TESTFLAGS := -exec 'env -u GOGC -u GOMEMLIMIT' -count=1
 # The slowest packages come first, so that the quick ones run while those wait.
@@ -50,7 +50,7 @@ test-all: ## make test, then the tests that need other programs, root or CORPUS=
 .PHONY: release-check
 release-check: ## the long checks before a release; STAGE=name runs one stage
 	$(if $(filter-out $(RELEASE_STAGES),$(STAGE)),$(error STAGE must be one of: $(RELEASE_STAGES)))
-	@$(TIER) -stages $(or $(STAGE),$(RELEASE_STAGES))
+	@$(TIER) -stages $(if $(STAGE),-no-skips $(STAGE),$(RELEASE_STAGES))
 
 # cmd/tier asks what this machine lacks for a stage, and reports such a stage as not run.
 lacks-%:
@@ -97,14 +97,17 @@ compile-rest:
 	$(ROOMY) $(GO) list -export -test -tags full $(PACKAGES) >/dev/null
 	$(ROOMY) CGO_ENABLED=1 $(GO) list -export -test -race $(RACE_SHORT) ./node/nodetest >/dev/null
 
+LISTED = $(shell $(GO) list -e $(PACKAGES))
+
 .PHONY: test-packages
 test-packages:
-	$(ROOMY) $(TIER) -no-skips -- $(TESTFLAGS) -timeout 20m -p 3 -parallel 6 $$($(GO) list $(PACKAGES) | grep -v '/nodetest$$')
+	[ "$(LISTED)" = osteon/node/nodetest ] || \
+		$(ROOMY) $(TIER) -no-skips -- $(TESTFLAGS) -timeout 20m -p 3 -parallel 6 $(filter-out %/nodetest,$(LISTED))
 
-# These tests run in virtual time, so a low priority cannot change their results.
+# These tests run in virtual time, so they can run at a low priority.
 .PHONY: test-simulated
 test-simulated:
-	$(ROOMY) $(TIER) -no-skips -- -count=1 -timeout 30m ./node/nodetest
+	$(if $(filter %/nodetest,$(LISTED)),$(ROOMY) $(TIER) -no-skips -- -count=1 -timeout 30m ./node/nodetest)
 
 .PHONY: test-rest
 test-rest: # what make test-all adds to make test

@@ -87,6 +87,7 @@ func runGroup(w io.Writer, targets []string) []stage {
 func runStage(w io.Writer, target string, niceness int) stage {
 	fmt.Fprintf(w, "== %s\n", target)
 	probe := makeCommand("lacks-"+target, 0)
+	probe.Env = append(probe.Environ(), "MAKEFLAGS=") // or make --trace would add to the answer
 	probe.Stderr = w
 	lacks, err := probe.Output()
 	if err != nil {

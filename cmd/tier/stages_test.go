@@ -20,12 +20,13 @@ func TestEveryStageGetsItsOwnResult(t *testing.T) {
 	if err := os.WriteFile("Makefile", []byte(stagesMakefile), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	t.Setenv("MAKEFLAGS", "--debug=b")
 	for _, c := range []struct {
 		targets        string
 		noSkips, fails bool
 		want           string
 	}{
-		{"good", true, false, `good has run\n.*\ngood +\d+ s .* passed\ntotal`},
+		{"good", true, false, `good has run\n(.*\n)+good +\d+ s .* passed\ntotal`},
 		{"bad good", false, true, `bad +\d+ s .* FAILED\ngood +\d+ s .* passed`},
 		{"good+bad+good", false, true, `passed\nbad .* FAILED +beside good\ngood .* passed +beside good`},
 		{"unable", false, false, `== unable\n== stages\n.* not run  needs root, a tape drive\n.*\n.*incomplete.*unable`},
