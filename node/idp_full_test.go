@@ -18,7 +18,7 @@ import (
 )
 
 func TestPeopleSignInAtRealProviders(t *testing.T) {
-	t.Parallel()
+	// Not parallel: another test could take the port before slapd binds it.
 	op, dir := idptest.StartOIDC(t), idptest.StartLDAP(t)
 	n, client := registryNode(t, func(*config.Config) {})
 	if err := put(n.Node, 1); err != nil {

@@ -115,7 +115,7 @@ print(context.complete, flush=True)
 // proves the service to that library; without a user, or with a mere name, it is not.
 // Behaviour 15.
 func TestUserOfKerberos(t *testing.T) {
-	t.Parallel()
+	// Not parallel: another test could take the port before the KDC binds it.
 	keytab, env := kdc(t)
 	n, client := registryNode(t, func(c *config.Config) { c.DIMSE.Users.KerberosKeytab = keytab })
 	if _, err := client.AddAE(t.Context(), admin.AEAdd{AE: config.AE{Title: "WARD", UserRequired: true}}); err != nil {

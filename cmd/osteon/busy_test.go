@@ -34,7 +34,7 @@ func awaitRoom(t testing.TB, nodes int) (vacate func()) {
 // partner needs over 2 s. A test that expects no refusal would then judge the machine's speed.
 func ackWait() time.Duration {
 	if judgesTime {
-		return 2 * time.Second
+		return 0 // the default
 	}
 	return 15 * time.Second
 }
@@ -47,11 +47,16 @@ func waitLongerForPartners(t testing.TB, dir string, sites, nodes int) {
 	}
 	for i := range sites * nodes {
 		path := filepath.Join(dir, fmt.Sprintf("%c%d.yaml", 'a'+i/nodes, 1+i%nodes))
-		if _, err := os.Stat(path); err == nil {
-			continue
+		if _, err := os.Stat(path); err != nil {
+			writeAckWait(t, path)
 		}
-		if err := os.WriteFile(path, fmt.Appendf(nil, "ack: {wait: %s}\n", ackWait()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	}
+}
+
+// writeAckWait writes a configuration file that sets only ackWait.
+func writeAckWait(t testing.TB, path string) {
+	t.Helper()
+	if err := os.WriteFile(path, fmt.Appendf(nil, "ack: {wait: %s}\n", ackWait()), 0o600); err != nil {
+		t.Fatal(err)
 	}
 }

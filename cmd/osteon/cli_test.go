@@ -682,6 +682,8 @@ func foundRing(t *testing.T, dir string, sites ...string) (*testRing, []*served)
 	var nodes []*served
 	for _, site := range sites {
 		s := newServed(t, dir, site+"1", site)
+		s.config = s.Dir + ".yaml"
+		writeAckWait(t, s.config)
 		if len(nodes) == 0 {
 			must(t, nil, append([]string{"init", "--name", s.ID, "--site", site}, s.flags()...)...)
 		} else {

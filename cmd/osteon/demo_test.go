@@ -18,7 +18,7 @@ import (
 )
 
 func TestDemoOnceAccountsForEveryFile(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the demo's six nodes keep the default of ack.wait.
 	files := phantomtest.Files(t)
 	instances, ct := len(files), files["head-ct/1"]
 	files["README"] = []byte("These files came on a CD.\n")

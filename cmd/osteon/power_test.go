@@ -121,6 +121,7 @@ func configureNode(t *testing.T, dir string, set func(*config.Config)) {
 		}
 		*listen = fmt.Sprintf("127.0.0.1:%d", port)
 	}
+	cfg.Ack.Wait = config.Duration(ackWait())
 	set(&cfg)
 	raw, err := yaml.Marshal(cfg)
 	if err != nil {

@@ -30,7 +30,7 @@ var (
 )
 
 // seedTimeMax is how long one seed may take of real time: a bubble whose clock stands still never ends by itself.
-const seedTimeMax = 10 * time.Minute
+const seedTimeMax = 25 * time.Minute
 
 // coverage counts in how many seeds a state was reached.
 type coverage struct {

@@ -12,7 +12,7 @@ import (
 // The test runs in real time, because virtual time stands still while a goroutine waits for a mutex.
 func TestHeartbeatDoesNotLowerTheTerm(t *testing.T) {
 	t.Parallel()
-	peers := form(t, 2, func(c *Config) { c.RPCTimeout = time.Minute })
+	peers := form(t, 2, func(c *Config) { c.Heartbeat, c.RPCTimeout = 3*time.Second, time.Minute })
 	defer closeAll(t, peers)
 	leader := leaderOf(t, peers...)
 	from, to := leader.ring, others(peers, leader)[0].ring
