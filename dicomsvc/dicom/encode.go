@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/flate"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -127,6 +128,7 @@ func (e encoder) element(dst []byte, el *Element, depth int) ([]byte, error) {
 	if e.explicit && !vr.long() && n > math.MaxUint16 {
 		header = UN
 	}
+	start := len(dst)
 	dst = AppendElementHeader(dst, e.explicit, e.big, el.Tag, header, uint32(n))
 	at := len(dst)
 	dst = append(dst, el.Value...)
@@ -136,6 +138,12 @@ func (e encoder) element(dst []byte, el *Element, depth int) ([]byte, error) {
 	}
 	if len(el.Value)%2 == 1 {
 		dst = append(dst, vr.pad())
+	}
+	// A reader parses this value as a sequence, so damaged items would spoil the whole data set.
+	if !e.explicit && el.VR == UN && VROf(el.Tag) == SQ {
+		if _, err := Decode(dst[start:], ImplicitVRLittleEndian, Limits{}); err != nil && !errors.Is(err, ErrLimit) {
+			return dst[:start], fmt.Errorf("encode element %v in Implicit VR: the items in its UN value are damaged: %w", el.Tag, ErrMalformed)
+		}
 	}
 	return dst, nil
 }
