@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -66,8 +67,11 @@ func (q *Queue) recordCommands(ctx context.Context, m *Message, body []byte) ([]
 		return nil, err
 	}
 	last := records[len(records)-1]
-	if _, err := q.catalog.Work(ctx, last.Kind, last.Key); !status.IsNotFound(err) {
-		return nil, err
+	// An erasure leaves only the ticket of a message. It writes the ticket first, so it is read last.
+	for _, kind := range slices.Compact([]catalog.WorkKind{last.Kind, catalog.WorkHL7Seen}) {
+		if _, err := q.catalog.Work(ctx, kind, last.Key); !status.IsNotFound(err) {
+			return nil, err
+		}
 	}
 	commands := make([]catalog.Command, len(records))
 	for i, r := range records {

@@ -198,3 +198,26 @@ func TestErasureRemovesThePatientFromHL7AndIdentityRecords(t *testing.T) {
 		}
 	})
 }
+
+// The journal keeps a message after the catalog has it, and a node offers it again after a restart.
+func TestAnErasedRefusedMessageDoesNotComeBackFromTheJournal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ring := nodetest.New(t, nodetest.Config{Seed: 25})
+		defer ring.Close()
+		e := newErasing(t, ring)
+		e.send("ADT^A08", inbox.Refused, "PID|||GONE^^^UNTRUSTED||Vanish^Vera")
+		e.image("1.2.1", catalog.PatientKey{ID: "GONE", Issuer: "N"})
+		e.image("1.2.2", catalog.PatientKey{ID: "STAYS", Issuer: "N"}) // keeps the journal's segment
+		e.approve(catalog.Request{Kind: catalog.EraseStudies, Studies: []string{"1.2.1"}})
+		ring.Await("the message is erased", func() bool { return len(e.holding("Vanish")) == 0 })
+
+		e.machine.Stop()
+		e.machine.Start()
+		ring.AwaitReady()
+		time.Sleep(time.Minute)
+		if got := e.holding("Vanish"); len(got) > 0 {
+			t.Errorf("the erased patient is back in work records of the kinds %v", got)
+		}
+	})
+}

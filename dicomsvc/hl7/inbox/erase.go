@@ -15,12 +15,15 @@ import (
 // Erasable returns the text and the entries of the messages that name an erased patient or study.
 // Their tickets stay, so that a repeat is not applied again. It fails while such a message waits,
 // because its handler could still write the patient to another record.
+//
+// A refused message has no ticket, so the result first creates one. Otherwise a node would bring
+// the message back from its journal.
 func (in *Inbox) Erasable(ctx context.Context, erased identity.Erased) ([]catalog.PutWork, error) {
 	ids := map[string]bool{}
 	for key := range erased.Patients {
 		ids[key.ID] = true
 	}
-	var entries, parts []catalog.PutWork
+	var tickets, entries, parts []catalog.PutWork
 	gone := map[string]bool{}
 	for w, err := range in.cfg.Catalog.WorkBetween(ctx, catalog.WorkHL7Message, "", "") {
 		if err != nil {
@@ -44,6 +47,10 @@ func (in *Inbox) Erasable(ctx context.Context, erased identity.Erased) ([]catalo
 		if named && r.State == Waiting {
 			return nil, fmt.Errorf("HL7 message %s still waits to be applied; see osteon hl7 log", r.ID)
 		}
+		if named && r.State == Refused {
+			t := r.ticket(ticket{}, 0)
+			tickets = append(tickets, catalog.PutWork{Kind: t.Kind, Key: t.Key, Index: t.Index, Body: t.Body})
+		}
 		if named {
 			entries, gone[r.ID] = append(entries, w.Removal()), true
 		}
@@ -59,7 +66,7 @@ func (in *Inbox) Erasable(ctx context.Context, erased identity.Erased) ([]catalo
 			parts = append(parts, w.Removal())
 		}
 	}
-	return append(parts, entries...), nil
+	return slices.Concat(tickets, parts, entries), nil
 }
 
 // mentions reports whether PID-2 to PID-4 or MRG-1 to MRG-4 hold one of the IDs, of any issuer. It

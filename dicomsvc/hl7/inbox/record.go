@@ -23,7 +23,7 @@ import (
 //	WorkHL7Seen     a ticket, as JSON; by "w" or "d" and the time of receipt
 //
 // A ticket under "w" waits for the applier, and one under "d" is done. It outlives the other two,
-// so that a repeat is still known. A refused message has no ticket.
+// so that a repeat is still known. A refused message gets a ticket only when it is erased.
 const (
 	recordVersion = 1
 	partBytes     = 512 << 10
