@@ -15,10 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
-	"osteon/cmd/osteon/devring"
 	"osteon/node/config"
 )
 
@@ -113,23 +111,7 @@ func (r *testRing) sealedStudies() (sealed int) {
 // now and what set changes.
 func configureNode(t *testing.T, dir string, set func(*config.Config)) {
 	t.Helper()
-	cfg := config.Config{Dir: dir}
-	for _, listen := range []*string{&cfg.DIMSE.Listen, &cfg.HTTP.Listen, &cfg.Link.Listen} {
-		port, err := devring.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		*listen = fmt.Sprintf("127.0.0.1:%d", port)
-	}
-	cfg.Ack.Wait = config.Duration(ackWait())
-	set(&cfg)
-	raw, err := yaml.Marshal(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(dir+".yaml", raw, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeDevConfig(t, filepath.Dir(dir), filepath.Base(dir), set)
 }
 
 // checkRefusesUnmounted starts a node whose volume is not there: it must end, say why, and leave the
