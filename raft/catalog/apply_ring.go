@@ -145,7 +145,7 @@ func (s *state) apply(c Command) (Result, error) {
 		if err := s.beginReview(c); err != nil {
 			return Result{}, err
 		}
-		return s.putSetting(c), s.err
+		return s.putSetting(c), firstError(s.unwrapSetting(c), s.err)
 	case ChangeSetting:
 		return s.changeSetting(c)
 	case Tombstone:

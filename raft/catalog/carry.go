@@ -124,6 +124,8 @@ const decisionsAtOnce = 256
 // of the ring, AEs, CAs and HTTP tokens, approvers, holds, what was deleted, what people rejected, the corrections in force, and a freeze. That other
 // ring must have the MAC key of this one. Not in them are decisions about single versions, which quality control asks about again, what rejection notes
 // say, which come with the notes, retention that is over, which is found anew, and limits of deletions other than the standard ones.
+//
+// From EditionRecords on, they also hold the records that KindsOfWork does not exempt.
 func (r *Reader) Decisions(ctx context.Context) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		var page []Command
@@ -157,6 +159,7 @@ func (r *Reader) decisions(ctx context.Context) iter.Seq2[Command, error] {
 	return func(yield func(Command, error) bool) {
 		for _, part := range []iter.Seq2[Command, error]{
 			r.settingsAndRegistry(ctx), r.approversToCarry(ctx), r.heldStudies(ctx), r.tombstones(ctx), r.rejectedByPeople(ctx), r.correctionsToCarry(ctx), r.freezeToCarry(ctx),
+			r.workToCarry(ctx),
 		} {
 			for c, err := range part {
 				if !yield(c, err) || err != nil {

@@ -64,17 +64,6 @@ func (c StudyStable) append(b []byte, _ *blobWriter) []byte {
 	return appendUint(appendString(b, c.Study), c.Since)
 }
 
-// decodeChangeCommand reads the commands of this file and of errands.go.
-func decodeChangeCommand(n commandNumber, d *decoder) (Command, error) {
-	switch n {
-	case numberStudyStable:
-		return StudyStable{Study: d.string(maxUIDBytes), Since: d.uint()}, nil
-	case numberPutErrand:
-		return PutErrand{Errand: decodeErrand(d, d.string(maxStringBytes))}, nil
-	}
-	return decodeCorrectionCommand(n, d)
-}
-
 // change puts an entry at the end of the feed. An empty series means the whole study. It is called once the rows of study
 // and series are as the change leaves them.
 func (s *state) change(kind ChangeKind, study, series string) error {

@@ -175,7 +175,7 @@ func (s *state) settled(last KeyEpoch) (bool, error) {
 // coverErasures notes which epoch makes unreadable what was erased until now.
 // It notes none while work records still name what was erased, since the new keys will cover those.
 func (s *state) coverErasures(epoch uint32) error {
-	if unfinished, err := s.hasWork(WorkErased, WorkErased); unfinished || err != nil {
+	if unfinished, err := s.hasWork(WorkErased); unfinished || err != nil {
 		return err
 	}
 	all, err := rowsOf(s, tableRequest, func(_, row []byte) (*RequestRecord, error) { return decodeRequestRow(row) })

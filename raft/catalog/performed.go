@@ -185,6 +185,9 @@ func (c AddPerformed) applyTo(s *state) (Result, error) {
 	if err != nil || known != nil {
 		return Result{}, err
 	}
+	if erased, err := s.get(keyErasedStep(s.sealed.keys, c.SOPInstanceUID)); erased != nil || err != nil {
+		return Result{}, err
+	}
 	if late, err := s.performedGone(c.At); late || err != nil {
 		return refuse(CodeExpired, "the message is older than performed procedure steps are kept"), err
 	}
@@ -218,6 +221,9 @@ func (c AddPerformed) applyTo(s *state) (Result, error) {
 		for _, step := range row.steps {
 			s.set(keyStepStatus(step), status)
 		}
+	}
+	if err := s.unwrap(WorkPerformed, c.SOPInstanceUID, true); err != nil {
+		return Result{}, err
 	}
 	return Result{}, s.workEvents(eventOfPerformed, [][]byte{append(bytes.Clone(c.ID[:]), c.SOPInstanceUID...)})
 }
@@ -293,11 +299,15 @@ func (c ForgetPerformed) applyTo(s *state) (Result, error) {
 			s.set(keyMeta(metaPerformed), appendTime(nil, row.first))
 		}
 	}
-	s.delete(key)
+	return Result{}, s.dropPerformed(c.SOPInstanceUID, row)
+}
+
+func (s *state) dropPerformed(uid string, row *performedRow) error {
+	s.delete(keyPerformed(uid))
 	for _, id := range row.messages {
-		s.delete(keyPerformedMessage(c.SOPInstanceUID, id))
+		s.delete(keyPerformedMessage(uid, id))
 	}
-	return Result{}, nil
+	return s.wrap(WorkPerformed, uid)
 }
 
 // PerformedMessage is a message of a performed procedure step as applied; Number is its place among them.
@@ -336,10 +346,13 @@ func (r *Reader) Performed(ctx context.Context, sopInstanceUID string) (messages
 	return messages, err
 }
 
-// HasPerformed reports whether a message has been applied.
+// HasPerformed reports whether a message has been applied, or its step was erased.
 func (r *Reader) HasPerformed(ctx context.Context, sopInstanceUID string, id [32]byte) (known bool, err error) {
 	err = r.read(ctx, func(v *view) error {
 		row, err := v.get(keyPerformedMessage(sopInstanceUID, id))
+		if row == nil && err == nil {
+			row, err = v.get(keyErasedStep(r.catalog.uids, sopInstanceUID))
+		}
 		known = row != nil
 		return err
 	})

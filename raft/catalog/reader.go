@@ -315,6 +315,11 @@ func eachRow[T any](ctx context.Context, r *Reader, t table, decode func(key, va
 
 // eachRowIn is eachRow for the keys from lower on and below upper.
 func eachRowIn[T any](ctx context.Context, r *Reader, lower, upper []byte, decode func(key, value []byte) (T, error)) iter.Seq2[T, error] {
+	return eachRowOf(ctx, r, lower, upper, func(_ *view, key, value []byte) (T, error) { return decode(key, value) })
+}
+
+// eachRowOf is eachRowIn for a decoder that reads other rows of the same state.
+func eachRowOf[T any](ctx context.Context, r *Reader, lower, upper []byte, decode func(v *view, key, value []byte) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		err := r.read(ctx, func(v *view) error {
 			c, err := v.scan(lower, upper, false)
@@ -323,7 +328,7 @@ func eachRowIn[T any](ctx context.Context, r *Reader, lower, upper []byte, decod
 			}
 			defer c.close()
 			for c.next() {
-				row, err := decode(c.key, c.value)
+				row, err := decode(v, c.key, c.value)
 				if err != nil {
 					return err
 				}

@@ -195,13 +195,7 @@ func decodeRegistryCommand(n commandNumber, d *decoder) (Command, error) {
 		}
 		return PutBearer{Bearer: decodeBearer(d, v)}, nil
 	}
-	if n >= numberPutWork && n <= numberForgetPerformed {
-		return decodeWorkCommand(n, d)
-	}
-	if n == numberRelocate || n == numberForgetShards {
-		return decodeMoveCommand(n, d), nil
-	}
-	return decodeChangeCommand(n, d)
+	return nil, fmt.Errorf("%w: command %d", ErrUnknownCommand, n)
 }
 
 // putRegistry writes a row of the registry, nil to remove it, and counts what changes, so that readers know when to look

@@ -368,6 +368,20 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeDutyCommand(n, d)
 	case numberCompleteStudy, numberStudyReviewed:
 		return decodeCompleteCommand(n, d)
+	case numberPutRecord, numberWrapRecord, numberCarryRecord, numberEraseStep:
+		return decodeEnvelopeCommand(n, d)
+	case numberPutWork, numberAddPerformed, numberForgetPerformed:
+		return decodeWorkCommand(n, d)
+	case numberRelocate, numberForgetShards:
+		return decodeMoveCommand(n, d), nil
+	case numberStudyStable:
+		return StudyStable{Study: d.string(maxUIDBytes), Since: d.uint()}, nil
+	case numberPutErrand:
+		return PutErrand{Errand: decodeErrand(d, d.string(maxStringBytes))}, nil
+	case numberCorrect, numberUndoCorrection, numberCarryCorrection:
+		return decodeCorrectionCommand(n, d)
+	case numberPutAE, numberRemoveAE, numberPutBearer, numberRemoveBearer, numberPutCA, numberRemoveCA:
+		return decodeRegistryCommand(n, d)
 	case numberSetDisk:
 		return decodeSetDisk(d)
 	case numberPutRequest, numberAnswerRequest, numberReportNode, numberFreeze, numberPutKeyEpoch, numberRewrap:
@@ -405,5 +419,5 @@ func decodeRecordCommand(n commandNumber, d *decoder) (Command, error) {
 		c.Body = d.bytes(maxBodyFieldBytes)
 		return c, nil
 	}
-	return decodeRegistryCommand(n, d)
+	return nil, fmt.Errorf("%w: command %d", ErrUnknownCommand, n)
 }

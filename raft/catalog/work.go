@@ -216,6 +216,11 @@ func decodeWorkRow(kind WorkKind, key string, b []byte) (*workRow, error) {
 
 // applyTo makes the change unless another was first.
 func (c PutWork) applyTo(s *state) (Result, error) {
+	return c.applyWith(s, func() error { return s.unwrap(c.Kind, c.Key, len(c.Body) > 0) })
+}
+
+// applyWith calls wrap if it makes the change.
+func (c PutWork) applyWith(s *state, wrap func() error) (Result, error) {
 	key := keyWork(c.Kind, c.Key)
 	value, err := s.get(key)
 	if err != nil {
@@ -249,7 +254,7 @@ func (c PutWork) applyTo(s *state) (Result, error) {
 		s.set(key, row.encode())
 		s.mark(keyWorkIndex(c.Kind, c.Index, c.Key))
 	}
-	return Result{}, s.workEvents(eventOfWork, c.Events)
+	return Result{}, firstError(wrap(), s.workEvents(eventOfWork, c.Events))
 }
 
 // The kinds of rows of tableWorkEvent: version u8 | at | kind u8 | body, or id [32] and UID of a performed step.

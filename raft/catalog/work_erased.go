@@ -24,11 +24,7 @@ type ErasedStudy struct {
 
 // noteErased leaves a WorkErased record, unless the ring has no record that it could concern.
 func (s *state) noteErased(study string, patient PatientKey) error {
-	any, err := s.hasWork(WorkHL7Message, WorkOutbound)
-	if !any && err == nil {
-		any, err = s.hasWork(WorkMigration, WorkRouted)
-	}
-	if !any || err != nil {
+	if any, err := s.hasErasable(); !any || err != nil {
 		return err
 	}
 	hash := s.sealed.keys.hash(study)
@@ -38,16 +34,30 @@ func (s *state) noteErased(study string, patient PatientKey) error {
 		return err
 	}
 	s.setCount(metaWork, number+1)
-	body := appendString(appendString(appendString([]byte{workVersion}, study), patient.Issuer), patient.ID)
-	row := workRow{WorkRecord: WorkRecord{Number: number + 1, At: s.now, Body: body}}
+	row := workRow{WorkRecord: WorkRecord{Number: number + 1, At: s.now, Body: encodeErased(study, patient)}}
 	s.set(keyWork(put.Kind, put.Key), row.encode())
 	s.mark(keyWorkIndex(put.Kind, "", put.Key))
 	return nil
 }
 
-// hasWork reports whether there is a record of any kind from first to last.
-func (s *state) hasWork(first, last WorkKind) (bool, error) {
-	low, high := append(keyOf(tableWork), byte(first)), append(keyOf(tableWork), byte(last)+1)
+// hasErasable reports whether there is a record that an erasure could concern. Before
+// EditionRecords, only the kinds of EditionHL7 count.
+func (s *state) hasErasable() (bool, error) {
+	all, err := s.reached(EditionRecords)
+	for _, k := range kindsOfWork {
+		if k.Kind == WorkErased || !all && (k.Kind < WorkHL7Message || k.Kind > WorkRouted) {
+			continue
+		}
+		if any, err := s.hasWork(k.Kind); any || err != nil {
+			return any, err
+		}
+	}
+	return false, err
+}
+
+// hasWork reports whether there is a record of a kind.
+func (s *state) hasWork(kind WorkKind) (bool, error) {
+	low, high := kind.rows(), after(kind.rows())
 	for _, writes := range []map[string][]byte{s.under, s.writes} {
 		for key := range writes {
 			if key < string(low) || key >= string(high) {
@@ -80,16 +90,60 @@ func (r *Reader) ErasedStudies(ctx context.Context) (list []ErasedStudy, err err
 		if err != nil {
 			return nil, err
 		}
-		e := ErasedStudy{At: w.At, Done: w.Removal()}
-		d := &decoder{b: w.Body}
-		d.version(workVersion)
-		e.Study, e.Patient.Issuer, e.Patient.ID = d.string(maxUIDBytes), d.string(MaxWorkBytes), d.string(MaxWorkBytes)
-		if err := rowError("erased study", d); err != nil {
+		e, err := decodeErased(w)
+		if err != nil {
 			return nil, err
 		}
 		list = append(list, e)
 	}
 	return list, nil
+}
+
+func encodeErased(study string, patient PatientKey) []byte {
+	return appendString(appendString(appendString([]byte{workVersion}, study), patient.Issuer), patient.ID)
+}
+
+func decodeErased(w WorkRecord) (ErasedStudy, error) {
+	e := ErasedStudy{At: w.At, Done: w.Removal()}
+	d := &decoder{b: w.Body}
+	d.version(workVersion)
+	e.Study, e.Patient.Issuer, e.Patient.ID = d.string(maxUIDBytes), d.string(MaxWorkBytes), d.string(MaxWorkBytes)
+	return e, rowError("erased study", d)
+}
+
+// EraseStep removes a performed procedure step of any age. Later messages of the step are ignored,
+// because a node may still offer them from its journal.
+type EraseStep struct{ SOPInstanceUID string }
+
+func (EraseStep) number() commandNumber { return numberEraseStep }
+func (EraseStep) edition() int          { return EditionRecords }
+func (c EraseStep) check() error        { return checkUID("EraseStep.SOPInstanceUID", c.SOPInstanceUID) }
+
+func (c EraseStep) append(b []byte, _ *blobWriter) []byte {
+	return appendString(append(b, envelopeVersion), c.SOPInstanceUID)
+}
+
+func keyErasedStep(keys uidKeys, uid string) []byte { return keyHash(tableErasedStep, keys.hash(uid)) }
+
+func (c EraseStep) applyTo(s *state) (Result, error) {
+	value, err := s.get(keyPerformed(c.SOPInstanceUID))
+	if value == nil || err != nil {
+		return Result{}, err
+	}
+	row, err := decodePerformedRow(value)
+	if err != nil {
+		return Result{}, s.fault(err)
+	}
+	for _, step := range row.steps {
+		// A worklist entry that outlives the step must not become scheduled again.
+		if entry, err := s.get(keyWork(WorkScheduled, step.StudyInstanceUID+"/"+step.ID)); err != nil {
+			return Result{}, err
+		} else if entry == nil {
+			s.delete(keyStepStatus(step))
+		}
+	}
+	s.mark(keyErasedStep(s.sealed.keys, c.SOPInstanceUID))
+	return Result{}, s.dropPerformed(c.SOPInstanceUID, row)
 }
 
 // Removal returns the command that removes the record, unless it has changed since it was read.

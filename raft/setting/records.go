@@ -1,0 +1,29 @@
+package setting
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"osteon/raft/catalog"
+)
+
+// The state of the layer for records and queues.
+var (
+	// Wrapped lists the kinds of records, one byte each, whose records from before edition 6 have got
+	// their envelopes.
+	Wrapped = Key[[]byte]{"records/wrapped", verbatim[[]byte]()}
+	// Restored exists in a restored ring. It lists the kinds of destinations that the outgoing queue
+	// has put on hold since. The other kinds send nothing.
+	Restored = Key[[]string]{"queue/restored", record[[]string]()}
+)
+
+// ErasedPerson holds the PersonHash of the patient whom an erasure is about. An erasure of single
+// studies has none.
+func ErasedPerson(request [16]byte) Key[[]byte] {
+	return Key[[]byte]{"erase/person/" + hex.EncodeToString(request[:]), verbatim[[]byte]()}
+}
+
+// PersonHash returns a keyed hash of a patient. It equals the hash of no UID.
+func PersonHash(c *catalog.Catalog, p catalog.PatientKey) [32]byte {
+	return c.UIDHash(fmt.Sprintf("person %q %q", p.ID, p.Issuer))
+}
