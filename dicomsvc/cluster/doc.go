@@ -17,5 +17,5 @@
 // A store is acknowledged before the ring commits it, so a barrier does not cover it. [View.Gather]
 // also waits for instances that other nodes have acknowledged.
 //
-// A View has no mutable state and takes no lock.
+// A View also leads to the node's jobs ([View.Run]) and to the ring's records ([View.Records]).
 package cluster

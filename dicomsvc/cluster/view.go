@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/internal/record"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -35,20 +36,32 @@ type Config struct {
 	// RingTime returns the time by most nodes' clocks. nil: Now.
 	RingTime func(context.Context) (time.Time, error)
 	Now      func() time.Time
+	// Jobs is the node's registry of jobs. nil: the View has one of its own.
+	Jobs *Jobs
+	// Issuer is the issuer of the Patient IDs that name none.
+	Issuer string
 }
 
 // A View is the ring as this node sees it. It has the methods of its Barrier, and is safe for
 // concurrent use.
 type View struct {
 	barrier
-	cfg Config
+	cfg     Config
+	records *record.Store
 }
 
 // barrier lets View embed a Barrier without exporting the field.
 type barrier = Barrier
 
 // New returns a View.
-func New(cfg Config) *View { return &View{barrier: cfg.Barrier, cfg: cfg} }
+func New(cfg Config) *View {
+	if cfg.Jobs == nil {
+		cfg.Jobs = NewJobs(cfg.Self.String(), cfg.Now, nil)
+	}
+	v := &View{barrier: cfg.Barrier, cfg: cfg}
+	v.records = record.NewStore(record.Config{Catalog: cfg.Catalog, Ring: v, Issuer: cfg.Issuer, Now: orStill(cfg.Now)})
+	return v
+}
 
 // Self returns the ID of this node.
 func (v *View) Self() place.NodeID { return v.cfg.Self }

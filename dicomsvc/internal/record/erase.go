@@ -1,0 +1,250 @@
+package record
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// clockSkewMax is how far a record's time may lie after an erasure and still count as earlier. The
+// two times come from different nodes.
+const clockSkewMax = 10 * time.Second
+
+// Erased lists what erasures have removed from the archive.
+type Erased struct {
+	Studies map[string]bool
+	// Patients are those whose last study was erased, each with the time of the erasure.
+	Patients map[catalog.PatientKey]time.Time
+}
+
+// Covers reports whether a patient was erased after a time.
+func (e Erased) Covers(key catalog.PatientKey, since time.Time) bool {
+	at, ok := e.Patients[key]
+	return ok && !since.After(at.Add(clockSkewMax))
+}
+
+// Erase removes the records of all kinds that an erasure concerns. After an error, call it again.
+func (s *Store) Erase(ctx context.Context, e Erased) error {
+	requested, err := s.requested(ctx, e)
+	if err != nil {
+		return err
+	}
+	for _, d := range declared {
+		concerned := e
+		switch d.Rules.Erasure {
+		case GoesWithPerson:
+			concerned = requested
+		case GoesWithItsStudy:
+			concerned.Patients = nil
+		}
+		if d.Number == catalog.WorkPerformed && !s.cfg.Catalog.Reached(catalog.EditionRecords) {
+			continue // Remains reports these, and Wrap removes them
+		}
+		changes, err := s.erasable(ctx, d, concerned)
+		if err != nil {
+			return err
+		}
+		for batch := range slices.Chunk(changes, batchMax) {
+			if err := s.Commit(ctx, s.cfg.Ring.AsNode(), batch...); err != nil {
+				return fmt.Errorf("%s: %w", d.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Erasable returns the commands by which Erase would remove the table's records.
+func (t Table[T]) Erasable(ctx context.Context, s *Store, e Erased) ([]catalog.PutWork, error) {
+	changes, err := s.erasable(ctx, t.kind, e)
+	return Commands(changes), err
+}
+
+// Commands returns changes of work records as plain commands, for the released functions that
+// return such commands.
+func Commands(changes []Change) (list []catalog.PutWork) {
+	for _, c := range changes {
+		list = append(list, c.work())
+	}
+	return list
+}
+
+func (s *Store) erasable(ctx context.Context, d *Declared, e Erased) (changes []Change, err error) {
+	if !d.Rules.erasable() {
+		return nil, nil
+	}
+	spans := []span{{tagUnsure, tagUnsure}}
+	for uid := range e.Studies {
+		spans = append(spans, span{tagOf(tagStudy, uid), tagOf(tagStudy, uid)})
+	}
+	for key := range e.Patients {
+		spans = append(spans, span{patientTag(key), patientTag(key)})
+	}
+	slices.SortFunc(spans, func(a, b span) int { return strings.Compare(a.low, b.low) })
+	seen := map[string]bool{}
+	for w, err := range s.find(ctx, d, spans...) {
+		if err != nil {
+			return nil, err
+		}
+		if seen[w.Key] {
+			continue
+		}
+		seen[w.Key] = true
+		v, envelope, err := s.open(ctx, d, w.WorkRecord)
+		named := slices.ContainsFunc(envelope.Studies, func(uid string) bool { return e.Studies[uid] }) ||
+			slices.ContainsFunc(envelope.Patients, func(key catalog.PatientKey) bool { return e.Covers(key, envelope.Since) })
+		if err == nil && !named && envelope.Unsure && d.Mentions != nil {
+			named, err = d.Mentions(s.Source(ctx), v, e)
+		}
+		if err == nil && named {
+			changes, err = s.appendErasure(ctx, changes, d, w.WorkRecord, v)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return changes, nil
+}
+
+func (s *Store) appendErasure(ctx context.Context, changes []Change, d *Declared, w catalog.WorkRecord, v any) ([]Change, error) {
+	if d.BeforeErasure != nil {
+		before, err := d.BeforeErasure(s.Source(ctx), v)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, before...)
+	}
+	return s.appendRemoval(ctx, changes, d, w, v)
+}
+
+// appendRemoval removes a record after its parts, so that an interrupted removal can be resumed.
+func (s *Store) appendRemoval(ctx context.Context, changes []Change, d *Declared, w catalog.WorkRecord, v any) ([]Change, error) {
+	if d.Parts != nil {
+		parts, err := d.Parts(s.Source(ctx), v)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, parts...)
+	}
+	return append(changes, Removal(w)), nil
+}
+
+// past holds the time at which each study and each person was erased, by keyed hash.
+type past map[[32]byte]time.Time
+
+// pastOf collects what the selected requests have erased.
+func (s *Store) pastOf(ctx context.Context, selected func(*catalog.RequestRecord) bool) (past, error) {
+	requests, err := s.Reader().Requests(ctx)
+	p := past{}
+	for _, r := range requests {
+		if len(r.Erased) == 0 || !selected(r) {
+			continue
+		}
+		for _, hash := range r.Erased {
+			p[hash] = r.Ended
+		}
+		person, err := setting.ErasedPerson(r.ID).Get(s.cfg.Catalog)
+		if err != nil && !status.IsNotFound(err) {
+			return nil, err
+		}
+		if len(person) == 32 && r.Kept == 0 && r.State == catalog.RequestDone {
+			p[[32]byte(person)] = r.Ended
+		}
+	}
+	return p, err
+}
+
+// erasedPerson returns when a request erased a patient, under this ID or a merged one.
+func (s *Store) erasedPerson(ctx context.Context, p past, key catalog.PatientKey) (at time.Time, ok bool, err error) {
+	keys, err := s.Reader().MergedKeys(ctx, key)
+	for _, k := range keys {
+		if at, ok = p[setting.PersonHash(s.cfg.Catalog, k)]; ok {
+			break
+		}
+	}
+	return at, ok, err
+}
+
+// requested returns e with only those patients whom its requests named.
+func (s *Store) requested(ctx context.Context, e Erased) (Erased, error) {
+	studies := map[[32]byte]bool{}
+	for uid := range e.Studies {
+		studies[s.cfg.Catalog.UIDHash(uid)] = true
+	}
+	p, err := s.pastOf(ctx, func(r *catalog.RequestRecord) bool {
+		return slices.ContainsFunc(r.Erased, func(hash [32]byte) bool { return studies[hash] })
+	})
+	named := Erased{Studies: e.Studies, Patients: map[catalog.PatientKey]time.Time{}}
+	for key, at := range e.Patients {
+		if _, ok, err := s.erasedPerson(ctx, p, key); err != nil {
+			return named, err
+		} else if ok {
+			named.Patients[key] = at
+		}
+	}
+	return named, err
+}
+
+// missed reports whether an earlier erasure should have removed a record. A study or a patient that
+// the archive has again does not count.
+func (s *Store) missed(ctx context.Context, p past, d *Declared, e Envelope) (bool, error) {
+	if len(p) == 0 || !d.Rules.erasable() {
+		return false, nil
+	}
+	for _, uid := range e.Studies {
+		if _, erased := p[s.cfg.Catalog.UIDHash(uid)]; !erased {
+			continue
+		}
+		if _, err := s.Reader().Study(ctx, uid); status.IsNotFound(err) {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	if d.Rules.Erasure != GoesWithPerson {
+		return false, nil // edition 5 erased these by patient too
+	}
+	for _, key := range e.Patients {
+		at, erased, err := s.erasedPerson(ctx, p, key)
+		if err != nil {
+			return false, err
+		}
+		if erased && e.Since.Before(at) {
+			left, err := s.Reader().PatientStudies(ctx, key)
+			return len(left) == 0, err
+		}
+	}
+	return false, nil
+}
+
+// Remains names the kinds whose records still name what a request has erased. Before edition 6, an
+// erasure does not reach all kinds.
+func (s *Store) Remains(ctx context.Context, request [16]byte) (kinds []string, err error) {
+	p, err := s.pastOf(ctx, func(r *catalog.RequestRecord) bool { return r.ID == request })
+	for _, d := range declared {
+		if d.Rules.Erasure != GoesWithPerson || s.Indexed(d.Number) {
+			continue
+		}
+		for w, err := range s.unwrapped(ctx, d) {
+			var e Envelope
+			if err == nil {
+				_, e, err = s.open(ctx, d, w)
+			}
+			if err != nil {
+				return nil, err
+			}
+			if missed, err := s.missed(ctx, p, d, e); err != nil {
+				return nil, err
+			} else if missed {
+				kinds = append(kinds, d.Name)
+				break
+			}
+		}
+	}
+	return kinds, err
+}
