@@ -106,6 +106,10 @@ type Config struct {
 	// Audit takes one record a store, query and retrieve call, at level Info, or Warn when it was denied;
 	// nil: Log. It names no patient and no UID.
 	Audit *slog.Logger
+	// Jobs is the node's registry of background jobs. nil: the archive has one of its own.
+	Jobs *cluster.Jobs
+	// Issuer is the issuer of the Patient IDs in worklists and procedure steps that name none.
+	Issuer string
 }
 
 // Callbacks are what the blob store tells the archive.
@@ -179,6 +183,9 @@ func Open(cfg Config) (*Archive, error) {
 	if cfg.Recorder == nil {
 		cfg.Recorder = access.LogRecorder{Log: cfg.Audit, Hash: cfg.Catalog.UIDHash}
 	}
+	if cfg.Jobs == nil {
+		cfg.Jobs = cluster.NewJobs(cfg.Self.String(), cfg.Now, cfg.Log)
+	}
 	a := &Archive{cfg: cfg, catalog: cfg.Catalog}
 	a.guard = access.New(access.Config{
 		Self: cfg.Self, Policy: keepAdminAction(cfg.Policy), Directory: cfg.Directory, Recorder: cfg.Recorder, Trail: cfg.Trail, Now: cfg.Now,
@@ -186,7 +193,7 @@ func Open(cfg Config) (*Archive, error) {
 	a.ring = cluster.New(cluster.Config{
 		Self: cfg.Self, Catalog: cfg.Catalog, Topology: cfg.Topology, Settled: cfg.Settled, Leads: cfg.Leads,
 		Barrier: cfg.CatchUp, Gather: cfg.Gather, GatherHeld: cfg.GatherHeld,
-		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now,
+		Survive: cfg.Survive, SurviveRules: cfg.SurviveRules, RingTime: cfg.RingTime, Now: cfg.Now, Jobs: cfg.Jobs, Issuer: cfg.Issuer,
 	})
 	a.backlog = backlog.New(backlog.Config{
 		Ring: a.ring, Catalog: cfg.Catalog, Directory: cfg.Directory, Stats: a.meter.Stats(), Now: cfg.Now, Log: cfg.Log,
@@ -256,6 +263,8 @@ func (a *Archive) Run(ctx context.Context) {
 	for _, loop := range []func(context.Context){
 		a.backlog.Run, a.sealer.Run, a.curator.Run, a.workflowService.Run, a.commitments.Run, a.tasks.AnnounceStudies, a.deliverer.Run, a.scrubber.Run,
 		a.repairer.Run, a.warmer.Run, a.identities.Run,
+		func(ctx context.Context) { a.identities.RunErasure(ctx) },
+		func(ctx context.Context) { a.ring.Run(ctx, a.ring.Records().Upkeep()...) },
 	} {
 		a.wait.Add(1)
 		go func() { // ends with ctx; Close waits for it

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -75,7 +76,7 @@ func (q *Queue) recordCommands(ctx context.Context, m *Message, body []byte) ([]
 	}
 	commands := make([]catalog.Command, len(records))
 	for i, r := range records {
-		commands[i] = catalog.PutWork{Kind: r.Kind, Key: r.Key, Change: [16]byte(m.key[:16]), Index: r.Index, Body: r.Body}
+		commands[i] = q.cfg.Ring.Records().Named(ctx, record.Replay(r), [16]byte(m.key[:16]))
 	}
 	return commands, nil
 }

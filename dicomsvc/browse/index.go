@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"osteon/dicomsvc/internal/job"
 	"osteon/raft/catalog"
 )
 
@@ -142,25 +143,20 @@ func (x *index) readNext(ctx context.Context, most int) error {
 	return nil
 }
 
-func (x *index) followFeed(ctx context.Context) error {
-	for {
-		changes, _, err := x.catalog.Changes(ctx, x.change, readBatch)
-		if err != nil || len(changes) == 0 {
-			return err
-		}
-		var uids []string
-		for _, c := range changes {
-			if c.Kind != catalog.ChangeStable && c.Kind != catalog.ChangeSealed {
-				uids = append(uids, c.StudyInstanceUID)
+func (x *index) followFeed(ctx context.Context) (err error) {
+	x.change, _, err = job.Follow(ctx, x.catalog.Reader, x.change, job.Follower{
+		Gap: func(uint64) error { return catalog.ErrTooOld }, // the caller then builds the index anew
+		Page: func(changes []catalog.ChangeEntry) error {
+			var uids []string
+			for _, c := range changes {
+				if c.Kind != catalog.ChangeStable && c.Kind != catalog.ChangeSealed {
+					uids = append(uids, c.StudyInstanceUID)
+				}
 			}
-		}
-		if err := x.update(ctx, uids); err != nil {
-			return err
-		}
-		if x.change = changes[len(changes)-1].Number; len(changes) < readBatch {
-			return nil
-		}
-	}
+			return x.update(ctx, uids)
+		},
+	})
+	return err
 }
 
 // recheck reads a few studies in turn, to find the changes that the feed leaves out. For example,

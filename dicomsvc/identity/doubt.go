@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -66,7 +67,31 @@ type doubtRecord struct {
 	AnsweredBy string    `json:"answered_by,omitempty"`
 	AnsweredAt time.Time `json:"answered_at,omitzero"`
 	AnswerWhy  string    `json:"answer_why,omitempty"`
+
+	number uint64 // of the record; 0 if there is none
 }
+
+var doubts = record.Register(record.Kind[doubtRecord]{
+	Number: catalog.WorkDoubt, Name: "identity questions",
+	Rules: record.Rules{
+		Identity: record.KeepsFirstName, Erasure: record.GoesWithStudies, OwnerLoss: record.NoOwner,
+		Expiry: record.UntilRemoved, Backup: record.Carried,
+	},
+	Decode: func(w catalog.WorkRecord) (doubtRecord, error) {
+		r := doubtRecord{number: w.Number}
+		err := record.DecodeJSON(w, &r, &r.Version, recordVersion)
+		return r, err
+	},
+	Encode: func(r doubtRecord) (record.Row, error) {
+		if r.Answer != "" {
+			return record.JSON(r.ID, r.number, "settled", r)
+		}
+		return record.JSON(r.ID, r.number, indexOpen+r.At.Format(time.RFC3339), r)
+	},
+	Envelope: func(_ record.Source, r doubtRecord) (record.Envelope, error) {
+		return record.Envelope{Patients: r.Patients}, nil
+	},
+})
 
 // indexOpen begins the index of an open doubt, and its time follows.
 const indexOpen = "open "
@@ -96,8 +121,7 @@ func (s *Service) Raise(ctx context.Context, d Doubt) error {
 	if _, err := s.cfg.Catalog.Work(ctx, catalog.WorkDoubt, d.ID); !status.IsNotFound(err) {
 		return err
 	}
-	change := catalog.PutWork{Kind: catalog.WorkDoubt, Key: d.ID, Index: indexOpen + d.At.Format(time.RFC3339)}
-	err := s.put(ctx, s.cfg.Ring.AsSystem(), change, doubtRecord{Version: recordVersion, Doubt: d})
+	err := s.put(ctx, s.cfg.Ring.AsSystem(), doubts.Put(doubtRecord{Version: recordVersion, Doubt: d}))
 	if errors.Is(err, catalog.ErrRaced) {
 		return nil
 	}
@@ -126,11 +150,7 @@ func (s *Service) Doubts(ctx context.Context, p catalog.Principal) (list []Doubt
 }
 
 func (s *Service) open(ctx context.Context, p catalog.Principal) (list []Doubt, err error) {
-	for record, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkDoubt, indexOpen, indexOpen) {
-		var r doubtRecord
-		if err == nil {
-			err = decode(record.Body, &r)
-		}
+	for r, err := range doubts.Scan(ctx, s.cfg.Catalog.Reader, indexOpen, indexOpen) {
 		if err == nil {
 			list, err = s.appendWithin(ctx, p, list, r.Doubt)
 		}
@@ -233,5 +253,6 @@ func (s *Service) settle(ctx context.Context, by catalog.Principal, d Doubt, ans
 		return err
 	}
 	r := doubtRecord{Version: recordVersion, Doubt: d, Answer: answer, AnsweredBy: by.Name, AnsweredAt: s.cfg.Now().UTC(), AnswerWhy: why}
-	return s.put(ctx, by, catalog.PutWork{Kind: catalog.WorkDoubt, Key: d.ID, Base: was.Number, Index: "settled"}, r)
+	r.number = was.Number
+	return s.put(ctx, by, doubts.Put(r))
 }

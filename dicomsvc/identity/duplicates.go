@@ -3,7 +3,6 @@ package identity
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -60,9 +60,7 @@ func (s *Service) Run(ctx context.Context) {
 		if err == nil {
 			shared, err = s.scan(ctx)
 		}
-		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("search for duplicate patients failed; the next QC list tries again", "err", err)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, "search for duplicate patients", err)
 		n.mu.Lock()
 		n.ready, n.since, n.shared = err == nil, since, shared
 		close(n.scanned)
@@ -117,29 +115,32 @@ func (s *Service) eachPatient(ctx context.Context, q catalog.Query, visit func(t
 // scan is the quicker way. The caller holds the lock.
 func (s *Service) readFeed(ctx context.Context) error {
 	n := &s.namesakes
+	if !n.ready {
+		return nil
+	}
 	seen := map[catalog.PatientKey]bool{}
-	for read := 0; n.ready; read += changesAtOnce {
-		changes, _, err := s.cfg.Catalog.Changes(ctx, n.since, changesAtOnce)
-		if errors.Is(err, catalog.ErrTooOld) || read >= changesInCallMax {
+	since, more, err := job.Follow(ctx, s.cfg.Catalog.Reader, n.since, job.Follower{
+		Pages: pagesInCallMax,
+		Gap: func(uint64) error {
 			n.ready = false
 			return nil
-		}
-		if err != nil || len(changes) == 0 {
-			return err
-		}
-		for _, c := range changes {
-			study, err := s.cfg.Catalog.Study(ctx, c.StudyInstanceUID)
-			if err == nil && study.PatientKey.ID != "" && !seen[study.PatientKey] {
-				seen[study.PatientKey] = true
-				err = s.findNamesakes(ctx, study.PatientKey)
+		},
+		Page: func(changes []catalog.ChangeEntry) error {
+			for _, c := range changes {
+				study, err := s.cfg.Catalog.Study(ctx, c.StudyInstanceUID)
+				if err == nil && study.PatientKey.ID != "" && !seen[study.PatientKey] {
+					seen[study.PatientKey] = true
+					err = s.findNamesakes(ctx, study.PatientKey)
+				}
+				if err != nil && !status.IsNotFound(err) {
+					return err
+				}
 			}
-			if err != nil && !status.IsNotFound(err) {
-				return err
-			}
-			n.since = c.Number
-		}
-	}
-	return nil
+			return nil
+		},
+	})
+	n.since, n.ready = since, n.ready && !more
+	return err
 }
 
 // findNamesakes notes the patients who share the traits of one patient. The caller holds the lock.

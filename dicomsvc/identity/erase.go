@@ -1,13 +1,16 @@
 package identity
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"osteon/dicomsvc/cluster"
-	"osteon/erasure/place"
+	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -24,8 +27,7 @@ func (e Erased) Has(key catalog.PatientKey) bool { _, ok := e.Patients[key]; ret
 
 // Covers reports whether a patient was erased after a message was received.
 func (e Erased) Covers(key catalog.PatientKey, received time.Time) bool {
-	at, ok := e.Patients[key]
-	return ok && !received.After(at.Add(clockSkewMax))
+	return record.Erased(e).Covers(key, received)
 }
 
 // A Holder keeps work records that name patients or studies.
@@ -35,28 +37,16 @@ type Holder interface {
 	Erasable(context.Context, Erased) ([]catalog.PutWork, error)
 }
 
-// RunErasure removes the links, the doubts and the holders' records that name what was erased. It
-// asks the holders in their order. One node of the ring does the work. It returns when ctx ends.
+// RunErasure removes the records that name what was erased. Osteon's own records need no holder. It
+// asks other holders first, in their order. One node of the ring does the work. It returns when ctx ends.
 func (s *Service) RunErasure(ctx context.Context, holders ...Holder) {
-	holders = append(slices.Clone(holders), s)
-	var failures int
-	var due time.Time
-	for range s.cfg.Ring.SettledTicks(ctx, erasureEvery) {
-		wait := due.Sub(s.cfg.Now())
-		if wait > 0 && wait <= erasureRetryMax || !s.cfg.Ring.Owns("erased patients", place.NodeID{}) {
-			continue
-		}
-		err := s.finishErasures(ctx, holders)
-		if err == nil || ctx.Err() != nil {
-			failures = 0
-			continue
-		}
-		s.cfg.Log.Warn("HL7 and identity records of an erased patient not removed, will be tried again", "err", err)
-		due, failures = s.cfg.Now().Add(min(erasureEvery<<failures, erasureRetryMax)), min(failures+1, triesMax)
+	if len(holders) > 0 {
+		s.holders.Store(&holders)
 	}
+	s.cfg.Ring.Run(ctx, job.Job{Name: "remove records of erased studies", Owner: job.OneNode("erased patients"), Every: erasureEvery, Step: s.finishErasures})
 }
 
-func (s *Service) finishErasures(ctx context.Context, holders []Holder) error {
+func (s *Service) finishErasures(ctx context.Context) error {
 	if studies, err := s.cfg.Catalog.ErasedStudies(ctx); len(studies) == 0 || err != nil {
 		return err
 	}
@@ -71,7 +61,7 @@ func (s *Service) finishErasures(ctx context.Context, holders []Holder) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range holders {
+	for _, h := range *cmp.Or(s.holders.Load(), new([]Holder)) {
 		removals, err := h.Erasable(ctx, erased)
 		if err == nil {
 			err = s.remove(ctx, removals)
@@ -79,6 +69,12 @@ func (s *Service) finishErasures(ctx context.Context, holders []Holder) error {
 		if err != nil {
 			return err
 		}
+	}
+	if err := s.bridgeAll(ctx, erased); err != nil {
+		return err
+	}
+	if err := s.cfg.Ring.Records().Erase(ctx, record.Erased(erased)); err != nil {
+		return err
 	}
 	var done []catalog.PutWork
 	for _, study := range studies {
@@ -115,22 +111,11 @@ func (s *Service) erasedBy(ctx context.Context, studies []catalog.ErasedStudy) (
 // remove applies removals in their order. It fails if one of the records has changed.
 func (s *Service) remove(ctx context.Context, removals []catalog.PutWork) error {
 	for batch := range slices.Chunk(removals, removedAtOnce) {
-		commands := make([]catalog.Command, len(batch))
+		changes := make([]record.Change, len(batch))
 		for i, put := range batch {
-			commands[i] = put
+			changes[i] = record.Command(put)
 		}
-		ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
-		results, index, err := s.cfg.Catalog.Do(ctx, s.cfg.Ring.AsSystem(), commands...)
-		if err == nil {
-			err = s.cfg.Catalog.WaitApplied(ctx, index)
-		}
-		cancel()
-		for _, result := range results {
-			if err == nil {
-				err = result.Err()
-			}
-		}
-		if err != nil {
+		if err := s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsSystem(), changes...); err != nil {
 			return err
 		}
 	}
@@ -140,30 +125,22 @@ func (s *Service) remove(ctx context.Context, removals []catalog.PutWork) error 
 // Erasable returns the links and doubts that name an erased patient. It first links the identities
 // that only such a patient connects, because they are still one person.
 func (s *Service) Erasable(ctx context.Context, e Erased) (removals []catalog.PutWork, err error) {
-	if len(e.Patients) == 0 {
-		return nil, nil
+	if err := s.bridgeAll(ctx, e); err != nil {
+		return nil, err
 	}
+	links, err1 := linkTable.Erasable(ctx, s.cfg.Ring.Records(), record.Erased(e))
+	questions, err2 := doubts.Erasable(ctx, s.cfg.Ring.Records(), record.Erased(e))
+	return append(links, questions...), errors.Join(err1, err2)
+}
+
+func (s *Service) bridgeAll(ctx context.Context, e Erased) error {
 	gone := slices.SortedFunc(maps.Keys(e.Patients), compare)
 	for _, key := range gone {
 		if err := s.bridge(ctx, key, gone); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	for _, kind := range []catalog.WorkKind{catalog.WorkLink, catalog.WorkDoubt} {
-		for w, err := range s.cfg.Catalog.WorkBetween(ctx, kind, "", "") {
-			var named struct{ Patients []catalog.PatientKey }
-			if err == nil {
-				err = decode(w.Body, &named)
-			}
-			if err != nil {
-				return nil, err
-			}
-			if slices.ContainsFunc(named.Patients, e.Has) {
-				removals = append(removals, w.Removal())
-			}
-		}
-	}
-	return removals, nil
+	return nil
 }
 
 // bridge makes the group of a patient hold together without the patients in gone.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -36,4 +37,15 @@ func TestRecordsMatchTheirGoldenFiles(t *testing.T) {
 	if err := decode([]byte(`{"version":2}`), &link{}); err == nil || !strings.Contains(err.Error(), "upgrade") {
 		t.Errorf("a newer version: got %v, want the advice to upgrade", err)
 	}
+}
+
+// decode reads a body as the table of its type does.
+func decode(body []byte, into any) error {
+	w := catalog.WorkRecord{Kind: catalog.WorkDoubt, Body: body}
+	if _, ok := into.(*link); ok {
+		w.Kind = catalog.WorkLink
+	}
+	v, err := record.KindOf(w).Decode(w)
+	reflect.ValueOf(into).Elem().Set(reflect.ValueOf(v))
+	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -23,8 +24,26 @@ type link struct {
 	By       string                `json:"by,omitempty"`
 	Why      string                `json:"why,omitempty"`
 
-	number uint64 // of the record; 0 if there is none
+	number     uint64 // of the record; 0 if there is none
+	key, index string
 }
+
+var linkTable = record.Register(record.Kind[link]{
+	Number: catalog.WorkLink, Name: "patient links",
+	Rules: record.Rules{
+		Identity: record.FollowsMerges, Erasure: record.GoesWithStudies, OwnerLoss: record.NoOwner,
+		Expiry: record.UntilRemoved, Backup: record.Carried,
+	},
+	Decode: func(w catalog.WorkRecord) (link, error) {
+		l := link{number: w.Number, key: w.Key, index: w.Index}
+		err := record.DecodeJSON(w, &l, &l.Version, recordVersion)
+		return l, err
+	},
+	Encode: func(l link) (record.Row, error) { return record.JSON(l.key, l.number, l.index, l) },
+	Envelope: func(_ record.Source, l link) (record.Envelope, error) {
+		return record.Envelope{Patients: l.Patients[:]}, nil
+	},
+})
 
 func compare(a, b catalog.PatientKey) int {
 	return cmp.Or(cmp.Compare(a.Issuer, b.Issuer), cmp.Compare(a.ID, b.ID))
@@ -48,24 +67,16 @@ func (s *Service) indexOf(k catalog.PatientKey) string {
 
 // read returns the record of a pair, or a removed link without a number if there is none.
 func (s *Service) read(ctx context.Context, pair [2]catalog.PatientKey) (link, error) {
-	record, err := s.cfg.Catalog.Work(ctx, catalog.WorkLink, s.pairKey(pair))
+	l, err := linkTable.Get(ctx, s.cfg.Catalog.Reader, s.pairKey(pair))
 	if status.IsNotFound(err) {
 		return link{Patients: pair, Removed: true}, nil
 	}
-	if err != nil {
-		return link{}, err
-	}
-	l := link{number: record.Number}
-	return l, decode(record.Body, &l)
+	return l, err
 }
 
 // linksAt returns the links, removed ones included, whose index begins with prefix.
 func (s *Service) linksAt(ctx context.Context, prefix string) (links []link, err error) {
-	for record, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkLink, prefix, prefix) {
-		l := link{number: record.Number}
-		if err == nil {
-			err = decode(record.Body, &l)
-		}
+	for l, err := range linkTable.Scan(ctx, s.cfg.Catalog.Reader, prefix, prefix) {
 		if err == nil && l.Pointer {
 			l, err = s.read(ctx, l.Patients)
 		}

@@ -190,8 +190,7 @@ func (s *Service) write(ctx context.Context, by catalog.Principal, c Change, pai
 	}
 	key := s.pairKey(pair)
 	if _, err = s.cfg.Catalog.Work(ctx, catalog.WorkLink, "to"+key); status.IsNotFound(err) {
-		pointer := catalog.PutWork{Kind: catalog.WorkLink, Key: "to" + key, Index: s.indexOf(pair[1])}
-		err = s.put(ctx, by, pointer, link{Version: recordVersion, Patients: pair, Pointer: true})
+		err = s.put(ctx, by, linkTable.Put(link{Version: recordVersion, Patients: pair, Pointer: true, key: "to" + key, index: s.indexOf(pair[1])}))
 	}
 	if err != nil {
 		return err
@@ -200,5 +199,6 @@ func (s *Service) write(ctx context.Context, by catalog.Principal, c Change, pai
 	if c.At.IsZero() {
 		l.At = s.cfg.Now().UTC()
 	}
-	return s.put(ctx, by, catalog.PutWork{Kind: catalog.WorkLink, Key: key, Base: was.number, Index: s.indexOf(pair[0])}, l)
+	l.key, l.number, l.index = key, was.number, s.indexOf(pair[0])
+	return s.put(ctx, by, linkTable.Put(l))
 }

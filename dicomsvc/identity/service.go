@@ -16,16 +16,17 @@ package identity
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -46,6 +47,7 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	namesakes namesakes
+	holders   atomic.Pointer[[]Holder] // of RunErasure
 }
 
 // New returns a Service. Likely duplicates are proposed only while Run runs.
@@ -62,29 +64,9 @@ func (s *Service) digest(parts ...string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// decode reads the body of a record into v.
-func decode(body []byte, v any) error {
-	var head struct{ Version int }
-	if err := json.Unmarshal(body, &head); err != nil {
-		return fmt.Errorf("read identity record: %w", err)
-	}
-	if head.Version != recordVersion {
-		return fmt.Errorf("read identity record: version %d is unknown; upgrade this node", head.Version)
-	}
-	return json.Unmarshal(body, v)
-}
-
-// put writes v as the body of a record. The error wraps catalog.ErrRaced if the record has changed.
-func (s *Service) put(ctx context.Context, by catalog.Principal, change catalog.PutWork, v any) (err error) {
-	if change.Body, err = json.Marshal(v); err != nil {
-		return err
-	}
-	if _, err := io.ReadFull(s.cfg.Rand, change.Change[:]); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
-	defer cancel()
-	switch err = s.cfg.Ring.ProposeAs(ctx, by, change); {
+// put stores a record. The error wraps catalog.ErrRaced if the record has changed.
+func (s *Service) put(ctx context.Context, by catalog.Principal, change record.Change) (err error) {
+	switch err = s.cfg.Ring.Records().Commit(ctx, by, change); {
 	case err == nil, errors.Is(err, catalog.ErrRaced):
 		return err
 	case errors.Is(err, catalog.ErrEdition):
@@ -95,18 +77,14 @@ func (s *Service) put(ctx context.Context, by catalog.Principal, change catalog.
 
 // decide catches up with the ring and runs change, again if another node changed a record first.
 func (s *Service) decide(ctx context.Context, change func() error) error {
-	for try := 1; ; try++ {
-		if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil {
-			return err
-		}
-		err := change()
-		if !errors.Is(err, catalog.ErrRaced) {
-			return err
-		}
-		if try == triesMax {
-			return status.Undecided(err)
-		}
+	if err := s.cfg.Ring.PrepareDecision(ctx, s.cfg.Ring.AsSystem(), ""); err != nil {
+		return err
 	}
+	err := record.Retry(change)
+	if errors.Is(err, catalog.ErrRaced) {
+		return status.Undecided(err)
+	}
+	return err
 }
 
 // sees reports whether p may apply an action to a patient. A limited principal needs one of the

@@ -90,9 +90,7 @@ func (s *Service) Run(ctx context.Context) {
 		if !s.cfg.Ring.Settled() {
 			continue
 		}
-		if err := s.assign(ctx, &running); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Error("migrations cannot be read", "err", err)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, "assign migrations", s.assign(ctx, &running))
 	}
 	s.mu.Lock()
 	s.end()

@@ -3,29 +3,26 @@ package route
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/notify"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
 // Run applies the rules to the studies that become stable, until ctx ends. One node of the ring
 // does the work at a time.
 func (s *Service) Run(ctx context.Context) {
-	followers := map[string]*follower{}
-	var swept time.Time
-	var unreadable pacer
-	for range s.cfg.Ring.SettledTicks(ctx, tick) {
-		if !s.cfg.Ring.Owns("routes", place.NodeID{}) {
-			continue
-		}
+	const name, reading = "apply routes", "read the rules"
+	jobs, followers := s.cfg.Ring.Jobs(), map[string]*follower{}
+	step := func(ctx context.Context) error {
 		rules, err := s.rules(ctx)
-		if now := s.cfg.Now(); unreadable.due(now) && unreadable.note(now, err) && ctx.Err() == nil {
-			s.cfg.Log.Error("some routes cannot be read and send nothing", "err", err)
-		}
+		jobs.Report(ctx, job.Part(name, reading), err) // a backoff would delay the readable rules
 		before, studies := followers, map[uint64]*study{}
 		followers = map[string]*follower{}
 		for _, r := range rules {
@@ -33,35 +30,15 @@ func (s *Service) Run(ctx context.Context) {
 			if f == nil || f.when != r.When {
 				f = &follower{Service: s, name: r.Name, when: r.When}
 				f.condition, f.broken = compile(r.When)
+				jobs.Forget(job.Part(name, r.Name))
 			}
 			followers[r.Name] = f
-			f.tick(ctx, studies)
+			jobs.Try(ctx, job.Part(name, r.Name), func() error { return f.tick(ctx, studies) })
 		}
-		if now := s.cfg.Now(); now.Sub(swept).Abs() >= sweepEvery {
-			swept = now
-			if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Warn("old records of routes not removed, will be tried again", "err", err)
-			}
-		}
+		jobs.KeepParts(name, slices.AppendSeq([]string{reading}, maps.Keys(followers)))
+		return nil
 	}
-}
-
-// A pacer spaces out attempts that keep failing.
-type pacer struct {
-	failures int
-	last     time.Time
-}
-
-func (p *pacer) due(now time.Time) bool {
-	return p.failures == 0 || now.Sub(p.last).Abs() >= min(notify.Backoff(p.failures), pauseMax)
-}
-
-// note records the result of an attempt, and reports whether it failed.
-func (p *pacer) note(now time.Time, err error) bool {
-	if p.failures, p.last = p.failures+1, now; err == nil {
-		p.failures = 0
-	}
-	return err != nil
+	s.cfg.Ring.Run(ctx, append(s.cfg.Ring.Records().Upkeep(), job.Job{Name: name, Owner: job.OneNode("routes"), Every: tick, Step: step})...)
 }
 
 // A follower applies one rule. It is not safe for concurrent use.
@@ -70,27 +47,18 @@ type follower struct {
 	name, when string
 	condition  condition
 	broken     error // if this release cannot compile the stored condition
-	pace       pacer
 	// looked is ahead of the stored cursor while the feed has nothing for the rule. It is valid only
 	// while the cursor's record has the number lookedFrom.
 	looked, lookedFrom uint64
 }
 
-var errNoQuorum = errors.New("this node cannot reach a quorum")
-
 // tick advances the rule. studies caches the studies that were read, by the number of their change.
-func (f *follower) tick(ctx context.Context, studies map[uint64]*study) {
-	if !f.pace.due(f.cfg.Now()) {
-		return
-	}
+func (f *follower) tick(ctx context.Context, studies map[uint64]*study) error {
 	more, err := true, f.broken
 	for n := 0; n < pagesPerTick && more && err == nil; n++ {
 		more, err = f.advance(ctx, studies)
 	}
-	// The ring reports a missing quorum itself, and routing should resume as soon as there is one.
-	if !errors.Is(err, errNoQuorum) && f.pace.note(f.cfg.Now(), err) && ctx.Err() == nil {
-		f.cfg.Log.Warn("route waits and will be tried again", "route", f.name, "err", err)
-	}
+	return err
 }
 
 // advance handles one page of the feed, and reports whether another follows.
@@ -102,13 +70,15 @@ func (f *follower) advance(ctx context.Context, studies map[uint64]*study) (more
 	if f.lookedFrom != cursor.base {
 		f.looked, f.lookedFrom = cursor.Change, cursor.base
 	}
-	changes, last, err := f.cfg.Catalog.Changes(ctx, f.looked, page)
-	if errors.Is(err, catalog.ErrTooOld) {
-		return false, f.skipTo(ctx, cursor, last)
-	}
-	if err != nil || len(changes) == 0 {
-		return false, err
-	}
+	f.looked, more, err = job.Follow(ctx, f.cfg.Catalog.Reader, f.looked, job.Follower{
+		Page:  func(changes []catalog.ChangeEntry) error { return f.apply(ctx, cursor, changes, studies) },
+		Gap:   func(last uint64) error { return f.skipTo(ctx, cursor, last) },
+		Pages: 1,
+	})
+	return more, err
+}
+
+func (f *follower) apply(ctx context.Context, cursor record, changes []catalog.ChangeEntry, studies map[uint64]*study) error {
 	upTo := changes[len(changes)-1].Number
 	var p plan
 	for _, c := range changes {
@@ -116,22 +86,19 @@ func (f *follower) advance(ctx context.Context, studies map[uint64]*study) (more
 			continue
 		}
 		if err := f.decide(ctx, &p, cursor, c, studies); err != nil {
-			return false, err
+			return err
 		}
 	}
 	if len(p.records) > 0 || upTo-cursor.Change >= cursorLag {
-		if err := f.carryOut(ctx, p, cursor, upTo); err != nil {
-			return false, err
-		}
+		return f.carryOut(ctx, p, cursor, upTo)
 	}
-	f.looked = upTo
-	return upTo < last, nil
+	return nil
 }
 
 // A plan is what one page of the feed asks for.
 type plan struct {
 	selected []catalog.ChangeEntry
-	records  []catalog.Command
+	records  []rec.Change
 	faults   int
 }
 
@@ -155,7 +122,7 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	holds, err := f.condition.holds(st.fields)
 	if err != nil {
 		fault.At, fault.Why = c.At, notify.Reason(err)
-		p.records, p.faults = append(p.records, fault.put()), p.faults+1
+		p.records, p.faults = append(p.records, table.Put(fault)), p.faults+1
 		return nil
 	}
 	if fault.base != 0 {
@@ -174,7 +141,7 @@ func (f *follower) decide(ctx context.Context, p *plan, cursor record, c catalog
 	}
 	if now, isNew := st.news(rule.Rule, mark, cursor.At, c.At); isNew {
 		mark.At, mark.Content = c.At, now.String()
-		p.selected, p.records = append(p.selected, c), append(p.records, mark.put())
+		p.selected, p.records = append(p.selected, c), append(p.records, table.Put(mark))
 	}
 	return nil
 }
@@ -211,7 +178,7 @@ func (st *study) news(r Rule, mark record, on, stable time.Time) (now content, i
 func (f *follower) carryOut(ctx context.Context, p plan, cursor record, upTo uint64) error {
 	// A node that lags must not send by a rule that was changed or turned off.
 	if !f.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
-		return errNoQuorum
+		return job.ErrNoQuorum
 	}
 	current, err := f.get(ctx, shelfCursor, f.name, "")
 	if err != nil || current.base != cursor.base {
@@ -234,8 +201,7 @@ func (f *follower) carryOut(ctx context.Context, p plan, cursor record, upTo uin
 		f.cfg.Log.Error("a route's condition failed and studies were not routed; see osteon route list", "route", f.name, "studies", p.faults)
 	}
 	cursor.Change = upTo
-	_, err = f.commit(ctx, f.cfg.Ring.AsNode(), append(p.records, cursor.put())...)
-	return err
+	return f.cfg.Ring.Records().Apply(ctx, append(p.records, table.Put(cursor))...)
 }
 
 // skipTo moves a cursor that has fallen out of the feed, and leaves a fault that names no study.
@@ -247,8 +213,7 @@ func (f *follower) skipTo(ctx context.Context, cursor record, last uint64) error
 	fault.At, fault.Why = f.cfg.Now(), "the route fell behind the change feed and skipped studies; find them with osteon route test"
 	f.cfg.Log.Error(fault.Why, "route", f.name)
 	cursor.Change = last
-	_, err = f.commit(ctx, f.cfg.Ring.AsNode(), fault.put(), cursor.put())
-	return err
+	return f.cfg.Ring.Records().Apply(ctx, table.Put(fault), table.Put(cursor))
 }
 
 // settle applies a rule up to the end of the feed and stores its cursor there. The stored cursor
@@ -273,7 +238,7 @@ func (s *Service) settle(ctx context.Context, r Rule) error {
 			return nil
 		}
 		cursor.Change = f.looked
-		if raced, err := s.commit(ctx, s.cfg.Ring.AsNode(), cursor.put()); err != nil || !raced {
+		if err := s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsNode(), table.Put(cursor)); !errors.Is(err, catalog.ErrRaced) {
 			return err
 		}
 	}

@@ -20,19 +20,14 @@ const (
 	// nestingMax bounds the depth of loops such as exists and all.
 	nestingMax = 3
 
-	tick          = 500 * time.Millisecond
-	commitTimeout = 15 * time.Second
-	// pauseMax bounds the wait of a rule whose studies could not be queued.
-	pauseMax = 30 * time.Second
-	// page and pagesPerTick keep one rule's backlog from delaying the other rules.
-	page         = 256
+	tick = 500 * time.Millisecond
+	// pagesPerTick keeps one rule's backlog from delaying the other rules.
 	pagesPerTick = 8
 	// cursorLag is how many changes may pass without a match before the cursor is stored anyway.
 	cursorLag = 1024
 
 	// marksKept is how long a rule remembers a study. Results return well within that time.
-	marksKept  = 30 * 24 * time.Hour
-	sweepEvery = 10 * time.Minute
+	marksKept = 30 * 24 * time.Hour
 	// faultsShown is how many of a rule's latest faults its status lists.
 	faultsShown = 10
 )

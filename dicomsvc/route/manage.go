@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -153,7 +154,7 @@ func (s *Service) Remove(ctx context.Context, by catalog.Principal, name string)
 		}
 		removals, err := s.faultRemovals(ctx, name)
 		if err == nil {
-			_, err = s.commit(ctx, by, append(removals, setting.Route.Key(name).Remove())...)
+			_, err = s.cfg.Ring.Records().Try(ctx, by, append(removals, rec.Command(setting.Route.Key(name).Remove()))...)
 		}
 		return err
 	})
@@ -206,8 +207,11 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 	}
 	call.Object += r.auditText(req.On)
 	r.Changed, r.ChangedBy = s.cfg.Now().UTC(), call.Who.Name
-	var err error
-	commands := []catalog.Command{r.put()}
+	owner, err := s.cfg.Ring.Records().Source(ctx).Owner(call.Who)
+	if r.Owner = owner; err != nil {
+		return Status{}, err
+	}
+	commands := []rec.Change{rec.Command(r.put())}
 	if r.When != old.When {
 		if !turnsOff {
 			if err := s.settle(ctx, old.Rule); err != nil {
@@ -226,7 +230,7 @@ func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, r
 		commands, err = s.withCursor(ctx, r.Name, commands)
 	}
 	if err == nil {
-		_, err = s.commit(ctx, call.Who, commands...)
+		_, err = s.cfg.Ring.Records().Try(ctx, call.Who, commands...)
 	}
 	if err != nil {
 		return Status{}, err
@@ -250,32 +254,32 @@ func (r Rule) auditText(on *bool) string {
 }
 
 // withCursor adds the command that starts a rule at the end of the feed, unless the rule is on.
-func (s *Service) withCursor(ctx context.Context, name string, commands []catalog.Command) ([]catalog.Command, error) {
+func (s *Service) withCursor(ctx context.Context, name string, commands []rec.Change) ([]rec.Change, error) {
 	cursor, err := s.get(ctx, shelfCursor, name, "")
 	if err != nil || cursor.base != 0 {
 		return commands, err
 	}
 	cursor.At = s.cfg.Now().UTC()
 	cursor.Change, err = s.cfg.Catalog.LastChange(ctx)
-	return append(commands, cursor.put()), err
+	return append(commands, table.Put(cursor)), err
 }
 
 // turnOff removes a rule's cursor. It tries again if the cursor has just advanced.
 func (s *Service) turnOff(ctx context.Context, by catalog.Principal, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
 	defer cancel()
 	for {
 		cursor, err := s.get(ctx, shelfCursor, name, "")
 		if err != nil || cursor.base == 0 {
 			return err
 		}
-		if raced, err := s.commit(ctx, by, cursor.remove()); err != nil || !raced {
+		if err := s.cfg.Ring.Records().Commit(ctx, by, cursor.remove()); !errors.Is(err, catalog.ErrRaced) {
 			return err
 		}
 	}
 }
 
-func (s *Service) faultRemovals(ctx context.Context, name string) (removals []catalog.Command, err error) {
+func (s *Service) faultRemovals(ctx context.Context, name string) (removals []rec.Change, err error) {
 	for f, err := range s.records(ctx, shelfFault+name+" ") {
 		if err != nil {
 			return nil, err

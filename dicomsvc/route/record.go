@@ -2,14 +2,11 @@ package route
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"iter"
 	"time"
 
 	"osteon/dicomsvc/identity"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -43,109 +40,70 @@ func (r record) key() string { return r.shelf + r.Rule + " " + r.Study }
 
 func indexTime(t time.Time) string { return t.UTC().Format("20060102150405") }
 
-func (r record) put() catalog.PutWork {
-	r.Version = formatVersion
-	body, _ := json.Marshal(r) // strings, numbers and times of this era cannot fail
-	index := r.shelf + r.Rule + " " + indexTime(r.At)
-	if r.shelf == shelfMark {
-		index = r.shelf + indexTime(r.At)
-	}
-	sum := sha256.Sum256(fmt.Append(nil, r.key(), r.base, string(body)))
-	return catalog.PutWork{Kind: catalog.WorkRouted, Key: r.key(), Base: r.base, Change: [16]byte(sum[:]), Index: index, Body: body}
-}
+var table = rec.Register(rec.Kind[record]{
+	Number: catalog.WorkRouted, Name: "marks and faults of routes",
+	Rules: rec.Rules{
+		Identity: rec.FollowsStudy, Erasure: rec.GoesWithStudies, OwnerLoss: rec.NoOwner,
+		Expiry: rec.Expires, Backup: rec.CarriedInPart,
+	},
+	Decode: decodeRecord,
+	Encode: func(r record) (rec.Row, error) {
+		r.Version = formatVersion
+		index := r.shelf + r.Rule + " " + indexTime(r.At)
+		if r.shelf == shelfMark {
+			index = r.shelf + indexTime(r.At)
+		}
+		return rec.JSON(r.key(), r.base, index, r)
+	},
+	Blank: func(string) record { return record{} },
+	Envelope: func(_ rec.Source, r record) (e rec.Envelope, _ error) {
+		if r.shelf != shelfCursor {
+			e.Studies, e.Expires = []string{r.Study}, r.At.Add(marksKept)
+		}
+		return e, nil
+	},
+})
 
-func (r record) remove() catalog.PutWork {
-	return catalog.WorkRecord{Kind: catalog.WorkRouted, Key: r.key(), Number: r.base}.Removal()
-}
+// A rule is the hospital's, so it goes on when the admin who wrote it leaves.
+var _ = rec.Register(rec.Kind[storedRule]{
+	Number: catalog.WorkRoute, Name: "routes",
+	Rules: rec.Rules{
+		Identity: rec.NamesNobody, Erasure: rec.NothingToErase, OwnerLoss: rec.OutlivesOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+	Decode: func(w catalog.WorkRecord) (r storedRule, err error) {
+		err = rec.DecodeJSON(w, &r, &r.Version, formatVersion)
+		return r, err
+	},
+	Envelope: func(s rec.Source, r storedRule) (e rec.Envelope, err error) {
+		if e.Owner = r.Owner; e.Owner == "" {
+			e.Owner, err = s.OwnerAt(catalog.Principal{Kind: catalog.PrincipalPerson, Name: r.ChangedBy}, r.Changed)
+		}
+		return e, err
+	},
+})
+
+func (r record) remove() rec.Change { return table.Remove(r.key(), r.base) }
 
 func decodeRecord(w catalog.WorkRecord) (r record, err error) {
-	if err := json.Unmarshal(w.Body, &r); err != nil {
-		return r, fmt.Errorf("read a record of a route: %w", err)
-	}
-	if r.Version != formatVersion {
-		return r, fmt.Errorf("a record of route %s has format version %d; upgrade this node", r.Rule, r.Version)
-	}
 	r.shelf, r.base = w.Key[:min(len(w.Key), len(shelfCursor))], w.Number
-	return r, nil
+	err = rec.DecodeJSON(w, &r, &r.Version, formatVersion)
+	return r, err
 }
 
 // get returns a record. Its base is 0 if none is stored.
 func (s *Service) get(ctx context.Context, shelf, rule, study string) (record, error) {
-	r := record{shelf: shelf, Rule: rule, Study: study}
-	w, err := s.cfg.Catalog.Work(ctx, catalog.WorkRouted, r.key())
-	if errors.Is(err, catalog.ErrNotFound) {
-		return r, nil
-	}
-	if err != nil {
-		return r, err
-	}
-	return decodeRecord(w)
+	r, err := table.Load(ctx, s.cfg.Catalog.Reader, record{shelf: shelf, Rule: rule, Study: study}.key())
+	r.shelf, r.Rule, r.Study = shelf, rule, study
+	return r, err
 }
 
 // records yields the records whose index starts with prefix, in the order of the index.
 func (s *Service) records(ctx context.Context, prefix string) iter.Seq2[record, error] {
-	return func(yield func(record, error) bool) {
-		for w, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkRouted, prefix, prefix) {
-			var r record
-			if err == nil {
-				r, err = decodeRecord(w)
-			}
-			if !yield(r, err) {
-				return
-			}
-		}
-	}
-}
-
-// commit applies commands in order. It reports whether any of them lost a race.
-func (s *Service) commit(ctx context.Context, by catalog.Principal, commands ...catalog.Command) (raced bool, err error) {
-	if len(commands) == 0 {
-		return false, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	results, index, err := s.cfg.Catalog.Do(ctx, by, commands...)
-	if err != nil {
-		return false, err
-	}
-	for _, result := range results {
-		if err := result.Err(); errors.Is(err, catalog.ErrRaced) {
-			raced = true
-		} else if err != nil {
-			return false, err
-		}
-	}
-	return raced, s.cfg.Catalog.WaitApplied(ctx, index)
-}
-
-// sweep removes the marks and faults that are older than marksKept.
-func (s *Service) sweep(ctx context.Context) error {
-	var removals []catalog.Command
-	for _, shelf := range []string{shelfMark, shelfFault} {
-		for r, err := range s.records(ctx, shelf) {
-			if err != nil {
-				return err
-			}
-			if s.cfg.Now().Sub(r.At) > marksKept {
-				removals = append(removals, r.remove())
-			} else if shelf == shelfMark {
-				break // marks are ordered by time
-			}
-		}
-	}
-	_, err := s.commit(ctx, s.cfg.Ring.AsNode(), removals...)
-	return err
+	return table.Scan(ctx, s.cfg.Catalog.Reader, prefix, prefix)
 }
 
 // Erasable implements identity.Holder. It returns the marks and faults of erased studies.
 func (s *Service) Erasable(ctx context.Context, erased identity.Erased) (removals []catalog.PutWork, err error) {
-	for r, err := range s.records(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		if erased.Studies[r.Study] {
-			removals = append(removals, r.remove())
-		}
-	}
-	return removals, nil
+	return table.Erasable(ctx, s.cfg.Ring.Records(), rec.Erased(erased))
 }

@@ -276,7 +276,7 @@ func TestNoStudyIsLostOrHeldUp(t *testing.T) {
 		w.expect("b 1")
 		w.stop()
 		want := []string{"a 1"}
-		for n := 100; n < 100+page; n++ { // two pages of the feed
+		for n := 100; n < 100+256; n++ { // two pages of the feed
 			w.store(n, "CT", "CT1")
 			want = append(want, fmt.Sprint("a ", n), fmt.Sprint("b ", n))
 		}
@@ -452,7 +452,7 @@ func TestStoredFormat(t *testing.T) {
 		}
 		for _, line := range lines[1:] {
 			r, err := decodeRecord(catalog.WorkRecord{Body: []byte(line)})
-			if got := string(r.put().Body); err != nil || got != line {
+			if got := string(table.Put(r).Record().Body); err != nil || got != line {
 				w.Errorf("got %s, %v, want %s", got, err, line)
 			}
 		}

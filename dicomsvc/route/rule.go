@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -36,6 +37,8 @@ const formatVersion = 1
 type storedRule struct {
 	Version int `json:"version"`
 	Rule
+	// Owner identifies ChangedBy. It is missing in the rules of release 5f0cbb5.
+	Owner rec.Owner `json:"owner,omitempty"`
 }
 
 var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*$`)

@@ -49,7 +49,7 @@ func (s *Service) deidentify(ctx context.Context, link *record) (*deidentified, 
 
 // linkUsing names an active link that needs a profile, or returns "".
 func (s *Service) linkUsing(ctx context.Context, profile string) (string, error) {
-	for r, err := range s.records(ctx, linkIndex) {
+	for r, err := range links.Scan(ctx, s.cfg.Catalog.Reader, linkIndex, linkIndex) {
 		if err != nil {
 			return "", err
 		}

@@ -26,8 +26,6 @@ const (
 	openReadMax  = 10 * time.Second
 	// catchUpMax is how long a request waits for the ring. It outlasts an election.
 	catchUpMax = 4 * time.Second
-	// racesMax is how often a change of a record is tried while others change it too.
-	racesMax   = 32
 	sweepEvery = time.Hour
 
 	// cachedObjectMax is the largest de-identified object that is cached for a viewer. It holds an

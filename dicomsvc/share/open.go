@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/access"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -109,7 +110,7 @@ func (s *Service) open(ctx context.Context, id, from, secret, pin string) (r *re
 		pin = ""
 	}
 	pass = r.pass(secret, pin)
-	if err := untilUnraced(func() error { return s.attempt(ctx, r, from, pin, pass) }); err != nil {
+	if err := rec.Retry(func() error { return s.attempt(ctx, r, from, pin, pass) }); err != nil {
 		return nil, "", err
 	}
 	return r, pass, nil
@@ -130,7 +131,7 @@ func (s *Service) attempt(ctx context.Context, r *record, from, pin, pass string
 	if u.Wrong++; hmac.Equal(hash(pass), r.PassHash) {
 		u.Wrong, u.Opened, u.LastOpened = 0, u.Opened+1, s.cfg.Now().UTC()
 	}
-	if err := s.put(ctx, holder(r.id(), from), u.stored, usageIndex, u); err != nil || u.Wrong == 0 {
+	if err := s.ring.Records().Commit(ctx, holder(r.id(), from), usages.Put(u)); err != nil || u.Wrong == 0 {
 		return err
 	}
 	if u.Wrong >= AttemptsMax {

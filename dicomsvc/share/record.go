@@ -5,15 +5,10 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base32"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"iter"
 	"strings"
 	"time"
 
-	"osteon/dicomsvc/cluster"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -32,13 +27,15 @@ type record struct {
 	Note        string                `json:"note,omitempty"`
 	Creator     string                `json:"creator"`
 	CreatorKind catalog.PrincipalKind `json:"creator_kind"`
-	Created     time.Time             `json:"created"`
-	Expires     time.Time             `json:"expires"`
-	Revoked     time.Time             `json:"revoked,omitzero"`
-	HasPIN      bool                  `json:"has_pin,omitempty"`
-	Download    bool                  `json:"download,omitempty"`
-	Profile     string                `json:"profile,omitempty"`
-	SecretHash  []byte                `json:"secret_hash"`
+	// Owner is missing in the links of release 5f0cbb5.
+	Owner      rec.Owner `json:"owner,omitempty"`
+	Created    time.Time `json:"created"`
+	Expires    time.Time `json:"expires"`
+	Revoked    time.Time `json:"revoked,omitzero"`
+	HasPIN     bool      `json:"has_pin,omitempty"`
+	Download   bool      `json:"download,omitempty"`
+	Profile    string    `json:"profile,omitempty"`
+	SecretHash []byte    `json:"secret_hash"`
 	// Salt never leaves the ring, so the holder of a secret cannot try PINs by forging passes.
 	Salt     []byte `json:"salt"`
 	PassHash []byte `json:"pass_hash"`
@@ -68,11 +65,11 @@ func (r *record) state(now time.Time) State {
 	return Active
 }
 
-func (r *record) index() string {
+func (r *record) end() time.Time {
 	if !r.Revoked.IsZero() && r.Revoked.Before(r.Expires) {
-		return indexAt(r.Revoked)
+		return r.Revoked
 	}
-	return indexAt(r.Expires)
+	return r.Expires
 }
 
 func indexAt(t time.Time) string { return linkIndex + t.UTC().Format(time.RFC3339) }
@@ -99,19 +96,53 @@ func isID(text string) bool {
 	return len(text) == idBytes*8/5 && strings.Trim(text, "abcdefghijklmnopqrstuvwxyz234567") == ""
 }
 
-func decode(w catalog.WorkRecord, into any, version *int) error {
-	if err := json.Unmarshal(w.Body, into); err != nil {
-		return fmt.Errorf("read the record of link %s: %w", w.Key, err)
-	}
-	if *version != recordVersion {
-		return fmt.Errorf("the record of link %s has version %d; upgrade this node", w.Key, *version)
-	}
-	return nil
-}
+var links = rec.Register(rec.Kind[*record]{
+	Number: catalog.WorkShare, Name: "shared links", Holds: isID,
+	Rules: rec.Rules{
+		Identity: rec.FollowsStudy, Erasure: rec.GoesWithStudies, OwnerLoss: rec.EndsWithOwner,
+		Expiry: rec.Expires, Backup: rec.Carried,
+	},
+	Decode: func(w catalog.WorkRecord) (*record, error) {
+		r := &record{stored: w}
+		return r, rec.DecodeJSON(w, r, &r.Version, recordVersion)
+	},
+	Encode: func(r *record) (rec.Row, error) { return rec.JSON(r.id(), r.stored.Number, indexAt(r.end()), r) },
+	Envelope: func(s rec.Source, r *record) (e rec.Envelope, err error) {
+		if e.Studies, e.Expires = r.Studies, r.end().Add(KeptFor); r.Revoked.IsZero() {
+			e.Owner, err = r.owner(s)
+		}
+		return e, err
+	},
+	Parts: func(s rec.Source, r *record) ([]rec.Change, error) { return usages.RemoveAll(s, r.id()+usageSuffix) },
+	End: func(r *record, now time.Time) *record {
+		r.Revoked = now
+		return r
+	},
+})
 
-func decodeRecord(w catalog.WorkRecord) (*record, error) {
-	r := &record{stored: w}
-	return r, decode(w, r, &r.Version)
+var usages = rec.Register(rec.Kind[*usage]{
+	Number: catalog.WorkShare, Name: "uses of shared links", Holds: func(key string) bool { return !isID(key) },
+	Rules: rec.Rules{
+		Identity: rec.NamesNobody, Erasure: rec.GoesWithMain, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+	Decode: func(w catalog.WorkRecord) (*usage, error) {
+		u := &usage{stored: w}
+		return u, rec.DecodeJSON(w, u, &u.Version, recordVersion)
+	},
+	Encode: func(u *usage) (rec.Row, error) { return rec.JSON(u.stored.Key, u.stored.Number, usageIndex, u) },
+	Blank: func(key string) *usage {
+		u := &usage{Version: recordVersion}
+		u.stored.Key = key
+		return u
+	},
+})
+
+func (r *record) owner(s rec.Source) (rec.Owner, error) {
+	if r.Owner != "" {
+		return r.Owner, nil
+	}
+	return s.OwnerAt(catalog.Principal{Kind: r.CreatorKind, Name: r.Creator}, r.Created)
 }
 
 // record returns a link, or catalog.ErrNotFound.
@@ -119,60 +150,9 @@ func (s *Service) record(ctx context.Context, id string) (*record, error) {
 	if !isID(id) {
 		return nil, catalog.ErrNotFound
 	}
-	w, err := s.cfg.Catalog.Work(ctx, catalog.WorkShare, id)
-	if err != nil {
-		return nil, err
-	}
-	return decodeRecord(w)
-}
-
-// records yields the links up to an index. The index linkIndex stands for all links.
-func (s *Service) records(ctx context.Context, upTo string) iter.Seq2[*record, error] {
-	return func(yield func(*record, error) bool) {
-		for w, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkShare, linkIndex, upTo) {
-			var r *record
-			if err == nil {
-				r, err = decodeRecord(w)
-			}
-			if !yield(r, err) {
-				return
-			}
-		}
-	}
+	return links.Get(ctx, s.cfg.Catalog.Reader, id)
 }
 
 func (s *Service) usage(ctx context.Context, id string) (*usage, error) {
-	w, err := s.cfg.Catalog.Work(ctx, catalog.WorkShare, id+usageSuffix)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return &usage{Version: recordVersion, stored: catalog.WorkRecord{Key: id + usageSuffix}}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	u := &usage{stored: w}
-	return u, decode(w, u, &u.Version)
-}
-
-// put replaces the record that was read as old.
-func (s *Service) put(ctx context.Context, by catalog.Principal, old catalog.WorkRecord, index string, value any) (err error) {
-	put := catalog.PutWork{Kind: catalog.WorkShare, Key: old.Key, Base: old.Number, Index: index}
-	if put.Body, err = json.Marshal(value); err != nil {
-		return err
-	}
-	if _, err := io.ReadFull(s.cfg.Rand, put.Change[:]); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
-	defer cancel()
-	return s.ring.ProposeAs(ctx, by, put)
-}
-
-// untilUnraced repeats a read and its put while other changes come between them.
-func untilUnraced(change func() error) (err error) {
-	for range racesMax {
-		if err = change(); !errors.Is(err, catalog.ErrRaced) {
-			break
-		}
-	}
-	return err
+	return usages.Load(ctx, s.cfg.Catalog.Reader, id+usageSuffix)
 }

@@ -31,6 +31,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/share/handout"
 	"osteon/dicomsvc/status"
@@ -181,6 +182,9 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 		return made, err
 	}
 	r.Creator, r.CreatorKind = p.Name, p.Kind
+	if r.Owner, err = s.ring.Records().Source(ctx).Owner(p); err != nil {
+		return made, err
+	}
 	for _, uid := range r.Studies {
 		if err := s.admit(ctx, &call, uid); err != nil {
 			return made, err
@@ -200,7 +204,7 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 	call.Object = linkName(r.id())
 	made = NewLink{Link: s.describe(r, &usage{}), URL: strings.TrimSuffix(base, "/") + Path + r.id() + "/#" + secret, PIN: pin}
 	if made.QR, err = handout.QR(made.URL); err == nil {
-		err = s.put(ctx, call.Who, r.stored, r.index(), r)
+		err = s.ring.Records().Commit(ctx, call.Who, links.Put(r))
 	}
 	if err != nil {
 		return NewLink{}, err
@@ -271,8 +275,9 @@ func (s *Service) describe(r *record, u *usage) Link {
 }
 
 // manages reports whether p may list and revoke a link: its creator and admins may.
-func (s *Service) manages(p catalog.Principal, r *record) bool {
-	return p.Kind == r.CreatorKind && p.Name == r.Creator || s.guard.PermitsAll(p, access.Admin)
+func (s *Service) manages(ctx context.Context, p catalog.Principal, r *record) bool {
+	source := s.ring.Records().Source(ctx)
+	return s.guard.PermitsAll(p, access.Admin) || p.Kind == r.CreatorKind && p.Name == r.Creator && source.Is(p, r.owner)
 }
 
 // subjects returns the studies of a link with their patients, as far as those are still known.
@@ -298,11 +303,11 @@ func (s *Service) List(ctx context.Context, p catalog.Principal, study string) (
 	}
 	s.ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
 	list = []Link{}
-	for r, err := range s.records(ctx, linkIndex) {
+	for r, err := range links.Scan(ctx, s.cfg.Catalog.Reader, linkIndex, linkIndex) {
 		if err != nil {
 			return nil, err
 		}
-		if study != "" && !slices.Contains(r.Studies, study) || !s.manages(call.Who, r) {
+		if study != "" && !slices.Contains(r.Studies, study) || !s.manages(ctx, call.Who, r) {
 			continue
 		}
 		u, err := s.usage(ctx, r.id())
@@ -330,9 +335,9 @@ func (s *Service) Revoke(ctx context.Context, p catalog.Principal, id string) (l
 		return l, err
 	}
 	var r *record
-	err = untilUnraced(func() (err error) {
+	err = rec.Retry(func() (err error) {
 		r, err = s.record(ctx, id)
-		if errors.Is(err, catalog.ErrNotFound) || err == nil && !s.manages(call.Who, r) {
+		if errors.Is(err, catalog.ErrNotFound) || err == nil && !s.manages(ctx, call.Who, r) {
 			return fmt.Errorf("%w: you have no link with that ID; osteon share list shows your links", status.ErrNotFound)
 		}
 		if err != nil {
@@ -342,7 +347,7 @@ func (s *Service) Revoke(ctx context.Context, p catalog.Principal, id string) (l
 			return nil
 		}
 		r.Revoked = s.cfg.Now().UTC()
-		return s.put(ctx, call.Who, r.stored, r.index(), r)
+		return s.ring.Records().Commit(ctx, call.Who, links.Put(r))
 	})
 	if err != nil {
 		return l, err

@@ -2,16 +2,14 @@ package project
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/identity"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -24,50 +22,48 @@ type record struct {
 	Study   string `json:"study"`
 	Issuer  string `json:"issuer,omitempty"`
 	Patient string `json:"patient,omitempty"`
+
+	key, index string
+	base       uint64
 }
 
 func (r record) patient() catalog.PatientKey {
 	return catalog.PatientKey{Issuer: r.Issuer, ID: r.Patient}
 }
 
-func decodeRecord(w catalog.WorkRecord) (r record, err error) {
-	if err := json.Unmarshal(w.Body, &r); err != nil {
-		return r, fmt.Errorf("read the record of a pseudonym: %w", err)
-	}
-	if r.Version != version {
-		return r, fmt.Errorf("the record of a pseudonym has version %d; upgrade this node", r.Version)
-	}
-	return r, nil
+var pseudonyms = rec.Register(rec.Kind[record]{
+	Number: catalog.WorkPseudonym, Name: "pseudonyms",
+	Rules: rec.Rules{
+		Identity: rec.FollowsStudy, Erasure: rec.GoesWithStudies, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+	Decode: decodeRecord,
+	Encode: func(r record) (rec.Row, error) { return rec.JSON(r.key, r.base, r.index, r) },
+	Blank:  func(string) record { return record{} },
+	Envelope: func(_ rec.Source, r record) (rec.Envelope, error) {
+		return rec.Envelope{Studies: []string{r.Study}, Patients: []catalog.PatientKey{r.patient()}}, nil
+	},
+})
+
+func decodeRecord(w catalog.WorkRecord) (record, error) {
+	r := record{key: w.Key, index: w.Index, base: w.Number}
+	err := rec.DecodeJSON(w, &r, &r.Version, version)
+	return r, err
 }
 
 // store writes a record unless the catalog has it already.
 func (s *Service) store(ctx context.Context, r record, newUID, pseudonym string) error {
-	r.Version = version
-	body, _ := json.Marshal(r) // strings and a number cannot fail
-	put := catalog.PutWork{Kind: catalog.WorkPseudonym, Key: newUID, Index: pseudonym + " ", Body: body}
-	if newUID == r.Study {
-		put.Key = r.Profile + " " + r.Study
+	if r.Version, r.key, r.index = version, newUID, pseudonym+" "; newUID == r.Study {
+		r.key = r.Profile + " " + r.Study
 	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.DecideTimeout)
-	defer cancel()
-	for {
-		known, err := s.cfg.Catalog.Work(ctx, put.Kind, put.Key)
-		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return err
+	_, err := pseudonyms.Update(ctx, s.cfg.Ring.Records(), s.cfg.Ring.AsNode(), r.key, func(known *record) error {
+		if r.base = known.base; r == *known {
+			return rec.ErrUnchanged
 		}
-		if known.Index == put.Index && slices.Equal(known.Body, body) {
-			return nil
-		}
-		put.Base = known.Number
-		sum := sha256.Sum256(fmt.Append(nil, put.Key, put.Base, put.Index, string(body)))
-		put.Change = [16]byte(sum[:])
-		if err := s.cfg.Ring.Propose(ctx, put); !errors.Is(err, catalog.ErrRaced) {
-			return err
-		}
-		if err := s.cfg.Ring.CatchUp(ctx, cluster.DecideTimeout); err != nil {
-			return err
-		}
-	}
+		*known = r
+		return nil
+	})
+	return err
 }
 
 // An Origin says whose data a de-identified object was made from.
@@ -86,25 +82,17 @@ type Origin struct {
 // returns nil if neither came from de-identification, which costs two lookups in this node's catalog.
 func (s *Service) Reverse(ctx context.Context, studyUID, patientID string) (*Origin, error) {
 	var o *Origin
-	switch w, err := s.cfg.Catalog.Work(ctx, catalog.WorkPseudonym, studyUID); {
+	switch r, err := pseudonyms.Get(ctx, s.cfg.Catalog.Reader, studyUID); {
 	case err == nil:
-		r, err := decodeRecord(w)
-		if err != nil {
-			return nil, err
-		}
 		o = &Origin{Profile: r.Profile, Study: r.Study, Patient: r.patient()}
-		patientID = w.Index[:len(w.Index)-1]
+		patientID = strings.TrimSuffix(r.index, " ")
 	case !errors.Is(err, catalog.ErrNotFound):
 		return nil, err
 	case patientID == "":
 		return nil, nil
 	}
 	index := patientID + " "
-	for w, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkPseudonym, index, index) {
-		if err != nil {
-			return nil, err
-		}
-		r, err := decodeRecord(w)
+	for r, err := range pseudonyms.Scan(ctx, s.cfg.Catalog.Reader, index, index) {
 		if err != nil {
 			return nil, err
 		}
@@ -173,17 +161,5 @@ func eachUID(d *dicom.Dataset, visit func(string)) {
 
 // Erasable returns the records that name an erased study or patient. It implements identity.Holder.
 func (s *Service) Erasable(ctx context.Context, erased identity.Erased) (removals []catalog.PutWork, err error) {
-	for w, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkPseudonym, "", "") {
-		if err != nil {
-			return nil, err
-		}
-		r, err := decodeRecord(w)
-		if err != nil {
-			return nil, err
-		}
-		if erased.Studies[r.Study] || erased.Has(r.patient()) {
-			removals = append(removals, w.Removal())
-		}
-	}
-	return removals, nil
+	return pseudonyms.Erasable(ctx, s.cfg.Ring.Records(), rec.Erased(erased))
 }

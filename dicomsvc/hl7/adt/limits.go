@@ -12,8 +12,6 @@ const (
 	// sourceBytesMax bounds the description of a message in the reason of a correction.
 	sourceBytesMax = 200
 
-	// feedPage is how many changes are read from the change feed at once.
-	feedPage = 256
 	// watchEvery is how often a node looks whether it has taken over the feed, if nothing changes.
 	watchEvery = 5 * time.Second
 	// watchRetry is the pause after a failure.

@@ -4,13 +4,11 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -29,6 +27,7 @@ type record struct {
 	Position uint64 `json:"position,omitempty"`
 
 	number uint64 // of the work record; 0 if there is none
+	key    string
 }
 
 // value is one attribute of a record.
@@ -55,45 +54,34 @@ func keyOf(patient catalog.PatientKey) string {
 
 func (r *record) patient() catalog.PatientKey { return catalog.PatientKey{Issuer: r.Issuer, ID: r.ID} }
 
-// load returns a record, which is empty if none is stored.
-func load(ctx context.Context, c *catalog.Reader, key string) (*record, error) {
-	stored, err := c.Work(ctx, catalog.WorkIdentity, key)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return &record{Version: recordVersion, Values: map[string]value{}}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return decode(stored)
-}
+var table = rec.Register(rec.Kind[*record]{
+	Number: catalog.WorkIdentity, Name: "patient updates from HL7",
+	Rules: rec.Rules{
+		Identity: rec.KeepsFirstName, Erasure: rec.GoesWithStudies, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.CarriedInPart,
+	},
+	Decode: decode,
+	Encode: func(r *record) (rec.Row, error) { return rec.JSON(r.key, r.number, "", r) },
+	Blank:  func(key string) *record { return &record{Version: recordVersion, Values: map[string]value{}, key: key} },
+	Envelope: func(_ rec.Source, r *record) (rec.Envelope, error) {
+		return rec.Envelope{Patients: []catalog.PatientKey{r.patient()}}, nil
+	},
+})
 
 func decode(stored catalog.WorkRecord) (*record, error) {
-	r := &record{Values: map[string]value{}, number: stored.Number}
-	if json.Unmarshal(stored.Body, r) != nil || r.Version != recordVersion {
-		return nil, fmt.Errorf("%w: patient record %s cannot be read by this release", catalog.ErrMalformed, stored.Key)
-	}
-	return r, nil
+	r := &record{Values: map[string]value{}, number: stored.Number, key: stored.Key}
+	return r, rec.DecodeJSON(stored, r, &r.Version, recordVersion)
 }
 
 // change stores what edit makes of a record, and returns the result. edit reports whether it
 // changed anything. It runs again if another change came first.
 func (s *Service) change(ctx context.Context, key string, edit func(*record) bool) (*record, error) {
-	for {
-		r, err := load(ctx, s.cfg.Catalog.Reader, key)
-		if err != nil || !edit(r) {
-			return r, err
+	return table.Update(ctx, s.cfg.Ring.Records(), s.cfg.Ring.AsNode(), key, func(r **record) error {
+		if !edit(*r) {
+			return rec.ErrUnchanged
 		}
-		put := catalog.PutWork{Kind: catalog.WorkIdentity, Key: key, Base: r.number}
-		if put.Body, err = json.Marshal(r); err != nil {
-			return nil, err
-		}
-		if _, err := io.ReadFull(s.cfg.Rand, put.Change[:]); err != nil {
-			return nil, err
-		}
-		if err := s.cfg.Ring.Propose(ctx, put); !errors.Is(err, catalog.ErrRaced) {
-			return r, err
-		}
-	}
+		return nil
+	})
 }
 
 // state takes the values of a message into r, and reports whether r changed. from describes the

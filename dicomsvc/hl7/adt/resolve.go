@@ -93,7 +93,7 @@ func Current(ctx context.Context, c *catalog.Reader, key catalog.PatientKey) (Re
 	if err != nil {
 		return now, err
 	}
-	r, err := load(ctx, c, keyOf(key))
+	r, err := table.Load(ctx, c, keyOf(key))
 	if err != nil || len(r.Values) == 0 {
 		return now, err
 	}

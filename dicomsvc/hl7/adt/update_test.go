@@ -112,7 +112,7 @@ func TestStaleStudyIsNotCorrectedTwice(t *testing.T) {
 	stale, err := s.catalog.PatientStudies(s.ctx, key("1"))
 	s.must(err)
 	s.send("A08", "PID|||1||Roe^Jane")
-	r, err := load(s.ctx, s.catalog.Reader, keyOf(key("1")))
+	r, err := table.Load(s.ctx, s.catalog.Reader, keyOf(key("1")))
 	s.must(err)
 	s.must(s.enforceLate(s.ctx, r, stale))
 	s.wantCorrections(1)

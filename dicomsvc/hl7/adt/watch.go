@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	feed "osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -17,16 +18,14 @@ const watchTask = "hl7 adt"
 // ends.
 func (s *Service) Run(ctx context.Context) {
 	var w watcher
-	for failing := false; ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		last, err := s.cfg.Catalog.LastChange(ctx)
 		if err == nil {
 			err = s.watch(ctx, &w)
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			s.cfg.Log.Warn("patient updates from HL7 cannot be applied to new studies; retrying", "err", err)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, "apply patient updates to new studies", err)
 		pause := watchRetry
-		if failing = err != nil; !failing {
+		if err == nil {
 			pause = watchPause
 			wait, cancel := context.WithTimeout(ctx, watchEvery)
 			_ = s.cfg.Catalog.AwaitChange(wait, last) // a lasting error shows in the next round
@@ -51,9 +50,12 @@ func (s *Service) watch(ctx context.Context, w *watcher) error {
 	if !s.cfg.Ring.Owns(watchTask, place.NodeID{}) {
 		return nil
 	}
-	saved, err := load(ctx, s.cfg.Catalog.Reader, positionKey)
-	if err != nil || saved.number == 0 {
+	saved, err := table.Load(ctx, s.cfg.Catalog.Reader, positionKey)
+	if err != nil {
 		return err
+	}
+	if saved.number == 0 {
+		return s.resumeWatch(ctx)
 	}
 	if w.position, err = s.advance(ctx, max(w.position, saved.Position)); err != nil {
 		return err
@@ -63,6 +65,15 @@ func (s *Service) watch(ctx context.Context, w *watcher) error {
 	}
 	w.savedAt = s.cfg.Now()
 	return s.savePosition(ctx, w.position)
+}
+
+// resumeWatch starts at the beginning of the feed in a restored ring, which has records but no position.
+func (s *Service) resumeWatch(ctx context.Context) error {
+	restored, err := s.cfg.Catalog.CountWork(ctx, catalog.WorkIdentity, "", 1)
+	if restored > 0 && err == nil {
+		_, err = s.change(ctx, positionKey, func(r *record) bool { return r.number == 0 })
+	}
+	return err
 }
 
 // startWatch gives the ring a position in the feed before it stores the first patient record.
@@ -89,32 +100,23 @@ func (s *Service) savePosition(ctx context.Context, position uint64) error {
 
 // advance handles the changes after a position, and returns the new position.
 func (s *Service) advance(ctx context.Context, position uint64) (uint64, error) {
-	for {
-		changes, last, err := s.cfg.Catalog.Changes(ctx, position, feedPage)
-		if errors.Is(err, catalog.ErrTooOld) {
-			if err := s.enforceAll(ctx); err != nil {
-				return position, err
+	position, _, err := feed.Follow(ctx, s.cfg.Catalog.Reader, position, feed.Follower{
+		Gap: func(uint64) error { return s.enforceAll(ctx) },
+		Page: func(changes []catalog.ChangeEntry) error {
+			seen := map[string]bool{}
+			for _, c := range changes {
+				if c.Kind == catalog.ChangeStable || c.Kind == catalog.ChangeSealed || seen[c.StudyInstanceUID] {
+					continue
+				}
+				seen[c.StudyInstanceUID] = true
+				if err := s.enforceStudy(ctx, c.StudyInstanceUID); err != nil {
+					return err
+				}
 			}
-			return last, nil
-		}
-		if err != nil {
-			return position, err
-		}
-		seen := map[string]bool{}
-		for _, c := range changes {
-			if c.Kind == catalog.ChangeStable || c.Kind == catalog.ChangeSealed || seen[c.StudyInstanceUID] {
-				continue
-			}
-			seen[c.StudyInstanceUID] = true
-			if err := s.enforceStudy(ctx, c.StudyInstanceUID); err != nil {
-				return position, err
-			}
-		}
-		if len(changes) < feedPage {
-			return max(position, last), nil
-		}
-		position = changes[len(changes)-1].Number
-	}
+			return nil
+		},
+	})
+	return position, err
 }
 
 func (s *Service) enforceStudy(ctx context.Context, uid string) error {
@@ -125,7 +127,7 @@ func (s *Service) enforceStudy(ctx context.Context, uid string) error {
 	if err != nil {
 		return err
 	}
-	r, err := load(ctx, s.cfg.Catalog.Reader, keyOf(study.PatientKey))
+	r, err := table.Load(ctx, s.cfg.Catalog.Reader, keyOf(study.PatientKey))
 	if err != nil {
 		return err
 	}
@@ -134,11 +136,7 @@ func (s *Service) enforceStudy(ctx context.Context, uid string) error {
 
 // enforceAll compares every record with its studies, because the feed has lost some changes.
 func (s *Service) enforceAll(ctx context.Context) error {
-	for stored, err := range s.cfg.Catalog.WorkBetween(ctx, catalog.WorkIdentity, "", "") {
-		if err != nil {
-			return err
-		}
-		r, err := decode(stored)
+	for r, err := range table.Scan(ctx, s.cfg.Catalog.Reader, "", "") {
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/hl7"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -44,6 +45,7 @@ type job struct {
 }
 
 func (a *applier) run(ctx context.Context) {
+	const applying = "apply HL7 messages"
 	var idleAt uint64 // the number of the catalog's work at which nothing waited
 	for ctx.Err() == nil {
 		applied := a.cfg.Catalog.Applied()
@@ -51,14 +53,15 @@ func (a *applier) run(ctx context.Context) {
 		if err == nil && (number != idleAt || len(a.retries) > 0) && a.owns() {
 			var worked bool
 			if worked, err = a.round(ctx); worked && err == nil {
+				a.cfg.Ring.Jobs().Report(ctx, applying, nil)
 				continue
 			}
 			if err == nil {
 				idleAt = number
 			}
 		}
+		a.cfg.Ring.Jobs().Report(ctx, applying, err)
 		if err != nil && ctx.Err() == nil {
-			a.cfg.Log.Debug("HL7 messages not applied, will be tried again", "kind", status.Kind(err))
 			_ = load.Pause(ctx, idleCheck) // the loop looks at ctx
 			continue
 		}
@@ -208,7 +211,7 @@ func passing(err error) bool {
 // finish records the outcomes of a round. A record and its ticket always change together, so a
 // replay that came meanwhile makes both changes fail.
 func (a *applier) finish(ctx context.Context, jobs []*job) error {
-	var commands []catalog.Command
+	var commands []rec.Change
 	for _, j := range jobs {
 		if !j.tried {
 			continue
@@ -220,7 +223,7 @@ func (a *applier) finish(ctx context.Context, jobs []*job) error {
 		if r == nil {
 			if j.final {
 				a.cfg.Log.Error("waiting HL7 message has no record", "message", j.work.Key)
-				commands = append(commands, catalog.PutWork{Kind: j.work.Kind, Key: j.work.Key, Base: j.work.Number})
+				commands = append(commands, rec.Removal(j.work))
 			}
 			continue
 		}
@@ -233,12 +236,12 @@ func (a *applier) finish(ctx context.Context, jobs []*job) error {
 				r.State = Failed
 			}
 		}
-		commands = append(commands, put(r.work()), put(r.ticket(j.ticket, j.work.Number)))
+		commands = append(commands, messages.Put(r), r.ticket(j.ticket, j.work.Number))
 	}
 	if len(commands) == 0 {
 		return nil
 	}
-	if _, err := a.commit(ctx, commands); err != nil {
+	if _, err := a.cfg.Ring.Records().Try(ctx, a.cfg.Ring.AsNode(), commands...); err != nil {
 		return err
 	}
 	for _, j := range jobs {

@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"osteon/dicomsvc/identity"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -19,54 +18,34 @@ import (
 // A refused message has no ticket, so the result first creates one. Otherwise a node would bring
 // the message back from its journal.
 func (in *Inbox) Erasable(ctx context.Context, erased identity.Erased) ([]catalog.PutWork, error) {
+	return messages.Erasable(ctx, in.cfg.Ring.Records(), rec.Erased(erased))
+}
+
+// keepTicket returns the change that gives a message a ticket, if it has none.
+func keepTicket(s rec.Source, r *record) ([]rec.Change, error) {
+	if r.State == Waiting {
+		return nil, fmt.Errorf("HL7 message %s still waits to be applied; see osteon hl7 log", r.ID)
+	}
+	if t, err := tickets.Load(s.Context, s.Catalog, r.ID); t.Base != 0 || err != nil {
+		return nil, err
+	}
+	return []rec.Change{r.ticket(ticket{}, 0)}, nil
+}
+
+// textMentions reports whether the text of a refused message holds the ID of an erased patient.
+func textMentions(s rec.Source, r *record, erased rec.Erased) (bool, error) {
+	if len(erased.Patients) == 0 {
+		return false, nil
+	}
 	ids := map[string]bool{}
 	for key := range erased.Patients {
 		ids[key.ID] = true
 	}
-	var tickets, entries, parts []catalog.PutWork
-	gone := map[string]bool{}
-	for w, err := range in.cfg.Catalog.WorkBetween(ctx, catalog.WorkHL7Message, "", "") {
-		if err != nil {
-			return nil, err
-		}
-		r, err := decodeRecord(w)
-		if err != nil {
-			return nil, err
-		}
-		named := slices.ContainsFunc(r.Studies, func(uid string) bool { return erased.Studies[uid] }) ||
-			slices.ContainsFunc(r.Patients, func(p Patient) bool {
-				return erased.Covers(catalog.PatientKey{Issuer: p.Issuer, ID: p.ID}, r.Received)
-			})
-		if r.State == Refused && len(r.Patients) == 0 && len(ids) > 0 && !named {
-			raw, err := lookup(in.cfg.Catalog.Work).raw(ctx, r)
-			if err != nil && !status.IsNotFound(err) {
-				return nil, err
-			}
-			named = err != nil || mentions(raw, ids) // without its text, its removal had begun
-		}
-		if named && r.State == Waiting {
-			return nil, fmt.Errorf("HL7 message %s still waits to be applied; see osteon hl7 log", r.ID)
-		}
-		if named && r.State == Refused {
-			t := r.ticket(ticket{}, 0)
-			tickets = append(tickets, catalog.PutWork{Kind: t.Kind, Key: t.Key, Index: t.Index, Body: t.Body})
-		}
-		if named {
-			entries, gone[r.ID] = append(entries, w.Removal()), true
-		}
+	raw, err := lookup(s.Catalog.Work).raw(s.Context, r)
+	if status.IsNotFound(err) { // its removal had begun
+		return true, nil
 	}
-	if len(entries) == 0 {
-		return nil, nil
-	}
-	for w, err := range in.cfg.Catalog.WorkBetween(ctx, catalog.WorkHL7Part, "", "") { // a repeat can have parts of its own
-		if err != nil {
-			return nil, err
-		}
-		if id, _, _ := strings.Cut(w.Key, "/"); gone[id] {
-			parts = append(parts, w.Removal())
-		}
-	}
-	return slices.Concat(tickets, parts, entries), nil
+	return mentions(raw, ids), err
 }
 
 // mentions reports whether PID-2 to PID-4 or MRG-1 to MRG-4 hold one of the IDs, of any issuer. It

@@ -10,4 +10,6 @@ const (
 	StrangersBurst = strangersBurst
 )
 
-func (in *Inbox) Prune(ctx context.Context, now time.Time) error { return in.prune(ctx, now) }
+func (in *Inbox) Prune(ctx context.Context, now time.Time) error {
+	return in.cfg.Ring.Records().Expire(ctx, now)
+}

@@ -109,29 +109,11 @@ func (in *Inbox) Stats() *Stats { return &in.stats }
 func (in *Inbox) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { (&applier{Inbox: in, retries: map[string]retry{}}).run(ctx) })
-	loops.Go(func() { in.pruneLoop(ctx) })
+	loops.Go(func() { in.cfg.Ring.Run(ctx, in.cfg.Ring.Records().Upkeep()...) })
 	loops.Wait()
 }
 
 // owns reports whether this node applies messages for the ring.
 func (in *Inbox) owns() bool {
 	return in.cfg.Ring.Settled() && in.cfg.Ring.Owns("hl7 inbox", place.NodeID{})
-}
-
-// commit proposes commands and waits until the local catalog has applied them.
-func (in *Inbox) commit(ctx context.Context, commands []catalog.Command) ([]catalog.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	for i, c := range commands {
-		put := c.(catalog.PutWork)
-		if _, err := io.ReadFull(in.cfg.Rand, put.Change[:]); err != nil {
-			return nil, err
-		}
-		commands[i] = put
-	}
-	results, index, err := in.cfg.Catalog.Do(ctx, in.cfg.Ring.AsNode(), commands...)
-	if err != nil {
-		return nil, err
-	}
-	return results, in.cfg.Catalog.WaitApplied(ctx, index)
 }

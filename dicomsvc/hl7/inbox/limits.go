@@ -47,18 +47,13 @@ const (
 	wakePause = 25 * time.Millisecond
 	// idleCheck is how often the applier looks for retries and for a change of owner.
 	idleCheck = 500 * time.Millisecond
-	// applyTimeout bounds one call of a handler, proposeTimeout one proposal.
-	applyTimeout   = 30 * time.Second
-	proposeTimeout = 10 * time.Second
+	// applyTimeout bounds one call of a handler.
+	applyTimeout = 30 * time.Second
 	// The pause between attempts doubles from retryFirst to retryMax. After attemptsMax, an error
 	// that will not pass by itself fails the message, so that the patient's next message can go on.
 	retryFirst  = 250 * time.Millisecond
 	retryMax    = 30 * time.Second
 	attemptsMax = 10
-	// pruneEvery is how often expired records are removed, pruneAtOnce how many in one proposal.
-	pruneEvery  = time.Hour
-	pruneAtOnce = 512
-
 	// scanMax bounds the entries that are read for one page of the log.
 	scanMax = 200_000
 	// outcomeWait is how long a replay waits for its outcome.

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/hl7"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -328,12 +329,12 @@ func (in *Inbox) take(ctx context.Context, it intake, raw []byte) error {
 	return nil
 }
 
-func (in *Inbox) journal(ctx context.Context, subject string, records []catalog.WorkRecord) error {
-	if err := in.cfg.Catalog.Permits(put(records[len(records)-1])); err != nil {
-		return fmt.Errorf("HL7 needs every node upgraded: %w", err)
+func (in *Inbox) journal(ctx context.Context, subject string, changes []rec.Change) error {
+	if !in.cfg.Catalog.Reached(catalog.EditionHL7) {
+		return fmt.Errorf("HL7 needs every node upgraded: %w", catalog.ErrEdition)
 	}
 	// All messages of a node go to one partner, which can then offer them in their order.
-	_, err := in.cfg.Backlog.JournalMessage(ctx, backlog.MessageHL7, subject, "hl7", backlog.EncodeRecords(records))
+	_, err := in.cfg.Backlog.JournalMessage(ctx, backlog.MessageHL7, subject, "hl7", journalled(changes))
 	return err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/hl7"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -75,58 +75,35 @@ func (r *record) setDigest(id [32]byte) {
 }
 
 // withText returns the parts of a new record, followed by the record itself.
-func (r *record) withText(raw []byte) (all []catalog.WorkRecord) {
+func (r *record) withText(raw []byte) (all []rec.Change) {
 	sum := sha256.Sum256(raw)
 	r.Text, r.Parts = hex.EncodeToString(sum[:8]), 0
 	for part := range slices.Chunk(raw, partBytes) {
-		all = append(all, catalog.WorkRecord{
-			Kind: catalog.WorkHL7Part, Key: r.partKey(r.Parts), Index: oldestFirst(r.Received), Body: append([]byte{recordVersion}, part...),
-		})
+		all = append(all, parts.Put(rec.Row{Key: r.partKey(r.Parts), Index: oldestFirst(r.Received), Body: append([]byte{recordVersion}, part...)}))
 		r.Parts++
 	}
-	return append(all, r.work())
-}
-
-func (r *record) work() catalog.WorkRecord {
-	r.Version = recordVersion
-	body, _ := json.Marshal(r) // it holds only strings, numbers and a time of this era
-	return catalog.WorkRecord{Kind: catalog.WorkHL7Message, Key: r.ID, Number: r.number, Index: newestFirst(r.Received), Body: body}
+	return append(all, messages.Put(r))
 }
 
 // ticket returns the record's ticket for its present state. number is that of the ticket it replaces.
-func (r *record) ticket(t ticket, number uint64) catalog.WorkRecord {
+func (r *record) ticket(t ticket, number uint64) rec.Change {
 	index := indexWaiting
 	if r.State != Waiting {
 		index, t = indexDone, ticket{}
 	}
 	t.Version = recordVersion
-	body, _ := json.Marshal(t) // it holds only strings
-	return catalog.WorkRecord{Kind: catalog.WorkHL7Seen, Key: r.ID, Number: number, Index: index + oldestFirst(r.Received), Body: body}
-}
-
-// put returns the command that replaces the work record of w's number by w.
-func put(w catalog.WorkRecord) catalog.Command {
-	return catalog.PutWork{Kind: w.Kind, Key: w.Key, Base: w.Number, Index: w.Index, Body: w.Body}
+	row, _ := rec.JSON(r.ID, number, index+oldestFirst(r.Received), t) // it holds only strings
+	return tickets.Put(row)
 }
 
 func decodeRecord(w catalog.WorkRecord) (*record, error) {
 	r := &record{number: w.Number}
-	return r, decodeJSON(w, r, &r.Version)
+	return r, rec.DecodeJSON(w, r, &r.Version, recordVersion)
 }
 
 func decodeTicket(w catalog.WorkRecord) (t ticket, err error) {
-	err = decodeJSON(w, &t, &t.Version)
+	err = rec.DecodeJSON(w, &t, &t.Version, recordVersion)
 	return t, err
-}
-
-func decodeJSON(w catalog.WorkRecord, into any, version *int) error {
-	if json.Unmarshal(w.Body, into) != nil { // its error could quote patient data
-		return fmt.Errorf("%w: the record of HL7 message %s is unreadable", status.ErrCorrupt, w.Key)
-	}
-	if *version != recordVersion {
-		return fmt.Errorf("%w: the record of HL7 message %s has version %d; upgrade this node", status.ErrUnsupported, w.Key, *version)
-	}
-	return nil
 }
 
 // A lookup finds a work record, in the catalog or in a journalled message.

@@ -27,7 +27,7 @@ func TestStoredMessageGolden(t *testing.T) {
 		Patients: []Patient{{"42", "H"}}, Studies: []string{"1.2"}, Corrections: []uint64{3}, Doubt: true, Replays: 1,
 	}}
 	r.setDigest(digest(raw))
-	got := backlog.EncodeRecords(append(r.withText(raw), r.ticket(ticket{Code: "ADT", About: []string{"p42"}}, 0)))
+	got := journalled(append(r.withText(raw), r.ticket(ticket{Code: "ADT", About: []string{"p42"}}, 0)))
 	if *update {
 		if err := os.WriteFile(goldenPath, got, 0o644); err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"osteon/dicomsvc/access"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -47,11 +48,11 @@ func (in *Inbox) Replay(ctx context.Context, by catalog.Principal, id string) (_
 		return Entry{}, err
 	}
 	if len(commands) > 0 {
-		results, err := in.commit(ctx, commands)
+		won, err := in.cfg.Ring.Records().Try(ctx, in.cfg.Ring.AsNode(), commands...)
 		if err != nil {
 			return Entry{}, status.Undecided(err)
 		}
-		if results[len(results)-1].Err() != nil {
+		if !won[len(won)-1] {
 			return Entry{}, fmt.Errorf("%w: the entry changed meanwhile; look at it, and replay it again", status.ErrConflict)
 		}
 	}
@@ -59,7 +60,7 @@ func (in *Inbox) Replay(ctx context.Context, by catalog.Principal, id string) (_
 }
 
 // replayCommands returns the commands that put a message into the applier's queue.
-func (in *Inbox) replayCommands(ctx context.Context, old *record, it intake, raw []byte) (commands []catalog.Command, err error) {
+func (in *Inbox) replayCommands(ctx context.Context, old *record, it intake, raw []byte) (commands []rec.Change, err error) {
 	r := it.record
 	if old.State != Refused {
 		r.Digest, r.ID = old.Digest, old.ID // the sender may have another name now
@@ -73,19 +74,16 @@ func (in *Inbox) replayCommands(ctx context.Context, old *record, it intake, raw
 		if old.number == 0 { // it is still on its way to the catalog
 			return nil, nil
 		}
-		return []catalog.Command{put(r.work()), put(r.ticket(it.ticket, t.Number))}, nil
+		return []rec.Change{messages.Put(r), r.ticket(it.ticket, t.Number)}, nil
 	}
 	if old.number != 0 {
 		old.Replays, old.Effect = old.Replays+1, "Accepted on replay as message "+r.ID+"."
-		commands = append(commands, put(old.work()))
+		commands = append(commands, messages.Put(old))
 	}
 	if t.Number != 0 { // the sender has repeated it, or it was replayed before
 		return commands, nil
 	}
-	for _, w := range append(r.withText(raw), r.ticket(it.ticket, 0)) {
-		commands = append(commands, put(w))
-	}
-	return commands, nil
+	return append(append(commands, r.withText(raw)...), r.ticket(it.ticket, 0)), nil
 }
 
 // awaitOutcome returns an entry once it no longer waits, or after outcomeWait.

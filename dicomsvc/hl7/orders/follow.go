@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/internal/job"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -90,20 +90,19 @@ func (svc *Service) follow(ctx context.Context, by catalog.Principal, patients [
 	return nil
 }
 
-// runSweeps sweeps until ctx ends, but not while the catalog stands still.
-func (svc *Service) runSweeps(ctx context.Context) {
+// Run keeps the patients of the entries current and removes old steps, until ctx ends. One node of
+// the ring does the work.
+func (svc *Service) Run(ctx context.Context) {
 	var swept uint64
-	for range cluster.Ticks(ctx, sweepEvery) {
-		applied := svc.cfg.Catalog.Applied()
-		if applied == swept || !svc.cfg.Ring.Leads() {
-			continue
+	sweep := job.Job{Name: "update patients on the worklist", Owner: job.Leader, Every: sweepEvery, Step: func(ctx context.Context) (err error) {
+		if applied := svc.cfg.Catalog.Applied(); applied != swept {
+			if err = svc.sweep(ctx, svc.cfg.Now().Add(-sweepBack)); err == nil {
+				swept = applied
+			}
 		}
-		if err := svc.sweep(ctx, svc.cfg.Now().Add(-sweepBack)); err == nil {
-			swept = applied
-		} else if ctx.Err() == nil {
-			svc.cfg.Log.Warn("patients of worklist entries not updated, will be tried again", "err", err)
-		}
-	}
+		return err
+	}}
+	svc.cfg.Ring.Run(ctx, append(svc.cfg.Ring.Records().Upkeep(), sweep)...)
 }
 
 // sweep refreshes the open steps that are due from a time on. No message announces a correction

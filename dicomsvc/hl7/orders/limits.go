@@ -20,13 +20,10 @@ const (
 	numberChars = 199
 
 	// kept is how long a step is remembered after its appointment and its last message. It exceeds
-	// the 90 days of a worklist entry. forgetEvery is how often the leader looks for old steps.
-	kept        = 100 * 24 * time.Hour
-	forgetEvery = 6 * time.Hour
+	// the 90 days of a worklist entry.
+	kept = 100 * 24 * time.Hour
 	// sweepEvery is how often the leader looks for entries whose patient a person has corrected, and
 	// sweepBack is how long after its appointment it still looks at a step.
 	sweepEvery = 15 * time.Second
 	sweepBack  = 3 * 24 * time.Hour
-	// forgetAtOnce bounds the records that one proposal removes.
-	forgetAtOnce = 256
 )

@@ -354,7 +354,7 @@ func TestAppointmentsAndForgetting(t *testing.T) {
 			t.Errorf("site %s: got %v, want %s", site, got, want)
 		}
 	}
-	w.must(w.svc.forget(t.Context(), time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)))
+	w.must(w.svc.cfg.Ring.Records().Expire(t.Context(), time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC).Add(kept)))
 	if left := w.records(); bytes.Count(left, []byte("\n")) != 4 || !bytes.Contains(left, []byte(`"study":"1.1"`)) {
 		t.Errorf("want the step of June, its two numbers and its patient, got:\n%s", left)
 	}

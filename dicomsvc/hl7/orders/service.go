@@ -81,7 +81,7 @@ func (svc *Service) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, 
 	}
 	puts, err := b.puts(ctx)
 	if err == nil {
-		err = svc.propose(ctx, r.Who, puts)
+		err = svc.cfg.Ring.Records().Commit(ctx, r.Who, puts...)
 	}
 	if err != nil {
 		return effect, fmt.Errorf("store an order: %w", err)

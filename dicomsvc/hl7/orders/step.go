@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/workflow"
 	"osteon/raft/catalog"
 )
@@ -122,13 +121,7 @@ func (f formerItem) item() workflow.WorklistItem {
 
 func decodeStep(record catalog.WorkRecord) (*step, error) {
 	s := &step{base: record.Number}
-	if err := json.Unmarshal(record.Body, s); err != nil {
-		return nil, fmt.Errorf("decode order record %s: %w", record.Key, err)
-	}
-	if s.Version != recordVersion {
-		return nil, fmt.Errorf("order record %s has version %d: upgrade this node", record.Key, s.Version)
-	}
-	return s, nil
+	return s, rec.DecodeJSON(record, s, &s.Version, recordVersion)
 }
 
 func (s *step) patient() catalog.PatientKey {

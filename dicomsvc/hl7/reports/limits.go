@@ -23,9 +23,6 @@ const (
 	// partBytes is the size of one piece of a waiting report, well below catalog.MaxWorkBytes.
 	partBytes = 512 << 10
 
-	// changesPage is how many entries of the change feed are read at once.
-	changesPage = 1000
-
 	// passEvery is the time between looks at the change feed. Doubtful reports are tried again
 	// every doubtPasses passes, because a new link is not in that feed. All waiting reports are
 	// tried again, or expired, every sweepPasses passes.

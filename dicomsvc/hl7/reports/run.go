@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/job"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
+
+// filing names the job of Run.
+const filing = "file waiting reports"
 
 // A filer is the memory of Run. A node that takes over begins with a sweep of all waiting reports,
 // so nothing is lost with it.
@@ -28,18 +33,15 @@ type filer struct {
 // of them does the work.
 func (s *Service) Run(ctx context.Context) {
 	var f *filer
-	for range s.cfg.Ring.SettledTicks(ctx, passEvery) {
-		if !s.cfg.Ring.Owns("hl7 reports", place.NodeID{}) {
+	owner := func(ring job.Ring) bool {
+		if !job.OneNode("hl7 reports")(ring) {
 			f = nil
-			continue
-		}
-		if f == nil {
+		} else if f == nil {
 			f = &filer{Service: s, due: map[string]bool{}, failed: map[string]bool{}}
 		}
-		if err := f.pass(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("waiting reports could not be read", "error", err)
-		}
+		return f != nil
 	}
+	s.cfg.Ring.Run(ctx, job.Job{Name: filing, Owner: owner, Every: passEvery, Step: func(ctx context.Context) error { return f.pass(ctx) }})
 }
 
 func (f *filer) pass(ctx context.Context) (err error) {
@@ -71,31 +73,34 @@ func (f *filer) pass(ctx context.Context) (err error) {
 	}
 	f.passes++
 	f.tryDue(ctx)
+	if len(f.failed) == 0 {
+		f.cfg.Ring.Jobs().KeepParts(filing, nil)
+	}
 	return nil
 }
 
 // followChanges marks the reports that name a study which got images or was corrected.
-func (f *filer) followChanges(ctx context.Context) error {
-	for {
-		changes, _, err := f.cfg.Catalog.Changes(ctx, f.seen, changesPage)
-		if err != nil || len(changes) == 0 {
-			return err
-		}
-		studies := map[string]bool{}
-		for _, c := range changes {
-			if c.Kind == catalog.ChangeStored || c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected {
-				studies[c.StudyInstanceUID] = true
-			}
-		}
-		if f.anyWaits(ctx) {
-			for study := range studies {
-				if err := f.markReportsOf(ctx, study); err != nil {
-					return err
+func (f *filer) followChanges(ctx context.Context) (err error) {
+	f.seen, _, err = job.Follow(ctx, f.cfg.Catalog.Reader, f.seen, job.Follower{
+		Gap: func(uint64) error { return catalog.ErrTooOld }, // pass then sweeps all reports
+		Page: func(changes []catalog.ChangeEntry) error {
+			studies := map[string]bool{}
+			for _, c := range changes {
+				if c.Kind == catalog.ChangeStored || c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected {
+					studies[c.StudyInstanceUID] = true
 				}
 			}
-		}
-		f.seen = changes[len(changes)-1].Number
-	}
+			if f.anyWaits(ctx) {
+				for study := range studies {
+					if err := f.markReportsOf(ctx, study); err != nil {
+						return err
+					}
+				}
+			}
+			return nil
+		},
+	})
+	return err
 }
 
 // anyWaits spares a ring without waiting reports a search for each new study. After an error it
@@ -131,19 +136,18 @@ func (f *filer) markReportsOf(ctx context.Context, study string) error {
 // tryDue tries the due reports in the order of their receipt, so that each finds its predecessor.
 func (f *filer) tryDue(ctx context.Context) {
 	type waiting struct {
-		record catalog.WorkRecord
+		record rec.Row
 		head   head
 	}
 	fail := func(id string, err error) {
-		if f.failed[id] = true; ctx.Err() == nil {
-			f.cfg.Log.Warn("a waiting report could not be filed, and will be tried again", "report", id, "error", err)
-		}
+		f.failed[id] = true
+		f.cfg.Ring.Jobs().Report(ctx, job.Part(filing, "retries"), fmt.Errorf("report %s: %w", id, err))
 	}
 	var list []waiting
 	for id := range f.due {
 		var w waiting
 		var err error
-		if w.record, err = f.cfg.Catalog.Work(ctx, catalog.WorkReport, id); err == nil {
+		if w.record, err = heads.Get(ctx, f.cfg.Catalog.Reader, id); err == nil {
 			w.head, err = decodeHead(w.record.Body)
 		}
 		if err == nil {
@@ -164,7 +168,7 @@ func (f *filer) tryDue(ctx context.Context) {
 }
 
 // try files a waiting report if its study has come, and drops it if it has waited too long.
-func (s *Service) try(ctx context.Context, record catalog.WorkRecord, h head) error {
+func (s *Service) try(ctx context.Context, record rec.Row, h head) error {
 	found, err := s.locate(ctx, h.address)
 	if err != nil {
 		return err
@@ -194,5 +198,5 @@ func (s *Service) try(ctx context.Context, record catalog.WorkRecord, h head) er
 		return err
 	}
 	record.Index = state
-	return s.replace(ctx, record.Number, record)
+	return s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsSystem(), heads.Put(record))
 }

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -41,6 +43,30 @@ type head struct {
 	Parts int `json:"parts"`
 }
 
+func isHead(key string) bool { return !strings.Contains(key, "/") }
+
+// Run drops a report that has waited too long, after a last try to file it.
+var heads = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkReport, Name: "waiting reports", Holds: isHead,
+	Rules: rec.Rules{
+		Identity: rec.FollowsMerges, Erasure: rec.GoesWithStudies, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+	Envelope: func(_ rec.Source, r rec.Row) (rec.Envelope, error) {
+		h, err := decodeHead(r.Body)
+		return rec.Envelope{Patients: h.Patients, Studies: []string{h.StudyUID}, Since: h.Received}, err
+	},
+	Parts: func(s rec.Source, r rec.Row) ([]rec.Change, error) { return pieces.RemoveAll(s, r.Key+"/") },
+}))
+
+var pieces = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkReport, Name: "texts of waiting reports", Holds: func(key string) bool { return !isHead(key) },
+	Rules: rec.Rules{
+		Identity: rec.KeepsFirstName, Erasure: rec.GoesWithMain, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+}))
+
 // lookupIndex returns the index under which a Study Instance UID or an accession number finds reports.
 func lookupIndex(value string) string {
 	return fmt.Sprintf("for %.16x", sha256.Sum256([]byte(value)))
@@ -57,22 +83,22 @@ func (a address) lookupKey(i int) string { return a.ID + "/f" + strconv.Itoa(i+1
 func (a address) partKey(i int) string   { return a.ID + "/p" + strconv.Itoa(i+1) }
 
 // records returns the records of a waiting report, in the order in which they are written.
-func (r *report) records() ([]catalog.WorkRecord, error) {
+func (r *report) records() ([]rec.Row, error) {
 	body, err := json.Marshal(r.content)
 	if err != nil {
 		return nil, err
 	}
-	var records []catalog.WorkRecord
+	var records []rec.Row
 	for part := range slices.Chunk(body, partBytes) {
-		records = append(records, catalog.WorkRecord{Key: r.partKey(len(records)), Index: indexPart, Body: part})
+		records = append(records, rec.Row{Key: r.partKey(len(records)), Index: indexPart, Body: part})
 	}
 	if body, err = json.Marshal(head{Version: recordVersion, address: r.address, Parts: len(records)}); err != nil {
 		return nil, err
 	}
 	for i, value := range r.lookups() {
-		records = append(records, catalog.WorkRecord{Key: r.lookupKey(i), Index: lookupIndex(value), Body: []byte(r.ID)})
+		records = append(records, rec.Row{Key: r.lookupKey(i), Index: lookupIndex(value), Body: []byte(r.ID)})
 	}
-	return append(records, catalog.WorkRecord{Key: r.ID, Index: stateNew, Body: body}), nil
+	return append(records, rec.Row{Key: r.ID, Index: stateNew, Body: body}), nil
 }
 
 func decodeHead(body []byte) (h head, err error) {
@@ -97,23 +123,19 @@ func (s *Service) keep(ctx context.Context, r *report) error {
 }
 
 // put sets a record, whatever it was. A record without a body is removed.
-func (s *Service) put(ctx context.Context, record catalog.WorkRecord) error {
-	was, err := s.cfg.Catalog.Work(ctx, catalog.WorkReport, record.Key)
-	if err != nil && !status.IsNotFound(err) {
-		return err
+func (s *Service) put(ctx context.Context, row rec.Row) error {
+	table := pieces
+	if isHead(row.Key) {
+		table = heads
 	}
-	if was.Index == record.Index && slices.Equal(was.Body, record.Body) {
+	_, err := table.Update(ctx, s.cfg.Ring.Records(), s.cfg.Ring.AsSystem(), row.Key, func(was *rec.Row) error {
+		if was.Index == row.Index && slices.Equal(was.Body, row.Body) {
+			return rec.ErrUnchanged
+		}
+		was.Index, was.Body = row.Index, row.Body
 		return nil
-	}
-	return s.replace(ctx, was.Number, record)
-}
-
-// replace sets a record if its number is still base.
-func (s *Service) replace(ctx context.Context, base uint64, record catalog.WorkRecord) error {
-	change := catalog.PutWork{Kind: catalog.WorkReport, Key: record.Key, Base: base, Index: record.Index, Body: record.Body}
-	name := sha256.Sum256(append(fmt.Appendf(nil, "%d %s ", base, record.Index), record.Body...))
-	copy(change.Change[:], name[:])
-	if err := s.cfg.Ring.ProposeAs(ctx, s.cfg.Ring.AsSystem(), change); err != nil {
+	})
+	if err != nil {
 		return status.Undecided(err)
 	}
 	return nil
@@ -149,7 +171,7 @@ func (s *Service) remove(ctx context.Context, h head) error {
 		keys = append(keys, h.lookupKey(i))
 	}
 	for _, key := range append(keys, h.ID) {
-		if err := s.put(ctx, catalog.WorkRecord{Key: key}); err != nil {
+		if err := s.put(ctx, rec.Row{Key: key}); err != nil {
 			return err
 		}
 	}

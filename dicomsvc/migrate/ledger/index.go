@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -85,33 +86,33 @@ func (l *Ledger) Find(ctx context.Context, f Field, value string, prefix bool) i
 }
 
 // missingRows returns the changes that make the index rows fit a study.
-func (l *Ledger) missingRows(ctx context.Context, s Study) ([]catalog.PutWork, error) {
+func (l *Ledger) missingRows(ctx context.Context, s Study) ([]record.Change, error) {
 	return l.rowChanges(ctx, studyKey(s.Source, s.UID), s)
 }
 
 // rowRemovals returns the changes that remove the index rows of a study.
-func (l *Ledger) rowRemovals(ctx context.Context, key string) ([]catalog.PutWork, error) {
+func (l *Ledger) rowRemovals(ctx context.Context, key string) ([]record.Change, error) {
 	return l.rowChanges(ctx, key, Study{})
 }
 
-func (l *Ledger) rowChanges(ctx context.Context, key string, s Study) (changes []catalog.PutWork, err error) {
-	var removals []catalog.PutWork
+func (l *Ledger) rowChanges(ctx context.Context, key string, s Study) (changes []record.Change, err error) {
+	var removals []record.Change
 	for _, f := range fields {
 		for n, values := 0, f.of(s); ; n++ {
-			w, err := l.get(ctx, catalog.WorkRemoteIndex, f.key(n, key))
+			w, err := l.reader.Record(ctx, catalog.WorkRemoteIndex, f.key(n, key))
 			if err != nil {
 				return nil, err
 			}
 			if n < len(values) {
 				if index := f.index(values[n]) + `\`; w.Index != index {
-					changes = append(changes, put(w.Kind, w.Key, index, w.Number, nil))
+					changes = append(changes, indexTable.Put(encode(w.Key, index, w.Number, nil)))
 				}
 				continue
 			}
 			if w.Number == 0 {
 				break
 			}
-			removals = append(removals, w.Removal())
+			removals = append(removals, record.Removal(w))
 		}
 	}
 	slices.Reverse(removals) // an interrupted removal leaves no hole in the numbers

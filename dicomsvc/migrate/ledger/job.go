@@ -126,12 +126,12 @@ func (l *Ledger) Job(ctx context.Context, source string) (Job, error) {
 
 // PutJob stores a job. The error wraps catalog.ErrRaced if the job has changed since it was read.
 func (l *Ledger) PutJob(ctx context.Context, job Job) error {
-	return l.commitAll(ctx, put(catalog.WorkMigration, jobKey(job.Source), "j", job.Number, job))
+	return l.ring.Records().Commit(ctx, l.ring.AsNode(), jobTable.Put(encode(jobKey(job.Source), "j", job.Number, job)))
 }
 
 // Progress returns the progress of a job. It is zero before the first report.
 func (l *Ledger) Progress(ctx context.Context, source string) (Progress, error) {
-	w, err := l.get(ctx, catalog.WorkMigration, progressKey(source))
+	w, err := l.reader.Record(ctx, catalog.WorkMigration, progressKey(source))
 	if err != nil || w.Number == 0 {
 		return Progress{}, err
 	}
@@ -140,11 +140,11 @@ func (l *Ledger) Progress(ctx context.Context, source string) (Progress, error) 
 
 // PutProgress replaces the progress of a job.
 func (l *Ledger) PutProgress(ctx context.Context, source string, p Progress) error {
-	w, err := l.get(ctx, catalog.WorkMigration, progressKey(source))
+	w, err := l.reader.Record(ctx, catalog.WorkMigration, progressKey(source))
 	if err != nil {
 		return err
 	}
-	return l.commitAll(ctx, put(w.Kind, w.Key, "p", w.Number, p))
+	return l.ring.Records().Commit(ctx, l.ring.AsNode(), jobTable.Put(encode(w.Key, "p", w.Number, p)))
 }
 
 // Count adds up the studies of a source. It reads all of them.

@@ -14,13 +14,8 @@
 package ledger
 
 import (
-	"context"
-	"crypto/sha256"
-	"encoding/json"
-	"errors"
-	"fmt"
-
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -29,14 +24,13 @@ const recordVersion = 1
 
 // A Ledger reads and writes the records. It has no state of its own, and is safe for concurrent use.
 type Ledger struct {
-	reader  *catalog.Reader
-	catalog *catalog.Catalog
-	ring    *cluster.View
+	reader *catalog.Reader
+	ring   *cluster.View
 }
 
 // New returns a Ledger. ring may be nil if the caller only reads.
 func New(c *catalog.Catalog, ring *cluster.View) *Ledger {
-	return &Ledger{reader: c.Reader, catalog: c, ring: ring}
+	return &Ledger{reader: c.Reader, ring: ring}
 }
 
 // At returns a Ledger that only reads, and sees what r sees.
@@ -49,65 +43,46 @@ type envelope[T any] struct {
 
 func decode[T any](w catalog.WorkRecord) (T, error) {
 	var e envelope[T]
-	err := json.Unmarshal(w.Body, &e)
-	switch {
-	case e.Version > recordVersion:
-		err = fmt.Errorf("a record of a migration has version %d; upgrade this node", e.Version)
-	case err != nil:
-		err = fmt.Errorf("read a record of a migration: %w", err)
-	}
+	err := record.DecodeJSON(w, &e, &e.Version, recordVersion)
 	return e.Record, err
 }
 
-// put returns the command that stores a record, unless it has changed since it had the number base.
-func put(kind catalog.WorkKind, key, index string, base uint64, record any) catalog.PutWork {
-	body, _ := json.Marshal(envelope[any]{recordVersion, record}) // the records cannot fail
-	sum := sha256.Sum256(fmt.Append(body[:len(body):len(body)], key, base))
-	return catalog.PutWork{Kind: kind, Key: key, Base: base, Change: [16]byte(sum[:]), Index: index, Body: body}
+// encode returns a row that replaces the record with the number base.
+func encode(key, index string, base uint64, value any) record.Row {
+	row, _ := record.JSON(key, base, index, envelope[any]{recordVersion, value}) // the records cannot fail
+	return row
 }
 
-// get returns a record. Its number is zero if there is none.
-func (l *Ledger) get(ctx context.Context, kind catalog.WorkKind, key string) (catalog.WorkRecord, error) {
-	w, err := l.reader.Work(ctx, kind, key)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return catalog.WorkRecord{Kind: kind, Key: key}, nil
-	}
-	return w, err
-}
+// A migration is the hospital's, so it goes on when the admin who started it leaves.
+var jobTable = record.Register(record.Plain(record.Kind[record.Row]{
+	Number: catalog.WorkMigration, Name: "migrations",
+	Rules: record.Rules{
+		Identity: record.NamesNobody, Erasure: record.NothingToErase, OwnerLoss: record.NoOwner,
+		Expiry: record.UntilRemoved, Backup: record.Omitted,
+	},
+}))
 
-// commit applies changes in order, and waits for the local catalog. made tells which of them won
-// their compare-and-set.
-func (l *Ledger) commit(ctx context.Context, changes ...catalog.PutWork) (made []bool, err error) {
-	if len(changes) == 0 {
-		return nil, nil
-	}
-	commands := make([]catalog.Command, len(changes))
-	for i, c := range changes {
-		commands[i] = c
-	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	results, index, err := l.catalog.Do(ctx, l.ring.AsNode(), commands...)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range results {
-		err := r.Err()
-		if err != nil && !errors.Is(err, catalog.ErrRaced) {
-			return nil, err
-		}
-		made = append(made, err == nil)
-	}
-	return made, l.catalog.WaitApplied(ctx, index)
-}
+// An erasure names stored studies. A study that was never copied stays listed, so that the loss of
+// a patient's last stored study does not hide the others.
+var studyTable = record.Register(record.Kind[Study]{
+	Number: catalog.WorkRemoteStudy, Name: "studies of migrations",
+	Rules: record.Rules{
+		Identity: record.KeepsFirstName, Erasure: record.GoesWithItsStudy, OwnerLoss: record.NoOwner,
+		Expiry: record.UntilRemoved, Backup: record.Omitted,
+	},
+	Decode: decodeStudy, Encode: Study.row,
+	Envelope: func(_ record.Source, s Study) (record.Envelope, error) {
+		return record.Envelope{Studies: []string{s.UID}, Patients: []catalog.PatientKey{s.Patient}}, nil
+	},
+	Parts: func(from record.Source, s Study) ([]record.Change, error) {
+		return At(from.Catalog).rowRemovals(from.Context, studyKey(s.Source, s.UID))
+	},
+})
 
-// commitAll is commit for changes that must all be made. Its error then wraps catalog.ErrRaced.
-func (l *Ledger) commitAll(ctx context.Context, changes ...catalog.PutWork) error {
-	made, err := l.commit(ctx, changes...)
-	for _, ok := range made {
-		if !ok {
-			return fmt.Errorf("change a migration: %w", catalog.ErrRaced)
-		}
-	}
-	return err
-}
+var indexTable = record.Register(record.Plain(record.Kind[record.Row]{
+	Number: catalog.WorkRemoteIndex, Name: "index rows of migrations",
+	Rules: record.Rules{
+		Identity: record.KeepsFirstName, Erasure: record.GoesWithMain, OwnerLoss: record.NoOwner,
+		Expiry: record.UntilRemoved, Backup: record.Omitted,
+	},
+}))

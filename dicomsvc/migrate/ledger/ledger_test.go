@@ -116,7 +116,9 @@ func TestErasureLeavesNoRecordEvenIfAFetchWritesLate(t *testing.T) {
 	must(t, err)
 	removals, err := l.Erasable(t.Context(), map[string]bool{"1.2": true})
 	must(t, err)
-	must(t, l.commitAll(t.Context(), removals...))
+	for _, removal := range removals {
+		must(t, l.ring.Propose(t.Context(), removal))
+	}
 	_, err = l.PutStudies(t.Context(), late)
 	must(t, err)
 	if text := dump(t, l); strings.Contains(text, "1.2") || strings.Contains(text, "P10") || !strings.Contains(text, "1.1") {

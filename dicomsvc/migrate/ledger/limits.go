@@ -1,7 +1,5 @@
 package ledger
 
-import "time"
-
 const (
 	// BatchMax is how many studies are written at once.
 	BatchMax = 250
@@ -11,6 +9,4 @@ const (
 	termsMax = 32
 	// valueMax is how many bytes of a value an index row keeps.
 	valueMax = 100
-
-	commitTimeout = 15 * time.Second
 )

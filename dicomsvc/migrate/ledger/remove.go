@@ -3,18 +3,19 @@ package ledger
 import (
 	"context"
 
+	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
 // studyRemovals returns the commands that remove a study and its index rows.
-func (l *Ledger) studyRemovals(ctx context.Context, source, uid string) ([]catalog.PutWork, error) {
-	w, err := l.get(ctx, catalog.WorkRemoteStudy, studyKey(source, uid))
+func (l *Ledger) studyRemovals(ctx context.Context, source, uid string) ([]record.Change, error) {
+	w, err := l.reader.Record(ctx, catalog.WorkRemoteStudy, studyKey(source, uid))
 	if err != nil {
 		return nil, err
 	}
 	removals, err := l.rowRemovals(ctx, w.Key)
 	if w.Number != 0 {
-		removals = append(removals, w.Removal())
+		removals = append(removals, record.Removal(w))
 	}
 	return removals, err
 }
@@ -25,7 +26,7 @@ func (l *Ledger) Purge(ctx context.Context, job Job) error {
 		if now, err := l.Job(ctx, job.Source); err != nil || now.Number != job.Number {
 			return err
 		}
-		var removals []catalog.PutWork
+		var removals []record.Change
 		for s, err := range l.Studies(ctx, job.Source, Waiting, Failed, Copied) {
 			if err != nil {
 				return err
@@ -41,28 +42,27 @@ func (l *Ledger) Purge(ctx context.Context, job Job) error {
 		if len(removals) == 0 {
 			break
 		}
-		if _, err := l.commit(ctx, removals...); err != nil {
+		if _, err := l.ring.Records().Try(ctx, l.ring.AsNode(), removals...); err != nil {
 			return err
 		}
 	}
-	progress, err := l.get(ctx, catalog.WorkMigration, progressKey(job.Source))
+	progress, err := l.reader.Record(ctx, catalog.WorkMigration, progressKey(job.Source))
 	if err != nil {
 		return err
 	}
-	self := catalog.WorkRecord{Kind: catalog.WorkMigration, Key: jobKey(job.Source), Number: job.Number}
-	return l.commitAll(ctx, progress.Removal(), self.Removal())
+	return l.ring.Records().Commit(ctx, l.ring.AsNode(), record.Removal(progress), jobTable.Remove(jobKey(job.Source), job.Number))
 }
 
 // Remove removes a study of a source, unless its record has changed since it was read.
 func (l *Ledger) Remove(ctx context.Context, s Study) error {
-	w := catalog.WorkRecord{Kind: catalog.WorkRemoteStudy, Key: studyKey(s.Source, s.UID), Number: s.Number}
-	rows, err := l.rowRemovals(ctx, w.Key)
+	key := studyKey(s.Source, s.UID)
+	rows, err := l.rowRemovals(ctx, key)
 	if err != nil {
 		return err
 	}
-	made, err := l.commit(ctx, w.Removal())
+	made, err := l.ring.Records().Try(ctx, l.ring.AsNode(), studyTable.Remove(key, s.Number))
 	if err == nil && made[0] {
-		_, err = l.commit(ctx, rows...)
+		_, err = l.ring.Records().Try(ctx, l.ring.AsNode(), rows...)
 	}
 	return err
 }
@@ -76,7 +76,7 @@ func (l *Ledger) Erasable(ctx context.Context, studies map[string]bool) (removal
 			if err != nil {
 				return nil, err
 			}
-			removals = append(removals, more...)
+			removals = append(removals, record.Commands(more)...)
 		}
 	}
 	return removals, err

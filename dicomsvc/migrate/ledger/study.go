@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/record"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -90,7 +91,7 @@ func inverted(digits string) string {
 func studyKey(source, uid string) string      { return source + `\` + uid }
 func shelf(state State, source string) string { return string(state[:1]) + " " + source + `\` }
 
-func (s Study) put() catalog.PutWork {
+func (s Study) row() (record.Row, error) {
 	if s.State == Copied {
 		s.Attributes, s.Accession, s.Name = nil, "", ""
 		s.Patient = catalog.PatientKey{}
@@ -99,7 +100,7 @@ func (s Study) put() catalog.PutWork {
 	if order == "" {
 		order = "none" // after all digits
 	}
-	return put(catalog.WorkRemoteStudy, studyKey(s.Source, s.UID), shelf(s.State, s.Source)+order, s.Number, s)
+	return encode(studyKey(s.Source, s.UID), shelf(s.State, s.Source)+order, s.Number, s), nil
 }
 
 func decodeStudy(w catalog.WorkRecord) (Study, error) {
@@ -114,7 +115,7 @@ func (l *Ledger) Study(ctx context.Context, source, uid string) (s Study, ok boo
 }
 
 func (l *Ledger) studyAt(ctx context.Context, key string) (s Study, ok bool, err error) {
-	w, err := l.get(ctx, catalog.WorkRemoteStudy, key)
+	w, err := l.reader.Record(ctx, catalog.WorkRemoteStudy, key)
 	if err != nil || w.Number == 0 {
 		return Study{}, false, err
 	}
@@ -164,24 +165,14 @@ func (l *Ledger) Any(ctx context.Context, source string, state State) (bool, err
 // Studies without a date come last, and only if from is empty.
 func (l *Ledger) Dated(ctx context.Context, source string, state State, from, to string) iter.Seq2[Study, error] {
 	prefix := shelf(state, source)
-	return func(yield func(Study, error) bool) {
-		for w, err := range l.reader.WorkBetween(ctx, catalog.WorkRemoteStudy, prefix+inverted(digits(to)), prefix+inverted(digits(from))) {
-			var s Study
-			if err == nil {
-				s, err = decodeStudy(w)
-			}
-			if !yield(s, err) || err != nil {
-				return
-			}
-		}
-	}
+	return studyTable.Scan(ctx, l.reader, prefix+inverted(digits(to)), prefix+inverted(digits(from)))
 }
 
 // PutStudies stores up to BatchMax different studies with their index rows. made tells for each
 // whether it was stored. It was not if its record has changed since it was read.
 func (l *Ledger) PutStudies(ctx context.Context, studies ...Study) (made []bool, err error) {
 	// Rows are added before their study and removed after it, so no pending study lacks one.
-	var changes []catalog.PutWork
+	var changes []record.Change
 	for _, s := range studies {
 		if s.State == Copied {
 			continue
@@ -194,9 +185,9 @@ func (l *Ledger) PutStudies(ctx context.Context, studies ...Study) (made []bool,
 	}
 	first := len(changes)
 	for _, s := range studies {
-		changes = append(changes, s.put())
+		changes = append(changes, studyTable.Put(s))
 	}
-	if made, err = l.commit(ctx, changes...); err != nil {
+	if made, err = l.ring.Records().Try(ctx, l.ring.AsNode(), changes...); err != nil {
 		return nil, err
 	}
 	made, changes = made[first:], nil
@@ -214,6 +205,6 @@ func (l *Ledger) PutStudies(ctx context.Context, studies ...Study) (made []bool,
 			changes = append(changes, rows...)
 		}
 	}
-	_, err = l.commit(ctx, changes...)
+	_, err = l.ring.Records().Try(ctx, l.ring.AsNode(), changes...)
 	return made, err
 }
