@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/retrieve"
@@ -26,22 +27,23 @@ import (
 
 // rejectionLoop sends them to those AEs that this node is to tell.
 func (w *Worker) rejectionLoop(ctx context.Context) {
-	w.cfg.Tasks.Follow(ctx, &notify.Feed{
-		Notices: catalog.NoticeRejection, Task: "rejections", Page: w.cfg.Tasks.Studies(catalog.ChangeRejected, w.sendNotes),
+	w.cfg.Tasks.Serve(ctx, &notify.Subscription{Kind: queue.Rejection, Events: w.cfg.Tasks.StudyEvents(catalog.ChangeRejected), Send: w.sendNotes, Feed: notify.Feed{
+		Notices: catalog.NoticeRejection, Task: "rejections",
 		Contexts: []dul.ProposedContext{
 			{ID: 1, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ExplicitVRLittleEndian}},
 			{ID: 3, AbstractSyntax: backlog.KeyObjectSelection, TransferSyntaxes: []string{dicom.ImplicitVRLittleEndian}},
 		},
-	})
+	}})
 }
 
 // sendNotes sends an AE the notes by which instances of a study are rejected now, but for those that came from it.
-func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string, c catalog.ChangeEntry) error {
+func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string, c notify.Event) error {
 	s := w.cfg.Service
-	notes, err := s.catalog.RejectionNotes(ctx, c.StudyInstanceUID)
+	notes, err := s.catalog.RejectionNotes(ctx, c.Study)
 	if err != nil {
 		return err
 	}
+	result := queue.Fail(queue.Gone, errors.New("the study has no rejection note for this AE"))
 	for _, note := range notes {
 		found, err := s.catalog.Locate(ctx, note.SOPInstanceUID)
 		switch {
@@ -55,14 +57,17 @@ func (w *Worker) sendNotes(ctx context.Context, client *dimse.Client, ae string,
 		case found[0].Instance.CallingAE == ae:
 			continue
 		}
-		if err := w.sendNote(ctx, client, ae, retrieve.NewInstance(found[0]), c.At); err != nil {
+		// A note that is refused for good must not keep the others back.
+		if err := w.sendNote(ctx, client, retrieve.NewInstance(found[0])); err != nil && queue.VerdictOf(err) != queue.Final {
 			return err
+		} else if queue.VerdictOf(result) != queue.Final {
+			result = err
 		}
 	}
-	return nil
+	return result
 }
 
-func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, note *retrieve.Instance, at time.Time) error {
+func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, note *retrieve.Instance) error {
 	s := w.cfg.Service
 	o, err := s.cfg.Source.Open(ctx, note)
 	if err != nil {
@@ -84,7 +89,7 @@ func (w *Worker) sendNote(ctx context.Context, client *dimse.Client, ae string, 
 	if err != nil {
 		return err
 	}
-	return w.cfg.Tasks.CheckResponse(ae, "a rejection note", at, dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
+	return notify.Judge(dimse.NResponse{Status: rsp.Status, ErrorComment: rsp.ErrorComment})
 }
 
 // noteDecision makes rejection notes of what a person is about to reject, where AEs are told of rejections, and returns the commands that bring them

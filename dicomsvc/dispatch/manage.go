@@ -3,7 +3,6 @@ package dispatch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -23,28 +23,37 @@ type Filter struct {
 	Route string   `json:"route,omitempty"`
 	Study string   `json:"study,omitempty"`
 	State State    `json:"state,omitempty"`
+	// Kind is one of Kinds.
+	Kind string `json:"kind,omitempty"`
 }
 
-func (f Filter) matches(e *Entry) bool {
-	return cmp.Or(f.To, e.To) == e.To && cmp.Or(f.Route, e.Route) == e.Route && cmp.Or(f.Study, e.Study) == e.Study && cmp.Or(f.State, e.State) == e.State
+func (f Filter) matches(e *queue.Entry) bool {
+	return f.reaches(e.Lane) && cmp.Or(f.Route, e.Route) == e.Route && cmp.Or(f.Study, e.Study) == e.Study && cmp.Or(string(f.State), e.State) == e.State
+}
+
+func (f Filter) reaches(l queue.Lane) bool {
+	return (f.To == "" || l.Is(f.To)) && (f.Kind == "" || f.Kind == cmp.Or(l.Kind, KindSend))
 }
 
 func (f Filter) check() error {
 	if len(f.IDs) > ItemsMax {
 		return invalid{fmt.Errorf("name at most %d entries in one request", ItemsMax)}
 	}
-	if !slices.Contains([]State{"", Waiting, Sending, Sent, Failed, Cancelled}, f.State) {
-		return invalid{fmt.Errorf("there is no state %.20q; use waiting, sending, sent, failed or cancelled", f.State)}
+	if !slices.Contains([]State{"", Waiting, Sending, Committing, Sent, Failed, Cancelled}, f.State) {
+		return invalid{fmt.Errorf("there is no state %.20q; use waiting, sending, committing, sent, failed or cancelled", f.State)}
+	}
+	if f.Kind != "" && !slices.Contains(Kinds(), f.Kind) {
+		return invalid{fmt.Errorf("there is no kind %.20q; use one of %s", f.Kind, strings.Join(Kinds(), ", "))}
 	}
 	return nil
 }
 
 // candidates yields the records that a filter names, or else those of the shelves.
-func (q *Queue) candidates(ctx context.Context, f Filter, shelves []string) iter.Seq2[record, error] {
-	return func(yield func(record, error) bool) {
+func (q *Queue) candidates(ctx context.Context, f Filter, shelves []queue.Shelf) iter.Seq2[queue.Entry, error] {
+	return func(yield func(queue.Entry, error) bool) {
 		for _, id := range slices.Compact(slices.Sorted(slices.Values(f.IDs))) {
-			r, err := q.get(ctx, fmt.Sprintf("%.64s", id))
-			if err == nil && r.State == "" {
+			r, err := q.queue.Get(ctx, fmt.Sprintf("%.64s", id))
+			if err == nil && (r.State == "" || !q.covers(r.Lane)) {
 				err = errNoEntry(id)
 			}
 			if !yield(r, err) {
@@ -54,8 +63,22 @@ func (q *Queue) candidates(ctx context.Context, f Filter, shelves []string) iter
 		if len(f.IDs) > 0 {
 			return
 		}
+		lanes, err := q.lanes(ctx, f)
+		if err != nil {
+			yield(queue.Entry{}, err)
+			return
+		}
+		var parts []iter.Seq2[queue.Entry, error]
 		for _, shelf := range shelves {
-			for r, err := range q.each(ctx, shelf, shelf) {
+			for i := 0; i < len(lanes) && shelf != queue.ShelfDone; i++ {
+				parts = append(parts, q.queue.EachOf(ctx, lanes[i], shelf))
+			}
+			if shelf == queue.ShelfDone && (f.State == "" || f.State == Sent || f.State == Cancelled) {
+				parts = append(parts, q.queue.Each(ctx, shelf))
+			}
+		}
+		for _, part := range parts {
+			for r, err := range part {
 				if !yield(r, err) {
 					return
 				}
@@ -65,25 +88,25 @@ func (q *Queue) candidates(ctx context.Context, f Filter, shelves []string) iter
 }
 
 func errNoEntry(id string) error {
-	return fmt.Errorf("%w: the send queue has no entry %.64q; osteon route queue lists the entries", status.ErrNotFound, id)
+	return fmt.Errorf("%w: the send queue has no entry %.64q; osteon queue list shows the entries", status.ErrNotFound, id)
 }
 
 // selected yields the records of a filter that p may see and change. Those are p's own, or all with
 // access.Curate, and always within the limits of p.
-func (q *Queue) selected(ctx context.Context, p catalog.Principal, f Filter, shelves ...string) iter.Seq2[record, error] {
-	return func(yield func(record, error) bool) {
+func (q *Queue) selected(ctx context.Context, p catalog.Principal, f Filter, shelves ...queue.Shelf) iter.Seq2[queue.Entry, error] {
+	return func(yield func(queue.Entry, error) bool) {
 		if err := f.check(); err != nil {
-			yield(record{}, err)
+			yield(queue.Entry{}, err)
 			return
 		}
 		reach, curated := q.cfg.Queries.Reach(p, access.Send), q.cfg.Queries.Reach(p, access.Curate)
 		sender, curator := q.cfg.Guard.Permits(p, access.Send), q.cfg.Guard.Permits(p, access.Curate)
 		for r, err := range q.candidates(ctx, f, shelves) {
-			if err == nil && !f.matches(&r.Entry) {
+			if err == nil && !(f.matches(&r) && q.covers(r.Lane)) {
 				continue
 			}
 			visible := false
-			if err == nil && sender && r.By == nameOf(p) {
+			if err == nil && sender && r.By == nameOf(p) && q.cfg.Ring.Records().Source(ctx).Is(p, r.OwnedBy) {
 				visible, err = reach.Covers(ctx, r.Study)
 			} else if err == nil && curator {
 				visible, err = curated.Covers(ctx, r.Study)
@@ -102,6 +125,9 @@ func (q *Queue) selected(ctx context.Context, p catalog.Principal, f Filter, she
 type Listed struct {
 	Entry
 	PatientID string `json:"patient_id,omitempty"`
+	// Reason is the destination's own text for a refusal. It may name any patient, so only a curator
+	// without limits gets it.
+	Reason string `json:"reason,omitempty"`
 }
 
 // A Listing shows a part of the queue.
@@ -122,19 +148,22 @@ func (q *Queue) List(ctx context.Context, p catalog.Principal, f Filter) (list L
 	}
 	q.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // without a quorum, the last known state must do
 	list.Entries = []Listed{}
-	for r, err := range q.selected(ctx, c.Who, f, shelfFailed, shelfQueued, shelfDone) {
+	for r, err := range q.selected(ctx, c.Who, f, queue.ShelfFailed, queue.ShelfQueued, queue.ShelfDone) {
 		if list.More = err == nil && len(list.Entries) == ListedMax; list.More || err != nil {
 			return list, err
 		}
 		patient, err := q.show(ctx, &c, r.Study)
-		if err == nil && r.State == Waiting {
-			err = q.explainWait(ctx, &r.Entry)
+		if err == nil {
+			err = q.queue.Explain(ctx, &r)
 		}
 		if err != nil {
 			return list, err
 		}
 		c.Instances++
-		list.Entries = append(list.Entries, Listed{r.Entry, patient.ID})
+		if r.Reason != "" && !q.cfg.Guard.PermitsAll(c.Who, access.Curate) {
+			r.Reason = ""
+		}
+		list.Entries = append(list.Entries, Listed{shown(r), patient.ID, r.Reason})
 	}
 	return list, nil
 }
@@ -146,46 +175,23 @@ func (q *Queue) show(ctx context.Context, c *access.Call, uid string) (catalog.P
 	return study.PatientKey, err
 }
 
-// explainWait adds the pause of its destination to a waiting entry.
-func (q *Queue) explainWait(ctx context.Context, e *Entry) error {
-	pause, err := q.get(ctx, pauseKey(e.destination()))
-	if pause.Due.After(e.Due) {
-		e.Due, e.Error = pause.Due, pause.Error
-	}
-	return err
-}
-
 // Retry sends the selected entries that failed or wait, without further delay. A finished entry is
 // retried only if the filter names its ID; it then sends what its destination still lacks. Retry
 // returns the number of entries.
 func (q *Queue) Retry(ctx context.Context, p catalog.Principal, f Filter) (int, error) {
-	woken := map[string]bool{}
-	n, err := q.change(ctx, p, "retry a send", f, func(r *record) bool {
-		if r.State == Sending {
-			return false
+	return q.change(ctx, p, "retry a send", f, func(ctx context.Context, ids []string) (int, error) {
+		n, err := q.queue.Retry(ctx, ids)
+		if err != nil {
+			return n, err
 		}
-		if woken[r.destination()] = true; !r.waits() {
-			r.Queued = q.now()
-		}
-		r.requeue(r.Queued)
-		return true
+		return n, q.release(ctx, p, f)
 	})
-	for destination := range woken {
-		err = cmp.Or(err, q.wake(ctx, destination))
-	}
-	return n, err
 }
 
 // Cancel ends the selected entries that wait, are being sent or failed, and returns their number.
 // Objects that have left stay at the destination.
 func (q *Queue) Cancel(ctx context.Context, p catalog.Principal, f Filter) (int, error) {
-	return q.change(ctx, p, "cancel a send", f, func(r *record) bool {
-		if r.State == Sent || r.State == Cancelled {
-			return false
-		}
-		r.end(Cancelled, q.now())
-		return true
-	})
+	return q.change(ctx, p, "cancel a send", f, q.queue.Cancel)
 }
 
 // CancelRoute cancels the entries of a route that was removed.
@@ -197,8 +203,8 @@ func (q *Queue) CancelRoute(ctx context.Context, route string) error {
 	return err
 }
 
-// change applies edit to the selected entries. edit reports whether it changed the record.
-func (q *Queue) change(ctx context.Context, p catalog.Principal, operation string, f Filter, edit func(*record) bool) (n int, err error) {
+// change applies edit to the IDs of the selected entries.
+func (q *Queue) change(ctx context.Context, p catalog.Principal, operation string, f Filter, edit func(context.Context, []string) (int, error)) (n int, err error) {
 	c, err := q.cfg.Guard.Begin(p, access.Send)
 	c.Operation, c.Object = operation, fmt.Sprintf("%.64s", cmp.Or(f.To, f.Route))
 	defer func() { c.End(ctx, err) }()
@@ -209,7 +215,7 @@ func (q *Queue) change(ctx context.Context, p catalog.Principal, operation strin
 		return 0, err
 	}
 	var ids []string
-	for r, err := range q.selected(ctx, c.Who, f, shelfFailed, shelfQueued) {
+	for r, err := range q.selected(ctx, c.Who, f, queue.ShelfFailed, queue.ShelfQueued) {
 		if err == nil {
 			_, err = q.show(ctx, &c, r.Study)
 		}
@@ -218,39 +224,7 @@ func (q *Queue) change(ctx context.Context, p catalog.Principal, operation strin
 		}
 		ids = append(ids, r.ID)
 	}
-	for part := range slices.Chunk(ids, editsAtOnce) {
-		changed, err := q.editAll(ctx, part, edit)
-		if n += changed; err != nil {
-			return n, err
-		}
-	}
-	return n, nil
-}
-
-// editAll updates records side by side, so that they share the catalog's round trips.
-func (q *Queue) editAll(ctx context.Context, ids []string, edit func(*record) bool) (n int, err error) {
-	results, turn := make(chan error), make(chan struct{}, 1)
-	for _, id := range ids {
-		go func() { // ends within commitTimeout; the loop below waits for it
-			_, err := q.update(ctx, id, func(r *record) error {
-				turn <- struct{}{} // edit is not safe for concurrent use
-				defer func() { <-turn }()
-				if r.base == 0 || !edit(r) {
-					return errUnchanged
-				}
-				return nil
-			})
-			results <- err
-		}()
-	}
-	for range ids {
-		if result := <-results; result == nil {
-			n++
-		} else if !errors.Is(result, errUnchanged) {
-			err = result
-		}
-	}
-	return n, err
+	return edit(ctx, ids)
 }
 
 // A Backlog describes the queue of one destination. It holds no patient data.
@@ -263,45 +237,32 @@ type Backlog struct {
 	// Unreachable is the time since which the destination could not be reached, and Error the reason.
 	Unreachable time.Time `json:"unreachable_since,omitzero"`
 	Error       string    `json:"error,omitempty"`
+	// Oldest is since when an entry has waited. Refusal says why the destination refused that entry.
+	Oldest  time.Time `json:"oldest,omitzero"`
+	Refusal string    `json:"refusal,omitempty"`
+	// OnHold is set from a restore until an admin releases the destination.
+	OnHold bool `json:"on_hold,omitempty"`
 }
 
 // Backlogs describes the queues that have waiting or failed studies. It asks no policy.
 func (q *Queue) Backlogs(ctx context.Context) ([]Backlog, error) {
-	items := map[string]Item{}
-	for _, shelf := range []string{shelfQueued, shelfFailed} {
-		heads, err := q.heads(ctx, shelf)
+	lanes, err := q.lanes(ctx, Filter{})
+	list := []Backlog{}
+	for _, lane := range lanes {
+		s, err := q.queue.Summarize(ctx, lane, CountMax)
 		if err != nil {
 			return nil, err
 		}
-		for _, head := range heads {
-			items[head.destination()] = head.Item
+		b := Backlog{Kind: s.Kind, To: s.To, Waiting: s.Waiting, Failed: s.Failed, Oldest: s.Oldest.Queued, OnHold: s.Pause.Restored}
+		if s.Waiting > 0 {
+			b.Unreachable, b.Error = s.Pause.Queued, s.Pause.Error
 		}
-	}
-	list := []Backlog{}
-	for destination, item := range items {
-		waiting, err1 := q.count(ctx, shelfQueued+destination)
-		failed, err2 := q.count(ctx, shelfFailed+destination)
-		pause, err3 := q.get(ctx, pauseKey(destination))
-		if err := errors.Join(err1, err2, err3); err != nil {
-			return nil, err
-		}
-		b := Backlog{Kind: item.Kind, To: item.To, Waiting: waiting, Failed: failed}
-		if waiting > 0 {
-			b.Unreachable, b.Error = pause.Queued, pause.Error
+		if s.Oldest.Refusals > 0 {
+			b.Refusal = s.Oldest.Error
 		}
 		list = append(list, b)
 	}
-	slices.SortFunc(list, func(x, y Backlog) int { return cmp.Or(strings.Compare(x.To, y.To), strings.Compare(x.Kind, y.Kind)) })
-	return list, nil
-}
-
-func (q *Queue) count(ctx context.Context, prefix string) (n int, err error) {
-	for _, err := range q.cfg.Catalog.WorkBetween(ctx, catalog.WorkSend, prefix, prefix) {
-		if n++; err != nil || n == CountMax {
-			return n, err
-		}
-	}
-	return n, nil
+	return list, err
 }
 
 // A Destination is a registered AE that studies can be sent to.

@@ -1,16 +1,8 @@
 // Package dispatch queues studies for destinations and sends them: to AEs by C-STORE, to DICOMweb
 // servers by STOW-RS, and to sinks such as webhooks.
 //
-// Each destination has one queue in the catalog, and one node at a time works on it. That node
-// records its progress, so another node resumes after a crash. Every instance is sent at least
-// once. The queue holds UIDs and no other patient data.
-//
-// All records are of the kind catalog.WorkSend, with a JSON body. Their index starts with a shelf:
-//
-//	q DESTINATION TIME  a study that waits until TIME, or is being sent
-//	f DESTINATION TIME  a study that failed; it stays until somebody retries or cancels it
-//	d AGE               a study that was sent or cancelled, newest first
-//	p DESTINATION       the pause of a destination that could not be reached
+// The entries lie in the ring's one outgoing queue, which sends every instance at least once. This
+// package is also the door through which people list, retry and cancel entries; see [Queue.All].
 package dispatch
 
 import (
@@ -25,7 +17,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
-	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/pixel"
@@ -101,14 +93,14 @@ type Config struct {
 // A Queue holds the studies that wait for destinations. It is safe for concurrent use.
 type Queue struct {
 	cfg   Config
-	tasks *notify.Runner
+	queue *queue.Queue
+	all   bool // see All
 	sinks map[string]Sink
 }
 
 // New returns a Queue that sends nothing until Run is called.
 func New(cfg Config) *Queue {
-	tasks := notify.New(notify.Config{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log})
-	return &Queue{cfg: cfg, tasks: tasks, sinks: map[string]Sink{}}
+	return &Queue{cfg: cfg, queue: &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}, sinks: map[string]Sink{}}
 }
 
 // Register adds a kind of destination. Call it before the Queue is used.
@@ -173,7 +165,11 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 			return nil, err
 		}
 	}
-	var admitted []record
+	owner, err := q.cfg.Ring.Records().Source(ctx).Owner(c.Who)
+	if err != nil {
+		return nil, err
+	}
+	var admitted []queue.Entry
 	for _, item := range items {
 		named := item.Profile != ""
 		if item.Profile = project.Name(item.Profile); named && item.Profile == "" {
@@ -187,16 +183,19 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 		if err != nil {
 			return nil, err
 		}
-		admitted = append(admitted, newRecord(item, c.Who, study.Instances))
-	}
-	for _, asked := range admitted {
-		r, err := q.enqueue(ctx, asked)
-		if err != nil {
-			return entries, err
+		e := queue.Entry{Study: item.Study, Lane: queue.Lane{Kind: item.Kind, To: item.To}, Profile: item.Profile, Route: item.Route, Instances: study.Instances}
+		if e.Change = item.Change; item.Route == "" {
+			e.By, e.Owner = nameOf(c.Who), owner
 		}
-		entries = append(entries, r.Entry)
+		admitted = append(admitted, e)
 	}
-	return entries, nil
+	stored, err := q.queue.Add(ctx, admitted...)
+	for i := 0; i < len(stored) && err == nil; i++ {
+		if entries = append(entries, shown(stored[i])); stored[i].Route == "" {
+			err = q.queue.Wake(ctx, stored[i].Lane)
+		}
+	}
+	return entries, err
 }
 
 // admit checks an item, and returns its study.
@@ -235,37 +234,6 @@ func (q *Queue) study(ctx context.Context, uid string) (catalog.Study, error) {
 	}
 	return *study, nil
 }
-
-// enqueue stores a new record, or starts the next round of the record with the same ID.
-func (q *Queue) enqueue(ctx context.Context, asked record) (record, error) {
-	r, err := q.update(ctx, asked.ID, func(r *record) error {
-		switch {
-		case r.base == 0, asked.Route == "" && !r.waits():
-			asked.Round, asked.base = r.Round, r.base
-			*r = asked
-		case asked.Route != "" && asked.Change != 0 && asked.Change <= r.Change:
-			return errUnchanged
-		}
-		r.Change = asked.Change
-		r.Round++
-		if !r.waits() {
-			r.Queued = q.now()
-		}
-		if r.State != Sending { // otherwise the sender sees the new round, and starts again
-			r.requeue(r.Queued)
-		}
-		return nil
-	})
-	if errors.Is(err, errUnchanged) {
-		return r, nil
-	}
-	if err == nil && asked.Route == "" {
-		err = q.wake(ctx, asked.destination())
-	}
-	return r, err
-}
-
-func (q *Queue) now() time.Time { return q.cfg.Now().UTC() }
 
 // label describes the destination of an item for the audit log.
 func (i Item) label() string {

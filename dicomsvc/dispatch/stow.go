@@ -11,6 +11,7 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/retrieve"
 )
@@ -52,7 +53,7 @@ func (q *Queue) stowBatch(ctx context.Context, web *webclient.Client, s exchange
 func blamesContent(err error) bool {
 	var answer *webclient.HTTPError
 	if !errors.As(err, &answer) {
-		return errors.As(err, new(*studyError))
+		return queue.VerdictOf(err) == queue.Refused
 	}
 	switch answer.Status {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
@@ -105,7 +106,7 @@ func part10(meta []byte, body io.WriterTo) func(io.Writer) error {
 			_, err = body.WriteTo(w)
 		}
 		if err != nil && !errors.Is(err, io.ErrClosedPipe) { // the object failed, not the connection
-			return &studyError{err}
+			return queue.Fail(queue.Refused, err)
 		}
 		return err
 	}

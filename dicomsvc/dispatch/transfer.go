@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/deid"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/query"
@@ -28,20 +29,10 @@ import (
 // errGone ends the entry of a study that has nothing left to send.
 var errGone = errors.New("the study was deleted, rejected or merged before it was sent")
 
-// A studyError is a failure that says nothing about the destination's health.
-type studyError struct{ error }
-
-// A finalError is a failure that another attempt would only repeat.
-type finalError struct{ error }
-
-func concernsStudy(err error) bool {
-	return errors.Is(err, ErrRefused) || errors.Is(err, errGone) || errors.As(err, new(*studyError)) || errors.As(err, new(*finalError))
-}
-
 // A transfer is one attempt to send a study.
 type transfer struct {
 	*Queue
-	began   record
+	began   queue.Entry
 	call    access.Call
 	project *project.Project // nil without a profile
 	reached bool             // the destination answered
@@ -50,68 +41,40 @@ type transfer struct {
 
 	all          []*retrieve.Instance // nil until the study is listed
 	position     map[string]int       // in all, by SOP Instance UID
-	list, marks  []byte               // as in record
+	list, marks  []byte               // a digest of all, and a bit for each instance that was sent
 	sent         int
 	failed, held int
-	problems     []Problem
+	problems     []queue.Problem
 	firstFailure string
 	changed      bool // since the last save
 }
 
-// runWatched runs the transfer and records its progress. It stops if the entry is overtaken.
-func (t *transfer) runWatched(ctx context.Context) error {
-	work, stop := context.WithCancel(ctx)
-	defer stop()
-	result := make(chan error, 1)
-	go func() { result <- t.run(work) }() // ends with work at the latest; the loop waits for it
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for {
-		select {
-		case err := <-result:
-			return err
-		case <-ticker.C:
-			if errors.Is(t.save(ctx, nil), errOvertaken) {
-				stop()
-			} // after another error, the next save carries this progress too
-		}
+// progress copies the state of the transfer into its entry.
+func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if changed, t.changed = t.changed, false; t.all == nil {
+		return false
 	}
-}
-
-// save records the progress, and lets finish change the record further if it is not nil.
-func (t *transfer) save(ctx context.Context, finish func(*record)) error {
-	_, err := t.update(ctx, t.began.ID, func(r *record) error {
-		if r.State != Sending || r.Turn != t.began.Turn {
-			return errOvertaken
-		}
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if finish == nil && !t.changed {
-			return errUnchanged
-		}
-		if t.changed = false; t.all != nil {
-			r.Instances, r.Sent, r.Failed, r.HeldBack = len(t.all), t.sent, t.failed, t.held
-			r.List, r.Marks, r.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
-		}
-		if finish != nil {
-			finish(r)
-		}
-		return nil
-	})
-	return err
+	e.Instances, e.Sent, e.Failed, e.HeldBack = len(t.all), t.sent, t.failed, t.held
+	e.List, e.Marks, e.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
+	if ended {
+		e.Has = t.holdings()
+	}
+	return changed
 }
 
 // run sends what the destination lacks.
 func (t *transfer) run(ctx context.Context) (err error) {
-	item := t.began.Item
+	item := itemOf(t.began)
 	study, missing, err := t.plan(ctx)
 	if err != nil || len(missing) == 0 {
 		return err
 	}
 	if err := t.Check(ctx, item); status.IsNotFound(err) {
-		return &finalError{err}
+		return queue.Fail(queue.Final, err)
 	} else if err != nil {
-		return &studyError{err}
+		return queue.Fail(queue.Refused, err)
 	}
 	t.call, err = t.cfg.Guard.Begin(t.cfg.Ring.AsSystem(), access.Retrieve)
 	t.call.Operation, t.call.Object, t.call.Study, t.call.Patient = "send", item.label(), item.Study, study.PatientKey
@@ -137,7 +100,7 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 	sum := sha256.New()
 	for in, err := range t.cfg.Queries.Instances(access.Undisclosed(ctx), t.cfg.Ring.AsSystem(), query.Selection{StudyInstanceUIDs: []string{r.Study}}) {
 		if err != nil {
-			return study, nil, &studyError{err}
+			return study, nil, queue.Fail(queue.Refused, err)
 		}
 		if shown++; r.Route == "" || t.routable(in) {
 			revision := in.Revision()
@@ -146,13 +109,13 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 		}
 	}
 	if study, err = t.study(ctx, r.Study); err != nil {
-		return study, nil, &studyError{err}
+		return study, nil, queue.Fail(queue.Refused, err)
 	}
 	if shown == 0 {
-		return study, nil, errGone
+		return study, nil, queue.Fail(queue.Gone, errGone)
 	}
 	lacks := map[*retrieve.Instance]bool{}
-	for _, in := range r.Has.Missing(all) {
+	for _, in := range exchange.Holdings(r.Has).Missing(all) {
 		lacks[in] = true
 	}
 	t.mu.Lock()
@@ -201,7 +164,7 @@ func (t *transfer) holdings() exchange.Holdings {
 func (t *transfer) announce(ctx context.Context, study catalog.Study, missing []*retrieve.Instance) error {
 	r := &t.began
 	t.call.Instances = len(t.all)
-	job := Job{ID: digest(r.ID, r.Queued.Format(time.RFC3339Nano), string(t.list)), Item: r.Item, Queued: r.Queued, Study: study, Instances: t.all}
+	job := Job{ID: queue.Digest(r.ID, r.Queued.Format(time.RFC3339Nano), string(t.list)), Item: itemOf(*r), Queued: r.Queued, Study: study, Instances: t.all}
 	if err := t.sinks[r.Kind].Deliver(ctx, job); err != nil {
 		return err
 	}
@@ -213,10 +176,10 @@ func (t *transfer) announce(ctx context.Context, study catalog.Study, missing []
 
 // ship sends instances to an AE or a DICOMweb server.
 func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err error) {
-	item := t.began.Item
+	item := itemOf(t.began)
 	if item.Profile != "" {
 		if t.project, err = t.cfg.Projects.Open(ctx, item.Profile); err != nil {
-			return &studyError{err}
+			return queue.Fail(queue.Refused, err)
 		}
 	}
 	web, err := peer.Web(t.cfg.Catalog, item.To, t.cfg.Dial)
@@ -233,7 +196,7 @@ func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err err
 	if err != nil { // the instances that were left have no fault of their own
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.failed, t.problems = 0, slices.DeleteFunc(t.problems, func(p Problem) bool { return !p.HeldBack })
+		t.failed, t.problems = 0, slices.DeleteFunc(t.problems, func(p queue.Problem) bool { return !p.HeldBack })
 	}
 	return err
 }
@@ -271,7 +234,7 @@ func (t *transfer) done(instance string, err error) {
 	defer t.mu.Unlock()
 	t.changed = true
 	var held *deid.HeldBack
-	problem := Problem{Instance: instance}
+	problem := queue.Problem{Instance: instance}
 	switch {
 	case err == nil:
 		t.mark(t.position[instance])
@@ -295,9 +258,9 @@ func (t *transfer) verdict() error {
 	defer t.mu.Unlock()
 	switch {
 	case t.failed > 0:
-		return &studyError{fmt.Errorf("%d of %d objects were not delivered: %s", t.failed, len(t.all), t.firstFailure)}
+		return queue.Fail(queue.Refused, fmt.Errorf("%d of %d objects were not delivered: %s", t.failed, len(t.all), t.firstFailure))
 	case t.sent == 0:
-		return &finalError{fmt.Errorf("the profile held back every object: %s", t.problems[0].Reason)}
+		return queue.Fail(queue.Final, fmt.Errorf("the profile held back every object: %s", t.problems[0].Reason))
 	}
 	return nil
 }

@@ -6,13 +6,14 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
 	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
-	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -165,25 +166,14 @@ func (s *Deliverer) noteCommitted(ctx context.Context, d *Delivery, said []dimse
 	return s.noteDelivered(ctx, d, true, slices.DeleteFunc(studyParts(list), func(p part) bool { return !sent[p] }))
 }
 
-// forgetDelivered removes what was noted long ago.
-func (s *Deliverer) forgetDelivered(ctx context.Context) error {
-	if !s.cfg.Ring.Owns(setting.Delivered.Prefix(), place.NodeID{}) {
-		return nil
-	}
-	var old []catalog.Command // their values have kilobytes
-	for e, err := range setting.Delivered.Each(ctx, s.cfg.Catalog) {
-		if err != nil {
-			return err
-		}
-		var has delivered
-		if json.Unmarshal(e.Stored, &has) != nil || s.cfg.Now().Sub(has.At) >= deliveredKept {
-			old = append(old, e.Remove())
-		}
-	}
-	for _, remove := range old {
-		if err := s.cfg.Ring.Propose(ctx, remove); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+var _ = record.Register(record.Plain(record.Kind[record.Row]{
+	Number: catalog.WorkDelivered, Name: "notes of forwarded studies",
+	Rules: record.Rules{
+		Identity: record.FollowsStudy, Erasure: record.GoesWithItsStudy, OwnerLoss: record.NoOwner,
+		Expiry: record.Expires, Backup: record.Carried,
+	},
+	Envelope: func(_ record.Source, r record.Row) (record.Envelope, error) {
+		has, _ := decodeDelivered(r.Body, false) // a damaged note expires at once
+		return record.Envelope{Studies: []string{path.Base(r.Key)}, Expires: has.At.Add(deliveredKept)}, nil
+	},
+}))

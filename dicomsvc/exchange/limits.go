@@ -24,7 +24,6 @@ const (
 	// deliveredKept is for how long: most of what comes late comes within days.
 	deliveredPartsMax = 500
 	deliveredKept     = 7 * 24 * time.Hour
-	deliveredLook     = time.Hour
 	// commitmentStay is how long the association of a request stays for the report, and commitmentStayLook how often it is asked whether that came elsewhere.
 	commitmentStay     = 3 * time.Second
 	commitmentStayLook = 250 * time.Millisecond

@@ -2,28 +2,30 @@ package notify
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/raft/catalog"
 )
 
 // AnnounceStudies sends an Instance Availability Notification (PS3.4 Annex R) to the subscribed AEs
 // for every study that becomes stable, until ctx ends.
 func (r *Runner) AnnounceStudies(ctx context.Context) {
-	r.Follow(ctx, &Feed{
-		Notices: catalog.NoticeIAN, Task: "availability", Page: r.Studies(catalog.ChangeStable, r.notifyAvailable),
+	r.Serve(ctx, &Subscription{Kind: queue.IAN, Events: r.StudyEvents(catalog.ChangeStable), Send: r.notifyAvailable, Feed: Feed{
+		Notices: catalog.NoticeIAN, Task: "availability",
 		Contexts: []dul.ProposedContext{{
 			ID: 1, AbstractSyntax: dimse.InstanceAvailability, TransferSyntaxes: []string{dimse.ExplicitLittleEndian, dimse.ImplicitLittleEndian},
 		}},
-	})
+	}})
 }
 
 // notifyAvailable sends the notifications of one study: one for every availabilityMax instances.
-func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae string, c catalog.ChangeEntry) error {
-	n := notification{study: c.StudyInstanceUID, retrieve: r.cfg.AETitle}
+func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae string, c Event) error {
+	n := notification{study: c.Study, retrieve: r.cfg.AETitle}
 	part := 0
 	send := func() error {
 		if n.instances == 0 {
@@ -32,15 +34,15 @@ func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae s
 		part++
 		rsp, err := client.Notify(ctx, dimse.NRequest{
 			Field: dimse.NCreateRQ, SOPClass: dimse.InstanceAvailability, Dataset: n.dataset(),
-			SOPInstance: dicom.DeriveUID("availability", ae, c.StudyInstanceUID, fmt.Sprint(c.Number), fmt.Sprint(part)),
+			SOPInstance: dicom.DeriveUID("availability", ae, c.Study, fmt.Sprint(c.Number), fmt.Sprint(part)),
 		})
 		n.series, n.instances = nil, 0
 		if err != nil {
 			return err
 		}
-		return r.CheckResponse(ae, "an Instance Availability Notification", c.At, rsp)
+		return Judge(rsp)
 	}
-	for l, err := range r.cfg.Catalog.Versions(ctx, c.StudyInstanceUID, "") {
+	for l, err := range r.cfg.Catalog.Versions(ctx, c.Study, "") {
 		if err != nil {
 			return err
 		}
@@ -53,6 +55,9 @@ func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae s
 				return err
 			}
 		}
+	}
+	if part == 0 && n.instances == 0 {
+		return queue.Fail(queue.Gone, errors.New("the study has no instances any more"))
 	}
 	return send()
 }

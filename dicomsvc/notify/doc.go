@@ -6,7 +6,8 @@
 // the result. A node without a quorum cannot commit, so it calls nobody.
 //
 // A [Feed] builds on tasks. [Runner.Follow] sends its entries to each subscribed AE in order, at
-// least once. A newly subscribed AE starts at the end of the feed.
+// least once. A newly subscribed AE starts at the end of the feed. A [Subscription] puts the entries
+// into the outgoing queue instead, where people can list, retry and cancel them.
 //
 // The Runner's mutex guards its maps only, and is never held across I/O.
 package notify

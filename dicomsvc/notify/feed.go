@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/job"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -58,27 +60,49 @@ func (f *Feed) news(ctx context.Context, since uint64) (news []Entry, upTo uint6
 
 // Follow sends a feed to the subscribed AEs whose tasks this node owns, until ctx ends.
 func (r *Runner) Follow(ctx context.Context, f *Feed) {
+	r.follow(ctx, f, func(ctx context.Context, ae string) error { return r.tell(ctx, f, f.taskOf(ae), ae) })
+}
+
+func (f *Feed) taskOf(ae string) string { return f.Task + " " + ae }
+func (f *Feed) jobName() string         { return "follow " + f.Task + " for AEs" }
+
+// follow runs step at each tick for each subscribed AE whose task this node owns.
+func (r *Runner) follow(ctx context.Context, f *Feed, step func(ctx context.Context, ae string) error) {
 	if r.cfg.Call == nil {
 		return
 	}
 	var telling sync.WaitGroup
 	defer telling.Wait()
-	for range r.cfg.Ring.SettledTicks(ctx, feedTick) {
-		for _, ae := range r.cfg.Directory.Notified(f.Notices) {
-			name := f.Task + " " + ae.Title
-			if !r.cfg.Ring.Owns(name, place.NodeID{}) || !r.Enter(name) {
+	jobs := r.cfg.Ring.Jobs()
+	r.cfg.Ring.Run(ctx, job.Job{Name: f.jobName(), Owner: job.EachNode, Every: feedTick, Step: func(ctx context.Context) error {
+		var parts []string
+		for _, ae := range r.Subscribers(f.Notices) {
+			if !r.cfg.Ring.Owns(f.taskOf(ae), place.NodeID{}) {
 				continue
 			}
-			telling.Add(1)
-			go func() { // ends with its errand, which has a time limit; the loop waits for it
-				defer telling.Done()
-				defer r.Leave(name)
-				if err := r.tell(ctx, f, name, ae.Title); err != nil && ctx.Err() == nil {
-					r.cfg.Log.Warn("AE not told, will be tried again", "errand", name, "err", err)
-				}
-			}()
+			if parts = append(parts, ae); !r.queue.TakesAll() {
+				parts = append(parts, skippedBy(ae))
+			}
+			if r.Enter(f.taskOf(ae)) {
+				telling.Go(func() { // ends with its step, which has a time limit
+					defer r.Leave(f.taskOf(ae))
+					jobs.Report(ctx, job.Part(f.jobName(), ae), cmp.Or(step(ctx, ae), r.Failure(ctx, f.taskOf(ae))))
+				})
+			}
 		}
+		jobs.KeepParts(f.jobName(), parts)
+		return nil
+	}})
+}
+
+// call opens an association for a feed.
+func (r *Runner) call(ctx context.Context, f *Feed, ae string) (*dimse.Client, error) {
+	client, err := r.cfg.Call(ctx, Call{Title: ae, Contexts: f.Contexts})
+	if class := f.Contexts[0].AbstractSyntax; err == nil && !client.Accepts(class, "") {
+		client.Close()
+		return nil, fmt.Errorf("the AE does not take what it is to be told: it refused the presentation context of %s", class)
 	}
+	return client, err
 }
 
 // tell runs the errand of telling an AE what came since it was told last. One that is new to this hears of what comes from now on.
@@ -123,13 +147,10 @@ func (r *Runner) tellAll(ctx context.Context, f *Feed, ae string, done uint64) (
 	}
 	var client *dimse.Client
 	if len(f.Contexts) > 0 {
-		if client, err = r.cfg.Call(ctx, Call{Title: ae, Contexts: f.Contexts}); err != nil {
+		if client, err = r.call(ctx, f, ae); err != nil {
 			return done, err
 		}
 		defer client.Close()
-		if class := f.Contexts[0].AbstractSyntax; !client.Accepts(class, "") {
-			return done, fmt.Errorf("the AE does not take what it is to be told: it refused the presentation context of %s", class)
-		}
 	}
 	for len(news) > 0 {
 		for _, n := range news {

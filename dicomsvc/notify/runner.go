@@ -9,6 +9,8 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/raft/catalog"
 )
 
@@ -27,7 +29,8 @@ type Config struct {
 
 // A Runner runs this node's share of the ring's tasks. It is safe for concurrent use.
 type Runner struct {
-	cfg Config
+	cfg   Config
+	queue *queue.Queue
 
 	mu sync.Mutex
 
@@ -44,7 +47,8 @@ type errandSeen struct {
 
 // New returns a Runner.
 func New(cfg Config) *Runner {
-	return &Runner{cfg: cfg, seen: map[string]errandSeen{}, running: map[string]bool{}, upTo: map[string]uint64{}}
+	q := &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}
+	return &Runner{cfg: cfg, queue: q, seen: map[string]errandSeen{}, running: map[string]bool{}, upTo: map[string]uint64{}}
 }
 
 // looked remembers up to where an errand was found to have nothing to do, so that it is not looked for there again, and returns
@@ -156,6 +160,15 @@ func (r *Runner) Do(ctx context.Context, name string, news time.Time, work Work)
 	return errors.Join(failure, r.endErrand(ctx, append(commands, catalog.PutErrand{Errand: record})))
 }
 
+// Failure returns the error of a task's last run, at any node. Do returns nil during a backoff.
+func (r *Runner) Failure(ctx context.Context, name string) error {
+	last, err := r.cfg.Catalog.Errand(ctx, name)
+	if err == nil && last.Failures > 0 {
+		return errors.New(last.Why)
+	}
+	return err
+}
+
 // endErrand records the end of an errand, however long the ring takes to hear of it: until then it is not begun again here.
 func (r *Runner) endErrand(ctx context.Context, commands []catalog.Command) error {
 	for {
@@ -178,12 +191,5 @@ func (r *Runner) endErrand(ctx context.Context, commands []catalog.Command) erro
 
 // Reason returns the text of err, shortened to fit in a record of the catalog.
 func Reason(err error) string {
-	s, n := err.Error(), errandWhyMax
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && s[n]&0xC0 == 0x80 {
-		n--
-	}
-	return s[:n]
+	return job.Cause(err)
 }

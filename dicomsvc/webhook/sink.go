@@ -18,6 +18,8 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dispatch"
+	"osteon/dicomsvc/internal/queue"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/status"
 )
 
@@ -51,7 +53,7 @@ func (s *Sink) Check(ctx context.Context, url string) error {
 func (s *Sink) Deliver(ctx context.Context, job dispatch.Job) error {
 	err := s.deliver(ctx, job)
 	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrNotFound) { // waiting does not help
-		return refusal{err}
+		return queue.Fail(queue.Final, refusal{err})
 	}
 	return err
 }
@@ -87,11 +89,11 @@ func (s *Sink) deliver(ctx context.Context, job dispatch.Job) error {
 	header.Set(standardwebhooks.HeaderWebhookID, job.ID)
 	header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
 	header.Set(standardwebhooks.HeaderWebhookSignature, signature)
-	code, err := s.post(ctx, target, o, host.CA, header, body)
+	answer, err := s.post(ctx, target, o, host.CA, header, body)
 	if err != nil {
 		return fmt.Errorf("call %s: %w", o, err)
 	}
-	return judge(o, code)
+	return webclient.WithRetryAfter(judge(o, answer.StatusCode), answer.Header)
 }
 
 func (s *Sink) body(ctx context.Context, job dispatch.Job, names bool) ([]byte, error) {
@@ -113,9 +115,9 @@ func (s *Sink) body(ctx context.Context, job dispatch.Job, names bool) ([]byte, 
 	return json.Marshal(e)
 }
 
-// post sends one request and returns the status code. A bare Transport follows no redirect, and
-// this one has no proxy and dials only the address that was checked.
-func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, header http.Header, body []byte) (int, error) {
+// post sends one request and returns the answer without its body. A bare Transport follows no
+// redirect, and this one has no proxy and dials only the address that was checked.
+func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, header http.Header, body []byte) (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	secure := &tls.Config{MinVersion: tls.VersionTLS12}
@@ -130,15 +132,15 @@ func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, h
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(body))
 	if err != nil {
-		return 0, invalid("the URL is not valid")
+		return nil, invalid("the URL is not valid")
 	}
 	request.Header = header
 	answer, err := transport.RoundTrip(request)
 	if err != nil {
-		return 0, withoutAnswerText(err)
+		return nil, withoutAnswerText(err)
 	}
 	answer.Body.Close()
-	return answer.StatusCode, nil
+	return answer, nil
 }
 
 // withoutAnswerText drops the errors of package http that quote what the server sent.
@@ -167,6 +169,8 @@ func judge(o origin, code int) error {
 	switch code {
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return errors.New(answered)
+	case http.StatusGone: // Standard Webhooks: the receiver wants no more events
+		return queue.Fail(queue.Final, refusal{errors.New(answered + "; remove the route, or give it another URL")})
 	}
 	if code/100 == 3 {
 		return refusal{errors.New(answered + ", and webhooks follow no redirect; give the route the final URL")}

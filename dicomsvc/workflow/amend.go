@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -13,7 +14,7 @@ import (
 // change needs a quorum and is audited.
 func (svc *Service) AmendWorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem, amend func(*dicom.Dataset) error) error {
 	// amended returns a nil set if there is nothing to store.
-	amended := func(known *catalog.WorkRecord) (set *dicom.Dataset, body []byte, err error) {
+	amended := func(known *rec.Row) (set *dicom.Dataset, body []byte, err error) {
 		if known == nil {
 			return nil, nil, nil
 		}
@@ -28,7 +29,7 @@ func (svc *Service) AmendWorklistItem(ctx context.Context, p catalog.Principal, 
 		}
 		return set, body, nil
 	}
-	known, err := svc.work(ctx, catalog.WorkScheduled, item.key())
+	known, err := svc.work(ctx, worklistTable, item.key())
 	if err != nil {
 		return err
 	}
@@ -37,15 +38,15 @@ func (svc *Service) AmendWorklistItem(ctx context.Context, p catalog.Principal, 
 		return err
 	}
 	return svc.schedule(ctx, p, about{set: set}, func(p catalog.Principal) error {
-		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, worklistTable, item.key(), func(known *rec.Row) (rec.Row, error) {
 			set, body, err := amended(known)
 			switch {
 			case err != nil:
-				return catalog.PutWork{}, err
+				return rec.Row{}, err
 			case set == nil:
-				return catalog.PutWork{}, errUnchanged
+				return rec.Row{}, rec.ErrUnchanged
 			}
-			return catalog.PutWork{Index: known.Index, Body: body}, nil
+			return rec.Row{Index: known.Index, Body: body}, nil
 		})
 	})
 }

@@ -35,7 +35,7 @@ func (a about) note(ctx context.Context, c *access.Call) {
 // aboutWorkitem describes a stored workitem. The change itself reports one that cannot be read.
 func (svc *Service) aboutWorkitem(ctx context.Context, uid string) about {
 	a := about{object: uid}
-	if record, err := svc.work(ctx, catalog.WorkItem, uid); err == nil && record != nil {
+	if record, err := svc.work(ctx, workitemTable, uid); err == nil && record != nil {
 		if w, err := decodeWorkitem(uid, record.Body); err == nil {
 			a.set = w.set
 		}

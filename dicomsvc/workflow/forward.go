@@ -3,10 +3,10 @@ package workflow
 import (
 	"context"
 	"errors"
-	"time"
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/raft/catalog"
 )
@@ -14,44 +14,60 @@ import (
 // forwardLoop passes Modality Performed Procedure Steps on to the AEs whose records ask for them (`--notify mpps`), message by message as the ring applied
 // them.
 func (svc *Service) forwardLoop(ctx context.Context) {
-	svc.cfg.Tasks.Follow(ctx, &notify.Feed{
-		Notices: catalog.NoticeMPPS, Task: "performed steps", Page: svc.stepsFeed,
+	svc.cfg.Tasks.Serve(ctx, &notify.Subscription{Kind: queue.MPPS, Events: svc.stepEvents, Send: svc.forward, Feed: notify.Feed{
+		Notices: catalog.NoticeMPPS, Task: "performed steps",
 		Contexts: []dul.ProposedContext{{
 			ID: 1, AbstractSyntax: dimse.ModalityPerformedStep, TransferSyntaxes: []string{dimse.ExplicitLittleEndian, dimse.ImplicitLittleEndian},
 		}},
-	})
+	}})
 }
 
-func (svc *Service) stepsFeed(ctx context.Context, since uint64) (entries []notify.Entry, last uint64, err error) {
-	events, last, err := svc.cfg.Catalog.WorkEvents(ctx, since, eventsPage)
-	for _, e := range events {
-		entry := notify.Entry{Number: e.Number}
-		if e.Performed != "" {
-			entry.Send = func(ctx context.Context, client *dimse.Client, ae string) error {
-				return svc.forward(ctx, client, ae, e)
-			}
-		}
-		entries = append(entries, entry)
+// stepEvents implements notify.Events.
+func (svc *Service) stepEvents(ctx context.Context, since uint64) (events []notify.Event, upTo, last uint64, err error) {
+	page, last, err := svc.cfg.Catalog.WorkEvents(ctx, since, eventsPage)
+	if err != nil || len(page) == 0 {
+		return nil, since, last, err
 	}
-	return entries, last, err
+	if page[0].Number > since+1 {
+		events = append(events, notify.Event{Number: page[0].Number - 1, Gap: true})
+	}
+	for _, e := range page {
+		if e.Performed == "" {
+			continue
+		}
+		list, err := svc.cfg.Catalog.Performed(ctx, e.Performed)
+		if errors.Is(err, catalog.ErrNotFound) || err == nil && !list[0].Create {
+			continue // it was erased, or it goes with its N-CREATE
+		} else if err != nil {
+			return nil, since, last, err
+		}
+		event := notify.Event{Number: e.Number, At: e.At, Step: e.Performed, Message: e.Message[:]}
+		if steps := list[0].Steps; len(steps) > 0 {
+			event.Study = steps[0].StudyInstanceUID
+		}
+		events = append(events, event)
+	}
+	return events, page[len(page)-1].Number, last, nil
 }
 
 // forward sends the message of an event; with an N-CREATE also what was applied before it, which was held back until then.
-func (svc *Service) forward(ctx context.Context, client *dimse.Client, ae string, e catalog.WorkEvent) error {
-	list, err := svc.cfg.Catalog.Performed(ctx, e.Performed)
+func (svc *Service) forward(ctx context.Context, client *dimse.Client, _ string, e notify.Event) error {
+	var message [32]byte
+	copy(message[:], e.Message)
+	list, err := svc.cfg.Catalog.Performed(ctx, e.Step)
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && !list[0].Create {
-		return nil // forgotten since, or its N-CREATE is still to come
+		return queue.Fail(queue.Gone, errors.New("the step has expired or was erased"))
 	}
 	if err != nil {
 		return err
 	}
 	created := list[0].Number
 	for _, m := range list {
-		late := m.Number < created && e.Message == list[0].ID
-		if m.ID != e.Message && !late || m.ID == e.Message && m.Number < created {
+		late := m.Number < created && message == list[0].ID
+		if m.ID != message && !late || m.ID == message && m.Number < created {
 			continue
 		}
-		if err := svc.sendPerformed(ctx, client, ae, m, e.At); err != nil {
+		if err := svc.sendPerformed(ctx, client, m); err != nil {
 			return err
 		}
 	}
@@ -59,7 +75,7 @@ func (svc *Service) forward(ctx context.Context, client *dimse.Client, ae string
 }
 
 // sendPerformed sends one message as it came.
-func (svc *Service) sendPerformed(ctx context.Context, client *dimse.Client, ae string, m catalog.PerformedMessage, at time.Time) error {
+func (svc *Service) sendPerformed(ctx context.Context, client *dimse.Client, m catalog.PerformedMessage) error {
 	set, err := decodeSet(m.Body)
 	if err != nil {
 		return err
@@ -72,5 +88,5 @@ func (svc *Service) sendPerformed(ctx context.Context, client *dimse.Client, ae 
 	if err != nil {
 		return err
 	}
-	return svc.cfg.Tasks.CheckResponse(ae, "a performed procedure step", at, rsp)
+	return notify.Judge(rsp)
 }

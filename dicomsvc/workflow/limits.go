@@ -14,15 +14,12 @@ const (
 	// the node that took it has died; performedLook is how often it looks.
 	performedPatience = 2 * backlog.PartnerOfferAfter
 	performedLook     = 100 * time.Millisecond
-	// workTriesMax is how often a change of planned work is tried when others are first.
-	workTriesMax = 32
 	// workPatience bounds one change of planned work, an election included.
 	workPatience = 5 * time.Second
 	// worklistKept is how long worklist items stay after the day for which they were planned, workitemKept how long workitems
-	// stay once they are completed or canceled, unless somebody has a deletion lock; forgetWorkEvery is how often the leader looks.
-	worklistKept    = 90 * 24 * time.Hour
-	workitemKept    = 30 * 24 * time.Hour
-	forgetWorkEvery = time.Hour
+	// stay once they are completed or canceled, unless somebody has a deletion lock.
+	worklistKept = 90 * 24 * time.Hour
+	workitemKept = 30 * 24 * time.Hour
 	// spansMax bounds the global subscriptions of an AE that are remembered, eventsAtOnce the events of one change.
 	spansMax     = 16
 	eventsAtOnce = 16

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
-	"osteon/raft/catalog"
 )
 
 // An Overlay adds the HL7 orders that wait for the catalog to the stored worklist.
@@ -24,7 +24,7 @@ type Overlay interface {
 func (svc *Service) SetOverlay(o Overlay) { svc.overlay.Store(&o) }
 
 // waitingEntries returns the overlay's changes, ordered by index. A removal has no body.
-func (svc *Service) waitingEntries(ctx context.Context) ([]catalog.WorkRecord, error) {
+func (svc *Service) waitingEntries(ctx context.Context) ([]rec.Row, error) {
 	o := svc.overlay.Load()
 	if o == nil {
 		return nil, nil
@@ -33,9 +33,9 @@ func (svc *Service) waitingEntries(ctx context.Context) ([]catalog.WorkRecord, e
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", status.ErrResources, err)
 	}
-	records := make([]catalog.WorkRecord, 0, len(entries))
+	records := make([]rec.Row, 0, len(entries))
 	for item, set := range entries {
-		record := catalog.WorkRecord{Kind: catalog.WorkScheduled, Key: item.key()}
+		record := rec.Row{Key: item.key()}
 		if set != nil {
 			if record.Body, err = encodeSet(set); err != nil {
 				return nil, err
@@ -48,7 +48,7 @@ func (svc *Service) waitingEntries(ctx context.Context) ([]catalog.WorkRecord, e
 	return records, nil
 }
 
-func compareRecords(a, b catalog.WorkRecord) int {
+func compareRecords(a, b rec.Row) int {
 	return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Key, b.Key))
 }
 
@@ -57,20 +57,20 @@ func stepOf(entry *dicom.Dataset) *dicom.Dataset {
 }
 
 // scheduled yields the stored entries between two dates and all waiting entries, by date.
-func (svc *Service) scheduled(ctx context.Context, low, high string) iter.Seq2[catalog.WorkRecord, error] {
-	return func(yield func(catalog.WorkRecord, error) bool) {
+func (svc *Service) scheduled(ctx context.Context, low, high string) iter.Seq2[rec.Row, error] {
+	return func(yield func(rec.Row, error) bool) {
 		// The waiting entries are read first, so that one that is applied meanwhile is not missed.
 		waiting, err := svc.waitingEntries(ctx)
 		if err != nil {
-			yield(catalog.WorkRecord{}, err)
+			yield(rec.Row{}, err)
 			return
 		}
 		replaced := make(map[string]bool, len(waiting))
 		for _, record := range waiting {
 			replaced[record.Key] = true
 		}
-		waiting = slices.DeleteFunc(waiting, func(r catalog.WorkRecord) bool { return r.Body == nil })
-		for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, low, high) {
+		waiting = slices.DeleteFunc(waiting, func(r rec.Row) bool { return r.Body == nil })
+		for record, err := range worklistTable.Scan(ctx, svc.cfg.Catalog.Reader, low, high) {
 			if err != nil {
 				yield(record, fmt.Errorf("%w: %w", status.ErrResources, err))
 				return
@@ -93,15 +93,15 @@ func (svc *Service) scheduled(ctx context.Context, low, high string) iter.Seq2[c
 }
 
 // scheduledItem returns one entry, waiting or stored. It returns nil if there is none.
-func (svc *Service) scheduledItem(ctx context.Context, item WorklistItem) (*catalog.WorkRecord, error) {
+func (svc *Service) scheduledItem(ctx context.Context, item WorklistItem) (*rec.Row, error) {
 	waiting, err := svc.waitingEntries(ctx)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(waiting, func(r catalog.WorkRecord) bool { return r.Key == item.key() })
+	at := slices.IndexFunc(waiting, func(r rec.Row) bool { return r.Key == item.key() })
 	switch {
 	case at < 0:
-		return svc.work(ctx, catalog.WorkScheduled, item.key())
+		return svc.work(ctx, worklistTable, item.key())
 	case waiting[at].Body == nil:
 		return nil, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -50,63 +51,43 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 // returns when ctx has ended and these loops have stopped.
 func (svc *Service) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	loops.Go(func() { svc.workLoop(ctx) })
+	loops.Go(func() { svc.cfg.Ring.Run(ctx, svc.cfg.Ring.Records().Upkeep()...) })
 	loops.Go(func() { svc.forwardLoop(ctx) })
 	loops.Go(func() { svc.worklistLoop(ctx) })
 	loops.Wait()
 }
 
-// errUnchanged ends a change that turns out to be none.
-var errUnchanged = errors.New("nothing to change")
-
 // changeWork changes one record of planned work in turn with everybody else in the ring. change gets the record as it is,
-// nil when there is none, and returns what it becomes, without Kind, Key, Base and Change; it may be called again when somebody
-// else was first. Its errors are returned; errUnchanged ends the change in peace. ErrResources without a quorum.
-func (svc *Service) changeWork(ctx context.Context, p catalog.Principal, kind catalog.WorkKind, key string, change func(known *catalog.WorkRecord) (catalog.PutWork, error)) error {
+// nil when there is none, and returns what it becomes, without Key and Base; it may be called again when somebody
+// else was first. Its errors are returned; rec.ErrUnchanged ends the change in peace. ErrResources without a quorum.
+func (svc *Service) changeWork(ctx context.Context, p catalog.Principal, table rec.Table[rec.Row], key string, change func(known *rec.Row) (rec.Row, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, workPatience)
 	defer cancel()
 	if err := svc.cfg.Ring.AwaitCatchUp(ctx); err != nil {
 		return fmt.Errorf("%w: the ring cannot decide anything now: %w", status.ErrResources, err)
 	}
-	for range workTriesMax {
-		known, err := svc.work(ctx, kind, key)
-		if err != nil {
-			return err
+	var refused error
+	_, err := table.Update(ctx, svc.cfg.Ring.Records(), p, key, func(row *rec.Row) error {
+		base, known := row.Base, row
+		if base == 0 {
+			known = nil
 		}
-		c, err := change(known)
-		if errors.Is(err, errUnchanged) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		c.Kind, c.Key = kind, key
-		if known != nil {
-			c.Base = known.Number
-		}
-		if _, err := io.ReadFull(svc.cfg.Rand, c.Change[:]); err != nil {
-			return fmt.Errorf("name a change: %w", err)
-		}
-		results, index, err := svc.cfg.Catalog.Do(ctx, p, c)
-		if errors.Is(err, catalog.ErrInvalid) {
-			return fmt.Errorf("%w: %w", status.ErrLimit, err)
-		}
-		if err == nil {
-			err = svc.cfg.Catalog.WaitApplied(ctx, index)
-		}
-		if err != nil {
-			return fmt.Errorf("%w: %w", status.ErrResources, err)
-		}
-		if err = results[0].Err(); !errors.Is(err, catalog.ErrRaced) {
-			return err
-		}
+		*row, refused = change(known)
+		row.Key, row.Base = key, base
+		return refused
+	})
+	switch {
+	case err == nil || refused != nil:
+		return err
+	case errors.Is(err, catalog.ErrInvalid):
+		return fmt.Errorf("%w: %w", status.ErrLimit, err)
 	}
-	return fmt.Errorf("%w: others change it all the time", status.ErrResources)
+	return fmt.Errorf("%w: %w", status.ErrResources, err)
 }
 
 // work returns a record as applied here, nil when there is none.
-func (svc *Service) work(ctx context.Context, kind catalog.WorkKind, key string) (*catalog.WorkRecord, error) {
-	record, err := svc.cfg.Catalog.Work(ctx, kind, key)
+func (svc *Service) work(ctx context.Context, table rec.Table[rec.Row], key string) (*rec.Row, error) {
+	record, err := table.Get(ctx, svc.cfg.Catalog.Reader, key)
 	switch {
 	case errors.Is(err, catalog.ErrNotFound):
 		return nil, nil

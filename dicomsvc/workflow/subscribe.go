@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -102,7 +102,7 @@ func decodeSubscriber(b []byte) (*subscriber, error) {
 
 // subscriptions returns those of an AE, of all where none is named.
 func (svc *Service) subscriptions(ctx context.Context, ae string) (list []*subscriber, err error) {
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkSubscription, "", "") {
+	for record, err := range subscriptionTable.Scan(ctx, svc.cfg.Catalog.Reader, "", "") {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
@@ -142,7 +142,7 @@ func (svc *Service) SubscribeWorkitems(ctx context.Context, p catalog.Principal,
 			}
 			return svc.stateReports(ctx, s)
 		}
-		record, err := svc.work(ctx, catalog.WorkItem, uid)
+		record, err := svc.work(ctx, workitemTable, uid)
 		if err != nil {
 			return nil, err
 		}
@@ -193,7 +193,7 @@ func (svc *Service) UnsubscribeWorkitems(ctx context.Context, p catalog.Principa
 			s.Spans, s.Items = nil, nil
 			return nil, nil
 		}
-		record, err := svc.work(ctx, catalog.WorkItem, uid)
+		record, err := svc.work(ctx, workitemTable, uid)
 		if err == nil && record == nil {
 			err = WorkitemUnknown
 		}
@@ -217,7 +217,7 @@ func (svc *Service) changeSubscriber(ctx context.Context, p catalog.Principal, a
 	}
 	return svc.perform(ctx, p, about{object: ae}, func(p catalog.Principal) error {
 		var later [][]byte
-		err := svc.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+		err := svc.changeWork(ctx, p, subscriptionTable, ae, func(known *rec.Row) (c rec.Row, err error) {
 			s := &subscriber{Version: subscriberVersion, AE: ae}
 			if known != nil {
 				if s, err = decodeSubscriber(known.Body); err != nil {
@@ -238,7 +238,7 @@ func (svc *Service) changeSubscriber(ctx context.Context, p catalog.Principal, a
 			n := min(len(events), eventsAtOnce)
 			c.Events, later = events[:n], events[n:]
 			if len(s.Spans)+len(s.Items) == 0 && known == nil {
-				return c, errUnchanged
+				return c, rec.ErrUnchanged
 			}
 			if len(s.Spans)+len(s.Items) > 0 {
 				c.Body, err = json.Marshal(s)
@@ -247,11 +247,11 @@ func (svc *Service) changeSubscriber(ctx context.Context, p catalog.Principal, a
 		})
 		for len(later) > 0 && err == nil {
 			n := min(len(later), eventsAtOnce)
-			err = svc.changeWork(ctx, p, catalog.WorkSubscription, ae, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+			err = svc.changeWork(ctx, p, subscriptionTable, ae, func(known *rec.Row) (rec.Row, error) {
 				if known == nil {
-					return catalog.PutWork{}, errUnchanged
+					return rec.Row{}, rec.ErrUnchanged
 				}
-				return catalog.PutWork{Index: known.Index, Body: known.Body, Events: later[:n]}, nil
+				return rec.Row{Index: known.Index, Body: known.Body, Events: later[:n]}, nil
 			})
 			later = later[n:]
 		}
@@ -409,7 +409,7 @@ func (svc *Service) eventFor(ctx context.Context, ae string, e catalog.WorkEvent
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	record, err := svc.work(ctx, catalog.WorkItem, event.SOPInstance)
+	record, err := svc.work(ctx, workitemTable, event.SOPInstance)
 	if record == nil || err != nil {
 		return nil, err
 	}
@@ -421,13 +421,4 @@ func (svc *Service) eventFor(ctx context.Context, ae string, e catalog.WorkEvent
 		return nil, nil
 	}
 	return event, nil
-}
-
-// workLoop forgets old work.
-func (svc *Service) workLoop(ctx context.Context) {
-	for range cluster.Ticks(ctx, forgetWorkEvery) {
-		if err := svc.forgetWork(ctx); err != nil && ctx.Err() == nil {
-			svc.cfg.Log.Warn("old work not forgotten, will be tried again", "err", err)
-		}
-	}
 }

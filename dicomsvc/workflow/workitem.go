@@ -3,15 +3,14 @@ package workflow
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
-	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -163,12 +162,12 @@ func (svc *Service) CreateWorkitem(ctx context.Context, p catalog.Principal, uid
 		set.SetStrings(dicom.ProcedureStepState, StateScheduled)
 		set.SetStrings(dicom.ScheduledProcedureStepModificationDateTime, svc.dicomNow())
 		w := &workitem{uid: uid, set: set}
-		return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, workitemTable, uid, func(known *rec.Row) (rec.Row, error) {
 			if known != nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: another workitem has this UID", status.ErrDuplicate)
+				return rec.Row{}, fmt.Errorf("%w: another workitem has this UID", status.ErrDuplicate)
 			}
 			if w.born, err = svc.cfg.Catalog.WorkNumber(); err != nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: %w", status.ErrResources, err)
+				return rec.Row{}, fmt.Errorf("%w: %w", status.ErrResources, err)
 			}
 			return w.put(nil)
 		})
@@ -177,7 +176,7 @@ func (svc *Service) CreateWorkitem(ctx context.Context, p catalog.Principal, uid
 }
 
 // put returns the change that makes the workitem what it is now, with the events that tell what differs from before.
-func (w *workitem) put(before *dicom.Dataset) (c catalog.PutWork, err error) {
+func (w *workitem) put(before *dicom.Dataset) (c rec.Row, err error) {
 	if c.Body, err = w.encode(); err != nil {
 		return c, err
 	}
@@ -189,10 +188,10 @@ func (w *workitem) put(before *dicom.Dataset) (c catalog.PutWork, err error) {
 
 func (svc *Service) dicomNow() string { return svc.cfg.Now().UTC().Format("20060102150405") + "+0000" }
 
-// changeWorkitem changes a workitem that is there. change may set what differs and return a status as an error; errUnchanged
+// changeWorkitem changes a workitem that is there. change may set what differs and return a status as an error; rec.ErrUnchanged
 // ends it in peace.
 func (svc *Service) changeWorkitem(ctx context.Context, p catalog.Principal, uid string, change func(w *workitem) error) error {
-	return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+	return svc.changeWork(ctx, p, workitemTable, uid, func(known *rec.Row) (c rec.Row, err error) {
 		if known == nil {
 			return c, WorkitemUnknown
 		}
@@ -249,7 +248,7 @@ func (svc *Service) ChangeWorkitemState(ctx context.Context, p catalog.Principal
 			status := w.allow(transaction, state)
 			if status == WorkitemAlreadyCanceled || status == WorkitemAlreadyCompleted {
 				remark = status
-				return errUnchanged
+				return rec.ErrUnchanged
 			}
 			if status != 0 {
 				return status
@@ -323,7 +322,7 @@ func (svc *Service) enter(w *workitem, state string) {
 // of one IN PROGRESS whoever performs it is told, with the reasons in set. remark is zero, or says that it is canceled already. Errors: WorkitemStatus, ErrDenied, ErrResources.
 func (svc *Service) CancelWorkitem(ctx context.Context, p catalog.Principal, uid, requestingAE string, set *dicom.Dataset) (remark WorkitemStatus, err error) {
 	err = svc.schedule(ctx, p, svc.aboutWorkitem(ctx, uid), func(p catalog.Principal) error {
-		return svc.changeWork(ctx, p, catalog.WorkItem, uid, func(known *catalog.WorkRecord) (c catalog.PutWork, err error) {
+		return svc.changeWork(ctx, p, workitemTable, uid, func(known *rec.Row) (c rec.Row, err error) {
 			remark = 0
 			if known == nil {
 				return c, WorkitemUnknown
@@ -337,10 +336,10 @@ func (svc *Service) CancelWorkitem(ctx context.Context, p catalog.Principal, uid
 				return c, WorkitemCompleted
 			case StateCanceled:
 				remark = WorkitemAlreadyCanceled
-				return c, errUnchanged
+				return c, rec.ErrUnchanged
 			case StateInProgress:
 				event, err := cancelRequested(uid, requestingAE, set)
-				return catalog.PutWork{Index: known.Index, Body: known.Body, Events: [][]byte{event}}, err
+				return rec.Row{Index: known.Index, Body: known.Body, Events: [][]byte{event}}, err
 			}
 			before := w.set.Clone()
 			svc.enter(w, StateInProgress)
@@ -395,7 +394,7 @@ func (svc *Service) Workitem(ctx context.Context, p catalog.Principal, uid strin
 		return nil, err
 	}
 	stale := svc.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout) // without a quorum what is known here has to do
-	record, err := svc.work(ctx, catalog.WorkItem, uid)
+	record, err := svc.work(ctx, workitemTable, uid)
 	switch {
 	case err != nil:
 		return nil, err
@@ -447,7 +446,7 @@ func (svc *Service) workitems(ctx context.Context, keys []catalog.Key, how catal
 			}
 		}
 	}
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkItem, low, high) {
+	for record, err := range workitemTable.Scan(ctx, svc.cfg.Catalog.Reader, low, high) {
 		if err != nil {
 			return fmt.Errorf("%w: %w", status.ErrResources, err)
 		}
@@ -470,57 +469,4 @@ func (svc *Service) workitems(ctx context.Context, keys []catalog.Key, how catal
 		}
 	}
 	return nil
-}
-
-// forgetWork removes what is over and kept long enough: performed procedure steps, worklist items, and workitems on which
-// nobody has a deletion lock (PS3.4 §CC.2.1.3). The leader does it, now and then.
-func (svc *Service) forgetWork(ctx context.Context) error {
-	if !svc.cfg.Ring.Leads() {
-		return nil
-	}
-	now := svc.cfg.Now()
-	var errs []error
-	for step, err := range svc.cfg.Catalog.PerformedSteps(ctx) {
-		if err != nil {
-			return err
-		}
-		if now.Sub(step.First) > catalog.PerformedKept+time.Hour {
-			errs = append(errs, svc.cfg.Ring.Propose(ctx, catalog.ForgetPerformed{SOPInstanceUID: step.SOPInstanceUID}))
-		}
-	}
-	subscriptions, err := svc.subscriptions(ctx, "")
-	if err != nil {
-		return err
-	}
-	system := svc.cfg.Ring.AsSystem()
-	remove := func(kind catalog.WorkKind, key string, number uint64) {
-		errs = append(errs, svc.changeWork(ctx, system, kind, key, func(known *catalog.WorkRecord) (catalog.PutWork, error) {
-			if known == nil || known.Number != number {
-				return catalog.PutWork{}, errUnchanged
-			}
-			return catalog.PutWork{}, nil
-		}))
-	}
-	before := now.Add(-worklistKept).Format("20060102")
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkScheduled, "0", before) {
-		if err != nil {
-			return err
-		}
-		remove(record.Kind, record.Key, record.Number)
-	}
-	for record, err := range svc.cfg.Catalog.WorkBetween(ctx, catalog.WorkItem, "", "") {
-		if err != nil {
-			return err
-		}
-		w, err := decodeWorkitem(record.Key, record.Body)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		locked := slices.ContainsFunc(subscriptions, func(s *subscriber) bool { _, lock := s.follows(w); return lock })
-		if w.final() && !locked && now.Sub(record.At) > workitemKept {
-			remove(record.Kind, record.Key, record.Number)
-		}
-	}
-	return errors.Join(errs...)
 }

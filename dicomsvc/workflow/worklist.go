@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -277,11 +278,11 @@ func (svc *Service) PutWorklistItem(ctx context.Context, p catalog.Principal, se
 		if err != nil {
 			return err
 		}
-		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, worklistTable, item.key(), func(known *rec.Row) (rec.Row, error) {
 			if created = known == nil; !created && string(known.Body) == string(body) {
-				return catalog.PutWork{}, errUnchanged
+				return rec.Row{}, rec.ErrUnchanged
 			}
-			return catalog.PutWork{Index: plainDate(step.String(dicom.ScheduledProcedureStepStartDate)), Body: body}, nil
+			return rec.Row{Index: plainDate(step.String(dicom.ScheduledProcedureStepStartDate)), Body: body}, nil
 		})
 	})
 	return item, created, err
@@ -350,11 +351,11 @@ func (svc *Service) newShortID() (string, error) {
 // RemoveWorklistItem takes an entry off the Modality Worklist. Errors: ErrNotFound, ErrDenied, ErrResources.
 func (svc *Service) RemoveWorklistItem(ctx context.Context, p catalog.Principal, item WorklistItem) error {
 	return svc.schedule(ctx, p, about{study: item.StudyInstanceUID}, func(p catalog.Principal) error {
-		return svc.changeWork(ctx, p, catalog.WorkScheduled, item.key(), func(known *catalog.WorkRecord) (catalog.PutWork, error) {
+		return svc.changeWork(ctx, p, worklistTable, item.key(), func(known *rec.Row) (rec.Row, error) {
 			if known == nil {
-				return catalog.PutWork{}, fmt.Errorf("%w: no such worklist item", status.ErrNotFound)
+				return rec.Row{}, fmt.Errorf("%w: no such worklist item", status.ErrNotFound)
 			}
-			return catalog.PutWork{}, nil
+			return rec.Row{}, nil
 		})
 	})
 }

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
@@ -227,14 +229,14 @@ func (svc *Service) worklistLoop(ctx context.Context) {
 		return
 	}
 	fetched, empty, limited := map[string]time.Time{}, map[string]bool{}, map[string]bool{}
-	for range cluster.Ticks(ctx, worklistLook) {
+	const name = "fetch worklists"
+	svc.cfg.Ring.Run(ctx, job.Job{Name: name, Every: worklistLook, Step: func(ctx context.Context) error {
 		sources, err := svc.WorklistSources(ctx)
-		if err != nil {
-			svc.cfg.Log.Error("not known whose worklists are to be fetched", "err", err)
-		}
+		maps.DeleteFunc(sources, func(ae string, _ time.Duration) bool { return !svc.cfg.Ring.Owns("worklist "+ae, place.NodeID{}) })
+		svc.cfg.Ring.Jobs().KeepParts(name, slices.Collect(maps.Keys(sources)))
 		for ae, every := range sources {
 			now := svc.cfg.Now()
-			if now.Sub(fetched[ae]) < every || !svc.cfg.Ring.Owns("worklist "+ae, place.NodeID{}) {
+			if now.Sub(fetched[ae]) < every {
 				continue
 			}
 			fetched[ae] = now
@@ -248,15 +250,14 @@ func (svc *Service) worklistLoop(ctx context.Context) {
 				svc.cfg.Log.Warn("an AE limits its worklist answers, so cancelled entries are not removed: raise its limit", "ae", ae)
 			}
 			empty[ae], limited[ae] = result.Kept > 0 && result.Listed == 0, result.Limited
-			if result.Unproven != "" {
-				svc.cfg.Log.Warn("a fetched worklist may lack entries: raise the AE's limit on C-FIND results", "ae", ae, "why", result.Unproven)
-			}
 			switch {
-			case err != nil && ctx.Err() == nil:
-				svc.cfg.Log.Warn("worklist not fetched, will be tried again", "ae", ae, "err", err)
-			case result.Refused > 0:
-				svc.cfg.Log.Warn("some entries of a worklist are not good for modalities", "ae", ae, "refused", result.Refused, "why", result.Why)
+			case err == nil && result.Unproven != "":
+				err = fmt.Errorf("the fetched worklist may lack entries; raise the AE's limit on C-FIND results: %s", result.Unproven)
+			case err == nil && result.Refused > 0:
+				err = fmt.Errorf("%d entries are not good for modalities: %s", result.Refused, result.Why)
 			}
+			svc.cfg.Ring.Jobs().Report(ctx, job.Part(name, ae), err)
 		}
-	}
+		return err
+	}})
 }

@@ -7,7 +7,11 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"osteon/dicomsvc/internal/job"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -19,6 +23,10 @@ type collector struct {
 	// from holds a position for each cursor, by key, up to which all events are queued. It is ahead of
 	// the stored cursor while the feed has nothing for the receiver.
 	from map[string]uint64
+	// settings holds each receiver's settings at the last tick, and changed when they last changed.
+	settings map[string]string
+	changed  map[string]time.Time
+	sending  sync.WaitGroup
 }
 
 func cursorKey(receiver, kind string) string { return "cursor " + receiver + " " + kind }
@@ -56,11 +64,22 @@ func (c *collector) look(ctx context.Context) ([]receiver, error) {
 	return receivers, nil
 }
 
-// A feed turns a page of entries after since into commands. It returns the last number that it read.
-type feed func(ctx context.Context, r receiver, since uint64) (commands []catalog.Command, upTo uint64, err error)
+// news is what one page of a feed holds for a receiver.
+type news struct {
+	events []record
+	marks  []rec.Change // of the held studies
+	gap    bool         // the feed has dropped entries before this page
+	upTo   uint64       // the last number that was read
+}
+
+// A feed reads a page of entries after since.
+type feed func(ctx context.Context, r receiver, since uint64) (found news, err error)
 
 // collect queues the new events of a receiver.
 func (c *collector) collect(ctx context.Context, r receiver) (err error) {
+	if moving, err := c.move(ctx, r); moving || err != nil {
+		return err // newer events must not overtake those
+	}
 	if r.wants(Steps) {
 		err = c.follow(ctx, r, Steps, c.endedSteps)
 	}
@@ -85,39 +104,46 @@ func (c *collector) follow(ctx context.Context, r receiver, kind string, read fe
 			return err
 		}
 		since := max(cursor.Number, c.from[key])
-		commands, upTo, err := read(ctx, r, since)
+		found, err := read(ctx, r, since)
 		if err != nil {
 			return err
 		}
-		if len(commands) > 0 || cursor.base == 0 || upTo-cursor.Number >= cursorLag {
-			cursor.Receiver, cursor.Kind, cursor.Number = r.id, kind, upTo
-			if err := c.commit(ctx, append(commands, cursor.put(shelfCursor))...); err != nil {
+		if len(found.events)+len(found.marks) > 0 || found.gap || cursor.base == 0 || found.upTo-cursor.Number >= cursorLag {
+			cursor.Receiver, cursor.Kind, cursor.Number = r.id, kind, found.upTo
+			if err := c.enqueue(ctx, r, found); err != nil {
+				return err
+			}
+			if err := c.cfg.Ring.Records().Apply(ctx, append(found.marks, cursor.put(shelfCursor))...); err != nil {
 				return err
 			}
 		}
-		c.from[key] = upTo
+		c.from[key] = found.upTo
 	}
 	return nil
 }
 
 // stableStudies queues a study when it becomes stable after new images. A report that is added to a
 // study must not announce it again, because the RIS would set its order back to "images available".
-func (c *collector) stableStudies(ctx context.Context, r receiver, since uint64) (commands []catalog.Command, upTo uint64, err error) {
-	changes, last, err := c.cfg.Catalog.Changes(ctx, since, page)
-	if errors.Is(err, catalog.ErrTooOld) {
-		c.cfg.Log.Error("the change feed no longer reaches back to an HL7 receiver's cursor; some studies were not announced", "receiver", r.Name)
-		return nil, last, nil
-	}
-	if err != nil || len(changes) == 0 {
-		return nil, max(since, last), err
-	}
+func (c *collector) stableStudies(ctx context.Context, r receiver, since uint64) (found news, err error) {
+	found.upTo, _, err = job.Follow(ctx, c.cfg.Catalog.Reader, since, job.Follower{
+		Pages: 1,
+		Page:  func(changes []catalog.ChangeEntry) error { return c.readChanges(ctx, r, changes, &found) },
+		Gap: func(uint64) error {
+			found.gap = true
+			return nil
+		},
+	})
+	return found, err
+}
+
+func (c *collector) readChanges(ctx context.Context, r receiver, changes []catalog.ChangeEntry, found *news) (err error) {
 	held := map[string]bool{} // by study, as of the change in hand
 	stored := map[string]record{}
 	for _, change := range changes {
 		study := change.StudyInstanceUID
 		if _, known := stored[study]; !known {
 			if stored[study], err = c.get(ctx, "held "+r.id+" "+study); err != nil {
-				return nil, 0, err
+				return err
 			}
 			held[study] = stored[study].base != 0
 		}
@@ -129,22 +155,22 @@ func (c *collector) stableStudies(ctx context.Context, r receiver, since uint64)
 		case change.Kind == catalog.ChangeStable && held[study]:
 			event := record{Receiver: r.id, Kind: Images, Number: change.Number, At: change.At, Study: study}
 			event.key, held[study] = event.eventKey(), false
-			commands = append(commands, event.put(shelfQueued))
+			found.events = append(found.events, event)
 		}
 		if err != nil {
-			return nil, 0, err
+			return err
 		}
 	}
 	for _, study := range slices.Sorted(maps.Keys(held)) {
 		switch mark := stored[study]; {
 		case held[study] && mark.base == 0:
 			mark.Receiver, mark.Kind, mark.Study = r.id, Images, study
-			commands = append(commands, mark.put(shelfHeld))
+			found.marks = append(found.marks, mark.put(shelfHeld))
 		case !held[study] && mark.base != 0:
-			commands = append(commands, mark.remove())
+			found.marks = append(found.marks, mark.remove())
 		}
 	}
-	return commands, changes[len(changes)-1].Number, nil
+	return nil
 }
 
 // hasImages reports whether a series, or a whole study, serves anything but documents.
@@ -168,21 +194,19 @@ func isDocument(class string) bool {
 }
 
 // endedSteps queues one event for each scheduled step of a performed step that has ended.
-func (c *collector) endedSteps(ctx context.Context, r receiver, since uint64) (commands []catalog.Command, upTo uint64, err error) {
+func (c *collector) endedSteps(ctx context.Context, r receiver, since uint64) (found news, err error) {
 	events, last, err := c.cfg.Catalog.WorkEvents(ctx, since, page)
 	if err != nil || len(events) == 0 {
-		return nil, max(since, last), err
+		return news{upTo: max(since, last)}, err
 	}
-	if events[0].Number > since+1 {
-		c.cfg.Log.Error("the feed of procedure steps no longer reaches back to an HL7 receiver's cursor; some steps were not announced", "receiver", r.Name)
-	}
+	found.gap, found.upTo = events[0].Number > since+1, events[len(events)-1].Number
 	for _, e := range events {
 		if e.Performed == "" {
 			continue
 		}
 		created, ended, err := c.performed(ctx, e.Performed)
 		if err != nil {
-			return nil, 0, err
+			return found, err
 		}
 		// After a partition, the final N-SET can reach the catalog before the N-CREATE.
 		if ended == nil || created.Number > ended.Number && e.Message != created.ID || created.Number < ended.Number && e.Message != ended.ID {
@@ -191,10 +215,10 @@ func (c *collector) endedSteps(ctx context.Context, r receiver, since uint64) (c
 		for i, step := range created.Steps {
 			event := record{Receiver: r.id, Kind: Steps, Number: e.Number, At: e.At, Study: step.StudyInstanceUID, Step: e.Performed, Item: i}
 			event.key = event.eventKey()
-			commands = append(commands, event.put(shelfQueued))
+			found.events = append(found.events, event)
 		}
 	}
-	return commands, events[len(events)-1].Number, nil
+	return found, nil
 }
 
 // performed returns the messages that created and ended a step. Both are nil unless it has both.
@@ -210,7 +234,7 @@ func (o *Outbox) performed(ctx context.Context, uid string) (created, ended *cat
 	return &list[0], &list[final], nil
 }
 
-// sweep removes the records of subscriptions that have ended, and refusals that are too old.
+// sweep removes the records of subscriptions that have ended.
 func (o *Outbox) sweep(ctx context.Context) error {
 	cursors, err := o.list(ctx, shelfCursor, "", math.MaxInt)
 	if err != nil {
@@ -219,9 +243,7 @@ func (o *Outbox) sweep(ctx context.Context) error {
 	receivers := o.receivers() // after the cursors, so that a new subscription's cursor has its receiver
 	for _, cursor := range cursors {
 		live := slices.ContainsFunc(receivers, func(r receiver) bool { return r.id == cursor.Receiver && r.wants(cursor.Kind) })
-		if live {
-			err = o.expire(ctx, cursor.Receiver)
-		} else {
+		if !live {
 			err = o.forget(ctx, cursor)
 		}
 		if err != nil {
@@ -231,24 +253,15 @@ func (o *Outbox) sweep(ctx context.Context) error {
 	return nil
 }
 
-func (o *Outbox) expire(ctx context.Context, receiver string) error {
-	oldest, err := o.list(ctx, shelfRefused, receiver, 1)
-	if err != nil || len(oldest) == 0 || o.cfg.Now().Sub(oldest[0].Refused) < refusedKept {
-		return err
-	}
-	return o.commit(ctx, oldest[0].remove())
-}
-
 // forget removes a subscription's records. The cursor goes last, so that an interrupted sweep resumes.
 func (o *Outbox) forget(ctx context.Context, cursor record) error {
-	var commands []catalog.Command
+	if err := o.cancelEntries(ctx, cursor); err != nil {
+		return err
+	}
+	var commands []rec.Change
 	for _, shelf := range []string{shelfHeld, shelfQueued, shelfRefused} {
 		prefix := shelf + " " + cursor.Receiver
-		for w, err := range o.cfg.Catalog.WorkBetween(ctx, catalog.WorkOutbound, prefix, prefix) {
-			if err != nil {
-				return err
-			}
-			r, err := decodeRecord(w)
+		for r, err := range table.Scan(ctx, o.cfg.Catalog.Reader, prefix, prefix) {
 			if err != nil {
 				return err
 			}
@@ -263,5 +276,5 @@ func (o *Outbox) forget(ctx context.Context, cursor record) error {
 	if len(commands) < page*pagesPerTick {
 		commands = append(commands, cursor.remove())
 	}
-	return o.commit(ctx, commands...)
+	return o.cfg.Ring.Records().Apply(ctx, commands...)
 }

@@ -11,8 +11,6 @@ const (
 	pagesPerTick = 16
 	// cursorLag is how far a stored cursor may trail its feed while no event concerns the receiver.
 	cursorLag = 1024
-	// commitTimeout bounds one change of the catalog.
-	commitTimeout = 10 * time.Second
 
 	// answerTimeout bounds the wait for a connection or an acknowledgement. No message is begun after
 	// batchTime, so a batch ends within notify.Timeout.

@@ -1,18 +1,18 @@
 // Package outbox sends HL7 messages to the systems that asked for them: a study's images are
 // available, or a procedure step has ended.
 //
-// Each receiver has one ordered queue in the catalog, so it survives the loss of any node. One node
+// Each receiver has an ordered lane in the outgoing queue, which survives the loss of any node. One node
 // copies events from the catalog's feeds into the queue and sends them, each at least once. The
 // queue holds only UIDs. A message is built when it is sent, so it names the patient as the ring
 // knows them then, and a deleted study is never announced.
 //
-// All records are of the kind catalog.WorkOutbound. Their index starts with a shelf and the
+// The other records are of the kind catalog.WorkOutbound. Their index starts with a shelf and the
 // receiver's ID:
 //
 //	c RECEIVER       a cursor in the feed of one kind of event
 //	h RECEIVER       a study with new images, held until it is stable
-//	q RECEIVER TIME  a queued event
-//	r RECEIVER TIME  an event that the receiver refused
+//	q RECEIVER TIME  a queued event, up to edition 5
+//	r RECEIVER TIME  an event that the receiver refused, up to edition 5
 package outbox
 
 import (
@@ -24,12 +24,13 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -60,11 +61,15 @@ type Config struct {
 type Outbox struct {
 	cfg   Config
 	tasks *notify.Runner
+	queue *queue.Queue
 }
 
 // New returns an Outbox that does nothing until Run is called.
 func New(cfg Config) *Outbox {
-	return &Outbox{cfg: cfg, tasks: notify.New(notify.Config{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log})}
+	return &Outbox{
+		cfg: cfg, queue: &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log},
+		tasks: notify.New(notify.Config{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}),
+	}
 }
 
 // A receiver is a sender that asked for events.
@@ -78,11 +83,15 @@ func (r receiver) wants(kind string) bool { return slices.Contains(r.Notify, kin
 // task names the receiver's task in the catalog.
 func (r receiver) task() string { return "hl7 out " + r.id }
 
+func receiverID(name string) string {
+	sum := sha256.Sum256([]byte(strings.ToLower(name)))
+	return hex.EncodeToString(sum[:8])
+}
+
 func (o *Outbox) receivers() (list []receiver) {
 	for _, s := range o.cfg.Senders() {
 		if len(s.Notify) > 0 {
-			sum := sha256.Sum256([]byte(strings.ToLower(s.Name)))
-			list = append(list, receiver{s, hex.EncodeToString(sum[:8])})
+			list = append(list, receiver{s, receiverID(s.Name)})
 		}
 	}
 	return list
@@ -90,40 +99,42 @@ func (o *Outbox) receivers() (list []receiver) {
 
 // Run fills and sends the queues that this node owns, until ctx ends.
 func (o *Outbox) Run(ctx context.Context) {
-	var sending sync.WaitGroup
-	defer sending.Wait()
-	c := &collector{Outbox: o}
-	settings := map[string]string{} // of each receiver, at the last tick
-	changed := map[string]time.Time{}
+	c := &collector{Outbox: o, settings: map[string]string{}, changed: map[string]time.Time{}}
+	defer c.sending.Wait()
+	c.sending.Go(func() { o.queue.Run(ctx, "send HL7 messages", o.sender()) })
 	_, err := c.look(ctx)
-	o.report(ctx, "", err)
-	for range o.cfg.Ring.SettledTicks(ctx, tick) {
-		receivers, err := c.look(ctx)
-		o.report(ctx, "", err)
-		for _, r := range receivers {
-			if now := fmt.Sprint(r.Sender); settings[r.id] != now {
-				settings[r.id], changed[r.id] = now, o.cfg.Now() // a corrected address skips the backoff
-			}
-			if !o.cfg.Ring.Owns(r.task(), place.NodeID{}) {
-				continue
-			}
-			o.report(ctx, r.Name, c.collect(ctx, r))
-			if since := changed[r.id]; o.tasks.Enter(r.task()) {
-				sending.Go(func() { // ends with the queue, at the first failure, or with ctx
-					defer o.tasks.Leave(r.task())
-					o.report(ctx, r.Name, o.drain(ctx, r, since))
-				})
-			}
-		}
-		if err == nil && o.cfg.Ring.Leads() {
-			o.report(ctx, "", o.sweep(ctx))
-		}
-	}
+	o.cfg.Ring.Jobs().Report(ctx, collecting, err)
+	o.cfg.Ring.Run(ctx, append(o.cfg.Ring.Records().Upkeep(), job.Job{Name: collecting, Owner: job.EachNode, Every: tick, Step: c.step})...)
 }
 
-// report logs a failure. A missing quorum is not logged, because the ring reports that itself.
-func (o *Outbox) report(ctx context.Context, receiver string, err error) {
-	if err != nil && err != errNoQuorum && ctx.Err() == nil {
-		o.cfg.Log.Warn("outgoing HL7 messages wait and will be retried", "receiver", receiver, "err", err)
+// collecting names the job that fills the queues.
+const collecting = "queue HL7 messages"
+
+func (c *collector) step(ctx context.Context) error {
+	receivers, err := c.look(ctx)
+	if err != nil {
+		return err
 	}
+	var owned []string
+	for _, r := range receivers {
+		now := fmt.Sprint(r.Sender)
+		changed := c.settings[r.id] != now // a corrected address skips the backoff
+		if changed {
+			c.settings[r.id], c.changed[r.id] = now, c.cfg.Now()
+		}
+		if !c.cfg.Ring.Owns(r.task(), place.NodeID{}) {
+			continue
+		}
+		owned = append(owned, r.Name)
+		err := c.collect(ctx, r)
+		if changed && err == nil {
+			err = c.queue.Hurry(ctx, r.lane())
+		}
+		c.cfg.Ring.Jobs().Report(ctx, job.Part(collecting, r.Name), err)
+		c.startDrain(ctx, r)
+	}
+	if c.cfg.Ring.Jobs().KeepParts(collecting, owned); c.cfg.Ring.Leads() {
+		return c.sweep(ctx)
+	}
+	return nil
 }

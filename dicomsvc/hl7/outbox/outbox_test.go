@@ -488,7 +488,7 @@ func TestRecordGolden(t *testing.T) {
 	if got, err := decodeRecord(catalog.WorkRecord{Body: golden}); got != want || err != nil {
 		t.Errorf("read %+v, %v", got, err)
 	}
-	if got := want.put(shelfRefused).(catalog.PutWork).Body; !bytes.Equal(got, bytes.TrimSpace(golden)) {
+	if got := want.put(shelfRefused).Record().Body; !bytes.Equal(got, bytes.TrimSpace(golden)) {
 		t.Errorf("wrote %s", got)
 	}
 	if _, err := decodeRecord(catalog.WorkRecord{Body: []byte(`{"version":2}`)}); err == nil {

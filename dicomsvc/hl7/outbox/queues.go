@@ -2,12 +2,15 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/internal/queue"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -79,7 +82,7 @@ func (o *Outbox) Queues(ctx context.Context, p catalog.Principal) (queues []Queu
 func (o *Outbox) queues(ctx context.Context) ([]Queue, error) {
 	queues := []Queue{}
 	for _, r := range o.receivers() {
-		q, err := o.queue(ctx, r)
+		q, err := o.describeQueue(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +91,7 @@ func (o *Outbox) queues(ctx context.Context) ([]Queue, error) {
 	return queues, nil
 }
 
-func (o *Outbox) queue(ctx context.Context, r receiver) (Queue, error) {
+func (o *Outbox) describeQueue(ctx context.Context, r receiver) (Queue, error) {
 	task, err := o.cfg.Catalog.Errand(ctx, r.task())
 	if err != nil {
 		return Queue{}, err
@@ -100,6 +103,15 @@ func (o *Outbox) queue(ctx context.Context, r receiver) (Queue, error) {
 	refused, err := o.list(ctx, shelfRefused, r.id, countMax)
 	if err != nil {
 		return Queue{}, err
+	}
+	waiting, err1 := o.appendEntries(ctx, waiting, r, queue.ShelfQueued)
+	refused, err2 := o.appendEntries(ctx, refused, r, queue.ShelfFailed)
+	failure, err3 := o.failure(ctx, r)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return Queue{}, err
+	}
+	if o.queue.TakesAll() {
+		task.Why = failure
 	}
 	q := Queue{Receiver: r.Name, Address: r.Address, Notify: r.Notify, Sent: task.Done, Waiting: len(waiting), Refused: len(refused)}
 	note := func(e record) {
@@ -145,14 +157,18 @@ func (o *Outbox) Retry(ctx context.Context, p catalog.Principal, name string) (q
 	if err != nil {
 		return 0, err
 	}
-	var commands []catalog.Command
+	var commands []rec.Change
 	for _, e := range refused {
 		e.Refused, e.Reason, e.Retries = time.Time{}, "", e.Retries+1
 		commands = append(commands, e.put(shelfQueued))
 	}
 	if task.Failures > 0 && !task.Busy {
 		task.Turn, task.Failures = task.Turn+1, 0
-		commands = append(commands, catalog.PutErrand{Errand: task})
+		commands = append(commands, rec.Command(catalog.PutErrand{Errand: task}))
 	}
-	return len(refused), o.commit(ctx, commands...)
+	if err := o.cfg.Ring.Records().Apply(ctx, commands...); err != nil {
+		return 0, err
+	}
+	queued, err = o.retryEntries(ctx, receivers[i])
+	return len(refused) + queued, err
 }

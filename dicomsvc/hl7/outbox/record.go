@@ -4,13 +4,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
 
@@ -43,19 +43,31 @@ type record struct {
 	Reason  string    `json:"reason,omitempty"`
 	Retries int       `json:"retries,omitempty"`
 
-	key  string
-	base uint64 // catalog.WorkRecord.Number; zero for a new record
+	key, shelf string
+	base       uint64 // catalog.WorkRecord.Number; zero for a new record
 }
+
+var table = rec.Register(rec.Kind[record]{
+	Number: catalog.WorkOutbound, Name: "events for HL7 receivers",
+	Rules: rec.Rules{
+		Identity: rec.FollowsStudy, Erasure: rec.GoesWithItsStudy, OwnerLoss: rec.NoOwner,
+		Expiry: rec.Expires, Backup: rec.CarriedInPart,
+	},
+	Decode: decodeRecord, Encode: record.row,
+	Blank: func(key string) record { return record{key: key} },
+	Envelope: func(_ rec.Source, r record) (e rec.Envelope, _ error) {
+		if e.Studies = []string{r.Study}; r.shelf == shelfRefused {
+			e.Expires = r.Refused.Add(refusedKept)
+		}
+		return e, nil
+	},
+})
 
 func decodeRecord(w catalog.WorkRecord) (record, error) {
 	r := record{key: w.Key, base: w.Number}
-	if err := json.Unmarshal(w.Body, &r); err != nil {
-		return r, fmt.Errorf("read a record of the HL7 queue: %w", err)
-	}
-	if r.Version != recordVersion {
-		return r, fmt.Errorf("a record of the HL7 queue has version %d; upgrade this node", r.Version)
-	}
-	return r, nil
+	r.shelf, _, _ = strings.Cut(w.Index, " ")
+	err := rec.DecodeJSON(w, &r, &r.Version, recordVersion)
+	return r, err
 }
 
 // eventKey is the key of an event, so that two nodes that queue it make one record.
@@ -71,80 +83,38 @@ func (r record) controlID() string {
 }
 
 // put returns the command that stores r on a shelf.
-func (r record) put(shelf string) catalog.Command {
-	r.Version = recordVersion
-	body, _ := json.Marshal(r) // strings, numbers and times of this era cannot fail
+func (r record) put(shelf string) rec.Change {
+	r.Version, r.shelf = recordVersion, shelf
+	return table.Put(r)
+}
+
+func (r record) row() (rec.Row, error) {
 	at := r.At
-	if shelf == shelfRefused {
+	if r.shelf == shelfRefused {
 		at = r.Refused
 	}
-	index := fmt.Sprintf("%s %s %s %020d %04d", shelf, r.Receiver, at.UTC().Format("20060102150405.000000000"), r.Number, r.Item)
-	return r.change(index, body)
+	index := fmt.Sprintf("%s %s %s %020d %04d", r.shelf, r.Receiver, at.UTC().Format("20060102150405.000000000"), r.Number, r.Item)
+	return rec.JSON(r.key, r.base, index, r)
 }
 
 // remove returns the command that removes r.
-func (r record) remove() catalog.Command { return r.change("", nil) }
-
-func (r record) change(index string, body []byte) catalog.Command {
-	sum := sha256.Sum256(fmt.Append(body[:len(body):len(body)], r.key, r.base, index))
-	return catalog.PutWork{Kind: catalog.WorkOutbound, Key: r.key, Base: r.base, Change: [16]byte(sum[:]), Index: index, Body: body}
-}
+func (r record) remove() rec.Change { return table.Remove(r.key, r.base) }
 
 // get returns the record with a key. Its base is zero if there is none.
 func (o *Outbox) get(ctx context.Context, key string) (record, error) {
-	w, err := o.cfg.Catalog.Work(ctx, catalog.WorkOutbound, key)
-	if errors.Is(err, catalog.ErrNotFound) {
-		return record{key: key}, nil
-	}
-	if err != nil {
-		return record{}, err
-	}
-	return decodeRecord(w)
+	return table.Load(ctx, o.cfg.Catalog.Reader, key)
 }
 
 // list returns the first records of a receiver on a shelf. An empty receiver means all.
 func (o *Outbox) list(ctx context.Context, shelf, receiver string, most int) (list []record, err error) {
 	prefix := shelf + " " + receiver
-	for w, err := range o.cfg.Catalog.WorkBetween(ctx, catalog.WorkOutbound, prefix, prefix) {
-		if err != nil {
-			return nil, err
-		}
-		r, err := decodeRecord(w)
-		if err != nil {
-			return nil, err
-		}
-		if list = append(list, r); len(list) == most {
-			break
-		}
-	}
-	return list, nil
+	return table.First(ctx, o.cfg.Catalog.Reader, prefix, prefix, most)
 }
-
-var errNoQuorum = errors.New("this node cannot reach a quorum")
 
 // catchUp makes sure that this node does not act on an old state of the queue.
 func (o *Outbox) catchUp(ctx context.Context) error {
 	if !o.cfg.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
-		return errNoQuorum
+		return job.ErrNoQuorum
 	}
 	return nil
-}
-
-// commit applies commands in order. Losing a race is no error: another node made the same change.
-func (o *Outbox) commit(ctx context.Context, commands ...catalog.Command) error {
-	if len(commands) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
-	defer cancel()
-	results, index, err := o.cfg.Catalog.Do(ctx, o.cfg.Ring.AsNode(), commands...)
-	if err != nil {
-		return err
-	}
-	for _, result := range results {
-		if err := result.Err(); err != nil && !errors.Is(err, catalog.ErrRaced) {
-			return err
-		}
-	}
-	return o.cfg.Catalog.WaitApplied(ctx, index)
 }

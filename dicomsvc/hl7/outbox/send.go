@@ -8,36 +8,11 @@ import (
 	"fmt"
 	"net"
 	"strings"
-	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/hl7"
-	"osteon/raft/catalog"
+	rec "osteon/dicomsvc/internal/record"
 )
-
-// drain sends a receiver's queue in batches, until it is empty or a message fails. changed is when
-// the receiver's settings last changed.
-func (o *Outbox) drain(ctx context.Context, r receiver, changed time.Time) error {
-	for more := true; more; {
-		if head, err := o.list(ctx, shelfQueued, r.id, 1); err != nil || len(head) == 0 {
-			return err
-		}
-		if err := o.catchUp(ctx); err != nil {
-			return err
-		}
-		more = false
-		err := o.tasks.Do(ctx, r.task(), changed, func(ctx context.Context, sent uint64) (uint64, []catalog.Command, error) {
-			b := batch{Outbox: o, to: r, sent: sent}
-			err := b.run(ctx)
-			more = len(b.commands) > 0
-			return b.sent, b.commands, err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // A batch sends the head of a queue over one connection.
 type batch struct {
@@ -45,38 +20,7 @@ type batch struct {
 	to       receiver
 	line     *line // nil until a message needs it
 	sent     uint64
-	commands []catalog.Command // record the results
-}
-
-func (b *batch) run(ctx context.Context) error {
-	events, err := b.list(ctx, shelfQueued, b.to.id, page)
-	if err != nil {
-		return err
-	}
-	defer b.hangUp()
-	began := b.cfg.Now()
-	for _, event := range events {
-		err := b.send(ctx, event)
-		var no *refusal
-		switch {
-		case err == nil:
-			b.commands = append(b.commands, event.remove())
-		case errors.As(err, &no) && (no.final || b.cfg.Now().Sub(event.At) >= rejectedFor):
-			event.Refused, event.Reason = b.cfg.Now().UTC(), no.code+": "+no.reason
-			b.commands = append(b.commands, event.put(shelfRefused))
-			b.cfg.Log.Warn("outgoing HL7 message refused; see osteon hl7 queue", "receiver", b.to.Name, "control_id", event.controlID())
-		case no != nil && event.Reason != no.code+": "+no.reason:
-			event.Reason = no.code + ": " + no.reason
-			b.commands = append(b.commands, event.put(shelfQueued))
-			return err
-		default:
-			return err
-		}
-		if b.cfg.Now().Sub(began) > batchTime {
-			break
-		}
-	}
-	return nil
+	commands []rec.Change // record the results
 }
 
 func (b *batch) hangUp() {
@@ -143,6 +87,8 @@ type line struct {
 	in      *bufio.Reader
 	charset string
 }
+
+func (l *line) HangUp(context.Context) { l.conn.Close() }
 
 // exchange sends a message and waits for the acknowledgement whose MSA-2 is controlID. Other frames
 // are ignored, because a late answer to an earlier message must not count for this one.

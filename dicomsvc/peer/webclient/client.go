@@ -122,6 +122,22 @@ func (e *HTTPError) Error() string {
 	return fmt.Sprintf("the DICOMweb server answered %d %s: %s", e.Status, http.StatusText(e.Status), advice)
 }
 
+// WithRetryAfter adds the header Retry-After of an answer to its error, for the outgoing queue.
+func WithRetryAfter(err error, answer http.Header) error {
+	if after := answer.Get("Retry-After"); err != nil && after != "" {
+		return retryLater{err, after}
+	}
+	return err
+}
+
+type retryLater struct {
+	error
+	after string
+}
+
+func (e retryLater) Unwrap() error      { return e.error }
+func (e retryLater) RetryAfter() string { return e.after }
+
 // StatusOf returns the HTTP status of an *HTTPError, and 0 for any other error.
 func StatusOf(err error) int {
 	var answer *HTTPError

@@ -73,7 +73,7 @@ func (c *Client) post(ctx context.Context, header http.Header, body io.Reader, f
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 != 2 && response.StatusCode != http.StatusConflict {
-		return nil, &HTTPError{response.StatusCode}
+		return nil, WithRetryAfter(&HTTPError{response.StatusCode}, response.Header)
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, receiptBytesMax))
 	if err != nil {

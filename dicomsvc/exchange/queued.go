@@ -1,0 +1,118 @@
+package exchange
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/dimse"
+	"osteon/dicomsvc/internal/queue"
+	"osteon/dicomsvc/notify"
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// This file connects deliveries to the outgoing queue.
+
+// collect queues the stable studies that an AE's view covers.
+func (s *Deliverer) collect(ctx context.Context) {
+	s.cfg.Tasks.Collect(ctx, &notify.Subscription{
+		Feed: notify.Feed{Notices: catalog.NoticeStudies, Task: "studies"},
+		Kind: queue.Forward, Events: s.cfg.Tasks.StudyEvents(catalog.ChangeStable), Send: s.owe,
+		Wanted: func(ctx context.Context, ae string, e notify.Event) (bool, error) {
+			return s.cfg.Finder.Covers(ctx, catalog.Principal{Kind: catalog.PrincipalAE, Name: ae}, e.Study)
+		},
+	})
+}
+
+// request is the Data of an entry. Its fields are those of Delivery.
+type request struct {
+	At    time.Time         `json:"at,omitzero"`
+	Named map[string][]byte `json:"named,omitempty"`
+	Sent  []byte            `json:"sent,omitempty"`
+}
+
+// store writes what a Storage Commitment report needs into an entry.
+func (d *Delivery) store(e *queue.Entry) (changed bool) {
+	r := request{At: d.At}
+	if e.Awaits = slices.Clone(d.Asked); len(d.Asked) > 0 {
+		r.Named, r.Sent = d.Named, d.Sent
+	}
+	e.Data, _ = json.Marshal(r) // bytes and a time of this era cannot fail
+	return true
+}
+
+func deliveryOf(e queue.Entry) (*Delivery, error) {
+	var r request
+	if err := json.Unmarshal(e.Data, &r); err != nil {
+		return nil, fmt.Errorf("%w: the queue entry %s: %w", status.ErrCorrupt, e.ID, err)
+	}
+	d := &Delivery{
+		AE: e.To, Number: e.Change, Study: e.Study, Since: e.Queued, Tries: e.Tries, At: r.At, Why: e.Error,
+		Asked: e.Awaits, Named: r.Named, Sent: r.Sent, entry: e.ID,
+	}
+	if e.State == queue.Sending {
+		d.Tries, d.Why = d.Tries+1, e.Denied
+	}
+	return d, nil
+}
+
+// forward implements queue.Sender.Deliver.
+func (s *Deliverer) forward(ctx context.Context, a *queue.Attempt) error {
+	d, err := deliveryOf(a.Entry)
+	if err != nil {
+		return queue.Fail(queue.Final, err)
+	}
+	tries := d.Tries
+	d.attempt = a
+	err = s.deliver(ctx, d)
+	if a.Reached = d.Tries > tries && (err == nil || isRefusal(err)); isRefusal(err) {
+		return queue.Fail(queue.Refused, err)
+	}
+	return err
+}
+
+func isRefusal(err error) bool {
+	return errors.Is(err, ErrNotTaken) || errors.As(err, new(*dimse.StatusError))
+}
+
+// answer records the report of a transaction. why is empty unless the study must be sent again.
+func (s *Deliverer) answer(ctx context.Context, d *Delivery, transaction, why string) error {
+	if d.entry == "" {
+		return s.noteReport(ctx, d, transaction, why)
+	}
+	return s.queue.Answer(ctx, d.entry, transaction, why)
+}
+
+func (s *Deliverer) lanes(ctx context.Context) ([]queue.Lane, error) {
+	lanes, err := s.queue.Lanes(ctx)
+	return slices.DeleteFunc(lanes, func(l queue.Lane) bool { return l.Kind != queue.Forward }), err
+}
+
+// queued returns the deliveries that wait in the queue.
+func (s *Deliverer) queued(ctx context.Context) (list []Delivery, err error) {
+	lanes, err := s.lanes(ctx)
+	for _, lane := range lanes {
+		pause, err := s.queue.Pause(ctx, lane)
+		if err != nil {
+			return nil, err
+		}
+		for e, err := range s.queue.EachOf(ctx, lane, queue.ShelfQueued) {
+			if err != nil {
+				return nil, err
+			}
+			d, err := deliveryOf(e)
+			if err != nil {
+				return nil, err
+			}
+			if pause.Restored {
+				d.Why = queue.OnHold
+			}
+			list = append(list, *d)
+		}
+	}
+	return list, err
+}

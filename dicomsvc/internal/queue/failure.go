@@ -1,0 +1,99 @@
+package queue
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/internal/job"
+)
+
+// A Verdict says what follows from a failed attempt.
+type Verdict uint8
+
+// The verdicts.
+const (
+	Unreachable Verdict = iota // the whole lane pauses; this holds for every error but a Failure
+	Refused                    // the entry is tried again, and the destination may take others
+	Final                      // another attempt would fail in the same way
+	Gone                       // nothing is left to send
+)
+
+// A Failure is an error with a verdict.
+type Failure struct {
+	Verdict Verdict
+	// Err is stored and logged, so it must hold no secret and no patient data. Reason is the
+	// destination's own text, which may.
+	Err    error
+	Reason string
+}
+
+func (f *Failure) Error() string { return f.Err.Error() }
+func (f *Failure) Unwrap() error { return f.Err }
+
+// Fail returns a Failure.
+func Fail(v Verdict, err error) error { return &Failure{Verdict: v, Err: err} }
+
+// VerdictOf returns the verdict of an error.
+func VerdictOf(err error) Verdict {
+	if f, ok := errors.AsType[*Failure](err); ok {
+		return f.Verdict
+	}
+	return Unreachable
+}
+
+// retryAfter returns the pause that an error asks for, or zero. Such an error has a method that
+// returns the HTTP header Retry-After, which holds seconds or a date (RFC 9110 §10.2.3).
+func retryAfter(err error, now time.Time) time.Duration {
+	var asking interface{ RetryAfter() string }
+	if !errors.As(err, &asking) {
+		return 0
+	}
+	header := strings.TrimSpace(asking.RetryAfter())
+	if seconds, err := strconv.ParseUint(header, 10, 32); err == nil || errors.Is(err, strconv.ErrRange) {
+		return min(time.Duration(seconds)*time.Second, retryAfterMax)
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(at.Sub(now), 0), retryAfterMax)
+	}
+	return 0
+}
+
+// settle decides the state of an entry after an attempt, or after a later answer.
+func (e *Entry) settle(failure error, now time.Time) {
+	if failure == nil && e.Denied != "" {
+		failure = Fail(Refused, errors.New(e.Denied))
+	}
+	if e.Error, e.Reason, e.Denied = "", "", ""; failure != nil {
+		e.Error, e.Awaits = job.Cause(failure), nil
+	}
+	if f, ok := errors.AsType[*Failure](failure); ok {
+		e.Reason = f.Reason
+	}
+	p, waited := policyOf(e.Kind), now.Sub(e.Queued)
+	switch verdict := VerdictOf(failure); {
+	case failure == nil && len(e.Awaits) > 0:
+		e.State, e.Due = Awaiting, now.Add(AnswerWait)
+	case failure == nil:
+		e.end(Sent, now)
+	case verdict == Gone && e.Restored:
+		e.end(Failed, now)
+		e.Error = "the restored ring has nothing to send for it; retry it once the study is back, or cancel it"
+	case verdict == Gone:
+		e.end(Cancelled, now)
+	case verdict == Final:
+		e.end(Failed, now)
+	case verdict == Refused:
+		if e.Refusals++; e.Refusals >= refusalsMin && (p.refusedFor == 0 || waited > p.refusedFor) {
+			e.end(Failed, now)
+		} else {
+			e.State, e.Due = Waiting, now.Add(job.Backoff(e.ID, e.Refusals, pauseFirst, p.refusedPause))
+		}
+	case e.Tries >= unreachableTries && waited >= p.unreachableFor && p.unreachableFor != forever:
+		e.end(Failed, now)
+	default: // without an order it goes to the back, in case this entry is what breaks the destination
+		e.State, e.Due = Waiting, now
+	}
+}

@@ -1,0 +1,255 @@
+// Package queue is the one queue for everything that the ring sends by itself: studies, webhooks,
+// HL7 messages and DICOM notifications.
+//
+// Each destination has one lane, and one node at a time works on it. That node records an attempt
+// before it calls anybody, so a node without a quorum sends nothing. Another node resumes after a
+// crash, so everything is delivered at least once. A [Sender] supplies only the protocol.
+//
+// An entry holds UIDs, and no other patient data but a destination's reason for a refusal. Its index
+// starts with a shelf:
+//
+//	q LANE TIME  an entry that waits; TIME is when it is due, or its event in an ordered lane
+//	f LANE TIME  an entry that failed
+//	d AGE        an entry that was sent or cancelled, newest first
+//	p LANE       the pause of a destination that could not be reached, or that is on hold
+package queue
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"log/slog"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/record"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// editsAtOnce is how many entries are changed in one proposal.
+const editsAtOnce = 256
+
+// A Queue is a handle on the ring's queue. It checks no permission. All its state is in the catalog,
+// so each service has its own. All fields are required.
+type Queue struct {
+	Catalog *catalog.Catalog
+	Ring    *cluster.View
+	Now     func() time.Time
+	Log     *slog.Logger
+}
+
+func (q *Queue) now() time.Time { return q.Now().UTC() }
+
+// TakesAll reports whether the ring's edition allows the subscribed kinds in the queue.
+func (q *Queue) TakesAll() bool { return q.Catalog.Reached(catalog.EditionRecords) }
+
+// Get returns an entry. Its State is empty if there is none.
+func (q *Queue) Get(ctx context.Context, id string) (Entry, error) {
+	return entries.Load(ctx, q.Catalog.Reader, id)
+}
+
+// Each yields the entries on a shelf.
+func (q *Queue) Each(ctx context.Context, shelf Shelf) iter.Seq2[Entry, error] {
+	return entries.Scan(ctx, q.Catalog.Reader, string(shelf), string(shelf))
+}
+
+// EachOf yields the entries of a lane on ShelfQueued or ShelfFailed.
+func (q *Queue) EachOf(ctx context.Context, l Lane, shelf Shelf) iter.Seq2[Entry, error] {
+	return entries.Scan(ctx, q.Catalog.Reader, l.on(shelf), l.on(shelf))
+}
+
+func (q *Queue) update(ctx context.Context, id string, edit func(*Entry) error) (Entry, error) {
+	return entries.Update(ctx, q.Ring.Records(), q.Ring.AsNode(), id, edit)
+}
+
+// edit changes entries in their order, and returns how many it changed. Its function gets the position of
+// the ID, and reports whether it changed the entry. It runs again for an entry that lost a race.
+func (q *Queue) edit(ctx context.Context, ids []string, edit func(int, *Entry) bool) (n int, err error) {
+	for start := 0; start < len(ids); start += editsAtOnce {
+		var changes []record.Change
+		var positions []int
+		for i := start; i < min(start+editsAtOnce, len(ids)); i++ {
+			e, err := q.Get(ctx, ids[i])
+			if err != nil {
+				return n, err
+			}
+			if edit(i, &e) {
+				changes, positions = append(changes, entries.Put(e)), append(positions, i)
+			}
+		}
+		won, err := q.Ring.Records().Try(ctx, q.Ring.AsNode(), changes...)
+		if err != nil {
+			return n, err
+		}
+		for k, i := range positions {
+			if !won[k] {
+				_, err = q.update(ctx, ids[i], func(e *Entry) error {
+					won[k] = edit(i, e)
+					return unchangedUnless(won[k])
+				})
+			}
+			if err != nil {
+				return n, err
+			}
+			if won[k] {
+				n++
+			}
+		}
+	}
+	return n, nil
+}
+
+func unchangedUnless(changed bool) error {
+	if changed {
+		return nil
+	}
+	return record.ErrUnchanged
+}
+
+// Add queues entries, and returns them as they are stored. It is safe to repeat.
+//
+// An ordered entry needs the time of its event in Queued, and is queued once. Any other entry starts
+// the next round of an entry for the same study, unless that one has seen its Change. An entry that
+// comes with a State keeps it.
+func (q *Queue) Add(ctx context.Context, asked ...Entry) ([]Entry, error) {
+	ids, stored := make([]string, len(asked)), make([]Entry, len(asked))
+	for i := range asked {
+		if ids[i] = asked[i].key(); Subscribed(asked[i].Kind) && !q.TakesAll() {
+			return nil, catalog.ErrEdition
+		}
+	}
+	_, err := q.edit(ctx, ids, func(i int, e *Entry) bool {
+		changed := e.ask(asked[i], q.now())
+		stored[i] = *e
+		return changed
+	})
+	return stored, err
+}
+
+func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
+	switch {
+	case e.base == 0, asked.By != "" && !e.Waits(): // a user's send starts from nothing
+		asked.ID, asked.Round, asked.Turn, asked.base = e.ID, e.Round, e.Turn, e.base
+		if *e = asked; e.State != "" {
+			return true
+		}
+	case policyOf(e.Kind).ordered, asked.By == "" && asked.Change != 0 && asked.Change <= e.Change && asked.Restored == e.Restored:
+		return false
+	}
+	e.Change, e.Owner, e.Round, e.Restored = asked.Change, asked.Owner, e.Round+1, asked.Restored
+	if !e.Waits() {
+		e.Queued = cmp.Or(asked.Queued.UTC(), now)
+	}
+	if e.State != Sending { // otherwise the sender sees the new round, and starts again
+		e.requeue(e.Queued)
+	}
+	return true
+}
+
+// Adopt queues the entries of an earlier edition, and then removes their old records. It is safe to
+// repeat. In a restored ring, such entries come from the backup.
+func (q *Queue) Adopt(ctx context.Context, list []Entry, removals []record.Change) error {
+	if len(list) == 0 {
+		return nil
+	}
+	_, err := setting.Restored.Get(q.Catalog)
+	for i := range list {
+		list[i].Restored = err == nil
+	}
+	if _, err := q.Add(ctx, list...); err != nil {
+		return err
+	}
+	return q.Ring.Records().Apply(ctx, removals...)
+}
+
+// Gap returns the failed entry that tells an admin that a feed has dropped events for a lane.
+func Gap(l Lane, position uint64, now time.Time) Entry {
+	return Entry{
+		Lane: l, Change: position, Gap: true, State: Failed, Queued: now.UTC(), Ended: now.UTC(),
+		Error: "the destination fell behind the feed of events and has missed some; tell its admin, then cancel this entry",
+	}
+}
+
+// Retry makes entries due at once, and ends the pauses of their lanes. It returns their number.
+func (q *Queue) Retry(ctx context.Context, ids []string) (int, error) {
+	var lanes []Lane
+	n, err := q.edit(ctx, ids, func(_ int, e *Entry) bool {
+		if e.State == "" || e.State == Sending || e.Gap {
+			return false
+		}
+		if !slices.Contains(lanes, e.Lane) {
+			lanes = append(lanes, e.Lane)
+		}
+		if !e.Waits() && policyOf(e.Kind).ordered {
+			e.Retries, e.Reason = e.Retries+1, ""
+		} else if !e.Waits() {
+			e.Queued = q.now()
+		}
+		e.requeue(e.Queued)
+		return true
+	})
+	for _, l := range lanes {
+		err = cmp.Or(err, q.editPause(ctx, l, func(p *Entry) bool { return !p.Due.IsZero() }))
+	}
+	return n, err
+}
+
+// Cancel ends entries that wait, are being sent or have failed. It returns their number.
+func (q *Queue) Cancel(ctx context.Context, ids []string) (int, error) { return q.cancel(ctx, ids, "") }
+
+func (q *Queue) cancel(ctx context.Context, ids []string, why string) (int, error) {
+	return q.edit(ctx, ids, func(_ int, e *Entry) bool {
+		open := e.Waits() || e.State == Failed
+		e.end(Cancelled, q.now())
+		e.Error = cmp.Or(why, e.Error)
+		return open
+	})
+}
+
+// Select returns the IDs of a lane's entries on some shelves. A nil wanted selects all.
+func (q *Queue) Select(ctx context.Context, l Lane, wanted func(Entry) bool, shelves ...Shelf) (ids []string, err error) {
+	for _, shelf := range shelves {
+		for e, err := range q.EachOf(ctx, l, shelf) {
+			if err != nil {
+				return nil, err
+			}
+			if wanted == nil || wanted(e) {
+				ids = append(ids, e.ID)
+			}
+		}
+	}
+	return ids, nil
+}
+
+// Awaiter returns the entry that awaits the answer with a token. Its State is empty if none does.
+func (q *Queue) Awaiter(ctx context.Context, token string) (Entry, error) {
+	for e, err := range entries.Find(ctx, q.Ring.Records(), termAwaits+token, termAwaits+token) {
+		return e, err
+	}
+	return Entry{}, nil
+}
+
+// Answer records the answer that an entry awaits. denied is the reason of a negative answer.
+func (q *Queue) Answer(ctx context.Context, id, token, denied string) error {
+	_, err := q.edit(ctx, []string{id}, func(_ int, e *Entry) bool {
+		at := slices.Index(e.Awaits, token)
+		if at < 0 {
+			return false
+		}
+		if e.Awaits, e.Denied = slices.Delete(e.Awaits, at, at+1), denied; denied != "" {
+			e.Awaits = nil
+		}
+		if e.State == Awaiting {
+			e.settle(nil, q.now())
+		}
+		return true
+	})
+	return err
+}
+
+// Erasable returns the commands that remove the entries of erased studies.
+func (q *Queue) Erasable(ctx context.Context, e record.Erased) ([]catalog.PutWork, error) {
+	return entries.Erasable(ctx, q.Ring.Records(), e)
+}

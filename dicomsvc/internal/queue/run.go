@@ -1,0 +1,291 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
+	"osteon/dicomsvc/internal/record"
+	"osteon/erasure/place"
+)
+
+const (
+	// tick is how often the lanes are checked, and how often an attempt records its progress.
+	tick = time.Second
+	// orderedTimeout bounds an attempt in an ordered lane. Another node takes the entry from a live
+	// node only after takeOverAfter, so that a late copy does not follow the next entry.
+	orderedTimeout = time.Minute
+	takeOverAfter  = orderedTimeout + 15*time.Second
+)
+
+// A Sender delivers the entries of one kind. It must be safe for concurrent use.
+type Sender struct {
+	Kind string
+	// Deliver returns nil once the destination has accepted the entry. See Failure for its errors.
+	Deliver func(context.Context, *Attempt) error
+	// Subscribers names the destinations of a subscribed kind. The entries of others are cancelled.
+	Subscribers func() []string
+	// Task names the task whose owner serves a destination. If it is nil, the queue chooses a name.
+	Task func(to string) string
+}
+
+// A Line is a connection that the attempts of a lane share while entries are due.
+type Line interface{ HangUp(context.Context) }
+
+// An Attempt is one try to deliver an entry.
+type Attempt struct {
+	// Entry is the entry as the attempt found it.
+	Entry Entry
+	// Line is the connection that the previous attempt left, or nil. Deliver may replace it.
+	Line Line
+	// Deliver sets Reached if the destination answered. That ends the pause of the lane.
+	Reached bool
+	// Also holds changes that Deliver wants committed together with the result.
+	Also []record.Change
+
+	q        *Queue
+	mu       sync.Mutex
+	progress func(e *Entry, ended bool) (changed bool)
+}
+
+// errOvertaken means that an entry was cancelled or removed, or that another node took it over.
+var errOvertaken = errors.New("the entry is no longer this node's to send")
+
+// Run delivers the senders' entries in the lanes that this node owns. name is the name of its job.
+// Run returns when ctx has ended and all attempts have stopped.
+func (q *Queue) Run(ctx context.Context, name string, senders ...Sender) {
+	r := &runner{Queue: q, name: name}
+	defer r.draining.Wait()
+	q.Ring.Run(ctx, job.Job{Name: name, Owner: job.EachNode, Every: tick, Step: func(ctx context.Context) error {
+		heads, err := q.heads(ctx, ShelfQueued)
+		r.owned = nil
+		for _, s := range senders {
+			err = errors.Join(err, r.serve(ctx, s, heads))
+		}
+		q.Ring.Jobs().KeepParts(name, r.owned)
+		return err
+	}})
+}
+
+type runner struct {
+	*Queue
+	name     string
+	owned    []string // the parts of the job, as of this tick
+	busy     sync.Map // the IDs of the lanes that are being drained
+	draining sync.WaitGroup
+}
+
+func (q *Queue) owns(s Sender, l Lane) bool {
+	if s.Task != nil {
+		return q.Ring.Owns(s.Task(l.To), place.NodeID{})
+	}
+	return q.Ring.Owns("send "+l.id(), place.NodeID{})
+}
+
+// serve starts to drain each of a sender's lanes that this node owns.
+func (r *runner) serve(ctx context.Context, s Sender, heads []Entry) error {
+	if needed, err := r.needsHold(s.Kind); err != nil || needed {
+		return r.holdOnce(ctx, s)
+	}
+	for _, head := range heads {
+		if head.Kind != s.Kind || !r.owns(s, head.Lane) {
+			continue
+		}
+		part := "lane " + head.id()[:8] // a destination can be a URL with a secret
+		r.owned = append(r.owned, part)
+		if _, busy := r.busy.LoadOrStore(head.id(), true); !busy {
+			r.draining.Go(func() { // ends when nothing is due, or with ctx
+				defer r.busy.Delete(head.id())
+				r.Ring.Jobs().Try(ctx, job.Part(r.name, part), func() error { return r.drain(ctx, s, head.Lane) })
+			})
+		}
+	}
+	return nil
+}
+
+// holdOnce makes sure that a node which lags does not put a released lane on hold again.
+func (q *Queue) holdOnce(ctx context.Context, s Sender) error {
+	if !q.owns(s, Lane{Kind: s.Kind}) || !q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
+		return nil
+	}
+	if needed, err := q.needsHold(s.Kind); err != nil || !needed {
+		return err
+	}
+	return q.hold(ctx, s)
+}
+
+// drain sends the entries that are due in a lane, one after the other.
+func (q *Queue) drain(ctx context.Context, s Sender, l Lane) error {
+	var line Line
+	defer func() {
+		if line != nil {
+			line.HangUp(ctx)
+		}
+	}()
+	for caughtUp := false; q.owns(s, l); caughtUp = true {
+		wanted := s.wants(l)
+		head, due, err := q.next(ctx, l)
+		switch {
+		case err != nil || wanted && !due:
+			return err
+		case !caughtUp:
+			if !q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
+				return job.ErrNoQuorum
+			}
+		case !wanted:
+			return q.abandon(ctx, l)
+		default:
+			a := &Attempt{q: q, Line: line}
+			err := a.run(ctx, s, head)
+			if line = a.Line; errors.Is(err, errOvertaken) {
+				return nil // the line may be in the middle of a message
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s Sender) wants(l Lane) bool {
+	return s.Subscribers == nil || slices.ContainsFunc(s.Subscribers(), l.Is)
+}
+
+// abandon cancels the entries of a destination that no longer subscribes.
+func (q *Queue) abandon(ctx context.Context, l Lane) error {
+	ids, err := q.Select(ctx, l, nil, ShelfFailed, ShelfQueued)
+	if err == nil {
+		_, err = q.cancel(ctx, ids, "the destination no longer asks for it")
+	}
+	if err != nil {
+		return err
+	}
+	return q.Release(ctx, l)
+}
+
+// next returns the head of a lane, and whether this node may send it now.
+func (q *Queue) next(ctx context.Context, l Lane) (head Entry, due bool, err error) {
+	now := q.now()
+	pause, err := q.Pause(ctx, l)
+	if err != nil || pause.Restored || pause.Due.After(now) {
+		return head, false, err
+	}
+	if head, err = q.head(ctx, l); err != nil || head.State == "" {
+		return head, false, err
+	}
+	var node place.NodeID
+	if copy(node[:], head.Node); head.State == Sending && node != q.Ring.Self() && q.Ring.IsLive(node) {
+		return head, now.Sub(head.changed).Abs() >= takeOverAfter, nil
+	}
+	return head, head.Tries == 0 || !head.Due.After(now), nil
+}
+
+// run claims an entry, sends it once, and records the result.
+func (a *Attempt) run(ctx context.Context, s Sender, head Entry) (err error) {
+	q := a.q
+	a.Entry, err = q.update(ctx, head.ID, func(e *Entry) error {
+		if !e.Waits() || e.Turn != head.Turn {
+			return errOvertaken
+		}
+		e.State, e.Turn, e.Awaits, e.Denied = Sending, e.Turn+1, nil, ""
+		if self := q.Ring.Self(); policyOf(e.Kind).ordered {
+			e.Node = self[:]
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	failure := a.watch(ctx, s)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err := a.conclude(ctx, failure); err != nil {
+		return err
+	}
+	if failure != nil && VerdictOf(failure) != Gone {
+		q.Log.Warn("not delivered; see osteon queue list", "kind", head.Kind, "entry", head.ID, "err", failure)
+	}
+	if failure != nil && (VerdictOf(failure) == Unreachable || retryAfter(failure, q.now()) > 0) {
+		return q.pause(ctx, head.Lane, failure)
+	}
+	pause, err := q.Pause(ctx, head.Lane)
+	if err != nil || pause.base == 0 || !a.Reached {
+		return err
+	}
+	return q.Ring.Records().Apply(ctx, entries.Remove(pause.ID, pause.base))
+}
+
+// watch runs Deliver and records its progress. It stops Deliver if the entry is overtaken.
+func (a *Attempt) watch(ctx context.Context, s Sender) error {
+	work, stop := context.WithCancel(ctx)
+	defer stop()
+	if policyOf(s.Kind).ordered {
+		var cancel context.CancelFunc
+		work, cancel = context.WithTimeout(work, orderedTimeout)
+		defer cancel()
+	}
+	result := make(chan error, 1)
+	go func() { result <- s.Deliver(work, a) }() // ends with work at the latest; the loop waits for it
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for {
+		select {
+		case err := <-result:
+			return err
+		case <-ticker.C:
+			if errors.Is(a.Save(ctx, func(e *Entry) bool { return a.report(e, false) }), errOvertaken) {
+				stop()
+			} // after another error, the next save carries this progress too
+		}
+	}
+}
+
+// OnProgress sets the function that copies the attempt's progress into the entry. The queue calls it
+// from another goroutine at each tick, and once more when the attempt has ended.
+func (a *Attempt) OnProgress(progress func(e *Entry, ended bool) (changed bool)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.progress = progress
+}
+
+func (a *Attempt) report(e *Entry, ended bool) (changed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.progress != nil && a.progress(e, ended)
+}
+
+// Save changes the entry during the attempt. It fails if the entry is no longer this attempt's.
+func (a *Attempt) Save(ctx context.Context, edit func(*Entry) (changed bool)) error {
+	_, err := a.q.update(ctx, a.Entry.ID, func(e *Entry) error {
+		if e.State != Sending || e.Turn != a.Entry.Turn {
+			return errOvertaken
+		}
+		return unchangedUnless(edit(e))
+	})
+	return err
+}
+
+// conclude records the result of the attempt.
+func (a *Attempt) conclude(ctx context.Context, failure error) error {
+	return record.Retry(func() error {
+		e, err := a.q.Get(ctx, a.Entry.ID)
+		if err != nil {
+			return fmt.Errorf("record an attempt: %w", err)
+		}
+		if e.State != Sending || e.Turn != a.Entry.Turn {
+			return errOvertaken
+		}
+		a.report(&e, true)
+		e.Tries++
+		if e.settle(failure, a.q.now()); e.Round != a.Entry.Round { // it was queued again meanwhile
+			e.requeue(a.q.now())
+		}
+		return a.q.Ring.Records().Commit(ctx, a.q.Ring.AsNode(), append(slices.Clone(a.Also), entries.Put(e))...)
+	})
+}

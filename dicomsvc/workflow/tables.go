@@ -1,0 +1,116 @@
+package workflow
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	rec "osteon/dicomsvc/internal/record"
+	"osteon/raft/catalog"
+)
+
+// Package orders keeps the patients of its own entries current.
+var worklistTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkScheduled, Name: "worklist entries",
+	Rules: rec.Rules{
+		Identity: rec.KeepsFirstName, Erasure: rec.GoesWithPerson, OwnerLoss: rec.NoOwner,
+		Expiry: rec.Expires, Backup: rec.Carried,
+	},
+	Envelope: func(s rec.Source, r rec.Row) (rec.Envelope, error) {
+		set, err := decodeSet(r.Body)
+		if err != nil {
+			return rec.Envelope{}, err
+		}
+		e := envelopeOf(s, set)
+		day, err := time.Parse("20060102", r.Index)
+		if err != nil {
+			day = s.Changed
+		}
+		e.Expires = day.Add(worklistKept)
+		return e, nil
+	},
+}))
+
+var workitemTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkItem, Name: "workitems",
+	Rules: rec.Rules{
+		Identity: rec.KeepsFirstName, Erasure: rec.GoesWithPerson, OwnerLoss: rec.NoOwner,
+		Expiry: rec.Expires, Backup: rec.Carried,
+	},
+	Envelope: func(s rec.Source, r rec.Row) (rec.Envelope, error) {
+		w, err := decodeWorkitem(r.Key, r.Body)
+		if err != nil {
+			return rec.Envelope{}, err
+		}
+		e := envelopeOf(s, w.set, dicom.ReferencedRequestSequence)
+		if w.final() {
+			e.Expires = s.Changed.Add(workitemKept)
+		}
+		return e, nil
+	},
+	Needed: hasDeletionLock,
+}))
+
+// A subscription is an AE's wish. A filter in it is the AE's own text, and is shown to nobody.
+var subscriptionTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkSubscription, Name: "subscriptions to workitems",
+	Rules: rec.Rules{
+		Identity: rec.NamesNobody, Erasure: rec.NothingToErase, OwnerLoss: rec.NoOwner,
+		Expiry: rec.UntilRemoved, Backup: rec.Carried,
+	},
+}))
+
+var _ = rec.Register(rec.Plain(rec.Kind[rec.Row]{
+	Number: catalog.WorkPerformed, Name: "performed procedure steps",
+	Rules: rec.Rules{
+		Identity: rec.KeepsFirstName, Erasure: rec.GoesWithPerson, OwnerLoss: rec.NoOwner,
+		Expiry: rec.Expires, Backup: rec.Carried,
+	},
+	Envelope: func(s rec.Source, r rec.Row) (rec.Envelope, error) {
+		set, err := decodeSet(r.Body)
+		if err != nil {
+			return rec.Envelope{}, err
+		}
+		aes, err := s.Catalog.AEs(s.Context)
+		if i := slices.IndexFunc(aes, func(ae catalog.AE) bool { return ae.Title == r.Index }); i >= 0 {
+			s.Issuer = cmp.Or(aes[i].Issuer, s.Issuer) // as for the AE's images
+		}
+		e := envelopeOf(s, set, dicom.ScheduledStepAttributesSequence)
+		e.Expires = s.Changed.Add(catalog.PerformedKept + time.Hour) // the catalog refuses a younger step
+		return e, err
+	},
+}))
+
+// envelopeOf names the patient and the study of a data set, and the studies in some of its sequences.
+func envelopeOf(s rec.Source, set *dicom.Dataset, sequences ...dicom.Tag) rec.Envelope {
+	patient := catalog.PatientKey{ID: set.String(dicom.PatientID), Issuer: cmp.Or(set.String(dicom.IssuerOfPatientID), s.Issuer)}
+	e := rec.Envelope{Patients: []catalog.PatientKey{patient}, Studies: []string{set.String(dicom.StudyInstanceUID)}, Since: s.Changed}
+	for _, tag := range sequences {
+		for _, item := range dicom.ItemsOf(set, tag) {
+			e.Studies = append(e.Studies, item.String(dicom.StudyInstanceUID))
+		}
+	}
+	return e
+}
+
+// hasDeletionLock reports whether a subscriber keeps a workitem from expiring (PS3.4 §CC.2.1.3).
+func hasDeletionLock(s rec.Source, r rec.Row) (bool, error) {
+	w, err := decodeWorkitem(r.Key, r.Body)
+	if err != nil {
+		return false, err
+	}
+	for row, err := range subscriptionTable.Scan(s.Context, s.Catalog, "", "") {
+		if err != nil {
+			return false, err
+		}
+		subscriber, err := decodeSubscriber(row.Body)
+		if err != nil {
+			return false, err
+		}
+		if _, lock := subscriber.follows(w); lock {
+			return true, nil
+		}
+	}
+	return false, nil
+}
