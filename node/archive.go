@@ -57,6 +57,7 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		HashReads:    n.cfg.Storage.HashReads,
 		Repair:       n.repairPolicy(),
 		Scrub:        scrubPolicy(&n.cfg), Local: n.member.Local(), Copy: n.copyPolicy(),
+		Jobs: m.Jobs(), Issuer: n.cfg.Issuer,
 		Trail: n.audit.recorder, Now: n.env.Now, Rand: n.env.Rand, Log: n.env.Log,
 	})
 	if err != nil {

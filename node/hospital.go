@@ -10,7 +10,6 @@ func (n *Node) openHospital() {
 	n.hospital = hospital.New(hospital.Config{
 		Archive: n.archive, Catalog: n.member.Catalog(), Node: self.Name, Site: string(self.Site),
 		Settings: &n.cfg, LocalTime: n.localTime, Dial: n.dialer.DialHost, Env: n.env,
-		Holders: n.transfer.Holders,
 	})
 	n.servers.HandleHL7(n.hospital.Inbox().Serve)
 }

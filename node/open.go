@@ -79,6 +79,9 @@ func (n *Node) newKeeper() *keys.Keeper {
 		CopyRemains: func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error) {
 			return n.archive.Offsite().Remains(ctx, studies)
 		},
+		RecordRemains: func(ctx context.Context, request [16]byte) ([]string, error) {
+			return n.archive.Ring().Records().Remains(ctx, request)
+		},
 		Store:        func() *erasure.Store { return n.archive.Store() },
 		RewriteAudit: func(ctx context.Context) error { return n.audit.store.Rewrite(ctx) },
 		WriteAudit:   func(ctx context.Context, w io.Writer) error { return n.audit.replicas.WriteBackup(ctx, w) },

@@ -180,7 +180,7 @@ func (c patientEraseCmd) Run(ctx context.Context, g *Globals, client *admin.Clie
 	if err != nil {
 		return err
 	}
-	return g.ask(ctx, admin.Request{Kind: "erase", Studies: uids, Why: c.Reason}, c.signFlags)
+	return g.ask(ctx, admin.Request{Kind: "erase", Studies: uids, Patient: c.Patient, Why: c.Reason}, c.signFlags)
 }
 
 type eraseListCmd struct{}
@@ -393,6 +393,9 @@ func printCertificate(w io.Writer, c keys.ErasureCertificate) {
 	}
 	fmt.Fprintf(w, "request %s (%s), approved by %s\n", c.Request, c.Why, strings.Join(names, " and "))
 	fmt.Fprintf(w, "%d studies with %d instances erased on %s; %d kept\n", len(c.Studies), c.Instances, c.Erased.Local().Format(time.DateTime), c.Kept)
+	if len(c.Records) > 0 {
+		fmt.Fprintf(w, "still named in: %s; osteon upgrade finalize removes these records\n", strings.Join(c.Records, ", "))
+	}
 	if c.Named != nil {
 		fmt.Fprintf(w, "the study asked for is among them: %t\n", *c.Named)
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -47,11 +48,24 @@ func (h *keyAPI) beginEpoch(c call) (none, error) {
 	if since, err := h.cat.Uncovered(c.ctx); err != nil || since.IsZero() {
 		return none{}, errors.Join(err, fmt.Errorf("%w: nothing was erased since the keys were changed", config.ErrUsage))
 	}
-	if left, err := h.cat.ErasedStudies(c.ctx); err != nil || len(left) > 0 {
-		return none{}, errors.Join(err, fmt.Errorf("%w: the HL7 records of %d erased studies are still being removed; "+
-			"try again in a minute, and look for waiting messages with osteon hl7 log", config.ErrUsage, len(left)))
+	if left, err := h.awaitErased(c.ctx); err != nil || len(left) > 0 {
+		return none{}, errors.Join(err, fmt.Errorf("%w: the records of %d erased studies are still being removed; "+
+			"try again in a minute, and run osteon doctor if this lasts", config.ErrUsage, len(left)))
 	}
 	return none{}, h.keys.BeginEpoch(c.ctx, c.by)
+}
+
+// awaitErased gives the ring a moment to remove the records of erased studies, and returns the rest.
+func (h *keyAPI) awaitErased(ctx context.Context) ([]catalog.ErasedStudy, error) {
+	soon, cancel := context.WithTimeout(ctx, erasedWait)
+	defer cancel()
+	for {
+		applied := h.cat.Applied()
+		left, err := h.cat.ErasedStudies(ctx)
+		if err != nil || len(left) == 0 || h.cat.WaitApplied(soon, applied+1) != nil {
+			return left, err
+		}
+	}
 }
 
 func (h *keyAPI) showEscrow(call) (keys.Escrow, error) { return h.keys.Escrow() }

@@ -77,3 +77,6 @@ const escrowBytesMax = 16 << 10
 
 // caBytesMax bounds a request for a CA: its certificate in base64, and its name.
 const caBytesMax = 2 * catalog.MaxCertificateBytes
+
+// erasedWait is how long erase finish waits for the records of an erasure to go.
+const erasedWait = 8 * time.Second

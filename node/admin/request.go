@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // Request asks for something that two approvers must want.
@@ -27,6 +29,9 @@ type Request struct {
 	// Rules are set; one without years removes that of its name.
 	Rules []curate.RetentionRule `json:"rules,omitempty"`
 	Why   string                 `json:"why"`
+	// Patient is set if Studies are all studies of this patient, as ID or ID^^^ISSUER. The erasure then
+	// also removes the patient's orders and other planned work. Lists of requests omit it.
+	Patient string `json:"patient,omitempty"`
 }
 
 func (r Request) decode() (q catalog.Request, err error) {
@@ -117,8 +122,35 @@ func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
 			}
 		}
 		q.Studies = typedUIDs(q.Studies)
+		if req.Patient != "" && q.Kind == catalog.EraseStudies {
+			return h.requestPerson(c, q, req.Patient)
+		}
 		return h.curate.Request(c.ctx, c.by, q)
 	})
+}
+
+// requestPerson requests an erasure, and records whose it is. Approvers sign only the studies, so
+// these must be the patient's.
+func (h *removalAPI) requestPerson(c call, q catalog.Request, id string) error {
+	if err := h.guard.Authorize(c.ctx, c.by, access.Erase); err != nil {
+		return err
+	}
+	patient, err := typedPatient(id)
+	if err != nil {
+		return err
+	}
+	own, err := h.cat.StudiesOfPatient(c.ctx, patient, catalog.MaxErasedStudies)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(q.Studies, func(uid string) bool { return !slices.Contains(own, uid) }) {
+		return fmt.Errorf("%w: not all of these studies belong to the patient; list the patient's studies again", config.ErrUsage)
+	}
+	if err := h.curate.Request(c.ctx, c.by, q); err != nil {
+		return err
+	}
+	hash := setting.PersonHash(h.cat, patient)
+	return h.member.Do(c.ctx, c.by, setting.ErasedPerson(q.ID).Put(hash[:]))
 }
 
 func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error) {

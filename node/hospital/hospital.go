@@ -29,7 +29,7 @@ type Config struct {
 	// Node and Site are the names of this node and its site.
 	Node, Site string
 	Settings   *config.Config
-	// Holders are the other services whose records an erasure must reach.
+	// Holders keep records that an erasure must reach. Osteon's own services need not be listed.
 	Holders []identity.Holder
 	// Dial connects to a system that receives HL7 messages.
 	Dial func(ctx context.Context, address string, overTLS bool) (net.Conn, error)
@@ -79,9 +79,7 @@ func New(cfg Config) *Services {
 	s.inbox.Handle(s.orders.Following(patients), "ADT")
 	s.loops = append(s.loops, patients.Run, s.orders.Run)
 	s.openPrefetch(cfg)
-	// The inbox comes first, because a message that still waits can write to the others.
-	holders := append([]identity.Holder{s.inbox, patients, oru, s.outbox}, cfg.Holders...)
-	s.loops = append(s.loops, func(ctx context.Context) { a.Identities().RunErasure(ctx, holders...) })
+	s.loops = append(s.loops, func(ctx context.Context) { a.Identities().RunErasure(ctx, cfg.Holders...) })
 	return s
 }
 

@@ -82,7 +82,7 @@ func (b *backup) restore(ctx context.Context, m *member.Member) error {
 	}
 	for {
 		if _, err := b.table.Next(); errors.Is(err, io.EOF) {
-			return nil
+			return m.Do(ctx, m.System(), setting.Restored.Put([]string{})) // the outgoing queue then holds its entries
 		} else if err != nil {
 			return fmt.Errorf("restore the decisions of the backup: %w", err)
 		}

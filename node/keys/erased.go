@@ -40,6 +40,9 @@ type ErasureCertificate struct {
 	Complete bool              `json:"complete"`
 	Nodes    []ErasedNode      `json:"nodes"`
 	Copies   []offsite.Remains `json:"copies"`
+	// Records names the kinds of records that still name what was erased. Finalizing the upgrade to
+	// edition 6 removes them. The erasure is not complete until then.
+	Records []string `json:"records,omitempty"`
 	// KeyTables are the exports of key tables from before the erasure: who keeps one, and old shards, can read what was erased.
 	KeyTables []time.Time `json:"key_tables"`
 	// Beyond is what the ring cannot know of.
@@ -126,6 +129,12 @@ func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCerti
 	}
 	for _, left := range c.Copies { // none: there never was a copy
 		c.Complete = c.Complete && left.Shards == 0 && left.Why == ""
+	}
+	if k.cfg.RecordRemains != nil {
+		if c.Records, err = k.cfg.RecordRemains(ctx, q.ID); err != nil {
+			return s, err
+		}
+		c.Complete = c.Complete && len(c.Records) == 0
 	}
 	exports, err := setting.KeyExports.Get(k.cat) // skips a line that is no time
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) && !errors.As(err, new(*time.ParseError)) {

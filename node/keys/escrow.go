@@ -46,6 +46,7 @@ type escrowed struct {
 	recipients string
 	pack       uint32
 	deletions  uint64
+	erasing    bool // it holds records that an erasure has yet to remove
 	at         time.Time
 	rest       time.Duration // until the next one
 }
@@ -94,6 +95,10 @@ func (k *Keeper) escrowDue(ctx context.Context, last escrowed) (now escrowed, er
 		return last, err
 	}
 	if now.deletions, err = k.cat.Deletions(ctx); err != nil {
+		return last, err
+	}
+	erasing, err := k.cat.CountWork(ctx, catalog.WorkErased, "", 1)
+	if now.erasing = erasing > 0; err != nil {
 		return last, err
 	}
 	if now.recipients == last.recipients && k.env.Now().Sub(last.at) < last.rest {

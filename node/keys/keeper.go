@@ -42,6 +42,8 @@ type Config struct {
 	RenewJournal func(ctx context.Context, before uint32) (left int, err error)
 	// CopyRemains returns the remains of studies in off-ring copies. Studies are catalog.UIDHash values.
 	CopyRemains func(ctx context.Context, studies [][32]byte) ([]offsite.Remains, error)
+	// RecordRemains names the kinds of records that still name what a request erased. It may be nil.
+	RecordRemains func(ctx context.Context, request [16]byte) ([]string, error)
 	// Store returns the store of shards.
 	Store func() *erasure.Store
 	// RewriteAudit writes the files of the audit store anew.

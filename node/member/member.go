@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/rootkey"
@@ -22,6 +23,7 @@ type Member struct {
 	cfg  settings
 	env  config.Env
 	self Self
+	jobs *cluster.Jobs
 	root *rootkey.Keeper
 
 	// These are set while the member opens, and do not change afterwards.
@@ -69,6 +71,7 @@ type settings struct {
 func newMember(cfg config.Config, env config.Env) *Member {
 	m := &Member{
 		cfg: settings{Dir: cfg.Dir, Link: cfg.Link, Catalog: cfg.Catalog}, env: env,
+		jobs:            cluster.NewJobs(cfg.Dir+cfg.Link.Advertise, env.Now, env.Log),
 		root:            rootkey.New(cfg.RootKey, env),
 		livenessChanged: make(chan struct{}, 1), refused: make(chan error, 1),
 	}
@@ -87,6 +90,9 @@ func (m *Member) Self() Self { return m.self }
 
 // Env returns the seams that the node was opened with.
 func (m *Member) Env() config.Env { return m.env }
+
+// Jobs returns the registry of the node's background jobs.
+func (m *Member) Jobs() *cluster.Jobs { return m.jobs }
 
 // Dir returns the node's directory.
 func (m *Member) Dir() string { return m.cfg.Dir }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,8 @@ type account struct {
 	TOTP      string       `json:"totp,omitempty"`
 	Created   time.Time    `json:"created"`
 	CreatedBy string       `json:"created_by"`
+	// ID tells the user from a removed namesake. Users from before edition 6 have none.
+	ID []byte `json:"id,omitempty"`
 }
 
 func decodeAccount(stored []byte) (a account, err error) {
@@ -128,7 +131,12 @@ func (s *Service) AddUser(ctx context.Context, by catalog.Principal, n NewUser) 
 		if stored != nil {
 			return account{}, fmt.Errorf("%w: a user of the name %s exists; change it with osteon user set, or choose another name", config.ErrUsage, n.Name)
 		}
-		return account{Version: accountVersion, Name: n.Name, Created: s.now().UTC().Truncate(time.Second), CreatedBy: by.Name}, nil
+		a := account{Version: accountVersion, Name: n.Name, Created: s.now().UTC().Truncate(time.Second), CreatedBy: by.Name}
+		if s.cat.Reached(catalog.EditionRecords) { // an older node would drop the ID at the next change
+			a.ID = make([]byte, 12)
+		}
+		_, err := io.ReadFull(s.member.Env().Rand, a.ID)
+		return a, err
 	})
 }
 
