@@ -3,12 +3,14 @@
 package main
 
 import (
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/node/admin"
 )
 
@@ -90,5 +92,23 @@ func TestErasingByTwoPeople(t *testing.T) {
 	}
 	if list := osteon(t, "erase", "list", "--dir", a.Dir); !strings.Contains(list.out, "1 studies erased") || strings.Contains(list.out, "FROZEN") {
 		t.Errorf("erase list: %s%s", list.out, list.err)
+	}
+
+	// The erasure of a patient also removes an appointment for another study.
+	two := noiseInstance(2, 1, 1, 20_000, 7)
+	r.mustStore(&a.testNode, two)
+	r.awaitStudy(&a.testNode, two.study)
+	patient := setOf(t, received{syntax: dicom.ExplicitVRLittleEndian, data: two.data}).String(dicom.PatientID)
+	must(t, nil, "worklist", "add", savedAs(t, strings.Replace(worklistEntry, "PID7", patient, 1)), "--dir", a.Dir)
+	listed := func() bool {
+		return httpStatus(t, &a.testNode, "/dicom-web/mwlitems?AccessionNumber=ACC7", "") == http.StatusOK
+	}
+	if !listed() {
+		t.Fatal("the worklist lacks the entry")
+	}
+	approve(ask("patient", "erase", patient).ID, "--key", keys["bernd"])
+	r.eventually("erase finish starts", func() bool { return osteon(t, "erase", "finish", "--dir", a.Dir).code == exitOK })
+	if listed() {
+		t.Error("the worklist still has the erased patient")
 	}
 }

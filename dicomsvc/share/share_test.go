@@ -268,6 +268,7 @@ func TestStoredLinksOpenAndAreRemoved(t *testing.T) {
 		put := func(key, index, file string) {
 			body, err := os.ReadFile("testdata/" + file)
 			d.must(err)
+			body = bytes.Replace(body, []byte("2100-01-01T00:00:00Z"), []byte(strings.TrimPrefix(index, "link ")), 1)
 			d.must(n.Archive().Ring().Propose(d.Context(), catalog.PutWork{Kind: catalog.WorkShare, Key: key, Index: index, Body: body}))
 		}
 		b := &browser{secret: "goldensecretgoldensecretgoldense"}

@@ -27,7 +27,8 @@ var worklistTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 		if err != nil {
 			day = s.Changed
 		}
-		e.Expires = day.Add(worklistKept)
+		// An entry for a day long past does not vanish at once.
+		e.Expires = slices.MaxFunc([]time.Time{day.Add(worklistKept), s.Changed.Add(time.Hour)}, time.Time.Compare)
 		return e, nil
 	},
 }))

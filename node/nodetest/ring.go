@@ -75,8 +75,14 @@ func New(t testing.TB, cfg Config) *Ring {
 // Found makes the ring's first node and starts it.
 func (r *Ring) Found(name string, site place.SiteID) *Node {
 	r.t.Helper()
+	return r.FoundFrom(nil, name, site)
+}
+
+// FoundFrom is Found for a ring that is restored from a backup, which is in plaintext.
+func (r *Ring) FoundFrom(backup io.Reader, name string, site place.SiteID) *Node {
+	r.t.Helper()
 	n := r.add(name, site)
-	if _, err := node.Init(context.Background(), n.Config(), n.Env(), node.InitRequest{RingName: "test", NodeName: name, Site: site}); err != nil {
+	if _, err := node.Init(context.Background(), n.Config(), n.Env(), node.InitRequest{RingName: "test", NodeName: name, Site: site, Backup: backup}); err != nil {
 		r.t.Fatalf("found ring at %s: %v", name, err)
 	}
 	n.Start()

@@ -6,6 +6,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -57,8 +58,8 @@ type Job struct {
 	Name string
 	// Owner selects the nodes that run the job. If it is nil, every node does, from its start.
 	Owner Owner
-	// Every is the interval. The first step comes after one interval.
-	Every time.Duration
+	// Every is the interval. The first step comes after First, or else after one interval.
+	Every, First time.Duration
 	// Step does the work once. Its error is logged and shown, so it must hold no patient data.
 	Step func(context.Context) error
 }
@@ -113,7 +114,7 @@ func (r *Runner) turnOf(name string) chan struct{} {
 }
 
 func (r *Runner) repeat(ctx context.Context, in Ring, j Job) {
-	timer := time.NewTimer(j.Every)
+	timer := time.NewTimer(cmp.Or(j.First, j.Every))
 	defer timer.Stop()
 	for failures := 0; ; {
 		select {
@@ -125,6 +126,9 @@ func (r *Runner) repeat(ctx context.Context, in Ring, j Job) {
 		if j.Owner != nil && !j.Owner(in) {
 			failures = 0
 			r.Forget(j.Name)
+			if j.First > 0 { // a new owner does not wait a whole interval either
+				timer.Reset(min(j.Every, retryFirst))
+			}
 			continue
 		}
 		err := j.Step(ctx)
@@ -138,12 +142,12 @@ func (r *Runner) repeat(ctx context.Context, in Ring, j Job) {
 }
 
 // Backoff returns the pause after a number of failures in a row. It doubles from first up to most,
-// less a jitter of up to a quarter. The jitter is a hash of seed, so simulations stay repeatable.
+// less a jitter of up to a fifth. The jitter is a hash of seed, so simulations stay repeatable.
 func Backoff(seed string, failures int, first, most time.Duration) time.Duration {
 	jitter := sha256.Sum256(fmt.Append(nil, seed, failures))[0]
 	for ; failures > 1 && first < most; failures-- {
 		first *= 2
 	}
 	pause := min(first, most)
-	return pause - pause/1024*time.Duration(jitter)
+	return pause - pause/(5*256)*time.Duration(jitter)
 }

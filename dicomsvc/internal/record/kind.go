@@ -155,7 +155,7 @@ func Register[T any](k Kind[T]) Table[T] {
 		d.End = func(v any, now time.Time) any { return k.End(v.(T), now) }
 	}
 	add(d)
-	return Table[T]{d}
+	return Table[T]{d, k.Decode}
 }
 
 func untyped[T, R any](f func(Source, T) (R, error)) func(Source, any) (R, error) {

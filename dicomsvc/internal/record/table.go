@@ -12,7 +12,10 @@ import (
 )
 
 // A Table reads and changes the records of one kind. It has no state.
-type Table[T any] struct{ kind *Declared }
+type Table[T any] struct {
+	kind *Declared
+	read func(catalog.WorkRecord) (T, error) // kind.Decode without an allocation
+}
 
 // A Row is an encoded value.
 type Row struct {
@@ -52,8 +55,7 @@ func (t Table[T]) decode(w catalog.WorkRecord, err error) (none T, _ error) {
 	if err != nil {
 		return none, err
 	}
-	v, err := t.kind.Decode(w)
-	return v.(T), err
+	return t.read(w)
 }
 
 // Scan yields the values in the order of their Index, from low to the last whose index starts with

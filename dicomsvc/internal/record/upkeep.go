@@ -16,6 +16,8 @@ const (
 	wrapEvery   = 10 * time.Second
 	ownersEvery = 10 * time.Second
 	expireEvery = time.Hour
+	// expireFirst lets records expire even if nodes restart more often than expireEvery.
+	expireFirst = 2 * time.Second
 	// catchUpTimeout bounds the wait for the ring before a job removes anything.
 	catchUpTimeout = 2 * time.Second
 )
@@ -26,7 +28,7 @@ func (s *Store) Upkeep() []job.Job {
 	return []job.Job{
 		{Name: "index records", Owner: owner, Every: wrapEvery, Step: s.Wrap},
 		{Name: "end records of removed owners", Owner: owner, Every: ownersEvery, Step: s.EndOrphans},
-		{Name: "remove expired records", Owner: owner, Every: expireEvery, Step: func(ctx context.Context) error {
+		{Name: "remove expired records", Owner: owner, Every: expireEvery, First: expireFirst, Step: func(ctx context.Context) error {
 			if !s.cfg.Ring.TryCatchUp(ctx, catchUpTimeout) {
 				return job.ErrNoQuorum
 			}
