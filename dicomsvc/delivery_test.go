@@ -66,6 +66,13 @@ func (k *keeper) Notify(_ context.Context, r *dimse.NRequest) dimse.NResponse {
 // again what it has.
 func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 	t.Parallel()
+	for _, edition := range []int64{5, 6} {
+		t.Run(fmt.Sprint("edition ", edition), func(t *testing.T) { testOwedUntilCommitted(t, edition) })
+	}
+}
+
+func testOwedUntilCommitted(t *testing.T, edition int64) {
+	t.Parallel()
 	var mu sync.Mutex
 	sent := 0
 	vna := new(keeper)
@@ -87,6 +94,7 @@ func TestStudiesAreOwedUntilCommitted(t *testing.T) {
 		return c.nodes[1].archive.Deliverer().TakeCommitment(context.Background(), record.Title, r)
 	}
 	ctx := context.Background()
+	c.edition.Store(edition)
 	eventually(t, "the errand has begun", func() bool {
 		errand, err := c.nodes[0].cat.Errand(ctx, "studies VNA/1")
 		return err == nil && errand.Turn > 0
@@ -305,6 +313,7 @@ func TestStudyIsOwedOnce(t *testing.T) {
 		}
 		cfg.Seal.Quiet = time.Second
 	})
+	c.edition.Store(5)
 	m, ctx := c.nodes[0], t.Context()
 	do := func(command catalog.Command) {
 		t.Helper()

@@ -64,6 +64,9 @@ func oldForwarding(old *upgradeSide) upgradeChecks {
 		},
 		restored: func(now *upgradeSide) {
 			now.wantText("the AE", now.command("ae", "show", "VNA"), vna.Addr().String(), "P60*")
+			now.await("the owed study is on hold", func() bool {
+				return strings.Contains(now.command("queue", "list", "--to", "VNA", "--study", queued.study), "on hold")
+			})
 		},
 	}
 }

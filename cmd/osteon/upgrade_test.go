@@ -100,7 +100,8 @@ func packForms(ctx context.Context, l *load, n *testNode) (plain, compressed int
 }
 
 // TestUpgradeFrom takes a ring of three sites from an older build to this one, node by node and
-// under load. One node goes back in between. No live node may fail a request, and old and new nodes
+// under load. One node goes back in between, and every node is killed while the queues are full.
+// No live node may fail a request, and old and new nodes
 // must have the same catalog. The ring may use what is new, such as compression, only once the
 // upgrade is finalized. The old build first stores upgradeParts, and this build checks them last.
 func TestUpgradeFrom(t *testing.T) {
@@ -118,7 +119,7 @@ func TestUpgradeFrom(t *testing.T) {
 	l := startSlowLoad(r, seeded(t), firstLoadStudy, soakSlow)
 	defer l.stop()
 	began := time.Now()
-	replace := func(n *testNode, with string) {
+	replace := func(n *testNode, with string, signal syscall.Signal) {
 		t.Helper()
 		install(t, with, program)
 		r.eventually(n.ID+" may be stopped", func() bool {
@@ -127,7 +128,7 @@ func TestUpgradeFrom(t *testing.T) {
 		})
 		l.study.Add(studiesAtOnce)
 		l.expect(false, n)
-		if err := syscall.Kill(n.PID, syscall.SIGTERM); err != nil {
+		if err := syscall.Kill(n.PID, signal); err != nil {
 			t.Fatal(err)
 		}
 		r.awaitEvent("down", n.ID)
@@ -141,7 +142,7 @@ func TestUpgradeFrom(t *testing.T) {
 		r.awaitSameState(r.nodes...)
 	}
 	first, last := r.nodes[0], r.nodes[len(r.nodes)-1]
-	replace(first, current)
+	replace(first, current, syscall.SIGTERM)
 	mixed, err := first.admin().CheckUpgrade(ctx)
 	if err != nil || mixed.Edition != parts.edition {
 		t.Fatalf("one node is new in a ring of edition %d: %+v, %v", parts.edition, mixed, err)
@@ -151,9 +152,10 @@ func TestUpgradeFrom(t *testing.T) {
 			t.Error("the upgrade was finalized while old nodes are in the ring")
 		}
 	}
-	replace(first, old)
-	for _, n := range r.nodes {
-		replace(n, current)
+	replace(first, old, syscall.SIGTERM)
+	replace(first, current, syscall.SIGKILL)
+	for _, n := range r.nodes[1:] {
+		replace(n, current, syscall.SIGTERM)
 	}
 	done, err := last.admin().CheckUpgrade(ctx)
 	if err != nil || len(done.Waits) > 0 || done.Edition != mixed.Edition {
@@ -174,7 +176,12 @@ func TestUpgradeFrom(t *testing.T) {
 	if err != nil || done.Edition != catalog.Edition {
 		t.Errorf("finalize: %+v, %v", done, err)
 	}
+	// The entries of the old queues now move. Each node dies once, so every queue loses its node.
+	replace(first, current, syscall.SIGKILL)
 	close(parts.finalized)
+	for _, n := range r.nodes[1:] {
+		replace(n, current, syscall.SIGKILL)
+	}
 	t.Logf("the upgrade from edition %d to %d took %s", parts.edition, done.Edition,
 		time.Since(began).Round(time.Second))
 	at := time.Now()

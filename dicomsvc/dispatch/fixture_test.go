@@ -26,6 +26,7 @@ import (
 	"osteon/dicomsvc/ingest"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
+	"osteon/raft/ring"
 	"osteon/raft/setting"
 )
 
@@ -41,11 +42,13 @@ type world struct {
 	stop  []func()
 }
 
-func inWorld(t *testing.T, nodes int, test func(*world)) {
+func inWorld(t *testing.T, nodes int, test func(*world)) { inWorldWith(t, nodes, nil, test) }
+
+func inWorldWith(t *testing.T, nodes int, raft func(*ring.Config), test func(*world)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t}
-		w.ring = nodetest.New(t, nodetest.Config{Seed: 27, Dial: w.dial})
+		w.ring = nodetest.New(t, nodetest.Config{Seed: 27, Dial: w.dial, Raft: raft})
 		defer func() {
 			w.ring.Close()
 			for _, stop := range w.stop {
@@ -113,7 +116,7 @@ func (w *world) add(item dispatch.Item) string {
 func (w *world) await(id string, ok func(dispatch.Entry) bool) (e dispatch.Entry) {
 	w.Helper()
 	for range 600 {
-		list, err := w.queue().List(w.Context(), officer, dispatch.Filter{IDs: []string{id}})
+		list, err := w.queue().All().List(w.Context(), officer, dispatch.Filter{IDs: []string{id}})
 		w.must(err)
 		if e = list.Entries[0].Entry; ok(e) {
 			return e
@@ -136,15 +139,17 @@ type destination struct {
 
 	mu sync.Mutex
 
-	down     bool
-	syntax   string        // the only one that the AE takes; empty: any
-	refuses  string        // a SOP Instance UID
-	slow     time.Duration // for each object
-	banned   string        // a node whose machine is dead
-	caller   string        // the node that connected last
-	conn     net.Conn
-	received []string // SOP Instance UIDs
-	bytes    []byte
+	down       bool
+	syntax     string        // the only one that the AE takes; empty: any
+	refuses    string        // a SOP Instance UID
+	refusing   bool          // refuses everything
+	retryAfter string        // answers HTTP requests with 429 and this header
+	slow       time.Duration // for each object
+	banned     string        // a node whose machine is dead
+	caller     string        // the node that connected last
+	conn       net.Conn
+	received   []string // SOP Instance UIDs
+	bytes      []byte
 }
 
 func (d *destination) set(change func()) {
@@ -182,11 +187,14 @@ func (w *world) dial(_ context.Context, node, address string) (net.Conn, error) 
 }
 
 // register starts a destination, and registers it. It speaks DICOMweb if its title starts with WEB.
-func (w *world) register(title string) *destination {
+func (w *world) register(title string) *destination { return w.subscribe(title, 0) }
+
+// subscribe is register for an AE that asks for notices.
+func (w *world) subscribe(title string, notices catalog.Notices) *destination {
 	w.Helper()
 	d, address := &destination{conns: make(chan net.Conn, 16)}, strings.ToLower(title)+".invalid:80"
 	w.peers.Store(address, d)
-	ae := catalog.AE{Title: title, Services: catalog.ServiceStore}
+	ae := catalog.AE{Title: title, Services: catalog.ServiceStore, Notices: notices}
 	var commands []catalog.Command
 	if strings.HasPrefix(title, "WEB") {
 		server := &http.Server{Handler: d}
@@ -212,7 +220,7 @@ func (d *destination) take(uid string, body io.Reader) (ok bool) {
 	data, err := io.ReadAll(body)
 	var slow time.Duration
 	d.set(func() {
-		if slow, ok = d.slow, err == nil && uid != d.refuses && bytes.Contains(data, []byte(uid)); ok {
+		if slow, ok = d.slow, err == nil && !d.refusing && uid != d.refuses && bytes.Contains(data, []byte(uid)); ok {
 			d.received, d.bytes = append(d.received, uid), append(d.bytes, data...)
 		}
 	})
@@ -243,6 +251,9 @@ func (d *destination) Store(_ context.Context, r *dimse.StoreRequest) dimse.Stor
 
 // ServeHTTP answers STOW-RS. Like some real servers, it fails a whole request for one bad object.
 func (d *destination) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if d.serveOther(w, r) {
+		return
+	}
 	_, params, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	parts, good := multipart.NewReader(r.Body, params["boundary"]), true
 	var items []string

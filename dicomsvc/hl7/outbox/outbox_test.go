@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -59,11 +61,18 @@ type world struct {
 	objects  int
 }
 
+// inWorld runs a test with the sender of edition 5, and with the outgoing queue.
 func inWorld(t *testing.T, test func(*world)) {
 	t.Parallel()
+	for _, edition := range []int{5, 6} {
+		t.Run(fmt.Sprint("edition ", edition), func(t *testing.T) { inEdition(t, func() int { return edition }, test) })
+	}
+}
+
+func inEdition(t *testing.T, edition func() int, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		mac := func(purpose string, parts ...[]byte) [32]byte { return sha256.Sum256(fmt.Append(nil, purpose, parts)) }
-		cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Now: time.Now})
+		cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Edition: edition, Now: time.Now})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -253,6 +262,11 @@ func (w *world) shelves() (got string) {
 		}
 		got += record.Index[:1]
 	}
+	entries, err := w.box.queue.Summarize(w.t.Context(), queue.Lane{Kind: queue.HL7, To: "ris"}, countMax)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	got += strings.Repeat(shelfQueued, entries.Waiting) + strings.Repeat(shelfRefused, entries.Failed)
 	return got
 }
 
@@ -494,4 +508,26 @@ func TestRecordGolden(t *testing.T) {
 	if _, err := decodeRecord(catalog.WorkRecord{Body: []byte(`{"version":2}`)}); err == nil {
 		t.Error("a newer version was read")
 	}
+}
+
+func TestFinalizingMovesTheQueueInOrder(t *testing.T) {
+	var finalized atomic.Int32
+	inEdition(t, func() int { return 5 + int(finalized.Load()) }, func(w *world) {
+		w.set(func() { w.answer = refusing("AE", "A1") })
+		w.studies(1)
+		w.expect(3*tick, "OBR-18", "A1")
+		w.set(func() { w.answer = refusing("AR", "A2") })
+		w.studies(2, 3)
+		before := w.expect(3*tick, "OBR-18", "A2")
+
+		w.set(func() { w.answer = nil })
+		finalized.Store(1)
+		w.studies(4)
+		if after := w.expect(time.Minute, "OBR-18", "A2", "A3", "A4"); after[0].ControlID() != before[0].ControlID() {
+			w.t.Error("the RIS cannot recognise the repeat")
+		}
+		if q := w.queue(admin); q.Sent != 3 || q.Waiting != 0 || q.Refused != 1 || w.shelves() != "ccr" {
+			w.t.Errorf("queue %+v, records %q", q, w.shelves())
+		}
+	})
 }

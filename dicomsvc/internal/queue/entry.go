@@ -94,6 +94,8 @@ type Entry struct {
 	Turn     int `json:"turn,omitempty"`
 	Refusals int `json:"refusals,omitempty"`
 	Retries  int `json:"retries,omitempty"`
+	// Again is set if the entry was queued again during the last attempt.
+	Again bool `json:"again,omitempty"`
 	// Node is the node that began the last attempt of an ordered entry.
 	Node []byte `json:"node,omitempty"`
 	// Awaits lists the tokens of the answers that the destination still owes. Denied is the reason of

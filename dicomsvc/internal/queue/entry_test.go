@@ -41,3 +41,56 @@ func TestAnUnreachableDestinationFailsAStudyOnlyAfterDaysAndManyTries(t *testing
 		}
 	}
 }
+
+func TestVersion2RecordsStayReadable(t *testing.T) {
+	golden, err := os.ReadFile("testdata/record-v2.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := decode(catalog.WorkRecord{Body: golden})
+	again := entries.Put(e).Record()
+	if err != nil || !bytes.Equal(again.Body, bytes.TrimSpace(golden)) {
+		t.Errorf("got %s (%v), want %s", again.Body, err, golden)
+	}
+	if want := "q " + Digest("hl7", "ris") + " 1767323045000000000 00000000000000000007 0001"; again.Index != want {
+		t.Errorf("the index is %q, want %q", again.Index, want)
+	}
+}
+
+func TestHowLongRefusalsAreRetried(t *testing.T) {
+	start := time.Date(2026, 1, 9, 0, 0, 0, 0, time.UTC)
+	for kind, want := range map[string][2]time.Duration{
+		Send: {time.Minute / 2, 2 * time.Minute}, Webhook: {4 * day, 5 * day}, HL7: {3 * day, 4 * day}, Forward: {100 * day, 101 * day},
+	} {
+		e, now := Entry{Lane: Lane{Kind: kind}, Queued: start, Due: start}, start
+		for e.State != Failed && now.Sub(start) < 100*day {
+			now = e.Due
+			e.settle(Fail(Refused, errors.New("no")), now)
+		}
+		if took := now.Sub(start); took < want[0] || took > want[1] || e.Refusals > 400 {
+			t.Errorf("kind %q: %d attempts in %v, want %v", kind, e.Refusals, took, want)
+		}
+	}
+}
+
+type later string
+
+func (later) Error() string        { return "later" }
+func (l later) RetryAfter() string { return string(l) }
+
+func FuzzRetryAfter(f *testing.F) {
+	now := time.Date(2026, 1, 9, 0, 0, 0, 0, time.UTC)
+	known := map[string]time.Duration{
+		"120": 2 * time.Minute, " 5 ": 5 * time.Second, "-1": 0, "soon": 0, "99999999999999999999": day,
+		"Fri, 09 Jan 2026 00:10:00 GMT": 10 * time.Minute, "Thu, 08 Jan 2026 00:10:00 GMT": 0,
+	}
+	for header := range known {
+		f.Add(header)
+	}
+	f.Fuzz(func(t *testing.T, header string) {
+		got := retryAfter(Fail(Refused, later(header)), now)
+		if want, ok := known[header]; ok && got != want || got < 0 || got > retryAfterMax {
+			t.Errorf("%q gives %v", header, got)
+		}
+	})
+}

@@ -86,7 +86,7 @@ func (e *Entry) settle(failure error, now time.Time) {
 	case verdict == Final:
 		e.end(Failed, now)
 	case verdict == Refused:
-		if e.Refusals++; e.Refusals >= refusalsMin && (p.refusedFor == 0 || waited > p.refusedFor) {
+		if e.Refusals++; (p.ordered || e.Refusals >= refusalsMin) && max(waited, 0) >= p.refusedFor && p.refusedFor != forever {
 			e.end(Failed, now)
 		} else {
 			e.State, e.Due = Waiting, now.Add(job.Backoff(e.ID, e.Refusals, pauseFirst, p.refusedPause))

@@ -22,8 +22,8 @@ type policy struct {
 	subscribed bool
 	// ordered means that an entry waits for all earlier entries of its destination.
 	ordered bool
-	// An entry fails once it was refused refusalsMin times and has waited for refusedFor. The pause
-	// between its attempts grows up to refusedPause.
+	// An entry fails at a refusal once it has waited for refusedFor. If it blocks no other entry, it
+	// gets refusalsMin attempts in any case. The pause between attempts grows up to refusedPause.
 	refusedFor, refusedPause time.Duration
 	// An entry fails once its destination was unreachable at unreachableTries attempts and the entry
 	// has waited for unreachableFor.

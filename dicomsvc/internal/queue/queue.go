@@ -142,7 +142,7 @@ func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
 	if !e.Waits() {
 		e.Queued = cmp.Or(asked.Queued.UTC(), now)
 	}
-	if e.State != Sending { // otherwise the sender sees the new round, and starts again
+	if e.Again = e.State == Sending; !e.Again { // otherwise the sender sees the new round, and starts again
 		e.requeue(e.Queued)
 	}
 	return true
@@ -241,7 +241,7 @@ func (q *Queue) Answer(ctx context.Context, id, token, denied string) error {
 		if e.Awaits, e.Denied = slices.Delete(e.Awaits, at, at+1), denied; denied != "" {
 			e.Awaits = nil
 		}
-		if e.State == Awaiting {
+		if e.State == Awaiting || e.State == Sending && !e.Again && len(e.Awaits) == 0 && denied == "" {
 			e.settle(nil, q.now())
 		}
 		return true

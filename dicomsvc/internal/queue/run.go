@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -192,7 +193,7 @@ func (a *Attempt) run(ctx context.Context, s Sender, head Entry) (err error) {
 		if !e.Waits() || e.Turn != head.Turn {
 			return errOvertaken
 		}
-		e.State, e.Turn, e.Awaits, e.Denied = Sending, e.Turn+1, nil, ""
+		e.State, e.Turn, e.Awaits, e.Denied, e.Again = Sending, e.Turn+1, nil, "", false
 		if self := q.Ring.Self(); policyOf(e.Kind).ordered {
 			e.Node = self[:]
 		}
@@ -263,12 +264,21 @@ func (a *Attempt) report(e *Entry, ended bool) (changed bool) {
 // Save changes the entry during the attempt. It fails if the entry is no longer this attempt's.
 func (a *Attempt) Save(ctx context.Context, edit func(*Entry) (changed bool)) error {
 	_, err := a.q.update(ctx, a.Entry.ID, func(e *Entry) error {
-		if e.State != Sending || e.Turn != a.Entry.Turn {
-			return errOvertaken
+		if open, err := a.holds(e); !open {
+			return cmp.Or(err, record.ErrUnchanged)
 		}
 		return unchangedUnless(edit(e))
 	})
 	return err
+}
+
+// holds reports whether the attempt may still change its entry. It is no error if an answer has ended
+// the entry, because the attempt should still hang up in good order.
+func (a *Attempt) holds(e *Entry) (bool, error) {
+	if e.Turn != a.Entry.Turn || e.State != Sending && e.State != Sent {
+		return false, errOvertaken
+	}
+	return e.State == Sending, nil
 }
 
 // conclude records the result of the attempt.
@@ -278,8 +288,8 @@ func (a *Attempt) conclude(ctx context.Context, failure error) error {
 		if err != nil {
 			return fmt.Errorf("record an attempt: %w", err)
 		}
-		if e.State != Sending || e.Turn != a.Entry.Turn {
-			return errOvertaken
+		if open, err := a.holds(&e); !open {
+			return err
 		}
 		a.report(&e, true)
 		e.Tries++
