@@ -76,7 +76,7 @@ func (q *Queue) recordCommands(ctx context.Context, m *Message, body []byte) ([]
 	}
 	commands := make([]catalog.Command, len(records))
 	for i, r := range records {
-		commands[i] = q.cfg.Ring.Records().Named(ctx, record.Replay(r), [16]byte(m.key[:16]))
+		commands[i] = q.cfg.Ring.Records().Named(ctx, record.Replay(r).Unless(catalog.WorkHL7Seen, last.Key), [16]byte(m.key[:16]))
 	}
 	return commands, nil
 }

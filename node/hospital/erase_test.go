@@ -131,6 +131,12 @@ func newErasing(t *testing.T, ring *nodetest.Ring) *erasing {
 	_, err := n.Hospital().Senders().Add(t.Context(), officer, inbox.Sender{Name: "ris", Application: "RIS", Issuer: "N", Issuers: []string{"S"}}, nil)
 	e.must(err)
 	ring.Await("the sender", func() bool { _, ok := n.Hospital().Senders().Named("ris"); return ok })
+	return e.connect()
+}
+
+// connect opens an HL7 connection to the machine.
+func (e *erasing) connect() *erasing {
+	t, n := e.T, e.machine.Node()
 	near, far := net.Pipe()
 	p, ended := &onePipe{conns: make(chan net.Conn, 1)}, make(chan error)
 	p.conns <- far
@@ -166,7 +172,7 @@ func TestErasureRemovesThePatientFromHL7AndIdentityRecords(t *testing.T) {
 		e.must(n.Archive().Identities().Raise(ctx, identity.Doubt{Kind: identity.IDTaken, Patients: []catalog.PatientKey{west, gone}, Why: "Vanish?"}))
 		e.must(n.Archive().Ring().Propose(ctx, catalog.PutWork{
 			Kind: catalog.WorkOutbound, Key: "event ris images 1 0", Index: "r ris", Change: [16]byte{1},
-			Body: []byte(`{"version":1,"receiver":"ris","study":"1.2.2","reason":"AE: Vanish is unknown"}`),
+			Body: []byte(`{"version":1,"receiver":"ris","study":"1.2.2","refused":"2000-01-01T00:00:00Z","reason":"AE: Vanish is unknown"}`),
 		}))
 		patient := []string{"GONE", "Vanish", "ACC9"}
 		all := []catalog.WorkKind{
@@ -215,6 +221,33 @@ func TestAnErasedRefusedMessageDoesNotComeBackFromTheJournal(t *testing.T) {
 		e.machine.Stop()
 		e.machine.Start()
 		ring.AwaitReady()
+		time.Sleep(time.Minute)
+		if got := e.holding("Vanish"); len(got) > 0 {
+			t.Errorf("the erased patient is back in work records of the kinds %v", got)
+		}
+	})
+}
+
+// A node that was cut off offers its copy of a message before it has learnt of the erasure.
+func TestAnErasedMessageDoesNotComeBackFromAnIsland(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ring := nodetest.New(t, nodetest.Config{Seed: 26})
+		defer ring.Close()
+		e := newErasing(t, ring)
+		ring.Join("b1", "b")
+		island := (&erasing{T: t, ring: ring, machine: ring.Join("c1", "c"), count: e.count}).connect()
+		ring.AwaitReady()
+		time.Sleep(20 * time.Second)
+		ring.Net.Isolate("c1")
+		time.Sleep(20 * time.Second)
+		island.send("ADT^A08", inbox.Waiting, "PID|||GONE||Vanish^Vera")
+		e.send("ADT^A08", inbox.Applied, "PID|||GONE||Vanish^Vera")
+		e.image("1.2.1", catalog.PatientKey{ID: "GONE", Issuer: "N"})
+		e.approve(catalog.Request{Kind: catalog.EraseStudies, Studies: []string{"1.2.1"}})
+		ring.Await("the message is erased", func() bool { return len(e.holding("Vanish")) == 0 })
+
+		ring.Net.Heal()
 		time.Sleep(time.Minute)
 		if got := e.holding("Vanish"); len(got) > 0 {
 			t.Errorf("the erased patient is back in work records of the kinds %v", got)

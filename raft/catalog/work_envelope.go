@@ -39,6 +39,10 @@ const (
 type PutRecord struct {
 	Work PutWork
 	Tags []string
+	// The command is refused with CodeRaced if a work record has the kind UnlessKind and the key
+	// UnlessKey. Such a record is the tombstone of what an erasure removed.
+	UnlessKind WorkKind
+	UnlessKey  string
 }
 
 // WrapRecord replaces the envelope of a record, and leaves the record as it is. It is refused with
@@ -55,7 +59,9 @@ func (WrapRecord) number() commandNumber { return numberWrapRecord }
 func (PutRecord) edition() int           { return EditionRecords }
 func (WrapRecord) edition() int          { return EditionRecords }
 
-func (c PutRecord) check() error { return firstError(c.Work.check(), checkTags(c.Tags)) }
+func (c PutRecord) check() error {
+	return firstError(c.Work.check(), checkText("PutRecord.UnlessKey", c.UnlessKey), checkTags(c.Tags))
+}
 
 func (c WrapRecord) check() error {
 	if c.Kind.About().Kind == 0 || c.Base == 0 {
@@ -73,9 +79,10 @@ func checkTags(tags []string) error {
 	return nil
 }
 
-// append writes: version u8 | tags | PutWork
+// append writes: version u8 | tags | unless: kind u8, key | PutWork
 func (c PutRecord) append(b []byte, w *blobWriter) []byte {
-	return c.Work.append(appendStrings(append(b, envelopeVersion), c.Tags), w)
+	b = appendStrings(append(b, envelopeVersion), c.Tags)
+	return c.Work.append(appendString(append(b, byte(c.UnlessKind)), c.UnlessKey), w)
 }
 
 // append writes: version u8 | kind u8 | key | base | tags
@@ -103,12 +110,13 @@ func decodeEnvelopeCommand(n commandNumber, d *decoder) (Command, error) {
 	case numberEraseStep:
 		return EraseStep{SOPInstanceUID: d.string(maxUIDBytes)}, nil
 	}
-	tags := d.tags()
+	c := PutRecord{Tags: d.tags(), UnlessKind: WorkKind(d.byte()), UnlessKey: d.string(maxStringBytes)}
 	work, err := decodeWorkCommand(numberPutWork, d)
 	if err != nil {
 		return nil, err
 	}
-	return PutRecord{Work: work.(PutWork), Tags: tags}, nil
+	c.Work = work.(PutWork)
+	return c, nil
 }
 
 func keyEnvelope(kind WorkKind, key string) []byte {
@@ -122,6 +130,11 @@ func keyTagged(kind WorkKind, tag, key string) []byte {
 }
 
 func (c PutRecord) applyTo(s *state) (Result, error) {
+	if c.UnlessKind != 0 {
+		if tombstone, err := s.get(keyWork(c.UnlessKind, c.UnlessKey)); tombstone != nil || err != nil {
+			return refuse(CodeRaced, "the record was stored before"), err
+		}
+	}
 	if len(c.Work.Body) == 0 {
 		c.Tags = nil
 	}

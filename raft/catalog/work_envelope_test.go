@@ -11,7 +11,7 @@ import (
 
 func envelopeCommands() []Command {
 	return []Command{
-		PutRecord{Work: PutWork{Kind: WorkShare, Key: "a", Change: [16]byte{1}, Index: "i", Body: []byte("{}")}, Tags: []string{"s1.2"}},
+		PutRecord{Work: PutWork{Kind: WorkShare, Key: "a", Change: [16]byte{1}, Index: "i", Body: []byte("{}")}, Tags: []string{"s1.2"}, UnlessKind: WorkHL7Seen, UnlessKey: "t"},
 		WrapRecord{Kind: WorkShare, Key: "a", Base: 1, Tags: []string{"o4/1/anna", "s1.3"}},
 		CarryRecord{WorkRecord{Kind: WorkLink, Key: "b", Number: 7, At: at(1), Index: "j", Body: []byte("{}")}},
 		EraseStep{SOPInstanceUID: "1.9"},
@@ -66,13 +66,13 @@ func TestTagsFollowTheirRecords(t *testing.T) {
 		stale := random.IntN(4) == 0
 		put := PutWork{Kind: WorkShare, Key: was.Key, Base: was.Number + uint64(bit(stale)), Change: [16]byte{1, byte(step), byte(step >> 8)}, Body: []byte("x")}
 		tags := []string{"a", "a\x00", "ab", "b"}[random.IntN(3):][:random.IntN(3)]
-		var command Command = PutRecord{put, tags}
+		var command Command = PutRecord{Work: put, Tags: tags}
 		switch n := random.IntN(4); {
 		case n == 0:
 			command, tags = put, []string{TagUnwrapped}
 		case n == 1:
 			put.Body = nil
-			command, tags = PutRecord{put, tags}, nil
+			command, tags = PutRecord{Work: put, Tags: tags}, nil
 		case n == 2 && was.Number != 0:
 			command = WrapRecord{Kind: WorkShare, Key: was.Key, Base: put.Base, Tags: tags}
 		}

@@ -73,3 +73,10 @@ func mentions(raw []byte, ids map[string]bool) bool {
 	}
 	return false
 }
+
+// wasRemoved reports whether only the ticket of a message is left. A journal may still have the rest.
+func (in *Inbox) wasRemoved(ctx context.Context, id string) bool {
+	_, ticket := tickets.Get(ctx, in.cfg.Catalog.Reader, id)
+	_, entry := messages.Get(ctx, in.cfg.Catalog.Reader, id)
+	return ticket == nil && status.IsNotFound(entry)
+}

@@ -44,7 +44,7 @@ func (e *Entry) cursor() string { return newestFirst(e.Received) + e.ID }
 func (in *Inbox) page(ctx context.Context, f Filter) (entries []Entry, next string, err error) {
 	var local []Entry
 	for _, key := range in.latestJournalled() {
-		if r, _, err := in.journalled(ctx, key); err == nil && r.cursor() > f.After && f.matches(&r.Entry) {
+		if r, _, err := in.journalled(ctx, key); err == nil && r.cursor() > f.After && f.matches(&r.Entry) && !in.wasRemoved(ctx, r.ID) {
 			local = append(local, r.Entry)
 		}
 	}
@@ -178,7 +178,7 @@ func (in *Inbox) locate(ctx context.Context, id string) (*record, lookup, error)
 	find := lookup(in.cfg.Catalog.Work)
 	r, err := find.record(ctx, id)
 	for i := 0; i < len(keys) && status.IsNotFound(err); i++ {
-		if local, among, failed := in.journalled(ctx, keys[i]); failed == nil && local.ID == id {
+		if local, among, failed := in.journalled(ctx, keys[i]); failed == nil && local.ID == id && !in.wasRemoved(ctx, id) {
 			r, find, err = local, among, nil
 		}
 	}

@@ -62,6 +62,9 @@ type Change struct {
 	row     Row
 	command catalog.Command // instead of kind and row
 	err     error           // of the encoding; Commit returns it
+
+	unlessKind catalog.WorkKind
+	unlessKey  string
 }
 
 func put(d *Declared, v any) Change {
@@ -74,6 +77,13 @@ func Command(c catalog.Command) Change { return Change{command: c} }
 
 // Replay returns the change that stores a record which Change.Record returned earlier.
 func Replay(w catalog.WorkRecord) Change { return Change{kind: w.Kind, row: rowOf(w)} }
+
+// Unless makes a change lose its race if a tombstone exists. The catalog checks that from edition 6
+// on, so a node that has not learnt of an erasure cannot undo it.
+func (c Change) Unless(kind catalog.WorkKind, key string) Change {
+	c.unlessKind, c.unlessKey = kind, key
+	return c
+}
 
 // Removal returns the change that removes a record of any kind, unless it has changed.
 func Removal(w catalog.WorkRecord) Change {
@@ -109,7 +119,7 @@ func (s *Store) Named(ctx context.Context, c Change, name [16]byte) catalog.Comm
 	if d := KindOf(w); d != nil && len(w.Body) > 0 && s.cfg.Catalog.Reached(catalog.EditionRecords) {
 		// After an error the record stays unwrapped. The job that wraps records then reports it.
 		if _, e, err := s.open(ctx, d, w); err == nil {
-			return catalog.PutRecord{Work: work, Tags: e.tags()}
+			return catalog.PutRecord{Work: work, Tags: e.tags(), UnlessKind: c.unlessKind, UnlessKey: c.unlessKey}
 		}
 	}
 	return work
