@@ -27,3 +27,12 @@ func ErasedPerson(request [16]byte) Key[[]byte] {
 func PersonHash(c *catalog.Catalog, p catalog.PatientKey) [32]byte {
 	return c.UIDHash(fmt.Sprintf("person %q %q", p.ID, p.Issuer))
 }
+
+// AllWrapped returns the value of Wrapped for a new ring, which has no older records.
+func AllWrapped() catalog.PutSetting {
+	var kinds []byte
+	for _, k := range catalog.KindsOfWork() {
+		kinds = append(kinds, byte(k.Kind))
+	}
+	return Wrapped.Put(kinds)
+}
