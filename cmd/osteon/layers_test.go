@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -372,4 +373,61 @@ func contains(list []string, s string) bool {
 		}
 	}
 	return false
+}
+
+// A record that is built elsewhere has no envelope, and no rules for erasure and backups.
+func TestWorkRecordsAreBuiltInTheLayer(t *testing.T) {
+	for _, s := range readModule(t) {
+		if s.test || s.pkg == "raft/catalog" || s.pkg == "dicomsvc/internal/record" {
+			continue
+		}
+		for _, at := range builtRecords(s.file) {
+			t.Errorf("%s builds a work record: use a table of dicomsvc/internal/record", s.fset.Position(at))
+		}
+	}
+	for code, want := range map[string]int{
+		"var _ = catalog.PutWork{}": 1, "var _ = []catalog.PutWork{{}}": 1, "var p catalog.PutRecord": 1, "var _ = new(catalog.PutWork)": 1,
+		"func f() (p catalog.PutWork)": 1, "var _ = w.Removal()": 1, "func f() []catalog.PutWork": 0,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; "+code, 0)
+		if err != nil || len(builtRecords(file)) != want {
+			t.Errorf("%s: want %d findings: %v", code, want, err)
+		}
+	}
+}
+
+// builtRecords finds the commands of work records in a file. Released functions pass on lists of
+// them, so the type of such a list is allowed.
+func builtRecords(file *ast.File) (found []token.Pos) {
+	commands := []string{"catalog.PutWork", "catalog.PutRecord", "catalog.WrapRecord", "catalog.CarryRecord"}
+	ast.Inspect(file, func(n ast.Node) bool {
+		built := false
+		switch n := n.(type) {
+		case *ast.ArrayType:
+			return false
+		case *ast.CompositeLit:
+			list, ok := n.Type.(*ast.ArrayType)
+			built = ok && contains(commands, types.ExprString(list.Elt))
+		case *ast.SelectorExpr:
+			built = contains(commands, types.ExprString(n))
+		case *ast.CallExpr:
+			method, ok := n.Fun.(*ast.SelectorExpr)
+			built = ok && method.Sel.Name == "Removal" && len(n.Args) == 0
+		}
+		if built {
+			found = append(found, n.Pos())
+		}
+		return true
+	})
+	return found
+}
+
+func TestEveryFolderOfTheArchiveIsInOneGroup(t *testing.T) {
+	_, table, _ := strings.Cut(readPage(t, "ARCHITECTURE.md"), "| Group | Job | Folders |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	for pkg := range rooms {
+		if path := strings.Split(pkg, "/"); path[0] == "dicomsvc" && len(path) > 1 && strings.Count(table, "`"+path[1]+"`") != 1 {
+			t.Errorf("ARCHITECTURE.md must list %s in exactly one group", path[1])
+		}
+	}
 }
