@@ -32,7 +32,7 @@ func openAudit(m *member.Member) auditLog {
 		Nodes:         m.Topology().Placed,
 		CAs:           func() []*x509.Certificate { return auditCAs(m) },
 		ExpiredBefore: func() time.Time { return auditLimit(m) },
-		Now:           env.Now, Rand: env.Rand, Log: env.Log,
+		Now:           env.Now, Rand: env.Rand, Log: env.Log, Jobs: m.Jobs(),
 	})}
 }
 

@@ -3,11 +3,11 @@ package backlog
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -34,7 +34,6 @@ const (
 type draftView struct {
 	pending *pendingSet
 	catalog *catalog.Catalog
-	log     *slog.Logger
 	now     func() time.Time
 
 	building *semaphore.Weighted // held while a new draft is made; taken before turn
@@ -50,14 +49,15 @@ type draft struct {
 	generation uint64 // up to which it has been given items
 }
 
-func (v *draftView) init(pending *pendingSet, cat *catalog.Catalog, log *slog.Logger, now func() time.Time) {
-	v.pending, v.catalog, v.log, v.now = pending, cat, log, now
+func (v *draftView) init(pending *pendingSet, cat *catalog.Catalog, now func() time.Time) {
+	v.pending, v.catalog, v.now = pending, cat, now
 	v.building, v.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 }
 
 // run keeps the draft up to date while the pending set overflows, so that reads find little to do.
 // It works at most half of the time.
-func (v *draftView) run(ctx context.Context) {
+func (v *draftView) run(ctx context.Context, jobs *job.Runner) {
+	const name = "index waiting instances"
 	for {
 		select {
 		case <-ctx.Done():
@@ -68,13 +68,13 @@ func (v *draftView) run(ctx context.Context) {
 			began := v.now()
 			r, err := v.exact(ctx)
 			rest = max(draftEvery, v.now().Sub(began))
-			if err == nil {
+			if jobs.Report(ctx, name, err); err == nil {
 				r.Close()
-			} else if ctx.Err() == nil {
-				v.log.Error("the view of waiting instances cannot be written, will be tried again; check the disk", "err", err)
+			} else {
 				rest = max(rest, readAgainAfter)
 			}
 		}
+		jobs.Forget(name)
 	}
 }
 

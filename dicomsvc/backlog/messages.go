@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -245,10 +246,15 @@ func (q *Queue) ReadMessage(key journal.Key) ([]byte, error) {
 
 // messageLoop brings messages to the catalog until it has decided on them.
 func (q *Queue) messageLoop(ctx context.Context) {
+	const name = "add messages to the catalog"
 	pause := OfferEvery
 	for {
 		list, next := q.messages.due(q.cfg.Now(), messagesAtOnce)
 		if len(list) == 0 {
+			if next.IsZero() { // no message waits
+				q.unreadMessages = readFailure{}
+				q.cfg.Ring.Jobs().Report(ctx, name, nil)
+			}
 			wait := time.NewTimer(untilNext(q.cfg.Now(), next))
 			select {
 			case <-ctx.Done():
@@ -262,6 +268,7 @@ func (q *Queue) messageLoop(ctx context.Context) {
 			continue
 		}
 		err := q.offerMessages(ctx, list)
+		q.cfg.Ring.Jobs().Report(ctx, name, cmp.Or(err, q.unreadMessages.recent(q.cfg.Now())))
 		if err == nil {
 			pause = OfferEvery
 			continue
@@ -269,7 +276,6 @@ func (q *Queue) messageLoop(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		q.cfg.Log.Warn("messages not brought to the catalog, will be repeated", "waiting", len(list), "err", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -307,6 +313,7 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 			return err
 		case errors.As(err, &refused) && !errors.Is(err, journal.ErrCorrupt): // which says nothing of the message
 			q.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
+			q.unreadMessages = readFailure{err, q.cfg.Now().Add(offerRetryMax)}
 			unread = append(unread, m)
 			q.messages.postpone(m, q.cfg.Now().Add(offerRetryMax))
 		case err != nil:

@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,6 +131,20 @@ func (q *Queue) journalItem(v catalog.VersionID) (catalog.AddItem, error) {
 	return item, nil
 }
 
+// A readFailure is why a journal record was postponed, and until when.
+type readFailure struct {
+	err     error
+	retryAt time.Time
+}
+
+// recent returns the error until the retry has had time to fail again.
+func (f readFailure) recent(now time.Time) error {
+	if now.Sub(f.retryAt) > 2*offerRetryMax {
+		return nil
+	}
+	return f.err
+}
+
 // offerLoop brings pending entries to the ring until it has applied them, batch by batch.
 func (q *Queue) offerLoop(ctx context.Context) {
 	pause := OfferEvery
@@ -147,16 +162,18 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		case <-time.After(min(pause, pause-q.cfg.Now().Sub(offered))):
 		}
 		q.prune(ctx)
-		switch err := q.offer(ctx); {
+		err := q.offer(ctx)
+		switch {
 		case err == nil:
 			pause = OfferEvery
 		case errors.Is(err, errSitesAwaited):
-			pause = copyOutAgain
+			pause, err = copyOutAgain, nil
 		case ctx.Err() == nil:
 			q.awaitSites(copyOutPatience)
 			q.cfg.Log.Warn("offer to the catalog failed, will be repeated", "waiting", q.pending.size(), "err", err)
 			pause = min(2*pause, offerRetryMax)
 		}
+		q.cfg.Ring.Jobs().Report(ctx, "add instances to the catalog", cmp.Or(err, q.unreadItems.recent(q.cfg.Now())))
 		offered = q.cfg.Now()
 	}
 }
@@ -200,6 +217,7 @@ func (q *Queue) offer(ctx context.Context) error {
 			default:
 				switch err := q.enforceNote(ctx, item); {
 				case errors.Is(err, errNoteUnreadable):
+					q.unreadItems = readFailure{err, q.cfg.Now().Add(readAgainAfter)}
 					q.cfg.Log.Error("rejection note cannot be read now, will be tried again", "version", v, "err", err)
 					q.pending.postpone(v, q.cfg.Now().Add(readAgainAfter))
 				case err != nil:
@@ -210,6 +228,7 @@ func (q *Queue) offer(ctx context.Context) error {
 			}
 		}
 		if len(unread) > 0 {
+			q.unreadItems = readFailure{unread[0], q.cfg.Now().Add(readAgainAfter)}
 			q.cfg.Log.Error("waiting instances cannot be read now, will be tried again", "count", len(unread), "err", unread[0])
 		}
 		q.pending.done(settled, looked)

@@ -30,7 +30,7 @@ func TestLongOverflow(t *testing.T) {
 	var view draftView
 	s.init()
 	s.overflow.init(cat.NewQueue, slog.Default())
-	view.init(&s, cat, slog.Default(), time.Now)
+	view.init(&s, cat, time.Now)
 	defer s.close()
 	defer view.close()
 	for step := 1; step <= steps; step++ {

@@ -52,6 +52,9 @@ type Queue struct {
 		unsettled []catalog.VersionID // but for these
 	}
 	unreplayed []catalog.VersionID // what Replay could not read; its own, then the Upkeep's
+
+	unreadItems    readFailure // belongs to offerLoop
+	unreadMessages readFailure // belongs to messageLoop
 }
 
 // A ReleaseFunc looks versions up in the catalog and calls see for each one that it finds. It
@@ -63,7 +66,7 @@ func New(cfg Config) *Queue {
 	q := &Queue{cfg: cfg, catalog: cfg.Catalog}
 	q.pending.init()
 	q.pending.overflow.init(q.catalog.NewQueue, cfg.Log)
-	q.drafts.init(&q.pending, q.catalog, cfg.Log, cfg.Now)
+	q.drafts.init(&q.pending, q.catalog, cfg.Now)
 	q.messages.init()
 	return q
 }
@@ -71,7 +74,8 @@ func New(cfg Config) *Queue {
 // Run offers instances and messages to the ring. It returns once ctx and its loops have ended.
 func (q *Queue) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context){q.offerLoop, q.messageLoop, q.drafts.run} {
+	loops.Go(func() { q.drafts.run(ctx, q.cfg.Ring.Jobs()) })
+	for _, loop := range []func(context.Context){q.offerLoop, q.messageLoop} {
 		loops.Go(func() { loop(ctx) })
 	}
 	loops.Wait()

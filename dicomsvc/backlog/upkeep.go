@@ -37,22 +37,27 @@ func (m *Upkeep) Do(ctx context.Context) {
 	q := m.queue
 	q.expireOverlay()
 	q.replayAgain()
+	var unread error
+	if n := len(q.unreplayed); n > 0 {
+		unread = fmt.Errorf("%d journal records cannot be read; check the disk", n)
+	}
+	q.cfg.Ring.Jobs().Report(ctx, "replay the journal", unread)
 	now := q.cfg.Now()
 	if !now.Before(m.retryAt) {
+		var failed error
 		for _, key := range q.store.Journal().Corrupt() {
 			if err := m.damaged(ctx, catalog.VersionID(key)); err != nil && ctx.Err() == nil {
 				q.cfg.Log.Error("damaged journal record not mended, will be tried again", "version", catalog.VersionID(key), "err", err)
-				m.retryAt = now.Add(mendRetry)
+				m.retryAt, failed = now.Add(mendRetry), err
 			}
 		}
+		q.cfg.Ring.Jobs().Report(ctx, "repair journal records", failed)
 	}
 	if now.Before(m.compareAt) {
 		return
 	}
 	m.compareAt = now.Add(mendCompareEvery)
-	if err := m.compare(ctx); err != nil && ctx.Err() == nil {
-		q.cfg.Log.Error("compare the journal with the catalog", "err", err)
-	}
+	q.cfg.Ring.Jobs().Report(ctx, "compare the journal with the catalog", m.compare(ctx))
 }
 
 // damaged mends one record that the journal calls corrupt. One that the catalog does not know is left: its

@@ -11,9 +11,16 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/notify"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+)
+
+// These jobs have a part for each AE.
+const (
+	assessJob = "assess commitments"
+	reportJob = "report commitments"
 )
 
 // commitmentErrand names the errand of reporting to an AE.
@@ -37,8 +44,7 @@ func (s *Service) Run(ctx context.Context) {
 			continue
 		}
 		open, err := s.openCommitments(ctx)
-		if err != nil {
-			s.cfg.Log.Error("read commitment requests", "err", err)
+		if s.cfg.Ring.Jobs().Report(ctx, assessJob, err); err != nil {
 			continue
 		}
 		for ae, ready := range s.decided(ctx, open) {
@@ -66,8 +72,14 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) map[string][]*commitment {
 	ready := map[string][]*commitment{}
 	now, sealed := s.cfg.Now(), s.commitments.takeSealed()
+	var owned []string
+	failures := map[string]error{} // by AE
 	for id, c := range open {
-		if !s.cfg.Ring.Owns(c.AE, c.Node) || now.Before(s.commitments.heldOf(id).until) {
+		if !s.cfg.Ring.Owns(c.AE, c.Node) {
+			continue
+		}
+		owned = append(owned, c.AE)
+		if now.Before(s.commitments.heldOf(id).until) {
 			continue
 		}
 		if s.cfg.Tasks.IsRunning(commitmentErrand(c.AE)) { // its requests are in other hands
@@ -76,10 +88,17 @@ func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 		if c.result == nil && (!now.Before(c.look) || sealed && c.refused == 0) { // a result is looked at again when it can be told
 			s.lookAt(ctx, c, open)
 		}
+		failures[c.AE] = cmp.Or(failures[c.AE], c.err)
 		if c.result != nil {
 			ready[c.AE] = append(ready[c.AE], c)
 		}
 	}
+	jobs := s.cfg.Ring.Jobs()
+	for ae, err := range failures {
+		jobs.Report(ctx, job.Part(assessJob, ae), err)
+	}
+	jobs.KeepParts(assessJob, owned)
+	jobs.KeepParts(reportJob, owned)
 	for _, list := range ready {
 		slices.SortFunc(list, func(x, y *commitment) int { return x.At.Compare(y.At) })
 	}
@@ -90,15 +109,13 @@ func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 func (s *Service) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*commitment) {
 	now := s.cfg.Now()
 	c.pause = min(max(2*c.pause, commitmentLookMin), commitmentLookMax)
-	c.look = now.Add(c.pause)
+	c.look, c.err = now.Add(c.pause), nil
 	if c.result = duplicate(c, open); c.result != nil {
 		return
 	}
 	found, err := s.assess(ctx, c.commitmentRecord, c.seen)
 	if err != nil {
-		if ctx.Err() == nil {
-			s.cfg.Log.Warn("commitment request not assessed, will be tried again", "err", err)
-		}
+		c.err = err
 		return
 	}
 	c.result = found.result
@@ -140,9 +157,7 @@ func (s *Service) report(ctx context.Context, ae string, ready []*commitment, op
 		s.cfg.Meter.Stats().CommitmentsReported.Add(int64(len(told)))
 		return done + uint64(len(told)), answered, err
 	})
-	if err != nil && ctx.Err() == nil {
-		s.cfg.Log.Warn("commitments not reported, will be tried again", "ae", ae, "requests", len(ready), "err", err)
-	}
+	s.cfg.Ring.Jobs().Report(ctx, job.Part(reportJob, ae), cmp.Or(err, s.cfg.Tasks.Failure(ctx, commitmentErrand(ae))))
 }
 
 // reportAll tells an AE the results, each on the association that its request came by if that is still there, the others

@@ -91,6 +91,7 @@ type commitment struct {
 	pause   time.Duration // the last time between two looks
 	refused int           // how often the peer did not want the report
 	result  *dimse.CommitmentResult
+	err     error // of the last assessment
 }
 
 func (c *commitments) init() {

@@ -3,6 +3,7 @@ package curate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -13,6 +14,7 @@ import (
 )
 
 const (
+	backfillJob = "backfill study attributes"
 	// backfillTick is how often a node looks whether the backfill is its job.
 	backfillTick = 2 * time.Second
 	// backfillStudies is the number of studies whose progress one log entry records.
@@ -44,13 +46,18 @@ type backfillPass struct {
 // run ends when no study is left, or with ctx.
 func (b backfill) run(ctx context.Context) {
 	s := b.service
+	jobs := s.cfg.Ring.Jobs()
+	defer jobs.Forget(backfillJob)
 	var notBefore time.Time
 	for range s.cfg.Ring.SettledTicks(ctx, backfillTick) {
 		review, err := s.catalog.Review(ctx, "", 1)
 		switch {
 		case err == nil && review.Begun && !review.Walking && len(review.Next) == 0:
 			return
-		case err == nil && !review.Begun, !s.cfg.Ring.Leads(), s.cfg.Now().Before(notBefore):
+		case err == nil && !review.Begun, !s.cfg.Ring.Leads():
+			jobs.Forget(backfillJob)
+			continue
+		case s.cfg.Now().Before(notBefore):
 			continue
 		}
 		pass := backfillPass{service: s, finder: b.finder, rested: s.cfg.Now()}
@@ -59,10 +66,10 @@ func (b backfill) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			s.cfg.Log.Warn("backfill of study attributes interrupted, will be continued", "err", err)
+			jobs.Report(ctx, backfillJob, err)
 		case unread > 0:
 			notBefore = s.cfg.Now().Add(backfillRetry)
-			s.cfg.Log.Warn("backfill of study attributes could not read all headers, will be tried again; run osteon doctor", "studies", unread)
+			jobs.Report(ctx, backfillJob, fmt.Errorf("the headers of %d studies cannot be read", unread))
 		default:
 			s.cfg.Log.Info("backfill of study attributes finished")
 		}
@@ -102,6 +109,9 @@ func (p *backfillPass) all(ctx context.Context) (unread int, err error) {
 		}
 		if err := p.propose(ctx, progress...); err != nil {
 			return unread, err
+		}
+		if review.Walking { // the walk can take days, so progress ends an earlier failure
+			s.cfg.Ring.Jobs().Report(ctx, backfillJob, nil)
 		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/internal/job"
 	"osteon/raft/catalog"
 )
 
@@ -29,15 +29,14 @@ func (w *Worker) SentAgain(ctx context.Context, l *catalog.Located, arrival time
 // moment as that one, on an island, or while it could not be read. An answer that was undone is not given again.
 func (w *Worker) contentLoop(ctx context.Context) {
 	s := w.cfg.Service
-	for range cluster.Ticks(ctx, contentTick) {
-		if !s.cfg.Ring.Leads() {
+	leader := func(r job.Ring) bool {
+		leads := r.Leads()
+		if !leads {
 			clear(w.next)
-			continue
 		}
-		if err := w.SettleDuplicates(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("versions in quality control not compared, will be tried again", "err", err)
-		}
+		return leads
 	}
+	s.cfg.Ring.Run(ctx, job.Job{Name: "compare duplicate instances", Owner: leader, Every: contentTick, Step: w.SettleDuplicates})
 }
 
 // SettleDuplicates compares up to contentAtOnce versions in quality control with the served

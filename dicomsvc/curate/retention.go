@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
-	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -91,13 +91,13 @@ func (s *Service) taken(ctx context.Context, study string, date time.Time) (time
 func (w *Worker) retentionLoop(ctx context.Context) {
 	s := w.cfg.Service
 	rest := 0 // ticks
-	for range cluster.Ticks(ctx, retentionTick) {
-		if rest = max(0, rest-1); rest > 0 || !s.cfg.Ring.Leads() {
-			continue
+	step := func(ctx context.Context) error {
+		if rest = max(0, rest-1); rest > 0 {
+			return nil
 		}
 		if len(s.retentionRules()) == 0 { // what earlier ones hid is restored
 			if hidden, err := s.catalog.ExpiredBefore(ctx, endOfTime, "", 1); err == nil && len(hidden) == 0 {
-				continue
+				return nil
 			}
 		}
 		began := s.cfg.Now()
@@ -105,13 +105,12 @@ func (w *Worker) retentionLoop(ctx context.Context) {
 		if err == nil && hidden+deleted == 0 { // the rules go by days
 			rest = int(load.IdlePause(s.cfg.Now().Sub(began), retentionTick) / retentionTick)
 		}
-		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("retention rules not enforced, will be tried again", "err", err)
-		}
 		if hidden+deleted > 0 {
 			s.cfg.Log.Info("retention rules enforced", "hidden", hidden, "deleted", deleted)
 		}
+		return err
 	}
+	s.cfg.Ring.Run(ctx, job.Job{Name: "enforce retention rules", Owner: job.Leader, Every: retentionTick, Step: step})
 }
 
 const (

@@ -3,12 +3,14 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/notify"
 	"osteon/erasure/place"
@@ -91,9 +93,7 @@ func (r *runner) run() {
 	}
 	job, _ := r.snapshot()
 	if job.Stopped {
-		if err := r.ledger.Purge(r.ctx, job); err != nil && r.ctx.Err() == nil {
-			r.cfg.Log.Warn("the records of a stopped migration were not removed and will be tried again", "source", r.source, "err", err)
-		}
+		r.reportStatus(r.ledger.Purge(r.ctx, job))
 		return
 	}
 	progress, err := r.ledger.Progress(r.ctx, r.source)
@@ -109,6 +109,13 @@ func (r *runner) run() {
 		running.Go(func() { loop(r.ctx) })
 	}
 	running.Wait()
+}
+
+// copyJob has a part for each source whose migration this node runs.
+const copyJob = "migrate studies"
+
+func (r *runner) reportStatus(err error) {
+	r.cfg.Ring.Jobs().Report(r.ctx, job.Part(copyJob, r.source), err)
 }
 
 // occupy counts a running fetch until free is called.
@@ -236,6 +243,11 @@ func (r *runner) report(ctx context.Context) {
 			advanced = r.cfg.Now()
 		}
 		r.state.Unlock()
+		if current, _ := r.snapshot(); trouble == "" || current.Paused {
+			r.reportStatus(nil)
+		} else { // the source's own words may name a patient
+			r.reportStatus(errors.New("the migration has stalled; osteon migrate status says why"))
+		}
 		if r.passed(advanced, handOverAfter) {
 			now.Node = r.successor()
 		}

@@ -13,6 +13,8 @@ package migrate
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -123,6 +125,7 @@ func (s *Service) assign(ctx context.Context, running *sync.WaitGroup) error {
 			r.stop()
 		}
 	}
+	s.cfg.Ring.Jobs().KeepParts(copyJob, slices.Collect(maps.Keys(owned)))
 	for source, job := range owned {
 		if s.runners[source] != nil {
 			continue

@@ -47,7 +47,7 @@ func (k *copyChecker) loop(ctx context.Context) {
 func (c *Copier) Check(ctx context.Context) error {
 	err := c.checker.checkDue(ctx)
 	if ctx.Err() == nil {
-		c.report(&c.checkErr, err)
+		c.report(ctx, "check the off-ring copy", &c.checkErr, err)
 	}
 	return err
 }

@@ -191,7 +191,7 @@ func (c *Copier) Run(ctx context.Context) {
 			waited = true
 			continue
 		}
-		c.report(&c.copyErr, err)
+		c.report(ctx, "write the off-ring copy", &c.copyErr, err)
 	}
 }
 
@@ -212,15 +212,13 @@ func (c *Copier) Wait() {
 // not overlap another round.
 func (c *Copier) Copy(ctx context.Context) error {
 	err := c.work(ctx)
-	c.report(&c.copyErr, err)
+	c.report(ctx, "write the off-ring copy", &c.copyErr, err)
 	return err
 }
 
 // report records the result of a round in slot, which is c.copyErr or c.checkErr.
-func (c *Copier) report(slot *error, err error) {
-	if err != nil {
-		c.cfg.Log.Error("off-ring copy not up to date, tried again", "err", err)
-	}
+func (c *Copier) report(ctx context.Context, name string, slot *error, err error) {
+	c.cfg.Ring.Jobs().Report(ctx, name, err)
 	now := c.cfg.Now()
 	c.note(func(s *Status) {
 		*slot = err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -69,6 +70,7 @@ type choice struct {
 type hotCopy struct {
 	here, full bool
 	at         time.Time
+	err        error
 }
 
 // New returns a Service.
@@ -83,18 +85,16 @@ func (s *Service) Status() Status { return *s.status.Load() }
 
 // Run warms studies until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	failing := false
-	for range s.cfg.Ring.SettledTicks(ctx, lookEvery) {
+	const name = "prefetch earlier studies"
+	s.cfg.Ring.Run(ctx, job.Job{Name: name, Owner: job.EachNode, Every: lookEvery, Step: func(ctx context.Context) error {
 		skipped := s.Status().Skipped
-		err := s.pass(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			s.cfg.Log.Warn("earlier studies were not warmed for some orders; retrying", "err", err)
-		}
-		failing = err != nil
+		// A backoff after one study's failure would delay the other studies.
+		s.cfg.Ring.Jobs().Report(ctx, job.Part(name, "orders"), s.pass(ctx))
 		if now := s.Status().Skipped; now > 0 && skipped == 0 {
 			s.cfg.Log.Warn("earlier studies for orders do not fit into the hot copies; raise journal.hot_bytes", "studies", now)
 		}
-	}
+		return nil
+	}})
 }
 
 // pass warms this node's share of the studies. A failure for one study does not hold up the others.
@@ -140,13 +140,13 @@ func (s *Service) pass(ctx context.Context) error {
 func (s *Service) warm(ctx context.Context, uid string, now time.Time) (hotCopy, error) {
 	c := s.copies[uid]
 	if recent(c.at, now, retryAfter) || c.here && recent(c.at, now, touchEvery) {
-		return c, nil
+		return c, c.err
 	}
 	here, err := s.cfg.Warm(ctx, uid)
 	if errors.Is(err, status.ErrFull) {
 		return hotCopy{full: true, at: now}, nil
 	}
-	return hotCopy{here: here, at: now}, err
+	return hotCopy{here: here, at: now, err: err}, err
 }
 
 // recent reports whether at lies less than age before now. It is false after the clock was set back.

@@ -17,6 +17,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
 	"osteon/raft/catalog"
+	"osteon/raft/ring"
 )
 
 // retries remembers the shards that could not be made.
@@ -30,6 +31,7 @@ type shardRetry struct {
 	at         time.Time
 	pause      time.Duration
 	unmendable bool // too few others could be read
+	err        error
 }
 
 func (t *retries) waits(s shardName, now time.Time) bool {
@@ -56,7 +58,34 @@ func (t *retries) note(s shardName, now time.Time, err error) {
 		clear(t.of)
 	}
 	pause := min(max(2*t.of[s].pause, retryMin), retryMax)
-	t.of[s] = shardRetry{now.Add(pause), pause, errors.Is(err, erasure.ErrTooFewShards)}
+	t.of[s] = shardRetry{now.Add(pause), pause, errors.Is(err, erasure.ErrTooFewShards), err}
+}
+
+// failure returns the latest error among the shards that are still being retried, if any work is
+// left. It skips shards that wait for other nodes, which the status of repair counts.
+func (t *retries) failure(now time.Time, workLeft bool) error {
+	if !workLeft {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := shardRetry{at: now.Add(-retryOverdue)}
+	for _, retry := range t.of {
+		is := func(target error) bool { return errors.Is(retry.err, target) }
+		if retry.at.After(last.at) && !slices.ContainsFunc(ordinaryErrors, is) {
+			last = retry
+		}
+	}
+	return last.err
+}
+
+// retryOverdue is how late a retry may be before its shard counts as no longer wanted here.
+const retryOverdue = 30 * time.Second
+
+// ordinaryErrors end an attempt that lost a race or has to wait for other nodes.
+var ordinaryErrors = []error{
+	catalog.ErrRaced, catalog.ErrNotFound, erasure.ErrBeingMade, erasure.ErrTooFewShards,
+	ring.ErrNoQuorum, ring.ErrUnknownOutcome,
 }
 
 // awaited is what comes before all moves in the whole ring: shards that are lost and have a node that can make them again.

@@ -162,6 +162,7 @@ func (r *Repairer) IsEndangered(study string) bool {
 
 // Run surveys the packs and rebuilds the shards that belong on this node, until ctx ends.
 func (r *Repairer) Run(ctx context.Context) {
+	const name = "repair shards"
 	tick := time.NewTicker(repairTick)
 	defer tick.Stop()
 	var due time.Time
@@ -185,23 +186,17 @@ func (r *Repairer) Run(ctx context.Context) {
 		if !recalled {
 			recalled = r.recall(ctx) == nil
 		}
-		if err := r.clean(ctx); err != nil && ctx.Err() == nil {
-			r.cfg.Log.Warn("shards that moved away not removed yet", "err", err)
-		}
+		r.cfg.Ring.Jobs().Report(ctx, "remove moved shards", r.clean(ctx))
 		now := r.cfg.Now()
 		if now.Sub(began) >= repairSettle { // until then nodes of which nothing was heard yet count as live
-			if err := r.noteAway(now); err != nil {
-				r.cfg.Log.Warn("not written down which nodes are away for long", "err", err)
-			}
+			r.cfg.Ring.Jobs().Report(ctx, "record absent nodes", r.noteAway(now))
 		}
 		if now.Before(due) && due.Sub(now) <= pause {
 			continue
 		}
 		jobs, more, err := r.survey(ctx)
 		if err != nil {
-			if ctx.Err() == nil {
-				r.cfg.Log.Error("look for shards to repair", "err", err)
-			}
+			r.cfg.Ring.Jobs().Report(ctx, name, err)
 			continue
 		}
 		took, goOn := r.cfg.Now().Sub(now), false
@@ -212,9 +207,8 @@ func (r *Repairer) Run(ctx context.Context) {
 		default:
 			r.await.since = r.cfg.Now() // nobody can make any
 		}
-		if err := r.forgetRemoved(ctx); err != nil && ctx.Err() == nil {
-			r.cfg.Log.Warn("shards of removed nodes not struck off yet", "err", err)
-		}
+		r.cfg.Ring.Jobs().Report(ctx, name, r.retries.failure(r.cfg.Now(), len(jobs) > 0 || more))
+		r.cfg.Ring.Jobs().Report(ctx, "forget shards of removed nodes", r.forgetRemoved(ctx))
 		pause = surveyPause(took, more, goOn)
 		due = r.cfg.Now().Add(pause)
 		for _, since := range r.away { // what a node has may be found lost when its grace is over

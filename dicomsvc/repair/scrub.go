@@ -131,6 +131,9 @@ func (p *Scrubber) Attach(store *erasure.Store, source *retrieve.Source, sealer 
 	p.store, p.source, p.sealer, p.repairer = store, source, sealer, repairer
 }
 
+// scrubbing names the scrubber in the registry of jobs.
+const scrubbing = "scrub shards"
+
 // Run scrubs until ctx ends.
 func (p *Scrubber) Run(ctx context.Context) {
 	p.compareAt = p.cfg.Now().Add(compareFirst)
@@ -145,8 +148,8 @@ func (p *Scrubber) Run(ctx context.Context) {
 		}
 		rest := scrubLook
 		if p.cfg.Ring.Settled() {
-			if err := p.work(ctx); err != nil && ctx.Err() == nil {
-				p.cfg.Log.Error("shards not looked after, tried again", "err", err)
+			err := p.work(ctx)
+			if p.cfg.Ring.Jobs().Report(ctx, scrubbing, err); err != nil {
 				rest = mendRetry
 			} else {
 				rest = p.rest()
@@ -181,6 +184,7 @@ func (p *Scrubber) work(ctx context.Context) error {
 		if err := p.readPart(ctx, part); err != nil && !errors.Is(err, errNewRound) {
 			return err
 		}
+		p.cfg.Ring.Jobs().Report(ctx, scrubbing, nil) // a round that is behind can take days
 	}
 	return ctx.Err()
 }

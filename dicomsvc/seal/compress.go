@@ -66,6 +66,9 @@ type compressionPass struct {
 	unrepairable []string // IDs of lost packs that only this node may know of
 }
 
+// compressing names the compression job in the registry.
+const compressing = "compress old packs"
+
 // errJobOver ends a pass whose job was stopped or has finished.
 var errJobOver = errors.New("the compression job is over")
 
@@ -76,16 +79,21 @@ func (s *Sealer) compressLoop(ctx context.Context) {
 	var retry sealRetry
 	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
 		job, err := setting.Compression.Get(s.cfg.Catalog)
-		if status.IsNotFound(err) || job.Since.Equal(last.Since) && s.cfg.Now().Before(retry.at) {
+		if status.IsNotFound(err) {
+			s.cfg.Ring.Jobs().Forget(compressing)
+			continue
+		}
+		if job.Since.Equal(last.Since) && s.cfg.Now().Before(retry.at) {
 			continue
 		}
 		pass := &compressionPass{sealer: s, job: job}
 		if err == nil {
 			err = pass.run(ctx)
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, errJobOver) {
-			s.cfg.Log.Warn("a pass of the compression job failed and will be repeated", "err", err)
+		if errors.Is(err, errJobOver) || errors.Is(err, catalog.ErrRaced) || !s.isFailure(err) {
+			err = nil
 		}
+		s.cfg.Ring.Jobs().Report(ctx, compressing, err)
 		if pass.worked || !job.Since.Equal(last.Since) {
 			retry = sealRetry{}
 		}
@@ -216,7 +224,10 @@ func (p *compressionPass) compressStudy(ctx context.Context, study string) error
 			p.problem = problemFailed
 			s.cfg.Log.Warn("packs were not compressed and will be tried again", "packs", due.packs, "err", err)
 		}
-		p.worked = p.worked || sealed > 0
+		if sealed > 0 { // a pass can take days, so progress ends an earlier failure
+			p.worked = true
+			s.cfg.Ring.Jobs().Report(ctx, compressing, nil)
+		}
 		if err := p.rest(ctx, began); err != nil {
 			return err
 		}

@@ -36,20 +36,14 @@ func (s *Sealer) releaseLoop(ctx context.Context) {
 				continue
 			}
 			evictAt = now.Add(evictEvery)
-			if err := s.cfg.Store.Evict(); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Error("remove hot copies", "err", err)
-			}
+			s.cfg.Ring.Jobs().Report(ctx, "free journal space", s.cfg.Store.Evict())
 			continue
 		}
 		seen = applied
 		released := s.release(ctx)
-		if released != nil && ctx.Err() == nil {
-			s.cfg.Log.Error("release journal records, will be tried again", "err", released)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, "free journal space", released)
 		open, err := s.collectEncodes(ctx, begun) // these may become stale
-		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("collect dead encodes", "err", err)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, "remove unused shards", err)
 		again = open || released != nil
 	}
 }

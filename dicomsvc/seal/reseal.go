@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,8 +40,20 @@ type dueStudy struct {
 func (s *Sealer) resealLoop(ctx context.Context) {
 	r := &resealer{sealer: s, retries: map[string]sealRetry{}}
 	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
-		if err := r.run(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Error("look for packs to seal anew", "err", err)
+		err := r.run(ctx)
+		r.expireErrors()
+		s.cfg.Ring.Jobs().Report(ctx, "reseal packs", cmp.Or(err, s.failure(r.retries)))
+	}
+}
+
+// expireErrors clears the errors of studies that were not retried in time, because such a study may
+// be gone or no longer due.
+func (r *resealer) expireErrors() {
+	s := r.sealer
+	for study, retry := range r.retries {
+		if s.cfg.Now().Sub(retry.at) > s.cfg.Policy.Anew+sealRetryMax {
+			retry.err = nil
+			r.retries[study] = retry
 		}
 	}
 }
@@ -51,6 +64,10 @@ func (r *resealer) run(ctx context.Context) error {
 	now, nodes := s.cfg.Now(), s.cfg.Ring.Nodes()
 	if !sameNodes(nodes, r.nodes) {
 		r.nodes, r.since, r.scanned, r.next, r.queue = slices.Clone(nodes), now, 0, now, nil
+		for study, retry := range r.retries { // the old errors say nothing about these nodes
+			retry.err = nil
+			r.retries[study] = retry
+		}
 	}
 	if now.Sub(r.since) < min(resealSoon, s.cfg.Policy.Anew) || s.cfg.Store.Ready() != nil { // a new pack takes room before the old ones go
 		return nil
@@ -148,7 +165,7 @@ func (r *resealer) study(ctx context.Context, study string, floor place.Survive)
 		return nil, nil
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) {
-		r.retries[study] = retry.next(s.cfg.Now())
+		r.retries[study] = retry.after(s.cfg.Now(), err)
 		s.cfg.Log.Warn("packs not sealed anew, will be tried again", "err", err)
 	}
 	return done, nil

@@ -67,6 +67,7 @@ type sealEnd struct {
 
 // look reads what is due from the catalog, and returns the pause until the next look.
 func (q *schedule) look(ctx context.Context) time.Duration {
+	const name = "seal studies"
 	s := q.sealer
 	if !s.cfg.Ring.Settled() {
 		q.due = nil
@@ -74,9 +75,7 @@ func (q *schedule) look(ctx context.Context) time.Duration {
 	}
 	unsealed, err := s.Unsealed(ctx)
 	if err != nil {
-		if ctx.Err() == nil {
-			s.cfg.Log.Error("look for studies to seal", "err", err)
-		}
+		s.cfg.Ring.Jobs().Report(ctx, name, err)
 		return sealTick
 	}
 	now := s.cfg.Now()
@@ -84,6 +83,7 @@ func (q *schedule) look(ctx context.Context) time.Duration {
 	maps.DeleteFunc(q.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
 		return !slices.ContainsFunc(q.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
+	s.cfg.Ring.Jobs().Report(ctx, name, s.failure(q.retries))
 	var versions int64
 	q.backlog, versions = s.dueCost(q.due)
 	s.pace.SetBehind(q.backlog > sealBehindMax || versions > sealBehindVersions)
@@ -138,7 +138,7 @@ func (q *schedule) settle(ctx context.Context, e sealEnd) {
 		s.cfg.Meter.Stats().SealFailed.Add(1)
 		s.cfg.Log.Warn("study not sealed, will be tried again", "versions", e.due.Unsealed, "err", e.err)
 	}
-	q.retries[study] = q.retries[study].next(s.cfg.Now())
+	q.retries[study] = q.retries[study].after(s.cfg.Now(), e.err)
 }
 
 // sealWatch is what a sealer has seen of the studies that are not sealed. Ring time may be ahead of this node's clock, for as
@@ -232,6 +232,7 @@ func (s *Sealer) dueCost(due []catalog.StudyDue) (cost, versions int64) {
 type sealRetry struct {
 	at    time.Time
 	pause time.Duration
+	err   error // of the last attempt
 }
 
 func (r sealRetry) next(now time.Time) sealRetry {

@@ -4,17 +4,17 @@ import (
 	"context"
 	"time"
 
+	"osteon/dicomsvc/internal/job"
 	"osteon/raft/catalog"
 )
 
 // stableLoop tells the ring which studies have got nothing for a while, once for all nodes: the one that would seal the study does.
 func (s *Sealer) stableLoop(ctx context.Context) {
 	watch := stableWatch{}
-	for range s.cfg.Ring.SettledTicks(ctx, sealTick) {
+	s.cfg.Ring.Run(ctx, job.Job{Name: "mark studies as stable", Owner: job.EachNode, Every: sealTick, Step: func(ctx context.Context) error {
 		restless, err := s.cfg.Catalog.Restless(ctx)
 		if err != nil {
-			s.cfg.Log.Error("look for studies that are stable", "err", err)
-			continue
+			return err
 		}
 		var commands []catalog.Command
 		for _, r := range watch.stable(restless, s.cfg.Now(), s.cfg.Policy.Quiet) {
@@ -23,15 +23,14 @@ func (s *Sealer) stableLoop(ctx context.Context) {
 			}
 		}
 		if len(commands) == 0 {
-			continue
+			return nil
 		}
 		proposing, cancel := context.WithTimeout(ctx, proposeTimeout)
+		defer cancel()
 		// One to which more came meanwhile is refused, and seen again later.
-		if _, _, err := s.cfg.Catalog.Do(proposing, s.cfg.Ring.AsNode(), commands...); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("stable studies not recorded, will be tried again", "studies", len(commands), "err", err)
-		}
-		cancel()
-	}
+		_, _, err = s.cfg.Catalog.Do(proposing, s.cfg.Ring.AsNode(), commands...)
+		return err
+	}})
 }
 
 // stableWatch is since when, by this node's clock, each restless study has got nothing.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -25,6 +26,7 @@ type Config struct {
 // membership is the part of a member.Member that lists the node's disks and speaks to the ring.
 type membership interface {
 	Dir() string
+	Jobs() *cluster.Jobs
 	Disks() []member.DiskEntry
 	ChangeDisk(place.DiskID, func(*member.DiskEntry)) error
 	ChangeIdentity(func(*member.Identity)) error

@@ -127,9 +127,7 @@ func (mg *Manager) Run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		began := mg.env.Now()
-		if err := mg.tendDisks(ctx, mg.member.System(), place.DiskID{}); err != nil && ctx.Err() == nil {
-			mg.env.Log.Warn("the ring does not know yet how this node's disks are", "err", err)
-		}
+		mg.member.Jobs().Report(ctx, "watch the disks", mg.tendDisks(ctx, mg.member.System(), place.DiskID{}))
 		pause = max(disksEvery, disksShare*mg.env.Now().Sub(began))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/node/config"
@@ -104,32 +105,27 @@ func openCapacity(ring Ring, env config.Env, path string, maySave func() bool) *
 	return &Capacity{ring: ring, env: env, path: path, maySave: maySave, record: r}
 }
 
-func (c *Capacity) run(ctx context.Context) {
-	for pause := firstMeasurement; ; pause = measureEvery {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+func (c *Capacity) run(ctx context.Context, jobs *cluster.Jobs) {
+	jobs.Run(ctx, nil, cluster.Job{Name: "record the capacity history", Every: measureEvery, First: firstMeasurement, Step: func(ctx context.Context) error {
 		c.Report(ctx)
-		c.save()
-	}
+		return c.save()
+	}})
 }
 
-func (c *Capacity) save() {
+func (c *Capacity) save() (err error) {
 	c.mu.Lock()
 	r := record{Sites: maps.Clone(c.record.Sites), Nodes: maps.Clone(c.record.Nodes)}
 	c.mu.Unlock()
 	warning := ""
 	if !c.maySave() {
 		warning = "The history is lost at a restart until you run osteon upgrade finalize."
-	} else if err := r.write(c.env.FS, c.path); err != nil {
-		c.env.Log.Warn("the capacity history was not saved", "err", err, "retry_in", measureEvery)
+	} else if err = r.write(c.env.FS, c.path); err != nil {
 		warning = "The history was not saved. Check this node's disk: " + err.Error()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.warning = warning
+	return err
 }
 
 // Report measures the space of all nodes that answer, and adds the result to the history.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/load"
 	"osteon/erasure"
 	"osteon/node/member"
@@ -25,11 +26,13 @@ type Config struct {
 type History struct {
 	Capacity *Capacity
 	Traffic  *Traffic
+
+	jobs *cluster.Jobs
 }
 
 // New reads the capacity file. From then on the node answers the questions of other nodes.
 func New(cfg Config) *History {
-	m, h := cfg.Member, &History{}
+	m, h := cfg.Member, &History{jobs: cfg.Member.Jobs()}
 	ring := linkRing{member: m, answer: func(q Question) (a Answer, err error) {
 		if q.Span == "" {
 			return Answer{Space: spaceOf(cfg.Disks(), cfg.HotBytes())}, nil
@@ -46,7 +49,7 @@ func New(cfg Config) *History {
 // Run takes samples until ctx ends.
 func (h *History) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	loops.Go(func() { h.Capacity.run(ctx) })
+	loops.Go(func() { h.Capacity.run(ctx, h.jobs) })
 	loops.Go(func() { h.Traffic.run(ctx) })
 	loops.Wait()
 }

@@ -50,6 +50,7 @@ func (k *Keeper) auditEscrowLoop(ctx context.Context) {
 		at          time.Time
 		rest        time.Duration
 	)
+	const name = "back up the audit log"
 	path := k.m.Path(AuditFile)
 	for range cluster.Ticks(ctx, escrowLook) {
 		recipients, err := setting.Escrow.Get(k.cat)
@@ -61,6 +62,7 @@ func (k *Keeper) auditEscrowLoop(ctx context.Context) {
 		case len(recipients) == 0 && exists:
 			err = k.env.FS.Remove(path)
 		case len(recipients) == 0 || entries == 0:
+			k.m.Jobs().Forget(name)
 			continue
 		case slices.Equal(recipients, lastFor) && (exists && entries == lastEntries || k.env.Now().Sub(at).Abs() < rest):
 			continue
@@ -75,8 +77,8 @@ func (k *Keeper) auditEscrowLoop(ctx context.Context) {
 			k.auditFault.Store(nil)
 		} else if ctx.Err() == nil {
 			k.auditFault.Store(&err)
-			k.env.Log.Error("automatic backup of the audit log not written", "err", err)
 		}
+		k.m.Jobs().Report(ctx, name, err)
 	}
 }
 

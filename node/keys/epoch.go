@@ -19,7 +19,6 @@ import (
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
-	"osteon/raft/ring"
 	"osteon/raft/setting"
 	"osteon/raft/vault"
 )
@@ -67,9 +66,10 @@ func (k *Keeper) keysLoop(ctx context.Context) {
 			continue
 		}
 		err := k.keysStep(ctx, &work)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, ring.ErrNoQuorum) && !errors.Is(err, catalog.ErrEdition) {
-			k.env.Log.Warn("old keys not destroyed yet, it is tried again", "err", err)
+		if errors.Is(err, catalog.ErrEdition) || errors.Is(err, catalog.ErrRaced) {
+			err = nil
 		}
+		k.m.Jobs().Report(ctx, "destroy old keys", err) // no backoff, because work counts steps as time
 	}
 }
 

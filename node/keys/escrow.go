@@ -16,6 +16,7 @@ import (
 	"osteon/node/config"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/ring"
 	"osteon/raft/setting"
 )
 
@@ -57,9 +58,9 @@ func (k *Keeper) escrowLoop(ctx context.Context) {
 		return
 	}
 	var last escrowed
-	for range cluster.Ticks(ctx, escrowLook) {
+	k.m.Jobs().Run(ctx, nil, cluster.Job{Name: "back up the keys", Every: escrowLook, Step: func(ctx context.Context) error {
 		if !k.m.CaughtUp() {
-			continue
+			return ring.ErrNoQuorum
 		}
 		if last.recipients != "" && !statefile.Exists(k.env.FS, k.m.Path(EscrowFile)) {
 			last = escrowed{}
@@ -79,9 +80,9 @@ func (k *Keeper) escrowLoop(ctx context.Context) {
 			k.escrowFault.Store(nil)
 		} else if ctx.Err() == nil {
 			k.escrowFault.Store(&err)
-			k.env.Log.Error("key table for escrow not written", "err", err)
 		}
-	}
+		return err
+	}})
 }
 
 // escrowDue returns what a table written now would stand for, and last itself while that is good enough.

@@ -11,6 +11,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/raft/catalog"
+	"osteon/raft/ring"
 )
 
 // PeerClock is how far a member's clock is ahead, give or take half of the round trip.
@@ -76,14 +77,12 @@ const clockLook = 10 * time.Second
 
 // clockLoop tells the ring this node's time while a delay waits for it.
 func (cl *Clocks) clockLoop(ctx context.Context) {
-	for range cluster.Ticks(ctx, clockLook) {
+	cl.m.jobs.Run(ctx, nil, cluster.Job{Name: "report the time", Every: clockLook, Step: func(ctx context.Context) error {
 		if !cl.m.caughtUp.Load() {
-			continue
+			return ring.ErrNoQuorum
 		}
-		if err := cl.Report(ctx); err != nil && ctx.Err() == nil {
-			cl.m.env.Log.Debug("the ring has not heard this node's time", "err", err)
-		}
-	}
+		return cl.Report(ctx)
+	}})
 }
 
 // IsBehind reports whether this node's clock is earlier than its own certificate, as after a start

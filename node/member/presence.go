@@ -89,9 +89,7 @@ func (p *Presence) Run(ctx context.Context) {
 		if p.gossip == nil {
 			continue
 		}
-		if err := p.gossip.Update(p.announcement()); err != nil {
-			p.m.env.Log.Debug("update gossip", "err", err)
-		}
+		p.m.jobs.Report(ctx, "update gossip", p.gossip.Update(p.announcement()))
 	}
 }
 

@@ -23,15 +23,17 @@ type renewer struct{ m *Member }
 
 // renewLoop renews the node's certificate in time. Every node can: the CA's key is sealed in the catalog.
 func (r *renewer) renewLoop(ctx context.Context) {
-	for range cluster.Ticks(ctx, renewEvery) {
+	r.m.jobs.Run(ctx, nil, cluster.Job{Name: "renew the node certificate", Every: renewEvery, Step: func(ctx context.Context) error {
 		left := r.m.link.CertificateExpiry().Sub(r.m.env.Now())
 		if left > renewBefore && !r.signedAhead(ctx) {
-			continue
+			return nil
 		}
-		if err := r.renew(ctx); err != nil && ctx.Err() == nil {
-			r.m.env.Log.Error("node certificate not renewed; without it the node is cut off from the ring", "left", left.Round(time.Hour).String(), "err", err)
+		if err := r.renew(ctx); err != nil {
+			left = r.m.link.CertificateExpiry().Sub(r.m.env.Now())
+			return fmt.Errorf("the node is cut off when its certificate expires in %s: %w", left.Round(time.Hour), err)
 		}
-	}
+		return nil
+	}})
 }
 
 // signedAhead reports whether the certificate was signed while this node's clock was ahead. Now that it is right, by most nodes' clocks, it would pass for

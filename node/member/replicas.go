@@ -84,13 +84,19 @@ func (c *comparer) answerReplica(ctx context.Context, index uint64) ([]byte, err
 // replicasLoop has the catalogs compared once a day while this node leads. They follow one log, so a difference is a fault of a program or a disk, or somebody's
 // doing, and nothing else would tell of it.
 func (c *comparer) replicasLoop(ctx context.Context) {
+	const name = "compare the catalogs"
 	var tried time.Time
 	for range cluster.Ticks(ctx, replicasLook) {
 		now := c.m.env.Now()
-		if !c.m.ring.IsLeader() || !c.m.caughtUp.Load() || now.Sub(tried) < replicasRetry || !c.hasPeer() {
+		if !c.m.ring.IsLeader() || !c.m.caughtUp.Load() || !c.hasPeer() {
+			c.m.jobs.Forget(name)
 			continue
 		}
 		if last, err := c.m.Replicas(); err != nil || now.Sub(last.At) < replicasEvery {
+			c.m.jobs.Report(ctx, name, err)
+			continue
+		}
+		if now.Sub(tried) < replicasRetry {
 			continue
 		}
 		tried = now
@@ -100,6 +106,11 @@ func (c *comparer) replicasLoop(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			c.m.env.Log.Warn("catalogs of the nodes not compared, it is tried again", "err", err)
+		}
+		if errors.Is(err, errPassed) { // the ring is only busy
+			c.m.jobs.Forget(name)
+		} else {
+			c.m.jobs.Report(ctx, name, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
+	"osteon/raft/ring"
 )
 
 // A node whose Raft log is short of its mark, damaged, gone or older than what the ring has seen of it must not vote with it. It
@@ -179,11 +180,15 @@ func (r *returns) returnLoop(ctx context.Context) {
 	tick := time.NewTicker(returnEvery)
 	defer tick.Stop()
 	for {
+		var err error
 		if !r.listedAsIs() {
-			if err := r.announceReturn(ctx); err != nil && ctx.Err() == nil {
-				r.m.env.Log.Debug("ring has not taken note of this node yet", "err", err)
-			}
+			err = r.announceReturn(ctx)
 		}
+		if _, led := r.m.ring.Leader(); err != nil && !led { // the ring reports a missing leader itself
+			r.m.env.Log.Debug("ring has not taken note of this node yet", "err", err)
+			err = ring.ErrNoQuorum
+		}
+		r.m.jobs.Report(ctx, "announce this node", err)
 		select {
 		case <-ctx.Done():
 			return

@@ -78,22 +78,25 @@ func (t *Topology) replace(cat *catalog.Catalog, self Identity) {
 
 // Refresh reads the members from the catalog now. Run also does that several times a second.
 func (t *Topology) Refresh(ctx context.Context) {
+	if err := t.refresh(ctx); err != nil {
+		t.env.Log.Error("list of nodes not refreshed", "err", err)
+	}
+}
+
+func (t *Topology) refresh(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	nodes, err := t.cat.Nodes(ctx)
 	if err != nil {
-		t.env.Log.Error("read members from the catalog", "err", err)
-		return
+		return fmt.Errorf("read members from the catalog: %w", err)
 	}
 	m := &members{nodes: nodes, addresses: map[place.NodeID]string{}, refused: map[place.NodeID]error{}}
 	if err := t.readDuties(ctx, m); err != nil {
-		t.env.Log.Error("read duties of nodes from the catalog", "err", err)
-		return
+		return fmt.Errorf("read duties of nodes from the catalog: %w", err)
 	}
 	disks, err := t.cat.Disks(ctx)
 	if err != nil {
-		t.env.Log.Error("read disks from the catalog", "err", err)
-		return
+		return fmt.Errorf("read disks from the catalog: %w", err)
 	}
 	for _, p := range t.self.Peers {
 		m.addresses[p.Node] = p.Address
@@ -134,6 +137,7 @@ func (t *Topology) Refresh(ctx context.Context) {
 			t.drop(id)
 		}
 	}
+	return nil
 }
 
 // addDisks gives a node its disks where it has several.

@@ -26,15 +26,19 @@ type votes struct{ m *Member }
 // membersLoop keeps Raft's configuration in line with the catalog's members while this node leads: every
 // member is in it, and 3 or 5 of them, spread over the sites, have a vote.
 func (v *votes) membersLoop(ctx context.Context) {
+	const name = "assign votes"
 	deadSince := map[place.NodeID]time.Time{}
 	for range cluster.Ticks(ctx, membersEvery) {
 		v.noteDeaths(deadSince)
 		if !v.m.ring.IsLeader() {
+			v.m.jobs.Forget(name)
 			continue
 		}
-		if err := v.reconcileMembers(ctx, deadSince); err != nil && ctx.Err() == nil && !errors.Is(err, ring.ErrBehind) {
-			v.m.env.Log.Debug("members not yet as wanted", "err", err)
+		err := v.reconcileMembers(ctx, deadSince)
+		if errors.Is(err, ring.ErrBehind) || errors.Is(err, errNotCaughtUp) {
+			err = nil
 		}
+		v.m.jobs.Report(ctx, name, err)
 	}
 }
 
@@ -190,10 +194,8 @@ func (m *Member) topologyLoop(ctx context.Context) {
 		case <-m.ring.Changes():
 		case <-m.livenessChanged:
 		}
-		m.topo.Refresh(ctx)
-		if err := m.keepPeers(); err != nil {
-			m.env.Log.Error("write node identity", "err", err)
-		}
+		m.jobs.Report(ctx, "read the list of nodes", m.topo.refresh(ctx))
+		m.jobs.Report(ctx, "save the addresses of other nodes", m.keepPeers())
 	}
 }
 

@@ -447,11 +447,11 @@ func (st *standing) standingLoop(ctx context.Context) error {
 		if err := st.stand(ctx, ask); err != nil {
 			return err
 		}
+		var err error
 		if len(st.unasked(others)) == 0 && st.inDoubt() == "" {
-			if err := st.settled(); err != nil {
-				st.m.env.Log.Error("write node identity", "err", err)
-			}
+			err = st.settled()
 		}
+		st.m.jobs.Report(ctx, "save the node identity", err)
 	}
 }
 
@@ -472,8 +472,6 @@ func (st *standing) stand(ctx context.Context, ask []place.NodeID) error {
 		return err
 	}
 	st.mayVote()
-	if err := st.flushMet(); err != nil {
-		st.m.env.Log.Error("remember how far the others are", "err", err)
-	}
+	st.m.jobs.Report(ctx, "save the progress of other nodes", st.flushMet())
 	return nil
 }

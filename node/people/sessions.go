@@ -245,15 +245,17 @@ func (s *Service) Run(ctx context.Context) {
 
 // sweep returns the number of sessions that it looked at.
 func (s *Service) sweep(ctx context.Context) int {
-	all, quorum := s.sessions.all(), true
+	all := s.sessions.all()
+	var failed error
 	for _, e := range all {
 		if !s.now().Before(e.Expires) {
 			s.sessions.drop(e.ID)
-		} else if e.Ended && quorum {
+		} else if e.Ended && failed == nil {
 			if _, err := setting.SessionEnded.Key(e.ID).Get(s.cat); errors.Is(err, catalog.ErrNotFound) {
-				quorum = s.recordEnd(ctx, s.member.System(), e) == nil // the next sweep tries again
+				failed = s.recordEnd(ctx, s.member.System(), e) // the next sweep tries again
 			}
 		}
 	}
+	s.member.Jobs().Report(ctx, "record sign-outs", failed)
 	return len(all)
 }

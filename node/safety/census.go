@@ -93,25 +93,23 @@ func (as *Assessor) census(ctx context.Context, age time.Duration) (*census, err
 // gone.
 func (as *Assessor) Run(ctx context.Context) {
 	var took time.Duration
-	for range cluster.Ticks(ctx, safetyTick) {
+	as.member.Jobs().Run(ctx, nil, cluster.Job{Name: "assess the safety of stored data", Every: safetyTick, Step: func(ctx context.Context) error {
 		last := as.last.Load()
 		if last == nil || !last.large {
-			continue
+			return nil
 		}
 		age := as.env.Now().Sub(last.at).Abs()
 		if age < safetyHaste*took || last.fits(as.topo.Placed()) && age < safetyShare*took {
-			continue
+			return nil
 		}
 		c, err := as.count(ctx, math.MaxInt64)
 		if err != nil {
-			if ctx.Err() == nil {
-				as.env.Log.Warn("not known what the stored data survive", "err", err)
-			}
-			continue
+			return err
 		}
 		took = min(as.env.Now().Sub(c.at), safetyEvery) // more may be a clock that was set
 		as.last.Store(c)
-	}
+		return nil
+	}})
 }
 
 // SurviveUnknown replaces the level of the stored data while a large archive is being counted.

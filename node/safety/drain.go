@@ -2,6 +2,7 @@ package safety
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -25,6 +26,7 @@ const (
 // Run does this node's part of its own drain until ctx ends. It accepts stores again if the drain
 // is called off.
 func (du *Duties) Run(ctx context.Context) {
+	const name = "drain this node"
 	pause := drainEvery
 	for {
 		select {
@@ -36,19 +38,27 @@ func (du *Duties) Run(ctx context.Context) {
 		switch du.topo.Duty(du.id.Node).Duty {
 		case catalog.DutyDraining:
 			began := du.env.Now()
-			if err := du.drain(ctx); err != nil && ctx.Err() == nil {
+			err := du.drain(ctx)
+			if errors.As(err, new(drainWait)) {
 				du.env.Log.Info("draining", "waits", err)
+				err = nil
 			}
+			du.member.Jobs().Report(ctx, name, err)
 			pause = max(pause, drainShare*du.env.Now().Sub(began))
 		case catalog.DutyDrained:
+			du.member.Jobs().Forget(name)
 			du.journal.Retire()
 		default:
+			du.member.Jobs().Forget(name)
 			if !du.id.Witness {
 				du.journal.Reinstate()
 			}
 		}
 	}
 }
+
+// A drainWait names the work that a healthy drain still waits for.
+type drainWait struct{ error }
 
 // drain returns what is left to be done, or nil when the ring knows that this node is drained.
 func (du *Duties) drain(ctx context.Context) error {
@@ -58,7 +68,7 @@ func (du *Duties) drain(ctx context.Context) error {
 	}
 	if held.Shards > 0 {
 		du.journal.Reinstate() // it may have got some since
-		return fmt.Errorf("%d shards are to be moved", held.Shards)
+		return drainWait{fmt.Errorf("%d shards are to be moved", held.Shards)}
 	}
 	if plant.Is(plant.DrainedEarly) {
 		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
@@ -72,7 +82,7 @@ func (du *Duties) drain(ctx context.Context) error {
 		return err
 	}
 	if left > 0 {
-		return fmt.Errorf("%d instances of its journal are to be taken over by packs", left)
+		return drainWait{fmt.Errorf("%d instances of its journal are to be taken over by packs", left)}
 	}
 	return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
 }

@@ -23,23 +23,26 @@ func (dr *Driller) Run(ctx context.Context) {
 	if every <= 0 {
 		return
 	}
+	const name = "run scheduled drills"
 	var tried time.Time
 	for range cluster.Ticks(ctx, min(drillLook, every)) {
 		now := dr.env.Now()
-		if !dr.member.Ring().IsLeader() || !dr.member.CaughtUp() || now.Sub(tried) < min(drillRetry, every) {
+		if !dr.member.Ring().IsLeader() || !dr.member.CaughtUp() {
+			dr.member.Jobs().Forget(name)
 			continue
 		}
 		due, err := dr.drillDue(ctx, now, every)
 		if err == nil && due {
+			if now.Sub(tried) < min(drillRetry, every) {
+				continue
+			}
 			tried = now
 			err = dr.scheduledDrill(ctx)
 		}
 		if errors.Is(err, catalog.ErrEdition) {
-			continue // the ring is being upgraded
+			err = nil // the ring is being upgraded
 		}
-		if err != nil && ctx.Err() == nil {
-			dr.env.Log.Error("scheduled drill not done, it is tried again later", "err", err)
-		}
+		dr.member.Jobs().Report(ctx, name, err)
 	}
 }
 

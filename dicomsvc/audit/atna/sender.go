@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/internal/job"
 )
 
 const (
@@ -28,7 +29,7 @@ type Queue interface {
 	Advance(last audit.Record) error
 }
 
-// Config is what a Sender needs. Every field is required.
+// Config is what a Sender needs. Every field but Jobs is required.
 type Config struct {
 	Queue Queue
 	// Dial opens a TCP connection to the repository.
@@ -36,6 +37,8 @@ type Config struct {
 	// TLS returns the configuration for one connection, so that renewed certificates take effect.
 	TLS func() (*tls.Config, error)
 	Log *slog.Logger
+	// Jobs gets the status of the background work. It may be nil.
+	Jobs *job.Runner
 }
 
 // A Sender forwards audit records to one repository.
@@ -60,6 +63,9 @@ func (s *Sender) Failure() error {
 func (s *Sender) Run(ctx context.Context) {
 	for retry := pollInterval; ctx.Err() == nil; {
 		sent, err := s.SendBatch(ctx)
+		if s.cfg.Jobs != nil {
+			s.cfg.Jobs.Report(ctx, "send audit records to the repository", err)
+		}
 		pause := pollInterval
 		switch {
 		case err != nil:

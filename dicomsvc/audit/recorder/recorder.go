@@ -21,6 +21,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/internal/job"
 	"osteon/raft/catalog"
 )
 
@@ -45,7 +46,7 @@ type Store interface {
 	Retain(ctx context.Context, now, cutoff time.Time) (int64, error)
 }
 
-// Config is the input of New. Every field but Refuse and Marked is required.
+// Config is the input of New. Every field but Refuse, Marked and Jobs is required.
 type Config struct {
 	Store Store
 	// Node and Site name this node in its records.
@@ -62,6 +63,8 @@ type Config struct {
 	Refuse bool
 	Now    func() time.Time
 	Log    *slog.Logger
+	// Jobs gets the status of the background work. It may be nil.
+	Jobs *job.Runner
 }
 
 // A Recorder is the access.Trail of one node. It is safe for concurrent use.
@@ -315,6 +318,9 @@ func (rec *Recorder) expire(ctx context.Context) {
 	var removed int64
 	if err == nil {
 		removed, err = rec.cfg.Store.Retain(ctx, now, cutoff)
+		if rec.cfg.Jobs != nil { // Cutoff fails while other nodes are down, which is no failure here
+			rec.cfg.Jobs.Report(ctx, "remove expired audit records", err)
+		}
 	}
 	if err != nil && ctx.Err() == nil {
 		rec.cfg.Log.Warn("expired audit records were not removed", "err", err, "retry_in", expireEvery)

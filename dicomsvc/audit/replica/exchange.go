@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ type peer struct {
 	compareIn int  // ticks until the next comparison
 	greeted   bool // the peer knows that this node has started
 
-	pushFailing, pullFailing bool // a failure is in the node's log already
+	pushErr, pullErr error // of the last attempts
 }
 
 func (k *Keeper) update(id place.NodeID, change func(*peer)) {
@@ -71,12 +72,16 @@ func (k *Keeper) pushLoop(ctx context.Context, pushes *sync.WaitGroup) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	credit, ticks := checkpointBurst, 0
+	var signErr error
 	for {
 		changed := k.store.Changed()
-		if k.start() == nil {
+		err := k.start()
+		if err == nil {
 			if head, _ := k.store.Head(k.store.Own()); credit > 0 && head.Size > k.shelf.seal(head.Log).Size {
 				credit--
-				_ = k.sign(head.Log) // the store reports its own failures, and a later round tries again
+				signErr = k.sign(head.Log) // a later round tries again
+			} else if credit > 0 {
+				signErr = nil
 			}
 			k.pushAll(ctx, pushes)
 		}
@@ -85,6 +90,8 @@ func (k *Keeper) pushLoop(ctx context.Context, pushes *sync.WaitGroup) {
 			return
 		case <-changed:
 		case <-ticker.C:
+			k.cfg.Jobs.Report(ctx, "sign audit records", cmp.Or(err, signErr))
+			k.reportPeers(ctx)
 			if ticks++; ticks%checkpointTicks == 0 {
 				credit = min(credit+1, checkpointBurst)
 			}
@@ -111,6 +118,8 @@ func (k *Keeper) pushAll(ctx context.Context, pushes *sync.WaitGroup) {
 			if from := p.sent; from < size {
 				p.pushing = true
 				pushes.Go(func() { k.push(ctx, id, log, from, size) })
+			} else {
+				p.pushErr = nil
 			}
 		})
 	}
@@ -126,7 +135,7 @@ func (k *Keeper) push(ctx context.Context, id place.NodeID, log string, from, to
 		if err != nil && ctx.Err() == nil {
 			p.pushIn = retryIn(err)
 		}
-		k.logFailure(ctx, &p.pushFailing, "audit records not sent; the node keeps trying", id, err)
+		p.pushErr = failureAt(id, err)
 	})
 }
 
@@ -176,7 +185,7 @@ func (k *Keeper) pullLoop(ctx context.Context) {
 				if err != nil {
 					p.compareIn = min(p.compareIn, retryIn(err))
 				}
-				k.logFailure(ctx, &p.pullFailing, "audit records not fetched; if this lasts, run osteon audit verify", id, err)
+				p.pullErr = failureAt(id, err)
 			})
 		}
 	}
@@ -235,13 +244,20 @@ func retryIn(err error) int {
 	return retryTicks
 }
 
-// logFailure logs the first of a series of failures. Gossip reports nodes that are down.
-func (k *Keeper) logFailure(ctx context.Context, failing *bool, message string, id place.NodeID, err error) {
-	if isAway(err) || ctx.Err() != nil {
-		return
+// failureAt names the peer in an error. It returns nil if the peer is down, which gossip reports.
+func failureAt(id place.NodeID, err error) error {
+	if err == nil || isAway(err) {
+		return nil
 	}
-	if err != nil && !*failing {
-		k.cfg.Log.Warn(message, "peer", id, "err", err)
+	return fmt.Errorf("node %s: %w; if this lasts, run osteon audit verify", id, err)
+}
+
+// reportPeers reports the first failure of each direction among the live peers.
+func (k *Keeper) reportPeers(ctx context.Context) {
+	var push, pull error
+	for _, id := range k.live() {
+		k.update(id, func(p *peer) { push, pull = cmp.Or(push, p.pushErr), cmp.Or(pull, p.pullErr) })
 	}
-	*failing = err != nil
+	k.cfg.Jobs.Report(ctx, "send audit records to other nodes", push)
+	k.cfg.Jobs.Report(ctx, "fetch audit records from other nodes", pull)
 }

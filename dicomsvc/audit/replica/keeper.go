@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
 	"osteon/erasure/place"
 	"osteon/raft/link"
 )
@@ -22,7 +24,7 @@ type Mesh interface {
 	State(label string, body []byte) (link.Statement, error)
 }
 
-// Config is what a Keeper needs. Every field is required.
+// Config is what a Keeper needs. Every field but Jobs is required.
 type Config struct {
 	Store *audit.Store
 	Mesh  Mesh
@@ -41,6 +43,8 @@ type Config struct {
 	Now  func() time.Time
 	Rand io.Reader
 	Log  *slog.Logger
+	// Jobs gets the status of the background work. It may be nil.
+	Jobs *job.Runner
 }
 
 // A Keeper signs this node's logs and exchanges logs with the other nodes. It is safe for concurrent
@@ -61,6 +65,9 @@ type Keeper struct {
 // New begins a new log in the store, and answers the other nodes from then on. If the store cannot
 // be written, Run tries again.
 func New(cfg Config) *Keeper {
+	if cfg.Jobs == nil {
+		cfg.Jobs = cluster.NewJobs(cfg.Name, cfg.Now, cfg.Log)
+	}
 	k := &Keeper{
 		cfg: cfg, store: cfg.Store, shelf: newShelf(cfg.Store), starting: make(gate, 1),
 		peers: map[place.NodeID]*peer{}, lost: map[string]int64{},
