@@ -60,7 +60,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	}
 	n.audit = openAudit(m)
 	n.audit.recorder = n.newRecorder(n.audit.store)
-	n.audit.syslog = newSyslog(cfg.Audit.Syslog, env, n.audit.store)
+	n.audit.syslog = newSyslog(cfg.Audit.Syslog, env, n.audit.store, n.member.Jobs())
 	if err := n.keys.OpenJournal(n.openArchive); err != nil {
 		return nil, errors.Join(m.Mend(err), n.audit.store.Close(), m.Close())
 	}

@@ -19,6 +19,7 @@ func (n *Node) newRecorder(store recorder.Store) *recorder.Recorder {
 	self, fs, marker := n.member.Self(), n.member.Env().FS, n.member.Path(gapMarker)
 	return recorder.New(recorder.Config{
 		Store: store, Node: self.Name, Site: string(self.Site), Refuse: n.cfg.Audit.Refuses(), Now: n.env.Now, Log: n.env.Log,
+		Jobs: n.member.Jobs(),
 		PatientOf: func(ctx context.Context, uid string) catalog.PatientKey {
 			return patientOf(ctx, n.archive.Backlog(), uid)
 		},

@@ -226,6 +226,7 @@ func (s *Service) openCommitments(ctx context.Context) (map[[16]byte]*commitment
 		return maps.Clone(c.open), nil
 	}
 	listed := map[[16]byte]bool{}
+	var unreadable error
 	for r, err := range s.cfg.Catalog.CommitmentRequests(ctx) {
 		if err != nil {
 			return nil, err
@@ -236,11 +237,12 @@ func (s *Service) openCommitments(ctx context.Context) (map[[16]byte]*commitment
 		}
 		record, err := decodeCommitmentRecord(r.Body)
 		if err != nil {
-			s.cfg.Log.Error("commitment request unreadable: run a newer program", "err", err)
+			unreadable = fmt.Errorf("a request cannot be read; upgrade this node: %w", err)
 			continue
 		}
 		c.open[r.ID] = &commitment{id: r.ID, commitmentRecord: record, seen: now}
 	}
+	s.cfg.Ring.Jobs().Report(ctx, "read commitment requests", unreadable)
 	for id := range c.open {
 		if !listed[id] {
 			delete(c.open, id)

@@ -85,9 +85,7 @@ func (c *Copier) sweep(ctx context.Context) error {
 		if prefix == "" {
 			continue
 		}
-		if err := c.policy.To.RemoveUnfinished(ctx, prefix, now); err != nil {
-			c.cfg.Log.Warn("unfinished uploads in the off-ring copy were not removed", "err", err)
-		}
+		c.cfg.Ring.Jobs().Report(ctx, "remove unfinished uploads of the off-ring copy", c.policy.To.RemoveUnfinished(ctx, prefix, now))
 	}
 	for name := range givenUp {
 		file := path.Base(name)

@@ -266,7 +266,8 @@ func (mg *Manager) vacate(e member.DiskEntry) {
 		err = emptyDisk(mg.env.FS, e.Path)
 	}
 	if err != nil {
-		mg.env.Log.Warn("retired disk not emptied", "disk", e.Disk, "path", e.Path, "err", err)
+		err = fmt.Errorf("delete the files in %s by hand, and restart the node to end this warning: %w", e.Path, err)
+		mg.member.Jobs().Report(context.Background(), "empty retired disks", err)
 	}
 }
 

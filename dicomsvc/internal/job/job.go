@@ -30,6 +30,10 @@ const (
 // nor a failure of the job, because the ring reports a missing quorum itself.
 var ErrNoQuorum = ring.ErrNoQuorum
 
+func lacksQuorum(err error) bool {
+	return errors.Is(err, ErrNoQuorum) || errors.Is(err, ring.ErrUnknownOutcome)
+}
+
 // A Ring is what the owners of jobs know about the ring.
 type Ring interface {
 	Settled() bool
@@ -134,7 +138,7 @@ func (r *Runner) repeat(ctx context.Context, in Ring, j Job) {
 		err := j.Step(ctx)
 		if r.Report(ctx, j.Name, err); err == nil {
 			failures = 0
-		} else if !errors.Is(err, ErrNoQuorum) {
+		} else if !lacksQuorum(err) {
 			failures++
 			timer.Reset(Backoff(r.cfg.Seed+j.Name, failures, min(j.Every, retryFirst), max(j.Every, retryMax)))
 		}

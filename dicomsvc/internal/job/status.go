@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -31,7 +30,7 @@ type Status struct {
 // Report records the result of one step of a job, and logs a failure. It ignores ErrNoQuorum, and a
 // step that the end of ctx cut short.
 func (r *Runner) Report(ctx context.Context, name string, err error) {
-	if ctx.Err() != nil || errors.Is(err, ErrNoQuorum) {
+	if ctx.Err() != nil || lacksQuorum(err) {
 		return
 	}
 	now := r.cfg.Now().UTC()
