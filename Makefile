@@ -16,6 +16,8 @@ TIER := $(GO) run ./cmd/tier
 # TESTFLAGS hides this setting from other tests, because some of them measure memory.
 ROOMY := GOGC=400 GOMEMLIMIT=2GiB
 TESTFLAGS := -exec 'env -u GOGC -u GOMEMLIMIT' -count=1
+# go test links a test binary anew at each run, unless the binary is kept in a directory.
+KEEP := -o build/tests/ -ldflags=-s
 # The slowest packages come first, so that the quick ones run while those wait.
 PACKAGES := ./cmd/osteon ./node/nodetest ./node ./dicomsvc ./bench/... ./cmd/... ./dicomsvc/... ./erasure/... ./node/... ./raft/...
 RACE_SHORT := ./dicomsvc $(addprefix ./dicomsvc/,backlog exchange load repair retrieve seal dul dimse) ./raft/local
@@ -97,17 +99,17 @@ compile-rest:
 	$(ROOMY) $(GO) list -export -test -tags full $(PACKAGES) >/dev/null
 	$(ROOMY) CGO_ENABLED=1 $(GO) list -export -test -race $(RACE_SHORT) ./node/nodetest >/dev/null
 
-LISTED = $(shell $(GO) list -e $(PACKAGES))
+LISTED = $(shell $(GO) list -e -f '{{if or .Error .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(PACKAGES))
 
 .PHONY: test-packages
 test-packages:
 	[ "$(LISTED)" = osteon/node/nodetest ] || \
-		$(ROOMY) $(TIER) -no-skips -- $(TESTFLAGS) -timeout 20m -p 3 -parallel 6 $(filter-out %/nodetest,$(LISTED))
+		$(ROOMY) $(TIER) -no-skips -- $(KEEP) $(TESTFLAGS) -timeout 20m -p 3 -parallel 6 $(filter-out %/nodetest,$(LISTED))
 
 # These tests run in virtual time, so they can run at a low priority.
 .PHONY: test-simulated
 test-simulated:
-	$(if $(filter %/nodetest,$(LISTED)),$(ROOMY) $(TIER) -no-skips -- -count=1 -timeout 30m ./node/nodetest)
+	$(if $(filter %/nodetest,$(LISTED)),$(ROOMY) $(TIER) -no-skips -- $(KEEP) -count=1 -timeout 30m ./node/nodetest)
 
 .PHONY: test-rest
 test-rest: # what make test-all adds to make test
