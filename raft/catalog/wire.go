@@ -368,7 +368,7 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeDutyCommand(n, d)
 	case numberCompleteStudy, numberStudyReviewed:
 		return decodeCompleteCommand(n, d)
-	case numberPutRecord, numberWrapRecord, numberCarryRecord, numberEraseStep:
+	case numberPutRecord, numberWrapRecord, numberCarryRecord, numberEraseStep, numberUncover:
 		return decodeEnvelopeCommand(n, d)
 	case numberPutWork, numberAddPerformed, numberForgetPerformed:
 		return decodeWorkCommand(n, d)

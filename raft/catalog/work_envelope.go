@@ -27,6 +27,7 @@ const (
 	numberWrapRecord  commandNumber = 57
 	numberCarryRecord commandNumber = 58
 	numberEraseStep   commandNumber = 59
+	numberUncover     commandNumber = 60
 
 	tableEnvelope   table = 0x7a
 	tableTagged     table = 0x7b
@@ -107,6 +108,10 @@ func decodeEnvelopeCommand(n commandNumber, d *decoder) (Command, error) {
 		return WrapRecord{Kind: WorkKind(d.byte()), Key: d.string(maxStringBytes), Base: d.uint(), Tags: d.tags()}, nil
 	case numberCarryRecord:
 		return decodeCarryRecord(d), nil
+	case numberUncover:
+		var c Uncover
+		d.fixed(c.Request[:])
+		return c, nil
 	case numberEraseStep:
 		return EraseStep{SOPInstanceUID: d.string(maxUIDBytes)}, nil
 	}

@@ -15,6 +15,7 @@ func envelopeCommands() []Command {
 		WrapRecord{Kind: WorkShare, Key: "a", Base: 1, Tags: []string{"o4/1/anna", "s1.3"}},
 		CarryRecord{WorkRecord{Kind: WorkLink, Key: "b", Number: 7, At: at(1), Index: "j", Body: []byte("{}")}},
 		EraseStep{SOPInstanceUID: "1.9"},
+		Uncover{Request: [16]byte{9}},
 	}
 }
 

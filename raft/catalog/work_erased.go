@@ -146,6 +146,31 @@ func (c EraseStep) applyTo(s *state) (Result, error) {
 	return Result{}, s.dropPerformed(c.SOPInstanceUID, row)
 }
 
+// Uncover says that an erasure has removed more records, so it needs another change of keys.
+type Uncover struct{ Request [16]byte }
+
+func (Uncover) number() commandNumber { return numberUncover }
+func (Uncover) edition() int          { return EditionRecords }
+func (Uncover) check() error          { return nil }
+
+func (c Uncover) append(b []byte, _ *blobWriter) []byte {
+	return append(append(b, envelopeVersion), c.Request[:]...)
+}
+
+func (c Uncover) applyTo(s *state) (Result, error) {
+	row, err := s.get(keyID(tableRequest, c.Request))
+	if row == nil || err != nil {
+		return Result{}, err
+	}
+	r, err := decodeRequestRow(row)
+	if err != nil {
+		return Result{}, s.fault(err)
+	}
+	r.Epoch = 0
+	s.keepRequest(r)
+	return Result{}, nil
+}
+
 // Removal returns the command that removes the record, unless it has changed since it was read.
 func (w WorkRecord) Removal() PutWork {
 	put := PutWork{Kind: w.Kind, Key: w.Key, Base: w.Number}

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -134,8 +135,8 @@ func (s *Store) appendRemoval(ctx context.Context, changes []Change, d *Declared
 	return append(changes, Removal(w)), nil
 }
 
-// past holds the time at which each study and each person was erased, by keyed hash.
-type past map[[32]byte]time.Time
+// past holds the request that erased each study and each person, by keyed hash.
+type past map[[32]byte]*catalog.RequestRecord
 
 // pastOf collects what the selected requests have erased.
 func (s *Store) pastOf(ctx context.Context, selected func(*catalog.RequestRecord) bool) (past, error) {
@@ -146,28 +147,26 @@ func (s *Store) pastOf(ctx context.Context, selected func(*catalog.RequestRecord
 			continue
 		}
 		for _, hash := range r.Erased {
-			p[hash] = r.Ended
+			p[hash] = r
 		}
 		person, err := setting.ErasedPerson(r.ID).Get(s.cfg.Catalog)
 		if err != nil && !status.IsNotFound(err) {
 			return nil, err
 		}
 		if len(person) == 32 && r.Kept == 0 && r.State == catalog.RequestDone {
-			p[[32]byte(person)] = r.Ended
+			p[[32]byte(person)] = r
 		}
 	}
 	return p, err
 }
 
-// erasedPerson returns when a request erased a patient, under this ID or a merged one.
-func (s *Store) erasedPerson(ctx context.Context, p past, key catalog.PatientKey) (at time.Time, ok bool, err error) {
+// erasedPerson returns the request that erased a patient, under this ID or a merged one, or nil.
+func (s *Store) erasedPerson(ctx context.Context, p past, key catalog.PatientKey) (r *catalog.RequestRecord, err error) {
 	keys, err := s.Reader().MergedKeys(ctx, key)
 	for _, k := range keys {
-		if at, ok = p[setting.PersonHash(s.cfg.Catalog, k)]; ok {
-			break
-		}
+		r = cmp.Or(r, p[setting.PersonHash(s.cfg.Catalog, k)])
 	}
-	return at, ok, err
+	return r, err
 }
 
 // requested returns e with only those patients whom its requests named.
@@ -181,45 +180,48 @@ func (s *Store) requested(ctx context.Context, e Erased) (Erased, error) {
 	})
 	named := Erased{Studies: e.Studies, Patients: map[catalog.PatientKey]time.Time{}}
 	for key, at := range e.Patients {
-		if _, ok, err := s.erasedPerson(ctx, p, key); err != nil {
+		if r, err := s.erasedPerson(ctx, p, key); err != nil {
 			return named, err
-		} else if ok {
+		} else if r != nil {
 			named.Patients[key] = at
 		}
 	}
 	return named, err
 }
 
-// missed reports whether an earlier erasure should have removed a record. A study or a patient that
-// the archive has again does not count.
-func (s *Store) missed(ctx context.Context, p past, d *Declared, e Envelope) (bool, error) {
+// missed returns the earlier erasure that should have removed a record, or nil. A study or a patient
+// that the archive has again does not count.
+func (s *Store) missed(ctx context.Context, p past, d *Declared, e Envelope) (*catalog.RequestRecord, error) {
 	if len(p) == 0 || !d.Rules.erasable() {
-		return false, nil
+		return nil, nil
 	}
 	for _, uid := range e.Studies {
-		if _, erased := p[s.cfg.Catalog.UIDHash(uid)]; !erased {
+		r := p[s.cfg.Catalog.UIDHash(uid)]
+		if r == nil {
 			continue
 		}
 		if _, err := s.Reader().Study(ctx, uid); status.IsNotFound(err) {
-			return true, nil
+			return r, nil
 		} else if err != nil {
-			return false, err
+			return nil, err
 		}
 	}
 	if d.Rules.Erasure != GoesWithPerson {
-		return false, nil // edition 5 erased these by patient too
+		return nil, nil // edition 5 erased these by patient too
 	}
 	for _, key := range e.Patients {
-		at, erased, err := s.erasedPerson(ctx, p, key)
+		r, err := s.erasedPerson(ctx, p, key)
 		if err != nil {
-			return false, err
+			return nil, err
 		}
-		if erased && e.Since.Before(at) {
-			left, err := s.Reader().PatientStudies(ctx, key)
-			return len(left) == 0, err
+		if r == nil || e.Since.After(r.Ended) {
+			continue
+		}
+		if left, err := s.Reader().PatientStudies(ctx, key); len(left) == 0 {
+			return r, err
 		}
 	}
-	return false, nil
+	return nil, nil
 }
 
 // Remains names the kinds whose records still name what a request has erased. Before edition 6, an
@@ -240,7 +242,7 @@ func (s *Store) Remains(ctx context.Context, request [16]byte) (kinds []string, 
 			}
 			if missed, err := s.missed(ctx, p, d, e); err != nil {
 				return nil, err
-			} else if missed {
+			} else if missed != nil {
 				kinds = append(kinds, d.Name)
 				break
 			}

@@ -169,3 +169,30 @@ func TestEveryKindFollowsItsOwnerAndExpires(t *testing.T) {
 		}
 	})
 }
+
+// Old copies of the disks have the records that went after the last change of keys.
+func TestALateRemovalNeedsAnotherChangeOfKeys(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.erase(true)
+		w.must(w.node.Node().Keys().BeginEpoch(w.Context(), admin))
+		w.finalize()
+		if since, err := w.cat.Uncovered(w.Context()); err != nil || since.IsZero() {
+			w.Errorf("the erasure counts as finished: %v", err)
+		}
+	})
+}
+
+func TestAnUnreadableRecordFailsTheJobAndHoldsUpNoOther(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(catalog.PutWork{Kind: catalog.WorkLink, Key: "bad", Body: []byte("erika")})
+		w.finalize()
+		w.ring.Await("the job fails", func() bool {
+			for _, s := range w.node.Node().Member().Jobs().Statuses() {
+				if s.Name == "index records" {
+					return strings.Contains(s.Cause, "patient links") && !strings.Contains(s.Cause, "erika")
+				}
+			}
+			return false
+		})
+	})
+}

@@ -71,7 +71,7 @@ func samplesOf(p person) map[string]record.Row {
 		"forwarded studies of edition 5": {"AE/1/$STUDY", "", `{"since":$TIME,"tries":1,"at":$TIME,"asked":["1.$N"]}`},
 		"notes of forwarded studies":     {"AE/$STUDY", "", `{"at":$TIME}`},
 		"local users":                    {"u$N", "", `{$V,"name":"u$N","created":$TIME}`},
-		"emergency accesses":             {"person/u$N", "", `{"reason":"stroke","until":$TIME}`},
+		"emergency accesses":             {"person/u$N", "", `{"reason":"stroke","until":"2000-01-01T01:00:00Z"}`},
 		"revocations of sessions":        {"u$N", "", `{"at":$TIME,"nonce":"1"}`},
 		"routes":                         {"r$N", "", `{$V,"name":"r$N","when":"true","to":"AE","changed":$TIME,"changed_by":"u$N"}`},
 	} {

@@ -53,9 +53,7 @@ func (s *Store) each(ctx context.Context, d *Declared, records iter.Seq2[catalog
 		if err == nil {
 			changes, err = s.act(ctx, d, w, act)
 		}
-		if first = cmp.Or(first, err); err == nil {
-			batch = append(batch, changes...)
-		}
+		first, batch = cmp.Or(first, err), append(batch, changes...)
 		if len(batch) >= batchMax {
 			if err := s.Apply(ctx, batch...); err != nil {
 				return err
@@ -68,10 +66,17 @@ func (s *Store) each(ctx context.Context, d *Declared, records iter.Seq2[catalog
 
 func (s *Store) act(ctx context.Context, d *Declared, w catalog.WorkRecord, act action) ([]Change, error) {
 	v, e, err := s.open(ctx, d, w)
-	if err != nil {
+	if err != nil && !s.Indexed(d.Number) && s.cfg.Catalog.Reached(catalog.EditionRecords) {
+		// Wrap then reports this one record, and need not read its whole kind again.
+		return []Change{wrap(w, catalog.TagUnwrapped)}, nil
+	} else if err != nil {
 		return nil, err
 	}
 	return act(w, v, e)
+}
+
+func wrap(w catalog.WorkRecord, tags ...string) Change {
+	return Command(catalog.WrapRecord{Kind: w.Kind, Key: w.Key, Base: w.Number, Tags: tags})
 }
 
 // tagged is find without the tags.
@@ -118,10 +123,10 @@ func (s *Store) wrapping(ctx context.Context, d *Declared, p past) action {
 	return func(w catalog.WorkRecord, v any, e Envelope) ([]Change, error) {
 		if missed, err := s.missed(ctx, p, d, e); err != nil {
 			return nil, err
-		} else if missed {
-			return s.appendErasure(ctx, nil, d, w, v)
+		} else if missed != nil {
+			return s.appendErasure(ctx, []Change{Command(catalog.Uncover{Request: missed.ID})}, d, w, v)
 		}
-		return []Change{Command(catalog.WrapRecord{Kind: w.Kind, Key: w.Key, Base: w.Number, Tags: e.tags()})}, nil
+		return []Change{wrap(w, e.tags()...)}, nil
 	}
 }
 
