@@ -318,3 +318,17 @@ func (d *destination) serveHL7(conn net.Conn) {
 		hl7.WriteFrame(conn, fmt.Appendf(nil, "MSH|^~\\&|RIS||OSTEON||20000101||ACK|1|P|2.5.1\rMSA|%s|%s\r", code, bytes.Split(frame, []byte("|"))[9]))
 	}
 }
+
+func TestAClockThatWasAheadDoesNotStopALane(t *testing.T) {
+	inWorldWith(t, 1, calm, func(w *world) {
+		k := kindsOfDestinations[0]
+		j := journey{world: w, kindOfDestination: k, to: k.open(w)}
+		j.to.set(func() { j.to.down = true })
+		j.happen("2.25.101")
+		w.ring.Nodes()[0].Clock.Set(48 * time.Hour)
+		time.Sleep(3 * time.Second)
+		w.ring.Nodes()[0].Clock.Set(0)
+		j.to.set(func() { j.to.down = false })
+		j.awaitSent("2.25.101")
+	})
+}

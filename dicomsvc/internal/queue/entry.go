@@ -149,6 +149,14 @@ func (e *Entry) requeue(due time.Time) {
 	e.State, e.Due, e.Ended, e.Tries, e.Refusals = Waiting, due, time.Time{}, 0, 0
 }
 
+// earliest returns the due time that keeps an entry's place. The time of its event may lie ahead.
+func (e *Entry) earliest(now time.Time) time.Time {
+	if e.Queued.After(now) {
+		return now
+	}
+	return e.Queued
+}
+
 func (e *Entry) end(state string, now time.Time) {
 	e.State, e.Ended, e.Due, e.Awaits = state, now, time.Time{}, nil
 }

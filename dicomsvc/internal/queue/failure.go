@@ -97,3 +97,20 @@ func (e *Entry) settle(failure error, now time.Time) {
 		e.State, e.Due = Waiting, now
 	}
 }
+
+// rests reports whether an entry or a pause is not due yet. A time beyond the longest pause comes
+// from a wrong clock, and is ignored.
+func (e *Entry) rests(now time.Time) bool {
+	var longest time.Duration
+	switch {
+	case e.Asked:
+		longest = retryAfterMax
+	case e.State == "":
+		longest = pauseMax
+	case e.State == Awaiting:
+		longest = AnswerWait
+	case e.Refusals > 0:
+		longest = policyOf(e.Kind).refusedPause
+	}
+	return e.Due.After(now) && e.Due.Sub(now) <= longest+longest/10
+}

@@ -143,7 +143,7 @@ func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
 		e.Queued = cmp.Or(asked.Queued.UTC(), now)
 	}
 	if e.Again = e.State == Sending; !e.Again { // otherwise the sender sees the new round, and starts again
-		e.requeue(e.Queued)
+		e.requeue(e.earliest(now))
 	}
 	return true
 }
@@ -187,7 +187,7 @@ func (q *Queue) Retry(ctx context.Context, ids []string) (int, error) {
 		} else if !e.Waits() {
 			e.Queued = q.now()
 		}
-		e.requeue(e.Queued)
+		e.requeue(e.earliest(q.now()))
 		return true
 	})
 	for _, l := range lanes {

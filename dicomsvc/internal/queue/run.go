@@ -173,7 +173,7 @@ func (q *Queue) abandon(ctx context.Context, l Lane) error {
 func (q *Queue) next(ctx context.Context, l Lane) (head Entry, due bool, err error) {
 	now := q.now()
 	pause, err := q.Pause(ctx, l)
-	if err != nil || pause.Restored || pause.Due.After(now) {
+	if err != nil || pause.Restored || pause.rests(now) {
 		return head, false, err
 	}
 	if head, err = q.head(ctx, l); err != nil || head.State == "" {
@@ -183,7 +183,7 @@ func (q *Queue) next(ctx context.Context, l Lane) (head Entry, due bool, err err
 	if copy(node[:], head.Node); head.State == Sending && node != q.Ring.Self() && q.Ring.IsLive(node) {
 		return head, now.Sub(head.changed).Abs() >= takeOverAfter, nil
 	}
-	return head, head.Tries == 0 || !head.Due.After(now), nil
+	return head, !head.rests(now), nil
 }
 
 // run claims an entry, sends it once, and records the result.
