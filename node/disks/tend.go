@@ -262,10 +262,9 @@ func (mg *Manager) vacate(e member.DiskEntry) {
 	if errors.Is(err, errNoMark) {
 		return
 	}
-	if err == nil {
-		err = emptyDisk(mg.env.FS, e.Path)
-	}
-	if err != nil {
+	if err != nil { // another disk is in its place
+		mg.env.Log.Warn("retired disk not emptied", "disk", e.Disk, "path", e.Path, "err", err)
+	} else if err = emptyDisk(mg.env.FS, e.Path); err != nil {
 		err = fmt.Errorf("delete the files in %s by hand, and restart the node to end this warning: %w", e.Path, err)
 		mg.member.Jobs().Report(context.Background(), "empty retired disks", err)
 	}
