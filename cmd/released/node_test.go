@@ -14,6 +14,7 @@ import (
 	"osteon/cmd/internal/releasetest"
 	"osteon/node/config"
 	"osteon/node/nodetest"
+	"osteon/raft/catalog"
 )
 
 func TestKeepsReleasedRoutesAndMetrics(t *testing.T) {
@@ -46,6 +47,11 @@ func askNode(t *testing.T) (document, metrics string) {
 		n := ring.Found("a1", "a").Node()
 		ring.Join("b1", "b")
 		ring.AwaitReady()
+		// A destination on hold gives the metrics of the queue a series.
+		subscriber := catalog.PutAE{AE: catalog.AE{Title: "VNA", Addresses: []string{"vna.invalid:104"}, Notices: catalog.NoticeIAN}}
+		if err := n.Member().Do(t.Context(), n.Member().System(), subscriber, catalog.PutSetting{Key: "queue/restored", Value: []byte("[]")}); err != nil {
+			t.Fatal(err)
+		}
 		mux := http.NewServeMux()
 		mux.Handle("/api/", n.Admin().API(nil, time.Now))
 		n.Health().Routes(mux)

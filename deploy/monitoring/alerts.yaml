@@ -156,24 +156,25 @@ groups:
         annotations:
           summary: "The root.key of {{ $labels.instance }} was renewed after an erasure: copies from before open nothing"
           action: "Where you keep copies of root.key, make one now. `osteon key verify FILE` checks it."
-      - alert: OsteonStudiesNotDelivered
-        expr: osteon_delivery_oldest_seconds > 26 * 3600
+      - alert: OsteonStudiesNotDelivered # for a ring before edition 6
+        expr: osteon_delivery_oldest_seconds > 26 * 3600 unless on() osteon_queue_waiting_entries{kind="forward"}
         labels: {severity: warning}
         annotations:
           summary: "An AE that is to have every study has not taken one for more than a day"
           action: "`osteon ae owed` says which and why; `osteon ae test` calls it."
-      - alert: OsteonSendsFailed
-        expr: osteon_send_failed_studies > 0
+      - alert: OsteonQueueNeedsAttention
+        expr: max by (kind, destination) (osteon_queue_needs_attention) == 1
         labels: {severity: warning}
         annotations:
-          summary: "Studies did not reach their destination, and Osteon has stopped trying"
-          action: "`osteon route queue --state failed` says why. Then run `osteon route retry` or `osteon route cancel`."
-      - alert: OsteonDestinationUnreachable
-        expr: osteon_send_unreachable_seconds > 15 * 60
+          summary: "Deliveries to {{ $labels.destination }} ({{ $labels.kind }}) have failed, are stuck or are on hold"
+          action: "`osteon queue list --summary` says why. Then run `osteon queue retry` or `osteon queue cancel` (docs/guide/queue.md)."
+      - alert: OsteonJobFails
+        expr: osteon_job_failing_since_seconds > 0
+        for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Studies wait for a destination that has been unreachable for 15 minutes"
-          action: "`osteon doctor` names the destination and the error."
+          summary: "The background job '{{ $labels.name }}' keeps failing at {{ $labels.instance }}"
+          action: "`osteon job list` gives the cause. The job retries by itself."
       - alert: OsteonCertificateEnds
         expr: osteon_node_certificate_end_seconds - time() < 14 * 86400
         labels: {severity: warning}
@@ -199,7 +200,10 @@ groups:
           summary: "A fault of the program ended an association or a request at {{ $labels.instance }}"
           action: "Please report the lines of the log with \"panic\"; they hold no patient data."
       - alert: OsteonCheckWarns
-        expr: osteon_node_concern{check!="http proxy"} >= 1
+        expr: | # without what OsteonQueueNeedsAttention reports
+          osteon_node_concern{check!="http proxy"} >= 1
+            unless (osteon_node_concern{check="send queue"} and on() osteon_queue_needs_attention == 1)
+            unless (osteon_node_concern{check="HL7 queue"} and on() osteon_queue_needs_attention{kind="hl7"} == 1)
         for: 30m
         labels: {severity: warning}
         annotations:

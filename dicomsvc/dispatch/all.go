@@ -1,8 +1,8 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
+	"net/url"
 	"slices"
 
 	"osteon/dicomsvc/access"
@@ -22,9 +22,29 @@ func Kinds() []string {
 // All returns a view of the whole outgoing queue. Its List, Retry, Cancel and Backlogs also cover
 // forwarded studies, HL7 messages and DICOM notifications.
 func (q *Queue) All() *Queue {
+	if q == nil {
+		return nil
+	}
 	all := *q
 	all.all = true
 	return &all
+}
+
+// Lacks returns the kinds that are not in the queue yet, because the ring has not reached edition 6.
+func (q *Queue) Lacks() []string {
+	return slices.DeleteFunc(Kinds(), func(kind string) bool { return !queue.Subscribed(kind) || q.queue.TakesAll() })
+}
+
+// Name returns the destination without secrets: a digest replaces the path and the query of a URL.
+// A Filter takes this name too.
+func (b Backlog) Name() string { return publicName(b.To) }
+
+func publicName(to string) string {
+	u, err := url.Parse(to)
+	if err != nil || u.Host == "" {
+		return to
+	}
+	return u.Scheme + "://" + u.Host + "/..." + queue.Digest(to)[:8]
 }
 
 func (q *Queue) covers(l queue.Lane) bool { return q.all || !queue.Subscribed(l.Kind) }
@@ -35,14 +55,49 @@ func (q *Queue) lanes(ctx context.Context, f Filter) ([]queue.Lane, error) {
 	return slices.DeleteFunc(lanes, func(l queue.Lane) bool { return !q.covers(l) || !f.reaches(l) }), err
 }
 
-// release ends the hold of the destinations that a retry selects whole, if p may see all entries.
-func (q *Queue) release(ctx context.Context, p catalog.Principal, f Filter) error {
-	if len(f.IDs) > 0 || f.Route != "" || f.Study != "" || f.State != "" || !q.cfg.Guard.PermitsAll(p, access.Curate) {
+// Retried is the result of a retry.
+type Retried struct {
+	Entries int
+	// Released counts the destinations whose hold has ended, and OnHold those that still send nothing.
+	Released, OnHold int
+}
+
+// RetryAndRelease is Retry, and also tells what became of the destinations that a restore put on
+// hold. A retry releases those that it selects whole, if p may see all entries.
+func (q *Queue) RetryAndRelease(ctx context.Context, p catalog.Principal, f Filter) (r Retried, err error) {
+	err = q.change(ctx, p, "retry a send", f, func(ids []string, lanes []queue.Lane) (err error) {
+		if r.Entries, err = q.queue.Retry(ctx, ids); err != nil {
+			return err
+		}
+		whole := len(f.IDs) == 0 && f.Route == "" && f.Study == "" && f.State == ""
+		if whole { // a lane can be on hold without entries
+			if lanes, err = q.lanes(ctx, f); err != nil {
+				return err
+			}
+		}
+		held, err := q.held(ctx, lanes)
+		if err != nil || !whole || !q.cfg.Guard.PermitsAll(p, access.Curate) {
+			r.OnHold = len(held)
+			return err
+		}
+		for _, l := range held {
+			if err := q.queue.Release(ctx, l); err != nil {
+				return err
+			}
+			r.Released++
+		}
 		return nil
-	}
-	lanes, err := q.lanes(ctx, f)
+	})
+	return r, err
+}
+
+func (q *Queue) held(ctx context.Context, lanes []queue.Lane) (held []queue.Lane, err error) {
 	for _, l := range lanes {
-		err = cmp.Or(err, q.queue.Release(ctx, l))
+		if pause, err := q.queue.Pause(ctx, l); err != nil {
+			return nil, err
+		} else if pause.Restored {
+			held = append(held, l)
+		}
 	}
-	return err
+	return held, nil
 }

@@ -32,7 +32,7 @@ func (f Filter) matches(e *queue.Entry) bool {
 }
 
 func (f Filter) reaches(l queue.Lane) bool {
-	return (f.To == "" || l.Is(f.To)) && (f.Kind == "" || f.Kind == cmp.Or(l.Kind, KindSend))
+	return (f.To == "" || l.Is(f.To) || f.To == publicName(l.To)) && (f.Kind == "" || f.Kind == cmp.Or(l.Kind, KindSend))
 }
 
 func (f Filter) check() error {
@@ -108,6 +108,8 @@ func (q *Queue) selected(ctx context.Context, p catalog.Principal, f Filter, she
 			visible := false
 			if err == nil && sender && r.By == nameOf(p) && q.cfg.Ring.Records().Source(ctx).Is(p, r.OwnedBy) {
 				visible, err = reach.Covers(ctx, r.Study)
+			} else if err == nil && r.Study == "" { // no limit can be checked
+				visible = q.cfg.Guard.PermitsAll(p, access.Curate)
 			} else if err == nil && curator {
 				visible, err = curated.Covers(ctx, r.Study)
 			}
@@ -128,6 +130,8 @@ type Listed struct {
 	// Reason is the destination's own text for a refusal. It may name any patient, so only a curator
 	// without limits gets it.
 	Reason string `json:"reason,omitempty"`
+	// OnHold is set if the entry waits for the release of its destination after a restore.
+	OnHold bool `json:"on_hold,omitempty"`
 }
 
 // A Listing shows a part of the queue.
@@ -163,7 +167,7 @@ func (q *Queue) List(ctx context.Context, p catalog.Principal, f Filter) (list L
 		if r.Reason != "" && !q.cfg.Guard.PermitsAll(c.Who, access.Curate) {
 			r.Reason = ""
 		}
-		list.Entries = append(list.Entries, Listed{shown(r), patient.ID, r.Reason})
+		list.Entries = append(list.Entries, Listed{shown(r), patient.ID, r.Reason, r.Error == queue.OnHold})
 	}
 	return list, nil
 }
@@ -179,19 +183,18 @@ func (q *Queue) show(ctx context.Context, c *access.Call, uid string) (catalog.P
 // retried only if the filter names its ID; it then sends what its destination still lacks. Retry
 // returns the number of entries.
 func (q *Queue) Retry(ctx context.Context, p catalog.Principal, f Filter) (int, error) {
-	return q.change(ctx, p, "retry a send", f, func(ctx context.Context, ids []string) (int, error) {
-		n, err := q.queue.Retry(ctx, ids)
-		if err != nil {
-			return n, err
-		}
-		return n, q.release(ctx, p, f)
-	})
+	r, err := q.RetryAndRelease(ctx, p, f)
+	return r.Entries, err
 }
 
 // Cancel ends the selected entries that wait, are being sent or failed, and returns their number.
 // Objects that have left stay at the destination.
-func (q *Queue) Cancel(ctx context.Context, p catalog.Principal, f Filter) (int, error) {
-	return q.change(ctx, p, "cancel a send", f, q.queue.Cancel)
+func (q *Queue) Cancel(ctx context.Context, p catalog.Principal, f Filter) (n int, err error) {
+	err = q.change(ctx, p, "cancel a send", f, func(ids []string, _ []queue.Lane) (err error) {
+		n, err = q.queue.Cancel(ctx, ids)
+		return err
+	})
+	return n, err
 }
 
 // CancelRoute cancels the entries of a route that was removed.
@@ -203,28 +206,31 @@ func (q *Queue) CancelRoute(ctx context.Context, route string) error {
 	return err
 }
 
-// change applies edit to the IDs of the selected entries.
-func (q *Queue) change(ctx context.Context, p catalog.Principal, operation string, f Filter, edit func(context.Context, []string) (int, error)) (n int, err error) {
+// change applies edit to the IDs and the lanes of the selected entries.
+func (q *Queue) change(ctx context.Context, p catalog.Principal, operation string, f Filter, edit func([]string, []queue.Lane) error) (err error) {
 	c, err := q.cfg.Guard.Begin(p, access.Send)
-	c.Operation, c.Object = operation, fmt.Sprintf("%.64s", cmp.Or(f.To, f.Route))
+	c.Operation, c.Object = operation, fmt.Sprintf("%.64s", cmp.Or(f.To, f.Route, f.Kind))
 	defer func() { c.End(ctx, err) }()
 	if err == nil {
 		err = q.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout)
 	}
 	if err != nil {
-		return 0, err
+		return err
 	}
 	var ids []string
+	var lanes []queue.Lane
 	for r, err := range q.selected(ctx, c.Who, f, queue.ShelfFailed, queue.ShelfQueued) {
 		if err == nil {
 			_, err = q.show(ctx, &c, r.Study)
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
-		ids = append(ids, r.ID)
+		if ids = append(ids, r.ID); !slices.Contains(lanes, r.Lane) {
+			lanes = append(lanes, r.Lane)
+		}
 	}
-	return edit(ctx, ids)
+	return edit(ids, lanes)
 }
 
 // A Backlog describes the queue of one destination. It holds no patient data.

@@ -92,6 +92,11 @@ func (a ringClient) Jobs(ctx context.Context) (list []health.Job, err error) {
 	return list, a.call(ctx, "GET", "/v1/jobs", nil, &list)
 }
 
+// BackgroundJobs lists the jobs that each node repeats.
+func (a ringClient) BackgroundJobs(ctx context.Context) (list []health.NodeJobs, err error) {
+	return list, a.call(ctx, "GET", "/v1/jobs/background", nil, &list)
+}
+
 // CheckUpgrade asks what the ring's nodes run.
 func (a ringClient) CheckUpgrade(ctx context.Context) (u member.Upgrade, err error) {
 	return u, a.call(ctx, "GET", "/v1/upgrade", nil, &u)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dispatch"
@@ -36,9 +37,30 @@ func (a sendClient) CancelSends(ctx context.Context, r SendChange) (changed Send
 	return changed, a.call(ctx, "POST", "/v1/sends/cancel", r, &changed)
 }
 
+// QueueSummary describes each destination of the outgoing queue.
+func (a sendClient) QueueSummary(ctx context.Context) (s QueueSummary, err error) {
+	return s, a.call(ctx, "GET", "/v1/queue", nil, &s)
+}
+
+// Queue is Sends for every kind of destination.
+func (a sendClient) Queue(ctx context.Context, f dispatch.Filter) (list QueueListing, err error) {
+	return list, a.call(ctx, "POST", "/v1/queue/list", f, &list)
+}
+
+// RetryQueue is RetrySends for every kind of destination.
+func (a sendClient) RetryQueue(ctx context.Context, r SendChange) (changed SendsChanged, err error) {
+	return changed, a.call(ctx, "POST", "/v1/queue/retry", r, &changed)
+}
+
+// CancelQueue is CancelSends for every kind of destination.
+func (a sendClient) CancelQueue(ctx context.Context, r SendChange) (changed SendsChanged, err error) {
+	return changed, a.call(ctx, "POST", "/v1/queue/cancel", r, &changed)
+}
+
 // AwaitSends follows entries until all have ended, or until they have failed without progress for
 // two minutes. It returns their last known state, also with an error. progress gets the number of
-// objects that are done, their total, and the current failure, if any.
+// objects that are done, their total, and the current failure, if any. It does not wait for entries
+// that are all on hold after a restore.
 func (a sendClient) AwaitSends(ctx context.Context, entries []dispatch.Entry, progress func(done, total int, failure string)) ([]dispatch.Entry, error) {
 	var f dispatch.Filter
 	for _, e := range entries {
@@ -72,6 +94,9 @@ func (a sendClient) AwaitSends(ctx context.Context, entries []dispatch.Entry, pr
 		entries = nil
 		for _, e := range list.Entries {
 			entries = append(entries, e.Entry)
+		}
+		if !slices.ContainsFunc(list.Entries, func(e dispatch.Listed) bool { return !e.OnHold }) {
+			return entries, nil
 		}
 	}
 }

@@ -68,6 +68,10 @@ func (h *ringAPI) status(c call) (health.Status, error) { return h.health.Status
 
 func (h *ringAPI) jobs(c call) ([]health.Job, error) { return h.health.Jobs(c.ctx) }
 
+func (h *ringAPI) backgroundJobs(c call) ([]health.NodeJobs, error) {
+	return h.health.BackgroundJobs(c.ctx), nil
+}
+
 func (h *ringAPI) doctor(c call) (health.Checkup, error) { return h.health.Doctor(c.ctx), nil }
 
 func (h *ringAPI) snapshot(c call) (none, error) { return none{}, h.member.Ring().Snapshot(c.ctx) }

@@ -32,6 +32,12 @@ type SendChange struct {
 // SendsChanged counts the entries that were retried or cancelled.
 type SendsChanged struct {
 	Entries int `json:"entries"`
+	// After a restore, Released counts the destinations whose hold a retry has ended. OnHold counts
+	// those that it has left on hold, so that their entries are not sent yet.
+	Released int `json:"released,omitempty"`
+	OnHold   int `json:"on_hold,omitempty"`
+	// Notice says what the queue lacks before edition 6.
+	Notice string `json:"notice,omitempty"`
 }
 
 func (s *sendAPI) add(c call, r SendRequest) ([]dispatch.Entry, error) {
@@ -56,10 +62,11 @@ func (s *sendAPI) choices(c call) (dispatch.Choices, error) { return s.queue.Cho
 func (s *sendAPI) backlogs(c call) ([]dispatch.Backlog, error) { return s.queue.Backlogs(c.ctx) }
 
 func (s *sendAPI) retry(c call, r SendChange) (changed SendsChanged, err error) {
-	if err = r.clean(); err == nil {
-		changed.Entries, err = s.queue.Retry(c.ctx, c.by, r.Filter)
+	if err = r.clean(); err != nil {
+		return changed, err
 	}
-	return changed, err
+	done, err := s.queue.RetryAndRelease(c.ctx, c.by, r.Filter)
+	return SendsChanged{Entries: done.Entries, Released: done.Released, OnHold: done.OnHold}, err
 }
 
 func (s *sendAPI) cancel(c call, r SendChange) (changed SendsChanged, err error) {
@@ -72,7 +79,7 @@ func (s *sendAPI) cancel(c call, r SendChange) (changed SendsChanged, err error)
 // clean keeps a request with a misspelled field from changing the whole queue.
 func (r *SendChange) clean() error {
 	r.Study = typedUID(r.Study)
-	if !r.All && len(r.IDs) == 0 && r.To+r.Route+r.Study+string(r.State) == "" {
+	if !r.All && len(r.IDs) == 0 && r.Kind+r.To+r.Route+r.Study+string(r.State) == "" {
 		return fmt.Errorf("%w: name entries, a destination, a route, a study or a state, or give --all", config.ErrUsage)
 	}
 	return nil

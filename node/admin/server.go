@@ -159,6 +159,7 @@ func New(cfg Config) *Server {
 	h.exports = &exportAPI{exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, log: env.Log}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}
 	h.send = &sendAPI{queue: cfg.Transfer.Dispatch}
+	h.queue = &queueAPI{all: sendAPI{cfg.Transfer.Dispatch.All()}, health: cfg.Health, guard: cfg.Guard}
 	h.relay = &relayAPI{member: m, storage: h.storage, health: cfg.Health}
 	m.Handle(member.CallErrand, h.relay.answerErrand)
 	h.access = &accessAPI{

@@ -41,6 +41,7 @@ type handlers struct {
 	imports *importAPI
 	exports *exportAPI
 	send    *sendAPI
+	queue   *queueAPI
 
 	emergency   *emergencyAPI
 	access      *accessAPI
@@ -57,6 +58,8 @@ func table(h handlers) []Route {
 		{"GET", "/v1/status", access.Observe, "Report the state of the node and the ring.", answer(h.ring.status)},
 		{"GET", "/v1/state", access.Observe, "Hash the node's whole catalog.", answer(h.ring.state)},
 		{"GET", "/v1/jobs", access.Observe, "List the long-running jobs of the ring.", answer(h.ring.jobs)},
+		{"GET", "/v1/jobs/background", access.Observe, "List each node's background jobs, with their last success and their failures.",
+			answer(h.ring.backgroundJobs)},
 		{"POST", "/v1/doctor", access.Observe, "Run the node's health checks.", answer(h.ring.doctor)},
 		{"GET", "/v1/nodes/{node}/doctor", access.Observe, "Run the health checks of any node.",
 			answer(relay[health.Checkup](h.relay, errandDoctor))},
@@ -390,6 +393,14 @@ func table(h handlers) []Route {
 		{"GET", "/v1/sends/choices", access.Send, "List the destinations and the de-identification profiles.",
 			answer(h.send.choices).withinLimits()},
 		{"GET", "/v1/sends/backlogs", access.Observe, "Count the waiting and failed studies of each destination.", answer(h.send.backlogs)},
+
+		// The same queue, with every kind of destination.
+		{"GET", "/v1/queue", access.Observe, "Describe each destination of the outgoing queue.", answer(h.queue.summary)},
+		{"POST", "/v1/queue/list", access.Query, "List the entries of the outgoing queue that match a filter.",
+			answerTo(sendBytesMax, h.queue.list).withinLimits()},
+		{"POST", "/v1/queue/retry", access.Send, "Send failed and waiting entries now, and release whole destinations after a restore.",
+			answerTo(sendBytesMax, h.queue.retry).withinLimits()},
+		{"POST", "/v1/queue/cancel", access.Send, "Take entries out of the outgoing queue.", answerTo(sendBytesMax, h.queue.cancel).withinLimits()},
 
 		// Files, discs and documents.
 		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, a ZIP archive or an ISO image.", h.imports.store()},

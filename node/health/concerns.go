@@ -16,7 +16,7 @@ const concernsTimeout = 2 * time.Second
 // becomes a metric label: it is a fixed word and names no patient.
 func (rep *Reporter) concerns(ctx context.Context) []Finding {
 	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
-		rep.hl7QueueConcerns(ctx), rep.migrationConcerns(ctx), rep.sendConcerns(ctx), rep.routeConcerns(ctx),
+		rep.migrationConcerns(ctx), rep.queueConcerns(ctx), rep.routeConcerns(ctx),
 		rep.inboxConcerns(ctx))
 }
 
@@ -39,7 +39,11 @@ func (m concernMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), concernsTimeout)
 	defer cancel()
 	worst := map[string]float64{}
-	for _, f := range m.rep.concerns(ctx) {
+	findings := m.rep.concerns(ctx)
+	if m.rep.queueHasAll() { // the doctor has no such check then, but an admin's own alert may read it
+		findings = append(findings, m.rep.hl7QueueConcerns(ctx)...)
+	}
+	for _, f := range findings {
 		worst[f.Check] = max(worst[f.Check], concernLevel[f.Health])
 	}
 	for check, level := range worst {

@@ -27,7 +27,7 @@ type Checkup struct {
 }
 
 // Doctor checks the node's machine, keys and network. It writes and syncs a small file a few times,
-// and asks every other member one question.
+// and asks every other member for its clock and its jobs.
 func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	c := Checkup{Node: rep.id.Name}
 	note := func(check string, h Health, remedy, found string, args ...any) {
@@ -43,6 +43,7 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	rep.examineKeyLock(note)
 	rep.examinePackKeys(ctx, note)
 	c.Findings = append(c.Findings, rep.concerns(ctx)...)
+	c.Findings = append(c.Findings, rep.examineJobs(ctx)...)
 	rep.examineReplicas(note)
 	rep.examinePeers(ctx, note)
 	if size := rep.member.Link().ReceiveBuffer(); size > 0 {

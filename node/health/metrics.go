@@ -67,7 +67,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	gauge("osteon_node_ready", "1 when the node is ready.", func() float64 { return flag(rep.cfg.Ready() == nil) })
 	gauge("osteon_node_certificate_seconds", "How long the node's certificate is still good for; it is renewed by itself.", func() float64 { return rep.member.Link().CertificateExpiry().Sub(rep.env.Now()).Seconds() })
 	gauge("osteon_node_free_bytes", "Free space of the node's file system, with what hot copies would give back.", func() float64 { return float64(rep.freeBytes() + rep.cfg.Warmer.Status().Bytes) })
-	reg.MustRegister(rep.cfg.Disks.Metrics(), concernMetrics{rep})
+	reg.MustRegister(rep.cfg.Disks.Metrics(), concernMetrics{rep}, queueMetrics{rep}, backgroundMetrics{rep.member})
 	rep.cfg.Assessor.Register(reg)
 	rep.nodeMetrics(reg)
 	reg.MustRegister(newTraffic(rep.member))

@@ -64,6 +64,10 @@ type Config struct {
 	Recorder *recorder.Recorder
 	// Syslog is nil if there is no audit repository.
 	Syslog *atna.Sender
+	// SyslogWaiting counts the records that Syslog has yet to send. It may be nil.
+	SyslogWaiting func() (int64, error)
+	// Queue is the view of the whole outgoing queue. If it is nil, Sends stands for it.
+	Queue *dispatch.Queue
 	// HL7Inbox may be nil.
 	HL7Inbox *inbox.Inbox
 

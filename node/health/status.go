@@ -124,7 +124,7 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 	if err := rep.cfg.Storing(); err != nil {
 		s.NotStoring = err.Error()
 	}
-	s.Concerns = rep.openConcerns(ctx)
+	s.Concerns = append(rep.openConcerns(ctx), jobWarnings(rep.askJobs(ctx, statusJobsTimeout))...)
 	nodes := rep.topo.Placed()
 	voters := rep.member.Voters()
 	pauses := rep.topo.Pauses()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -41,6 +42,8 @@ type Request struct {
 	Certificate []byte `json:"certificate,omitempty"`
 	// Facts asks the node for its Facts.
 	Facts bool `json:"facts,omitempty"`
+	// Jobs asks for its JobReport.
+	Jobs bool `json:"jobs,omitempty"`
 	// Keys asks for its key bundle.
 	Keys bool `json:"keys,omitempty"`
 	// Applied asks for the log index at which the catalog has what the node acknowledged of this study, of any when it is empty.
@@ -75,6 +78,8 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 		return m.vault.EpochBundle(), nil // over the link, to a member
 	case err == nil && req.Facts:
 		return json.Marshal(Facts{Now: m.env.Now(), Release: Build(), Edition: catalog.Edition, Destroyed: m.DestroyedBut(ctx, from.Node)})
+	case err == nil && req.Jobs:
+		return json.Marshal(m.jobReport())
 	case err == nil && req.call() != callNone:
 		return m.handlers.answer(ctx, from.Node, req)
 	case err == nil && req.Replica > 0:
@@ -112,6 +117,26 @@ func (m *Member) AskFacts(ctx context.Context, id place.NodeID) (facts Facts, er
 		return facts, err
 	}
 	return facts, json.Unmarshal(answer, &facts)
+}
+
+// A JobReport has the statuses of a member's background jobs, and the time on its clock.
+type JobReport struct {
+	Now  time.Time           `json:"now"`
+	Jobs []cluster.JobStatus `json:"jobs"`
+}
+
+func (m *Member) jobReport() JobReport { return JobReport{m.env.Now(), m.jobs.Statuses()} }
+
+// AskJobs asks a member, which may be this one, about its background jobs.
+func (m *Member) AskJobs(ctx context.Context, id place.NodeID) (report JobReport, err error) {
+	if id == m.id.Node {
+		return m.jobReport(), nil
+	}
+	answer, err := m.link.Call(ctx, id, link.KindAdmin, []byte(`{"jobs":true}`))
+	if err == nil {
+		err = json.Unmarshal(answer, &report)
+	}
+	return report, err
 }
 
 // Refuse returns the error with which a Handler refuses a request. The sender gets a

@@ -34,3 +34,19 @@ tests:
         eval_time: 50m
         exp_samples:
           - *backup
+  # A destination raises one alert, though two nodes and the older metrics report it too.
+  - interval: 1m
+    input_series:
+      - {series: 'osteon_queue_needs_attention{instance="a1", kind="hl7", destination="RIS"}', values: '1x40'}
+      - {series: 'osteon_queue_needs_attention{instance="b1", kind="hl7", destination="RIS"}', values: '1x40'}
+      - {series: 'osteon_queue_needs_attention{instance="a1", kind="send", destination="AI"}', values: '0x40'}
+      - {series: 'osteon_node_concern{instance="a1", check="send queue"}', values: '1x40'}
+      - {series: 'osteon_node_concern{instance="a1", check="HL7 queue"}', values: '1x40'}
+      - {series: 'osteon_job_failing_since_seconds{instance="a1", name="seal"}', values: '1x40'}
+      - {series: 'osteon_job_failing_since_seconds{instance="b1", name="seal"}', values: '0x32 1980x7'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="OsteonQueueNeedsAttention", severity="warning"}', value: 1}
+          - {labels: '{alertname="OsteonJobFails", severity="warning", instance="a1"}', value: 1}
