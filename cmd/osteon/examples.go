@@ -90,6 +90,17 @@ var examples = map[string][]example{
 		{"Send a study to a workstation.", "osteon study send 2.25.1234567 --to WORKSTATION"},
 		{"Send it without the patient's identity.", "osteon study send 2.25.1234567 --to RESEARCH --deidentify"},
 	},
+	"queue list": {
+		{"See what did not reach its destination, and why.", "osteon queue list --state failed"},
+		{"See the state of each destination.", "osteon queue list --summary"},
+	},
+	"queue retry": {
+		{"Send the messages that the RIS refused again.", "osteon queue retry --kind hl7 --to RIS"},
+		{"Release every destination after a restore.", "osteon queue retry --all"},
+	},
+	"queue cancel": {
+		{"Stop forwarding a study that an archive refuses.", "osteon queue cancel --to VNA --study 2.25.1234567"},
+	},
 	"route queue": {
 		{"See which studies did not reach their destination.", "osteon route queue --state failed"},
 		{"List the objects of one entry that failed or were held back.", "osteon route queue 3f2a9c0d51e84b7a9d6c"},
@@ -479,6 +490,7 @@ var examples = map[string][]example{
 	},
 	"job list": {
 		{"See how long a drain or repair will take.", "osteon job list"},
+		{"See when each background job last succeeded.", "osteon job list --background"},
 	},
 	"job compress": {
 		{"After an upgrade, compress the studies that an earlier release stored.", "osteon job compress"},

@@ -4,14 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/cluster"
 	"osteon/node/admin"
+	"osteon/node/health"
 )
 
 type jobCmd struct {
-	List     jobListCmd     `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time."`
+	List     jobListCmd     `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time, and the background jobs that fail."`
 	Compress jobCompressCmd `cmd:"" help:"Compress the studies that were sealed without compression, as a throttled job in the whole ring."`
 }
 
@@ -40,14 +43,26 @@ func (c jobCompressCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 	})
 }
 
-type jobListCmd struct{}
+type jobListCmd struct {
+	Background bool `help:"List the jobs that each node repeats, with their last success and their failures."`
+}
 
-func (jobListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+func (c jobListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if c.Background {
+		nodes, err := client.BackgroundJobs(ctx)
+		if err != nil {
+			return err
+		}
+		return g.print(nodes, func(w io.Writer) { printBackgroundJobs(w, nodes) })
+	}
 	list, err := client.Jobs(ctx)
 	if err != nil {
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
+		if nodes, err := client.BackgroundJobs(ctx); err == nil { // an older node has no such list
+			defer printFailingJobs(w, nodes)
+		}
 		if len(list) == 0 {
 			fmt.Fprintln(w, "no jobs are running")
 			return
@@ -66,4 +81,27 @@ func (jobListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) err
 				term.Bytes(j.LeftBytes), term.Bytes(j.TotalBytes), term.Bytes(j.Rate), remaining)
 		}
 	})
+}
+
+func printFailingJobs(w io.Writer, nodes []health.NodeJobs) {
+	for i := range nodes {
+		nodes[i].Jobs = slices.DeleteFunc(nodes[i].Jobs, func(j cluster.JobStatus) bool { return j.Failures == 0 })
+	}
+	if slices.ContainsFunc(nodes, func(n health.NodeJobs) bool { return len(n.Jobs) > 0 }) {
+		fmt.Fprintln(w, "\nThese background jobs are failing. osteon job list --background shows all.")
+		printBackgroundJobs(w, nodes)
+	}
+}
+
+func printBackgroundJobs(w io.Writer, nodes []health.NodeJobs) {
+	t := newTable(w, "NODE", "BACKGROUND JOB", "LAST SUCCESS", "FAILING SINCE", "CAUSE")
+	for _, n := range nodes {
+		if n.Error != "" {
+			t.row(n.Node, "not known", "", "", n.Error)
+		}
+		for _, j := range n.Jobs {
+			t.row(n.Node, j.Name, timeCell(j.LastSuccess), timeCell(j.FailingSince), j.Cause)
+		}
+	}
+	t.flush()
 }

@@ -62,6 +62,7 @@ type cli struct {
 	Export     exportCmd     `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, as DICOM files, with a DICOMDIR or in a ZIP file, de-identified if asked."`
 	Deidentify deidentifyCmd `cmd:"" group:"Studies and patients" brief:"Set what is anonymized" help:"Manage the de-identification profiles that exports, links, sending and routes use."`
 	Route      routeCmd      `cmd:"" group:"Studies and patients" brief:"Send studies on by rule" help:"Manage the rules that send new studies to other systems, and the queues of their destinations."`
+	Queue      queueCmd      `cmd:"" group:"Connect devices" brief:"See and retry deliveries" help:"List, retry and cancel what the ring sends: studies, webhooks, HL7 messages and DICOM notifications."`
 	Migrate    migrateCmd    `cmd:"" group:"Studies and patients" brief:"Take over an old archive" help:"Copy all studies of an old archive into the ring, and prove that nothing is missing."`
 	Retention  retentionCmd  `cmd:"" group:"Studies and patients" brief:"Set retention periods" help:"Set how long studies are kept, and list expired studies."`
 	Erase      eraseCmd      `cmd:"" group:"Studies and patients" brief:"Approve or stop deletions" help:"Approve or withdraw requests that need two approvers, such as erasures. Freeze all deletions."`
@@ -106,7 +107,7 @@ type cli struct {
 
 	Bench       benchCmd       `cmd:"" group:"Tools" brief:"Measure speed, plan size" help:"Measure the speed of Osteon or another DICOM archive, and size the hardware for a new one."`
 	Dev         devCmd         `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
-	Conformance conformanceCmd `cmd:"" group:"Tools" brief:"Print DICOM conformance" help:"Print the DICOM conformance statement of this version."`
+	Conformance conformanceCmd `cmd:"" group:"Connect devices" brief:"Print DICOM conformance" help:"Print the DICOM conformance statement of this version."`
 	Completion  completionCmd  `cmd:"" group:"Tools" brief:"Set up shell completion" help:"Print a script that lets your shell complete commands, flags and file names."`
 	Man         manCmd         `cmd:"" group:"Tools" brief:"Write the man pages" help:"Write the man pages to a directory: osteon.1 and one page for each top-level command."`
 	Version     versionCmd     `cmd:"" group:"Tools" brief:"Print version and commit" help:"Print the version, and the commit that this program was built from."`

@@ -22,6 +22,8 @@ func (restoreCmd) Help() string {
 	return "The new ring starts without images. Send it the images from the old disks with osteon rescue --original --store AET@HOST:PORT.\n\n" +
 		"Corrections, holds and rejections apply again as the images arrive. Instances that had been deleted are stored but not served. " +
 		"If an instance has several versions, choose again which one is served (osteon qc).\n\n" +
+		"A backup of edition 6 also has the worklists, the HL7 state, patient links, shared links and the outgoing queue. " +
+		"The queue stays on hold until you release it with osteon queue retry. No backup has migrations, so start those again.\n\n" +
 		"The audit log comes from the backup, and from audit.age and audit.kept beside it."
 }
 
@@ -52,4 +54,6 @@ func printRestored(w io.Writer, r *keys.Restored) {
 	for _, why := range r.Refused {
 		fmt.Fprintf(w, "Not restored: %s\n", why)
 	}
+	fmt.Fprintln(w, "The outgoing queue is on hold. When the images are back, review it with osteon queue list.")
+	fmt.Fprintln(w, howToRelease)
 }

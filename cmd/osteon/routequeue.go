@@ -18,11 +18,11 @@ type routeQueueCmds struct {
 }
 
 type sendFilterFlags struct {
-	ID    []string `arg:"" optional:"" help:"IDs of entries, as shown by osteon route queue."`
+	ID    []string `arg:"" optional:"" help:"IDs of entries, as shown by osteon queue list."`
 	To    string   `help:"Only entries for this destination." placeholder:"NAME"`
 	Route string   `help:"Only entries of this route." placeholder:"NAME"`
 	Study string   `help:"Only entries of this study." placeholder:"UID"`
-	State string   `help:"Only entries in this state: waiting, sending, sent, failed or cancelled." values:"waiting,sending,sent,failed,cancelled" placeholder:"STATE"`
+	State string   `help:"Only entries in this state: waiting, sending, committing, sent, failed or cancelled." values:"waiting,sending,committing,sent,failed,cancelled" placeholder:"STATE"`
 }
 
 func (f sendFilterFlags) filter() dispatch.Filter {
@@ -37,20 +37,29 @@ func (c routeQueueCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 		return err
 	}
 	return g.print(list, func(w io.Writer) {
-		var entries []dispatch.Entry
-		for _, e := range list.Entries {
-			entries = append(entries, e.Entry)
-		}
-		if printSends(w, entries, len(c.ID) > 0); list.More {
-			fmt.Fprintf(w, "The list stops at %d, but more match. Add a filter.\n", dispatch.ListedMax)
+		if printListing(w, list, len(c.ID) > 0); len(list.Entries) == 0 {
+			fmt.Fprintln(w, "This command lists sends and routes. osteon queue list shows every kind of destination.")
 		}
 	})
+}
+
+func printListing(w io.Writer, list dispatch.Listing, objects bool) {
+	var entries []dispatch.Entry
+	for _, e := range list.Entries {
+		if e.Reason != "" {
+			e.Error += " (" + e.Reason + ")"
+		}
+		entries = append(entries, e.Entry)
+	}
+	if printSends(w, entries, objects); list.More {
+		fmt.Fprintf(w, "The list stops at %d, but more match. Add a filter.\n", dispatch.ListedMax)
+	}
 }
 
 // printSends prints entries, and if asked the objects that they did not send.
 func printSends(w io.Writer, entries []dispatch.Entry, objects bool) {
 	if len(entries) == 0 {
-		fmt.Fprintln(w, "No entry matches. osteon study send and the routes fill the queue.")
+		fmt.Fprintln(w, "No entry matches.")
 		return
 	}
 	t := newTable(w, "ID", "STATE", "TO", "PROFILE", "FROM", "SENT", "HELD BACK", "STUDY", "ERROR")
@@ -59,7 +68,11 @@ func printSends(w io.Writer, entries []dispatch.Entry, objects bool) {
 		if e.Route != "" {
 			from = "route " + e.Route
 		}
-		t.row(e.ID, e.State, strings.TrimSpace(e.Kind+" "+e.To), e.Profile, from, fmt.Sprintf("%d/%d", e.Sent, e.Instances), e.HeldBack, e.Study, e.Error)
+		sent := "" // a message has no objects
+		if e.Instances > 0 {
+			sent = fmt.Sprintf("%d/%d", e.Sent, e.Instances)
+		}
+		t.row(e.ID, e.State, strings.TrimSpace(e.Kind+" "+e.To), e.Profile, from, sent, e.HeldBack, e.Study, e.Error)
 	}
 	t.flush()
 	for _, e := range entries {
@@ -90,6 +103,7 @@ func (c routeRetryCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 	}
 	return g.print(changed, func(w io.Writer) {
 		fmt.Fprintf(w, "Queued %s again. osteon route queue shows the result.\n", term.NumberOf(changed.Entries, "study", "studies"))
+		printHolds(w, changed)
 	})
 }
 

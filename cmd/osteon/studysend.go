@@ -46,7 +46,7 @@ func (c studySendCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 		return perr
 	}
 	if err != nil {
-		return fmt.Errorf("stopped waiting, but the studies stay queued; see osteon route queue: %w", err)
+		return fmt.Errorf("stopped waiting, but the studies stay queued; see osteon queue list: %w", err)
 	}
 	return outcomeOfSends(entries)
 }
@@ -58,7 +58,7 @@ func outcomeOfSends(entries []dispatch.Entry) error {
 		held += e.HeldBack
 	}
 	if rest := len(entries) - count[dispatch.Sent]; rest > 0 {
-		return fmt.Errorf("%w: %s not sent in full, of which %d stay queued; see osteon route queue, and osteon route retry",
+		return fmt.Errorf("%w: %s not sent in full, of which %d stay queued; see osteon queue list, and osteon queue retry",
 			term.ErrPartly, term.NumberOf(rest, "study was", "studies were"), count[dispatch.Waiting]+count[dispatch.Sending])
 	}
 	if held > 0 {

@@ -57,8 +57,8 @@ test("every page shows markup as text, and axe finds no serious violation in lig
 });
 
 const menus = {
-  clinician: ["Studies", "Worklist", "Shares", "Send queue"],
-  curator: ["Studies", "Worklist", "Shares", "Send queue", "Import", "Quality control", "Corrections", "HL7 messages", "Holds"],
+  clinician: ["Studies", "Worklist", "Shares", "Outgoing queue"],
+  curator: ["Studies", "Worklist", "Shares", "Outgoing queue", "Import", "Quality control", "Corrections", "HL7 messages", "Holds"],
   auditor: ["Audit log"],
 };
 for (const [role, menu] of Object.entries(menus)) {

@@ -1,8 +1,10 @@
 // Sending from the study page and the command line, with another ring as the destination.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:net";
 import { after, before, test } from "node:test";
-import { checkAccessible, eventually, openConsole, shot, startRing, study } from "./harness.js";
+import { checkAccessible, eventually, openConsole, shot, startRing, study, visit } from "./harness.js";
 
 const clean = study({ id: "SEND-1", name: "Zimmerli^Quirin", issuer: "NORTH" });
 const burned = study({ id: "<b id=injected>", issuer: "SOUTH", more: { "00280301": ["CS", "YES"] } });
@@ -49,7 +51,7 @@ test("a study is sent de-identified from its page, and a failure is explained, r
   await shot(page, "sends");
 
   await press(page, "Retry all failed");
-  await page.getByText("Queued 1 study again.").waitFor();
+  await page.getByText("Queued 1 entry again.").waitFor();
   await press(page, `Cancel: <b id=injected> to ${to}`);
   await page.getByLabel("Reason").fill("test");
   await press(page, "Stop sending");
@@ -63,7 +65,7 @@ test("a study is sent de-identified from its page, and a failure is explained, r
 test("a limited role neither sends nor sees a study of another issuer", async (t) => {
   await ring.osteon(["study", "send", clean.uid, burned.uid, "--to", to, "--no-wait"]);
   const page = await openConsole(t, ring.nodes[0].http, { user: "north", path: "/sends" });
-  const listed = await page.getByRole("table", { name: "Outgoing studies" }).innerText();
+  const listed = await page.getByRole("table", { name: "Entries" }).innerText();
   assert.match(listed, /SEND-1/);
   assert.doesNotMatch(listed, /injected/);
   const refusal = await page.evaluate(async (request) => {
@@ -71,4 +73,63 @@ test("a limited role neither sends nor sees a study of another issuer", async (t
     return post("/api/v1/sends", request).catch((error) => error.status);
   }, { studies: [burned.uid], to });
   assert.equal(refusal, 403);
+  assert.equal(await page.getByRole("heading", { name: "Destinations" }).count(), 0);
+});
+
+test("a notification for a dead destination is found, retried and cancelled, and an operator sees only its count", async (t) => {
+  const dead = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  t.after(() => dead.close());
+  await once(dead, "listening");
+  const title = "<i id=injected>";
+  await ring.osteon(["ae", "add", title, "--address", `127.0.0.1:${dead.address().port}`, "--notify", "rejection"]);
+  await ring.osteon(["study", "reject", clean.uid, "--for", "quality"]);
+  await Promise.all([ring.addUser("otto", "operator"), ring.addUser("root", "admin")]);
+
+  const watching = await openConsole(t, ring.nodes[0].http, { user: "otto", path: "/sends" });
+  await watching.getByRole("row", { name: title }).getByText("Retrying").waitFor();
+  await watching.getByText("Storage Commitment reports").waitFor();
+  assert.doesNotMatch(await watching.locator("main").innerText(), /SEND-1|Cancel all/);
+
+  const page = await openConsole(t, ring.nodes[0].http, { user: "root", path: "/sends" });
+  await press(page, `Retry all: ${title}, Rejection note`);
+  await page.getByText(/Queued 1 entry again|no entry to retry/).waitFor(); // it may be on its way
+  assert.equal(await page.locator("#injected").count(), 0);
+  await checkAccessible(page);
+  await shot(page, "queue");
+  await page.getByLabel("Kind").selectOption("rejection");
+  await press(page, "Filter");
+  await page.getByText("The entries are filtered.").waitFor();
+  await press(page, `Cancel all: ${title}, Rejection note`);
+  await page.getByLabel("Reason").fill("test");
+  await press(page, "Stop sending");
+  await page.getByText("Cancelled", { exact: true }).waitFor();
+  assert.equal(await page.getByRole("table", { name: "Entries" }).locator("tbody tr").count(), 1);
+});
+
+// The Go tests restore a ring and make a job fail. Here the answers are made up.
+test("a destination on hold is released whole, and a failing job shows its cause", async (t) => {
+  await ring.addUser("ada", "admin");
+  const page = await openConsole(t, ring.nodes[0].http, { user: "ada", path: "/jobs" });
+  await page.getByRole("heading", { name: "Background jobs" }).waitFor();
+  const held = { kind: "forward", to: "VNA", waiting: 0, failed: 0, on_hold: true, problem: "on hold" };
+  await page.route("**/api/v1/queue/list", (route) => route.fulfill({ json: { entries: [], destinations: [held] } }));
+  let asked;
+  await page.route("**/api/v1/queue/retry", (route) => {
+    asked = route.request().postDataJSON();
+    return route.fulfill({ json: { entries: 0, released: 1 } });
+  });
+  await visit(page, "/sends");
+  await press(page, "Release: VNA, Forwarding");
+  await page.getByLabel("Reason").fill("The images are back.");
+  await press(page, "Release");
+  await page.getByText("Released 1 destination. There was no entry to retry.").waitFor();
+  assert.deepEqual(asked, { kind: "forward", to: "VNA" });
+
+  const job = { name: "fetch worklists: RIS", failures: 3, failing_since: "2020-01-01T00:00:00Z", cause: "<b id=injected>" };
+  await page.route("**/api/v1/jobs/background", (route) => route.fulfill({ json: [{ node: "b1", jobs: [job] }] }));
+  await visit(page, "/jobs");
+  await page.getByRole("row", { name: job.name }).getByText(job.cause).waitFor();
+  await shot(page, "jobs-failing");
+  await press(page, "Show all");
+  await page.getByRole("table", { name: "All background jobs" }).waitFor();
 });

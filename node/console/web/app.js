@@ -23,7 +23,7 @@ let leaving = new AbortController();
 
 /** @returns {Page[]} */
 function permittedPages() {
-  return pages.filter((page) => page.action === "" || may(page.action));
+  return pages.filter((page) => page.action === "" || may(page.action) || may(page.orAction ?? ""));
 }
 
 /** @returns {void} */

@@ -9,6 +9,7 @@
  * @property {string} path
  * @property {string} title
  * @property {string} action "" if every user may see the page
+ * @property {string} [orAction] another action that opens the page
  * @property {string} module a file in pages/ whose default export is a Render
  * @property {string} [group] the part of the menu that lists the page
  * @property {IconName} [icon]
@@ -32,7 +33,7 @@ export const pages = [
   { path: "/ohif", title: "OHIF viewer", action: "retrieve", module: "ohif", under: "/studies" },
   { path: "/worklist", title: "Worklist", action: "worklist", module: "worklist", group: "Patients", icon: "calendar" },
   { path: "/shares", title: "Shares", action: "share", module: "shares", group: "Patients", icon: "link" },
-  { path: "/sends", title: "Send queue", action: "send", module: "sends", group: "Patients", icon: "external" },
+  { path: "/sends", title: "Outgoing queue", action: "send", orAction: "observe", module: "sends", group: "Patients", icon: "external" },
   { path: "/import", title: "Import", action: "store", module: "import", group: "Patients", icon: "upload" },
   { path: "/qc", title: "Quality control", action: "curate", module: "qc", group: "Patients", icon: "checklist" },
   { path: "/corrections", title: "Corrections", action: "curate", module: "corrections", group: "Patients", icon: "edit" },

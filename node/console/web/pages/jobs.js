@@ -2,11 +2,10 @@
 // still owes to other devices.
 
 import { get, post } from "../lib/api.js";
-import { confirmChange } from "../lib/dialog.js";
+import { confirmChange, showDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { bytes, count, duration, number, sentence, toDate } from "../lib/format.js";
 import { live } from "../lib/load.js";
-import { studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { badge, banner, button, card, empty, note, pageHeader, progress, table, toast } from "../lib/ui.js";
 import { stopCompressionButton } from "./compression.js";
@@ -33,11 +32,10 @@ export default function jobsPage({ signal }) {
       { lead: "The work that the archive does in the background. It continues by itself after a restart." }),
     live(signal, (options) => Promise.all([get("/api/v1/jobs", options), get("/api/v1/repair", options)]),
       ([jobs, repair], reload) => jobsCard(jobs ?? [], repair, reload)),
+    live(signal, (options) => get("/api/v1/jobs/background", options), (nodes) => backgroundCard(nodes ?? []), slowMillis),
     live(signal, (options) => askNodes(options, (at) => get("/api/v1/nodes/{node}/scrub", at)), scrubCard),
     live(signal, (options) => get("/api/v1/commitments", { ...options, query: firstRows }),
       (open) => commitmentCard(open ?? []), slowMillis),
-    may("query") && live(signal, (options) => get("/api/v1/owed", { ...options, query: firstRows }),
-      (owed) => deliveryCard(owed ?? []), slowMillis),
   ];
 }
 
@@ -177,7 +175,7 @@ function scrubResult({ waiting, why, bad, quarantined, quarantined_bytes: unknow
 
 /** @type {Record<string, string>} */
 const queueStates = {
-  sealing: "Securing the images", reporting: "Answering", waiting: "Waiting", asked: "Sent, not confirmed",
+  sealing: "Securing the images", reporting: "Answering", waiting: "Waiting",
 };
 
 /**
@@ -215,17 +213,27 @@ function commitmentCard(open) {
 }
 
 /**
- * @param {Schemas["admin.OwedStudy"][]} owed
+ * @param {Schemas["health.NodeJobs"][]} nodes
  * @returns {Content}
  */
-function deliveryCard(owed) {
-  return card({ title: "Forwarding to other devices" }, owed.length === 0
-    ? h("p", { class: "muted" }, "No study is waiting to be sent.")
-    : table("Studies that wait to be sent", owed.slice(0, queueRowsMax), [
-      { title: "Device", cell: (entry) => entry.ae },
-      { title: "Study", cell: (entry) => h("a", { href: studyHref(entry.study) }, "Open the study") },
-      { title: "Queued", cell: (entry) => when(entry.since) },
-      { title: "Attempts", class: "end", cell: (entry) => number(entry.tries) },
-      { title: "State", cell: queueState },
-    ]), moreRows(owed, "osteon ae owed"));
+function backgroundCard(nodes) {
+  const all = nodes.flatMap(({ node, jobs }) => (jobs ?? []).map((job) => ({ node, ...job })));
+  const failing = all.filter((job) => job.failures);
+  /** @type {(name: string, jobs: typeof all) => Content} */
+  const list = (name, jobs) => table(name, jobs, [
+    { title: "Job", cell: (job) => job.name },
+    { title: "Node", cell: (job) => job.node },
+    { title: "Last success", cell: (job) => when(job.last_success) || "Not yet" },
+    {
+      title: "State",
+      cell: (job) => (job.failures
+        ? twoLines(badge("bad", "Failing"), [sentence(job.cause ?? ""), " It began ", when(job.failing_since), "."])
+        : badge("good", "Working")),
+    },
+  ]);
+  const showAll = () => void showDialog({ title: "Background jobs", wide: true, content: list("All background jobs", all) });
+  return card({ title: "Background jobs", actions: button("Show all", showAll, { kind: "small" }) },
+    failing.length > 0 ? list("Failing background jobs", failing)
+      : h("p", { class: "muted" }, `The nodes report ${count(all.length, "job")}, and none is failing.`),
+    nodes.map(({ node, error }) => error && note(`Node ${node} did not report its jobs: ${error}.`)));
 }

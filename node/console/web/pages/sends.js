@@ -1,19 +1,22 @@
-// The queue of outgoing studies: progress, failures, retry and cancellation.
+// The outgoing queue: progress, failures, retry and cancellation.
 
-import { post } from "../lib/api.js";
+import { get, post } from "../lib/api.js";
 import { confirmChange, showDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
+import { field, input, select } from "../lib/form.js";
 import { ago, count, number, sentence } from "../lib/format.js";
 import { live } from "../lib/load.js";
 import { href, studyHref } from "../lib/route.js";
 import { may } from "../lib/session.js";
-import { badge, banner, button, card, empty, note, pageHeader, progress, row, table, tabs, toast } from "../lib/ui.js";
+import { badge, banner, button, card, empty, note, pageHeader, progress, row, table, tabs } from "../lib/ui.js";
 import { when } from "./config-parts.js";
+import { actionFor, destinationCard, kindOf, kinds, otherCard, retry } from "./sends-destinations.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Tone} from "../lib/ui.js" */
 /** @import {Render} from "../pages.js" */
+/** @import {Filter} from "./sends-destinations.js" */
 
 /** @typedef {Schemas["dispatch.Listed"]} Entry */
 
@@ -22,38 +25,72 @@ const entriesShown = 200;
 /** @type {Record<string, [string, Tone]>} */
 const states = {
   failed: ["Failed", "bad"], waiting: ["Waiting", "neutral"], sending: ["Sending", "info"],
-  sent: ["Sent", "good"], cancelled: ["Cancelled", "neutral"],
+  committing: ["Sent, not confirmed", "info"], sent: ["Sent", "good"], cancelled: ["Cancelled", "neutral"],
 };
 
 /** @type {Render} */
 export default function sendsPage({ query, signal }) {
-  const [state, study, route] = ["state", "study", "route"].map((name) => query.get(name) ?? "");
-  const lead = may("curate") ? "Studies that users and routes send to other systems." : "Studies that you send to other systems.";
+  const [state, study, route, kind, to] = ["state", "study", "route", "kind", "to"].map((name) => query.get(name) ?? "");
+  const filter = { state, study, route, kind, to };
+  const header = pageHeader("Outgoing queue", {
+    lead: may("curate") || may("observe") ? "Studies, messages and notifications for other systems." : "Studies that you send to other systems.",
+  });
+  if (!may("send")) return [header, live(signal, (options) => get("/api/v1/queue", options), (summary, reload) => withSummary(summary, reload))];
   return [
-    pageHeader("Send queue", { lead: `${lead} Finished ones are listed for 7 days.` }),
+    header,
+    filterForm(filter),
     tabs(["", "failed", "waiting", "sent"].map((each) => (
-      { label: each ? states[each][0] : "All", href: href("/sends", { state: each, study, route }), current: each === state }))),
-    (study || route) && note(study ? "Only one study is shown. " : `Only the route ${route} is shown. `, h("a", { href: href("/sends", { state }) }, "Show all")),
-    live(signal, (options) => post("/api/v1/search/sends", { state, study, route }, options), ({ entries }, reload) => (entries?.length
-      ? [failures(entries, { study, route }, reload), entryCard(entries, reload)]
+      { label: each ? states[each][0] : "All", href: href("/sends", { ...filter, state: each }), current: each === state }))),
+    (study || route || kind || to) && note(study ? "Only one study is shown. " : route ? `Only the route ${route} is shown. ` : "The entries are filtered. ",
+      h("a", { href: href("/sends", { state }) }, "Show all")),
+    live(signal, (options) => post("/api/v1/queue/list", filter, options), (list, reload) => withSummary(list, reload, list.entries?.length
+      ? [failures(list.entries, filter, reload), entryCard(list.entries, reload)]
       : card({}, empty("Nothing is listed here", "Open a study and press Send to queue it.")))),
   ];
 }
 
 /**
+ * @param {Schemas["admin.QueueSummary"]} summary
+ * @param {() => unknown} reload
+ * @param {Content} [entries]
+ * @returns {Content}
+ */
+function withSummary({ notice, destinations, others }, reload, entries) {
+  return [
+    notice && banner("info", "The upgrade is not finalized, so this list is incomplete", h("p", null, sentence(notice))),
+    destinations && destinationCard(destinations, reload), entries, others && otherCard(others),
+  ];
+}
+
+/**
+ * @param {Omit<Filter, "ids">} filter
+ * @returns {HTMLElement}
+ */
+function filterForm(filter) {
+  const kind = select([["", "All kinds"], ...Object.entries(kinds)], filter.kind);
+  const [to, route, study] = [filter.to, filter.route, filter.study].map((value) => input({ value }));
+  const form = h("form", { class: "filters" }, may("curate") && field("Kind", kind), field("To", to),
+    may("curate") && field("Route", route), field("Study UID", study), h("button", { class: "button" }, "Filter"));
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    location.hash = href("/sends", { ...filter, kind: kind.value, to: to.value.trim(), route: route.value.trim(), study: study.value.trim() });
+  });
+  return form;
+}
+
+/**
  * @param {Entry[]} entries
- * @param {{study: string, route: string}} filter
+ * @param {Filter} filter
  * @param {() => unknown} reload
  * @returns {Content}
  */
 function failures(entries, filter, reload) {
   const retryAll = async () => {
-    const changed = await post("/api/v1/sends/retry", { ...filter, state: "failed" });
-    toast(`Queued ${count(changed.entries, "study")} again.`);
+    await retry({ ...filter, state: "failed" });
     await reload();
   };
-  return entries.some((e) => e.state === "failed") && banner("bad", "Some studies did not reach their destination",
-    h("p", null, "They stay here until you retry or cancel them."), row(button("Retry all failed", retryAll, { kind: "small" })));
+  return entries.some((e) => e.state === "failed") && banner("bad", "Some entries did not reach their destination",
+    h("p", null, "The ring has stopped trying. Retry or cancel them."), row(button("Retry all failed", retryAll, { kind: "small" })));
 }
 
 /**
@@ -62,24 +99,16 @@ function failures(entries, filter, reload) {
  * @returns {HTMLElement}
  */
 function entryCard(entries, reload) {
-  return card({},
-    table("Outgoing studies", entries.slice(0, entriesShown), [
-      { title: "Study", cell: (e) => h("a", { href: studyHref(e.study) }, e.patient_id ? `Patient ${e.patient_id}` : e.study) },
-      { title: "To", cell: (e) => [destinationOf(e), e.profile && note(`De-identified by ${e.profile}`)] },
-      { title: "Queued", cell: (e) => [when(e.queued), note(e.route ? `by the route ${e.route}` : `by ${e.by?.replace(/^person /, "")}`)] },
+  return card({ title: "Entries" },
+    table("Entries", entries.slice(0, entriesShown), [
+      { title: "Study", cell: (e) => e.study && h("a", { href: studyHref(e.study) }, e.patient_id ? `Patient ${e.patient_id}` : e.study) },
+      { title: "To", cell: (e) => [e.to, e.kind && note(kindOf(e)), e.profile && note(`De-identified by ${e.profile}`)] },
+      { title: "Queued", cell: (e) => [when(e.queued), (e.route || e.by) && note(e.route ? `by the route ${e.route}` : `by ${e.by?.replace(/^person /, "")}`)] },
       { title: "State", cell: stateOf },
       { title: "Objects", cell: objectsOf },
       { title: "Actions", class: "end", cell: (e) => actions(e, reload) },
     ]),
-    entries.length > entriesShown && note(`These are the first ${entriesShown}. osteon route queue has more filters.`));
-}
-
-/**
- * @param {Entry} e
- * @returns {string}
- */
-function destinationOf(e) {
-  return e.kind ? `${e.to} (${e.kind})` : e.to;
+    note("Finished entries are listed for 7 days.", entries.length > entriesShown && ` These are the first ${entriesShown}; add a filter to see others.`));
 }
 
 /**
@@ -87,9 +116,10 @@ function destinationOf(e) {
  * @returns {Content}
  */
 function stateOf(e) {
+  if (e.on_hold) return [badge("warn", "On hold"), note("The ring was restored, and an admin has yet to release the destination.")];
   const [label, tone] = e.state === "sent" && e.held_back > 0 ? ["Sent in part", /** @type {Tone} */ ("warn")] : states[e.state];
   const next = e.state === "waiting" && e.due && new Date(e.due).getTime() > Date.now() + 60000 ? `Next try ${ago(e.due)}.` : "";
-  return [badge(tone, label), e.error && note(sentence(e.error), " ", next)];
+  return [badge(tone, label), e.error && note(sentence(e.error), " ", next), e.reason && note(`The destination said: ${e.reason}`)];
 }
 
 /**
@@ -97,6 +127,7 @@ function stateOf(e) {
  * @returns {Content}
  */
 function objectsOf(e) {
+  if (e.instances === 0) return null; // a message has none
   const missing = [e.held_back > 0 && `${number(e.held_back)} held back`, e.failed > 0 && `${number(e.failed)} failed`].filter(Boolean).join(", ");
   return h("div", { class: "stack tight" },
     h("span", { class: "nowrap" }, `${number(e.sent)} of ${number(e.instances)} sent`),
@@ -129,18 +160,15 @@ function showProblems(e) {
  */
 function actions(e, reload) {
   const ids = [e.id];
-  /** @type {(label: string, act: () => unknown) => HTMLElement} */
-  const action = (label, act) => button(label, async () => {
-    await act();
-    await reload();
-  }, { kind: "small", name: `${label}: ${e.patient_id ?? e.study} to ${e.to}` });
+  const action = actionFor(`${e.patient_id || e.study || e.id} to ${e.to}${e.kind ? `, ${kindOf(e)}` : ""}`, reload);
+  const arrived = e.instances > 0 && `${count(e.sent, "object")} of ${number(e.instances)} arrived so far. `;
   const cancel = () => confirmChange({
-    title: `Stop sending this study to ${e.to}?`, verb: "Stop sending", undoable: true,
-    effect: () => ({ content: h("p", null, `${count(e.sent, "object")} of ${number(e.instances)} arrived so far. What has arrived stays there.`) }),
-    apply: (reason) => post("/api/v1/sends/cancel", { ids }, { reason }),
+    title: `Stop sending this entry to ${e.to}?`, verb: "Stop sending", undoable: true,
+    effect: () => ({ content: h("p", null, arrived, "What has arrived stays there.") }),
+    apply: (reason) => post("/api/v1/queue/cancel", { ids }, { reason }),
   });
   const incomplete = e.state === "failed" || e.state === "cancelled" || e.state === "sent" && e.held_back > 0;
   return row(
-    (incomplete || e.state === "waiting" && !!e.error) && action("Retry", () => post("/api/v1/sends/retry", { ids })),
-    ["waiting", "sending", "failed"].includes(e.state) && action("Cancel", cancel));
+    (incomplete || e.state === "waiting" && !!e.error && !e.on_hold) && action("Retry", () => retry({ ids })),
+    ["waiting", "sending", "committing", "failed"].includes(e.state) && action("Cancel", cancel));
 }

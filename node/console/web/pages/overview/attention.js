@@ -52,6 +52,8 @@ const topics = [
   [/^copy$/, "The off-ring copy needs attention", "/backups"],
   [/^retention rules$/, "A retention rule needs attention", "/retention"],
   [/^http (auth|proxy)$/, "The archive is open without a sign-in"],
+  [/^send queue$/, "A destination needs attention", "/sends"],
+  [/^jobs$/, "A background job keeps failing", "/jobs"],
   [/^audit /, "The audit log needs attention"],
 ];
 
@@ -98,7 +100,8 @@ export function issuesOf(status, checkups) {
       const { title, page } = topicOf(check, found);
       const issue = issues.get(title + remedy) ?? { title, serious: false, remedy, page, reports: [] };
       issue.serious ||= health === "bad";
-      if (!issue.reports.some((r) => r.node === node && r.found === found)) issue.reports.push({ node, found });
+      const ofRing = check === "jobs" || check === "send queue"; // every node reports the same
+      if (!issue.reports.some((r) => (ofRing || r.node === node) && r.found === found)) issue.reports.push({ node, found });
       issues.set(title + remedy, issue);
     }
   }
