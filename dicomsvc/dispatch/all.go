@@ -1,12 +1,15 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/internal/queue"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -66,7 +69,7 @@ type Retried struct {
 // hold. A retry releases those that it selects whole, if p may see all entries.
 func (q *Queue) RetryAndRelease(ctx context.Context, p catalog.Principal, f Filter) (r Retried, err error) {
 	err = q.change(ctx, p, "retry a send", f, func(ids []string, lanes []queue.Lane) (err error) {
-		if r.Entries, err = q.queue.Retry(ctx, ids); err != nil {
+		if r.Entries, err = q.queue.Retry(ctx, ids, len(f.IDs) > 0); err != nil {
 			return err
 		}
 		whole := len(f.IDs) == 0 && f.Route == "" && f.Study == "" && f.State == ""
@@ -100,4 +103,18 @@ func (q *Queue) held(ctx context.Context, lanes []queue.Lane) (held []queue.Lane
 		}
 	}
 	return held, nil
+}
+
+// checkAdopted returns an error if a filter may also select entries that have yet to reach the queue.
+func (q *Queue) checkAdopted(ctx context.Context, f Filter) error {
+	for _, kind := range []string{queue.Forward, queue.HL7} {
+		if !q.all || len(f.IDs) > 0 || f.Route != "" || cmp.Or(f.Kind, kind) != kind {
+			continue
+		}
+		if moving, err := q.queue.Adopting(ctx, kind); moving || err != nil {
+			return cmp.Or(err, fmt.Errorf("%w: entries of the kind %s are still moving into the queue after the upgrade, "+
+				"and only those that have arrived were cancelled; repeat the command in a minute", status.ErrConflict, kind))
+		}
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,6 +20,8 @@ import (
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/internal/queue"
+	"osteon/dicomsvc/status"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
 	"osteon/raft/ring"
@@ -330,5 +333,32 @@ func TestAClockThatWasAheadDoesNotStopALane(t *testing.T) {
 		w.ring.Nodes()[0].Clock.Set(0)
 		j.to.set(func() { j.to.down = false })
 		j.awaitSent("2.25.101")
+	})
+}
+
+func TestABulkRetryDoesNotReviveWhatEndedMeanwhile(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.register("PACS")
+		w.store("CT", "2.25.1", 1, 1)
+		id, cfg := w.add(dispatch.Item{Study: "2.25.1", To: "PACS"}), w.config()
+		w.await(id, is(dispatch.Sent))
+		q := queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}
+		w.wantChanged(0)(q.Retry(w.Context(), []string{id}, false))
+		w.wantChanged(1)(q.Retry(w.Context(), []string{id}, true))
+	})
+}
+
+func TestACancellationDuringTheMoveSaysThatItIsIncomplete(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.subscribe("VNA", catalog.NoticeStudies)
+		asked := `{"since":"2000-01-01T00:00:00Z","at":"2000-01-01T00:00:00Z","tries":1,"asked":["1.9"]}`
+		w.must(w.config().Ring.Propose(w.Context(), setting.Owed.Key("VNA/1/2.25.1").Put([]byte(asked))))
+		all, vna := w.queue().All(), dispatch.Filter{To: "VNA"}
+		if n, err := all.Cancel(w.Context(), officer, vna); n == 0 && !errors.Is(err, status.ErrConflict) {
+			w.Errorf("the cancellation missed the study, and returned %v", err)
+		} else if n == 0 {
+			w.awaitBacklog("the study has moved", func(b dispatch.Backlog) bool { return b.Waiting == 1 })
+			w.wantChanged(1)(all.Cancel(w.Context(), officer, dispatch.Filter{To: "VNA", State: dispatch.Committing}))
+		}
 	})
 }

@@ -190,11 +190,12 @@ func (q *Queue) Retry(ctx context.Context, p catalog.Principal, f Filter) (int, 
 // Cancel ends the selected entries that wait, are being sent or failed, and returns their number.
 // Objects that have left stay at the destination.
 func (q *Queue) Cancel(ctx context.Context, p catalog.Principal, f Filter) (n int, err error) {
+	incomplete := q.checkAdopted(ctx, f)
 	err = q.change(ctx, p, "cancel a send", f, func(ids []string, _ []queue.Lane) (err error) {
 		n, err = q.queue.Cancel(ctx, ids)
 		return err
 	})
-	return n, err
+	return n, cmp.Or(err, incomplete)
 }
 
 // CancelRoute cancels the entries of a route that was removed.
@@ -243,9 +244,11 @@ type Backlog struct {
 	// Unreachable is the time since which the destination could not be reached, and Error the reason.
 	Unreachable time.Time `json:"unreachable_since,omitzero"`
 	Error       string    `json:"error,omitempty"`
-	// Oldest is since when an entry has waited. Refusal says why the destination refused that entry.
+	// Oldest is since when an entry has waited. Refusal says why the destination has refused an
+	// entry since the time Refused.
 	Oldest  time.Time `json:"oldest,omitzero"`
 	Refusal string    `json:"refusal,omitempty"`
+	Refused time.Time `json:"refused_since,omitzero"`
 	// OnHold is set from a restore until an admin releases the destination.
 	OnHold bool `json:"on_hold,omitempty"`
 }
@@ -263,8 +266,8 @@ func (q *Queue) Backlogs(ctx context.Context) ([]Backlog, error) {
 		if s.Waiting > 0 {
 			b.Unreachable, b.Error = s.Pause.Queued, s.Pause.Error
 		}
-		if s.Oldest.Refusals > 0 {
-			b.Refusal = s.Oldest.Error
+		if s.Refused.IsRefused() {
+			b.Refusal, b.Refused = s.Refused.Error, s.Refused.Refused
 		}
 		list = append(list, b)
 	}

@@ -176,14 +176,17 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 	committed := ae.Notices&catalog.NoticeCommitment != 0
 	all, err := s.deliverable(ctx, d)
 	if err != nil {
-		return err
+		return queue.Fail(queue.Refused, err) // which says nothing about the AE
 	}
 	if len(all) == 0 && d.attempt != nil {
-		return queue.Fail(queue.Gone, errors.New("the study has no instances but those that came from this AE"))
+		if _, err := s.cfg.Catalog.Study(ctx, d.Study); status.IsNotFound(err) {
+			return queue.Fail(queue.Gone, errors.New("the study is gone"))
+		}
+		return queue.Fail(queue.Skipped, errors.New("the study has no instances but those that came from this AE"))
 	}
 	has, err := s.delivered(d, committed)
 	if err != nil {
-		return err
+		return queue.Fail(queue.Refused, err)
 	}
 	var list []dimse.Reference
 	for _, in := range has.missing(all) {

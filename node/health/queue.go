@@ -54,8 +54,8 @@ func judgeBacklog(b dispatch.Backlog, now time.Time) (problem, remedy string) {
 	case age(b.Unreachable, now) >= sendAlarm:
 		return "unreachable" + since(b.Unreachable) + ": " + b.Error,
 			"Check that the destination is up. The queue retries by itself; osteon queue retry " + filter + " retries now."
-	case b.Refusal != "" && waited >= sendAlarm:
-		return "refuses an entry that has waited" + since(b.Oldest) + ": " + b.Refusal,
+	case b.Refusal != "" && age(b.Refused, now) >= sendAlarm:
+		return "refuses an entry" + since(b.Refused) + ": " + b.Refusal,
 			"Run osteon queue list " + filter + " to see the reason. Remove the cause, or cancel the entry."
 	case b.Failed > 0:
 		return "failed entries need a retry or a cancellation",

@@ -23,9 +23,9 @@ func TestWhenADestinationNeedsAttention(t *testing.T) {
 	for b, want := range map[dispatch.Backlog]string{
 		{Oldest: hour}:                      "",
 		{Oldest: hour, Unreachable: minute}: "",
-		{Oldest: minute, Refusal: "full"}:   "",
+		{Refused: minute, Refusal: "full"}:  "",
 		{Oldest: hour, Unreachable: hour}:   "unreachable",
-		{Oldest: hour, Refusal: "full"}:     "refuses",
+		{Refused: hour, Refusal: "full"}:    "refuses",
 		{Oldest: hour, Kind: "hl7"}:         "an entry has waited",
 		{Oldest: now.AddDate(0, 0, -2)}:     "an entry has waited",
 		{Failed: 1}:                         "failed",

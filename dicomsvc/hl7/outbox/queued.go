@@ -66,7 +66,7 @@ func (o *Outbox) sender() queue.Sender {
 	}
 }
 
-var errNothing = queue.Fail(queue.Gone, errors.New("the event does not concern this receiver, or its study or step is gone"))
+var errNothing = queue.Fail(queue.Skipped, errors.New("the event does not concern this receiver"))
 
 func (o *Outbox) deliver(ctx context.Context, a *queue.Attempt) error {
 	receivers := o.receivers()
@@ -90,6 +90,8 @@ func (o *Outbox) deliver(ctx context.Context, a *queue.Attempt) error {
 		return &queue.Failure{Verdict: queue.Final, Err: no, Reason: no.code + ": " + no.reason}
 	case refused:
 		return &queue.Failure{Verdict: queue.Refused, Err: no, Reason: no.code + ": " + no.reason}
+	case b.gone:
+		return queue.Fail(queue.Gone, errors.New("the study or step is gone"))
 	case b.sent == 0:
 		return cmp.Or(err, errNothing)
 	}
@@ -127,7 +129,7 @@ func (o *Outbox) retryEntries(ctx context.Context, r receiver) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return o.queue.Retry(ctx, failed)
+	return o.queue.Retry(ctx, failed, false)
 }
 
 // cancelEntries cancels the entries of a subscription that has ended.

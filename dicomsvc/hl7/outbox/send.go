@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/internal/queue"
 	rec "osteon/dicomsvc/internal/record"
 )
 
@@ -19,6 +20,7 @@ type batch struct {
 	*Outbox
 	to       receiver
 	line     *line // nil until a message needs it
+	gone     bool  // the study or step of the last event no longer exists
 	sent     uint64
 	commands []rec.Change // record the results
 }
@@ -33,8 +35,11 @@ func (b *batch) hangUp() {
 // send returns nil if the receiver accepted the event's message, or if there is nothing to send.
 func (b *batch) send(ctx context.Context, event record) (err error) {
 	n, err := b.describe(ctx, event)
-	if err != nil || n == nil || !b.to.wants(event.Kind) || !b.concerns(b.to, n.patient) {
-		return err
+	if err != nil {
+		return queue.Fail(queue.Refused, err) // which says nothing about the receiver
+	}
+	if b.gone = n == nil; b.gone || !b.to.wants(event.Kind) || !b.concerns(b.to, n.patient) {
+		return nil
 	}
 	message, err := n.encode(b.to)
 	if err != nil {

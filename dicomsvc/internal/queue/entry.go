@@ -94,6 +94,8 @@ type Entry struct {
 	Turn     int `json:"turn,omitempty"`
 	Refusals int `json:"refusals,omitempty"`
 	Retries  int `json:"retries,omitempty"`
+	// Refused is the time of the first of the Refusals.
+	Refused time.Time `json:"refused,omitzero"`
 	// Again is set if the entry was queued again during the last attempt.
 	Again bool `json:"again,omitempty"`
 	// Node is the node that began the last attempt of an ordered entry.
@@ -144,6 +146,9 @@ func (e *Entry) key() string {
 // Waits reports whether an entry has yet to reach a final state.
 func (e *Entry) Waits() bool { return e.State == Waiting || e.State == Sending || e.State == Awaiting }
 
+// IsRefused reports whether an entry waits after a refusal.
+func (e *Entry) IsRefused() bool { return e.Refusals > 0 && e.Error != "" && e.Waits() }
+
 // requeue makes e wait until due, with all its attempts ahead of it.
 func (e *Entry) requeue(due time.Time) {
 	e.State, e.Due, e.Ended, e.Tries, e.Refusals = Waiting, due, time.Time{}, 0, 0
@@ -177,8 +182,9 @@ func (e *Entry) index() string {
 
 // The further indexes of the table.
 const (
-	termAwaits = "awaits " // and a token
-	termSince  = "since "  // and the lane and Queued of a waiting entry
+	termAwaits  = "awaits "  // and a token
+	termSince   = "since "   // and the lane and Queued of a waiting entry
+	termRefused = "refused " // and the lane and Refused of a waiting entry
 )
 
 var entries = record.Register(record.Kind[Entry]{
@@ -223,6 +229,9 @@ func envelope(s record.Source, e Entry) (out record.Envelope, err error) {
 		out.Expires = e.Due.Add(pauseMax)
 	case e.Waits():
 		out.Terms = []string{fmt.Sprintf("%s%s %019d", termSince, e.id(), e.Queued.UnixNano())}
+		if e.IsRefused() {
+			out.Terms = append(out.Terms, fmt.Sprintf("%s%s %019d", termRefused, e.id(), max(e.Refused.Unix(), 0)))
+		}
 	case e.State != Failed:
 		out.Expires = e.Ended.Add(doneKept)
 		return out, nil

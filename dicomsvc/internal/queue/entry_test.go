@@ -62,7 +62,7 @@ func TestHowLongRefusalsAreRetried(t *testing.T) {
 	for kind, want := range map[string][2]time.Duration{
 		Send: {time.Minute / 2, 2 * time.Minute}, Webhook: {4 * day, 5 * day}, HL7: {3 * day, 4 * day}, Forward: {100 * day, 101 * day},
 	} {
-		e, now := Entry{Lane: Lane{Kind: kind}, Queued: start, Due: start}, start
+		e, now := Entry{Lane: Lane{Kind: kind}, Queued: start.AddDate(0, -1, 0), Due: start}, start
 		for e.State != Failed && now.Sub(start) < 100*day {
 			now = e.Due
 			e.settle(Fail(Refused, errors.New("no")), now)

@@ -18,7 +18,8 @@ const (
 	Unreachable Verdict = iota // the whole lane pauses; this holds for every error but a Failure
 	Refused                    // the entry is tried again, and the destination may take others
 	Final                      // another attempt would fail in the same way
-	Gone                       // nothing is left to send
+	Gone                       // the study or step no longer exists
+	Skipped                    // it exists, but has nothing for this destination
 )
 
 // A Failure is an error with a verdict.
@@ -81,12 +82,15 @@ func (e *Entry) settle(failure error, now time.Time) {
 	case verdict == Gone && e.Restored:
 		e.end(Failed, now)
 		e.Error = "the restored ring has nothing to send for it; retry it once the study is back, or cancel it"
-	case verdict == Gone:
+	case verdict == Gone, verdict == Skipped:
 		e.end(Cancelled, now)
 	case verdict == Final:
 		e.end(Failed, now)
 	case verdict == Refused:
-		if e.Refusals++; (p.ordered || e.Refusals >= refusalsMin) && max(waited, 0) >= p.refusedFor && p.refusedFor != forever {
+		if e.Refusals++; e.Refusals == 1 || e.Refused.IsZero() {
+			e.Refused = now
+		}
+		if (p.ordered || e.Refusals >= refusalsMin) && max(now.Sub(e.Refused), 0) >= p.refusedFor && p.refusedFor != forever {
 			e.end(Failed, now)
 		} else {
 			e.State, e.Due = Waiting, now.Add(job.Backoff(e.ID, e.Refusals, pauseFirst, p.refusedPause))

@@ -22,7 +22,7 @@ type policy struct {
 	subscribed bool
 	// ordered means that an entry waits for all earlier entries of its destination.
 	ordered bool
-	// An entry fails at a refusal once it has waited for refusedFor. If it blocks no other entry, it
+	// An entry fails once it has been refused for refusedFor. If it blocks no other entry, it
 	// gets refusalsMin attempts in any case. The pause between attempts grows up to refusedPause.
 	refusedFor, refusedPause time.Duration
 	// An entry fails once its destination was unreachable at unreachableTries attempts and the entry

@@ -21,8 +21,9 @@ const OnHold = "on hold since the ring was restored; osteon queue retry --to NAM
 type Summary struct {
 	Lane
 	Waiting, Failed int
-	// Oldest is the entry that has waited longest, if any waits.
-	Oldest Entry
+	// Oldest is the entry that has waited longest, if any waits. Refused is the waiting entry that
+	// was refused first.
+	Oldest, Refused Entry
 	// Pause has the Error of an unreachable destination, and its first failure in Queued. Restored
 	// is set while the lane is on hold.
 	Pause Entry
@@ -69,15 +70,16 @@ func (q *Queue) head(ctx context.Context, l Lane) (Entry, error) {
 func (q *Queue) Summarize(ctx context.Context, l Lane, most int) (Summary, error) {
 	waiting, err1 := q.Catalog.CountWork(ctx, catalog.WorkSend, l.on(ShelfQueued), most)
 	failed, err2 := q.Catalog.CountWork(ctx, catalog.WorkSend, l.on(ShelfFailed), most)
-	oldest, err3 := q.oldest(ctx, l)
+	oldest, err3 := q.first(ctx, l, termSince)
+	refused, err5 := q.first(ctx, l, termRefused)
 	pause, err4 := q.Pause(ctx, l)
-	return Summary{l, waiting, failed, oldest, pause}, errors.Join(err1, err2, err3, err4)
+	return Summary{l, waiting, failed, oldest, refused, pause}, errors.Join(err1, err2, err3, err4, err5)
 }
 
-// oldest returns the entry that has waited longest. Without the index, the next entry stands for it.
-func (q *Queue) oldest(ctx context.Context, l Lane) (Entry, error) {
+// first returns a lane's first entry in an index. Without the index, the next entry stands for it.
+func (q *Queue) first(ctx context.Context, l Lane, term string) (Entry, error) {
 	if records := q.Ring.Records(); !policyOf(l.Kind).ordered && records.Indexed(catalog.WorkSend) {
-		for e, err := range entries.Find(ctx, records, termSince+l.id(), termSince+l.id()+"~") {
+		for e, err := range entries.Find(ctx, records, term+l.id(), term+l.id()+"~") {
 			return e, err
 		}
 	}
@@ -134,7 +136,10 @@ func (q *Queue) Wake(ctx context.Context, l Lane) error {
 func (q *Queue) Hurry(ctx context.Context, l Lane) error {
 	head, err := q.head(ctx, l)
 	if err == nil && head.Tries > 0 {
-		_, err = q.Retry(ctx, []string{head.ID})
+		_, err = q.edit(ctx, []string{head.ID}, func(_ int, e *Entry) bool {
+			e.Due = e.earliest(q.now())
+			return e.State == Waiting
+		})
 	}
 	return cmp.Or(err, q.Wake(ctx, l))
 }

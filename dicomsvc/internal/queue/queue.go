@@ -164,6 +164,21 @@ func (q *Queue) Adopt(ctx context.Context, list []Entry, removals []record.Chang
 	return q.Ring.Records().Apply(ctx, removals...)
 }
 
+// Adopting reports whether entries of a kind still wait in the records of edition 5 for Adopt.
+func (q *Queue) Adopting(ctx context.Context, kind string) (bool, error) {
+	switch {
+	case !q.TakesAll():
+	case kind == Forward:
+		for _, err := range q.Catalog.Records(ctx, catalog.WorkOwed, "", "") {
+			return err == nil, err
+		}
+	case kind == HL7:
+		n, err := q.Catalog.CountWork(ctx, catalog.WorkOutbound, string(ShelfQueued), 1)
+		return n > 0, err
+	}
+	return false, nil
+}
+
 // Gap returns the failed entry that tells an admin that a feed has dropped events for a lane.
 func Gap(l Lane, position uint64, now time.Time) Entry {
 	return Entry{
@@ -173,10 +188,11 @@ func Gap(l Lane, position uint64, now time.Time) Entry {
 }
 
 // Retry makes entries due at once, and ends the pauses of their lanes. It returns their number.
-func (q *Queue) Retry(ctx context.Context, ids []string) (int, error) {
+// It revives a sent or cancelled entry only if a person has named the entries.
+func (q *Queue) Retry(ctx context.Context, ids []string, named bool) (int, error) {
 	var lanes []Lane
 	n, err := q.edit(ctx, ids, func(_ int, e *Entry) bool {
-		if e.State == "" || e.State == Sending || e.Gap {
+		if e.State == "" || e.State == Sending || e.Gap || !named && (e.State == Sent || e.State == Cancelled) {
 			return false
 		}
 		if !slices.Contains(lanes, e.Lane) {

@@ -209,7 +209,7 @@ func (a *Attempt) run(ctx context.Context, s Sender, head Entry) (err error) {
 	if err := a.conclude(ctx, failure); err != nil {
 		return err
 	}
-	if failure != nil && VerdictOf(failure) != Gone {
+	if failure != nil && VerdictOf(failure) != Gone && VerdictOf(failure) != Skipped {
 		q.Log.Warn("not delivered; see osteon queue list", "kind", head.Kind, "entry", head.ID, "err", failure)
 	}
 	if failure != nil && (VerdictOf(failure) == Unreachable || retryAfter(failure, q.now()) > 0) {
