@@ -393,6 +393,9 @@ func printCertificate(w io.Writer, c keys.ErasureCertificate) {
 	}
 	fmt.Fprintf(w, "request %s (%s), approved by %s\n", c.Request, c.Why, strings.Join(names, " and "))
 	fmt.Fprintf(w, "%d studies with %d instances erased on %s; %d kept\n", len(c.Studies), c.Instances, c.Erased.Local().Format(time.DateTime), c.Kept)
+	if !c.Patient {
+		fmt.Fprintln(w, "the request named studies, not a patient: orders, worklist entries, steps and workitems for other studies stay")
+	}
 	if len(c.Records) > 0 {
 		fmt.Fprintf(w, "still named in: %s; osteon upgrade finalize removes these records\n", strings.Join(c.Records, ", "))
 	}

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -40,9 +39,8 @@ type Holder interface {
 // RunErasure removes the records that name what was erased. Osteon's own records need no holder. It
 // asks other holders first, in their order. One node of the ring does the work. It returns when ctx ends.
 func (s *Service) RunErasure(ctx context.Context, holders ...Holder) {
-	if len(holders) > 0 {
-		s.holders.Store(&holders)
-	}
+	s.holders.Store(&holders, holders)
+	defer s.holders.Delete(&holders)
 	s.cfg.Ring.Run(ctx, job.Job{Name: "remove records of erased studies", Owner: job.OneNode("erased patients"), Every: erasureEvery, Step: s.finishErasures})
 }
 
@@ -61,7 +59,11 @@ func (s *Service) finishErasures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range *cmp.Or(s.holders.Load(), new([]Holder)) {
+	var holders []Holder
+	for _, list := range s.holders.Range {
+		holders = append(holders, list.([]Holder)...)
+	}
+	for _, h := range holders {
 		removals, err := h.Erasable(ctx, erased)
 		if err == nil {
 			err = s.remove(ctx, removals)

@@ -20,7 +20,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -47,7 +47,7 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	namesakes namesakes
-	holders   atomic.Pointer[[]Holder] // of RunErasure
+	holders   sync.Map // a []Holder for each running call of RunErasure
 }
 
 // New returns a Service. Likely duplicates are proposed only while Run runs.

@@ -9,14 +9,16 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Run empties the caches regularly, until ctx ends. The archive removes the links that ended KeptFor ago.
+// Run empties the caches regularly. At one node of the ring, it also removes the links that ended
+// KeptFor ago. It returns when ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	s.ring.Run(ctx, job.Job{Name: "empty the caches of shared links", Every: sweepEvery, Step: func(context.Context) error {
+	empty := job.Job{Name: "empty the caches of shared links", Every: sweepEvery, Step: func(context.Context) error {
 		s.entries.clear()
 		s.originals.clear()
 		s.contents.clear()
 		return nil
-	}})
+	}}
+	s.ring.Run(ctx, append(s.ring.Records().Upkeep(), empty)...)
 }
 
 // Erasable implements identity.Holder. A link to an erased study is removed whole, because its note

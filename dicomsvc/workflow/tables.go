@@ -22,6 +22,10 @@ var worklistTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 		if err != nil {
 			return rec.Envelope{}, err
 		}
+		// The label of a fetched entry is the title of its source.
+		if s.Issuer, err = issuerAt(s, set.String(dicom.WorklistLabel)); err != nil {
+			return rec.Envelope{}, err
+		}
 		e := envelopeOf(s, set)
 		day, err := time.Parse("20060102", r.Index)
 		if err != nil {
@@ -46,7 +50,8 @@ var workitemTable = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 		}
 		e := envelopeOf(s, w.set, dicom.ReferencedRequestSequence)
 		if w.final() {
-			e.Expires = s.Changed.Add(workitemKept)
+			// Its end may follow an erasure of its patient, and does not make it new work.
+			e.Expires, e.Since = s.Changed.Add(workitemKept), time.Time{}
 		}
 		return e, nil
 	},
@@ -73,15 +78,24 @@ var _ = rec.Register(rec.Plain(rec.Kind[rec.Row]{
 		if err != nil {
 			return rec.Envelope{}, err
 		}
-		aes, err := s.Catalog.AEs(s.Context)
-		if i := slices.IndexFunc(aes, func(ae catalog.AE) bool { return ae.Title == r.Index }); i >= 0 {
-			s.Issuer = cmp.Or(aes[i].Issuer, s.Issuer) // as for the AE's images
-		}
+		s.Issuer, err = issuerAt(s, r.Index)
 		e := envelopeOf(s, set, dicom.ScheduledStepAttributesSequence)
 		e.Expires = s.Changed.Add(catalog.PerformedKept + time.Hour) // the catalog refuses a younger step
 		return e, err
 	},
 }))
+
+// issuerAt returns the issuer of the Patient IDs that an AE sends without one, as for its images.
+func issuerAt(s rec.Source, title string) (string, error) {
+	if title == "" {
+		return s.Issuer, nil
+	}
+	aes, err := s.Catalog.AEs(s.Context)
+	if i := slices.IndexFunc(aes, func(ae catalog.AE) bool { return ae.Title == title }); i >= 0 {
+		return cmp.Or(aes[i].Issuer, s.Issuer), nil
+	}
+	return s.Issuer, err
+}
 
 // envelopeOf names the patient and the study of a data set, and the studies in some of its sequences.
 func envelopeOf(s rec.Source, set *dicom.Dataset, sequences ...dicom.Tag) rec.Envelope {

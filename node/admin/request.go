@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -146,11 +147,15 @@ func (h *removalAPI) requestPerson(c call, q catalog.Request, id string) error {
 	if slices.ContainsFunc(q.Studies, func(uid string) bool { return !slices.Contains(own, uid) }) {
 		return fmt.Errorf("%w: not all of these studies belong to the patient; list the patient's studies again", config.ErrUsage)
 	}
-	if err := h.curate.Request(c.ctx, c.by, q); err != nil {
+	// The patient comes first, so that a crash leaves no request without it. An older request keeps its scope.
+	if _, err = h.cat.Request(c.ctx, q.ID); errors.Is(err, catalog.ErrNotFound) {
+		hash := setting.PersonHash(h.cat, patient)
+		err = h.member.Do(c.ctx, c.by, setting.ErasedPerson(q.ID).Put(hash[:]))
+	}
+	if err != nil {
 		return err
 	}
-	hash := setting.PersonHash(h.cat, patient)
-	return h.member.Do(c.ctx, c.by, setting.ErasedPerson(q.ID).Put(hash[:]))
+	return h.curate.Request(c.ctx, c.by, q)
 }
 
 func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error) {

@@ -40,6 +40,9 @@ type ErasureCertificate struct {
 	Complete bool              `json:"complete"`
 	Nodes    []ErasedNode      `json:"nodes"`
 	Copies   []offsite.Remains `json:"copies"`
+	// Patient is set if the request named a patient. Otherwise it named only studies, and the planned
+	// and performed work for other studies has stayed.
+	Patient bool `json:"patient"`
 	// Records names the kinds of records that still name what was erased. Finalizing the upgrade to
 	// edition 6 removes them. The erasure is not complete until then.
 	Records []string `json:"records,omitempty"`
@@ -129,6 +132,10 @@ func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCerti
 	}
 	for _, left := range c.Copies { // none: there never was a copy
 		c.Complete = c.Complete && left.Shards == 0 && left.Why == ""
+	}
+	_, err = setting.ErasedPerson(q.ID).Get(k.cat)
+	if c.Patient = err == nil; err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return s, err
 	}
 	if k.cfg.RecordRemains != nil {
 		if c.Records, err = k.cfg.RecordRemains(ctx, q.ID); err != nil {

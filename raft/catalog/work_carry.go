@@ -61,7 +61,11 @@ func (r *Reader) workToCarry(ctx context.Context) iter.Seq2[Command, error] {
 		if !r.catalog.Reached(EditionRecords) {
 			return
 		}
-		hasStudies := map[PatientKey]bool{}
+		erased, err := r.erasedToCarry(ctx)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
 		for _, k := range kindsOfWork {
 			if k.Kind >= WorkPerformed || k.NoBackup != "" && k.NoBackupOf == "" {
 				continue
@@ -70,8 +74,8 @@ func (r *Reader) workToCarry(ctx context.Context) iter.Seq2[Command, error] {
 				if err == nil && k.NoBackup != "" && strings.HasPrefix(w.Key, k.NoBackupOf) {
 					continue
 				}
-				if err == nil && k.Kind == WorkErased {
-					w.Body, err = r.erasedToCarry(ctx, w, hasStudies)
+				if body, ok := erased[w.Key]; ok && k.Kind == WorkErased {
+					w.Body = body
 				}
 				if !yield(CarryRecord{w}, err) {
 					return
@@ -84,26 +88,26 @@ func (r *Reader) workToCarry(ctx context.Context) iter.Seq2[Command, error] {
 	}
 }
 
-// erasedToCarry returns the body of a WorkErased record for a backup. It omits a patient who has
-// other studies. A restored ring has no studies at first, and would take the patient for erased.
-func (r *Reader) erasedToCarry(ctx context.Context, w WorkRecord, hasStudies map[PatientKey]bool) ([]byte, error) {
-	e, err := decodeErased(w)
-	if err != nil || e.Patient.ID == "" {
-		return w.Body, err
+// erasedToCarry returns other bodies for the WorkErased records whose patients still have studies, by
+// key. They omit the patient, whom a restored ring without studies would take for erased.
+func (r *Reader) erasedToCarry(ctx context.Context) (map[string][]byte, error) {
+	notes, err := r.ErasedStudies(ctx)
+	patients := map[PatientKey]time.Time{}
+	for i := 0; i < len(notes) && err == nil; i++ {
+		notes[i].Patient, err = r.Survivor(ctx, notes[i].Patient)
+		patients[notes[i].Patient] = notes[i].At
 	}
-	survivor, err := r.Survivor(ctx, e.Patient)
 	if err != nil {
 		return nil, err
 	}
-	if _, known := hasStudies[survivor]; !known {
-		var left map[PatientKey]bool
-		left, err = r.PatientsWithStudies(ctx, map[PatientKey]time.Time{survivor: e.At})
-		hasStudies[survivor] = left[survivor]
+	left, err := r.PatientsWithStudies(ctx, patients)
+	bodies := map[string][]byte{}
+	for _, note := range notes {
+		if left[note.Patient] {
+			bodies[note.Done.Key] = encodeErased(note.Study, PatientKey{})
+		}
 	}
-	if hasStudies[survivor] {
-		e.Patient = PatientKey{}
-	}
-	return encodeErased(e.Study, e.Patient), err
+	return bodies, err
 }
 
 // stepsToCarry yields the messages of all performed steps. The oldest step comes first, because the

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -225,4 +226,14 @@ func (r *Reader) Tagged(ctx context.Context, kind WorkKind, low, high string) it
 		}
 		return TaggedRecord{w, tag}, err
 	})
+}
+
+// HasTags reports whether the envelope of a record is exactly this list of tags.
+func (r *Reader) HasTags(ctx context.Context, kind WorkKind, key string, tags []string) (has bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		row, err := v.get(keyEnvelope(kind, key))
+		has = row == nil && len(tags) == 0 || bytes.Equal(row, appendStrings([]byte{envelopeVersion}, tags))
+		return err
+	})
+	return has, err
 }

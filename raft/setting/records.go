@@ -15,12 +15,14 @@ var (
 	// Restored exists in a restored ring. It lists the kinds of destinations that the outgoing queue
 	// has put on hold since. The other kinds send nothing.
 	Restored = Key[[]string]{"queue/restored", record[[]string]()}
+	// ErasedPeople holds the keys that ErasedPerson returns.
+	ErasedPeople = Family[[]byte]{"erase/person/", verbatim[[]byte]()}
 )
 
 // ErasedPerson holds the PersonHash of the patient whom an erasure is about. An erasure of single
 // studies has none.
 func ErasedPerson(request [16]byte) Key[[]byte] {
-	return Key[[]byte]{"erase/person/" + hex.EncodeToString(request[:]), verbatim[[]byte]()}
+	return ErasedPeople.Key(hex.EncodeToString(request[:]))
 }
 
 // PersonHash returns a keyed hash of a patient. It equals the hash of no UID.

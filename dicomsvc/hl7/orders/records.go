@@ -48,6 +48,14 @@ var stepTable = rec.Register(rec.Kind[*step]{
 		}
 		return removals, nil
 	},
+	// The step's worklist entry may have changed since the erasure, and would pass for a new one.
+	BeforeErasure: func(from rec.Source, s *step) ([]rec.Change, error) {
+		entry, err := from.Catalog.Record(from.Context, catalog.WorkScheduled, s.Study+"/"+s.StepID)
+		if entry.Number == 0 || !s.listed() {
+			return nil, err
+		}
+		return []rec.Change{rec.Removal(entry)}, nil
+	},
 })
 
 // A number has its own expiry, because its step may have other numbers by now.

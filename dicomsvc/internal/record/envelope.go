@@ -105,13 +105,17 @@ type span struct{ low, high string }
 
 // unwrapped yields the records of a kind whose envelopes the catalog may lack.
 func (s *Store) unwrapped(ctx context.Context, d *Declared) iter.Seq2[catalog.WorkRecord, error] {
+	return unwrappedIn(ctx, s.Reader(), d, s.Indexed(d.Number))
+}
+
+func unwrappedIn(ctx context.Context, c *catalog.Reader, d *Declared, indexed bool) iter.Seq2[catalog.WorkRecord, error] {
 	return func(yield func(catalog.WorkRecord, error) bool) {
 		pass := func(w catalog.WorkRecord, err error) bool { return err == nil && !d.Holds(w.Key) || yield(w, err) }
-		if !s.Indexed(d.Number) {
-			s.Reader().Records(ctx, d.Number, "", "")(pass)
+		if !indexed {
+			c.Records(ctx, d.Number, "", "")(pass)
 			return
 		}
-		for w, err := range s.Reader().Tagged(ctx, d.Number, catalog.TagUnwrapped, catalog.TagUnwrapped) {
+		for w, err := range c.Tagged(ctx, d.Number, catalog.TagUnwrapped, catalog.TagUnwrapped) {
 			if !pass(w.WorkRecord, err) {
 				return
 			}
@@ -120,12 +124,19 @@ func (s *Store) unwrapped(ctx context.Context, d *Declared) iter.Seq2[catalog.Wo
 }
 
 // find yields the records of a kind that have a tag in one of the spans, which must be sorted and
-// must not overlap. A record can come more than once. The unwrapped records come first, so that one
-// which is wrapped meanwhile is not missed. find goes on after a record that cannot be read.
+// must not overlap. A record can come more than once. The unwrapped records come first.
+// find goes on after a record that cannot be read.
 func (s *Store) find(ctx context.Context, d *Declared, spans ...span) iter.Seq2[catalog.TaggedRecord, error] {
 	return func(yield func(catalog.TaggedRecord, error) bool) {
+		indexed := s.Indexed(d.Number)
+		c, err := s.cfg.Catalog.With(nil) // one state, because a record can gain or lose its envelope
+		if err != nil {
+			yield(catalog.TaggedRecord{}, err)
+			return
+		}
+		defer c.Close()
 		var loose []catalog.TaggedRecord
-		for w, err := range s.unwrapped(ctx, d) {
+		for w, err := range unwrappedIn(ctx, c, d, indexed) {
 			var e Envelope
 			if err == nil {
 				_, e, err = s.open(ctx, d, w)
@@ -146,11 +157,11 @@ func (s *Store) find(ctx context.Context, d *Declared, spans ...span) iter.Seq2[
 				return
 			}
 		}
-		if !s.Indexed(d.Number) {
+		if !indexed {
 			return
 		}
 		for _, in := range spans {
-			for w, err := range s.Reader().Tagged(ctx, d.Number, in.low, in.high) {
+			for w, err := range c.Tagged(ctx, d.Number, in.low, in.high) {
 				if (err != nil || d.Holds(w.Key)) && !yield(w, err) {
 					return
 				}

@@ -3,6 +3,7 @@ package record
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (e Erased) Covers(key catalog.PatientKey, since time.Time) bool {
 }
 
 // Erase removes the records of all kinds that an erasure concerns. After an error, call it again.
-func (s *Store) Erase(ctx context.Context, e Erased) error {
+func (s *Store) Erase(ctx context.Context, e Erased) (unreadable error) {
 	requested, err := s.requested(ctx, e)
 	if err != nil {
 		return err
@@ -48,7 +49,9 @@ func (s *Store) Erase(ctx context.Context, e Erased) error {
 			continue // Remains reports these, and Wrap removes them
 		}
 		changes, err := s.erasable(ctx, d, concerned)
-		if err != nil {
+		if errors.Is(err, errUnreadable) { // which must not keep the other records
+			unreadable = err
+		} else if err != nil {
 			return err
 		}
 		for batch := range slices.Chunk(changes, batchMax) {
@@ -57,8 +60,10 @@ func (s *Store) Erase(ctx context.Context, e Erased) error {
 			}
 		}
 	}
-	return nil
+	return unreadable
 }
+
+var errUnreadable = errors.New("a record may name an erased patient")
 
 // Erasable returns the commands by which Erase would remove the table's records.
 func (t Table[T]) Erasable(ctx context.Context, s *Store, e Erased) ([]catalog.PutWork, error) {
@@ -83,33 +88,68 @@ func (s *Store) erasable(ctx context.Context, d *Declared, e Erased) (changes []
 	for uid := range e.Studies {
 		spans = append(spans, span{tagOf(tagStudy, uid), tagOf(tagStudy, uid)})
 	}
+	patients := map[string]catalog.PatientKey{}
 	for key := range e.Patients {
+		patients[patientTag(key)] = key
 		spans = append(spans, span{patientTag(key), patientTag(key)})
 	}
 	slices.SortFunc(spans, func(a, b span) int { return strings.Compare(a.low, b.low) })
+	planned, err := s.patientIDs(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	var unreadable error
 	seen := map[string]bool{}
 	for w, err := range s.find(ctx, d, spans...) {
 		if err != nil {
-			return nil, err
+			unreadable = fmt.Errorf("%w: %w", errUnreadable, err)
 		}
-		if seen[w.Key] {
+		if err != nil || seen[w.Key] {
 			continue
 		}
-		seen[w.Key] = true
 		v, envelope, err := s.open(ctx, d, w.WorkRecord)
-		named := slices.ContainsFunc(envelope.Studies, func(uid string) bool { return e.Studies[uid] }) ||
+		if key, ok := patients[w.Tag]; ok { // the default issuer may have changed since the record came
+			envelope.Patients = []catalog.PatientKey{key}
+		}
+		named := slices.ContainsFunc(envelope.Studies, func(uid string) bool { return e.Studies[uid] && !planned.isAnothers(uid, envelope) }) ||
 			slices.ContainsFunc(envelope.Patients, func(key catalog.PatientKey) bool { return e.Covers(key, envelope.Since) })
 		if err == nil && !named && envelope.Unsure && d.Mentions != nil {
 			named, err = d.Mentions(s.Source(ctx), v, e)
 		}
-		if err == nil && named {
+		if seen[w.Key] = named; err == nil && named {
 			changes, err = s.appendErasure(ctx, changes, d, w.WorkRecord, v)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return changes, nil
+	return changes, unreadable
+}
+
+// studyPatients holds the IDs of each erased study's patient, merged ones included.
+type studyPatients map[string][]catalog.PatientKey
+
+// patientIDs returns the patients of the erased studies, if a kind holds planned work.
+func (s *Store) patientIDs(ctx context.Context, d *Declared) (studyPatients, error) {
+	if d.Rules.Erasure != GoesWithPerson || d.Number == catalog.WorkPerformed {
+		return nil, nil
+	}
+	notes, err := s.Reader().ErasedStudies(ctx)
+	of := studyPatients{}
+	for _, note := range notes {
+		if err == nil && note.Patient.ID != "" {
+			of[note.Study], err = s.Reader().MergedKeys(ctx, note.Patient)
+		}
+	}
+	return of, err
+}
+
+// isAnothers reports whether a record plans a study for another patient, as after an exam under the
+// wrong worklist entry. It ignores issuers, which modalities often drop.
+func (of studyPatients) isAnothers(study string, e Envelope) bool {
+	return len(of[study]) > 0 && slices.ContainsFunc(e.Patients, func(named catalog.PatientKey) bool {
+		return named.ID != "" && !slices.ContainsFunc(of[study], func(own catalog.PatientKey) bool { return own.ID == named.ID })
+	})
 }
 
 func (s *Store) appendErasure(ctx context.Context, changes []Change, d *Declared, w catalog.WorkRecord, v any) ([]Change, error) {
@@ -178,6 +218,16 @@ func (s *Store) requested(ctx context.Context, e Erased) (Erased, error) {
 	p, err := s.pastOf(ctx, func(r *catalog.RequestRecord) bool {
 		return slices.ContainsFunc(r.Erased, func(hash [32]byte) bool { return studies[hash] })
 	})
+	if err == nil && len(p) == 0 { // a restored ring has the notes of erasures, but not their requests
+		for person, err := range setting.ErasedPeople.Each(ctx, s.cfg.Catalog) {
+			if err != nil {
+				return Erased{}, err
+			}
+			if len(person.Stored) == 32 {
+				p[[32]byte(person.Stored)] = new(catalog.RequestRecord)
+			}
+		}
+	}
 	named := Erased{Studies: e.Studies, Patients: map[catalog.PatientKey]time.Time{}}
 	for key, at := range e.Patients {
 		if r, err := s.erasedPerson(ctx, p, key); err != nil {
@@ -197,7 +247,7 @@ func (s *Store) missed(ctx context.Context, p past, d *Declared, e Envelope) (*c
 	}
 	for _, uid := range e.Studies {
 		r := p[s.cfg.Catalog.UIDHash(uid)]
-		if r == nil {
+		if r == nil || d.Rules.Erasure == GoesWithPerson && e.Since.After(r.Ended) { // which is a new exam
 			continue
 		}
 		if _, err := s.Reader().Study(ctx, uid); status.IsNotFound(err) {

@@ -174,7 +174,7 @@ func add(d *Declared) {
 	}
 	rank := func(d *Declared) int {
 		if d.BeforeErasure != nil {
-			return 0
+			return int(d.Number) - 256
 		}
 		return int(d.Number)
 	}

@@ -194,5 +194,69 @@ func TestAnUnreadableRecordFailsTheJobAndHoldsUpNoOther(t *testing.T) {
 			}
 			return false
 		})
+		err := w.store.Erase(w.Context(), record.Erased{Studies: map[string]bool{erika.study: true}})
+		if text := w.dump(); err == nil || strings.Contains(text, erika.study) {
+			w.Errorf("an erasure returned %v, and left:\n%.500s", err, text)
+		}
+	})
+}
+
+func TestAStepThatAnIslandBringsLateIsErasedToo(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finalize()
+		late := samplesOf(erika)["performed procedure steps"]
+		late.Key += ".1"
+		journalled := commandOf(catalog.WorkPerformed, late)
+		time.Sleep(time.Second)
+		w.erase(true)
+		w.do(journalled)
+		w.must(w.store.Wrap(w.Context()))
+		w.wantErased()
+	})
+}
+
+func TestAStepKeepsItsPatientWhenItsAEGetsAnotherIssuer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finalize()
+		w.do(catalog.PutAE{AE: catalog.AE{Title: "CT1", Issuer: "SOUTH"}})
+		w.erase(true)
+		w.wantErased()
+	})
+}
+
+func TestARestoredRingFinishesAnErasure(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finalize()
+		// This record keeps the erasure open, and no backup carries it.
+		w.do(catalog.PutWork{Kind: catalog.WorkRemoteStudy, Key: "bad", Body: []byte("?")})
+		w.requestErasure(true)
+		w.do(commandOf(catalog.WorkItem, record.Row{Key: "2.25.5", Body: samplesOf(erika)["workitems"].Body}))
+		next := w.restored()
+		next.ring.Await("the name is gone", func() bool { return !strings.Contains(next.dump(), erika.id) })
+	})
+}
+
+func TestAnExamUnderTheWrongEntryLeavesThatAppointment(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.finalize()
+		hers, others := samplesOf(person{erika.id, erika.study, erika.study})["worklist entries"], samplesOf(person{"olga", erika.study, erika.study})["worklist entries"]
+		others.Key += "0"
+		w.do(commandOf(catalog.WorkScheduled, hers), commandOf(catalog.WorkScheduled, others))
+		w.must(w.store.Wrap(w.Context()))
+		w.erase(false)
+		if text := w.dump(); !strings.Contains(text, "olga") || strings.Contains(text, hers.Key+" ") {
+			w.Errorf("want only Olga's entry for the study:\n%s", text)
+		}
+	})
+}
+
+func TestLinksOfAUserWhoWasRemovedBeforeTheUpgradeEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.do(setting.SignInRequired.Put(true), setting.User.Key("u1").Remove())
+		w.finalize()
+		w.must(w.store.EndOrphans(w.Context()))
+		if n := strings.Count(w.dump(), "revoked"); n != 1 {
+			w.Errorf("%d links are revoked, want 1", n)
+		}
 	})
 }

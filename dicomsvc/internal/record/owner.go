@@ -18,7 +18,7 @@ import (
 // removed one has another ID. Other callers have no ID, because the ring does not manage them.
 type Owner string
 
-// former is the ID of an owner who was removed before a namesake was added.
+// former is the ID of an owner who was removed before the record got its envelope.
 const former = "former"
 
 // ownerSkewMax is how far a record's time may lie before the creation of its owner.
@@ -30,10 +30,20 @@ func (s Source) Owner(p catalog.Principal) (Owner, error) { return s.OwnerAt(p, 
 // OwnerAt returns the owner of a record that holds only its maker's name and the time of its making.
 func (s Source) OwnerAt(p catalog.Principal, made time.Time) (Owner, error) {
 	id, created, err := s.account(p)
-	if !made.IsZero() && created.After(made.Add(ownerSkewMax)) {
+	if !made.IsZero() && (created.After(made.Add(ownerSkewMax)) || id == "" && err == nil && s.hadAccount(p)) {
 		id = former
 	}
 	return Owner(fmt.Sprintf("%d/%s/%s", p.Kind, id, p.Name)), err
+}
+
+// hadAccount reports whether a caller without an account was a local user or one of the ring's tokens.
+func (s Source) hadAccount(p catalog.Principal) bool {
+	if p.Kind == catalog.PrincipalToken {
+		return !strings.HasPrefix(p.Name, "config-") // auth.ConfigTokenPrefix
+	}
+	// The first removal of a user sets this. A provider's user has an @, and the admin socket a space.
+	removed, _ := setting.SignInRequired.Get(s.Catalog)
+	return p.Kind == catalog.PrincipalPerson && removed && !strings.ContainsAny(p.Name, "@ ")
 }
 
 // Is reports whether a caller is the owner of a record. After an error, it is not.

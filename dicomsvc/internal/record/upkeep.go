@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/internal/job"
@@ -87,44 +88,47 @@ func (s *Store) tagged(ctx context.Context, d *Declared, in span) iter.Seq2[cata
 }
 
 // Wrap gives envelopes to the records that lack them: those of earlier editions, of backups and of
-// views. It removes those that an erasure under an earlier edition missed. It is safe to repeat.
+// views. It removes those that an earlier erasure missed. It is safe to repeat.
 func (s *Store) Wrap(ctx context.Context) (first error) {
 	// From this entry of the log on, the catalog marks the records that change without an envelope.
 	if edition, _ := setting.Edition.Get(s.cfg.Catalog); edition < catalog.EditionRecords {
 		return nil
 	}
-	var p past
+	erased := sync.OnceValues(func() (past, error) { return s.pastOf(ctx, func(*catalog.RequestRecord) bool { return true }) })
 	var done, failed []byte
+	var anyOld bool
 	for _, d := range declared {
 		old := !s.Indexed(d.Number)
-		if old && p == nil {
-			var err error
-			if p, err = s.pastOf(ctx, func(*catalog.RequestRecord) bool { return true }); err != nil {
-				return err
-			}
-		}
+		anyOld = anyOld || old
 		var err error
 		if !old || d.Envelope != nil {
-			err = s.each(ctx, d, s.unwrapped(ctx, d), s.wrapping(ctx, d, p))
+			err = s.each(ctx, d, s.unwrapped(ctx, d), s.wrapping(ctx, d, erased))
 		}
 		if first = cmp.Or(first, err); err != nil && old {
 			failed = append(failed, byte(d.Number))
 		}
 		done = append(done, byte(d.Number))
 	}
-	if p == nil {
+	if !anyOld {
 		return first
 	}
 	done = slices.DeleteFunc(done, func(kind byte) bool { return slices.Contains(failed, kind) })
 	return cmp.Or(first, s.Apply(ctx, Command(setting.Wrapped.Put(slices.Compact(done)))))
 }
 
-func (s *Store) wrapping(ctx context.Context, d *Declared, p past) action {
+func (s *Store) wrapping(ctx context.Context, d *Declared, erased func() (past, error)) action {
 	return func(w catalog.WorkRecord, v any, e Envelope) ([]Change, error) {
+		p, err := erased()
+		if err != nil {
+			return nil, err
+		}
 		if missed, err := s.missed(ctx, p, d, e); err != nil {
 			return nil, err
 		} else if missed != nil {
 			return s.appendErasure(ctx, []Change{Command(catalog.Uncover{Request: missed.ID})}, d, w, v)
+		}
+		if done, err := s.Reader().HasTags(ctx, w.Kind, w.Key, e.tags()); done || err != nil {
+			return nil, err // so a pass that was interrupted only reads up to where it was
 		}
 		return []Change{wrap(w, e.tags()...)}, nil
 	}

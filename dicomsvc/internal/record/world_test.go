@@ -3,7 +3,6 @@ package record_test
 import (
 	"bytes"
 	"crypto/ed25519"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -107,6 +106,15 @@ var erasure = [16]byte{3}
 // erase erases Erika's study, and Erika herself if whole is set.
 func (w *world) erase(whole bool) {
 	w.Helper()
+	w.requestErasure(whole)
+	w.ring.Await("the records are gone", func() bool {
+		notes, err := w.cat.ErasedStudies(w.Context())
+		return err == nil && len(notes) == 0
+	})
+}
+
+func (w *world) requestErasure(whole bool) {
+	w.Helper()
 	r := catalog.Request{ID: erasure, Kind: catalog.EraseStudies, Studies: []string{erika.study}, Why: "test"}
 	w.do(catalog.PutRequest{Request: r})
 	if hash := setting.PersonHash(w.cat, catalog.PatientKey{ID: erika.id}); whole {
@@ -114,10 +122,8 @@ func (w *world) erase(whole bool) {
 	}
 	w.approve(r)
 	w.ring.Await("the erasure has ended", func() bool {
-		now, err1 := w.cat.Request(w.Context(), r.ID)
-		notes, err2 := w.cat.ErasedStudies(w.Context())
-		w.must(errors.Join(err1, err2))
-		return now.State == catalog.RequestDone && len(notes) == 0
+		now, err := w.cat.Request(w.Context(), r.ID)
+		return err == nil && now.State == catalog.RequestDone
 	})
 }
 
