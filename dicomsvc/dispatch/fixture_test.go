@@ -147,6 +147,7 @@ type destination struct {
 	slow       time.Duration // for each object
 	banned     string        // a node whose machine is dead
 	caller     string        // the node that connected last
+	calls      int
 	conn       net.Conn
 	received   []string // SOP Instance UIDs
 	bytes      []byte
@@ -182,6 +183,7 @@ func (w *world) dial(_ context.Context, node, address string) (net.Conn, error) 
 	}
 	near, far := net.Pipe()
 	d.caller, d.conn = node, far
+	d.calls++
 	d.conns <- far
 	return near, nil
 }

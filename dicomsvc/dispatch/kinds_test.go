@@ -106,6 +106,11 @@ func (j journey) outageAndCancellation() (backup *bytes.Buffer) {
 	if first, third := j.awaitSent("2.25.101"), j.awaitSent("2.25.103"); j.ordered && first > third {
 		j.Error("the entries arrived out of order")
 	}
+	j.to.set(func() {
+		if j.ordered && j.to.calls != 1 {
+			j.Errorf("two waiting entries took %d connections, want 1", j.to.calls)
+		}
+	})
 	j.awaitEntry("2.25.102", is(dispatch.Cancelled))
 	return backup
 }
@@ -358,7 +363,21 @@ func TestACancellationDuringTheMoveSaysThatItIsIncomplete(t *testing.T) {
 			w.Errorf("the cancellation missed the study, and returned %v", err)
 		} else if n == 0 {
 			w.awaitBacklog("the study has moved", func(b dispatch.Backlog) bool { return b.Waiting == 1 })
+			w.wantChanged(0)(all.Retry(w.Context(), officer, vna)) // its report may still come
 			w.wantChanged(1)(all.Cancel(w.Context(), officer, dispatch.Filter{To: "VNA", State: dispatch.Committing}))
 		}
+	})
+}
+
+func TestAnotherNodesSubscriberKeepsItsEntries(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		cfg := w.config()
+		q := queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}
+		added, err := q.Add(w.Context(),
+			queue.Entry{Lane: queue.Lane{Kind: queue.IAN, To: "REMOVED"}, Study: "2.25.1"},
+			queue.Entry{Lane: queue.Lane{Kind: queue.IAN, To: "IN-A-FILE"}, Study: "2.25.1", Local: true})
+		w.must(err)
+		w.await(added[0].ID, is(dispatch.Cancelled))
+		w.awaitBacklog("the other lane waits", func(b dispatch.Backlog) bool { return b.Waiting == 1 && strings.Contains(b.Error, "osteon ae add") })
 	})
 }

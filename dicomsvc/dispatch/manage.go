@@ -70,6 +70,9 @@ func (q *Queue) candidates(ctx context.Context, f Filter, shelves []queue.Shelf)
 		}
 		var parts []iter.Seq2[queue.Entry, error]
 		for _, shelf := range shelves {
+			if f.State != "" && (f.State == Failed) != (shelf == queue.ShelfFailed) {
+				continue
+			}
 			for i := 0; i < len(lanes) && shelf != queue.ShelfDone; i++ {
 				parts = append(parts, q.queue.EachOf(ctx, lanes[i], shelf))
 			}

@@ -71,7 +71,7 @@ func (t *transfer) run(ctx context.Context) (err error) {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	if err := t.Check(ctx, item); status.IsNotFound(err) {
+	if err := t.Check(ctx, item); status.IsNotFound(err) || errors.Is(err, status.ErrMalformed) {
 		return queue.Fail(queue.Final, err)
 	} else if err != nil {
 		return queue.Fail(queue.Refused, err)

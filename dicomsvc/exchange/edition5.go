@@ -50,14 +50,19 @@ func (s *Deliverer) serves(ae string) bool {
 // moveOwed moves some studies to the queue. It removes each after it is queued, so it is safe to
 // repeat. One that cannot be read stays, and holds up no other.
 func (s *Deliverer) moveOwed(ctx context.Context) (unreadable error) {
-	if !s.cfg.Ring.Owns("move deliveries", place.NodeID{}) {
-		return nil
-	}
+	served := map[string]bool{}
 	var entries []queue.Entry
 	var removals []record.Change
 	for w, err := range s.cfg.Catalog.Records(ctx, catalog.WorkOwed, "", "") {
 		if err != nil {
 			return err
+		}
+		named, _ := namedDelivery(setting.Owed.Prefix() + w.Key) // decodeOwed reports a bad name
+		if _, known := served[named.AE]; !known {
+			served[named.AE] = s.serves(named.AE)
+		}
+		if !served[named.AE] {
+			continue
 		}
 		d, err := decodeOwed(w)
 		if err != nil {

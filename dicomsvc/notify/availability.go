@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ func (r *Runner) AnnounceStudies(ctx context.Context) {
 func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae string, c Event) error {
 	n := notification{study: c.Study, retrieve: r.cfg.AETitle}
 	part := 0
+	var refused error // a part that is refused for good must not keep the later ones back
 	send := func() error {
 		if n.instances == 0 {
 			return nil
@@ -40,7 +42,10 @@ func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae s
 		if err != nil {
 			return err
 		}
-		return Judge(rsp)
+		if err = Judge(rsp); queue.VerdictOf(err) == queue.Final {
+			refused, err = err, nil
+		}
+		return err
 	}
 	for l, err := range r.cfg.Catalog.Versions(ctx, c.Study, "") {
 		if err != nil {
@@ -59,7 +64,8 @@ func (r *Runner) notifyAvailable(ctx context.Context, client *dimse.Client, ae s
 	if part == 0 && n.instances == 0 {
 		return queue.Fail(queue.Gone, errors.New("the study has no instances any more"))
 	}
-	return send()
+	err := send()
+	return cmp.Or(err, refused)
 }
 
 // notification collects what one N-CREATE says (PS3.4 Table R.3.2-1).

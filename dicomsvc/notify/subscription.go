@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -140,9 +141,14 @@ func (r *Runner) collect(ctx context.Context, s *Subscription, f *Feed, ae strin
 }
 
 func (r *Runner) enqueue(ctx context.Context, s *Subscription, ae string, events []Event) error {
+	registered, err := r.cfg.Catalog.AEs(ctx)
+	if err != nil {
+		return err
+	}
+	local := !slices.ContainsFunc(registered, func(known catalog.AE) bool { return known.Title == ae })
 	var entries []queue.Entry
 	for _, e := range events {
-		entry := queue.Entry{Lane: queue.Lane{Kind: s.Kind, To: ae}, Study: e.Study, Change: e.Number, Queued: e.At}
+		entry := queue.Entry{Lane: queue.Lane{Kind: s.Kind, To: ae}, Study: e.Study, Change: e.Number, Queued: e.At, Local: local}
 		if e.Gap {
 			entry = queue.Gap(entry.Lane, e.Number, r.cfg.Now())
 		} else if wanted, err := s.wants(ctx, ae, e); err != nil {
@@ -153,7 +159,7 @@ func (r *Runner) enqueue(ctx context.Context, s *Subscription, ae string, events
 		entry.Data, _ = json.Marshal(e) // text and bytes cannot fail
 		entries = append(entries, entry)
 	}
-	_, err := r.queue.Add(ctx, entries...)
+	_, err = r.queue.Add(ctx, entries...)
 	return err
 }
 
@@ -165,13 +171,17 @@ func (s *Subscription) wants(ctx context.Context, ae string, e Event) (bool, err
 }
 
 // An association is the line of an AE's lane.
-type association struct{ *dimse.Client }
+type association struct {
+	*dimse.Client
+	end context.CancelFunc
+}
 
 func (a association) HangUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	a.Release(ctx) // every answer has been recorded, however this ends
 	a.Close()
+	a.end()
 }
 
 func (r *Runner) deliver(ctx context.Context, s *Subscription, a *queue.Attempt) error {
@@ -179,16 +189,34 @@ func (r *Runner) deliver(ctx context.Context, s *Subscription, a *queue.Attempt)
 	if err := json.Unmarshal(a.Entry.Data, &e); err != nil {
 		return queue.Fail(queue.Final, err)
 	}
-	if a.Line == nil {
-		client, err := r.call(ctx, &s.Feed, a.Entry.To)
-		if err != nil {
-			return err
-		}
-		a.Line = association{client}
+	reused := a.Line != nil
+	err := r.send(ctx, s, a, e)
+	if reused && err != nil && queue.VerdictOf(err) == queue.Unreachable && ctx.Err() == nil {
+		a.Line.HangUp(ctx) // some AEs end the association after each answer
+		a.Line = nil
+		err = r.send(ctx, s, a, e)
 	}
-	err := s.Send(ctx, a.Line.(association).Client, a.Entry.To, e)
 	a.Reached = err == nil || queue.VerdictOf(err) != queue.Unreachable
 	return err
+}
+
+// send opens an association if need be. An association ends with its context, so it gets its own,
+// which ends with ctx only during this call.
+func (r *Runner) send(ctx context.Context, s *Subscription, a *queue.Attempt, e Event) (err error) {
+	line, open := a.Line.(association)
+	var life context.Context
+	if !open {
+		life, line.end = context.WithCancel(context.WithoutCancel(ctx))
+	}
+	defer context.AfterFunc(ctx, line.end)()
+	if !open {
+		if line.Client, err = r.call(life, &s.Feed, a.Entry.To); err != nil {
+			line.end()
+			return err
+		}
+		a.Line = line
+	}
+	return s.Send(ctx, line.Client, a.Entry.To, e)
 }
 
 // Judge returns the error of an AE's response for the outgoing queue, or nil if the AE accepted.

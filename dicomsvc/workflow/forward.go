@@ -61,17 +61,20 @@ func (svc *Service) forward(ctx context.Context, client *dimse.Client, _ string,
 	if err != nil {
 		return err
 	}
+	var refused error // a message that is refused for good must not keep the later ones back
 	created := list[0].Number
 	for _, m := range list {
 		late := m.Number < created && message == list[0].ID
 		if m.ID != message && !late || m.ID == message && m.Number < created {
 			continue
 		}
-		if err := svc.sendPerformed(ctx, client, m); err != nil {
+		if err := svc.sendPerformed(ctx, client, m); queue.VerdictOf(err) == queue.Final {
+			refused = err
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
+	return refused
 }
 
 // sendPerformed sends one message as it came.

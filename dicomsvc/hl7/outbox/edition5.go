@@ -33,7 +33,13 @@ func (o *Outbox) move(ctx context.Context, r receiver) (moving bool, err error) 
 		}
 		entries, removals = append(entries, e), append(removals, event.remove())
 	}
-	return len(entries) > 0, o.queue.Adopt(ctx, entries, removals)
+	if len(entries) == 0 {
+		return false, nil
+	}
+	// As a run of the receiver's task, the move waits for a batch that another node still sends.
+	return true, o.tasks.Do(ctx, r.task(), o.cfg.Now().Add(time.Minute), func(ctx context.Context, sent uint64) (uint64, []catalog.Command, error) {
+		return sent, nil, o.queue.Adopt(ctx, entries, removals)
+	})
 }
 
 // shelve is enqueue for edition 5.

@@ -115,11 +115,12 @@ type Entry struct {
 	Restored bool `json:"restored,omitempty"`
 	// Asked marks a pause whose end the destination has named.
 	Asked bool `json:"asked,omitempty"`
+	// Local marks an entry whose destination is only in the configuration files of some nodes.
+	Local bool `json:"local,omitempty"`
 	// Gap marks a failed entry that stands for events which were never queued.
 	Gap bool `json:"gap,omitempty"`
 
-	base    uint64 // the number of the record; zero for a new entry
-	changed time.Time
+	base uint64 // the number of the record; zero for a new entry
 }
 
 // A Problem is an object that was not sent.
@@ -217,7 +218,7 @@ var entries = record.Register(record.Kind[Entry]{
 })
 
 func decode(w catalog.WorkRecord) (Entry, error) {
-	e := Entry{base: w.Number, changed: w.At}
+	e := Entry{base: w.Number}
 	err := record.DecodeJSON(w, &e, &e.Version, 2)
 	return e, err
 }

@@ -61,8 +61,12 @@ func TestHowLongRefusalsAreRetried(t *testing.T) {
 	start := time.Date(2026, 1, 9, 0, 0, 0, 0, time.UTC)
 	for kind, want := range map[string][2]time.Duration{
 		Send: {time.Minute / 2, 2 * time.Minute}, Webhook: {4 * day, 5 * day}, HL7: {3 * day, 4 * day}, Forward: {100 * day, 101 * day},
+		MPPS: {time.Hour / 2, time.Hour},
 	} {
-		e, now := Entry{Lane: Lane{Kind: kind}, Queued: start.AddDate(0, -1, 0), Due: start}, start
+		e, now := Entry{Lane: Lane{Kind: kind}, Queued: start, Due: start}, start
+		if kind == MPPS { // its event lies before a long outage
+			e.Queued = start.AddDate(0, -1, 0)
+		}
 		for e.State != Failed && now.Sub(start) < 100*day {
 			now = e.Due
 			e.settle(Fail(Refused, errors.New("no")), now)

@@ -90,6 +90,9 @@ func (e *Entry) settle(failure error, now time.Time) {
 		if e.Refusals++; e.Refusals == 1 || e.Refused.IsZero() {
 			e.Refused = now
 		}
+		if p.ordered && waited >= p.refusedFor {
+			p.refusedFor = lateRefusedFor
+		}
 		if (p.ordered || e.Refusals >= refusalsMin) && max(now.Sub(e.Refused), 0) >= p.refusedFor && p.refusedFor != forever {
 			e.end(Failed, now)
 		} else {

@@ -40,6 +40,9 @@ const (
 
 	refusalsMin      = 5
 	unreachableTries = 10
+	// lateRefusedFor replaces refusedFor for an ordered entry whose event is older than that. It lets
+	// a destination start up after a long outage, but keeps refusals from adding up to weeks.
+	lateRefusedFor = 30 * time.Minute
 	// pauseFirst is the pause after the first failure, and pauseMax the longest pause of an
 	// unreachable destination. A destination may ask for up to retryAfterMax.
 	pauseFirst    = 5 * time.Second

@@ -20,6 +20,7 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/cluster"
@@ -31,13 +32,15 @@ import (
 // editsAtOnce is how many entries are changed in one proposal.
 const editsAtOnce = 256
 
-// A Queue is a handle on the ring's queue. It checks no permission. All its state is in the catalog,
+// A Queue is a handle on the ring's queue. It checks no permission. Its durable state is in the catalog,
 // so each service has its own. All fields are required.
 type Queue struct {
 	Catalog *catalog.Catalog
 	Ring    *cluster.View
 	Now     func() time.Time
 	Log     *slog.Logger
+
+	seen sync.Map // a sighting for each lane
 }
 
 func (q *Queue) now() time.Time { return q.Now().UTC() }
@@ -188,28 +191,39 @@ func Gap(l Lane, position uint64, now time.Time) Entry {
 }
 
 // Retry makes entries due at once, and ends the pauses of their lanes. It returns their number.
-// It revives a sent or cancelled entry only if a person has named the entries.
+//
+// Unless a person has named the entries, it leaves alone those that have ended or await an answer,
+// and the failed entries of a lane on hold.
 func (q *Queue) Retry(ctx context.Context, ids []string, named bool) (int, error) {
-	var lanes []Lane
+	pauses, due := map[Lane]Entry{}, 0
+	var fault error
 	n, err := q.edit(ctx, ids, func(_ int, e *Entry) bool {
-		if e.State == "" || e.State == Sending || e.Gap || !named && (e.State == Sent || e.State == Cancelled) {
+		if e.State == "" || e.State == Sending || e.Gap || !named && e.State != Waiting && e.State != Failed {
 			return false
 		}
-		if !slices.Contains(lanes, e.Lane) {
-			lanes = append(lanes, e.Lane)
+		if _, known := pauses[e.Lane]; !known {
+			pause, err := q.Pause(ctx, e.Lane)
+			pauses[e.Lane], fault = pause, cmp.Or(fault, err)
 		}
-		if !e.Waits() && policyOf(e.Kind).ordered {
+		switch {
+		case e.State == Waiting && e.Tries == 0:
+			due++
+			return false
+		case e.Waits():
+		case !named && pauses[e.Lane].Restored:
+			return false
+		case policyOf(e.Kind).ordered:
 			e.Retries, e.Reason = e.Retries+1, ""
-		} else if !e.Waits() {
+		default:
 			e.Queued = q.now()
 		}
 		e.requeue(e.earliest(q.now()))
 		return true
 	})
-	for _, l := range lanes {
+	for l := range pauses {
 		err = cmp.Or(err, q.editPause(ctx, l, func(p *Entry) bool { return !p.Due.IsZero() }))
 	}
-	return n, err
+	return n + due, cmp.Or(err, fault)
 }
 
 // Cancel ends entries that wait, are being sent or have failed. It returns their number.

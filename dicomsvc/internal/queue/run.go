@@ -18,6 +18,8 @@ import (
 const (
 	// tick is how often the lanes are checked, and how often an attempt records its progress.
 	tick = time.Second
+	// lineAgeMax bounds the use of one connection, so that a corrected address soon takes effect.
+	lineAgeMax = 20 * time.Second
 	// orderedTimeout bounds an attempt in an ordered lane. Another node takes the entry from a live
 	// node only after takeOverAfter, so that a late copy does not follow the next entry.
 	orderedTimeout = time.Minute
@@ -123,6 +125,7 @@ func (q *Queue) holdOnce(ctx context.Context, s Sender) error {
 // drain sends the entries that are due in a lane, one after the other.
 func (q *Queue) drain(ctx context.Context, s Sender, l Lane) error {
 	var line Line
+	var opened time.Time
 	defer func() {
 		if line != nil {
 			line.HangUp(ctx)
@@ -132,15 +135,23 @@ func (q *Queue) drain(ctx context.Context, s Sender, l Lane) error {
 		wanted := s.wants(l)
 		head, due, err := q.next(ctx, l)
 		switch {
-		case err != nil || wanted && !due:
+		case err != nil || (wanted || head.Local) && !due:
 			return err
 		case !caughtUp:
 			if !q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
 				return job.ErrNoQuorum
 			}
+		case !wanted && head.Local:
+			return q.pause(ctx, l, errors.New("the sending node's configuration lacks this subscription; register the AE with osteon ae add, or cancel its entries"))
 		case !wanted:
 			return q.abandon(ctx, l)
 		default:
+			if line == nil {
+				opened = q.now()
+			} else if q.now().Sub(opened).Abs() > lineAgeMax {
+				line.HangUp(ctx)
+				line, opened = nil, q.now()
+			}
 			a := &Attempt{q: q, Line: line}
 			err := a.run(ctx, s, head)
 			if line = a.Line; errors.Is(err, errOvertaken) {
@@ -172,18 +183,39 @@ func (q *Queue) abandon(ctx context.Context, l Lane) error {
 // next returns the head of a lane, and whether this node may send it now.
 func (q *Queue) next(ctx context.Context, l Lane) (head Entry, due bool, err error) {
 	now := q.now()
-	pause, err := q.Pause(ctx, l)
-	if err != nil || pause.Restored || pause.rests(now) {
+	if head, err = q.head(ctx, l); err != nil || head.State == "" {
 		return head, false, err
 	}
-	if head, err = q.head(ctx, l); err != nil || head.State == "" {
+	if pause, err := q.Pause(ctx, l); err != nil || pause.Restored || pause.rests(now) {
 		return head, false, err
 	}
 	var node place.NodeID
 	if copy(node[:], head.Node); head.State == Sending && node != q.Ring.Self() && q.Ring.IsLive(node) {
-		return head, now.Sub(head.changed).Abs() >= takeOverAfter, nil
+		return head, now.Sub(q.seenSince(head, now)).Abs() >= takeOverAfter, nil
+	}
+	if head.rests(now) && !policyOf(l.Kind).ordered {
+		// An entry whose due time came from a wrong clock sorts behind those that rightly rest.
+		beyond := Entry{Lane: l, State: Waiting, Due: now.Add(2 * day)}
+		for e, err := range entries.Scan(ctx, q.Catalog.Reader, beyond.index(), l.on(ShelfQueued)) {
+			return e, true, err
+		}
 	}
 	return head, !head.rests(now), nil
+}
+
+// A sighting is when this node first saw a record as the head of its lane.
+type sighting struct {
+	number uint64
+	at     time.Time
+}
+
+// seenSince measures an attempt of another node by this node's clock alone.
+func (q *Queue) seenSince(head Entry, now time.Time) time.Time {
+	if seen, ok := q.seen.Load(head.id()); ok && seen.(sighting).number == head.base {
+		return seen.(sighting).at
+	}
+	q.seen.Store(head.id(), sighting{head.base, now})
+	return now
 }
 
 // run claims an entry, sends it once, and records the result.
