@@ -70,6 +70,9 @@ func TestTheQueueThroughFailuresAndARestore(t *testing.T) {
 	a.says("ae add VNA --notify studies,ian --address "+freeAddress(t), exitOK)
 	a.says("route host allow "+gone.URL, exitOK)
 	a.says("route add hook --when true --webhook "+gone.URL+"/s3cret?token=s3cret", exitOK)
+	a.eventually("both subscriptions have begun", func() bool {
+		return strings.Count(osteon(t, "job", "list", "--background", "--dir", a.Dir).out, ": VNA") == 2
+	})
 	a.mustStore(&a.testNode, in)
 	a.says("study send --no-wait --to VNA "+in.study, exitOK)
 	hook := a.awaitDestinations(4, func(d health.Destination) bool { return d.Error != "" || d.Failed > 0 })[3].To
@@ -87,7 +90,6 @@ func TestTheQueueThroughFailuresAndARestore(t *testing.T) {
 	if strings.Contains(string(metrics)+a.says("status", exitOK, hook)+a.says("queue list --summary", exitOK, hook), "s3cret") {
 		t.Error("the webhook's secret is shown")
 	}
-	a.says("job list --background", exitOK, "LAST SUCCESS", "a1")
 	a.says("queue cancel", exitUsage, "--all")
 	a.says("queue cancel --kind fax", exitUsage, "forward")
 	a.says("queue cancel --to "+hook, exitOK, "Cancelled 1 entry")

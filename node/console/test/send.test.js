@@ -82,6 +82,7 @@ test("a notification for a dead destination is found, retried and cancelled, and
   await once(dead, "listening");
   const title = "<i id=injected>";
   await ring.osteon(["ae", "add", title, "--address", `127.0.0.1:${dead.address().port}`, "--notify", "rejection"]);
+  await eventually("the subscription has begun", async () => (await ring.osteon(["job", "list", "--background"])).includes(title));
   await ring.osteon(["study", "reject", clean.uid, "--for", "quality"]);
   await Promise.all([ring.addUser("otto", "operator"), ring.addUser("root", "admin")]);
 

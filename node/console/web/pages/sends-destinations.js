@@ -84,7 +84,7 @@ function actions(d, reload) {
   const entries = count(d.waiting + d.failed, "entry");
   const release = () => confirmChange({
     title: `Release ${d.to}?`, verb: "Release", undoable: true,
-    effect: () => ({ content: h("p", null, `The ring sends ${entries} now, and new ones as they come. Release a destination only when the images are back.`) }),
+    effect: () => ({ content: h("p", null, `The ring sends ${count(d.waiting, "waiting entry")} now, and new ones as they come. Release a destination only when the images are back.`) }),
     apply: (reason) => retry(filter, reason),
   });
   const cancel = () => confirmChange({
