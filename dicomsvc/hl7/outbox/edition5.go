@@ -45,7 +45,7 @@ func (o *Outbox) move(ctx context.Context, r receiver) (moving bool, err error) 
 // shelve is enqueue for edition 5.
 func (o *Outbox) shelve(ctx context.Context, r receiver, found news) error {
 	if found.gap {
-		o.cfg.Ring.Jobs().Report(ctx, "announce all events to "+r.Name, errors.New("the HL7 receiver fell behind the feed of events, and has missed some"))
+		o.cfg.Ring.Jobs().Report(ctx, "announce all events to "+r.Name, errors.New("the HL7 receiver fell behind the feed of events, and has missed some; tell its admin, and restart this node to end the warning"))
 	}
 	var changes []rec.Change
 	for _, event := range found.events {
