@@ -258,5 +258,13 @@ func TestLinksOfAUserWhoWasRemovedBeforeTheUpgradeEnd(t *testing.T) {
 		if n := strings.Count(w.dump(), "revoked"); n != 1 {
 			w.Errorf("%d links are revoked, want 1", n)
 		}
+		source := w.store.Source(w.Context())
+		for _, caller := range []string{"person unix:root", "person admin socket", "person dave@corp", "token config-1", "anonymous"} {
+			owner, err := source.OwnerAt(record.Caller(caller), time.Now())
+			w.must(err)
+			if gone, err := source.Gone(owner); gone || err != nil {
+				w.Errorf("%s never had an account, but counts as removed: %v", caller, err)
+			}
+		}
 	})
 }

@@ -41,9 +41,10 @@ func (s Source) hadAccount(p catalog.Principal) bool {
 	if p.Kind == catalog.PrincipalToken {
 		return !strings.HasPrefix(p.Name, "config-") // auth.ConfigTokenPrefix
 	}
-	// The first removal of a user sets this. A provider's user has an @, and the admin socket a space.
+	// The first removal of a user sets this. No local name has the form of "dave@corp", "unix:root" or
+	// "admin socket".
 	removed, _ := setting.SignInRequired.Get(s.Catalog)
-	return p.Kind == catalog.PrincipalPerson && removed && !strings.ContainsAny(p.Name, "@ ")
+	return p.Kind == catalog.PrincipalPerson && removed && !strings.ContainsAny(p.Name, "@: ")
 }
 
 // Is reports whether a caller is the owner of a record. After an error, it is not.
