@@ -3,7 +3,7 @@
 package main
 
 import (
-	"net/http"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -101,7 +101,9 @@ func TestErasingByTwoPeople(t *testing.T) {
 	patient := setOf(t, received{syntax: dicom.ExplicitVRLittleEndian, data: two.data}).String(dicom.PatientID)
 	must(t, nil, "worklist", "add", savedAs(t, strings.Replace(worklistEntry, "PID7", patient, 1)), "--dir", a.Dir)
 	listed := func() bool {
-		return httpStatus(t, &a.testNode, "/dicom-web/mwlitems?AccessionNumber=ACC7", "") == http.StatusOK
+		var entries any
+		must(t, &entries, "worklist", "list", "--date", "20260301", "--dir", a.Dir)
+		return strings.Contains(fmt.Sprint(entries), "ACC7")
 	}
 	if !listed() {
 		t.Fatal("the worklist lacks the entry")
