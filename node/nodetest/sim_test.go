@@ -212,7 +212,10 @@ func (s *simulation) run() {
 		s.t.Error(err)
 		return
 	}
-	s.load.Check(true)
+	// The job of an upgrade may still replace packs. checkCompression checks once it has ended.
+	if s.opt.forms != formsUpgrade {
+		s.load.Check(true)
+	}
 	s.checkCompression()
 	s.load.CheckLive()
 }
