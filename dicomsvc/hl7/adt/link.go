@@ -29,22 +29,43 @@ func (j *job) linkRepeats(ctx context.Context, key catalog.PatientKey, p Patient
 	return nil
 }
 
-// linkRepeat links two identifiers of one PID, unless the other's studies have another birth date.
+// linkRepeat links two identifiers of one PID, unless the other's person has another birth date.
 func (j *job) linkRepeat(ctx context.Context, key, other catalog.PatientKey, p Patient) error {
 	linked, err := j.cfg.Identity.Linked(ctx, key)
 	if err != nil || slices.Contains(linked, other) {
 		return err
 	}
-	traits, err := j.traits(ctx, other)
+	theirs, err := j.birthDates(ctx, other)
 	if err != nil {
 		return err
 	}
-	born, theirs := p.Values[dicom.PatientBirthDate], traits[dicom.PatientBirthDate]
+	born := p.Values[dicom.PatientBirthDate]
 	if born != "" && len(theirs) > 0 && !slices.Contains(theirs, born) {
-		why := fmt.Sprintf("One PID segment names %s and %s, whose studies have another birth date. They were not linked.", label(key), label(other))
+		why := fmt.Sprintf("One PID segment names %s and %s, who is known with another birth date. They were not linked.", label(key), label(other))
 		return j.doubt(ctx, identity.TwoPatients, why, key, other)
 	}
 	return j.changeLink(ctx, link, identity.Change{Patient: key, Other: other, Implied: true})
+}
+
+// birthDates returns the birth dates that studies and ADT give a patient and all linked identities.
+// A national number has no studies of its own, so only its links say whose it is.
+func (j *job) birthDates(ctx context.Context, key catalog.PatientKey) (dates []string, err error) {
+	linked, err := j.cfg.Identity.Linked(ctx, key)
+	for _, member := range linked {
+		traits, err := j.traits(ctx, member)
+		if err != nil {
+			return nil, err
+		}
+		now, err := Current(ctx, j.cfg.Catalog.Reader, member)
+		if err != nil {
+			return nil, err
+		}
+		dates = append(dates, traits[dicom.PatientBirthDate]...)
+		if born := now.Values[dicom.PatientBirthDate]; born != "" {
+			dates = append(dates, born)
+		}
+	}
+	return dates, err
 }
 
 // linkRecords applies an A24 or an A37 to the patient of the first PID and each of the others.

@@ -176,3 +176,38 @@ func TestAccountNumberIsNoPatientID(t *testing.T) {
 	s.send("A08", "PID|||777^^^HOSP^VN~3^^^HOSP^MR||New^Born")
 	s.want(stranger, "777|Roe^Ann|19800101|F")
 }
+
+func TestEveryMergeEventIsAppliedOrAsked(t *testing.T) {
+	t.Parallel()
+	for _, event := range []string{"A30", "A36", "A39", "A46"} {
+		s := newSite(t)
+		study := s.image("OLD", "Doe", "19700101")
+		s.send(event, "PID||NEW|NEW", "MRG|OLD|||OLD")
+		s.want(study, "NEW|Doe|19700101|F")
+		s.wantDoubts()
+	}
+	for event, mrg := range map[string]string{"A39": "MRG||||OLD", "A43": "MRG|OLD", "A44": "MRG|OLD", "A45": "MRG|OLD", "A48": "MRG|OLD"} {
+		s := newSite(t)
+		s.send(event, "PID||NEW|NEW", mrg) // no study is at stake yet
+		study := s.image("OLD", "Doe", "19700101")
+		s.send(event, "PID||OLD|OLD", mrg) // the patient stays the same
+		s.wantDoubts()
+		if effect := s.send(event, "PID||NEW|NEW", mrg); !effect.Doubt {
+			t.Errorf("%s: %+v, want a question", event, effect)
+		}
+		s.want(study, "OLD|Doe|19700101|F")
+		s.wantDoubts(identity.OtherPatient)
+	}
+}
+
+func TestSharedNumberLinksNoStrangers(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.sender.Issuers = append(s.sender.Issuers, "SOUTH", "SSA")
+	s.send("A08", "PID|||N1~999^^^SSA||Cedar^Cleo||19550303|F")
+	s.send("A08", "PID|||S1^^^SOUTH~999^^^SSA||Dogwood^Dan||19910404|M")
+	s.wantLinked("S1@SOUTH")
+	s.wantDoubts(identity.TwoPatients)
+	s.send("A08", "PID|||S2^^^SOUTH~999^^^SSA||Married^Cleo||19550303|F")
+	s.wantLinked("N1", "S2@SOUTH", "999@SSA")
+}

@@ -50,10 +50,11 @@ const (
 	forget
 )
 
-// actions lists the events that have an effect. All others are accepted and ignored.
+// actions lists the events that have an effect. All others are accepted, and change nothing.
 var actions = map[string]action{
 	"A01": update, "A04": update, "A05": update, "A08": update, "A28": update, "A31": update,
-	"A18": merge, "A34": merge, "A40": merge, "A47": changeID,
+	"A18": merge, "A30": merge, "A34": merge, "A36": merge, "A39": merge, "A40": merge,
+	"A46": changeID, "A47": changeID,
 	"A24": link, "A37": unlink, "A29": forget,
 }
 
@@ -68,7 +69,7 @@ func read(r inbox.Received) (action, []subject, error) {
 	_, event := r.Message.Type()
 	act, groups := actions[event], r.Message.Groups("PID")
 	switch {
-	case act == ignore:
+	case act == ignore, namesNoPatientID(r, event):
 		return ignore, nil, nil
 	case len(groups) == 0:
 		return act, nil, hl7.Faultf(hl7.CodeSegmentSequence, "PID", "ADT^%s needs a PID segment", event)
@@ -110,6 +111,7 @@ func (s *Service) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, er
 	switch act {
 	case ignore:
 		j.noteIgnored()
+		err = j.askAboutMove(ctx)
 	case update:
 		err = j.update(ctx, subjects[0].Patient)
 	case forget:

@@ -226,7 +226,7 @@ func TestHL7Behaviour20NotAllAreMerges(t *testing.T) {
 	if now, err := Current(s.ctx, s.catalog.Reader, key("4")); err != nil || len(now.Values) != 0 {
 		t.Errorf("after an A29: %v, %v", now.Values, err)
 	}
-	s.wantDoubts()
+	s.wantDoubts(identity.OtherPatient) // about the A43
 }
 
 func TestBadMessagesChangeNothing(t *testing.T) {
