@@ -22,6 +22,7 @@ func (l location) doubtful() bool { return len(l.studies) == 0 && len(l.stranger
 
 // locate finds the studies of a report by their UID, or else by accession number. Either way, a
 // study must belong to the report's patient, or to an identity that is linked to that patient.
+// An accession number does not follow a link to another issuer.
 func (s *Service) locate(ctx context.Context, a address) (found location, err error) {
 	var own, linked []catalog.PatientKey
 	for _, patient := range a.Patients {
@@ -51,7 +52,9 @@ func (s *Service) locate(ctx context.Context, a address) (found location, err er
 			case slices.Contains(own, m.PatientKey):
 				found.studies = append(found.studies, m.StudyInstanceUID)
 			case slices.Contains(linked, m.PatientKey):
-				ofLinked = append(ofLinked, m.StudyInstanceUID)
+				if k.Tag == dicom.StudyInstanceUID || mayShareIssuer(m.PatientKey, found.patient) {
+					ofLinked = append(ofLinked, m.StudyInstanceUID)
+				}
 			case k.Tag == dicom.StudyInstanceUID || mayShareNumbers(m.PatientKey, found.patient):
 				found.strangers = appendNew(found.strangers, m.PatientKey)
 			}
@@ -69,7 +72,11 @@ func (s *Service) locate(ctx context.Context, a address) (found location, err er
 // mayShareNumbers reports whether two patients may be of one hospital. Between hospitals, equal
 // accession numbers are a coincidence.
 func mayShareNumbers(a, b catalog.PatientKey) bool {
-	return a.Issuer == b.Issuer || a.Issuer == "" || b.Issuer == "" || a.ID == b.ID
+	return mayShareIssuer(a, b) || a.ID == b.ID
+}
+
+func mayShareIssuer(a, b catalog.PatientKey) bool {
+	return a.Issuer == b.Issuer || a.Issuer == "" || b.Issuer == ""
 }
 
 // raise asks quality control about a report whose study belongs to another patient.

@@ -61,6 +61,11 @@ type order struct {
 
 // read returns the reports of a message. An OBR without any result gives none.
 func read(r inbox.Received) ([]report, error) {
+	for _, s := range r.Message.Segments {
+		if s.Name == "ADD" || s.Name == "DSC" && !s.Field(1).Empty() {
+			return nil, hl7.Faultf(hl7.CodeSegmentSequence, s.Name, "the report is continued by %s, and a part is not filed; send it as one message without ADD and DSC segments", s.Name)
+		}
+	}
 	orders := splitOrders(r.Message)
 	switch {
 	case len(orders) == 0:
@@ -173,6 +178,7 @@ func readContent(r inbox.Received, o order) (content, error) {
 	if err != nil {
 		return content{}, err
 	}
+	standing := o.withoutWithdrawn()
 	c := content{
 		Status:       readStatus(o),
 		Issued:       r.At.In(zone).Truncate(time.Second),
@@ -187,13 +193,35 @@ func readContent(r inbox.Received, o order) (content, error) {
 			break
 		}
 	}
-	if err := c.readObservations(o); err != nil {
+	if slices.ContainsFunc(standing.All("OBX"), func(obx hl7.Segment) bool { return !namesStudy(obx) }) {
+		c.Status = readStatus(standing)
+	}
+	if err := c.readObservations(standing); err != nil {
 		return content{}, err
 	}
 	if c.Status == Cancelled && len(c.Sections) == 0 && len(c.PDFs) == 0 {
 		c.addLines("", "", "The report was cancelled.")
 	}
+	if len(standing.Segments) < len(o.Segments) {
+		c.addLines("NTE", "Note", "The sender withdrew parts of this report. They are not shown.")
+	}
 	return c, nil
+}
+
+// withoutWithdrawn drops the observations that OBX-11 marks as wrong or deleted, with their notes.
+func (o order) withoutWithdrawn() order {
+	all, withdrawn := o.Segments, false
+	o.Segments = nil
+	for _, s := range all {
+		if s.Name == "OBX" {
+			state := strings.ToUpper(s.Field(11).Component(1).Trimmed())
+			withdrawn = state == "W" || state == "D"
+		}
+		if !withdrawn || s.Name != "OBX" && s.Name != "NTE" {
+			o.Segments = append(o.Segments, s)
+		}
+	}
+	return o
 }
 
 // readStatus reads OBR-25 (table 0123), or else the first OBX-11 (table 0085).

@@ -188,3 +188,26 @@ func FuzzReport(f *testing.F) {
 		}
 	})
 }
+
+func TestWithdrawnLinesAreNoFindings(t *testing.T) {
+	const wrong, right = "OBX|1|TX|||Large tumour.||||||W\rNTE|1||The tumour grows.\rOBX|2|TX|||Second tumour.||||||d\r", "OBX|3|TX|||No fracture.||||||F\r"
+	noStatus := strings.Replace(testOBR, "|F|", "||", 1)
+	for text, want := range map[string]Status{testOBR + right + wrong: Final, noStatus + wrong + right: Final, noStatus + wrong: Cancelled} {
+		list, err := readText(t, testHead+text)
+		if err != nil || len(list) != 1 {
+			t.Fatalf("%q: %v, %v", text, list, err)
+		}
+		got := fmt.Sprint(list[0].Sections)
+		if list[0].Status != want || strings.Contains(got, "tumour") || !strings.Contains(got, "withdrew") || strings.Contains(got, "No fracture.") != (want == Final) {
+			t.Errorf("%q gives the %s report %s", text, list[0].Status, got)
+		}
+	}
+}
+
+func TestContinuedReportIsNotFiledCut(t *testing.T) {
+	for _, rest := range []string{"ADD| small nodule.", "DSC|NEXT|F"} {
+		if _, err := readText(t, testHead+testOBR+"OBX|1|TX|||There is a\r"+rest); err == nil || !strings.Contains(err.Error(), "continued") {
+			t.Errorf("%s: %v, want a refusal", rest, err)
+		}
+	}
+}

@@ -244,3 +244,18 @@ func TestAnOlderReportThatIsSentAgainReplacesNoCorrection(t *testing.T) {
 		}
 	})
 }
+
+func TestAccessionNumberDoesNotCrossALink(t *testing.T) {
+	withHospital(t, func(h hospital) {
+		south := catalog.PatientKey{Issuer: "SOUTH", ID: "S1"}
+		h.image("2.25.1", south, "A1")
+		_, err := h.machine.Node().Archive().Identities().Link(h.Context(), system, identity.Change{Patient: patient("P1"), Other: south, Why: "same person"})
+		h.must(err)
+		if effect := h.report("P1", "A1", "F", "OBX|1|TX|||text"); len(effect.Studies) > 0 || effect.Doubt {
+			h.Fatalf("%+v, want the report to wait", effect)
+		}
+		h.image("2.25.2", patient("P1"), "A1")
+		h.awaitVersions("2.25.2", "final")
+		h.awaitVersions("2.25.1", "")
+	})
+}
