@@ -116,6 +116,10 @@ func TestRejectionNoteInADamagedContainerDoesNotWait(t *testing.T) {
 		f.located.Instance.Version = catalog.VersionID(record.Key)
 	}
 	f.replace(m, flippedAt(f.container(note, note), 30))
+	eventually(t, "an offer without a quorum finds the damage", func() bool {
+		ahead.Add(int64(time.Second))
+		return len(m.archive.Store().Journal().Corrupt()) > 0
+	})
 	c.setQuorum(true)
 	eventually(t, "nothing waits", func() bool {
 		ahead.Add(int64(time.Second))

@@ -73,6 +73,9 @@ func (q *Queue) enforceNote(ctx context.Context, item *catalog.AddItem) error {
 // Sequence (PS3.3 §C.17.6.2), study by study.
 func (q *Queue) readNote(ctx context.Context, item *catalog.AddItem) ([]catalog.Removal, error) {
 	o, err := q.source.Open(ctx, retrieve.NewInstance(catalog.Located{Instance: item.Instance, Holders: item.Holders}))
+	if err != nil && len(item.Holders) == 1 && slices.Contains(q.store.Journal().Corrupt(), journal.Key(item.Instance.Version)) {
+		return nil, fmt.Errorf("%w: %w", status.ErrMalformed, err) // an earlier read found the only copy damaged
+	}
 	if err != nil {
 		return nil, err
 	}
