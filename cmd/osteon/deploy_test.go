@@ -44,3 +44,10 @@ func TestNewInstallationsRequireAToken(t *testing.T) {
 		}
 	}
 }
+
+// Without /proc/sys, Go falls back on a listen backlog of 128.
+func TestUnitLeavesProcSysVisible(t *testing.T) {
+	if strings.Contains(readPage(t, "deploy/systemd/osteon.service"), "\nProcSubset=pid") {
+		t.Error("the unit sets ProcSubset=pid")
+	}
+}

@@ -16,7 +16,7 @@ storage: 1Ti
 storageClass: ""
 resources:
   requests: {cpu: "1", memory: 512Mi}
-  limits: {memory: 2Gi}
+  limits: {memory: 2Gi}         # GOMEMLIMIT becomes 90 % of it, unless extraEnv sets that variable
 
 dimse:
   type: LoadBalancer            # scanners call this service; a node that dies leaves it within seconds
@@ -34,5 +34,12 @@ web:                            # DICOMweb, for viewers. It goes out over TLS on
 copy:                           # files for the off-ring copy in S3; name the bucket in config.copy.to
   credentials: ""               # secret with the key credentials: a file in the format of the AWS command line
   ca: ""                        # secret with the key ca.crt, if a private CA signed the certificate of the S3 service
+
+# Additions to the pod, in the syntax of Kubernetes. docs/guide/kubernetes.md has examples.
+extraEnv: []                    # variables, such as HTTPS_PROXY
+extraVolumes: []                # further secrets and other volumes
+extraVolumeMounts: []           # where the node sees them
+extraInitContainers: []         # these run first, for example to supply a key command
+supplementalGroups: []          # numeric groups of the node, such as that of a TPM device
 
 config: {}                      # further settings of these nodes, as in deploy/osteon.yaml: {dimse: {aet: ARCHIVE}}

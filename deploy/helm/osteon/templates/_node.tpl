@@ -18,6 +18,15 @@ env:
   {{- else }}
   - {name: OSTEON_ADVERTISE, value: "$(POD_NAME).osteon-{{ .Values.site }}-link.{{ .Release.Namespace }}.svc:7400"}
   {{- end }}
+  {{- $goLimit := include "osteon.goMemoryLimit" . }}
+  {{- range .Values.extraEnv }}
+  {{- if eq .name "GOMEMLIMIT" }}{{ $goLimit = "" }}{{ end }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- with $goLimit }}
+  - {name: GOMEMLIMIT, value: {{ quote . }}}
+  {{- end }}
+resources: {{ toJson .Values.resources }}
 securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
 volumeMounts:
   - {name: data, mountPath: /data}
@@ -35,6 +44,19 @@ volumeMounts:
   {{- if (.Values.copy).ca }}
   - {name: copy-ca, mountPath: /copy-ca, readOnly: true}
   {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{- /* 90 % of the memory limit, in bytes. The rest is for memory that Go's collector does not count. */}}
+{{- define "osteon.goMemoryLimit" -}}
+{{- with ((.Values.resources).limits).memory }}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- $bytes := mulf (trimSuffix $unit (toString .)) (get $units $unit) 0.9 | int64 }}
+{{- if $bytes }}{{ $bytes }}{{ else if ne (toString .) "0" }}{{ fail "resources.limits.memory: want a size such as 2Gi or 1500M" }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "osteon.config" -}}

@@ -33,6 +33,9 @@ spec:
     {{- if (.Values.hl7).port }}
     - {name: hl7, port: {{ .Values.hl7.port }}, targetPort: 2575}
     {{- end }}
+    {{- with regexFind "[0-9]+$" (toString (((.Values.config).hl7).tls).listen) }}
+    - {name: hl7-tls, port: {{ . }}, targetPort: {{ . }}}
+    {{- end }}
 {{- if .Values.web.tls }}
 ---
 apiVersion: v1
@@ -42,6 +45,9 @@ metadata:
   labels: {app: {{ $name }}}
 spec:
   type: {{ .Values.web.type }}
+  {{- if ne .Values.web.type "ClusterIP" }}
+  externalTrafficPolicy: Local # the audit log and the limits on guessing need the caller's address
+  {{- end }}
   selector: {app: {{ $name }}}
   ports:
     - {name: dicomweb, port: {{ .Values.web.port }}, targetPort: 8443}
@@ -89,11 +95,17 @@ spec:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch # else each start goes through all files, and opens the keys to the group
         seccompProfile: {type: RuntimeDefault}
+        {{- with .Values.supplementalGroups }}
+        supplementalGroups: {{ toJson . }}
+        {{- end }}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: {{ $name }}}}}
       initContainers:
+        {{- with .Values.extraInitContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         - name: enrol
           image: {{ .Values.image }}
           args:
@@ -115,7 +127,6 @@ spec:
           ports:
             - {name: dicom, containerPort: 11112}
           readinessProbe: {exec: {command: [/osteon, status, --stores]}, periodSeconds: 5, timeoutSeconds: 5}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
       volumes:
         - name: tokens
           secret: {secretName: {{ .Values.tokens }}, optional: true}
@@ -136,6 +147,9 @@ spec:
         {{- with (.Values.copy).ca }}
         - name: copy-ca
           secret: {secretName: {{ . | quote }}, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
