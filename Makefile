@@ -4,6 +4,8 @@ BINARY := build/osteon
 PREFIX ?= /usr/local
 CORPUS ?= ../shared/corpus
 COMMIT ?= $(shell git rev-parse HEAD 2>/dev/null)
+# The program is stripped. Stack traces and profiles keep their names; a debugger needs SYMBOLS= .
+SYMBOLS := -s -w
 # The product is one static binary without cgo; only the race detector needs cgo.
 export CGO_ENABLED := 0
 # With -trimpath everywhere, the program and its tests share one set of compiled packages.
@@ -59,8 +61,8 @@ lacks-%:
 	@sh .ci/lacks $* $(RELEASES)
 
 .PHONY: build
-build: ohif ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
-	$(GO) build -ldflags '-X main.commit=$(COMMIT)' -o $(BINARY) ./cmd/osteon
+build: licences ## build build/osteon, one static binary, and build/osteon-codec if its libraries are installed
+	$(GO) build -ldflags '$(SYMBOLS) -X main.commit=$(COMMIT)' -o $(BINARY) ./cmd/osteon
 	@if [ "$$(uname)" = Linux ]; then cmd/osteon-codec/build build/osteon-codec; fi
 	@deploy/ca-bundle 2>/dev/null || echo "No CA bundle was found. Only the container image needs one: run deploy/ca-bundle FILE before you build it."
 
@@ -68,6 +70,17 @@ build: ohif ## build build/osteon, one static binary, and build/osteon-codec if 
 .PHONY: ohif
 ohif: # fetch the OHIF viewer with npm, for later builds to embed; OHIF=need fails where that is not possible
 	@GOOS= GOARCH= $(GO) run ./cmd/ohifpack $(if $(filter need,$(OHIF)),-need) node/console/ohif/dist/ohif.zip
+
+.PHONY: ohif-licences
+ohif-licences: # collect the licence texts of the viewer's libraries after an upgrade of OHIF; installs them with npm
+	mkdir -p build/_ohif && cp cmd/ohifpack/licences/package.json build/_ohif
+	cd build/_ohif && npm install --ignore-scripts --legacy-peer-deps --omit=optional --no-audit --no-fund
+	$(GO) run ./cmd/ohifpack -licences build/_ohif cmd/ohifpack/licences/npm.txt
+
+.PHONY: licences
+licences: ohif # collect the licence texts, for later builds to embed; fails on an unlisted licence
+	@GOOS= GOARCH= $(GO) run ./cmd/licences -os "$(GOOS)" -arch "$(GOARCH)" cmd/osteon/licences/LICENCES.txt
+	@install -d -m 755 build/doc && install -m 644 LICENSE NOTICE cmd/osteon/licences/LICENCES.txt build/doc
 
 .PHONY: install
 install: build ## install the program, man pages, shell completion and manual under PREFIX (/usr/local)

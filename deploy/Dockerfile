@@ -1,8 +1,9 @@
-# The static binary and CA certificates for an https copy: no shell, no package, no user but its own.
+# The static binary, its licences and CA certificates for an https copy: no shell, no package, no user but its own.
 #   make build && deploy/ca-bundle && docker build -f deploy/Dockerfile -t osteon .
 # osteon-codec (JPEG 2000, HTJ2K) links C libraries and is not in it: those frames are served as stored.
 FROM scratch
 COPY build/osteon /osteon
+COPY build/doc /usr/share/doc/osteon
 COPY build/ca /etc/ssl/certs
 COPY --chown=10001:10001 deploy/data /data
 USER 10001:10001

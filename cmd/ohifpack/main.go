@@ -5,7 +5,12 @@
 //	go run ./cmd/ohifpack [-need] FILE
 //
 // It does nothing if FILE is up to date. If npm is missing or cannot fetch the package, it says so
-// and succeeds, unless -need is given. A wrong hash or a patch that does not apply always fails.
+// and succeeds, unless -need is given. A wrong hash, a patch that does not apply or an unlisted
+// licence always fails.
+//
+//	go run ./cmd/ohifpack -licences DIR FILE
+//
+// This form writes the licence texts of the viewer's libraries, which npm has installed in DIR.
 package main
 
 import (
@@ -30,12 +35,19 @@ var errUnavailable = errors.New("the OHIF viewer is left out of this build")
 
 func main() {
 	need := flag.Bool("need", false, "fail if the package cannot be fetched")
+	installed := flag.String("licences", "", "write the licence texts of the packages in this `directory`")
 	flag.Parse()
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: ohifpack [-need] FILE")
+		fmt.Fprintln(os.Stderr, "usage: ohifpack [-need | -licences DIR] FILE")
 		os.Exit(2)
 	}
-	if err := run(pinned, flag.Arg(0), *need, os.Stdout); err != nil {
+	var err error
+	if *installed != "" {
+		err = writeTexts(*installed, flag.Arg(0))
+	} else {
+		err = run(pinned, flag.Arg(0), *need, os.Stdout)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "ohifpack:", err)
 		os.Exit(1)
 	}

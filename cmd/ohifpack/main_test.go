@@ -27,6 +27,7 @@ func sample(t *testing.T) (recipe, []byte) {
 	archive := tar.NewWriter(compressed)
 	for name, text := range map[string]string{
 		"LICENSE": "MIT", "index.js": "source", "dist/app.js": script + "// MODULE: node_modules/tour/a.js\ntour();\n// end", "dist/sw.js": "worker", "dist/ort/ort.js": "large",
+		"dist/f.woff2": "font",
 	} {
 		archive.WriteHeader(&tar.Header{Name: "package/" + name, Size: int64(len(text))})
 		io.WriteString(archive, text)
@@ -37,7 +38,7 @@ func sample(t *testing.T) (recipe, []byte) {
 	sum := sha512.Sum512(tarball.Bytes())
 	return recipe{
 		spec: "viewer@1", integrity: "sha512-" + base64.StdEncoding.EncodeToString(sum[:]),
-		keep: []string{"a*.js"}, licences: "\n@a/b MIT\n",
+		keep: []string{"a*.js"}, licences: "\n@a/b  MIT\n", texts: "\n== @a/b 1\nterms",
 		patches: []patch{{"*.js", "'/'", "here", 1}},
 		cuts:    []cut{{"app.js", "// MODULE: node_modules/tour", "// end"}},
 	}, tarball.Bytes()
@@ -61,7 +62,7 @@ func TestPackTrimsAndPatches(t *testing.T) {
 		}
 		got[f.Name] = string(text)
 	}
-	want := map[string]string{"LICENSE.txt": "MIT", "THIRD-PARTY.txt": r.licences, "app.js": strings.Replace(script, "'/'", "here", 1)}
+	want := map[string]string{"LICENSE.txt": "MIT", "THIRD-PARTY.txt": r.licences + r.texts, "app.js": strings.Replace(script, "'/'", "here", 1)}
 	if !maps.Equal(got, want) {
 		t.Errorf("the zip file holds %q, want %q", got, want)
 	}
@@ -74,7 +75,15 @@ func TestPackRefusesAPackageThatDoesNotFit(t *testing.T) {
 		"occurs 2 times": func(r *recipe) { r.patches[0].old = "'" },
 		"no text from":   func(r *recipe) { r.cuts[0].to = "absent" },
 		"txt: tour":      func(r *recipe) { r.cuts = nil },
-		"txt: @a/b":      func(r *recipe) { r.licences = "\n@a/bc MIT\n" },
+		"txt: @a/b":      func(r *recipe) { r.licences = "\n@a/bc  MIT\n" },
+
+		`"GPL-3.0" is not`:      func(r *recipe) { r.licences = "\n@a/b  GPL-3.0\n" },
+		"no licence text":       func(r *recipe) { r.texts = "" },
+		"unlisted licence":      func(r *recipe) { r.patches[0].new = "// under the LGPL" },
+		`"BUSL-1.1" is not`:     func(r *recipe) { r.patches[0].new = "// SPDX-License-Identifier: BUSL-1.1" },
+		"txt: inner":            func(r *recipe) { r.patches[0].new = `"node_modules/@a/b/node_modules/inner/x.js"` },
+		"library in f.woff2":    func(r *recipe) { r.keep = append(r.keep, "*.woff2") },
+		"review that code, and": func(r *recipe) { r.patches[0].new, r.reviewed = "GPL GPL", map[string]int{"GPL": 1} },
 	} {
 		r, tarball := sample(t)
 		change(&r)

@@ -8,10 +8,10 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -24,6 +24,10 @@ type recipe struct {
 	patches   []patch
 	cuts      []cut
 	licences  string // has a line for each library in the scripts, which begins with its name
+	texts     string // the copyright notices and licence texts
+
+	binaries map[string]string // the library in each font and WebAssembly file
+	reviewed map[string]int    // the accepted copyleft notices, and how often each occurs
 }
 
 // A patch replaces text in the files that match a pattern. It must apply exactly count times.
@@ -60,10 +64,10 @@ func (r recipe) pack(tarball []byte) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if unlisted := unlistedLibraries(files, r.licences); len(unlisted) > 0 {
-		return nil, fmt.Errorf("add these libraries and their licences to cmd/ohifpack/third-party.txt: %s", strings.Join(unlisted, " "))
+	if err := errors.Join(r.checkList(), r.checkFiles(files)); err != nil {
+		return nil, err
 	}
-	return zipped(append(files, file{"THIRD-PARTY.txt", []byte(r.licences)}), r.fingerprint())
+	return zipped(append(files, file{"THIRD-PARTY.txt", []byte(r.licences + r.texts)}), r.fingerprint())
 }
 
 type file struct {
@@ -135,25 +139,6 @@ func (c cut) apply(files []file) error {
 		}
 	}
 	return fmt.Errorf("%s has no text from %q to %q: adapt the cut in cmd/ohifpack/recipe.go", c.files, c.from, c.to)
-}
-
-// bundledModule finds the comment that the bundler writes for a module, and in it the library.
-var bundledModule = regexp.MustCompile(`MODULE: \S*node_modules/((?:@[^/\s]+/)?[^/\s]+)`)
-
-// unlistedLibraries returns the libraries in the scripts that have no line in licences.
-func unlistedLibraries(files []file, licences string) []string {
-	var unlisted []string
-	seen := map[string]bool{}
-	for _, f := range files {
-		for _, found := range bundledModule.FindAllSubmatch(f.data, -1) {
-			name := string(found[1])
-			if !seen[name] && !strings.Contains(licences, "\n"+name+" ") {
-				unlisted = append(unlisted, name)
-			}
-			seen[name] = true
-		}
-	}
-	return unlisted
 }
 
 // zipped deflates every file, because the server sends the deflated bytes as gzip.

@@ -696,6 +696,9 @@ var examples = map[string][]example{
 		{"Install it for zsh; the directory must be in your fpath.", "osteon completion zsh > ~/.zfunc/_osteon"},
 		{"Install it for fish.", "osteon completion fish > ~/.config/fish/completions/osteon.fish"},
 	},
+	"licences": {
+		{"Save the texts for a legal review.", "osteon licences > licences.txt"},
+	},
 	"man": {
 		{"Install the man pages for your own user.", "osteon man ~/.local/share/man/man1"},
 	},

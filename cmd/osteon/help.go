@@ -108,7 +108,7 @@ func printHelp(w io.Writer, parser *kong.Kong, n *kong.Node) error {
 // overview lists the top-level commands by task, in two columns so that they fit on a screen.
 func overview(root *kong.Node) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Usage: osteon <command> [flags]\n\n%s\nA ring is one archive: a group of nodes (servers) at one or more sites.\n", root.Help)
+	fmt.Fprintf(&b, "Usage: osteon <command> [flags]\n%s\nA ring is one archive: a group of nodes (servers) at one or more sites.\n", root.Help)
 	for _, group := range commandsByTask(root) {
 		fmt.Fprintf(&b, "\n%s:\n", group[0].Group.Title)
 		for pair := range slices.Chunk(group, 2) {

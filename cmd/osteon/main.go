@@ -110,6 +110,7 @@ type cli struct {
 	Dev        devCmd        `cmd:"" group:"Tools" brief:"Run a local test ring" help:"Run a whole ring as child processes on this machine, for development and tests."`
 	Completion completionCmd `cmd:"" group:"Tools" brief:"Set up shell completion" help:"Print a script that lets your shell complete commands, flags and file names."`
 	Man        manCmd        `cmd:"" group:"Tools" brief:"Write the man pages" help:"Write the man pages to a directory: osteon.1 and one page for each top-level command."`
+	Licences   licencesCmd   `cmd:"" group:"Tools" brief:"Print licences and notices" help:"Print the licences and copyright notices of Osteon and of all software in this program."`
 	Version    versionCmd    `cmd:"" group:"Tools" brief:"Print version and commit" help:"Print the version, and the commit that this program was built from."`
 	Help       helpCmd       `cmd:"" group:"Tools" brief:"Explain a command" help:"Show the help of a command, with its flags and examples."`
 }
