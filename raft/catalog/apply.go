@@ -107,7 +107,7 @@ func (c *Catalog) commit(db *database, s *state, last ring.Entry) error {
 	s.set(keyMeta(metaIndexed), appendIndexed(last))
 	s.set(keyMeta(metaTime), appendTime(nil, s.now))
 	batch := db.NewBatch()
-	defer batch.Close()
+	defer db.closeBatch(batch)
 	if err := s.write(batch); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (c *Catalog) commit(db *database, s *state, last ring.Entry) error {
 	if err := c.unshare(); err != nil {
 		return err
 	}
-	if err := guarded(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
+	if err := db.guarded(func() error { return batch.Commit(pebble.NoSync) }); err != nil {
 		return fmt.Errorf("commit to the catalog: %w", err)
 	}
 	c.mu.Lock()

@@ -25,7 +25,7 @@ func (c *Catalog) Checkpoint(dir string) error {
 		return err
 	}
 	defer db.release()
-	err = guarded(func() error { return db.Checkpoint(dir, pebble.WithFlushedWAL()) })
+	err = db.guarded(func() error { return db.Checkpoint(dir, pebble.WithFlushedWAL()) })
 	if errors.Is(err, ErrDisk) {
 		c.stop(err)
 	}
@@ -131,7 +131,7 @@ func (c *Catalog) Rewrite(ctx context.Context) error {
 		return err
 	}
 	defer db.release()
-	if err := guarded(func() error { return engine.Rewrite(ctx, db.DB) }); err != nil {
+	if err := db.guarded(func() error { return engine.Rewrite(ctx, db.DB) }); err != nil {
 		return fmt.Errorf("rewrite the catalog: %w", err)
 	}
 	return nil

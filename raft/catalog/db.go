@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -21,9 +22,10 @@ import (
 // directory goes when it has been replaced, with the last one.
 type database struct {
 	*pebble.DB
-	fs  vfs.FS
-	dir string
-	log *slog.Logger
+	guard *engine.Guard
+	fs    vfs.FS
+	dir   string
+	log   *slog.Logger
 
 	mu       sync.Mutex
 	users    int
@@ -82,27 +84,20 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// guarded runs a write of the database, which ends or panics the goroutine that meets an error of the disk in some
-// places (a commit, a new log file): so it has one of its own, and the error is ErrDisk.
-func guarded(write func() error) (err error) {
-	finished := make(chan struct{})
-	returned := false
-	go func() { // ends with the write
-		defer close(finished)
-		defer func() {
-			if p := recover(); p != nil {
-				err = fmt.Errorf("%w: %v", ErrDisk, p)
-				returned = true
-			}
-		}()
-		err = write()
-		returned = true
-	}()
-	<-finished
-	if !returned {
-		return fmt.Errorf("%w: the database gave up, its log says why", ErrDisk)
+// guarded runs a write of the database. If Pebble aborts the write, the error is ErrDisk.
+func (d *database) guarded(write func() error) error {
+	err := d.guard.Do(write)
+	if errors.Is(err, engine.ErrAborted) {
+		return fmt.Errorf("%w: %w", ErrDisk, err)
 	}
 	return err
+}
+
+// closeBatch recycles a batch, unless a stuck write may still hold it.
+func (d *database) closeBatch(batch *pebble.Batch) {
+	if d.guard.Stuck() == nil {
+		_ = batch.Close()
+	}
 }
 
 const (
@@ -171,11 +166,11 @@ func openDatabase(cfg Config, dir string, cache *pebble.Cache) (*database, error
 	if err := checkClosed(cfg.FS, dir); err != nil {
 		return nil, fmt.Errorf("open the catalog: %w", err)
 	}
-	db, err := engine.Open(dir, pebbleOptions(cfg, cache))
+	db, guard, err := engine.OpenGuarded(dir, pebbleOptions(cfg, cache))
 	if err != nil {
 		return nil, fmt.Errorf("open the catalog: %w", err)
 	}
-	return &database{DB: db, fs: cfg.FS, dir: dir, log: cfg.Log, users: 1}, nil
+	return &database{DB: db, guard: guard, fs: cfg.FS, dir: dir, log: cfg.Log, users: 1}, nil
 }
 
 // acquire adds a user, or reports that the database is closed.
@@ -195,6 +190,9 @@ func (d *database) release() error {
 	defer d.mu.Unlock()
 	if d.users--; d.users > 0 {
 		return nil
+	}
+	if err := d.guard.Stuck(); err != nil {
+		return fmt.Errorf("%w: %w", ErrDisk, err)
 	}
 	err := d.DB.Close()
 	if err == nil && !d.obsolete {

@@ -26,7 +26,7 @@ func (c *Catalog) NewDraft() (*Draft, error) {
 		return nil, err
 	}
 	defer from.release()
-	if err := guarded(func() error { return from.Checkpoint(dir, pebble.WithFlushedWAL()) }); err != nil {
+	if err := from.guarded(func() error { return from.Checkpoint(dir, pebble.WithFlushedWAL()) }); err != nil {
 		return nil, fmt.Errorf("copy the catalog: %w", firstError(err, c.cfg.FS.RemoveAll(dir)))
 	}
 	db, err := c.openScratch(dir)

@@ -37,7 +37,7 @@ func reindex(db *database, applied uint64) error {
 	if ok, err := indexed(db, applied); ok || err != nil {
 		return err
 	}
-	return guarded(func() error { return rebuild(db, applied) })
+	return db.guarded(func() error { return rebuild(db, applied) })
 }
 
 func rebuild(db *database, applied uint64) error {

@@ -34,11 +34,11 @@ func (c *Catalog) openScratch(dir string) (*database, error) {
 	o := pebbleOptions(cfg, cache)
 	o.DisableWAL = true
 	o.MemTableSize, o.MemTableStopWritesThreshold = scratchMemTableBytes, scratchMemTables
-	db, err := engine.Open(dir, o)
+	db, guard, err := engine.OpenGuarded(dir, o)
 	if err != nil {
 		return nil, fmt.Errorf("open a scratch database: %w", firstError(err, cfg.FS.RemoveAll(dir)))
 	}
-	return &database{DB: db, fs: cfg.FS, dir: dir, log: cfg.Log, users: 1, obsolete: true}, nil
+	return &database{DB: db, guard: guard, fs: cfg.FS, dir: dir, log: cfg.Log, users: 1, obsolete: true}, nil
 }
 
 // removeScratch removes the scratch databases that a crash left behind.

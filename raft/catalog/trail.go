@@ -162,7 +162,7 @@ func (c *Catalog) TrimTrail(done func(index uint64, at time.Time) bool) error {
 	if err := iter.Close(); err != nil || first == nil {
 		return err
 	}
-	return guarded(func() error { return db.DeleteRange(first, after(last), pebble.NoSync) })
+	return db.guarded(func() error { return db.DeleteRange(first, after(last), pebble.NoSync) })
 }
 
 // Load writes rows from Rows and Changed into a catalog that no ring uses. After an error the catalog
@@ -179,7 +179,7 @@ func (c *Catalog) Load(rows func(RowFunc) error) error {
 	defer batch.Close()
 	commit := func(o *pebble.WriteOptions) error {
 		defer batch.Reset()
-		return guarded(func() error { return batch.Commit(o) })
+		return db.guarded(func() error { return batch.Commit(o) })
 	}
 	err = rows(func(key, value []byte) (err error) {
 		if len(key) < 2 || key[0] != ringGroup {

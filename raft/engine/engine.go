@@ -23,6 +23,13 @@ import (
 // none to do. The caller closes the database. An opening that fails leaves nothing behind that runs; but where the disk took no table or no
 // MANIFEST, the database stays locked for as long as the process lives.
 func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
+	db, _, err := OpenGuarded(dir, o)
+	return db, err
+}
+
+// OpenGuarded is Open, and also returns the Guard for the database's writes. A write outside the
+// Guard never returns if the database gets stuck, so its owner must act on the logger's Fatalf.
+func OpenGuarded(dir string, o *pebble.Options) (*pebble.DB, *Guard, error) {
 	if logged(o.FS, dir) { // a first time, which writes the log into tables and wants to know nothing of them
 		first := o.Clone()
 		first.DisableTableStats = true
@@ -31,15 +38,14 @@ func Open(dir string, o *pebble.Options) (*pebble.DB, error) {
 			err = db.Close()
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	db, begin, err := open(dir, o)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	begin()
-	return db, nil
+	return db, begin(), nil
 }
 
 // Rewrite writes all files of a database anew, but for OPTIONS and markers: what was deleted or replaced before is in no table then, unless a
@@ -62,7 +68,7 @@ func Rewrite(ctx context.Context, db *pebble.DB) error {
 }
 
 // open opens a database whose log is empty, or that wants no statistics of tables. It is as if it were still being opened until begin.
-func open(dir string, o *pebble.Options) (db *pebble.DB, begin func(), err error) {
+func open(dir string, o *pebble.Options) (db *pebble.DB, begin func() *Guard, err error) {
 	o = o.Clone()
 	o.MaxManifestFileSize = 1 // so that Rewrite leaves no old one; Pebble still writes a new one only when as much has changed as it says
 	s := &scheduler{CompactionScheduler: pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()}
@@ -71,7 +77,9 @@ func open(dir string, o *pebble.Options) (db *pebble.DB, begin func(), err error
 	if w.Logger == nil {
 		w.Logger = pebble.DefaultLogger
 	}
-	o.Logger = w
+	w.guard.stuck = make(chan struct{})
+	o.Logger, o.FS = w, logFS{o.FS, w}
+	o.EventListener = w.listenForRotation(o.EventListener)
 	if o.DisableTableStats { // else there is no log to be written into tables, and it is the statistics that fail, for which Close waits
 		o.AddEventListener(pebble.EventListener{BackgroundError: w.fail})
 	}
@@ -88,7 +96,7 @@ func open(dir string, o *pebble.Options) (db *pebble.DB, begin func(), err error
 	}()
 	select {
 	case <-done:
-		return db, func() { w.open.Store(true); s.begin() }, err
+		return db, func() *Guard { w.open.Store(true); s.begin(); return &w.guard }, err
 	case failed := <-w.failed: // db and err are the opening's for as long as it stays
 		return nil, nil, failed
 	}
@@ -100,6 +108,7 @@ type watch struct {
 	failed chan error
 	errors atomic.Int32
 	open   atomic.Bool
+	guard  Guard
 }
 
 // triesMax is how often an opening may fail to write a table. The log still has everything that was to be in it.

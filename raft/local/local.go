@@ -112,6 +112,7 @@ type DB struct {
 	cfg   Config
 	log   *slog.Logger
 	db    *pebble.DB
+	guard *engine.Guard
 	seed  maphash.Seed
 	locks [lockStripes]sync.Mutex // serialise check and write of one shard's generation
 	fault atomic.Pointer[error]
@@ -153,11 +154,11 @@ func Open(cfg Config) (*DB, error) {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		opts.Levels[i].FilterType = pebble.TableFilter
 	}
-	db, err := engine.Open(cfg.Dir, opts)
+	db, guard, err := engine.OpenGuarded(cfg.Dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open local database: %w", damagedUnlessSystem(err))
 	}
-	d.db = db
+	d.db, d.guard = db, guard
 	if err := d.prepare(); err != nil {
 		if !errors.Is(err, ErrNewer) {
 			err = damagedUnlessSystem(err)
@@ -225,15 +226,12 @@ func (d *DB) Rewrite(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	written := make(chan error, 1)
-	go func() { // ends with the rewriting; a disk error ends it without an answer
-		defer close(written)
-		written <- engine.Rewrite(ctx, d.db)
-	}()
-	if err, answered := <-written; err != nil {
+	err = d.guard.Do(func() error { return engine.Rewrite(ctx, d.db) })
+	if errors.Is(err, engine.ErrAborted) {
+		return d.fence(err)
+	}
+	if err != nil {
 		return fmt.Errorf("rewrite local database: %w", err)
-	} else if !answered {
-		return d.Err()
 	}
 	return nil
 }
@@ -329,20 +327,8 @@ func (d *DB) write(fill func(*pebble.Batch) error) error {
 	if err := fill(b); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	// Pebble calls Fatalf on a failed commit and expects not to return. That ends this goroutine, not the caller's.
-	var cerr error
-	finished, committed := make(chan struct{}), false
-	go func() { // ends with the commit
-		defer close(finished)
-		cerr = b.Commit(pebble.Sync)
-		committed = true
-	}()
-	<-finished
-	switch {
-	case !committed:
-		return d.fence(errors.New("commit failed"))
-	case cerr != nil:
-		return d.fence(cerr)
+	if err := d.guard.Do(func() error { return b.Commit(pebble.Sync) }); err != nil {
+		return d.fence(err)
 	}
 	return b.Close()
 }

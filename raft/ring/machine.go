@@ -172,7 +172,7 @@ func (g guard) check(err error) error {
 	return err
 }
 
-// write makes a change of the log; Pebble panics where it cannot begin a new log file.
+// write makes a change of the log, and turns a panic of Pebble into a disk failure.
 func (g guard) write(change func() error) error {
 	defer func() {
 		if p := recover(); p != nil {
