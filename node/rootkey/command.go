@@ -8,13 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"slices"
-	"strings"
-	"syscall"
-	"time"
 	"unicode/utf8"
 
+	"osteon/node/internal/program"
 	"osteon/raft/vault"
 )
 
@@ -76,28 +73,10 @@ func (c *command) derive(ctx context.Context, salt []byte) (*vault.Lock, error) 
 // run returns the program's output. Text loses the white space around it; other bytes stay as they
 // are. No error quotes the output.
 func (c *command) run(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, sourceTimeout)
-	defer cancel()
-	out, complaint := &head{limit: keyBytesMax + 1}, &head{limit: complaintBytesMax}
-	cmd := exec.CommandContext(ctx, c.argv[0], c.argv[1:]...)
-	cmd.Stdout, cmd.Stderr = out, complaint
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a script's children end with it
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = 2 * time.Second // for an agent that the program leaves running with its pipes
-	err := cmd.Run()
-	var exit *exec.ExitError
-	switch {
-	case err == nil, errors.Is(err, exec.ErrWaitDelay):
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return nil, fmt.Errorf("it did not end within %s; check the service that it calls", sourceTimeout)
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	case errors.As(err, &exit):
-		return nil, fmt.Errorf("%w, with the message %q; run it as the node's user and remove the cause", err, strings.TrimSpace(string(complaint.bytes)))
-	default:
-		return nil, fmt.Errorf("%w; the setting is a list of a program and its arguments, and no shell reads it", err)
+	secret, err := program.Output(ctx, c.argv, keyBytesMax+1, sourceTimeout)
+	if err != nil {
+		return nil, err
 	}
-	secret := out.bytes
 	if len(secret) > keyBytesMax {
 		return nil, fmt.Errorf("it printed more than %d bytes; it must print only the key", keyBytesMax)
 	}
@@ -108,15 +87,4 @@ func (c *command) run(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("it printed %d bytes; it must print a random key of at least %d, such as one from openssl rand -hex 32", len(secret), keyBytesMin)
 	}
 	return secret, nil
-}
-
-// head keeps the first bytes that are written to it, and drops the rest.
-type head struct {
-	limit int
-	bytes []byte
-}
-
-func (h *head) Write(p []byte) (int, error) {
-	h.bytes = append(h.bytes, p[:min(len(p), h.limit-len(h.bytes))]...)
-	return len(p), nil
 }

@@ -29,8 +29,6 @@ const (
 	keyBytesMin = 32
 	// keyBytesMax bounds the output of a key command.
 	keyBytesMax = 4096
-	// complaintBytesMax is how much of a key command's standard error is shown.
-	complaintBytesMax = 400
 	// gatePause is the time between two looks at the ring's edition while a move waits for it.
 	gatePause = 2 * time.Second
 	// retryPause is the time between two attempts to move.
