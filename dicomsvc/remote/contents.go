@@ -21,6 +21,8 @@ type Contents struct {
 	Instances []Instance
 	// Count is the archive's Number of Study Related Instances, or -1 if it gives none.
 	Count int
+	// Series holds the UIDs of all listed series, including those without a listed instance.
+	Series []string
 	// SeriesCounts holds the Number of Series Related Instances of the series that have one.
 	SeriesCounts map[string]int
 	// Doubt says why the study may have more instances. It is empty if the list is complete.
@@ -51,6 +53,7 @@ func ContentsOf(ctx context.Context, f Finder, study string) (Contents, error) {
 	if !known && len(series) == 0 {
 		return l.Contents, ErrNoStudy
 	}
+	l.Series = series
 	longest, ties, counted := 0, 0, seriesCount > 0
 	for _, uid := range series {
 		before, expected := len(l.Instances), l.SeriesCounts[uid]
@@ -101,7 +104,7 @@ func (l *lister) doubt(why string) { l.Doubt = cmp.Or(l.Doubt, why) }
 func (l *lister) counts(ctx context.Context) (known bool, series int, err error) {
 	keys := keysOf(dicom.QueryRetrieveLevel, "STUDY", dicom.NumberOfStudyRelatedSeries, dicom.NumberOfStudyRelatedInstances)
 	for match, err := range l.finder.Find(ctx, with(keys, studyUID, l.study)) {
-		if statusOf(err) != nil {
+		if statusOf(err) != nil || unreadableIn(err) > 0 {
 			return true, series, nil
 		}
 		if err != nil {
@@ -124,7 +127,7 @@ func (l *lister) counts(ctx context.Context) (known bool, series int, err error)
 // list calls each for every series or instance that matches keys, and notes any doubt.
 func (l *lister) list(ctx context.Context, keys *dicom.Dataset, unique dicom.Tag, expected int, what string, each func(uid string, match *dicom.Dataset)) error {
 	n := 0
-	report, err := newSearch(l.finder, uidLevel(unique), func(match *dicom.Dataset) error {
+	s := newSearch(l.finder, uidLevel(unique), func(match *dicom.Dataset) error {
 		uid := match.String(unique)
 		switch {
 		case !dicom.UsableUID(uid):
@@ -136,12 +139,15 @@ func (l *lister) list(ctx context.Context, keys *dicom.Dataset, unique dicom.Tag
 			each(uid, match)
 		}
 		return nil
-	}).run(ctx, with(keys, studyUID, l.study), expected)
+	})
+	report, err := s.run(ctx, with(keys, studyUID, l.study), expected)
 	switch {
 	case ctx.Err() != nil || errors.Is(err, ErrTooMany):
 		return cmp.Or(ctx.Err(), err)
 	case err != nil:
 		l.doubt(fmt.Sprintf("the archive does not list %s (%v)", what, err))
+	case s.damaged > 0:
+		l.doubt(fmt.Sprintf("the archive cannot read %d of its %s, and does not tell their UIDs", s.damaged, what))
 	case n < expected:
 		l.doubt(fmt.Sprintf("the archive counts %d %s and lists %d", expected, what, n))
 	case len(report.Gaps) > 0:

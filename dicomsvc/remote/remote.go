@@ -31,7 +31,8 @@ import (
 )
 
 // A Finder sends one C-FIND and yields its answers. It yields a *dimse.StatusError for a final
-// status other than success.
+// status other than success. If it has skipped matches that the archive cannot read, its last error
+// has a method Unreadable() int that counts them.
 type Finder interface {
 	Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error]
 }

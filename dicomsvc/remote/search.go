@@ -37,15 +37,20 @@ type search struct {
 	longest int  // the most records in any answer; no limit is lower
 	signals bool // the archive ends a limited answer with a status
 	limited bool // the archive is known to have left records out of an answer
+	damaged int  // the most unreadable records in any answer
 }
 
 // An answer is the result of one query.
 type answer struct {
-	keys   *dicom.Dataset
-	count  int
-	ids    map[string]bool // grows by what the parts of the query find
-	sample []*dicom.Dataset
-	status *dimse.StatusError
+	keys    *dicom.Dataset
+	count   int
+	ids     map[string]bool // grows by what the parts of the query find
+	sample  []*dicom.Dataset
+	status  *dimse.StatusError
+	failure error // the Finder's error, which may say more than status
+
+	isBroken   bool // the Finder failed without a status
+	unreadable int  // how many of count the archive could not describe
 }
 
 func newSearch(f Finder, l level, each func(*dicom.Dataset) error) *search {
@@ -54,6 +59,16 @@ func newSearch(f Finder, l level, each func(*dicom.Dataset) error) *search {
 
 // run lists what matches keys. expected is the archive's own count of the matches, or 0.
 func (s *search) run(ctx context.Context, keys *dicom.Dataset, expected int) (Report, error) {
+	report, err := s.list(ctx, keys, expected)
+	if s.damaged > 0 {
+		why := fmt.Sprintf("the other system cannot read %d of the matches, and may have lost their files: "+
+			"see its log, or register it for DIMSE", s.damaged)
+		report.Gaps = append([]Gap{{describe(keys), why}}, report.Gaps...)
+	}
+	return report, err
+}
+
+func (s *search) list(ctx context.Context, keys *dicom.Dataset, expected int) (Report, error) {
 	s.keys = keys.Clone()
 	for _, sp := range s.splits {
 		if holder := sp.holder(s.keys); holder.Get(sp.tag) == nil {
@@ -64,7 +79,7 @@ func (s *search) run(ctx context.Context, keys *dicom.Dataset, expected int) (Re
 	if err != nil {
 		return Report{}, err
 	}
-	s.limited = a.status != nil || len(a.ids) < expected
+	s.limited = a.status != nil || len(a.ids)+a.unreadable < expected
 	if !s.limited && s.wider == nil {
 		return Report{}, nil // Contents judges these answers by the counts of the study
 	}
@@ -94,23 +109,29 @@ func isRound(n int) bool {
 	return n > 0 && n%5 == 0 || n > 10 && n%10 == 1 || n%100 == 99 || n >= 16 && n&(n-1) == 0 || n >= 127 && n&(n+1) == 0
 }
 
-// ask sends a query. It stops reading after most records, unless most is 0.
-func (s *search) ask(ctx context.Context, keys *dicom.Dataset, most int, each func(id string, match *dicom.Dataset) error) (*answer, error) {
+// send sends a query. It stops reading after most records, unless most is 0. After an error, the
+// answer holds the records so far.
+func (s *search) send(ctx context.Context, keys *dicom.Dataset, most int, each receiver) (*answer, error) {
 	a := &answer{keys: keys, ids: map[string]bool{}}
 	s.queries++
 	for match, err := range s.finder.Find(ctx, keys) {
-		if a.status = statusOf(err); a.status != nil {
+		if a.unreadable = unreadableIn(err); a.unreadable > 0 {
+			a.count += a.unreadable
+			s.longest = max(s.longest, a.count)
+			break
+		}
+		if a.status, a.failure = statusOf(err), err; a.status != nil {
 			s.signals = s.signals || a.count > 0 && a.count >= s.longest
 			break
 		}
-		if err != nil {
-			return nil, err
+		if a.isBroken = err != nil; a.isBroken {
+			return a, err
 		}
 		if match == nil {
 			match = new(dicom.Dataset)
 		}
 		if a.count++; a.count > s.max {
-			return nil, fmt.Errorf("%w: more than %d", ErrTooMany, s.max)
+			return a, fmt.Errorf("%w: more than %d", ErrTooMany, s.max)
 		}
 		id := s.idOf(match)
 		a.ids[id], s.longest = true, max(s.longest, a.count)
@@ -119,7 +140,7 @@ func (s *search) ask(ctx context.Context, keys *dicom.Dataset, most int, each fu
 		}
 		if each != nil {
 			if err := each(id, match); err != nil {
-				return nil, err
+				return a, err
 			}
 		}
 		if a.count == most {
@@ -140,7 +161,7 @@ func (s *search) idOf(match *dicom.Dataset) string {
 // collect sends a query and passes its new records to the caller. An archive that refuses the query
 // may find it too wide. If it also refuses a query that matches nothing, the refusal is an error.
 func (s *search) collect(ctx context.Context, keys *dicom.Dataset) (*answer, error) {
-	a, err := s.ask(ctx, keys, 0, func(id string, match *dicom.Dataset) error {
+	pass := func(id string, match *dicom.Dataset) error {
 		if s.found[id] {
 			return nil
 		}
@@ -148,15 +169,27 @@ func (s *search) collect(ctx context.Context, keys *dicom.Dataset) (*answer, err
 			return fmt.Errorf("%w: more than %d", ErrTooMany, s.max)
 		}
 		return s.each(match)
-	})
+	}
+	signalled := s.signals
+	a, err := s.ask(ctx, keys, 0, pass)
+	if a.hasFailed() && ctx.Err() == nil {
+		switch saved, fault := s.salvage(ctx, keys, pass); {
+		case fault != nil:
+			return nil, fault
+		case saved != nil && covers(saved.ids, a.ids):
+			a, err = saved, nil
+			s.signals = signalled || s.signals && a.status != nil // the failure was no limit
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
+	s.damaged = max(s.damaged, a.unreadable)
 	s.limited = s.limited || len(s.found) > s.longest
-	if a.status != nil && a.count == 0 {
+	if a.isRefusal() {
 		none, err := s.ask(ctx, with(s.keys, s.identity[0], absent), probeMin, nil)
 		if err != nil || none.status != nil {
-			return nil, a.status
+			return nil, a.failure
 		}
 	}
 	return a, nil
@@ -280,6 +313,9 @@ func covers(all, some map[string]bool) bool {
 }
 
 func gapOf(a *answer, why string) Gap {
+	if a.status != nil && a.failure != error(a.status) {
+		return Gap{describe(a.keys), fmt.Sprintf("the answer ended after %d matches (%v), and %s", a.count, a.failure, why)}
+	}
 	if a.status != nil {
 		return Gap{describe(a.keys), fmt.Sprintf("the answer ended with status %04XH after %d matches, and %s", a.status.Status, a.count, why)}
 	}
