@@ -144,11 +144,11 @@ func (s *Service) prepare(ctx context.Context, by catalog.Principal, r Request) 
 func (s *Service) setLimits(job *ledger.Job, r Request) error {
 	if r.Rate != nil {
 		if job.Rate = *r.Rate; job.Rate != 0 && job.Rate < RateMin {
-			return fmt.Errorf("%w: the rate is %d bytes per second; give at least %d, or 0 for no limit", status.ErrMalformed, job.Rate, RateMin)
+			return invalid("the rate is %d bytes per second; give at least %d, or 0 for no limit", job.Rate, RateMin)
 		}
 	}
 	if r.Parallel < 0 || r.Parallel > ParallelMax {
-		return fmt.Errorf("%w: a job copies 1 to %d studies at once, not %d", status.ErrMalformed, ParallelMax, r.Parallel)
+		return invalid("a job copies 1 to %d studies at once, not %d", ParallelMax, r.Parallel)
 	}
 	job.Parallel = cmp.Or(r.Parallel, job.Parallel)
 	if r.Hours != nil {
@@ -168,7 +168,7 @@ func (s *Service) chooseIssuer(job *ledger.Job, r Request) error {
 	ae, _ := s.cfg.Guard.Directory().Lookup(r.Source)
 	issuer := cmp.Or(r.Issuer, ae.Issuer, job.Issuer)
 	if want := transform.WrongValue(dicom.LO, issuer); want != "" || strings.Contains(issuer, `\`) {
-		return fmt.Errorf("%w: issuer: want %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+		return invalid("issuer: want %s", cmp.Or(want, "one value, without a backslash"))
 	}
 	switch {
 	case ae.Issuer != "" && issuer != ae.Issuer:
@@ -238,3 +238,10 @@ func (s *Service) put(ctx context.Context, job ledger.Job) error {
 	}
 	return err
 }
+
+// A requestError is status.ErrMalformed without its text, which speaks of a DICOM object.
+type requestError struct{ error }
+
+func (requestError) Is(target error) bool { return target == status.ErrMalformed }
+
+func invalid(format string, args ...any) error { return requestError{fmt.Errorf(format, args...)} }

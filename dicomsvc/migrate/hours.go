@@ -9,7 +9,6 @@ import (
 
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/parse"
-	"osteon/dicomsvc/status"
 )
 
 const dayMinutes = 24 * 60
@@ -38,7 +37,7 @@ func parseHours(text string) (hours, error) {
 			return hours{from: from, to: to % dayMinutes}, nil
 		}
 	}
-	return hours{}, fmt.Errorf(`%w: hours %.30q: want two different times of day such as 19:00-06:00, or "always"`, status.ErrMalformed, text)
+	return hours{}, invalid(`hours %.30q: want two different times of day such as 19:00-06:00, or "always"`, text)
 }
 
 // hoursOf returns the hours of a job. Without a zone that this node knows, they are in the zone of

@@ -63,7 +63,9 @@ func (r *runner) listRecent(ctx context.Context) {
 	for pause(ctx, recentEvery, nil) {
 		if job, p := r.snapshot(); !job.Paused && r.passed(p.Listed, recentEvery) {
 			l := &listing{runner: r, job: job}
-			if _, err := l.run(ctx, r.recentDate()+"-"); ctx.Err() == nil && !errors.Is(err, errInterrupted) {
+			// The range is closed, since some sources refuse an open one or match nothing with it.
+			dates := r.recentDate() + "-" + r.cfg.Now().AddDate(0, 0, recentDays).Format("20060102")
+			if _, err := l.run(ctx, dates); ctx.Err() == nil && !errors.Is(err, errInterrupted) {
 				r.listed(&r.recentTrouble, err)
 			}
 		}

@@ -345,7 +345,7 @@ func TestStartChecksItsRequest(t *testing.T) {
 			{admin, Request{Source: "OLD", Parallel: ParallelMax + 1}, status.ErrMalformed},
 			{admin, Request{Source: "OLD", Mapping: []byte("1,2\n")}, status.ErrMalformed},
 		} {
-			if _, err := w.nodes[0].Start(w.Context(), c.by, c.r); !errors.Is(err, c.want) {
+			if _, err := w.nodes[0].Start(w.Context(), c.by, c.r); !errors.Is(err, c.want) || strings.Contains(err.Error(), "the object") {
 				w.Errorf("%+v: got %v, want %v", c.r, err, c.want)
 			}
 		}

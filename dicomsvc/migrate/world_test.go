@@ -279,7 +279,8 @@ func (s *source) Studies(_ context.Context, keys *dicom.Dataset, each func(*dico
 	s.w.set(func() {
 		report.Gaps = slices.Clone(s.gaps)
 		for _, uid := range slices.Sorted(maps.Keys(s.studies)) {
-			if st := s.studies[uid]; st.date >= strings.TrimSuffix(keys.String(dicom.StudyDate), "-") {
+			from, to, isRange := strings.Cut(keys.String(dicom.StudyDate), "-")
+			if st := s.studies[uid]; !isRange || from <= st.date && st.date <= to {
 				answers = append(answers, dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.StudyInstanceUID, uid, dicom.StudyDate, st.date,
 					dicom.PatientID, st.patient, dicom.PatientName, "Müller^Anna", dicom.NumberOfStudyRelatedInstances, fmt.Sprint(st.instances)))
 			}
