@@ -172,11 +172,15 @@ func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int
 			if err := f.conclude(ctx, f.retrieve(ctx)); err != nil {
 				return f.result, err
 			}
+			if f.sent > 0 { // this way works, so its failure is the cause to report
+				break
+			}
 		}
 	}
 	if len(f.missing) > 0 && f.result.By == "" {
-		err = fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
+		return f.result, fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
 	}
+	err = f.fetchRest(ctx, takes)
 	return f.result, err
 }
 
@@ -248,19 +252,13 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	if f.result.By == FetchByWADO {
 		return f.retrieveWeb(ctx)
 	}
-	call := notify.Call{Title: f.AE, Patience: fetchPatience}
-	if f.result.By == FetchByGet {
-		call.Contexts, call.Roles = fetchContexts(f.missing)
-	} else {
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
-	}
-	client, err := f.cfg.Call(ctx, call)
+	client, err := f.cfg.Call(ctx, f.retrievalCall(f.result.By, f.missing))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	for _, keys := range f.units() {
-		r, err := f.unit(ctx, client, keys)
+		r, err := f.unit(ctx, client, f.result.By, keys, f.take)
 		switch {
 		case err != nil:
 			return errors.Join(wrong, err)
@@ -274,14 +272,27 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	return wrong
 }
 
+// retrievalCall describes an association for a C-MOVE, or for a C-GET of the expected instances.
+func (f *fetch) retrievalCall(by string, expected []listedInstance) notify.Call {
+	call := notify.Call{Title: f.AE, Patience: fetchPatience}
+	if by == FetchByGet {
+		call.Contexts, call.Roles = fetchContexts(expected)
+	} else {
+		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
+	}
+	return call
+}
+
 func (f *fetch) unknownDestination() error {
 	return fmt.Errorf("it does not know this ring as a destination (%04XH): register the title %s there, with the address of a node", dimse.StatusUnknownDestination, f.cfg.AETitle)
 }
 
 // unit has what an identifier names sent here: on the same association, or as to any AE to the node at which the other archive knows this ring.
-func (f *fetch) unit(ctx context.Context, client *dimse.Client, keys *dicom.Dataset) (dimse.Response, error) {
-	if f.result.By == FetchByGet {
-		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: keys}, f.take, nil)
+func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys *dicom.Dataset,
+	take func(context.Context, *dimse.StoreRequest) dimse.StoreResponse,
+) (dimse.Response, error) {
+	if by == FetchByGet {
+		return client.Get(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: keys}, take, nil)
 	}
 	before := f.sent
 	count := func(r dimse.Response) bool {
@@ -324,7 +335,7 @@ func (f *fetch) came(sent int) {
 	f.sent = sent
 	if f.progress != nil {
 		now := f.result
-		now.Received = min(sent, len(f.missing))
+		now.Received = min(max(sent, now.Received), now.Received+len(f.missing))
 		f.progress(now)
 	}
 }

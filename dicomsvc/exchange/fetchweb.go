@@ -20,22 +20,13 @@ const FetchByWADO = "WADO-RS"
 // asks for the rest one by one, since one damaged instance can break off the answer for a study.
 func (f *fetch) retrieveWeb(ctx context.Context) (wrong error) {
 	study := f.StudyInstanceUID
-	var groups [][]string
 	if len(f.missing) == len(f.listed) {
-		groups = [][]string{{study}}
-	} else {
-		begun := map[string]bool{} // series of which an instance is here, deleted or asked for
-		for _, in := range f.listed {
-			begun[in.series] = begun[in.series] || f.beside[in.uid]
-		}
-		for _, in := range f.missing {
-			if !begun[in.series] {
-				begun[in.series], groups = true, append(groups, []string{study, in.series})
-			}
+		if err := f.web.Retrieve(ctx, []string{study}, f.takePart(ctx)); f.endsFetch(ctx, err) {
+			return err
 		}
 	}
-	for _, uids := range groups {
-		if err := f.web.Retrieve(ctx, uids, f.takePart(ctx)); endsFetch(err) {
+	for _, series := range f.untouchedSeries(f.missing) {
+		if err := f.web.Retrieve(ctx, []string{study, series}, f.takePart(ctx)); f.endsFetch(ctx, err) {
 			return err
 		}
 	}
@@ -45,7 +36,7 @@ func (f *fetch) retrieveWeb(ctx context.Context) (wrong error) {
 		}
 		delete(f.refused, in.uid)
 		err := f.web.Retrieve(ctx, []string{study, in.series, in.uid}, f.takePart(ctx))
-		if endsFetch(err) {
+		if f.endsFetch(ctx, err) {
 			return err
 		}
 		wrong = cmp.Or(wrong, err)
@@ -54,12 +45,16 @@ func (f *fetch) retrieveWeb(ctx context.Context) (wrong error) {
 }
 
 // endsFetch reports whether further requests would fail like the one that returned err.
-func endsFetch(err error) bool {
+// A lost file can end a connection or fail at a gateway, so a search decides those cases.
+func (f *fetch) endsFetch(ctx context.Context, err error) bool {
+	if err == nil || errors.Is(err, webclient.ErrAnswer) {
+		return false
+	}
 	switch webclient.StatusOf(err) {
-	case 0:
-		return err != nil && !errors.Is(err, webclient.ErrAnswer)
-	case http.StatusUnauthorized, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable:
+	case http.StatusUnauthorized, http.StatusTooManyRequests:
 		return true
+	case 0, http.StatusBadGateway, http.StatusServiceUnavailable:
+		return f.web.Ping(ctx) != nil
 	}
 	return false
 }

@@ -11,8 +11,6 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
-	"osteon/dicomsvc/dul"
-	"osteon/dicomsvc/notify"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -67,6 +65,14 @@ func (w *wholeFetch) run(ctx context.Context, takes map[string]bool) (err error)
 	}
 	if w.result.By == "" {
 		return fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(w.By, "C-GET or C-MOVE"))
+	}
+	if had := len(w.here); wrong != nil || len(w.missing) > 0 || had+len(w.deleted) < w.contents.Count {
+		if err := w.fetchRest(ctx, takes); err != nil {
+			return err
+		}
+		if len(w.here) > had && w.countsAgree() && w.total <= w.contents.Count {
+			wrong, w.total = nil, 0
+		}
 	}
 	w.summarize(wrong)
 	expected := max(w.contents.Count, w.total)
@@ -172,15 +178,11 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 	if by == FetchByWADO {
 		return w.retrieveStudyWeb(ctx)
 	}
-	call := notify.Call{Title: w.AE, Patience: fetchPatience}
 	query := dimse.QueryArgs{SOPClass: dimse.StudyRootGet, Identifier: dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyInstanceUID, w.StudyInstanceUID)}
-	if by == FetchByGet {
-		call.Contexts, call.Roles = fetchContexts(w.expectedClasses())
-	} else {
+	if by == FetchByMove {
 		query.SOPClass, query.Destination = dimse.StudyRootMove, w.cfg.AETitle
-		call.Contexts = []dul.ProposedContext{{ID: 1, AbstractSyntax: dimse.StudyRootMove, TransferSyntaxes: plainSyntaxes}}
 	}
-	client, err := w.cfg.Call(ctx, call)
+	client, err := w.cfg.Call(ctx, w.retrievalCall(by, w.expectedClasses()))
 	if err != nil {
 		return nil, err
 	}

@@ -30,6 +30,10 @@ const (
 	// fetchPatience is how long another archive may be silent while it looks for studies or sends them: some fetch them from tape first, and
 	// tell nothing while they send. A peer that is gone is noticed in 45 s all the same.
 	fetchPatience = 15 * time.Minute
+	// An attempt stops asking for single series and instances once restFailuresMin requests in a row
+	// have failed and nothing has come for restTimeout.
+	restFailuresMin = 3
+	restTimeout     = 2 * time.Minute
 	// fetchSettle is how long the catalog here may take to know what another node received by a C-MOVE, and fetchLook how often it is asked.
 	fetchSettle = 30 * time.Second
 	fetchLook   = 100 * time.Millisecond

@@ -17,6 +17,9 @@ type Shipment struct {
 	Prepare func(ctx context.Context, in *retrieve.Instance, o *retrieve.Object, syntax string) (Outgoing, error)
 	// Done reports the result of an instance, by its stored UID. Calls do not overlap.
 	Done func(instance string, err error)
+	// Duplicate, if not nil, is called before Done for an instance that counts as sent because the
+	// destination has it already.
+	Duplicate func()
 }
 
 // Outgoing is an instance as it leaves.
