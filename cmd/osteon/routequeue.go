@@ -80,6 +80,9 @@ func printSends(w io.Writer, entries []dispatch.Entry, objects bool) {
 		if e.Unchecked > 0 {
 			fmt.Fprintf(w, "%s: %s\n", e.ID, export.UncheckedWarning(e.Unchecked))
 		}
+		if e.Duplicates > 0 {
+			fmt.Fprintf(w, "%s: The destination had %d of the objects already, and kept its earlier copies.\n", e.ID, e.Duplicates)
+		}
 		if !objects || len(e.Problems) == 0 {
 			continue
 		}

@@ -151,6 +151,9 @@ type destination struct {
 	conn       net.Conn
 	received   []string // SOP Instance UIDs
 	bytes      []byte
+
+	handle http.HandlerFunc // replaces the DICOMweb server
+	status uint16           // answers a C-STORE that was taken
 }
 
 func (d *destination) set(change func()) {
@@ -248,7 +251,9 @@ func (d *destination) Store(_ context.Context, r *dimse.StoreRequest) dimse.Stor
 	if !d.take(r.SOPInstance, r.Data) {
 		return dimse.StoreResponse{Status: dimse.StatusOutOfResources}
 	}
-	return dimse.StoreResponse{}
+	var answer dimse.StoreResponse
+	d.set(func() { answer.Status = d.status })
+	return answer
 }
 
 // ServeHTTP answers STOW-RS. Like some real servers, it fails a whole request for one bad object.

@@ -279,8 +279,11 @@ func (w *world) openWebhook() *destination {
 // serveOther answers a webhook, or asks for a pause. It leaves other requests alone.
 func (d *destination) serveOther(w http.ResponseWriter, r *http.Request) bool {
 	var after string
-	d.set(func() { after = d.retryAfter })
+	var handle http.HandlerFunc
+	d.set(func() { after, handle = d.retryAfter, d.handle })
 	switch {
+	case handle != nil:
+		handle(w, r)
 	case after != "":
 		io.Copy(io.Discard, r.Body)
 		w.Header().Set("Retry-After", after)

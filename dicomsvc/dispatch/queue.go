@@ -18,7 +18,6 @@ import (
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/internal/queue"
-	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/query"
@@ -72,7 +71,7 @@ type invalid struct{ error }
 
 func (invalid) Is(target error) bool { return target == status.ErrMalformed }
 
-// Config is what New needs. All fields but Skip are required.
+// Config is what New needs. All fields but Skip and Web are required.
 type Config struct {
 	Catalog   *catalog.Catalog
 	Ring      *cluster.View
@@ -84,6 +83,8 @@ type Config struct {
 	Dial     webclient.Dialer
 	Codecs   func() pixel.Codecs
 	Projects *project.Service
+	// Web makes the DICOMweb clients. Default: a pool that has only Dial.
+	Web *webclient.Pool
 	// Skip reports whether routes must leave out an instance, such as a result that came back.
 	Skip func(*retrieve.Instance) bool
 	Now  func() time.Time
@@ -100,6 +101,9 @@ type Queue struct {
 
 // New returns a Queue that sends nothing until Run is called.
 func New(cfg Config) *Queue {
+	if cfg.Web == nil {
+		cfg.Web = &webclient.Pool{Dial: cfg.Dial}
+	}
 	return &Queue{cfg: cfg, queue: &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}, sinks: map[string]Sink{}}
 }
 
@@ -134,7 +138,7 @@ func (q *Queue) checkDestination(ctx context.Context, item Item) error {
 
 // protocolOf returns how studies reach an AE, or "" if it has no address.
 func (q *Queue) protocolOf(ae catalog.AE) (string, error) {
-	web, err := peer.Web(q.cfg.Catalog, ae.Title, q.cfg.Dial)
+	web, err := q.cfg.Web.Open(q.cfg.Catalog, ae.Title)
 	switch {
 	case web != nil:
 		return "dicomweb", nil

@@ -47,6 +47,8 @@ type Entry struct {
 	Problems []Problem `json:"problems,omitempty"`
 	// Unchecked counts the de-identified images among Sent that may show text; see deid.Outcome.
 	Unchecked int `json:"unchecked,omitempty"`
+	// Duplicates counts the objects among Sent of which the destination kept its earlier copy.
+	Duplicates int `json:"duplicates,omitempty"`
 }
 
 // A Problem is an object that was not sent.
@@ -61,6 +63,7 @@ func shown(e queue.Entry) Entry {
 	out := Entry{
 		ID: e.ID, Item: itemOf(e), By: e.By, State: State(e.State), Queued: e.Queued, Due: e.Due, Ended: e.Ended, Tries: e.Tries, Error: e.Error,
 		Instances: e.Instances, Sent: e.Sent, Failed: e.Failed, HeldBack: e.HeldBack, Unchecked: e.Unchecked,
+		Duplicates: e.Duplicates,
 	}
 	for _, p := range e.Problems {
 		out.Problems = append(out.Problems, Problem(p))

@@ -35,6 +35,9 @@ func (q *Queue) stow(ctx context.Context, web *webclient.Client, s exchange.Ship
 // whole, each instance is sent alone, so that one bad object does not keep the others back.
 func (q *Queue) stowBatch(ctx context.Context, web *webclient.Client, s exchange.Shipment, list []*retrieve.Instance) error {
 	posted, err := q.post(ctx, web, s, list)
+	if web.RenewsAfter(err) {
+		posted, err = q.post(ctx, web, s, posted)
+	}
 	switch {
 	case err == nil || !blamesContent(err):
 		return err
@@ -87,6 +90,10 @@ func (q *Queue) post(ctx context.Context, web *webclient.Client, s exchange.Ship
 	}
 	refused := map[string]error{}
 	for _, r := range refusals {
+		if r.IsDuplicate() {
+			s.Duplicate()
+			continue
+		}
 		refused[r.SOPInstanceUID] = errors.New("the server's receipt does not list the object")
 		if r.Reason != 0 {
 			words, _ := dimse.Meaning(r.Reason)

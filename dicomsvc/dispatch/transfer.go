@@ -18,7 +18,6 @@ import (
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/internal/queue"
 	"osteon/dicomsvc/notify"
-	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
@@ -45,6 +44,7 @@ type transfer struct {
 	sent         int
 	failed, held int
 	unchecked    int             // of those that were sent
+	duplicates   int             // of those that were sent
 	isUnchecked  map[string]bool // by SOP Instance UID, once the instance is prepared
 	problems     []queue.Problem
 	firstFailure string
@@ -61,7 +61,7 @@ func (t *transfer) progress(e *queue.Entry, ended bool) (changed bool) {
 	e.Instances, e.Sent, e.Failed, e.HeldBack = len(t.all), t.sent, t.failed, t.held
 	e.List, e.Marks, e.Problems = t.list, slices.Clone(t.marks), slices.Clone(t.problems)
 	if t.cfg.Catalog.Reached(catalog.EditionRecords) {
-		e.Unchecked = t.unchecked
+		e.Unchecked, e.Duplicates = t.unchecked, t.duplicates
 	}
 	if ended {
 		e.Has = t.holdings()
@@ -144,6 +144,7 @@ func (t *transfer) plan(ctx context.Context) (study catalog.Study, missing []*re
 	}
 	// The entry does not say which images were unchecked. If some go again, the count errs upwards.
 	t.unchecked, t.isUnchecked = min(r.Unchecked, t.sent), map[string]bool{}
+	t.duplicates = min(r.Duplicates, t.sent)
 	return study, missing, nil
 }
 
@@ -195,11 +196,11 @@ func (t *transfer) ship(ctx context.Context, list []*retrieve.Instance) (err err
 			return queue.Fail(queue.Refused, err)
 		}
 	}
-	web, err := peer.Web(t.cfg.Catalog, item.To, t.cfg.Dial)
+	web, err := t.cfg.Web.Open(t.cfg.Catalog, item.To)
 	if err != nil {
 		return err
 	}
-	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done}
+	shipment := exchange.Shipment{To: item.To, Instances: list, Prepare: t.prepare, Done: t.done, Duplicate: t.duplicate}
 	if web != nil {
 		defer web.Close()
 		err = t.stow(ctx, web, shipment)
@@ -272,6 +273,13 @@ func (t *transfer) done(instance string, err error) {
 	if len(t.problems) < problemsMax {
 		t.problems = append(t.problems, problem)
 	}
+}
+
+// duplicate implements exchange.Shipment.Duplicate.
+func (t *transfer) duplicate() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.duplicates++
 }
 
 // verdict returns an error if objects failed, or if the profile let none out.

@@ -8,8 +8,8 @@
 package peer
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -70,6 +70,8 @@ type Config struct {
 	Settings setting.Source
 	// Dial connects to DICOMweb servers.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Web makes the DICOMweb clients. Default: a pool that has only Dial.
+	Web *webclient.Pool
 }
 
 // An Opener opens registered archives. It is safe for concurrent use.
@@ -79,7 +81,10 @@ type Opener struct {
 }
 
 // NewOpener returns an Opener that acts as the ring itself.
-func NewOpener(cfg Config) *Opener { return &Opener{cfg: cfg} }
+func NewOpener(cfg Config) *Opener {
+	cfg.Web = cmp.Or(cfg.Web, &webclient.Pool{Dial: cfg.Dial})
+	return &Opener{cfg: cfg}
+}
 
 // For returns an Opener whose archives act, and are audited, as p. p needs access.Curate.
 func (o *Opener) For(p catalog.Principal) *Opener { return &Opener{cfg: o.cfg, by: p} }
@@ -87,7 +92,7 @@ func (o *Opener) For(p catalog.Principal) *Opener { return &Opener{cfg: o.cfg, b
 // Open returns the archive that is registered under an AE title. It does not connect yet. The error
 // wraps status.ErrNotFound if the title has no address.
 func (o *Opener) Open(_ context.Context, title string) (Archive, error) {
-	web, err := Web(o.cfg.Settings, title, o.cfg.Dial)
+	web, err := o.cfg.Web.Open(o.cfg.Settings, title)
 	if err != nil {
 		return nil, err
 	}
@@ -101,14 +106,7 @@ func (o *Opener) Open(_ context.Context, title string) (Archive, error) {
 // Web returns a client for the AE's DICOMweb server, or nil if it has none. The client asks no
 // policy and writes no audit record.
 func Web(settings setting.Source, title string, dial webclient.Dialer) (*webclient.Client, error) {
-	server, err := setting.WebPeers.Key(title).Get(settings)
-	switch {
-	case errors.Is(err, catalog.ErrNotFound):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	return webclient.New(server, dial), nil
+	return (&webclient.Pool{Dial: dial}).Open(settings, title)
 }
 
 // archive adapts an exchange.Session to Archive.

@@ -9,6 +9,7 @@ import (
 
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/refusal"
 	"osteon/node/auth"
 	"osteon/node/config"
@@ -32,6 +33,7 @@ type AETest struct {
 
 // aeAPI serves the registry of AEs and of the CAs that prove them.
 type aeAPI struct {
+	web      *webclient.Pool
 	member   *member.Member
 	registry *auth.Registry
 	dialer   *auth.Dialer

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/exchange"
-	"osteon/dicomsvc/peer"
 	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/status"
 	"osteon/node/config"
@@ -19,8 +18,8 @@ import (
 type DICOMweb struct {
 	// URL is the base URL, such as https://pacs.example.org/dicom-web.
 	URL string `json:"url"`
-	// Auth is token, password or empty. A request that has it but lacks the secret keeps the stored
-	// secret, unless the URL names another server.
+	// Auth is token, password, oauth, command or empty. A request that has it but lacks the secret
+	// keeps the stored secret, unless the URL names another server.
 	Auth string `json:"auth,omitempty"`
 	User string `json:"user,omitempty"`
 	// Token and Password are never returned.
@@ -28,11 +27,22 @@ type DICOMweb struct {
 	Password string `json:"password,omitempty"`
 	// CA holds the trusted CA certificates in PEM. Default: the system's CAs.
 	CA string `json:"ca,omitempty"`
+	// TokenURL issues tokens for OAuth client credentials.
+	TokenURL string `json:"token_url,omitempty"`
+	ClientID string `json:"client_id,omitempty"`
+	// ClientSecret is never returned.
+	ClientSecret string `json:"client_secret,omitempty"`
+	// Scope lists the OAuth scopes, separated by spaces.
+	Scope string `json:"scope,omitempty"`
+	// TokenCommand names an entry of token_commands in each node's configuration file.
+	TokenCommand string `json:"token_command,omitempty"`
 }
 
 const (
 	authToken    = "token"
 	authPassword = "password"
+	authOAuth    = "oauth"
+	authCommand  = "command"
 	// webPeerEdition is the first edition in which every node can call a DICOMweb server.
 	webPeerEdition = 5
 	// Nowhere as the only origin of an AE lets nobody connect under its title.
@@ -45,11 +55,19 @@ func (h *aeAPI) shownWeb(title string) *DICOMweb {
 	if err != nil {
 		return nil
 	}
-	shown := &DICOMweb{URL: stored.URL, User: stored.User, CA: stored.CA}
-	if stored.Token != "" {
+	shown := &DICOMweb{
+		URL: stored.URL, User: stored.User, CA: stored.CA,
+		TokenURL: stored.TokenURL, ClientID: stored.ClientID, Scope: stored.Scope, TokenCommand: stored.TokenCommand,
+	}
+	switch {
+	case stored.Token != "":
 		shown.Auth = authToken
-	} else if stored.Password != "" {
+	case stored.Password != "":
 		shown.Auth = authPassword
+	case stored.TokenURL != "":
+		shown.Auth = authOAuth
+	case stored.TokenCommand != "":
+		shown.Auth = authCommand
 	}
 	return shown
 }
@@ -74,18 +92,27 @@ func (h *aeAPI) webCommands(title string, web *DICOMweb) ([]catalog.Command, err
 		return nil, nil
 	case web == nil:
 		return []catalog.Command{key.Remove()}, nil
-	case !h.member.Catalog().Reached(webPeerEdition):
+	case !h.member.Catalog().Reached(webPeerEdition),
+		web.TokenURL+web.TokenCommand != "" && !h.member.Catalog().Reached(catalog.EditionRecords):
 		return nil, fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
 	}
 	server := setting.WebPeer{
 		URL: strings.TrimSpace(web.URL), User: web.User, Token: strings.TrimSpace(web.Token), Password: web.Password, CA: web.CA,
+		TokenURL: strings.TrimSpace(web.TokenURL), ClientID: strings.TrimSpace(web.ClientID), Scope: web.Scope,
+		ClientSecret: strings.TrimSpace(web.ClientSecret), TokenCommand: strings.TrimSpace(web.TokenCommand),
 	}
-	if web.Auth != "" && server.Token+server.Password == "" {
+	if web.Auth != "" && server.Token+server.Password+server.ClientSecret+server.TokenCommand == "" {
 		switch same := webclient.SameOrigin(server.URL, stored.URL); {
 		case same && web.Auth == authToken && stored.Token != "":
 			server.Token = stored.Token
 		case same && web.Auth == authPassword && stored.Password != "":
 			server.Password = stored.Password
+		case same && web.Auth == authOAuth && stored.ClientSecret != "" && server.TokenURL == stored.TokenURL:
+			server.ClientSecret = stored.ClientSecret
+		case web.Auth == authOAuth:
+			return nil, fmt.Errorf("%w: give the client secret; a stored one is kept only for the same server and token URL", config.ErrUsage)
+		case web.Auth == authCommand:
+			return nil, fmt.Errorf("%w: give the name of the token command", config.ErrUsage)
 		default:
 			return nil, fmt.Errorf("%w: give the token or password; a stored one is kept only for the same server", config.ErrUsage)
 		}
@@ -110,19 +137,21 @@ func (h *aeAPI) testWeb(ctx context.Context, title string, server setting.WebPee
 // session connects to the AE that the path names, over DICOMweb if it has a URL.
 func (h *exchangeAPI) session(c call) (*exchange.Session, error) {
 	title := c.path("title")
-	web, err := peer.Web(h.member.Catalog(), title, h.member.Env().Dial)
+	web, err := h.web.Open(h.member.Catalog(), title)
 	return h.fetcher.Connect(c.by, title, web), err
 }
 
-// search sends one QIDO-RS request, and returns the step that failed.
+// search tries QIDO-RS, and returns the step that failed.
 func (h *aeAPI) search(ctx context.Context, server setting.WebPeer) (step string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*aeTestPatience)
 	defer cancel()
-	client := webclient.New(server, h.member.Env().Dial)
+	client := h.web.Client(server)
 	defer client.Close()
 	switch err = client.Ping(ctx); {
 	case err == nil:
 		return "", nil
+	case errors.Is(err, webclient.ErrToken):
+		return "token", err
 	case webclient.StatusOf(err) != 0 || errors.Is(err, webclient.ErrAnswer) || errors.Is(err, webclient.ErrRedirect):
 		return "search", err
 	}
@@ -131,5 +160,6 @@ func (h *aeAPI) search(ctx context.Context, server setting.WebPeer) (step string
 
 var webRemedies = map[string]string{
 	"connect": "check that the server is up and that no firewall blocks it; if a private CA signed its certificate, register that CA with it",
+	"token":   "check the OAuth settings, or token_commands in the node's configuration file",
 	"search":  "check the base URL and the token or password",
 }

@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/parse"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
@@ -51,6 +52,7 @@ type FetchRequest struct {
 
 // exchangeAPI finds and fetches studies at other archives, and lists what waits to be sent to them.
 type exchangeAPI struct {
+	web        *webclient.Pool
 	member     *member.Member
 	query      *query.Service
 	backlog    *backlog.Queue

@@ -142,11 +142,11 @@ func New(cfg Config) *Server {
 		token: &tokenAPI{member: m, cat: m.Catalog(), owners: owners, now: env.Now, log: env.Log},
 		ae: &aeAPI{
 			member: m, registry: cfg.Registry, dialer: cfg.Dialer, refusals: cfg.Refusals,
-			title: cfg.AETitle, now: env.Now, log: env.Log,
+			title: cfg.AETitle, web: cfg.Transfer.Web, now: env.Now, log: env.Log,
 		},
 		peer: &exchangeAPI{
 			member: m, query: cfg.Query, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
-			commitment: cfg.Commitment, issuer: cfg.Issuer, now: env.Now, log: env.Log,
+			commitment: cfg.Commitment, issuer: cfg.Issuer, web: cfg.Transfer.Web, now: env.Now, log: env.Log,
 		},
 		history:   &historyAPI{history: cfg.History},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},

@@ -40,6 +40,8 @@ type Config struct {
 
 	// RootKey says what locks the file root.key.
 	RootKey RootKeyConfig `yaml:"root_key" json:"root_key,omitzero"`
+	// TokenCommands print bearer tokens for DICOMweb servers.
+	TokenCommands []TokenCommand `yaml:"token_commands" json:"token_commands,omitempty"`
 
 	// Survive is what new packs shall survive: node, site, site+node, two-sites; empty: the strongest of
 	// site+node, site and node that the ring can meet.

@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/url"
 	"os"
 	"syscall"
 	"time"
@@ -29,6 +31,9 @@ type Env struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to C-MOVE destinations.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Proxy chooses the HTTP proxy for DICOMweb servers and webhooks. By default, the real network
+	// follows HTTPS_PROXY, HTTP_PROXY and NO_PROXY, and a replaced Dial has no proxy.
+	Proxy func(*http.Request) (*url.URL, error)
 	// Raft changes sizes and timings of Raft before it is opened; nil leaves the standard ones.
 	Raft func(*ring.Config)
 }
@@ -52,6 +57,9 @@ func (e Env) Filled() Env {
 	}
 	if e.Listen == nil {
 		e.Listen = listen
+	}
+	if e.Proxy == nil && e.Dial == nil {
+		e.Proxy = http.ProxyFromEnvironment
 	}
 	if e.Dial == nil {
 		e.Dial = (&net.Dialer{}).DialContext

@@ -50,6 +50,7 @@ func (c *Config) Validate() error {
 	}
 	c.HL7.validate(fault)
 	c.Share.validate(fault)
+	validateTokenCommands(c.TokenCommands, fault)
 	c.RootKey.Source().validate("root_key", fault)
 	c.RootKey.Previous.validate("root_key.previous", fault)
 	if _, err := link.ParseBulk(c.Link.Bulk); err != nil {

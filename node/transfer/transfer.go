@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/migrate/verify"
 	"osteon/dicomsvc/peer"
+	"osteon/dicomsvc/peer/webclient"
 	"osteon/dicomsvc/pixel"
 	"osteon/dicomsvc/route"
 	"osteon/dicomsvc/share"
@@ -46,6 +47,8 @@ type Config struct {
 type Services struct {
 	// Peers opens other archives.
 	Peers *peer.Opener
+	// Web makes the clients of DICOMweb servers.
+	Web *webclient.Pool
 	// Importer stores uploaded files.
 	Importer *importer.Service
 	// Verify makes the inventory and the report of a migration.
@@ -71,8 +74,11 @@ type Services struct {
 
 // New connects the services. Their background work begins with Run.
 func New(cfg Config) *Services {
-	s := &Services{}
-	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Dial: cfg.Env.Dial})
+	s := &Services{Web: &webclient.Pool{Dial: cfg.Env.Dial, Proxy: cfg.Env.Proxy, Log: cfg.Env.Log}}
+	if cfg.Settings != nil {
+		s.Web.Command = tokenCommands(cfg.Settings.TokenCommands).run
+	}
+	s.Peers = peer.NewOpener(peer.Config{Guard: cfg.Archive.Guard(), Fetcher: cfg.Archive.Fetcher(), Settings: cfg.Catalog, Web: s.Web})
 	s.openMigrations(cfg)
 	s.openReadThrough(cfg)
 	s.Projects = newProjects(cfg)

@@ -63,4 +63,6 @@ func TestStoredBytesOfTheCompressionJob(t *testing.T) {
 func TestStoredBytesOfAWebPeer(t *testing.T) {
 	stores(t, WebPeers.Key("OLD"), WebPeer{URL: "https://old/dw", Token: "t", User: "u", Password: "p", CA: "c"},
 		"ae/dicomweb/OLD", `{"url":"https://old/dw","token":"t","user":"u","password":"p","ca":"c"}`)
+	stores(t, WebPeers.Key("OLD"), WebPeer{URL: "u", TokenURL: "t", ClientID: "i", ClientSecret: "s", Scope: "a b", TokenCommand: "c"},
+		"ae/dicomweb/OLD", `{"url":"u","token_url":"t","client_id":"i","client_secret":"s","scope":"a b","token_command":"c"}`)
 }

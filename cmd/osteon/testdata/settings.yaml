@@ -46,6 +46,7 @@ sections:
   copy: The [off-ring copy](guide/off-ring-copy.md). Use the same values on all nodes.
   audit: The [audit log](guide/audit.md).
   root_key: What [locks the root key](guide/root-key.md). Without these settings, `root.key` is a plain file. After a change, the node moves its key at the next start.
+  token_commands: Programs that print a [token for a DICOMweb server](guide/dicomweb-peers.md#tokens-that-expire). Use the same entries on all nodes.
   aes: AEs that only this node knows. Prefer `osteon ae add`, which registers an AE on all nodes.
 settings:
   dir: The node's data directory.
@@ -143,6 +144,9 @@ settings:
   root_key.command: A program and its arguments. It must print the same secret of 32 to 4096 bytes every time, within 30 seconds. No shell reads the list.
   root_key.previous.tpm: The TPM that locked the key so far. Set it only to move away from that TPM.
   root_key.previous.command: The command that locked the key so far. Set it only to move away from that command or its secret.
+  token_commands[].name: The name for `osteon ae add --dicomweb-token-command`.
+  token_commands[].url: The base URL of the only server that gets the tokens.
+  token_commands[].command: A program and its arguments. It must print only the token, in up to 8192 bytes and within 30 seconds. No shell reads the list.
   aes[].title: The AE title.
   aes[].address: The `host:port` at which the AE listens. Without one, the AE can call but cannot be a C-MOVE destination.
   aes[].addresses: Further addresses, tried in order if `address` does not answer.

@@ -93,6 +93,8 @@ type Entry struct {
 	Problems  []Problem `json:"problems,omitempty"`
 	// Unchecked counts the de-identified images among Sent that may show text. It needs edition 6.
 	Unchecked int `json:"unchecked,omitempty"`
+	// Duplicates counts the objects among Sent that the destination had already. It needs edition 6.
+	Duplicates int `json:"duplicates,omitempty"`
 
 	// Round counts the requests for this entry, Turn the attempts that were begun, and Retries how
 	// often a person has queued it again.

@@ -5,11 +5,11 @@ package webclient
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -26,13 +26,20 @@ type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 // A Client calls one server. It is for one goroutine.
 type Client struct {
 	server setting.WebPeer
-	http   *http.Client
+	*shared
+	http *http.Client
+	log  *slog.Logger
+	// isProbing is set during Ping, which reports a busy server instead of waiting for it.
+	isProbing bool
 	// longest holds the longest page so far, by level. A shorter page was not capped.
 	longest map[string]int
 }
 
 // Check returns an error that says what is wrong with the settings of a server.
 func Check(s setting.WebPeer) error {
+	if err := checkRenewal(s); err != nil {
+		return err
+	}
 	u, err := url.Parse(s.URL)
 	switch {
 	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || len(s.URL) > urlBytesMax:
@@ -65,24 +72,7 @@ func Check(s setting.WebPeer) error {
 
 // New returns a client for a server whose settings passed Check. It connects when it is first used.
 func New(server setting.WebPeer, dial Dialer) *Client {
-	secure := &tls.Config{MinVersion: tls.VersionTLS12}
-	if server.CA != "" {
-		secure.RootCAs = x509.NewCertPool()
-		secure.RootCAs.AppendCertsFromPEM([]byte(server.CA))
-	}
-	server.URL = strings.TrimRight(server.URL, "/")
-	return &Client{server: server, longest: map[string]int{}, http: &http.Client{
-		CheckRedirect: checkRedirect,
-		Transport: &http.Transport{
-			DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-				ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-				defer cancel()
-				return dial(ctx, network, address)
-			},
-			TLSClientConfig: secure, TLSHandshakeTimeout: connectTimeout, IdleConnTimeout: idleTimeout,
-			DisableCompression: true, // servers compress images more slowly than a LAN carries them
-		},
-	}}
+	return (&Pool{Dial: dial}).Client(server)
 }
 
 // Close ends the open connections.
@@ -116,6 +106,10 @@ func (e *HTTPError) Error() string {
 		advice = "check the token or password, and its rights at the server"
 	case http.StatusNotFound:
 		advice = "check the base URL, and that the server has the study"
+	case http.StatusTooManyRequests:
+		advice = "try again later, or raise its quota"
+	case http.StatusProxyAuthRequired:
+		advice = "check the user and password in the node's HTTP_PROXY"
 	case http.StatusNotAcceptable:
 		advice = "it must offer DICOM JSON, and instances in their stored transfer syntax"
 	}
@@ -164,15 +158,13 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	var response *http.Response
 	if err == nil {
 		request.Header = header
-		if c.server.Token != "" {
-			header.Set("Authorization", "Bearer "+c.server.Token)
-		} else if c.server.User != "" {
-			request.SetBasicAuth(c.server.User, c.server.Password)
-		}
-		response, err = c.http.Do(request)
+		response, err = c.authorized(request)
 	}
 	if err != nil {
 		cancel(nil)
+		if errors.Is(err, ErrToken) {
+			return nil, err
+		}
 		var withURL *url.Error
 		if errors.As(err, &withURL) {
 			err = withURL.Err
@@ -181,16 +173,6 @@ func (c *Client) do(ctx context.Context, method, path string, header http.Header
 	}
 	response.Body = &download{response.Body, watchdog, cancel}
 	return response, nil
-}
-
-// get returns a successful response, or an error.
-func (c *Client) get(ctx context.Context, path, accept string) (*http.Response, error) {
-	response, err := c.do(ctx, http.MethodGet, path, http.Header{"Accept": {accept}}, nil)
-	if err == nil && response.StatusCode/100 != 2 {
-		response.Body.Close()
-		return nil, &HTTPError{response.StatusCode}
-	}
-	return response, err
 }
 
 // An upload restarts the watchdog whenever the server takes more bytes.

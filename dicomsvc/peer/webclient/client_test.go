@@ -113,6 +113,8 @@ func TestCheckRefusesBadSettings(t *testing.T) {
 	for _, s := range []setting.WebPeer{
 		{URL: "pacs/dw"}, {URL: "https://u:secret@pacs"}, {URL: "https://pacs/studies"}, {URL: "https://pacs?key=secret"},
 		{URL: "https://pacs", User: "u"}, {URL: "https://pacs", Token: "secret\nX: y"}, {URL: "https://pacs", CA: "secret"},
+		{URL: "https://pacs", TokenCommand: "/bin/echo token"}, {URL: "https://pacs", TokenCommand: "a", Token: "secret"},
+		{URL: "https://pacs", ClientID: "c"}, {URL: "https://pacs", TokenURL: "http://login", ClientID: "c", ClientSecret: "secret"},
 	} {
 		if err := Check(s); err == nil || strings.Contains(err.Error(), "secret@") {
 			t.Errorf("%+v: %v", s, err)
@@ -124,9 +126,13 @@ func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`[{"0020000D":{"vr":"UI","Value":["1"]}}]`))
 	f.Add([]byte("--b\r\n\r\nDICM\r\n--b--\r\n"))
 	f.Fuzz(func(t *testing.T, answer []byte) {
+		if pause := retryAfter(http.Header{"Retry-After": {string(answer)}}); pause < 0 || pause > retryAfterMax {
+			t.Errorf("a pause of %v", pause)
+		}
 		_, receipt := refusalsIn(answer, nil)
 		for _, err := range []error{
 			receipt,
+			readPlain(bytes.NewReader(answer), func(string, string, io.Reader) error { return nil }),
 			readMatches(bytes.NewReader(answer), func(*dicom.Dataset, int) bool { return true }),
 			readInstances("multipart/related; boundary=b", bytes.NewReader(answer), func(string, string, io.Reader) error { return nil }),
 		} {

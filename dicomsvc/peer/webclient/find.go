@@ -13,16 +13,24 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dimse"
 )
 
 const acceptJSON = "application/dicom+json, application/json;q=0.9"
 
-// Ping asks for one study, to show that the server is reachable, takes the credentials and speaks
-// QIDO-RS.
+// Ping shows that the server is reachable, takes the credentials and speaks QIDO-RS. It asks for
+// one study, and then searches as Find does, for a day that costs the server little.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := c.page(ctx, "/studies?limit=1", func(*dicom.Dataset) bool { return false })
-	return err
+	c.isProbing = true
+	defer func() { c.isProbing = false }()
+	if _, err := c.page(ctx, "/studies?limit=1", noMore); err != nil {
+		return err
+	}
+	q, err := queryOf(dicom.ItemWith(dicom.QueryRetrieveLevel, "STUDY", dicom.StudyDate, "19700102",
+		dicom.PatientID, "", dicom.NumberOfStudyRelatedInstances, ""))
+	if err != nil {
+		return err
+	}
+	return c.pages(ctx, q, noMore)
 }
 
 // Find implements remote.Finder by QIDO-RS. keys are those of a C-FIND at the Study Root.
@@ -34,8 +42,12 @@ func (c *Client) Ping(ctx context.Context) error {
 func (c *Client) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
 	return func(yield func(*dicom.Dataset, error) bool) {
 		q, err := queryOf(keys)
+		list := c.pages
+		if q.unique == dicom.SeriesInstanceUID {
+			list = c.seriesPages
+		}
 		if err == nil {
-			err = c.pages(ctx, q, func(match *dicom.Dataset) bool { return yield(match, nil) })
+			err = list(ctx, q, func(match *dicom.Dataset) bool { return yield(match, nil) })
 		}
 		if err != nil {
 			yield(nil, err)
@@ -43,12 +55,14 @@ func (c *Client) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom
 	}
 }
 
-// A query is a QIDO-RS request without its paging.
+// A query is a QIDO-RS request without its offset.
 type query struct {
 	level, target string
 	unique        dicom.Tag
 	// single is set if the query names one record by its UID.
 	single bool
+	// size is how many matches a page asks for.
+	size int
 }
 
 func queryOf(keys *dicom.Dataset) (query, error) {
@@ -105,62 +119,6 @@ func pathOf(uids ...string) (path string, err error) {
 // idOf tells matches apart. An archive may list a study once for each patient that it is under.
 func (q query) idOf(match *dicom.Dataset) string {
 	return match.String(q.unique) + "\x00" + match.String(dicom.PatientID)
-}
-
-// pages calls each for every match, until each returns false. A page begins with the last match of
-// the page before. If it does not, matches have moved and some may have been skipped.
-func (c *Client) pages(ctx context.Context, q query, each func(*dicom.Dataset) bool) error {
-	seen := map[string]bool{}
-	var last string
-	var withheld, moved bool
-	for number, offset := 0, 0; ; number++ {
-		target := fmt.Sprintf("%s&limit=%d", q.target, pageSize)
-		if offset > 0 {
-			target += fmt.Sprintf("&offset=%d", offset)
-		}
-		before, count, fresh, stopped, joined := last, 0, 0, false, number == 0 || last == ""
-		more, err := c.page(ctx, target, func(match *dicom.Dataset) bool {
-			count, last = count+1, q.idOf(match)
-			if seen[last] {
-				joined = joined || last == before
-				moved = moved || number > 0 && fresh > 0
-				return true
-			}
-			seen[last], fresh, moved = true, fresh+1, moved || !joined
-			stopped = !each(match)
-			return !stopped
-		})
-		switch status := StatusOf(err); {
-		case stopped:
-			return nil
-		case number == 0 && status == http.StatusNotFound && q.unique != dicom.StudyInstanceUID:
-			return nil
-		case number == 0 && (status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge):
-			return fmt.Errorf("%w (%w)", err, &dimse.StatusError{Status: dimse.StatusCannotUnderstand})
-		case number == 1 && slices.Contains(offsetRefusals, status): // as if it had ignored the offset
-		case err != nil:
-			return err
-		}
-		if fresh > 0 {
-			withheld = more
-		}
-		isShort := !more && (q.single || count < c.longest[q.level])
-		if c.longest[q.level] = max(c.longest[q.level], count); fresh == 0 || isShort {
-			break
-		}
-		if offset += count - 1; count == 1 { // a page of one match leaves no room for an overlap
-			offset, last = offset+1, ""
-		}
-	}
-	if withheld || moved {
-		return &dimse.StatusError{Status: dimse.StatusCancel}
-	}
-	return nil
-}
-
-// offsetRefusals are the answers of servers that do not take an offset, or none past the end.
-var offsetRefusals = []int{
-	http.StatusBadRequest, http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable, http.StatusNotImplemented,
 }
 
 // page sends one request. more is true if the server warns that it has more matches (PS3.18 8.3.4.4).

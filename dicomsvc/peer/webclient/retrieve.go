@@ -13,7 +13,10 @@ import (
 	"osteon/dicomsvc/dicom"
 )
 
-const acceptAsStored = `multipart/related; type="application/dicom"; transfer-syntax=*`
+const (
+	acceptAsStored = `multipart/related; type="application/dicom"; transfer-syntax=*`
+	acceptPlain    = `application/dicom; transfer-syntax=*`
+)
 
 // Retrieve gets a study, a series or an instance by WADO-RS, in the stored transfer syntax. uids
 // are the Study, Series and SOP Instance UID, as far as they are needed. each gets every instance:
@@ -24,7 +27,13 @@ func (c *Client) Retrieve(ctx context.Context, uids []string, each func(instance
 	if err != nil {
 		return err
 	}
-	response, err := c.get(ctx, path, acceptAsStored)
+	var response *http.Response
+	isInstance := len(uids) == 3
+	if isInstance {
+		response, err = c.getInstance(ctx, path)
+	} else {
+		response, err = c.get(ctx, path, acceptAsStored)
+	}
 	if err != nil {
 		return err
 	}
@@ -32,11 +41,41 @@ func (c *Client) Retrieve(ctx context.Context, uids []string, each func(instance
 	if response.StatusCode == http.StatusNoContent {
 		return nil
 	}
-	err = readInstances(response.Header.Get("Content-Type"), response.Body, each)
+	contentType := response.Header.Get("Content-Type")
+	if isInstance && response.StatusCode == http.StatusOK && boundaryOf(contentType) == "" {
+		return readPlain(response.Body, each)
+	}
+	err = readInstances(contentType, response.Body, each)
 	if err == nil && response.StatusCode == http.StatusPartialContent {
 		err = &HTTPError{response.StatusCode}
 	}
 	return err
+}
+
+// getInstance asks for one instance in the form that worked last, and then in the other. Not every
+// server takes an Accept header with both.
+func (c *Client) getInstance(ctx context.Context, path string) (*http.Response, error) {
+	first, second := acceptAsStored, acceptPlain
+	if c.isPlain.Load() {
+		first, second = second, first
+	}
+	response, err := c.get(ctx, path, first)
+	switch StatusOf(err) {
+	case http.StatusBadRequest, http.StatusNotAcceptable, http.StatusUnsupportedMediaType:
+		if response, err = c.get(ctx, path, second); err == nil {
+			c.isPlain.Store(second == acceptPlain)
+		}
+	}
+	return response, err
+}
+
+// readPlain reads an answer that is one Part 10 file.
+func readPlain(body io.Reader, each func(instance, transferSyntax string, body io.Reader) error) error {
+	meta, syntax, data, err := dicom.ReadPart10(unbroken{body})
+	if err != nil {
+		return fmt.Errorf("%w: it is neither multipart/related nor a DICOM file: check the base URL", ErrAnswer)
+	}
+	return each(meta.String(dicom.MediaStorageSOPInstanceUID), syntax, data)
 }
 
 func readInstances(contentType string, body io.Reader, each func(instance, transferSyntax string, body io.Reader) error) error {

@@ -10,6 +10,7 @@ import (
 	"net/textproto"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dimse"
 )
 
 // A File is an instance to be sent.
@@ -24,6 +25,14 @@ type Refusal struct {
 	SOPInstanceUID string
 	// Reason is the Failure Reason (0008,1197), or 0 if the server gave none.
 	Reason uint16
+}
+
+// azureDuplicate is the Failure Reason 45070 in the conformance statement of Azure's DICOM service.
+const azureDuplicate = 0xB00E
+
+// IsDuplicate reports whether the server refused the instance because it has it already.
+func (r Refusal) IsDuplicate() bool {
+	return r.Reason == dimse.StatusDuplicateInstance || r.Reason == azureDuplicate
 }
 
 // Send stores files at the server in one STOW-RS request. It returns every file that the server's

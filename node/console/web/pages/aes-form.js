@@ -222,20 +222,38 @@ function webEditor({ dicomweb: web }) {
   const user = input({ value: web?.user, autocomplete: "off" });
   const secret = input({ type: "password", autocomplete: "new-password" });
   const ca = linesInput(web?.ca ? [web.ca] : []);
+  const tokenURL = input({ value: web?.token_url });
+  const clientID = input({ value: web?.client_id, autocomplete: "off" });
+  const scope = input({ value: web?.scope });
+  const command = input({ value: web?.token_command });
+  const credentials = () => {
+    switch (auth.value) {
+      case "password":
+        return { user: user.value.trim(), password: secret.value };
+      case "oauth":
+        return { token_url: tokenURL.value, client_id: clientID.value, client_secret: secret.value, scope: scope.value };
+      case "command":
+        return { token_command: command.value };
+      default:
+        return { token: secret.value };
+    }
+  };
   return {
     content: section("DICOMweb server",
       columns(
         field("DICOMweb URL", url, "Searches and migrations use it instead of the address and port."),
         field("Sign in with", auth),
         field("User name", user, "Only with a password."),
-        field("Token or password", secret, web?.auth ? "Leave it empty to keep the stored one." : "It is not shown again.")),
+        field("Token or password", secret, web?.auth ? "Leave it empty to keep the stored one." : "It is not shown again."),
+        field("OAuth token URL", tokenURL, "Only with OAuth."),
+        field("OAuth client ID", clientID, "Enter the client secret as the password."),
+        field("OAuth scope", scope, "Separate several scopes with spaces."),
+        field("Token command", command, "A name under token_commands in each node's configuration file.")),
       field("CA certificate", ca, "PEM text, if a private CA signed the server's certificate.")),
     read() {
       if (url.value.trim() === "") return { dicomweb: undefined };
       if (secret.value && !auth.value) throw new Error("Choose whether the secret is a token or a password");
-      const credentials = auth.value === "password"
-        ? { user: user.value.trim(), password: secret.value } : { token: secret.value };
-      return { dicomweb: { url: url.value.trim(), auth: auth.value, ca: ca.value, ...credentials } };
+      return { dicomweb: { url: url.value.trim(), auth: auth.value, ca: ca.value, ...credentials() } };
     },
   };
 }

@@ -42,7 +42,10 @@ export const degradedPolicies = {
 };
 
 /** @type {Record<string, string>} */
-export const webAuths = { "": "Nothing", token: "A bearer token", password: "A user name and password" };
+export const webAuths = {
+  "": "Nothing", token: "A bearer token", password: "A user name and password",
+  oauth: "OAuth client credentials", command: "A token command",
+};
 
 /**
  * @param {Record<string, string[]>} options
@@ -81,8 +84,10 @@ export function settingsOf(ae) {
   return [
     ["Address", addressesOf(ae).join(", ")],
     ["DICOMweb URL", web?.url ?? ""],
-    ["Signs in to DICOMweb with", web?.auth ? [webAuths[web.auth], web.user].filter(Boolean).join(": ") : ""],
-    ["DICOMweb token or password", web?.token || web?.password ? "A new one" : ""],
+    ["Signs in to DICOMweb with", web?.auth ? [webAuths[web.auth], web.user, web.client_id, web.token_command].filter(Boolean).join(": ") : ""],
+    ["DICOMweb token or password", web?.token || web?.password || web?.client_secret ? "A new one" : ""],
+    ["OAuth token URL", web?.token_url ?? ""],
+    ["OAuth scope", web?.scope ?? ""],
     ["CA for DICOMweb", web?.ca?.trim() ?? ""],
     ["May call from", originsOf(ae) || "Any address"],
     ["May", phrase(services, Object.keys(services).filter((name) => ae.services?.includes(name)))],

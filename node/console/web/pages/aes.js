@@ -25,6 +25,7 @@ const echoFailures = {
   connect: ["cannot be reached", "Check that it is on, that its address is right, and that no firewall blocks it."],
   associate: ["did not accept the call", "Check its AE title here, and register this archive on the device."],
   echo: ["accepted the call, but failed the C-ECHO", "Look at the device's own log."],
+  token: ["was not called, because the node got no token", "Check its OAuth settings or its token command."],
   search: ["did not answer a DICOMweb search", "Check its URL, and its token or password."],
   release: ["answered, but did not end the call properly", "Look at the device's own log."],
 };

@@ -135,6 +135,7 @@ function objectsOf(e) {
     h("span", { class: "nowrap" }, `${number(e.sent)} of ${number(e.instances)} sent`),
     e.state === "sending" && progress(`Sending to ${e.to}`, e.sent / e.instances),
     !!e.unchecked && note(`${count(e.unchecked, "image")} with unchecked pixels`),
+    !!e.duplicates && note(`The destination kept its earlier copy of ${count(e.duplicates, "object")}`),
     missing && row(button(missing, () => showProblems(e), { kind: "small" })));
 }
 
