@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/webhook"
@@ -20,7 +21,7 @@ type routeHostAllowCmd struct {
 	Host      string `arg:"" help:"HOST[:PORT] for HTTPS, or http://HOST[:PORT] for a host without TLS."`
 	Names     bool   `help:"Add the patient's name and ID and the accession number to events that are not de-identified."`
 	CA        string `name:"ca" help:"PEM file of the authority that signed the host's certificate. Default: the system's authorities." placeholder:"FILE"`
-	NewSecret bool   `help:"Replace the secret. The old one stops working at once."`
+	NewSecret bool   `help:"Replace the secret. Events are also signed with the old one for 24 hours."`
 }
 
 func (c routeHostAllowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) (err error) {
@@ -34,6 +35,11 @@ func (c routeHostAllowCmd) Run(ctx context.Context, g *Globals, client *admin.Cl
 	}
 	return g.print(a, func(w io.Writer) {
 		printWebhookHosts(w, a.Host)
+		if !a.OldSecretUntil.IsZero() {
+			fmt.Fprintf(w, "\nEvents are also signed with the old secret until %s.\n", a.OldSecretUntil.Format(time.RFC3339))
+		} else if c.NewSecret {
+			fmt.Fprintln(w, "\nFrom now on, events are signed only with the new secret.")
+		}
 		if a.Secret == "" {
 			fmt.Fprintln(w, "\nThe secret is unchanged. --new-secret replaces it.")
 		} else {

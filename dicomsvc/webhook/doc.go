@@ -5,5 +5,5 @@
 // Requests are signed as Standard Webhooks (standardwebhooks.com) describes.
 //
 // The Sink checks the list when a route is saved and again before each request. It follows no
-// redirect, uses no proxy, and keeps no text of an answer.
+// redirect and keeps no text of an answer. A proxy is asked only for hosts on the list.
 package webhook

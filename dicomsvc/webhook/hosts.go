@@ -38,6 +38,8 @@ type Host struct {
 	CA        string    `json:"ca,omitempty"`
 	AllowedBy string    `json:"allowed_by"`
 	Allowed   time.Time `json:"allowed"`
+	// OldSecretUntil is when the secret that was replaced last stops signing events.
+	OldSecretUntil time.Time `json:"old_secret_until,omitzero"`
 }
 
 // An AllowRequest allows a host, or replaces the options of a host that is allowed.
@@ -62,6 +64,16 @@ type document struct {
 	Version int `json:"version"`
 	Host
 	Key []byte `json:"key"`
+	// OldKey signs beside Key until OldSecretUntil. Both need edition 6.
+	OldKey []byte `json:"old_key,omitempty"`
+}
+
+// keys returns the keys that sign an event now.
+func (d document) keys(now time.Time) [][]byte {
+	if now.Before(d.OldSecretUntil) {
+		return [][]byte{d.Key, d.OldKey}
+	}
+	return [][]byte{d.Key}
 }
 
 func decode(stored []byte) (d document, err error) {
@@ -110,7 +122,7 @@ func (h *Hosts) Allow(ctx context.Context, by catalog.Principal, req AllowReques
 	}
 	d := document{Version: version, Host: Host{Host: o.String(), Names: req.Names, CA: req.CA, AllowedBy: by.Name, Allowed: h.cfg.Now().UTC()}}
 	err = h.cfg.Catalog.UpdateSetting(ctx, by, setting.WebhookHost.Key(o.address).Name(), func(was []byte) ([]byte, error) {
-		d.Key = fresh
+		d.Key, d.OldKey, d.OldSecretUntil = fresh, nil, time.Time{}
 		switch {
 		case was == nil && len(all) >= hostsMax:
 			return nil, fmt.Errorf("%w: %d hosts are allowed, which is the limit; remove one first", status.ErrConflict, hostsMax)
@@ -119,7 +131,13 @@ func (h *Hosts) Allow(ctx context.Context, by catalog.Principal, req AllowReques
 			if err != nil {
 				return nil, err
 			}
-			d.Key = old.Key
+			if d.Key = old.Key; d.Allowed.Before(old.OldSecretUntil) {
+				d.OldKey, d.OldSecretUntil = old.OldKey, old.OldSecretUntil
+			}
+		case was != nil && h.cfg.Catalog.Reached(catalog.EditionRecords):
+			if old, err := decode(was); err == nil { // a new secret also replaces an unreadable record
+				d.OldKey, d.OldSecretUntil = old.Key, d.Allowed.Add(secretOverlap)
+			}
 		}
 		return json.Marshal(d)
 	})

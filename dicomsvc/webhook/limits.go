@@ -11,6 +11,8 @@ const (
 	CABytesMax = 32 << 10
 	// secretBytes is the length of a signing key. Standard Webhooks allows 24 to 64 bytes.
 	secretBytes = 32
+	// secretOverlap is how long a replaced secret still signs, so that the receiver can change.
+	secretOverlap = 24 * time.Hour
 	// requestTimeout bounds one request from the dial to the answer's header. Standard Webhooks
 	// recommends 15 to 30 seconds.
 	requestTimeout = 30 * time.Second

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
@@ -32,6 +33,8 @@ type Config struct {
 	Header func(ctx context.Context, study string) (*dicom.Dataset, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Now    func() time.Time
+	// Proxy, if not nil, chooses the HTTP proxy of a request, as in http.Transport.
+	Proxy func(*http.Request) (*url.URL, error)
 }
 
 // A Sink calls webhooks for the send queue. It is safe for concurrent use.
@@ -76,12 +79,8 @@ func (s *Sink) deliver(ctx context.Context, job dispatch.Job) error {
 	if err != nil {
 		return err
 	}
-	signer, err := standardwebhooks.NewWebhookRaw(host.Key)
-	if err != nil {
-		return err
-	}
 	now := s.cfg.Now()
-	signature, err := signer.Sign(job.ID, now, body)
+	signature, err := sign(host.keys(now), job.ID, now, body)
 	if err != nil {
 		return err
 	}
@@ -94,6 +93,21 @@ func (s *Sink) deliver(ctx context.Context, job dispatch.Job) error {
 		return fmt.Errorf("call %s: %w", o, err)
 	}
 	return webclient.WithRetryAfter(judge(o, answer.StatusCode), answer.Header)
+}
+
+// sign returns one signature for each key. A receiver accepts an event if any of them is right.
+func sign(keys [][]byte, id string, now time.Time, body []byte) (string, error) {
+	signatures := make([]string, len(keys))
+	for i, key := range keys {
+		signer, err := standardwebhooks.NewWebhookRaw(key)
+		if err == nil {
+			signatures[i], err = signer.Sign(id, now, body)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return strings.Join(signatures, " "), nil
 }
 
 func (s *Sink) body(ctx context.Context, job dispatch.Job, names bool) ([]byte, error) {
@@ -116,7 +130,7 @@ func (s *Sink) body(ctx context.Context, job dispatch.Job, names bool) ([]byte, 
 }
 
 // post sends one request and returns the answer without its body. A bare Transport follows no
-// redirect, and this one has no proxy and dials only the address that was checked.
+// redirect, and this one dials only the address that was checked, or the node's proxy.
 func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, header http.Header, body []byte) (*http.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -126,7 +140,8 @@ func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, h
 		secure.RootCAs.AppendCertsFromPEM([]byte(ca))
 	}
 	transport := &http.Transport{
-		DialContext:     func(context.Context, string, string) (net.Conn, error) { return s.cfg.Dial(ctx, "tcp", o.address) },
+		Proxy: s.cfg.Proxy, OnProxyConnectResponse: webclient.CheckTunnel,
+		DialContext:     func(_ context.Context, _, address string) (net.Conn, error) { return s.cfg.Dial(ctx, "tcp", address) },
 		TLSClientConfig: secure, TLSHandshakeTimeout: requestTimeout,
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: answerHeaderBytesMax,
 	}
@@ -135,6 +150,7 @@ func (s *Sink) post(ctx context.Context, target *url.URL, o origin, ca string, h
 		return nil, invalid("the URL is not valid")
 	}
 	request.Header = header
+	request.URL.Host = o.address // the host is dialled, or named to the proxy, as it was checked
 	answer, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, withoutAnswerText(err)
@@ -154,7 +170,7 @@ func withoutAnswerText(err error) error {
 		return fmt.Errorf("no answer within %s", requestTimeout)
 	case errors.As(err, &certificate):
 		return fmt.Errorf("%w; if the host has a private CA, name it with osteon route host allow --ca", err)
-	case errors.Is(err, context.Canceled), errors.As(err, &network):
+	case errors.Is(err, context.Canceled), errors.Is(err, webclient.ErrProxy), errors.As(err, &network):
 		return err
 	}
 	return errors.New("the server gave no valid HTTP answer; check the URL's scheme and port")

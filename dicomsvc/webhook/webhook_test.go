@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -208,6 +209,23 @@ func TestOnlyAllowedHostsAreCalled(t *testing.T) {
 	refused(good.URL)
 	if err := f.hosts.Remove(t.Context(), ann, goodAt); !errors.Is(err, status.ErrNotFound) {
 		t.Errorf("a second removal: %v", err)
+	}
+}
+
+func TestAProxyIsAskedOnlyForAllowedHosts(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	good, other, proxy := f.allowed(http.NotFound), f.listen(nil), f.listen(nil)
+	other.Start()
+	proxy.Start()
+	f.sink.cfg.Proxy = func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }
+	if got, err := f.deliver(); err != nil || len(got) != 1 || "http://"+got[0].host != good.URL {
+		t.Errorf("an allowed host: %v, %v", got, err)
+	}
+	for _, f.job.Item.To = range []string{other.URL, proxy.URL} {
+		if got, err := f.deliver(); err == nil || len(got) > 0 {
+			t.Errorf("%s is not allowed: %v, %v", f.job.Item.To, got, err)
+		}
 	}
 }
 
