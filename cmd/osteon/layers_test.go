@@ -123,6 +123,10 @@ var rooms = map[string]int{
 	"dicomsvc/importer/media":  6,
 	"dicomsvc/wrap":            5,
 
+	"dicomsvc/importer/media/internal/deflate64": 0,
+	"dicomsvc/importer/media/internal/sevenz":    0,
+	"dicomsvc/importer/media/internal/udf":       0,
+
 	"dicomsvc/share/handout": 0,
 	"dicomsvc/share":         23,
 	"dicomsvc/route":         23,
@@ -197,6 +201,7 @@ var gates = map[string][]string{
 	"github.com/prometheus/client_golang": {"node/health", "node/disks", "node/safety"},
 	"github.com/google/go-tpm":            {"node/rootkey"},
 	"github.com/andybalholm/cascadia":     {"dicomsvc/hl7/reports/internal/markup"},
+	"github.com/bodgit/sevenzip":          {"dicomsvc/importer/media/internal/sevenz"},
 	"github.com/boombuler/barcode":        {"dicomsvc/share/handout"},
 
 	"github.com/standard-webhooks/standard-webhooks/libraries": {"dicomsvc/webhook"},

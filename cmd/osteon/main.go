@@ -57,7 +57,7 @@ type cli struct {
 	Study      studyCmd      `cmd:"" group:"Studies and patients" brief:"Find and manage studies" help:"Find, verify, correct, reject and delete studies."`
 	Patient    patientCmd    `cmd:"" group:"Studies and patients" brief:"Find, merge and correct" help:"Find, merge and correct patients."`
 	QC         qcCmd         `cmd:"" name:"qc" group:"Studies and patients" brief:"Resolve conflicting data" help:"Resolve quality control conflicts, such as different content under a known UID or two patients in one study."`
-	Import     importCmd     `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, ZIP archives and ISO images. Add PDF, JPEG, PNG, MP4 and CDA files to a patient, a study or an order."`
+	Import     importCmd     `cmd:"" group:"Studies and patients" brief:"Store discs and documents" help:"Store the DICOM files of discs, folders, archives and disc images. Add documents, pictures and videos to a patient, a study or an order."`
 	Share      shareCmd      `cmd:"" group:"Studies and patients" brief:"Share studies by link" help:"Create, list and revoke links that open studies in a browser, without an account."`
 	Export     exportCmd     `cmd:"" group:"Studies and patients" brief:"Save studies as files" help:"Write one study, or all studies, as DICOM files, with a DICOMDIR or in a ZIP file, de-identified if asked."`
 	Deidentify deidentifyCmd `cmd:"" group:"Studies and patients" brief:"Set what is anonymized" help:"Manage the de-identification profiles that exports, links, sending and routes use."`

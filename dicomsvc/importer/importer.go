@@ -1,4 +1,4 @@
-// Package importer stores the files that people bring: DICOM files, documents, ZIP archives and ISO
+// Package importer stores the files that people bring: DICOM files, documents, archives and disc
 // images. Everything goes through ingest, so it is checked, deduplicated and audited as any store is.
 package importer
 
@@ -43,8 +43,11 @@ type Config struct {
 
 // A Service imports files. It is safe for concurrent use.
 type Service struct {
-	cfg      Config
-	wrapping chan struct{} // holds a token for each document that is being wrapped
+	cfg       Config
+	wrapping  chan struct{} // holds a token for each document that is being wrapped
+	unpacking chan struct{} // holds a token for each archive that is being listed
+	// bySize is held while a document is stored. The index follows from its size.
+	bySize [documentLocks]sync.Mutex
 }
 
 // New returns a Service, and removes the temporary files that a crash has left.
@@ -52,7 +55,7 @@ func New(cfg Config) *Service {
 	if err := cfg.FS.RemoveAll(cfg.Dir); err != nil {
 		cfg.Log.Warn("temporary files of earlier imports not removed", "err", err)
 	}
-	return &Service{cfg: cfg, wrapping: make(chan struct{}, parallelDocuments)}
+	return &Service{cfg: cfg, wrapping: make(chan struct{}, parallelDocuments), unpacking: make(chan struct{}, parallelArchives)}
 }
 
 // A Request is one file to import.
@@ -96,8 +99,8 @@ type run struct {
 type upload struct {
 	media.Item
 	*spool
-	depth         int // the number of archives around it
-	skipDocuments bool
+	depth   int // the number of archives around it
+	setting media.Setting
 }
 
 // isPartial reports whether the content has ended before the file's stated size.
@@ -117,7 +120,15 @@ func (s *Service) start(ctx context.Context, r *run, req Request) (err error) {
 	item := media.Identify(media.File{Name: req.Name, Size: req.Size, Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(content.reader()), nil
 	}})
-	result, isDone := r.file(ctx, upload{Item: item, spool: content, skipDocuments: req.SkipDocuments})
+	u := upload{Item: item, spool: content}
+	if req.SkipDocuments {
+		u.setting = media.OnDisc
+	}
+	result, isDone := r.file(ctx, u)
+	if item.Kind == media.Directory && item.Err == nil {
+		result.Warning = "the disc was not checked for missing files, because its files came one by one; " +
+			"to check it, import it as an archive or with osteon import"
+	}
 	if !isDone {
 		// A browser takes no answer before it has sent everything. A failure to read changes nothing.
 		io.Copy(io.Discard, io.LimitReader((*unspooled)(content), media.ArchiveBytesMax))
@@ -135,9 +146,7 @@ func (r *run) send(result Result) {
 
 // file imports one file. isDone is set for an archive whose files have been reported instead.
 func (r *run) file(ctx context.Context, u upload) (result Result, isDone bool) {
-	if u.Kind == media.Document && u.skipDocuments {
-		u.Skip = media.BesideImages
-	}
+	u.setting.Apply(&u.Item)
 	result = ResultOf(u.Item)
 	var err error
 	switch {
@@ -145,7 +154,7 @@ func (r *run) file(ctx context.Context, u upload) (result Result, isDone bool) {
 	case u.Kind == media.DICOM:
 		err = r.dicom(ctx, u, &result)
 	case u.Kind == media.Document:
-		err = r.document(ctx, u, &result)
+		err = r.documentInTurn(ctx, u, &result)
 	default:
 		err = r.archive(ctx, u)
 		isDone = err == nil
@@ -180,7 +189,31 @@ func (u upload) whole() error {
 	return nil
 }
 
-// archive imports and reports the files of a ZIP archive or an ISO image.
+// documentInTurn stores documents of one size in turn. Two copies of a file get the same UID but
+// different times, so the second must find the first in the archive.
+func (r *run) documentInTurn(ctx context.Context, u upload, result *Result) error {
+	if r.target != nil && !r.preview {
+		if err := u.whole(); err != nil {
+			return err
+		}
+		turn := &r.bySize[u.size%documentLocks]
+		turn.Lock() // held over the store, but not over the upload
+		defer turn.Unlock()
+	}
+	return r.document(ctx, u, result)
+}
+
+func (r *run) unpack(ctx context.Context, u upload, scratch *spool) ([]media.File, error) {
+	select {
+	case r.unpacking <- struct{}{}:
+		defer func() { <-r.unpacking }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	return media.Unpack(ctx, u.Name, io.NewSectionReader(u.spool, 0, u.size), r.budget, scratch)
+}
+
+// archive imports and reports the files of an archive or a disc image.
 func (r *run) archive(ctx context.Context, u upload) error {
 	if u.depth >= nestingMax {
 		return fmt.Errorf("%w: it lies inside %d other archives; unpack it yourself and import the folder", media.ErrLimit, u.depth)
@@ -191,7 +224,9 @@ func (r *run) archive(ctx context.Context, u upload) error {
 	if r.budget == nil {
 		r.budget = media.NewBudget(u.size)
 	}
-	files, err := media.List(u.Name, u.spool, u.size, r.budget)
+	scratch := &spool{cfg: &r.cfg, err: io.EOF}
+	defer scratch.close()
+	files, err := r.unpack(ctx, u, scratch)
 	if err != nil {
 		return err
 	}
@@ -202,14 +237,14 @@ func (r *run) archive(ctx context.Context, u upload) error {
 	if len(items) == 0 {
 		return errEmptyArchive
 	}
-	skipDocuments := u.skipDocuments || media.HasImages(items)
+	setting := max(u.setting, media.SettingOf(items))
 	var group errgroup.Group
 	group.SetLimit(parallelFiles)
 	for _, item := range items {
 		if ctx.Err() != nil {
 			break
 		}
-		entry := upload{Item: item, depth: u.depth + 1, skipDocuments: skipDocuments}
+		entry := upload{Item: item, depth: u.depth + 1, setting: setting}
 		if item.Kind == media.Archive { // one at a time, because they share the budget and the disk
 			r.entry(ctx, entry, len(items))
 			continue

@@ -17,6 +17,10 @@ const (
 	parallelFiles = 4
 	// parallelDocuments is how many documents a node wraps at once. Each may hold a decoded picture.
 	parallelDocuments = 2
+	// parallelArchives is how many archives a node unpacks at once. Each may hold a large dictionary.
+	parallelArchives = 2
+	// documentLocks is the number of locks that keep equal documents apart.
+	documentLocks = 61
 	// textBytesMax bounds an attribute in a Result, as the catalog bounds it.
 	textBytesMax = 1 << 10
 	// inflatedBytesMax bounds a deflated data set that gets another patient, as ingest bounds others.

@@ -42,9 +42,12 @@ type Result struct {
 	Name    string     `json:"name"`
 	Kind    media.Kind `json:"kind"`
 	Outcome Outcome    `json:"outcome"`
+	// Content is set for pictures, videos and office files.
+	Content media.Content `json:"content,omitempty"`
 	// Reason explains the outcomes Kept, Skipped, Failed and Incomplete.
 	Reason string `json:"reason,omitempty"`
-	// Warning says that the file may belong to another person than the one it is stored under.
+	// Warning says of a DICOM file that it may belong to another person than the one it is stored
+	// under, of a document that viewers cannot show it, and of a DICOMDIR that it was not used.
 	Warning string `json:"warning,omitempty"`
 	Bytes   int64  `json:"bytes"`
 	// Of is the number of files in the archive that holds this file.
@@ -56,7 +59,7 @@ type Result struct {
 
 // ResultOf returns the Result of an item. The Outcome is empty if the item is still to be imported.
 func ResultOf(item media.Item) Result {
-	result := Result{Name: item.Name, Kind: item.Kind, Bytes: item.Size}
+	result := Result{Name: item.Name, Kind: item.Kind, Content: item.Content, Bytes: item.Size}
 	switch {
 	case item.Err != nil:
 		result.Outcome, result.Reason = Failed, item.Err.Error()

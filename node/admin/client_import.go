@@ -31,7 +31,7 @@ func (a ImportAddress) query() url.Values {
 	return query
 }
 
-// An ImportFile is a DICOM file, a document, a ZIP archive or an ISO image.
+// An ImportFile is a DICOM file, a document, an archive or a disc image.
 type ImportFile struct {
 	Name string
 	Body io.Reader

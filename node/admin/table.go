@@ -421,7 +421,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/queue/cancel", access.Send, "Take entries out of the outgoing queue.", answerTo(sendBytesMax, h.queue.cancel).withinLimits()},
 
 		// Files, discs and documents.
-		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, a ZIP archive or an ISO image.", h.imports.store()},
+		{"POST", "/v1/import", access.Store, "Import a DICOM file, a document, an archive or a disc image.", h.imports.store()},
 		{"POST", "/v1/import/preview", access.Store, "Report what the import of a file would store.", h.imports.preview()},
 		{"GET", "/v1/import/target", access.Query, "Show the patient, study or order that an import names.",
 			answer(h.imports.target).withQuery(addressQuery...).withinLimits()},

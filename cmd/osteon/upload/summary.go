@@ -13,7 +13,7 @@ import (
 	"osteon/dicomsvc/importer/media"
 )
 
-// namedMax bounds the passed-over files that the text names. The JSON names all of them.
+// namedMax bounds the pictures of a viewer that the text names. The JSON names all of them.
 const namedMax = 5
 
 // A Summary is the result of an import, or of its dry run.
@@ -32,8 +32,11 @@ type Summary struct {
 	// Kept are stored, but hidden until quality control decides.
 	Kept   []Note `json:"kept"`
 	Failed []Note `json:"failed"`
+	// Warnings name the stored files that viewers cannot show.
+	Warnings []Note `json:"warnings"`
 
-	studies map[[2]string]*Study // by patient and UID
+	studies   map[[2]string]*Study // by patient and UID
+	isGraphic map[string]bool      // by the name in Notable
 }
 
 // A Study sums up the files of one study, with the patient whom they name.
@@ -53,12 +56,16 @@ type Note struct {
 
 func newSummary(dryRun bool) *Summary {
 	return &Summary{
-		DryRun: dryRun, Studies: []*Study{}, Notable: []Note{}, Kept: []Note{}, Failed: []Note{}, studies: map[[2]string]*Study{},
+		DryRun: dryRun, Studies: []*Study{}, Notable: []Note{}, Kept: []Note{}, Failed: []Note{}, Warnings: []Note{},
+		studies: map[[2]string]*Study{}, isGraphic: map[string]bool{},
 	}
 }
 
 func (s *Summary) add(r importer.Result) {
 	note := Note{r.Name, r.Reason}
+	if r.Kind != media.DICOM && r.Warning != "" && r.Outcome != importer.Failed {
+		s.Warnings, r.Warning = append(s.Warnings, Note{r.Name, r.Warning}), ""
+	}
 	switch r.Outcome {
 	case importer.Stored, importer.Fresh:
 		s.Stored, s.Bytes = s.Stored+1, s.Bytes+r.Bytes
@@ -70,7 +77,8 @@ func (s *Summary) add(r importer.Result) {
 		s.Kept = append(s.Kept, note)
 		s.count(r)
 	case importer.Skipped:
-		if s.Skipped++; r.Kind != media.Other && r.Kind != media.Directory {
+		if s.Skipped++; r.Kind != media.Other && r.Kind != media.Directory || r.Content != "" {
+			s.isGraphic[r.Name] = r.Content == media.Graphic
 			s.Notable = append(s.Notable, note)
 		}
 	default:
@@ -97,7 +105,7 @@ func (s *Summary) sort() {
 	slices.SortFunc(s.Studies, func(a, b *Study) int {
 		return cmp.Or(cmp.Compare(a.Patient, b.Patient), cmp.Compare(a.StudyDate, b.StudyDate), cmp.Compare(a.Study, b.Study))
 	})
-	for _, notes := range [][]Note{s.Notable, s.Kept, s.Failed} {
+	for _, notes := range [][]Note{s.Notable, s.Kept, s.Failed, s.Warnings} {
 		slices.SortFunc(notes, func(a, b Note) int { return cmp.Compare(a.Name, b.Name) })
 	}
 }
@@ -110,7 +118,7 @@ func (s *Summary) Err() error {
 	case len(s.Failed) > 0:
 		return fmt.Errorf("%w: %s failed; a second run stores only what is missing", term.ErrPartly, files(len(s.Failed)))
 	case len(s.Studies) == 0:
-		return errors.New("nothing to import: there is no DICOM, PDF, JPEG, PNG, MP4 or CDA file; unpack archives other than ZIP and ISO first")
+		return errors.New("nothing to import: there is no DICOM file, document, picture or video")
 	}
 	return nil
 }
@@ -134,11 +142,20 @@ func (s *Summary) Print(w io.Writer) {
 	if s.Target != nil && len(s.Studies) > 0 {
 		line("Local patient: %s", person(*s.Target))
 	}
-	for _, n := range s.Notable[:min(len(s.Notable), namedMax)] {
+	graphics := 0
+	for _, n := range s.Notable {
+		if s.isGraphic[n.Name] {
+			if graphics++; graphics > namedMax {
+				continue
+			}
+		}
 		line("Passed over %s: %s", n.Name, n.Reason)
 	}
-	if more := len(s.Notable) - namedMax; more > 0 {
-		line("Passed over %d more like these; --json names them.", more)
+	if more := graphics - namedMax; more > 0 {
+		line("Passed over %d more of the viewer's pictures; --json names them.", more)
+	}
+	for _, n := range s.Warnings {
+		line("Warning for %s: %s", n.Name, n.Reason)
 	}
 	for _, n := range s.Kept {
 		line("Not shown %s: %s; see osteon qc list", n.Name, n.Reason)

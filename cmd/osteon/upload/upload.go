@@ -1,7 +1,7 @@
 // Package upload does the work of osteon import: it finds the files, sends several at once to a
 // node, and sums up the answers.
 //
-// Archives are read in place on this machine, so viewers and manuals never cross the network.
+// Archives are opened on this machine, so viewers and manuals never cross the network.
 package upload
 
 import (
@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -33,10 +34,15 @@ type Config struct {
 	Open   func(path string) (*os.File, error)
 	// Progress gets a progress bar if it is a terminal.
 	Progress io.Writer
+	// NewScratch returns space to unpack a solid archive. If it is nil, only small ones are read.
+	NewScratch func() *importer.Scratch
+	// OnePerson refuses to store DICOM files of several people under To.
+	OnePerson bool
 }
 
 type uploader struct {
 	Config
+	onlyDICOM bool // documents are neither sent nor counted
 
 	mu      sync.Mutex
 	summary *Summary
@@ -44,22 +50,13 @@ type uploader struct {
 
 // Run imports files, folders and archives. A bad file is part of the Summary and no error. If the
 // node stops answering, Run returns what was done so far with the error. The Summary is nil if
-// nothing was tried. Errors: term.ErrUsage for a bad path, and those of the client.
+// nothing was tried. Errors: term.ErrUsage for a bad path or for several people, and those of the
+// client.
 func Run(ctx context.Context, cfg Config, paths []string) (*Summary, error) {
 	u := &uploader{Config: cfg, summary: newSummary(cfg.DryRun)}
-	var folders []string
-	var named []media.Item
-	for _, path := range paths {
-		switch info, err := os.Stat(path); {
-		case err != nil:
-			return nil, fmt.Errorf("%w: %w", term.ErrUsage, err)
-		case info.IsDir():
-			folders = append(folders, path)
-		case !info.Mode().IsRegular():
-			return nil, fmt.Errorf("%w: %s is not a file or a folder; if it is a drive, mount the disc and name its folder", term.ErrUsage, path)
-		default:
-			named = append(named, media.Identify(u.file(path, info.Size())))
-		}
+	from, err := u.find(paths)
+	if err != nil {
+		return nil, err
 	}
 	if cfg.To != (admin.ImportAddress{}) {
 		target, err := cfg.Client.ImportTarget(ctx, cfg.To)
@@ -68,20 +65,35 @@ func Run(ctx context.Context, cfg Config, paths []string) (*Summary, error) {
 		}
 		u.summary.Target = &target
 	}
+	if u.summary.Target != nil && cfg.OnePerson && !cfg.DryRun {
+		if err := requireOnePerson(ctx, cfg, from); err != nil {
+			return nil, err
+		}
+	}
 	defer u.summary.sort()
-	if err := u.local(ctx, "files", named, false); err != nil {
-		return u.summary, err
+	return u.summary, u.all(ctx, from)
+}
+
+func (u *uploader) all(ctx context.Context, from sources) error {
+	if err := u.local(ctx, "files", from.files, media.Alone); err != nil {
+		return err
 	}
-	for _, path := range folders {
+	isNamed := map[string]bool{}
+	for _, item := range from.files {
+		isNamed[filepath.Clean(item.Name)] = true
+	}
+	for _, path := range from.folders {
 		items, err := media.Survey(ctx, u.walk(path))
-		if err == nil {
-			err = u.local(ctx, filepath.Base(path), items, media.HasImages(items))
-		}
 		if err != nil {
-			return u.summary, err
+			return err
+		}
+		setting := media.SettingOf(items)
+		items = slices.DeleteFunc(items, func(item media.Item) bool { return isNamed[item.Name] })
+		if err := u.local(ctx, filepath.Base(path), items, setting); err != nil {
+			return err
 		}
 	}
-	return u.summary, nil
+	return nil
 }
 
 func (u *uploader) file(path string, size int64) media.File {
@@ -120,49 +132,59 @@ func (u *uploader) walk(root string) (files []media.File) {
 const linkKind media.Kind = "link"
 
 // local imports files of this machine. It opens the archives among them one after the other.
-func (u *uploader) local(ctx context.Context, label string, items []media.Item, besideImages bool) error {
+func (u *uploader) local(ctx context.Context, label string, items []media.Item, setting media.Setting) error {
 	var plain, archives []media.Item
 	for _, item := range items {
-		if item.Kind == media.Archive && item.Err == nil {
+		if item.Kind == media.Archive && item.Err == nil && item.Skip == "" {
 			archives = append(archives, item)
 		} else {
 			plain = append(plain, item)
 		}
 	}
-	if err := u.sendAll(ctx, label, plain, besideImages); err != nil {
+	if err := u.sendAll(ctx, label, plain, setting); err != nil {
 		return err
 	}
 	for _, item := range archives {
-		if err := u.archive(ctx, item, besideImages); err != nil {
+		if err := u.archive(ctx, item, setting); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (u *uploader) archive(ctx context.Context, archive media.Item, besideImages bool) error {
+func (u *uploader) archive(ctx context.Context, archive media.Item, setting media.Setting) error {
+	var scratch media.Scratch
+	if u.NewScratch != nil {
+		temporary := u.NewScratch()
+		defer temporary.Close()
+		scratch = temporary
+	}
 	var files []media.File
 	f, err := u.Open(archive.Name)
 	if err == nil {
 		defer f.Close()
-		files, err = media.List(archive.Name, f, archive.Size, media.NewBudget(archive.Size))
+		files, err = media.Unpack(ctx, archive.Name, io.NewSectionReader(f, 0, archive.Size), media.NewBudget(archive.Size), scratch)
 	}
-	if archive.Err = err; err != nil {
+	if len(files) == 0 {
+		if archive.Err = err; err == nil {
+			archive.Skip = "the archive is empty"
+		}
 		u.add(importer.ResultOf(archive))
-		return nil
+		return ctx.Err()
 	}
 	items, err := media.Survey(ctx, files)
 	if err != nil {
 		return err
 	}
-	if besideImages = besideImages || media.HasImages(items); besideImages {
-		media.SkipDocuments(items)
+	setting = max(setting, media.SettingOf(items))
+	for i := range items {
+		setting.Apply(&items[i])
 	}
-	return u.sendAll(ctx, filepath.Base(archive.Name), items, besideImages)
+	return u.sendAll(ctx, filepath.Base(archive.Name), items, setting)
 }
 
 // sendAll sends items to the node, which opens any archives among them.
-func (u *uploader) sendAll(ctx context.Context, label string, items []media.Item, besideImages bool) error {
+func (u *uploader) sendAll(ctx context.Context, label string, items []media.Item, setting media.Setting) error {
 	if len(items) == 0 {
 		return nil
 	}
@@ -176,7 +198,7 @@ func (u *uploader) sendAll(ctx context.Context, label string, items []media.Item
 		}
 		group.Go(func() error {
 			defer bar.Step()
-			return u.send(sending, item, besideImages)
+			return u.send(sending, item, setting)
 		})
 	}
 	if err := group.Wait(); err != nil {
@@ -185,14 +207,17 @@ func (u *uploader) sendAll(ctx context.Context, label string, items []media.Item
 	return ctx.Err()
 }
 
-func (u *uploader) send(ctx context.Context, item media.Item, besideImages bool) error {
+func (u *uploader) send(ctx context.Context, item media.Item, setting media.Setting) error {
 	if result := importer.ResultOf(item); result.Outcome != "" {
 		u.add(result)
 		return nil
 	}
+	if u.onlyDICOM && item.Kind == media.Document {
+		return nil
+	}
 	if u.DryRun && item.Kind == media.DICOM {
 		isIncomplete := false
-		err := u.call(ctx, item, importer.PreviewBytes, besideImages, func(r importer.Result) {
+		err := u.call(ctx, item, importer.PreviewBytes, setting, func(r importer.Result) {
 			if isIncomplete = r.Outcome == importer.Incomplete; !isIncomplete {
 				u.add(r)
 			}
@@ -201,11 +226,11 @@ func (u *uploader) send(ctx context.Context, item media.Item, besideImages bool)
 			return err
 		}
 	}
-	return u.call(ctx, item, item.Size+1, besideImages, u.add) // the last read checks a ZIP's checksum
+	return u.call(ctx, item, item.Size+1, setting, u.add) // the last read checks a ZIP's checksum
 }
 
 // call sends up to limit bytes of a file. It reports a file that cannot be read, and goes on.
-func (u *uploader) call(ctx context.Context, item media.Item, limit int64, besideImages bool, report func(importer.Result)) error {
+func (u *uploader) call(ctx context.Context, item media.Item, limit int64, setting media.Setting, report func(importer.Result)) error {
 	content, err := item.Open()
 	if item.Err = err; err != nil {
 		u.add(importer.ResultOf(item))
@@ -217,7 +242,13 @@ func (u *uploader) call(ctx context.Context, item media.Item, limit int64, besid
 		do = u.Client.PreviewImport
 	}
 	body := &watchedReader{source: content, left: limit, isWhole: limit > item.Size}
-	err = do(ctx, admin.ImportFile{Name: item.Name, Body: body, Size: item.Size, To: u.To, SkipDocuments: besideImages}, report)
+	file := admin.ImportFile{Name: item.Name, Body: body, Size: item.Size, To: u.To, SkipDocuments: setting != media.Alone || u.onlyDICOM}
+	err = do(ctx, file, func(r importer.Result) {
+		if r.Outcome == importer.Skipped && r.Kind == media.Other && r.Of == 0 {
+			r.Outcome, r.Reason = importer.Failed, "the node does not know this format; upgrade the node"
+		}
+		report(r)
+	})
 	if item.Err = body.failure(); err != nil && item.Err != nil {
 		u.add(importer.ResultOf(item))
 		return nil

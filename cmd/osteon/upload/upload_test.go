@@ -167,6 +167,7 @@ func TestImport(t *testing.T) {
 	for name, test := range map[string]func(site){
 		"disc": testDisc, "damage": testDamage, "archives": testArchives, "patient": testPatient,
 		"documents": testDocuments, "order": testOrder, "refusals": testRefusals,
+		"solid": testSolid, "directory": testDirectory, "copies": testCopies, "people": testPeople,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

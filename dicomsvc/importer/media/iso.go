@@ -27,8 +27,6 @@ func isDiscImage(head []byte) bool {
 	return hasAt(head, descriptorsAt+1, "CD001") || hasAt(head, descriptorsAt+1, "BEA01")
 }
 
-var errUDF = errors.New("the disc image has its files in UDF, not ISO 9660; mount it and import the folder")
-
 func damagedISO(what string) error {
 	return fmt.Errorf("the ISO image is damaged or incomplete (%s); read the disc again", what)
 }
@@ -55,35 +53,31 @@ func parseRecord(b []byte) (record, error) {
 
 type isoWalker struct {
 	image  *io.SectionReader
-	budget *Budget
+	start  int64 // of the session
 	joliet bool
 	udf    bool
 	// indexBytes counts the bytes of all folders, and visited holds their offsets.
 	indexBytes int64
 	visited    map[int64]bool
-	files      []File
+	session
 }
 
-func listISO(r io.ReaderAt, size int64, budget *Budget) ([]File, error) {
-	w := &isoWalker{image: io.NewSectionReader(r, 0, size), budget: budget, visited: map[int64]bool{}}
+// readISO reads the session that begins at the offset start, and reports whether it has UDF too.
+func readISO(image *io.SectionReader, start int64) (s session, hasUDF bool, err error) {
+	w := &isoWalker{image: image, start: start, visited: map[int64]bool{}}
 	root, err := w.root()
 	if err == nil {
+		w.used = root.offset
 		err = w.folder("", root, 0)
 	}
-	if err == nil && w.udf && len(w.files) <= 1 && w.indexBytes <= sectorBytes {
-		// Such an image has at most a note that says "this disc needs UDF".
-		if len(w.files) == 0 || strings.EqualFold(w.files[0].Name, "README.TXT") {
-			return nil, errUDF
-		}
-	}
-	return w.files, err
+	return w.session, w.udf, err
 }
 
 // root reads the volume descriptors. It prefers the Joliet tree, which has the long names.
 func (w *isoWalker) root() (root extent, err error) {
 	b := make([]byte, sectorBytes)
 	for i := range int64(descriptorsMax) {
-		if _, err := w.image.ReadAt(b, descriptorsAt+i*sectorBytes); err != nil {
+		if _, err := w.image.ReadAt(b, w.start+descriptorsAt+i*sectorBytes); err != nil {
 			break
 		}
 		if id := string(b[1:6]); id != "CD001" {
@@ -105,12 +99,13 @@ func (w *isoWalker) root() (root extent, err error) {
 			return root, err
 		}
 		root, w.joliet = r.extent, isJoliet
+		// Some programs count the size from the start of the session, and some from that of the disc.
+		if w.end = int64(binary.LittleEndian.Uint32(b[80:])) * sectorBytes; w.end <= root.offset {
+			w.end += w.start
+		}
 	}
-	switch {
-	case root.size > 0:
+	if root.size > 0 && root.offset > w.start+descriptorsAt {
 		return root, nil
-	case w.udf:
-		return root, errUDF
 	}
 	return root, damagedISO("it has no root folder")
 }
@@ -130,6 +125,9 @@ func (w *isoWalker) folder(path string, at extent, depth int) error {
 		if n, _ := w.image.ReadAt(b, at.offset+done); n < len(b) {
 			return damagedISO("a folder cannot be read")
 		}
+		if done == 0 && b[0] == 0 {
+			return damagedISO("a folder is blank")
+		}
 		for ; len(b) > 0 && b[0] != 0; b = b[b[0]:] {
 			if b[0] < recordBytesMin || int(b[0]) > len(b) {
 				return damagedISO("a record has a wrong length")
@@ -141,16 +139,16 @@ func (w *isoWalker) folder(path string, at extent, depth int) error {
 			if len(r.name) == 1 && r.name[0] <= 1 || r.flags&flagAssociated != 0 { // "." and ".."
 				continue
 			}
-			if err := w.budget.spend(uint64(r.size)); err != nil {
-				return err
-			}
 			name := label(path + w.decode(r.name))
 			if r.flags&flagFolder != 0 {
 				if err := w.folder(name+"/", r.extent, depth+1); err != nil {
 					return err
 				}
 			} else if extents = append(extents, r.extent); r.flags&flagMoreExtents == 0 {
-				w.files, extents = append(w.files, w.file(name, extents)), nil
+				if err := w.add(discFile{name: name, extents: extents}); err != nil {
+					return err
+				}
+				extents = nil
 			}
 		}
 	}
@@ -172,22 +170,4 @@ func (w *isoWalker) decode(b []byte) string {
 	}
 	name, _, _ = strings.Cut(name, ";")
 	return strings.TrimSuffix(name, ".")
-}
-
-func (w *isoWalker) file(name string, extents []extent) File {
-	f, image := File{Name: name}, w.image
-	for _, e := range extents {
-		f.Size += e.size
-	}
-	f.Open = func() (io.ReadCloser, error) {
-		parts := make([]io.Reader, len(extents))
-		for i, e := range extents {
-			if e.size > 0 && e.offset+e.size > image.Size() {
-				return nil, damagedISO("it ends before this file does")
-			}
-			parts[i] = io.NewSectionReader(image, e.offset, e.size)
-		}
-		return io.NopCloser(io.MultiReader(parts...)), nil
-	}
-	return f
 }

@@ -18,6 +18,15 @@ const (
 
 	// indexBytesMax bounds the table of contents of an archive, and a DICOMDIR.
 	indexBytesMax = 64 << 20
+	// dictionaryBytesMax bounds the memory of a decoder. It leaves room for filters beside a
+	// dictionary of 256 MiB.
+	dictionaryBytesMax = 272 << 20
+	// memoryScratchBytesMax bounds a solid archive for a caller that has no Scratch.
+	memoryScratchBytesMax = 256 << 20
+	// sessionsMax bounds the sessions of a disc. A CD has at most 99. Each session lists the earlier
+	// files again, and sessionEntriesMax bounds the sum.
+	sessionsMax       = 256
+	sessionEntriesMax = 10 * FilesMax
 	// folderDepthMax bounds the folders of a disc image. ISO 9660 allows 8 levels.
 	folderDepthMax = 64
 	// nameBytesMax bounds the name of an entry. A longer name loses its beginning.

@@ -1,7 +1,8 @@
-// Package media finds out what a folder, a ZIP archive or an ISO image holds.
+// Package media finds out what a folder, an archive or a disc image holds.
 //
-// It reads archives in place and unpacks nothing. The name of an entry is only a label for reports:
-// no file is ever opened or created by that name.
+// It reads ZIP, tar, ISO 9660 and UDF in place. It decodes 7z and compressed files once, into the
+// caller's Scratch. The name of an entry is only a label for reports: no file is ever opened or
+// created by that name.
 package media
 
 import (
@@ -30,8 +31,8 @@ type Kind string
 // The kinds of files.
 const (
 	DICOM     Kind = "dicom"
-	Document  Kind = "document"  // a PDF, JPEG, PNG, MP4 or CDA file
-	Archive   Kind = "archive"   // a ZIP archive or a disc image
+	Document  Kind = "document"  // a file that package wrap takes
+	Archive   Kind = "archive"   // an archive, a compressed file or a disc image
 	Directory Kind = "directory" // a DICOMDIR
 	Other     Kind = "other"
 )
@@ -43,7 +44,7 @@ func Sniff(head []byte) Kind {
 	hasPrefix := bytes.HasPrefix(head, []byte("DICM")) || hasAt(head, 128, "DICM")
 	switch {
 	case hasPrefix:
-	case isZIP(head), isDiscImage(head):
+	case isZIP(head), isDiscImage(head), is7z(head), isTar(head), decoderOf(head) != nil:
 		return Archive
 	case wrap.Sniff(head) != "":
 		return Document
@@ -105,40 +106,22 @@ func (b *Budget) spend(size uint64) error {
 		return errTooManyFiles
 	}
 	if size > uint64(b.bytes) {
-		return fmt.Errorf("%w: it unpacks to more than %d MiB; unpack it yourself and import the folder", ErrLimit, b.limit>>20)
+		return errExpansion(b.limit)
 	}
 	b.bytes -= int64(size)
 	return nil
 }
 
+func errExpansion(limit int64) error {
+	return fmt.Errorf("%w: it unpacks to more than %d MiB; unpack it yourself and import the folder", ErrLimit, limit>>20)
+}
+
 var (
+	errDictionary   = fmt.Errorf("%w: it needs more than %d MiB of memory; unpack it yourself and import the folder", ErrLimit, dictionaryBytesMax>>20)
 	errTooManyFiles = fmt.Errorf("%w: it has more than %d entries; unpack it yourself and import the folder", ErrLimit, FilesMax)
 	// ErrTooLarge is returned for an archive of more than ArchiveBytesMax. It wraps ErrLimit.
 	ErrTooLarge = fmt.Errorf("%w: it is larger than %d GiB; unpack it yourself and import the folder", ErrLimit, ArchiveBytesMax>>30)
 )
-
-// List returns the files in a ZIP archive or an ISO 9660 image. Their names begin with name and a
-// slash, and they read from r. Errors: ErrLimit, or a description of the damage.
-func List(name string, r io.ReaderAt, size int64, budget *Budget) (files []File, err error) {
-	if size > ArchiveBytesMax {
-		return nil, ErrTooLarge
-	}
-	head, err := ReadHead(io.NewSectionReader(r, 0, size))
-	switch {
-	case err != nil:
-	case isZIP(head):
-		files, err = listZIP(r, size, budget)
-	default:
-		files, err = listISO(r, size, budget)
-	}
-	if err != nil {
-		return nil, err
-	}
-	for i := range files {
-		files[i].Name = name + "/" + label(files[i].Name)
-	}
-	return files, nil
-}
 
 // label makes the name of an entry valid text of bounded length.
 func label(name string) string {

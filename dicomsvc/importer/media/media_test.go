@@ -111,7 +111,7 @@ func TestList(t *testing.T) {
 		{rawZIP(zip.FileHeader{Name: `..\..\x` + "\xff"}, zip.FileHeader{Name: "d/"}), "a/../../x\uFFFD= "},
 		{rawZIP(zip.FileHeader{Name: "x", UncompressedSize64: 1 << 63}), "unpacks to more than"},
 		{rawZIP(zip.FileHeader{Name: "x", Flags: zipEncrypted}), "has a password"},
-		{rawZIP(zip.FileHeader{Name: "x", Method: 9}), "method 9 is not supported"},
+		{rawZIP(zip.FileHeader{Name: "x", Method: 98}), "method 98 is not supported"},
 		{rawZIP(zip.FileHeader{Name: "x"})[:40], "damaged or incomplete"},
 	} {
 		if got := contents(c.archive, NewBudget(int64(len(c.archive)))); !strings.Contains(got, c.want) {
@@ -158,6 +158,8 @@ func TestSurveyOpensArchivesWhateverTheirName(t *testing.T) {
 func FuzzList(f *testing.F) {
 	f.Add(smallISO()[descriptorsAt:], true)
 	f.Add(rawZIP(zip.FileHeader{Name: "x"}), false)
+	f.Add(rawZIP(zip.FileHeader{Name: "x", Method: 14}), false)
+	f.Add(twoSessions()[descriptorsAt:], true)
 	f.Add(dicomtest.Bytes(f, "sr-basic.dcm")[132:], false)
 	f.Fuzz(func(t *testing.T, b []byte, isISO bool) {
 		if isISO {

@@ -16,10 +16,14 @@ import (
 // An Item is a file and what an import should do with it.
 type Item struct {
 	File
-	Kind Kind
+	Kind    Kind
+	Content Content
 	// Skip says why the file is passed over. Err says why it cannot be imported. At most one is set.
 	Skip string
 	Err  error
+
+	isDiscCopy bool // the file is a ZIP archive or a disc image
+	isInViewer bool // the file lies in the folder of a viewer
 }
 
 // BesideImages is why a document on a disc is passed over.
@@ -37,17 +41,13 @@ func Identify(f File) Item {
 		return Item{File: f, Kind: Other, Err: fmt.Errorf("read the file: %w", err)}
 	}
 	item := Item{File: f, Kind: Sniff(head)}
-	base := strings.ToLower(path.Base(f.Name))
-	switch {
-	case item.Kind == Directory:
+	switch item.Kind {
+	case Directory:
 		item.Skip = "a DICOMDIR only lists other files"
-	case item.Kind != Other:
-	case strings.HasPrefix(base, "._"): // macOS writes one beside every file
-		item.Skip = "file attributes of macOS"
-	case slices.Contains([]string{".dcm", ".zip", ".iso"}, path.Ext(base)):
-		item.Err = fmt.Errorf("the name ends in %s, but the content is something else; the file may be damaged", path.Ext(base))
-	default:
-		item.Skip = "not a DICOM file, a document or an archive"
+	case Archive:
+		item.isDiscCopy = isZIP(head) || isDiscImage(head)
+	case Document, Other:
+		item.judge(head)
 	}
 	return item
 }
@@ -66,13 +66,23 @@ func Survey(ctx context.Context, files []File) ([]Item, error) {
 			return nil, ctx.Err()
 		}
 		item := Identify(f)
-		if item.Kind == Archive && slices.Contains(packageExtensions, strings.ToLower(path.Ext(f.Name))) {
+		switch ext := strings.ToLower(path.Ext(f.Name)); {
+		case item.Kind != Archive:
+		case slices.Contains(officeExtensions, ext):
+			item.Kind, item.Content, item.Skip = Other, Office, officeFile
+		case slices.Contains(packageExtensions, ext):
 			item.Kind, item.Skip = Other, "a program or an office file in ZIP format"
 		}
 		items[i] = item
 	}
-	if HasImages(items) {
-		SkipDocuments(items)
+	markViewers(items)
+	setting := SettingOf(items)
+	hasDiscCopy := slices.ContainsFunc(items, func(item Item) bool { return item.Kind == Archive && item.isDiscCopy })
+	for i, item := range items {
+		if hasDiscCopy && item.Kind == Document && item.Content == "" {
+			items[i].Skip = BesideImages
+		}
+		setting.Apply(&items[i])
 	}
 	return checkDirectories(items), nil
 }
@@ -91,20 +101,24 @@ func SkipDocuments(items []Item) {
 	}
 }
 
+var errUnchecked = errors.New("the disc could not be checked for missing files, because its DICOMDIR cannot be read; " +
+	"compare the studies with the disc's label, or ask for a new copy")
+
 // checkDirectories fails the files that a DICOMDIR lists, but that are missing or are not DICOM.
 // Without this, a scratched disc would pass for a complete one.
 func checkDirectories(items []Item) []Item {
 	listed := map[string]string{}
+	listedMax := len(items) + FilesMax // if there are more, many files are reported as missing
 	for i, item := range items {
-		if item.Kind != Directory || item.Size > indexBytesMax {
+		if item.Kind != Directory {
 			continue
 		}
 		names, err := readDirectory(item.File)
 		if err != nil {
-			items[i].Skip = "the DICOMDIR cannot be read, so the files were not compared with it"
+			items[i].Skip, items[i].Err = "", errUnchecked
 		}
 		for _, name := range names {
-			if name = path.Join(path.Dir(item.Name), name); len(listed) < FilesMax {
+			if name = path.Join(path.Dir(item.Name), name); len(listed) < listedMax {
 				listed[foldName(name)] = name
 			}
 		}
@@ -133,6 +147,9 @@ func foldName(name string) string {
 
 // readDirectory returns the paths that a DICOMDIR lists, relative to its folder (PS3.3 §F.3).
 func readDirectory(f File) (names []string, err error) {
+	if f.Size > indexBytesMax {
+		return nil, ErrLimit
+	}
 	r, err := f.Open()
 	if err != nil {
 		return nil, err
@@ -145,6 +162,9 @@ func readDirectory(f File) (names []string, err error) {
 	set, err := dicom.NewScanner(io.LimitReader(body, indexBytesMax), syntax, dicom.Limits{}).Header()
 	if err != nil {
 		return nil, err
+	}
+	if !set.Has(dicom.DirectoryRecordSequence) {
+		return nil, io.ErrUnexpectedEOF
 	}
 	for _, record := range dicom.ItemsOf(set, dicom.DirectoryRecordSequence) {
 		if inUse, ok := record.Int(dicom.RecordInUseFlag); ok && inUse == 0 || record.String(dicom.DirectoryRecordType) == "PRIVATE" {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { iso, zip } from "./discs.js";
 import { checkAccessible, eventually, openConsole, settled, shot, startRing, study, visit } from "./harness.js";
 
@@ -173,6 +174,26 @@ test("an answer that ends early is a failure, and leaving the page is reported",
   await page.getByRole("progressbar").waitFor();
   await visit(page, "/studies");
   await page.getByText("The import stopped when you left its page").waitFor();
+});
+
+test("pictures and archives that are not stored fail by name, and a file's warning is shown", async (t) => {
+  const page = await open(t);
+  await settled(page);
+  await dropFolder(page, "mixed", {
+    "IM0.gz": gzipSync(study({ id: "G1", slices: 1 }).files[0]),
+    "more.rar": "Rar!\x1A\x07\x00", "wound.jpg": Buffer.from([0xFF, 0xD8, 0xFF, 0xE0]),
+  });
+  await press(page, "Import");
+  assert.equal(await result(page), "1 file stored and 2 failed");
+  const failed = (await rows(page, "Files that failed").allInnerTexts()).sort().join();
+  assert.match(failed, /more.rar.*unpack it.*wound.jpg.*drop it by itself/s);
+
+  await choose(page, numbered("IM", study({ id: "G2", slices: 1 })));
+  const line = { name: "a.heic", kind: "document", outcome: "stored", warning: "viewers cannot show it" };
+  await page.route((url) => url.pathname.endsWith("/v1/import"), (route) => route.fulfill({ body: `${JSON.stringify(line)}\n` }));
+  await press(page, "Import");
+  assert.match(await rows(page, "Files with a warning").innerText(), /a.heic\s+Viewers cannot show it/);
+  assert.equal(await page.getByText("This may be another person").count(), 0);
 });
 
 test("files without images or documents leave nothing to import", async (t) => {

@@ -88,7 +88,7 @@ export default function importPage({ signal }) {
       toast(`The import stopped when you left its page: ${tally(lines)}. Import the files again to finish.`, "bad");
       return;
     }
-    const left = all.filter((item) => withOutcome(item.lines, "failed", "unsent").length > 0);
+    const left = all.filter((item) => !item.isSettled && withOutcome(item.lines, "failed", "unsent").length > 0);
     const again = left.length > 0 && button("Try the rest again", () => importItems(all, left, query));
     showWithZone(card({ title: "Result", actions: again }, resultView(lines)));
   }

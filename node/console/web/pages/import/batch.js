@@ -9,8 +9,8 @@ import { upload } from "./upload.js";
 /** @import {Line} from "./upload.js" */
 
 /**
- * A source with the node's latest answer about it.
- * @typedef {Source & {lines: Line[], onDisc?: boolean}} Item
+ * A source with the node's latest answer about it. The preview settles the files that need no upload.
+ * @typedef {Source & {lines: Line[], onDisc?: boolean, isSettled?: boolean}} Item
  */
 
 /**
@@ -41,6 +41,9 @@ export async function preview(sources, run) {
     if (item.lines[0].outcome === "incomplete") await send("/api/v1/import/preview", file, { size: file.size });
   });
   passOverDiscDocuments(items);
+  for (const item of items) {
+    item.isSettled = item.lines.every((line) => line.outcome === "skipped" || line.kind === "other");
+  }
   return items;
 }
 
@@ -52,28 +55,46 @@ export async function preview(sources, run) {
  * @returns {Promise<void>}
  */
 export function store(items, query, run) {
-  const wanted = items.filter(({ lines }) => lines.length === 0 || lines.some((line) => line.outcome !== "skipped"));
-  return each(wanted, run, (item, file, send) =>
+  return each(items.filter((item) => !item.isSettled), run, (item, file, send) =>
     send("/api/v1/import", file, { ...query, documents: item.onDisc && "skip" }));
 }
 
+// These mirror dicomsvc/importer/media/setting.go, because the node sees a folder's files one by one.
+const viewerFile = /\.(exe|dll|jar|inf|html?)$/i;
+const viewerFolder = /\/.*(viewer[^/]*|ihe_pdi|\.app)\//i;
+
 /**
- * The pictures and manuals in a folder of DICOM files belong to the disc's viewer, not to the patient.
+ * Passes over the manuals and icons of a disc's viewer. Other pictures beside DICOM files fail.
  * @param {Item[]} items
  * @returns {void}
  */
 function passOverDiscDocuments(items) {
   const folderOf = (/** @type {Item} */ { path }) => path.slice(0, path.indexOf("/") + 1);
-  const marksDisc = (/** @type {Line} */ { kind = "", of }) => of || ["dicom", "directory", "archive"].includes(kind);
-  const discs = new Set(items.filter((item) => item.lines.some(marksDisc)).map(folderOf));
+  const foldersWith = (/** @type {(item: Item) => boolean} */ test) => new Set(items.filter(test).map(folderOf));
+  const discs = foldersWith(({ lines }) => lines.some(({ kind }) => kind === "dicom" || kind === "directory"));
+  const viewers = foldersWith(({ path }) => viewerFile.test(path) || viewerFolder.test(path));
   for (const item of items) {
     item.onDisc = folderOf(item) !== "" && discs.has(folderOf(item));
-    if (!item.onDisc) continue;
-    item.lines = item.lines.map((line) => (line.kind !== "document" ? line : {
-      name: line.name, kind: line.kind, outcome: "skipped",
-      reason: "A document among DICOM files. To import it, drop it by itself.",
-    }));
+    if (item.onDisc) item.lines = item.lines.map((line) => besideImages(line, viewers.has(folderOf(item))));
   }
+}
+
+/**
+ * @param {Line} line of a file in a folder with DICOM files
+ * @param {boolean} hasViewer
+ * @returns {Line}
+ */
+function besideImages(line, hasViewer) {
+  const { name, kind, content } = line;
+  const isPicture = content === "graphic" || content === "recording";
+  if (line.outcome === "skipped" || kind !== "document" && !isPicture) return line;
+  if (!isPicture || viewerFolder.test(name) || hasViewer && content === "graphic") {
+    return { name, kind, outcome: "skipped", reason: "A document among DICOM files. To import it, drop it by itself." };
+  }
+  return kind !== "document" ? line : {
+    name, kind: "other", outcome: "failed",
+    reason: "A picture or video among DICOM files is not stored unasked. To import it, drop it by itself.",
+  };
 }
 
 /**

@@ -8,7 +8,7 @@ import { sentence } from "../../lib/format.js";
 import { may } from "../../lib/session.js";
 import { button, facts, toast } from "../../lib/ui.js";
 import { preview, store } from "./batch.js";
-import { meter, tally, withOutcome } from "./views.js";
+import { fileWarnings, meter, tally, withOutcome } from "./views.js";
 
 /** @import {Target} from "./target.js" */
 /** @import {Line} from "./upload.js" */
@@ -50,6 +50,7 @@ async function addDocuments(target, about, reload) {
       await store(items, target, { signal, report: bar.report });
       const lines = items.flatMap((item) => item.lines);
       const failed = withOutcome(lines, "failed");
+      for (const { name, warning } of fileWarnings(lines)) toast(`“${name}”: ${sentence(warning ?? "")}`, "warn");
       if (failed.length > 0) throw refusal(failed, `${tally(lines)}. `);
       toast(`${tally(lines)}.`, withOutcome(lines, "unsent", "kept").length > 0 ? "warn" : "good");
     } finally {
@@ -61,7 +62,7 @@ async function addDocuments(target, about, reload) {
     title: "Add a document", verb: "Add", submit,
     content: [
       facts(about),
-      field("Files", files, "PDF, JPEG, PNG, MP4 or CDA. The name of a file becomes its title."),
+      field("Files", files, "PDF, CDA, JPEG, PNG, TIFF, BMP, HEIC, MP4 or MOV. The name of a file becomes its title."),
       status,
     ],
   });
@@ -70,7 +71,7 @@ async function addDocuments(target, about, reload) {
   if (hasSent) await reload();
 }
 
-const notADocument = "This is not a PDF, JPEG, PNG, MP4 or CDA file, so nothing was stored. "
+const notADocument = "This is not a document, a picture or a video, so nothing was stored. "
   + "Use the Import page for DICOM files and discs.";
 
 /**

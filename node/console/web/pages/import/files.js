@@ -37,8 +37,9 @@ export function dropZone(signal, take) {
     return [button(label, () => control.click()), control];
   };
   const zone = h("div", { class: "drop-zone stack tight" },
-    h("p", null, h("strong", null, "Drop files, folders, ZIP archives or ISO images here")),
-    note("DICOM, PDF, JPEG, PNG, MP4 and CDA. You see what they contain before anything is stored."),
+    h("p", null, h("strong", null, "Drop files, folders, archives or disc images here")),
+    note("DICOM, PDF, CDA, JPEG, PNG, TIFF, BMP, HEIC, MP4 and MOV, also in ZIP, 7z, tar and ISO files. "
+      + "You see what they contain before anything is stored."),
     row(chooser("Choose files…", { multiple: true }), chooser("Choose a folder…", { webkitdirectory: true })));
 
   const isOpen = () => zone.offsetParent !== null;

@@ -8,8 +8,10 @@ import { RequestError, sessionEnded, url } from "../../lib/api.js";
  * @property {string} name
  * @property {string} outcome stored, duplicate, kept, skipped or failed; in a preview also new and incomplete
  * @property {string} [kind] dicom, document, archive, directory or other
+ * @property {string} [content] graphic, recording (a photo, a scan or a video) or office
  * @property {string} [reason]
- * @property {string} [warning] the file may belong to another person than the one it is stored under
+ * @property {string} [warning] a DICOM file may belong to another person, viewers cannot show a
+ *   document, or a DICOMDIR was not used
  * @property {number} [bytes]
  * @property {number} [of] the number of files in the archive
  * @property {string} [patient]

@@ -110,8 +110,9 @@ export function previewView({ images, documents, failed, skipped }) {
       { title: "Size", class: "end nowrap", cell: (line) => sizeOf([line]) },
     ])),
     failed.length > 0 && [
-      banner("warn", `${count(failed.length, "file")} cannot be read`), reasons("Files that cannot be read", failed),
+      banner("warn", `${count(failed.length, "file")} cannot be imported`), reasons("Files that cannot be read", failed),
     ],
+    cautions(skipped),
     passedOver(skipped),
   ];
 }
@@ -122,10 +123,28 @@ export function previewView({ images, documents, failed, skipped }) {
  * @returns {Content}
  */
 function warnings(lines, advice) {
-  const doubtful = groups(lines.filter((line) => line.warning), (line) => [line.patient, line.warning]);
+  const doubtful = groups(lines.filter((line) => line.warning && line.kind === "dicom"),
+    (line) => [line.patient, line.warning]);
   return doubtful.length > 0 && banner("warn", "This may be another person",
     doubtful.map(([l]) => h("p", null, `${nameOf(l.patient_name)} (${identity(l)}): ${l.warning}.`)),
     h("p", null, advice));
+}
+
+/**
+ * @param {Line[]} lines
+ * @returns {Line[]} the lines with a warning that is about the file, and not about the patient
+ */
+export function fileWarnings(lines) {
+  return lines.filter((line) => line.warning && line.kind !== "dicom" && line.outcome !== "failed");
+}
+
+/**
+ * @param {Line[]} lines
+ * @returns {Content}
+ */
+function cautions(lines) {
+  const warned = fileWarnings(lines).map((line) => ({ ...line, reason: line.warning }));
+  return warned.length > 0 && [h("h3", null, "Warnings"), reasons("Files with a warning", warned)];
 }
 
 /**
@@ -177,13 +196,14 @@ export function tally(lines) {
 export function resultView(lines) {
   const [failed, kept, unsent] = ["failed", "kept", "unsent"].map((outcome) => withOutcome(lines, outcome));
   const studies = groups(withOutcome(lines, "stored", "duplicate"), (line) => line.study);
-  const tone = failed.length > 0 ? "bad" : kept.length + unsent.length > 0 ? "warn" : "good";
+  const tone = failed.length > 0 ? "bad" : kept.length + unsent.length + fileWarnings(lines).length > 0 ? "warn" : "good";
   return [
     h("div", { role: "status" }, banner(tone, tally(lines),
       unsent.length > 0 && h("p", null, "The import was stopped. The files that were stored stay in the archive."),
       kept.length > 0 && h("p", null, "Files that are set aside are safe, and wait for a decision in quality control."))),
     warnings(lines, "If the study is under the wrong patient, open it and move it."),
     failed.length > 0 && [h("h3", null, "Failed"), reasons("Files that failed", failed)],
+    cautions(lines),
     kept.length > 0 && [h("h3", null, "Set aside"), reasons("Files set aside", kept)],
     studies.length > 0 && inPages(studies, (page) => table("Studies imported", page, [
       {

@@ -1,0 +1,154 @@
+package media
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/gabriel-vasile/mimetype"
+
+	"osteon/dicomsvc/wrap"
+)
+
+// Content says how likely it is that a file which is not DICOM belongs to the patient. It is empty
+// for the files that need no such judgement.
+type Content string
+
+// The contents that an import always names if it does not store them.
+const (
+	Graphic   Content = "graphic"   // a picture of a kind that viewers bring along too
+	Recording Content = "recording" // a camera's photo, a scan or a video
+	Office    Content = "office"    // a file of a word processor or the like
+)
+
+// The extensions decide where the content does not: for damaged files, for formats without a
+// signature, and for camera RAW files, which look like a TIFF file of their thumbnail.
+var (
+	rawExtensions       = strings.Fields(".dng .cr2 .cr3 .crw .nef .nrw .arw .sr2 .orf .rw2 .raf .pef .srw .x3f .3fr")
+	graphicExtensions   = strings.Fields(".jpg .jpeg .png .gif .bmp .webp .tga .pcx .svg .emf .wmf .raw")
+	recordingExtensions = strings.Fields(`.heic .heif .avif .tif .tiff .jp2 .j2k .jls .nii .nrrd .mha
+		.mp4 .m4v .mov .3gp .avi .mkv .webm .wmv .mpg .mpeg .vob .mts .m2ts .mxf .dv .h264 .h265 .hevc`)
+	officeExtensions = strings.Fields(".doc .docx .docm .odt .rtf .pages .xls .xlsx .ods .ppt .pptx .odp .xps .oxps .eml .msg")
+	openedExtensions = strings.Fields(".dcm .zip .iso .udf .7z .tar .tgz .tbz2 .txz .gz .bz2 .xz .zst")
+
+	// closedName and closedTypes match the archives that are not opened, and parts of split ones.
+	closedName = regexp.MustCompile(
+		`\.(rar|zipx|arj|lzh|lha|ace|sitx?|z|lzma|lzo|dmg|nrg|isz|wim|vhdx?|gpg|pgp|age|[rz]\d\d|(7z|zip|tar|gz|iso)\.\d+)$`)
+	closedTypes = []string{
+		"application/vnd.rar", "application/lzip", "application/x-lz4", "application/x-cpio", "application/x-xar",
+	}
+)
+
+var (
+	errClosedArchive = errors.New("this kind of archive or disc image is not opened; unpack it yourself and import the folder")
+	errCabinet       = fmt.Errorf("%w", errClosedArchive) // on a disc, it belongs to the viewer's installer
+	errPicture       = errors.New("the picture or video is damaged, or in a format that is not imported; " +
+		"convert it to JPEG, PNG or MP4, and import that")
+	errNotPDF        = errors.New("the name ends in .pdf, but the content is something else; the file may be damaged")
+	errLargeDocument = errors.New("the file has 4 GiB or more, which one DICOM object cannot hold; split it or compress it")
+)
+
+// judge decides about an item that is neither DICOM nor an archive that can be opened.
+func (item *Item) judge(head []byte) {
+	name := strings.ToLower(item.Name)
+	base, ext := path.Base(name), path.Ext(name)
+	if item.Kind == Other && strings.HasPrefix(base, "._") { // macOS writes one beside every file
+		item.Skip = "file attributes of macOS"
+		return
+	}
+	detected := mimetype.Detect(head)
+	item.Content = contentOf(detected.String(), ext, head)
+	switch {
+	case slices.Contains(rawExtensions, ext):
+		item.Kind, item.Err = Other, errPicture
+	case item.Kind == Document && item.Size > wrap.FileBytesMax:
+		item.Kind, item.Err = Other, errLargeDocument
+	case item.Kind == Document:
+	case foldName(base) == "dicomdir":
+		item.Kind, item.Err = Directory, errUnchecked
+	case detected.Is("application/vnd.ms-cab-compressed"):
+		item.Err = errCabinet
+	case slices.ContainsFunc(closedTypes, detected.Is), closedName.MatchString(base), isRawDisc(head):
+		item.Err = errClosedArchive
+	case slices.Contains(openedExtensions, ext):
+		item.Err = fmt.Errorf("the name ends in %s, but the content is something else; the file may be damaged", ext)
+	case item.Content == Office:
+		item.Skip = officeFile
+	case item.Content != "":
+		item.Err = errPicture
+	case ext == ".pdf":
+		item.Err = errNotPDF
+	default:
+		item.Skip = "not a DICOM file, a document or an archive"
+	}
+}
+
+const officeFile = "office files are not imported; save it as PDF, and import that"
+
+func contentOf(mediaType, ext string, head []byte) Content {
+	switch mediaType {
+	case "image/x-icon", "image/x-icns":
+		if !slices.Contains(graphicExtensions, ext) { // a TGA file can begin like an icon
+			return ""
+		}
+		return Graphic
+	case "image/jpeg":
+		if namesCamera(head) {
+			return Recording
+		}
+		return Graphic
+	case "image/png", "image/apng", "image/gif", "image/bmp", "image/webp", "image/svg+xml", "image/x-xpixmap":
+		return Graphic
+	}
+	switch {
+	case strings.HasPrefix(mediaType, "image/"), strings.HasPrefix(mediaType, "video/"), isTransportStream(head),
+		slices.Contains(recordingExtensions, ext), slices.Contains(rawExtensions, ext):
+		return Recording
+	case slices.Contains(graphicExtensions, ext):
+		return Graphic
+	case slices.Contains(officeExtensions, ext):
+		return Office
+	}
+	return ""
+}
+
+// namesCamera reports whether the Exif data of a JPEG file has the tag Make.
+func namesCamera(head []byte) bool {
+	const tagMake, entryBytes = 0x010F, 12
+	_, exif, _ := bytes.Cut(head, []byte("Exif\x00\x00"))
+	var order binary.ByteOrder = binary.BigEndian
+	if hasAt(exif, 0, "II") {
+		order = binary.LittleEndian
+	}
+	if len(exif) < 8 || int64(order.Uint32(exif[4:]))+2 > int64(len(exif)) {
+		return false
+	}
+	table := exif[order.Uint32(exif[4:]):]
+	for i := range min(int(order.Uint16(table)), (len(table)-2)/entryBytes) {
+		if order.Uint16(table[2+i*entryBytes:]) == tagMake {
+			return true
+		}
+	}
+	return false
+}
+
+// isTransportStream recognizes MPEG-TS by the byte that begins each packet.
+func isTransportStream(head []byte) bool {
+	for i := range 5 {
+		if !hasAt(head, i*188, "\x47") {
+			return false
+		}
+	}
+	return bytes.IndexByte(head, 0) >= 0
+}
+
+// isRawDisc recognizes an image with whole CD sectors (BIN/CUE) by their synchronization pattern.
+func isRawDisc(head []byte) bool {
+	sync := "\x00" + strings.Repeat("\xFF", 10) + "\x00"
+	return hasAt(head, 0, sync) && hasAt(head, 2352, sync)
+}
