@@ -84,6 +84,11 @@ func (p *pixels) headerOf(r *request) (*dicom.Dataset, error) {
 
 // recoded decodes frame n when its turn has come, and encodes it in the syntax.
 func (p *pixels) recoded(r *request, syntax string, n int) ([]byte, error) {
+	leave, err := p.server.largeFrames.enter(r.Context(), p.image.Format)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	select {
 	case p.server.painters <- struct{}{}:
 		defer func() { <-p.server.painters }()
@@ -93,9 +98,5 @@ func (p *pixels) recoded(r *request, syntax string, n int) ([]byte, error) {
 	if dicom.SyntaxOf(syntax).Encapsulated {
 		return p.image.Encode(r.Context(), n-1, syntax)
 	}
-	frame, err := p.image.Native(r.Context(), n-1)
-	if err != nil {
-		return nil, err
-	}
-	return frame.AppendNative(nil), nil
+	return p.image.NativeFrame(r.Context(), n-1)
 }

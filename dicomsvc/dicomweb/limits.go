@@ -104,6 +104,10 @@ const (
 	thumbnailSide = 128
 	// paintersMax bounds the frames that are decoded and rendered at a time, each of which takes up to some 500 MiB.
 	paintersMax = 4
+	// largeFramesMax bounds how many of those frames have more than largeFrameSamples. A photo of
+	// 12 million pixels is large, and a mammogram is not.
+	largeFramesMax    = 2
+	largeFrameSamples = 1 << 25
 	// animationPixelsMax bounds an animated GIF, which is held in memory: 256 frames of 512 x 512.
 	animationPixelsMax = 1 << 26
 	// retryAfterSeconds is told to a client that was refused for want of resources.

@@ -206,6 +206,11 @@ func renderFailure(err error) *problem {
 
 // paint renders and encodes frame n, from 1.
 func (g *rendering) paint(ctx context.Context, n int, media string) ([]byte, error) {
+	leave, err := g.server.largeFrames.enter(ctx, g.img.Format)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	m, err := g.draw(ctx, n)
 	if err != nil {
 		return nil, err
@@ -243,6 +248,11 @@ func (g *rendering) animate(ctx context.Context, delay int) ([]byte, error) {
 	if len(g.frames)*columns*rows > animationPixelsMax {
 		return nil, fmt.Errorf("%w: %d frames in one GIF", pixel.ErrLimit, len(g.frames))
 	}
+	leave, err := g.server.largeFrames.enter(ctx, g.img.Format)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	moving := pixel.Animation{Delay: delay}
 	for _, n := range g.frames {
 		m, err := g.draw(ctx, n)

@@ -159,6 +159,8 @@ type Server struct {
 	overlapping *semaphore.Weighted
 	// painters holds a token for every frame being rendered.
 	painters chan struct{}
+	// largeFrames bounds the memory of large photos and scans.
+	largeFrames largeFrameGate
 	// listening holds a token for every subscriber that is connected.
 	listening chan struct{}
 
@@ -185,6 +187,7 @@ func newServer(cfg Config, a archive) *Server {
 	return &Server{
 		cfg: cfg, archive: a, log: log, draining: make(chan struct{}), painters: make(chan struct{}, paintersMax), listening: make(chan struct{}, listenersMax), assembling: make(chan struct{}, assembliesMax),
 		overlapping: semaphore.NewWeighted(overlappingMax),
+		largeFrames: make(largeFrameGate, largeFramesMax),
 		zippers: sync.Pool{New: func() any {
 			z, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
 			return z

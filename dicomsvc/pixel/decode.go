@@ -62,6 +62,9 @@ func (c Codecs) Decode(ctx context.Context, src Source, f Format, data []byte) (
 	if err := f.check(); err != nil {
 		return nil, err
 	}
+	if f.isLargePhoto() {
+		return nil, f.tooLarge()
+	}
 	if !dicom.SyntaxOf(src.Syntax).Encapsulated {
 		return decodeNative(ctx, src, f, data)
 	}

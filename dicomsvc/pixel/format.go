@@ -87,8 +87,8 @@ func (f *Format) check() error {
 		return fmt.Errorf("%w: %d samples per pixel", ErrMalformed, f.Samples)
 	case f.BitsAllocated != 1 && f.BitsAllocated != 8 && f.BitsAllocated != 16 && f.BitsAllocated != 32:
 		return fmt.Errorf("%w: %d bits allocated", ErrUnsupportedSyntax, f.BitsAllocated)
-	case f.SamplesPerFrame() > frameSamplesMax:
-		return fmt.Errorf("%w: a frame of %d x %d pixels", ErrLimit, f.Columns, f.Rows)
+	case f.SamplesPerFrame() > frameSamplesMax && !f.isLargePhoto():
+		return f.tooLarge()
 	}
 	f.clamp()
 	return nil

@@ -101,6 +101,9 @@ func (im *Image) Frame(ctx context.Context, i int) (*Frame, error) {
 	if im.floatBytes > 0 {
 		return nil, errFloat
 	}
+	if im.Format.isLargePhoto() {
+		return nil, im.Format.tooLarge()
+	}
 	data, src, err := im.bytes(i)
 	if err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)
@@ -161,6 +164,9 @@ func (im *Image) read(i int, data *bytes.Buffer) ([]byte, Source, error) {
 		return nil, src, fmt.Errorf("%w: %d bytes in one frame", ErrLimit, size)
 	}
 	data.Reset()
+	if im.Format.isLargePhoto() {
+		data.Grow(int(size) + bytes.MinRead) // growing in steps would triple the memory
+	}
 	data.Grow(int(min(size, frameBytesUsual)) + bytes.MinRead) // beyond that it grows with what is there
 	for _, e := range extents {
 		if n, err := io.Copy(data, im.from.Section(e.Offset, e.Length)); err != nil || n < e.Length {

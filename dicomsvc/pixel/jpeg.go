@@ -40,6 +40,7 @@ type component struct {
 	// columns and rows are its samples; wide is how many blocks there are in a row, those that complete a unit included.
 	columns, rows, wide, high int
 	coefficients              []int16 // 64 for each block, in natural order
+	plane                     []int16 // the samples in rows of 8*wide, once they replace the coefficients
 	dc, ac                    *huffman
 	previous                  int
 	seen                      bool // in a scan
@@ -59,12 +60,34 @@ type jpeg struct {
 	restart                              int
 	scans                                int
 	jfif, transformed, plain             bool // what markers say: JFIF, which is in YCbCr; Adobe's words for YCbCr and for RGB
-	out                                  *Frame
+
+	out     *Frame  // the samples of a lossless frame
+	decoded Format  // describes the rows of a DCT frame
+	rgbRow  []uint8 // a buffer for converting those rows to RGB, or nil if they need no conversion
 }
 
 // decodeJPEG decodes a frame in any of the JPEG transfer syntaxes; the stream itself says which process it is.
 func decodeJPEG(ctx context.Context, f Format, data []byte) (*Frame, error) {
-	d := &jpeg{ctx: ctx, f: f, in: segments{data: data}}
+	d, err := readJPEG(ctx, f, data)
+	if err != nil {
+		return nil, err
+	}
+	if d.kind == markSOF3 {
+		return d.out, nil
+	}
+	out, wide := newFrame(d.decoded), f.Columns*f.Samples
+	for y := range f.Rows {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		d.read(out.Samples[y*wide:][:wide], y)
+	}
+	return out, nil
+}
+
+// readJPEG decodes a lossless frame whole, and a DCT frame into the planes of its components.
+func readJPEG(ctx context.Context, f Format, data []byte) (*jpeg, error) {
+	d := &jpeg{ctx: ctx, f: f, decoded: f.decoded(), in: segments{data: data}}
 	for {
 		mark, body, err := d.in.next()
 		if err != nil {
@@ -86,7 +109,7 @@ func decodeJPEG(ctx context.Context, f Format, data []byte) (*Frame, error) {
 		}
 		d.settleColours()
 	}
-	return d.out, nil
+	return d, nil
 }
 
 // settleColours believes the stream where it contradicts Photometric Interpretation: many encoders leave RGB there when they turn colours into YCbCr, as the
@@ -98,11 +121,11 @@ func (d *jpeg) settleColours() {
 	c := d.components
 	rgb := d.plain || c[0].id == 'R' && c[1].id == 'G' && c[2].id == 'B'
 	ycc := d.jfif || d.transformed
-	switch now := d.out.Format.Photometric; {
+	switch now := d.decoded.Photometric; {
 	case now == RGB && ycc && !rgb:
-		d.out.toRGB()
+		d.rgbRow = make([]uint8, 3*d.columns)
 	case now == YBRFull && rgb && !ycc:
-		d.out.Format.Photometric = RGB
+		d.decoded.Photometric = RGB
 	}
 }
 
@@ -252,7 +275,6 @@ func (d *jpeg) frame(mark byte, b []byte) error {
 		d.maxH, d.maxV = max(d.maxH, c.h), max(d.maxV, c.v)
 		d.components = append(d.components, c)
 	}
-	d.out = newFrame(d.f)
 	return d.layOut()
 }
 
@@ -273,6 +295,10 @@ func (d *jpeg) layOut() error {
 		if len(d.components) > 1 && (d.maxH != 1 || d.maxV != 1) {
 			return fmt.Errorf("%w: lossless JPEG with components of several sizes", ErrUnsupportedSyntax)
 		}
+		if d.f.isLargePhoto() {
+			return d.f.tooLarge()
+		}
+		d.out = newFrame(d.f)
 		return nil
 	}
 	if d.f.SamplesPerFrame()/samplesPerByteMax > len(d.in.data) {

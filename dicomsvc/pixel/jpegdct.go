@@ -177,25 +177,24 @@ func (s *blockScan) skip(b []int16, k, run int, bit int16) int {
 	return k
 }
 
-// reconstruct turns coefficients into samples: dequantization, inverse transform, level shift, and chrominance brought to every pixel.
+// reconstruct turns coefficients into samples: dequantization, inverse transform and level shift.
 func (d *jpeg) reconstruct() error {
 	for i := range d.components {
 		c := &d.components[i]
-		plane, err := d.plane(c)
-		if err != nil {
-			return err
+		if d.maxH%c.h != 0 || d.maxV%c.v != 0 {
+			return fmt.Errorf("%w: JPEG components in odd proportions", ErrUnsupportedSyntax)
 		}
-		c.coefficients = nil
-		if err := d.upsample(c, plane, i); err != nil {
+		if err := d.fillPlane(c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// plane returns the samples of a component, in rows of 8*wide.
-func (d *jpeg) plane(c *component) ([]uint16, error) {
-	plane := make([]uint16, 64*c.wide*c.high)
+// fillPlane transforms a component in place, one row of blocks at a time.
+func (d *jpeg) fillPlane(c *component) error {
+	c.plane, c.coefficients = c.coefficients, nil
+	blocks := make([]int16, 64*c.wide)
 	pass1 := 2
 	if d.precision > 8 {
 		pass1 = 1
@@ -203,13 +202,28 @@ func (d *jpeg) plane(c *component) ([]uint16, error) {
 	t := transform{quant: &d.quants[c.quant], pass1: pass1, center: 1 << (d.precision - 1), stride: 8 * c.wide}
 	for y := range c.high {
 		if err := d.ctx.Err(); err != nil {
-			return nil, err
+			return err
 		}
+		band := c.plane[y*len(blocks):]
+		copy(blocks, band)
 		for x := range c.wide {
-			t.inverse(c.coefficients[64*(y*c.wide+x):][:64], plane[64*y*c.wide+8*x:])
+			t.inverse(blocks[64*x:][:64], band[8*x:])
 		}
 	}
-	return plane, nil
+	return nil
+}
+
+// read computes the pixels of row y from the planes.
+func (d *jpeg) read(row []int32, y int) {
+	for i := range d.components {
+		d.upsample(row[i:], &d.components[i], y)
+	}
+	if d.rgbRow != nil {
+		d.decoded.ybr(d.rgbRow, row)
+		for i, v := range d.rgbRow {
+			row[i] = int32(v)
+		}
+	}
 }
 
 // transform is the inverse DCT in integers of Loeffler, Ligtenberg and Moschytz, rounded as the reference implementation of the
@@ -222,7 +236,7 @@ type transform struct {
 
 const dctBits = 13
 
-func (t *transform) inverse(in []int16, out []uint16) {
+func (t *transform) inverse(in, out []int16) {
 	var w [64]int
 	for i, v := range in {
 		w[i] = int(v) * int(t.quant[i])
@@ -235,7 +249,7 @@ func (t *transform) inverse(in []int16, out []uint16) {
 		row := w[8*y : 8*y+8]
 		butterfly(row, 1, dctBits+t.pass1+3)
 		for x, v := range row {
-			out[y*t.stride+x] = uint16(min(max(v+t.center, 0), top))
+			out[y*t.stride+x] = int16(min(max(v+t.center, 0), top))
 		}
 	}
 }
@@ -261,43 +275,42 @@ func butterfly(v []int, step, shift int) {
 	v[3*step], v[4*step] = (e3+o0+half)>>shift, (e3-o0+half)>>shift
 }
 
-// upsample writes component c as sample i of the pixels. Chrominance halved in columns, or in both directions, is interpolated
+// upsample writes row y of component c into the pixels. Chrominance halved in columns, or in both directions, is interpolated
 // with weights 3:1 as the reference implementation does; other proportions repeat samples.
-func (d *jpeg) upsample(c *component, plane []uint16, i int) error {
+func (d *jpeg) upsample(to []int32, c *component, y int) {
 	h, v, n := d.maxH/c.h, d.maxV/c.v, d.f.Samples
-	if d.maxH%c.h != 0 || d.maxV%c.v != 0 {
-		return fmt.Errorf("%w: JPEG components in odd proportions", ErrUnsupportedSyntax)
-	}
 	smooth := h == 2 && v <= 2 && c.columns > 2
 	stride := 8 * c.wide
-	for y := range d.rows {
-		if err := d.ctx.Err(); err != nil {
-			return err
+	near := c.plane[y/v*stride:][:c.columns]
+	switch {
+	case h == 1:
+		for x, sample := range near {
+			to[x*n] = int32(sample)
 		}
-		near := plane[y/v*stride:][:c.columns]
-		to := d.out.Samples[y*d.columns*n+i:]
-		switch {
-		case smooth && v == 1:
-			for x := range d.columns {
-				to[x*n] = d.f.extend(uint32(between(near, x)))
-			}
-		case smooth:
-			other := y/v - 1 + 2*(y%v)
-			far := plane[min(max(other, 0), c.rows-1)*stride:][:c.columns]
-			for x := range d.columns {
-				to[x*n] = d.f.extend(uint32(amid(near, far, x)))
-			}
-		default:
-			for x := range d.columns {
-				to[x*n] = d.f.extend(uint32(near[x/h]))
-			}
+	case smooth && v == 1:
+		for x := range d.columns {
+			to[x*n] = int32(between(near, x))
+		}
+	case smooth:
+		other := y/v - 1 + 2*(y%v)
+		far := c.plane[min(max(other, 0), c.rows-1)*stride:][:c.columns]
+		for x := range d.columns {
+			to[x*n] = int32(amid(near, far, x))
+		}
+	default:
+		for x := range d.columns {
+			to[x*n] = int32(near[x/h])
 		}
 	}
-	return nil
+	if d.f.Signed || d.f.BitsStored < d.precision {
+		for x := range d.columns {
+			to[x*n] = d.f.extend(uint32(to[x*n]))
+		}
+	}
 }
 
 // between interpolates pixel x in a row of samples for two pixels each.
-func between(row []uint16, x int) int {
+func between(row []int16, x int) int {
 	i := x / 2
 	v := 3 * int(row[i])
 	switch {
@@ -310,7 +323,7 @@ func between(row []uint16, x int) int {
 }
 
 // amid interpolates pixel x from samples for two by two pixels: near is the row that it lies in, far the next one on its side.
-func amid(near, far []uint16, x int) int {
+func amid(near, far []int16, x int) int {
 	i := x / 2
 	sum := func(i int) int { return 3*int(near[i]) + int(far[i]) }
 	v := sum(i)

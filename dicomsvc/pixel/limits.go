@@ -4,6 +4,9 @@ const (
 	// frameSamplesMax bounds one frame: 8192 x 8192 gray pixels, 256 MiB in memory. The largest frames of mammography and whole chest
 	// images have 16 million.
 	frameSamplesMax = 1 << 26
+	// photoPixelsMax bounds a colour frame of 8 bits that is decoded row by row. Cameras and phones
+	// take up to 64 million pixels in their usual modes.
+	photoPixelsMax = 1 << 26
 	// FrameBytesMax bounds the stored bytes of one frame that are read at once: frameSamplesMax of 32 bits.
 	FrameBytesMax = 4 * frameSamplesMax
 	// frameBytesUsual is how much memory is taken for a frame before its bytes are there: enough for 512 x 512 pixels of 16 bits, as CT and MR have.

@@ -53,6 +53,10 @@ func (n *native) read(row []int32, y int) {
 		}
 	case n.BitsAllocated == 16:
 		n.words(row, n.data[2*y*wide:])
+	case n.BitsAllocated == 8 && n.BitsStored == 8 && !n.Signed:
+		for i, v := range n.data[y*wide:][:len(row)] {
+			row[i] = int32(v)
+		}
 	default:
 		for i := range row {
 			row[i] = n.extend(n.cell(y*wide+i) >> shift)

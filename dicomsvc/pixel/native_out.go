@@ -130,6 +130,13 @@ func (im *Image) WriteNative(ctx context.Context, w io.Writer) error {
 	var buf []byte
 	written, bit := int64(0), 0
 	for i := range im.Len() {
+		if im.Format.isLargePhoto() {
+			if err := im.writePhoto(ctx, w, i); err != nil {
+				return err
+			}
+			written += int64(im.Format.SamplesPerFrame())
+			continue
+		}
 		fr, err := im.Native(ctx, i)
 		if err != nil {
 			return err

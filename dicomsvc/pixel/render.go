@@ -134,6 +134,9 @@ func (im *Image) Render(ctx context.Context, i int, v View) (image.Image, error)
 
 // rows reads frame i as it is rendered, row by row. What they are taken from may be in buf.
 func (im *Image) rows(ctx context.Context, i int, buf *bytes.Buffer) (*rows, error) {
+	if im.subtraction == nil && im.Format.Samples == 3 && isJPEG(im.src.Syntax) {
+		return im.jpegRows(ctx, i, buf)
+	}
 	if im.subtraction != nil || im.frames.Encapsulated() {
 		f, err := im.shown(ctx, i)
 		if err != nil {
@@ -229,7 +232,7 @@ func (p palette) paint(to []uint8, from []int32) {
 }
 
 // eight reduces a colour sample to 8 bits.
-func (f Format) eight(v int32) int32 {
+func (f *Format) eight(v int32) int32 {
 	switch {
 	case f.Signed:
 		v += 1 << (f.BitsStored - 1)
@@ -243,6 +246,12 @@ func (f Format) eight(v int32) int32 {
 }
 
 func (f Format) rgb(to []uint8, from []int32) {
+	if f.BitsStored == 8 && !f.Signed {
+		for i, v := range from {
+			to[i] = uint8(v)
+		}
+		return
+	}
 	for i, v := range from {
 		to[i] = uint8(f.eight(v))
 	}
