@@ -140,6 +140,9 @@ var rooms = map[string]int{
 	"erasure":      4,
 	"raft/catalog": 4,
 
+	"dicomsvc/wrap/internal/bmp":  0,
+	"dicomsvc/wrap/internal/tiff": 0,
+
 	"dicomsvc/phantom": 4,
 	"dicomsvc/remote":  4,
 

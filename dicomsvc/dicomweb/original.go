@@ -4,6 +4,8 @@ import (
 	"mime"
 	"net/http"
 
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/wrap"
 )
@@ -11,17 +13,35 @@ import (
 // sendOriginal sends the file from which an instance was imported, whole or in ranges. The resource
 // is our own, and has one representation whatever the client accepts.
 func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
-	for found, err := range s.archive.Headers(r.Context(), r.who, r.selection()) {
-		if err != nil {
-			return failure(err)
-		}
-		file, ok := wrap.Find(found.Header, found.Instance.TransferSyntaxUID)
-		if !ok {
-			return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
-		}
-		return sendWrapped(s, w, r, found.Instance, file)
+	selection := r.selection()
+	in, header, bad := firstHeader(s, r, selection)
+	if bad != nil {
+		return bad
 	}
-	return notFound()
+	if uid := wrap.FirstPage(header); uid != "" {
+		selection.SOPInstanceUIDs = []string{uid}
+		if in, header, bad = firstHeader(s, r, selection); bad != nil && bad.status == http.StatusNotFound {
+			return newProblem(http.StatusNotFound, "the series lacks the first page, which holds the imported file",
+				"retrieve the instance itself, or its /rendered resource")
+		} else if bad != nil {
+			return bad
+		}
+	}
+	file, ok := wrap.Find(header, in.TransferSyntaxUID)
+	if !ok {
+		return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
+	}
+	return sendWrapped(s, w, r, in, file)
+}
+
+func firstHeader(s *Server, r *request, of query.Selection) (*retrieve.Instance, *dicom.Dataset, *problem) {
+	for found, err := range s.archive.Headers(r.Context(), r.who, of) {
+		if err != nil {
+			return nil, nil, failure(err)
+		}
+		return found.Instance, found.Header, nil
+	}
+	return nil, nil, notFound()
 }
 
 func sendWrapped(s *Server, w http.ResponseWriter, r *request, in *retrieve.Instance, file wrap.Original) *problem {

@@ -42,17 +42,21 @@ func TestOriginal(t *testing.T) {
 		{"c.png", "c.png", "image/png", "image/jpeg", large.Bytes()},
 		{"d.mp4", "d.mp4", "video/mp4", "video/mp4", read("h264.mp4")},
 		{"e.mp4", "e.mp4", "video/mp4", "", read("vp9.mp4")},
+		{"f.MOV", "f.MOV", "video/quicktime", "video/mp4", read("main10.mov")},
+		{"g.tif", "g.tif", "image/tiff", "image/png", read("jpeg.tif")},
 	} {
 		o, err := wrap.New(wrap.Target{Patient: dicom.ItemWith(dicom.PatientID, "P1")}, c.name, bytes.NewReader(c.file), int64(len(c.file)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		object, err := o.Part10()
-		if err != nil {
-			t.Fatal(err)
+		for n := range o.Pages() {
+			object, err := o.Page(n + 1).Part10()
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.do(t, "POST", "/studies", object, "Content-Type", mediaDICOM).want(t, 200)
 		}
-		s.do(t, "POST", "/studies", object, "Content-Type", mediaDICOM).want(t, 200)
-		url := instanceURL("", o.StudyInstanceUID, o.SeriesInstanceUID, o.SOPInstanceUID)
+		url := instanceURL("", o.StudyInstanceUID, o.SeriesInstanceUID, o.Page(o.Pages()).SOPInstanceUID)
 		got := s.get(t, url+"/original").want(t, 200)
 		kind, params, _ := mime.ParseMediaType(got.Header.Get("Content-Disposition"))
 		if !bytes.Equal(got.body, c.file) || got.Header.Get("Content-Type") != c.media || kind != "attachment" || params["filename"] != c.saved {

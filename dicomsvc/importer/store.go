@@ -122,19 +122,9 @@ func (r *run) document(ctx context.Context, u upload, result *Result) error {
 		return err
 	}
 	result.describe(o.Header)
-	held, err := r.lookUp(ctx, o.StudyInstanceUID, o.SOPInstanceUID)
-	if err != nil {
-		return err
-	}
-	if r.preview || held.instance != nil { // the UID stands for the content and the target
-		result.Outcome = held.outcome()
-		return nil
-	}
-	body, err := o.DataSet()
-	if err != nil {
-		return err
-	}
-	return r.put(ctx, ingest.PutRequest{TransferSyntaxUID: o.TransferSyntaxUID, Body: body, Issuer: t.key.Issuer, ClaimedUID: o.SOPInstanceUID}, result)
+	return storePages(o, result, func(page *wrap.Object, result *Result) error {
+		return r.storePage(ctx, page, result)
+	})
 }
 
 func (r *run) put(ctx context.Context, req ingest.PutRequest, result *Result) error {

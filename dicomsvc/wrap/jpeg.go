@@ -28,7 +28,7 @@ type jpegFacts struct {
 	exif
 	process byte // the marker of the frame header
 	rgb     bool // the components are not transformed to YCbCr
-	scanned bool
+	scans   int
 }
 
 // describeJPEG keeps a baseline JPEG as the Pixel Data. It decodes the other kinds, which DICOM has
@@ -41,7 +41,7 @@ func describeJPEG(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 	if !f.taken.IsZero() {
 		setContentDate(d, f.taken)
 	}
-	known := f.bits == 8 && f.rows > 0 && f.columns > 0 && f.process <= markProgressive
+	known := f.bits == 8 && f.rows > 0 && f.columns > 0 && f.process <= markProgressive && f.scans <= scansMax
 	fits := known && f.process == markBaseline && (f.samples == 1 || f.samples == 3 && !f.rgb)
 	decodable := known && f.decodable() && (f.samples == 1 || f.samples == 3 || f.samples == 4)
 	if decodable && (!fits || f.turn != upright) {
@@ -49,16 +49,26 @@ func describeJPEG(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 		if _, err := jpeg.DecodeConfig(whole(file)); err == nil {
 			markLossy(d, "ISO_10918_1")
 			f.samples = min(f.samples, 3)
-			return describeDecoded(d, JPEG, file, jpeg.Decode, f.raster, f.turn), nil
+			return describeDecoded(d, f.raster, f.turn, decodeWith(jpeg.Decode, file)), nil
 		}
 	}
+	if !fits && !f.decodable() {
+		return describeRaw(d, f.excess(), shrinkPicture), nil
+	}
 	if !fits {
-		return describeRaw(d), nil
+		return describeRaw(d, "Osteon does not decode this kind of JPEG", convertPicture), nil
 	}
 	// PS3.5 Table 8.2.1-1 has this one term for YCbCr. The stream itself states its sampling.
 	describeCapture(d, f.raster, "YBR_FULL_422")
 	markLossy(d, "ISO_10918_1")
-	return content{class: secondaryCapture, syntax: dicom.JPEGBaseline8Bit, modality: "OT", place: InPixelData}, nil
+	c := content{class: secondaryCapture, syntax: dicom.JPEGBaseline8Bit, modality: "OT", place: InPixelData}
+	if !f.decodable() {
+		c.warning = "Osteon cannot render it or turn it upright, and other viewers may not show it, " +
+			"because " + f.excess() + "; " + shrinkPicture
+	} else if f.turn != upright {
+		c.warning = "viewers cannot show it upright, because it is a rare kind of JPEG; " + convertPicture
+	}
+	return c, nil
 }
 
 // readJPEG reads up to the end of the first picture, so that a file that was cut short is noticed.
@@ -71,7 +81,7 @@ func readJPEG(r *bufio.Reader) (jpegFacts, error) {
 			return f, damaged(JPEG, "it ends before the end of the picture")
 		case err != nil:
 			return f, fmt.Errorf("read the file: %w", err)
-		case mark == markEOI && (f.process == 0 || !f.scanned):
+		case mark == markEOI && (f.process == 0 || f.scans == 0):
 			return f, damaged(JPEG, "it holds no picture")
 		case mark == markEOI:
 			return f, nil
@@ -88,7 +98,7 @@ func (f *jpegFacts) note(mark byte, body []byte) {
 		f.raster = raster{int(binary.BigEndian.Uint16(body[3:])), int(binary.BigEndian.Uint16(body[1:])), int(body[5]), int(body[0])}
 		f.rgb = f.rgb || f.samples == 3 && body[6] == 'R' && body[9] == 'G' && body[12] == 'B'
 	case mark == markSOS:
-		f.scanned = true
+		f.scans++
 	case mark == markAPP1 && bytes.HasPrefix(body, []byte("Exif\x00\x00")):
 		f.exif = parseEXIF(body[6:])
 	case mark == markAPP14 && len(body) >= 12 && bytes.HasPrefix(body, []byte("Adobe")):

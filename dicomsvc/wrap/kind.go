@@ -3,6 +3,9 @@ package wrap
 import (
 	"bytes"
 	"slices"
+
+	"osteon/dicomsvc/wrap/internal/bmp"
+	"osteon/dicomsvc/wrap/internal/tiff"
 )
 
 // Kind is a format of file that can be wrapped.
@@ -15,6 +18,11 @@ const (
 	PNG  Kind = "PNG"
 	MP4  Kind = "MP4"
 	CDA  Kind = "CDA"
+	TIFF Kind = "TIFF"
+	BMP  Kind = "BMP"
+	HEIC Kind = "HEIC"
+	AVIF Kind = "AVIF"
+	MOV  Kind = "MOV"
 )
 
 var formats = map[Kind]struct {
@@ -26,13 +34,15 @@ var formats = map[Kind]struct {
 	PNG:  {"image/png", []string{".png"}},
 	MP4:  {"video/mp4", []string{".mp4", ".m4v"}},
 	CDA:  {"text/xml", []string{".xml", ".cda"}},
+	TIFF: {"image/tiff", []string{".tif", ".tiff", ".dng", ".nef", ".cr2", ".arw", ".svs"}},
+	BMP:  {"image/bmp", []string{".bmp", ".dib"}},
+	HEIC: {"image/heic", []string{".heic", ".heif", ".hif"}},
+	AVIF: {"image/avif", []string{".avif"}},
+	MOV:  {"video/quicktime", []string{".mov", ".qt"}},
 }
 
 // MediaType returns the kind's media type, or "" for an unknown kind.
 func (k Kind) MediaType() string { return formats[k].media }
-
-// notMP4 are the brands of other formats that share MP4's boxes: QuickTime, pictures and sound.
-var notMP4 = []string{"qt  ", "heic", "heix", "hevc", "mif1", "msf1", "avif", "avis", "crx ", "M4A ", "M4B ", "M4P "}
 
 // Sniff returns the kind of a file from its first SniffBytes bytes, or "" for any other file. A
 // DICOM file is never a document, whatever its preamble holds.
@@ -45,14 +55,41 @@ func Sniff(head []byte) Kind {
 		return JPEG
 	case bytes.HasPrefix(head, []byte("\x89PNG\r\n\x1A\n")):
 		return PNG
-	case len(head) >= 12 && string(head[4:8]) == "ftyp" && !slices.Contains(notMP4, string(head[8:12])):
-		return MP4
+	case tiff.Is(head):
+		return TIFF
+	case bmp.Is(head):
+		return BMP
+	case len(head) >= 12 && string(head[4:8]) == "ftyp":
+		return kindOfBrand(string(head[8:12]))
+	case isOldQuickTime(head):
+		return MOV
 	case isPDF(head):
 		return PDF
 	case isCDA(head):
 		return CDA
 	}
 	return ""
+}
+
+// kindOfBrand tells apart the formats that share MP4's boxes.
+func kindOfBrand(brand string) Kind {
+	switch brand {
+	case "qt  ":
+		return MOV
+	case "heic", "heix", "heim", "heis", "hevc", "hevx", "mif1", "msf1":
+		return HEIC
+	case "avif", "avis":
+		return AVIF
+	case "crx ", "M4A ", "M4B ", "M4P ": // Canon's raw pictures, and sound
+		return ""
+	}
+	return MP4
+}
+
+// isOldQuickTime recognises a movie without a brand. The size of its first box is not text.
+func isOldQuickTime(head []byte) bool {
+	return len(head) >= 8 && head[0] < '\t' &&
+		slices.Contains([]string{"moov", "mdat", "wide"}, string(head[4:8]))
 }
 
 // isPDF allows text before the signature, as PDF readers do. It allows no binary data there, because

@@ -13,33 +13,38 @@ import (
 const (
 	videoPhotographic = "1.2.840.10008.5.1.4.1.1.77.1.4.1"
 	mpeg4HP42         = "1.2.840.10008.1.2.4.104"
+	hevcMain10        = "1.2.840.10008.1.2.4.108"
 
 	// visualEntryBytes is the fixed part of a VisualSampleEntry (ISO 14496-12 §12.1.3).
 	visualEntryBytes = 78
 )
 
-// movie is what the boxes of an MP4 file say about its first video track.
+// movie is what the boxes of an MP4 or MOV file say about its first video track.
 type movie struct {
 	raster
 	video bool
 	// fragmented says that the sample table does not list all frames.
 	fragmented bool
-	syntax     string // empty unless the video is in an H.264 transfer syntax
+	syntax     string // empty unless DICOM has a transfer syntax for the video
+	method     string // the Lossy Image Compression Method
 	frames     uint32
 	seconds    float64
 }
 
 // describeMP4 completes a Video Photographic Image (PS3.3 §A.32.7), with the file as its Pixel Data.
-func describeMP4(d *dicom.Dataset, file *io.SectionReader) (content, error) {
-	m, err := readMP4(file)
+func describeMP4(d *dicom.Dataset, kind Kind, file *io.SectionReader) (content, error) {
+	m, err := readMP4(kind, file)
 	if err != nil {
 		return content{}, err
 	}
-	if m.syntax == "" || m.fragmented || m.frames == 0 || m.frames > math.MaxInt32 || m.seconds == 0 || m.rows == 0 || m.columns == 0 {
-		return describeRaw(d), nil
+	if m.syntax == "" {
+		return describeRaw(d, "Osteon knows no DICOM transfer syntax for its codec, profile or level", convertVideo), nil
+	}
+	if m.fragmented || m.frames == 0 || m.frames > math.MaxInt32 || m.seconds == 0 || m.rows == 0 || m.columns == 0 {
+		return describeRaw(d, "it is fragmented, or its index lists no frames", convertVideo), nil
 	}
 	m.describe(d, "YBR_PARTIAL_420")
-	markLossy(d, "ISO_14496_10")
+	markLossy(d, m.method)
 	d.SetStrings(dicom.ImageType, "ORIGINAL", "PRIMARY")
 	d.SetInt(dicom.NumberOfFrames, int(m.frames))
 	d.SetStrings(dicom.FrameTime, strconv.FormatFloat(1000*m.seconds/float64(m.frames), 'g', 8, 64))
@@ -64,14 +69,15 @@ type box struct {
 
 // boxReader reads boxes in place. After an error it returns only empty boxes and zeros.
 type boxReader struct {
+	kind Kind
 	file *io.SectionReader
 	seen int
 	err  error
 }
 
-func readMP4(file *io.SectionReader) (movie, error) {
+func readMP4(kind Kind, file *io.SectionReader) (movie, error) {
 	var m movie
-	r := &boxReader{file: file}
+	r := &boxReader{kind: kind, file: file}
 	var index box
 	for _, b := range r.children(box{end: file.Size()}) {
 		m.fragmented = m.fragmented || b.name == "moof"
@@ -92,9 +98,9 @@ func readMP4(file *io.SectionReader) (movie, error) {
 	case r.err != nil:
 		return m, r.err
 	case index.name == "":
-		return m, damaged(MP4, "it has no index, as when a recording was interrupted")
+		return m, damaged(kind, "it has no index, as when a recording was interrupted")
 	case !m.video:
-		return m, fmt.Errorf("%w: this MP4 file holds no video", ErrUnknown)
+		return m, fmt.Errorf("%w: this %s file holds no video", ErrUnknown, kind)
 	}
 	return m, nil
 }
@@ -121,11 +127,30 @@ func (m *movie) readTrack(r *boxReader, media box) {
 	fixed := r.front(entry, visualEntryBytes)
 	m.raster = raster{int(binary.BigEndian.Uint16(fixed[24:])), int(binary.BigEndian.Uint16(fixed[26:])), 3, 8}
 	entry.start += visualEntryBytes
-	// HEVC has transfer syntaxes too, but Debian's dciodvfy cannot read objects that use them.
-	if entry.name == "avc1" || entry.name == "avc3" {
+	switch entry.name {
+	case "avc1", "avc3":
 		config := r.front(r.find(entry, "avcC"), 4)
-		m.syntax = avcSyntax(config[1], config[3])
+		m.syntax, m.method = avcSyntax(config[1], config[3]), "ISO_14496_10"
+	case "hvc1", "hev1":
+		config := r.front(r.find(entry, "hvcC"), 13)
+		m.syntax, m.method = hevcSyntax(config[1]&0x1F, config[12]), "ISO_23008_2"
 	}
+	if m.syntax == hevcMain10 {
+		m.bits = 10
+	}
+}
+
+// hevcSyntax returns the transfer syntax of an HEVC stream (PS3.5 §8.2.10, §8.2.11), or "".
+func hevcSyntax(profile, level byte) string {
+	const main, main10, level51 = 1, 2, 153
+	switch {
+	case level > level51:
+	case profile == main:
+		return dicom.HEVCMP51
+	case profile == main10:
+		return hevcMain10
+	}
+	return ""
 }
 
 // avcSyntax returns the transfer syntax of an H.264 stream (PS3.5 §8.2.7, §8.2.8), or "".
@@ -175,12 +200,12 @@ func (r *boxReader) children(parent box) []box {
 		}
 		if size < b.start-at || size > parent.end-at {
 			if b.name == "mdat" || b.name == "moov" {
-				r.err = damaged(MP4, "it ends before the end of the video")
+				r.err = damaged(r.kind, "it was cut short")
 			}
 			break
 		}
 		if r.seen++; r.seen > boxesMax {
-			r.err = damaged(MP4, "its index has more than "+strconv.Itoa(boxesMax)+" boxes")
+			r.err = damaged(r.kind, "its index has more than "+strconv.Itoa(boxesMax)+" boxes")
 			return nil
 		}
 		at += size

@@ -20,6 +20,7 @@ const (
 	kindTag                = privateGroup | 0x1002
 	lengthTag              = privateGroup | 0x1003
 	fileTag                = privateGroup | 0x1004
+	firstPageTag           = privateGroup | 0x1005
 )
 
 // Place says which attribute of an object holds the original file.
@@ -48,27 +49,47 @@ type Original struct {
 }
 
 func noteOriginal(d *dicom.Dataset, name string, kind Kind, size int64) {
-	text := func(tag dicom.Tag, vr dicom.VR, value string) {
-		d.Set(dicom.Element{Tag: tag, VR: vr, Value: []byte(value + " "[:len(value)%2])})
-	}
-	text(creatorTag, dicom.LO, creator)
-	text(nameTag, dicom.UT, name)
-	text(kindTag, dicom.CS, string(kind))
+	setText(d, creatorTag, dicom.LO, creator)
+	setText(d, nameTag, dicom.UT, name)
+	setText(d, kindTag, dicom.CS, string(kind))
 	d.Set(dicom.Element{Tag: lengthTag, VR: dicom.UL, Value: binary.LittleEndian.AppendUint32(nil, uint32(size))})
+}
+
+func noteFirstPage(d *dicom.Dataset, uid string) {
+	setText(d, creatorTag, dicom.LO, creator)
+	setText(d, firstPageTag, dicom.UI, uid+"\x00"[:len(uid)%2])
+}
+
+func setText(d *dicom.Dataset, tag dicom.Tag, vr dicom.VR, value string) {
+	d.Set(dicom.Element{Tag: tag, VR: vr, Value: []byte(value + " "[:len(value)%2])})
+}
+
+// privateValue reads a value as bytes, because a transfer in Implicit VR turns it into UN.
+func privateValue(header *dicom.Dataset, tag dicom.Tag) []byte {
+	if el := header.Get(tag); el != nil {
+		return el.Value
+	}
+	return nil
+}
+
+func privateText(header *dicom.Dataset, tag dicom.Tag) string {
+	return strings.TrimRight(string(privateValue(header, tag)), " \x00")
+}
+
+// FirstPage returns the SOP Instance UID of the object that holds the file, if the header is that
+// of a later page. Otherwise it returns "".
+func FirstPage(header *dicom.Dataset) string {
+	if privateText(header, creatorTag) != creator {
+		return ""
+	}
+	return privateText(header, firstPageTag)
 }
 
 // Find returns where the original file lies in an object with this header and transfer syntax. It
 // reports false if the object was not wrapped, or if another system has since transcoded it.
 func Find(header *dicom.Dataset, syntax string) (Original, bool) {
-	// The values are read as bytes, because a transfer in Implicit VR turns them into UN.
-	value := func(tag dicom.Tag) []byte {
-		if el := header.Get(tag); el != nil {
-			return el.Value
-		}
-		return nil
-	}
-	text := func(tag dicom.Tag) string { return strings.TrimRight(string(value(tag)), " \x00") }
-	kind, length := Kind(text(kindTag)), value(lengthTag)
+	text := func(tag dicom.Tag) string { return privateText(header, tag) }
+	kind, length := Kind(text(kindTag)), privateValue(header, lengthTag)
 	if text(creatorTag) != creator || kind.MediaType() == "" || len(length) != 4 {
 		return Original{}, false
 	}
@@ -77,7 +98,8 @@ func Find(header *dicom.Dataset, syntax string) (Original, bool) {
 		o.Name += formats[kind].extensions[0]
 	}
 	o.Element = cmp.Or(header.Get(fileTag), header.Get(dicom.EncapsulatedDocument))
-	return o, o.Element != nil || kind == JPEG && syntax == dicom.JPEGBaseline8Bit || kind == MP4 && dicom.SyntaxOf(syntax).Video
+	isVideo := (kind == MP4 || kind == MOV) && dicom.SyntaxOf(syntax).Video
+	return o, o.Element != nil || kind == JPEG && syntax == dicom.JPEGBaseline8Bit || isVideo
 }
 
 func hasExtension(name string, kind Kind) bool {

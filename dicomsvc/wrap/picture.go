@@ -3,17 +3,27 @@ package wrap
 import (
 	"bufio"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"image"
 	"image/color"
 	"image/png"
 	"io"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/wrap/internal/bmp"
 )
 
 const (
 	secondaryCapture = "1.2.840.10008.5.1.4.1.1.7"
 	rawData          = "1.2.840.10008.5.1.4.1.1.66"
+)
+
+// The next steps that warnings name.
+const (
+	convertPicture = "save the picture as JPEG or PNG, and import that too"
+	shrinkPicture  = "save a smaller copy, and import that too"
+	convertVideo   = "save the video as MP4 with H.264 at up to 1080p, and import that too"
 )
 
 // raster is the shape of Pixel Data.
@@ -22,6 +32,14 @@ type raster struct{ columns, rows, samples, bits int }
 func (r raster) decodable() bool {
 	return max(r.columns, r.rows) <= sideMax && int64(r.columns)*int64(r.rows) <= decodedPixelsMax
 }
+
+// excess says why a raster is not decodable.
+func (r raster) excess() string {
+	return fmt.Sprintf("it has %d x %d pixels, and the limits are %d million in all and %d on a side",
+		r.columns, r.rows, decodedPixelsMax/1_000_000, sideMax)
+}
+
+func (r raster) bytes() int64 { return int64(r.columns * r.rows * r.samples * r.bits / 8) }
 
 // describe adds the Image Pixel Module. colours is the Photometric Interpretation of three samples.
 func (r raster) describe(d *dicom.Dataset, colours string) {
@@ -59,8 +77,8 @@ func markLossy(d *dicom.Dataset, method string) {
 }
 
 // describeRaw completes a Raw Data object (PS3.3 §A.37). It keeps an intact file that cannot
-// become Pixel Data.
-func describeRaw(d *dicom.Dataset) content {
+// become Pixel Data. The cause and the advice make up its warning.
+func describeRaw(d *dicom.Dataset, cause, advice string) content {
 	if d.String(dicom.ContentDate) == "" { // required, although nobody knows it
 		d.SetStrings(dicom.ContentDate, "19000101")
 		d.SetStrings(dicom.ContentTime, "000000")
@@ -68,7 +86,10 @@ func describeRaw(d *dicom.Dataset) content {
 	d.SetStrings(dicom.CreatorVersionUID, dicom.DeriveUID(creator))
 	d.SetStrings(dicom.Laterality)
 	dicom.SetItems(d, dicom.AcquisitionContextSequence)
-	return content{class: rawData, syntax: dicom.ExplicitVRLittleEndian, modality: "OT", place: InPrivate}
+	return content{
+		class: rawData, syntax: dicom.ExplicitVRLittleEndian, modality: "OT", place: InPrivate,
+		warning: "viewers cannot show it, because " + cause + "; the original can be downloaded; " + advice,
+	}
 }
 
 // describePNG decodes the picture, because DICOM has no transfer syntax for PNG.
@@ -87,35 +108,89 @@ func describePNG(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 		r.bits = 16
 	}
 	if !r.decodable() {
-		return describeRaw(d), nil
+		return describeRaw(d, r.excess(), shrinkPicture), nil
 	}
-	return describeDecoded(d, PNG, file, png.Decode, r, upright), nil
+	return describeDecoded(d, r, upright, decodeWith(png.Decode, file)), nil
 }
 
-// describeDecoded describes a picture as native pixels, with its file in the private block.
-func describeDecoded(d *dicom.Dataset, kind Kind, file *io.SectionReader, decode func(io.Reader) (image.Image, error), r raster, turn orientation) content {
+// describeBMP decodes a Windows bitmap.
+func describeBMP(d *dicom.Dataset, file *io.SectionReader) (content, error) {
+	b, err := bmp.Open(file)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return describeRaw(d, "Osteon does not decode this kind of BMP", convertPicture), nil
+	}
+	if err != nil {
+		return content{}, damaged(BMP, err.Error())
+	}
+	r := raster{b.Width, b.Height, 3, 8}
+	if b.IsGray() {
+		r.samples = 1
+	}
+	if !r.decodable() {
+		return describeRaw(d, r.excess(), shrinkPicture), nil
+	}
+	return describeDecoded(d, r, upright, func() (image.Image, string, error) {
+		m, err := b.Decode()
+		return m, "", err
+	}), nil
+}
+
+// A decodeFunc decodes a picture. flaw is a warning about damage that it has concealed.
+type decodeFunc func() (m image.Image, flaw string, err error)
+
+func decodeWith(decode func(io.Reader) (image.Image, error), file *io.SectionReader) decodeFunc {
+	return func() (image.Image, string, error) {
+		m, err := decode(bufio.NewReader(whole(file)))
+		return m, "", err
+	}
+}
+
+// describeDecoded describes a picture as native pixels, with its file in the private block. The
+// picture is stretched to the size of r, and then turned.
+func describeDecoded(d *dicom.Dataset, r raster, turn orientation, decode decodeFunc) content {
 	size := image.Pt(r.columns, r.rows)
+	if r.samples == 3 && r.columns*r.rows > deepPixelsMax {
+		r.bits = 8
+	}
 	if turn.swapsSides() {
 		r.columns, r.rows = r.rows, r.columns
 	}
 	describeCapture(d, r, "RGB")
 	return content{
 		class: secondaryCapture, syntax: dicom.ExplicitVRLittleEndian, modality: "OT", place: InPrivate,
-		pixelBytes: int64(r.columns * r.rows * r.samples * r.bits / 8),
-		pixels: func() (io.Reader, error) {
-			decoded, err := decode(bufio.NewReader(whole(file)))
-			picture, ok := decoded.(image.RGBA64Image)
-			if err != nil || !ok || picture.Bounds() != (image.Rectangle{Max: size}) {
-				return nil, damaged(kind, "its pixels do not decode")
+		pixelBytes: r.bytes(),
+		pixels: func() (io.Reader, string, error) {
+			decoded, flaw, err := decode()
+			picture, ok := decoded.(pixelSource)
+			if err != nil || !ok {
+				return nil, "", errors.Join(ErrDamaged, err)
 			}
-			return &rowReader{picture: picture, raster: r, turn: turn}, nil
+			if from := decoded.Bounds().Size(); from != size {
+				picture = &stretched{picture, from, size}
+			}
+			return &rowReader{picture: picture, raster: r, turn: turn}, flaw, nil
 		},
 	}
 }
 
+// pixelSource is the part of a picture that a rowReader needs.
+type pixelSource interface {
+	RGBA64At(x, y int) color.RGBA64
+}
+
+// stretched repeats rows or columns of a picture.
+type stretched struct {
+	picture  pixelSource
+	from, to image.Point
+}
+
+func (s *stretched) RGBA64At(x, y int) color.RGBA64 {
+	return s.picture.RGBA64At(x*s.from.X/s.to.X, y*s.from.Y/s.to.Y)
+}
+
 // rowReader reads a picture as native Pixel Data. Transparent parts lie on white.
 type rowReader struct {
-	picture image.RGBA64Image
+	picture pixelSource
 	raster
 	turn orientation
 
@@ -136,6 +211,11 @@ func (r *rowReader) Read(p []byte) (int, error) {
 }
 
 func (r *rowReader) fill() {
+	if gray, ok := r.picture.(*image.Gray); ok && r.turn == upright && r.samples*r.bits == 8 {
+		r.unread = gray.Pix[r.y*gray.Stride:][:r.columns]
+		r.y++
+		return
+	}
 	r.row = r.row[:0]
 	for x := range r.columns {
 		c := r.picture.RGBA64At(r.turn.source(x, r.y, r.columns, r.rows))

@@ -1,4 +1,4 @@
-// Package wrap turns a PDF, JPEG, PNG, MP4 or CDA file into a standard DICOM object, and finds the
+// Package wrap turns a document, a picture or a video into a standard DICOM object, and finds the
 // original file in such an object again.
 //
 // Every object holds its file byte for byte. Where the standard has a place for the file, it lies
@@ -9,6 +9,11 @@
 //	(7FD1,xx02) CS  the Kind
 //	(7FD1,xx03) UL  the file's length, without DICOM's padding
 //	(7FD1,xx04) OB  the file, if no standard attribute holds it
+//
+// Each page of a TIFF file becomes an object, and only the first holds the file. The block of a
+// later page has one attribute instead:
+//
+//	(7FD1,xx05) UI  the SOP Instance UID of the first page
 package wrap
 
 import (
@@ -19,14 +24,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dul"
+	"osteon/dicomsvc/wrap/internal/tiff"
 )
 
 // Errors of New. Their wrapping errors name the cause and the next step, and hold no patient data.
 var (
-	ErrUnknown  = errors.New("the file is not a PDF, JPEG, PNG, MP4 or CDA document")
+	ErrUnknown  = errors.New("the file is not a document, a picture or a video of a known kind")
 	ErrDamaged  = errors.New("the file cannot be read")
 	ErrTooLarge = errors.New("the file is too large")
 	ErrTarget   = errors.New("a document needs a patient, a study or an order")
@@ -40,8 +47,15 @@ type Object struct {
 
 	SOPClassUID, SOPInstanceUID, SeriesInstanceUID, StudyInstanceUID, TransferSyntaxUID string
 
-	file    *io.SectionReader
+	file    *io.SectionReader // nil for the later pages of a file
 	content content
+	// flaw is the warning that DataSet found while it decoded the pixels.
+	flaw atomic.Pointer[string]
+
+	pages []*tiff.Page
+	// common has the attributes that all pages share. identify adds the UIDs and the study to them.
+	common   *dicom.Dataset
+	identify func(*dicom.Dataset)
 }
 
 // content says how an object holds its file.
@@ -50,8 +64,10 @@ type content struct {
 	place                   Place
 	// pixels decodes the file into native Pixel Data of pixelBytes bytes. It is nil if the object
 	// has no such pixels.
-	pixels     func() (io.Reader, error)
+	pixels     func() (native io.Reader, flaw string, err error)
 	pixelBytes int64
+	// warning says why viewers cannot show the object.
+	warning string
 }
 
 // New wraps a file for a target. It reads the whole file once, and each reader of the Object reads
@@ -75,31 +91,47 @@ func New(target Target, name string, file io.ReaderAt, size int64) (*Object, err
 	if err != nil {
 		return nil, err
 	}
+	name = baseName(name)
+	d.SetStrings(dicom.SeriesDescription, title(name, o.Kind))
+	o.common = d.Clone()
+	if o.content, err = o.describe(d); err != nil {
+		return nil, err
+	}
 	digest := sha256.New()
 	if _, err := io.Copy(digest, o.open()); err != nil {
 		return nil, fmt.Errorf("read the file: %w", err)
 	}
-	name = baseName(name)
-	d.SetStrings(dicom.SeriesDescription, title(name, o.Kind))
-	if o.content, err = describe(o.Kind, d, o.file); err != nil {
-		return nil, err
-	}
-	target.complete(d, hex.EncodeToString(digest.Sum(nil)))
+	o.identify = func(d *dicom.Dataset) { target.complete(d, hex.EncodeToString(digest.Sum(nil))) }
+	o.identify(d)
+	noteOriginal(d, name, o.Kind, size)
+	o.setHeader(d)
+	return o, nil
+}
+
+// setHeader completes d from the object's content, and makes it the Header.
+func (o *Object) setHeader(d *dicom.Dataset) {
 	d.SetStrings(dicom.SOPClassUID, o.content.class)
 	d.SetStrings(dicom.Modality, o.content.modality)
 	// The private block is not indexed. The console tells a wrapped file by this text instead.
 	d.SetStrings(dicom.ProtocolName, "Imported "+string(o.Kind)+" file")
-	noteOriginal(d, name, o.Kind, size)
 
 	o.Header, o.SOPClassUID, o.TransferSyntaxUID = d, o.content.class, o.content.syntax
 	o.SOPInstanceUID = d.String(dicom.SOPInstanceUID)
 	o.SeriesInstanceUID, o.StudyInstanceUID = d.String(dicom.SeriesInstanceUID), d.String(dicom.StudyInstanceUID)
-	return o, nil
+}
+
+// Warning says why viewers cannot show the object properly, and what the user can do. It is empty
+// if they can. Garbled lines in a fax are known only after DataSet. It holds no patient data.
+func (o *Object) Warning() string {
+	if flaw := o.flaw.Load(); flaw != nil {
+		return *flaw
+	}
+	return o.content.warning
 }
 
 // describe adds the attributes that depend on the kind of file.
-func describe(kind Kind, d *dicom.Dataset, file *io.SectionReader) (content, error) {
-	switch kind {
+func (o *Object) describe(d *dicom.Dataset) (_ content, err error) {
+	switch file := o.file; o.Kind {
 	case PDF:
 		return describeDocument(d, encapsulatedPDF, "application/pdf", file.Size()), nil
 	case CDA:
@@ -108,8 +140,17 @@ func describe(kind Kind, d *dicom.Dataset, file *io.SectionReader) (content, err
 		return describeJPEG(d, file)
 	case PNG:
 		return describePNG(d, file)
-	case MP4:
-		return describeMP4(d, file)
+	case BMP:
+		return describeBMP(d, file)
+	case TIFF:
+		if o.pages, err = readPages(file); err != nil {
+			return content{}, err
+		}
+		return describePage(d, o.pages[0]), nil
+	case HEIC, AVIF:
+		return describeHEIF(d, o.Kind, file)
+	case MP4, MOV:
+		return describeMP4(d, o.Kind, file)
 	}
 	return content{}, ErrUnknown
 }
@@ -128,6 +169,31 @@ func (o *Object) Part10() (io.Reader, error) {
 // DataSet returns the object's data set, in TransferSyntaxUID. A picture that needs decoding is
 // decoded here, and stays in memory as long as the reader. ErrDamaged says that it did not decode.
 func (o *Object) DataSet() (io.Reader, error) {
+	front, err := o.headerAndFile()
+	if err != nil || o.content.pixels == nil {
+		return front, err
+	}
+	pixels, flaw, err := o.content.pixels()
+	if err != nil {
+		return nil, damaged(o.Kind, "its pixels do not decode")
+	}
+	if flaw != "" {
+		o.flaw.Store(&flaw)
+	}
+	vr, n := dicom.OB, o.content.pixelBytes
+	if bits, _ := o.Header.Int(dicom.BitsAllocated); bits > 8 {
+		vr = dicom.OW
+	}
+	head := dicom.AppendElementHeader(nil, true, false, dicom.PixelData, vr, uint32(n+n%2))
+	return io.MultiReader(front, bytes.NewReader(head), pixels, bytes.NewReader(make([]byte, n%2))), nil
+}
+
+// headerAndFile returns the data set without the decoded pixels.
+func (o *Object) headerAndFile() (io.Reader, error) {
+	if o.file == nil {
+		header, err := o.Header.Encode(nil, dicom.ExplicitVRLittleEndian)
+		return bytes.NewReader(header), err
+	}
 	holder := o.content.place.tag()
 	var before, after dicom.Dataset
 	for _, el := range o.Header.Elements {
@@ -153,19 +219,7 @@ func (o *Object) DataSet() (io.Reader, error) {
 	if back, err = after.Encode(back, dicom.ExplicitVRLittleEndian); err != nil {
 		return nil, err
 	}
-	if o.content.pixels == nil {
-		return io.MultiReader(bytes.NewReader(front), o.open(), bytes.NewReader(back)), nil
-	}
-	pixels, err := o.content.pixels()
-	if err != nil {
-		return nil, err
-	}
-	vr, n := dicom.OB, o.content.pixelBytes
-	if bits, _ := o.Header.Int(dicom.BitsAllocated); bits > 8 {
-		vr = dicom.OW
-	}
-	back = dicom.AppendElementHeader(back, true, false, dicom.PixelData, vr, uint32(n+n%2))
-	return io.MultiReader(bytes.NewReader(front), o.open(), bytes.NewReader(back), pixels, bytes.NewReader(make([]byte, n%2))), nil
+	return io.MultiReader(bytes.NewReader(front), o.open(), bytes.NewReader(back)), nil
 }
 
 // The framing of encapsulated Pixel Data (PS3.5 §A.4).

@@ -90,6 +90,7 @@ func samples() []sample {
 		{"alpha.png", pngOf(image.NewNRGBA(odd)), secondaryCapture, native},
 		{"deep.png", pngOf(image.NewNRGBA64(odd)), secondaryCapture, native},
 		{"palette.png", pngOf(image.NewPaletted(odd, color.Palette{color.Black})), secondaryCapture, native},
+		{"brand.heic", bytes.ReplaceAll(read("still.avif"), []byte("avif"), []byte("heic")), rawData, native},
 		{"wide.png", pngOf(image.NewGray(image.Rect(0, 0, sideMax+1, 1))), rawData, native},
 	}
 	for _, s := range []sample{
@@ -100,7 +101,16 @@ func samples() []sample {
 		{"arithmetic.jpg", nil, rawData, native},
 		{"h264.mp4", nil, videoPhotographic, dicom.MPEG4HP41},
 		{"h264-level42.mp4", nil, videoPhotographic, mpeg4HP42},
-		{"hevc.mp4", nil, rawData, native},
+		{"hevc.mp4", nil, videoPhotographic, dicom.HEVCMP51},
+		{"h264.mov", nil, videoPhotographic, dicom.MPEG4HP41},
+		{"main10.mov", nil, videoPhotographic, hevcMain10},
+		{"hevc444.mov", nil, rawData, native},
+		{"still.avif", nil, rawData, native},
+		{"jpeg.tif", nil, secondaryCapture, native},
+		{"gray.tif", nil, secondaryCapture, native},
+		{"mixed.tif", nil, secondaryCapture, native},
+		{"24.bmp", nil, secondaryCapture, native},
+		{"gray.bmp", nil, secondaryCapture, native},
 		{"fragmented.mp4", nil, rawData, native},
 		{"vp9.mp4", nil, rawData, native},
 	} {
@@ -160,6 +170,9 @@ func TestEveryObjectHoldsItsFile(t *testing.T) {
 			}
 			if o.SOPClassUID != s.class || o.TransferSyntaxUID != s.syntax {
 				t.Errorf("got %s in %s, want %s in %s", o.SOPClassUID, o.TransferSyntaxUID, s.class, s.syntax)
+			}
+			if (o.Warning() != "") != (s.class == rawData) {
+				t.Errorf("got the warning %q, want one for Raw Data only", o.Warning())
 			}
 			checkOriginal(t, o, body, s.file)
 			if _, again, _ := wrapped(patient, s.name, s.file); !bytes.Equal(again, body) {
@@ -277,7 +290,7 @@ func TestTargets(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	for _, file := range []string{
-		"", "text", "<html>%PDF-", "PK\x03\x04\x14\x00%PDF-1.4", "<ClinicalDocument/>", "\x00\x00\x00\x18ftypheic",
+		"", "text", "<html>%PDF-", "PK\x03\x04\x14\x00%PDF-1.4", "<ClinicalDocument/>", "\x00\x00\x00\x18ftypM4A ",
 		letter + strings.Repeat(" ", 128-len(letter)) + "DICM",
 	} {
 		if _, _, err := wrapped(patient, "a.pdf", []byte(file)); !errors.Is(err, ErrUnknown) {

@@ -147,7 +147,7 @@ export async function fetchInstances(series, options) {
     side: Math.max(Number(text(match, "00280010")), Number(text(match, "00280011"))) || 0,
     frames: Math.max(Math.floor(Number(text(match, "00280008"))) || 1, 1),
     pixels: Number(text(match, "00280010")) * Number(text(match, "00280011")) || 0,
-    imported: /^Imported (PDF|JPEG|PNG|MP4|CDA) file$/.exec(text(match, "00181030"))?.[1] ?? "",
+    imported: /^Imported (PDF|JPEG|PNG|TIFF|BMP|HEIC|AVIF|MP4|MOV|CDA) file$/.exec(text(match, "00181030"))?.[1] ?? "",
   })).sort(byNumber);
 }
 

@@ -16,8 +16,10 @@ import { downloadURL, fetchText, offers } from "./dicomweb.js";
 const storage = "1.2.840.10008.5.1.4.1.1.";
 const greyPresentationState = `${storage}11.1`;
 const videoSyntax = /^1\.2\.840\.10008\.1\.2\.4\.10[0-8](\.1)?$/;
-// The node renders no larger colour image. The browser shows such a picture from its imported file.
-const renderedPixelsMax = 2 ** 26 / 3;
+// The node renders no larger image.
+const renderedPixelsMax = 2 ** 26;
+// The browser shows a larger JPEG or PNG from its imported file, if it may download that.
+const largePixels = renderedPixelsMax / 3;
 
 /** @type {Record<string, [name: string, extension: string] | undefined>} */
 const files = {
@@ -32,8 +34,10 @@ const files = {
  * @returns {Kind}
  */
 export function kindOf({ sopClass, syntax, side, pixels, imported }) {
-  if (imported === "MP4") return "video";
-  if (["JPEG", "PNG"].includes(imported) && (pixels === 0 || pixels > renderedPixelsMax)) return "picture";
+  if (["MP4", "MOV"].includes(imported)) return "video";
+  if (["JPEG", "PNG", "TIFF", "BMP", "HEIC", "AVIF"].includes(imported) && pixels === 0) return "picture";
+  const pixelsMax = offers.downloads ? largePixels : renderedPixelsMax;
+  if (["JPEG", "PNG"].includes(imported) && pixels > pixelsMax) return "picture";
   if (videoSyntax.test(syntax)) return "video";
   if (sopClass === `${storage}104.1`) return "pdf";
   if (files[sopClass]) return "file";
