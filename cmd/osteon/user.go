@@ -26,7 +26,7 @@ type userCmd struct {
 type grantFlags struct {
 	Role   []string `help:"Roles, separated by commas: clinician, curator, operator, auditor, admin." values:"clinician,curator,operator,auditor,admin"`
 	Site   []string `help:"Limit the roles to studies that arrived at these sites. Default: all sites." placeholder:"SITE"`
-	Issuer []string `help:"Limit the roles to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
+	Issuer []string `help:"Limit the roles to patients with these Issuers of Patient ID, separated by commas. Put a backslash before a comma within an issuer. Default: all patients." placeholder:"ISSUER"`
 	View   []string `help:"Limit the roles to matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 

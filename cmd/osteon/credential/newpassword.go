@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
-	"osteon/dicomsvc/textfile"
 	"osteon/node/config"
 )
 
@@ -17,17 +15,11 @@ const passwordFileBytesMax = 4 << 10
 // ReadPassword returns the one line in a file, without its line break. The path "-" stands for
 // standard input. Errors: config.ErrUsage.
 func ReadPassword(path string) (string, error) {
-	var text []byte
-	var err error
-	if path == "-" {
-		text, err = textfile.Read(os.Stdin, passwordFileBytesMax)
-	} else {
-		text, err = textfile.ReadFile(path, passwordFileBytesMax)
-	}
+	text, err := readText(path, passwordFileBytesMax)
 	if err != nil {
 		return "", fmt.Errorf("%w: --password-file: %w", config.ErrUsage, err)
 	}
-	password := strings.TrimRight(string(text), "\n")
+	password := TrimBlankLines(string(text))
 	if password == "" || strings.Contains(password, "\n") {
 		return "", fmt.Errorf("%w: --password-file %s: want the password on one line, and nothing else", config.ErrUsage, path)
 	}
@@ -37,7 +29,9 @@ func ReadPassword(path string) (string, error) {
 // NewPassword reads a password from a file. Without a path, it asks twice on the terminal.
 func NewPassword(ctx context.Context, w io.Writer, path string) (string, error) {
 	if path != "" {
-		return ReadPassword(path)
+		password, err := ReadPassword(path)
+		WarnOfSpaces(w, path, password)
+		return password, err
 	}
 	if !OnTerminal() {
 		return "", fmt.Errorf("%w: there is no terminal on which to ask for the password: give --password-file", config.ErrUsage)

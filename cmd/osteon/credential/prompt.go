@@ -65,6 +65,7 @@ func Complete(ctx context.Context, w io.Writer, c people.Credentials, passwordFi
 	}
 	if passwordFile != "" {
 		c.Password, err = ReadPassword(passwordFile)
+		WarnOfSpaces(w, passwordFile, c.Password)
 		return c, err
 	}
 	if c.Password, err = Ask(ctx, w, "Password: ", true); err == nil && c.Code == "" {
