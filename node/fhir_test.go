@@ -388,7 +388,9 @@ func (f *fhirRing) provider(t *testing.T) func(patient any, scope string, groups
 	if _, err := f.client.AddProvider(t.Context(), idp.Registration{Spec: spec, Secret: "secret"}); err != nil {
 		t.Fatal(err)
 	}
-	f.get(t, "", ".well-known/smart-configuration", 200).want(t, map[string]string{"token_endpoint": server.URL + "/token"})
+	f.get(t, "", ".well-known/smart-configuration", 200).want(t, map[string]string{
+		"token_endpoint": server.URL + "/token", "capabilities.0": "launch-standalone",
+	})
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: key}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -117,10 +117,30 @@ func TestPeopleSignInAtRealProviders(t *testing.T) {
 	}
 	search(alice.Token, 200)
 
+	// Another site's page may post the provider's answer, and nothing else.
+	for path, want := range map[string]string{begin + "/callback": "did not begin", begin: "another origin"} {
+		form, _ := http.NewRequestWithContext(ctx, "POST", base+path, strings.NewReader("state=s&code=c"))
+		form.Header.Set("Sec-Fetch-Site", "cross-site")
+		response, err := plain.Do(form)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if body, _ := io.ReadAll(response.Body); !strings.Contains(string(body), want) {
+			t.Errorf("POST %s: got %s, want %q", path, body, want)
+		}
+		response.Body.Close()
+	}
+
 	// A viewer sends the provider's access tokens.
 	for _, format := range []string{"jwt", "opaque"} {
 		search(op.AccessToken(t, "alice", format, "osteon"), 200)
 		search(op.AccessToken(t, "alice", format, "payroll"), 401)
+	}
+	for audience, problems := range map[string]int{"osteon": 0, "payroll": 1} {
+		report, err := client.TestProvider(ctx, "sso", admin.ProviderTest{Token: op.AccessToken(t, "alice", "jwt", audience)})
+		if err != nil || len(report.Problems) != problems {
+			t.Errorf("a test of a token for %s: got %+v, %v", audience, report, err)
+		}
 	}
 	op.RotateKey(t)
 	search(op.AccessToken(t, "alice", "jwt", "osteon"), 200)

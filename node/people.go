@@ -6,6 +6,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/node/auth"
 	"osteon/node/people"
+	"osteon/raft/catalog"
 )
 
 // peopleConfig connects sign-in to the node. The archive opens later, but before the first sign-in.
@@ -14,5 +15,8 @@ func peopleConfig(n *Node) people.Config {
 		Member: n.member, Providers: n.providers, Tokens: n.registry.Tokens,
 		AllowAnonymous: !auth.RequiresToken(n.cfg, n.env), PublicRoot: n.cfg.HTTP.PublicRoot,
 		Note: func(ctx context.Context, r access.Record, err error) { n.archive.Guard().Note(ctx, r, err) },
+		EachDelegate: func(ctx context.Context, f func(catalog.Principal)) error {
+			return n.transfer.Links.EachDelegate(ctx, f)
+		},
 	}
 }

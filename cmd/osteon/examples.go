@@ -392,6 +392,7 @@ var examples = map[string][]example{
 	},
 	"idp test": {
 		{"Check the directory corp, and show the roles of its user alice.", "osteon idp test corp --user alice"},
+		{"Find out why an access token of the provider sso is refused.", "osteon idp test sso --token-file token.txt"},
 	},
 	"idp remove": {
 		{"Remove the provider sso.", "osteon idp remove sso"},

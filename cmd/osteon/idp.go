@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 
+	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/textfile"
 	"osteon/node/admin"
@@ -22,14 +22,15 @@ type idpCmd struct {
 
 type idpAddCmd struct {
 	Name        string   `arg:"" help:"A name of your choice for the provider. Its users are called USER@NAME."`
-	Group       []string `required:"" sep:"none" placeholder:"GROUP=ROLE" help:"Give a role to the members of a group. To limit the role, append ;site=SITE, ;issuer=ISSUER or ;view=KEYWORD=VALUE. Can be repeated."`
+	Group       []string `required:"" sep:"none" placeholder:"GROUP=ROLE" help:"Give roles, separated by commas, to the members of a group. To limit the roles, append ;site=SITE, ;issuer=ISSUER or ;view=KEYWORD=VALUE. Can be repeated."`
 	OIDC        string   `name:"oidc" placeholder:"ISSUER" help:"Issuer URL of an OpenID Connect provider."`
 	ClientID    string   `placeholder:"ID" help:"With --oidc: the ID under which the provider knows Osteon."`
 	Audience    []string `sep:"none" placeholder:"AUDIENCE" help:"With --oidc: accept access tokens for this audience, besides those for the client ID. Can be repeated."`
+	Scope       []string `placeholder:"SCOPE" help:"With --oidc: ask for these scopes besides openid and profile, such as allatclaims for AD FS."`
 	NameClaim   string   `placeholder:"CLAIM" help:"With --oidc: the claim that names the user. Default: preferred_username."`
 	GroupsClaim string   `placeholder:"CLAIM" help:"With --oidc: the claim that lists the user's groups. Default: groups."`
 	LDAP        []string `name:"ldap" sep:"none" placeholder:"URL" help:"URL of a directory server, such as ldaps://dc1.example.org. Repeat it for more servers of the same directory."`
-	BaseDN      string   `name:"base-dn" placeholder:"DN" help:"With --ldap: the subtree that holds the users and the groups."`
+	BaseDN      string   `name:"base-dn" placeholder:"DN" help:"With --ldap: the subtree that holds the users. Groups may be anywhere in its domain."`
 	BindDN      string   `name:"bind-dn" placeholder:"DN" help:"With --ldap: the account that searches the directory. Default: search anonymously."`
 	UserFilter  string   `placeholder:"FILTER" help:"With --ldap: the filter that finds a user, such as (mail={user}). Default: by uid, sAMAccountName or userPrincipalName."`
 	SecretFile  string   `placeholder:"FILE" help:"File with the client secret, or with the password of --bind-dn."`
@@ -39,18 +40,19 @@ type idpAddCmd struct {
 
 func (c idpAddCmd) registration() (r idp.Registration, err error) {
 	r.Name, r.Replace = c.Name, c.Replace
-	if c.OIDC+c.ClientID+c.NameClaim+c.GroupsClaim != "" || c.Audience != nil {
+	if c.OIDC+c.ClientID+c.NameClaim+c.GroupsClaim != "" || c.Audience != nil || c.Scope != nil {
 		r.OIDC = &idp.OIDCSpec{Issuer: c.OIDC, ClientID: c.ClientID, Audiences: c.Audience, NameClaim: c.NameClaim, GroupsClaim: c.GroupsClaim}
+		r.OIDC.Scopes = c.Scope
 	}
 	if c.BaseDN+c.BindDN+c.UserFilter != "" || c.LDAP != nil {
 		r.LDAP = &idp.LDAPSpec{URLs: c.LDAP, BaseDN: c.BaseDN, BindDN: c.BindDN, UserFilter: c.UserFilter}
 	}
 	for _, text := range c.Group {
-		mapping, err := idp.ParseMapping(text)
+		mappings, err := idp.ParseMappings(text)
 		if err != nil {
 			return r, err
 		}
-		r.Groups = append(r.Groups, mapping)
+		r.Groups = append(r.Groups, mappings...)
 	}
 	if r.Secret, err = readOptionalText(c.SecretFile, idp.SecretBytesMax); err == nil {
 		r.CA, err = readOptionalText(c.CAFile, idp.CABytesMax)
@@ -58,13 +60,13 @@ func (c idpAddCmd) registration() (r idp.Registration, err error) {
 	return r, err
 }
 
-// readOptionalText returns a file's text without the final line break, or nothing if path is empty.
+// readOptionalText returns a file's text without surrounding blank lines, or nothing if path is empty.
 func readOptionalText(path string, limit int64) (string, error) {
 	if path == "" {
 		return "", nil
 	}
 	data, err := textfile.ReadFile(path, limit)
-	text := strings.TrimRight(string(data), "\r\n")
+	text := credential.TrimBlankLines(string(data))
 	if err == nil && text == "" {
 		err = fmt.Errorf("%s is empty", path)
 	}
@@ -79,6 +81,7 @@ func (c idpAddCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil {
 		return err
 	}
+	credential.WarnOfSpaces(g.stderr, c.SecretFile, request.Secret)
 	client, err := g.admin()
 	if err != nil {
 		return err
@@ -128,12 +131,17 @@ func (c idpShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 }
 
 type idpTestCmd struct {
-	Name string `arg:"" help:"Name of the provider, as shown by osteon idp list."`
-	User string `help:"Also look this user up in the directory, and show the user's groups and roles."`
+	Name      string `arg:"" help:"Name of the provider, as shown by osteon idp list."`
+	User      string `help:"Also look this user up in the directory, and show the user's groups and roles."`
+	TokenFile string `placeholder:"FILE" help:"Also check the access token in this file, or - for standard input. Show its roles, or why it is refused."`
 }
 
 func (c idpTestCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	report, err := client.TestProvider(ctx, c.Name, admin.ProviderTest{User: c.User})
+	token, err := credential.ReadAccessToken(c.TokenFile)
+	if err != nil {
+		return err
+	}
+	report, err := client.TestProvider(ctx, c.Name, admin.ProviderTest{User: c.User, Token: token})
 	if err != nil {
 		return err
 	}

@@ -53,13 +53,17 @@ func (s *Server) capabilities(q *request) object {
 	}
 }
 
-// A Provider is the OpenID provider at which SMART apps get their tokens. The fields are URLs.
+// A Provider is the OpenID provider at which SMART apps get their tokens. The strings are URLs.
 type Provider struct {
-	Issuer        string `json:"issuer"`
+	Issuer        string `json:"issuer,omitempty"`
 	JWKS          string `json:"jwks_uri"`
 	Authorization string `json:"authorization_endpoint"`
 	Token         string `json:"token_endpoint"`
 	Introspection string `json:"introspection_endpoint,omitempty"`
+	// NamesUser is set if the provider offers the scope fhirUser.
+	NamesUser bool `json:"-"`
+	// ChoosesPatient is set if the provider offers the scope launch/patient.
+	ChoosesPatient bool `json:"-"`
 }
 
 type smartConfiguration struct {
@@ -82,10 +86,24 @@ func (s *Server) smartConfiguration(ctx context.Context) (c smartConfiguration, 
 		return c, problemf(http.StatusServiceUnavailable, "transient", "the OpenID provider does not answer; try again, or ask an administrator to run osteon idp test")
 	}
 	c.GrantTypes, c.ResponseTypes, c.ChallengeMethods = []string{"authorization_code"}, []string{"code"}, []string{"S256"}
-	c.Scopes = []string{"launch/patient", "patient/*.read", "patient/*.rs"}
+	c.Scopes = []string{"launch/patient", "patient/*.read", "patient/*.rs", "user/*.read", "user/*.rs"}
 	for _, k := range kinds {
 		c.Scopes = append(c.Scopes, "patient/"+k.name+".read", "patient/"+k.name+".rs")
 	}
-	c.Capabilities = []string{"permission-patient", "permission-v1", "permission-v2"}
+	// This is the set "Clinician Access for Standalone". permission-v2 would promise that scopes
+	// with a query work.
+	c.Capabilities = []string{
+		"launch-standalone", "client-public", "client-confidential-symmetric",
+		"permission-patient", "permission-user", "permission-v1",
+	}
+	if c.ChoosesPatient {
+		c.Capabilities = append(c.Capabilities, "context-standalone-patient")
+	}
+	if c.NamesUser {
+		c.Capabilities = append(c.Capabilities, "sso-openid-connect")
+		c.Scopes = append(c.Scopes, "openid", "fhirUser")
+	} else {
+		c.Issuer = "" // SMART allows it only with sso-openid-connect
+	}
 	return c, nil
 }

@@ -30,11 +30,27 @@ func (s *Service) suspension(ctx context.Context, r *record) (string, error) {
 	if gone, err := s.ring.Records().Source(ctx).Lost(r.owner); gone || err != nil {
 		return lost, err
 	}
-	creator := access.Delegate(catalog.Principal{Kind: r.CreatorKind, Name: r.Creator}, access.DoorSharer, r.Mandate, r.Created)
-	if may, err := s.cfg.Archive.Queries().MayStill(ctx, creator, access.Share, r.Studies...); !may || err != nil {
+	if may, err := s.cfg.Archive.Queries().MayStill(ctx, r.delegate(), access.Share, r.Studies...); !may || err != nil {
 		return lost, err
 	}
 	return "", nil
+}
+
+// delegate returns the principal for whom the link acts.
+func (r *record) delegate() catalog.Principal {
+	creator := catalog.Principal{Kind: r.CreatorKind, Name: r.Creator}
+	return access.Delegate(creator, access.DoorSharer, r.Mandate, r.Created)
+}
+
+// EachDelegate calls f with the principal of each link, so that the node can check its creator.
+func (s *Service) EachDelegate(ctx context.Context, f func(catalog.Principal)) error {
+	for r, err := range links.Scan(ctx, s.cfg.Catalog.Reader, linkIndex, linkIndex) {
+		if err != nil {
+			return err
+		}
+		f(r.delegate())
+	}
+	return nil
 }
 
 // holderOf returns the patient of a study that the caller has just found.

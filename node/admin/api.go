@@ -50,6 +50,8 @@ func apiCaller(r *http.Request) catalog.Principal {
 func (s *Server) API(authenticate Authenticator, now func() time.Time) http.Handler {
 	a := &api{guard: s.guard, authenticate: authenticate, now: now, origins: http.NewCrossOriginProtection(), mux: http.NewServeMux()}
 	a.demo = s.demo
+	// The provider's page posts this form, and the route only redirects.
+	a.origins.AddInsecureBypassPattern("POST " + apiPrefix + "/v1/login/oidc/{name}/callback")
 	for _, route := range s.routes {
 		a.mux.Handle(route.Method+" "+apiPrefix+route.Path, a.admit(route, s.dispatch(route, apiCaller)))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strconv"
 	"strings"
@@ -31,6 +32,8 @@ type providerAPI struct {
 type ProviderTest struct {
 	// User is a name to look up in a directory.
 	User string `json:"user,omitempty"`
+	// Token is an access token of an OpenID provider to check.
+	Token string `json:"token,omitempty"`
 }
 
 func (h *providerAPI) list(call) ([]idp.Spec, error) { return h.providers.List() }
@@ -46,6 +49,12 @@ func (h *providerAPI) remove(c call) (none, error) {
 }
 
 func (h *providerAPI) test(c call, req ProviderTest) (idp.Report, error) {
+	switch {
+	case req.Token != "" && req.User != "":
+		return idp.Report{}, fmt.Errorf("%w: give either a user or a token", config.ErrUsage)
+	case req.Token != "":
+		return h.providers.TestToken(c.ctx, c.path("name"), req.Token)
+	}
 	return h.providers.Test(c.ctx, c.path("name"), req.User)
 }
 
@@ -130,6 +139,19 @@ func (h *providerAPI) callback(c call) (string, error) {
 	}
 	c.setCookie(people.Cookie(c.request, ticket))
 	return cmp.Or(next, apiPrefix+"/v1/whoami"), nil
+}
+
+// postedCallback turns a form_post answer into a GET of the same path, and changes nothing itself.
+// A browser withholds the attempt's cookie from another site's POST, but sends it with that GET.
+func (h *providerAPI) postedCallback(c call) (string, error) {
+	body, unread := io.ReadAll(io.LimitReader(c.body, callbackBytesMax+1))
+	form, err := url.ParseQuery(string(body))
+	if unread != nil || err != nil || len(body) > callbackBytesMax || !form.Has("state") {
+		return "", fmt.Errorf("%w: want the provider's form with state and code, of at most %d bytes",
+			config.ErrUsage, callbackBytesMax)
+	}
+	query := url.Values{"state": form["state"], "code": form["code"], "error": form["error"]}
+	return "callback?" + query.Encode(), nil
 }
 
 func (h *providerAPI) finish(c call, answer idp.Answer) (people.Ticket, error) {

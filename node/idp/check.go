@@ -1,13 +1,16 @@
 package idp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/go-ldap/ldap/v3"
 
 	"osteon/node/config"
+	"osteon/node/people"
 	"osteon/node/role"
 )
 
@@ -17,7 +20,7 @@ type Report struct {
 	Passed []string `json:"passed"`
 	// Problems lists the checks that failed.
 	Problems []string `json:"problems"`
-	// User, Groups and Grants describe the user who was looked up in a directory.
+	// User, Groups and Grants describe the user who was looked up, or the bearer of the token.
 	User   string       `json:"user,omitempty"`
 	Groups []string     `json:"groups,omitempty"`
 	Grants []role.Grant `json:"grants,omitempty"`
@@ -40,7 +43,7 @@ func (r *Registry) Test(ctx context.Context, name, user string) (Report, error) 
 	case err != nil:
 		return report, err
 	case user != "" && p.directory == nil:
-		return report, fmt.Errorf("%w: only a directory can look a user up; try osteon login --provider %s", config.ErrUsage, p.Name)
+		return report, fmt.Errorf("%w: only a directory can look a user up; try --token-file, or osteon login --provider %s", config.ErrUsage, p.Name)
 	case !isText(user):
 		return report, fmt.Errorf("%w: the user's name must be one line of at most %d bytes", config.ErrUsage, textBytesMax)
 	case p.openID != nil:
@@ -48,35 +51,76 @@ func (r *Registry) Test(ctx context.Context, name, user string) (Report, error) 
 		return report, nil
 	}
 	for _, server := range p.LDAP.URLs {
-		_, err := p.directory.askServer(ctx, server, func(conn *ldap.Conn) error {
-			entries, err := p.directory.search(conn, ldap.ScopeBaseObject, 1, "(objectClass=*)", "1.1")
-			if err == nil && len(entries) == 0 {
-				err = fmt.Errorf("%s is not visible; check --base-dn and --bind-dn", p.LDAP.BaseDN)
-			}
-			return err
-		})
+		_, err := p.directory.askServer(ctx, server, p.directory.checkBase)
 		report.note(err, server+" answers and can be searched")
 	}
 	if user != "" && len(report.Passed) > 0 {
-		report.note(p.lookUp(ctx, user, &report), "the user exists and has a role")
+		report.note(p.lookUp(ctx, user, r.env.Now(), &report), "the user exists and has a role")
 	}
 	return report, nil
 }
 
-func (p *provider) lookUp(ctx context.Context, user string, report *Report) error {
-	var found account
+func (p *provider) lookUp(ctx context.Context, user string, now time.Time, report *Report) error {
+	var entry *ldap.Entry
 	err := p.directory.ask(ctx, func(conn *ldap.Conn) (err error) {
-		_, found, err = p.directory.find(conn, user)
+		entry, err = p.directory.find(conn, user)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	found, err := p.directory.accountOf(ctx, entry)
+	return cmp.Or(checkState(entry, now), err, p.describe(found, report))
+}
+
+// TestToken tests an OpenID provider, and checks an access token as a request with it is checked.
+// It starts no session.
+func (s *Service) TestToken(ctx context.Context, name, token string) (Report, error) {
+	return s.registry.testToken(ctx, name, token, s.people.CheckRevocation)
+}
+
+func (r *Registry) testToken(ctx context.Context, name, token string,
+	checkRevocation func(people.AccessToken) error) (Report, error) {
+	p, err := r.find(name)
+	if err != nil {
+		return Report{}, err
+	} else if p.openID == nil {
+		return Report{}, fmt.Errorf("%w: %s is a directory, which issues no tokens; try --user", config.ErrUsage, p.Name)
+	}
+	report := Report{Passed: []string{}, Problems: []string{}}
+	p.openID.test(ctx, &report)
+	issuer, err := r.issuerOf(ctx, token)
+	if err == nil && issuer.Name != p.Name {
+		err = fmt.Errorf("the token belongs to the provider %s", issuer.Name)
+	}
+	if !report.note(err, "the token goes to this provider") {
+		return report, nil
+	}
+	proof, found, err := p.checkToken(ctx, token)
+	if err == nil {
+		err = checkRevocation(proof)
+	}
+	if !report.note(err, "the token is valid until "+proof.Expires.UTC().Format(time.RFC3339)) {
+		return report, nil
+	}
+	if err := p.describe(found, &report); proof.Launch != nil && proof.Launch.Scoped {
+		report.note(nil, "the token opens one patient, and needs no role")
+	} else {
+		report.note(err, "the bearer has a role")
+	}
+	return report, nil
+}
+
+// describe adds a user to the report. It fails if the user has no role.
+func (p *provider) describe(found account, report *Report) error {
 	id, err := p.identity(found)
 	if err != nil {
 		return err
 	}
 	report.User, report.Groups, report.Grants = id.String(), found.groups, p.grants(id)
+	if found.noGroups != nil {
+		return found.noGroups
+	}
 	if len(report.Grants) == 0 {
 		return errors.New("no group of the user is mapped to a role, so the user cannot sign in")
 	}

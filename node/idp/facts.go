@@ -19,6 +19,7 @@ func (s Spec) Facts() (f Facts) {
 		f.add("client ID", o.ClientID)
 		f.add("redirect URI", Start{Provider: s.Name, Origin: "https://HOST:PORT"}.redirectURI())
 		f.add("audience", o.Audiences...)
+		f.add("scope", o.Scopes...)
 		f.add("name claim", o.NameClaim)
 		f.add("groups claim", o.GroupsClaim)
 	}

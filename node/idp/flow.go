@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -128,8 +129,13 @@ func (f flow) begin(ctx context.Context, start Start) (string, error) {
 	if state += "." + f.derive("state", state); len(state) > stateBytesMax {
 		return "", fmt.Errorf("%w: the path to return to is too long", config.ErrUsage)
 	}
-	return p.openID.oauth(d, start.redirectURI()).AuthCodeURL(state,
-		oidc.Nonce(f.derive("nonce", state)), oauth2.S256ChallengeOption(f.derive("pkce", state))), nil
+	options := []oauth2.AuthCodeOption{
+		oidc.Nonce(f.derive("nonce", state)), oauth2.S256ChallengeOption(f.derive("pkce", state)),
+	}
+	if slices.Contains(p.OIDC.Scopes, allClaimsScope) {
+		options = append(options, oauth2.SetAuthURLParam("response_mode", "form_post"))
+	}
+	return p.openID.oauth(d, start.redirectURI()).AuthCodeURL(state, options...), nil
 }
 
 // open checks a state that came back for a provider. Each provider has a callback of its own, so one
@@ -163,25 +169,26 @@ func AnswerOf(query url.Values, secret string) Answer {
 	return Answer{State: query.Get("state"), Code: query.Get("code"), Error: query.Get("error"), Secret: secret}
 }
 
-func (f flow) finish(ctx context.Context, provider string, answer Answer) (id people.Identity, err error) {
+func (f flow) finish(ctx context.Context, provider string, answer Answer) (id people.Identity, found account, err error) {
 	a, err := f.open(provider, answer.State)
 	switch {
 	case err != nil:
-		return id, err
+		return id, found, err
 	case answer.Secret == "" || !hmac.Equal([]byte(Challenge(answer.Secret)), []byte(a.Challenge)):
-		return id, rejected("another browser began the sign-in, or this one blocks cookies")
+		return id, found, rejected("another browser began the sign-in, or this one blocks cookies")
 	case answer.Error != "" || answer.Code == "" || len(answer.Code) > tokenBytesMax:
-		return id, rejected("the provider gave no code, but the error %.40q", answer.Error)
+		return id, found, rejected("the provider gave no code, but the error %.40q", answer.Error)
 	}
 	p, err := f.provider(a.Provider)
 	if err != nil {
-		return id, err
+		return id, found, err
 	}
-	found, err := p.openID.exchange(ctx, a.redirectURI(), answer.Code, f.derive("pkce", answer.State), f.derive("nonce", answer.State))
+	found, err = p.openID.exchange(ctx, a.redirectURI(), answer.Code, f.derive("pkce", answer.State), f.derive("nonce", answer.State))
 	if err != nil {
-		return id, f.registry.noted(p, err)
+		return id, found, f.registry.noted(p, err)
 	}
-	return p.identity(found)
+	id, err = p.identity(found)
+	return id, found, err
 }
 
 func (s *Service) flow() flow { return flow{s.registry, s.mac} }
@@ -217,11 +224,33 @@ func (s *Service) Next(provider string, answer Answer) (address string, relay bo
 
 // Finish redeems the provider's answer and begins a session. from is the caller's IP address.
 func (s *Service) Finish(ctx context.Context, from, provider string, answer Answer) (people.Ticket, error) {
-	id, err := s.flow().finish(ctx, provider, answer)
+	id, found, err := s.flow().finish(ctx, provider, answer)
+	var ticket people.Ticket
+	if err == nil {
+		ticket, err = s.admit(ctx, from, id, found)
+	}
 	if err != nil {
+		s.people.LogRefusal(from, err)
 		return people.Ticket{}, refusalOf(err)
 	}
-	return s.people.Admit(ctx, from, id)
+	return ticket, nil
+}
+
+func (s *Service) admit(ctx context.Context, from string, id people.Identity, found account) (people.Ticket, error) {
+	ticket, err := s.people.Admit(ctx, from, id)
+	switch {
+	case err != nil && found.noGroups != nil:
+		return ticket, found.noGroups
+	case err != nil:
+		return ticket, err
+	case found.refreshToken != "":
+		return ticket, s.people.KeepRefreshToken(ticket.Session, found.refreshToken)
+	}
+	if p, err := s.registry.find(id.Provider); err == nil && !p.lacksRefresh.Swap(true) {
+		s.registry.env.Log.Warn("identity provider gave no refresh token, so disabled users stay signed in; "+
+			"allow refresh tokens there, and register it with --scope offline_access", "provider", p.Name)
+	}
+	return ticket, nil
 }
 
 // refusalOf gives a failed sign-in its HTTP status, and hides the details of an outage.

@@ -74,3 +74,18 @@ func TestPasswordsAreCheckedAtSlapd(t *testing.T) {
 		t.Errorf("got %+v, %v", report, err)
 	}
 }
+
+func TestUsersAreRecheckedAtSlapd(t *testing.T) {
+	server := idptest.StartLDAP(t)
+	rec := ldapRecord(server.URL)
+	rec.Secret, rec.LDAP.BaseDN = server.BindPassword, "ou=people,"+server.BaseDN
+	rec.LDAP.UserFilter = "(&(sn={user})(!(cn=carol)))"
+	r := NewRegistry(new(memoryCatalog).put(t, rec), config.Env{})
+	users := []string{"bob", "carol", "gone", "cn=gone," + server.BaseDN}
+	if got, err := r.Disabled(t.Context(), "corp", users); err != nil || len(got) != 3 || got["bob"] != "" {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if got, err := r.Identities(t.Context(), "corp", users); err != nil || len(got) != 1 || len(got[0].Groups) != 2 {
+		t.Errorf("groups outside the base DN: got %+v, %v", got, err)
+	}
+}

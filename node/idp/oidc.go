@@ -34,6 +34,8 @@ type discovery struct {
 	JWKS          string   `json:"jwks_uri"`
 	Scopes        []string `json:"scopes_supported"`
 	AuthMethods   []string `json:"token_endpoint_auth_methods_supported"`
+	// AccessTokenIssuer is published only by AD FS.
+	AccessTokenIssuer string `json:"access_token_issuer"`
 
 	keys *keySet
 }
@@ -87,11 +89,16 @@ func (o *openID) oauth(d *discovery, redirect string) *oauth2.Config {
 			cfg.Scopes = append(cfg.Scopes, claim)
 		}
 	}
+	for _, scope := range o.Scopes {
+		if !slices.Contains(cfg.Scopes, scope) {
+			cfg.Scopes = append(cfg.Scopes, scope)
+		}
+	}
 	return cfg
 }
 
 // verify checks the signature, the issuer and the times of a JWT. The caller checks the audience.
-func (o *openID) verify(ctx context.Context, d *discovery, token string) (claims, error) {
+func (o *openID) verify(ctx context.Context, d *discovery, issuer, token string) (claims, error) {
 	// The verifier flattens the key set's errors into text, which would hide ErrUnreachable.
 	payload, err := d.keys.VerifySignature(ctx, token)
 	if errors.Is(err, ErrUnreachable) {
@@ -103,7 +110,7 @@ func (o *openID) verify(ctx context.Context, d *discovery, token string) (claims
 	for _, algorithm := range algorithms {
 		cfg.SupportedSigningAlgs = append(cfg.SupportedSigningAlgs, string(algorithm))
 	}
-	verified, err := oidc.NewVerifier(o.Issuer, verifiedPayload(payload), cfg).Verify(ctx, token)
+	verified, err := oidc.NewVerifier(issuer, verifiedPayload(payload), cfg).Verify(ctx, token)
 	var c claims
 	if err == nil {
 		err = verified.Claims(&c)
@@ -126,18 +133,11 @@ func (o *openID) exchange(ctx context.Context, redirect, code, verifier, nonce s
 		return account{}, err
 	}
 	tokens, err := o.oauth(d, redirect).Exchange(oidc.ClientContext(ctx, o.client), code, oauth2.VerifierOption(verifier))
-	var refusal *oauth2.RetrieveError
-	switch {
-	case errors.As(err, &refusal) && refusal.ErrorCode == "invalid_grant":
-		return account{}, rejected("the provider refused the code, which is good once and for a short time")
-	case refusal != nil: // its text would quote the whole answer
-		return account{}, unreachable(fmt.Errorf("the token endpoint answered with status %d and error %.40q; check the client ID and the secret",
-			refusal.Response.StatusCode, refusal.ErrorCode))
-	case err != nil:
-		return account{}, unreachable(err)
+	if err != nil {
+		return account{}, grantError(err, "the code, which is good once and for a short time")
 	}
 	idToken, _ := tokens.Extra("id_token").(string)
-	c, err := o.verify(ctx, d, idToken)
+	c, err := o.verify(ctx, d, o.Issuer, idToken)
 	switch {
 	case err != nil:
 		return account{}, err
@@ -146,12 +146,27 @@ func (o *openID) exchange(ctx context.Context, redirect, code, verifier, nonce s
 	case c.text("nonce") != nonce:
 		return account{}, rejected("the ID token belongs to another sign-in")
 	}
-	return o.account(ctx, d, c, tokens.AccessToken)
+	found, err := o.account(ctx, d, c, tokens.AccessToken)
+	found.refreshToken = tokens.RefreshToken
+	return found, err
+}
+
+// grantError tells a refused grant from other failures of the token endpoint.
+func grantError(err error, grant string) error {
+	switch refusal, ok := errors.AsType[*oauth2.RetrieveError](err); {
+	case !ok:
+		return unreachable(err)
+	case refusal.ErrorCode == "invalid_grant":
+		return rejected("the provider refused %s", grant)
+	default: // its text would quote the whole answer
+		return unreachable(fmt.Errorf("the token endpoint answered with status %d and error %.40q; check the client ID and the secret",
+			refusal.Response.StatusCode, refusal.ErrorCode))
+	}
 }
 
 // account reads the name and the groups from verified claims. If one is missing, it asks UserInfo.
 func (o *openID) account(ctx context.Context, d *discovery, c claims, accessToken string) (account, error) {
-	if c.text("sub") == "" {
+	if subjectOf(d, c) == "" {
 		return account{}, rejected("the token names no subject")
 	}
 	var more claims
@@ -166,18 +181,34 @@ func (o *openID) account(ctx context.Context, d *discovery, c claims, accessToke
 			// UserInfo refuses tokens that were made for an API. Their own claims must do.
 		case err != nil:
 			return account{}, unreachable(err)
-		case more.text("sub") != c.text("sub"):
-			return account{}, rejected("UserInfo describes another user than the token")
+		case !isSameUser(c, more):
+			more = nil
 		}
 	}
-	found := account{cmp.Or(c.text(o.NameClaim), more.text(o.NameClaim), c.text("sub")), c.list(o.GroupsClaim)}
+	found := account{
+		name:   cmp.Or(c.text(o.NameClaim), more.text(o.NameClaim), o.fallbackName(d, c)),
+		groups: c.list(o.GroupsClaim),
+	}
 	if found.groups == nil {
 		found.groups = more.list(o.GroupsClaim)
 	}
 	if found.groups == nil && (c.value(o.GroupsClaim) != nil || more.value(o.GroupsClaim) != nil) {
 		found.groups = []string{} // unlike a missing claim, an empty one says that the user has no group
 	}
+	if found.groups == nil && isEntraApplication(c) {
+		found.groups = c.list("roles")
+	}
+	if found.groups == nil {
+		found.noGroups = o.missingGroups(d, c)
+	}
 	return found, nil
+}
+
+// isSameUser reports whether UserInfo describes the user of a token. Okta's access tokens have the
+// login in sub, and the user's ID in uid.
+func isSameUser(token, info claims) bool {
+	sub := info.text("sub")
+	return sub != "" && (sub == token.text("sub") || sub == token.text("uid"))
 }
 
 // claims are the members of a token, or of an answer about one.

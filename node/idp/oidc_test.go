@@ -153,7 +153,9 @@ func TestOnlyValidAccessTokensPass(t *testing.T) {
 	s.answer("/me", s.claims(nil))
 	s.expect(t, "groups in UserInfo", bare, nil)
 	s.answer("/me", s.claims(claims{"sub": "8"}))
-	s.expect(t, "UserInfo of another user", bare, people.ErrRejected)
+	if got, err := s.registry.CheckToken(t.Context(), bare); err != nil || got.Name != "7" || got.Groups != nil {
+		t.Errorf("UserInfo of another user: got %+v, %v", got, err)
+	}
 
 	nested := oidcRecord(s.URL)
 	nested.OIDC.GroupsClaim, nested.OIDC.Audiences = "realm.roles", []string{"pacs"}
@@ -244,7 +246,7 @@ func TestCodeFlowChecksEveryLink(t *testing.T) {
 		if c.change != nil {
 			c.change(&answer)
 		}
-		id, err := f.finish(t.Context(), cmp.Or(c.provider, "sso"), answer)
+		id, _, err := f.finish(t.Context(), cmp.Or(c.provider, "sso"), answer)
 		if what == "valid" && !reflect.DeepEqual(id, aliceAtSSO) || what != "valid" && !errors.Is(err, people.ErrRejected) {
 			t.Errorf("%s: got %+v, %v", what, id, err)
 		}

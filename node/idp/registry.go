@@ -105,6 +105,8 @@ type provider struct {
 	openID    *openID
 	directory *directory
 	warned    atomic.Int64 // in Unix seconds
+	// lacksRefresh is set once the log says that a sign-in came without a refresh token.
+	lacksRefresh atomic.Bool
 }
 
 // NewRegistry returns a registry that reads the catalog when it is first asked. It uses the clock,
@@ -159,7 +161,8 @@ func (r *Registry) connect(rec record) (*provider, error) {
 		p.openID = &openID{OIDCSpec: *rec.OIDC, secret: rec.Secret, client: newWebClient(r.env.Dial, trust), now: r.env.Now}
 	} else {
 		p.directory = &directory{
-			LDAPSpec: *rec.LDAP, bindPassword: rec.Secret, dial: r.env.Dial, trust: trust, connections: make(semaphore, connectionsMax),
+			LDAPSpec: *rec.LDAP, bindPassword: rec.Secret, mappings: rec.Groups,
+			dial: r.env.Dial, trust: trust, connections: make(semaphore, connectionsMax),
 		}
 	}
 	return p, nil
@@ -209,11 +212,21 @@ func (r *Registry) CheckPassword(ctx context.Context, name, user, password strin
 	} else if err != nil {
 		return people.Identity{}, err
 	}
-	found, err := p.directory.checkPassword(ctx, user, password)
+	entry, err := p.directory.checkPassword(ctx, user, password, r.env.Now())
 	if err != nil {
 		return people.Identity{}, r.noted(p, err)
 	}
-	return p.identity(found)
+	found, incomplete := p.directory.accountOf(ctx, entry)
+	id, err := p.identity(found)
+	if err != nil || incomplete == nil {
+		return id, err
+	}
+	if len(id.Groups) == 0 {
+		return people.Identity{}, r.noted(p, incomplete)
+	}
+	r.env.Log.Warn("group search failed, so a user may lack roles; run osteon idp test --user",
+		"user", id.String(), "err", incomplete)
+	return id, nil
 }
 
 // identity keeps only the groups that give a role, spelled as the mappings spell them. A session

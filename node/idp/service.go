@@ -54,7 +54,8 @@ func (s *Service) Add(ctx context.Context, by catalog.Principal, req Registratio
 	if err != nil {
 		return Spec{}, err
 	}
-	if !s.member.Catalog().Reached(edition) {
+	hasScopes := spec.OIDC != nil && len(spec.OIDC.Scopes) > 0 // an older node would drop them
+	if cat := s.member.Catalog(); !cat.Reached(edition) || hasScopes && !cat.Reached(catalog.EditionIdentity) {
 		return Spec{}, fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
 	}
 	if old, err := s.registry.find(spec.Name); err == nil && req.Replace && !spec.sameUsers(old.Spec) {

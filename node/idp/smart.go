@@ -99,5 +99,9 @@ func (r *Registry) SMARTProvider(ctx context.Context) (fhir.Provider, error) {
 	if err != nil {
 		return fhir.Provider{}, r.noted(state.providers[i], err)
 	}
-	return fhir.Provider{Issuer: d.Issuer, JWKS: d.JWKS, Authorization: d.Authorization, Token: d.Token, Introspection: d.Introspection}, nil
+	return fhir.Provider{
+		Issuer: d.Issuer, JWKS: d.JWKS, Authorization: d.Authorization, Token: d.Token, Introspection: d.Introspection,
+		NamesUser:      slices.Contains(d.Scopes, "fhirUser"),
+		ChoosesPatient: slices.Contains(d.Scopes, "launch/patient"),
+	}, nil
 }

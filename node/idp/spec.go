@@ -19,8 +19,10 @@ import (
 )
 
 const (
+	defaultNameClaim = "preferred_username"
+
 	mappingsMax = 256
-	// listMax bounds the servers of a directory and the audiences of an OpenID provider.
+	// listMax bounds the servers of a directory and the audiences and scopes of an OpenID provider.
 	listMax      = 8
 	textBytesMax = 1024
 	// CABytesMax bounds the certificates of one provider.
@@ -50,13 +52,15 @@ type OIDCSpec struct {
 	NameClaim string `json:"name_claim,omitempty"`
 	// GroupsClaim lists the user's groups. Dots reach into nested objects. Default: groups.
 	GroupsClaim string `json:"groups_claim,omitempty"`
+	// Scopes are asked for at a sign-in, besides openid and profile. They need edition 6.
+	Scopes []string `json:"scopes,omitempty"`
 }
 
 // An LDAPSpec describes an LDAP directory or an Active Directory domain.
 type LDAPSpec struct {
 	// URLs are servers of the same directory. They are tried in order.
 	URLs []string `json:"urls"`
-	// BaseDN is the subtree that holds the users and the groups.
+	// BaseDN is the subtree that holds the users. Groups may be anywhere in its domain.
 	BaseDN string `json:"base_dn"`
 	// BindDN is the account that searches. Empty: the search is anonymous.
 	BindDN string `json:"bind_dn,omitempty"`
@@ -93,6 +97,35 @@ func ParseMapping(text string) (m Mapping, err error) {
 		*list = append(*list, value)
 	}
 	return m, nil
+}
+
+// ParseMappings is ParseMapping with lists: commas separate several roles, sites or issuers. It
+// returns one mapping for each role. A comma within an issuer is written \,.
+func ParseMappings(text string) (mappings []Mapping, _ error) {
+	head, _, _ := strings.Cut(text, ";")
+	at := strings.LastIndex(head, "=") + 1
+	for word := range strings.SplitSeq(head[at:], ",") {
+		m, err := ParseMapping(head[:at] + word + text[len(head):])
+		if err != nil {
+			return nil, err
+		}
+		m.Grant.Sites, m.Grant.Issuers = splitCommas(m.Grant.Sites), splitCommas(m.Grant.Issuers)
+		mappings = append(mappings, m)
+	}
+	return mappings, nil
+}
+
+func splitCommas(lists []string) (values []string) {
+	for _, list := range lists {
+		start := 0
+		for i := range len(list) + 1 {
+			if i == len(list) || list[i] == ',' && !strings.HasSuffix(list[:i], `\`) {
+				values = append(values, strings.TrimSpace(strings.ReplaceAll(list[start:i], `\,`, ",")))
+				start = i + 1
+			}
+		}
+	}
+	return values
 }
 
 // Kind returns "oidc" or "ldap".
@@ -173,8 +206,12 @@ func (s *Spec) cleanServer(secret string) (err error) {
 }
 
 func (o OIDCSpec) clean() (*OIDCSpec, error) {
-	o.NameClaim, o.GroupsClaim = cmp.Or(o.NameClaim, "preferred_username"), cmp.Or(o.GroupsClaim, "groups")
-	if err := checkTexts(append([]string{o.Issuer, o.ClientID, o.NameClaim, o.GroupsClaim}, o.Audiences...)); err != nil {
+	o.NameClaim, o.GroupsClaim = cmp.Or(o.NameClaim, defaultNameClaim), cmp.Or(o.GroupsClaim, "groups")
+	if len(o.Scopes) > 0 {
+		o.Scopes = strings.Fields(strings.Join(o.Scopes, " "))
+	}
+	texts := slices.Concat([]string{o.Issuer, o.ClientID, o.NameClaim, o.GroupsClaim}, o.Audiences, o.Scopes)
+	if err := checkTexts(texts); err != nil {
 		return nil, err
 	}
 	if err := checkWebURL(o.Issuer); err != nil {
@@ -185,6 +222,8 @@ func (o OIDCSpec) clean() (*OIDCSpec, error) {
 		return nil, errors.New("give the issuer itself, without a query and without /.well-known/openid-configuration")
 	case o.ClientID == "":
 		return nil, errors.New("an OpenID provider needs the ID under which it knows Osteon (--client-id)")
+	case len(o.Scopes) > listMax:
+		return nil, fmt.Errorf("want at most %d scopes", listMax)
 	case len(o.Audiences) > listMax || slices.Contains(o.Audiences, ""):
 		return nil, fmt.Errorf("want at most %d audiences, none of them empty", listMax)
 	}

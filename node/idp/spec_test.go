@@ -181,5 +181,8 @@ func FuzzSignInInput(f *testing.F) {
 		NewRegistry(&memoryCatalog{stored: []byte(text)}, config.Env{}).Any()
 		membership([]string{text})(text)
 		peek(text)
+		ParseMappings(text)
+		domainOf(text)
+		shortName(text)
 	})
 }

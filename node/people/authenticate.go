@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -78,8 +79,14 @@ func (s *Service) identify(r *http.Request) (catalog.Principal, error) {
 		return p, unknown
 	}
 	p, err := s.byAccessToken(r.Context(), token)
+	s.LogRefusal(Address(r), err)
 	if errors.Is(err, ErrRejected) {
 		err = unknown
+		if strings.Count(token, ".") == 2 {
+			err = &Refusal{Status: http.StatusUnauthorized, What: "the access token is not accepted",
+				Remedy: "get a new token; an administrator finds the reason in the node's log, " +
+					"or with osteon idp test NAME --token-file FILE"}
+		}
 	}
 	return p, err
 }
@@ -163,7 +170,7 @@ func (s *Service) byAccessToken(ctx context.Context, token string) (catalog.Prin
 			e.Began = cmp.Or(old.Began, now)
 		}
 		if _, ok := s.grantsOf(e); !ok {
-			return catalog.Principal{}, ErrRejected
+			return catalog.Principal{}, fmt.Errorf("%w: the token has expired or was revoked", ErrRejected)
 		}
 	}
 	if !known {
@@ -197,7 +204,9 @@ func accessTokenID(token string) string {
 func (s *Service) verify(ctx context.Context, token string) (entry, error) {
 	t, err := s.cfg.Providers.CheckToken(ctx, token)
 	switch {
-	case errors.Is(err, ErrRejected), err == nil && t.Provider == "":
+	case errors.Is(err, ErrRejected):
+		return entry{}, err
+	case err == nil && t.Provider == "":
 		return entry{}, ErrRejected
 	case err != nil:
 		return entry{}, s.providerDown(err)
@@ -207,22 +216,36 @@ func (s *Service) verify(ctx context.Context, token string) (entry, error) {
 	}
 	needsRole := t.Launch == nil || !t.Launch.Scoped
 	if t.Identity, err = s.admissible(t.Identity); err != nil && (needsRole || err != errNoRole) {
+		if err == errNoRole && t.NoGroups != nil {
+			err = t.NoGroups
+		}
 		return entry{}, err
 	}
 	stamp, err := s.stamp(t.Identity) // before the cutoffs are read: a later one changes the stamp
-	for _, of := range []string{everybody, t.String()} {
-		switch cutoff, cerr := s.cutoff(of); {
-		case err != nil || cerr != nil:
-			return entry{}, ErrRejected
-		case cutoff.At.IsZero(): // nothing was revoked
-		case t.Issued.IsZero():
-			return entry{}, &Refusal{Status: http.StatusUnauthorized, What: "the user's sessions were revoked, and the access token does not say when it was issued",
-				Remedy: "sign in to Osteon, or ask an administrator to have the provider add the claim iat"}
-		case !t.Issued.After(cutoff.At):
-			return entry{}, ErrRejected
-		}
+	if err != nil {
+		return entry{}, fmt.Errorf("%w: %w", ErrRejected, err)
+	}
+	if err := s.CheckRevocation(t); err != nil {
+		return entry{}, err
 	}
 	return entry{claims: claims{Identity: t.Identity, Began: t.Issued.UTC(), Expires: t.Expires.UTC()}, Stamp: stamp, Bearer: true, launch: t.Launch}, nil
+}
+
+// CheckRevocation fails for an access token that is older than a revocation of its user's sessions.
+func (s *Service) CheckRevocation(t AccessToken) error {
+	for _, of := range []string{everybody, t.String()} {
+		switch cutoff, err := s.cutoff(of); {
+		case err != nil:
+			return fmt.Errorf("%w: %w", ErrRejected, err)
+		case cutoff.At.IsZero(): // nothing was revoked
+		case t.Issued.IsZero():
+			return &Refusal{Status: http.StatusUnauthorized, What: "the user's sessions were revoked, and the access token does not say when it was issued",
+				Remedy: "sign in to Osteon, or ask an administrator to have the provider add the claim iat"}
+		case !t.Issued.After(cutoff.At):
+			return fmt.Errorf("%w: the token was issued before the user's sessions were revoked", ErrRejected)
+		}
+	}
+	return nil
 }
 
 // Rights returns the grants of a person whom Authenticate has named on this node. ok is false once
@@ -246,7 +269,7 @@ func (s *Service) entryOf(p catalog.Principal) (e entry, known bool) {
 
 // grantsOf returns the grants of a session, and whether it is neither expired nor revoked.
 func (s *Service) grantsOf(e entry) ([]role.Grant, bool) {
-	if e.Ended || !s.now().Before(e.Expires) {
+	if e.Ended || !s.now().Before(e.Expires) || e.Provider != "" && s.isBarred(e.String()) {
 		return nil, false
 	}
 	v := e.verdict

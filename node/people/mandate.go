@@ -64,8 +64,9 @@ func (s *Service) Delegated(p catalog.Principal) (grants []role.Grant, byRoles b
 		m.Groups, old = latest.Groups, false
 	}
 	grants, known := s.cfg.Providers.Grants(Identity{p.Name[:at], p.Name[at+1:], m.Groups})
-	if !known || err != nil {
+	if !known || err != nil || s.isBarred(p.Name) {
 		return nil, true
 	}
+	s.delegators.Store(strings.ToLower(p.Name), true)
 	return grants, !old
 }

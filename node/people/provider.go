@@ -35,6 +35,8 @@ type AccessToken struct {
 	Launch *Launch
 	// ListsGroups is set if the provider has stated the groups. Many tokens for APIs lack them.
 	ListsGroups bool
+	// NoGroups may explain why the groups are missing. A bearer who needs a role gets it as the answer.
+	NoGroups *Refusal
 }
 
 // ErrRejected is wrapped by a provider that found a password or a token to be wrong, or that does

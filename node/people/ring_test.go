@@ -79,12 +79,14 @@ type desk struct {
 
 	mu      sync.Mutex
 	records []string
+	links   []catalog.Principal
 }
 
 func openDesk(t *testing.T, n *nodetest.Node, providers people.Providers) *desk {
 	d := &desk{t: t, node: n}
 	d.Service = people.New(people.Config{
 		Member: n.Node().Member(), Providers: providers, Tokens: func() []dicomweb.Token { return nil },
+		EachDelegate: d.eachLink,
 		Note: func(_ context.Context, r access.Record, err error) {
 			d.mu.Lock()
 			defer d.mu.Unlock()

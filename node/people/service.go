@@ -7,6 +7,7 @@
 // A session token is self-contained and authenticated by a key of the vault. Every node accepts it,
 // and starting a session needs no quorum. Each node remembers when it last saw a session, and asks
 // the other nodes before it declares a session idle. Revocations are settings of the catalog.
+// [Service.Run] also revokes the users whom their [Directories] have disabled.
 //
 // A [Service] is safe for concurrent use. It never holds a lock while it waits for another node.
 package people
@@ -34,7 +35,7 @@ import (
 // A Refusal says why a caller is not let in, and with which HTTP status to answer.
 type Refusal = dicomweb.CallerError
 
-// Config is what New needs. Only Providers may be nil.
+// Config is what New needs. Only Providers and EachDelegate may be nil.
 type Config struct {
 	Member    *member.Member
 	Providers Providers
@@ -46,6 +47,8 @@ type Config struct {
 	PublicRoot string
 	// Note records a sign-in or a sign-out, as access.Guard.Note does.
 	Note func(context.Context, access.Record, error)
+	// EachDelegate calls f with the principal for whom each shared link acts.
+	EachDelegate func(ctx context.Context, f func(catalog.Principal)) error
 }
 
 // A Service keeps the local users and the sessions of one node.
@@ -61,6 +64,11 @@ type Service struct {
 	codes    usedCodes
 	// unrecorded holds, by user, the latest *setting.Membership that the catalog may lack.
 	unrecorded sync.Map
+	// barred holds the users whom a directory has disabled, until the catalog has their revocation.
+	barred sync.Map
+	// delegators holds the providers' users whose links or sends were used since the last recheck.
+	delegators sync.Map
+	reasons    recentReasons
 	// hashing and asking hold a token for each running argon2id hash and each call to a directory.
 	hashing, asking chan struct{}
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"osteon/node/config"
@@ -175,9 +176,11 @@ func (s *Service) RevokeUser(ctx context.Context, by catalog.Principal, name str
 		return noSuchUser(name)
 	}
 	if at < 0 {
-		if _, err := s.User(ctx, name); err != nil {
+		u, err := s.User(ctx, name)
+		if err != nil {
 			return err
 		}
+		name = u.Name
 	} else if _, known := s.cfg.Providers.Grants(Identity{Name: name[:at], Provider: name[at+1:]}); !known {
 		return fmt.Errorf("%w: no identity provider of the name %.80q; osteon idp list shows the providers", config.ErrNotFound, name[at+1:])
 	}
@@ -227,7 +230,16 @@ func (s *Service) cut(ctx context.Context, by catalog.Principal, of string, also
 
 // Run forgets expired sessions, and writes to the catalog the sign-outs and groups that found no
 // quorum. It sleeps while it has neither sessions nor groups to look after, and returns when ctx ends.
+// Beside that, it asks the providers whether their users are still enabled.
 func (s *Service) Run(ctx context.Context) {
+	var rechecking sync.WaitGroup
+	defer rechecking.Wait()
+	if directories, ok := s.cfg.Providers.(Directories); ok {
+		rechecking.Go(func() { s.recheckLoop(ctx, directories) })
+	}
+	if providers, ok := s.cfg.Providers.(Refresher); ok {
+		rechecking.Go(func() { s.refreshLoop(ctx, providers) })
+	}
 	for {
 		var due <-chan time.Time
 		filled := s.sessions.filled

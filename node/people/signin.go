@@ -101,6 +101,7 @@ func (s *Service) prove(ctx context.Context, from string, c Credentials) (id Ide
 	}
 	id = Identity{Name: c.User}
 	var check func() (bool, error)
+	refusal := wrongCredentials()
 	if at := strings.LastIndexByte(c.User, '@'); at > 0 && at < len(c.User)-1 {
 		typed := Identity{Name: c.User[:at], Provider: c.User[at+1:]}
 		if _, known := s.cfg.Providers.Grants(typed); !known {
@@ -110,9 +111,14 @@ func (s *Service) prove(ctx context.Context, from string, c Credentials) (id Ide
 			proven, err := s.askDirectory(ctx, typed, c.Password)
 			if err == nil {
 				id = proven
+				s.barred.Delete(strings.ToLower(id.String()))
 				stamp, err = s.stamp(id)
 			}
 			if errors.Is(err, ErrRejected) {
+				s.LogRefusal(from, err)
+				if told, ok := errors.AsType[*Refusal](err); ok {
+					refusal = told
+				}
 				return false, nil
 			}
 			return err == nil, err
@@ -139,13 +145,14 @@ func (s *Service) prove(ctx context.Context, from string, c Credentials) (id Ide
 	}
 	ok, err := s.guesses.try(ctx, foldName(c.User), from, check)
 	if err == nil && !ok {
-		err = wrongCredentials()
+		err = refusal
 	}
 	return id, stamp, err
 }
 
 // foldName maps the spellings that a directory takes for one name to one key of the throttle.
 func foldName(name string) string {
+	name = name[strings.IndexByte(name, '\\')+1:] // without DOMAIN\
 	return strings.Join(strings.Fields(strings.ToLower(norm.NFKC.String(name))), "")
 }
 

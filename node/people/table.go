@@ -231,7 +231,7 @@ func (t *table) save(id string) {
 		stored, _ := json.Marshal(e) // its claims were encoded before
 		err = t.db.Put(rowPrefix+id, stored)
 	} else {
-		err = t.db.Delete(rowPrefix + id)
+		err = cmp.Or(t.db.Delete(refreshPrefix+id), t.db.Delete(rowPrefix+id))
 	}
 	if err != nil {
 		t.log.Error("cannot save a session; a restart may forget its last use or its end", "err", err)

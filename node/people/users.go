@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"osteon/node/config"
-	"osteon/node/member"
 	"osteon/node/role"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -19,6 +21,8 @@ import (
 
 const (
 	accountVersion = 1
+	// localNameBytesMax lets a name fit in the keys of settings and in the audit log.
+	localNameBytesMax = 64
 	// grantsMax bounds the grants of one local user.
 	grantsMax = 32
 	// becauseLocal is the source of a local user's grants.
@@ -55,7 +59,7 @@ func (s *Service) account(name string) (account, error) {
 }
 
 func userKey(name string) setting.Key[json.RawMessage] {
-	return setting.User.Key(strings.ToLower(name))
+	return setting.User.Key(strings.ToLower(norm.NFC.String(name)))
 }
 
 // A User is what lists show of a person: never a secret.
@@ -123,6 +127,7 @@ type UserChange struct {
 
 // AddUser adds a local user. The caller must have authorized by.
 func (s *Service) AddUser(ctx context.Context, by catalog.Principal, n NewUser) (User, error) {
+	n.Name = norm.NFC.String(n.Name) // keyboards encode accented letters in two ways
 	if err := checkLocalName(n.Name); err != nil {
 		return User{}, err
 	}
@@ -298,8 +303,17 @@ func noSuchUser(name string) error {
 }
 
 func checkLocalName(name string) error {
-	if err := member.CheckName(name); err != nil {
-		return err
+	if name == "" || len(name) > localNameBytesMax {
+		return fmt.Errorf("%w: name %.80q: want 1 to %d bytes", config.ErrUsage, name, localNameBytesMax)
+	}
+	for i, r := range name {
+		allowed := unicode.In(r, unicode.Letter, unicode.Digit) || strings.ContainsRune("-_.", r) ||
+			i > 0 && unicode.IsMark(r)
+		invisible := unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
+		if !allowed || invisible {
+			return fmt.Errorf("%w: name %.80q: want letters, digits, '-', '_' and '.' only, not %+q",
+				config.ErrUsage, name, r)
+		}
 	}
 	if strings.ContainsAny(name[:1], ".-") {
 		return fmt.Errorf("%w: name %q: a user's name may not begin with '.' or '-'", config.ErrUsage, name)

@@ -18,7 +18,8 @@ const directoryKey = "osteon-directory";
  */
 const providerFailures = {
   401: ["The sign-in was not completed", "It was cancelled or took too long, or cookies are blocked. Try again."],
-  403: ["Your account has no access to Osteon", "Ask an admin to give one of your groups a role."],
+  403: ["Your account has no access to Osteon",
+    "Ask an admin to give one of your groups a role. If one has a role, the node's log says why it did not count."],
   503: ["Single sign-on is not available", "This node cannot reach the provider. Try later, or use a password."],
 };
 

@@ -58,7 +58,8 @@ function passwordInput() {
 /** @returns {Promise<boolean>} */
 export async function addUser() {
   const isFirst = access.caller === "anonymous";
-  const name = nameInput((await get("/api/v1/users") ?? []).map((user) => user.name));
+  const name = nameInput((await get("/api/v1/users") ?? []).map((user) => user.name),
+    { pattern: "[\\p{L}\\p{M}\\p{Nd}_.\\-]+" });
   const [password, totp] = [passwordInput(), checkbox()];
   const roles = rolesEditor([{ grant: { role: isFirst ? "admin" : "clinician" } }]);
   return formDialog({

@@ -184,21 +184,22 @@ function oidcEditor({ oidc, ca } = { name: "", groups: [] }) {
   const secret = input({ type: "password", autocomplete: "new-password" });
   const nameClaim = input({ value: oidc?.name_claim, placeholder: "preferred_username" });
   const groupsClaim = input({ value: oidc?.groups_claim, placeholder: "groups" });
-  const [audiences, authority] = [oidc?.audiences, [ca ?? ""]].map(linesInput);
+  const [audiences, scopes, authority] = [oidc?.audiences, oidc?.scopes, [ca ?? ""]].map(linesInput);
   return {
     content: [
       field("Issuer URL", issuer),
       columns(field("Client ID", client), field("Client secret", secret)),
       disclosure("Advanced settings", columns(
         field("Claim with the user's name", nameClaim), field("Claim with the groups", groupsClaim),
-        field("Other audiences of access tokens", audiences, "One on each line."), authorityField(authority))),
+        field("Other audiences of access tokens", audiences, "One on each line."),
+        field("Other scopes", scopes, "One on each line. AD FS needs allatclaims."), authorityField(authority))),
     ],
     read: () => ({
       secret: secret.value,
       ca: authority.value.trim(),
       oidc: {
         issuer: issuer.value.trim(), client_id: client.value.trim(), audiences: valuesOf(audiences),
-        name_claim: nameClaim.value.trim(), groups_claim: groupsClaim.value.trim(),
+        name_claim: nameClaim.value.trim(), groups_claim: groupsClaim.value.trim(), scopes: valuesOf(scopes),
       },
     }),
   };
@@ -218,7 +219,7 @@ function ldapEditor({ ldap, ca } = { name: "", groups: [] }) {
     content: [
       columns(
         field("Servers", urls, "Separated by commas. They are tried in order."),
-        field("Base DN", base, "The part of the directory that holds users and groups."),
+        field("Base DN", base, "The part of the directory that holds the users."),
         field("Account that searches", bind, "Its DN. Leave it empty to search anonymously."),
         field("Password of that account", secret)),
       disclosure("Advanced settings", columns(
