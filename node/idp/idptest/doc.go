@@ -7,6 +7,8 @@
 //	alice  in the group radiology
 //	bob    in the groups radiology and pacs-admins
 //	carol  in no group
+//
+// [StartSamba] starts an empty Active Directory domain for the release check.
 package idptest
 
 import (
