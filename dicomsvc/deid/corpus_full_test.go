@@ -49,8 +49,8 @@ func TestTableIsTheStandards(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", r["name"], table[tag], want)
 		}
 	}
-	if len(listed) != len(table) || len(rows)-len(listed) != 4 {
-		t.Errorf("%d rows with %d tags, but the table has %d; only curves, overlay data, overlay comments and private elements are ranges", len(rows), len(listed), len(table))
+	if len(listed) != len(generatedRows) || len(rows)-len(listed) != 4 {
+		t.Errorf("%d rows with %d tags, but the table has %d; only curves, overlay data, overlay comments and private elements are ranges", len(rows), len(listed), len(generatedRows))
 	}
 }
 

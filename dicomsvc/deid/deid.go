@@ -9,7 +9,7 @@
 // computes the same ones and stores nothing. Recipients keep these values: a change to the way they
 // are derived would split their patients and studies.
 //
-// Table E.1-1 decides about the attributes that it lists; gen.go writes it to table_gen.go. rules.go
+// Table E.1-1 decides about the attributes that it lists; edition.go names its edition. rules.go
 // treats the names, UIDs, dates, addresses and free text that the table lacks in the same way, and
 // removes attributes that the dictionary does not know. The package reads no text in pixels or
 // documents. It holds such objects back by what their headers say.
@@ -35,6 +35,7 @@ type Cleaner struct {
 	key        []byte
 	options    optionSet
 	exceptions map[attribute]Exception
+	needsUTF8  bool // the value of an exception is not ASCII
 }
 
 // New returns a Cleaner. It fails with ErrInvalid for a profile that is not valid and for a
@@ -55,6 +56,7 @@ func New(p Profile, key []byte) (*Cleaner, error) {
 	for _, e := range p.Exceptions {
 		a, _ := e.check() // Validate has reported the errors
 		c.exceptions[a] = e
+		c.needsUTF8 = c.needsUTF8 || e.NeedsUTF8()
 	}
 	return c, nil
 }
@@ -192,8 +194,8 @@ func (c *Cleaner) header(d *dicom.Dataset, patient PatientKey, plan pixelPlan) (
 }
 
 // Attributes de-identifies a data set that is not a whole header, such as the answer to a search.
-// It adds no attribute and applies no rule about pixels or documents. A zero patient means
-// PatientOf(d). It fails with a *HeldBack for a sequence that it cannot look into.
+// It adds at most a character set, and applies no rule about pixels or documents. A zero patient
+// means PatientOf(d). It fails with a *HeldBack for a sequence that it cannot look into.
 func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey) (Outcome, error) {
 	patient = cmp.Or(patient, PatientOf(d))
 	w := walk{Cleaner: c, patient: patient, pseudonym: c.Pseudonym(patient), days: c.Shift(patient), seen: map[string]string{}}
@@ -204,6 +206,11 @@ func (c *Cleaner) Attributes(d *dicom.Dataset, patient PatientKey) (Outcome, err
 	out := Outcome{Patient: patient, Pseudonym: w.pseudonym}
 	out.Study, out.Series, out.Instance = pair(dicom.StudyInstanceUID), pair(dicom.SeriesInstanceUID), pair(dicom.SOPInstanceUID)
 	top := place{class: d.String(dicom.SOPClassUID), animal: d.Has(dicom.PatientSpeciesDescription) || d.Has(dicom.PatientSpeciesCodeSequence)}
+	if c.needsUTF8 {
+		w.charset = d.Charset()
+		d.ToUTF8()
+		d.SetStrings(dicom.SpecificCharacterSet, "ISO_IR 192")
+	}
 	if err := w.dataset(d, top); err != nil {
 		return Outcome{}, err
 	}

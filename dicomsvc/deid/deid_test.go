@@ -189,21 +189,21 @@ func TestValidateNamesTheFault(t *testing.T) {
 	except := func(e ...Exception) Profile { return Profile{Name: "p", Exceptions: e} }
 	keep := Exception{Attribute: "StudyID", Action: Keep}
 	for want, p := range map[string]Profile{
-		"the name must":      {Name: "a/b"},
-		`option "all"`:       {Name: "p", Options: []Option{"all"}},
-		"choose either":      {Name: "p", Options: []Option{RetainFullDates, RetainModifiedDates}},
-		"cannot be allowed":  {Name: "p", Allow: []string{"US"}},
-		"name the device":    {Name: "p", Masks: []Mask{{}}},
-		"columns and rows":   {Name: "p", Masks: []Mask{{Model: "m"}}},
-		"lie inside":         {Name: "p", Masks: []Mask{{Model: "m", Rows: 4, Columns: 4, Regions: []Region{{2, 0, 3, 1}}}}},
-		"no attribute":       except(Exception{Attribute: "Nonsense", Action: Keep}),
-		`action ""`:          except(Exception{Attribute: "StudyID"}),
-		"two exceptions":     except(keep, keep),
-		"needs its creator":  except(Exception{Attribute: "00191001", Action: Keep}),
-		"cannot change":      except(Exception{Attribute: "Rows", Action: Remove}),
-		"retain-uids":        except(Exception{Attribute: "SOPInstanceUID", Action: Keep}),
-		"the value must be":  except(Exception{Attribute: "StudyDate", Action: Replace, Value: "May"}),
-		"by printable ASCII": except(Exception{Attribute: "StudyID", Action: Replace, Value: "é"}),
+		"the name must":     {Name: "a/b"},
+		`option "all"`:      {Name: "p", Options: []Option{"all"}},
+		"choose either":     {Name: "p", Options: []Option{RetainFullDates, RetainModifiedDates}},
+		"cannot be allowed": {Name: "p", Allow: []string{"US"}},
+		"name the device":   {Name: "p", Masks: []Mask{{}}},
+		"columns and rows":  {Name: "p", Masks: []Mask{{Model: "m"}}},
+		"lie inside":        {Name: "p", Masks: []Mask{{Model: "m", Rows: 4, Columns: 4, Regions: []Region{{2, 0, 3, 1}}}}},
+		"no attribute":      except(Exception{Attribute: "Nonsense", Action: Keep}),
+		`action ""`:         except(Exception{Attribute: "StudyID"}),
+		"two exceptions":    except(keep, keep),
+		"needs its creator": except(Exception{Attribute: "00191001", Action: Keep}),
+		"cannot change":     except(Exception{Attribute: "Rows", Action: Remove}),
+		"retain-uids":       except(Exception{Attribute: "SOPInstanceUID", Action: Keep}),
+		"the value must be": except(Exception{Attribute: "StudyDate", Action: Replace, Value: "May"}),
+		"takes only ASCII":  except(Exception{Attribute: "StationAETitle", Action: Replace, Value: "é"}),
 	} {
 		if err := p.Validate(); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("Validate(%+v) = %v, want %q", p, err, want)

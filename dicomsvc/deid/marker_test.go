@@ -39,7 +39,7 @@ func markerFor(tag dicom.Tag, vr dicom.VR) string {
 func marked(inner *dicom.Dataset) *dicom.Dataset {
 	d := new(dicom.Dataset)
 	for tag := range table {
-		if vr := dicom.VROf(tag); vr == dicom.SQ {
+		if vr := vrOf(tag); vr == dicom.SQ {
 			dicom.SetItems(d, tag, inner.Clone())
 		} else if tag.Group() > 2 {
 			put(d, tag, vr, markerFor(tag, vr))

@@ -1,25 +1,20 @@
 package deid
 
 import (
-	"slices"
 	"strconv"
 
 	"osteon/dicomsvc/dicom"
 )
 
-// safePrivate lists private attributes that hold only numbers or terms needed for SUV, diffusion
-// and table motion. It is a short list, and not all of PS3.15 table E.3.10-1.
-var safePrivate = map[string][]dicom.Tag{
-	"Philips PET Private Group": {0x70530000, 0x70530009},
-	"Philips Imaging DD 001":    {0x20010003, 0x20010004},
-	"Philips MR Imaging DD 001": {0x2005000D, 0x2005000E, 0x200500B0, 0x200500B1, 0x200500B2},
-	"GEMS_ACQU_01":              {0x00190023, 0x00190024, 0x00190027, 0x001900BB, 0x001900BC, 0x001900BD},
-	"GEMS_PARM_01":              {0x00430027, 0x00430039},
-	"SIEMENS MR HEADER":         {0x0019000A, 0x0019000C, 0x0019000D, 0x0019000E, 0x00190027, 0x00190029},
+// A privateRule says what happens to a private element.
+type privateRule struct {
+	treatment treatment
+	vr        dicom.VR // of a value that changes
+	listed    bool     // safePrivate has decided
 }
 
 // privateToKeep returns the private elements of d that stay, with their creators.
-func (w *walk) privateToKeep(d *dicom.Dataset) map[dicom.Tag]bool {
+func (w *walk) privateToKeep(d *dicom.Dataset) map[dicom.Tag]privateRule {
 	safe := w.options&optSafePrivate != 0
 	if !safe && len(w.exceptions) == 0 {
 		return nil
@@ -27,7 +22,7 @@ func (w *walk) privateToKeep(d *dicom.Dataset) map[dicom.Tag]bool {
 	if declarations := dicom.ItemsOf(d, dicom.PrivateDataElementCharacteristicsSequence); safe && w.declared == nil {
 		w.declared = declaredSafe(declarations) // the first data set of a walk is the header
 	}
-	keep := map[dicom.Tag]bool{}
+	keep := map[dicom.Tag]privateRule{}
 	for i := range d.Elements {
 		tag := d.Elements[i].Tag
 		if !tag.IsPrivate() || tag.Element() < 0x1000 {
@@ -38,16 +33,30 @@ func (w *walk) privateToKeep(d *dicom.Dataset) map[dicom.Tag]bool {
 		if creator == nil {
 			continue
 		}
-		a := privateAttribute(tag, text(creator))
-		stays := safe && (slices.Contains(safePrivate[a.creator], a.tag) || w.declared[a] || w.declared[wholeBlock(a)])
-		if e, ok := w.exceptions[a]; ok {
-			stays = e.Action == Keep
-		}
-		if stays {
-			keep[tag], keep[block] = true, true
+		if rule := w.privateRuleOf(privateAttribute(tag, text(creator))); rule.treatment != removed {
+			keep[tag], keep[block] = rule, privateRule{treatment: kept}
 		}
 	}
 	return keep
+}
+
+// privateRuleOf decides about a private attribute. A listed UID or date follows the same options as
+// a public one, so that the two still agree.
+func (w *walk) privateRuleOf(a attribute) privateRule {
+	if e, ok := w.exceptions[a]; ok {
+		return privateRule{treatment: e.Action.treatment()}
+	}
+	switch vr, listed := safePrivate[a]; {
+	case w.options&optSafePrivate == 0:
+	case vr == dicom.UI:
+		return privateRule{mapped, vr, listed}
+	case vr == dicom.DT && w.options&optShiftedDates != 0:
+		return privateRule{shifted, vr, listed}
+	case vr == dicom.DT && w.options&optFullDates == 0:
+	case listed, w.declared[a], w.declared[wholeBlock(a)]:
+		return privateRule{treatment: kept, listed: listed}
+	}
+	return privateRule{treatment: removed}
 }
 
 // wholeBlock returns the key that stands for all attributes in the block of a.

@@ -103,7 +103,7 @@ type Exception struct {
 	// Creator is the private creator of a private attribute. The block number in the tag is ignored.
 	Creator string `json:"creator,omitempty"`
 	Action  Action `json:"action"`
-	// Value is the new value for Replace, in ASCII.
+	// Value is the new value for Replace. If it is not ASCII, objects leave in UTF-8.
 	Value string `json:"value,omitempty"`
 }
 
@@ -185,8 +185,8 @@ func privateAttribute(tag dicom.Tag, creator string) attribute {
 
 // check validates the exception and returns its attribute.
 func (e Exception) check() (attribute, error) {
-	tag, ok := dicom.ParseTag(e.Attribute)
-	a, vr := attribute{tag: tag}, dicom.VROf(tag)
+	tag, ok := e.Tag()
+	a, vr := attribute{tag: tag}, vrOf(tag)
 	if tag.IsPrivate() {
 		a = privateAttribute(tag, strings.TrimSpace(e.Creator))
 	}
@@ -218,8 +218,10 @@ func (e Exception) check() (attribute, error) {
 			a.tag = dicom.OverlayData
 		}
 		return a, nil
-	case !vr.IsString() || strings.ContainsFunc(e.Value, func(r rune) bool { return r < ' ' || r > '~' }):
-		return a, errors.New("only text can be replaced, and only by printable ASCII")
+	case !vr.IsString():
+		return a, errors.New("only text can be replaced")
+	case e.NeedsUTF8() && !vr.IsText():
+		return a, fmt.Errorf("this attribute has the VR %s, which takes only ASCII", vr)
 	}
 	if form := transform.WrongValue(vr, e.Value); form != "" {
 		return a, fmt.Errorf("the value must be %s", form)

@@ -31,6 +31,8 @@ type place struct {
 	sequence dicom.Tag // the sequence that holds the data set
 	// dummy is set inside a sequence that names a person or an institution, often by a code.
 	dummy bool
+	// vendor is set inside a sequence that stays because safePrivate lists it.
+	vendor bool
 }
 
 // treatmentOf decides about a public attribute.
@@ -45,6 +47,9 @@ func (c *Cleaner) treatmentOf(tag dicom.Tag, vr dicom.VR, at place) treatment {
 	}
 	if tag.Group() < 8 || tag.Group()&0xFF00 == 0x5000 || tag == dicom.OverlayData || tag.IsGroupLength() {
 		return removed
+	}
+	if at.vendor && tag.Group() == dicom.PixelData.Group() {
+		return removed // no mask covers these pixels
 	}
 	r, listed := table[tag]
 	if !listed {
@@ -82,6 +87,8 @@ func basicTreatment(tag dicom.Tag, vr dicom.VR, code string, at place) treatment
 		return hashed
 	case tag == dicom.ReferencedStudySequence && at.depth == 0:
 		return removed // Type 3 here, where it may not be empty
+	case tag == dicom.WaveformAnnotationSequence:
+		return removed // it is all that its module holds, and dummy findings would mislead
 	case vr == dicom.UI:
 		return mapped
 	case tag == dicom.PatientName, tag == dicom.StudyDate:

@@ -4,7 +4,7 @@ package deid
 
 import "osteon/dicomsvc/dicom"
 
-var table = map[dicom.Tag]row{
+var generatedRows = map[dicom.Tag]row{
 	0x00001000: {"X", optUIDs, 0},                                  // Affected SOP Instance UID
 	0x00001001: {"U", optUIDs, 0},                                  // Requested SOP Instance UID
 	0x00020003: {"U", optUIDs, 0},                                  // Media Storage SOP Instance UID

@@ -2,6 +2,7 @@ package deid
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ type walk struct {
 	patient   PatientKey
 	pseudonym string
 	days      int
+	charset   string             // the header's character set before it became UTF-8
 	declared  map[attribute]bool // the private attributes that the header declares safe
 
 	seen  map[string]string // replaced UIDs; nil: they are not recorded
@@ -28,11 +30,12 @@ func (w *walk) dataset(d *dicom.Dataset, at place) error {
 	private, birth := w.privateToKeep(d), statesBirthDate(d)
 	n := 0
 	for _, el := range d.Elements {
-		vr, t := dicom.VROf(el.Tag), removed
+		vr, t := vrOf(el.Tag), removed
+		at := at
 		if !el.Tag.IsPrivate() {
 			t = w.treatmentOf(el.Tag, vr, at)
-		} else if private[el.Tag] {
-			vr, t = el.VR, kept
+		} else if rule, stays := private[el.Tag]; stays {
+			vr, t, at.vendor = cmp.Or(rule.vr, el.VR), rule.treatment, at.vendor || rule.listed
 		}
 		if t == removed {
 			continue
@@ -97,6 +100,7 @@ func (w *walk) sequence(el *dicom.Element, inside place) error {
 		return heldBack(Unreadable, "sequence %v is not encoded as a sequence and is too long to be inspected", el.Tag)
 	case el.VR != dicom.SQ:
 		*el = dicom.Element{Tag: el.Tag, VR: dicom.SQ, Items: hiddenItems(el.Value)}
+		w.recode(el.Items)
 	}
 	for _, item := range el.Items {
 		if err := w.dataset(item, inside); err != nil {
@@ -104,6 +108,18 @@ func (w *walk) sequence(el *dicom.Element, inside place) error {
 		}
 	}
 	return nil
+}
+
+// recode converts items to UTF-8 that were still hidden when the header was converted.
+func (w *walk) recode(items []*dicom.Dataset) {
+	if !w.needsUTF8 {
+		return
+	}
+	for _, item := range items {
+		dicom.NameCharset(item, w.charset)
+		item.ToUTF8()
+		item.Remove(dicom.SpecificCharacterSet)
+	}
 }
 
 // hiddenItems reads a value as items in Implicit VR. A value that is no list of items gives none:

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/deid"
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 )
 
@@ -85,8 +84,8 @@ func exceptionFor(text string) deid.Exception {
 }
 
 func sameAttribute(a, b deid.Exception) bool {
-	tagA, okA := dicom.ParseTag(a.Attribute)
-	tagB, okB := dicom.ParseTag(b.Attribute)
+	tagA, okA := a.Tag()
+	tagB, okB := b.Tag()
 	return okA && okB && tagA == tagB && a.Creator == b.Creator
 }
 

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/deid"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -98,7 +100,7 @@ func (s *Service) Profiles(ctx context.Context) ([]deid.Profile, error) {
 
 // Add stores a new profile and its key. Errors: status.ErrMalformed, status.ErrConflict.
 func (s *Service) Add(ctx context.Context, by catalog.Principal, p deid.Profile) (deid.Profile, error) {
-	p.Name = Name(p.Name)
+	p.Name, p.Exceptions = Name(p.Name), respell(p.Exceptions)
 	return p, s.change(ctx, by, "add de-identification profile", p.Name, func(was []byte) ([]byte, error) {
 		if was != nil {
 			return nil, fmt.Errorf("%w: the profile %s exists; change it with osteon deidentify profile set", status.ErrConflict, p.Name)
@@ -110,7 +112,7 @@ func (s *Service) Add(ctx context.Context, by catalog.Principal, p deid.Profile)
 		if len(all) >= profilesMax {
 			return nil, invalid{fmt.Errorf("the ring has %d profiles, which is the limit; remove one first", profilesMax)}
 		}
-		stored, err := encodeProfile(p)
+		stored, err := s.encodeForRing(p)
 		if err == nil {
 			_, err = s.key(ctx, p.Name) // so that the next backup has it
 		}
@@ -121,12 +123,12 @@ func (s *Service) Add(ctx context.Context, by catalog.Principal, p deid.Profile)
 // Replace replaces a profile and returns it as stored. The key stays, so UIDs and pseudonyms do too.
 // Errors: status.ErrNotFound, status.ErrMalformed.
 func (s *Service) Replace(ctx context.Context, by catalog.Principal, name string, p deid.Profile) (deid.Profile, error) {
-	p.Name = Name(name)
+	p.Name, p.Exceptions = Name(name), respell(p.Exceptions)
 	return p, s.change(ctx, by, "change de-identification profile", p.Name, func(was []byte) ([]byte, error) {
 		if was == nil {
 			return nil, notFound(p.Name)
 		}
-		return encodeProfile(p)
+		return s.encodeForRing(p)
 	})
 }
 
@@ -153,6 +155,31 @@ func (s *Service) Remove(ctx context.Context, by catalog.Principal, name string)
 // profile, such as "the route ai", or returns "". Call AddUser before the node serves requests.
 func (s *Service) AddUser(find func(ctx context.Context, profile string) (string, error)) {
 	s.users = append(s.users, find)
+}
+
+// respell returns the exceptions with their attributes in a form that every release reads.
+func respell(typed []deid.Exception) []deid.Exception {
+	list := slices.Clone(typed)
+	for i, e := range list {
+		_, exact := dicom.ParseTag(e.Attribute)
+		tag, known := e.Tag()
+		if exact || !known {
+			continue
+		}
+		list[i].Attribute = tag.Hex()
+		if named, ok := dicom.LookupKeyword(tag.Keyword()); ok && named == tag {
+			list[i].Attribute = tag.Keyword()
+		}
+	}
+	return list
+}
+
+// encodeForRing refuses a profile that a node of an older release could not use.
+func (s *Service) encodeForRing(p deid.Profile) ([]byte, error) {
+	if slices.ContainsFunc(p.Exceptions, deid.Exception.NeedsUTF8) && !s.cfg.Catalog.Reached(editionUTF8) {
+		return nil, fmt.Errorf("%w: a replacement beyond ASCII: %w", status.ErrConflict, catalog.ErrEdition)
+	}
+	return encodeProfile(p)
 }
 
 func encodeProfile(p deid.Profile) ([]byte, error) {

@@ -42,9 +42,14 @@ type world struct {
 	audited []access.Record
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, catalog.Edition) }
+
+// newWorldAt returns a world whose nodes have all reached an edition.
+func newWorldAt(t *testing.T, reached int) *world {
 	mac := func(purpose string, parts ...[]byte) [32]byte { return sha256.Sum256(fmt.Append(nil, purpose, parts)) }
-	cat, err := catalog.Open(catalog.Config{FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Now: time.Now})
+	cat, err := catalog.Open(catalog.Config{
+		FS: vfs.NewMem(), Dir: "catalog", MAC: mac, Now: time.Now, Edition: func() int { return reached },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,4 +267,26 @@ func FuzzMask(f *testing.F) {
 			t.Errorf("%+v comes back as %+v, %v", m, again, err)
 		}
 	})
+}
+
+func TestOlderNodesCanUseEveryStoredProfile(t *testing.T) {
+	old := newWorldAt(t, edition)
+	typed := Edit{Keep: []string{"0008,103e", "studyid", "0019,100c@ACME"}}
+	p, err := typed.Apply(deid.Profile{Name: "p"})
+	old.must(err)
+	p, err = old.Add(t.Context(), admin, p)
+	old.must(err)
+	for i, want := range []string{"SeriesDescription", "StudyID", "0019100C"} {
+		if got := p.Exceptions[i].Attribute; got != want {
+			t.Errorf("%q was stored as %q, want %q", typed.Keep[i], got, want)
+		}
+	}
+	p, err = Edit{Replace: []string{"seriesdescription=Zürich"}}.Apply(p)
+	old.must(err)
+	if _, err := old.Replace(t.Context(), admin, "p", p); !errors.Is(err, catalog.ErrEdition) {
+		t.Errorf("an accent before the upgrade is finalized: %v", err)
+	}
+	if _, err := newWorld(t).Add(t.Context(), admin, p); err != nil {
+		t.Errorf("an accent after the upgrade: %v", err)
+	}
 }

@@ -32,6 +32,8 @@ import (
 const (
 	// edition is the first one in which every node knows profiles.
 	edition = 5
+	// editionUTF8 is the first edition in which every node takes replacements beyond ASCII.
+	editionUTF8 = 6
 	// version is that of the stored profiles and records.
 	version = 1
 
