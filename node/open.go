@@ -64,7 +64,7 @@ func open(cfg config.Config, env config.Env) (*Node, error) {
 	}
 	n.audit = openAudit(m)
 	n.audit.recorder = n.newRecorder(n.audit.store)
-	n.audit.syslog = newSyslog(cfg.Audit.Syslog, env, n.audit.store, n.member.Jobs())
+	n.audit.syslog = newSyslog(cfg.Audit.Syslog, env, n.audit, n.member.Jobs())
 	if err := n.keys.OpenJournal(n.openArchive); err != nil {
 		if errors.Is(err, vault.ErrUnknownEpoch) && statefile.Exists(env.FS, m.Path(member.ReplacedDir)) {
 			err = fmt.Errorf("the restored backup lacks the keys of this node's journal; restore on this node if its backup is newer, or move journal/ away: %w", err)

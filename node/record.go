@@ -4,8 +4,11 @@ import (
 	"context"
 	"time"
 
+	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/cluster"
+	"osteon/node/member"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -19,7 +22,7 @@ func (n *Node) newRecorder(store recorder.Store) *recorder.Recorder {
 	self, fs, marker := n.member.Self(), n.member.Env().FS, n.member.Path(gapMarker)
 	return recorder.New(recorder.Config{
 		Store: store, Node: self.Name, Site: string(self.Site), Refuse: n.cfg.Audit.Refuses(), Now: n.env.Now, Log: n.env.Log,
-		Jobs: n.member.Jobs(),
+		Jobs: n.member.Jobs(), KeepQueries: n.cfg.Audit.Syslog.To != "",
 		PatientOf: func(ctx context.Context, uid string) catalog.PatientKey {
 			return patientOf(ctx, n.archive.Backlog(), uid)
 		},
@@ -43,6 +46,15 @@ func (n *Node) newRecorder(store recorder.Store) *recorder.Recorder {
 			return now, retention.Cutoff(now), err
 		},
 	})
+}
+
+// recordDeletions adds each study that leaves the catalog to the audit log, until ctx ends.
+func recordDeletions(ctx context.Context, m *member.Member, ring *cluster.View, store *audit.Store) {
+	self := m.Self()
+	ring.Run(ctx, recorder.Deletions(recorder.DeletionsConfig{
+		Store: store, Catalog: m.Catalog(), Ring: ring,
+		Self: self.Node, Node: self.Name, Site: string(self.Site), Now: m.Env().Now,
+	}))
 }
 
 // patientOf returns the patient of a study that is in the catalog or waits for it, else the zero value.

@@ -182,6 +182,9 @@ func TestEveryDoorIsOnRecord(t *testing.T) {
 			t.Errorf("%s: %d %s", query, code, text)
 		}
 	}
+	await(t, "the study's end is on record", func() bool {
+		return slices.Contains(auditLines(t, client, "study=2.25.1"), "system | delete study deleted [{2.25.1 Q }] | deleted 1 0")
+	})
 }
 
 func TestAuditRetention(t *testing.T) {

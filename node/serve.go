@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/cluster"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -63,7 +64,9 @@ func (n *Node) Serve(ctx context.Context) error {
 	loops.Go(func() { n.hospital.Run(tenure) })
 	loops.Go(func() { n.transfer.Run(tenure) })
 	loops.Go(func() { n.audit.recorder.Run(run) })
+	loops.Go(func() { recordDeletions(tenure, n.member, n.archive.Ring(), n.audit.store) })
 	if n.audit.syslog != nil {
+		n.audit.recorder.Activity(audit.NodeStarted)
 		loops.Go(func() { n.audit.syslog.Run(run) })
 	}
 	stopWork := func() {
@@ -106,6 +109,7 @@ func (n *Node) windDown(ctx context.Context, stopFront, stopWork func()) error {
 		n.env.Log.Warn("last changes not backed up; the next start does that", "err", err)
 	}
 	err := n.archive.Close()
+	n.audit.announceStop(ctx, n.env.Log)
 	n.audit.close(ctx, n.member)
 	return errors.Join(err, n.member.Close())
 }

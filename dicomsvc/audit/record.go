@@ -59,3 +59,19 @@ type Subject struct {
 	Patient string `json:"patient,omitempty"`
 	Issuer  string `json:"issuer,omitempty"`
 }
+
+// The operations of records that report an event and no request.
+const (
+	StudyDeleted = "study deleted"
+	NodeStarted  = "node started"
+	NodeStopped  = "node stopped"
+)
+
+// A Query holds the terms of a search for an audit repository. It is no part of a Record, because a
+// name in the log would outlive the patient's erasure.
+type Query struct {
+	// SOPClass is set for a C-FIND.
+	SOPClass string
+	// Terms is the identifier of a C-FIND in Explicit VR Little Endian, or else text.
+	Terms string
+}

@@ -9,6 +9,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/status"
 )
 
@@ -31,7 +33,13 @@ func beginVisit(r *http.Request) (*visit, *http.Request) {
 		action: access.SignIn,
 	}
 	v.Operation = "DICOMweb"
-	return v, r.WithContext(access.WithRequest(r.Context(), &v.Request))
+	ctx := recorder.WithQuery(r.Context(), func() audit.Query {
+		if v.action != access.Query && v.action != access.Worklist {
+			return audit.Query{}
+		}
+		return recorder.URLQuery(r.URL.Path, r.URL.Query())
+	})
+	return v, r.WithContext(access.WithRequest(ctx, &v.Request))
 }
 
 // describe names the caller and the resource.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/status"
 	"osteon/node/people"
 	"osteon/raft/catalog"
@@ -18,6 +21,7 @@ import (
 type visit struct {
 	access.Request
 	route Route
+	body  any // the decoded request, or nil
 	// patient is the patient whom the request names, and subjects are those whom its answer shows.
 	patient  catalog.PatientKey
 	subjects []access.Subject
@@ -39,7 +43,20 @@ func beginVisit(route Route, r *http.Request) (*visit, *http.Request) {
 	if strings.HasPrefix(route.Path, "/v1/patient") {
 		v.patient = patientKeyOf(r.URL.Query().Get("id"))
 	}
-	return v, r.WithContext(access.WithRequest(r.Context(), &v.Request))
+	ctx := r.Context()
+	if route.Action == access.Query || route.Action == access.Worklist {
+		ctx = recorder.WithQuery(ctx, func() audit.Query { return v.query(r) })
+	}
+	return v, r.WithContext(access.WithRequest(ctx, &v.Request))
+}
+
+// query returns the terms of a search: its URL, and its body on a second line.
+func (v *visit) query(r *http.Request) audit.Query {
+	q := recorder.URLQuery(r.URL.Path, r.URL.Query())
+	if body, err := json.Marshal(v.body); v.body != nil && err == nil {
+		q.Terms += "\n" + string(body)
+	}
+	return q
 }
 
 func patientKeyOf(text string) catalog.PatientKey {
@@ -64,6 +81,7 @@ func (v *visit) noteRequest(body any) {
 	if v == nil {
 		return
 	}
+	v.body = body
 	value := reflect.Indirect(reflect.ValueOf(body))
 	act := v.route.Action
 	if value.Kind() != reflect.Struct || act != access.Admin && act != access.Operate && v.route.Path != "/v1/retention" {

@@ -2,18 +2,15 @@ package atna
 
 import (
 	"cmp"
-	"encoding/base64"
 	"encoding/xml"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"osteon/dicomsvc/audit"
 )
 
 // subjectsMax keeps a message below the 32 KiB that PS3.15 A.6 obliges a repository to take.
-const subjectsMax = 20
+const subjectsMax = 10
 
 type message struct {
 	XMLName xml.Name `xml:"AuditMessage"`
@@ -44,6 +41,7 @@ type participant struct {
 	Address     string `xml:"NetworkAccessPointID,attr,omitempty"`
 	AddressType int    `xml:"NetworkAccessPointTypeCode,attr,omitempty"`
 	Roles       []code `xml:"RoleIDCode"`
+	Media       *code  `xml:"MediaIdentifier>MediaType"`
 }
 
 type object struct {
@@ -51,6 +49,8 @@ type object struct {
 	Type    int      `xml:"ParticipantObjectTypeCode,attr"`
 	Role    int      `xml:"ParticipantObjectTypeCodeRole,attr"`
 	IDType  code     `xml:"ParticipantObjectIDTypeCode"`
+	Name    string   `xml:"ParticipantObjectName,omitempty"`
+	Query   string   `xml:"ParticipantObjectQuery,omitempty"`
 	Details []detail `xml:"ParticipantObjectDetail"`
 }
 
@@ -70,12 +70,18 @@ const (
 )
 
 // Messages returns the XML documents that describe a record. A transfer or an access names one
-// patient, as PS3.15 asks, so a record of several patients gives several messages.
-func Messages(r *audit.Record) ([][]byte, error) {
+// patient, as PS3.15 asks, so a record of several patients gives several messages. A look at the
+// ring's state or settings gives none.
+func Messages(r *audit.Record) ([][]byte, error) { return messages(r, audit.Query{}) }
+
+func messages(r *audit.Record, q audit.Query) ([][]byte, error) {
 	e := classify(r)
+	if e.id == (code{}) {
+		return nil, nil
+	}
 	var list [][]byte
 	for _, subjects := range groups(r.Subjects, e.id != query && e.id != auditLogUsed) {
-		body, err := xml.Marshal(compose(r, e, subjects))
+		body, err := xml.Marshal(compose(r, e, subjects, q))
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +105,10 @@ func groups(subjects []audit.Subject, onePatient bool) [][]audit.Subject {
 	return list
 }
 
-func compose(r *audit.Record, e event, subjects []audit.Subject) *message {
+func compose(r *audit.Record, e event, subjects []audit.Subject, q audit.Query) *message {
+	if e.id == instancesAccessed && !hasStudy(subjects) {
+		e.id = patientRecord
+	}
 	m := new(message)
 	m.Event.Action, m.Event.ID, m.Event.Types = e.action, e.id, e.types
 	m.Event.Time, m.Event.Description = r.Time.UTC().Format(timeLayout), r.Outcome
@@ -111,26 +120,14 @@ func compose(r *audit.Record, e event, subjects []audit.Subject) *message {
 	}
 	m.Participants = participants(r, e)
 	m.Source.Site, m.Source.ID, m.Source.Type.Code = r.Site, r.Node, applicationServer
-
-	patient := ""
-	for _, s := range subjects {
-		if s.Study != "" {
-			m.Objects = append(m.Objects, object{
-				ID: s.Study, Type: systemObject, Role: reportRole, IDType: dcm("110180", "Study Instance UID"),
-			})
-		}
-		if id := patientID(s); id != patient {
-			patient = id
-			m.Objects = append(m.Objects, object{
-				ID: id, Type: person, Role: patientRole, IDType: code{"2", "RFC-3881", "Patient Number"},
-			})
-		}
-	}
-	m.Objects = append(m.Objects, reference(r))
+	m.Objects = objects(r, e, subjects, q)
 	return m
 }
 
 func participants(r *audit.Record, e event) []participant {
+	if e.id == applicationActivity {
+		return []participant{{ID: r.Node, Requestor: true, Roles: application}}
+	}
 	caller := participant{ID: cmp.Or(r.User, r.Kind), Requestor: true, Address: r.From, Roles: e.caller}
 	if r.From != "" {
 		caller.AddressType = ipAddress
@@ -139,7 +136,9 @@ func participants(r *audit.Record, e event) []participant {
 		caller.Alternative = "AETITLES=" + r.User
 	}
 	list := []participant{caller, {ID: r.Node, Roles: e.node}}
-	if r.OnBehalfOf != "" { // only one participant may be the requestor
+	if e.id == studyDeleted { // A.5.3.8 has room for the person and the process only
+		list[0].ID = cmp.Or(r.OnBehalfOf, caller.ID)
+	} else if r.OnBehalfOf != "" { // only one participant may be the requestor
 		list[0].Requestor = false
 		list = append(list, participant{ID: r.OnBehalfOf, Requestor: true})
 	}
@@ -147,30 +146,17 @@ func participants(r *audit.Record, e event) []participant {
 		list[0].Roles = nil
 		list = append(list, participant{ID: r.Object, Roles: e.caller})
 	}
-	return list
-}
-
-// reference names the record in the node's own log, so that a repository can drop duplicates. It
-// also carries the fields that PS3.15 has no place for.
-func reference(r *audit.Record) object {
-	o := object{
-		ID: fmt.Sprintf("urn:osteon:audit:%s:%d", r.Log, r.Index), Type: systemObject, Role: securityRole,
-		IDType: code{"12", "RFC-3881", "URI"},
-	}
-	add := func(name, value string) {
-		if value != "" {
-			o.Details = append(o.Details, detail{name, base64.StdEncoding.EncodeToString([]byte(value))})
+	if e.id == dataExport || e.id == dataImport { // the node sees a download or an upload, not the disc
+		media := participant{
+			ID: "urn:osteon:download", Roles: destinationMedia, Media: &uriMedia,
+			Address: caller.Address, AddressType: caller.AddressType,
 		}
+		if e.id == dataImport {
+			media.ID, media.Roles = "urn:osteon:upload", sourceMedia
+		}
+		list = append(list, media)
 	}
-	add("Action", r.Action)
-	add("Operation", r.Operation)
-	add("Object", r.Object)
-	add("Door", r.Door)
-	add("EmergencyReason", r.Emergency)
-	add("Reason", r.Reason)
-	add("Requests", strconv.FormatInt(r.Requests, 10))
-	add("Instances", strconv.FormatInt(r.Instances, 10))
-	return o
+	return list
 }
 
 var hl7Escaper = strings.NewReplacer(`\`, `\E\`, "^", `\S\`, "&", `\T\`, "~", `\R\`, "|", `\F\`)

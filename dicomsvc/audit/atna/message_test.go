@@ -3,6 +3,7 @@ package atna
 import (
 	"encoding/xml"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,15 +26,35 @@ var samples = []struct {
 	{audit.Record{Action: "retrieve", User: hostile, Emergency: hostile, Subjects: []audit.Subject{{Study: hostile, Patient: hostile}}}, "110104 R"},
 	{audit.Record{Action: "retrieve", Kind: "anonymous", Denied: true}, "110113 110132 E"},
 	{audit.Record{Action: "query", User: "u", Subjects: oneStudy}, "110112 E"},
-	{audit.Record{Action: "erase", User: "u", Subjects: oneStudy}, "110105 D"},
+	{audit.Record{Action: "erase", User: "u", Subjects: oneStudy}, "110113 110132 E"},
+	{audit.Record{Action: "delete", Operation: "study deleted", Subjects: oneStudy}, "110105 D"},
+	{audit.Record{Action: "erase", Operation: "study deleted", Subjects: oneStudy}, "110105 D"},
+	{audit.Record{Action: "delete", Operation: "POST /v1/studies/{uid}/delete", Subjects: oneStudy}, "110103 D"},
+	{audit.Record{Action: "reject", Operation: "POST /v1/studies/{uid}/reject", Subjects: oneStudy}, "110103 U"},
+	{audit.Record{Action: "erase", Operation: "GET /v1/patient/studies", Subjects: oneStudy}, "110103 R"},
+	{audit.Record{Action: "curate", Operation: "POST /v1/dry-run/corrections", Subjects: oneStudy}, "110103 R"},
+	{audit.Record{Action: "retrieve", Operation: "POST /v1/studies/{uid}/verify", Subjects: oneStudy}, "110103 R"},
+	{audit.Record{Action: "retrieve", Operation: "GET /v1/studies/{uid}/files", Subjects: oneStudy}, "110106 R"},
+	{audit.Record{Action: "retrieve", Operation: "C-MOVE", Failed: true}, "110104 R"},
+	{audit.Record{Action: "store", Operation: "POST /v1/import", Subjects: oneStudy}, "110107 C"},
+	{audit.Record{Action: "store", Operation: "receive HL7 message", Subjects: oneStudy}, "110110 U"},
+	{audit.Record{Action: "query", Operation: "HL7 notification", Subjects: oneStudy}, "110110 R"},
+	{audit.Record{Action: "send", Operation: "queue a send", Subjects: oneStudy}, "110103 R"},
+	{audit.Record{Action: "share", Operation: "create link", Subjects: oneStudy}, "110113 110135 E"},
+	{audit.Record{Action: "operate", Operation: "node started"}, "110100 110120 E"},
+	{audit.Record{Action: "operate", Operation: "node stopped"}, "110100 110121 E"},
+	{audit.Record{Action: "admin", Operation: "GET /v1/keys"}, "110113 110132 E"},
+	{audit.Record{Action: "admin", Operation: "POST /v1/ae"}, "110113 110129 E"},
+	{audit.Record{Action: "sign-in", Operation: "change password"}, "110113 110137 E"},
+	{audit.Record{Action: "audit", Operation: "records lost", Failed: true}, "110113 110133 E"},
 	{audit.Record{Action: "curate", User: "u", Operation: "GET /v1/studies/{uid}", Subjects: oneStudy}, "110103 R"},
 	{audit.Record{Action: "curate", User: "u", Subjects: []audit.Subject{{Patient: "P1"}}}, "110110 U"},
 	{audit.Record{Action: "mpps", User: "u", Subjects: oneStudy}, "110111 U"},
 	{audit.Record{Action: "audit", User: "u"}, "110101 R"},
-	{audit.Record{Action: "operate", User: "u", Operation: "POST /v1/scrub"}, "110113 110131 E"},
+	{audit.Record{Action: "operate", User: "u", Operation: "POST /v1/upgrade"}, "110113 110131 E"},
 	{audit.Record{Action: "sign-in", User: "u", Failed: true}, "110114 110122 E"},
-	{audit.Record{Action: "sign-in", User: "u", Operation: "sign out"}, "110114 110123 E"},
-	{audit.Record{Action: "sign-in", User: "u", Emergency: "stroke"}, "110113 110127 E"},
+	{audit.Record{Action: "sign-in", User: "u", Operation: "sign out", Emergency: "stroke"}, "110114 110123 E"},
+	{audit.Record{Action: "sign-in", User: "u", Operation: "emergency access", Emergency: "stroke"}, "110113 110127 E"},
 	{audit.Record{Action: "sign-in", Kind: "ae", User: "X", Door: "dimse", Denied: true}, "110113 110126 E"},
 }
 
@@ -73,6 +94,12 @@ func TestEachRecordGetsItsEvent(t *testing.T) {
 		if got := strings.Join(append(got, m.Event.Action), " "); got != samples[i].want {
 			t.Errorf("sample %d: event %s, want %s", i, got, samples[i].want)
 		}
+		for _, o := range m.Objects {
+			described := slices.ContainsFunc(o.Details, func(d detail) bool { return d.Type == "Alert Description" })
+			if (o.Name == "") == (o.Query == "") || described != (m.Event.ID == securityAlert) {
+				t.Errorf("sample %d: object %+v", i, o)
+			}
+		}
 		requestors := 0
 		for _, p := range m.Participants {
 			if p.Requestor {
@@ -97,7 +124,9 @@ func TestEverySubjectIsNamedInSmallMessages(t *testing.T) {
 			for _, o := range m.Objects {
 				switch o.Role {
 				case reportRole:
-					studies[o.ID] = true
+					if o.Query == "" {
+						studies[o.ID] = true
+					}
 				case patientRole:
 					patients++
 					if !strings.HasPrefix(o.ID, `P\S\`) || !strings.HasSuffix(o.ID, "^^^N") {
@@ -111,6 +140,18 @@ func TestEverySubjectIsNamedInSmallMessages(t *testing.T) {
 		}
 		if len(studies) != len(subjects) {
 			t.Errorf("%s: %d studies named, want %d", action, len(studies), len(subjects))
+		}
+	}
+}
+
+func TestAQueryMessageHoldsTheQuery(t *testing.T) {
+	for q, want := range map[audit.Query]string{
+		{SOPClass: "1.2", Terms: "abc"}: `>YWJj</ParticipantObjectQuery><ParticipantObjectDetail type="TransferSyntax"`,
+		{Terms: "abc"}:                  `>YWJj</ParticipantObjectQuery></`,
+		{}:                              `type="QueryTerms"`,
+	} {
+		if got, err := messages(&audit.Record{Action: "query"}, q); err != nil || !strings.Contains(string(got[0]), want) {
+			t.Errorf("%+v gives %s, %v; want %s", q, got, err, want)
 		}
 	}
 }

@@ -29,9 +29,11 @@ type Queue interface {
 	Advance(last audit.Record) error
 }
 
-// Config is what a Sender needs. Every field but Jobs is required.
+// Config is what a Sender needs. Every field but QueryOf and Jobs is required.
 type Config struct {
 	Queue Queue
+	// QueryOf returns the query of a record, or the zero value.
+	QueryOf func(*audit.Record) audit.Query
 	// Dial opens a TCP connection to the repository.
 	Dial func(context.Context) (net.Conn, error)
 	// TLS returns the configuration for one connection, so that renewed certificates take effect.
@@ -132,12 +134,16 @@ func (s *Sender) deliver(ctx context.Context, records []audit.Record) error {
 	}
 	var frames []byte
 	for i := range records {
-		messages, err := Messages(&records[i])
+		var q audit.Query
+		if s.cfg.QueryOf != nil {
+			q = s.cfg.QueryOf(&records[i])
+		}
+		documents, err := messages(&records[i], q)
 		if err != nil {
 			return err
 		}
 		frames = frames[:0]
-		for _, m := range messages {
+		for _, m := range documents {
 			frames = appendFrame(frames, &records[i], m)
 		}
 		if _, err := conn.Write(frames); err != nil {

@@ -81,6 +81,7 @@ type burstKey struct {
 	kind, user, onBehalfOf, session, from, door   string
 	action, operation, object, emergency, outcome string
 	reason                                        string
+	query                                         [sha256.Size]byte // if it is kept
 	subject                                       audit.Subject     // if there is one
 	subjects                                      [sha256.Size]byte // if there are several
 }

@@ -12,6 +12,7 @@ package recorder
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -46,7 +47,7 @@ type Store interface {
 	Retain(ctx context.Context, now, cutoff time.Time) (int64, error)
 }
 
-// Config is the input of New. Every field but Refuse, Marked and Jobs is required.
+// Config is the input of New. Every field but Refuse, Marked, KeepQueries and Jobs is required.
 type Config struct {
 	Store Store
 	// Node and Site name this node in its records.
@@ -61,8 +62,10 @@ type Config struct {
 	Marked bool
 	// Refuse has the Guard refuse calls while records cannot be written.
 	Refuse bool
-	Now    func() time.Time
-	Log    *slog.Logger
+	// KeepQueries holds the terms of recent searches in memory, for Recorder.QueryOf.
+	KeepQueries bool
+	Now         func() time.Time
+	Log         *slog.Logger
 	// Jobs gets the status of the background work. It may be nil.
 	Jobs *job.Runner
 }
@@ -75,14 +78,15 @@ type Recorder struct {
 	// Only Run and then End use these.
 	marked, markFailed bool
 
-	mu     sync.Mutex
-	bursts map[burstKey]*burst
-	due    []*burst // bursts with something that the store lacks, oldest first
-	held   int      // weight of the bursts whose first record the store lacks
-	floods floodGate
-	fault  error // why the last write failed; nil once all is written
-	lost   int64
-	untold int64 // lost records that the log does not mention yet
+	mu      sync.Mutex
+	bursts  map[burstKey]*burst
+	due     []*burst // bursts with something that the store lacks, oldest first
+	held    int      // weight of the bursts whose first record the store lacks
+	floods  floodGate
+	queries recentQueries
+	fault   error // why the last write failed; nil once all is written
+	lost    int64
+	untold  int64 // lost records that the log does not mention yet
 }
 
 // A burst is a record that may still get counts.
@@ -139,12 +143,15 @@ func (rec *Recorder) mark(set bool) {
 func (rec *Recorder) Record(ctx context.Context, call access.Record) {
 	now := rec.cfg.Now()
 	r := rec.describe(ctx, &call, now)
-	key := keyOf(&r)
+	key, query := keyOf(&r), rec.queryIn(ctx, call.Action)
+	if query.Terms != "" {
+		key.query = sha256.Sum256([]byte(query.Terms))
+	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	b := rec.open(key, now)
 	if b == nil && r.Failed && !rec.floods.admit(&r, now) {
-		key = keyOf(&r)
+		key, query = keyOf(&r), audit.Query{}
 		b = rec.open(key, now)
 	}
 	if b != nil {
@@ -160,6 +167,18 @@ func (rec *Recorder) Record(ctx context.Context, call access.Record) {
 	if b = rec.begin(r); b != nil && folds(&r) {
 		rec.remember(key, b, now)
 	}
+	if b != nil && b.record.AddsTo != nil {
+		rec.queries.add(entryID{b.record.Log, *b.record.AddsTo}, query)
+	}
+}
+
+// Activity records audit.NodeStarted or audit.NodeStopped.
+func (rec *Recorder) Activity(operation string) {
+	r := rec.own(operation, "success")
+	r.Action = string(access.Operate)
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	rec.begin(r)
 }
 
 // open returns the burst that a request at now belongs to, or nil.

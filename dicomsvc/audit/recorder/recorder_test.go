@@ -330,3 +330,31 @@ func TestAMarkerThatCannotBeWrittenFailsItsJob(t *testing.T) {
 		t.Errorf("the job still fails when no marker is needed: %+v", got)
 	}
 }
+
+func TestQueriesStayInMemoryWithinALimit(t *testing.T) {
+	store := &memoryStore{}
+	guard, rec := newGuard(store, false)
+	rec.cfg.KeepQueries = true
+	search := func(name string) {
+		ctx := WithQuery(t.Context(), func() audit.Query {
+			return URLQuery("/studies", map[string][]string{"name": {name}, "access_token": {"secret"}})
+		})
+		guard.Audit(ctx, access.Record{Who: viewer, Action: access.Query}, nil)
+	}
+	for _, name := range []string{"Doe", "Doe", "Roe"} {
+		search(name)
+	}
+	if len(store.records) != 2 || strings.Contains(fmt.Sprint(store.records), "Doe") {
+		t.Fatalf("got %+v, want two records without names", store.records)
+	}
+	if got := rec.QueryOf(&store.records[1]).Terms; got != "/studies?name=Roe" {
+		t.Errorf("the second query is %q", got)
+	}
+	long := audit.Query{Terms: strings.Repeat("x", queryBytesMax)}
+	for i := range int64(queriesBytesMax / queryBytesMax) {
+		rec.queries.add(entryID{"other", i}, long)
+	}
+	if got := rec.QueryOf(&store.records[1]).Terms; got != "" {
+		t.Errorf("%q is kept beyond the limit", got)
+	}
+}
