@@ -136,7 +136,7 @@ func (o *operation) run(ds *dicom.Dataset) error {
 		res = h.Move(o.ctx, &MoveRequest{FindRequest: req, Destination: c.MoveDestination}, &Progress{o})
 	default:
 		stats.Gets.Add(1)
-		res = h.Get(o.ctx, &GetRequest{req}, &Getter{Progress{o}})
+		res = h.Get(o.ctx, &GetRequest{req}, &Getter{Progress: Progress{o}})
 	}
 	if errors.Is(context.Cause(o.ctx), ErrCancelled) && res.Status != StatusSuccess {
 		res.Status = StatusCancel
@@ -210,14 +210,27 @@ func (p *Progress) Pending(n Counters) error {
 
 // Getter is Progress and the sub-operations of a C-GET, on the same
 // association. As many run at once as were agreed to.
-type Getter struct{ Progress }
+type Getter struct {
+	Progress
+	assumesRoles bool
+}
+
+// AssumeRoles lets the Getter also send the classes for which the peer proposed no role. PS3.4
+// asks for role selection, but some viewers leave it out. Call it before Syntaxes and Store.
+func (g *Getter) AssumeRoles() { g.assumesRoles = true }
+
+// receives reports whether the peer takes instances in a context.
+func (g *Getter) receives(pc dul.Context) bool {
+	ofClass := func(r dul.Role) bool { return r.SOPClass == pc.AbstractSyntax }
+	return pc.RequestorSCP || g.assumesRoles && !slices.ContainsFunc(g.o.s.Request().User.Roles, ofClass)
+}
 
 // Syntaxes returns the transfer syntaxes in which the peer takes instances of
 // a SOP class: those of the contexts where it has the SCP role.
 func (g *Getter) Syntaxes(class string) []string {
 	var out []string
 	for _, pc := range g.o.s.Contexts() {
-		if pc.AbstractSyntax == class && pc.RequestorSCP && !slices.Contains(out, pc.TransferSyntax) {
+		if pc.AbstractSyntax == class && g.receives(pc) && !slices.Contains(out, pc.TransferSyntax) {
 			out = append(out, pc.TransferSyntax)
 		}
 	}
@@ -236,7 +249,7 @@ func (g *Getter) Store(a StoreArgs) (status uint16, err error) {
 	}
 	var pc dul.Context
 	for _, c := range o.s.Contexts() {
-		if c.AbstractSyntax == a.SOPClass && c.TransferSyntax == a.Syntax && c.RequestorSCP {
+		if c.AbstractSyntax == a.SOPClass && c.TransferSyntax == a.Syntax && g.receives(c) {
 			pc = c
 			break
 		}

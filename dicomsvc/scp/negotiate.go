@@ -61,14 +61,27 @@ func foreign(r *dul.Request) map[string]bool {
 	return out
 }
 
+// receivedClasses returns the classes that the peer offers to receive by C-GET. Horos proposes C-GET
+// without role selection, so beside C-GET a class counts unless the peer declines the SCP role.
+func receivedClasses(r *dul.Request) map[string]bool {
+	receives := map[string]bool{}
+	isGet := func(pc dul.ProposedContext) bool { return models[pc.AbstractSyntax].operation == dimse.CGetRQ }
+	if slices.ContainsFunc(r.Contexts, isGet) {
+		for _, pc := range r.Contexts {
+			receives[pc.AbstractSyntax] = true
+		}
+	}
+	for _, role := range r.User.Roles {
+		receives[role.SOPClass] = role.SCP
+	}
+	return receives
+}
+
 // negotiate answers every proposed context (PS3.8 §9.3.3.2), the role selections (PS3.7 §D.3.3.4) and the
 // extended negotiations (PS3.4 §B.3.1, §C.5.1).
 func negotiate(r *dul.Request, names dicomsvc.NameMatching, codecs pixel.Codecs) (a *dul.Acceptance, agreed map[string]agreement) {
 	a, agreed = &dul.Acceptance{}, map[string]agreement{}
-	other, receives := foreign(r), map[string]bool{}
-	for _, role := range r.User.Roles {
-		receives[role.SOPClass] = role.SCP
-	}
+	other, receives := foreign(r), receivedClasses(r)
 	for _, pc := range r.Contexts {
 		if other[pc.AbstractSyntax] {
 			a.Contexts = append(a.Contexts, dul.ContextResult{ID: pc.ID, Result: dul.ContextAbstractSyntax})

@@ -131,22 +131,21 @@ func actionOf(abstract string) (act access.Action, limited bool) {
 }
 
 // restrict takes back what the caller may not use: its contexts are refused with result 1, user-rejection (PS3.8
-// §9.3.3.2). Who may retrieve and not store keeps the storage classes in which it offers to be the SCP, for C-GET,
+// §9.3.3.2). Who may retrieve and not store keeps the storage classes that it offers to receive by C-GET,
 // without the role of the SCU (PS3.7 §D.3.3.4); a C-STORE all the same is answered 0124H, not authorised.
 func restrict(r *dul.Request, a *dul.Acceptance, may func(access.Action) bool) {
-	receives := map[string]bool{}
+	receives := receivedClasses(r)
 	for i, role := range a.Roles {
 		if role.SOPClass == dimse.StorageCommitmentClass {
 			continue
 		}
-		receives[role.SOPClass] = role.SCP && may(access.Retrieve)
 		a.Roles[i].SCU = role.SCU && may(access.Store)
-		a.Roles[i].SCP = receives[role.SOPClass]
+		a.Roles[i].SCP = role.SCP && may(access.Retrieve)
 	}
 	for i, c := range a.Contexts {
 		abstract := r.Contexts[i].AbstractSyntax
 		act, limited := actionOf(abstract)
-		if c.Result != dul.ContextAccepted || !limited || may(act) || act == access.Store && receives[abstract] {
+		if c.Result != dul.ContextAccepted || !limited || may(act) || act == access.Store && receives[abstract] && may(access.Retrieve) {
 			continue
 		}
 		a.Contexts[i] = dul.ContextResult{ID: c.ID, Result: dul.ContextUserRejection}

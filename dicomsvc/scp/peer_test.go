@@ -98,7 +98,7 @@ func TestServicesAreLimited(t *testing.T) {
 		open string // which contexts are accepted
 	}{
 		{[]access.Action{access.Store}, "110000"}, {[]access.Action{access.Query}, "101100"},
-		{[]access.Action{access.Retrieve}, "100011"}, {nil, "100000"},
+		{[]access.Action{access.Retrieve}, "110011"}, {nil, "100000"},
 		{[]access.Action{access.Store, access.Query, access.Retrieve}, "111111"},
 	} {
 		s := limited(t, tt.may...)

@@ -45,7 +45,8 @@ func failure(err error) dimse.Result {
 	if code == status.Processing {
 		code = dimse.StatusCannotUnderstand // PS3.4 Table C.4-1: unable to process
 	}
-	return dimse.Result{Status: code, ErrorComment: comment(err), Advice: dimse.Advice{Do: status.Remedy(err)}}
+	text := strings.Replace(comment(err), status.ErrMalformed.Error(), "the query cannot be understood", 1)
+	return dimse.Result{Status: code, ErrorComment: text, Advice: dimse.Advice{Do: status.Remedy(err)}}
 }
 
 // uniqueKey is the unique key of a level (PS3.4 §C.6.1.1, §C.6.2.1).
@@ -92,8 +93,12 @@ func levelOf(m model, id *dicom.Dataset) (dicomsvc.Level, error) {
 }
 
 // upperKeys checks the unique keys of the levels above: one value each (PS3.4 §C.4.1.2.1, §C.4.2.2.1).
+// The series may be left out, as Horos does, because the study already bounds the search.
 func upperKeys(m model, level dicomsvc.Level, id *dicom.Dataset) error {
 	for l := m.top; l < level; l++ {
+		if l == dicomsvc.LevelSeries {
+			continue
+		}
 		values := id.Strings(uniqueKey(l))
 		if len(values) != 1 || values[0] == "" || hasWildcard(values[0]) {
 			return mismatch(uniqueKey(l), "one value is needed, without wild cards")

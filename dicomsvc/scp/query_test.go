@@ -261,7 +261,7 @@ func TestBehaviour28LevelRules(t *testing.T) {
 		{"SERIES with an empty study", dimse.StudyRootFind, identifier("SERIES", U, "", S, ""), U, 4},
 		{"SERIES of two studies", dimse.StudyRootFind, identifier("SERIES", U, `1.2.1\1.2.3`, S, ""), U, 3},
 		{"SERIES of any study", dimse.StudyRootFind, identifier("SERIES", U, "*", S, ""), U, 4},
-		{"IMAGE without series", dimse.StudyRootFind, identifier("IMAGE", U, "1.2.3", I, ""), S, 2},
+		{"IMAGE without series", dimse.StudyRootFind, identifier("IMAGE", U, "1.2.3", I, ""), 0, 2},
 		{"IMAGE without study", dimse.StudyRootFind, identifier("IMAGE", S, "1.2.3.1", I, ""), U, 1},
 		{"two items", dimse.StudyRootFind, twoItems(), dicom.RequestAttributesSequence, -1},
 		{"twice the same", dimse.StudyRootFind, twice("1.2.3", "1.2.3"), 0, 1},

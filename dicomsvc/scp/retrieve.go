@@ -49,6 +49,8 @@ func (s *Server) selection(c *caller, r *dimse.FindRequest, operation uint16) (s
 		}
 	}
 	switch tag := uniqueKey(q.level); {
+	case operation == dimse.CGetRQ && q.level == dicomsvc.LevelImage && len(sel.StudyInstanceUIDs) == 1:
+		// A viewer that names no instance gets all images of the study or series.
 	case len(*lists[q.level]) == 0:
 		return sel, nil, mismatch(tag, "the unique key of the level is missing")
 	case tag == dicom.PatientID && len(*lists[q.level]) > 1:
@@ -263,7 +265,8 @@ func finishing(ctx context.Context, grace time.Duration) (work context.Context, 
 }
 
 // Get answers C-GET (PS3.4 §C.4.3): C-STORE sub-operations on the same association, in the contexts where the
-// peer took the SCP role. Statuses: those of result; A701 when the instances cannot be listed; A900 with the
+// peer took the SCP role or proposed no role.
+// Statuses: those of result; A701 when the instances cannot be listed; A900 with the
 // element at fault; 0124; C000.
 func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) dimse.Result {
 	ctx = access.WithRequest(ctx, &access.Request{Operation: "C-GET"})
@@ -272,6 +275,7 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 		return notBegun(err)
 	}
 	defer t.stop()
+	g.AssumeRoles()
 	t.bare = r.SOPClass == dimse.WithoutBulkDataGet
 	work, release := finishing(ctx, s.waits.cancel)
 	defer release()

@@ -418,7 +418,7 @@ func getBy(t testing.TB, c *dimse.Client, model string, id *dicom.Dataset, progr
 	return r, got
 }
 
-// TestBehaviour13And33Get: sub-operations on the same association, and only where the peer took the SCP role.
+// TestBehaviour13And33Get: sub-operations on the same association, unless the peer declined the SCP role.
 // Behaviours 13, 33.
 func TestBehaviour13And33Get(t *testing.T) {
 	s := start(t)
@@ -441,7 +441,22 @@ func TestBehaviour13And33Get(t *testing.T) {
 	}
 	all := []string{"1.2.9.1.1", "1.2.9.1.2", "1.2.9.1.3", "1.2.9.1.4"}
 	r, _ = get(t, s.retriever([]string{explicit}, false, ctStorage), wholeStudy, nil)
-	s.check("without roles", r, dimse.StatusSubOperations, 0, 4, 0, all...)
+	s.check("without roles", r, dimse.StatusSuccess, 4, 0, 0)
+	r, _ = get(t, c, identifier("IMAGE", dicom.StudyInstanceUID, "1.2.9"), nil)
+	s.check("the images of a study", r, dimse.StatusSuccess, 4, 0, 0)
+	r, _ = get(t, c, identifier("IMAGE", dicom.StudyInstanceUID, "1.2.9", dicom.SOPInstanceUID, all[0]), nil)
+	s.check("an image without its series", r, dimse.StatusSuccess, 1, 0, 0)
+	model := []string{dimse.StudyRootGet, explicit}
+	r, _ = get(t, s.client(model, []string{ctStorage, dicom.JPEGBaseline8Bit, explicit}), wholeStudy, nil)
+	s.check("without roles, and a lossy syntax first", r, dimse.StatusSuccess, 4, 0, 0)
+	declining, err := s.associate(func(c *dul.RequestorConfig) {
+		c.Roles = []dul.Role{{SOPClass: ctStorage, SCU: true}}
+	}, model, []string{ctStorage, explicit})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, _ = get(t, declining, wholeStudy, nil)
+	s.check("the SCP role declined", r, dimse.StatusSubOperations, 0, 4, 0, all...)
 	r, _ = get(t, s.retriever([]string{explicit}, true, mrStorage), wholeStudy, nil)
 	s.check("other classes", r, dimse.StatusSubOperations, 0, 4, 0, all...)
 }
