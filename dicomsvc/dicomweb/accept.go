@@ -40,6 +40,8 @@ type offer struct {
 	list bool
 	// lossy says that the pixels are stored so with loss: a range that names no syntax takes them (PS3.18 §8.7.3).
 	lossy bool
+	// recoded says that the stored pixels have to be decoded or encoded for this form.
+	recoded bool
 }
 
 // contentType is the value of the Content-Type field of one part, or of a body without parts.
@@ -50,14 +52,17 @@ func (o offer) contentType() string {
 	return o.media + "; transfer-syntax=" + o.syntax
 }
 
-// choose returns the offer that the client likes best: the highest quality, then the client's order,
-// then the order of offers. The quality of an offer is that of the most specific range that names it
-// (RFC 9110 §12.5.1).
+// choose returns the offer that the client likes best: the highest quality, then pixels as they are
+// stored, then the client's order, then the order of offers. The quality of an offer is that of the
+// most specific range that names it (RFC 9110 §12.5.1).
 func (a acceptable) choose(offers []offer) (offer, bool) {
 	for _, ranges := range a.tiers {
 		best, bestQuality, bestRank := -1, 0, 0
 		for i, o := range offers {
 			quality, rank := qualityOf(ranges, o)
+			if o.recoded {
+				rank += len(ranges)
+			}
 			if quality > bestQuality || quality > 0 && quality == bestQuality && rank < bestRank {
 				best, bestQuality, bestRank = i, quality, rank
 			}

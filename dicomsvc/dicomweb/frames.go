@@ -142,9 +142,10 @@ func (p *pixels) send(w http.ResponseWriter, r *request, list []int) *problem {
 func (p *pixels) offers(count int) []offer {
 	var offers []offer
 	add := func(media, syntax string) {
-		offers = append(offers, offer{media: media, multipart: true, syntax: syntax, list: count > 1})
+		recoded := syntax != p.syntax
+		offers = append(offers, offer{media: media, multipart: true, syntax: syntax, list: count > 1, recoded: recoded})
 		if count == 1 {
-			offers = append(offers, offer{media: media, syntax: syntax})
+			offers = append(offers, offer{media: media, syntax: syntax, recoded: recoded})
 		}
 	}
 	add(mediaOfSyntax(p.syntax), p.syntax)

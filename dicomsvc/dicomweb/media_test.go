@@ -125,3 +125,22 @@ func FuzzAccept(f *testing.F) {
 		}
 	})
 }
+
+func TestStoredPixelsWinAmongEqualRanges(t *testing.T) {
+	const stored, other = dicom.RLELossless, dicom.JPEGLSLossless
+	p := &pixels{server: &Server{}, syntax: stored}
+	for weight, want := range map[string]string{"": stored, "; q=0.9": other} {
+		accept := func(first, second string) acceptable {
+			list := "multipart/related; type=" + first + "; transfer-syntax=" + other +
+				", multipart/related; type=" + second + "; transfer-syntax=" + stored + weight
+			return acceptable{tiers: [][]mediaRange{parseMediaRanges(list)}}
+		}
+		if got, _ := accept("image/jls", "image/dicom-rle").choose(p.offers(1)); got.syntax != want {
+			t.Errorf("frame with %q: got %s, want %s", weight, got.syntax, want)
+		}
+		r := &request{accept: accept(mediaDICOM, mediaDICOM)}
+		if got, _ := r.instanceForm(p.server.cfg.Codecs, stored, false); got.syntax != want {
+			t.Errorf("instance with %q: got %s, want %s", weight, got.syntax, want)
+		}
+	}
+}

@@ -93,6 +93,7 @@ func (r *request) instanceForm(codecs pixel.Codecs, stored string, zipped bool) 
 		o.lossy = false
 		for _, o.syntax = range others {
 			if transform.Convertible(codecs, stored, o.syntax) {
+				o.recoded = !transform.Rewritable(stored, o.syntax)
 				offers = append(offers, o)
 			}
 		}

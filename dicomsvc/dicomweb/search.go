@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
@@ -146,6 +147,7 @@ func searchFailure(err error) *problem {
 	p := failure(err)
 	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrLimit) {
 		p.status = http.StatusBadRequest
+		p.what = strings.Replace(p.what, status.ErrMalformed.Error(), "the query cannot be understood", 1)
 	}
 	return p
 }
