@@ -27,7 +27,7 @@ type corrected struct {
 // syntax, size and digest, and where its pixel data begin. study and instance are the UIDs under which it is served, change says what else
 // differs. Close closes from, which is the caller's after an error.
 func Corrected(ctx context.Context, from erasure.Object, stored Instance, study, instance string, change *catalog.Amendment) (o *Object, err error) {
-	stored.correction = &transform.Correction{Change: change, Study: study, Instance: instance}
+	stored.correction = &transform.Correction{Change: change, Study: study, Instance: instance, KeepsCharset: true}
 	o = &Object{ctx: ctx, instance: &stored, from: from}
 	o.leaves, err = correctWith(ctx, o, func() (*dicom.Dataset, error) {
 		return headerOf(headerReader(o), stored.TransferSyntaxUID, dicom.LeanLimits)

@@ -30,6 +30,7 @@ func (src *Source) Shown(s catalog.Shown, original bool) *Instance {
 	if s.Amendment != nil && !original {
 		in.SOPInstanceUID, in.StudyInstanceUID = s.SOPInstanceUID, s.StudyInstanceUID
 		in.correction = &transform.Correction{Change: s.Amendment, Study: s.StudyInstanceUID, Instance: s.SOPInstanceUID, ReceivedIn: s.Instance.StudyInstanceUID, Charset: src.cfg.Directory.Charset(&s.Located.Instance)}
+		in.correction.KeepsCharset = true
 	}
 	return in
 }

@@ -12,6 +12,7 @@ func (s *Service) WithIssuer(in *Instance, issuer string) (*Instance, error) {
 	stored := &in.located.Instance
 	change := catalog.Amendment{At: stored.ReceivedAt} // the issuer was assigned on arrival
 	correction := transform.Correction{Study: in.StudyInstanceUID, Instance: in.SOPInstanceUID, Charset: s.source.cfg.Directory.Charset(stored)}
+	correction.KeepsCharset = true
 	if in.correction != nil {
 		correction, change = *in.correction, *in.correction.Change
 	}

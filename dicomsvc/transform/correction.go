@@ -14,11 +14,14 @@ type Correction struct {
 	Study, Instance string // the UIDs under which the instance is served
 	ReceivedIn      string // the UID of the study in which it was received; empty: the header tells
 	Charset         string // the character set of its text if the header names none
+	// KeepsCharset writes the new values in the object's character set if they fit it. Callers that
+	// store the result leave it off: a repeated import must give the bytes that earlier releases gave.
+	KeepsCharset bool
 }
 
 // Apply corrects a header. It records the earlier values in the Original Attributes Sequence (PS3.3
 // §C.12.1.1.9), except those that identify another patient. It converts the text to UTF-8 if a new
-// value is not ASCII.
+// value is not ASCII, unless KeepsCharset applies.
 func (c *Correction) Apply(d *dicom.Dataset) error {
 	dicom.NameCharset(d, c.Charset)
 	if c.ReceivedIn == "" { // without a catalog, only the object says in which study it was received
@@ -70,6 +73,9 @@ func (c *Correction) Apply(d *dicom.Dataset) error {
 			d.Set(el)
 		}
 	}
+	if c.KeepsCharset {
+		to = inCharset(to, d.Charset())
+	}
 	if to.Charset() != "" && d.Charset() != to.Charset() {
 		d.ToUTF8() // with the note, whose values are in the set of the object
 		d.Set(*to.Get(dicom.SpecificCharacterSet))
@@ -79,8 +85,19 @@ func (c *Correction) Apply(d *dicom.Dataset) error {
 			d.Set(el)
 		}
 	}
-	rename(d, was, c.Change.NewPatient)
+	c.rename(d, was)
 	return nil
+}
+
+// inCharset returns the edits in a character set if they all fit it, and otherwise as they are.
+func inCharset(edits *dicom.Dataset, charset string) *dicom.Dataset {
+	if charset == "" || edits.Charset() == "" || edits.Charset() == charset {
+		return edits
+	}
+	if recoded := edits.Clone(); recoded.SetCharset(charset) == nil {
+		return recoded
+	}
+	return edits
 }
 
 // same reports whether an element says what its correction says.

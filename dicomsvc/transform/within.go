@@ -167,10 +167,10 @@ const (
 
 // rename gives what items of sequences say of the patient, and their accession numbers, the values that the data set has now: where they repeat what
 // it said before, which was has, and all that they say of a patient where that was another one. What stands in earlier notes of such a patient goes.
-func rename(now *dicom.Dataset, was map[dicom.Tag]string, moved bool) {
+func (c *Correction) rename(now *dicom.Dataset, was map[dicom.Tag]string) {
 	// Another hospital's patient can have the same ID, and objects seldom name their issuer.
-	another := was[dicom.PatientID] != "" || was[dicom.IssuerOfPatientID] != "" || moved && was[dicom.PatientName] != ""
-	r := renaming{now: now, was: was, another: another}
+	another := was[dicom.PatientID] != "" || was[dicom.IssuerOfPatientID] != "" || c.Change.NewPatient && was[dicom.PatientName] != ""
+	r := renaming{now: now, was: was, another: another, keepsCharset: c.KeepsCharset}
 	for i := range now.Elements {
 		el := &now.Elements[i]
 		if el.Streamed() {
@@ -189,6 +189,8 @@ type renaming struct {
 	now     *dicom.Dataset
 	was     map[dicom.Tag]string
 	another bool // patient than before
+
+	keepsCharset bool
 }
 
 func (r *renaming) items(items []*dicom.Dataset, past bool) {
@@ -221,6 +223,9 @@ func (r *renaming) set(item *dicom.Dataset, el, tag dicom.Tag) {
 	switch now := r.now.Get(tag); {
 	case now == nil || dicom.VROf(tag) == dicom.SQ:
 		item.Remove(el)
+	case r.keepsCharset && now.VR.IsText() && item.Charset() == r.now.Charset():
+		// SetStrings would turn the item to UTF-8
+		item.Set(dicom.Element{Tag: el, VR: dicom.VROf(el), Value: now.Value})
 	default:
 		item.SetStrings(el, r.now.Strings(tag)...)
 	}
