@@ -249,6 +249,20 @@ func (f *fhirRing) testSearch(t *testing.T) {
 		"Patient?identifier=SOUTH|P-1&_lastUpdated=gt2001-01-01T00:00:00": "P-1..SOUTH",
 		"Patient?identifier=nobody":                                       "",
 	})
+	const south = "Patient?identifier=SOUTH|P-1&"
+	f.finds(t, f.token, map[string]string{
+		"ImagingStudy?series=2.25.88.3.1&_include=ImagingStudy:subject&_include=ImagingStudy:referrer": "3 P-1..SOUTH",
+		"ImagingStudy?instance=urn:oid:2.25.88.2.1.1&_revinclude=Provenance:target":                    "2",
+		"ImagingStudy?modality=MR&dicom-class=" + object(1).String(dicom.SOPClassUID):                  "2",
+		south + "_revinclude=ImagingStudy:patient&_include:iterate=ImagingStudy:endpoint":              "3 P-1..SOUTH dicom-web",
+
+		"ImagingStudy?dicom-class=1.2": "", "Patient/P-1..NORTH/ImagingStudy?modality=CT": "1",
+		south + "name:contains=AN&family:exact=Doe&active=true": "P-1..SOUTH", south + "gender=male": "",
+		"Patient?family=jane": "", "Patient?given:exact=jane": "", "Patient?birthdate=1970-02-04": "",
+		"Endpoint?status=active&connection-type=dicom-wado-rs": "dicom-web",
+	})
+	f.get(t, f.token, "Patient?family=d%C3%B6&given=JA&birthdate=1970-02&gender=female&_sort=family,-_id", 200).
+		want(t, map[string]string{"total": "6", "entry.1.resource.id": "P-1..SOUTH"})
 	f.get(t, f.token, "Patient?_summary=count", 200).want(t, map[string]string{"total": "6", "entry": "<nil>"})
 }
 
@@ -346,6 +360,11 @@ func (f *fhirRing) testReports(t *testing.T) {
 	}
 	f.finds(t, f.token, map[string]string{
 		"DiagnosticReport?patient.identifier=E9&date=2024-03": first, "DiagnosticReport?patient=P-1..SOUTH": "", "DiagnosticReport?status=preliminary": "",
+		"DiagnosticReport?category=RAD&issued=gt2001&_sort=-issued&_include=DiagnosticReport:result": first,
+		"DiagnosticReport?category=http://loinc.org|LP29684-5&code=18748-4":                          first,
+
+		"DiagnosticReport?status:not=entered-in-error": first, "DiagnosticReport?status:not=final": "",
+		"DiagnosticReport?category=LAB": "", "DiagnosticReport?code=1-1": "", "DiagnosticReport?issued=lt2001": "",
 	})
 }
 
@@ -354,6 +373,9 @@ func (f *fhirRing) testRoles(t *testing.T) {
 	f.finds(t, east, map[string]string{
 		"ImagingStudy": "4", "ImagingStudy?patient.identifier=E9": "4", "ImagingStudy?patient=P-1..NORTH": "", "ImagingStudy?identifier=ACC-1": "",
 		"ImagingStudy?patient.identifier=P-1": "", "Patient?_include=*": "E9..1.2.3.4", "Patient?identifier=NORTH|NEW": "", "DiagnosticReport": "",
+	})
+	f.finds(t, east, map[string]string{
+		"Patient?name=doe&_revinclude=ImagingStudy:subject": "4 E9..1.2.3.4", "ImagingStudy?series=2.25.88.1.1": "",
 	})
 	f.get(t, east, "Patient/E9..1.2.3.4", 200).want(t, map[string]string{"link": "<nil>"})
 	for _, path := range []string{"ImagingStudy/2.25.88.1", "Patient/P-1..NORTH", "Patient/OLD..NORTH"} {
@@ -437,6 +459,7 @@ func (f *fhirRing) testSMART(t *testing.T) {
 		}
 	}
 	f.testEveryRouteWith(t, sign("P-1..SOUTH", "patient/*.* user/*.*", "admins"))
+	f.finds(t, sign("P-1..SOUTH", "patient/Patient.read"), map[string]string{"Patient?name=doe&_revinclude=ImagingStudy:patient": "P-1..SOUTH"})
 	images := sign("P-1..SOUTH", "patient/ImagingStudy.read")
 	f.finds(t, images, map[string]string{"ImagingStudy?_include=*": "3 dicom-web", "ImagingStudy?patient=P-1..NORTH": "", "ImagingStudy?patient.identifier=P-1": "3"})
 	f.get(t, images, "Patient/P-1..SOUTH", 403)

@@ -78,7 +78,7 @@ func (q *request) search(k *kind) (any, []resource, error) {
 	if matches > 0 && s.offset+matches < seen {
 		b.Link = append(b.Link, q.link("next", k, s, s.offset+matches))
 	}
-	if shown, err = q.withIncluded(shown, s.includes); err != nil {
+	if shown, err = q.withIncluded(shown, s); err != nil {
 		return nil, nil, err
 	}
 	for i, r := range shown {
@@ -94,16 +94,16 @@ func (q *request) search(k *kind) (any, []resource, error) {
 // pageOf returns the matches of the requested page, and how many matches it has seen. If complete
 // is set, those were all.
 func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete bool, err error) {
-	sorted, end := s.sortBy != "" && s.count > 0, s.offset+s.count
+	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count
 	for m, err := range k.find(q, s.criteria) {
-		if err == nil && (s.dates[paramUpdated.name] != nil || s.sortBy == paramUpdated.name) {
+		if err == nil && s.dates[paramUpdated.name] != nil {
 			updated, failed := m.updated()
 			if err = failed; err == nil && !s.dates[paramUpdated.name].hold(instantPeriod(updated.UTC())) {
 				continue
 			}
-			if s.sortBy == paramUpdated.name {
-				m.date = updated
-			}
+		}
+		if err == nil && sorted {
+			m.keys, err = m.keysFor(s.sortBy)
 		}
 		if err != nil {
 			return nil, 0, false, err
@@ -119,42 +119,42 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		}
 	}
 	if sorted {
-		slices.SortStableFunc(page, func(a, b match) int {
-			if s.descending {
-				a, b = b, a
-			}
-			return a.date.Compare(b.date)
-		})
+		sortMatches(page, s.sortBy)
 		page = page[min(s.offset, seen):min(end, seen)]
 	}
 	return page, seen, true, nil
 }
 
-// withIncluded appends each resource that the matches refer to once, if the caller may read it.
-func (q *request) withIncluded(matches []resource, includes []string) ([]resource, error) {
-	all, have := matches, map[string]bool{}
-	for _, r := range matches {
-		have[r.ref] = true
-	}
-	for _, r := range matches {
-		for _, include := range includes {
-			for _, ref := range r.refs[include] {
-				name, id, _ := strings.Cut(ref, "/")
-				if have[ref] || !q.inScope(name, 'r') {
-					continue
-				}
-				have[ref] = true
-				included, found, err := q.lookUp(kindNamed(name), id)
-				if err != nil {
-					return nil, err
-				}
-				if found {
-					all = append(all, included)
-				}
+// sortMatches orders matches by the keys of _sort.
+func sortMatches(matches []match, by []string) {
+	slices.SortStableFunc(matches, func(a, b match) int {
+		for i, key := range by {
+			order := strings.Compare(a.keys[i], b.keys[i])
+			if strings.HasPrefix(key, "-") {
+				order = -order
+			}
+			if order != 0 {
+				return order
 			}
 		}
+		return 0
+	})
+}
+
+// keysFor returns the values of a match for the keys of _sort.
+func (m match) keysFor(by []string) (keys []string, err error) {
+	for _, key := range by {
+		if key = strings.TrimPrefix(key, "-"); key != paramUpdated.name {
+			keys = append(keys, m.sortKey(key))
+			continue
+		}
+		updated, err := m.updated()
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, instant(updated))
 	}
-	return all, nil
+	return keys, nil
 }
 
 func (q *request) link(relation string, k *kind, s *search, offset int) link {

@@ -31,12 +31,23 @@ func (t token) in(systems ...string) bool { return !t.qualified || slices.Contai
 
 // admits reports whether the clauses of a parameter hold for a resource with some codes.
 func (c criteria) admits(name, system string, codes ...string) bool {
-	for _, values := range c.tokens[name] {
-		if !slices.ContainsFunc(values, func(t token) bool { return t.in(system) && (t.value == "" || slices.Contains(codes, t.value)) }) {
-			return false
-		}
+	return c.holds(name, func(t token) bool { return t.in(system) && (t.value == "" || slices.Contains(codes, t.value)) })
+}
+
+// admitsAny is admits for codes of several systems.
+func (c criteria) admitsAny(name string, codings ...coding) bool {
+	return c.holds(name, func(t token) bool {
+		return slices.ContainsFunc(codings, func(o coding) bool { return t.in(o.System) && (t.value == "" || t.value == o.Code) })
+	})
+}
+
+// holds reports whether each clause of a parameter has a value that matches. With :not, no value
+// may match.
+func (c criteria) holds(name string, matches func(token) bool) bool {
+	if slices.ContainsFunc(slices.Concat(c.tokens[name+":not"]...), matches) {
+		return false
 	}
-	return true
+	return !slices.ContainsFunc(c.tokens[name], func(values clause) bool { return !slices.ContainsFunc(values, matches) })
 }
 
 func byID(id string) criteria {
@@ -49,10 +60,11 @@ type search struct {
 	count, offset int
 	// accurate asks for the total at any cost.
 	accurate bool
-	// sortBy is a date parameter, or empty.
-	sortBy     string
-	descending bool
-	includes   []string
+	// sortBy holds parameters. A minus before one reverses its order.
+	sortBy   []string
+	includes []include
+	// withStudies asks for the studies of the patients that match.
+	withStudies bool
 	// used holds the parameters that were applied, for the links of the Bundle.
 	used url.Values
 }
@@ -66,9 +78,15 @@ var aliases = map[string]string{
 	"patient:identifier": patientIdentifier, "subject:identifier": patientIdentifier,
 }
 
+// negatable lists the parameters that take the modifier :not.
+var negatable = []string{"status", "modality", "category", "code"}
+
 // mayBeEmpty lists the parameters that are ignored when they have no value, as FHIR asks. One that
 // names a patient or a study is refused instead, because the search would find those of everybody.
-var mayBeEmpty = []string{"modality", "started", "date", "status", "_lastUpdated", "_count", "_sort", "_include", "_total"}
+var mayBeEmpty = []string{
+	"modality", "started", "date", "issued", "status", "category", "code", "gender", "active",
+	"_lastUpdated", "_count", "_sort", "_include", "_revinclude", "_total",
+}
 
 // parseSearch reads the parameters of a search. An unknown parameter is an error unless lenient is
 // set: a misspelt patient parameter must not return the studies of everybody.
@@ -125,29 +143,19 @@ func (s *search) add(k *kind, name, value string) *problem {
 			s.offset = int(n)
 		}
 	case "_sort":
-		by, descending := strings.CutPrefix(value, "-")
-		if by == "" || by != k.dateParam && by != paramUpdated.name || !slices.Contains(k.paramNames(), by) {
-			return unsupported("_sort=%.40q: a search can be sorted by one of its date parameters; put - before it for the newest first", value)
+		keys := strings.Split(value, ",")
+		for _, key := range keys {
+			if !slices.Contains(k.sorts, strings.TrimPrefix(key, "-")) || len(keys) > len(k.sorts) {
+				return unsupported("_sort=%.40q: want some of %q; put - before one to reverse its order", value, k.sorts)
+			}
 		}
-		s.sortBy, s.descending = by, descending
-	case "_include":
-		return s.include(k, value)
+		s.sortBy = keys
+	case "_include", "_include:iterate", "_include:recurse":
+		return s.include(k, name, value)
+	case "_revinclude", "_revinclude:iterate":
+		return s.reverseInclude(k, name, value)
 	default:
 		return s.restrict(k, name, value)
-	}
-	return nil
-}
-
-func (s *search) include(k *kind, value string) *problem {
-	source, rest, _ := strings.Cut(value, ":")
-	name, _, _ := strings.Cut(rest, ":")
-	switch {
-	case value == "*" || source == k.name && name == "*":
-		s.includes = append(s.includes, k.includes...)
-	case source == k.name && slices.Contains(k.includes, name):
-		s.includes = append(s.includes, name)
-	default:
-		return unsupported("_include=%.60q is not supported; want %s:NAME with a name from %q", value, k.name, k.includes)
 	}
 	return nil
 }
@@ -157,7 +165,12 @@ func (s *search) restrict(k *kind, spelt, value string) *problem {
 	if alias, ok := aliases[spelt]; ok {
 		name = alias
 	}
-	i := slices.IndexFunc(k.params, func(p param) bool { return p.name == name || p.name == "patient" && name == patientIdentifier })
+	base, modifier, _ := strings.Cut(name, ":")
+	i := slices.IndexFunc(k.params, func(p param) bool {
+		return p.name == name || p.name == "patient" && name == patientIdentifier ||
+			p.name == base && p.kind == "string" && stringTests[":"+modifier] != nil ||
+			p.name == base && modifier == "not" && slices.Contains(negatable, base)
+	})
 	if i < 0 {
 		// Lenient handling must not drop a known parameter because of its modifier or chain.
 		if end := strings.IndexAny(name, ":."); end > 0 && slices.Contains(k.paramNames(), name[:end]) {
@@ -177,10 +190,10 @@ func (s *search) restrict(k *kind, spelt, value string) *problem {
 			continue
 		}
 		t := token{value: unescape(text)}
-		if parts := splitEscaped(text, '|'); len(parts) > 1 {
-			t = token{unescape(parts[0]), unescape(strings.Join(parts[1:], "|")), true}
+		if parts := splitEscaped(text, '|'); len(parts) > 1 && k.params[i].kind != "string" {
+			t = token{system: unescape(parts[0]), value: unescape(strings.Join(parts[1:], "|")), qualified: true}
 		}
-		if t.value == "" && (t.system == "" || name != "modality") {
+		if t.value == "" && (t.system == "" || !slices.Contains(mayBeEmpty, name)) {
 			return invalid("%s has an empty value; give a value or leave the parameter out", spelt)
 		}
 		tokens = append(tokens, t)

@@ -14,8 +14,10 @@ type kind struct {
 	action   access.Action
 	params   []param
 	includes []string
-	// dateParam names the parameter by which _sort can order, besides _lastUpdated.
-	dateParam string
+	// emptyIncludes are the other references of R4. Their targets are resources that Osteon lacks.
+	emptyIncludes []string
+	// sorts names the parameters by which _sort can order.
+	sorts []string
 	// find yields the matches of a search in a stable order.
 	find func(*request, criteria) iter.Seq2[match, error]
 }
@@ -25,7 +27,9 @@ type param struct{ name, kind, help string }
 
 // A match is a resource that has been found but not built yet, because it may lie outside the page.
 type match struct {
-	date    time.Time
+	// sortKey returns a text that sorts as the value of a parameter other than _lastUpdated does.
+	sortKey func(param string) string
+	keys    []string // of a sorted search
 	updated func() (time.Time, error)
 	build   func() (resource, error)
 }
@@ -56,23 +60,51 @@ var (
 
 var kinds = []*kind{
 	{
-		name: "ImagingStudy", action: access.Query, dateParam: "started", find: (*request).findStudies,
-		params:   append(slices.Clip(studyParams), param{"started", "date", "When the study began"}, param{"status", "token", "Always available"}),
-		includes: []string{"patient", "subject", "endpoint"},
+		name: "ImagingStudy", action: access.Query, find: (*request).findStudies,
+		params: slices.Concat(studyParams, []param{
+			{"started", "date", "When the study began"},
+			{"status", "token", "Always available"},
+			{"series", "token", "A Series Instance UID"},
+			{"instance", "token", "A SOP Instance UID"},
+			{"dicom-class", "token", "The SOP Class UID of an instance"},
+		}),
+		includes:      []string{"patient", "subject", "endpoint"},
+		emptyIncludes: []string{"basedon", "encounter", "interpreter", "performer", "referrer"},
+		sorts:         []string{"started", "_lastUpdated", "_id"},
 	},
 	{
-		name: "DiagnosticReport", action: access.Retrieve, dateParam: "date", find: (*request).findReports,
-		params:   append(slices.Clip(studyParams), param{"date", "date", "When the study began"}, param{"status", "token", "The status of the version in force"}),
-		includes: []string{"patient", "subject"},
+		name: "DiagnosticReport", action: access.Retrieve, find: (*request).findReports,
+		params: slices.Concat(studyParams, []param{
+			{"date", "date", "When the study began"},
+			{"status", "token", "The status of the version in force"},
+			{"issued", "date", "When the version in force was issued"},
+			{"category", "token", "Always RAD, and LP29684-5 of LOINC"},
+			{"code", "token", "Always 18748-4 of LOINC"},
+		}),
+		includes:      []string{"patient", "subject"},
+		emptyIncludes: []string{"based-on", "encounter", "media", "performer", "result", "results-interpreter", "specimen"},
+		sorts:         []string{"date", "issued", "_lastUpdated", "_id"},
 	},
 	{
 		name: "Patient", action: access.Query, find: (*request).findPatients,
-		params:   []param{paramID, paramUpdated, {"identifier", "token", "A patient ID; that of a merged patient finds the survivor"}},
-		includes: []string{"link"},
+		params: []param{
+			paramID, paramUpdated,
+			{"identifier", "token", "A patient ID; that of a merged patient finds the survivor"},
+			{"name", "string", "The start of any part of the name"},
+			{"family", "string", "The start of the family name"},
+			{"given", "string", "The start of a given name"},
+			{"birthdate", "date", "The date of birth"},
+			{"gender", "token", "male, female or other"},
+			{"active", "token", "false after a merge into another patient"},
+		},
+		includes:      []string{"link"},
+		emptyIncludes: []string{"general-practitioner", "organization"},
+		sorts:         []string{"name", "family", "given", "birthdate", "_lastUpdated", "_id"},
 	},
 	{
 		name: "Endpoint", action: access.Query, find: (*request).findEndpoints,
-		params: []param{paramID},
+		params:        []param{paramID, {"status", "token", "Always active"}, {"connection-type", "token", "Always dicom-wado-rs"}},
+		emptyIncludes: []string{"organization"},
 	},
 }
 

@@ -2,6 +2,7 @@ package fhir
 
 import (
 	"iter"
+	"strconv"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -103,11 +104,14 @@ func (q *request) findPatients(c criteria) iter.Seq2[match, error] {
 			keys = q.ownPatients()
 		}
 		if !keys.narrowed {
-			return q.eachPatient(visit)
+			return q.eachPatient(c, visit)
 		}
 		for _, key := range keys.members {
 			p, err := q.patientAt(key)
-			if err != nil || p != nil && !visit(q.patientMatch(p)) {
+			if err != nil {
+				return err
+			}
+			if more, err := q.offerPatient(c, p, visit); !more || err != nil {
 				return err
 			}
 		}
@@ -116,20 +120,35 @@ func (q *request) findPatients(c criteria) iter.Seq2[match, error] {
 }
 
 // eachPatient visits the patients who have an ID and a study within the caller's limits.
-func (q *request) eachPatient(visit func(match) bool) error {
-	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, queryOf(catalog.LevelPatient)) {
-		if err != nil || m.PatientKey.ID != "" && !visit(q.patientMatch(&patient{key: m.PatientKey, attributes: m.Attributes})) {
+func (q *request) eachPatient(c criteria, visit func(match) bool) error {
+	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, c.patientQuery()) {
+		if err != nil {
+			return err
+		}
+		if more, err := q.offerPatient(c, &patient{key: m.PatientKey, attributes: m.Attributes}, visit); !more || err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (q *request) patientMatch(p *patient) match {
-	return match{
+// offerPatient visits a patient who meets the criteria. p may be nil.
+func (q *request) offerPatient(c criteria, p *patient, visit func(match) bool) (more bool, err error) {
+	if p == nil || p.key.ID == "" || !c.admits("active", "", strconv.FormatBool(p.attributes != nil)) {
+		return true, nil
+	}
+	var traits catalog.Traits
+	// Empty traits fail every test of a trait, so a search without such a test saves the read.
+	if p.attributes != nil && (!c.admitsTraits(traits) || q.params.Has("_sort")) {
+		if traits, err = q.traitsOf(p); err != nil {
+			return false, err
+		}
+	}
+	return !c.admitsTraits(traits) || visit(match{
+		sortKey: func(param string) string { return patientSortKey(p.key, traits, param) },
 		updated: func() (time.Time, error) { return q.patientUpdated(p.key) },
 		build:   func() (resource, error) { return q.buildPatient(p) },
-	}
+	}), nil
 }
 
 func (q *request) patientRef(key catalog.PatientKey) string {

@@ -31,6 +31,15 @@ type diagnosticReport struct {
 	PresentedForm []attachment `json:"presentedForm,omitempty"`
 }
 
+// The category and the code of every report. Clients of US Core ask for the category by LOINC.
+var (
+	radiology = []coding{
+		{"http://terminology.hl7.org/CodeSystem/v2-0074", "RAD", "Radiology"},
+		{codingSchemes["LN"], "LP29684-5", "Radiology"},
+	}
+	imagingReport = coding{codingSchemes["LN"], "18748-4", "Diagnostic imaging study"}
+)
+
 type attachment struct {
 	ContentType string `json:"contentType"`
 	Data        []byte `json:"data,omitempty"`
@@ -56,8 +65,11 @@ func currentReports(versions []reports.Version) (list []report) {
 
 func (q *request) findReports(c criteria) iter.Seq2[match, error] {
 	return stream(func(visit func(match) bool) error {
+		if !c.admitsAny("category", radiology...) || !c.admitsAny("code", imagingReport) {
+			return nil
+		}
 		var uids selection[string]
-		if err := uids.narrowBy(c.tokens["_id"], q.studiesWithInstance); err != nil {
+		if err := uids.narrowBy(c.tokens["_id"], q.studiesWith(catalog.LevelImage, dicom.SOPInstanceUID)); err != nil {
 			return err
 		}
 		// The last clause keeps the search to studies that have documents.
@@ -69,8 +81,12 @@ func (q *request) findReports(c criteria) iter.Seq2[match, error] {
 				if !c.admits("_id", "", r.id) || !c.admits("status", "http://hl7.org/fhir/diagnostic-report-status", string(r.Status)) {
 					continue
 				}
+				if !c.dates["issued"].hold(instantPeriod(r.Issued.UTC())) {
+					continue
+				}
+				keys := map[string]string{"_id": r.id, "date": instant(q.started(m.Attributes).low), "issued": instant(r.Issued)}
 				if !visit(match{
-					date:    q.started(m.Attributes).low,
+					sortKey: func(param string) string { return keys[param] },
 					updated: func() (time.Time, error) { return q.studyUpdated(m) },
 					build:   func() (resource, error) { return q.buildReport(m, r) },
 				}) {
@@ -80,21 +96,6 @@ func (q *request) findReports(c criteria) iter.Seq2[match, error] {
 			return true, err
 		})
 	})
-}
-
-// studiesWithInstance returns the UIDs of the studies that hold a SOP Instance UID.
-func (q *request) studiesWithInstance(t token) (uids []string, err error) {
-	key := catalog.Key{Tag: dicom.SOPInstanceUID, VR: dicom.UI, Values: usable(t.value)}
-	if key.Values == nil {
-		return nil, nil
-	}
-	for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, &catalog.Query{Level: catalog.LevelImage, Keys: []catalog.Key{key}, Relational: true}) {
-		if err != nil {
-			return nil, err
-		}
-		uids = append(uids, m.StudyInstanceUID)
-	}
-	return uids, nil
 }
 
 func (q *request) reportsOf(study string) ([]report, error) {
@@ -123,8 +124,8 @@ func (q *request) buildReport(study *catalog.Match, r report) (resource, error) 
 	uid := study.StudyInstanceUID
 	body := &diagnosticReport{
 		head: headOf("DiagnosticReport", r.id, updated), Identifier: studyIdentifiers(study), Status: string(r.Status),
-		Category: []concept{{Coding: []coding{{"http://terminology.hl7.org/CodeSystem/v2-0074", "RAD", "Radiology"}}}},
-		Code:     concept{Coding: []coding{{codingSchemes["LN"], "18748-4", "Diagnostic imaging study"}}, Text: clean(r.Procedure)},
+		Category: []concept{{Coding: radiology}},
+		Code:     concept{Coding: []coding{imagingReport}, Text: clean(r.Procedure)},
 		Subject:  q.subjectOf(study), Effective: q.started(study.Attributes).text, Issued: instant(r.Issued),
 		ImagingStudy: []reference{{Reference: "ImagingStudy/" + uid}},
 	}

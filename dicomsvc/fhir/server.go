@@ -180,12 +180,16 @@ func (s *Server) answer(h http.Header, r *http.Request, path string) (any, error
 		return nil, err
 	}
 	name, id, _ := strings.Cut(path, "/")
+	if patient, inner, _ := strings.Cut(id, "/"); name == "Patient" && (inner == "ImagingStudy" || inner == "DiagnosticReport") {
+		q.params.Add("patient", patient) // a search in the patient's compartment
+		name, id = inner, ""
+	}
 	k := kindNamed(name)
 	switch {
 	case k == nil:
 		return nil, problemf(http.StatusNotFound, "not-supported", "this server has no resource type %.40q; %s/metadata lists the types", name, q.base)
 	case strings.ContainsAny(id, "/$") || id == "_history":
-		return nil, problemf(http.StatusNotFound, "not-supported", "this server has no histories, compartments or operations; use %s/ID or %[1]s?PARAMETERS", name)
+		return nil, problemf(http.StatusNotFound, "not-supported", "this server has no histories or operations; use %s/ID or %[1]s?PARAMETERS", name)
 	case id == "" || id == "_search":
 		return q.guarded(r.Context(), k, 's', "", func() (any, []resource, error) { return q.search(k) })
 	}

@@ -67,14 +67,61 @@ func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
 		if err := uids.narrowBy(c.tokens["_id"], func(t token) ([]string, error) { return usable(t.value), nil }); err != nil {
 			return err
 		}
+		if err := cmp.Or(
+			uids.narrowBy(c.tokens["series"], q.studiesWith(catalog.LevelSeries, dicom.SeriesInstanceUID)),
+			uids.narrowBy(c.tokens["instance"], q.studiesWith(catalog.LevelImage, dicom.SOPInstanceUID)),
+		); err != nil {
+			return err
+		}
 		return q.eachStudy(c, uids, func(m *catalog.Match) (bool, error) {
+			if ok, err := q.hasClasses(c, m.StudyInstanceUID); !ok || err != nil {
+				return true, err
+			}
 			return visit(match{
-				date:    q.started(m.Attributes).low,
+				sortKey: func(param string) string {
+					if param == paramID.name {
+						return m.StudyInstanceUID
+					}
+					return instant(q.started(m.Attributes).low)
+				},
 				updated: func() (time.Time, error) { return q.studyUpdated(m) },
 				build:   func() (resource, error) { return q.buildStudy(m) },
 			}), nil
 		})
 	})
+}
+
+// studiesWith returns a function that finds the UIDs of the studies with a series or an instance.
+func (q *request) studiesWith(level catalog.Level, tag dicom.Tag) func(token) ([]string, error) {
+	return func(t token) (uids []string, err error) {
+		key := catalog.Key{Tag: tag, VR: dicom.UI, Values: usable(strings.TrimPrefix(t.value, oidPrefix))}
+		if key.Values == nil {
+			return nil, nil
+		}
+		query := &catalog.Query{Level: level, Keys: []catalog.Key{key}, Relational: true}
+		for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, query) {
+			if err != nil {
+				return nil, err
+			}
+			uids = append(uids, m.StudyInstanceUID)
+		}
+		return uids, nil
+	}
+}
+
+// hasClasses reports whether a study has the SOP classes that the criteria ask for.
+func (q *request) hasClasses(c criteria, study string) (bool, error) {
+	if c.tokens["dicom-class"] == nil {
+		return true, nil
+	}
+	list, err := q.seriesOf(study)
+	has := map[string]bool{}
+	for _, s := range list {
+		for _, in := range s.Instance {
+			has[in.SOPClass.Code] = true
+		}
+	}
+	return c.holds("dicom-class", func(t token) bool { return t.in(systemURI) && (has[t.value] || has[oidPrefix+t.value]) }), err
 }
 
 // usable returns uid as a list, or none if no study can have that UID.

@@ -1,0 +1,115 @@
+package fhir
+
+import (
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// An include is a reference to follow from the resources of one type.
+type include struct {
+	source, name string
+	// iterates is set if it also applies to resources that were themselves included.
+	iterates bool
+}
+
+// includeForm matches TYPE:PARAMETER, with an optional type of the target.
+var includeForm = regexp.MustCompile(`^([A-Z][A-Za-z]+):([a-z][A-Za-z-]*|\*)(?::[A-Za-z]+)?$`)
+
+// include reads an _include. One that leads to or from a type that Osteon lacks adds nothing.
+// Unlike an ignored filter, it cannot widen the answer.
+func (s *search) include(k *kind, param, value string) *problem {
+	if value == "*" {
+		value = k.name + ":*"
+	}
+	parts, iterates := includeForm.FindStringSubmatch(value), param != "_include"
+	if parts == nil || parts[1] != k.name && !iterates {
+		return unsupported("%s=%.60q is not supported; want %s:NAME with a name from %q", param, value, k.name, k.includes)
+	}
+	source, name := kindNamed(parts[1]), parts[2]
+	switch {
+	case source == nil, slices.Contains(source.emptyIncludes, name):
+	case name == "*":
+		for _, name := range source.includes {
+			s.includes = append(s.includes, include{source.name, name, iterates})
+		}
+	case slices.Contains(source.includes, name):
+		s.includes = append(s.includes, include{source.name, name, iterates})
+	default:
+		return unsupported("%s=%.60q is not supported; want a name from %q", param, value, source.includes)
+	}
+	return nil
+}
+
+func (s *search) reverseInclude(k *kind, param, value string) *problem {
+	switch parts := includeForm.FindStringSubmatch(value); {
+	case parts != nil && kindNamed(parts[1]) == nil: // such as Provenance:target
+	case parts != nil && k.name == "Patient" && parts[1] == "ImagingStudy" && (parts[2] == "patient" || parts[2] == "subject"):
+		s.withStudies = true
+	default:
+		return unsupported("%s=%.60q is not supported; search for that type by patient or identifier", param, value)
+	}
+	return nil
+}
+
+// withIncluded appends each resource that the search includes once, if the caller may read it.
+func (q *request) withIncluded(matches []resource, s *search) ([]resource, error) {
+	all, have := matches, map[string]bool{}
+	if s.withStudies && q.inScope("ImagingStudy", 's') {
+		studies, err := q.studiesOf(matches)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, studies...)
+	}
+	for _, r := range all {
+		have[r.ref] = true
+	}
+	for i := 0; i < len(all); i++ {
+		for _, in := range s.includes {
+			if !strings.HasPrefix(all[i].ref, in.source+"/") || i >= len(matches) && !in.iterates {
+				continue
+			}
+			for _, ref := range all[i].refs[in.name] {
+				name, id, _ := strings.Cut(ref, "/")
+				if have[ref] || !q.inScope(name, 'r') {
+					continue
+				}
+				have[ref] = true
+				included, found, err := q.lookUp(kindNamed(name), id)
+				if err != nil {
+					return nil, err
+				}
+				if found {
+					all = append(all, included)
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
+// studiesOf returns the studies whose subject is one of the patients.
+func (q *request) studiesOf(patients []resource) (studies []resource, err error) {
+	weight := 0
+	for _, p := range patients {
+		for m, err := range q.findStudies(criteria{tokens: map[string][]clause{"patient": {{{value: p.ref}}}}}) {
+			if err != nil {
+				return nil, err
+			}
+			if weight > includedWeightMax {
+				return nil, problemf(http.StatusBadRequest, "too-costly",
+					"the studies have more than %d instances; lower _count, or search ImagingStudy by patient", includedWeightMax)
+			}
+			study, err := m.build()
+			if err != nil {
+				return nil, err
+			}
+			if slices.Contains(study.refs["patient"], p.ref) {
+				studies, weight = append(studies, study), weight+study.weight
+			}
+		}
+	}
+	return studies, nil
+}

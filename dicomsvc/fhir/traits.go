@@ -1,0 +1,84 @@
+package fhir
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/raft/catalog"
+)
+
+// This file searches for patients by name, birth date and sex.
+
+var nameParams = []string{"family", "name", "given"}
+
+// stringTests holds the comparison for each modifier of a string parameter. Without a modifier, the
+// value must begin a word.
+var stringTests = map[string]func(have, want string) bool{
+	"":          func(have, want string) bool { return strings.Contains(" "+fold(have), " "+fold(want)) },
+	":contains": func(have, want string) bool { return strings.Contains(fold(have), fold(want)) },
+	":exact":    func(have, want string) bool { return have == want },
+}
+
+func fold(name string) string { return strings.ReplaceAll(dicom.FoldName(name), "-", " ") }
+
+// nameParts returns the parts of a DICOM name that a parameter searches.
+func nameParts(pn, param string) (parts []string) {
+	for _, n := range namesOf(pn) {
+		switch param {
+		case "family":
+			parts = append(parts, n.Family)
+		case "given":
+			parts = append(parts, n.Given...)
+		default:
+			parts = slices.Concat(parts, []string{n.Family}, n.Given, n.Prefix, n.Suffix, []string{n.Text})
+		}
+	}
+	return parts
+}
+
+func (c criteria) admitsTraits(traits catalog.Traits) bool {
+	for _, param := range nameParams {
+		for modifier, test := range stringTests {
+			if !c.holds(param+modifier, func(t token) bool {
+				matches := func(part string) bool { return test(part, t.value) }
+				return fold(t.value) != "" && slices.ContainsFunc(nameParts(traits.Name, param), matches)
+			}) {
+				return false
+			}
+		}
+	}
+	return c.admits("gender", "http://hl7.org/fhir/administrative-gender", genders[traits.Sex]) &&
+		c.dates["birthdate"].hold(momentOf(traits.BirthDate, "", "", time.UTC).period)
+}
+
+var latinWord = regexp.MustCompile(`^[a-z]+`)
+
+// patientQuery returns a query whose keys only narrow the scan. admitsTraits decides.
+func (c criteria) patientQuery() *catalog.Query {
+	query := &catalog.Query{Level: catalog.LevelPatient, Extended: catalog.Extended{Names: catalog.NamesByPrefix}}
+	if days := c.dates["birthdate"].dicomRange(); days != "" {
+		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.PatientBirthDate, VR: dicom.DA, Values: []string{days}})
+	}
+	for _, param := range nameParams {
+		for _, values := range slices.Concat(c.tokens[param], c.tokens[param+":exact"]) {
+			if word := latinWord.FindString(fold(values[0].value)); word != "" && len(values) == 1 {
+				query.Keys = append(query.Keys, catalog.Key{Tag: dicom.PatientName, VR: dicom.PN, Values: []string{word}})
+				return query
+			}
+		}
+	}
+	return query
+}
+
+func patientSortKey(key catalog.PatientKey, traits catalog.Traits, param string) string {
+	switch param {
+	case paramID.name:
+		return patientID(key)
+	case "birthdate":
+		return momentOf(traits.BirthDate, "", "", time.UTC).text
+	}
+	return fold(strings.Join(nameParts(traits.Name, param), " "))
+}
