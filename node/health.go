@@ -20,8 +20,8 @@ func (n *Node) newReporter() *health.Reporter {
 		Recorder: n.audit.recorder, Syslog: n.audit.syslog, HL7Inbox: n.hospital.Inbox(),
 		Poison: a.Poison, Holds: a.Holds, OldestCommitment: a.Commitment().Oldest, CountDeliveries: a.Deliverer().CountDeliveries,
 		HL7Queues: n.hospital.Outbox().Summary, Prefetch: n.hospital.Prefetch().Status,
-		RouteFaults: n.transfer.Routes.Failing,
-		Migrations:  n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
+		RouteFaults: n.transfer.Routes.Failing, RouteMistakes: n.transfer.Routes.Mistakes,
+		Migrations: n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
 		Queue: n.transfer.Dispatch.All(), SyslogWaiting: n.audit.store.Cursor("syslog").Waiting,
 		Instances: a.Instances, Open: a.Open,
 	})

@@ -115,6 +115,9 @@ func printRoutes(w io.Writer, list ...route.Status) {
 	}
 	t.flush()
 	for _, s := range list {
+		if s.Mistake != "" {
+			fmt.Fprintf(w, "\nThe condition of %s is wrong: %s.\n", term.Escape(s.Name), term.Escape(s.Mistake))
+		}
 		if s.Failed == 0 {
 			continue
 		}

@@ -70,7 +70,7 @@ func compile(text string) (condition, error) {
 	if err != nil {
 		return condition{}, fmt.Errorf("set up CEL: %w", err)
 	}
-	tree, issues := env.Compile(text)
+	tree, issues := env.Compile(withDICOMDates(text))
 	if issues.Err() != nil {
 		first := issues.Errors()[0]
 		return condition{}, invalid("the condition is wrong at line %d, column %d: %s",
@@ -97,7 +97,7 @@ func explain(message string) string {
 		}
 		return message + "; put text in quotes, or use one of these fields: " + strings.Join(names, ", ")
 	case strings.Contains(message, "no matching overload"):
-		return message + `; test a list with in, as in "CT" in modalities, and write numbers without quotes`
+		return message + `; test a list with in, as in "CT" in modalities; write text and dates in quotes, and numbers without`
 	case strings.HasPrefix(message, "Syntax error"):
 		return message + "; compare with ==, and combine with &&, || and !"
 	}

@@ -68,6 +68,9 @@ func (s *Service) Test(ctx context.Context, by catalog.Principal, t Trial) (r Re
 		t.When, call.Object = rule.When, rule.Name
 	}
 	condition, err := compile(t.When)
+	if err == nil {
+		err = s.refuseMistake(ctx, t.When)
+	}
 	if err != nil {
 		return r, err
 	}

@@ -41,6 +41,8 @@ type Status struct {
 	// Failed counts the studies for which the condition failed. Faults lists the latest of them.
 	Failed int     `json:"failed"`
 	Faults []Fault `json:"faults,omitempty"`
+	// Mistake says why the condition misses studies, such as a modality that DICOM does not have.
+	Mistake string `json:"mistake,omitempty"`
 }
 
 // A Fault is a study that was not routed, because the condition could not be evaluated.
@@ -85,7 +87,8 @@ func (s *Service) status(ctx context.Context, r Rule) (Status, error) {
 		st.Faults = append(st.Faults[max(0, len(st.Faults)+1-faultsShown):], Fault{Study: f.Study, At: f.At, Why: f.Why})
 	}
 	slices.Reverse(st.Faults)
-	return st, nil
+	st.Mistake, err = s.mistakeIn(ctx, r.When)
+	return st, err
 }
 
 // Failing returns the number of faults of each rule that has some. It serves health checks.
@@ -195,8 +198,16 @@ func (req Request) applyTo(r Rule) Rule {
 
 func (s *Service) save(ctx context.Context, call *access.Call, old storedRule, req Request) (Status, error) {
 	r := storedRule{Rule: req.applyTo(old.Rule)}
+	if req.When != nil {
+		r.When = withDICOMDates(r.When) // for the nodes of earlier releases
+	}
 	if err := r.validate(); err != nil {
 		return Status{}, err
+	}
+	if r.When != old.When {
+		if err := s.refuseMistake(ctx, r.When); err != nil {
+			return Status{}, err
+		}
 	}
 	turnsOn, turnsOff := req.On != nil && *req.On, req.On != nil && !*req.On
 	// A rule whose destination has been removed can still be turned off.

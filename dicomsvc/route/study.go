@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -115,8 +116,8 @@ func (s *Service) readStudy(ctx context.Context, uid string) (*study, error) {
 	return st, nil
 }
 
-// readInstances fills in what the instances say, and returns the UIDs of their series.
-func (s *Service) readInstances(ctx context.Context, uid string, st *study, values lists) (map[string]bool, error) {
+// sites returns the site of each present and former node.
+func (s *Service) sites(ctx context.Context) (map[place.NodeID]place.SiteID, error) {
 	nodes, err := s.cfg.Catalog.Nodes(ctx)
 	if err != nil {
 		return nil, err
@@ -127,6 +128,15 @@ func (s *Service) readInstances(ctx context.Context, uid string, st *study, valu
 	}
 	for _, n := range nodes {
 		sites[n.ID] = n.Site
+	}
+	return sites, nil
+}
+
+// readInstances fills in what the instances say, and returns the UIDs of their series.
+func (s *Service) readInstances(ctx context.Context, uid string, st *study, values lists) (map[string]bool, error) {
+	sites, err := s.sites(ctx)
+	if err != nil {
+		return nil, err
 	}
 	series := map[string]bool{}
 	for in, err := range s.cfg.Catalog.Served(ctx, uid, "") {

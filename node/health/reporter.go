@@ -87,6 +87,8 @@ type Config struct {
 	HL7Queues func(context.Context) ([]outbox.Queue, error)
 	// RouteFaults counts the studies for which the condition of each route failed.
 	RouteFaults func(context.Context) (map[string]int, error)
+	// RouteMistakes describes the mistake in the condition of each route that has one.
+	RouteMistakes func(context.Context) (map[string]string, error)
 	// Migrations returns the state of each migration. It may be nil.
 	Migrations func(context.Context) ([]migrate.Status, error)
 	// Sends returns the backlog of each destination. It may be nil.

@@ -62,6 +62,7 @@ function routeCard(route, reload) {
       ["Matched", route.on && [count(route.matched, "time"), route.matched > 0 && [", last ", when(route.last_match)]]],
       ["Changed", [when(route.changed), route.changed_by && ` by ${route.changed_by}`]],
     ]),
+    route.mistake && banner("bad", "The condition is wrong", h("p", null, route.mistake)),
     route.failed > 0 && banner("bad", `The condition failed for ${count(route.failed, "study")}`,
       h("p", null, "These studies were not routed. Correct the condition, and send those that should go from their pages."),
       row(button("Show the causes", () => showFaults(route), { kind: "small" }))));
