@@ -167,7 +167,7 @@ func (c aeRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) 
 
 type aeLogCmd struct {
 	AE    string        `name:"ae" help:"Show only refusals with this calling or called AE title." placeholder:"TITLE"`
-	Since time.Duration `help:"Show only refusals within this period, such as 1h. Default: all since each node started."`
+	Since time.Duration `kind:"ago" help:"Show only refusals within this period, such as 1h. Default: all since each node started."`
 }
 
 func (c aeLogCmd) Run(ctx context.Context, g *Globals) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/parse"
 	"osteon/node/admin"
 	"osteon/node/config"
 )
@@ -95,6 +96,13 @@ func (c patientUnmergeCmd) Run(ctx context.Context, g *Globals, client *admin.Cl
 		return err
 	}
 	list = slices.DeleteFunc(list, func(m admin.Correction) bool { return m.Kind != "patient merge" || m.UndoneAt != nil })
+	if id, issuers, ok := parse.Identifier(c.Patient); ok {
+		for _, issuer := range issuers {
+			if !slices.ContainsFunc(list, func(m admin.Correction) bool { return m.Patient == c.Patient }) {
+				c.Patient = patientID(id, issuer)
+			}
+		}
+	}
 	for _, m := range slices.Backward(list) {
 		if m.Patient == strings.TrimSuffix(c.Patient, "^^^") {
 			if slices.ContainsFunc(list, func(m admin.Correction) bool { return strings.HasPrefix(m.Patient, c.Patient+"^^^") }) {

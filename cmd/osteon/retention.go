@@ -150,7 +150,7 @@ func (c retentionDueCmd) Run(ctx context.Context, g *Globals) error {
 	day := time.Now()
 	if c.At != "" {
 		var err error
-		if day, err = parse.Date(c.At); err != nil {
+		if day, err = parse.Date(parse.ResolveDays(c.At, day)); err != nil {
 			return fmt.Errorf("%w: --at: %w", term.ErrUsage, err)
 		}
 	}

@@ -49,6 +49,20 @@ func setDuration(text string, target reflect.Value) error {
 	return err
 }
 
+// setAgo reads a period, or a time as the period since then.
+func setAgo(text string, target reflect.Value) error {
+	if setDuration(text, target) == nil {
+		return nil
+	}
+	now := time.Now()
+	at, err := parse.Time(text, now)
+	if err == nil && !at.Before(now) {
+		return fmt.Errorf("%.40q is not in the past", text)
+	}
+	target.SetInt(int64(now.Sub(at)))
+	return err
+}
+
 func setDecimal(text string, target reflect.Value) error {
 	f, err := parse.Decimal(text)
 	target.SetFloat(f)
@@ -83,6 +97,7 @@ var textKinds = map[string]func(string) (string, error){
 	"patient": parse.Patient, "accession": parse.ID, "id": parse.ID,
 	"site":     func(text string) (string, error) { return parse.Site(text) },
 	"modality": cleanModalities,
+	"date":     func(text string) (string, error) { return cleanText(parse.ResolveDays(text, time.Now())) },
 }
 
 // cleanModalities leaves the refusal of a bad code to the node, which may have to remove a stored
@@ -105,6 +120,9 @@ func cleanText(text string) (string, error) {
 func wrapMappers(parser *kong.Kong) error {
 	return kong.Visit(parser.Model, func(n kong.Visitable, next kong.Next) error {
 		if v, ok := n.(*kong.Value); ok && !v.IsBool() {
+			if v.Tag.Get("kind") == "ago" {
+				v.Mapper = textMapper(setAgo)
+			}
 			v.Mapper = &typedMapper{inner: v.Mapper, kind: cmp.Or(v.Tag.Get("kind"), v.Name), stderr: parser.Stderr}
 		}
 		return next(nil)

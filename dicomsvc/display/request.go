@@ -56,8 +56,14 @@ func Redirect(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusFound)
 }
 
+// A linkError is status.ErrMalformed without its text, which speaks of a DICOM object.
+type linkError string
+
+func (e linkError) Error() string { return string(e) }
+func (linkError) Unwrap() error   { return status.ErrMalformed }
+
 func malformed(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", status.ErrMalformed, fmt.Sprintf(format, args...))
+	return linkError(fmt.Sprintf(format, args...))
 }
 
 // parse reads the query of a link. Times without an offset are in zone. It ignores parameters that

@@ -53,7 +53,11 @@ func ID(text string) (string, error) {
 const issuerMark = "^^^"
 
 // Patient reads ID or ID^^^ISSUER, and returns it in the same form without stray spaces.
+// Further HL7 components stay: see Identifier.
 func Patient(text string) (string, error) {
+	if cxRepeats.MatchString(text) {
+		return "", errors.New("the value has several IDs, joined by ~: give one of them")
+	}
 	id, issuer, hasIssuer := strings.Cut(text, issuerMark)
 	id, err := ID(id)
 	if err != nil || !hasIssuer {

@@ -4,12 +4,38 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+	_ "time/tzdata"
 )
 
 func printed[T any](parse func(string) (T, error)) func(string) (string, error) {
 	return func(text string) (string, error) {
 		value, err := parse(text)
 		return fmt.Sprint(value), err
+	}
+}
+
+func timeInBerlin(text string) (string, error) {
+	zone, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		return "", err
+	}
+	at, err := Time(text, time.Date(2026, 3, 31, 12, 0, 0, 0, zone))
+	if at = at.UTC(); err == nil && (at.Year() < 2 || at.Year() > 9999) {
+		err = fmt.Errorf("the year %d cannot be typed in UTC", at.Year())
+	}
+	return at.Format(time.RFC3339Nano), err
+}
+
+func TestIdentifier(t *testing.T) {
+	for text, want := range map[string]string{
+		"1^^^A^MR": "1[A]", "1^7^M10^A": "1[A]", "1^^^^MR": "1[]", "1^^^A&E": "1[A&E]",
+		"1^^^A&1.2&ISO^MR^X": "1[A 1.2 A&1.2&ISO]", "1^^^&1.2&ISO": "1[1.2 &1.2&ISO]",
+		"1": "[]", "Doe^Jane^Q^Dr": "[]", " ^^^A": "[]",
+	} {
+		if id, issuers, ok := Identifier(text); fmt.Sprint(id, issuers) != want || ok != (id != "") {
+			t.Errorf("%q: got %q, %q, %v; want %s", text, id, issuers, ok, want)
+		}
 	}
 }
 
@@ -23,7 +49,19 @@ var kinds = map[string]struct {
 		map[string]string{"": "empty", " \u00a0": "empty", "M\xfcller": "UTF-8"}},
 	"Patient": {Patient,
 		map[string]string{" 1 ": "1", "1 ^^^ A ": "1^^^A", "1^^^": "1^^^"},
-		map[string]string{" ^^^A": "empty"}},
+		map[string]string{" ^^^A": "empty", "1^^^A^MR~2^^^B": "several IDs"}},
+	"Time": {timeInBerlin,
+		map[string]string{
+			"2026-12-28 11:00:00": "2026-12-28T10:00:00Z", "28.12.2026, 9:05": "2026-12-28T08:05:00Z",
+			"2026-12-28T11:00:00.5-05:30": "2026-12-28T16:30:00.5Z", "2026-12-28 11:00 UTC": "2026-12-28T11:00:00Z",
+			"20261228110000+0200": "2026-12-28T09:00:00Z", "2026-10-25 02:30+01": "2026-10-25T01:30:00Z",
+			"Today": "2026-03-30T22:00:00Z", "yesterday 8:00": "2026-03-30T06:00:00Z", "11:30": "2026-03-31T09:30:00Z",
+			"1y": "2025-03-31T10:00:00Z", "1 month ago": "2026-02-28T11:00:00Z", "2h": "2026-03-31T08:00:00Z",
+		},
+		map[string]string{
+			"7": "no time", "1M": "no time", "-1d": "no time", "25:00": "no time", "01/02/2026 8:00": "ambiguous",
+			"2026-10-25 02:30": "clocks changed", "2026-03-29 02:30": "clocks changed",
+		}},
 	"UID": {UID,
 		map[string]string{" 2.25.3 ": "2.25.3", "[1.02.]": "1.02.", "urn:oid:1.2": "1.2", strings.Repeat("1.", 40): strings.Repeat("1.", 40)},
 		map[string]string{" ": "empty", "1.2,1.3": "','", "1. 2": "' '", "1.*": "'*'"}},
@@ -102,6 +140,9 @@ func FuzzParsers(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		if id, _, ok := Identifier(text); ok == (id == "") || text != "" && Application(text) == "" {
+			t.Errorf("%q gives an empty value, which would match everything", text)
+		}
 		for name, kind := range kinds {
 			clean, err := kind.parse(text)
 			if err != nil {

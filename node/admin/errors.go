@@ -90,6 +90,16 @@ const apiPrefix = "/api"
 
 func underAPI(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, apiPrefix+"/") }
 
+// errorText returns the message for the caller. Services report a wrong request as
+// status.ErrMalformed, whose text speaks of a DICOM object. That text stays only if an element of
+// an object is at fault.
+func errorText(err error) string {
+	if element, _ := status.Fault(err); element != "" {
+		return err.Error()
+	}
+	return strings.ReplaceAll(err.Error(), status.ErrMalformed.Error()+": ", "")
+}
+
 func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	httpStatus := statusOf(err)
 	code, known := errorCodes[httpStatus]
@@ -105,10 +115,10 @@ func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	if refused, ok := errors.AsType[*people.Refusal](err); ok && refused.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(refused.RetryAfter.Seconds())))
 	}
-	mediaType, body := "application/json", any(adminError{Code: code, Error: err.Error()})
+	mediaType, body := "application/json", any(adminError{Code: code, Error: errorText(err)})
 	if underAPI(r) {
 		mediaType = problemMediaType
-		body = Problem{Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus, Detail: err.Error(), Code: code}
+		body = Problem{Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus, Detail: errorText(err), Code: code}
 	}
 	w.Header().Set("Content-Type", mediaType)
 	w.WriteHeader(httpStatus)

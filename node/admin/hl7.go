@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -136,10 +135,7 @@ func (h *hl7API) filter(c call) (f inbox.Filter, err error) {
 			}
 		}
 	}
-	if !f.Until.IsZero() && f.Until.Before(f.Since) {
-		return f, errors.New("until is before since, so nothing can match")
-	}
-	return f, nil
+	return f, inquiry.CheckPeriod(f.Since, f.Until)
 }
 
 func (h *hl7API) message(c call) (inbox.Detail, error) {

@@ -165,7 +165,10 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 		return nil, false, err
 	}
 	id, issuer, hasIssuer := strings.Cut(f.Patient, issuerMark)
-	id, issuer = parse.Trim(id), parse.Trim(issuer)
+	id, issuers := parse.Trim(id), []string{parse.Trim(issuer)}
+	if pasted, meant, ok := pastedPatient(f.Patient); ok {
+		id, issuers, hasIssuer = pasted, meant, len(meant) > 0
+	}
 	q.Extended.Names = catalog.NamesByPrefix
 	keys := append(q.Keys, catalog.Key{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{id}})
 	for i, name := range namePatterns(strings.Join(strings.Fields(parse.Trim(f.Name)), " ")) {
@@ -178,7 +181,7 @@ func (h *studyAPI) search(c call, q catalog.Query, f PatientFilter, keep func(*c
 			switch {
 			case err != nil:
 				return nil, false, err
-			case hasIssuer && m.PatientKey.Issuer != issuer, !keep(m):
+			case hasIssuer && !slices.Contains(issuers, m.PatientKey.Issuer), !keep(m):
 			case len(matches) == f.Limit:
 				c.linkNext(fmt.Sprintf("%d-%d", i, passed))
 				return matches, true, nil

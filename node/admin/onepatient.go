@@ -44,14 +44,23 @@ func errAmbiguous(choices []string) error {
 }
 
 // patientChoices reads a patient. For a bare ID, it also returns how to name each patient with it.
+// Of the issuers that a value of PID-3 can mean, it takes the first that has the patient.
 func patientChoices(c call, queries *query.Service, text string) (key catalog.PatientKey, choices []string, err error) {
-	if key, err = typedPatient(text); err != nil || strings.Contains(text, issuerMark) {
+	_, issuers, isPasted := pastedPatient(text)
+	if key, err = typedPatient(text); err != nil || !isPasted && strings.Contains(text, issuerMark) {
 		return key, nil, err
 	}
+	best := len(issuers)
 	q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{key.ID}}}}
 	for m, err := range queries.Search(access.Undisclosed(c.ctx), c.by, q) {
 		if err != nil {
 			return key, nil, err
+		}
+		if len(issuers) > 0 {
+			if i := slices.Index(issuers[:best], m.PatientKey.Issuer); i >= 0 && m.PatientKey.ID == key.ID {
+				key, best = m.PatientKey, i
+			}
+			continue
 		}
 		if choice := "ID" + issuerMark + m.PatientKey.Issuer; m.PatientKey.ID == key.ID && !slices.Contains(choices, choice) {
 			if choices = append(choices, choice); len(choices) == choicesMax {

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
@@ -28,13 +30,29 @@ func typedUIDs(texts []string) (uids []string) {
 	return uids
 }
 
-// typedPatient reads ID or ID^^^ISSUER. It refuses an empty ID, which names no single person.
+// typedPatient reads ID, ID^^^ISSUER or a value of PID-3. It refuses an empty ID, which names no
+// single person.
 func typedPatient(text string) (catalog.PatientKey, error) {
 	text, err := parse.Patient(text)
 	if err != nil {
 		return catalog.PatientKey{}, fmt.Errorf("%w: patient: %w", config.ErrUsage, err)
 	}
-	return parsePatient(text), nil
+	return patientKeyOf(text), nil
+}
+
+// pastedPatient returns the ID in a value of PID-3, and the issuers that the value can mean. The
+// text as it stands comes first, because some systems write HL7's delimiters into a DICOM issuer.
+// There are no issuers if the value names no authority. ok is false for ID and ID^^^ISSUER.
+func pastedPatient(text string) (id string, issuers []string, ok bool) {
+	id, issuers, ok = parse.Identifier(text)
+	_, literal, hasMark := strings.Cut(text, issuerMark)
+	if !ok || hasMark && !strings.ContainsAny(literal, "^&") {
+		return "", nil, false
+	}
+	if hasMark && len(issuers) > 0 {
+		issuers = slices.Insert(issuers, 0, parse.Trim(literal))
+	}
+	return id, issuers, true
 }
 
 func typedSites(nodes []place.Node, names []string) (sites []string, err error) {

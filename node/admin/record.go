@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/audit/recorder"
+	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/status"
 	"osteon/node/people"
 	"osteon/raft/catalog"
@@ -60,7 +62,10 @@ func (v *visit) query(r *http.Request) audit.Query {
 }
 
 func patientKeyOf(text string) catalog.PatientKey {
-	id, issuer, _ := strings.Cut(text, "^^^")
+	id, issuer, hasMark := strings.Cut(text, "^^^")
+	if pasted, issuers, ok := parse.Identifier(text); ok && (!hasMark || strings.Contains(issuer, "^")) {
+		id, issuer = pasted, cmp.Or(issuers...)
+	}
 	return catalog.PatientKey{ID: strings.TrimSpace(id), Issuer: strings.TrimSpace(issuer)}
 }
 

@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/dicomsvc/parse"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -147,14 +148,19 @@ func choose(list []*known, anySender bool, application, facility string, from ne
 }
 
 func matches(registered, sent string) bool {
-	return registered == "" || strings.EqualFold(registered, strings.TrimSpace(sent))
+	sent = strings.TrimSpace(sent)
+	return registered == "" || strings.EqualFold(registered, sent) || strings.EqualFold(parse.Application(registered), sent)
 }
 
 func (k *known) rank() (rank int) {
 	if k.spec.Application != Any {
-		rank += 2
+		rank += 4
 	}
 	if k.spec.Facility != "" {
+		rank += 2
+	}
+	// Earlier releases never matched a whole MSH-3, so a ring may hold its plain name as well.
+	if !strings.Contains(k.spec.Application+k.spec.Facility, "^") {
 		rank++
 	}
 	return rank
@@ -166,7 +172,8 @@ func (k *known) mayCallFrom(at netip.Addr) bool {
 
 // collides reports whether one message could match both senders equally well.
 func (k *known) collides(other *known) bool {
-	if !strings.EqualFold(k.spec.Application, other.spec.Application) || !strings.EqualFold(k.spec.Facility, other.spec.Facility) {
+	same := func(a, b string) bool { return strings.EqualFold(parse.Application(a), parse.Application(b)) }
+	if !same(k.spec.Application, other.spec.Application) || !same(k.spec.Facility, other.spec.Facility) {
 		return false
 	}
 	return len(k.from) == 0 || len(other.from) == 0 ||

@@ -98,3 +98,16 @@ func TestSendersCollideOnlyIfNothingTellsThemApart(t *testing.T) {
 		}
 	}
 }
+
+func TestApplicationPastedFromAMessage(t *testing.T) {
+	whole := compile(inbox.Sender{Name: "whole", Application: "EHR^1.2.3^ISO", Facility: "^1.2.4^ISO"})
+	plain := compile(inbox.Sender{Name: "plain", Application: "EHR", Facility: "1.2.4"})
+	for want, list := range map[string][]*known{"whole": {whole}, "plain": {whole, plain}} {
+		if got, err := choose(list, false, "EHR", "1.2.4", netip.Addr{}); got.Name != want {
+			t.Errorf("got %q, %v; want %s", got.Name, err, want)
+		}
+	}
+	if !whole.collides(plain) {
+		t.Error("two senders that match the same messages do not collide")
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -49,27 +48,19 @@ func ParseFilter(query url.Values, now time.Time) (f audit.Filter, err error) {
 			return f, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if !f.Until.IsZero() && !f.Since.Before(f.Until) {
-		return f, errors.New("since must be earlier than until")
-	}
-	return f, nil
+	return f, CheckPeriod(f.Since, f.Until)
 }
 
-// ParseTime reads a period before now, a time in RFC 3339, or a day. A day stands for its first
-// moment in the time zone of now.
-func ParseTime(text string, now time.Time) (time.Time, error) {
-	if t, err := time.Parse(time.RFC3339, text); err == nil && t.Year() > 1 {
-		return t, nil
+// CheckPeriod refuses a period in which nothing can lie. A zero time is an open end.
+func CheckPeriod(since, until time.Time) error {
+	if !until.IsZero() && !since.Before(until) {
+		return errors.New("since must be earlier than until; for one whole day, give the next day as until")
 	}
-	if day, err := parse.Date(text); err == nil {
-		return time.Date(day.Year(), day.Month(), day.Day(), 0, 0, 0, 0, now.Location()), nil
-	}
-	if d, err := parse.Duration(text); err == nil && d > 0 {
-		return now.Add(-d), nil
-	}
-	return time.Time{}, fmt.Errorf("%s is no time: want a period such as 7d, a day such as 2026-03-31, or a time such as 2026-03-31T14:00:00Z",
-		strconv.Quote(text[:min(len(text), 40)]))
+	return nil
 }
+
+// ParseTime reads the forms of parse.Time.
+func ParseTime(text string, now time.Time) (time.Time, error) { return parse.Time(text, now) }
 
 // Narrow removes the subjects that f does not ask about from r. The history of one patient then
 // does not name the other patients whom the same search showed.

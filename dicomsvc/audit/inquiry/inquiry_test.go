@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"osteon/dicomsvc/audit"
+	"osteon/raft/catalog"
 )
 
 var now = time.Date(2026, 3, 31, 12, 0, 0, 0, time.UTC)
@@ -79,4 +80,22 @@ func FuzzCSV(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestPatientPastedFromAMessage(t *testing.T) {
+	for text, want := range map[string]string{
+		"N1^^^NORTH^MR": "NORTH,", "N1^7^M10^NORTH&1.2&ISO": "NORTH,1.2,", "N1^^^^MR": ",NORTH,1.2,", "N1^^^": ",",
+	} {
+		query := url.Values{"patient": {text}}
+		f, err := ParseFilter(query, time.Time{})
+		p, got := person{asked: AskedIn(query, f)}, ""
+		for _, issuer := range []string{"", "NORTH", "1.2"} {
+			if p.isAsked(catalog.PatientKey{ID: "N1", Issuer: issuer}) {
+				got += issuer + ","
+			}
+		}
+		if err != nil || got != want {
+			t.Errorf("%s: got the issuers %q, %v; want %q", text, got, err, want)
+		}
+	}
 }

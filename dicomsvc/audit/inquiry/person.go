@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
 	"osteon/raft/catalog"
 )
 
@@ -22,11 +23,21 @@ type Asked struct {
 	catalog.PatientKey
 	// AnyIssuer is set for a bare ID. ID^^^ names the patient who has no issuer.
 	AnyIssuer bool
+	// aliases are the further issuers that a pasted value of PID-3 can mean.
+	aliases [3]string
 }
 
 // AskedIn returns the patient of the filter that ParseFilter has read from query.
 func AskedIn(query url.Values, f audit.Filter) Asked {
-	return Asked{catalog.PatientKey{ID: f.Patient, Issuer: f.Issuer}, !strings.Contains(query.Get("patient"), "^^^")}
+	text := query.Get("patient")
+	a := Asked{PatientKey: catalog.PatientKey{ID: f.Patient, Issuer: f.Issuer}, AnyIssuer: !strings.Contains(text, "^^^")}
+	if id, issuers, ok := parse.Identifier(text); ok && (id != f.Patient || strings.ContainsAny(f.Issuer, "^&")) {
+		a.ID, a.AnyIssuer = id, len(issuers) == 0
+		if copy(a.aliases[:], issuers); a.Issuer == "" {
+			a.Issuer = a.aliases[0]
+		}
+	}
+	return a
 }
 
 // A person is whom an auditor asks about. If the question has a bare ID, it can be several people.
@@ -70,7 +81,8 @@ func Person(ctx context.Context, r *catalog.Reader, id Asked, uncopied Uncopied)
 }
 
 func (p *person) isAsked(key catalog.PatientKey) bool {
-	return key.ID == p.asked.ID && (p.asked.AnyIssuer || key.Issuer == p.asked.Issuer)
+	isAlias := key.Issuer != "" && slices.Contains(p.asked.aliases[:], key.Issuer)
+	return key.ID == p.asked.ID && (p.asked.AnyIssuer || isAlias || key.Issuer == p.asked.Issuer)
 }
 
 // corrections holds the corrections for which the catalog has no index.
@@ -110,7 +122,7 @@ func (p *person) readCorrections(ctx context.Context) (*corrections, error) {
 func (p *person) findIDs(ctx context.Context, past *corrections) error {
 	next := append(past.asked, p.asked.PatientKey)
 	q := &catalog.Query{Level: catalog.LevelPatient, Keys: []catalog.Key{{Tag: dicom.PatientID, VR: dicom.LO, Values: []string{p.asked.ID}}}}
-	if p.asked.AnyIssuer {
+	if p.asked.AnyIssuer || p.asked.aliases[0] != "" {
 		for m, err := range p.catalog.Search(ctx, catalog.Principal{}, q) {
 			if err != nil {
 				return err

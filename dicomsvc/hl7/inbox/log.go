@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -139,7 +140,8 @@ func (f *Filter) matches(e *Entry) bool {
 		return want == "" || slices.ContainsFunc(have, func(s string) bool { return strings.EqualFold(s, want) })
 	}
 	code, event, _ := strings.Cut(e.Type, "^")
-	return oneOf(f.Sender, e.Sender, e.Application) && oneOf(f.Type, e.Type, code, event, code+"_"+event) &&
+	isSender := oneOf(f.Sender, e.Sender, e.Application) || oneOf(parse.Application(f.Sender), e.Application)
+	return isSender && oneOf(f.Type, e.Type, code, event, code+"_"+event) &&
 		oneOf(string(f.State), string(e.State)) && oneOf(f.ControlID, e.ControlID) &&
 		!e.Received.Before(f.Since) && (f.Until.IsZero() || e.Received.Before(f.Until))
 }
