@@ -7,6 +7,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"golang.org/x/text/width"
+
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/parse"
 	"osteon/dicomsvc/status"
@@ -20,8 +22,8 @@ var (
 	spelledOut = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "å", "aa", "ø", "oe")
 )
 
-// fold removes the case and the accents of a text.
-func fold(text string) string { return plainLetters.Replace(dicom.FoldName(text)) }
+// fold removes the case, the accents and the width of a text.
+func fold(text string) string { return plainLetters.Replace(dicom.FoldName(width.Fold.String(text))) }
 
 // words returns the words of a folded text, each with a space before it.
 func words(folded string) []string {
@@ -58,12 +60,29 @@ type term struct {
 	letters   uint64     // the lettersOf that all forms but day have in common
 	hasDigit  bool
 	unspaced  bool // of a script that puts no spaces between words
+	// isYear is set for four digits beside other words. Alone, they are taken for a part of an ID.
+	isYear bool
+	// isPatient is set for ID^^^ISSUER. Then raw and folded are the ID, and issuers is empty for any.
+	isPatient bool
+	issuers   []string
+}
+
+// splitTerms returns the words of a text. A patient ID with its issuer is one word.
+func splitTerms(text string) (fields []string) {
+	text = width.Fold.String(parse.Trim(text))
+	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;*", r) }
+	for field := range strings.FieldsFuncSeq(text, isSeparator) {
+		if _, _, ok := parse.Identifier(field); ok {
+			fields = append(fields, field)
+		} else {
+			fields = append(fields, strings.Fields(strings.ReplaceAll(field, "^", " "))...)
+		}
+	}
+	return fields
 }
 
 func parseTerms(text string) ([]term, error) {
-	fields := strings.FieldsFunc(parse.Trim(text), func(r rune) bool {
-		return unicode.IsSpace(r) || strings.ContainsRune(",;^*", r)
-	})
+	fields := splitTerms(text)
 	if len(text) > textBytesMax || len(fields) > termsMax {
 		return nil, fmt.Errorf("%w: a search may have at most %d words and %d bytes; shorten it", status.ErrMalformed, termsMax, textBytesMax)
 	}
@@ -73,6 +92,10 @@ func parseTerms(text string) ([]term, error) {
 		if len(t.spellings[0]) == 0 && len(fields) > 1 {
 			continue // punctuation between words
 		}
+		if id, issuers, ok := parse.Identifier(raw); ok {
+			t.raw, t.folded, t.isPatient, t.issuers = id, fold(id), true, issuers
+		}
+		t.isYear = len(fields) > 1 && len(raw) == len("2006") && digits(raw) == raw
 		t.code = " " + t.folded + " "
 		t.letters = lettersOf(t.folded)
 		for _, list := range t.spellings {
@@ -106,6 +129,44 @@ spelling:
 	return false
 }
 
+// inName is inWords for a name, which may also be typed without its spaces: vandermeer, 山田太郎.
+func (t *term) inName(r *row, loose bool) bool {
+	name := r.get(fieldName)
+	return t.inWords(name, loose) || slices.ContainsFunc(t.spellings, func(list []string) bool {
+		return len(list) == 1 && joins(name, list[0], loose)
+	})
+}
+
+// joins reports whether a word, which has a space before it, is successive words of a searchable
+// text. If loose is set, the last of them may be incomplete.
+func joins(text, word string, loose bool) bool {
+	for {
+		at := strings.Index(text, word[:2])
+		if at < 0 {
+			return false
+		}
+		text = text[at+1:]
+		have, want := text, word[1:]
+		for ; have != "" && want != "" && (have[0] == want[0] || have[0] == ' '); have = have[1:] {
+			if have[0] != ' ' {
+				want = want[1:]
+			}
+		}
+		if want == "" && (loose || have == "" || have[0] == ' ') {
+			return true
+		}
+	}
+}
+
+// inPatientID is inID for the patient. With an issuer, the whole ID must match.
+func (t *term) inPatientID(r *row, loose bool) bool {
+	if !t.isPatient {
+		return t.inID(r.get(fieldID), loose)
+	}
+	isIssuer := func(issuer string) bool { return strings.EqualFold(issuer, r.issuer.Value()) }
+	return t.folded == r.get(fieldID) && (len(t.issuers) == 0 || slices.ContainsFunc(t.issuers, isIssuer))
+}
+
 // inID reports whether the term begins an ID. A term with a digit may stand anywhere in the ID,
 // because people leave out prefixes and leading zeros.
 func (t *term) inID(id string, loose bool) bool {
@@ -119,10 +180,16 @@ func (t *term) inAny(r *row, loose bool) bool {
 	if t.day != "" && (t.day == r.get(fieldDate) || t.day == r.get(fieldBirth)) || t.raw == r.uid() {
 		return true
 	}
+	if t.isYear && (strings.HasPrefix(r.get(fieldBirth), t.raw) || strings.HasPrefix(r.get(fieldDate), t.raw)) {
+		return true
+	}
 	if t.letters&^r.letters != 0 {
 		return false
 	}
-	return t.inWords(r.get(fieldName), loose) || t.inID(r.get(fieldID), loose) ||
+	if t.isPatient { // or a name with empty components, such as Doe^^^Dr
+		return t.inPatientID(r, loose) || t.inName(r, loose)
+	}
+	return t.inName(r, loose) || t.inID(r.get(fieldID), loose) ||
 		t.inID(r.get(fieldAccession), loose) || t.inWords(r.get(fieldDescription), loose) ||
 		strings.Contains(r.get(fieldModalities), t.code)
 }
@@ -134,6 +201,8 @@ type filter struct {
 	from, to   string   // dates; empty for no bound
 	modalities []string // as term.code
 	loose      bool
+	// patient is the whole text as ID^^^ISSUER, since both can have spaces. It is nil for other texts.
+	patient *term
 }
 
 func parseFilter(q *Request) (f filter, err error) {
@@ -143,6 +212,9 @@ func parseFilter(q *Request) (f filter, err error) {
 		if *into, err = parseTerms(text); err != nil {
 			return f, err
 		}
+	}
+	if id, issuers, ok := parse.Identifier(q.Text); ok && len(issuers) > 0 && strings.Contains(id+issuers[0], " ") {
+		f.patient = &term{folded: fold(id), isPatient: true, issuers: issuers}
 	}
 	if q.Date != "" {
 		dates, err := parse.DateRange(q.Date)
@@ -173,9 +245,10 @@ func (f *filter) matches(r *row) bool {
 	if len(f.modalities) > 0 && !slices.ContainsFunc(f.modalities, has) {
 		return false
 	}
-	return all(f.text, func(t *term) bool { return t.inAny(r, f.loose) }) &&
-		all(f.name, func(t *term) bool { return t.inWords(r.get(fieldName), f.loose) }) &&
-		all(f.id, func(t *term) bool { return t.inID(r.get(fieldID), f.loose) }) &&
+	isPatient := f.patient != nil && f.patient.inPatientID(r, f.loose)
+	return (isPatient || all(f.text, func(t *term) bool { return t.inAny(r, f.loose) })) &&
+		all(f.name, func(t *term) bool { return t.inName(r, f.loose) }) &&
+		all(f.id, func(t *term) bool { return t.inPatientID(r, f.loose) }) &&
 		all(f.accession, func(t *term) bool { return t.inID(r.get(fieldAccession), f.loose) }) &&
 		all(f.description, func(t *term) bool { return t.inWords(r.get(fieldDescription), f.loose) })
 }

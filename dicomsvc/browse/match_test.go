@@ -106,3 +106,35 @@ func TestSpliceKeepsEveryOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestPastedAndJoinedWords(t *testing.T) {
+	study := Study{
+		PatientName: "van der Meer^Jürgen^^Dr=山田^太郎=ﾔﾏﾀﾞ", PatientID: "4711", Issuer: "NORTH",
+		BirthDate: "19650304", Date: "20240131", Accession: "47110", Modalities: "CT",
+	}
+	for text, want := range map[string]bool{
+		"4711^^^NORTH": true, "4711^^^north&1.2&ISO^MR ct": true, "4711^^^^MR": true, "meer^^^dr": true,
+		"jürgen 1965": true, "2024 meer": true, "vandermeer": true, "山田太郎": true, "４７１１": true, "ヤマダ": true,
+		"4711^^^SOUTH": false, "471^^^NORTH": false, "4711^^^NORTH^MR us": false,
+		"meer 1966": false, "1965": false, "vanmeer": false, "meerj": false,
+	} {
+		if f, err := parseFilter(&Request{Text: text}); err != nil || f.matches(newRow(&study)) != want {
+			t.Errorf("%q: want %v; error %v", text, want, err)
+		}
+	}
+	study.Issuer = "St Mary"
+	if f, _ := parseFilter(&Request{Text: "4711^^^St Mary"}); !f.matches(newRow(&study)) {
+		t.Error("an issuer with a space is not found")
+	}
+}
+
+func TestTheIndexesAreAskedForLaterWords(t *testing.T) {
+	f, _ := parseFilter(&Request{Text: "1970-01-01 CT ann Berg"})
+	var asked []string
+	for _, q := range f.indexedQueries() {
+		asked = append(asked, q.Keys[0].Values...)
+	}
+	if !slices.Contains(asked, "Berg") {
+		t.Errorf("got %q, want the family name among them", asked)
+	}
+}

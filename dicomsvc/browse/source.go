@@ -149,7 +149,22 @@ func (f *filter) indexedQueries() []catalog.Query {
 	case len(f.name) > 0 || len(f.text) == 0:
 		return []catalog.Query{f.queryFor(dicom.PatientName, typed(f.name), catalog.NamesByPrefix)}
 	}
-	first := f.text[0]
-	return slices.Concat(starting(dicom.AccessionNumber, first), starting(dicom.PatientID, first),
-		[]catalog.Query{f.queryFor(dicom.PatientName, first.raw, catalog.NamesByPrefix)})
+	var queries []catalog.Query
+	for _, t := range selective(f.text) {
+		queries = slices.Concat(queries, starting(dicom.AccessionNumber, t), starting(dicom.PatientID, t))
+		queries = append(queries, f.queryFor(dicom.PatientName, t.raw, catalog.NamesByPrefix))
+	}
+	return queries
+}
+
+// selective returns the terms to look up in the indexes: the longest, with dates and years last.
+func selective(terms []term) []term {
+	weight := func(t term) int {
+		if t.day != "" || t.isYear {
+			return 0
+		}
+		return len(t.raw)
+	}
+	sorted := slices.SortedStableFunc(slices.Values(terms), func(a, b term) int { return weight(b) - weight(a) })
+	return sorted[:min(len(sorted), indexedTermsMax)]
 }
