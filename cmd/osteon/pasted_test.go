@@ -9,7 +9,7 @@ func TestPastedPatientsAndTimes(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	const study = "2.25.1000004"
-	c.says("study move "+study+" --patient N1^^^1.2.3 --set PatientName=Alder^Ada --why x", "N1")
+	c.says("study move "+study+" --patient N1^^^1.2.3 --new --set PatientName=Alder^Ada --why x", "N1")
 	for _, pasted := range []string{"N1^^^1.2.3^MR", "N1^^^NORTH&1.2.3&ISO", "N1^7^M10^&1.2.3&ISO^MR"} {
 		c.says("patient show "+pasted, "Alder")
 		c.says("study list --patient "+pasted, study)
