@@ -94,6 +94,7 @@ type transfer struct {
 	bare     bool // bulk data stay here
 	cut      *frameCut
 	shipment *exchange.Shipment // nil unless Ship sends the instances
+	isPush   bool               // the ring sends of its own accord
 	stop     func()             // ends the pending responses on a timer, and waits for that
 
 	mu sync.Mutex
@@ -166,6 +167,12 @@ func notBegun(err error) dimse.Result {
 
 // done counts one sub-operation by its status.
 func (t *transfer) done(instance string, status uint16, err error) {
+	if t.isPush && err == nil && status == dimse.StatusDuplicateInstance { // the receiver has it already
+		status = dimse.StatusSuccess
+		if t.shipment != nil && t.shipment.Duplicate != nil {
+			t.shipment.Duplicate()
+		}
+	}
 	if t.shipment != nil {
 		t.shipment.Done(instance, failureOf(status, err))
 	}

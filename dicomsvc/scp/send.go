@@ -80,6 +80,7 @@ func (s *Server) addressesOf(title string) ([]string, error) {
 }
 
 func (s *Server) sendTo(ctx context.Context, title string, addresses []string, t *transfer) error {
+	t.isPush = true
 	m := &move{transfer: t, request: &dimse.MoveRequest{Destination: title}, addresses: addresses}
 	if err := cmp.Or(m.run(ctx, ctx), context.Cause(ctx)); err != nil {
 		var rejected *dul.Rejection
