@@ -16,6 +16,8 @@ import (
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
@@ -268,6 +270,9 @@ func (q *request) guarded(ctx context.Context, k *kind, interaction byte, id str
 		audited.Study = id
 	}
 	ctx = access.WithRequest(ctx, audited)
+	ctx = recorder.WithQuery(ctx, func() audit.Query {
+		return recorder.URLQuery(strings.TrimSuffix(k.name+"/"+id, "/"), q.params)
+	})
 	call, err := q.cfg.Archive.Guard().Begin(q.who, k.action)
 	defer func() { call.End(ctx, err) }()
 	switch {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc"
+	"osteon/dicomsvc/audit/recorder"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/hl7/reports"
@@ -234,6 +235,7 @@ func (c *caller) issuerOf(id *dicom.Dataset) string {
 // peer reads. Statuses: FF00, or FF01 where a key is not supported; 0000; A900 with the element at fault;
 // A700; 0124; C000; FE00 after a C-CANCEL.
 func (s *Server) Find(ctx context.Context, r *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
+	ctx = recorder.WithIdentifier(ctx, r.SOPClass, r.Identifier)
 	c := callerOf(r.Session)
 	if slices.Contains(worklists, r.SOPClass) {
 		return s.findWork(ctx, c, r, yield)
