@@ -8,6 +8,8 @@ COPY build/ca /etc/ssl/certs
 COPY --chown=10001:10001 deploy/data /data
 USER 10001:10001
 ENV OSTEON_DIR=/data/node
+# osteon import unpacks archives into an encrypted temporary file, and only the volume is writable.
+ENV TMPDIR=/data
 # A node that this image creates requires HTTP tokens on loopback too. An existing volume keeps its behaviour.
 ENV OSTEON_NEW_NODE_HTTP_AUTH=true
 VOLUME /data

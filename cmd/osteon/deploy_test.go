@@ -51,3 +51,10 @@ func TestUnitLeavesProcSysVisible(t *testing.T) {
 		t.Error("the unit sets ProcSubset=pid")
 	}
 }
+
+// The image has no /tmp, and osteon import needs a temporary file for a compressed archive.
+func TestImageKeepsTemporaryFilesOnItsVolume(t *testing.T) {
+	if !strings.Contains(readPage(t, "deploy/Dockerfile"), "\nENV TMPDIR=/data\n") {
+		t.Error("the image does not set TMPDIR to its volume")
+	}
+}
