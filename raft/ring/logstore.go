@@ -26,6 +26,7 @@ const logFormat = pebble.FormatWALSyncChunks
 // logStore is the Raft log, the term and the vote on disk, with their mark. Reads are safe at any time; writes are serialised.
 type logStore struct {
 	db    *pebble.DB
+	guard *engine.Guard
 	seal  seal
 	stall time.Duration
 	fail  func(error)
@@ -70,11 +71,11 @@ func openLogStore(cfg Config, fail func(error)) (*logStore, error) {
 	opts.EnsureDefaults()
 	opts.EventListener = logger.listener()
 	opts.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
-	db, err := engine.Open(cfg.FS.PathJoin(cfg.Dir, "log"), opts)
+	db, guard, err := engine.OpenGuarded(cfg.FS.PathJoin(cfg.Dir, "log"), opts)
 	if err != nil {
 		return nil, fmt.Errorf("open raft log: %w", damagedUnlessSystem(err))
 	}
-	s := &logStore{db: db, seal: cfg.MAC, stall: cfg.DiskStall, fail: fail}
+	s := &logStore{db: db, guard: guard, seal: cfg.MAC, stall: cfg.DiskStall, fail: fail}
 	if err := s.load(cfg); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -539,7 +540,12 @@ func (s *logStore) watch() (stop func() bool) {
 
 // rewrite writes the log's files anew, without entries that were dropped. Writes go on beside it.
 func (s *logStore) rewrite(ctx context.Context) error {
-	if err := engine.Rewrite(ctx, s.db); err != nil {
+	err := s.guard.Do(func() error { return engine.Rewrite(ctx, s.db) })
+	if errors.Is(err, engine.ErrAborted) {
+		err = fmt.Errorf("%w: %w", ErrDisk, err)
+		s.fail(err)
+	}
+	if err != nil {
 		return fmt.Errorf("rewrite raft log: %w", err)
 	}
 	return nil
@@ -547,7 +553,10 @@ func (s *logStore) rewrite(ctx context.Context) error {
 
 // close lets go of the files.
 func (s *logStore) close() error {
-	err := s.db.Close()
+	err := s.guard.Stuck()
+	if err == nil {
+		err = s.db.Close()
+	}
 	if s.mark != nil {
 		err = errors.Join(err, s.mark.close())
 	}

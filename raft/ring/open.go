@@ -333,7 +333,7 @@ func (r *Ring) Purge(ctx context.Context) error {
 		return err
 	}
 	defer r.work.Done()
-	return contained(func() error { return r.store.rewrite(ctx) })
+	return r.store.rewrite(ctx)
 }
 
 func (r *Ring) snapshot(ctx context.Context, prepare func() error) error {
