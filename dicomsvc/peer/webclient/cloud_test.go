@@ -262,3 +262,79 @@ func TestRequestsTakeTheProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestATunnelEndsAtTheServersOwnCertificate(t *testing.T) {
+	direct := serve(t, func(http.ResponseWriter, *http.Request) {})
+	address := strings.TrimPrefix(direct.server.URL, "https://")
+	var tunnels atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if tunnels.Add(1); r.Method != http.MethodConnect || r.Host != address || r.Header.Get("Authorization") != "" {
+			t.Errorf("the proxy got %s %s %v", r.Method, r.Host, r.Header)
+		}
+		far, errFar := net.Dial("tcp", address)
+		near, _, errNear := http.NewResponseController(w).Hijack()
+		if err := errors.Join(errFar, errNear); err != nil {
+			t.Error(err)
+			return
+		}
+		defer near.Close()
+		fmt.Fprint(near, "HTTP/1.1 200 OK\r\n\r\n")
+		go func() { // ends when either side closes
+			io.Copy(far, near)
+			far.Close()
+		}()
+		io.Copy(near, far)
+	}))
+	defer proxy.Close()
+	pool := &Pool{Dial: new(net.Dialer).DialContext, Proxy: func(*http.Request) (*url.URL, error) { return url.Parse(proxy.URL) }}
+	server := direct.server
+	for _, server.CA = range []string{server.CA, ""} {
+		client := pool.Client(server)
+		err := client.Ping(t.Context())
+		client.Close()
+		if n := tunnels.Swap(0); n == 0 || (err == nil) != (server.CA != "") {
+			t.Errorf("with %d bytes of CA: %d tunnels, %v", len(server.CA), n, err)
+		}
+	}
+}
+
+// The parts of a failed page can add up to more than the server ever sends at once.
+func TestALostFileDoesNotEndAListOfCappedPages(t *testing.T) {
+	for lost := 0; lost < 60; lost += 7 {
+		synctest.Test(t, func(t *testing.T) {
+			client := inMemory(func(w http.ResponseWriter, r *http.Request) {
+				limit, _ := strconv.Atoi(r.FormValue("limit"))
+				r.Form.Set("limit", strconv.Itoa(min(limit, 10)))
+				cloud{studies: 60, lost: []int{lost}}.ServeHTTP(w, r)
+			}).client(new(Pool))
+			n := 0
+			for _, err := range client.Find(t.Context(), new(dicom.Dataset)) {
+				if err == nil {
+					n++
+				}
+			}
+			if n != 59 {
+				t.Errorf("without study %d: listed %d, want 59", lost, n)
+			}
+		})
+	}
+}
+
+func TestAnyAnswerPastAnOffsetCapSplitsTheQuery(t *testing.T) {
+	for _, status := range []int{204, 400, 416, 500} {
+		for _, offsetMax := range []int{5, 25} {
+			synctest.Test(t, func(t *testing.T) {
+				n, report, err := listAll(t, inMemory(func(w http.ResponseWriter, r *http.Request) {
+					if offset, _ := strconv.Atoi(r.FormValue("offset")); offset > offsetMax {
+						w.WriteHeader(status)
+						return
+					}
+					cloud{studies: 43, limitMax: 10}.ServeHTTP(w, r)
+				}).client(new(Pool)))
+				if n != 43 || len(report.Gaps) > 0 || err != nil {
+					t.Errorf("%d past offset %d: listed %d, %+v, %v", status, offsetMax, n, report, err)
+				}
+			})
+		}
+	}
+}

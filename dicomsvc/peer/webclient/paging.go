@@ -44,6 +44,7 @@ func (c *Client) pages(ctx context.Context, q query, each func(*dicom.Dataset) b
 			stopped = !each(match)
 			return !stopped
 		})
+		wasFull := number > 1 || len(seen) >= q.size // of the page before
 		switch status := StatusOf(err); {
 		case stopped:
 			return nil
@@ -53,11 +54,11 @@ func (c *Client) pages(ctx context.Context, q query, each func(*dicom.Dataset) b
 			return statusError{err, dimse.StatusCannotUnderstand}
 		case number > 0 && refusesOffset(err):
 			mayBeEnd := before == "" && !refusesQuery(err) // only a page without an overlap can be empty
-			if !mayBeEnd && (number > 1 || len(seen) >= q.size) {
+			if !mayBeEnd && wasFull {
 				return statusError{err, dimse.StatusCancel}
 			}
 			// After one short page, this is as if the server had ignored the offset.
-		case number > 1 && status == http.StatusInternalServerError: // it has failed every retry
+		case wasFull && status == http.StatusInternalServerError: // it has failed every retry
 			return statusError{err, dimse.StatusCancel}
 		case err != nil:
 			return err
@@ -66,7 +67,7 @@ func (c *Client) pages(ctx context.Context, q query, each func(*dicom.Dataset) b
 			withheld = more
 		}
 		isShort := !more && (q.single || count < min(c.longest[q.level], q.size))
-		if c.longest[q.level] = max(c.longest[q.level], count); fresh == 0 || isShort {
+		if fresh == 0 || isShort {
 			break
 		}
 		if offset += count - 1; count == 1 { // a page of one match leaves no room for an overlap
@@ -149,7 +150,9 @@ func (c *Client) retriedPage(ctx context.Context, q query, offset int, each func
 	target := q.at(offset, q.size)
 	passedIn := map[string]int{} // the attempt that passed a match to each
 	for attempt := 1; ; attempt++ {
+		count := 0
 		more, err = c.page(ctx, target, func(match *dicom.Dataset) bool {
+			count++
 			id := q.idOf(match)
 			if earlier := passedIn[id]; earlier != 0 && earlier < attempt {
 				return true
@@ -157,6 +160,7 @@ func (c *Client) retriedPage(ctx context.Context, q query, offset int, each func
 			passedIn[id] = attempt
 			return each(match)
 		})
+		c.longest[q.level] = max(c.longest[q.level], count)
 		if attempt > min(retries, pageRetriesMax) && len(passedIn) == 0 && c.blamesMatch(ctx, q, offset, err) {
 			_, err = c.bisect(ctx, q, offset, q.size, each)
 			return false, err
