@@ -88,16 +88,15 @@ func (s *search) salvage(ctx context.Context, keys *dicom.Dataset, each receiver
 	if err != nil || a.hasFailed() || a.count == most {
 		return nil, ctx.Err()
 	}
+	forms := []*dicom.Dataset{keys, bare}
+	if issuer := (field{tag: dicom.IssuerOfPatientID}); keys.Get(issuer.tag) != nil {
+		// Without its issuer, a Patient ID may name another person.
+		forms = slices.Insert(forms, 1, with(bare, issuer, issuer.of(keys)))
+	}
 	for _, match := range matches {
 		id := s.idOf(match)
-		if dicom.UsableUID(id) {
-			// A failure leaves the bare record.
-			_, _ = s.ask(ctx, with(keys, unique, id), probeMin, func(other string, full *dicom.Dataset) error {
-				if other == id {
-					match = full
-				}
-				return nil
-			})
+		if match, err = s.complete(ctx, match, forms); err != nil {
+			return nil, err
 		}
 		if err := cmp.Or(ctx.Err(), each(id, match)); err != nil {
 			return nil, err
@@ -105,6 +104,27 @@ func (s *search) salvage(ctx context.Context, keys *dicom.Dataset, each receiver
 	}
 	a.keys = keys
 	return a, nil
+}
+
+// complete asks for one record with each form of a query, until the archive describes the record.
+// If the last form gets no answer at all, the archive is down, which is an error.
+func (s *search) complete(ctx context.Context, bare *dicom.Dataset, forms []*dicom.Dataset) (full *dicom.Dataset, err error) {
+	id := s.idOf(bare)
+	if !dicom.UsableUID(id) {
+		return bare, nil
+	}
+	for _, keys := range forms {
+		_, err = s.ask(ctx, with(keys, s.identity[0], id), probeMin, func(other string, match *dicom.Dataset) error {
+			if other == id {
+				full = match
+			}
+			return nil
+		})
+		if full != nil {
+			return full, nil
+		}
+	}
+	return bare, err
 }
 
 // requiredKeys are the study's keys that every archive must support (PS3.4 C.6.2.1.2).

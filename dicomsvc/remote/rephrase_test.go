@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"fmt"
+	"io"
 	"iter"
 	"strings"
 	"testing"
@@ -64,5 +65,34 @@ func TestALostFileCostsOnlyItsOwnOptionalKeys(t *testing.T) {
 	})
 	if got != "PN PN P PN PN PN PN " || len(report.Gaps) > 0 || err != nil {
 		t.Errorf("listed %q, %+v, %v", got, report, err)
+	}
+}
+
+type finderFunc func(context.Context, *dicom.Dataset) iter.Seq2[*dicom.Dataset, error]
+
+func (f finderFunc) Find(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
+	return f(ctx, keys)
+}
+
+// A study without its issuer would be listed under another patient.
+func TestASalvagedStudyKeepsItsIssuer(t *testing.T) {
+	p := &pickyArchive{fails: func(keys *dicom.Dataset) bool { return keys.Get(dicom.InstitutionName) != nil }}
+	p.records = append(p.records, study(0, "20240131", "0800", "P", "A"))
+	p.records[0][dicom.IssuerOfPatientID] = "N"
+	for _, goesDown := range []bool{false, true} {
+		archive := finderFunc(func(ctx context.Context, keys *dicom.Dataset) iter.Seq2[*dicom.Dataset, error] {
+			if goesDown && studyUID.of(keys) != "" {
+				return func(yield func(*dicom.Dataset, error) bool) { yield(nil, io.ErrUnexpectedEOF) }
+			}
+			return p.Find(ctx, keys)
+		})
+		got, keys := "", keysOf(dicom.IssuerOfPatientID, "", dicom.InstitutionName)
+		_, err := Studies(t.Context(), archive, keys, func(d *dicom.Dataset) error {
+			got += patientID.of(d) + d.String(dicom.IssuerOfPatientID)
+			return nil
+		})
+		if want := map[bool]string{false: "PN"}[goesDown]; got != want || (err != nil) != goesDown {
+			t.Errorf("goes down %t: listed %q, %v", goesDown, got, err)
+		}
 	}
 }
