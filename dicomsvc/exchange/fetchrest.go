@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -24,33 +25,52 @@ type restFetch struct {
 	isOver   bool          // further requests would fail too
 	failures int           // since lastGain
 	lastGain time.Time
+
+	webFailure error // of the last WADO-RS request that failed
 }
 
 // run asks for the given series, and then for each instance that is still missing. It updates
 // missing, and returns only errors of the ring.
 func (r *restFetch) run(ctx context.Context, series []string) error {
 	defer r.release(ctx)
-	r.lastGain = r.cfg.Now()
-	for _, uid := range series {
-		r.request(ctx, r.StudyInstanceUID, uid)
-	}
+	r.requestSeries(ctx, series)
 	if err := r.refresh(ctx, nil); err != nil || len(r.missing) == 0 {
 		return err
 	}
+	moved := r.requestInstances(ctx, func(instance string) bool { return r.refused[instance] != "" })
+	return r.refresh(ctx, moved)
+}
+
+func (r *restFetch) requestSeries(ctx context.Context, series []string) {
+	r.failures, r.lastGain = 0, r.cfg.Now()
+	for _, uid := range series {
+		r.request(ctx, r.StudyInstanceUID, uid)
+	}
+}
+
+// requestInstances asks for each missing instance, however the series have failed. It returns the
+// instances that the archive has sent by C-MOVE. missing must not be empty.
+func (r *restFetch) requestInstances(ctx context.Context, skip func(instance string) bool) map[string]bool {
+	r.failures, r.lastGain = 0, r.cfg.Now()
 	// Each attempt starts elsewhere, so that a run of slow failures hides no instance for good.
 	start := int(uint64(r.cfg.Now().UnixMilli()) % uint64(len(r.missing)))
 	moved := map[string]bool{}
 	for _, in := range slices.Concat(r.missing[start:], r.missing[:start]) {
-		if r.refused[in.uid] != "" {
+		if r.hasGivenUp() || skip(in.uid) {
 			continue
 		}
+		delete(r.refused, in.uid)
 		sent := r.request(ctx, r.StudyInstanceUID, in.series, in.uid)
 		if sent > 1 { // the archive ignores the IMAGE level, and would send the same again
 			break
 		}
 		moved[in.uid] = sent == 1 && r.by == FetchByMove
 	}
-	return r.refresh(ctx, moved)
+	return moved
+}
+
+func (r *restFetch) hasGivenUp() bool {
+	return r.isOver || r.failures >= restFailuresMin && r.cfg.Now().Sub(r.lastGain) > restTimeout
 }
 
 // refresh updates missing. It waits for the moved instances, which another node may have received.
@@ -74,7 +94,7 @@ func (r *restFetch) refresh(ctx context.Context, moved map[string]bool) error {
 
 // request asks for a series or an instance, and returns how many instances the archive sent.
 func (r *restFetch) request(ctx context.Context, uids ...string) (sent int) {
-	if r.isOver || ctx.Err() != nil {
+	if r.hasGivenUp() || ctx.Err() != nil {
 		return 0
 	}
 	before := r.sent
@@ -85,9 +105,6 @@ func (r *restFetch) request(ctx context.Context, uids ...string) (sent int) {
 	}
 	if r.failures++; r.sent > before {
 		r.failures, r.lastGain = 0, r.cfg.Now()
-	}
-	if r.failures >= restFailuresMin && r.cfg.Now().Sub(r.lastGain) > restTimeout {
-		r.isOver = true
 	}
 	return r.sent - before
 }
@@ -102,7 +119,7 @@ func (r *restFetch) requestWeb(ctx context.Context, uids []string) {
 		}
 		return take(instance, transferSyntax, body)
 	})
-	r.isOver = r.endsFetch(ctx, err)
+	r.isOver, r.webFailure = r.endsFetch(ctx, err), cmp.Or(err, r.webFailure)
 }
 
 func (r *restFetch) requestDIMSE(ctx context.Context, uids []string) {

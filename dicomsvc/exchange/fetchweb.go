@@ -18,30 +18,14 @@ const FetchByWADO = "WADO-RS"
 
 // retrieveWeb asks for the missing instances in as few requests as bring nothing twice. It then
 // asks for the rest one by one, since one damaged instance can break off the answer for a study.
-func (f *fetch) retrieveWeb(ctx context.Context) (wrong error) {
-	study := f.StudyInstanceUID
+func (f *fetch) retrieveWeb(ctx context.Context) error {
+	r := &restFetch{fetch: f, by: FetchByWADO}
 	if len(f.missing) == len(f.listed) {
-		if err := f.web.Retrieve(ctx, []string{study}, f.takePart(ctx)); f.endsFetch(ctx, err) {
-			return err
-		}
+		r.requestWeb(ctx, []string{f.StudyInstanceUID})
 	}
-	for _, series := range f.untouchedSeries(f.missing) {
-		if err := f.web.Retrieve(ctx, []string{study, series}, f.takePart(ctx)); f.endsFetch(ctx, err) {
-			return err
-		}
-	}
-	for _, in := range f.missing {
-		if f.beside[in.uid] {
-			continue
-		}
-		delete(f.refused, in.uid)
-		err := f.web.Retrieve(ctx, []string{study, in.series, in.uid}, f.takePart(ctx))
-		if f.endsFetch(ctx, err) {
-			return err
-		}
-		wrong = cmp.Or(wrong, err)
-	}
-	return wrong
+	r.requestSeries(ctx, f.untouchedSeries(f.missing))
+	r.requestInstances(ctx, func(instance string) bool { return f.beside[instance] })
+	return r.webFailure
 }
 
 // endsFetch reports whether further requests would fail like the one that returned err.
