@@ -20,7 +20,7 @@ import (
 
 // archiveKeys say which studies of another archive are meant.
 type archiveKeys struct {
-	Patient   string   `help:"Only studies with this Patient ID." placeholder:"ID"`
+	Patient   string   `help:"Only studies with this Patient ID, or ID^^^ISSUER." placeholder:"ID"`
 	Accession string   `help:"Only studies with this accession number." placeholder:"NUMBER"`
 	Date      string   `help:"Only studies from these dates: YYYYMMDD, YYYYMMDD-YYYYMMDD, or YYYYMMDD- for that day until today." placeholder:"DATE"`
 	Modality  string   `help:"Only studies with this modality, such as CT." placeholder:"MODALITY"`
@@ -88,7 +88,7 @@ func (k archiveKeys) studies(ctx context.Context, client *admin.Client, title, d
 	return list, gaps, nil
 }
 
-const raiseLimit = "raise the other archive's limit on C-FIND results, and repeat the command"
+const raiseLimit = "if the other archive limits its search results, raise that limit and repeat the command"
 
 func gapText(gap remote.Gap) string {
 	return term.Escape(fmt.Sprintf("the list of studies for %s may be incomplete: %s", cmp.Or(gap.Query, "the whole archive"), gap.Why))

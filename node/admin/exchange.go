@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/remote"
 	"osteon/dicomsvc/status"
+	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/member"
 	"osteon/node/typed"
@@ -54,6 +55,7 @@ type FetchRequest struct {
 type exchangeAPI struct {
 	web        *webclient.Pool
 	member     *member.Member
+	registry   *auth.Registry
 	query      *query.Service
 	backlog    *backlog.Queue
 	fetcher    *exchange.Fetcher
@@ -91,7 +93,8 @@ func (h *exchangeAPI) findAt(c call, req FindRequest, each func(RemoteStudy)) er
 		return err
 	}
 	defer source.Close(c.ctx)
-	for found, err := range source.Find(c.ctx, keys) {
+	ae, _ := h.registry.AE(c.path("title"))
+	for found, err := range findWithIssuer(c.ctx, source, keys, ae.Issuer) {
 		if err != nil {
 			return err
 		}
@@ -127,7 +130,7 @@ func (h *exchangeAPI) streamStudies(out lines[studiesLine], c call, req FindRequ
 	case errors.As(err, &unproven):
 		out.send(studiesLine{End: true, Unproven: unproven.Gaps})
 	case out.started:
-		out.send(studiesLine{Error: err.Error()})
+		out.send(studiesLine{Error: errorText(err)})
 	default:
 		return err
 	}
@@ -185,7 +188,7 @@ func (h *exchangeAPI) fetch(out lines[fetchLine], c call, req FetchRequest) erro
 		h.log.Info("study fetched", "ae", title, "by", result.By, "listed", result.Listed, "received", result.Received, "failed", len(result.Failed), "unproven", result.Unproven != "")
 		out.send(fetchLine{Fetched: result})
 	case out.started:
-		out.send(fetchLine{result, err.Error()})
+		out.send(fetchLine{result, errorText(err)})
 	default:
 		return err
 	}

@@ -50,7 +50,7 @@ func (out checkLines) end(last CheckLine, err error) error {
 	case err == nil:
 		out.send(last)
 	case out.started:
-		out.send(CheckLine{Error: err.Error()})
+		out.send(CheckLine{Error: errorText(err)})
 	default:
 		return err
 	}

@@ -147,6 +147,7 @@ func New(cfg Config) *Server {
 		peer: &exchangeAPI{
 			member: m, query: cfg.Query, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
 			commitment: cfg.Commitment, issuer: cfg.Issuer, web: cfg.Transfer.Web, now: env.Now, log: env.Log,
+			registry: cfg.Registry,
 		},
 		history:   &historyAPI{history: cfg.History},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},

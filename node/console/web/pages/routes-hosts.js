@@ -50,7 +50,7 @@ async function allowHost(known) {
       field("Host and port", host, "Webhooks use HTTPS, unless you begin with http://."),
       field("CA certificate", ca, "PEM text. Leave it empty if a public authority signed the host's certificate."),
       choice("Send names", names, "Adds the patient's name and ID and the accession number to events that are not de-identified."),
-      known && choice("Replace the secret", renew, "The old secret stops working at once."),
+      known && choice("Replace the secret", renew, "Events are also signed with the old secret for 24 hours, unless an upgrade is not finalized."),
     ],
     verb: known ? "Save" : "Allow host",
     async submit() {
