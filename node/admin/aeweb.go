@@ -159,7 +159,8 @@ func (h *aeAPI) search(ctx context.Context, server setting.WebPeer) (step string
 }
 
 var webRemedies = map[string]string{
-	"connect": "check that the server is up and that no firewall blocks it; if a private CA signed its certificate, register that CA with it",
-	"token":   "check the OAuth settings, or token_commands in the node's configuration file",
-	"search":  "check the base URL and the token or password",
+	"connect": "check that the server is up and that no firewall blocks it; if a private CA signed its certificate, register that CA with it; " +
+		"if it needs a proxy, give the node HTTPS_PROXY and the setting use_http_proxy",
+	"token":  "check the OAuth settings, or token_commands and use_http_proxy in the node's configuration file",
+	"search": "check the base URL and the token or password",
 }

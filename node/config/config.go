@@ -42,6 +42,9 @@ type Config struct {
 	RootKey RootKeyConfig `yaml:"root_key" json:"root_key,omitzero"`
 	// TokenCommands print bearer tokens for DICOMweb servers.
 	TokenCommands []TokenCommand `yaml:"token_commands" json:"token_commands,omitempty"`
+	// UseHTTPProxy lets Env.Proxy choose the way to DICOMweb servers and webhooks. Default: they are
+	// called directly, since a proxy that was set for sign-in or S3 must not get patient data unasked.
+	UseHTTPProxy bool `yaml:"use_http_proxy" json:"use_http_proxy,omitempty"`
 
 	// Survive is what new packs shall survive: node, site, site+node, two-sites; empty: the strongest of
 	// site+node, site and node that the ring can meet.

@@ -31,7 +31,7 @@ type Env struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Dial connects to C-MOVE destinations.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Proxy chooses the HTTP proxy for DICOMweb servers and webhooks. By default, the real network
+	// Proxy chooses the HTTP proxy if Config.UseHTTPProxy is set. By default, the real network
 	// follows HTTPS_PROXY, HTTP_PROXY and NO_PROXY, and a replaced Dial has no proxy.
 	Proxy func(*http.Request) (*url.URL, error)
 	// Raft changes sizes and timings of Raft before it is opened; nil leaves the standard ones.

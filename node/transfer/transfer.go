@@ -3,6 +3,8 @@ package transfer
 
 import (
 	"context"
+	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -43,6 +45,14 @@ type Config struct {
 	Ship func(context.Context, exchange.Shipment) error
 }
 
+// proxy returns the function that chooses the HTTP proxy, or nil if the node uses none.
+func (cfg Config) proxy() func(*http.Request) (*url.URL, error) {
+	if cfg.Settings == nil || !cfg.Settings.UseHTTPProxy {
+		return nil
+	}
+	return cfg.Env.Proxy
+}
+
 // Services are the transfer services of one node.
 type Services struct {
 	// Peers opens other archives.
@@ -74,7 +84,7 @@ type Services struct {
 
 // New connects the services. Their background work begins with Run.
 func New(cfg Config) *Services {
-	s := &Services{Web: &webclient.Pool{Dial: cfg.Env.Dial, Proxy: cfg.Env.Proxy, Log: cfg.Env.Log}}
+	s := &Services{Web: &webclient.Pool{Dial: cfg.Env.Dial, Proxy: cfg.proxy(), Log: cfg.Env.Log}}
 	if cfg.Settings != nil {
 		s.Web.Command = tokenCommands(cfg.Settings.TokenCommands).run
 	}

@@ -17,7 +17,7 @@ func (s *Services) openWebhooks(cfg Config) {
 	})
 	s.Dispatch.Register(dispatch.KindWebhook, webhook.NewSink(webhook.Config{
 		Hosts: s.WebhookHosts, MapUIDs: s.mapUIDs, Header: cfg.firstHeader, Dial: cfg.Env.Dial, Now: cfg.Env.Now,
-		Proxy: cfg.Env.Proxy,
+		Proxy: cfg.proxy(),
 	}))
 }
 
