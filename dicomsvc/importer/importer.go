@@ -123,6 +123,9 @@ func (s *Service) start(ctx context.Context, r *run, req Request) (err error) {
 	u := upload{Item: item, spool: content}
 	if req.SkipDocuments {
 		u.setting = media.OnDisc
+		if u.Kind == media.Document && u.Content == media.Recording {
+			u.Content = media.Graphic // the caller has judged this very file
+		}
 	}
 	result, isDone := r.file(ctx, u)
 	if item.Kind == media.Directory && item.Err == nil {
@@ -150,6 +153,8 @@ func (r *run) file(ctx context.Context, u upload) (result Result, isDone bool) {
 	result = ResultOf(u.Item)
 	var err error
 	switch {
+	case u.IsUndecided:
+		err = errPartial
 	case result.Outcome != "":
 	case u.Kind == media.DICOM:
 		err = r.dicom(ctx, u, &result)

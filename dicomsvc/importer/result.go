@@ -42,7 +42,7 @@ type Result struct {
 	Name    string     `json:"name"`
 	Kind    media.Kind `json:"kind"`
 	Outcome Outcome    `json:"outcome"`
-	// Content is set for pictures, videos and office files.
+	// Content is set for pictures, videos, office files, cabinets and self-extracting archives.
 	Content media.Content `json:"content,omitempty"`
 	// Reason explains the outcomes Kept, Skipped, Failed and Incomplete.
 	Reason string `json:"reason,omitempty"`

@@ -72,6 +72,23 @@ func testPeople(s site) {
 	s.run(cfg, "2 0 0 0 0", folder(s.T, files))
 }
 
+func testPassedOver(s site) {
+	sum := s.run(Config{}, "0 0 1 0 0", folder(s.T, map[string][]byte{"findings.txt": []byte("text")}))
+	if !strings.Contains(printed(sum), "findings.txt") {
+		s.Errorf("the file is not named in:\n%s", printed(sum))
+	}
+	for want, file := range map[importer.Outcome]admin.ImportFile{
+		importer.Skipped:    {Name: "a.jpg", Body: strings.NewReader("\xFF\xD8\xFF\xE0"), SkipDocuments: true},
+		importer.Incomplete: {Name: "a.exe", Body: strings.NewReader("MZ\x90\x00"), Size: 1 << 20},
+	} {
+		check(s.T, admin.Dial(s.dir).PreviewImport(s.Context(), file, func(r importer.Result) {
+			if r.Outcome != want {
+				s.Errorf("%s: got %s, want %s", file.Name, r.Outcome, want)
+			}
+		}))
+	}
+}
+
 func TestWarningOfADocumentNamesTheFile(t *testing.T) {
 	sum := newSummary(false)
 	sum.add(importer.Result{Name: "a.heic", Kind: media.Document, Outcome: importer.Stored, Warning: "viewers cannot show it"})

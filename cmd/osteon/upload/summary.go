@@ -13,7 +13,7 @@ import (
 	"osteon/dicomsvc/importer/media"
 )
 
-// namedMax bounds the pictures of a viewer that the text names. The JSON names all of them.
+// namedMax bounds a viewer's pictures, and the unknown files, in the text. The JSON names all.
 const namedMax = 5
 
 // A Summary is the result of an import, or of its dry run.
@@ -29,6 +29,8 @@ type Summary struct {
 	Studies []*Study `json:"studies"`
 	// Notable are those of the skipped files that may matter, such as documents.
 	Notable []Note `json:"notable"`
+	// Unknown are the skipped files that Osteon does not recognize, such as programs and text.
+	Unknown []Note `json:"unknown"`
 	// Kept are stored, but hidden until quality control decides.
 	Kept   []Note `json:"kept"`
 	Failed []Note `json:"failed"`
@@ -57,7 +59,7 @@ type Note struct {
 func newSummary(dryRun bool) *Summary {
 	return &Summary{
 		DryRun: dryRun, Studies: []*Study{}, Notable: []Note{}, Kept: []Note{}, Failed: []Note{}, Warnings: []Note{},
-		studies: map[[2]string]*Study{}, isGraphic: map[string]bool{},
+		Unknown: []Note{}, studies: map[[2]string]*Study{}, isGraphic: map[string]bool{},
 	}
 }
 
@@ -80,6 +82,8 @@ func (s *Summary) add(r importer.Result) {
 		if s.Skipped++; r.Kind != media.Other && r.Kind != media.Directory || r.Content != "" {
 			s.isGraphic[r.Name] = r.Content == media.Graphic
 			s.Notable = append(s.Notable, note)
+		} else if r.Kind == media.Other {
+			s.Unknown = append(s.Unknown, note)
 		}
 	default:
 		s.Failed = append(s.Failed, note)
@@ -105,7 +109,7 @@ func (s *Summary) sort() {
 	slices.SortFunc(s.Studies, func(a, b *Study) int {
 		return cmp.Or(cmp.Compare(a.Patient, b.Patient), cmp.Compare(a.StudyDate, b.StudyDate), cmp.Compare(a.Study, b.Study))
 	})
-	for _, notes := range [][]Note{s.Notable, s.Kept, s.Failed, s.Warnings} {
+	for _, notes := range [][]Note{s.Notable, s.Unknown, s.Kept, s.Failed, s.Warnings} {
 		slices.SortFunc(notes, func(a, b Note) int { return cmp.Compare(a.Name, b.Name) })
 	}
 }
@@ -153,6 +157,12 @@ func (s *Summary) Print(w io.Writer) {
 	}
 	if more := graphics - namedMax; more > 0 {
 		line("Passed over %d more of the viewer's pictures; --json names them.", more)
+	}
+	for _, n := range s.Unknown[:min(len(s.Unknown), namedMax)] {
+		line("Passed over %s: %s", n.Name, n.Reason)
+	}
+	if more := len(s.Unknown) - namedMax; more > 0 {
+		line("Passed over %d more of unknown kinds; --json names them.", more)
 	}
 	for _, n := range s.Warnings {
 		line("Warning for %s: %s", n.Name, n.Reason)

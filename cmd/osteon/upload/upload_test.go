@@ -168,6 +168,7 @@ func TestImport(t *testing.T) {
 		"disc": testDisc, "damage": testDamage, "archives": testArchives, "patient": testPatient,
 		"documents": testDocuments, "order": testOrder, "refusals": testRefusals,
 		"solid": testSolid, "directory": testDirectory, "copies": testCopies, "people": testPeople,
+		"passed over": testPassedOver,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

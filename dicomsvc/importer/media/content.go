@@ -2,7 +2,6 @@ package media
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"path"
@@ -21,9 +20,11 @@ type Content string
 
 // The contents that an import always names if it does not store them.
 const (
-	Graphic   Content = "graphic"   // a picture of a kind that viewers bring along too
-	Recording Content = "recording" // a camera's photo, a scan or a video
+	Graphic   Content = "graphic"   // an icon, a logo or another picture of a viewer
+	Recording Content = "recording" // any other picture or video
 	Office    Content = "office"    // a file of a word processor or the like
+	Installer Content = "installer" // a cabinet file, or the self-extracting archive of a viewer
+	Packed    Content = "packed"    // any other self-extracting archive
 )
 
 // The extensions decide where the content does not: for damaged files, for formats without a
@@ -33,8 +34,11 @@ var (
 	graphicExtensions   = strings.Fields(".jpg .jpeg .png .gif .bmp .webp .tga .pcx .svg .emf .wmf .raw")
 	recordingExtensions = strings.Fields(`.heic .heif .avif .tif .tiff .jp2 .j2k .jls .nii .nrrd .mha
 		.mp4 .m4v .mov .3gp .avi .mkv .webm .wmv .mpg .mpeg .vob .mts .m2ts .mxf .dv .h264 .h265 .hevc`)
-	officeExtensions = strings.Fields(".doc .docx .docm .odt .rtf .pages .xls .xlsx .ods .ppt .pptx .odp .xps .oxps .eml .msg")
-	openedExtensions = strings.Fields(".dcm .zip .iso .udf .7z .tar .tgz .tbz2 .txz .gz .bz2 .xz .zst")
+	officeExtensions = strings.Fields(`.doc .docx .docm .dotx .odt .rtf .pages .xps .oxps .eml .msg
+		.xls .xlsx .xlsm .xltx .ods .numbers .ppt .pptx .ppsx .odp .odg`)
+	openedExtensions = strings.Fields(".dcm .dicom .zip .iso .udf .7z .tar .tgz .tbz2 .txz .gz .bz2 .xz .zst")
+
+	graphicName = regexp.MustCompile(`(^|[^a-z])(logo|icon|splash|banner|background|autorun)[^a-z]`)
 
 	// closedName and closedTypes match the archives that are not opened, and parts of split ones.
 	closedName = regexp.MustCompile(
@@ -46,7 +50,6 @@ var (
 
 var (
 	errClosedArchive = errors.New("this kind of archive or disc image is not opened; unpack it yourself and import the folder")
-	errCabinet       = fmt.Errorf("%w", errClosedArchive) // on a disc, it belongs to the viewer's installer
 	errPicture       = errors.New("the picture or video is damaged, or in a format that is not imported; " +
 		"convert it to JPEG, PNG or MP4, and import that")
 	errNotPDF        = errors.New("the name ends in .pdf, but the content is something else; the file may be damaged")
@@ -63,6 +66,10 @@ func (item *Item) judge(head []byte) {
 	}
 	detected := mimetype.Detect(head)
 	item.Content = contentOf(detected.String(), ext, head)
+	mayBePhoto := detected.Is("image/jpeg") || item.Size > graphicBytesMax
+	if item.Content == Graphic && mayBePhoto && !graphicName.MatchString(base) {
+		item.Content = Recording
+	}
 	switch {
 	case slices.Contains(rawExtensions, ext):
 		item.Kind, item.Err = Other, errPicture
@@ -72,7 +79,7 @@ func (item *Item) judge(head []byte) {
 	case foldName(base) == "dicomdir":
 		item.Kind, item.Err = Directory, errUnchecked
 	case detected.Is("application/vnd.ms-cab-compressed"):
-		item.Err = errCabinet
+		item.Content, item.Err = Installer, errClosedArchive
 	case slices.ContainsFunc(closedTypes, detected.Is), closedName.MatchString(base), isRawDisc(head):
 		item.Err = errClosedArchive
 	case slices.Contains(openedExtensions, ext):
@@ -97,12 +104,7 @@ func contentOf(mediaType, ext string, head []byte) Content {
 			return ""
 		}
 		return Graphic
-	case "image/jpeg":
-		if namesCamera(head) {
-			return Recording
-		}
-		return Graphic
-	case "image/png", "image/apng", "image/gif", "image/bmp", "image/webp", "image/svg+xml", "image/x-xpixmap":
+	case "image/jpeg", "image/png", "image/apng", "image/gif", "image/bmp", "image/webp", "image/svg+xml", "image/x-xpixmap":
 		return Graphic
 	}
 	switch {
@@ -115,26 +117,6 @@ func contentOf(mediaType, ext string, head []byte) Content {
 		return Office
 	}
 	return ""
-}
-
-// namesCamera reports whether the Exif data of a JPEG file has the tag Make.
-func namesCamera(head []byte) bool {
-	const tagMake, entryBytes = 0x010F, 12
-	_, exif, _ := bytes.Cut(head, []byte("Exif\x00\x00"))
-	var order binary.ByteOrder = binary.BigEndian
-	if hasAt(exif, 0, "II") {
-		order = binary.LittleEndian
-	}
-	if len(exif) < 8 || int64(order.Uint32(exif[4:]))+2 > int64(len(exif)) {
-		return false
-	}
-	table := exif[order.Uint32(exif[4:]):]
-	for i := range min(int(order.Uint16(table)), (len(table)-2)/entryBytes) {
-		if order.Uint16(table[2+i*entryBytes:]) == tagMake {
-			return true
-		}
-	}
-	return false
 }
 
 // isTransportStream recognizes MPEG-TS by the byte that begins each packet.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ type session struct {
 	files []discFile
 	// used is the end of the last file, and end is the end that the volume declares.
 	used, end int64
+	// replaced names the files of earlier sessions that this one has deleted or overwritten.
+	replaced []string
 }
 
 type discFile struct {
@@ -57,6 +60,25 @@ func (s session) firstOffset() int64 {
 	return first
 }
 
+var errReplaced = errors.New("a later session of the disc has deleted or overwritten this file; " +
+	"to import it, mount the earlier session")
+
+// replace notes the files of an earlier session whose content s lacks.
+func (s *session) replace(earlier session) {
+	has := map[extent]bool{}
+	for _, f := range s.files {
+		if f.size() > 0 {
+			has[f.extents[0]] = true
+		}
+	}
+	s.replaced = append(s.replaced, earlier.replaced...)
+	for _, f := range earlier.files {
+		if f.size() > 0 && !has[f.extents[0]] && foldName(path.Base(f.name)) != "dicomdir" {
+			s.replaced = append(s.replaced, f.name)
+		}
+	}
+}
+
 // listDisc returns the files of all sessions of a disc image.
 func listDisc(image *io.SectionReader, budget *Budget) (files []File, err error) {
 	sessions, unread, err := readSessions(image)
@@ -72,6 +94,12 @@ func listDisc(image *io.SectionReader, budget *Budget) (files []File, err error)
 				f.name = fmt.Sprintf("session %d/%s", i+1, f.name)
 			}
 			files = append(files, f.file(image))
+		}
+		for _, name := range s.replaced {
+			if err := budget.spend(0); err != nil {
+				return nil, err
+			}
+			files = append(files, unreadable("(earlier session)/"+name, errReplaced))
 		}
 	}
 	if unread != nil {
@@ -112,7 +140,13 @@ func readSessions(image *io.SectionReader) (sessions []session, unread, err erro
 			continue
 		}
 		first := next.firstOffset()
-		sessions = slices.DeleteFunc(sessions, func(s session) bool { return s.used > first || len(s.files) == 0 })
+		sessions = slices.DeleteFunc(sessions, func(s session) bool {
+			isReplaced := s.used > first || len(s.files) == 0
+			if isReplaced {
+				next.replace(s)
+			}
+			return isReplaced
+		})
 		sessions, last, from = append(sessions, next), next, max(from, next.used)
 	}
 	return nil, nil, fmt.Errorf("%w: it has more than %d sessions; mount it and import the folder", ErrLimit, sessionsMax)

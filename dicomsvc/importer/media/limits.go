@@ -27,6 +27,10 @@ const (
 	// files again, and sessionEntriesMax bounds the sum.
 	sessionsMax       = 256
 	sessionEntriesMax = 10 * FilesMax
+	// stubBytesMax is how much of a program is searched for the start of an archive.
+	stubBytesMax = 1 << 20
+	// graphicBytesMax bounds a picture that counts as an icon or a button whatever its name.
+	graphicBytesMax = 32 << 10
 	// folderDepthMax bounds the folders of a disc image. ISO 9660 allows 8 levels.
 	folderDepthMax = 64
 	// nameBytesMax bounds the name of an entry. A longer name loses its beginning.

@@ -34,6 +34,7 @@ const (
 	Document  Kind = "document"  // a file that package wrap takes
 	Archive   Kind = "archive"   // an archive, a compressed file or a disc image
 	Directory Kind = "directory" // a DICOMDIR
+	Replaced  Kind = "replaced"  // a file that a later session of its disc hides
 	Other     Kind = "other"
 )
 

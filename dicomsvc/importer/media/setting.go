@@ -2,6 +2,7 @@ package media
 
 import (
 	"errors"
+	"iter"
 	"path"
 	"regexp"
 	"slices"
@@ -21,10 +22,13 @@ const (
 
 var viewerExtensions = strings.Fields(".exe .dll .jar .inf .htm .html")
 
-// viewerFolder matches a path in the folder of a viewer, or in a disc's web pages.
-var viewerFolder = regexp.MustCompile(`(?i)(viewer[^/]*|ihe_pdi|\.app)/`)
+// A folder without DICOM files belongs to a viewer if it has such a name, or holds a library.
+var (
+	viewerFolder      = regexp.MustCompile(`(?i)viewer|\.app$|^(ihe_pdi|html|help|icons|skins?)$`)
+	libraryExtensions = []string{".dll", ".jar"}
+)
 
-var errAmongImages = errors.New("a picture or video beside DICOM files is not stored unasked; " +
+var errAmongImages = errors.New("a picture or video beside DICOM files or on a disc is not stored unasked; " +
 	"to import it, name the file itself and a patient")
 
 // markViewers finds the files in a viewer's folder. The folders above all items do not count.
@@ -38,11 +42,44 @@ func markViewers(items []Item) {
 			root, _ = path.Split(root[:len(root)-1])
 		}
 	}
+	hasImages, isViewer := map[string]bool{root: HasImages(items)}, map[string]bool{}
+	for _, item := range items {
+		for folder := range foldersOf(item.Name, root) {
+			if item.Kind == DICOM {
+				hasImages[folder] = true
+			}
+		}
+		if slices.Contains(libraryExtensions, strings.ToLower(path.Ext(item.Name))) {
+			folder, _ := path.Split(item.Name)
+			isViewer[folder] = true
+		}
+	}
 	for i := range items {
 		item := &items[i]
-		item.isInViewer = item.Kind != DICOM && viewerFolder.MatchString(item.Name[len(root):])
-		if item.isInViewer && item.Content == Recording {
+		for folder := range foldersOf(item.Name, root) {
+			if !hasImages[folder] && (isViewer[folder] || viewerFolder.MatchString(path.Base(folder))) {
+				item.isInViewer = true
+			}
+		}
+		switch {
+		case item.isInViewer && item.Content == Recording:
 			item.Content = Graphic
+		case item.isInViewer && item.Content == Packed:
+			item.Content = Installer
+		}
+	}
+}
+
+// foldersOf yields root and the folders between it and a file, down to folderDepthMax.
+func foldersOf(name, root string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		end := len(root)
+		for range folderDepthMax {
+			next := strings.IndexByte(name[end:], '/')
+			if !yield(name[:end]) || next < 0 {
+				return
+			}
+			end += next + 1
 		}
 	}
 }
@@ -64,14 +101,14 @@ func SettingOf(items []Item) Setting {
 // Apply passes over an item that probably belongs to a viewer. It fails a picture or a video that
 // is not stored although it probably belongs to the patient.
 func (s Setting) Apply(item *Item) {
-	isDocument := item.Kind == Document && (item.Err == nil || errors.Is(item.Err, errAmongImages))
+	isDocument := item.Kind == Document && item.Err == nil || errors.Is(item.Err, errAmongImages)
 	switch {
 	case s == Alone:
 	case isDocument && (item.Content == Recording || item.Content == Graphic && s != OnDisc):
-		item.Skip, item.Err = "", errAmongImages
+		item.Kind, item.Skip, item.Err = Other, "", errAmongImages
 	case isDocument, s == OnDisc && item.Content == Graphic && errors.Is(item.Err, errPicture):
 		item.Skip, item.Err = BesideImages, nil
-	case s == OnDisc && errors.Is(item.Err, errCabinet):
-		item.Kind, item.Skip, item.Err = Archive, "a cabinet file on a disc usually belongs to the viewer's installer", nil
+	case s == OnDisc && item.Content == Installer:
+		item.Skip, item.Err = "this archive seems to install the disc's viewer; if it holds images, unpack it", nil
 	}
 }

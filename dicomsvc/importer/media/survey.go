@@ -1,12 +1,14 @@
 package media
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,6 +23,8 @@ type Item struct {
 	// Skip says why the file is passed over. Err says why it cannot be imported. At most one is set.
 	Skip string
 	Err  error
+	// IsUndecided is set if the content ended before Size, and Identify needed more of it.
+	IsUndecided bool
 
 	isDiscCopy bool // the file is a ZIP archive or a disc image
 	isInViewer bool // the file lies in the folder of a viewer
@@ -32,6 +36,9 @@ const BesideImages = "it lies beside DICOM files, where it usually belongs to th
 // Identify reads the beginning of a file that the user named, and decides about it.
 func Identify(f File) Item {
 	r, err := f.Open()
+	if errors.Is(err, errReplaced) {
+		return Item{File: f, Kind: Replaced, Skip: err.Error()}
+	}
 	if err != nil {
 		return Item{File: f, Kind: Other, Err: err}
 	}
@@ -46,16 +53,20 @@ func Identify(f File) Item {
 		item.Skip = "a DICOMDIR only lists other files"
 	case Archive:
 		item.isDiscCopy = isZIP(head) || isDiscImage(head)
+		if slices.Contains(officeExtensions, strings.ToLower(path.Ext(f.Name))) {
+			item.Kind, item.Content, item.Skip = Other, Office, officeFile
+		}
 	case Document, Other:
-		item.judge(head)
+		if item.judge(head); item.Skip != "" && isProgram(f.Name, head) {
+			item.searchProgram(io.MultiReader(bytes.NewReader(head), r))
+		}
 	}
 	return item
 }
 
 // packageExtensions end the names of programs and office files in ZIP format. An archive with any
 // other name is opened, because a download is often named by a UID or a date.
-var packageExtensions = strings.Fields(`.jar .war .ear .jmod .apk .ipa .appx .msix .xap .xpi .nupkg .whl .egg .nw .pak
-	.docx .docm .dotx .xlsx .xlsm .xltx .pptx .ppsx .xps .oxps .odt .ods .odp .odg .pages .numbers .key .epub`)
+var packageExtensions = strings.Fields(`.jar .war .ear .jmod .apk .ipa .appx .msix .xap .xpi .nupkg .whl .egg .nw .pak .key .epub`)
 
 // Survey decides about all files of one folder or archive. The result also has a failed item for
 // each file that a DICOMDIR lists and that is missing. The only error is that of ctx.
@@ -66,11 +77,7 @@ func Survey(ctx context.Context, files []File) ([]Item, error) {
 			return nil, ctx.Err()
 		}
 		item := Identify(f)
-		switch ext := strings.ToLower(path.Ext(f.Name)); {
-		case item.Kind != Archive:
-		case slices.Contains(officeExtensions, ext):
-			item.Kind, item.Content, item.Skip = Other, Office, officeFile
-		case slices.Contains(packageExtensions, ext):
+		if item.Kind == Archive && slices.Contains(packageExtensions, strings.ToLower(path.Ext(f.Name))) {
 			item.Kind, item.Skip = Other, "a program or an office file in ZIP format"
 		}
 		items[i] = item
@@ -84,8 +91,35 @@ func Survey(ctx context.Context, files []File) ([]Item, error) {
 		}
 		setting.Apply(&items[i])
 	}
-	return checkDirectories(items), nil
+	items = checkDirectories(items)
+	checkNumbered(items)
+	return items, nil
 }
+
+var digits = regexp.MustCompile(`[0-9]+`)
+
+// checkNumbered fails an unknown file whose name differs from that of a DICOM file beside it only
+// in numbers. A broken copy leaves such files empty or full of zeros.
+func checkNumbered(items []Item) {
+	patternOf := func(item Item) string {
+		folder, name := path.Split(item.Name)
+		return folder + digits.ReplaceAllString(name, "0")
+	}
+	isImage := map[string]bool{}
+	for _, item := range items {
+		if item.Kind == DICOM && digits.MatchString(path.Base(item.Name)) {
+			isImage[patternOf(item)] = true
+		}
+	}
+	for i, item := range items {
+		if item.Kind == Other && item.Err == nil && isImage[patternOf(item)] {
+			items[i].Skip, items[i].Err = "", errNumbered
+		}
+	}
+}
+
+var errNumbered = errors.New("it is named like the DICOM files beside it, but it is not DICOM; " +
+	"it may be damaged, so get a new copy")
 
 // HasImages reports whether the items include DICOM files, or archives that may hold some.
 func HasImages(items []Item) bool {

@@ -181,12 +181,16 @@ test("pictures and archives that are not stored fail by name, and a file's warni
   await settled(page);
   await dropFolder(page, "mixed", {
     "IM0.gz": gzipSync(study({ id: "G1", slices: 1 }).files[0]),
+    "index.htm": "<html>", "report.pdf": pdf("report"),
+    IM1: study({ id: "G1", slices: 1 }).files[0], IM2: Buffer.alloc(500),
+    "prior.exe": Buffer.concat([Buffer.from("MZ"), Buffer.alloc(300000), zip({ a: pdf("a") })]),
     "more.rar": "Rar!\x1A\x07\x00", "wound.jpg": Buffer.from([0xFF, 0xD8, 0xFF, 0xE0]),
   });
   await press(page, "Import");
-  assert.equal(await result(page), "1 file stored and 2 failed");
+  assert.equal(await result(page), "2 files stored and 4 failed");
+  assert.match(await rows(page, "Files with a warning").innerText(), /report.pdf\s+Not stored/);
   const failed = (await rows(page, "Files that failed").allInnerTexts()).sort().join();
-  assert.match(failed, /more.rar.*unpack it.*wound.jpg.*drop it by itself/s);
+  assert.match(failed, /IM2.*not DICOM.*more.rar.*unpack it.*prior.exe.*self-extracting.*wound.jpg.*drop it by itself/s);
 
   await choose(page, numbered("IM", study({ id: "G2", slices: 1 })));
   const line = { name: "a.heic", kind: "document", outcome: "stored", warning: "viewers cannot show it" };

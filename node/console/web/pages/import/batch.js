@@ -2,6 +2,7 @@
 
 import { RequestError } from "../../lib/api.js";
 import { messageOf } from "../../lib/ui.js";
+import { judgeFolders } from "./folders.js";
 import { upload } from "./upload.js";
 
 /** @import {Query} from "../../lib/api.js" */
@@ -40,7 +41,7 @@ export async function preview(sources, run) {
     await send("/api/v1/import/preview", file.slice(0, headBytes), { size: file.size });
     if (item.lines[0].outcome === "incomplete") await send("/api/v1/import/preview", file, { size: file.size });
   });
-  passOverDiscDocuments(items);
+  judgeFolders(items);
   for (const item of items) {
     item.isSettled = item.lines.every((line) => line.outcome === "skipped" || line.kind === "other");
   }
@@ -57,44 +58,6 @@ export async function preview(sources, run) {
 export function store(items, query, run) {
   return each(items.filter((item) => !item.isSettled), run, (item, file, send) =>
     send("/api/v1/import", file, { ...query, documents: item.onDisc && "skip" }));
-}
-
-// These mirror dicomsvc/importer/media/setting.go, because the node sees a folder's files one by one.
-const viewerFile = /\.(exe|dll|jar|inf|html?)$/i;
-const viewerFolder = /\/.*(viewer[^/]*|ihe_pdi|\.app)\//i;
-
-/**
- * Passes over the manuals and icons of a disc's viewer. Other pictures beside DICOM files fail.
- * @param {Item[]} items
- * @returns {void}
- */
-function passOverDiscDocuments(items) {
-  const folderOf = (/** @type {Item} */ { path }) => path.slice(0, path.indexOf("/") + 1);
-  const foldersWith = (/** @type {(item: Item) => boolean} */ test) => new Set(items.filter(test).map(folderOf));
-  const discs = foldersWith(({ lines }) => lines.some(({ kind }) => kind === "dicom" || kind === "directory"));
-  const viewers = foldersWith(({ path }) => viewerFile.test(path) || viewerFolder.test(path));
-  for (const item of items) {
-    item.onDisc = folderOf(item) !== "" && discs.has(folderOf(item));
-    if (item.onDisc) item.lines = item.lines.map((line) => besideImages(line, viewers.has(folderOf(item))));
-  }
-}
-
-/**
- * @param {Line} line of a file in a folder with DICOM files
- * @param {boolean} hasViewer
- * @returns {Line}
- */
-function besideImages(line, hasViewer) {
-  const { name, kind, content } = line;
-  const isPicture = content === "graphic" || content === "recording";
-  if (line.outcome === "skipped" || kind !== "document" && !isPicture) return line;
-  if (!isPicture || viewerFolder.test(name) || hasViewer && content === "graphic") {
-    return { name, kind, outcome: "skipped", reason: "A document among DICOM files. To import it, drop it by itself." };
-  }
-  return kind !== "document" ? line : {
-    name, kind: "other", outcome: "failed",
-    reason: "A picture or video among DICOM files is not stored unasked. To import it, drop it by itself.",
-  };
 }
 
 /**

@@ -7,8 +7,8 @@ import { RequestError, sessionEnded, url } from "../../lib/api.js";
  * @typedef {object} Line
  * @property {string} name
  * @property {string} outcome stored, duplicate, kept, skipped or failed; in a preview also new and incomplete
- * @property {string} [kind] dicom, document, archive, directory or other
- * @property {string} [content] graphic, recording (a photo, a scan or a video) or office
+ * @property {string} [kind] dicom, document, archive, directory, replaced or other
+ * @property {string} [content] graphic, recording (a photo, a scan or a video), office, installer or packed
  * @property {string} [reason]
  * @property {string} [warning] a DICOM file may belong to another person, viewers cannot show a
  *   document, or a DICOMDIR was not used

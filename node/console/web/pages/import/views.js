@@ -135,7 +135,20 @@ function warnings(lines, advice) {
  * @returns {Line[]} the lines with a warning that is about the file, and not about the patient
  */
 export function fileWarnings(lines) {
-  return lines.filter((line) => line.warning && line.kind !== "dicom" && line.outcome !== "failed");
+  return lines.flatMap((line) => {
+    if (line.outcome === "skipped" && mayBeThePatients(line)) {
+      return [{ ...line, warning: `Not stored. ${sentence(line.reason ?? "")}` }];
+    }
+    return line.warning && line.kind !== "dicom" && line.outcome !== "failed" ? [line] : [];
+  });
+}
+
+/**
+ * @param {Line} line
+ * @returns {boolean}
+ */
+function mayBeThePatients({ kind, content }) {
+  return content === "office" || kind === "replaced" || kind === "document" && !content;
 }
 
 /**
