@@ -80,7 +80,8 @@ func (item *Item) judge(head []byte) {
 		item.Kind, item.Err = Directory, errUnchecked
 	case detected.Is("application/vnd.ms-cab-compressed"):
 		item.Content, item.Err = Installer, errClosedArchive
-	case slices.ContainsFunc(closedTypes, detected.Is), closedName.MatchString(base), isRawDisc(head):
+	case slices.ContainsFunc(closedTypes, detected.Is), closedName.MatchString(base), isRawDisc(head),
+		hasAt(head, 0, zisofsSignature):
 		item.Err = errClosedArchive
 	case slices.Contains(openedExtensions, ext):
 		item.Err = fmt.Errorf("the name ends in %s, but the content is something else; the file may be damaged", ext)
@@ -94,6 +95,9 @@ func (item *Item) judge(head []byte) {
 		item.Skip = "not a DICOM file, a document or an archive"
 	}
 }
+
+// zisofsSignature begins a compressed file in a disc image. Linux decodes it on a mounted disc.
+const zisofsSignature = "\x37\xE4\x53\x96\xC9\xDB\xD6\x07"
 
 const officeFile = "office files are not imported; save it as PDF, and import that"
 

@@ -15,10 +15,11 @@ var errSelfExtracting = errors.New("a self-extracting archive is not opened; " +
 
 var installerName = regexp.MustCompile(`(?i)setup|install|viewer|launch|autorun|redist`)
 
-// isProgram recognizes a program for Windows or Linux, but not a library.
+// isProgram recognizes a program for Windows, Linux or macOS, but not a library.
 func isProgram(name string, head []byte) bool {
 	ext := strings.ToLower(path.Ext(name))
-	return (hasAt(head, 0, "MZ") || hasAt(head, 0, "\x7FELF")) && ext != ".dll" && ext != ".so"
+	isCode := hasAt(head, 0, "MZ") || hasAt(head, 0, "\x7FELF") || hasAt(head, 0, "\xCF\xFA\xED\xFE")
+	return isCode && ext != ".dll" && ext != ".so" && ext != ".dylib"
 }
 
 // searchProgram fails a program that carries an archive.

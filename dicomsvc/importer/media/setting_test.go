@@ -21,6 +21,7 @@ func TestAViewerExcusesOnlyItsOwnFiles(t *testing.T) {
 		fileOf("from viewer/wound.jpg", jpeg),
 		fileOf("DICOM/IM2", ""), fileOf("DICOM/IM10", padding),
 		fileOf("a.exe", program+zipped), fileOf("b.exe", program+string(sevenZip("", ""))),
+		fileOf("mac", "\xCF\xFA\xED\xFE"+padding+zipped),
 		fileOf("c.exe", program+"Rar!\x1A\x07\x00\xCF\x90\x73"+padding),
 	}
 	passing := []File{

@@ -48,6 +48,9 @@ func Identify(f File) Item {
 		return Item{File: f, Kind: Other, Err: fmt.Errorf("read the file: %w", err)}
 	}
 	item := Item{File: f, Kind: Sniff(head)}
+	if hasAt(head, 0, zipSplit) && closedName.MatchString(strings.ToLower(f.Name)) {
+		item.Kind = Other // the first of several parts
+	}
 	switch item.Kind {
 	case Directory:
 		item.Skip = "a DICOMDIR only lists other files"

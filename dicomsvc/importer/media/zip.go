@@ -17,7 +17,12 @@ import (
 
 const zipEncrypted = 1 // a bit of the general purpose flags
 
-func isZIP(head []byte) bool { return hasAt(head, 0, "PK\x03\x04") || hasAt(head, 0, "PK\x05\x06") }
+// zipSplit begins an archive that was allowed to have several parts, even if it has only one.
+const zipSplit = "PK\x07\x08PK\x03\x04"
+
+func isZIP(head []byte) bool {
+	return hasAt(head, 0, "PK\x03\x04") || hasAt(head, 0, "PK\x05\x06") || hasAt(head, 0, zipSplit)
+}
 
 func listZIP(r io.ReaderAt, size int64, budget *Budget) ([]File, error) {
 	index := &indexReader{r: r, left: indexBytesMax}
