@@ -39,11 +39,12 @@ type component struct {
 	id, h, v, quant int
 	// columns and rows are its samples; wide is how many blocks there are in a row, those that complete a unit included.
 	columns, rows, wide, high int
-	coefficients              []int16 // 64 for each block, in natural order
-	plane                     []int16 // the samples in rows of 8*wide, once they replace the coefficients
-	dc, ac                    *huffman
-	previous                  int
-	seen                      bool // in a scan
+	// plane has 64 coefficients for each block, in natural order, and later the samples in rows of
+	// 8*wide. While a scan is pending, high is cut to bandsKept bands, which are reused in turn.
+	plane    []int16
+	dc, ac   *huffman
+	previous int
+	seen     bool // in a scan
 }
 
 // jpeg decodes the JPEG processes with Huffman coding but the hierarchical ones (ISO 10918-1).
@@ -61,15 +62,20 @@ type jpeg struct {
 	scans                                int
 	jfif, transformed, plain             bool // what markers say: JFIF, which is in YCbCr; Adobe's words for YCbCr and for RGB
 
-	out     *Frame  // the samples of a lossless frame
-	decoded Format  // describes the rows of a DCT frame
-	rgbRow  []uint8 // a buffer for converting those rows to RGB, or nil if they need no conversion
+	out      *Frame  // the samples of a lossless frame
+	decoded  Format  // describes the rows of a DCT frame
+	rgbRow   []uint8 // a buffer for converting those rows to RGB, or nil if they need no conversion
+	blockRow []int16 // a buffer for the coefficients of one row of blocks
+
+	// inBands allows the decoder to leave a frame's only scan in pending, for advanceTo.
+	inBands bool
+	pending *blockScan
 }
 
 // decodeJPEG decodes a frame in any of the JPEG transfer syntaxes; the stream itself says which process it is.
 func decodeJPEG(ctx context.Context, f Format, data []byte) (*Frame, error) {
-	d, err := readJPEG(ctx, f, data)
-	if err != nil {
+	d := newJPEG(ctx, f, data)
+	if err := d.decode(); err != nil {
 		return nil, err
 	}
 	if d.kind == markSOF3 {
@@ -85,31 +91,34 @@ func decodeJPEG(ctx context.Context, f Format, data []byte) (*Frame, error) {
 	return out, nil
 }
 
-// readJPEG decodes a lossless frame whole, and a DCT frame into the planes of its components.
-func readJPEG(ctx context.Context, f Format, data []byte) (*jpeg, error) {
-	d := &jpeg{ctx: ctx, f: f, decoded: f.decoded(), in: segments{data: data}}
-	for {
+func newJPEG(ctx context.Context, f Format, data []byte) *jpeg {
+	return &jpeg{ctx: ctx, f: f, decoded: f.decoded(), in: segments{data: data}}
+}
+
+// decode decodes a lossless frame whole, and a DCT frame into the planes of its components.
+func (d *jpeg) decode() error {
+	for d.pending == nil {
 		mark, body, err := d.in.next()
 		if err != nil {
-			return nil, fmt.Errorf("JPEG: %w", err)
+			return fmt.Errorf("JPEG: %w", err)
 		}
 		if mark == markEOI {
 			break
 		}
 		if err := d.segment(mark, body); err != nil {
-			return nil, fmt.Errorf("JPEG: %w", err)
+			return fmt.Errorf("JPEG: %w", err)
 		}
 	}
 	if err := d.complete(); err != nil {
-		return nil, fmt.Errorf("JPEG: %w", err)
+		return fmt.Errorf("JPEG: %w", err)
 	}
 	if d.kind != markSOF3 {
 		if err := d.reconstruct(); err != nil {
-			return nil, err
+			return err
 		}
 		d.settleColours()
 	}
-	return d, nil
+	return nil
 }
 
 // settleColours believes the stream where it contradicts Photometric Interpretation: many encoders leave RGB there when they turn colours into YCbCr, as the
@@ -289,7 +298,7 @@ func (d *jpeg) checkPrecision() error {
 	return nil
 }
 
-// layOut sizes the components (ISO 10918-1 §A.1.1) and makes room for their coefficients.
+// layOut sizes the components (ISO 10918-1 §A.1.1).
 func (d *jpeg) layOut() error {
 	if d.kind == markSOF3 {
 		if len(d.components) > 1 && (d.maxH != 1 || d.maxV != 1) {
@@ -308,7 +317,6 @@ func (d *jpeg) layOut() error {
 		c := &d.components[i]
 		c.columns, c.rows = divUp(d.columns*c.h, d.maxH), divUp(d.rows*c.v, d.maxV)
 		c.wide, c.high = divUp(d.columns, 8*d.maxH)*c.h, divUp(d.rows, 8*d.maxV)*c.v
-		c.coefficients = make([]int16, 64*c.wide*c.high)
 	}
 	return nil
 }

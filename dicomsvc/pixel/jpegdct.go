@@ -2,45 +2,89 @@ package pixel
 
 import (
 	"fmt"
+	"slices"
 )
+
+// bandsKept covers a band and its two neighbours, from which its chrominance is interpolated. A band
+// is one row of minimum coded units.
+const bandsKept = 3
 
 // blocks decodes the blocks of a sequential or progressive scan (ISO 10918-1 §A.2, §F.2, §G.2).
 func (d *jpeg) blocks(h scanHeader, in *bits) error {
-	s := &blockScan{scanHeader: h, in: in, progressive: d.kind == markSOF2}
-	alone := len(h.components) == 1
-	across, down := divUp(d.columns, 8*d.maxH), divUp(d.rows, 8*d.maxV)
-	if alone {
-		across, down = divUp(h.components[0].columns, 8), divUp(h.components[0].rows, 8)
+	s := &blockScan{scanHeader: h, in: in, progressive: d.kind == markSOF2, untilRestart: d.restart}
+	s.across, s.down = divUp(d.columns, 8*d.maxH), divUp(d.rows, 8*d.maxV)
+	if len(h.components) == 1 {
+		s.across, s.down = divUp(h.components[0].columns, 8), divUp(h.components[0].rows, 8)
+	} else if d.inBands && d.scans == 1 && !s.progressive && len(h.components) == len(d.components) {
+		d.pending = s
 	}
-	left := d.restart
-	for y := range down {
-		if err := d.ctx.Err(); err != nil {
-			return err
+	for _, c := range h.components {
+		if d.pending != nil {
+			c.high = bandsKept * c.v
 		}
-		for x := range across {
-			if d.restart > 0 && left == 0 {
-				if err := s.again(); err != nil {
-					return err
-				}
-				left = d.restart
-			}
-			left--
-			for _, c := range h.components {
-				if alone {
-					s.block(c, x, y)
-					continue
-				}
-				for i := range c.h * c.v {
-					s.block(c, x*c.h+i%c.h, y*c.v+i/c.h)
-				}
-			}
-			if in.over() {
-				return fmt.Errorf("%w: the scan ends early or has a code that is in no table", ErrMalformed)
-			}
+		if c.plane == nil {
+			c.plane = make([]int16, 64*c.wide*c.high)
+		}
+	}
+	for ; d.pending == nil && s.done < s.down; s.done++ {
+		if err := d.readBand(s, s.done); err != nil {
+			return err
 		}
 	}
 	return nil
 }
+
+// readBand decodes the next band of a scan into band y of the planes.
+func (d *jpeg) readBand(s *blockScan, y int) error {
+	for x := range s.across {
+		if d.restart > 0 && s.untilRestart == 0 {
+			if err := s.again(); err != nil {
+				return err
+			}
+			s.untilRestart = d.restart
+		}
+		s.untilRestart--
+		for _, c := range s.components {
+			if len(s.components) == 1 {
+				s.block(c, x, y)
+				continue
+			}
+			for i := range c.h * c.v {
+				s.block(c, x*c.h+i%c.h, y*c.v+i/c.h)
+			}
+		}
+		if s.in.over() {
+			return fmt.Errorf("%w: the scan ends early or has a code that is in no table", ErrMalformed)
+		}
+	}
+	return d.ctx.Err()
+}
+
+// advanceTo decodes a pending scan until row y can be read. Earlier rows are then gone.
+func (d *jpeg) advanceTo(y int) error {
+	for s := d.pending; s != nil && s.done < min(y/(8*d.maxV)+2, s.down); s.done++ {
+		slot := s.done % bandsKept
+		for _, c := range s.components {
+			clear(c.band(slot))
+		}
+		if err := d.readBand(s, slot); err != nil {
+			return err
+		}
+		for _, c := range s.components {
+			if err := d.toSamples(c, c.band(slot)); err != nil {
+				return err
+			}
+		}
+	}
+	return d.ctx.Err()
+}
+
+func (c *component) band(i int) []int16 {
+	size := 64 * c.wide * c.v
+	return c.plane[i*size:][:size]
+}
+
+func (c *component) row(y int) []int16 { return c.plane[y%(8*c.high)*8*c.wide:][:c.columns] }
 
 // blockScan is the state of one scan of blocks.
 type blockScan struct {
@@ -48,6 +92,10 @@ type blockScan struct {
 	in          *bits
 	progressive bool
 	endRun      int // blocks still to come without further coefficients (ISO 10918-1 §G.1.2.2)
+
+	across, down int // the size of the scan, in units
+	done         int // the number of decoded bands
+	untilRestart int // the number of units before the next restart marker
 }
 
 func (s *blockScan) again() error {
@@ -59,7 +107,7 @@ func (s *blockScan) again() error {
 }
 
 func (s *blockScan) block(c *component, x, y int) {
-	b := c.coefficients[64*(y*c.wide+x):][:64]
+	b := c.plane[64*(y*c.wide+x):][:64]
 	switch {
 	case !s.progressive:
 		s.sequential(c, b)
@@ -184,30 +232,30 @@ func (d *jpeg) reconstruct() error {
 		if d.maxH%c.h != 0 || d.maxV%c.v != 0 {
 			return fmt.Errorf("%w: JPEG components in odd proportions", ErrUnsupportedSyntax)
 		}
-		if err := d.fillPlane(c); err != nil {
+		if d.pending != nil {
+			continue
+		}
+		if err := d.toSamples(c, c.plane); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fillPlane transforms a component in place, one row of blocks at a time.
-func (d *jpeg) fillPlane(c *component) error {
-	c.plane, c.coefficients = c.coefficients, nil
-	blocks := make([]int16, 64*c.wide)
+// toSamples transforms a part of a component's plane in place, one row of blocks at a time.
+func (d *jpeg) toSamples(c *component, part []int16) error {
 	pass1 := 2
 	if d.precision > 8 {
 		pass1 = 1
 	}
 	t := transform{quant: &d.quants[c.quant], pass1: pass1, center: 1 << (d.precision - 1), stride: 8 * c.wide}
-	for y := range c.high {
+	for row := range slices.Chunk(part, 64*c.wide) {
 		if err := d.ctx.Err(); err != nil {
 			return err
 		}
-		band := c.plane[y*len(blocks):]
-		copy(blocks, band)
+		d.blockRow = append(d.blockRow[:0], row...)
 		for x := range c.wide {
-			t.inverse(blocks[64*x:][:64], band[8*x:])
+			t.inverse(d.blockRow[64*x:][:64], row[8*x:])
 		}
 	}
 	return nil
@@ -280,8 +328,7 @@ func butterfly(v []int, step, shift int) {
 func (d *jpeg) upsample(to []int32, c *component, y int) {
 	h, v, n := d.maxH/c.h, d.maxV/c.v, d.f.Samples
 	smooth := h == 2 && v <= 2 && c.columns > 2
-	stride := 8 * c.wide
-	near := c.plane[y/v*stride:][:c.columns]
+	near := c.row(y / v)
 	switch {
 	case h == 1:
 		for x, sample := range near {
@@ -293,7 +340,7 @@ func (d *jpeg) upsample(to []int32, c *component, y int) {
 		}
 	case smooth:
 		other := y/v - 1 + 2*(y%v)
-		far := c.plane[min(max(other, 0), c.rows-1)*stride:][:c.columns]
+		far := c.row(min(max(other, 0), c.rows-1))
 		for x := range d.columns {
 			to[x*n] = int32(amid(near, far, x))
 		}

@@ -7,6 +7,9 @@ const (
 	// photoPixelsMax bounds a colour frame of 8 bits that is decoded row by row. Cameras and phones
 	// take up to 64 million pixels in their usual modes.
 	photoPixelsMax = 1 << 26
+	// streamedPixels is the size above which a colour JPEG frame is transcoded in bands. A whole
+	// Frame takes about 18 bytes a pixel.
+	streamedPixels = 1 << 20
 	// FrameBytesMax bounds the stored bytes of one frame that are read at once: frameSamplesMax of 32 bits.
 	FrameBytesMax = 4 * frameSamplesMax
 	// frameBytesUsual is how much memory is taken for a frame before its bytes are there: enough for 512 x 512 pixels of 16 bits, as CT and MR have.

@@ -130,7 +130,7 @@ func (im *Image) WriteNative(ctx context.Context, w io.Writer) error {
 	var buf []byte
 	written, bit := int64(0), 0
 	for i := range im.Len() {
-		if im.Format.isLargePhoto() {
+		if im.isStreamed() {
 			if err := im.writePhoto(ctx, w, i); err != nil {
 				return err
 			}

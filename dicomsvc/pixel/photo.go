@@ -25,21 +25,51 @@ func (im *Image) jpegRows(ctx context.Context, i int, buf *bytes.Buffer) (*rows,
 	if err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)
 	}
-	d, err := readJPEG(ctx, im.Format, data)
-	if err != nil {
+	d := newJPEG(ctx, im.Format, data)
+	if err := d.decode(); err != nil {
 		return nil, fmt.Errorf("frame %d: %w", i+1, err)
 	}
+	return d.pixelRows(), nil
+}
+
+func (d *jpeg) pixelRows() *rows {
 	if d.kind == markSOF3 {
-		return d.out.rows(), nil
+		return d.out.rows()
 	}
 	row := make([]int32, d.columns*d.f.Samples)
-	return &rows{Format: d.decoded, row: func(y int) []int32 { d.read(row, y); return row }}, nil
+	return &rows{Format: d.decoded, row: func(y int) []int32 { d.read(row, y); return row }}
+}
+
+// isStreamed reports whether frames are decoded while they are written. Any number of retrievals
+// may do so at once, and a slow receiver then holds little more than the compressed frame.
+func (im *Image) isStreamed() bool {
+	f := im.Format
+	return f.isLargePhoto() ||
+		isJPEG(im.src.Syntax) && f.Samples == 3 && f.BitsAllocated == 8 && f.Rows*f.Columns > streamedPixels
+}
+
+// rowsInOrder opens frame i for one pass from top to bottom. Call advanceTo before each row.
+func (im *Image) rowsInOrder(ctx context.Context, i int) (f *rows, advanceTo func(y int) error, err error) {
+	if !isJPEG(im.src.Syntax) {
+		f, err = im.rows(ctx, i, new(bytes.Buffer))
+		return f, func(int) error { return ctx.Err() }, err
+	}
+	data, _, err := im.bytes(i)
+	if err != nil {
+		return nil, nil, fmt.Errorf("frame %d: %w", i+1, err)
+	}
+	d := newJPEG(ctx, im.Format, data)
+	d.inBands = true
+	if err := d.decode(); err != nil {
+		return nil, nil, fmt.Errorf("frame %d: %w", i+1, err)
+	}
+	return d.pixelRows(), d.advanceTo, nil
 }
 
 // NativeFrame returns the bytes of frame i, from 0, in NativeFormat and Little Endian. Unlike
 // Native, it also decodes large photos.
 func (im *Image) NativeFrame(ctx context.Context, i int) ([]byte, error) {
-	if im.Format.isLargePhoto() {
+	if im.isStreamed() {
 		out := bytes.NewBuffer(make([]byte, 0, im.Format.SamplesPerFrame()))
 		err := im.writePhoto(ctx, out, i)
 		return out.Bytes(), err
@@ -51,17 +81,17 @@ func (im *Image) NativeFrame(ctx context.Context, i int) ([]byte, error) {
 	return frame.AppendNative(nil), nil
 }
 
-// writePhoto writes frame i of a large photo in NativeFormat.
+// writePhoto writes frame i of a photo in NativeFormat.
 func (im *Image) writePhoto(ctx context.Context, w io.Writer, i int) error {
-	f, err := im.rows(ctx, i, new(bytes.Buffer))
+	f, advanceTo, err := im.rowsInOrder(ctx, i)
 	if err != nil {
 		return err
 	}
 	toRGB := im.lossyColours() && f.Format.Photometric == YBRFull
 	out, row := bufio.NewWriterSize(w, frameBytesUsual), make([]byte, 3*f.Format.Columns)
 	for y := range f.Format.Rows {
-		if err := ctx.Err(); err != nil {
-			return err
+		if err := advanceTo(y); err != nil {
+			return fmt.Errorf("frame %d: %w", i+1, err)
 		}
 		if toRGB {
 			f.Format.ybr(row, f.row(y))
