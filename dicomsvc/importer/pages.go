@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/wrap"
 )
 
@@ -53,6 +54,11 @@ func (r *run) storePage(ctx context.Context, o *wrap.Object, result *Result) err
 	if err != nil {
 		return err
 	}
+	if held.instance != nil {
+		if err := r.checkUnmoved(ctx, o.SOPInstanceUID); err != nil {
+			return err
+		}
+	}
 	if old := held.instance; r.preview || old != nil { // the UID stands for the content and the target
 		result.Outcome, result.Warning = held.outcome(), o.Warning()
 		if old != nil && (old.SOPClassUID != o.SOPClassUID || old.TransferSyntaxUID != o.TransferSyntaxUID) {
@@ -71,6 +77,20 @@ func (r *run) storePage(ctx context.Context, o *wrap.Object, result *Result) err
 	}, result)
 	if err == nil {
 		result.Warning = o.Warning()
+	}
+	return err
+}
+
+// checkUnmoved fails if a correction has given an earlier import of the file to another patient.
+// The file is then no duplicate, because the chosen patient does not have it.
+func (r *run) checkUnmoved(ctx context.Context, uid string) error {
+	shown, err := r.cfg.Catalog.ServedAs(ctx, uid)
+	switch {
+	case status.IsNotFound(err): // stored a moment ago
+		return nil
+	case err == nil && shown.Amendment != nil && shown.Whose.Patient != r.target.key:
+		return errors.New("an earlier import of this file was moved to another patient; " +
+			"check whose it is, and undo the move or import it into another study")
 	}
 	return err
 }
