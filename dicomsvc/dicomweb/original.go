@@ -31,7 +31,32 @@ func sendOriginal(s *Server, w http.ResponseWriter, r *request) *problem {
 	if !ok {
 		return newProblem(http.StatusNotFound, "the instance holds no imported file", "retrieve the instance itself, or its /rendered resource")
 	}
+	if bad := checkPages(s, r, wrap.LaterPages(header)); bad != nil {
+		return bad
+	}
 	return sendWrapped(s, w, r, in, file)
+}
+
+// checkPages refuses a file unless the caller may retrieve all of its pages. A page may have been
+// rejected because it is another patient's.
+func checkPages(s *Server, r *request, uids []string) *problem {
+	missing := len(uids)
+	if missing == 0 {
+		return nil
+	}
+	selection := r.selection()
+	selection.SOPInstanceUIDs = uids
+	for _, err := range s.archive.Instances(r.Context(), r.who, selection) {
+		if err != nil {
+			return failure(err)
+		}
+		missing--
+	}
+	if missing > 0 {
+		return newProblem(http.StatusNotFound, "the imported file has a page that was rejected, deleted or not stored",
+			"retrieve the /rendered resource of the other pages, or have the page restored")
+	}
+	return nil
 }
 
 func firstHeader(s *Server, r *request, of query.Selection) (*retrieve.Instance, *dicom.Dataset, *problem) {

@@ -10,14 +10,16 @@ import (
 	"strings"
 	"testing"
 
+	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/wrap"
+	"osteon/raft/catalog"
 )
 
 // TestOriginal stores wrapped files in a real archive, and downloads each as it was.
 func TestOriginal(t *testing.T) {
 	t.Parallel()
-	s, _ := newRealService(t)
+	s, archive := newRealService(t)
 	read := func(name string) []byte {
 		b, err := os.ReadFile("../wrap/testdata/" + name)
 		if err != nil {
@@ -70,6 +72,18 @@ func TestOriginal(t *testing.T) {
 		}
 		if c.rendered != "" {
 			s.get(t, url+"/rendered", "Accept", c.rendered).want(t, 200)
+		}
+		if o.Pages() > 1 { // the file must not bring a rejected page back
+			admin := catalog.Principal{Kind: catalog.PrincipalPerson, Name: "admin socket"}
+			page := curate.Removal{
+				Study: o.StudyInstanceUID, Series: o.SeriesInstanceUID,
+				Instances: []string{o.Page(2).SOPInstanceUID},
+			}
+			if err := archive.Curation().Reject(t.Context(), admin, page, "113037"); err != nil {
+				t.Fatal(err)
+			}
+			s.get(t, url+"/original").want(t, 404)
+			s.get(t, instanceURL("", page.Study, page.Series, o.SOPInstanceUID)+"/original").want(t, 404)
 		}
 	}
 }

@@ -12,6 +12,8 @@ const (
 	titleBytesMax = 64
 	// cdaHeaderBytesMax bounds the search for the ID and the title of a CDA document.
 	cdaHeaderBytesMax = 1 << 20
+	// exifBytesMax is how much EXIF data of a PNG file is read. A JPEG file can hold no more.
+	exifBytesMax = 64 << 10
 	// decodedPixelsMax bounds a picture that is decoded. It is the largest frame that package pixel
 	// renders. Decoding takes 1 to 8 bytes a pixel, and up to 24 for a progressive JPEG.
 	decodedPixelsMax = 1 << 26

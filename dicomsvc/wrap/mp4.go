@@ -79,8 +79,10 @@ func readMP4(kind Kind, file *io.SectionReader) (movie, error) {
 	var m movie
 	r := &boxReader{kind: kind, file: file}
 	var index box
+	hasData := false
 	for _, b := range r.children(box{end: file.Size()}) {
 		m.fragmented = m.fragmented || b.name == "moof"
+		hasData = hasData || b.name == "mdat"
 		if b.name == "moov" {
 			index = b
 		}
@@ -101,6 +103,8 @@ func readMP4(kind Kind, file *io.SectionReader) (movie, error) {
 		return m, damaged(kind, "it has no index, as when a recording was interrupted")
 	case !m.video:
 		return m, fmt.Errorf("%w: this %s file holds no video", ErrUnknown, kind)
+	case !hasData && !m.fragmented:
+		return m, damaged(kind, "it was cut short, or its frames lie in another file")
 	}
 	return m, nil
 }

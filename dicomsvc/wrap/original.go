@@ -21,6 +21,7 @@ const (
 	lengthTag              = privateGroup | 0x1003
 	fileTag                = privateGroup | 0x1004
 	firstPageTag           = privateGroup | 0x1005
+	pagesTag               = privateGroup | 0x1006
 )
 
 // Place says which attribute of an object holds the original file.
@@ -55,6 +56,10 @@ func noteOriginal(d *dicom.Dataset, name string, kind Kind, size int64) {
 	d.Set(dicom.Element{Tag: lengthTag, VR: dicom.UL, Value: binary.LittleEndian.AppendUint32(nil, uint32(size))})
 }
 
+func notePages(d *dicom.Dataset, pages int) {
+	d.Set(dicom.Element{Tag: pagesTag, VR: dicom.US, Value: binary.LittleEndian.AppendUint16(nil, uint16(pages))})
+}
+
 func noteFirstPage(d *dicom.Dataset, uid string) {
 	setText(d, creatorTag, dicom.LO, creator)
 	setText(d, firstPageTag, dicom.UI, uid+"\x00"[:len(uid)%2])
@@ -83,6 +88,18 @@ func FirstPage(header *dicom.Dataset) string {
 		return ""
 	}
 	return privateText(header, firstPageTag)
+}
+
+// LaterPages returns the SOP Instance UIDs of the other pages, if the header is that of a first page.
+func LaterPages(header *dicom.Dataset) (uids []string) {
+	pages := privateValue(header, pagesTag)
+	if privateText(header, creatorTag) != creator || len(pages) != 2 {
+		return nil
+	}
+	for n := 2; n <= int(binary.LittleEndian.Uint16(pages)); n++ {
+		uids = append(uids, pageUID(header.String(dicom.SOPInstanceUID), n))
+	}
+	return uids
 }
 
 // Find returns where the original file lies in an object with this header and transfer syntax. It

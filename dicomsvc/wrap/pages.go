@@ -23,12 +23,16 @@ func (o *Object) Page(n int) *Object {
 	}
 	d := o.common.Clone()
 	o.identify(d)
-	d.SetStrings(dicom.SOPInstanceUID, dicom.DeriveUID("wrapped page", o.SOPInstanceUID, strconv.Itoa(n)))
+	d.SetStrings(dicom.SOPInstanceUID, pageUID(o.SOPInstanceUID, n))
 	d.SetInt(dicom.InstanceNumber, n)
 	noteFirstPage(d, o.SOPInstanceUID)
 	page := &Object{Kind: o.Kind, content: describePage(d, o.pages[n-1])}
 	page.setHeader(d)
 	return page
+}
+
+func pageUID(first string, n int) string {
+	return dicom.DeriveUID("wrapped page", first, strconv.Itoa(n))
 }
 
 // readPages lists the pages of a TIFF file, and refuses a file that would expand too far.
@@ -82,7 +86,7 @@ func describePage(d *dicom.Dataset, p *tiff.Page) content {
 	if p.IsJPEG() {
 		markLossy(d, "ISO_10918_1")
 	}
-	return describeDecoded(d, r, orientation(p.Orientation), func() (image.Image, string, error) {
+	c := describeDecoded(d, r, orientation(p.Orientation), func() (image.Image, string, error) {
 		m, lost, err := p.Decode()
 		if lost == 0 {
 			return m, "", err
@@ -90,4 +94,8 @@ func describePage(d *dicom.Dataset, p *tiff.Page) content {
 		const format = "the fax has garbled lines (%d of %d); check that the page is legible"
 		return m, fmt.Sprintf(format, lost, p.Height), err
 	})
+	if n := p.GrayChannels(); n > 1 {
+		c.warning = fmt.Sprintf("viewers show only the first of %d channels; %s", n, convertPicture)
+	}
+	return c
 }

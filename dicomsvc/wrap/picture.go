@@ -110,7 +110,34 @@ func describePNG(d *dicom.Dataset, file *io.SectionReader) (content, error) {
 	if !r.decodable() {
 		return describeRaw(d, r.excess(), shrinkPicture), nil
 	}
-	return describeDecoded(d, r, upright, decodeWith(png.Decode, file)), nil
+	turn, isAnimated := readPNGChunks(bufio.NewReaderSize(whole(file), exifBytesMax))
+	c := describeDecoded(d, r, turn, decodeWith(png.Decode, file))
+	if isAnimated {
+		c.warning = "viewers show only the first frame of the animation; " + convertVideo
+	}
+	return c, nil
+}
+
+// readPNGChunks reads the chunks before the pixels. It leaves damage for the decoder to report.
+func readPNGChunks(in *bufio.Reader) (turn orientation, isAnimated bool) {
+	const signatureBytes, checksumBytes = 8, 4
+	turn = upright
+	var head [8]byte
+	for skip := signatureBytes; ; {
+		in.Discard(skip)
+		if _, err := io.ReadFull(in, head[:]); err != nil || string(head[4:]) == "IDAT" {
+			return turn, isAnimated
+		}
+		size := int(binary.BigEndian.Uint32(head[:]))
+		switch string(head[4:]) {
+		case "acTL":
+			isAnimated = true
+		case "eXIf":
+			body, _ := in.Peek(min(size, exifBytesMax))
+			turn = parseEXIF(body).turn
+		}
+		skip = size + checksumBytes
+	}
 }
 
 // describeBMP decodes a Windows bitmap.

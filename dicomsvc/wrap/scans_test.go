@@ -2,8 +2,10 @@ package wrap
 
 import (
 	"bytes"
+	"compress/zlib"
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"image"
 	"io"
 	"maps"
@@ -137,6 +139,14 @@ func runsOf(bits uint32, runs string) []byte {
 	return append(must(binary.Append([]byte("BM"), binary.LittleEndian, header)), runs...)
 }
 
+// pngWith returns a black and a white pixel, with one more chunk after the header.
+func pngWith(name, data string) []byte {
+	file := pngOf(&image.Gray{Pix: []byte{0, 255}, Stride: 2, Rect: image.Rect(0, 0, 2, 1)})
+	chunk := append(binary.BigEndian.AppendUint32(nil, uint32(len(data))), name+data...)
+	chunk = binary.BigEndian.AppendUint32(chunk, crc32.ChecksumIEEE(chunk[4:]))
+	return slices.Insert(file, 33, chunk...)
+}
+
 func TestOddPictures(t *testing.T) {
 	const line, row = "\x00\x01", "\x7C" // the end of a line; two white and two black pixels
 	black := string(jpegOf(image.NewGray(image.Rect(0, 0, 2, 1))))
@@ -148,6 +158,12 @@ func TestOddPictures(t *testing.T) {
 		"turned":          {tiffOf("\x80", tags{256: 3, 257: 1, 274: 8}), ". . #", ""},
 		"thumbnail first": {tiffOf("\x80", tags{254: 1, 256: 1, 257: 1}, tags{256: 4, 257: 1}), "#...", ""},
 		"Huffman":         {tiffOf(row+"\xB0", tags{256: 4, 257: 2, 259: 2}), "..## ....", ""},
+		"RGB by default":  {tiffOf("\xFF\x00\x00", tags{256: 1, 257: 1, 258: 8, 277: 3}), ". # #", ""},
+		"channels": {
+			tiffOf("\xFF\x00\x00", tags{256: 1, 257: 1, 258: 8, 262: 1, 277: 3}), ".", "first of 3 channels",
+		},
+		"turned PNG":   {pngWith("eXIf", string(withEXIF([]byte(black), 6)[12:88])), "# .", ""},
+		"animated PNG": {pngWith("acTL", "\x00\x00\x00\x02\x00\x00\x00\x00"), "#.", "animation"},
 		"noise": {
 			tiffOf(line+row+line+"\xFF"+line+"\xB0", tags{256: 4, 257: 3, 259: 3}),
 			"..## ..## ....", "garbled lines (1 of 3)",
@@ -206,6 +222,37 @@ func TestLargePhotosAreTurnedOrWarnedOf(t *testing.T) {
 		o := must(objectOf(withEXIF(file, 6)))
 		if got, _ := o.Header.Int(dicom.Columns); got != c.wantColumns || (o.Warning() != "") != c.warns {
 			t.Errorf("%+v: got %d columns and the warning %q", c, got, o.Warning())
+		}
+	}
+}
+
+func TestPagesKeepTheirProportions(t *testing.T) {
+	for _, c := range []struct{ x, y, columns, rows int }{
+		{204, 196, 6, 6}, {204, 391, 12, 6}, {400, 300, 6, 8}, {200, 240, 7, 6}, {0, 0, 6, 6}, {72, 1, 6, 6},
+	} {
+		file := tiffOf("pixels", tags{256: 6, 257: 6, 282: 8, 283: 16})
+		binary.LittleEndian.PutUint32(file[8:], uint32(c.x))
+		binary.LittleEndian.PutUint32(file[16:], uint32(c.y))
+		d, pixels := pixelsOf(t, file)
+		if columns, _ := d.Int(dicom.Columns); columns != c.columns || len(pixels) != c.columns*c.rows {
+			t.Errorf("%+v: got %d x %d", c, columns, len(pixels)/columns)
+		}
+	}
+}
+
+func TestHiddenDamageIsRefused(t *testing.T) {
+	var strip strings.Builder
+	w := must(zlib.NewWriterLevel(&strip, zlib.NoCompression))
+	must(io.WriteString(w, "pixels"))
+	must(0, w.Close())
+	changed := strings.Replace(strip.String(), "pixels", "pixEls", 1)
+	movie := must(os.ReadFile("testdata/h264.mov"))
+	for name, file := range map[string][]byte{
+		"a changed bit in Deflate": tiffOf(changed, tags{256: 3, 257: 2, 258: 8, 259: 8}),
+		"a movie without its data": bytes.Replace(movie, []byte("mdat"), []byte("free"), 1),
+	} {
+		if _, _, err := wrapped(patient, "a", file); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%s: got %v, want ErrDamaged", name, err)
 		}
 	}
 }

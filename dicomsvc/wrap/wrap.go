@@ -9,6 +9,7 @@
 //	(7FD1,xx02) CS  the Kind
 //	(7FD1,xx03) UL  the file's length, without DICOM's padding
 //	(7FD1,xx04) OB  the file, if no standard attribute holds it
+//	(7FD1,xx06) US  the number of pages, if there are several
 //
 // Each page of a TIFF file becomes an object, and only the first holds the file. The block of a
 // later page has one attribute instead:
@@ -104,6 +105,9 @@ func New(target Target, name string, file io.ReaderAt, size int64) (*Object, err
 	o.identify = func(d *dicom.Dataset) { target.complete(d, hex.EncodeToString(digest.Sum(nil))) }
 	o.identify(d)
 	noteOriginal(d, name, o.Kind, size)
+	if o.Pages() > 1 {
+		notePages(d, o.Pages())
+	}
 	o.setHeader(d)
 	return o, nil
 }

@@ -35,13 +35,29 @@ func (d *decoder) openBlock(i int, visible image.Point) (rowFunc, error) {
 	case packBits:
 		in = &packBitsReader{in: bufio.NewReader(in)}
 	case deflate, oldDeflate:
-		var err error
-		if in, err = zlib.NewReader(in); err != nil {
-			return nil, err
-		}
+		return d.openDeflate(in, visible.Y)
 	}
 	return func(row []byte) error {
 		_, err := io.ReadFull(in, row)
+		return err
+	}, nil
+}
+
+// openDeflate verifies the block's checksum with the last of its rows. It accepts a block without one.
+func (d *decoder) openDeflate(stored io.Reader, rows int) (rowFunc, error) {
+	in, err := zlib.NewReader(stored)
+	if err != nil {
+		return nil, err
+	}
+	return func(row []byte) error {
+		rows--
+		if _, err := io.ReadFull(in, row); err != nil || rows > 0 {
+			return err
+		}
+		_, err := io.Copy(io.Discard, io.LimitReader(in, int64(d.blockHeight*len(row)+surplusBytesMax)))
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil
+		}
 		return err
 	}, nil
 }

@@ -21,4 +21,8 @@ const (
 	scansMax = 20
 	// stretchMax bounds the ratio of the two resolutions. A standard fax has 2.
 	stretchMax = 4
+	// stretchTolerance is how far that ratio is rounded to a whole number. A fax is 4 % off.
+	stretchTolerance = 0.07
+	// surplusBytesMax is how far beyond its size a damaged Deflate block is read to find its checksum.
+	surplusBytesMax = 1 << 10
 )

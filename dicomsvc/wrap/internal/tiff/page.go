@@ -61,6 +61,11 @@ func newPage(f *file, d directory) *Page {
 		samples:     d.first(tagSamples, max(1, len(d[tagBits]))), planes: 1,
 		offsets: d[tagStripOffsets], lengths: d[tagStripBytes],
 	}
+	if d[tagPhotometric] == nil && p.samples >= 3 {
+		p.photometric = rgb
+	} else if d[tagPhotometric] == nil && p.Bits > 1 {
+		p.photometric = blackIsZero
+	}
 	if p.Orientation < 1 || p.Orientation > 8 {
 		p.Orientation = 1
 	}
@@ -91,6 +96,18 @@ func (p *Page) useJPEGStream() {
 // IsGray reports whether the page has no colours.
 func (p *Page) IsGray() bool { return p.photometric <= blackIsZero }
 
+// GrayChannels returns how many gray pictures the page holds, as a microscope writes them. Decode
+// returns only the first.
+func (p *Page) GrayChannels() int {
+	switch {
+	case !p.IsGray():
+		return 0
+	case p.fields.first(tagExtraSamples, 0) != 0: // an alpha channel
+		return p.samples - 1
+	}
+	return p.samples
+}
+
 // IsJPEG reports whether the page was compressed with JPEG, and so with loss.
 func (p *Page) IsJPEG() bool { return p.compression == oldJPEG || p.compression == newJPEG }
 
@@ -112,8 +129,11 @@ func (p *Page) SquareSize() (width, height int) {
 		return p.Width, p.Height
 	}
 	stretch := func(side int, by float64) int {
-		if halves := math.Round(2 * by); halves > 2 && halves <= 2*stretchMax {
-			return side * int(halves) / 2
+		if whole := math.Round(by); math.Abs(by/whole-1) < stretchTolerance {
+			by = whole
+		}
+		if by > 1 && by <= stretchMax {
+			return int(math.Round(float64(side) * by))
 		}
 		return side
 	}
