@@ -82,6 +82,9 @@ func (c idpAddCmd) Run(ctx context.Context, g *Globals) error {
 		return err
 	}
 	credential.WarnOfSpaces(g.stderr, c.SecretFile, request.Secret)
+	for _, m := range request.Groups {
+		warnOfCommas(g.stderr, m.Grant.Issuers)
+	}
 	client, err := g.admin()
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ type tokenCreateCmd struct {
 	HTTP   bool           `name:"http" help:"Create a bearer token for HTTP and DICOMweb. Requires --name and --role."`
 	Name   string         `help:"Name of the person or system that uses the HTTP token. Audit records show this name."`
 	Role   []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, clinician, curator, operator, auditor, admin (everything)." values:"read,store,clinician,curator,operator,auditor,admin"`
-	Issuer []string       `help:"Limit the HTTP token to patients with these Issuers of Patient ID, separated by commas. Put a backslash before a comma within an issuer. Default: all patients." placeholder:"ISSUER"`
+	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
 	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
 
 	FollowLinks bool `help:"Let a search of the HTTP token for one patient also find the studies of linked identities."`
@@ -65,7 +65,11 @@ func (c tokenCreateCmd) Run(ctx context.Context, g *Globals) error {
 }
 
 func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admin.Client) error {
-	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: c.Issuer, FollowLinks: c.FollowLinks}
+	issuers, err := parseIssuers(g.stderr, c.Issuer)
+	if err != nil {
+		return err
+	}
+	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: issuers, FollowLinks: c.FollowLinks}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
 			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)

@@ -26,15 +26,34 @@ type userCmd struct {
 type grantFlags struct {
 	Role   []string `help:"Roles, separated by commas: clinician, curator, operator, auditor, admin." values:"clinician,curator,operator,auditor,admin"`
 	Site   []string `help:"Limit the roles to studies that arrived at these sites. Default: all sites." placeholder:"SITE"`
-	Issuer []string `help:"Limit the roles to patients with these Issuers of Patient ID, separated by commas. Put a backslash before a comma within an issuer. Default: all patients." placeholder:"ISSUER"`
+	Issuer []string `help:"Limit the roles to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
 	View   []string `help:"Limit the roles to matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
 }
 
-func (f grantFlags) grants() (grants []role.Grant) {
-	for _, word := range f.Role {
-		grants = append(grants, role.Grant{Role: role.Role(word), Sites: f.Site, Issuers: f.Issuer, View: f.View})
+func (f grantFlags) grants(warnings io.Writer) (grants []role.Grant, _ error) {
+	issuers, err := parseIssuers(warnings, f.Issuer)
+	if err != nil {
+		return nil, err
 	}
-	return grants
+	for _, word := range f.Role {
+		grants = append(grants, role.Grant{Role: role.Role(word), Sites: f.Site, Issuers: issuers, View: f.View})
+	}
+	return grants, nil
+}
+
+func parseIssuers(warnings io.Writer, texts []string) ([]string, error) {
+	issuers, err := role.ParseIssuers(texts)
+	warnOfCommas(warnings, issuers)
+	return issuers, err
+}
+
+func warnOfCommas(w io.Writer, issuers []string) {
+	for _, issuer := range issuers {
+		if strings.Contains(issuer, ", ") {
+			fmt.Fprintf(w, "warning: %q counts as one issuer; "+
+				"for several, repeat --issuer or ;issuer=\n", issuer)
+		}
+	}
 }
 
 type userAddCmd struct {
@@ -48,11 +67,15 @@ func (c userAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 	if len(c.Grants.Role) == 0 {
 		return fmt.Errorf("%w: a user needs --role, such as --role clinician", term.ErrUsage)
 	}
+	grants, err := c.Grants.grants(g.stderr)
+	if err != nil {
+		return err
+	}
 	password, err := credential.NewPassword(ctx, g.stderr, c.PasswordFile)
 	if err != nil {
 		return err
 	}
-	u, err := client.AddUser(ctx, people.NewUser{Name: c.Name, Password: password, Grants: c.Grants.grants(), TOTP: c.TOTP})
+	u, err := client.AddUser(ctx, people.NewUser{Name: c.Name, Password: password, Grants: grants, TOTP: c.TOTP})
 	return printUser(g, u, err)
 }
 
@@ -68,7 +91,11 @@ func (c userSetCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 	if f := c.Grants; len(f.Role) == 0 && len(f.Site)+len(f.Issuer)+len(f.View) > 0 {
 		return fmt.Errorf("%w: roles and limits are replaced together: add --role", term.ErrUsage)
 	}
-	change := people.UserChange{Grants: c.Grants.grants()}
+	grants, err := c.Grants.grants(g.stderr)
+	if err != nil {
+		return err
+	}
+	change := people.UserChange{Grants: grants}
 	if c.TOTP || c.NoTOTP {
 		change.TOTP = &c.TOTP
 	}

@@ -27,6 +27,10 @@ func TestUserAndSessionCommands(t *testing.T) {
 	want(exitUsage, "--role", "user add alice --password-file FILE")
 	want(exitUsage, "--password-file", "user add alice --role clinician")
 	want(exitOK, "clinician (sites a)", "user add alice --role clinician --site a --password-file FILE")
+	for _, command := range []string{"user set alice", "token create --http --name viewer"} {
+		want(exitUsage, "want an Issuer", command+" --role clinician --issuer=")
+		want(exitUsage, "repeat --issuer", command+" --role clinician --issuer NORTH,SOUTH")
+	}
 	want(exitUsage, "exists", "user add Alice --role admin --password-file FILE")
 	want(exitOK, "local user", "user show alice")
 	want(exitNotFound, "osteon user list", "user show bob")

@@ -70,7 +70,7 @@ func (p *provider) lookUp(ctx context.Context, user string, now time.Time, repor
 		return err
 	}
 	found, err := p.directory.accountOf(ctx, entry)
-	return cmp.Or(checkState(entry, now), err, p.describe(found, report))
+	return cmp.Or(checkState(entry, now), err, found.ambiguity(), p.describe(found, report))
 }
 
 // TestToken tests an OpenID provider, and checks an access token as a request with it is checked.

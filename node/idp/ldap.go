@@ -48,6 +48,8 @@ type directory struct {
 type account struct {
 	name   string
 	groups []string
+	// namesakes are further groups of a directory's user. They match only a mapping by DN.
+	namesakes []string
 	// noGroups explains why an OpenID provider has not stated the groups.
 	noGroups *people.Refusal
 	// refreshToken is set if an OpenID provider gave one at the sign-in.

@@ -69,12 +69,16 @@ func (s script) serve(conn net.Conn) {
 }
 
 func (s script) registry(t *testing.T) *Registry {
+	return s.registryOf(t, ldapRecord("ldap://127.0.0.1"))
+}
+
+func (s script) registryOf(t *testing.T, rec record) *Registry {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		client, server := net.Pipe()
 		go s.serve(server) // ends when the client closes
 		return client, nil
 	}
-	return NewRegistry(new(memoryCatalog).put(t, ldapRecord("ldap://127.0.0.1")), config.Env{Dial: dial})
+	return NewRegistry(new(memoryCatalog).put(t, rec), config.Env{Dial: dial})
 }
 
 func bobIn(domain, control string, more values) *ldap.Entry {
@@ -124,8 +128,42 @@ func TestNamesakesInAForestAreTwoUsers(t *testing.T) {
 		}
 	}
 	got, err := r.Disabled(t.Context(), "corp", []string{"bob", "bob@east.example.org", "bob@west.example.org", "gone"})
-	if err != nil || len(got) != 2 || got["gone"] == "" || got["bob@west.example.org"] == "" {
+	if err != nil || len(got) != 2 || got["gone"] != people.ReasonMissing || got["bob@west.example.org"] == "" {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestAGroupsNamesakeGivesNoRole(t *testing.T) {
+	const root = "dc=example,dc=org"
+	const staff, bobsGroup = "ou=staff," + root, "cn=admins,ou=lab," + root
+	groups := []*ldap.Entry{ldap.NewEntry(bobsGroup, nil), ldap.NewEntry("CN=Admins,"+staff, nil)}
+	for _, bob := range []*ldap.Entry{
+		bobIn(staff, "512", values{}), ldap.NewEntry("uid=bob,"+staff, values{"uid": {"bob"}}),
+	} {
+		for _, c := range []struct {
+			mapped        string
+			groups, roles int
+		}{{"admins", 1, 1}, {"admins", 2, 0}, {bobsGroup, 2, 1}} {
+			rec := ldapRecord("ldap://127.0.0.1")
+			rec.LDAP.BaseDN, rec.Groups = staff, []Mapping{{c.mapped, testGroups[1].Grant}}
+			r := script(func(base, filter, attribute string) ([]*ldap.Entry, int) {
+				switch {
+				case attribute == "memberOf", filter == anyEntry, strings.Contains(filter, bobsGroup):
+					return []*ldap.Entry{bob}, 0
+				case base != root:
+					return nil, 0
+				case strings.Contains(filter, bob.DN):
+					return groups[:1], 0
+				}
+				return groups[:c.groups], 0
+			}).registryOf(t, rec)
+			id, err := r.CheckPassword(t.Context(), "corp", "bob", "password")
+			report, _ := r.Test(t.Context(), "corp", "bob")
+			explained := strings.Contains(strings.Join(report.Problems, ""), "whole DN")
+			if err != nil || len(id.Groups) != c.roles || explained != (c.roles == 0) {
+				t.Errorf("%s, %+v: got %q, %v, %q", bob.DN, c, id.Groups, err, report.Problems)
+			}
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package idp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,9 @@ import (
 
 const (
 	// inChain is the matching rule that follows nested groups.
-	inChain = ":1.2.840.113556.1.4.1941:"
+	inChain  = ":1.2.840.113556.1.4.1941:"
+	anyGroup = "(|(objectClass=group)(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)" +
+		"(objectClass=posixGroup)(member=*)(uniqueMember=*))"
 	// groupsMax bounds the groups of one user.
 	groupsMax = 16384
 	// These are flags in Active Directory's groupType.
@@ -24,17 +27,17 @@ func (d *directory) accountOf(ctx context.Context, user *ldap.Entry) (account, e
 	found := account{name: d.nameOf(user)}
 	found.groups, _ = memberOf(user)
 	err := d.ask(ctx, func(conn *ldap.Conn) (err error) {
-		found.groups, err = d.groupsOf(conn, user)
+		found.groups, found.namesakes, err = d.groupsOf(conn, user)
 		return err
 	})
 	return found, err
 }
 
 // groupsOf returns distinguished names. With an error, it returns the groups found so far.
-func (d *directory) groupsOf(conn *ldap.Conn, user *ldap.Entry) ([]string, error) {
+func (d *directory) groupsOf(conn *ldap.Conn, user *ldap.Entry) (groups, namesakes []string, _ error) {
 	groups, err := directGroups(conn, user)
 	if err != nil {
-		return groups, err
+		return groups, nil, err
 	}
 	var more []string
 	if isActiveDirectory(user) {
@@ -42,9 +45,57 @@ func (d *directory) groupsOf(conn *ldap.Conn, user *ldap.Entry) ([]string, error
 	} else {
 		more, err = d.listingGroups(conn, user)
 	}
-	groups = append(groups, more...)
+	isDirect := membership(groups)
+	for _, group := range slices.DeleteFunc(more, isDirect) {
+		switch isNamesake, failed := d.isNamesake(conn, group); {
+		case failed != nil:
+			err = cmp.Or(err, failed)
+		case isNamesake:
+			namesakes = append(namesakes, group)
+		default:
+			groups = append(groups, group)
+		}
+	}
 	slices.Sort(groups)
-	return slices.Compact(groups), err
+	return slices.Compact(groups), namesakes, err
+}
+
+// isNamesake reports whether a group outside the base DN shares a mapped name with another group.
+// The admin may have meant the other group.
+func (d *directory) isNamesake(conn *ldap.Conn, group string) (bool, error) {
+	if !d.mapsByName(group) {
+		return false, nil
+	}
+	base, err1 := ldap.ParseDN(d.BaseDN)
+	dn, err2 := ldap.ParseDN(group)
+	if err := cmp.Or(err1, err2); err != nil || base.EqualFold(dn) || base.AncestorOfFold(dn) {
+		return false, err
+	}
+	name := shortName(group)
+	result, err := d.searchDomain(conn, "(&"+equals("cn", name)+anyGroup+")", noAttributes)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(result.Entries, func(other *ldap.Entry) bool {
+		return !strings.EqualFold(other.DN, group) && strings.EqualFold(shortName(other.DN), name)
+	}), nil
+}
+
+// mapsByName reports whether a mapping has the short name of a group.
+func (d *directory) mapsByName(group string) bool {
+	name := strings.ToLower(shortName(group))
+	return slices.ContainsFunc(d.mappings, func(m Mapping) bool { return strings.ToLower(m.Group) == name })
+}
+
+// ambiguity explains why a namesake has not given the user a role.
+func (a account) ambiguity() error {
+	for _, group := range a.namesakes {
+		if name := shortName(group); !membership(a.groups)(name) {
+			return fmt.Errorf("several groups are named %q, so that name gives no role through %q; "+
+				"map the intended group by its whole DN", name, group)
+		}
+	}
+	return nil
 }
 
 // directGroups reads all ranges of memberOf.
@@ -118,10 +169,18 @@ func (d *directory) nestedGroups(conn *ldap.Conn, user *ldap.Entry, direct []str
 	if e, err := readEntry(conn, user.DN, anyEntry, "tokenGroups"); err == nil && e != nil {
 		sids = e.GetEqualFoldAttributeValues("tokenGroups")
 	}
+	withName := map[string]int{}
+	for _, group := range mapped.Entries {
+		withName[strings.ToLower(shortName(group.DN))]++
+	}
 	for _, group := range mapped.Entries {
 		isMember := slices.Contains(sids, group.GetEqualFoldAttributeValue("objectSid"))
 		// tokenGroups lacks distribution groups, and puts everybody in the built-in group Users.
-		if len(sids) == 0 || numberOf(group, "groupType")&(groupSecurity|groupBuiltIn) != groupSecurity {
+		isListed := numberOf(group, "groupType")&(groupSecurity|groupBuiltIn) == groupSecurity
+		// It also follows the primary group, through which a namesake could admit the whole domain.
+		isDoubtful := isMember && withName[strings.ToLower(shortName(group.DN))] > 1 &&
+			d.mapsByName(group.DN)
+		if len(sids) == 0 || !isListed || isDoubtful {
 			e, err := readEntry(conn, user.DN, equals("memberOf"+inChain, group.DN), noAttributes)
 			if err != nil {
 				return groups, err

@@ -13,6 +13,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+
+	"osteon/node/people"
 )
 
 // An openID talks to one OpenID provider.
@@ -156,6 +158,8 @@ func grantError(err error, grant string) error {
 	switch refusal, ok := errors.AsType[*oauth2.RetrieveError](err); {
 	case !ok:
 		return unreachable(err)
+	case userDisabled.MatchString(refusal.ErrorDescription):
+		return people.ErrDisabled
 	case refusal.ErrorCode == "invalid_grant":
 		return rejected("the provider refused %s", grant)
 	default: // its text would quote the whole answer

@@ -66,7 +66,7 @@ func (r *Registry) Disabled(ctx context.Context, name string, users []string) (m
 	reasons := map[string]string{}
 	var hidden error
 	judge := func(_ *ldap.Conn, user string, entries []*ldap.Entry) error {
-		why := "the directory no longer has the account, or the user filter excludes it"
+		why := people.ReasonMissing
 		for _, e := range entries {
 			if hidesState(e) {
 				hidden = errStateHidden
@@ -92,11 +92,11 @@ func (r *Registry) Identities(ctx context.Context, name string, users []string) 
 		if len(entries) != 1 || whyDisabled(entries[0], r.env.Now()) != "" {
 			return nil
 		}
-		groups, err := p.directory.groupsOf(conn, entries[0])
+		groups, namesakes, err := p.directory.groupsOf(conn, entries[0])
 		if err != nil {
 			return err
 		}
-		id, err := p.identity(account{name: user, groups: groups})
+		id, err := p.identity(account{name: user, groups: groups, namesakes: namesakes})
 		if err == nil {
 			ids = append(ids, id)
 		}

@@ -218,6 +218,9 @@ func (r *Registry) CheckPassword(ctx context.Context, name, user, password strin
 	}
 	found, incomplete := p.directory.accountOf(ctx, entry)
 	id, err := p.identity(found)
+	if why := found.ambiguity(); why != nil {
+		r.env.Log.Warn("ambiguous group ignored", "user", id.String(), "reason", why)
+	}
 	if err != nil || incomplete == nil {
 		return id, err
 	}
@@ -239,7 +242,8 @@ func (p *provider) identity(found account) (people.Identity, error) {
 	id := people.Identity{Name: found.name, Provider: p.Name}
 	isMember := func(name string) bool { return slices.Contains(found.groups, name) }
 	if p.directory != nil {
-		isMember = membership(found.groups)
+		inGroups, inNamesakes := membership(found.groups), membership(found.namesakes)
+		isMember = func(name string) bool { return inGroups(name) || shortName(name) != name && inNamesakes(name) }
 	}
 	for _, m := range p.Groups {
 		if !slices.Contains(id.Groups, m.Group) && isMember(m.Group) {

@@ -99,8 +99,8 @@ func ParseMapping(text string) (m Mapping, err error) {
 	return m, nil
 }
 
-// ParseMappings is ParseMapping with lists: commas separate several roles, sites or issuers. It
-// returns one mapping for each role. A comma within an issuer is written \,.
+// ParseMappings is ParseMapping with lists: commas separate several roles or sites. It returns one
+// mapping for each role, and reads issuers with [role.ParseIssuers].
 func ParseMappings(text string) (mappings []Mapping, _ error) {
 	head, _, _ := strings.Cut(text, ";")
 	at := strings.LastIndex(head, "=") + 1
@@ -109,23 +109,15 @@ func ParseMappings(text string) (mappings []Mapping, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		m.Grant.Sites, m.Grant.Issuers = splitCommas(m.Grant.Sites), splitCommas(m.Grant.Issuers)
+		if m.Grant.Sites != nil {
+			m.Grant.Sites = strings.Split(strings.Join(m.Grant.Sites, ","), ",")
+		}
+		if m.Grant.Issuers, err = role.ParseIssuers(m.Grant.Issuers); err != nil {
+			return nil, err
+		}
 		mappings = append(mappings, m)
 	}
 	return mappings, nil
-}
-
-func splitCommas(lists []string) (values []string) {
-	for _, list := range lists {
-		start := 0
-		for i := range len(list) + 1 {
-			if i == len(list) || list[i] == ',' && !strings.HasSuffix(list[:i], `\`) {
-				values = append(values, strings.TrimSpace(strings.ReplaceAll(list[start:i], `\,`, ",")))
-				start = i + 1
-			}
-		}
-	}
-	return values
 }
 
 // Kind returns "oidc" or "ldap".

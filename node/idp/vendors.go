@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 
 	"osteon/node/people"
 )
@@ -17,6 +18,10 @@ const allClaimsScope = "allatclaims"
 
 // entraIssuer matches the issuer of one tenant of Entra ID.
 var entraIssuer = regexp.MustCompile(`/([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})/v2\.0$`)
+
+// userDisabled matches the error_description for a disabled user at Entra ID and Keycloak. Other
+// refusals of a refresh token may only mean that the user has signed out.
+var userDisabled = regexp.MustCompile(`^(AADSTS50057\b|User disabled$)`)
 
 // secondIssuer returns the other issuer that the provider's access tokens may name, or "". AD FS
 // publishes it. Entra ID uses it for tokens of version 1.0, which an API gets by default.
@@ -38,9 +43,11 @@ func isEntraApplication(c claims) bool {
 	return c.text("idtyp") == "app" || c["scp"] == nil && (c["appidacr"] != nil || c["azpacr"] != nil)
 }
 
-// fallbackName names the bearer of a token that lacks the name claim.
+// fallbackName names the bearer of a token that lacks the name claim. Links and revocations are
+// stored by name, so the kinds of tokens that earlier releases accepted keep the name in sub.
 func (o *openID) fallbackName(d *discovery, c claims) string {
-	if d.secondIssuer() != "" && o.NameClaim == defaultNameClaim {
+	isSecond := d.issues(c.text("iss")) && c.text("iss") != d.Issuer
+	if (isSecond || slices.Contains(o.Scopes, allClaimsScope)) && o.NameClaim == defaultNameClaim {
 		return cmp.Or(c.text("upn"), subjectOf(d, c))
 	}
 	return subjectOf(d, c)

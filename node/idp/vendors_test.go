@@ -92,6 +92,18 @@ func TestADFS(t *testing.T) {
 	}
 }
 
+func TestMicrosoftUsersKeepTheirNames(t *testing.T) {
+	s := newScripted(t)
+	for path, accessIssuer := range map[string]string{"/adfs": adfsAccess, "/" + tenant + "/v2.0": ""} {
+		s.expect(t, path, s.token(t, claims{
+			"iss": s.moveTo(t, path, accessIssuer), "sub": "alice", "preferred_username": nil, "upn": "a@b",
+		}), nil)
+	}
+	s.expect(t, "with all claims", s.token(t, claims{
+		"iss": s.moveTo(t, "/adfs", adfsAccess, allClaimsScope), "preferred_username": nil, "upn": "alice",
+	}), nil)
+}
+
 func TestOktaAndKeycloak(t *testing.T) {
 	s := newScripted(t)
 	s.answer("/me", s.claims(claims{"sub": "00u1"}))
@@ -114,11 +126,11 @@ func TestSMARTIntrospectionNeedsNoType(t *testing.T) {
 }
 
 func TestMappingsTakeLists(t *testing.T) {
-	got, err := ParseMappings(`cn=a,dc=org=clinician, curator;site=a,b;issuer=NORTH, X\,Y;view=InstitutionName=A,B`)
+	got, err := ParseMappings(`cn=a,dc=org=clinician, curator;site=a,b;issuer=Mercy, North;issuer=X\,Y;view=InstitutionName=A,B`)
 	var want []Mapping
 	for _, r := range []role.Role{role.Clinician, role.Curator} {
 		want = append(want, Mapping{"cn=a,dc=org", role.Grant{
-			Role: r, Sites: []string{"a", "b"}, Issuers: []string{"NORTH", "X,Y"}, View: []string{"InstitutionName=A,B"},
+			Role: r, Sites: []string{"a", "b"}, Issuers: []string{"Mercy, North", "X,Y"}, View: []string{"InstitutionName=A,B"},
 		}})
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -128,6 +140,7 @@ func TestMappingsTakeLists(t *testing.T) {
 
 func TestOnlyARefusedRefreshTokenEndsASession(t *testing.T) {
 	s := newScripted(t)
+	refusal := func(why string) claims { return claims{"error": "invalid_grant", "error_description": why} }
 	for _, c := range []struct {
 		answer claims
 		next   string
@@ -136,10 +149,16 @@ func TestOnlyARefusedRefreshTokenEndsASession(t *testing.T) {
 		{claims{"access_token": "a"}, "first", nil},
 		{claims{"access_token": "a", "refresh_token": "second"}, "second", nil},
 		{claims{"error": "invalid_grant"}, "", people.ErrRejected},
+		{refusal("Session not active"), "", people.ErrRejected},
+		{refusal("User disabled"), "", people.ErrDisabled},
+		{refusal("AADSTS50057: The user account is disabled."), "", people.ErrDisabled},
+		{refusal("AADSTS500571: another code"), "", people.ErrRejected},
 		{claims{"error": "invalid_client"}, "", ErrUnreachable},
 	} {
 		s.answer("/token", c.answer)
-		if next, err := s.registry.Refresh(t.Context(), "sso", "first"); next != c.next || !errors.Is(err, c.err) {
+		next, err := s.registry.Refresh(t.Context(), "sso", "first")
+		isFinal := errors.Is(err, people.ErrDisabled)
+		if next != c.next || !errors.Is(err, c.err) || isFinal != (c.err == people.ErrDisabled) {
 			t.Errorf("%v: got %q, %v", c.answer, next, err)
 		}
 	}

@@ -26,7 +26,13 @@ const (
 	// same reason, a failed pass has no backoff.
 	recheckEvery   = time.Minute
 	recheckTimeout = 90 * time.Second
+	// missingGrace is how long an account may be missing before its links and sends end for good. A
+	// server that reloads its data, or a wrong permission, hides accounts just as a deletion does.
+	missingGrace = 24 * time.Hour
 )
+
+// ReasonMissing is the reason for a user whom a directory does not show.
+const ReasonMissing = "the directory no longer shows the account, or the user filter excludes it"
 
 // Directories is implemented by Providers that can be asked about users between their sign-ins.
 // Users are given by Identity.Name, in any case. With an error, the methods return the answers
@@ -117,6 +123,9 @@ func (s *Service) activeUsers() roster {
 			users.add(e.owner(), e)
 		}
 	}
+	for user := range s.barred.Range { // to restore their groups if they return
+		users.add(user.(string))
+	}
 	for user := range s.delegators.Range {
 		s.delegators.Delete(user)
 		users.add(user.(string))
@@ -127,9 +136,6 @@ func (s *Service) activeUsers() roster {
 // usersWithRights adds the users who may have a link, a send or a session on another node.
 func (s *Service) usersWithRights(ctx context.Context, active roster) (roster, error) {
 	users := maps.Clone(active)
-	for user := range s.barred.Range {
-		users.add(user.(string))
-	}
 	for stored, err := range setting.Memberships.Each(ctx, s.cat) {
 		if err != nil {
 			return users, fmt.Errorf("list the users of directories: %w", err)
@@ -148,14 +154,22 @@ func (s *Service) recheckAccounts(ctx context.Context, directories Directories, 
 	for _, name := range names {
 		user := name + "@" + provider
 		if why, ok := disabled[name]; ok {
-			s.bar(ctx, user, why)
+			s.bar(ctx, user, why, "sign out by the directory")
 			s.endHere(users[user]...)
 		} else if failed == nil {
 			s.barred.Delete(user)
 		}
 	}
+	if slices.Contains(slices.Collect(maps.Values(disabled)), ReasonMissing) {
+		// No revocation follows yet, and other nodes may be unable to ask the directory.
+		for _, e := range s.knownSessions(ctx, "") {
+			if s.isBarred(e.owner()) {
+				s.endHere(e)
+			}
+		}
+	}
 	for name := range disabled {
-		err := s.revokeBarred(context.WithoutCancel(ctx), name+"@"+provider)
+		err := s.recordBar(context.WithoutCancel(ctx), name+"@"+provider)
 		if errors.Is(err, ring.ErrNoQuorum) { // the next pass tries again
 			break
 		} else if err != nil || ctx.Err() != nil {
@@ -165,10 +179,17 @@ func (s *Service) recheckAccounts(ctx context.Context, directories Directories, 
 	return failed
 }
 
-func (s *Service) bar(ctx context.Context, user, why string) {
-	if _, known := s.barred.LoadOrStore(user, true); !known {
-		s.log.Info("access of a directory user ended", "user", user, "reason", why)
-		s.note(ctx, person(user, "", ""), "sign out by the directory", nil)
+// A barring says why and since when this node refuses a user.
+type barring struct {
+	why   string
+	since time.Time
+}
+
+func (s *Service) bar(ctx context.Context, user, why, operation string) {
+	if was, known := s.barred.Load(user); !known || was.(barring).why != why {
+		s.barred.Store(user, barring{why, s.now()})
+		s.log.Info("access of a provider's user ended", "user", user, "reason", why)
+		s.note(ctx, person(user, "", ""), operation, nil)
 	}
 }
 
@@ -183,6 +204,23 @@ func (s *Service) endHere(sessions ...entry) {
 		e.Ended = true
 		s.sessions.use(e)
 	}
+}
+
+// recordBar makes a bar count on every node. A missing user at first only loses the groups.
+func (s *Service) recordBar(ctx context.Context, user string) error {
+	stored, _ := s.barred.Load(user)
+	b, isBarred := stored.(barring)
+	if !isBarred { // the user has just signed in
+		return nil
+	}
+	if b.why != ReasonMissing || s.now().Sub(b.since) >= missingGrace {
+		return s.revokeBarred(ctx, user)
+	}
+	known, _ := s.membership(user) // recordGroups replaces a damaged record
+	if !s.cat.Reached(catalog.EditionIdentity) || known.Version != 0 && len(known.Groups) == 0 {
+		return nil
+	}
+	return s.recordGroups(ctx, user, &setting.Membership{Version: membershipVersion, At: s.now().UTC()})
 }
 
 // revokeBarred does what RevokeUser does. It also empties the groups, so that no node asks again.

@@ -15,6 +15,7 @@ import (
 	"osteon/node/people"
 	"osteon/node/role"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // twoPasses is less than the five minutes that the manual promises.
@@ -23,11 +24,17 @@ const twoPasses = 130 * time.Second
 // A domain is a directory that can be asked between sign-ins.
 type domain struct {
 	directory
-	silent          atomic.Bool
-	disabled, moved sync.Map
+	silent                  atomic.Bool
+	disabled, moved, hidden sync.Map
 }
 
 func (*domain) Directories() []string { return []string{"corp"} }
+
+// Grants knows every provider, so that a test can have one that is no directory.
+func (d *domain) Grants(id people.Identity) ([]role.Grant, bool) {
+	id.Provider = "corp"
+	return d.directory.Grants(id)
+}
 
 func (d *domain) Disabled(_ context.Context, _ string, users []string) (map[string]string, error) {
 	if d.silent.Load() {
@@ -37,6 +44,8 @@ func (d *domain) Disabled(_ context.Context, _ string, users []string) (map[stri
 	for _, user := range users {
 		if _, ok := d.disabled.Load(user); ok {
 			reasons[user] = "disabled"
+		} else if _, ok := d.hidden.Load(user); ok {
+			reasons[user] = people.ReasonMissing
 		}
 	}
 	return reasons, nil
@@ -51,7 +60,8 @@ func (d *domain) Identities(_ context.Context, _ string, users []string) (ids []
 		if _, moved := d.moved.Load(user); !moved {
 			id.Groups = []string{"radiology"}
 		}
-		if _, disabled := d.disabled.Load(user); !disabled {
+		_, hidden := d.hidden.Load(user)
+		if _, disabled := d.disabled.Load(user); !disabled && !hidden {
 			ids = append(ids, id)
 		}
 	}
@@ -60,6 +70,9 @@ func (d *domain) Identities(_ context.Context, _ string, users []string) (ids []
 
 // Refresh replaces each token.
 func (d *domain) Refresh(_ context.Context, _, token string) (string, error) {
+	if token == "of a leaver" {
+		return "", people.ErrDisabled
+	}
 	if _, refused := d.disabled.Load(token); refused {
 		return "", people.ErrRejected
 	}
@@ -91,7 +104,15 @@ func TestDisabledUsersLoseAccessOnEveryNode(t *testing.T) {
 		byOpenID := a.signIn("olga@corp")
 		dave, erin := b.signIn("Dave@corp").Token, b.signIn("erin@corp").Token
 		check(t, a.KeepRefreshToken(byOpenID.Session, "refresh"))
+		olgasLink, leaversLink := a.delegate("olga@corp"), withoutMandate("lea@sso")
+		lea := people.Identity{Name: "lea", Provider: "sso", Groups: []string{"radiology"}}
+		leaver, err := island.Admit(t.Context(), ward, lea)
+		check(t, err)
+		a.wantRight(true, "at first", leaversLink)
+		check(t, island.KeepRefreshToken(leaver.Session, "of a leaver"))
+		hugosLink, hugo := b.delegate("hugo@corp"), b.signIn("hugo@corp").Token
 		r.Net.Isolate("c1")
+		corp.hidden.Store("hugo", true)
 		corp.disabled.Store("dave", true)
 		corp.disabled.Store("old", true)
 		time.Sleep(twoPasses)
@@ -99,7 +120,11 @@ func TestDisabledUsersLoseAccessOnEveryNode(t *testing.T) {
 			d.want(401, dave, "disabled")
 			d.wantRight(false, "disabled", links...)
 			d.want(200, erin, "still enabled")
+			d.want(401, hugo, "missing")
+			d.wantRight(false, "missing", hugosLink)
 		}
+		island.want(401, leaver.Token, "disabled at an OpenID provider")
+		island.wantRight(false, "disabled at an OpenID provider", leaversLink)
 		if !slices.ContainsFunc(b.node.Node().Member().Jobs().Statuses(), func(s cluster.JobStatus) bool {
 			return s.Name == "recheck directory accounts" && s.Failures > 0
 		}) {
@@ -110,12 +135,35 @@ func TestDisabledUsersLoseAccessOnEveryNode(t *testing.T) {
 		corp.disabled.Store("refresh+", true)
 		r.Net.Heal()
 		corp.disabled.Delete("dave")
+		corp.hidden.Delete("hugo")
 		again := a.signIn("dave@corp").Token
 		time.Sleep(twoPasses)
 		island.want(200, again, "enabled again")
 		island.want(401, byOpenID.Token, "with a refused refresh token")
 		island.want(401, dave, "a session from before")
 		island.wantRight(false, "a link from before", links...)
+		for _, d := range at {
+			d.wantRight(true, "not disabled", hugosLink, olgasLink)
+			d.wantRight(false, "disabled while its node was cut off", leaversLink)
+		}
+	})
+}
+
+func TestEdition5StoresNoGroups(t *testing.T) {
+	corp := &domain{}
+	withRing(t, 1, corp, func(t *testing.T, r *nodetest.Ring, at []*desk) {
+		a, m, ctx := at[0], at[0].node.Node().Member(), t.Context()
+		check(t, m.Do(ctx, m.System(), setting.Edition.Put(5)))
+		r.Await("edition 5 counts", func() bool { return !m.Catalog().Reached(catalog.EditionIdentity) })
+		dave, hugo, erin := a.delegate("dave@corp"), a.delegate("hugo@corp"), a.delegate("erin@corp")
+		corp.disabled.Store("dave", true)
+		corp.hidden.Store("hugo", true)
+		time.Sleep(twoPasses)
+		a.wantRight(false, "gone", dave, hugo)
+		a.wantRight(true, "enabled", erin)
+		for stored := range setting.Memberships.Each(ctx, m.Catalog()) {
+			t.Errorf("edition 5 has the groups of %s", stored.ID)
+		}
 	})
 }
 
@@ -131,6 +179,11 @@ func TestLeavingAGroupEndsTheSession(t *testing.T) {
 		corp.moved.Delete("dave")
 		time.Sleep(twoPasses)
 		a.wantRight(true, "back in the group", link)
+		corp.hidden.Store("dave", true)
+		a.SkipGrace("dave@corp")
+		time.Sleep(twoPasses)
+		a.signIn("dave@corp")
+		a.wantRight(false, "after a long absence", link)
 	})
 }
 

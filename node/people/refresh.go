@@ -21,12 +21,17 @@ const (
 	// refreshEvery is longer than recheckEvery, because providers limit the rate of requests.
 	refreshEvery    = 2 * time.Minute
 	refreshesAtOnce = 8
+
+	reasonDisabled = "the OpenID provider has disabled the account"
 )
+
+// ErrDisabled is a provider's statement that a user is disabled. It wraps ErrRejected.
+var ErrDisabled = fmt.Errorf("%w: %s", ErrRejected, reasonDisabled)
 
 // A Refresher is a Providers that can redeem refresh tokens.
 type Refresher interface {
 	// Refresh returns the token for the next call. The error wraps ErrRejected if the provider has
-	// ended the sign-in.
+	// ended the sign-in, and ErrDisabled if it gives that reason.
 	Refresh(ctx context.Context, provider, token string) (next string, err error)
 }
 
@@ -41,12 +46,26 @@ func (s *Service) KeepRefreshToken(session, token string) error {
 func (s *Service) refreshLoop(ctx context.Context, providers Refresher) {
 	for pause(ctx, refreshEvery) {
 		rows, err := s.member.Local().Names(refreshPrefix)
+		err = errors.Join(err, s.refreshAll(ctx, providers, rows), s.revokeDisabled(ctx))
 		if err == nil && len(rows) == 0 {
 			s.member.Jobs().Forget(refreshJob)
 			continue
 		}
-		s.member.Jobs().Report(ctx, refreshJob, errors.Join(err, s.refreshAll(ctx, providers, rows)))
+		s.member.Jobs().Report(ctx, refreshJob, err)
 	}
+}
+
+// revokeDisabled revokes the users whom refresh has barred, in this pass or without a quorum before.
+func (s *Service) revokeDisabled(ctx context.Context) error {
+	for user, b := range s.barred.Range {
+		if b.(barring).why != reasonDisabled {
+			continue
+		}
+		if err := s.revokeBarred(ctx, user.(string)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // refreshAll starts no request after recheckTimeout. It cancels none, since a lost answer can hold
@@ -86,6 +105,10 @@ func (s *Service) refresh(ctx context.Context, providers Refresher, id string) e
 		return err
 	}
 	switch next, err := providers.Refresh(ctx, e.Provider, string(token)); {
+	case errors.Is(err, ErrDisabled):
+		s.bar(ctx, e.owner(), reasonDisabled, "sign out by the provider")
+		s.end(ctx, s.member.System(), e)
+		return db.Delete(row)
 	case errors.Is(err, ErrRejected):
 		s.log.Info("session ended by its identity provider", "user", e.String(), "session", id)
 		s.end(ctx, s.member.System(), e)

@@ -64,7 +64,7 @@ type Service struct {
 	codes    usedCodes
 	// unrecorded holds, by user, the latest *setting.Membership that the catalog may lack.
 	unrecorded sync.Map
-	// barred holds the users whom a directory has disabled, until the catalog has their revocation.
+	// barred holds a barring for each disabled or missing user, until the catalog has a revocation.
 	barred sync.Map
 	// delegators holds the providers' users whose links or sends were used since the last recheck.
 	delegators sync.Map

@@ -50,7 +50,8 @@ func (s *Service) Sessions(ctx context.Context, user string) []Session {
 	return list
 }
 
-func (s *Service) openSessions(ctx context.Context, user string) []entry {
+// knownSessions merges the sessions that the live nodes know, whether open or not.
+func (s *Service) knownSessions(ctx context.Context, user string) []entry {
 	merged := map[string]entry{}
 	for after, more := "", true; more; {
 		next := ""
@@ -70,8 +71,13 @@ func (s *Service) openSessions(ctx context.Context, user string) []entry {
 		s.askPeers(ctx, question{List: true, User: user, After: after}, take)
 		after, more = next, next > after
 	}
+	return slices.Collect(maps.Values(merged))
+}
+
+func (s *Service) openSessions(ctx context.Context, user string) []entry {
+	known := s.knownSessions(ctx, user)
 	idleSince := s.idleRule().Since(s.now())
-	open := slices.DeleteFunc(slices.Collect(maps.Values(merged)), func(e entry) bool {
+	open := slices.DeleteFunc(known, func(e entry) bool {
 		_, ok := s.grantsOf(e)
 		return !ok || !e.Bearer && !e.LastUsed.After(idleSince)
 	})

@@ -71,6 +71,7 @@ func (s *Service) Admit(ctx context.Context, from string, id Identity) (t Ticket
 	if id.Provider == "" {
 		return t, errors.New("admit: the identity names no provider")
 	}
+	s.barred.Delete(strings.ToLower(id.String()))
 	stamp, err := s.stamp(id)
 	if err == nil {
 		t, err = s.start(ctx, from, id, stamp)

@@ -103,6 +103,20 @@ func (g Grant) clean(nodes []place.Node, among []Role) (_ Grant, err error) {
 	return g, nil
 }
 
+// ParseIssuers reads the issuers of a command line, one from each text. It never splits a text,
+// because a part of a name may be another issuer. It refuses a text that looks like a list: a comma
+// needs a space after it or a backslash before it. The error wraps config.ErrUsage.
+func ParseIssuers(texts []string) (issuers []string, _ error) {
+	for _, text := range texts {
+		if strings.Contains(strings.NewReplacer(`\,`, "", ", ", "").Replace(text), ",") {
+			return nil, fmt.Errorf("%w: issuer %.80q: repeat --issuer or ;issuer= for each issuer; "+
+				`if the comma is part of the name, write it as '\,'`, config.ErrUsage, text)
+		}
+		issuers = append(issuers, strings.ReplaceAll(text, `\,`, ","))
+	}
+	return issuers, nil
+}
+
 func cleanIssuer(text string) (string, error) {
 	issuer := strings.TrimSpace(text)
 	if issuer == "" || utf8.RuneCountInString(issuer) > issuerRunesMax || !utf8.ValidString(issuer) ||
