@@ -37,6 +37,7 @@
 //	'k' | name                            a value of Keep
 //	'k' | "seen/" | name of a log         when Retain first saw the log i64
 //	'c' | term | log ID                   next index u64 of a Cursor
+//	'c' | term | ID of the log ""         Unix nanoseconds u64 of a bookmark
 //	'i' | 'a' | log ID | AddsTo u64
 //	    | log ID | index u64              an entry that adds counts
 //	'i' | kind | term | place             a record by patient 'p', study 's' or user 'u'; with an

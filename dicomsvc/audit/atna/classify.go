@@ -51,7 +51,7 @@ func signInEvent(r *audit.Record) event {
 		return alert(nodeAuthentication)
 	case op == "change password", op == "POST /v1/password":
 		return alert(userSecurityChanged)
-	case op == "sign out", op == "POST /v1/logout":
+	case hasPrefix(op, "sign out"), op == "POST /v1/logout":
 		return executed(userAuthentication, logout)
 	}
 	return executed(userAuthentication, login)

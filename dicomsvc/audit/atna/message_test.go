@@ -46,6 +46,8 @@ var samples = []struct {
 	{audit.Record{Action: "admin", Operation: "GET /v1/keys"}, "110113 110132 E"},
 	{audit.Record{Action: "admin", Operation: "POST /v1/ae"}, "110113 110129 E"},
 	{audit.Record{Action: "sign-in", Operation: "change password"}, "110113 110137 E"},
+	{audit.Record{Action: "sign-in", Operation: "sign out by the directory"}, "110114 110123 E"},
+	{audit.Record{Action: "sign-in", Operation: "sign out by the provider"}, "110114 110123 E"},
 	{audit.Record{Action: "audit", Operation: "records lost", Failed: true}, "110113 110133 E"},
 	{audit.Record{Action: "curate", User: "u", Operation: "GET /v1/studies/{uid}", Subjects: oneStudy}, "110103 R"},
 	{audit.Record{Action: "curate", User: "u", Subjects: []audit.Subject{{Patient: "P1"}}}, "110110 U"},

@@ -20,9 +20,13 @@ import (
 const (
 	deletionsJob   = "record deleted studies"
 	deletionsEvery = 5 * time.Second
-	// lookBack is how much of the change feed a node checks at its start. It is shorter than any
-	// retention of audit records, so an expired record is not written again.
+	// lookBack bounds how much of the change feed a node checks after a pause. It is shorter than
+	// any retention of audit records, so an expired record is not written again.
 	lookBack = 30 * 24 * time.Hour
+	// bookmarkEvery is how much of the feed a node may have to check again after a restart.
+	bookmarkEvery = time.Hour
+	// skewMax allows for the difference between a node's clock and ring time.
+	skewMax = time.Minute
 	// causeDelay lets a request end, and get its record, before the job looks for that record.
 	causeDelay = 2 * time.Second
 	// takeOverAfter is how long the node that took the request has to record the deletion. A node
@@ -50,23 +54,27 @@ type DeletionsConfig struct {
 // Deletions returns the job that records each study that has left the catalog. No request can do
 // that: an erasure happens days after its approval, and a request that timed out may take effect.
 //
-// Every node compares the change feed with its copy of the audit log, so the job stores no state and
-// a crash loses nothing. Nodes that cannot reach each other may both write the record.
+// Every node compares the change feed with its copy of the audit log, and resumes at a bookmark
+// after a crash. Nodes that cannot reach each other may both write the record. A node leaves the time
+// before its first run to the other nodes, or to the older release, which reported the requests.
 func Deletions(cfg DeletionsConfig) job.Job {
-	d := &deletions{DeletionsConfig: cfg, pending: map[string]*deletion{}}
+	d := &deletions{DeletionsConfig: cfg, began: cfg.Now(), pending: map[string]*deletion{}}
 	return job.Job{Name: deletionsJob, Every: deletionsEvery, Step: d.step}
 }
 
 type deletions struct {
 	DeletionsConfig
-	position uint64               // in the change feed
-	pending  map[string]*deletion // by study
+	began     time.Time
+	position  uint64               // in the change feed
+	readUntil time.Time            // all changes before this ring time have been read
+	bookmark  time.Time            // as stored
+	pending   map[string]*deletion // by study
 }
 
 // A deletion is the latest removal of instances from a study.
 type deletion struct {
 	study      string
-	at         time.Time // ring time
+	at         time.Time // ring time, unless that is in the future
 	seen, next time.Time // by this node's clock: when it was found, and when to check it
 }
 
@@ -94,7 +102,33 @@ func (d *deletions) step(ctx context.Context) error {
 			delete(d.pending, study)
 		}
 	}
-	return failure
+	return cmp.Or(failure, d.moveBookmark(ctx))
+}
+
+// moveBookmark stores the time before which every deletion has its record.
+func (d *deletions) moveBookmark(ctx context.Context) error {
+	at := d.readUntil
+	for _, one := range d.pending {
+		at = earlier(at, one.at)
+	}
+	if at.IsZero() || !at.Before(d.bookmark) && at.Sub(d.bookmark) < bookmarkEvery {
+		return nil
+	}
+	if err := d.Store.Sync(ctx); err != nil {
+		return err
+	}
+	if err := d.Store.SetBookmark(deletionsJob, at); err != nil {
+		return err
+	}
+	d.bookmark = at
+	return nil
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // follow adds the feed's new deletions to those that are pending.
@@ -109,7 +143,10 @@ func (d *deletions) follow(ctx context.Context) (more bool, err error) {
 	}
 	since := newest[0].At.Add(-lookBack)
 	if d.position == 0 || d.position > last {
-		if d.position, err = d.seek(ctx, since, last); err != nil {
+		if d.bookmark, err = d.Store.Bookmark(deletionsJob); err != nil {
+			return false, err
+		}
+		if d.position, err = d.seek(ctx, cmp.Or(d.bookmark, d.began.Add(-skewMax)), last); err != nil {
 			return false, err
 		}
 	}
@@ -119,7 +156,8 @@ func (d *deletions) follow(ctx context.Context) (more bool, err error) {
 		Page: func(changes []catalog.ChangeEntry) error {
 			for _, c := range changes {
 				if uid := c.StudyInstanceUID; c.Kind == catalog.ChangeDeleted && !c.At.Before(since) {
-					d.pending[uid] = &deletion{uid, c.At, d.Now(), c.At.Add(causeDelay)}
+					at := earlier(c.At, d.Now())
+					d.pending[uid] = &deletion{uid, at, d.Now(), at.Add(causeDelay)}
 				}
 			}
 			return nil
@@ -128,6 +166,7 @@ func (d *deletions) follow(ctx context.Context) (more bool, err error) {
 	if errors.Is(err, catalog.ErrTooOld) {
 		d.position = 0
 	}
+	d.readUntil = newest[0].At.Add(time.Nanosecond)
 	return more, err
 }
 
@@ -178,6 +217,9 @@ func (d *deletions) settle(ctx context.Context, one *deletion, erased func() (er
 		Subjects: []audit.Subject{one.subjectIn(history.Records...)},
 	}
 	cause := newestOf(history.Records, access.Delete)
+	if cause.Time.Before(one.at.Add(-skewMax)) {
+		cause = audit.Record{} // that request deleted another part of the study
+	}
 	isMine := cause.Node == d.Node
 	r.Action, r.Outcome, r.OnBehalfOf = string(access.Delete), "deleted", cause.User
 	if e := requests[d.Catalog.UIDHash(one.study)]; e != nil && (e.Ended.IsZero() || !e.Ended.Before(one.at)) {

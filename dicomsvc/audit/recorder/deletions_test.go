@@ -176,3 +176,49 @@ func TestAnErasureIsRecordedWhenItIsCarriedOut(t *testing.T) {
 	w.do(catalog.ReportNode{Node: ann.Node, At: w.now})
 	w.want(deletionsEvery, "a erased ann")
 }
+
+func TestDeletionsBeforeTheFirstStartAreNotReportedAgain(t *testing.T) {
+	w := newWorld(t)
+	w.add("1")
+	w.remove("1")
+	w.note("person", "delete") // an older release sent this record as Study Deleted
+	for range 2 {
+		w.now = w.now.Add(time.Hour)
+		w.restart("a")
+		w.want(time.Hour)
+	}
+	w.add("2")
+	w.remove("2")
+	w.note("person", "delete")
+	w.want(0) // the node sees the deletion, and dies before it is due
+	w.now = w.now.Add(24 * time.Hour)
+	w.restart("a")
+	w.want(deletionsEvery, "a deleted ann")
+}
+
+func TestAnEarlierDeletionOfASeriesIsNotTheCause(t *testing.T) {
+	w := newWorld(t)
+	w.add("1")
+	w.add("2")
+	w.remove("1")
+	w.note("person", "delete")
+	w.want(time.Hour)
+	w.remove("2") // at another node, whose record has not arrived
+	w.want(deletionsEvery)
+	w.want(takeOverBlindAfter, "b deleted")
+}
+
+func TestADeletionIsNotDatedInTheFuture(t *testing.T) {
+	w := newWorld(t)
+	now := w.now
+	w.now = now.AddDate(1, 0, 0) // ring time does not come back from a wrong clock
+	w.add("1")
+	w.now = now
+	w.remove("1")
+	w.note("person", "delete")
+	w.want(deletionsEvery, "a deleted ann")
+	page, err := w.store.List(t.Context(), audit.Filter{Until: w.now}, "", 10)
+	if err != nil || len(page.Records) != 2 {
+		t.Errorf("got %+v, %v; want the request and the deletion", page.Records, err)
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/audit"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -38,6 +39,10 @@ func (rec *Recorder) describe(ctx context.Context, c *access.Record, now time.Ti
 		Action: string(c.Action), Operation: c.Operation, Object: clip(c.Object), Emergency: c.Emergency,
 		Outcome: c.Outcome, Failed: c.Failed, Denied: c.Denied,
 		Requests: 1, Instances: int64(c.Instances), Bytes: c.Bytes,
+	}
+	// Services report every wrong request as ErrMalformed, whose text speaks of a DICOM object.
+	if c.Action != access.Store && c.Outcome == "refused: "+status.ErrMalformed.Error() {
+		r.Outcome = "refused: the request is not valid"
 	}
 	r.Reason, _ = ctx.Value(reasonKey{}).(string)
 	if r.Operation == "" && r.Door == access.DoorDIMSE {

@@ -358,3 +358,17 @@ func TestQueriesStayInMemoryWithinALimit(t *testing.T) {
 		t.Errorf("%q is kept beyond the limit", got)
 	}
 }
+
+func TestOnlyAStoreBlamesAnObject(t *testing.T) {
+	for act, want := range map[access.Action]string{
+		access.Store: "refused: the object cannot be understood",
+		access.Query: "refused: the request is not valid",
+	} {
+		store := &memoryStore{}
+		guard, _ := newGuard(store, false)
+		guard.Audit(t.Context(), access.Record{Who: viewer, Action: act}, status.ErrMalformed)
+		if got := store.records[0].Outcome; got != want {
+			t.Errorf("%s: got %q, want %q", act, got, want)
+		}
+	}
+}
