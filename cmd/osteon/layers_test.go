@@ -140,6 +140,7 @@ var rooms = map[string]int{
 	"erasure":      4,
 	"raft/catalog": 4,
 
+	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,
 	"dicomsvc/wrap/internal/tiff": 0,
 

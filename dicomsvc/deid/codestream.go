@@ -22,13 +22,16 @@ func hasMetadata(s dicom.Syntax) bool {
 	return s.Encapsulated && !s.Video && strings.HasPrefix(s.UID, "1.2.840.10008.1.2.4.")
 }
 
-// fragments passes the fragments of an encapsulated value (PS3.5 §A.4) to a codestream. No length
+// fragments passes the fragments of an encapsulated value (PS3.5 §A.4) to a stream. No length
 // changes, so the offset tables stay right.
 type fragments struct {
-	stream codestream
-	head   []byte // of the next item
-	items  int
-	left   int64 // bytes of the current item
+	stream interface {
+		clean([]byte)
+		nextFragment()
+	}
+	head  []byte // of the next item
+	items int
+	left  int64 // bytes of the current item
 }
 
 func (f *fragments) clean(p []byte) {

@@ -168,7 +168,7 @@ func token(sum []byte) string { return base32.StdEncoding.EncodeToString(sum[:10
 // patient means PatientOf(d). Header fails with a *HeldBack; nothing of d may leave then.
 //
 // Whoever sends pixels with this header takes them from Object, or checks Outcome.Masked and passes
-// compressed frames through CleanFrame.
+// compressed frames through CleanFrame. Only Object cleans a video.
 func (c *Cleaner) Header(d *dicom.Dataset, patient PatientKey) (Outcome, error) {
 	plan, err := c.judge(d)
 	if err != nil {

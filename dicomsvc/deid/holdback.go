@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/status"
+	"osteon/dicomsvc/wrap"
 )
 
 // A Cause is the kind of reason for which an object is held back.
@@ -91,6 +92,9 @@ func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 		return plan, heldBack(Unreadable, "its pixels are on another server; store the image with its pixels")
 	case d.Has(dicom.EncapsulatedDocument) || under(class, "104"):
 		kind, held = AllowDocuments, heldBack(InDocument, "it embeds a document, which may name the patient; allow %q in the profile to send it as it is", AllowDocuments)
+	case class == storageRoot+"66" && c.removesImportedFile(d):
+		return plan, heldBack(Unreadable, "it holds an imported file whose metadata cannot be removed; "+
+			"convert the file to JPEG or to MP4 with H.264, and import that")
 	case class == storageRoot+"66", under(class, "9.4"), !image && dicom.SOPClassName(class) == "":
 		held = heldBack(InContent, "it holds sound, raw data or content of an unknown kind; allow its SOP class in the profile to send it with a clean header")
 	case !image:
@@ -108,8 +112,19 @@ func (c *Cleaner) judge(d *dicom.Dataset) (pixelPlan, error) {
 	return plan, nil
 }
 
+// removesImportedFile reports whether an import has put a file into a private attribute that the
+// profile does not keep.
+func (c *Cleaner) removesImportedFile(d *dicom.Dataset) bool {
+	file, imported := wrap.Find(d, "")
+	if !imported {
+		return false
+	}
+	_, stays := (&walk{Cleaner: c}).privateToKeep(d)[file.Element.Tag]
+	return !stays
+}
+
 func errVideo() error {
-	return heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it as it is")
+	return heldBack(InContent, "a video stream may hold text, sound and metadata; allow its SOP class in the profile to send it")
 }
 
 // signOfText says why an image may show text, or returns "".

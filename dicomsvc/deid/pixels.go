@@ -31,10 +31,16 @@ func (s *source) pixels(ctx context.Context, codecs pixel.Codecs, plan pixelPlan
 		if err != nil {
 			return nil, err
 		}
+		video, err := s.inspectVideo()
+		if err != nil {
+			return nil, err
+		}
 		frames, _ := s.set.Int(dicom.NumberOfFrames)
 		value := part{end - bulk.Offset, func(w io.Writer) error {
-			if hasMetadata(from) || !from.Encapsulated {
-				w = &filter{w: w, change: (&fragments{stream: codestream{crowded: frames > max(s.frames.Len(), 1)}}).clean}
+			if video != nil {
+				w = &filter{w: w, change: (&fragments{stream: videoStream(video.Filter())}).clean}
+			} else if hasMetadata(from) || !from.Encapsulated {
+				w = &filter{w: w, change: (&fragments{stream: &codestream{crowded: frames > max(s.frames.Len(), 1)}}).clean}
 			}
 			return s.copyPixels(w, bulk.Offset, end-bulk.Offset)
 		}}

@@ -190,7 +190,7 @@ func FuzzCodestream(f *testing.F) {
 		if !bytes.Equal(whole, pieces) {
 			t.Errorf("in pieces of %d bytes: %q, want %q", int(size)+1, pieces, whole)
 		}
-		new(fragments).clean(bytes.Clone(frame))
+		(&fragments{stream: new(codestream)}).clean(bytes.Clone(frame))
 	})
 }
 
