@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"testing"
@@ -43,9 +44,6 @@ func TestOriginalDoesNotSurviveDeidentification(t *testing.T) {
 		if strict.Check(first.Header) == nil {
 			t.Errorf("the basic profile lets %s leave", name)
 		}
-		if dicom.SyntaxOf(first.TransferSyntaxUID).Video {
-			continue // a video leaves unchanged if a profile allows it
-		}
 		for n := range first.Pages() {
 			o := first.Page(n + 1)
 			set, err := o.DataSet()
@@ -53,6 +51,12 @@ func TestOriginalDoesNotSurviveDeidentification(t *testing.T) {
 			body, err := io.ReadAll(set)
 			check(err)
 			cleaned, err := lax.Object(t.Context(), wrappedSet(body), deid.Request{From: o.TransferSyntaxUID})
+			if o.Header.String(dicom.SOPClassUID) == rawData {
+				if !errors.As(err, new(*deid.HeldBack)) {
+					t.Errorf("%s: got %v, want it held back", name, err)
+				}
+				continue
+			}
 			check(err)
 			var out bytes.Buffer
 			_, err = cleaned.WriteTo(&out)
