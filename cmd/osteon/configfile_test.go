@@ -76,7 +76,7 @@ func TestConfigFaultsNameTheSetting(t *testing.T) {
 		"journal: {hot_bytes: 1e30}":                  "journal.hot_bytes: ",
 		"journal: {hot_instances: 5MB}":               "journal.hot_instances: want a whole number",
 		"quarantine: {keep: 30}":                      `quarantine.keep: "30" is no duration`,
-		"drill: {every: 1y}":                          "drill.every: ",
+		"drill: {every: 1M}":                          "drill.every: ",
 		"log:\n\tlevel: info":                         "line 3: level is indented with a tab",
 		"log:\n  level: info\n\tother: x":             "line 4: other is indented with a tab",
 		"log:\n\u00a0\u00a0level: info":               "non-breaking space",

@@ -135,18 +135,20 @@ func durationUnit(name string) time.Duration {
 		return 24 * time.Hour
 	case "w", "week", "weeks":
 		return 7 * 24 * time.Hour
+	case "y", "yr", "yrs", "year", "years":
+		return 365 * 24 * time.Hour
 	}
 	return 0
 }
 
-// Duration reads every form of time.ParseDuration, and also days of 24 hours, weeks, spaces and
-// units in words: 30d, 2 weeks, 1h 30min.
+// Duration reads every form of time.ParseDuration, and also days of 24 hours, weeks, years of 365
+// days, spaces and units in words: 30d, 2 weeks, 1h 30min.
 func Duration(text string) (time.Duration, error) {
 	text = plain(text)
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	const want = "want a number and a unit, such as 90s, 10m, 12h, 30d or 2w"
+	const want = "want a number and a unit, such as 90s, 10m, 12h, 30d, 2w or 1y"
 	rest, negative := strings.CutPrefix(text, "-")
 	sum := new(big.Rat)
 	for first := true; first || rest != ""; first = false {
@@ -162,7 +164,7 @@ func Duration(text string) (time.Duration, error) {
 		case oneGroup.MatchString(part[1]):
 			return 0, ambiguousNumber(part[1])
 		case unit == 0 || value == nil:
-			return 0, fmt.Errorf("%q is no duration: %s; weeks are the largest unit", text, want)
+			return 0, fmt.Errorf("%q is no duration: %s; give months as days", text, want)
 		}
 		sum.Add(sum, value)
 		rest = rest[len(part[0]):]

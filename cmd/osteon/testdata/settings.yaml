@@ -16,7 +16,7 @@ introduction: |
 
   - A flag overrides an environment variable, and a variable overrides the file.
   - A dot in a name means nesting: `ack.wait` is the key `wait` below `ack:`. `[]` marks a list entry.
-  - Write durations as `90s`, `10m`, `12h`, `30d` or `2w`. A day is 24 hours.
+  - Write durations as `90s`, `10m`, `12h`, `30d`, `2w` or `1y`. A day is 24 hours, and a year is 365 days.
   - Write sizes as a number of bytes or with a unit. `KB`, `MB`, `GB` and `TB` are powers of 1000;
     `KiB`, `MiB`, `GiB` and `TiB` are powers of 1024. A rate may end in `/s`.
   - A number without a unit must be whole. `030` is thirty. `100.000` is refused as ambiguous.
