@@ -60,7 +60,8 @@ func (s *Service) Test(ctx context.Context, by catalog.Principal, t Trial) (r Re
 	if err != nil {
 		return r, err
 	}
-	if t.When == "" && t.Name != "" {
+	isSaved := t.When == "" && t.Name != ""
+	if isSaved {
 		rule, err := s.rule(strings.ToLower(strings.TrimSpace(t.Name)))
 		if err != nil {
 			return r, err
@@ -68,7 +69,7 @@ func (s *Service) Test(ctx context.Context, by catalog.Principal, t Trial) (r Re
 		t.When, call.Object = rule.When, rule.Name
 	}
 	condition, err := compile(t.When)
-	if err == nil {
+	if err == nil && !isSaved { // a saved route runs in spite of a mistake
 		err = s.refuseMistake(ctx, t.When)
 	}
 	if err != nil {

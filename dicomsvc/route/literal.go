@@ -67,7 +67,7 @@ func comparedWith(e ast.NavigableExpr) (field, operator string) {
 	switch {
 	case operator == operators.Equals, operator == operators.NotEquals, operator == operators.In:
 		return fieldOf(other), operators.Equals
-	case mirrored[operator] != "", parent.AsCall().IsMemberFunction() && !isLeft && operator != "matches":
+	case mirrored[operator] != "", parent.AsCall().IsMemberFunction() && !isLeft:
 		return fieldOf(other), operator
 	}
 	return "", ""
@@ -92,7 +92,7 @@ var yearAndMonth = regexp.MustCompile(`^(\d{4})[-/.](\d\d)?[-/.]?$`)
 // them as text, so any other form would select the wrong studies.
 func withDICOMDates(text string) string {
 	for _, l := range slices.Backward(literalsIn(text)) {
-		if l.field != "date" {
+		if l.field != "date" || l.operator == "matches" {
 			continue
 		}
 		date := yearAndMonth.ReplaceAllString(l.value, "$1$2")

@@ -3,7 +3,9 @@ package route
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
 
@@ -50,11 +52,17 @@ func TestMistakesAreRefused(t *testing.T) {
 			ID: self, Name: "n1", Site: "a", Address: "n1:1", Role: catalog.RoleData, State: catalog.NodeActive,
 		}})
 		w.add("r", `"a" in sites && date >= "2024" && description.matches(r"\bCT\b") && "T2*" in protocols &&
+			date.matches("^202[0-4]") && description.contains("***") && description.matches("CT.*") &&
 			modalities.exists(m, m in ["PT", "PET", "OWN"])`)
 		for text, want := range map[string]string{
 			`"MRI" in modalities`:                `write "MR"`,
 			`modalities.exists(m, m in ["ct"])`:  `write "CT"`,
 			`modalities[0] != "CT,MR"`:           `"CT" or "MR"`,
+			`"X-ray" in modalities`:              `"CR" or "DX"`,
+			`date.matches("^2024-06")`:           "no separators",
+			`description.contains("*Head*")`:     "no wildcard",
+			`description == "%Head%"`:            "no wildcard",
+			`body_parts[0].startsWith("abd")`:    `write "ABD"`,
 			`"A" in sites`:                       `its sites are ["a"]`,
 			`description.matches("\bAbdomen\b")`: "backspace",
 			`description == "CT*"`:               "no wildcard",
@@ -85,10 +93,22 @@ func TestStoredMistakeRunsAndIsReported(t *testing.T) {
 		w.store(1, "MR", "MR1")
 		w.store(3, "CT", "CT1")
 		w.expect("old 3")
+		_, err := w.routes.Test(w.Context(), admin, Trial{Name: "old"})
+		w.check(err)
 		mistakes, err := w.routes.Mistakes(w.Context())
 		w.check(err)
 		if st := w.set("old", Request{On: new(false)}); !strings.Contains(st.Mistake, "MRI") || mistakes["old"] != st.Mistake {
 			w.Errorf("got %+v and %q, want the mistake in both", st, mistakes)
 		}
 	})
+}
+
+func TestDatesOfOldDevicesCompareByDay(t *testing.T) {
+	d := &dicom.Dataset{}
+	d.SetStrings(dicom.StudyDate, "2024.07.05")
+	d.SetStrings(dicom.PatientBirthDate, "2014-07-06")
+	got := studyFields(&catalog.Match{Attributes: d}, time.Date(2024, 7, 7, 0, 0, 0, 0, time.UTC))
+	if got["date"] != "20240705" || got["age_days"] != int64(2) || got["patient_age"] != int64(9) {
+		t.Errorf("got %v", got)
+	}
 }

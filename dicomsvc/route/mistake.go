@@ -65,12 +65,16 @@ func (l literal) mistake(all []literal, sites []string) string {
 		return `\b in quotes is a backspace; for a word boundary put r before the quotes, as in r"\bAbdomen\b"`
 	case l.field == "" || l.value == "":
 		return ""
+	case l.operator == "matches" && l.field == "date" && separatedYear.MatchString(l.value):
+		return `date has no separators; write a pattern for YYYYMMDD, such as "^202406"`
+	case l.operator == "matches":
+		return ""
 	case l.field == "date":
 		return l.dateMistake()
 	case l.hasWildcard():
-		return fmt.Sprintf(`* is no wildcard in a value of %s; use contains, startsWith or matches without it`, l.field)
+		return fmt.Sprintf(`a value of %s takes no wildcard; use contains or startsWith without * and %%`, l.field)
 	case l.operator != operators.Equals:
-		return ""
+		return l.codeMistake(all)
 	case l.value != parse.Trim(l.value):
 		return fmt.Sprintf("a value of %s has spaces around it; remove them", l.field)
 	case l.field == "sites" && !slices.Contains(sites, l.value):
@@ -80,6 +84,10 @@ func (l literal) mistake(all []literal, sites []string) string {
 	case l.field == "patient_id" && strings.Contains(l.value, "^^^"):
 		return `patient_id holds no issuer; write patient_id == "ID" && issuer == "ISSUER"`
 	}
+	return l.codeMistake(all)
+}
+
+func (l literal) codeMistake(all []literal) string {
 	// Some devices do send wrong codes, so a condition may name one beside the right code.
 	codes := l.meantCodes()
 	isRight := func(other literal) bool { return other.field == l.field && slices.Contains(codes, other.value) }
@@ -90,6 +98,13 @@ func (l literal) mistake(all []literal, sites []string) string {
 		l.value, l.field, strings.Join(codes, `" or "`))
 }
 
+var (
+	// separatedYear matches a regular expression in which a separator follows the year.
+	separatedYear = regexp.MustCompile(`(\d{4}|\{4\})([-/]|\\\.)`)
+	// wildWord matches *Head*, Head* and %Head%. It does not match marks such as **STAT**.
+	wildWord = regexp.MustCompile(`^[*%]?\pL[\pL ]*[*%]$`)
+)
+
 // hasWildcard spares the stars of MR sequences, such as T2* and *tse2d1.
 func (l literal) hasWildcard() bool {
 	starts := strings.HasPrefix(l.value, "*")
@@ -97,15 +112,19 @@ func (l literal) hasWildcard() bool {
 	if l.field == "series_descriptions" || l.field == "protocols" {
 		starts = starts && ends
 	}
-	return (starts || ends) && l.operator == operators.Equals
+	return (starts || ends) && l.operator == operators.Equals || wildWord.MatchString(l.value)
 }
 
 // meantCodes returns the codes that a value probably stands for, or none if its field is free text.
 func (l literal) meantCodes() []string {
 	upper := strings.ToUpper(l.value)
+	modalities := parse.MeantModalities(upper)
+	if modalities == nil {
+		modalities = parse.MeantModalities(strings.NewReplacer("-", "", " ", "").Replace(upper)) // X-ray
+	}
 	switch {
-	case l.field == "modalities" && len(parse.MeantModalities(upper)) > 0:
-		return parse.MeantModalities(upper)
+	case l.field == "modalities" && l.operator == operators.Equals && modalities != nil:
+		return modalities
 	case l.field == "modalities", l.field == "body_parts":
 		return []string{upper}
 	case l.field == "patient_sex" && strings.Contains("FMOU", upper[:1]):

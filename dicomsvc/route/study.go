@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/parse"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -184,21 +185,29 @@ func (l lists) addSeries(d *dicom.Dataset) {
 
 func studyFields(m *catalog.Match, arrived time.Time) map[string]any {
 	d := m.Attributes
-	ageDays := int64(-1)
-	if date, err := time.Parse(dateLayout, d.String(dicom.StudyDate)); err == nil {
+	studyDate, ageDays := dayOf(d, dicom.StudyDate), int64(-1)
+	if date, err := time.Parse(dateLayout, studyDate); err == nil {
 		ageDays = max(0, (arrived.Unix()-date.Unix())/(24*60*60))
 	}
 	return map[string]any{
 		"description": d.String(dicom.StudyDescription), "accession": d.String(dicom.AccessionNumber),
-		"date": d.String(dicom.StudyDate), "age_days": ageDays,
+		"date": studyDate, "age_days": ageDays,
 		"institution": d.String(dicom.InstitutionName), "department": d.String(dicom.InstitutionalDepartmentName),
 		"referring_physician": d.String(dicom.ReferringPhysicianName),
 		"patient_id":          m.PatientKey.ID, "issuer": m.PatientKey.Issuer, "patient_sex": d.String(dicom.PatientSex),
-		"patient_age": patientAge(d.String(dicom.PatientBirthDate), d.String(dicom.StudyDate), d.String(dicom.PatientAge)),
+		"patient_age": patientAge(dayOf(d, dicom.PatientBirthDate), studyDate, d.String(dicom.PatientAge)),
 	}
 }
 
 const dateLayout = "20060102"
+
+// dayOf returns a date as YYYYMMDD. Old devices write 2024.01.31, which would compare wrongly.
+func dayOf(d *dicom.Dataset, tag dicom.Tag) string {
+	if day, err := parse.Date(d.String(tag)); err == nil {
+		return day.Format(dateLayout)
+	}
+	return d.String(tag)
+}
 
 // patientAge returns full years from the two dates, or else from Patient's Age, or -1.
 func patientAge(birthDate, studyDate, age string) int64 {
