@@ -14,8 +14,10 @@ const (
 	fieldBytesMax = 1024
 	// candidatesMax is the most studies that one request takes from an index of the catalog.
 	candidatesMax = 10_000
-	// indexedTermsMax is how many words of a text are looked up there. Each costs up to five queries.
+	// indexedTermsMax is how many words of a text are looked up there. Each costs several queries.
 	indexedTermsMax = 3
+	// familyRunesMax is the longest family name that is split off a name without spaces.
+	familyRunesMax = 4
 	// absentMax is the most studies that one request takes from those that a migration has not copied.
 	absentMax = 2000
 	// soundsMax is the most studies that are offered because the patient's name sounds alike.

@@ -129,12 +129,16 @@ func TestPastedAndJoinedWords(t *testing.T) {
 }
 
 func TestTheIndexesAreAskedForLaterWords(t *testing.T) {
-	f, _ := parseFilter(&Request{Text: "1970-01-01 CT ann Berg"})
-	var asked []string
-	for _, q := range f.indexedQueries() {
-		asked = append(asked, q.Keys[0].Values...)
-	}
-	if !slices.Contains(asked, "Berg") {
-		t.Errorf("got %q, want the family name among them", asked)
+	for text, want := range map[string]string{
+		"1970-01-01 CT ann Berg": "Berg", "山田太郎": "山田 太郎", "王小明 1965": "王 小明",
+	} {
+		f, _ := parseFilter(&Request{Text: text})
+		var asked []string
+		for _, q := range f.indexedQueries() {
+			asked = append(asked, q.Keys[0].Values...)
+		}
+		if !slices.Contains(asked, want) {
+			t.Errorf("%s: got %q, want %q among them", text, asked, want)
+		}
 	}
 }

@@ -146,13 +146,27 @@ func (f *filter) indexedQueries() []catalog.Query {
 		return starting(dicom.AccessionNumber, f.accession[0])
 	case len(f.id) > 0:
 		return starting(dicom.PatientID, f.id[0])
+	case len(f.name) == 1:
+		return f.nameQueries(f.name[0])
 	case len(f.name) > 0 || len(f.text) == 0:
 		return []catalog.Query{f.queryFor(dicom.PatientName, typed(f.name), catalog.NamesByPrefix)}
 	}
 	var queries []catalog.Query
 	for _, t := range selective(f.text) {
 		queries = slices.Concat(queries, starting(dicom.AccessionNumber, t), starting(dicom.PatientID, t))
-		queries = append(queries, f.queryFor(dicom.PatientName, t.raw, catalog.NamesByPrefix))
+		queries = append(queries, f.nameQueries(t)...)
+	}
+	return queries
+}
+
+// nameQueries returns the queries for a word of a name. In a script without spaces, the word can
+// be a family name followed by a given name, which the index holds apart.
+func (f *filter) nameQueries(t term) []catalog.Query {
+	queries := []catalog.Query{f.queryFor(dicom.PatientName, t.raw, catalog.NamesByPrefix)}
+	runes := []rune(t.raw)
+	for n := 1; t.unspaced && n < len(runes) && n <= familyRunesMax; n++ {
+		name := string(runes[:n]) + " " + string(runes[n:])
+		queries = append(queries, f.queryFor(dicom.PatientName, name, catalog.NamesByPrefix))
 	}
 	return queries
 }
