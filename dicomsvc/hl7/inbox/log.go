@@ -116,9 +116,6 @@ func (in *Inbox) latestJournalled() (keys []journal.Key) {
 
 // check validates the filter and fills in its limit.
 func (f *Filter) check() error {
-	if parts := strings.Split(f.Type, "^"); len(parts) == 3 { // all of MSH-9
-		f.Type = parts[0] + "^" + parts[1]
-	}
 	switch {
 	case f.State != "" && !slices.Contains(States, f.State):
 		return fmt.Errorf("%w: the state must be waiting, applied, ignored, failed or refused", status.ErrMalformed)
@@ -134,14 +131,30 @@ func (f *Filter) check() error {
 
 func isHex(text string) bool { return strings.Trim(text, "0123456789abcdef") == "" }
 
+var typeSeparators = strings.NewReplacer("_", "^", "-", "^", " ", "^")
+
+// hasType takes a list of types, each as ADT, A08, ADT^A08, ADT-A08 or all of MSH-9.
+func (f *Filter) hasType(have string) bool {
+	code, event, _ := strings.Cut(have, "^")
+	for _, want := range parse.List(f.Type) {
+		parts := strings.Split(typeSeparators.Replace(want), "^")
+		short := strings.Join(parts[:min(2, len(parts))], "^")
+		for _, name := range []string{have, code, event} {
+			if strings.EqualFold(want, name) || strings.EqualFold(short, name) {
+				return true
+			}
+		}
+	}
+	return f.Type == ""
+}
+
 // matches compares everything but the patient.
 func (f *Filter) matches(e *Entry) bool {
 	oneOf := func(want string, have ...string) bool {
 		return want == "" || slices.ContainsFunc(have, func(s string) bool { return strings.EqualFold(s, want) })
 	}
-	code, event, _ := strings.Cut(e.Type, "^")
 	isSender := oneOf(f.Sender, e.Sender, e.Application) || oneOf(parse.Application(f.Sender), e.Application)
-	return isSender && oneOf(f.Type, e.Type, code, event, code+"_"+event) &&
+	return isSender && f.hasType(e.Type) &&
 		oneOf(string(f.State), string(e.State)) && oneOf(f.ControlID, e.ControlID) &&
 		!e.Received.Before(f.Since) && (f.Until.IsZero() || e.Received.Before(f.Until))
 }

@@ -112,3 +112,14 @@ func TestPacerSlowsDownAfterABurst(t *testing.T) {
 		t.Errorf("three seconds' messages took %v, want 2s after the burst", got)
 	}
 }
+
+func TestTypedMessageTypes(t *testing.T) {
+	for text, want := range map[string]bool{
+		"": true, "a31": true, "ORU, ADT": true, "adt-a31": true, "ADT A31": true, "ADT^A31^ADT_A05": true,
+		"ORU,ORM": false, "ADT^A05": false, "ORU^A31": false,
+	} {
+		if f := (Filter{Type: text}); f.matches(&Entry{Type: "ADT^A31"}) != want {
+			t.Errorf("%q: want %v", text, want)
+		}
+	}
+}
