@@ -64,8 +64,15 @@ func newFHIRRing(t *testing.T) *fhirRing {
 			dicom.PatientBirthDate: "19700203", dicom.AccessionNumber: fmt.Sprint("ACC-", i), dicom.Modality: s.modality,
 			dicom.StudyDate: s.date, dicom.StudyTime: s.time, dicom.TimezoneOffsetFromUTC: s.offset,
 			dicom.SpecificCharacterSet: "ISO_IR 192", dicom.InstanceNumber: "0", dicom.Laterality: "L", dicom.BodyPartExamined: "KNEE",
+			dicom.AdmissionID: fmt.Sprint("V", i/2),
 		} {
 			d.SetStrings(tag, value)
+		}
+		if s.modality == "MR" {
+			region := &dicom.Dataset{}
+			region.SetStrings(dicom.CodeValue, "72696002")
+			region.SetStrings(dicom.CodingSchemeDesignator, "SCT")
+			d.Set(dicom.Element{Tag: dicom.AnatomicRegionSequence, VR: dicom.SQ, Items: []*dicom.Dataset{region}})
 		}
 		data, err := d.Encode(nil, dicom.ExplicitVRLittleEndian)
 		if err == nil {
@@ -189,6 +196,7 @@ func TestFHIR(t *testing.T) {
 	f := newFHIRRing(t)
 	t.Run("resources", f.testResources)
 	t.Run("search", f.testSearch)
+	t.Run("chains", f.testChains)
 	t.Run("paging", f.testPaging)
 	t.Run("errors", f.testErrors)
 	t.Run("merges and links", f.testIdentities)
@@ -264,6 +272,31 @@ func (f *fhirRing) testSearch(t *testing.T) {
 	f.get(t, f.token, "Patient?family=d%C3%B6&given=JA&birthdate=1970-02&gender=female&_sort=family,-_id", 200).
 		want(t, map[string]string{"total": "6", "entry.1.resource.id": "P-1..SOUTH"})
 	f.get(t, f.token, "Patient?_summary=count", 200).want(t, map[string]string{"total": "6", "entry": "<nil>"})
+}
+
+func (f *fhirRing) testChains(t *testing.T) {
+	for search, want := range map[string]string{
+		"patient.name=doe+jane":                         "1 2 3 4 5 7 8",
+		"patient.family=jane":                           "",
+		"patient.gender=female&modality=CT":             "1 3",
+		"patient._id=P-1..SOUTH&patient.birthdate=1970": "3",
+		"patient=P-1..SOUTH&patient.birthdate=1971":     "",
+		"subject:Patient.given:exact=Jane&started=2024": "1 2",
+		"basedon:ServiceRequest.identifier=ACC-2":       "2",
+		"encounter:identifier=V1":                       "2 3",
+		"bodysite=knee&modality=US":                     "4",
+		"bodysite=HEAD":                                 "",
+		"endpoint=Endpoint/dicom-web&modality=US":       "4",
+		"endpoint=other":                                "",
+	} {
+		f.finds(t, f.token, map[string]string{"ImagingStudy?" + search: want})
+	}
+	f.get(t, f.token, "ImagingStudy?bodysite=http://snomed.info/sct|72696002", 200).want(t, map[string]string{
+		"total": "1", "entry.0.resource.series.0.bodySite.code": "72696002", "entry.1.search.mode": "outcome",
+	})
+	f.get(t, f.token, "DiagnosticReport?encounter=Encounter/1", 200).
+		want(t, map[string]string{"total": "0", "entry.0.resource.issue.0.severity": "warning"})
+	f.get(t, f.token, "ImagingStudy?encounter.identifier=NORTH|V1", 400)
 }
 
 func (f *fhirRing) testPaging(t *testing.T) {
@@ -364,6 +397,9 @@ func (f *fhirRing) testReports(t *testing.T) {
 		"DiagnosticReport?category=http://loinc.org|LP29684-5&code=18748-4":                          first,
 
 		"DiagnosticReport?status:not=entered-in-error": first, "DiagnosticReport?status:not=final": "",
+		"DiagnosticReport?based-on.identifier=ACC-1&patient.name=doe": first,
+		"Patient?_id=P-1..NORTH&_revinclude=DiagnosticReport:subject": first + " P-1..NORTH",
+
 		"DiagnosticReport?category=LAB": "", "DiagnosticReport?code=1-1": "", "DiagnosticReport?issued=lt2001": "",
 	})
 }
@@ -376,6 +412,7 @@ func (f *fhirRing) testRoles(t *testing.T) {
 	})
 	f.finds(t, east, map[string]string{
 		"Patient?name=doe&_revinclude=ImagingStudy:subject": "4 E9..1.2.3.4", "ImagingStudy?series=2.25.88.1.1": "",
+		"ImagingStudy?patient.name=doe": "4", "Patient?_revinclude=DiagnosticReport:patient": "E9..1.2.3.4",
 	})
 	f.get(t, east, "Patient/E9..1.2.3.4", 200).want(t, map[string]string{"link": "<nil>"})
 	for _, path := range []string{"ImagingStudy/2.25.88.1", "Patient/P-1..NORTH", "Patient/OLD..NORTH"} {
@@ -463,6 +500,8 @@ func (f *fhirRing) testSMART(t *testing.T) {
 	images := sign("P-1..SOUTH", "patient/ImagingStudy.read")
 	f.finds(t, images, map[string]string{"ImagingStudy?_include=*": "3 dicom-web", "ImagingStudy?patient=P-1..NORTH": "", "ImagingStudy?patient.identifier=P-1": "3"})
 	f.get(t, images, "Patient/P-1..SOUTH", 403)
+	f.get(t, images, "ImagingStudy?patient.birthdate=1970", 403)
+	f.finds(t, sign("P-1..NORTH", "patient/Patient.read"), map[string]string{"Patient?_id=P-1..NORTH&_revinclude=*": "P-1..NORTH"})
 	f.get(t, images, "DiagnosticReport", 403)
 	f.finds(t, sign("NEW..NORTH", "patient/*.read"), map[string]string{"Patient": "NEW..NORTH", "DiagnosticReport": ""})
 	if found := f.get(t, sign("P-1..NORTH", "patient/DiagnosticReport.read"), "DiagnosticReport", 200); found.at("entry.0.resource.conclusion").String() != "No tear." {

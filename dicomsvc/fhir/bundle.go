@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"context"
 	"maps"
 	"net/http"
 	"slices"
@@ -23,7 +24,7 @@ type link struct {
 }
 
 type entry struct {
-	FullURL  string `json:"fullUrl"`
+	FullURL  string `json:"fullUrl,omitempty"`
 	Resource any    `json:"resource"`
 	Search   struct {
 		Mode string `json:"mode"`
@@ -43,7 +44,7 @@ func (q *request) read(k *kind, id string) (any, []resource, error) {
 }
 
 func (q *request) lookUp(k *kind, id string) (r resource, found bool, err error) {
-	for m, err := range k.find(q, byID(id)) {
+	for m, err := range k.find(q, where("_id", id)) {
 		if err == nil {
 			r, err = m.build()
 		}
@@ -53,7 +54,7 @@ func (q *request) lookUp(k *kind, id string) (r resource, found bool, err error)
 }
 
 // search returns one page of matches, with the resources that _include adds.
-func (q *request) search(k *kind) (any, []resource, error) {
+func (q *request) search(ctx context.Context, k *kind) (any, []resource, error) {
 	s, err := parseSearch(k, q.params, q.lenient)
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +79,7 @@ func (q *request) search(k *kind) (any, []resource, error) {
 	if matches > 0 && s.offset+matches < seen {
 		b.Link = append(b.Link, q.link("next", k, s, s.offset+matches))
 	}
-	if shown, err = q.withIncluded(shown, s); err != nil {
+	if shown, err = q.withIncluded(ctx, shown, s); err != nil {
 		return nil, nil, err
 	}
 	for i, r := range shown {
@@ -88,12 +89,22 @@ func (q *request) search(k *kind) (any, []resource, error) {
 		}
 		b.Entry = append(b.Entry, e)
 	}
+	if q.warnings != nil {
+		e := entry{Resource: operationOutcome{"OperationOutcome", q.warnings}}
+		e.Search.Mode = "outcome"
+		b.Entry = append(b.Entry, e)
+	}
 	return b, shown, nil
 }
 
 // pageOf returns the matches of the requested page, and how many matches it has seen. If complete
 // is set, those were all.
 func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete bool, err error) {
+	if s.unheld != "" {
+		q.warn("nothing matches " + s.unheld + ", because Osteon holds no resource that it could refer to; " +
+			"search by patient, by accession number as identifier, or by encounter.identifier")
+		return nil, 0, true, nil
+	}
 	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count
 	for m, err := range k.find(q, s.criteria) {
 		if err == nil && s.dates[paramUpdated.name] != nil {

@@ -14,6 +14,12 @@ import (
 type criteria struct {
 	tokens map[string][]clause
 	dates  map[string]dateClauses
+	// subject holds the chained conditions on the patient, such as patient.name. It may be nil.
+	subject *criteria
+}
+
+func newCriteria() criteria {
+	return criteria{tokens: map[string][]clause{}, dates: map[string]dateClauses{}}
 }
 
 // A clause is one occurrence of a parameter. It holds if any of its values matches.
@@ -50,8 +56,11 @@ func (c criteria) holds(name string, matches func(token) bool) bool {
 	return !slices.ContainsFunc(c.tokens[name], func(values clause) bool { return !slices.ContainsFunc(values, matches) })
 }
 
-func byID(id string) criteria {
-	return criteria{map[string][]clause{"_id": {{{value: id}}}}, map[string]dateClauses{}}
+// where returns criteria with one condition.
+func where(name, value string) criteria {
+	c := newCriteria()
+	c.tokens[name] = []clause{{{value: value}}}
+	return c
 }
 
 // A search is what the parameters of a request ask for.
@@ -63,19 +72,12 @@ type search struct {
 	// sortBy holds parameters. A minus before one reverses its order.
 	sortBy   []string
 	includes []include
-	// withStudies asks for the studies of the patients that match.
-	withStudies bool
+	// referring names the types that _revinclude adds to the patients that match.
+	referring []string
+	// unheld is a parameter that refers to a type that Osteon lacks. Nothing can match it.
+	unheld string
 	// used holds the parameters that were applied, for the links of the Bundle.
 	used url.Values
-}
-
-const patientIdentifier = "patient.identifier"
-
-// aliases gives the parameter that another spelling means.
-var aliases = map[string]string{
-	"subject": "patient", "subject:Patient": "patient", "patient:Patient": "patient",
-	"subject.identifier": patientIdentifier, "subject:Patient.identifier": patientIdentifier, "patient:Patient.identifier": patientIdentifier,
-	"patient:identifier": patientIdentifier, "subject:identifier": patientIdentifier,
 }
 
 // negatable lists the parameters that take the modifier :not.
@@ -84,14 +86,14 @@ var negatable = []string{"status", "modality", "category", "code"}
 // mayBeEmpty lists the parameters that are ignored when they have no value, as FHIR asks. One that
 // names a patient or a study is refused instead, because the search would find those of everybody.
 var mayBeEmpty = []string{
-	"modality", "started", "date", "issued", "status", "category", "code", "gender", "active",
+	"modality", "started", "date", "issued", "status", "category", "code", "gender", "active", "bodysite",
 	"_lastUpdated", "_count", "_sort", "_include", "_revinclude", "_total",
 }
 
 // parseSearch reads the parameters of a search. An unknown parameter is an error unless lenient is
 // set: a misspelt patient parameter must not return the studies of everybody.
 func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
-	s := &search{criteria: criteria{map[string][]clause{}, map[string]dateClauses{}}, count: pageDefault, used: url.Values{}}
+	s := &search{criteria: newCriteria(), count: pageDefault, used: url.Values{}}
 	values := 0
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		for _, value := range params[name] {
@@ -99,6 +101,11 @@ func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
 				return nil, problemf(http.StatusBadRequest, "too-costly", "the search has more than %d values; split it", valuesMax)
 			}
 			if value == "" && slices.Contains(mayBeEmpty, name) {
+				continue
+			}
+			if slices.Contains(k.emptyIncludes, canonical(name)) && !lenient {
+				s.unheld = name
+				s.used.Add(name, value)
 				continue
 			}
 			err := s.add(k, name, value)
@@ -160,14 +167,14 @@ func (s *search) add(k *kind, name, value string) *problem {
 	return nil
 }
 
-func (s *search) restrict(k *kind, spelt, value string) *problem {
-	name := spelt
-	if alias, ok := aliases[spelt]; ok {
-		name = alias
+func (c *criteria) restrict(k *kind, spelt, value string) *problem {
+	name := canonical(spelt)
+	if trait, ok := chainedTrait(k, name); ok {
+		return c.restrictSubject(trait, value)
 	}
 	base, modifier, _ := strings.Cut(name, ":")
 	i := slices.IndexFunc(k.params, func(p param) bool {
-		return p.name == name || p.name == "patient" && name == patientIdentifier ||
+		return p.name == name || p.name == "patient" && slices.Contains(identifierChains, name) ||
 			p.name == base && p.kind == "string" && stringTests[":"+modifier] != nil ||
 			p.name == base && modifier == "not" && slices.Contains(negatable, base)
 	})
@@ -196,12 +203,15 @@ func (s *search) restrict(k *kind, spelt, value string) *problem {
 		if t.value == "" && (t.system == "" || !slices.Contains(mayBeEmpty, name)) {
 			return invalid("%s has an empty value; give a value or leave the parameter out", spelt)
 		}
+		if name == encounterIdentifier && t.system != "" {
+			return invalid("%s takes no system, because Osteon does not index the issuer of a visit number; give the number and a patient", spelt)
+		}
 		tokens = append(tokens, t)
 	}
 	if dates != nil {
-		s.dates[name] = append(s.dates[name], dates)
+		c.dates[name] = append(c.dates[name], dates)
 	} else {
-		s.tokens[name] = append(s.tokens[name], tokens)
+		c.tokens[name] = append(c.tokens[name], tokens)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"context"
 	"net/http"
 	"regexp"
 	"slices"
@@ -42,11 +43,19 @@ func (s *search) include(k *kind, param, value string) *problem {
 	return nil
 }
 
+// ofPatients names the types whose subject is a patient.
+var ofPatients = []string{"ImagingStudy", "DiagnosticReport"}
+
 func (s *search) reverseInclude(k *kind, param, value string) *problem {
 	switch parts := includeForm.FindStringSubmatch(value); {
 	case parts != nil && kindNamed(parts[1]) == nil: // such as Provenance:target
-	case parts != nil && k.name == "Patient" && parts[1] == "ImagingStudy" && (parts[2] == "patient" || parts[2] == "subject"):
-		s.withStudies = true
+	case k.name == "Patient" && value == "*":
+		s.referring = ofPatients
+	case k.name == "Patient" && parts != nil && slices.Contains(ofPatients, parts[1]) &&
+		slices.Contains([]string{"patient", "subject", "*"}, parts[2]):
+		if !slices.Contains(s.referring, parts[1]) {
+			s.referring = append(s.referring, parts[1])
+		}
 	default:
 		return unsupported("%s=%.60q is not supported; search for that type by patient or identifier", param, value)
 	}
@@ -54,14 +63,23 @@ func (s *search) reverseInclude(k *kind, param, value string) *problem {
 }
 
 // withIncluded appends each resource that the search includes once, if the caller may read it.
-func (q *request) withIncluded(matches []resource, s *search) ([]resource, error) {
+func (q *request) withIncluded(ctx context.Context, matches []resource, s *search) ([]resource, error) {
 	all, have := matches, map[string]bool{}
-	if s.withStudies && q.inScope("ImagingStudy", 's') {
-		studies, err := q.studiesOf(matches)
+	for _, name := range s.referring {
+		k := kindNamed(name)
+		if !q.inScope(name, 's') || !q.cfg.Archive.Guard().Permits(q.who, k.action) {
+			continue
+		}
+		// Reports need another permission than patients, so each type gets its own call of the guard.
+		inner := *q
+		_, err := inner.guarded(ctx, k, 's', "", func() (any, []resource, error) {
+			found, err := inner.referringTo(k, matches)
+			all = append(all, found...)
+			return nil, found, err
+		})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, studies...)
 	}
 	for _, r := range all {
 		have[r.ref] = true
@@ -90,26 +108,26 @@ func (q *request) withIncluded(matches []resource, s *search) ([]resource, error
 	return all, nil
 }
 
-// studiesOf returns the studies whose subject is one of the patients.
-func (q *request) studiesOf(patients []resource) (studies []resource, err error) {
+// referringTo returns the resources of a type whose subject is one of the patients.
+func (q *request) referringTo(k *kind, patients []resource) (found []resource, err error) {
 	weight := 0
 	for _, p := range patients {
-		for m, err := range q.findStudies(criteria{tokens: map[string][]clause{"patient": {{{value: p.ref}}}}}) {
+		for m, err := range k.find(q, where("patient", p.ref)) {
 			if err != nil {
 				return nil, err
 			}
 			if weight > includedWeightMax {
 				return nil, problemf(http.StatusBadRequest, "too-costly",
-					"the studies have more than %d instances; lower _count, or search ImagingStudy by patient", includedWeightMax)
+					"_revinclude adds too much to this page; lower _count, or search %s by patient", k.name)
 			}
-			study, err := m.build()
+			r, err := m.build()
 			if err != nil {
 				return nil, err
 			}
-			if slices.Contains(study.refs["patient"], p.ref) {
-				studies, weight = append(studies, study), weight+study.weight
+			if slices.Contains(r.refs["patient"], p.ref) {
+				found, weight = append(found, r), weight+r.weight
 			}
 		}
 	}
-	return studies, nil
+	return found, nil
 }

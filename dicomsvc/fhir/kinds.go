@@ -51,7 +51,7 @@ var (
 	paramUpdated = param{"_lastUpdated", "date", "When the last instance arrived, or the patient was last corrected or merged"}
 	studyParams  = []param{
 		paramID, paramUpdated,
-		{"patient", "reference", "The patient, with merges and links followed; also as patient.identifier"},
+		{"patient", "reference", "The patient, with merges and links followed; chains to identifier, names, birthdate and gender"},
 		{"subject", "reference", "The same as patient"},
 		{"identifier", "token", "The Study Instance UID (urn:dicom:uid|urn:oid:UID) or the accession number"},
 		{"modality", "token", "A modality of the study"},
@@ -67,6 +67,8 @@ var kinds = []*kind{
 			{"series", "token", "A Series Instance UID"},
 			{"instance", "token", "A SOP Instance UID"},
 			{"dicom-class", "token", "The SOP Class UID of an instance"},
+			{"bodysite", "token", "The Body Part Examined or the code of the anatomic region of a series"},
+			{"endpoint", "reference", "Always " + endpointRef},
 		}),
 		includes:      []string{"patient", "subject", "endpoint"},
 		emptyIncludes: []string{"basedon", "encounter", "interpreter", "performer", "referrer"},

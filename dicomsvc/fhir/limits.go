@@ -8,8 +8,10 @@ const (
 	pageMax     = 1000
 	// pageWeightMax ends a page early. An instance weighs 1, and so do 200 bytes of a report.
 	pageWeightMax = 50_000
-	// includedWeightMax bounds the studies of a _revinclude, which cannot continue on another page.
+	// includedWeightMax bounds each type of a _revinclude, which cannot continue on another page.
 	includedWeightMax = 200_000
+	// patientBatch is how many patients of a chained search share one query for studies.
+	patientBatch = 100
 	// countAhead is how many matches beyond its page a search reads to learn its total.
 	countAhead = 1000
 	// sortMax bounds the matches of a search with _sort, because they are held in memory.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dicomweb"
@@ -54,6 +55,12 @@ func problemOf(err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p
 	}
+	switch { // the texts of these two errors speak of storing an object
+	case errors.Is(err, status.ErrMalformed):
+		return invalid("the search cannot be understood; check its identifiers, codes and dates")
+	case errors.Is(err, status.ErrLimit):
+		return problemf(http.StatusBadRequest, "too-costly", "the search is too large; give fewer or shorter values")
+	}
 	p := &problem{status: status.HTTP(err), text: status.Kind(err) + "; " + status.Remedy(err)}
 	if refused, ok := errors.AsType[*dicomweb.CallerError](err); ok {
 		p = &problem{status: refused.Status, text: refused.Error(), retryAfter: refused.RetryAfter}
@@ -77,4 +84,11 @@ type issue struct {
 
 func (p *problem) outcome() operationOutcome {
 	return operationOutcome{"OperationOutcome", []issue{{"error", p.code, p.text}}}
+}
+
+// warn tells the client why the Bundle may lack matches.
+func (q *request) warn(text string) {
+	if w := (issue{"warning", "incomplete", text}); !slices.Contains(q.warnings, w) {
+		q.warnings = append(q.warnings, w)
+	}
 }

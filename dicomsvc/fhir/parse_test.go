@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
@@ -81,7 +82,7 @@ func TestLenientSearchDropsUnknownParameters(t *testing.T) {
 }
 
 func TestLenientSearchRefusesModifiersAndChains(t *testing.T) {
-	for _, name := range []string{"identifier:not", "patient:missing", "patient.name", "subject:Group"} {
+	for _, name := range []string{"identifier:not", "patient:missing", "patient.address", "patient.name:missing", "subject:Group"} {
 		if _, err := parseSearch(kindNamed("ImagingStudy"), url.Values{name: {"x"}}, true); err == nil {
 			t.Errorf("%s is dropped, so the search finds every study", name)
 		}
@@ -143,4 +144,20 @@ func FuzzSearch(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestStandardParametersAreAccepted(t *testing.T) {
+	for _, name := range []string{"patient.name", "subject:Patient.family:exact", "basedon:identifier", "encounter", "bodysite"} {
+		if _, err := parseSearch(kindNamed("ImagingStudy"), url.Values{name: {"x"}}, false); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestAWrongSearchBlamesNoObject(t *testing.T) {
+	for _, err := range []error{status.ErrMalformed, status.ErrLimit} {
+		if p := problemOf(err); p.status != http.StatusBadRequest || strings.Contains(p.text, "object") {
+			t.Errorf("%v: got %d %s", err, p.status, p.text)
+		}
+	}
 }

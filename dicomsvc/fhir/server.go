@@ -81,6 +81,7 @@ type request struct {
 	corrected map[catalog.PatientKey]time.Time
 	// cautioned caches cautions.
 	cautioned *query.Cautions
+	warnings  []issue
 }
 
 // ServeHTTP answers one request.
@@ -182,7 +183,7 @@ func (s *Server) answer(h http.Header, r *http.Request, path string) (any, error
 		return nil, err
 	}
 	name, id, _ := strings.Cut(path, "/")
-	if patient, inner, _ := strings.Cut(id, "/"); name == "Patient" && (inner == "ImagingStudy" || inner == "DiagnosticReport") {
+	if patient, inner, _ := strings.Cut(id, "/"); name == "Patient" && slices.Contains(ofPatients, inner) {
 		q.params.Add("patient", patient) // a search in the patient's compartment
 		name, id = inner, ""
 	}
@@ -193,7 +194,7 @@ func (s *Server) answer(h http.Header, r *http.Request, path string) (any, error
 	case strings.ContainsAny(id, "/$") || id == "_history":
 		return nil, problemf(http.StatusNotFound, "not-supported", "this server has no histories or operations; use %s/ID or %[1]s?PARAMETERS", name)
 	case id == "" || id == "_search":
-		return q.guarded(r.Context(), k, 's', "", func() (any, []resource, error) { return q.search(k) })
+		return q.guarded(r.Context(), k, 's', "", func() (any, []resource, error) { return q.search(r.Context(), k) })
 	}
 	return q.guarded(r.Context(), k, 'r', id, func() (any, []resource, error) { return q.read(k, id) })
 }

@@ -60,7 +60,8 @@ var lateralities = map[string]coding{
 
 func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
 	return stream(func(visit func(match) bool) error {
-		if !c.admits("status", "http://hl7.org/fhir/imagingstudy-status", "available") {
+		if !c.admits("status", "http://hl7.org/fhir/imagingstudy-status", "available") ||
+			!c.admits("endpoint", "", endpointID, endpointRef, q.base+"/"+endpointRef) {
 			return nil
 		}
 		var uids selection[string]
@@ -74,7 +75,7 @@ func (q *request) findStudies(c criteria) iter.Seq2[match, error] {
 			return err
 		}
 		return q.eachStudy(c, uids, func(m *catalog.Match) (bool, error) {
-			if ok, err := q.hasClasses(c, m.StudyInstanceUID); !ok || err != nil {
+			if ok, err := q.hasContent(c, m); !ok || err != nil {
 				return true, err
 			}
 			return visit(match{
@@ -109,19 +110,49 @@ func (q *request) studiesWith(level catalog.Level, tag dicom.Tag) func(token) ([
 	}
 }
 
-// hasClasses reports whether a study has the SOP classes that the criteria ask for.
-func (q *request) hasClasses(c criteria, study string) (bool, error) {
-	if c.tokens["dicom-class"] == nil {
+// hasContent reports whether a study has the SOP classes and body sites that the criteria ask for.
+func (q *request) hasContent(c criteria, study *catalog.Match) (bool, error) {
+	if c.tokens["dicom-class"] == nil && c.tokens["bodysite"] == nil {
 		return true, nil
 	}
-	list, err := q.seriesOf(study)
+	if study.Attributes.String(dicom.InstanceAvailability) == "NEARLINE" {
+		q.warn("dicom-class and bodysite miss the series that a migration has not copied yet; search without them")
+	}
+	list, err := q.seriesOf(study.StudyInstanceUID)
 	has := map[string]bool{}
 	for _, s := range list {
 		for _, in := range s.Instance {
 			has[in.SOPClass.Code] = true
 		}
 	}
-	return c.holds("dicom-class", func(t token) bool { return t.in(systemURI) && (has[t.value] || has[oidPrefix+t.value]) }), err
+	hasClass := func(t token) bool { return t.in(systemURI) && (has[t.value] || has[oidPrefix+t.value]) }
+	return c.holds("dicom-class", hasClass) && c.holds("bodysite", func(t token) bool { return q.hasSite(list, t) }), err
+}
+
+// hasSite reports whether a token is the code or the Body Part Examined of any series.
+func (q *request) hasSite(list []*series, t token) bool {
+	anyUncoded := false
+	for _, s := range list {
+		site := s.BodySite
+		if t.in(site.System) && (t.value == "" || t.value == site.Code) || t.in("") && strings.EqualFold(t.value, site.Display) {
+			return true
+		}
+		anyUncoded = anyUncoded || site.System == "" && site.Display != ""
+	}
+	if anyUncoded && (t.system != "" || strings.ContainsAny(t.value, "0123456789")) {
+		q.warn("some series name their body part without a code; add DICOM's term, as in bodysite=CODE,CHEST")
+	}
+	return false
+}
+
+// bodySiteOf returns the first code of a series' anatomic region, and its Body Part Examined.
+func bodySiteOf(d *dicom.Dataset) (site coding) {
+	if regions := conceptsOf(d, dicom.AnatomicRegionSequence); regions != nil && regions[0].Coding != nil {
+		site = regions[0].Coding[0]
+		site.Display = regions[0].Text
+	}
+	site.Display = cmp.Or(text(d, dicom.BodyPartExamined), site.Display)
+	return site
 }
 
 // usable returns uid as a list, or none if no study can have that UID.
@@ -132,18 +163,29 @@ func usable(uid string) []string {
 	return []string{uid}
 }
 
+type studyVisitor func(*catalog.Match) (more bool, err error)
+
 // eachStudy visits the studies among uids that meet the criteria and the caller's limits.
-func (q *request) eachStudy(c criteria, uids selection[string], visit func(*catalog.Match) (more bool, err error)) error {
+func (q *request) eachStudy(c criteria, uids selection[string], visit studyVisitor) error {
 	patients, err := q.patientsOf(c)
 	if err != nil || patients.empty() {
 		return err
 	}
-	if err := uids.narrowBy(c.tokens["identifier"], q.studiesIdentified); err != nil || uids.empty() {
+	identifiers := slices.Concat(c.tokens["identifier"], c.tokens[orderIdentifier])
+	if err := uids.narrowBy(identifiers, q.studiesIdentified); err != nil || uids.empty() {
 		return err
 	}
-	query := queryOf(catalog.LevelStudy, patients.members...)
-	if uids.narrowed {
-		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: uids.members})
+	if c.subject != nil {
+		return q.eachChained(c, patients.members, uids.members, visit)
+	}
+	return q.scanStudies(c, patients.members, uids.members, visit)
+}
+
+// scanStudies tests the attributes of studies. A nil list of patients or UIDs stands for all.
+func (q *request) scanStudies(c criteria, patients []catalog.PatientKey, uids []string, visit studyVisitor) error {
+	query := queryOf(catalog.LevelStudy, patients...)
+	if uids != nil {
+		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: uids})
 	}
 	if days := c.dates["started"].dicomRange(); days != "" {
 		query.Keys = append(query.Keys, catalog.Key{Tag: dicom.StudyDate, VR: dicom.DA, Values: []string{days}})
@@ -162,6 +204,9 @@ func (q *request) eachStudy(c criteria, uids selection[string], visit func(*cata
 		}
 		d := m.Attributes
 		if !c.admits("modality", systemDCM, d.Strings(dicom.ModalitiesInStudy)...) || !c.dates["started"].hold(q.started(d).period) {
+			continue
+		}
+		if !c.admits(encounterIdentifier, "", d.String(dicom.AdmissionID)) {
 			continue
 		}
 		if more, err := visit(m); !more || err != nil {
@@ -324,7 +369,7 @@ func (q *request) seriesOf(study string) (list []*series, err error) {
 			s = &series{
 				UID: m.SeriesInstanceUID, Number: unsigned(d, dicom.SeriesNumber), Description: text(d, dicom.SeriesDescription),
 				Modality: coding{System: systemDCM, Code: cmp.Or(code(d.String(dicom.Modality)), "OT")},
-				BodySite: coding{Display: text(d, dicom.BodyPartExamined)}, Laterality: lateralities[d.String(dicom.Laterality)],
+				BodySite: bodySiteOf(d), Laterality: lateralities[d.String(dicom.Laterality)],
 				Started: q.momentIn(d, dicom.SeriesDate, dicom.SeriesTime).text,
 			}
 			byUID[s.UID], list = s, append(list, s)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
@@ -24,6 +25,10 @@ var stringTests = map[string]func(have, want string) bool{
 
 func fold(name string) string { return strings.ReplaceAll(dicom.FoldName(name), "-", " ") }
 
+func isUnspaced(r rune) bool {
+	return unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul)
+}
+
 // nameParts returns the parts of a DICOM name that a parameter searches.
 func nameParts(pn, param string) (parts []string) {
 	for _, n := range namesOf(pn) {
@@ -34,6 +39,12 @@ func nameParts(pn, param string) (parts []string) {
 			parts = append(parts, n.Given...)
 		default:
 			parts = slices.Concat(parts, []string{n.Family}, n.Given, n.Prefix, n.Suffix, []string{n.Text})
+			if len(n.Given) > 0 { // as people type a whole name: Jane Doe, Doe Jane, 山田太郎
+				parts = append(parts, n.Given[0]+" "+n.Family, n.Family+" "+n.Given[0])
+				if strings.ContainsFunc(n.Family, isUnspaced) {
+					parts = append(parts, n.Family+n.Given[0])
+				}
+			}
 		}
 	}
 	return parts
