@@ -113,10 +113,11 @@ func negotiate(r *dul.Request, names dicomsvc.NameMatching, codecs pixel.Codecs)
 }
 
 // storageLevel is the answer to a storage extended negotiation of n bytes (PS3.4 Table B.3-1): level 2 (full),
-// digital signatures level 3 (every bit is preserved), no element is coerced.
+// digital signatures level 3 (every bit is preserved), and elements may be coerced, as those of a
+// result under a pseudonym are.
 func storageLevel(n int) []byte {
 	info := make([]byte, n)
-	copy(info, []byte{2, 0, 3, 0, 0, 0})
+	copy(info, []byte{2, 0, 3, 0, 1, 0})
 	return info
 }
 

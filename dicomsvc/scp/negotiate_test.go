@@ -188,8 +188,8 @@ func TestBehaviour14ExtendedNegotiation(t *testing.T) {
 	if got := answers[dimse.PatientRootFind]; !slices.Equal(got, []byte{0, 0, 0}) {
 		t.Errorf("nothing asked: got % X", got)
 	}
-	if got := answers[ctStorage]; !slices.Equal(got, []byte{2, 0, 3, 0, 0, 0}) {
-		t.Errorf("storage: got % X, want level 2, signatures 3, no coercion", got)
+	if got := answers[ctStorage]; !slices.Equal(got, []byte{2, 0, 3, 0, 1, 0}) {
+		t.Errorf("storage: got % X, want level 2, signatures 3, coercion 1", got)
 	}
 	if got := answers[dimse.ModalityWorklistFind]; !slices.Equal(got, []byte{0, 0, 1, 1}) {
 		t.Errorf("worklists: got % X, want names and time zones", got)
