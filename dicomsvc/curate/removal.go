@@ -37,6 +37,11 @@ func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal,
 	if err := s.mayDecide(ctx, p, access.Reject, what.Study, what.Instances...); err != nil {
 		return err
 	}
+	if reason != catalog.RejectedForQuality {
+		if err := s.checkPages(ctx, what); err != nil {
+			return err
+		}
+	}
 	if err := s.fetchRejected(ctx, p, what); err != nil {
 		return err
 	}
@@ -95,6 +100,9 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 // study is held or an instance was not rejected, ErrUnavailable without a quorum.
 func (s *Service) Delete(ctx context.Context, p catalog.Principal, what Removal, why string, shown bool) error {
 	if err := s.mayDecide(ctx, p, access.Delete, what.Study); err != nil {
+		return err
+	}
+	if err := s.checkPages(ctx, what); err != nil {
 		return err
 	}
 	if err := s.decideRemoval(ctx, p, access.Delete, what.Study, catalog.Delete{Removal: what, Why: why, Shown: shown}); err != nil {

@@ -2,6 +2,7 @@ package dicomweb
 
 import (
 	"bytes"
+	"errors"
 	"image"
 	"image/png"
 	"math/rand/v2"
@@ -12,6 +13,7 @@ import (
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/wrap"
 	"osteon/raft/catalog"
 )
@@ -79,11 +81,21 @@ func TestOriginal(t *testing.T) {
 				Study: o.StudyInstanceUID, Series: o.SeriesInstanceUID,
 				Instances: []string{o.Page(2).SOPInstanceUID},
 			}
-			if err := archive.Curation().Reject(t.Context(), admin, page, "113037"); err != nil {
+			if err := archive.Curation().Reject(t.Context(), admin, page, "113037"); !errors.Is(err, status.ErrConflict) {
+				t.Errorf("rejecting only the page of another patient: got %v, want a conflict", err)
+			}
+			if err := archive.Curation().Delete(t.Context(), admin, page, "misfiled", true); !errors.Is(err, status.ErrConflict) {
+				t.Fatalf("deleting one page: got %v, want a conflict", err)
+			}
+			if err := archive.Curation().Reject(t.Context(), admin, page, "113001"); err != nil {
 				t.Fatal(err)
 			}
 			s.get(t, url+"/original").want(t, 404)
 			s.get(t, instanceURL("", page.Study, page.Series, o.SOPInstanceUID)+"/original").want(t, 404)
+			page.Instances = append(page.Instances, o.SOPInstanceUID)
+			if err := archive.Curation().Delete(t.Context(), admin, page, "misfiled", true); err != nil {
+				t.Errorf("deleting a page with the first: %v", err)
+			}
 		}
 	}
 }

@@ -35,6 +35,20 @@ func pageUID(first string, n int) string {
 	return dicom.DeriveUID("wrapped page", first, strconv.Itoa(n))
 }
 
+// HoldsAny reports whether an instance is the first page of a file that has one of the UIDs as a
+// later page. It needs no header, because the UIDs of later pages follow from that of the first.
+func HoldsAny(sopClass, sopInstance string, uids map[string]bool) bool {
+	if sopClass != secondaryCapture && sopClass != rawData {
+		return false
+	}
+	for n := 2; n <= tiff.PagesMax; n++ {
+		if uids[pageUID(sopInstance, n)] {
+			return true
+		}
+	}
+	return false
+}
+
 // readPages lists the pages of a TIFF file, and refuses a file that would expand too far.
 func readPages(file *io.SectionReader) ([]*tiff.Page, error) {
 	pages, err := tiff.Pages(file)

@@ -1,8 +1,8 @@
 package tiff
 
 const (
-	// pagesMax bounds the directories of a file. A scanner's feeder holds some hundred sheets.
-	pagesMax = 2000
+	// PagesMax bounds the directories of a file. A scanner's feeder holds some hundred sheets.
+	PagesMax = 2000
 	// entriesMax bounds one directory. A usual one has about 20 entries.
 	entriesMax = 1000
 	// valuesMax bounds the numbers in all directories. Each strip or tile needs two.

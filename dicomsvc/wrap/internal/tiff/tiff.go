@@ -84,8 +84,8 @@ func Pages(data *io.SectionReader) ([]*Page, error) {
 	seen, widest := map[int]bool{}, 0
 	// Some programs end the chain with a link to an earlier page.
 	for at := f.number(head[f.offsetBytes:][:f.offsetBytes]); at != 0 && !seen[at] && f.err == nil; {
-		if seen[at] = true; len(seen) > pagesMax {
-			return nil, fmt.Errorf("%w of %d pages", ErrLimit, pagesMax)
+		if seen[at] = true; len(seen) > PagesMax {
+			return nil, fmt.Errorf("%w of %d pages", ErrLimit, PagesMax)
 		}
 		fields, next := f.readDirectory(at)
 		p := newPage(f, fields)
