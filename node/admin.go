@@ -29,7 +29,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Copier: a.Offsite(), CopyTo: n.copyTo, AETitle: n.cfg.DIMSE.AET, Issuer: n.cfg.Issuer,
 		Demo:     n.cfg.HTTP.Demo,
 		Transfer: n.transfer,
-		ShareURL: n.servers.ShareURL,
+		ShareURL: n.servers.ShareURL, Addresses: n.servers.Addresses,
 		HL7: admin.HL7Config{
 			Senders: n.hospital.Senders(), Inbox: n.hospital.Inbox(), Addresses: n.servers.HL7Addresses, AnySender: n.cfg.HL7.AnySender,
 		},

@@ -21,8 +21,11 @@ func registryConfig(cfg config.Config, env config.Env, cat *catalog.Catalog) aut
 
 // openAuth reads this node's DICOM certificate and the keys that verify users.
 func (n *Node) openAuth() (err error) {
+	if n.issued, n.renewal, err = openServiceCA(n.cfg, n.member); err != nil {
+		return err
+	}
 	if t := n.cfg.DIMSE.TLS; t.Cert != "" {
-		if n.dimseCert, err = auth.LoadKeyPair(t.Cert, t.Key, n.env); err != nil {
+		if n.dimseCert, err = n.issued.KeyPair(t.Cert, t.Key, n.env); err != nil {
 			return fmt.Errorf("dimse.tls: %w", err)
 		}
 	}
@@ -35,12 +38,14 @@ func (n *Node) openAuth() (err error) {
 func (n *Node) openServers() (err error) {
 	cfg := &n.cfg
 	names, _ := cfg.Search.NameMatching() // Validate has looked
+	hosts, _ := config.ParseHosts(cfg.Hosts...)
 	n.transfer = newTransfer(n)
 	n.registry.UseLinks(n.transfer.Links.Scope)
 	n.servers, err = listen.Open(listen.Config{
 		Dir: cfg.Dir, DIMSE: cfg.DIMSE, HTTP: cfg.HTTP, HL7: cfg.HL7, Codec: cfg.Codec, Proxies: cfg.Proxies, Issuer: cfg.Issuer,
 		Names: names, StrictCalled: cfg.ChecksCalledTitle(), RequireToken: auth.RequiresToken(*cfg, n.env),
 		Archive: n.archive, Registry: n.registry, Users: n.users, People: n.people, Dialer: n.dialer, Certificate: n.dimseCert,
+		Issued: n.issued, Hosts: hosts, Advertise: cfg.Link.Advertise,
 		Behind: n.member.Lag, Settled: n.member.CaughtUp, SpareDescriptors: n.member.Link().SpareLines,
 		FHIR: fhir.New(fhirConfig(n)), Share: cfg.Share, Links: n.transfer.Links, Env: n.env,
 	})

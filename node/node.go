@@ -4,6 +4,7 @@ import (
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/audit"
 	"osteon/dicomsvc/audit/replica"
+	"osteon/dicomsvc/cluster"
 	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/node/admin"
@@ -55,6 +56,8 @@ type Node struct {
 	providers *idp.Registry
 	dialer    *auth.Dialer
 	dimseCert *auth.KeyPair // nil: none is configured
+	issued    listen.Issued
+	renewal   []cluster.Job // of issued
 
 	hospital *hospital.Services
 	transfer *transfer.Services

@@ -36,7 +36,11 @@ func serveSealed(ctx context.Context, cfg config.Config, env config.Env, first *
 		}
 	}
 	report(first)
-	stop, err := listen.ServeSealed(listen.Config{Dir: cfg.Dir, HTTP: cfg.HTTP, Proxies: cfg.Proxies, Env: env}, func() (brief, whole string) {
+	issued, err := sealedCertificate(cfg, env)
+	if err != nil {
+		return err
+	}
+	stop, err := listen.ServeSealed(listen.Config{Dir: cfg.Dir, HTTP: cfg.HTTP, Proxies: cfg.Proxies, Issued: issued, Env: env}, func() (brief, whole string) {
 		now := why.Load()
 		return now.Brief, now.Error()
 	})

@@ -61,6 +61,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	tenure := cluster.Until(run, n.member.Tenure()) // for work that a node must stop once it is left behind
 	loops.Go(func() { n.follower.Run(tenure, n.archive, n.hospital.Inbox()) })
 	loops.Go(func() { n.member.Jobs().Run(tenure, nil, append(n.backups.Jobs(), n.restorer.Jobs()...)...) })
+	loops.Go(func() { n.member.Jobs().Run(run, nil, n.renewal...) })
 	loops.Go(func() { n.hospital.Run(tenure) })
 	loops.Go(func() { n.transfer.Run(tenure) })
 	loops.Go(func() { n.audit.recorder.Run(run) })

@@ -55,6 +55,7 @@ var rooms = map[string]int{
 	"node/member":                  25,
 	"node/role":                    25,
 	"node/internal/program":        0,
+	"node/internal/serviceca":      0,
 	"node/rootkey":                 24,
 	"node/gossip":                  24,
 	"node/internal/rewind":         23,

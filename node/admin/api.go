@@ -168,6 +168,8 @@ var leadsToKeys = map[string]string{
 	"POST /v1/http-tokens": "token create --http",
 	"POST /v1/users":       "user add",
 	"POST /v1/providers":   "idp add",
+
+	"POST /v1/setup/join-line": "token create",
 }
 
 // openWithoutRole reports whether a route is open to callers that have no role: anonymous ones, and

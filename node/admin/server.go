@@ -34,6 +34,7 @@ import (
 	"osteon/node/idp"
 	"osteon/node/internal/restore"
 	"osteon/node/keys"
+	"osteon/node/listen"
 	"osteon/node/member"
 	"osteon/node/people"
 	"osteon/node/safety"
@@ -92,6 +93,8 @@ type Config struct {
 	HL7 HL7Config
 	// ShareURL returns the address with which a new link begins; see listen.Servers.ShareURL.
 	ShareURL func(*http.Request) (string, error)
+	// Addresses is listen.Servers.Addresses.
+	Addresses func(called string) listen.Addresses
 	// Transfer holds the services for migration and import.
 	Transfer *transfer.Services
 
@@ -161,6 +164,7 @@ func New(cfg Config) *Server {
 	h.trail.uncopied = cfg.Transfer.Migrations().Uncopied
 	h.migrate = &migrationAPI{jobs: cfg.Transfer.Migrations()}
 	h.fix.trail = h.trail
+	h.setup = &setupAPI{tokens: h.token, ports: cfg.Addresses}
 	h.restore = &restoreAPI{cfg.Restorer}
 	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}

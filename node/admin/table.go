@@ -24,6 +24,7 @@ type handlers struct {
 	removal *removalAPI
 	key     *keyAPI
 	token   *tokenAPI
+	setup   *setupAPI
 	ae      *aeAPI
 	peer    *exchangeAPI
 	check   *checkAPI
@@ -269,6 +270,10 @@ func table(h handlers) []Route {
 			answerTo(escrowBytesMax, h.key.setEscrow)},
 		{"POST", "/v1/tokens", access.Admin, "Create a token with which a node joins the ring.",
 			answerTo(tokenBytesMax, h.token.createJoinToken)},
+		{"POST", "/v1/setup/join-line", access.Admin, "Create the command that makes another machine a node.",
+			answerTo(tokenBytesMax, h.setup.joinLine)},
+		{"GET", "/v1/setup/addresses", access.Observe, "Say how devices and browsers reach the node.",
+			answer(h.setup.addresses)},
 		{"GET", "/v1/http-tokens", access.Admin, "List the HTTP tokens.", answer(h.token.list)},
 		{"POST", "/v1/http-tokens", access.Admin, "Create an HTTP token.", answerTo(aeBytesMax, h.token.create)},
 		{"DELETE", "/v1/http-tokens/{name}", access.Admin, "Revoke an HTTP token.", answer(h.token.revoke)},

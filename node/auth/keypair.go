@@ -20,6 +20,7 @@ type KeyPair struct {
 	certFile, keyFile string
 	now               func() time.Time
 	log               *slog.Logger
+	issued            func() *tls.Certificate // if set, there are no files
 
 	mu sync.Mutex // held while the files are read: they are small and here
 
@@ -35,6 +36,11 @@ func LoadKeyPair(certFile, keyFile string, env config.Env) (*KeyPair, error) {
 	return k, err
 }
 
+// IssuedKeyPair returns a KeyPair that shows the ring's certificate, which current returns.
+func IssuedKeyPair(current func() *tls.Certificate) *KeyPair {
+	return &KeyPair{certFile: config.RingCertificate, issued: current}
+}
+
 func (k *KeyPair) load() (*tls.Certificate, error) {
 	pair, err := tls.LoadX509KeyPair(k.certFile, k.keyFile)
 	if err != nil {
@@ -48,6 +54,9 @@ func (k *KeyPair) File() string { return k.certFile }
 
 // Current returns the certificate, after reading the files again if that is due.
 func (k *KeyPair) Current() *tls.Certificate {
+	if k.issued != nil {
+		return k.issued()
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if now := k.now(); now.Sub(k.read) >= keyPairAge || now.Before(k.read) {

@@ -15,6 +15,9 @@ import (
 type Config struct {
 	// Dir holds everything that the node keeps. Required.
 	Dir string `yaml:"dir" json:"dir"`
+	// Hosts are the DNS names and IP addresses by which clients reach this node, the usual one first.
+	// Default: the host of Link.Advertise.
+	Hosts []string `yaml:"hosts" json:"hosts,omitempty"`
 
 	DIMSE   DIMSEConfig   `yaml:"dimse" json:"dimse"`
 	HTTP    HTTPConfig    `yaml:"http" json:"http"`
@@ -110,7 +113,7 @@ type HTTPConfig struct {
 	// Origins are the web origins whose pages may use DICOMweb here from a browser (CORS), such as https://viewer.hospital.example; "*" is any, where
 	// callers need a token. Default: none.
 	Origins []string `yaml:"origins" json:"origins,omitempty"`
-	// TLSCert and TLSKey are PEM files; both or none.
+	// TLSCert and TLSKey are PEM files; both or none. TLSCert alone may be RingCertificate.
 	TLSCert string `yaml:"tls_cert" json:"tls_cert"`
 	TLSKey  string `yaml:"tls_key" json:"tls_key"`
 	// HTTP3 is served besides HTTP/1.1 and HTTP/2 where TLS is, at the UDP port of the same number. Default true.

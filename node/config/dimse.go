@@ -85,7 +85,7 @@ const (
 // faults returns what is wrong, each with its setting; addresses are checked with all others.
 func (c *DIMSETLSConfig) faults() (f [][2]string) {
 	switch {
-	case (c.Cert == "") != (c.Key == ""):
+	case isHalfPair(c.Cert, c.Key):
 		f = append(f, [2]string{"dimse.tls.cert", "and dimse.tls.key go together"})
 	case c.Cert == "" && (c.Listen != Off || c.Legacy != Off || c.Obsolete != Off):
 		f = append(f, [2]string{"dimse.tls.cert", "is required where dimse.tls listens: a PEM file with this node's certificate, and its key in dimse.tls.key"})

@@ -48,6 +48,9 @@ func (c *Config) Validate() error {
 	if host, _, err := net.SplitHostPort(c.Link.Advertise); err == nil && (host == "" || host == hostExample || net.ParseIP(host).IsUnspecified()) {
 		fault("link.advertise", "%s is no address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
 	}
+	if _, err := c.PublicHosts(); err != nil && (len(c.Hosts) > 0 || c.UsesRingCertificate()) {
+		fault("hosts", "%v", err)
+	}
 	c.HL7.validate(fault)
 	c.Share.validate(fault)
 	validateTokenCommands(c.TokenCommands, fault)
@@ -97,7 +100,7 @@ func (c *Config) Validate() error {
 			fault(fmt.Sprintf("http.tokens[%d]", i), "is shorter than 16 characters")
 		}
 	}
-	if (c.HTTP.TLSCert == "") != (c.HTTP.TLSKey == "") {
+	if isHalfPair(c.HTTP.TLSCert, c.HTTP.TLSKey) {
 		fault("http.tls_cert", "and http.tls_key go together")
 	}
 	if c.Ack.Degraded != "local" && c.Ack.Degraded != "refuse" {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"osteon/raft/setting"
 )
 
 // A RotationReport says how far the latest key rotation is.
@@ -36,6 +38,10 @@ func (k *Keeper) Rotation(ctx context.Context) (RotationReport, error) {
 	report := RotationReport{
 		Number: r.Number, Reason: r.Reason, Began: r.Began, Ended: r.Ended, Done: !r.Running(),
 		StillKnown: stillKnownToThief(), Advice: adviceAfterTheft(),
+	}
+	if _, err := setting.ServiceCA.Get(k.cat); err == nil {
+		report.Advice = append(report.Advice, "When the rotation is done, run osteon ca export, and replace the old "+
+			"service CA in browsers and devices. Until then they keep working, but the thief can pose as a node to them.")
 	}
 	for _, n := range k.m.Topology().Placed() {
 		if k.m.Excluded(n.ID) {

@@ -44,7 +44,7 @@ func (s *Servers) openHL7() error {
 
 func (s *Servers) hl7TLS(at config.Port) (cfg *tls.Config, err error) {
 	files := s.cfg.HL7.TLS
-	if s.hl7.cert, err = auth.LoadKeyPair(files.Cert, files.Key, s.cfg.Env); err != nil {
+	if s.hl7.cert, err = s.cfg.Issued.KeyPair(files.Cert, files.Key, s.cfg.Env); err != nil {
 		return nil, fmt.Errorf("hl7.tls: %w", err)
 	}
 	cfg = &tls.Config{

@@ -17,7 +17,7 @@ const sealedMetrics = "# TYPE osteon_node_ready gauge\nosteon_node_ready 0\n"
 // ServeSealed stands in for the servers of a node that cannot get its root key, until stop is called.
 // The admin socket and the HTTP port answer with status 503 and the cause that why returns. Callers
 // on the port are unknown, so they get only the brief cause. The DICOM ports stay closed, so that
-// devices turn to another node. Of cfg, only Dir, HTTP, Proxies and Env are used.
+// devices turn to another node. Of cfg, only Dir, HTTP, Proxies, Issued and Env are used.
 func ServeSealed(cfg Config, why func() (brief, whole string)) (stop func(), err error) {
 	s := &Servers{cfg: cfg, refusals: refusal.NewLog(refusal.Config{Now: cfg.Env.Now, Log: cfg.Env.Log})}
 	if s.admin, err = s.listenAdmin(); err != nil {

@@ -61,6 +61,11 @@ type Config struct {
 	Links *share.Service
 	// Certificate is shown on the DICOM TLS ports. It may be nil if there are none.
 	Certificate *auth.KeyPair
+	// Issued is the ring's certificate, for the HTTP and HL7 ports that ask for it.
+	Issued Issued
+	// Hosts and Advertise are the settings hosts, in canonical form, and link.advertise.
+	Hosts     []string
+	Advertise string
 
 	// Behind returns for how long this node may have missed the ring's decisions.
 	Behind func() time.Duration
@@ -219,7 +224,7 @@ func (s *Servers) Start(ctx context.Context, failed chan<- error) {
 		s.running.Go(func() { report("share", s.share.server.Serve(l)) })
 	}
 	if s.mux != nil {
-		s.cfg.Env.Log.Info("web console", "url", s.consoleURL())
+		s.cfg.Env.Log.Info("web console", "url", s.Addresses("").ConsoleURL)
 	}
 	if s.web3 != nil {
 		s.running.Go(func() { report("http3", s.web3.serve()) })

@@ -72,7 +72,11 @@ func (s *Servers) ShareURL(r *http.Request) (string, error) {
 	case r != nil:
 		return dicomweb.Root(r, "", ""), nil
 	}
-	return urlOf(s.cfg.HTTP.Listen, s.http, s.httpCert != nil)
+	at := s.cfg.HTTP.Listen
+	if len(s.cfg.Hosts) > 0 {
+		at = net.JoinHostPort(s.publicHost(s.http, ""), "")
+	}
+	return urlOf(at, s.http, s.httpCert != nil)
 }
 
 // urlOf joins the configured host, which a certificate may name, with the port that is bound.

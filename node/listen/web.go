@@ -12,7 +12,6 @@ import (
 	"osteon/dicomsvc/dicomweb"
 	"osteon/dicomsvc/display"
 	"osteon/dicomsvc/fhir"
-	"osteon/node/auth"
 	"osteon/node/console"
 	"osteon/node/console/ohif"
 )
@@ -32,7 +31,7 @@ func (s *Servers) listenHTTP() (net.Listener, error) {
 	if s.cfg.HTTP.TLSCert == "" {
 		return s.capped, nil
 	}
-	if s.httpCert, err = auth.LoadKeyPair(s.cfg.HTTP.TLSCert, s.cfg.HTTP.TLSKey, s.cfg.Env); err != nil {
+	if s.httpCert, err = s.cfg.Issued.KeyPair(s.cfg.HTTP.TLSCert, s.cfg.HTTP.TLSKey, s.cfg.Env); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	return tls.NewListener(s.capped, &tls.Config{
@@ -75,6 +74,7 @@ func (s *Servers) webServer() (*http.Server, error) {
 		mux.Handle(fhir.Path+"/", s.anonymous.handler(s.cfg.FHIR))
 	}
 	mux.Handle("/", console.New())
+	mux.HandleFunc("GET "+caPath, s.cfg.Issued.serveCA)
 	mux.HandleFunc(display.Path, display.Redirect)
 	mux.Handle(ohif.Path, ohif.Handler())
 	mux.Handle(strings.TrimSuffix(ohif.Path, "/"), ohif.Handler()) // the mux's own redirect would lose a sub-path
@@ -82,14 +82,6 @@ func (s *Servers) webServer() (*http.Server, error) {
 	server := newHTTPServer(mux)
 	server.RegisterOnShutdown(web.Drain)
 	return server, nil
-}
-
-// consoleURL returns the address of the web console.
-func (s *Servers) consoleURL() string {
-	if s.httpCert != nil {
-		return "https://" + s.HTTPAddress() + "/"
-	}
-	return "http://" + s.HTTPAddress() + "/"
 }
 
 // newHTTPServer returns a server with the limits on heads of requests.

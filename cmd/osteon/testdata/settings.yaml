@@ -51,6 +51,7 @@ sections:
 settings:
   dir: The node's data directory.
   survive: "The loss that new packs must survive: `node`, `site`, `site+node` or `two-sites`. Overrides the ring's setting on this node. Prefer `osteon survive set`."
+  hosts: Up to 16 DNS names and IP addresses by which clients reach this node. The console shows the first, and the [ring's certificate](guide/certificates.md) lists all.
   issuer: The Issuer of Patient ID (0010,0021) for objects that arrive without one, unless the sending AE has its own. Use the same value on all nodes of a site.
   promiscuous: Accept associations from AEs that are not registered. Allowed only if all DICOM listeners are on loopback and there are no proxies.
   use_http_proxy: Calls to DICOMweb servers, their token endpoints and webhooks follow `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. See [HTTP proxy](guide/dicomweb-peers.md#http-proxy).
@@ -67,7 +68,7 @@ settings:
   dimse.tls.listen: "`host:port` for TLS 1.3, and for TLS 1.2 with ECDHE and AEAD ciphers (BCP 195). The standard port is 2762."
   dimse.tls.legacy: "`host:port` for devices that offer only RSA key exchange or CBC ciphers with TLS 1.2."
   dimse.tls.obsolete: "`host:port` for devices that know only TLS 1.0 or 1.1. An eavesdropper may be able to read this traffic. Let only those devices reach the port."
-  dimse.tls.cert: PEM file with the certificate that the node shows to callers and to AEs that it calls. The node picks up a renewed file within seconds.
+  dimse.tls.cert: PEM file with the certificate that the node shows to callers and to AEs that it calls. The node picks up a renewed file within seconds. With the value `ring` and no key, the ring issues the certificate.
   dimse.tls.key: PEM file with the certificate's private key.
   dimse.tls.clients: "`required`: every caller must show a certificate that is pinned in an AE record or signed by a CA of the ring. `optional`: only AEs whose record demands a certificate must show one."
   dimse.users.ignore: Ignore a user identity that this node is not configured to check. Otherwise the association is rejected.
@@ -83,14 +84,14 @@ settings:
   http.tokens: Bearer tokens that only this node accepts, each at least 16 characters long and with all rights. Prefer `osteon token create --http`.
   http.public_root: The URL at which clients reach `/dicom-web`. Links in responses use it.
   http.origins: Web origins whose pages may use DICOMweb from a browser (CORS), such as `https://viewer.hospital.example`. `*` allows any origin and requires authentication.
-  http.tls_cert: PEM file with the server certificate. Set it together with `tls_key`.
+  http.tls_cert: PEM file with the server certificate. Set it together with `tls_key`. With the value `ring` and no key, the ring issues the certificate.
   http.tls_key: PEM file with the certificate's private key.
   http.http3: With TLS, also serve HTTP/3 on the UDP port of the same number.
   http.connections_max: The most connections open at once.
   http.connections_per_host: The most connections from one address.
   hl7.listen: "`host:port` for MLLP without TLS, or `off`. The usual port is 2575."
   hl7.tls.listen: "`host:port` for MLLP over TLS 1.2 or 1.3, or `off`."
-  hl7.tls.cert: PEM file with the certificate that the node shows to senders. The node picks up a renewed file within seconds.
+  hl7.tls.cert: PEM file with the certificate that the node shows to senders. The node picks up a renewed file within seconds. With the value `ring` and no key, the ring issues the certificate.
   hl7.tls.key: PEM file with the certificate's private key.
   hl7.tls.client_ca: PEM file with CA certificates. If it is set, each sender on the TLS port must show a certificate that one of them signed.
   share.listen: "`host:port` of a listener that serves links and nothing else, or `off`. Only this port needs to face the internet. It needs a certificate unless it is on loopback."
@@ -171,6 +172,7 @@ settings:
   aes[].views[].keys: The AE finds and retrieves only studies that match all of these `KEYWORD=VALUE` conditions. Matching is as in C-FIND; a backslash separates alternative values.
 defaults:
   dir: required
+  hosts: the host of `link.advertise`
   survive: the ring's setting
   promiscuous: on where allowed
   dimse.strict_called: "`true`"

@@ -1,0 +1,236 @@
+// Package serviceca issues and renews a node's certificate for HTTPS, DICOM and HL7.
+//
+// Browsers are told to trust this CA. It is therefore separate from the CA of the link, and name
+// constraints limit it to the hosts of the ring's nodes. Its key is in the catalog, so every node
+// renews its own certificate, also without a quorum.
+//
+// When the hosts change, the CA keeps its key and its name and gets new constraints. A client with
+// the earlier CA file goes on trusting the earlier hosts.
+//
+// A key rotation replaces the CA's key. The old key signs the new one, so that scanners keep
+// working until an admin has given them the new file.
+//
+// The keys are RSA keys, because old devices offer only cipher suites that need them.
+package serviceca
+
+import (
+	"crypto"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"time"
+)
+
+const (
+	formatVersion = 1
+
+	day          = 24 * time.Hour
+	caValidity   = 20 * 365 * day
+	leafValidity = 90 * day
+	// backdate lets a client whose clock is behind accept a new certificate.
+	backdate = day
+
+	caBits   = 3072
+	leafBits = 2048
+
+	// bridgesMax is how many key rotations a client's CA file outlasts. Clients limit a chain's length.
+	bridgesMax = 4
+	// noName is a domain that never exists (RFC 2606). An empty constraint would permit every name.
+	noName = "invalid"
+)
+
+// An authority is the value of setting.ServiceCA, as JSON. Certificates and keys are in DER.
+type authority struct {
+	Version int `json:"version"`
+	// Rotation is the number of the last key rotation before Key was made.
+	Rotation int    `json:"rotation"`
+	Key      []byte `json:"key"`
+	Cert     []byte `json:"cert"`
+	// Bridges holds each key's certificate as the key before it signed it, newest first.
+	Bridges [][]byte `json:"bridges,omitempty"`
+	// Hosts lists each node's names and addresses, by node ID.
+	Hosts map[string][]string `json:"hosts"`
+}
+
+// decode returns the zero authority if nothing is stored.
+func decode(stored []byte) (a authority, err error) {
+	if len(stored) > 0 && (json.Unmarshal(stored, &a) != nil || a.Version != formatVersion) {
+		return authority{}, errors.New("this release cannot read the ring's service CA; upgrade this node")
+	}
+	return a, nil
+}
+
+func (a authority) allHosts() []string {
+	all := slices.Concat(slices.Collect(maps.Values(a.Hosts))...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// A signer is a certificate, or a template of one, with its key.
+type signer struct {
+	cert *x509.Certificate
+	key  crypto.Signer
+}
+
+func parseSigner(certDER, keyDER []byte) (signer, error) {
+	cert, err1 := x509.ParseCertificate(certDER)
+	parsed, err2 := x509.ParsePKCS8PrivateKey(keyDER)
+	if err := errors.Join(err1, err2); err != nil {
+		return signer{}, fmt.Errorf("read a stored certificate: %w", err)
+	}
+	key, ok := parsed.(crypto.Signer)
+	if !ok {
+		return signer{}, errors.New("read a stored certificate: its key cannot sign")
+	}
+	return signer{cert, key}, nil
+}
+
+// A mint makes keys and certificates.
+type mint struct {
+	rand   io.Reader
+	now    func() time.Time
+	newKey func(bits int) (crypto.Signer, error)
+}
+
+func (m mint) sign(subject, by signer) ([]byte, error) {
+	return x509.CreateCertificate(m.rand, subject.cert, by.cert, subject.key.Public(), by.key)
+}
+
+// revise returns the successor of a for the given hosts and key rotation. a may be zero.
+func (m mint) revise(a authority, hosts map[string][]string, rotation int) (_ authority, err error) {
+	var old signer
+	if a.Cert != nil {
+		if old, err = parseSigner(a.Cert, a.Key); err != nil {
+			return a, err
+		}
+	}
+	before := a.allHosts()
+	a.Version, a.Hosts = formatVersion, hosts
+	next := signer{key: old.key}
+	keepsKey := old.key != nil && rotation <= a.Rotation
+	if keepsKey && slices.Equal(before, a.allHosts()) && m.isCurrent(old.cert) {
+		return a, nil
+	}
+	if !keepsKey {
+		if next.key, err = m.newKey(caBits); err != nil {
+			return a, err
+		}
+		if a.Key, err = x509.MarshalPKCS8PrivateKey(next.key); err != nil {
+			return a, err
+		}
+		a.Rotation = rotation
+	}
+	if next.cert, err = m.caTemplate(next.key, a.allHosts()); err != nil {
+		return a, err
+	}
+	if old.cert != nil { // the period only grows, so a node with a wrong clock harms no other
+		dates := []time.Time{old.cert.NotBefore, old.cert.NotAfter, next.cert.NotBefore, next.cert.NotAfter}
+		next.cert.NotBefore = slices.MinFunc(dates, time.Time.Compare)
+		next.cert.NotAfter = slices.MaxFunc(dates, time.Time.Compare)
+	}
+	if old.cert != nil && !keepsKey {
+		bridge, err := m.sign(next, old)
+		if err != nil {
+			return a, err
+		}
+		a.Bridges = append([][]byte{bridge}, a.Bridges[:min(len(a.Bridges), bridgesMax-1)]...)
+	}
+	a.Cert, err = m.sign(next, next)
+	return a, err
+}
+
+// isCurrent reports whether a certificate is valid now, and has half of a new one's life left.
+func (m mint) isCurrent(cert *x509.Certificate) bool {
+	now, validity := m.now(), leafValidity
+	if cert.IsCA {
+		validity = caValidity
+	}
+	return !now.Before(cert.NotBefore) && cert.NotAfter.Sub(now) > validity/2
+}
+
+// template has what all certificates share. A node also shows its certificate when it calls an AE.
+func (m mint) template(name string, validity time.Duration) *x509.Certificate {
+	return &x509.Certificate{
+		Subject:               pkix.Name{CommonName: name},
+		NotBefore:             m.now().Add(-backdate),
+		NotAfter:              m.now().Add(validity),
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		BasicConstraintsValid: true,
+	}
+}
+
+// caTemplate derives the CA's name and key ID from its key, so both last as long as the key.
+func (m mint) caTemplate(key crypto.Signer, hosts []string) (*x509.Certificate, error) {
+	public, err := x509.MarshalPKIXPublicKey(key.Public())
+	if err != nil {
+		return nil, err
+	}
+	id := sha256.Sum256(public)
+	c := m.template(fmt.Sprintf("Osteon service CA %X", id[:4]), caValidity)
+	c.IsCA, c.SubjectKeyId, c.KeyUsage = true, id[:20], x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	names, ips := splitHosts(hosts)
+	if len(names) == 0 {
+		names = []string{noName}
+	}
+	c.PermittedDNSDomains, c.PermittedDNSDomainsCritical = names, true
+	c.PermittedEmailAddresses = []string{noName}
+	for _, ip := range ips {
+		only := &net.IPNet{IP: ip, Mask: net.CIDRMask(8*len(ip), 8*len(ip))}
+		c.PermittedIPRanges = append(c.PermittedIPRanges, only)
+	}
+	if len(ips) == 0 {
+		for _, size := range []int{net.IPv4len, net.IPv6len} {
+			all := &net.IPNet{IP: make(net.IP, size), Mask: make(net.IPMask, size)}
+			c.ExcludedIPRanges = append(c.ExcludedIPRanges, all)
+		}
+	}
+	return c, nil
+}
+
+// commonNameMax is the limit of RFC 5280.
+const commonNameMax = 64
+
+// issue makes a key and a certificate for hosts. With a zero ca, the certificate is self-signed.
+func (m mint) issue(hosts []string, ca signer) (signer, error) {
+	key, err := m.newKey(leafBits)
+	if err != nil {
+		return signer{}, err
+	}
+	c := m.template("Osteon node", leafValidity)
+	c.KeyUsage = x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment
+	c.DNSNames, c.IPAddresses = splitHosts(hosts)
+	// An address must not be the common name: OpenSSL would check it against the DNS constraints.
+	if len(c.DNSNames) > 0 && len(c.DNSNames[0]) <= commonNameMax {
+		c.Subject.CommonName = c.DNSNames[0]
+	}
+	leaf := signer{c, key}
+	if ca.key == nil {
+		ca = leaf
+	}
+	der, err := m.sign(leaf, ca)
+	if err == nil {
+		leaf.cert, err = x509.ParseCertificate(der)
+	}
+	return leaf, err
+}
+
+func splitHosts(hosts []string) (names []string, ips []net.IP) {
+	for _, host := range hosts {
+		switch ip := net.ParseIP(host); {
+		case ip == nil:
+			names = append(names, host)
+		case ip.To4() != nil:
+			ips = append(ips, ip.To4())
+		default:
+			ips = append(ips, ip)
+		}
+	}
+	return names, ips
+}

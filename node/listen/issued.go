@@ -1,0 +1,51 @@
+package listen
+
+import (
+	"crypto/tls"
+	"encoding/pem"
+	"net/http"
+
+	"osteon/node/auth"
+	"osteon/node/config"
+)
+
+// caPath is where anybody can download the certificate of the service CA.
+const caPath = "/ca.crt"
+
+// Issued is the certificate that the ring issues to this node. It is zero if no port asks for one.
+type Issued struct {
+	Certificate func() *tls.Certificate
+	// CA returns the service CA's certificate in DER, or nil until that CA has certified this node.
+	CA func() []byte
+}
+
+// KeyPair returns the certificate that two settings name: the ring's, or the one in their files.
+func (i Issued) KeyPair(cert, key string, env config.Env) (*auth.KeyPair, error) {
+	if config.FromRing(cert, key) && i.Certificate != nil {
+		return auth.IssuedKeyPair(i.Certificate), nil
+	}
+	return auth.LoadKeyPair(cert, key, env)
+}
+
+func (i Issued) ca() []byte {
+	if i.CA == nil {
+		return nil
+	}
+	return i.CA()
+}
+
+func (i Issued) serveCA(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Cache-Control", "no-store") // the file changes when a node is added
+	ca := i.ca()
+	if ca == nil {
+		http.Error(w, "this node has no certificate from the ring", http.StatusNotFound)
+		return
+	}
+	w.Header().Set("Content-Type", "application/x-pem-file")
+	w.Header().Set("Content-Disposition", `attachment; filename="osteon-ca.crt"`)
+	w.Write(certificatePEM(ca))
+}
+
+func certificatePEM(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
