@@ -280,6 +280,10 @@ func table(h handlers) []Route {
 
 		// Sign-in, local users and sessions.
 		{"POST", "/v1/login", Anyone, "Sign in with a password.", answerTo(loginBytesMax, h.people.login)},
+		{"POST", "/v1/first-admin/link", access.Admin, "Create the one-time address for the first admin, on the admin socket only.",
+			answer(h.people.firstAdminLink)},
+		{"POST", "/v1/first-admin", Anyone, "Create the first admin with the secret of a one-time address, and sign in.",
+			answerTo(loginBytesMax, h.people.createFirstAdmin)},
 		{"GET", "/v1/access", Anyone, "Show what the caller may do, or how to sign in.", answer(h.access.show)},
 		{"POST", "/v1/logout", SignedIn, "End the caller's session.", answer(h.people.logout)},
 		{"GET", "/v1/whoami", SignedIn, "Show the caller's name and rights.", answer(h.people.whoami)},

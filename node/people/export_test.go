@@ -4,3 +4,6 @@ package people
 func (s *Service) SkipGrace(user string) {
 	s.barred.Store(user, barring{ReasonMissing, s.now().Add(-missingGrace)})
 }
+
+// ExpiredInvitation returns an authentic secret whose time has just ended.
+func (s *Service) ExpiredInvitation() string { return s.invitation(s.now().Unix()) }

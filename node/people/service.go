@@ -71,6 +71,8 @@ type Service struct {
 	reasons    recentReasons
 	// hashing and asking hold a token for each running argon2id hash and each call to a directory.
 	hashing, asking chan struct{}
+	// inviting holds a token while the first admin is being created.
+	inviting chan struct{}
 
 	required atomic.Bool   // the catalog demands a sign-in; never reset
 	openAt   atomic.Uint64 // log index at which it last did not, plus 1
@@ -88,6 +90,7 @@ func New(cfg Config) *Service {
 		cfg: cfg, member: m, cat: m.Catalog(), now: env.Now, log: env.Log,
 		sessions: openTable(m.Local(), env.Log), guesses: newThrottle(env.Now), codes: usedCodes{db: m.Local()},
 		hashing: make(chan struct{}, hashesMax), asking: make(chan struct{}, directoryCallsMax),
+		inviting: make(chan struct{}, 1),
 	}
 	m.Handle(member.CallSessions, s.answerPeer)
 	return s
