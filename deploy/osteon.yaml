@@ -22,7 +22,7 @@ http:                          # DICOMweb, /healthz, /readyz, /metrics
   listen: 127.0.0.1:8104
   auth: true                   # callers on this machine need a token too (osteon token create --http); health probes need none
   # listen: 0.0.0.0:8443       # anything but loopback needs TLS
-  # tls_cert: /etc/osteon/http.crt
+  # tls_cert: /etc/osteon/http.crt   # or "ring" without a key: the ring issues the certificate
   # tls_key: /etc/osteon/http.key
   # origins: [https://viewer.hospital.example]   # web viewers whose pages ask this node themselves
 

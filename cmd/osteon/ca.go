@@ -9,12 +9,14 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/node/admin"
+	"osteon/node/config"
 )
 
 type caCmd struct {
 	Add    caAddCmd    `cmd:"" help:"Register a CA with the ring. Then use osteon ae add --ca NAME to accept its certificates for a device."`
 	List   caListCmd   `cmd:"" help:"List the registered CAs and the devices that use them."`
 	Remove caRemoveCmd `cmd:"" help:"Unregister a CA."`
+	Export caExportCmd `cmd:"" help:"Print the certificate of the ring's service CA, which browsers and devices need to trust the nodes."`
 }
 
 type caAddCmd struct {
@@ -65,4 +67,19 @@ func (c caRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) 
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "removed"}, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Name) })
+}
+
+type caExportCmd struct{}
+
+func (caExportCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	at, err := client.Addresses(ctx)
+	if err != nil {
+		return err
+	}
+	if at.CA == "" {
+		return fmt.Errorf("%w: this node has no certificate from the ring; "+
+			"it gets one if http.tls_cert is set to ring and the ring has a quorum", config.ErrNotFound)
+	}
+	result := map[string]string{"certificate": at.CA, "fingerprint": at.CAFingerprint}
+	return g.print(result, func(w io.Writer) { fmt.Fprint(w, at.CA) })
 }

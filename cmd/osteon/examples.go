@@ -44,6 +44,14 @@ var examples = map[string][]example{
 		{"Show how long audit records are kept.", "osteon audit retention"},
 		{"Keep them for ten years.", "osteon audit retention --years 10"},
 	},
+	"setup": {
+		{"Create a ring on this machine, as root.", "osteon setup --host pacs1.example.org --site north"},
+		{"Add this machine to a ring. The console gives the whole line.", "osteon setup --host pacs2.example.org --join @token.txt"},
+		{"Try a node without root or the package.", "osteon setup --host localhost --dir trial"},
+	},
+	"ca export": {
+		{"Print the CA's certificate in PEM form.", "osteon ca export"},
+	},
 	"init": {
 		{"Create the first node of a ring from a configuration file.", "osteon init --config /etc/osteon/osteon.yaml --name a1 --site a"},
 		{"Create a ring without a configuration file.", "osteon init --dir /srv/osteon --name a1 --site a --link 10.0.1.11:7400"},

@@ -33,17 +33,9 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	if err != nil || c.done(g, cfg) {
 		return err
 	}
-	word := c.JoinToken
-	if file, ok := strings.CutPrefix(word, "@"); ok {
-		raw, err := textfile.ReadFile(file, secretFileMax)
-		if err != nil {
-			return fmt.Errorf("%w: %w", term.ErrUsage, err)
-		}
-		word = string(raw)
-	}
-	token, err := config.ParseToken(parse.Trim(word))
+	token, err := readJoinToken(c.JoinToken)
 	if err != nil {
-		return fmt.Errorf("%w: %w", term.ErrUsage, err)
+		return err
 	}
 	join := member.Join
 	if c.Adopt {
@@ -63,4 +55,20 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 			fmt.Fprintln(w, heldByRestore)
 		}
 	})
+}
+
+// readJoinToken reads a token, or the file that follows an @.
+func readJoinToken(word string) (config.Token, error) {
+	if file, ok := strings.CutPrefix(word, "@"); ok {
+		raw, err := textfile.ReadFile(file, secretFileMax)
+		if err != nil {
+			return config.Token{}, fmt.Errorf("%w: %w", term.ErrUsage, err)
+		}
+		word = string(raw)
+	}
+	token, err := config.ParseToken(parse.Trim(word))
+	if err != nil {
+		return config.Token{}, fmt.Errorf("%w: %w", term.ErrUsage, err)
+	}
+	return token, nil
 }

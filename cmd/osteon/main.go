@@ -48,6 +48,7 @@ type cli struct {
 	Globals
 
 	Demo   demoCmd   `cmd:"" group:"Get started" brief:"Try it on this machine" help:"Try Osteon on this machine: start three sites, store studies, lose a site and read every study back."`
+	Setup  setupCmd  `cmd:"" group:"Get started" brief:"Set up this machine" help:"Set up this machine in one step: write its configuration, create or join a ring, start the node and print the address of the console. Running it again changes nothing."`
 	Init   initCmd   `cmd:"" group:"Get started" brief:"Create a new ring" help:"Create a new ring: its first node, its keys and its certificate authority."`
 	Join   joinCmd   `cmd:"" group:"Get started" brief:"Add this machine to a ring" help:"Add this machine to a ring as a new node, using a join token. Then start it with osteon serve."`
 	Serve  serveCmd  `cmd:"" group:"Get started" brief:"Run this machine's node" help:"Run the node that osteon init or osteon join created."`
@@ -68,7 +69,7 @@ type cli struct {
 	Approver   approverCmd   `cmd:"" group:"Studies and patients" brief:"Choose who may approve" help:"Manage the people whose signatures approve erasures and other protected changes."`
 
 	AE          aeCmd          `cmd:"" name:"ae" group:"Connect devices" brief:"Register and test devices" help:"Register and test DICOM devices (application entities, AEs), see why one was refused, and fetch studies from another archive."`
-	CA          caCmd          `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS."`
+	CA          caCmd          `cmd:"" name:"ca" group:"Connect devices" brief:"Trust device certificates" help:"Manage the certificate authorities (CAs) that the ring trusts to identify DICOM devices over TLS, and export the ring's own service CA."`
 	HL7         hl7Cmd         `cmd:"" name:"hl7" group:"Connect devices" brief:"Connect HIS and RIS" help:"Register the systems that send HL7 messages, see what each message changed, and replay messages."`
 	Worklist    worklistCmd    `cmd:"" group:"Connect devices" brief:"Manage scheduled exams" help:"Manage the scheduled exams that scanners look up (Modality Worklist)."`
 	MPPS        mppsCmd        `cmd:"" name:"mpps" group:"Connect devices" brief:"Show performed exams" help:"Show the exams that scanners have reported (Modality Performed Procedure Steps)."`
@@ -251,7 +252,7 @@ func (g *Globals) admin() (*admin.Client, error) {
 }
 
 // localCommands work on this machine's files and processes, and never call a running node.
-var localCommands = []string{"demo", "dev", "init", "join", "serve", "config", "restore", "rescue", "recover", "bench"}
+var localCommands = []string{"demo", "dev", "setup", "init", "join", "serve", "config", "restore", "rescue", "recover", "bench"}
 
 // chooseNode clears g.URL if the command line means a local node. A flag wins over a variable.
 func (g *Globals) chooseNode(parsed *kong.Context) error {

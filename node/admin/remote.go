@@ -73,11 +73,15 @@ func (t remoteTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Header.Set("Authorization", "Bearer "+t.token)
 	}
 	response, err := t.next.RoundTrip(r)
+	var invalid x509.CertificateInvalidError
 	switch {
 	case err == nil, r.Context().Err() != nil:
 		return response, err
+	case errors.As(err, &invalid) && invalid.Reason == x509.CANotAuthorizedForThisName:
+		return nil, fmt.Errorf("%w: your CA file is older than the node at %s; "+
+			"get the current one with osteon ca export, and give it to osteon login --ca-file FILE", config.ErrRing, t.base)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, fmt.Errorf("%w: the certificate of %s is from an unknown CA; name the CA with osteon login --ca-file FILE, or in SSL_CERT_FILE", config.ErrRing, t.base)
+		return nil, fmt.Errorf("%w: the certificate of %s is from an unknown CA; name the CA with osteon login --ca-file FILE, or in SSL_CERT_FILE; on a node, osteon ca export prints the ring's own CA", config.ErrRing, t.base)
 	}
 	return nil, fmt.Errorf("%w: no answer from %s (check the node's http.listen and http.tls_cert): %w", config.ErrRing, t.base, err)
 }

@@ -1,0 +1,287 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/alecthomas/kong"
+
+	"osteon/cmd/osteon/credential"
+	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/parse"
+	"osteon/erasure/place"
+	"osteon/node"
+	"osteon/node/config"
+	"osteon/node/member"
+	"osteon/node/typed"
+)
+
+// setupCmd takes a machine from an installed package to a running node. Each step first looks at
+// what is there, so the command can be repeated after any failure.
+type setupCmd struct {
+	Host    []string `help:"DNS name or IP address by which browsers, scanners and other nodes reach this machine. Repeat it to add names to the certificate." placeholder:"NAME"`
+	Site    string   `help:"Site (data centre) of this node. Default: the site that the token names, or a for a new ring."`
+	Join    string   `help:"Join a ring with this token, or @FILE to read it from a file. Without it, a new ring is created." placeholder:"TOKEN"`
+	Name    string   `help:"Name of this node. It must be unique in the ring. Default: the first part of the host name."`
+	Ring    string   `help:"Name of a new ring. Default: osteon."`
+	Witness bool     `help:"Join as a witness: the node votes but stores no images."`
+	NoStart bool     `help:"Do not start the node, because a supervisor of your own will."`
+	listenFlags
+	DIMSETLS string `name:"dimse-tls" help:"Address at which to accept DICOM over TLS: HOST:PORT, or off." placeholder:"ADDR"`
+	HL7TLS   string `name:"hl7-tls" help:"Address at which to accept HL7 over TLS: HOST:PORT, or off." placeholder:"ADDR"`
+
+	token config.Token // of Join
+}
+
+func (c setupCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context) error {
+	isJoin := func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "join" }
+	if c.Join == "" && slices.ContainsFunc(parsed.Path, isJoin) { // an unset variable must not create a ring
+		return fmt.Errorf("%w: --join is empty; give a token, or leave it out to create a ring", term.ErrUsage)
+	}
+	if err := c.readFlags(); err != nil {
+		return err
+	}
+	if err := g.chooseSetupFile(); err != nil {
+		return err
+	}
+	lock, err := lockDirOf(g.File)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	m, err := findMachine(ctx, g)
+	if err != nil {
+		return err
+	}
+	file, err := openSetupFile(g.File)
+	if err != nil {
+		return err
+	}
+	cfg := file.before
+	if m.isPackaged {
+		cfg.Dir = cmp.Or(cfg.Dir, g.Dir, packagedDir)
+	}
+	cfg.Dir = cmp.Or(cfg.Dir, g.Dir)
+	cfg.Fill()
+	isNew := cfg.Dir == "" || !member.Enrolled(cfg, config.Env{})
+	if isNew {
+		cfg, err = c.create(ctx, g, m, file, cmp.Or(g.Dir, cfg.Dir))
+	} else {
+		err = c.checkUnchanged(g, file, cfg)
+	}
+	if err != nil {
+		return err
+	}
+	return c.start(ctx, g, m, cfg, setupResult{Created: isNew, Config: g.File})
+}
+
+// readFlags checks and cleans the values that were given so far.
+func (c *setupCmd) readFlags() (err error) {
+	if c.Host, err = config.ParseHosts(c.Host...); err != nil {
+		return fmt.Errorf("%w: --host: %w", term.ErrUsage, err)
+	}
+	c.Name, c.Site = parse.Trim(c.Name), parse.Trim(c.Site)
+	if c.Join != "" && c.token.Secret == nil { // a pipe can be read only once
+		c.token, err = readJoinToken(c.Join)
+	}
+	return err
+}
+
+// chooseSetupFile sets g.File. It makes both paths absolute, because the node runs elsewhere.
+func (g *Globals) chooseSetupFile() (err error) {
+	if g.Dir != "" {
+		if g.Dir, err = filepath.Abs(g.Dir); err != nil {
+			return err
+		}
+		g.File = cmp.Or(g.File, filepath.Join(g.Dir, "osteon.yaml"))
+	}
+	g.File, err = filepath.Abs(cmp.Or(g.File, g.installed))
+	if g.File == g.installed && os.Geteuid() != 0 {
+		return fmt.Errorf("%w: setting up the service needs root: run this with sudo, "+
+			"or add --dir DIR for a node that runs as you", term.ErrUsage)
+	}
+	return err
+}
+
+// lockDirOf makes the directory of a file, and keeps another setup out until the result is closed.
+func lockDirOf(file string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return nil, err
+	}
+	// Some network file systems cannot lock a directory. Setup goes on there.
+	if errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		dir.Close()
+		return nil, fmt.Errorf("another osteon setup is working in %s; wait for it to end", dir.Name())
+	}
+	return dir, nil
+}
+
+// create writes the configuration, and makes the node in dir.
+func (c *setupCmd) create(ctx context.Context, g *Globals, m machine, file *setupFile, dir string) (cfg config.Config, err error) {
+	if len(c.Host) == 0 {
+		c.Host = file.before.Hosts
+	}
+	if credential.OnTerminal() && !g.JSON {
+		err = c.ask(func(question string) (string, error) { return credential.Ask(ctx, g.stderr, question, false) })
+	}
+	if err = cmp.Or(err, c.readFlags(), c.complete(), c.checkNoSecondRing(g.File, dir)); err != nil {
+		return cfg, err
+	}
+	if cfg, err = c.configure(file, dir); err != nil {
+		return cfg, err
+	}
+	if member.Enrolled(cfg, config.Env{}) {
+		return cfg, fmt.Errorf("%w: to use %s, set dir in %s yourself", member.ErrNodeExists, dir, g.File)
+	}
+	if err := checkPortsFree(cfg); err != nil {
+		return cfg, err
+	}
+	if err := m.prepare(file, dir); err != nil {
+		return cfg, err
+	}
+	return cfg, c.enrol(ctx, g, m, cfg)
+}
+
+// ask asks for the values that no flag has given. --site without --join means a new ring.
+func (c *setupCmd) ask(read func(question string) (string, error)) (err error) {
+	answer := func(question, usual string) (text string) {
+		if usual != "" {
+			question += " [" + usual + "]"
+		}
+		if err == nil {
+			text, err = read(question + ": ")
+		}
+		return cmp.Or(parse.Trim(text), usual)
+	}
+	if len(c.Host) == 0 {
+		own, _ := os.Hostname() // only a suggestion
+		c.Host = strings.Split(answer("Name or IP address by which others reach this machine", own), ",")
+	}
+	if c.Join == "" && c.Site == "" {
+		c.Join = answer("Join token of an existing ring (press Enter to create a new ring)", "")
+	}
+	switch err = cmp.Or(err, c.readFlags()); {
+	case c.Site != "" || c.token.Site != "":
+	case c.Join == "":
+		c.Site = answer("Site (data centre) of this machine", firstSite)
+	default:
+		c.Site = answer("Site (data centre) of this machine", "")
+	}
+	return err
+}
+
+const firstSite = "a"
+
+// complete fills in the defaults, and refuses flags that cannot make a node.
+func (c *setupCmd) complete() error {
+	switch {
+	case len(c.Host) == 0:
+		return fmt.Errorf("%w: give --host, the name or IP address by which others reach this machine", term.ErrUsage)
+	case c.Join == "" && c.Witness:
+		return fmt.Errorf("%w: a witness cannot be a ring's first node; add --join TOKEN", term.ErrUsage)
+	case c.Join != "" && c.Ring != "":
+		return fmt.Errorf("%w: --ring names a new ring; leave it out with --join", term.ErrUsage)
+	case c.Join != "" && c.Site == "" && c.token.Site == "":
+		return fmt.Errorf("%w: the token names no site; give this machine's site with --site", term.ErrUsage)
+	}
+	c.Name = cmp.Or(c.Name, typed.NodeName(c.Host[0]))
+	c.Site = cmp.Or(c.Site, string(c.token.Site), firstSite)
+	return member.CheckName(c.Name, c.Site)
+}
+
+// ringMarkSuffix names a file beside the configuration. Its presence says that this machine belongs
+// to a ring, even if the join has failed or the data volume is not mounted.
+const ringMarkSuffix = ".ring"
+
+func markRing(configFile string, ring place.RingID) error {
+	text := fmt.Sprintf("This machine belongs to ring %s, so osteon setup creates no other ring here.\n", ring)
+	return os.WriteFile(configFile+ringMarkSuffix, []byte(text), 0o600)
+}
+
+func (c *setupCmd) checkNoSecondRing(configFile, dir string) error {
+	mark := configFile + ringMarkSuffix
+	if _, err := os.Stat(mark); c.Join != "" || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return fmt.Errorf("%w: this machine was set up for a ring, but %s holds no node.\n"+
+		"Mount its volume, or repeat the join with --join TOKEN.\n"+
+		"To create a new, empty ring instead, first delete %s", term.ErrUsage, dir, mark)
+}
+
+// enrol creates or joins the ring. A new ring gets its recovery key from the console, so that the
+// key never lies on this machine.
+func (c *setupCmd) enrol(ctx context.Context, g *Globals, m machine, cfg config.Config) error {
+	site := place.SiteID(c.Site)
+	if c.Join == "" {
+		req := node.InitRequest{RingName: cmp.Or(parse.Trim(c.Ring), "osteon"), NodeName: c.Name, Site: site}
+		var made node.InitResult
+		err := m.asUser(func() (err error) {
+			made, err = node.Init(ctx, cfg, config.Env{}, req)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return markRing(g.File, made.Ring)
+	}
+	if config.IsLoopback(cfg.Link.Advertise) && !config.IsLoopback(c.token.Addresses[0]) {
+		return fmt.Errorf("%w: the other nodes cannot reach %s; give this machine's network name with --host",
+			term.ErrUsage, cfg.Link.Advertise)
+	}
+	if err := markRing(g.File, c.token.Ring); err != nil {
+		return err
+	}
+	g.setupProgress("Joining the ring at " + c.token.Addresses[0] + " ...")
+	req := member.JoinRequest{Token: c.token, NodeName: c.Name, Site: site, Witness: c.Witness}
+	return m.asUser(func() error {
+		_, err := member.Join(ctx, cfg, config.Env{}, req)
+		return err
+	})
+}
+
+func (g *Globals) setupProgress(text string) {
+	if !g.JSON {
+		fmt.Fprintln(escapingWriter{g.stderr}, text)
+	}
+}
+
+// checkUnchanged refuses flags that contradict the node that is here, since setup never changes it.
+func (c *setupCmd) checkUnchanged(g *Globals, file *setupFile, cfg config.Config) error {
+	id, err := member.LoadIdentity(config.Env{}.Filled().FS, cfg.Dir)
+	if err != nil {
+		return err
+	}
+	var faults []string
+	if c.Join != "" && c.token.Ring != id.Ring {
+		faults = append(faults, "The token is for another ring. If this node's ring was created by mistake "+
+			"and holds no images, stop the node and delete "+cfg.Dir+".")
+	}
+	otherSite := c.Site != "" && !strings.EqualFold(c.Site, string(id.Site))
+	if otherSite || c.Name != "" && c.Name != id.Name || c.Witness && !id.Witness {
+		faults = append(faults, "A node cannot change its name, site or role. Remove it from the ring and add it again.")
+	}
+	if file.before.Dir == "" {
+		faults = append(faults, "Name the node's configuration file with --config. That file must set dir.")
+	} else {
+		for _, change := range c.differences(cfg, g.Dir) {
+			faults = append(faults, fmt.Sprintf("To set %s, edit %s and restart the node.", change, g.File))
+		}
+	}
+	if faults = append(faults, validate(cfg)...); len(faults) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s at site %s. Nothing was changed.\n%s",
+		member.ErrNodeExists, id.Name, id.Site, strings.Join(faults, "\n"))
+}
