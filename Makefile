@@ -29,7 +29,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race race-short
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage fuzz-short race samba helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage fuzz-short race samba journey helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -184,6 +184,11 @@ helm-test: deps build # run the Helm chart in a private Kubernetes cluster (as r
 .PHONY: samba
 samba: # sign in at Samba as a domain controller, in a network namespace (as root)
 	$(GO) test -tags full,long -count=1 -v -timeout 20m -run '^TestSamba$$' ./node/idp
+
+.PHONY: journey
+journey: deps build # go from the package to three sites and an alert, on four private machines (as root)
+	deploy/deb build/journey.deb
+	$(GO) test -tags full,long -count=1 -v -timeout 20m -run '^TestJourney$$' ./cmd/osteon -journey.package build/journey.deb
 
 .PHONY: chaos
 chaos: deps # inject every fault into rings of processes at full length, and judge the timing (as root)
