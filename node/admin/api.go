@@ -169,7 +169,9 @@ var leadsToKeys = map[string]string{
 	"POST /v1/users":       "user add",
 	"POST /v1/providers":   "idp add",
 
-	"POST /v1/setup/join-line": "token create",
+	"POST /v1/setup/join-line":       "token create",
+	"POST /v1/keys/recovery":         "key escrow",
+	"POST /v1/keys/recovery/confirm": "key escrow",
 }
 
 // openWithoutRole reports whether a route is open to callers that have no role: anonymous ones, and
