@@ -227,3 +227,22 @@ test("an admin sees everybody's links, each with its study", async (t) => {
   assert.match(await page.getByRole("row", { name: "For Alpha" }).innerText(), /CT Head/);
   assert.match(await page.getByRole("row", { name: "For Beta" }).innerText(), /Prior[^]*and 1 other study/);
 });
+
+test("the sender hears of files that the link cannot show, and of an address that nobody reaches", async (t) => {
+  const mixed = study({ id: "MIXED", slices: 1 });
+  const plan = file({
+    ...mixed.shared, "00080016": ["UI", "1.2.840.10008.5.1.4.1.1.481.5"], "00080018": ["UI", newUID()],
+    "00080060": ["CS", "RTPLAN"], "0020000E": ["UI", newUID()],
+  });
+  await ring.store([...mixed.files, plan]);
+  const page = await openConsole(t, ring.nodes[0].http, { user: "clinician", path: `/studies/${mixed.uid}` });
+  const press = (name) => page.getByRole("button", { name }).click();
+  await press("Share…");
+  await page.getByText("The recipient will not see 1 of 2 files (RTPLAN)").waitFor();
+  await press("Cancel");
+  await page.route(/\/rendered/, (route) => route.fulfill({ status: 406 })); // as from a node without the decoder
+  await press("Share…");
+  await page.getByText("The recipient will not see 2 of 2 files (CT, RTPLAN)").waitFor();
+  await press("Create the link");
+  await page.getByText("This link works only on this computer").waitFor();
+});

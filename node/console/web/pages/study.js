@@ -41,7 +41,7 @@ export default function studyPage({ params: { uid }, signal }) {
     placeholder.remove();
     if (!study) return [pageHeader("Study", { back }), hiddenStudy(uid, showing, reload)];
     return [
-      header(uid, study, reload),
+      header(uid, study, series, reload),
       is.doubted && cautionBanner("The patient of this study is in question",
         "It contradicts the patient of its ID or its order, so it may be another person's."),
       series.some((one) => one.stray) && cautionBanner("Some images name another patient", "Their series are marked."),
@@ -84,10 +84,11 @@ function performed(study) {
 /**
  * @param {string} uid
  * @param {Dataset} study
+ * @param {Series[]} series
  * @param {() => Promise<void>} reload
  * @returns {HTMLElement}
  */
-function header(uid, study, reload) {
+function header(uid, study, series, reload) {
   const [id, issuer, born] = ["00100020", "00100021", "00100030"].map((tag) => text(study, tag));
   const sex = sexes[text(study, "00100040")];
   const person = [id && `ID ${id}${issuer && ` (${issuer})`}`, born && `Born ${dicomDate(born)}`, sex];
@@ -99,7 +100,7 @@ function header(uid, study, reload) {
       id && linkButton("Patient timeline", patientHref(id, issuer), { icon: "person" }),
       addDocumentButton({ study: uid },
         [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]], reload),
-      shareButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
+      shareButton(uid, series, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
       sendButton(uid, [["Patient", patientName(study)], ["Study", subject.filter(Boolean).join(" · ")]]),
       may("retrieve") && [
         saveLink("Download ZIP", downloadURL(studyPath(uid), "application/zip"), ""),

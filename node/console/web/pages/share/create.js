@@ -7,40 +7,47 @@ import { choice, field, input, select } from "../../lib/form.js";
 import { moment } from "../../lib/format.js";
 import { href } from "../../lib/route.js";
 import { may } from "../../lib/session.js";
-import { button, command, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
+import { banner, button, command, facts, linkButton, messageOf, note, row } from "../../lib/ui.js";
 import { qrCode, sheet } from "./sheet.js";
+import { unseenWarning } from "./unseen.js";
 
 /** @import {Answer} from "../../lib/api.js" */
+/** @import {Series} from "../study/dicomweb.js" */
 
 /** @type {[string, string][]} */
 const periods = [["1h", "1 hour"], ["1d", "1 day"], ["7d", "7 days"], ["30d", "30 days"], ["90d", "90 days"], ["365d", "1 year"]];
 const noteLengthMax = 200;
+const loopbackHost = /^(127(\.\d+){3}|\[::1\]|(.+\.)?localhost)$/;
 
 /**
  * @param {string} study the study's UID
+ * @param {Series[]} series
  * @param {[string, string][]} about says in words which study it is
  * @returns {HTMLElement | false} false if the user may not share
  */
-export function shareButton(study, about) {
-  return may("share") && button("Share…", () => share(study, about), { icon: "link" });
+export function shareButton(study, series, about) {
+  return may("share") && button("Share…", () => share(study, series, about), { icon: "link" });
 }
 
 /**
  * @param {string} study
+ * @param {Series[]} series
  * @param {[string, string][]} about
  * @returns {Promise<void>}
  */
-async function share(study, about) {
+async function share(study, series, about) {
   const recipient = input({ maxlength: noteLengthMax });
   const valid = select(periods, "7d");
   const pin = h("input", { type: "checkbox" });
   const download = h("input", { type: "checkbox" });
   const identity = identityField();
+  const closed = new AbortController();
   await formDialog({
     title: "Share by link",
     verb: "Create the link",
     content: [
       facts(about),
+      unseenWarning(series, closed.signal),
       field("For whom", recipient, "Optional. The note helps you find the link later. The recipient does not see it."),
       field("Valid for", valid),
       identity.element,
@@ -52,7 +59,7 @@ async function share(study, about) {
       studies: [study], valid: valid.value, pin: pin.checked, download: download.checked,
       profile: identity.menu.value, note: recipient.value.trim(),
     })),
-  });
+  }).finally(() => closed.abort());
 }
 
 /** @returns {{element: HTMLElement, menu: HTMLSelectElement}} the menu's value is a profile's name, or "" */
@@ -76,6 +83,8 @@ function showLink(link) {
   showDialog({
     title: "The link is ready",
     content: [
+      loopbackHost.test(new URL(link.url).hostname) && banner("warn", "This link works only on this computer",
+        h("p", null, "An admin must set share.url in the node's configuration to an address that the recipient can reach.")),
       h("p", null, `It works until ${moment(link.expires)}. Copy or print it now: Osteon cannot show it again.`),
       h("div", { role: "group", "aria-label": "Link" }, command(link.url)),
       link.pin && h("div", { class: "stack tight", role: "group", "aria-label": "PIN" },

@@ -46,6 +46,23 @@ export function kindOf({ sopClass, syntax, side, pixels, imported }) {
 }
 
 /**
+ * @param {Instance} instance
+ * @returns {boolean} whether only its imported file can be shown, which counts as a download
+ */
+export function needsOriginal(instance) {
+  const kind = kindOf(instance);
+  return kind === "picture" || (kind === "video" && !videoSyntax.test(instance.syntax));
+}
+
+/**
+ * @param {Instance} instance
+ * @returns {boolean} whether the node needs osteon-codec to render it
+ */
+export function isJPEG2000({ syntax }) {
+  return /\.4\.(9[01]|20[1-3])$/.test(syntax);
+}
+
+/**
  * @param {Instance} instance any but an image
  * @param {AbortSignal} signal
  * @returns {Content}
@@ -54,8 +71,7 @@ export function documentView(instance, signal) {
   const rendered = `${instance.path}/rendered`;
   const original = instance.imported && offers.downloads ? url(`${instance.path}/original`) : "";
   const kind = kindOf(instance);
-  const needsOriginal = kind === "picture" || (kind === "video" && !videoSyntax.test(instance.syntax));
-  if (needsOriginal && !original) {
+  if (needsOriginal(instance) && !original) {
     return empty(`This link cannot show the ${kind}`, "Ask the sender for a link that allows downloads.");
   }
   switch (kind) {

@@ -9,6 +9,7 @@ import { failure } from "../../lib/load.js";
 import { access } from "../../lib/session.js";
 import { banner, button, disclosure, facts, messageOf, row } from "../../lib/ui.js";
 import { fetchHeader, offers, text } from "./dicomweb.js";
+import { isJPEG2000 } from "./documents.js";
 import { Frames } from "./frames.js";
 import { listen, shortcuts } from "./gestures.js";
 import { applyLocally, dragged, presetsForCT, startingWindow, windowText } from "./levels.js";
@@ -318,7 +319,7 @@ function imageFailure(error, instance, retry) {
       h("p", null, "It was moved or rejected, or it never arrived. Reload the page."), details);
   }
   const elsewhere = access.ohif ? "Open the study in OHIF, or download it." : "Download it, and open it in a viewer.";
-  const needsCodec = error.status === 406 && /\.4\.(9[01]|20[1-3])$/.test(instance.syntax);
+  const needsCodec = error.status === 406 && isJPEG2000(instance) && !!access.caller; // a link's recipient cannot install it
   return banner("warn", "The preview cannot show this image",
     h("p", null, offers.downloads ? elsewhere : "Ask the sender for a link that allows downloads."),
     needsCodec && h("p", null, "It is a JPEG 2000 image. Its preview needs the program osteon-codec on this node."),
