@@ -146,11 +146,13 @@ test("a dead node is replaced with the page's command, and a node that is alone 
   await shot(page, "node-remove");
   await confirm(page, "Remove", "the machine is dead");
   await page.getByRole("dialog", { name: "Add the replacement for c1" }).waitFor();
+  const name = "c1-new";
+  await page.getByLabel("Host name").fill(name);
   await shot(page, "node-add");
   await press(page, "Create the join command");
   const text = await page.getByRole("dialog", { name: "Join c1-new at site c" }).locator("pre").textContent();
   await shot(page, "node-join");
-  const [, token, name] = /osteon join (\S+) .*--name (\S+)/.exec(text);
+  const [, token] = /^sudo osteon setup --host c1-new --join (\S+)$/.exec(text);
   await ring.osteon(["join", token, "--name", name, "--link", "127.0.0.1:0"], { dir: join(ring.dir, name) });
   await press(page, "Close");
   await page.getByRole("button", { name: "Manage node c1-new" }).waitFor();

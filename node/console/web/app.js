@@ -95,6 +95,7 @@ async function showPage() {
   leaving.abort();
   leaving = new AbortController();
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  if (here().path === "/welcome") return render("Create the first admin", "welcome", {});
   if (!access.caller) return render("Sign in", "signin", {});
   if (here().path === "/") history.replaceState(null, "", href(permittedPages()[0].path));
   const { path } = here();

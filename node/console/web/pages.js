@@ -40,6 +40,7 @@ export const pages = [
   { path: "/hl7", title: "HL7 messages", action: "curate", module: "hl7", group: "Patients", icon: "document" },
   { path: "/holds", title: "Holds", action: "curate", module: "holds", group: "Patients", icon: "lock" },
 
+  { path: "/checklist", title: "Checklist", action: "admin", module: "checklist", group: "Setup", icon: "checklist" },
   { path: "/aes", title: "Devices (AEs)", action: "observe", module: "aes", group: "Setup", icon: "plug" },
   { path: "/hl7-senders", title: "HL7 senders", action: "observe", module: "hl7-senders", group: "Setup", icon: "plug" },
   { path: "/routes", title: "Routes", action: "admin", module: "routes", group: "Setup", icon: "external" },

@@ -8,10 +8,12 @@ import { load } from "../lib/load.js";
 import { href } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { badge, banner, button, card, empty, facts, note, pageHeader, row, table, tabs } from "../lib/ui.js";
+import { destination } from "./aes-destination.js";
 import { addAE, editAE, removeAE } from "./aes-form.js";
 import { refusedCalls, unknownCallers } from "./aes-refused.js";
 import { addressesOf, notices, originsOf, phrase, services, settingsOf, usualServices } from "./aes-words.js";
 import { twoLines } from "./config-parts.js";
+import { firstAdminAdvice } from "./first-admin.js";
 
 /** @import {Schemas} from "../lib/api.js" */
 /** @import {Content} from "../lib/dom.js" */
@@ -48,13 +50,14 @@ export default function render({ query, signal }) {
       lead: "The scanners, workstations and other archives that may connect over DICOM.",
       actions: may("admin") && button("Add a device", add, { kind: "primary", icon: "plus" }),
     }),
+    firstAdminAdvice(),
     tabs([
       { label: "Registered", href: href("/aes"), current: !showsRefused },
       { label: "Refused calls", href: href("/aes", { tab: "refused" }), current: showsRefused },
     ]),
     ...regions,
     !showsRefused && card({ title: "What to enter on a device" },
-      load(signal, (options) => get("/api/v1/status", options), destination)),
+      load(signal, (options) => get("/api/v1/setup/addresses", options), destination)),
   ];
 }
 
@@ -158,22 +161,4 @@ function echoResult(test) {
   if (test.ok) return banner("good", `${test.title} answers`, h("p", null, `At ${test.address}, in ${test.ms} ms.`));
   const [result, remedy] = echoFailures[test.step ?? ""] ?? ["failed the test", sentence(test.do ?? "")];
   return banner("bad", `${test.title} ${result}`, h("p", null, remedy), note(sentence(test.why ?? "")));
-}
-
-/**
- * @param {Schemas["health.Status"]} status
- * @returns {Content}
- */
-function destination(status) {
-  const [, host, port] = /^(.*):(\d+)$/.exec(status.dimse) ?? [];
-  if (!port) return h("p", null, `Node ${status.name} has no port for DICOM without TLS.`);
-  const listensEverywhere = ["", "0.0.0.0", "[::]"].includes(host);
-  return [
-    facts([
-      ["Called AE title", status.aet],
-      ["Host", listensEverywhere ? `Any address of node ${status.name}` : host],
-      ["Port", port],
-    ]),
-    note("If the device takes a second destination, enter a node of another site there."),
-  ];
 }

@@ -1,5 +1,5 @@
 // What would be left if the whole ring were lost: the off-ring copy of the images, and the backups
-// of the keys. The console never handles a key, so it shows the commands that do.
+// of the keys. For a manual backup, the page shows the commands.
 
 import { get, post } from "../lib/api.js";
 import { confirmChange } from "../lib/dialog.js";
@@ -10,6 +10,7 @@ import { may } from "../lib/session.js";
 import {
   badge, banner, button, card, command, disclosure, facts, note, pageHeader, shellWord, stat, table, toast,
 } from "../lib/ui.js";
+import { saveRecoveryKey } from "./checklist/recovery.js";
 import { askNodes, twoLines, when } from "./ring/parts.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -30,7 +31,7 @@ export default function backupsPage({ signal }) {
     }),
     live(signal, (options) => askNodes(options, (at) => get("/api/v1/nodes/{node}/backups", at)), (answers, reload) => (
       answers.some(({ value }) => value)
-        ? [summary(answers), copyCard(answers, reload), automaticCard(answers), manualCard(answers)]
+        ? [summary(answers), copyCard(answers, reload), automaticCard(answers, reload), manualCard(answers)]
         : banner("bad", "No node that stores images answers", h("p", null, "The Nodes page shows which are down."))
     ), refreshMillis),
   ];
@@ -196,20 +197,20 @@ async function startAnew(places, reload) {
 
 /**
  * @param {Answers} answers
+ * @param {() => Promise<void>} reload
  * @returns {HTMLElement}
  */
-function automaticCard(answers) {
+function automaticCard(answers, reload) {
   const keys = recoveryKeys(answers);
-  const turnOn = command("sudo -u osteon osteon key escrow --save-recovery-key FILE");
+  const actions = may("admin") && button("Save a recovery key…", async () => await saveRecoveryKey() && reload());
   const title = "Automatic key backup";
   if (keys === 0) {
-    return card({ title },
-      h("p", null,
-        "It is off. To turn it on, run this on any node, and then move FILE into a safe or a password manager."),
-      turnOn, warnings(answers, "recovery key", "key change"));
+    return card({ title, actions },
+      h("p", null, "It is off. It starts when an admin has saved a recovery key."),
+      warnings(answers, "recovery key", "key change"));
   }
   const file = answers.find(({ value }) => value?.file)?.value?.file ?? "/var/lib/osteon/keys.age";
-  return card({ title },
+  return card({ title, actions },
     h("p", { class: "muted" },
       "Every node keeps an encrypted backup of the keys and settings, and adds it to the off-ring copy. ",
       `Only your ${keys === 1 ? "recovery key opens" : `${count(keys, "recovery key")} open`} it.`),

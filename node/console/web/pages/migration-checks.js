@@ -4,6 +4,7 @@ import { RequestError, send } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
 import { bytes, count, duration, moment, number, sentence } from "../lib/format.js";
 import { failure, loading } from "../lib/load.js";
+import { save } from "../lib/save.js";
 import { banner, button, card, disclosure, note, progress, row, stat, table } from "../lib/ui.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -13,7 +14,6 @@ import { banner, button, card, disclosure, note, progress, row, stat, table } fr
 /** @typedef {Schemas["verify.Difference"]} Difference */
 
 const differencesShown = 100;
-const downloadMillis = 60000;
 
 /** @type {Record<string, string>} */
 const phases = { listing: "Listing studies", comparing: "Comparing studies", sampling: "Retrieving a sample again" };
@@ -162,15 +162,4 @@ function reportView(signed, differences, csv) {
     row(button("Download CSV", () => save(`${name}.csv`, csv), { icon: "download" }),
       button("Download signed summary", () => save(`${name}.json`, [JSON.stringify(signed), "\n"]), { icon: "download" })),
   ];
-}
-
-/**
- * @param {string} name
- * @param {string[]} parts
- * @returns {void}
- */
-function save(name, parts) {
-  const href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
-  h("a", { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), downloadMillis);
 }

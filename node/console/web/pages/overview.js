@@ -7,6 +7,8 @@ import { icon } from "../lib/icons.js";
 import { live } from "../lib/load.js";
 import { access } from "../lib/session.js";
 import { button, messageOf, note, pageHeader } from "../lib/ui.js";
+import { setupReminder } from "./checklist/reminder.js";
+import { firstAdminAdvice } from "./first-admin.js";
 import { attention, examine, issuesOf } from "./overview/attention.js";
 import { protection } from "./overview/protection.js";
 import { picture } from "./overview/sites.js";
@@ -71,7 +73,10 @@ export default function overview({ signal }) {
     ];
   }, statusMillis);
   const lead = `The whole archive, as node ${access.node} sees it. This page updates by itself.`;
-  return [pageHeader("Is my data safe?", { lead }), h("div", { class: "overview" }, region), announced];
+  return [
+    pageHeader("Is my data safe?", { lead }), firstAdminAdvice(), setupReminder(signal),
+    h("div", { class: "overview" }, region), announced,
+  ];
 }
 
 /**

@@ -46,7 +46,9 @@ function firstMessage() {
 function firstRun() {
   return [
     h("h1", null, "Create the first user"),
-    h("p", null, "This archive has no users yet. Run this command on any node, with a name of your choice:"),
+    h("p", null, "This archive has no users yet. Open the one-time address that osteon setup printed. ",
+      "Running osteon setup again prints a new one."),
+    h("p", null, "Or run this command on any node, with a name of your choice:"),
     command("osteon user add NAME --role admin"),
     note("The command asks for a password. Sign in here with that name and password."),
     button("Go on to the sign-in", async () => {

@@ -51,7 +51,7 @@ const topics = [
   [/^key (backup|escrow)$/, "The key backup needs attention", "/backups"],
   [/^copy$/, "The off-ring copy needs attention", "/backups"],
   [/^retention rules$/, "A retention rule needs attention", "/retention"],
-  [/^http (auth|proxy)$/, "The archive is open without a sign-in"],
+  [/^http (auth|proxy)$/, "The archive is open without a sign-in", "/account"],
   [/^send queue$/, "A destination needs attention", "/sends"],
   [/^jobs$/, "A background job keeps failing", "/jobs"],
   [/^audit /, "The audit log needs attention"],

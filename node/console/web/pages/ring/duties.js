@@ -79,7 +79,7 @@ async function replace(node, ring) {
   ring.reload();
   const { name, site, role } = node;
   await addNode(ring.nodes,
-    { title: `Add the replacement for ${name}`, site, name: `${name}-new`, witness: role !== "data" });
+    { title: `Add the replacement for ${name}`, site, witness: role !== "data" });
 }
 
 /**
