@@ -53,6 +53,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	}
 	n.archive.Run(run)
 	var loops sync.WaitGroup // windDown ends them and waits
+	loops.Go(func() { n.health.Run(run) })
 	loops.Go(func() { n.member.Run(run, n.keys.CatchUp) })
 	for _, loop := range []func(context.Context){n.presence.Run, n.duties.Run, n.driller.Run, n.disks.Run, n.keys.Run, n.assessor.Run, n.people.Run, n.audit.replicas.Run} {
 		loops.Go(func() { loop(run) })

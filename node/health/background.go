@@ -65,7 +65,7 @@ func jobWarnings(nodes []NodeJobs) (findings []Finding) {
 		for _, j := range n.Jobs {
 			if j.Failures > 0 && n.Now.Sub(j.FailingSince).Abs() >= jobAlarm {
 				findings = append(findings, Finding{
-					Check: "jobs", Health: HealthWarn,
+					Check: "jobs", Health: HealthWarn, Key: "jobs/" + j.Name + "@" + n.Node, quote: j.Cause,
 					Found:  fmt.Sprintf("%q has been failing on %s since %s: %s", j.Name, n.Node, j.FailingSince.Local().Format(time.DateTime), j.Cause),
 					Remedy: "Remove the cause; the log of " + n.Node + " has the details. The job retries by itself.",
 				})

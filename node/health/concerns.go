@@ -22,7 +22,7 @@ func (rep *Reporter) concerns(ctx context.Context) []Finding {
 
 // openConcerns returns the concerns that an admin must act on.
 func (rep *Reporter) openConcerns(ctx context.Context) []Finding {
-	return slices.DeleteFunc(rep.concerns(ctx), func(f Finding) bool { return concernLevel[f.Health] == 0 })
+	return slices.DeleteFunc(rep.concerns(ctx), isCalm)
 }
 
 var concernLevel = map[Health]float64{HealthWarn: 1, HealthBad: 2}

@@ -47,8 +47,8 @@ type CopyReport struct {
 
 // Findings judges the state of the copy as osteon doctor does.
 func (r CopyReport) Findings(now time.Time) (all []Finding) {
-	add := func(h Health, remedy, found string, args ...any) {
-		all = append(all, Finding{Check: "copy", Health: h, Found: fmt.Sprintf(found, args...), Remedy: remedy})
+	add := func(key string, h Health, remedy, found string, args ...any) {
+		all = append(all, Finding{Check: "copy", Key: "copy/" + key, Health: h, Found: fmt.Sprintf(found, args...), Remedy: remedy})
 	}
 	late, lag := HealthWarn, copyLag(r.CopyStatus, now).Round(time.Second)
 	if lag > copyLagMax {
@@ -56,37 +56,37 @@ func (r CopyReport) Findings(now time.Time) (all []Finding) {
 	}
 	switch {
 	case r.Dead && r.Why != "":
-		add(HealthBad, "check the network or the mount, copy.endpoint and copy.credentials; if the copy is lost for good, run osteon copy --anew",
+		add("behind", HealthBad, "Check the network or the mount, copy.endpoint and copy.credentials; if the copy is lost for good, run osteon copy --anew.",
 			"nothing reaches the off-ring copy, and %d shards wait: %s", r.Waiting, r.Why)
 	case r.Why != "":
-		add(late, "fix the cause; the node keeps trying", "the off-ring copy is failing: %s", r.Why)
+		add("behind", late, "Fix the cause; the node keeps trying.", "the off-ring copy is failing: %s", r.Why)
 	case late == HealthBad:
-		add(late, "check the line to the copy, or raise copy.rate", "the off-ring copy is %v behind, and %d shards wait", lag, r.Waiting)
+		add("behind", late, "Check the network path to the copy, or raise copy.rate.", "the off-ring copy is %v behind, and %d shards wait", lag, r.Waiting)
 	}
 	if r.Foreign > 0 {
-		add(HealthBad, "find out who did this and change the bucket's credentials; then delete the foreign versions and delete markers by their version IDs",
+		add("foreign", HealthBad, "Find out who did this and change the bucket's credentials; then delete the foreign versions and delete markers by their version IDs.",
 			"somebody deleted or overwrote %d objects in the off-ring copy: %s", r.Foreign, r.ForeignExample)
 	}
 	if r.Missing > 0 {
-		add(HealthBad, "find out who else can write to the copy; the node copies them again", "%d shards have vanished from the off-ring copy or have changed", r.Missing)
+		add("missing", HealthBad, "Find out who else can write to the copy; the node copies them again.", "%d shards have vanished from the off-ring copy or have changed", r.Missing)
 	}
 	if r.Rewritten > 0 && now.Sub(r.RewrittenAt) < copyRewrittenShown {
-		add(HealthWarn, "find out who else can write to the copy, and check its storage; the node's log names the objects",
+		add("rewritten", HealthWarn, "Find out who else can write to the copy, and check its storage; the node's log names the objects.",
 			"%d objects in the off-ring copy were missing or damaged, and were written again", r.Rewritten)
 	}
 	if r.VersionsDenied {
-		add(HealthWarn, "allow s3:ListBucketVersions and s3:GetObjectVersion for copy.credentials",
+		add("versions", HealthWarn, "Allow s3:ListBucketVersions and s3:GetObjectVersion for copy.credentials.",
 			"the credentials of the off-ring copy may not list versions, so hidden shards can be neither locked nor erased")
 	}
 	if r.Back.Stranded > 0 {
-		add(HealthWarn, "before you end the restore, bring back the missing nodes, or give them up with osteon node remove --force",
+		add("stranded", HealthWarn, "Before you end the restore, bring back the missing nodes, or give them up with osteon node remove --force.",
 			"%d packs have too few shards on nodes that are up, and depend on the off-ring copy", r.Back.Stranded)
 	}
 	if len(all) == 0 && r.Restoring {
-		add(HealthGood, "", "the ring only reads the off-ring copy until the restore ends")
+		add("ok", HealthGood, "", "the ring only reads the off-ring copy until the restore ends")
 	}
 	if len(all) == 0 {
-		add(HealthGood, "", "the off-ring copy has %d of this node's %d shards", r.Shards-r.Waiting, r.Shards)
+		add("ok", HealthGood, "", "the off-ring copy has %d of this node's %d shards", r.Shards-r.Waiting, r.Shards)
 	}
 	return all
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,8 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"osteon/erasure/place"
-	"osteon/node/auth"
-	"osteon/node/disks"
 	"osteon/node/listen"
 	"osteon/node/member"
 )
@@ -29,21 +26,15 @@ type Checkup struct {
 // Doctor checks the node's machine, keys and network. It writes and syncs a small file a few times,
 // and asks every other member for its clock and its jobs.
 func (rep *Reporter) Doctor(ctx context.Context) Checkup {
-	c := Checkup{Node: rep.id.Name}
-	note := func(check string, h Health, remedy, found string, args ...any) {
-		f := Finding{Check: check, Health: h, Found: fmt.Sprintf(found, args...), Remedy: remedy}
-		if h == HealthGood {
-			f.Remedy = ""
-		}
-		c.Findings = append(c.Findings, f)
-	}
+	var found findings
+	note := found.note
 	rep.examineDisk(ctx, note)
 	rep.examineShards(note)
 	rep.examineKeys(note)
 	rep.examineKeyLock(note)
 	rep.examinePackKeys(ctx, note)
-	c.Findings = append(c.Findings, rep.concerns(ctx)...)
-	c.Findings = append(c.Findings, rep.examineJobs(ctx)...)
+	found = append(found, rep.concerns(ctx)...)
+	found = append(found, rep.examineJobs(ctx)...)
 	rep.examineReplicas(note)
 	rep.examinePeers(ctx, note)
 	if size := rep.member.Link().ReceiveBuffer(); size > 0 {
@@ -54,59 +45,22 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 		note("descriptors", worse(limit < descriptorsWarn, listen.ShortOfDescriptors()), "Raise LimitNOFILE= in the systemd unit (or ulimit -n) to 65536 and restart the node.",
 			"%d of %d file descriptors are in use", open, limit)
 	}
+	rep.examineFreeze(ctx, note)
+	rep.examineCertificates(note)
+	return Checkup{Node: rep.id.Name, Findings: identify(rep.id.Name, append(found, rep.readiness()))}
+}
+
+func (rep *Reporter) examineFreeze(ctx context.Context, note noting) {
 	if g, err := rep.cat.Safeguard(ctx); err == nil && !g.Frozen.IsZero() {
 		note("deletions", HealthWarn, "Run osteon erase list to see why. To end the freeze, run osteon erase unfreeze; two approvers must approve.", "frozen since %s: nothing in the ring is deleted or erased",
 			g.Frozen.Local().Format(time.DateTime))
 	}
-	left := rep.member.Link().CertificateExpiry().Sub(rep.env.Now())
-	note("certificate", worse(left < certificateWarn, left < 24*time.Hour),
-		"The node renews its certificate automatically while the ring has a quorum. Check the node's log for the error.", "the node's certificate is valid for %d more days", int(left.Hours()/24))
-	rep.examineShown(note)
-	if err := rep.cfg.Ready(); err != nil {
-		note("ready", HealthBad, rep.unlessLeftBehind("Run osteon status to see which nodes this node can reach."), "%v", err)
-	} else {
-		note("ready", HealthGood, "", "the node is up to date and ready for requests")
-	}
-	return c
 }
 
 // examineReplicas says whether the nodes' catalogs were the same when they were compared last.
 func (rep *Reporter) examineReplicas(note noting) {
 	if r, err := rep.member.Replicas(); err == nil && r.Nodes > 0 {
 		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+member.ReplicasRemedy+".", "%d compared at %s, %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
-	}
-}
-
-// examineShown says when those certificates end that people have to renew: what this node shows to callers, and the CAs that prove AEs.
-func (rep *Reporter) examineShown(note noting) {
-	tell := func(check, remedy string, end time.Time) {
-		left := end.Sub(rep.env.Now())
-		note(check, worse(left < shownWarn, left < 24*time.Hour), remedy, "valid until %s", end.Local().Format(time.DateTime))
-	}
-	for _, c := range rep.shown() {
-		if c.pair != nil {
-			tell(c.setting, "Replace "+c.pair.File()+" and its key with a renewed certificate. The node loads them within seconds.", c.pair.Current().Leaf.NotAfter)
-		}
-	}
-	cas, aes := rep.cfg.Registry.CAs(), rep.cfg.Registry.Entries()
-	for _, name := range slices.Sorted(maps.Keys(cas)) {
-		if slices.ContainsFunc(aes, func(ae auth.Entry) bool { return slices.Contains(ae.TLS.CAs, name) }) {
-			tell("CA "+name, "Add the new CA with osteon ca add. Then list both CAs in each AE that uses this one (osteon ae add --replace).", cas[name].NotAfter)
-		}
-	}
-}
-
-// shownPair is a certificate that callers see, with the setting that names its file.
-type shownPair struct {
-	setting string
-	pair    *auth.KeyPair // nil: none is set
-}
-
-func (rep *Reporter) shown() []shownPair {
-	s := rep.cfg.Servers
-	return []shownPair{
-		{"dimse.tls.cert", s.DIMSECertificate()}, {"http.tls_cert", s.HTTPCertificate()}, {"hl7.tls.cert", s.HL7Certificate()},
-		{"share.tls_cert", s.ShareCertificate()},
 	}
 }
 
@@ -118,21 +72,11 @@ func (rep *Reporter) examineDisk(ctx context.Context, note noting) {
 	} else {
 		note("fsync", worse(median > syncWarn, median > syncBad), slow, "median %s, slowest %s, in %d test writes", median.Round(10*time.Microsecond), slowest.Round(10*time.Microsecond), syncTries)
 	}
-	u, err := rep.env.FS.GetDiskUsage(rep.member.Dir())
-	if err != nil || u.TotalBytes == 0 {
-		note("space", HealthUnknown, "", "the file system does not report its free space")
-	} else {
-		free := int(100 * u.AvailBytes / u.TotalBytes)
-		note("space", worse(free < freeWarn, free < freeBad), "Free some space, enlarge the volume or add a node. Stores are refused below 5 % free.", "%d %% free, %d GB", free, u.AvailBytes/1e9)
-	}
-	for _, e := range rep.member.Disks() {
-		if e.Failed == "" || e.Failed == disks.CalledLost || e.Retired {
-			continue
-		}
-		held, err := rep.cfg.Assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == e.Disk })
-		note("disk "+e.Path, worse(true, err != nil || held.Shards > 0), "Find the drive with osteon disk list. Mount a replacement and run osteon disk add, or run osteon disk retire to go on without it.",
-			"the disk has failed and is not used: %s", e.Failed)
-	}
+	rep.examineSpace(note)
+	rep.examineFailedDisks(note, func(disk place.DiskID) bool {
+		held, err := rep.cfg.Assessor.Held(ctx, func(s place.Slot) bool { return s.Disk == disk })
+		return err == nil && held.Shards == 0
+	})
 	var s unix.Statfs_t
 	if unix.Statfs(rep.member.Dir(), &s) != nil {
 		return // a test's disk

@@ -1,5 +1,7 @@
 package health
 
+import "fmt"
+
 // Health is the result of a check.
 type Health string
 
@@ -17,6 +19,27 @@ type Finding struct {
 	Health Health `json:"health"`
 	Found  string `json:"found"`
 	Remedy string `json:"remedy,omitempty"`
+	// Key identifies a warning or fault. It is stable while the fault lasts, and equal at all nodes
+	// that see the same fault.
+	Key string `json:"key,omitempty"`
+	// Works says what still works. It may be empty.
+	Works string `json:"works,omitempty"`
+
+	// quote is the end of Found if another system or a person wrote it. It may name a patient.
+	quote string
+}
+
+// isCalm reports whether a finding is neither a warning nor a fault.
+func isCalm(f Finding) bool { return concernLevel[f.Health] == 0 }
+
+// findings collects the results of checks.
+type findings []Finding
+
+func (all *findings) note(check string, h Health, remedy, found string, args ...any) {
+	if h == HealthGood {
+		remedy = ""
+	}
+	*all = append(*all, Finding{Check: check, Health: h, Found: fmt.Sprintf(found, args...), Remedy: remedy})
 }
 
 // noting takes one finding.

@@ -26,6 +26,7 @@ func (rep *Reporter) hl7QueueConcerns(ctx context.Context) (findings []Finding) 
 	now := rep.env.Now()
 	for _, q := range queues {
 		f := Finding{Check: check, Health: HealthWarn, Found: fmt.Sprintf("%s has %d waiting and %d refused messages", q.Receiver, q.Waiting, q.Refused)}
+		f.Key = check + "/" + q.Receiver
 		switch {
 		case q.Waiting > 0 && now.Sub(q.Oldest) >= hl7QueueAlarm:
 			f.Found += fmt.Sprintf("; the oldest has waited since %s", q.Oldest.Local().Format(time.DateTime))

@@ -24,13 +24,9 @@ const (
 
 // backupConcerns reports whether the keys would survive the loss of the nodes: the state of the
 // automatic backup, a manual backup that has gone stale, and a recovery key that is still on the node.
-func (rep *Reporter) backupConcerns(ctx context.Context) (found []Finding) {
-	note := func(check string, h Health, remedy, text string, args ...any) {
-		if h == HealthGood {
-			remedy = ""
-		}
-		found = append(found, Finding{Check: check, Health: h, Found: fmt.Sprintf(text, args...), Remedy: remedy})
-	}
+func (rep *Reporter) backupConcerns(ctx context.Context) []Finding {
+	var found findings
+	note := found.note
 	rep.examineEscrow(note)
 	rep.examineManualBackup(ctx, note)
 	rep.examineRecoveryKey(note)

@@ -52,9 +52,10 @@ func (rep *Reporter) migrationConcerns(ctx context.Context) (findings []Finding)
 	}
 	for _, m := range all {
 		f := Finding{Check: check, Health: HealthWarn, Found: fmt.Sprintf("%s: %s, %d of %d studies copied", m.Source, m.State, m.Copied, m.Studies)}
+		f.Key = check + "/" + m.Source
 		switch {
 		case m.State == migrate.Stalled && rep.env.Now().Sub(m.StalledSince) >= migrationAlarm:
-			f.Found += "; " + m.Why
+			f.Found, f.quote = f.Found+"; "+m.Why, m.Why
 			f.Remedy = "Run osteon ae test " + m.Source + ", and check that the ring has space."
 		case m.Failed > 0:
 			f.Found += fmt.Sprintf(", %d failed", m.Failed)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -93,6 +94,8 @@ func (rep *Reporter) queueConcerns(ctx context.Context) (findings []Finding) {
 		f := Finding{Check: check, Health: HealthGood, Found: fmt.Sprintf("%s (%s): %d waiting, %d failed", d.To, d.Kind, d.Waiting, d.Failed)}
 		if d.Problem != "" {
 			f.Health, f.Found, f.Remedy = HealthWarn, f.Found+"; "+d.Problem, d.remedy
+			f.Key = check + "/" + d.Kind + "/" + d.To
+			_, f.quote, _ = strings.Cut(d.Problem, ": ")
 		}
 		findings = append(findings, f)
 	}

@@ -110,7 +110,8 @@ type Reporter struct {
 	env    config.Env
 	id     member.Self
 
-	lastOwed atomic.Pointer[owedCount]
+	lastOwed  atomic.Pointer[owedCount]
+	lastQuick atomic.Pointer[quickResult]
 	// syncTest is held while doctorFile exists, so that two checkups do not share the file.
 	syncTest sync.Mutex
 }
@@ -118,5 +119,12 @@ type Reporter struct {
 // New returns the Reporter of a node whose archive and servers are open.
 func New(cfg Config) *Reporter {
 	m := cfg.Member
-	return &Reporter{cfg: cfg, member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self()}
+	rep := &Reporter{cfg: cfg, member: m, cat: m.Catalog(), topo: m.Topology(), env: m.Env(), id: m.Self()}
+	m.Handle(member.CallFindings, rep.answerFindings)
+	return rep
+}
+
+// Run does the Reporter's background checks until ctx ends.
+func (rep *Reporter) Run(ctx context.Context) {
+	rep.member.Jobs().Run(ctx, nil, rep.certificateJob())
 }

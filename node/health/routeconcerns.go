@@ -24,12 +24,14 @@ func (rep *Reporter) routeConcerns(ctx context.Context) (findings []Finding) {
 	for _, name := range slices.Sorted(maps.Keys(faults)) {
 		findings = append(findings, Finding{
 			Check: check, Health: HealthWarn, Found: fmt.Sprintf("the condition of %s failed; studies not routed: %d", name, faults[name]),
+			Key:    check + "/failed/" + name,
 			Remedy: "Run osteon route list to see the causes, and correct the condition with osteon route set.",
 		})
 	}
 	for _, name := range slices.Sorted(maps.Keys(mistakes)) {
 		findings = append(findings, Finding{
 			Check: check, Health: HealthWarn, Found: fmt.Sprintf("the condition of %s is wrong: %s", name, mistakes[name]),
+			Key: check + "/wrong/" + name, quote: mistakes[name],
 			Remedy: "Correct it with osteon route set --when, and use osteon study send for the studies that it missed.",
 		})
 	}

@@ -49,7 +49,7 @@ func (rep *Reporter) retentionConcerns(ctx, search context.Context) (found []Fin
 	const check = "retention rules"
 	rules, err := rep.cfg.Policy.ReadRetention(ctx)
 	if err != nil {
-		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon retention list"}}
+		return []Finding{{Check: check, Health: HealthUnknown, Found: "the rules cannot be read: " + err.Error(), Remedy: "Run osteon retention list."}}
 	}
 	for _, r := range rules {
 		if !rep.matchesNoModality(search, r.Modality) {
@@ -60,14 +60,16 @@ func (rep *Reporter) retentionConcerns(ctx, search context.Context) (found []Fin
 			health, effect = HealthWarn, "so older releases ignore it; this release uses it only to keep "+meantModality(r.Modality)+" studies longer"
 		}
 		found = append(found, Finding{
-			check, health, fmt.Sprintf("rule %s can match no study: %+q is not a modality code, %s", r.Name, r.Modality, effect),
-			"set the rule again: " + retentionCommand(r),
+			Check: check, Health: health, Key: check + "/" + r.Name,
+			Found:  fmt.Sprintf("rule %s can match no study: %+q is not a modality code, %s", r.Name, r.Modality, effect),
+			Remedy: "Set the rule again: " + retentionCommand(r),
 		})
 	}
 	if lacksNuclearMedicine(rules) {
 		found = append(found, Finding{
-			check, HealthWarn, "the preset de has no rule for NM and PT, so images of radionuclide therapy are not kept for 30 years (StrlSchG § 85)",
-			"run osteon retention preset apply de",
+			Check: check, Health: HealthWarn,
+			Found:  "the preset de has no rule for NM and PT, so images of radionuclide therapy are not kept for 30 years (StrlSchG § 85)",
+			Remedy: "Run osteon retention preset apply de.",
 		})
 	}
 	return found
@@ -96,7 +98,7 @@ func (rep *Reporter) surviveConcerns(ctx, search context.Context) (found []Findi
 	const check = "survive rules"
 	rules, err := rep.cfg.Policy.ReadRules(ctx)
 	if err != nil {
-		return []Finding{{check, HealthUnknown, "the rules cannot be read: " + err.Error(), "run osteon survive rules"}}
+		return []Finding{{Check: check, Health: HealthUnknown, Found: "the rules cannot be read: " + err.Error(), Remedy: "Run osteon survive rules."}}
 	}
 	for _, r := range rules {
 		fault := rep.cfg.Policy.CheckAE(r.AE)
@@ -115,8 +117,9 @@ func (rep *Reporter) surviveConcerns(ctx, search context.Context) (found []Findi
 			}
 		}
 		found = append(found, Finding{
-			check, HealthWarn, fmt.Sprintf("the rule to survive %s can match no study: %v", r.Survive.Phrase(), fault),
-			"remove it with osteon survive set auto" + flags + ", then set it again",
+			Check: check, Health: HealthWarn, Key: check + flags,
+			Found:  fmt.Sprintf("the rule to survive %s can match no study: %v", r.Survive.Phrase(), fault),
+			Remedy: "Remove it with osteon survive set auto" + flags + ", then set it again.",
 		})
 	}
 	return found
@@ -128,8 +131,9 @@ func siteConcerns(nodes []place.Node) []Finding {
 		folded := strings.ToLower(string(m.Site))
 		if other, ok := spelling[folded]; ok && other != m.Site {
 			return []Finding{{
-				"site names", HealthWarn, fmt.Sprintf("%s and %s count as two sites; if they are one place, the ring survives less than it reports", other, m.Site),
-				"drain and remove the nodes of the mistyped site, then join them again with the right --site",
+				Check: "site names", Health: HealthWarn,
+				Found:  fmt.Sprintf("%s and %s count as two sites; if they are one place, the ring survives less than it reports", other, m.Site),
+				Remedy: "Drain and remove the nodes of the mistyped site, then join them again with the right --site.",
 			}}
 		}
 		spelling[folded] = m.Site

@@ -46,6 +46,8 @@ type Request struct {
 	Facts bool `json:"facts,omitempty"`
 	// Jobs asks for its JobReport.
 	Jobs bool `json:"jobs,omitempty"`
+	// Findings asks for its warnings and faults. Package health defines the answer.
+	Findings bool `json:"findings,omitempty"`
 	// Keys asks for its key bundle.
 	Keys bool `json:"keys,omitempty"`
 	// Trust asks whom it accepts since a key rotation.
@@ -181,6 +183,7 @@ const (
 	CallErrand
 	CallHistory
 	CallRestore
+	CallFindings
 	callCount
 )
 
@@ -192,6 +195,8 @@ func (r Request) call() Call {
 		return CallHeld
 	case r.Refusals != nil:
 		return CallRefusals
+	case r.Findings:
+		return CallFindings
 	case r.Repair:
 		return CallRepair
 	case r.Warm != "":

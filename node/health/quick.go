@@ -1,0 +1,103 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// quickShare bounds the cost of the quick checks: they take at most one part in so many of the
+// node's time, however many consoles and load balancers ask.
+const quickShare = 20
+
+// A quickResult is one run of the quick checks. Nobody changes it.
+type quickResult struct {
+	findings []Finding
+	at       time.Time
+	took     time.Duration
+}
+
+// ownFindings returns this node's warnings and faults, without patient data.
+func (rep *Reporter) ownFindings(ctx context.Context) []Finding {
+	now, last := rep.env.Now(), rep.lastQuick.Load()
+	if last == nil || now.Sub(last.at).Abs() >= quickShare*last.took {
+		// The result serves other callers too, so this caller's deadline must not cut it short.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), concernsTimeout)
+		defer cancel()
+		last = &quickResult{findings: shareable(rep.quickChecks(ctx)), at: now}
+		last.took = min(rep.env.Now().Sub(now), concernsTimeout)
+		rep.lastQuick.Store(last)
+	}
+	return slices.Clone(last.findings)
+}
+
+// quickChecks runs the checks that write nothing and read no large table.
+func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
+	var found findings
+	rep.examineSpace(found.note)
+	rep.examineShardSpace(found.note)
+	rep.examineFailedDisks(found.note, nil)
+	rep.examineShards(found.note)
+	rep.examineRepair(found.note)
+	rep.examineReplicas(found.note)
+	rep.examineFreeze(ctx, found.note)
+	rep.examineCertificates(found.note)
+	rep.examineIntake(ctx, found.note)
+	if rep.member.RootKeyState().Fault != nil {
+		rep.examineKeyLock(found.note)
+	}
+	jobs, _ := rep.member.AskJobs(ctx, rep.id.Node) // it cannot fail for this node
+	found = slices.Concat(found, rep.concerns(ctx), jobWarnings([]NodeJobs{{Node: rep.id.Name, JobReport: jobs}}))
+	return identify(rep.id.Name, slices.DeleteFunc(append(found, rep.readiness()), isCalm))
+}
+
+// readiness says whether the node serves requests. A missing quorum is one fault of the whole ring.
+func (rep *Reporter) readiness() Finding {
+	err := rep.cfg.Ready()
+	if err == nil {
+		return Finding{Check: "ready", Health: HealthGood, Found: "the node is up to date and ready for requests"}
+	}
+	f := Finding{
+		Check: "ready", Health: HealthBad, Found: err.Error(),
+		Remedy: rep.unlessLeftBehind("Run osteon status to see the node's other faults, and which nodes it can reach."),
+	}
+	if _, led := rep.member.Ring().Leader(); !led && rep.member.LeftBehind() == nil && rep.member.Ring().Err() == nil {
+		f.Key, f.Works = "quorum", "Studies on the reachable nodes can be read."
+		if rep.cfg.Storing() == nil && !rep.id.Witness {
+			f.Works += " Node " + rep.id.Name + " still accepts images."
+		}
+	}
+	return f
+}
+
+// examineIntake reports the faults that scanners notice.
+func (rep *Reporter) examineIntake(ctx context.Context, note noting) {
+	refused, unready := rep.cfg.Storing(), rep.cfg.Ready()
+	if refused != nil && !rep.id.Witness && unready != nil && unready.Error() != refused.Error() {
+		note("stores", HealthBad, "Remove the cause, or send the images to another node.", "%v", refused)
+	}
+	open, oldest, err := rep.cfg.OldestCommitment(ctx)
+	if err == nil && open > 0 && age(oldest, rep.env.Now()) >= commitmentAlarm {
+		note("commitment requests", HealthWarn, "Run osteon commitment list to see why they wait.",
+			"%d Storage Commitment requests are open, the oldest since %s", open, oldest.Local().Format(time.DateTime))
+	}
+	if n := len(rep.cfg.Poison()); n > 0 {
+		note("poison", HealthWarn, "Run osteon status on that node to see them, and report the fault.",
+			"%d received objects made the node fail", n)
+	}
+}
+
+// examineRepair reports the damage that the ring cannot repair by itself.
+func (rep *Reporter) examineRepair(note noting) {
+	const bringBack = "Bring back the missing nodes and disks. Keep every backup."
+	s := rep.cfg.Repairer.Status()
+	if s.Unreadable > 0 {
+		note("unreadable data", HealthBad, bringBack, "%d packs of images have too few reachable shards to be read", s.Unreadable)
+	}
+	if s.Unmendable > 0 {
+		note("rebuild", HealthBad, bringBack, "%d shards cannot be rebuilt from the reachable shards", s.Unmendable)
+	}
+	if s.Stuck > 0 {
+		note("repair", HealthWarn, "Bring back the missing nodes, or add a node.", "no node can take %d shards that must be rebuilt or moved", s.Stuck)
+	}
+}
