@@ -51,6 +51,9 @@ func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 		serve, _ := g.next(c.listenFlags)
 		fmt.Fprintf(w, "Node %s at site %s joined ring %s.\nRoot key: %s\n  %s\nNext: %s\n",
 			result.Name, result.Site, result.Ring, result.RootKey, result.RootKeyNote, serve)
+		if result.Warning != "" {
+			fmt.Fprintln(w, "Warning:", result.Warning)
+		}
 		if result.Restoring {
 			fmt.Fprintln(w, heldByRestore)
 		}

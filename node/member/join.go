@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -70,6 +71,8 @@ type JoinResult struct {
 	RootKeyNote string `json:"root_key_note"`
 	// Restoring is set if the node has joined a restore in place.
 	Restoring bool `json:"restoring,omitempty"`
+	// Warning names the ports of other nodes that are blocked for one protocol, one on each line.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Join enrols a new node in cfg.Dir with a join token. It leaves nothing running. If it fails after
@@ -112,6 +115,7 @@ func Join(ctx context.Context, cfg config.Config, env config.Env, req JoinReques
 	}
 	switch {
 	case err == nil:
+		result.Warning = portWarnings(ctx, cfg, env, req)
 		return result, nil
 	case errors.Is(err, config.ErrToken) && !again:
 		return JoinResult{}, errors.Join(err, vacate(cfg, env))
@@ -180,8 +184,17 @@ func join(ctx context.Context, cfg config.Config, env config.Env, id Identity, r
 func askToJoin(ctx context.Context, env config.Env, token config.Token, request []byte) (joinResponse, error) {
 	var answer joinResponse
 	var causes []error
+	var silent map[string]error // nil until an address has failed
 	for _, address := range token.Addresses {
-		response, err := joinAt(ctx, env, address, token.CA, request)
+		var response []byte
+		err := silent[address]
+		if err == nil {
+			response, err = joinAt(ctx, env, address, token.CA, request)
+		}
+		if silent == nil && errors.Is(err, link.ErrUnreachable) {
+			silent = silentPorts(ctx, env, token.Addresses)
+			err = cmp.Or(silent[address], err)
+		}
 		var refused *link.RemoteError
 		switch {
 		case errors.As(err, &refused) && refused.Code == CodeRefused:
