@@ -101,6 +101,7 @@ func exerciseCanary(t *testing.T, r *testRing, temp string) (found []finding) {
 		}
 	}
 	search("after seals and snapshots")
+	r.checkBundle(r.nodes[0], sent[0])
 	r.kill(r.nodes[1])
 	r.queries(ctx, sent)
 	r.start(r.nodes[1])

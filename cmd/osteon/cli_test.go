@@ -87,6 +87,9 @@ func mask(value any) {
 		}
 		delete(v, "backed_up") // these two appear some time after the start
 		delete(v, "restore_proved")
+		if v["uptime"] != nil { // a status: its problems depend on the machine's free space
+			delete(v, "problems")
+		}
 		if v["hot"] != nil { // it depends on the disk
 			v["hot"] = "<hot>"
 		}

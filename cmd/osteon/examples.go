@@ -527,6 +527,8 @@ var examples = map[string][]example{
 
 	"doctor": {
 		{"Check the installed node, its machine and its network.", "osteon doctor"},
+		{"Check all nodes, and fail if any of them has a fault.", "osteon doctor --all"},
+		{"Collect a file for support.", "osteon doctor --bundle support.zip"},
 	},
 	"survive show": {
 		{"Show which failures the ring survives now.", "osteon survive show"},

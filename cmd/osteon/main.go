@@ -93,7 +93,7 @@ type cli struct {
 	Repair  repairCmd  `cmd:"" group:"Run the ring" brief:"Show or pause rebuilds" help:"Show, pause and resume the rebuilding of data that was on lost nodes."`
 	Upgrade upgradeCmd `cmd:"" group:"Run the ring" brief:"Check, finalize an upgrade" help:"Check which release each node runs, and finalize an upgrade."`
 
-	Doctor     doctorCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up."`
+	Doctor     doctorCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Check machine and network" help:"Check this node's clock, disk, sockets and connections to other nodes, and whether its keys are backed up. List the faults of the other nodes too."`
 	Survive    surviveCmd    `cmd:"" group:"Check safety, back up and recover" brief:"Show, set fault tolerance" help:"Show which failures the ring survives now, and set which failures it must survive."`
 	Whatif     whatifCmd     `cmd:"" group:"Check safety, back up and recover" brief:"Preview an outage" help:"Show what would still work if given sites, nodes or disks were down, and how to prepare. Nothing is changed."`
 	Drill      drillCmd      `cmd:"" group:"Check safety, back up and recover" brief:"Test reads without a site" help:"Prove that stored studies can be read without one site. No node is stopped."`

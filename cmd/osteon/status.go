@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"osteon/cmd/osteon/term"
@@ -14,7 +16,7 @@ import (
 	"osteon/node/health"
 )
 
-// statusPatience is how long osteon status waits: a node knows the answer without asking anybody.
+// statusPatience is how long osteon status waits: a node waits only briefly for the others.
 const statusPatience = 10 * time.Second
 
 type statusCmd struct {
@@ -47,7 +49,7 @@ func (c statusCmd) Run(ctx context.Context, g *Globals, client *admin.Client) er
 func printStatus(w io.Writer, s health.Status) {
 	fmt.Fprintf(w, "ring      %s %s\n", s.RingName, s.Ring)
 	fmt.Fprintf(w, "node      %s at site %s, up %s, %s\n", s.Name, s.Site, s.Uptime, readiness(s))
-	fmt.Fprintf(w, "listens   DIMSE %s (AE %s), HTTP %s, link %s\n", s.DIMSE, s.AET, s.HTTP, s.Link)
+	fmt.Fprintf(w, "listens   DIMSE %s (AE %s), HTTP %s, link %s%s\n", s.DIMSE, s.AET, s.HTTP, s.Link, optionalPorts(s.Endpoints))
 	fmt.Fprintf(w, "catalog   %d of %d log entries applied, leader %s, %d instances waiting to be indexed\n", s.Applied, s.Commit, orNone(s.Leader), s.Waiting)
 	fmt.Fprintf(w, "target    %s\n", targetText(s.Survive))
 	printSurvivalUnder(w, "now", s.Survives)
@@ -97,10 +99,31 @@ func printStatus(w io.Writer, s health.Status) {
 		fmt.Fprintf(w, "poison    instance %s from %s made this node fail %d times, last at %s; keep the object for a bug report\n",
 			term.Escape(p.SOPInstanceUID), term.Escape(p.Caller), p.Strikes, p.Last.Local().Format(time.DateTime))
 	}
-	for _, c := range s.Concerns {
-		fmt.Fprintf(w, "%-9s %s: %s. %s\n", c.Health, c.Check, term.Escape(c.Found), term.Escape(c.Remedy))
+	for _, c := range statusWarnings(s) {
+		fmt.Fprintf(w, "%-9s %s: %s. %s\n", c.Health, term.Escape(c.Check), term.Escape(c.Found), term.Escape(c.Remedy))
 	}
 	printNodes(w, s.Nodes)
+}
+
+func optionalPorts(e health.Endpoints) (text string) {
+	for _, port := range [][2]string{{"DIMSE TLS", e.DIMSETLS}, {"HL7", e.HL7}, {"HL7 TLS", e.HL7TLS}, {"shared links", e.Share}} {
+		if port[1] != "" {
+			text += ", " + port[0] + " " + port[1]
+		}
+	}
+	return text
+}
+
+// statusWarnings returns the problems and concerns that have no line of their own in the status.
+func statusWarnings(s health.Status) (list []health.Finding) {
+	for _, p := range s.Problems {
+		hasLine := p.Check == "ready" || p.Check == "poison" || p.Check == "shards" && s.Damaged > 0 || strings.HasPrefix(p.Check, "disk ")
+		if p.Check == "deletions" || hasLine && slices.Equal(p.Nodes, []string{s.Name}) {
+			continue
+		}
+		list = append(list, withNodes(p))
+	}
+	return append(list, s.Concerns...)
 }
 
 func targetText(s place.Survive) string {
@@ -139,6 +162,6 @@ func printNodes(w io.Writer, nodes []health.NodeStatus) {
 		if !n.Live {
 			live = "down"
 		}
-		t.row(n.Name, n.Site, live, vote, n.Role, n.State, n.Address, term.Bytes(n.Free))
+		t.row(n.Name, n.Site, live, vote, n.Role, n.State, n.Address, choose(n.Free == place.NoRoom, "full", term.Bytes(n.Free)))
 	}
 }

@@ -65,6 +65,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/doctor", access.Observe, "Run the node's health checks.", answer(h.ring.doctor)},
 		{"GET", "/v1/nodes/{node}/doctor", access.Observe, "Run the health checks of any node.",
 			answer(relay[health.Checkup](h.relay, errandDoctor))},
+		{"GET", "/v1/support", access.Observe, "Collect the node's part of a support bundle.", answer(h.ring.support)},
 		{"GET", "/v1/capacity", access.Observe, "Report each site's space, its history and when it will be full.",
 			answer(h.history.capacity)},
 		{"GET", "/v1/traffic", access.Observe, "Report the ring's throughput and latency over 10m, 1h or 24h.",

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -21,15 +20,18 @@ import (
 type Checkup struct {
 	Node     string    `json:"node"`
 	Findings []Finding `json:"findings"`
+	// Problems are the further warnings and faults that the quick checks find on any node.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // Doctor checks the node's machine, keys and network. It writes and syncs a small file a few times,
-// and asks every other member for its clock and its jobs.
+// and asks every other member for its clock, its jobs and its faults.
 func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	var found findings
 	note := found.note
 	rep.examineDisk(ctx, note)
 	rep.examineShards(note)
+	rep.examineCodec(ctx, note, codecBudgetDoctor)
 	rep.examineKeys(note)
 	rep.examineKeyLock(note)
 	rep.examinePackKeys(ctx, note)
@@ -47,7 +49,8 @@ func (rep *Reporter) Doctor(ctx context.Context) Checkup {
 	}
 	rep.examineFreeze(ctx, note)
 	rep.examineCertificates(note)
-	return Checkup{Node: rep.id.Name, Findings: identify(rep.id.Name, append(found, rep.readiness()))}
+	found = identify(rep.id.Name, append(found, rep.readiness()))
+	return Checkup{Node: rep.id.Name, Findings: found, Problems: rep.problems(rep.RingFindings(ctx), found)}
 }
 
 func (rep *Reporter) examineFreeze(ctx context.Context, note noting) {
@@ -115,44 +118,6 @@ func (rep *Reporter) timeSyncs() (median, slowest time.Duration, err error) {
 	}
 	slices.Sort(took)
 	return took[len(took)/2], took[len(took)-1], nil
-}
-
-func (rep *Reporter) examinePeers(ctx context.Context, note noting) {
-	var peers []place.Node
-	for _, m := range rep.topo.Placed() {
-		if m.ID != rep.id.Node {
-			peers = append(peers, m)
-		}
-	}
-	slices.SortFunc(peers, func(a, b place.Node) int { return cmp.Or(cmp.Compare(a.Site, b.Site), cmp.Compare(a.Name, b.Name)) })
-	if len(peers) == 0 {
-		note("clock", HealthUnknown, "", "no other node to compare with")
-		return
-	}
-	clocks := rep.member.Clocks().Ask(ctx, peers)
-	for _, c := range clocks {
-		said := fmt.Sprintf("round trip %s", c.RTT.Round(10*time.Microsecond))
-		if c.MTU > 0 {
-			said += fmt.Sprintf(", packets of up to %d bytes", c.MTU)
-		}
-		switch {
-		case c.Err != nil:
-			note("link to "+c.Name, HealthBad, rep.linkRemedy(c.Err), "no answer: %v", c.Err)
-		case c.MTU > 0 && c.MTU < mtuWarn:
-			note("link to "+c.Name, HealthWarn, "A tunnel or VPN on the path carries only small packets. Raise its MTU to 1500.", "%s", said)
-		default:
-			note("link to "+c.Name, worse(c.RTT > rttWarn, false), "Stores and reads that need that node are delayed by the round trip. Check the network path and the load on both machines.", "%s", said)
-		}
-	}
-	clocks = slices.DeleteFunc(clocks, func(c member.PeerClock) bool { return c.Err != nil })
-	if len(clocks) == 0 {
-		note("clock", HealthUnknown, "", "no other node answers")
-		return
-	}
-	slices.SortFunc(clocks, func(a, b member.PeerClock) int { return cmp.Compare(a.Ahead, b.Ahead) })
-	middle := clocks[len(clocks)/2] // most clocks are right: if they all differ from this one, it is wrong
-	off := max(0, max(middle.Ahead, -middle.Ahead)-middle.RTT/2)
-	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "differs by %s from the other nodes", off.Round(time.Millisecond))
 }
 
 // examineShards tells the doctor what reading the disk again has shown.

@@ -11,8 +11,8 @@ var (
 	urlParts      = regexp.MustCompile(`([a-zA-Z][a-zA-Z0-9+.-]*://)(?:[^\s"/]*@)?([^\s"/?#]*)[^\s"]*`)
 )
 
-// mask removes the UIDs from a text, and shortens each URL to its scheme and host.
-func mask(text string) string {
+// Mask removes the UIDs from a text, and shortens each URL to its scheme and host.
+func Mask(text string) string {
 	return dottedNumbers.ReplaceAllStringFunc(urlParts.ReplaceAllString(text, "$1$2"), func(s string) string {
 		if _, err := netip.ParseAddr(s); err == nil {
 			return s
@@ -28,7 +28,7 @@ func shareable(all []Finding) []Finding {
 		if rest, ok := strings.CutSuffix(f.Found, f.quote); ok && f.quote != "" {
 			f.Found = strings.TrimRight(rest, ":; ")
 		}
-		f.Found, f.quote = mask(f.Found), ""
+		f.Found, f.quote = Mask(f.Found), ""
 	}
 	return all
 }

@@ -13,6 +13,10 @@ import (
 // metricsHandler serves the node's metrics from a registry of its own: two nodes can live in one process.
 // Nothing in it names a patient, a study or an instance.
 func (rep *Reporter) metricsHandler() http.Handler {
+	return promhttp.HandlerFor(rep.metrics(), promhttp.HandlerOpts{})
+}
+
+func (rep *Reporter) metrics() *prometheus.Registry {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	counter := func(name, help string, value func() float64) {
@@ -71,7 +75,7 @@ func (rep *Reporter) metricsHandler() http.Handler {
 	rep.cfg.Assessor.Register(reg)
 	rep.nodeMetrics(reg)
 	reg.MustRegister(newTraffic(rep.member))
-	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
+	return reg
 }
 
 // unsealedBytes is what the studies with journalled versions have of these, -1 when the catalog cannot say.

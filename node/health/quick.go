@@ -38,6 +38,7 @@ func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
 	rep.examineShardSpace(found.note)
 	rep.examineFailedDisks(found.note, nil)
 	rep.examineShards(found.note)
+	rep.examineCodec(ctx, found.note, codecBudgetQuick)
 	rep.examineRepair(found.note)
 	rep.examineReplicas(found.note)
 	rep.examineFreeze(ctx, found.note)

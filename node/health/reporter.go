@@ -41,6 +41,8 @@ type Config struct {
 	// AETitle, LinkAddress and Trial are the settings dimse.aet, link.advertise and http.trial.
 	AETitle, LinkAddress string
 	Trial                bool
+	// LinkBulk is the setting link.bulk.
+	LinkBulk string
 	// Ready returns why the node is not ready, and Storing why it refuses stores.
 	Ready, Storing func() error
 	// BackedUp returns when the node's continuous backup was last current. It may be nil. ProveEvery is
@@ -110,8 +112,9 @@ type Reporter struct {
 	env    config.Env
 	id     member.Self
 
-	lastOwed  atomic.Pointer[owedCount]
-	lastQuick atomic.Pointer[quickResult]
+	lastOwed    atomic.Pointer[owedCount]
+	lastQuick   atomic.Pointer[quickResult]
+	codecSearch atomic.Pointer[codecSearch]
 	// syncTest is held while doctorFile exists, so that two checkups do not share the file.
 	syncTest sync.Mutex
 }

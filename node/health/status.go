@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/ingest"
@@ -68,6 +70,8 @@ type Status struct {
 	FailedDisks []string `json:"failed_disks,omitempty"`
 	// Concerns are problems that daily work would not reveal, such as a stale backup.
 	Concerns []Finding `json:"concerns,omitempty"`
+	// Problems are the warnings and faults of all nodes, except those in Concerns.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // Endpoints are where a node listens.
@@ -78,6 +82,11 @@ type Endpoints struct {
 	Link  string `json:"link"`
 	// Obsolete is where TLS 1.0 and 1.1 are spoken over DIMSE; empty: nowhere.
 	Obsolete string `json:"obsolete_tls,omitempty"`
+	// These are empty if the port is off. DIMSETLS lists its ports with spaces between them.
+	DIMSETLS string `json:"dimse_tls,omitempty"`
+	HL7      string `json:"hl7,omitempty"`
+	HL7TLS   string `json:"hl7_tls,omitempty"`
+	Share    string `json:"share,omitempty"`
 }
 
 // NodeStatus is one member as seen from here.
@@ -102,9 +111,7 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 		Uptime: rep.env.Now().Sub(rep.member.Started()).Round(time.Second).String(), State: rep.member.Ring().State(),
 		Applied: rep.cat.Applied(), Commit: rep.member.Ring().CommitIndex(), Waiting: rep.cfg.Backlog.Waiting(), Poison: rep.cfg.Poison(), Damaged: rep.cfg.Scrubber.Damaged(),
 		Repair: rep.cfg.Repairer.Status(), Hot: rep.cfg.Warmer.Status(), RootKeyRenewed: rep.cfg.Keys.RootKeyRenewed(),
-		Endpoints: Endpoints{
-			AET: rep.cfg.AETitle, DIMSE: rep.cfg.Servers.DIMSEAddress(), HTTP: rep.cfg.Servers.HTTPAddress(), Link: rep.cfg.LinkAddress,
-		},
+		Endpoints: rep.endpoints(),
 	}
 	if s.RestoreProved = rep.restoreProved(); rep.cfg.BackedUp != nil {
 		s.BackedUp = rep.cfg.BackedUp()
@@ -117,9 +124,6 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 			s.FailedDisks = append(s.FailedDisks, e.Path)
 		}
 	}
-	if at := rep.cfg.Servers.ObsoleteAddress(); at != config.Off {
-		s.Obsolete = at
-	}
 	if name, err := setting.RingName.Get(rep.cat); err == nil {
 		s.RingName = name
 	}
@@ -131,7 +135,7 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 	if err := rep.cfg.Storing(); err != nil {
 		s.NotStoring = err.Error()
 	}
-	s.Concerns = append(rep.openConcerns(ctx), jobWarnings(rep.askJobs(ctx, statusJobsTimeout))...)
+	s.Concerns, s.Problems = rep.statusFindings(ctx)
 	nodes := rep.topo.Placed()
 	voters := rep.member.Voters()
 	pauses := rep.topo.Pauses()
@@ -170,6 +174,32 @@ func (rep *Reporter) Status(ctx context.Context) (Status, error) {
 		s.Note = "the ring has only one data node, so losing its disk loses every image; add a node with osteon token create and osteon join"
 	}
 	return s, nil
+}
+
+// statusFindings asks its two questions at once, so that a dead node delays a status only once.
+func (rep *Reporter) statusFindings(ctx context.Context) ([]Finding, []Problem) {
+	var nodes []NodeFindings
+	var asking sync.WaitGroup
+	asking.Go(func() { nodes = rep.askFindings(ctx, statusJobsTimeout) }) // ends with its timeout
+	concerns := identify(rep.id.Name, append(rep.openConcerns(ctx), jobWarnings(rep.askJobs(ctx, statusJobsTimeout))...))
+	asking.Wait()
+	return concerns, rep.problems(nodes, concerns)
+}
+
+func (rep *Reporter) endpoints() Endpoints {
+	unlessOff := func(address string) string {
+		if address == config.Off {
+			return ""
+		}
+		return address
+	}
+	s := rep.cfg.Servers
+	hl7, hl7TLS := s.HL7Addresses()
+	return Endpoints{
+		AET: rep.cfg.AETitle, DIMSE: s.DIMSEAddress(), HTTP: s.HTTPAddress(), Link: rep.cfg.LinkAddress,
+		Obsolete: unlessOff(s.ObsoleteAddress()), DIMSETLS: strings.Join(s.TLSAddresses(), " "),
+		HL7: unlessOff(hl7), HL7TLS: unlessOff(hl7TLS), Share: unlessOff(s.ShareAddress()),
+	}
 }
 
 func (rep *Reporter) freeOf(id place.NodeID) int64 {

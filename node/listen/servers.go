@@ -279,6 +279,9 @@ func (s *Servers) ObsoleteAddress() string { return address(s.dated) }
 // HTTPAddress returns host:port of the HTTP port, or config.Off.
 func (s *Servers) HTTPAddress() string { return address(s.http) }
 
+// ShareAddress returns host:port of the port for shared links, or config.Off.
+func (s *Servers) ShareAddress() string { return address(s.share.listener) }
+
 // AcceptsDIMSE reports whether any DICOM port is open.
 func (s *Servers) AcceptsDIMSE() bool { return s.dimse != nil || len(s.secured) > 0 }
 

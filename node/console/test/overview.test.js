@@ -55,7 +55,7 @@ test("the verdict claims no more than the checks have shown", async (t) => {
   const survives = { data: "site", stores: "site", commitment: "site", quorum: "site" };
   const real = await (await page.request.get(`${ring.node("a1").http}/api/v1/status`)).json();
   const nodes = real.nodes.map((node) => ({ ...node, live: true }));
-  const status = { ...real, nodes, survives, ready: true, concerns: [] };
+  const status = { ...real, nodes, survives, ready: true, concerns: [], problems: [] };
   let doctor = deferred();
   await page.route("**/api/v1/status", (route) => route.fulfill({ json: status }));
   await page.route("**/doctor", async (route) => {
@@ -65,18 +65,18 @@ test("the verdict claims no more than the checks have shown", async (t) => {
   const checkAgain = () => page.getByRole("button", { name: "Check again" }).click();
   await page.reload();
   assert.equal(await region.getByRole("heading").textContent(), "Checking the nodes…");
-  status.failed_disks = ["/mnt/disk2"];
-  status.damaged_shards = 4;
+  status.problems = [{ check: "disk /mnt/disk2", health: "bad", found: "failed", nodes: ["b1"] },
+    { check: "shards", health: "bad", found: "4 are damaged", nodes: ["c1"] }];
   await verdict(page, "2 problems need attention");
   await page.getByRole("heading", { name: "A disk has failed" }).waitFor();
   await page.getByRole("heading", { name: "Damage was found on a disk" }).waitFor();
 
   // The doctor reports the same disk, which must count once.
-  status.damaged_shards = 0;
+  status.problems.pop();
   doctor.resolve([{ check: "disk /mnt/disk2", health: "bad", found: "failed" },
     { check: "clock", health: "warning", found: "2 s ahead" }]);
   await region.getByRole("button", { name: "1 problem, 1 warning", exact: true }).waitFor();
-  status.failed_disks = [];
+  status.problems = [];
   doctor = deferred();
   await checkAgain();
   await page.getByText("Checking the nodes again…").waitFor();

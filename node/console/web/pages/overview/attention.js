@@ -16,7 +16,6 @@ import { named } from "./verdict.js";
 /** @import {Status} from "./verdict.js" */
 
 /** @typedef {Schemas["health.Checkup"]} Checkup */
-/** @typedef {Schemas["health.Finding"]} Finding */
 
 /**
  * The same warning from one or more nodes.
@@ -34,10 +33,16 @@ const examinersMax = 2;
 /** @type {[check: RegExp, title: string, page?: string][]} */
 const topics = [
   [/^fsync$/, "Writing to a disk is slow", "/disks"],
-  [/^space$/, "Disk space is low", "/capacity"],
+  [/^(shard )?space$/, "Disk space is low", "/capacity"],
   [/^disk /, "A disk has failed", "/disks"],
   [/^file system$/, "Data is on unsuitable storage"],
   [/^shards$/, "Damage was found on a disk", "/jobs"],
+  [/^unreadable data$/, "Some images cannot be read", "/nodes"],
+  [/^rebuild$/, "Some data cannot be rebuilt"],
+  [/^repair$/, "Repair has no place for rebuilt data"],
+  [/^stores$/, "A node refuses new images", "/nodes"],
+  [/^poison$/, "Received objects made a node fail"],
+  [/^codec$/, "JPEG 2000 images have no preview"],
   [/^buffers$/, "Network buffers are small"],
   [/^descriptors$/, "The limit on open files is low"],
   [/^clock$/, "A clock is wrong"],
@@ -45,7 +50,7 @@ const topics = [
   [/^ready$/, "A node is not ready", "/nodes"],
   [/^catalogs$/, "The nodes' indexes differ"],
   [/^deletions$/, "Deletions are frozen"],
-  [/^certificate$|^CA |\.(tls_)?cert$/, "A certificate expires soon"],
+  [/^certificate$|^CA |\.(tls_)?cert$/, "A certificate must be renewed"],
   [/^key lock$/, "The key to the disks needs protection"],
   [/^recovery key$/, "The recovery key is still on a node", "/backups"],
   [/^key (backup|escrow)$/, "The key backup needs attention", "/backups"],
@@ -90,8 +95,7 @@ export async function examine(status, options) {
  */
 export function issuesOf(status, checkups) {
   const down = (status.nodes ?? []).filter((node) => !node.live).map((node) => node.name);
-  const own = checkups.find(({ node }) => node === status.name)?.findings ?? [];
-  const all = [...checkups, { node: status.name, findings: [...findingsOf(status), ...damageOf(status, own)] }];
+  const all = [...checkups, { node: status.name, findings: status.concerns ?? [] }, ...newProblems(status, checkups)];
   /** @type {Map<string, Issue>} */
   const issues = new Map();
   for (const { node, findings } of all) {
@@ -136,38 +140,18 @@ function silence(names) {
 }
 
 /**
+ * The status is fresher than the doctor's last run, so it is the first to show a fault of any node.
  * @param {Status} status
- * @returns {Finding[]} the problems that the status shows at once, or that the doctor does not check
+ * @param {Checkup[]} checkups
+ * @returns {Checkup[]} the problems that the doctor has not reported yet
  */
-function findingsOf({ concerns, repair, poison }) {
-  /** @type {[number | undefined, string, string, string][]} */
-  const counted = [
-    [repair.unmendable, "some data cannot be rebuilt", "bad",
-      "Bring back the missing nodes and disks. Keep every backup."],
-    [repair.stuck, "repair has no place for rebuilt data", "warning", "Bring back the missing nodes, or add a node."],
-    [poison?.length, "received objects made a node fail", "warning",
-      "Run osteon status to see them, and report the fault."],
-  ];
-  return [...concerns ?? [], ...counted.filter(([n]) => n).map(([, check, health, remedy]) =>
-    ({ check, health, remedy, found: "" }))];
-}
-
-/**
- * The status is fresher than the doctor's last run, so it is the first to show damage at this node.
- * @param {Status} status
- * @param {Finding[]} known the doctor's findings at this node
- * @returns {Finding[]} the damage that the doctor has not reported yet
- */
-function damageOf({ failed_disks: disks, damaged_shards: shards }, known) {
-  const findings = (disks ?? []).filter((path) => !known.some(({ check }) => check === `disk ${path}`)).map((path) => ({
-    check: `disk ${path}`, health: "bad", found: `the disk at ${path} is not used`,
-    remedy: "Replace the disk, or retire it.",
-  }));
-  if (!shards || known.some(({ check, health }) => check === "shards" && health === "bad")) return findings;
-  return [...findings, {
-    check: "shards", health: "bad", found: `${count(shards, "damaged or missing shard")}, not repaired yet`,
-    remedy: "The node repairs the damage by itself if it can. Replace the disk if the number keeps growing.",
-  }];
+function newProblems({ problems }, checkups) {
+  return (problems ?? []).filter(({ check }) => check !== "node") // see silence and examine
+    .flatMap((problem) => (problem.nodes ?? []).flatMap((node) => {
+      const known = checkups.find((checkup) => checkup.node === node)?.findings ?? [];
+      const reported = known.some(({ check, health }) => check === problem.check && health === problem.health);
+      return reported ? [] : [{ node, findings: [problem] }];
+    }));
 }
 
 /**

@@ -1,0 +1,105 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"osteon/erasure/place"
+	"osteon/node/internal/reach"
+	"osteon/node/member"
+	"osteon/raft/link"
+)
+
+// examinePeers checks the path to each other node, and compares the clocks.
+func (rep *Reporter) examinePeers(ctx context.Context, note noting) {
+	peers := slices.DeleteFunc(slices.Clone(rep.topo.Placed()), func(n place.Node) bool { return n.ID == rep.id.Node })
+	slices.SortFunc(peers, func(a, b place.Node) int { return cmp.Or(cmp.Compare(a.Site, b.Site), cmp.Compare(a.Name, b.Name)) })
+	if len(peers) == 0 {
+		note("clock", HealthUnknown, "", "no other node to compare with")
+		return
+	}
+	var ports []reach.Result
+	var probing sync.WaitGroup
+	probing.Go(func() { ports = rep.probe(ctx, peers) }) // each probe has a timeout
+	clocks := rep.member.Clocks().Ask(ctx, peers)
+	probing.Wait()
+	for i, c := range clocks {
+		if c.Err != nil {
+			found, remedy := rep.explainSilence(c.Err, ports[i])
+			note("link to "+c.Name, HealthBad, rep.unlessLeftBehind(remedy), "no answer: %s", found)
+			continue
+		}
+		bulk := rep.cfg.LinkBulk
+		if rep.id.Witness || !peers[i].Data { // no images take this path
+			bulk = link.BulkQUIC.String()
+		}
+		h, found, remedy := judgePath(c, ports[i], bulk)
+		note("link to "+c.Name, h, remedy, "%s", found)
+	}
+	examineClock(clocks, note)
+}
+
+func (rep *Reporter) probe(ctx context.Context, peers []place.Node) []reach.Result {
+	addresses := make([]string, len(peers))
+	for _, n := range rep.topo.Nodes() {
+		if i := slices.IndexFunc(peers, func(p place.Node) bool { return p.ID == n.ID }); i >= 0 {
+			addresses[i] = n.Address
+		}
+	}
+	return reach.Net{ListenPacket: rep.env.ListenPacket, Dial: rep.env.Dial}.ProbeAll(ctx, addresses)
+}
+
+// explainSilence says why a node gave no answer, and what to do.
+func (rep *Reporter) explainSilence(err error, port reach.Result) (found, remedy string) {
+	switch _, otherEra := link.RefuserEra(err); {
+	case otherEra:
+		const follow = "That node must follow the recovered ring. Stop it, run osteon recover --follow %d there, and start it again."
+		return err.Error(), fmt.Sprintf(follow, rep.member.Link().RingEpoch())
+	case port.UDP, errors.Is(err, link.ErrRefused):
+		return err.Error(), "That node's UDP port is open. Read its log, and run osteon doctor there to test the way back."
+	case port.Tested:
+		return port.Fault()
+	}
+	return err.Error(), "Start that node. If it is running, open its link port for UDP and TCP in both directions."
+}
+
+// judgePath judges the path to a node that answers. bulk is the setting link.bulk.
+func judgePath(c member.PeerClock, port reach.Result, bulk string) (h Health, found, remedy string) {
+	found = fmt.Sprintf("round trip %s", c.RTT.Round(10*time.Microsecond))
+	if port.UDP {
+		found += fmt.Sprintf(", packets of up to %d bytes", port.PacketBytes)
+	}
+	switch blocked, unblock := port.Fault(); {
+	case blocked != "" && !port.UDP:
+		return HealthWarn, blocked + "; the link works only over a connection that is already open", unblock
+	case blocked != "" && bulk == link.BulkTCP.String():
+		return HealthBad, blocked + "; no images reach that node, because link.bulk is tcp", unblock
+	case blocked != "" && bulk != link.BulkQUIC.String():
+		return HealthWarn, blocked + "; images take UDP instead, which is slower",
+			unblock + " To do without TCP, set link.bulk to quic on all nodes."
+	case port.DropsLarger:
+		return HealthWarn, found + "; the path silently drops larger packets, which can stall stores",
+			fmt.Sprintf("Let ICMP \"packet too big\" messages through, or set the MTU of the route to %d.", port.PacketBytes)
+	case port.UDP && port.PacketBytes < mtuWarn:
+		return HealthWarn, found, "A tunnel or VPN on the path carries only small packets. Raise its MTU to 1500."
+	}
+	return worse(c.RTT > rttWarn, false), found,
+		"Stores and reads that need that node are delayed by the round trip. Check the network path and the load on both machines."
+}
+
+func examineClock(clocks []member.PeerClock, note noting) {
+	clocks = slices.DeleteFunc(clocks, func(c member.PeerClock) bool { return c.Err != nil })
+	if len(clocks) == 0 {
+		note("clock", HealthUnknown, "", "no other node answers")
+		return
+	}
+	slices.SortFunc(clocks, func(a, b member.PeerClock) int { return cmp.Compare(a.Ahead, b.Ahead) })
+	middle := clocks[len(clocks)/2] // most clocks are right: if they all differ from this one, it is wrong
+	off := max(0, max(middle.Ahead, -middle.Ahead)-middle.RTT/2)
+	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "differs by %s from the other nodes", off.Round(time.Millisecond))
+}
