@@ -30,6 +30,7 @@ func (n *Node) openAdmin() listen.Routes {
 		Demo:     n.cfg.HTTP.Demo,
 		Transfer: n.transfer,
 		ShareURL: n.servers.ShareURL, Addresses: n.servers.Addresses,
+		Alerts: n.alerts,
 		HL7: admin.HL7Config{
 			Senders: n.hospital.Senders(), Inbox: n.hospital.Inbox(), Addresses: n.servers.HL7Addresses, AnySender: n.cfg.HL7.AnySender,
 		},

@@ -53,6 +53,7 @@ func (n *Node) openServers() (err error) {
 		return err
 	}
 	n.openHospital()
+	n.alerts = newAlerts(n)
 	n.health = n.newReporter()
 	n.history = history.New(history.Config{
 		Member: n.member, Stats: n.archive.Stats(), Disks: n.archive.Store().Disks,

@@ -23,6 +23,6 @@ func (n *Node) newReporter() *health.Reporter {
 		RouteFaults: n.transfer.Routes.Failing, RouteMistakes: n.transfer.Routes.Mistakes,
 		Migrations: n.transfer.Migrations().Summary, Sends: n.transfer.Dispatch.Backlogs,
 		Queue: n.transfer.Dispatch.All(), SyslogWaiting: n.audit.store.Cursor("syslog").Waiting,
-		Instances: a.Instances, Open: a.Open,
+		Instances: a.Instances, Open: a.Open, Alerts: n.alerts,
 	})
 }

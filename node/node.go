@@ -15,6 +15,7 @@ import (
 	"osteon/node/history"
 	"osteon/node/hospital"
 	"osteon/node/idp"
+	"osteon/node/internal/alert"
 	"osteon/node/internal/backup"
 	"osteon/node/internal/follow"
 	"osteon/node/internal/restore"
@@ -65,6 +66,7 @@ type Node struct {
 	servers *listen.Servers
 	health  *health.Reporter
 	history *history.History
+	alerts  *alert.Service
 	api     *admin.Server
 }
 

@@ -65,6 +65,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	loops.Go(func() { n.member.Jobs().Run(run, nil, n.renewal...) })
 	loops.Go(func() { n.hospital.Run(tenure) })
 	loops.Go(func() { n.transfer.Run(tenure) })
+	loops.Go(func() { n.alerts.Run(tenure) })
 	loops.Go(func() { n.audit.recorder.Run(run) })
 	loops.Go(func() { recordDeletions(tenure, n.member, n.archive.Ring(), n.audit.store) })
 	if n.audit.syslog != nil {

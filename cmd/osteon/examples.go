@@ -388,6 +388,20 @@ var examples = map[string][]example{
 	"commitment list": {
 		{"See why a scanner still waits for its confirmation.", "osteon commitment list"},
 	},
+	"alert add": {
+		{"Send alerts through the hospital's mail relay.", "osteon alert add it --smtp mail.example.org:25 --from pacs@example.org --to it@example.org"},
+		{"Sign in at the mail server.", "osteon alert add it --smtp mail.example.org:587 --from pacs@example.org --to it@example.org --user pacs --password-file password.txt"},
+		{"Call a webhook.", "osteon alert add pager --webhook https://pager.example.org/osteon"},
+	},
+	"alert list": {
+		{"Show the receivers, and whether their last message was delivered.", "osteon alert list"},
+	},
+	"alert test": {
+		{"Send a test message to every receiver.", "osteon alert test"},
+	},
+	"alert remove": {
+		{"Stop the alerts to the receiver pager.", "osteon alert remove pager"},
+	},
 	"idp add": {
 		{"Register an OpenID Connect provider.", "osteon idp add sso --oidc https://login.example.org --client-id osteon --secret-file secret.txt --group radiology=clinician"},
 		{"Register an LDAP directory.", "osteon idp add corp --ldap ldaps://dc1.example.org --base-dn dc=example,dc=org --group radiology=clinician"},

@@ -89,6 +89,7 @@ type cli struct {
 	Node    nodeCmd    `cmd:"" group:"Run the ring" brief:"List, drain, replace nodes" help:"List nodes, take them out of service, and remove or replace them."`
 	Disk    diskCmd    `cmd:"" group:"Run the ring" brief:"Add and retire disks" help:"List, add, retire and locate the disks of this node."`
 	Site    siteCmd    `cmd:"" group:"Run the ring" brief:"Plan site maintenance" help:"Start and end the maintenance of a site, and set its time zone."`
+	Alert   alertCmd   `cmd:"" group:"Run the ring" brief:"Get mail about faults" help:"Manage the mail addresses and webhooks that the ring notifies of faults."`
 	Job     jobCmd     `cmd:"" group:"Run the ring" brief:"Show long-running jobs" help:"Show the progress of long-running jobs, such as repairs and drains, or compress old studies."`
 	Repair  repairCmd  `cmd:"" group:"Run the ring" brief:"Show or pause rebuilds" help:"Show, pause and resume the rebuilding of data that was on lost nodes."`
 	Upgrade upgradeCmd `cmd:"" group:"Run the ring" brief:"Check, finalize an upgrade" help:"Check which release each node runs, and finalize an upgrade."`

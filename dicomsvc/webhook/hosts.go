@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -116,8 +115,8 @@ func (h *Hosts) Allow(ctx context.Context, by catalog.Principal, req AllowReques
 	if !h.cfg.Catalog.Reached(edition) {
 		return a, fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
 	}
-	fresh := make([]byte, secretBytes)
-	if _, err := io.ReadFull(h.cfg.Rand, fresh); err != nil {
+	fresh, secret, err := NewKey(h.cfg.Rand)
+	if err != nil {
 		return a, err
 	}
 	d := document{Version: version, Host: Host{Host: o.String(), Names: req.Names, CA: req.CA, AllowedBy: by.Name, Allowed: h.cfg.Now().UTC()}}
@@ -145,7 +144,7 @@ func (h *Hosts) Allow(ctx context.Context, by catalog.Principal, req AllowReques
 		return a, err
 	}
 	if a.Host = d.Host; bytes.Equal(d.Key, fresh) {
-		a.Secret = secretPrefix + base64.StdEncoding.EncodeToString(fresh)
+		a.Secret = secret
 	}
 	return a, nil
 }

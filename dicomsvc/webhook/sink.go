@@ -79,20 +79,28 @@ func (s *Sink) deliver(ctx context.Context, job dispatch.Job) error {
 	if err != nil {
 		return err
 	}
-	now := s.cfg.Now()
-	signature, err := sign(host.keys(now), job.ID, now, body)
+	header, err := s.signedHeader(host.keys(s.cfg.Now()), job.ID, body)
 	if err != nil {
 		return err
 	}
-	header := http.Header{"Content-Type": {"application/json"}, "User-Agent": {"osteon"}}
-	header.Set(standardwebhooks.HeaderWebhookID, job.ID)
-	header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
-	header.Set(standardwebhooks.HeaderWebhookSignature, signature)
 	answer, err := s.post(ctx, target, o, host.CA, header, body)
 	if err != nil {
 		return fmt.Errorf("call %s: %w", o, err)
 	}
 	return webclient.WithRetryAfter(judge(o, answer.StatusCode), answer.Header)
+}
+
+func (s *Sink) signedHeader(keys [][]byte, id string, body []byte) (http.Header, error) {
+	now := s.cfg.Now()
+	signature, err := sign(keys, id, now, body)
+	if err != nil {
+		return nil, err
+	}
+	header := http.Header{"Content-Type": {"application/json"}, "User-Agent": {"osteon"}}
+	header.Set(standardwebhooks.HeaderWebhookID, id)
+	header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
+	header.Set(standardwebhooks.HeaderWebhookSignature, signature)
+	return header, nil
 }
 
 // sign returns one signature for each key. A receiver accepts an event if any of them is right.

@@ -164,6 +164,7 @@ func isConfigToken(who catalog.Principal) bool {
 var leadsToKeys = map[string]string{
 	"GET /v1/keys":         "key export",
 	"PUT /v1/keys/escrow":  "key escrow",
+	"POST /v1/alerts":      "alert add",
 	"POST /v1/tokens":      "token create",
 	"POST /v1/http-tokens": "token create --http",
 	"POST /v1/users":       "user add",

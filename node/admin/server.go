@@ -32,6 +32,7 @@ import (
 	"osteon/node/health"
 	"osteon/node/history"
 	"osteon/node/idp"
+	"osteon/node/internal/alert"
 	"osteon/node/internal/restore"
 	"osteon/node/keys"
 	"osteon/node/listen"
@@ -59,6 +60,7 @@ type Config struct {
 	Member    *member.Member
 	Health    *health.Reporter
 	History   *history.History
+	Alerts    *alert.Service
 	Assessor  *safety.Assessor
 	Policy    *safety.Policy
 	Driller   *safety.Driller
@@ -169,6 +171,7 @@ func New(cfg Config) *Server {
 	h.rules = &ruleAPI{rules: cfg.Transfer.Routes}
 	h.shares = &shareAPI{links: cfg.Transfer.Links, base: cfg.ShareURL}
 	h.webhook = &webhookAPI{hosts: cfg.Transfer.WebhookHosts}
+	h.alerts = &alertAPI{cfg.Alerts}
 	h.check = &checkAPI{verify: cfg.Transfer.Verify}
 	h.exports = &exportAPI{exports: cfg.Transfer.Exports, projects: cfg.Transfer.Projects, log: env.Log}
 	h.imports = &importAPI{importer: cfg.Transfer.Importer}

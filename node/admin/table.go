@@ -39,6 +39,7 @@ type handlers struct {
 	rules   *ruleAPI
 	out     *outgoingAPI
 	webhook *webhookAPI
+	alerts  *alertAPI
 	imports *importAPI
 	exports *exportAPI
 	send    *sendAPI
@@ -361,6 +362,14 @@ func table(h handlers) []Route {
 		{"PUT", "/v1/deidentify/profiles/{name}", access.Admin, "Replace the settings of a de-identification profile.",
 			answerTo(project.RequestBytesMax, h.exports.putProfile)},
 		{"DELETE", "/v1/deidentify/profiles/{name}", access.Admin, "Remove a de-identification profile.", answer(h.exports.removeProfile)},
+
+		// Alerts.
+		{"GET", "/v1/alerts", access.Admin, "List the receivers of alerts.", answer(h.alerts.list)},
+		{"POST", "/v1/alerts", access.Admin, "Add or replace a receiver of alerts.",
+			answerTo(alertBytesMax, h.alerts.add)},
+		{"DELETE", "/v1/alerts/{name}", access.Admin, "Remove a receiver of alerts.", answer(h.alerts.remove)},
+		{"POST", "/v1/alerts/{name}/test", access.Admin, "Send a test message to a receiver of alerts.",
+			answer(h.alerts.test)},
 
 		// The hosts that webhooks may call.
 		{"GET", "/v1/webhook-hosts", access.Observe, "List the hosts that webhooks may call.", answer(h.webhook.list)},

@@ -16,7 +16,7 @@ const concernsTimeout = 2 * time.Second
 // becomes a metric label: it is a fixed word and names no patient.
 func (rep *Reporter) concerns(ctx context.Context) []Finding {
 	return slices.Concat(rep.backupConcerns(ctx), rep.copyConcerns(ctx), rep.accessConcerns(ctx), rep.ruleConcerns(ctx), rep.recordConcerns(), rep.syslogConcerns(),
-		rep.migrationConcerns(ctx), rep.queueConcerns(ctx), rep.routeConcerns(ctx),
+		rep.migrationConcerns(ctx), rep.queueConcerns(ctx), rep.routeConcerns(ctx), rep.alertConcerns(ctx),
 		rep.inboxConcerns(ctx), rep.recoveryConcerns(), rep.rotationConcerns(ctx))
 }
 

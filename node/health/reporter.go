@@ -28,6 +28,7 @@ import (
 	"osteon/node/auth"
 	"osteon/node/config"
 	"osteon/node/disks"
+	"osteon/node/internal/alert"
 	"osteon/node/keys"
 	"osteon/node/listen"
 	"osteon/node/member"
@@ -78,6 +79,8 @@ type Config struct {
 	Queue *dispatch.Queue
 	// HL7Inbox may be nil.
 	HL7Inbox *inbox.Inbox
+	// Alerts may be nil.
+	Alerts *alert.Service
 
 	// Poison lists the objects that made this node fail, and Holds the legal holds on a study.
 	Poison func() []ingest.Poisoned

@@ -66,6 +66,8 @@ type Request struct {
 	Refusals *RefusalQuery `json:"refusals,omitempty"`
 	// Sessions asks about sign-ins. Package people defines the question and the answer.
 	Sessions json.RawMessage `json:"sessions,omitempty"`
+	// Alerts shares or relays alerts. Package alert defines the question and the answer.
+	Alerts json.RawMessage `json:"alerts,omitempty"`
 	// Errand relays an admin's request. Package admin defines the question and the answer.
 	Errand json.RawMessage `json:"errand,omitempty"`
 	// History asks for the node's space or traffic. Package history defines the question and the answer.
@@ -184,6 +186,7 @@ const (
 	CallHistory
 	CallRestore
 	CallFindings
+	CallAlerts
 	callCount
 )
 
@@ -203,6 +206,8 @@ func (r Request) call() Call {
 		return CallWarm
 	case r.Sessions != nil:
 		return CallSessions
+	case r.Alerts != nil:
+		return CallAlerts
 	case r.Errand != nil:
 		return CallErrand
 	case r.History != nil:

@@ -48,6 +48,7 @@ export const pages = [
   { path: "/nodes", title: "Nodes", action: "observe", module: "nodes", group: "Setup", icon: "server" },
   { path: "/disks", title: "Disks", action: "observe", module: "disks", group: "Setup", icon: "disk" },
   { path: "/backups", title: "Backups", action: "observe", module: "backups", group: "Setup", icon: "box" },
+  { path: "/alerts", title: "Alerts", action: "admin", module: "alerts", group: "Setup", icon: "warn" },
   { path: "/retention", title: "Retention", action: "observe", module: "retention", group: "Setup", icon: "hourglass" },
 
   { path: "/users", title: "Users and roles", action: "admin", module: "users", group: "Security", icon: "person" },

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"osteon/cmd/osteon/credential"
+	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/webhook"
+	"osteon/node/admin"
+)
+
+type alertCmd struct {
+	Add    alertAddCmd    `cmd:"" help:"Add a receiver. It gets a message within three minutes of a fault, another when the fault is over, and a daily summary."`
+	List   alertListCmd   `cmd:"" help:"List the receivers, and show whether their last message was delivered."`
+	Test   alertTestCmd   `cmd:"" help:"Send a test message, and check which nodes can reach the server."`
+	Remove alertRemoveCmd `cmd:"" help:"Remove a receiver with its password or secret."`
+}
+
+const noReceivers = "nobody is notified of faults; add a receiver with osteon alert add"
+
+type alertAddCmd struct {
+	Name         string   `arg:"" help:"A name of your choice for the receiver."`
+	SMTP         string   `name:"smtp" placeholder:"HOST:PORT" help:"The mail server."`
+	From         string   `placeholder:"ADDRESS" help:"With --smtp: the sender's address."`
+	To           []string `sep:"none" placeholder:"ADDRESS" help:"With --smtp: a recipient, or several separated by commas. Can be repeated."`
+	TLS          string   `name:"tls" placeholder:"MODE" help:"With --smtp: starttls, implicit or none. Default: implicit on port 465, and otherwise STARTTLS if the server offers it."`
+	User         string   `placeholder:"NAME" help:"With --smtp: sign in as this user, which needs TLS. The command asks for the password."`
+	PasswordFile string   `placeholder:"FILE" help:"With --user: read the password from this file, or - for standard input."`
+	Webhook      string   `placeholder:"URL" help:"Post signed JSON to this URL instead of sending mail."`
+	CAFile       string   `name:"ca-file" placeholder:"FILE" help:"PEM file with the CA that signed the server's certificate. Default: the CAs of each node's system."`
+	Replace      bool     `help:"Overwrite the receiver of this name, for example to change its password."`
+}
+
+func (c alertAddCmd) request(ctx context.Context, w io.Writer) (r admin.AlertRequest, err error) {
+	r.Name, r.Webhook, r.Replace = c.Name, c.Webhook, c.Replace
+	r.SMTP, r.From, r.To, r.TLS, r.User = c.SMTP, c.From, c.To, c.TLS, c.User
+	if r.CA, err = readOptionalText(c.CAFile, webhook.CABytesMax); err != nil {
+		return r, err
+	}
+	switch {
+	case c.PasswordFile != "":
+		r.Password, err = credential.ReadPassword(c.PasswordFile)
+		credential.WarnOfSpaces(w, c.PasswordFile, r.Password)
+	case c.User != "" && credential.OnTerminal():
+		r.Password, err = credential.Ask(ctx, w, "Password at the mail server: ", true)
+	}
+	return r, err
+}
+
+func (c alertAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	request, err := c.request(ctx, g.stderr)
+	if err != nil {
+		return err
+	}
+	added, err := client.AddAlert(ctx, request)
+	if err != nil {
+		return err
+	}
+	return g.print(added, func(w io.Writer) {
+		fmt.Fprintf(w, "Alerts go to %s.\n", term.Escape(added.Destination()))
+		if added.Secret != "" {
+			fmt.Fprintf(w, "This secret verifies them, and is not shown again: %s\n", added.Secret)
+		}
+		fmt.Fprintf(w, "Send a test message with: osteon alert test %s\n", added.Name)
+	})
+}
+
+type alertListCmd struct{}
+
+func (alertListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	list, err := client.Alerts(ctx)
+	if err != nil {
+		return err
+	}
+	return g.print(list, func(w io.Writer) {
+		if len(list) == 0 {
+			fmt.Fprintln(w, noReceivers)
+			return
+		}
+		t := newTable(w, "NAME", "TO", "LAST SENT", "STATE")
+		defer t.flush()
+		for _, r := range list {
+			sent, state := "never", "not tested"
+			if !r.Sent.IsZero() {
+				sent, state = r.Sent.Local().Format(time.DateTime), "ok"
+			}
+			t.row(r.Name, r.Destination(), sent, cmp.Or(r.Held, r.Error, state))
+		}
+	})
+}
+
+type alertTestCmd struct {
+	Name string `arg:"" optional:"" help:"Name of the receiver. Default: all receivers."`
+}
+
+func (c alertTestCmd) names(ctx context.Context, client *admin.Client) (names []string, err error) {
+	if c.Name != "" {
+		return []string{c.Name}, nil
+	}
+	list, err := client.Alerts(ctx)
+	if err == nil && len(list) == 0 {
+		return nil, errors.New(noReceivers)
+	}
+	for _, r := range list {
+		names = append(names, r.Name)
+	}
+	return names, err
+}
+
+func (c alertTestCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	names, err := c.names(ctx, client)
+	if err != nil {
+		return err
+	}
+	results := make([]admin.AlertTest, len(names))
+	var failures []string
+	for i, name := range names {
+		if results[i], err = client.TestAlert(ctx, name); err != nil {
+			return err
+		}
+		if cause := results[i].Error; cause != "" {
+			failures = append(failures, name+": "+term.Escape(cause))
+		}
+	}
+	err = g.print(results, func(w io.Writer) {
+		for _, r := range results {
+			if r.Via != "" {
+				fmt.Fprintf(w, "%s: the server accepted a test message from node %s\n",
+					r.Name, term.Escape(r.Via))
+			}
+			for _, warning := range r.Warnings {
+				fmt.Fprintf(w, "%s: warning: %s\n", r.Name, term.Escape(warning))
+			}
+		}
+	})
+	if err == nil && len(failures) > 0 {
+		err = errors.New(strings.Join(failures, "; "))
+	}
+	return err
+}
+
+type alertRemoveCmd struct {
+	Name string `arg:"" help:"Name of the receiver, as shown by osteon alert list."`
+}
+
+func (c alertRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if err := client.RemoveAlert(ctx, c.Name); err != nil {
+		return err
+	}
+	result := map[string]string{"name": c.Name, "state": "removed"}
+	return g.print(result, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Name) })
+}

@@ -1,0 +1,83 @@
+// The forms that add and change a receiver of alerts.
+
+import { post } from "../lib/api.js";
+import { formDialog, showDialog } from "../lib/dialog.js";
+import { h } from "../lib/dom.js";
+import { field, input, select } from "../lib/form.js";
+import { command, disclosure, toast } from "../lib/ui.js";
+import { linesInput } from "./config-parts.js";
+
+/** @import {Schemas} from "../lib/api.js" */
+/** @import {Content} from "../lib/dom.js" */
+
+/** @typedef {Schemas["alert.Receiver"]} Receiver */
+
+/**
+ * @param {Receiver} [known]
+ * @returns {Promise<boolean>} whether the receiver was saved
+ */
+export function editMail(known) {
+  const smtp = input({ value: known?.smtp, required: true, placeholder: "mail.example.org:25" });
+  const from = input({ value: known?.from, required: true, placeholder: "pacs@example.org" });
+  const to = input({ value: known?.to?.join(", "), required: true, placeholder: "it@example.org" });
+  const user = input({ value: known?.user });
+  const password = input({ type: "password", autocomplete: "new-password" });
+  const tls = select([
+    ["", "Automatic"], ["starttls", "Require STARTTLS"], ["implicit", "Implicit TLS"], ["none", "None"],
+  ], known?.tls ?? "");
+  return edit("mail receiver", known, [
+    field("Mail server and port", smtp),
+    field("Sender", from),
+    field("Recipients", to, "Separate addresses with commas."),
+    field("User", user, "Leave it empty if the server needs no sign-in."),
+    field("Password", password, known?.user && "Enter the password again."),
+    field("Encryption", tls),
+  ], () => ({
+    smtp: smtp.value, from: from.value, to: [to.value],
+    user: user.value, password: password.value, tls: tls.value,
+  }));
+}
+
+/**
+ * @param {Receiver} [known]
+ * @returns {Promise<boolean>} whether the receiver was saved
+ */
+export function editWebhook(known) {
+  const url = input({ required: true, placeholder: "https://pager.example.org/osteon" });
+  const hint = known && "Enter the whole URL again. It is not shown, because it may hold a secret.";
+  return edit("webhook", known, field("URL", url, hint), () => ({ webhook: url.value }));
+}
+
+/**
+ * Shows the fields of one kind of receiver between those that both kinds have.
+ * @param {string} kind
+ * @param {Receiver | undefined} known
+ * @param {Content} fields
+ * @param {() => Partial<Schemas["alert.Request"]>} read
+ * @returns {Promise<boolean>}
+ */
+async function edit(kind, known, fields, read) {
+  const replace = Boolean(known);
+  const name = input({ value: known?.name, required: true, readonly: replace, placeholder: "on-call" });
+  const ca = linesInput(known?.ca ? [known.ca] : []);
+  let secret = "";
+  const saved = await formDialog({
+    title: `${replace ? "Edit" : "Add"} a ${kind}`,
+    content: [
+      field("Name", name),
+      fields,
+      disclosure("The server has a private CA", field("CA certificate", ca, "PEM text.")),
+    ],
+    verb: "Save",
+    async submit() {
+      const request = { ...read(), name: name.value.trim(), ca: ca.value.trim(), replace };
+      secret = (await post("/api/v1/alerts", request)).secret ?? "";
+      toast(`${request.name} is saved. Send a test now.`);
+    },
+  });
+  if (secret) {
+    const text = "The receiver can verify each alert with this secret. It is not shown again.";
+    showDialog({ title: "Signing secret", content: [h("p", null, text), command(secret)] });
+  }
+  return saved;
+}

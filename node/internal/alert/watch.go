@@ -1,0 +1,168 @@
+package alert
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// outageKey is the key of the one incident that covers all unreachable nodes.
+const outageKey = "outage"
+
+// A watch turns the watcher's views into incidents. A new watcher starts counting from zero.
+type watch struct {
+	round int
+	// sightings counts how often each part was seen lately.
+	sightings map[partID]sighting
+	// absent counts for how many rounds a part of an open incident was not seen.
+	absent map[partID]int
+	// excused holds the last round in which a fault counted as a consequence of an outage.
+	excused map[string]int
+	// Before the round outageUntil, new warnings count as such consequences. Critical faults do
+	// before shiftUntil, which is while nodes go and return.
+	outageUntil, shiftUntil int
+}
+
+type partID struct{ key, part string }
+
+type sighting struct {
+	first            time.Time
+	count, lastRound int
+}
+
+func newWatch() *watch {
+	return &watch{
+		sightings: map[partID]sighting{}, absent: map[partID]int{}, excused: map[string]int{},
+	}
+}
+
+// observe opens, changes and ends the ledger's incidents.
+func (w *watch) observe(l *ledger, v view) {
+	w.round++
+	maps.DeleteFunc(w.sightings, func(_ partID, s sighting) bool {
+		return w.round-s.lastRound > forgetRounds
+	})
+	maps.DeleteFunc(w.excused, func(_ string, last int) bool { return w.round-last > catchUpRounds })
+	w.observeOutage(l, v)
+	open := 0
+	for key, in := range l.Incidents {
+		if key == outageKey || !in.isOpen() {
+			continue
+		}
+		open++
+		// A fault is not over just because the nodes that reported it have gone silent.
+		witnesses := in.Faults[0].Nodes
+		unknown := slices.ContainsFunc(witnesses, v.isDown) && !slices.ContainsFunc(witnesses, v.isUp)
+		if !v.shows(key, in) && !unknown {
+			w.update(l, key, v.now, nil, nil)
+		}
+	}
+	for _, f := range v.faults {
+		isNew := !l.Incidents[f.Key].isOpen()
+		if w.excuses(f, l.Incidents[outageKey]) || isNew && open >= incidentsMax {
+			continue
+		}
+		if isNew {
+			open++
+		}
+		w.update(l, f.Key, v.now, severities(f), []Fault{f})
+	}
+}
+
+func (w *watch) observeOutage(l *ledger, v view) {
+	var lost []string
+	for _, n := range v.down {
+		// A pause that begins after the failure does not end the incident.
+		if !n.Paused || slices.Contains(l.Incidents[outageKey].Parts, n.Name) {
+			lost = append(lost, n.Name)
+		}
+	}
+	if len(v.down) > 0 || slices.ContainsFunc(v.up, isPaused) {
+		w.outageUntil = w.round + confirmRounds
+	}
+	if !slices.Equal(names(v.down), l.Incidents[outageKey].Parts) {
+		w.shiftUntil = w.round + confirmRounds
+	}
+	if !v.isPausedIsland() {
+		w.update(l, outageKey, v.now, lost, v.outage(lost))
+	}
+}
+
+// excuses reports whether a fault belongs to an outage or a pause, and needs no message of its own.
+// A critical fault that begins in the middle of an outage is news.
+func (w *watch) excuses(f Fault, outage incident) bool {
+	if !f.FollowsOutage {
+		return false
+	}
+	isListed := outage.isOpen() &&
+		slices.ContainsFunc(outage.Faults, func(g Fault) bool { return g.Key == f.Key })
+	if isListed || w.round < w.shiftUntil || w.round < w.outageUntil && !f.Critical {
+		w.excused[f.Key] = w.round
+	}
+	return w.excused[f.Key] > 0
+}
+
+// update takes the parts of one incident that are seen now, and the faults that describe them.
+func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faults []Fault) {
+	in := l.Incidents[key]
+	began, grew := w.countNew(key, in, seen, now)
+	switch shrank := w.countGone(key, in, seen); {
+	case grew: // also takes the parts that were seen a round later, such as the rest of a site
+		if !in.isOpen() {
+			in.Began = began
+		}
+		in.Parts = union(in.Parts, seen)
+	case shrank:
+		in.Parts = seen
+	default:
+		return
+	}
+	if in.isOpen() {
+		in.Faults = faults
+	}
+	if now.Sub(in.Changed) > flapWindow {
+		in.Recent = 0
+	}
+	in.Revision, in.Recent, in.Changed, in.Notified = in.Revision+1, in.Recent+1, now, nil
+	l.Incidents[key] = in
+	maps.DeleteFunc(w.sightings, func(id partID, _ sighting) bool { return id.key == key })
+	maps.DeleteFunc(w.absent, func(id partID, _ int) bool { return id.key == key })
+}
+
+// countNew reports whether a part that the incident lacks was seen often enough, and since when.
+func (w *watch) countNew(key string, in incident, seen []string, now time.Time) (time.Time, bool) {
+	for _, part := range seen {
+		if slices.Contains(in.Parts, part) {
+			continue
+		}
+		s := w.sightings[partID{key, part}]
+		if s.count == 0 {
+			s.first = now
+		}
+		s.count, s.lastRound = s.count+1, w.round
+		if w.sightings[partID{key, part}] = s; s.count >= confirmRounds {
+			return s.first, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// countGone reports whether parts of the incident are gone, and all of those for long enough. The
+// nodes of a site that return one by one thus make one message.
+func (w *watch) countGone(key string, in incident, seen []string) bool {
+	var rounds []int
+	for _, part := range in.Parts {
+		id := partID{key, part}
+		if slices.Contains(seen, part) {
+			delete(w.absent, id)
+			continue
+		}
+		w.absent[id]++
+		rounds = append(rounds, w.absent[id])
+	}
+	needed := confirmRounds
+	if in.flaps() {
+		needed = flapRounds
+	}
+	return len(rounds) > 0 && slices.Min(rounds) >= needed
+}
