@@ -73,8 +73,9 @@ func TestJourney(t *testing.T) {
 	desk.run("%s %s %s", send, page.Port, sample)
 
 	// The desk's CA file outlasts a key rotation.
-	north.run("osteon ca export >/run/old.crt; osteon key rotate --reason drill")
-	north.await(3*time.Minute, "osteon ca export >/run/new.crt; ! cmp /run/old.crt /run/new.crt")
+	const caKey = "osteon ca export | openssl x509 -noout -pubkey"
+	north.run("%s >/run/old; osteon key rotate --reason drill", caKey)
+	north.await(3*time.Minute, caKey+" >/run/new; ! cmp /run/old /run/new")
 	desk.run("%s %s %s +tla +cf /run/ca.crt", send, page.TLSPort, sample)
 	desk.run("openssl s_client -brief -verify_return_error -CAfile /run/ca.crt -verify_hostname %[1]s %[1]s:2576", page.Host)
 	desk.run("%s sign-in https://north.hospital.test:8443", browse)
