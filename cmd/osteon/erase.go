@@ -150,13 +150,24 @@ type reasonFlag struct {
 	Reason string `help:"Reason to record. Do not include patient details." required:""`
 }
 
-// askFlags ask two approvers for what an admin may not do alone where the ring has them.
+// askFlags belong to a change that needs two approvers if the ring has them.
 type askFlags struct {
-	Reason string `help:"Send a request to the approvers, with this reason. Two must approve it with osteon erase approve. Do not include patient details." placeholder:"WHY"`
+	Reason string `help:"Reason to record. If the ring has two or more approvers, the change becomes a request that two must approve with osteon erase approve. Do not include patient details." placeholder:"WHY"`
 	signFlags
 }
 
-func (f askFlags) asks() bool { return f.Reason != "" || f.As != "" }
+// asks reports whether the change goes to the approvers. With fewer than two, nobody could approve
+// it, and an admin may act alone. The catalog enforces that rule, so a stale answer does no harm.
+func (f askFlags) asks(ctx context.Context, client *admin.Client) (bool, error) {
+	if f.As != "" || f.Reason == "" {
+		return f.As != "", nil
+	}
+	if err := f.check(); err != nil {
+		return false, err
+	}
+	s, err := client.Safeguards(ctx)
+	return len(s.Approvers) >= 2, err
+}
 
 type studyEraseCmd struct {
 	UID []string `arg:"" help:"Study Instance UIDs."`

@@ -147,7 +147,7 @@ var examples = map[string][]example{
 	},
 	"study release": {
 		{"End all holds on a study.", "osteon study release 2.25.1234567"},
-		{"Ask the approvers to end the holds, if the ring has approvers.", `osteon study release 2.25.1234567 --reason "case 2041 closed"`},
+		{"Record why. If the ring has approvers, two of them must then approve.", `osteon study release 2.25.1234567 --reason "case 2041 closed"`},
 	},
 	"study erase": {
 		{"Request an erasure; two approvers must then approve it.", `osteon study erase 2.25.1234567 --reason "erasure request 88"`},

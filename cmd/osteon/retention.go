@@ -42,10 +42,14 @@ func (c retentionSetCmd) Run(ctx context.Context, g *Globals, client *admin.Clie
 	if c.DryRun {
 		return c.preview(ctx, g, client, rule)
 	}
-	if c.asks() {
+	asks, err := c.asks(ctx, client)
+	if err != nil {
+		return err
+	}
+	if asks {
 		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: []curate.RetentionRule{rule}, Why: c.Reason}, c.signFlags)
 	}
-	if err := client.SetRetention(ctx, rule); err != nil {
+	if err := client.WithReason(c.Reason).SetRetention(ctx, rule); err != nil {
 		return err
 	}
 	effect, err := client.CountRetention(ctx, rule)
@@ -65,7 +69,11 @@ func (c retentionSetCmd) preview(ctx context.Context, g *Globals, client *admin.
 	if err := c.check(); err != nil {
 		return err
 	}
-	effect, err := client.PreviewRetention(ctx, admin.RetentionChange{Rule: rule, Ask: c.asks(), Why: c.Reason})
+	asks, err := c.asks(ctx, client)
+	if err != nil {
+		return err
+	}
+	effect, err := client.PreviewRetention(ctx, admin.RetentionChange{Rule: rule, Ask: asks, Why: c.Reason})
 	if err != nil {
 		return err
 	}
@@ -133,10 +141,14 @@ type retentionRemoveCmd struct {
 }
 
 func (c retentionRemoveCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
-	if c.asks() {
+	asks, err := c.asks(ctx, client)
+	if err != nil {
+		return err
+	}
+	if asks {
 		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: []curate.RetentionRule{{Name: c.Name}}, Why: c.Reason}, c.signFlags)
 	}
-	if err := client.RemoveRetention(ctx, c.Name); err != nil {
+	if err := client.WithReason(c.Reason).RemoveRetention(ctx, c.Name); err != nil {
 		return err
 	}
 	return g.print(map[string]string{"name": c.Name, "state": "removed"}, func(w io.Writer) { fmt.Fprintf(w, "%s removed\n", c.Name) })

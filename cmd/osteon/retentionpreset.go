@@ -84,11 +84,15 @@ func (c presetApplyCmd) Run(ctx context.Context, g *Globals) error {
 	if c.DryRun {
 		return c.dryRun(ctx, g, client, p)
 	}
-	if c.asks() {
+	asks, err := c.asks(ctx, client)
+	if err != nil {
+		return err
+	}
+	if asks {
 		return g.ask(ctx, admin.Request{Kind: "set retention", Rules: p.Rules, Why: c.Reason}, c.signFlags)
 	}
 	for _, rule := range p.Rules {
-		if err := client.SetRetention(ctx, rule); err != nil {
+		if err := client.WithReason(c.Reason).SetRetention(ctx, rule); err != nil {
 			return err
 		}
 	}

@@ -256,6 +256,7 @@ func TestRetentionDryRunWithApprovers(t *testing.T) {
 	if got := c.run("retention", "set", "all", "--years", "1", "--dry-run"); got.code != exitFailed || !strings.Contains(got.err, "--reason") {
 		t.Errorf("without a reason: exit code %d, %s%s", got.code, got.out, got.err)
 	}
+	c.failsWith(exitNotFound, "study release 2.25.1 --reason x", "no hold")
 	c.says("retention set all --years 1 --reason x --dry-run", "matches 0 studies", "nothing was changed")
 	if after := c.run("erase", "list", "--json"); after != before || after.code != exitOK {
 		t.Errorf("the requests changed from %+v to %+v", before, after)

@@ -79,15 +79,19 @@ type studyReleaseCmd struct {
 	askFlags
 }
 
-func (c studyReleaseCmd) Run(ctx context.Context, g *Globals) error {
-	if c.asks() {
+func (c studyReleaseCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	asks, err := c.asks(ctx, client)
+	if err != nil {
+		return err
+	}
+	if asks {
 		if c.Hold != "" {
 			return fmt.Errorf("%w: approvers end all holds of a study, not one: leave --hold out", term.ErrUsage)
 		}
 		return g.ask(ctx, admin.Request{Kind: "release", Studies: []string{c.UID}, Why: c.Reason}, c.signFlags)
 	}
 	return g.removed(c.UID, "released", func(a *admin.Client) error {
-		return a.Release(ctx, c.UID, admin.RemovalRequest{Hold: c.Hold})
+		return a.WithReason(c.Reason).Release(ctx, c.UID, admin.RemovalRequest{Hold: c.Hold})
 	})
 }
 

@@ -45,6 +45,8 @@ type Client struct {
 type conn struct {
 	http *http.Client
 	base string // precedes the path of each route
+
+	reason string // for the audit record of each request
 }
 
 // Dial returns a client of the node that serves dir. Nothing is connected yet.
@@ -100,6 +102,9 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/json")
+	if a.reason != "" {
+		request.Header.Set(reasonHeader, url.PathEscape(a.reason))
+	}
 	if _, isJSON := payload.(*bytes.Reader); payload != nil && !isJSON {
 		request.Header.Set("Content-Type", bytesMediaType)
 	}

@@ -19,6 +19,13 @@ const (
 	reasonRunesMax = 500
 )
 
+// WithReason returns a client of the same node whose requests carry reason into the audit log.
+func (c *Client) WithReason(reason string) *Client {
+	with := c.ringClient.conn
+	with.reason = reason
+	return newClient(with)
+}
+
 // withReason returns a copy of r whose audit records carry the reason in its header. After an error
 // it returns r itself, and the request must not be carried out without its reason.
 func withReason(r *http.Request) (*http.Request, error) {

@@ -126,11 +126,29 @@ func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
 			}
 		}
 		q.Studies = typedUIDs(q.Studies)
+		if q.Kind == catalog.ReleaseHolds {
+			if err := h.checkHeld(c, q.Studies); err != nil {
+				return err
+			}
+		}
 		if req.Patient != "" && q.Kind == catalog.EraseStudies {
 			return h.requestPerson(c, q, req.Patient)
 		}
 		return h.curate.Request(c.ctx, c.by, q)
 	})
+}
+
+// checkHeld returns config.ErrNotFound unless at least one of the studies has a hold.
+func (h *removalAPI) checkHeld(c call, studies []string) error {
+	if err := h.member.CatchUp(c.ctx); err != nil {
+		return err
+	}
+	for _, study := range studies {
+		if holds, err := h.cat.HoldsOf(c.ctx, study); err != nil || len(holds) > 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: the study has no hold; check it with osteon study show", config.ErrNotFound)
 }
 
 // requestPerson requests an erasure, and records whose it is. The studies must be the patient's.
