@@ -100,9 +100,10 @@ func (g *Globals) changeNode(ctx context.Context, act string, f dutyFlags, force
 		printDuty(w, r, "AFTER")
 		switch {
 		case r.Done && act == "drain":
-			fmt.Fprintf(w, "next      osteon job list shows how far it is; when node list says drained: osteon node remove %s\n", r.Node)
+			fmt.Fprintf(w, "next      follow the progress with osteon job list\n"+
+				"          when osteon node list shows the node as drained, run osteon node remove %s\n", r.Node)
 		case r.Done && act == "revoke":
-			fmt.Fprintf(w, "next      osteon node remove %s makes it final, osteon node uncordon %s takes it back\n", r.Node, r.Node)
+			fmt.Fprintf(w, "next      run osteon node remove %s to make this final, or osteon node uncordon %s to undo it\n", r.Node, r.Node)
 			fmt.Fprintln(w, "stolen?   run osteon key rotate --reason WHY now; until then a thief with its root.key can pose as another node")
 		}
 	})
@@ -120,13 +121,13 @@ func printDuty(w io.Writer, r safety.DutyResult, after string) {
 	}
 	printPreflight(w, r.Preflight, after)
 	for _, s := range r.Stops {
-		fmt.Fprintf(w, "stops     %s\n", s)
+		fmt.Fprintf(w, "risk      %s\n", s)
 	}
 }
 
 // printPreflight prints what is held, and what is survived without it.
 func printPreflight(w io.Writer, r safety.Preflight, after string) {
-	fmt.Fprintf(w, "holds     %d shards, %s; %d instances in journals only\n", r.Shards, term.Bytes(r.Bytes), r.Copies)
+	fmt.Fprintf(w, "holds     %d shards (%s) and %d unsealed instances\n", r.Shards, term.Bytes(r.Bytes), r.Copies)
 	t := newTable(w)
 	t.row(" ", "NOW", after)
 	then := survivalLines(r.After)
@@ -135,7 +136,7 @@ func printPreflight(w io.Writer, r safety.Preflight, after string) {
 	}
 	t.flush()
 	if r.Lost > 0 {
-		fmt.Fprintf(w, "lost      %d studies cannot be read whole any more\n", r.Lost)
+		fmt.Fprintf(w, "lost      images of %s, for good\n", studiesText(r.Lost))
 	}
 }
 
@@ -159,11 +160,11 @@ func (c nodeShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) 
 				Without safety.DutyResult `json:"without"`
 			}{m, r}, func(w io.Writer) {
 				printNodes(w, []health.NodeStatus{m})
-				printDuty(w, r, "WHILE IT IS AWAY")
+				printDuty(w, r, "WHILE IT IS DOWN")
 			})
 		}
 	}
-	return fmt.Errorf("%w: node %s left the ring meanwhile", config.ErrNotFound, c.Node)
+	return fmt.Errorf("%w: node %s has just left the ring", config.ErrNotFound, c.Node)
 }
 
 type nodeRestartCmd struct {
@@ -175,11 +176,13 @@ func (c nodeRestartCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 	if err != nil {
 		return err
 	}
-	if err := g.print(r, func(w io.Writer) { printDuty(w, r, "WHILE IT IS AWAY") }); err != nil {
+	if err := g.print(r, func(w io.Writer) { printDuty(w, r, "WHILE IT IS DOWN") }); err != nil {
 		return err
 	}
 	if len(r.Stops) > 0 {
-		return fmt.Errorf("do not restart node %s now: while it is away %s; bring back what is down first (osteon node list)", r.Node, strings.Join(r.Stops, ", and "))
+		return fmt.Errorf("do not restart node %s now. Without it:\n  - %s\n"+
+			"First add a node, or start any node that is down (see osteon node list)",
+			r.Node, strings.Join(r.Stops, "\n  - "))
 	}
 	return nil
 }
@@ -200,13 +203,13 @@ func (c nodeReplaceCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 	}
 	t, err := client.CreateToken(ctx, r.Site, c.Valid)
 	if err != nil {
-		return fmt.Errorf("%w: node %s is removed, but there is no token yet: osteon token create --site %s: %w", term.ErrPartly, r.Node, r.Site, err)
+		return fmt.Errorf("%w: node %s was removed, but its replacement has no join token (run osteon token create --site %s): %w", term.ErrPartly, r.Node, r.Site, err)
 	}
 	return g.print(struct {
 		safety.DutyResult
 		Token admin.TokenResult `json:"token"`
 	}{r, t}, func(w io.Writer) {
 		printDuty(w, r, "AFTER")
-		fmt.Fprintf(w, "next      on the new machine: osteon join TOKEN --dir DIR --name NAME, with this token, good until %s:\n%s\n", t.Expires.Local().Format(time.DateTime), t.Token)
+		fmt.Fprintf(w, "next      on the new machine, run osteon join TOKEN --dir DIR --name NAME with this token, valid until %s:\n%s\n", t.Expires.Local().Format(time.DateTime), t.Token)
 	})
 }

@@ -42,7 +42,7 @@ func (c siteTimezoneCmd) Run(ctx context.Context, g *Globals, client *admin.Clie
 			fmt.Fprintf(w, "site %s has no time zone: dates and times without an offset from UTC are left as they are\n", s.Site)
 			return
 		}
-		fmt.Fprintf(w, "site %s: dates and times without an offset from UTC are those of %s\n", s.Site, s.Timezone)
+		fmt.Fprintf(w, "site %s: dates and times without an offset from UTC are read as %s time\n", s.Site, s.Timezone)
 	})
 }
 

@@ -33,7 +33,7 @@ func (c surviveShowCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 }
 
 func printSurvive(w io.Writer, r safety.SurviveReport) {
-	fmt.Fprintf(w, "wanted      %s\n", r.Wanted.Phrase())
+	fmt.Fprintf(w, "target      %s\n", targetText(r.Wanted))
 	printSurvival(w, r.Survives)
 	if len(r.Down) > 0 {
 		fmt.Fprintf(w, "down        %s\n", strings.Join(r.Down, ", "))

@@ -74,7 +74,7 @@ func printSurviveEffect(w io.Writer, e safety.SurviveEffect) {
 
 func printUncommitted(w io.Writer, rules []string) {
 	for _, rule := range rules {
-		fmt.Fprintf(w, "NEVER COMMITTED, so scanners will keep their images: %s\n", rule)
+		fmt.Fprintf(w, "Warning: Storage Commitment will never succeed for %s. Scanners will keep these images.\n", rule)
 	}
 }
 
@@ -101,7 +101,7 @@ func printSurvivePolicy(w io.Writer, p safety.SurvivePolicy) {
 	}
 	t.row("all others", " ", " ", ring)
 	if p.Configured != "" {
-		t.row("all others, sealed by this node", " ", " ", string(p.Configured)+" (its configuration)")
+		t.row("all others, sealed by this node", " ", " ", string(p.Configured)+" (from this node's configuration)")
 	}
 }
 

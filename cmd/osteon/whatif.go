@@ -39,7 +39,7 @@ func parseDown(words []string, kinds ...string) (map[string][]string, error) {
 		kind, name, _ := strings.Cut(word, "=")
 		kind, name = strings.ToLower(parse.Trim(kind)), parse.Trim(name)
 		if name == "" || !slices.Contains(kinds, kind) {
-			return nil, fmt.Errorf("%w: %q: want %s=NAME", term.ErrUsage, word, strings.Join(kinds, "=NAME or "))
+			return nil, fmt.Errorf("%w: cannot read %q; write %s=NAME", term.ErrUsage, word, strings.Join(kinds, "=NAME or "))
 		}
 		down[kind] = append(down[kind], name)
 	}
@@ -68,12 +68,12 @@ func printWhatIf(w io.Writer, r safety.WhatIfReport) {
 	}
 	fmt.Fprintf(w, "stores      %s\n", storesPhrase[r.Stores])
 	fmt.Fprintf(w, "commitment  %s\n", choose(r.Commits, "succeeds", "waits until nodes are back"))
-	fmt.Fprintf(w, "quorum      %s\n", choose(r.Quorum, "kept", "lost: nothing is sealed or decided"))
-	fmt.Fprintln(w, "\nfrom there on")
+	fmt.Fprintf(w, "quorum      %s\n", choose(r.Quorum, "kept", "lost: studies are not sealed and settings cannot change"))
+	fmt.Fprintln(w, "\nDuring that outage:")
 	printSurvival(w, r.Survives)
 	for i, step := range r.First {
 		if i == 0 {
-			fmt.Fprintln(w, "\ndo first")
+			fmt.Fprintln(w, "\nBefore the outage:")
 		}
 		fmt.Fprintf(w, "%d. %s\n", i+1, step)
 	}

@@ -93,7 +93,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 		return dimse.ReasonClassNotSupported, "", "", nil
 	}
 	if status.IsNotFound(err) && s.patient {
-		return 0, "", "not known to the ring yet", nil
+		return 0, "", "not in the catalog yet", nil
 	}
 	if status.IsNotFound(err) {
 		return dimse.ReasonNoSuchInstance, "", "", nil
@@ -115,7 +115,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 		case disputed && s.late:
 			return dimse.ReasonProcessingFailure, "", "", nil
 		case disputed:
-			return 0, "", "other content came under the same UID, and quality control has to decide: osteon qc list", nil
+			return 0, "", "different objects have the same UID; choose one (see osteon qc list)", nil
 		}
 	}
 	if l.State != catalog.VersionSealed {
@@ -129,7 +129,7 @@ func (s *assessor) instance(ctx context.Context, ref dimse.Reference) (reason ui
 		return 0, study, pack.why, err
 	}
 	if digest, listed := pack.digests[l.Instance.Version]; !listed || digest != l.Instance.Digest {
-		s.service.cfg.Log.Error("pack and catalog disagree over an instance; it is not committed", "pack", l.Pack, "version", l.Instance.Version)
+		s.service.cfg.Log.Error("instance not committed: its checksum differs between the pack and the catalog", "pack", l.Pack, "version", l.Instance.Version)
 		return dimse.ReasonProcessingFailure, "", "", nil
 	}
 	return 0, "", "", nil
@@ -178,7 +178,10 @@ func (s *assessor) pack(ctx context.Context, id place.PackID) (*assessedPack, er
 	survives := place.Survives(p.Geometry, s.lost.Strike(p.Placement), func(n place.NodeID) bool { return s.live[n] })
 	if !survives.Meets(s.floor) && !plant.Is(plant.CommittedBelowFloor) {
 		out.weak = true
-		out.why = fmt.Sprintf("sealed, but with the nodes that are up it survives %s, and has to survive %s", survives.Phrase(), s.floor.Phrase())
+		out.why = fmt.Sprintf("sealed, but would not survive %s now", s.floor.Phrase())
+		if survives == place.SurviveLost {
+			out.why = "sealed, but unreadable until nodes or disks return"
+		}
 		return out, nil
 	}
 	out.digests, err = s.service.sealedDigests(ctx, id)

@@ -197,7 +197,7 @@ func (s *Service) reportAll(ctx context.Context, ae string, ready []*commitment,
 				c.result, c.look = nil, s.cfg.Now().Add(notify.Backoff(c.refused))
 				continue
 			}
-			s.cfg.Log.Warn("the AE does not want the report of a commitment it asked for; given up", "ae", ae, "status", refused.Status)
+			s.cfg.Log.Warn("Storage Commitment report dropped: the AE refused it repeatedly", "ae", ae, "status", refused.Status)
 		case err != nil:
 			return told, err
 		}
@@ -224,7 +224,7 @@ func (s *Service) reportDirectly(ctx context.Context, c *commitment) bool {
 // callForCommitment opens an association on which this side is the SCP.
 func (s *Service) callForCommitment(ctx context.Context, ae, calling string) (*dimse.Client, error) {
 	if s.cfg.Call == nil {
-		return nil, errors.New("this node calls nobody")
+		return nil, errors.New("this node cannot open outgoing associations")
 	}
 	client, err := s.cfg.Call(ctx, notify.Call{
 		Title: ae, Calling: calling, Commitment: true,

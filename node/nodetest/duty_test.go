@@ -85,7 +85,7 @@ func TestDrainedNodeIsNotMissed(t *testing.T) {
 			s.wantReadable("b1", o)
 		}
 		for _, act := range []string{"cordon", "drain"} {
-			if r, err := s.change("a1", "b1", act, safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "data survive no loss") {
+			if r, err := s.change("a1", "b1", act, safety.DutyRequest{}); err == nil || r.Done || !strings.Contains(err.Error(), "new studies have no redundancy") {
 				t.Errorf("%s of the last other site: %+v, %v; want it refused without force", act, r, err)
 			}
 		}

@@ -45,7 +45,7 @@ func (c *census) fits(nodes []place.Node) bool {
 }
 
 // errMany ends a count that somebody waits for.
-var errMany = errors.New("too much is stored to be counted now")
+var errMany = errors.New("the archive is too large to count during a request")
 
 // count walks over what is stored, every pack by its shards and unsealed versions by their holders. Errors: errMany when that is more than most.
 func (as *Assessor) count(ctx context.Context, most int64) (*census, error) {
@@ -171,7 +171,7 @@ func (as *Assessor) Register(reg prometheus.Registerer) {
 		"commitment": func() float64 { return strength(ring().Commitment) },
 		"quorum":     func() float64 { return strength(ring().Quorum) },
 	} {
-		gauge("osteon_ring_survives", "What the ring survives now: -1 something is out of reach or does not go on, 0 nothing, 1 a node, 2 a site, 3 a site and a node, 4 two sites.",
+		gauge("osteon_ring_survives", "The largest loss that the ring survives now: -1 already unreadable or stopped, 0 none, 1 a node, 2 a site, 3 a site and a node, 4 two sites.",
 			prometheus.Labels{"of": of}, value)
 	}
 	for _, g := range usageGauges {
@@ -180,7 +180,7 @@ func (as *Assessor) Register(reg prometheus.Registerer) {
 		})
 	}
 	for _, class := range weakClasses {
-		gauge("osteon_archive_bytes", "Bytes of studies by what they survive now, in the whole ring.", prometheus.Labels{"survives": string(class)}, func() float64 {
+		gauge("osteon_archive_bytes", "Size of the ring's studies, by the largest loss that they survive now.", prometheus.Labels{"survives": string(class)}, func() float64 {
 			return as.figure(func(c *census) float64 { return float64(c.bytes[class]) })
 		})
 	}

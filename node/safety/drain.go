@@ -68,7 +68,7 @@ func (du *Duties) drain(ctx context.Context) error {
 	}
 	if held.Shards > 0 {
 		du.journal.Reinstate() // it may have got some since
-		return drainWait{fmt.Errorf("%d shards are to be moved", held.Shards)}
+		return drainWait{fmt.Errorf("shards left to move: %d", held.Shards)}
 	}
 	if plant.Is(plant.DrainedEarly) {
 		return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
@@ -82,7 +82,7 @@ func (du *Duties) drain(ctx context.Context) error {
 		return err
 	}
 	if left > 0 {
-		return drainWait{fmt.Errorf("%d instances of its journal are to be taken over by packs", left)}
+		return drainWait{fmt.Errorf("instances left to seal: %d", left)}
 	}
 	return du.member.Do(ctx, du.member.System(), catalog.SetDuty{Node: du.id.Node, Duty: catalog.DutyDrained})
 }
@@ -101,7 +101,7 @@ func (du *Duties) sealOwn(ctx context.Context) error {
 	for study := range studies {
 		sealing, cancel := context.WithTimeout(ctx, drainSeal)
 		if serr := du.seal(sealing, study); serr != nil {
-			err = fmt.Errorf("seal what its journal has: %w", serr)
+			err = fmt.Errorf("seal the studies in this node's journal: %w", serr)
 		}
 		cancel()
 	}

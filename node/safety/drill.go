@@ -103,7 +103,7 @@ func (dr *Driller) Drill(ctx context.Context, by catalog.Principal, req DrillReq
 
 func (dr *Driller) drill(ctx context.Context, by catalog.Principal, req DrillRequest, scheduled bool) (r DrillReport, err error) {
 	if req.Studies < 1 || req.Studies > drillStudiesMax {
-		return r, fmt.Errorf("%w: studies %d: want 1 to %d", config.ErrUsage, req.Studies, drillStudiesMax)
+		return r, fmt.Errorf("%w: a drill can read 1 to %d studies, not %d", config.ErrUsage, drillStudiesMax, req.Studies)
 	}
 	if len(req.Sites)+len(req.Nodes) == 0 {
 		if req, err = dr.nextDrill(ctx, req); err != nil {
@@ -238,7 +238,7 @@ func (dr *Driller) nextDrill(ctx context.Context, req DrillRequest) (DrillReques
 		names = append(names, "node="+m.Name)
 	}
 	if len(names) < 2 {
-		return req, fmt.Errorf("%w: one data node: nothing would be left without it", config.ErrUsage)
+		return req, fmt.Errorf("%w: a drill needs at least two data nodes; add a node first", config.ErrUsage)
 	}
 	if len(sites) > 1 {
 		names = names[:0]

@@ -51,7 +51,7 @@ func (dr *Driller) scheduledDrill(ctx context.Context) error {
 	defer cancel()
 	r, err := dr.drill(ctx, dr.member.System(), DrillRequest{Studies: dr.schedule.Studies}, true)
 	if err == nil && !r.Good {
-		dr.env.Log.Error("drill: studies cannot be read without a site: osteon drill show says which", "drill", r.ID, "studies", r.FailedStudies)
+		dr.env.Log.Error("drill found unreadable studies; run osteon drill show to list them", "drill", r.ID, "studies", r.FailedStudies)
 	}
 	return err
 }

@@ -73,10 +73,10 @@ type DurabilityGroup struct {
 }
 
 var notModelled = []string{
-	"faults of this or other software, which hit all sites at once",
-	"mistakes of admins, and attackers with an admin's keys: keep a copy off the ring",
-	"the loss of root keys: osteon key export",
-	"failures that come together: disks of one batch, one power supply, one network",
+	"software bugs that affect all sites at once",
+	"mistakes by admins, and attackers with admin rights (keep an off-ring copy)",
+	"lost root keys (back up the keys with osteon key export)",
+	"failures with a common cause, such as a batch of disks, a power supply or a network",
 }
 
 // rebuildRate is how fast the shards of a lost node would be made again, in bytes a second, if every node made them as fast as this one did; 0 when

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"osteon/erasure/place"
@@ -17,7 +16,9 @@ import (
 const (
 	// pauseDefault and pauseMax bound the maintenance of a site: one that nobody ends must not keep its shards from being repaired for ever.
 	pauseDefault = 8 * time.Hour
-	pauseMax     = 7 * 24 * time.Hour
+	pauseMax     = 7 * day
+
+	day = 24 * time.Hour
 )
 
 // DutyRequest asks for a change of a node or a site.
@@ -107,7 +108,7 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	then := slices.Clone(before)
 	at := slices.IndexFunc(then, func(p place.Node) bool { return p.ID == m.ID })
 	if at < 0 {
-		return r, fmt.Errorf("%w: node %s is not known here yet; try again", config.ErrRing, m.Name)
+		return r, fmt.Errorf("%w: node %s has only just joined; try again in a few seconds", config.ErrRing, m.Name)
 	}
 	now, live := du.topo.Duty(m.ID).Duty, then[at].Live
 	r = DutyResult{Node: m.Name, Site: m.Site, State: now.String()}
@@ -117,7 +118,8 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	case act == "restart-check":
 		then[at].Live = false
 	case !known:
-		return r, fmt.Errorf("%w: nodes have no action %.40q", config.ErrUsage, act)
+		return r, fmt.Errorf("%w: %.40q is not an action for a node; "+
+			"use cordon, uncordon, drain, remove, revoke or restart-check", config.ErrUsage, act)
 	case duty == catalog.DutyAll:
 		then[at].Cordoned, then[at].Draining = false, false
 	case duty == catalog.DutyCordoned:
@@ -141,7 +143,7 @@ func (du *Duties) ChangeNode(ctx context.Context, by catalog.Principal, name, ac
 	if duty == catalog.DutyCordoned || duty == catalog.DutyDraining {
 		before[at].Cordoned, before[at].Draining = false, false
 		if promise := du.policy.promise(); place.Check(before, promise) == nil && place.Check(then, promise) != nil {
-			r.Stops = append(r.Stops, fmt.Sprintf("data survive %s, and not %s as promised", du.assessor.newPacksSurvive(then).Phrase(), promise.Phrase()))
+			r.Stops = append(r.Stops, belowTarget(du.assessor.newPacksSurvive(then), promise))
 		}
 	}
 	if !known || req.DryRun || duty == now {
@@ -169,24 +171,33 @@ func (du *Duties) mayChange(m catalog.Node, duty catalog.Duty, live bool, now ca
 		return nil
 	}
 	if now == catalog.DutyRevoked && duty < now {
-		return fmt.Errorf("%w: node %s is revoked, and its certificate would be accepted again: osteon node remove %s has what it held made again; osteon node uncordon %s takes the revocation back",
-			config.ErrUsage, m.Name, m.Name, m.Name)
+		return fmt.Errorf("%w: node %s is revoked, and this change would let it back in.\n"+
+			"To remove it for good, run osteon node remove %[2]s.\n"+
+			"To trust it again, run osteon node uncordon %[2]s", config.ErrUsage, m.Name)
 	}
 	if m.ID == du.id.Node && duty > catalog.DutyDraining {
-		return fmt.Errorf("%w: this is node %s itself: ask another node of the ring, with its --dir", config.ErrUsage, m.Name)
+		return fmt.Errorf("%w: node %s cannot remove or revoke itself; "+
+			"run the command on another node", config.ErrUsage, m.Name)
 	}
 	if force {
 		return nil
 	}
 	if duty == catalog.DutyRemoved && live && (now != catalog.DutyDrained || r.Shards+r.Copies > 0) { // others may have given it something before they knew
-		return fmt.Errorf("node %s is up and holds %d shards and %d instances in its journal: osteon node drain %s moves them first, and osteon job list shows how far that is; --force removes it now, and the ring rebuilds them from the others", m.Name, r.Shards, r.Copies, m.Name)
+		return fmt.Errorf("node %s is running and is not drained: it holds %s and %s.\n"+
+			"Run osteon node drain %[1]s first, and follow the progress with osteon job list.\n"+
+			"To remove it now and rebuild its data from the other nodes, add --force",
+			m.Name, plural(r.Shards, "shard", "shards"),
+			plural(r.Copies, "unsealed instance", "unsealed instances"))
 	}
+	heading := fmt.Sprintf("the ring still needs node %s. Without it", m.Name)
 	if r.Lost > 0 {
-		all := append([]string{fmt.Sprintf("%d studies cannot be read whole any more, for good", r.Lost)}, r.Stops...)
-		return fmt.Errorf("without node %s %s: bring it back, or wait until repair is done; --force loses them", m.Name, strings.Join(all, ", and "))
+		lost := "images of " + plural(r.Lost, "study", "studies") + " are lost for good"
+		return refuse(heading, append([]string{lost}, r.Stops...),
+			"Bring the node back, or wait for the repair to finish. To accept the loss, add --force.")
 	}
 	if len(r.Stops) > 0 {
-		return fmt.Errorf("without node %s %s; add a node first, or bring back those that are down; --force does it all the same", m.Name, strings.Join(r.Stops, ", and "))
+		return refuse(heading, r.Stops,
+			"First add a node, or start any node that is down. To proceed anyway, add --force.")
 	}
 	return nil
 }
@@ -220,10 +231,10 @@ func (du *Duties) stops(nodes []place.Node, voters map[place.NodeID]bool, f Pref
 		}
 	}
 	if data == 0 || data == 1 && !du.assessor.ack.Single && len(DataNodes(nodes)) > 1 {
-		what = append(what, "stores stop, because fewer than two nodes that keep data are up")
+		what = append(what, "new images are refused, because too few data nodes are up")
 	}
 	if 2*votes <= len(voters) {
-		what = append(what, "nothing can be sealed or decided, because no majority of the votes is up")
+		what = append(what, "the quorum is lost, so sealing, Storage Commitment and admin changes stop")
 	}
 	if f.After.Data == place.SurviveLost && f.Now.Data != place.SurviveLost {
 		what = append(what, "some studies cannot be read")
@@ -236,8 +247,8 @@ func (du *Duties) committedEarlier(now, then []place.Node) []string {
 	if !du.policy.Floor(now).Meets(place.SurviveSite) || du.policy.Floor(then).Meets(place.SurviveSite) {
 		return nil
 	}
-	return []string{"Storage Commitment stops waiting for a second site: from then on scanners are told to delete images that only one site has " +
-		"(commit.floor: site in the configuration of every node that is left keeps that back until there is another site)"}
+	return []string{"scanners are told to delete images that only one site has " +
+		"(to make Storage Commitment wait instead, set commit.floor: site on every remaining node)"}
 }
 
 // ChangeSite assesses the maintenance of a site and then begins or ends it. act is pause or resume.
@@ -264,11 +275,13 @@ func (du *Duties) ChangeSite(ctx context.Context, by catalog.Principal, site pla
 	pause := time.Duration(req.For)
 	switch {
 	case !found:
-		return r, fmt.Errorf("%w: no node of the ring is at site %.80q; osteon node list names the sites", config.ErrNotFound, site)
+		return r, unknownSite(site)
 	case act != "pause" && act != "resume":
-		return r, fmt.Errorf("%w: sites have no action %.40q", config.ErrUsage, act)
-	case pause < 0 || pause > pauseMax:
-		return r, fmt.Errorf("%w: a pause of %s: want up to %s", config.ErrUsage, pause, pauseMax)
+		return r, fmt.Errorf("%w: %.40q is not an action for a site; use pause or resume", config.ErrUsage, act)
+	case pause < 0:
+		return r, fmt.Errorf("%w: the length of a pause must be positive, such as 8h", config.ErrUsage)
+	case pause > pauseMax:
+		return r, fmt.Errorf("%w: a pause can last at most %d days", config.ErrUsage, pauseMax/day)
 	case pause == 0:
 		pause = pauseDefault
 	}
@@ -282,10 +295,13 @@ func (du *Duties) ChangeSite(ctx context.Context, by catalog.Principal, site pla
 		r.Stops, r.Until = du.stops(then, du.member.Voters(), r.Preflight), &until
 		command.Until, command.Why = until, req.Why
 		if others := du.pausedBesides(site); len(others) > 0 && !req.Force && !req.DryRun {
-			return r, fmt.Errorf("site %s is under maintenance already: osteon site resume %s first; --force pauses both", others[0], others[0])
+			return r, fmt.Errorf("site %s is already paused; run osteon site resume %[1]s first, "+
+				"or add --force to pause both sites", others[0])
 		}
 		if len(r.Stops) > 0 && !req.Force && !req.DryRun {
-			return r, fmt.Errorf("while site %s is away %s; bring back what is down, or add a node or a witness at a third site; --force does it all the same", site, strings.Join(r.Stops, ", and "))
+			return r, refuse(fmt.Sprintf("the ring still needs site %s. Without it", site), r.Stops,
+				"First start any node that is down, or add nodes at another site.\n"+
+					"To proceed anyway, add --force.")
 		}
 	}
 	if req.DryRun {
@@ -300,6 +316,11 @@ func (du *Duties) ChangeSite(ctx context.Context, by catalog.Principal, site pla
 	}
 	du.env.Log.Info("site changed by an admin", "site", site, "state", r.State, "forced", req.Force)
 	return r, nil
+}
+
+func unknownSite(site place.SiteID) error {
+	return fmt.Errorf("%w: the ring has no site %.80q; osteon node list shows the sites",
+		config.ErrNotFound, site)
 }
 
 func (du *Duties) siteOf(id place.NodeID) place.SiteID {

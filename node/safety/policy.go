@@ -98,7 +98,7 @@ func (pol *Policy) ReadRetention(ctx context.Context) ([]curate.RetentionRule, e
 func (pol *Policy) Retention() []curate.RetentionRule {
 	rules, err := pol.ReadRetention(context.Background())
 	if err != nil {
-		pol.env.Log.Error("read retention rules; nothing expires", "err", err)
+		pol.env.Log.Error("retention rules are unreadable, so no study expires", "err", err)
 		return nil
 	}
 	return rules

@@ -56,8 +56,9 @@ func uncommitted(nodes []place.Node, floor place.Survive, rules []setting.Surviv
 			continue
 		}
 		if plan, err := place.Choose(nodes, r.Survive, []byte("rule")); err == nil && !plan.Survives.Meets(floor) {
-			list = append(list, fmt.Sprintf("modality %s, AE %s, site %s: survives %s, and Storage Commitment wants %s (commit.floor)",
-				cmp.Or(r.Modality, "any"), cmp.Or(r.AE, "any"), cmp.Or(r.Site, "any"), plan.Survives.Phrase(), floor.Phrase()))
+			list = append(list, fmt.Sprintf("modality %s, AE %s, site %s: these studies %s, "+
+				"but commit.floor requires that they survive %s",
+				cmp.Or(r.Modality, "any"), cmp.Or(r.AE, "any"), cmp.Or(r.Site, "any"), protection(plan.Survives), floor.Phrase()))
 		}
 	}
 	return list
@@ -86,7 +87,7 @@ func (pol *Policy) ReadRules(ctx context.Context) ([]setting.SurviveRule, error)
 func (pol *Policy) Rules() []setting.SurviveRule {
 	rules, err := pol.ReadRules(context.Background())
 	if err != nil {
-		pol.env.Log.Error("read what classes of studies shall survive; the ring's setting counts", "err", err)
+		pol.env.Log.Error("survive rules are unreadable, so the ring's default level applies", "err", err)
 	}
 	return rules
 }
@@ -103,9 +104,9 @@ func (pol *Policy) Set(ctx context.Context, by catalog.Principal, rule setting.S
 		return err
 	}
 	if err := pol.member.Do(ctx, by, commands...); err != nil {
-		return fmt.Errorf("record what is to be survived: %w", err)
+		return fmt.Errorf("save the survive rule: %w", err)
 	}
-	pol.env.Log.Info("survive set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
+	pol.env.Log.Info("survive rule set", "survive", string(rule.Survive), "modality", rule.Modality, "ae", rule.AE, "site", string(rule.Site))
 	return nil
 }
 
@@ -120,7 +121,7 @@ func cleanSurviveRule(nodes []place.Node, rule setting.SurviveRule) (_ setting.S
 // CheckAE returns an error for a title that no device can have, or that looks like a list.
 func (pol *Policy) CheckAE(title string) error {
 	if title != parse.Trim(title) || len(title) > catalog.MaxTitleBytes {
-		return fmt.Errorf("%+.40q is not an AE title: want up to 16 characters, without spaces around them", title)
+		return fmt.Errorf("%+.40q is not an AE title: use at most 16 characters, without spaces around them", title)
 	}
 	if strings.ContainsAny(title, ",;") {
 		if !pol.registered(title) {
@@ -134,7 +135,7 @@ func (pol *Policy) CheckAE(title string) error {
 // modality of a list becomes a rule of its own, which older releases read too.
 func (pol *Policy) surviveSettings(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) (commands []catalog.Command, err error) {
 	if !rule.Survive.Valid() {
-		return nil, fmt.Errorf("%w: survive %.20q: want node, site, site+node, two-sites, none or auto", config.ErrUsage, rule.Survive)
+		return nil, fmt.Errorf("%w: %.20q is not a level; use node, site, site+node, two-sites, none or auto", config.ErrUsage, rule.Survive)
 	}
 	if err := pol.member.CatchUp(ctx); err != nil {
 		return nil, err
@@ -185,7 +186,7 @@ func replacesSurviveRule(rule, old setting.SurviveRule) bool {
 func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, rule setting.SurviveRule) ([]string, error) {
 	for _, field := range []string{rule.AE, string(rule.Site)} {
 		if len(field) > surviveRuleMax || strings.ContainsAny(field, "\\\x00") {
-			return nil, fmt.Errorf("%w: want up to %d characters and no backslash", config.ErrUsage, surviveRuleMax)
+			return nil, fmt.Errorf("%w: a rule's site or AE can have at most %d characters, and no backslash", config.ErrUsage, surviveRuleMax)
 		}
 	}
 	if err := pol.CheckAE(rule.AE); err != nil {
@@ -193,7 +194,7 @@ func (pol *Policy) checkSurviveRule(ctx context.Context, by catalog.Principal, r
 	}
 	nodes := pol.topo.Placed()
 	if rule.Site != "" && !slices.ContainsFunc(nodes, func(p place.Node) bool { return p.Site == rule.Site }) {
-		return nil, fmt.Errorf("%w: no data node is at site %s; osteon node list shows the sites", config.ErrUsage, rule.Site)
+		return nil, fmt.Errorf("%w: the ring has no site %q; osteon node list shows the sites", config.ErrUsage, rule.Site)
 	}
 	codes, err := typed.RuleModalities(ctx, pol.cat, by, rule.Modality)
 	if err != nil {

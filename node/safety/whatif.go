@@ -84,7 +84,8 @@ func (as *Assessor) pickDisks(ctx context.Context, names []string) (place.LostDi
 	for _, name := range names {
 		id, ok := known[name]
 		if !ok {
-			return nil, fmt.Errorf("%w: no disk %.80q: want an ID, or the path of one of this node, as osteon disk list has them", config.ErrUsage, name)
+			return nil, fmt.Errorf("%w: there is no disk %.80q; give a disk's ID, "+
+				"or its path if it is on this node (see osteon disk list)", config.ErrUsage, name)
 		}
 		picked[id] = true
 	}
@@ -106,7 +107,7 @@ func pick(nodes []place.Node, sites, names []string) (func(place.Node) bool, err
 			return nil
 		}
 		slices.Sort(known)
-		return fmt.Errorf("%w: no %s %.40q: the ring has %s", config.ErrUsage, kind, name, strings.Join(slices.Compact(known), ", "))
+		return fmt.Errorf("%w: there is no %s %.40q; the ring has %s", config.ErrUsage, kind, name, strings.Join(slices.Compact(known), ", "))
 	}
 	var errs []error
 	for _, s := range sites {
@@ -268,22 +269,24 @@ func advise(r *WhatIfReport, unsealed int) []string {
 	add := func(format string, args ...any) { first = append(first, fmt.Sprintf(format, args...)) }
 	missing := r.Unreadable.Instances > 0 || !r.Quorum || r.Stores == storesRefused || !r.Commits
 	if missing && len(r.DownAlready) > 0 {
-		add("bring back %s: down already", strings.Join(r.DownAlready, ", "))
+		add("start the nodes that are already down: %s", strings.Join(r.DownAlready, ", "))
 	}
 	if unsealed > 0 {
-		add("wait until %d instances are sealed, or seal their studies now: osteon study seal UID", unsealed)
+		add("wait for the ring to seal %s, or run osteon study seal UID",
+			plural(unsealed, "instance", "instances"))
 	}
 	if r.Unreadable.Instances > unsealed {
-		add("leave these nodes up until the packs of %d studies have been repaired or sealed anew: osteon survive lists the weakest", r.Unreadable.Studies)
+		add("keep these nodes up until the ring has repaired or resealed %s (see osteon survive)",
+			plural(r.Unreadable.Studies, "study", "studies"))
 	}
 	if !r.Quorum {
-		add("add a node at another site, which may be a witness that only votes: without a majority of the votes nothing is sealed or decided")
+		add("add a node or a witness at another site to keep the quorum")
 	}
 	if r.Stores == storesRefused {
-		add("add a data node, or let scanners keep their images meanwhile: there would be no place for a second copy")
+		add("add a data node; otherwise new images are refused, and scanners must keep them")
 	}
 	if r.Quorum && !r.Commits {
-		add("expect scanners to keep their images: Storage Commitment waits until more sites are back")
+		add("check that scanners have space to keep their images while Storage Commitment waits")
 	}
 	return first
 }
