@@ -259,7 +259,8 @@ crashpoints: # kill nodes at STATES points a scenario of their disks' changes an
 
 .PHONY: golden
 golden: ## refresh golden files; review the difference as behaviour
-	$(GO) test ./... -run Golden -update
+	$(GO) test $$(git grep -l 'flag.Bool("update"' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||' | sort -u) \
+		-run 'Golden|TestConformanceStatement|TestEveryBehaviourHasANamedTest' -update
 
 .PHONY: pixels
 pixels: # every frame of every file of the corpus beside the repository against DCMTK, GDCM and OpenJPEG, listed

@@ -29,7 +29,7 @@ import (
 	"osteon/node/member"
 )
 
-// Exit codes (design §7).
+// Exit codes, as docs/command-line.md lists them.
 const (
 	exitOK       = 0
 	exitFailed   = 1

@@ -26,7 +26,7 @@ introduction: |
 sections:
   general: Top-level settings.
   dimse: The listeners for classic DICOM (C-STORE, C-FIND and so on). See also [access control](guide/access-control.md).
-  http: The listener for DICOMweb, `/healthz`, `/readyz` and `/metrics`.
+  http: The listener for DICOMweb, FHIR, the console, the admin API, shared links, `/healthz`, `/readyz` and `/metrics`.
   share: Where [shared links](guide/sharing.md) are served. The HTTP port serves them too.
   hl7: The listeners for [HL7 v2](guide/hl7.md) over MLLP. Only registered senders are accepted.
   link: The connections between nodes.
