@@ -38,7 +38,10 @@ func (n *Node) openArchive(destroyed uint32) (err error) {
 		Tenure: m.Tenure(), Following: m.Following,
 
 		Survive: n.policy.Survive, SurviveRules: n.policy.Rules, Retention: n.policy.Retention,
-		CommitFloor: func() place.Survive { return n.policy.Floor(m.Topology().Placed()) },
+		CommitFloor: func() place.Survive {
+			floor, _ := n.policy.CurrentFloor(m.Topology().Placed())
+			return floor
+		},
 
 		AETitle: n.cfg.DIMSE.AET, LocalTime: n.localTime,
 		Call: func(ctx context.Context, c notify.Call) (*dimse.Client, error) {

@@ -385,6 +385,11 @@ var examples = map[string][]example{
 	"mpps show": {
 		{"Show one report; take the UID from osteon mpps list.", "osteon mpps show 2.25.7654321"},
 	},
+	"commitment floor": {
+		{"See what Storage Commitment requires now.", "osteon commitment floor"},
+		{"Commit images that only one site has, for eight hours.", `osteon commitment floor node --for 8h --reason "site b is down"`},
+		{"Return to the normal floor early.", "osteon commitment floor normal"},
+	},
 	"commitment list": {
 		{"See why a scanner still waits for its confirmation.", "osteon commitment list"},
 	},
@@ -508,6 +513,10 @@ var examples = map[string][]example{
 	},
 	"site pause": {
 		{"Announce four hours of maintenance at site b.", `osteon site pause b --for 4h --reason "power work"`},
+	},
+	"site majority": {
+		{"Show the votes of each site.", "osteon site majority"},
+		{"Let site b keep the quorum when the other site is lost.", "osteon site majority b"},
 	},
 	"site resume": {
 		{"End the maintenance of site b.", "osteon site resume b"},

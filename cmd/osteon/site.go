@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
+	"osteon/cmd/osteon/term"
 	"osteon/erasure/place"
 	"osteon/node/admin"
 	"osteon/node/config"
@@ -15,7 +18,36 @@ import (
 type siteCmd struct {
 	Pause    sitePauseCmd    `cmd:"" help:"Start maintenance before you power off a site. No new data is placed there, and its data is not rebuilt elsewhere."`
 	Resume   siteResumeCmd   `cmd:"" help:"End the maintenance of a site."`
+	Majority siteMajorityCmd `cmd:"" help:"Show or choose which of two sites has most votes. That site keeps the quorum when the other is lost."`
 	Timezone siteTimezoneCmd `cmd:"" help:"Show or set the time zone to assume when a site's scanners send dates and times without one."`
+}
+
+type siteMajorityCmd struct {
+	Site  place.SiteID `arg:"" optional:"" help:"Name of the site that gets most votes. Omit it to show the votes."`
+	Clear bool         `help:"Forget the choice, and let the ring place the votes."`
+}
+
+func (c siteMajorityCmd) Run(ctx context.Context, g *Globals, client *admin.Client) (err error) {
+	var m safety.Majority
+	switch {
+	case c.Clear && c.Site != "":
+		err = fmt.Errorf("%w: give a site or --clear, not both", term.ErrUsage)
+	case c.Clear || c.Site != "":
+		m, err = client.ChooseMajority(ctx, c.Site)
+	default:
+		m, err = client.Majority(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return g.print(m, func(w io.Writer) {
+		t := newTable(w, "SITE", "VOTES", "MAJORITY", "CHOSEN")
+		for _, site := range slices.Sorted(maps.Keys(m.Votes)) {
+			t.row(site, m.Votes[site], choose(site == m.Site, "yes", "no"), choose(site == m.Chosen, "yes", "no"))
+		}
+		t.flush()
+		printAdvice(w, m.Advice)
+	})
 }
 
 type siteTimezoneCmd struct {

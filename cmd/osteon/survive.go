@@ -38,6 +38,9 @@ func printSurvive(w io.Writer, r safety.SurviveReport) {
 	if len(r.Down) > 0 {
 		fmt.Fprintf(w, "down        %s\n", strings.Join(r.Down, ", "))
 	}
+	for _, a := range r.Advice {
+		printAdvice(w, &a)
+	}
 	if len(r.Stored) > 0 {
 		fmt.Fprintln(w)
 		t := newTable(w, "STORED DATA", "PACKS", "NOT SEALED YET", "INSTANCES", "SIZE")
@@ -53,6 +56,17 @@ func printSurvive(w io.Writer, r safety.SurviveReport) {
 			t.row(s.Study, survivalText(s.Survives, outOfReach), s.Stored, s.Away)
 		}
 		t.flush()
+	}
+}
+
+// printAdvice prints a weakness, if there is one, and each sentence of its remedy on a line.
+func printAdvice(w io.Writer, a *safety.Advice) {
+	if a == nil {
+		return
+	}
+	fmt.Fprintf(w, "note        %s\n", a.Found)
+	for sentence := range strings.SplitAfterSeq(a.Remedy, ". ") {
+		fmt.Fprintf(w, "            %s\n", strings.TrimSpace(sentence))
 	}
 }
 

@@ -50,3 +50,17 @@ func TestWordsForWhatIsSurvived(t *testing.T) {
 func everywhere(text string) map[string]string {
 	return map[string]string{"data": text, "stores": text, "commitment": text, "quorum": text}
 }
+
+func TestSafetyMessagesOfASingleNode(t *testing.T) {
+	t.Parallel()
+	c := newEmptyClinic(t)
+	c.says("survive", "target new studies are stored without redundancy")
+	c.refuses("node|drain|a1", "\n  - no node is left to hold new studies\nFirst add a node")
+	c.refuses("site|pause|a|--for=9000h", "at most 7 days")
+	c.says("site majority A", "a 1 yes yes")
+	c.says("site majority --clear", "a 1 yes no")
+	c.refuses("site|majority|a|--clear", "not both")
+	c.says("commitment floor Normal", "floor none")
+	c.refuses("commitment|floor|--for=1h", "lower level")
+	c.refuses("commitment|floor|none|--for=1h", "--reason")
+}

@@ -72,6 +72,7 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) map[string][]*commitment {
 	ready := map[string][]*commitment{}
 	now, sealed := s.cfg.Now(), s.commitments.takeSealed()
+	floor := s.Floor()
 	var owned []string
 	failures := map[string]error{} // by AE
 	for id, c := range open {
@@ -85,7 +86,8 @@ func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 		if s.cfg.Tasks.IsRunning(commitmentErrand(c.AE)) { // its requests are in other hands
 			continue
 		}
-		if c.result == nil && (!now.Before(c.look) || sealed && c.refused == 0) { // a result is looked at again when it can be told
+		changed := sealed || c.floor != floor
+		if c.result == nil && (!now.Before(c.look) || changed && c.refused == 0) { // a result is looked at again when it can be told
 			s.lookAt(ctx, c, open)
 		}
 		failures[c.AE] = cmp.Or(failures[c.AE], c.err)
@@ -109,7 +111,7 @@ func (s *Service) decided(ctx context.Context, open map[[16]byte]*commitment) ma
 func (s *Service) lookAt(ctx context.Context, c *commitment, open map[[16]byte]*commitment) {
 	now := s.cfg.Now()
 	c.pause = min(max(2*c.pause, commitmentLookMin), commitmentLookMax)
-	c.look, c.err = now.Add(c.pause), nil
+	c.look, c.err, c.floor = now.Add(c.pause), nil, s.Floor()
 	if c.result = duplicate(c, open); c.result != nil {
 		return
 	}
@@ -171,7 +173,7 @@ func (s *Service) reportAll(ctx context.Context, ae string, ready []*commitment,
 		}
 	}()
 	for _, c := range ready {
-		if !s.cfg.Now().Before(c.look) {
+		if !s.cfg.Now().Before(c.look) || c.floor != s.Floor() {
 			if s.lookAt(ctx, c, open); c.result == nil {
 				continue
 			}
@@ -280,6 +282,11 @@ func (s *Service) List(ctx context.Context) ([]OpenRequest, error) {
 		}
 		list = append(list, one)
 	}
+	waiting, err := s.journalled(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list = append(list, waiting...)
 	slices.SortFunc(list, func(x, y OpenRequest) int {
 		return cmp.Or(x.At.Compare(y.At), strings.Compare(x.Transaction, y.Transaction))
 	})

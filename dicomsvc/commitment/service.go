@@ -91,7 +91,8 @@ type commitment struct {
 	pause   time.Duration // the last time between two looks
 	refused int           // how often the peer did not want the report
 	result  *dimse.CommitmentResult
-	err     error // of the last assessment
+	err     error         // of the last assessment
+	floor   place.Survive // that the last assessment used
 }
 
 func (c *commitments) init() {

@@ -18,6 +18,7 @@ type safetyAPI struct {
 	assessor *safety.Assessor
 	policy   *safety.Policy
 	driller  *safety.Driller
+	duties   *safety.Duties
 }
 
 func (h *safetyAPI) survive(c call) (safety.SurviveReport, error) {

@@ -131,7 +131,7 @@ func New(cfg Config) *Server {
 		},
 		copies: &replicaAPI{replicas: cfg.Replicas, recorder: cfg.Recorder},
 		trail:  &trailAPI{member: m, store: cfg.AuditStore, recorder: cfg.Recorder, now: env.Now},
-		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller},
+		safe:   &safetyAPI{member: m, assessor: cfg.Assessor, policy: cfg.Policy, driller: cfg.Driller, duties: cfg.Duties},
 		study: &studyAPI{
 			member: m, cat: m.Catalog(), health: cfg.Health, backlog: cfg.Backlog, query: cfg.Query,
 			sealer: cfg.Sealer, warmer: cfg.Warmer,

@@ -144,6 +144,14 @@ func table(h handlers) []Route {
 			answerTo(ruleBytesMax, h.safe.previewRule)},
 		{"POST", "/v1/count/survive", access.Observe, "Count the studies of a survive rule.",
 			answerTo(ruleBytesMax, h.safe.countRule)},
+		{"GET", "/v1/majority", access.Observe, "Show how the votes are spread over the sites.", answer(h.safe.majority)},
+		{"PUT", "/v1/majority", access.Operate, "Choose which of two sites has the majority of the votes.",
+			answerTo(ringBytesMax, h.safe.chooseMajority)},
+		{"GET", "/v1/commitments/floor", access.Observe, "Show the floor of Storage Commitment.", answer(h.safe.floor)},
+		{"PUT", "/v1/commitments/floor", access.Admin, "Lower the floor of Storage Commitment for a period.",
+			answerTo(requestBytesMax, h.safe.lowerFloor)},
+		{"DELETE", "/v1/commitments/floor", access.Operate, "Return to the normal floor of Storage Commitment.",
+			answer(h.safe.resetFloor)},
 
 		// Studies and patients. Filters have their own routes, because an older node would ignore them
 		// on GET /v1/studies and answer with the studies of other patients.

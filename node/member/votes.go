@@ -151,7 +151,7 @@ func (v *votes) wantedVoters(servers []ring.Server, deadSince map[place.NodeID]t
 		since, dead := deadSince[nodes[i].ID]
 		nodes[i].Live = !dead || v.m.env.Now().Sub(since) < voterGrace
 	}
-	return WantedVotes(nodes, current), current
+	return v.m.PlanVotes(nodes, current), current
 }
 
 // WantedVotes returns the nodes that should vote. Cordoned nodes vote as before. A draining node

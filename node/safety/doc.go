@@ -6,7 +6,7 @@
 //   - An [Assessor] compares the catalog's placements with the live nodes: survive, whatif,
 //     durability, and the preflight of a change.
 //   - A [Driller] reads real studies without a site, and records a signed report.
-//   - [Duties] cordons, drains and removes nodes, and pauses sites.
+//   - [Duties] cordons, drains and removes nodes, pauses sites, and moves the majority of votes.
 //
 // All four are safe for concurrent use and hold no lock. Their state is in the catalog, except for
 // the Assessor's last count of the archive, which is replaced as a whole. A change is proposed with

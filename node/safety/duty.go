@@ -8,7 +8,6 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/node/config"
-	"osteon/node/member"
 	"osteon/node/typed"
 	"osteon/raft/catalog"
 )
@@ -211,7 +210,7 @@ func (du *Duties) votersAmong(nodes []place.Node) map[place.NodeID]bool {
 		}
 	}
 	voters := map[place.NodeID]bool{}
-	for _, id := range member.WantedVotes(nodes, current) {
+	for _, id := range du.member.PlanVotes(nodes, current) {
 		if slices.Contains(current, id) || slices.ContainsFunc(nodes, func(m place.Node) bool { return m.ID == id && m.Live }) {
 			voters[id] = true
 		}
@@ -300,8 +299,7 @@ func (du *Duties) ChangeSite(ctx context.Context, by catalog.Principal, site pla
 		}
 		if len(r.Stops) > 0 && !req.Force && !req.DryRun {
 			return r, refuse(fmt.Sprintf("the ring still needs site %s. Without it", site), r.Stops,
-				"First start any node that is down, or add nodes at another site.\n"+
-					"To proceed anyway, add --force.")
+				du.pauseRemedy(site)+"\nTo proceed anyway, add --force.")
 		}
 	}
 	if req.DryRun {

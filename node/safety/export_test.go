@@ -18,3 +18,6 @@ func (as *Assessor) CountWithOtherNodes(data place.Survive) {
 	other.nodes, other.data = ringOf(3, 1), data
 	as.last.Store(&other)
 }
+
+// Policy returns the policy that the Assessor judges by.
+func (as *Assessor) Policy() *Policy { return as.policy }

@@ -60,6 +60,7 @@ func (pol *Policy) Wanted(nodes []place.Node) place.Survive {
 
 // Floor returns the level that a pack must survive before Storage Commitment reports its instances.
 // The default is a site if the ring has several, else a node if it has several, else nothing.
+// CurrentFloor also considers a temporary lowering.
 func (pol *Policy) Floor(nodes []place.Node) place.Survive {
 	if pol.floor != "" {
 		return pol.floor

@@ -102,9 +102,10 @@ func mirrorOf(nodes []place.Node, holders []place.NodeID) (p place.Placement) {
 // RingSurvival returns the losses that stores, commitment, the quorum and new packs survive with
 // the given nodes and voters.
 func (as *Assessor) RingSurvival(nodes []place.Node, voters map[place.NodeID]bool) Survival {
+	floor, _ := as.policy.CurrentFloor(nodes)
 	s := Survival{
 		Data:   as.newPacksSurvive(nodes),
-		Stores: storesSurvive(nodes, as.ack.Single), Commitment: commitmentSurvives(nodes, as.policy.Floor(nodes)),
+		Stores: storesSurvive(nodes, as.ack.Single), Commitment: commitmentSurvives(nodes, floor),
 		Quorum: quorumSurvives(nodes, voters),
 	}
 	if as.storesWith(nodes) == storesRefused {
@@ -114,7 +115,7 @@ func (as *Assessor) RingSurvival(nodes []place.Node, voters map[place.NodeID]boo
 		s.Quorum = place.SurviveLost
 	}
 	switch {
-	case !s.Data.Meets(as.policy.Floor(nodes)):
+	case !s.Data.Meets(floor):
 		s.Commitment = place.SurviveLost
 	case !s.Quorum.Meets(s.Commitment): // nothing is sealed without one
 		s.Commitment = s.Quorum

@@ -127,6 +127,8 @@ type SurviveReport struct {
 	Weakest []WeakStudy `json:"weakest"`
 	// Down are the nodes that do not answer.
 	Down []string `json:"down"`
+	// Advice lists weaknesses of the quorum and of Storage Commitment, with their remedies.
+	Advice []Advice `json:"advice,omitempty"`
 }
 
 // StoredClass is what survives the same losses.
@@ -164,6 +166,7 @@ func (as *Assessor) Survive(ctx context.Context, weakest int) (SurviveReport, er
 			r.Down = append(r.Down, m.Name)
 		}
 	}
+	r.Advice = as.advice()
 	wants := as.wants(ctx, r.Wanted)
 	classes := map[place.Survive]*StoredClass{}
 	weak := map[place.Survive][]WeakStudy{}

@@ -286,7 +286,8 @@ func advise(r *WhatIfReport, unsealed int) []string {
 		add("add a data node; otherwise new images are refused, and scanners must keep them")
 	}
 	if r.Quorum && !r.Commits {
-		add("check that scanners have space to keep their images while Storage Commitment waits")
+		add("check that scanners have space to keep their images while Storage Commitment waits, " +
+			"or see osteon commitment floor --help")
 	}
 	return first
 }

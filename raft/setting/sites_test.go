@@ -1,0 +1,18 @@
+package setting
+
+import (
+	"testing"
+	"time"
+
+	"osteon/erasure/place"
+)
+
+func TestStoredBytesOfTheMajorityAndTheFloor(t *testing.T) {
+	stores(t, Majority, "b", "site/majority", "b")
+	floor := LoweredFloor{
+		Version: 1, Level: place.SurviveNode, Until: time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC),
+		Ring: place.RingID{1}, RingEpoch: 2,
+	}
+	stores(t, CommitFloor, floor, "commit/floor", `{"version":1,"level":"node",`+
+		`"until":"2026-03-01T12:00:00Z","ring":"01000000000000000000000000000000","ring_epoch":2}`)
+}
