@@ -54,7 +54,8 @@ func newAlerts(n *Node) *alert.Service {
 
 // outageChecks are the checks that the loss of other nodes can make fail.
 var outageChecks = []string{
-	"ready", "stores", "unreadable data", "rebuild", "repair", "commitment requests", "jobs",
+	"ready", "stores", "unreadable data", "rebuild", "repair", "jobs",
+	"commitment", "commitment requests",
 }
 
 func faultsOf(nodes []health.NodeFindings) map[place.NodeID][]alert.Fault {

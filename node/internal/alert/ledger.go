@@ -67,19 +67,30 @@ type delivery struct {
 	Summarized time.Time `json:"summarized,omitzero"`
 }
 
-// merge keeps the later of each entry. If two sides of a partition have made the same revision, it
-// keeps the one that more receivers have.
+// later returns the later of two copies of an incident. If two sides of a partition have made the
+// same revision, it returns the one that more receivers have.
+func later(a, b incident) incident {
+	if a.sameChange(b) {
+		b.Notified = union(a.Notified, b.Notified)
+		return b
+	}
+	if cmp.Or(a.Revision-b.Revision, len(a.Notified)-len(b.Notified),
+		len(b.Parts)-len(a.Parts), a.Changed.Compare(b.Changed)) < 0 {
+		a, b = b, a
+	}
+	// A node that had missed some revisions may have had the last word with the receivers.
+	if len(b.Notified) > 0 && b.Changed.After(a.Changed) && a.isOpen() != b.isOpen() {
+		b.Revision = a.Revision + 1
+		return b
+	}
+	return a
+}
+
+// merge keeps the later of each entry.
 func (l *ledger) merge(other ledger) {
 	for key, theirs := range other.Incidents {
-		ours := l.Incidents[key]
-		switch {
-		case len(theirs.Faults) == 0:
-		case ours.sameChange(theirs):
-			theirs.Notified = union(ours.Notified, theirs.Notified)
-			l.Incidents[key] = theirs
-		case cmp.Or(theirs.Revision-ours.Revision, len(theirs.Notified)-len(ours.Notified),
-			len(ours.Parts)-len(theirs.Parts), theirs.Changed.Compare(ours.Changed)) > 0:
-			l.Incidents[key] = theirs
+		if theirs.Revision > 0 && len(theirs.Faults) > 0 {
+			l.Incidents[key] = later(l.Incidents[key], theirs)
 		}
 	}
 	for id, theirs := range other.Deliveries {

@@ -120,10 +120,13 @@ func (w *watch) update(l *ledger, key string, now time.Time, seen []string, faul
 	if in.isOpen() {
 		in.Faults = faults
 	}
-	if now.Sub(in.Changed) > flapWindow {
+	if now.Sub(in.Changed).Abs() > flapWindow {
 		in.Recent = 0
 	}
-	in.Revision, in.Recent, in.Changed, in.Notified = in.Revision+1, in.Recent+1, now, nil
+	if now.After(in.Changed) { // later relies on this order, also if a clock is wrong
+		in.Changed = now
+	}
+	in.Revision, in.Recent, in.Notified = in.Revision+1, in.Recent+1, nil
 	l.Incidents[key] = in
 	maps.DeleteFunc(w.sightings, func(id partID, _ sighting) bool { return id.key == key })
 	maps.DeleteFunc(w.absent, func(id partID, _ int) bool { return id.key == key })
