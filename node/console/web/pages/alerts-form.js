@@ -53,7 +53,7 @@ export function editWebhook(known) {
  * @param {string} kind
  * @param {Receiver | undefined} known
  * @param {Content} fields
- * @param {() => Partial<Schemas["alert.Request"]>} read
+ * @param {() => Partial<Schemas["alert.Request.Input"]>} read
  * @returns {Promise<boolean>}
  */
 async function edit(kind, known, fields, read) {

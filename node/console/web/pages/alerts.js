@@ -77,7 +77,7 @@ function stateBadge({ held, error, sent }) {
  * @returns {Promise<void>}
  */
 async function sendTest(name) {
-  const { via, error, warnings } = await post("/api/v1/alerts/{name}/test", undefined, { path: { name } });
+  const { via, error, warnings } = await post("/api/v1/alerts/{name}/test", null, { path: { name } });
   showDialog({
     title: `Test of ${name}`,
     content: [
