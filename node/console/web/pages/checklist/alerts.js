@@ -15,7 +15,7 @@ export const alerts = {
   isDone: (names) => names.length > 0,
   view: (names) => [
     h("p", null, names.length > 0
-      ? `Alerts go to ${list(names)}. Send a test message to be sure that they arrive.`
+      ? `Receivers: ${list(names)}. Send a test message to be sure that they arrive.`
       : "Have the ring send a mail or call a webhook when something fails, and again when it is over."),
     row(linkButton("Go to Alerts", href("/alerts"), { kind: names.length > 0 ? "" : "primary" })),
   ],

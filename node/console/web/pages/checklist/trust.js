@@ -2,7 +2,7 @@
 
 import { get } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { load } from "../../lib/load.js";
+import { live } from "../../lib/load.js";
 import { card, disclosure, facts, linkButton, note, row } from "../../lib/ui.js";
 
 /** @type {[string, string][]} */
@@ -20,14 +20,17 @@ const ways = [
  * @returns {HTMLElement} hidden if the node does not use a certificate of the ring's CA
  */
 export function trustCard(signal) {
-  const region = load(signal, (options) => get("/api/v1/setup/addresses", options), (node) => {
+  const region = live(signal, (options) => get("/api/v1/setup/addresses", options), (node) => {
     region.hidden = !node.ca_url;
     return node.ca_url && card({}, disclosure("Does your browser call this site unsafe? Trust the ring's certificate",
       h("p", null, "The ring has its own certificate authority (CA). Install its certificate on each computer ",
         "that opens the console, and restart the browser."),
+      h("p", null, "The certificate covers only the nodes that the ring has now. Add your nodes first, ",
+        "or install it again afterwards."),
       row(linkButton("Download the CA certificate", `.${new URL(node.ca_url, location.href).pathname}`, { icon: "download" })),
       facts([["SHA-256 fingerprint", h("span", { class: "mono" }, node.ca_fingerprint)], ...ways]),
-      note("Compare the certificate's fingerprint with the one that osteon setup printed. If they differ, do not trust it.")));
+      note("Compare the certificate's fingerprint with the one that osteon setup printed on the newest node. ",
+        "If they differ, do not trust it.")));
   });
   return region;
 }
