@@ -104,7 +104,7 @@ func TestF49HTTPVersions(t *testing.T) {
 			}
 		}
 	}
-	if e := n.servers.Refusals().Events(time.Time{}, ""); len(e) == 0 || !strings.Contains(e[len(e)-1].Why, "as many HTTP connections") {
+	if e := n.servers.Refusals().Events(time.Time{}, ""); len(e) == 0 || !strings.Contains(e[len(e)-1].Why, "this address has reached its limit") {
 		t.Errorf("events %+v", e)
 	}
 	began := time.Now()

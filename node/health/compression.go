@@ -63,7 +63,7 @@ func (rep *Reporter) compressionJob(ctx context.Context) (*Job, error) {
 // compressionWaits says why the job does not go on everywhere, or returns "".
 func (rep *Reporter) compressionWaits(run setting.CompressionJob) string {
 	if lost := rep.cfg.Repairer.Status().Awaited; lost > 0 {
-		return fmt.Sprintf("%d lost shards are rebuilt first: osteon repair", lost)
+		return fmt.Sprintf("%d lost shards are rebuilt first; see osteon repair", lost)
 	}
 	var waits []string
 	told := map[string]bool{}

@@ -63,7 +63,7 @@ func (rep *Reporter) examineFreeze(ctx context.Context, note noting) {
 // examineReplicas says whether the nodes' catalogs were the same when they were compared last.
 func (rep *Reporter) examineReplicas(note noting) {
 	if r, err := rep.member.Replicas(); err == nil && r.Nodes > 0 {
-		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+member.ReplicasRemedy+".", "%d compared at %s, %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
+		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+member.ReplicasRemedy+".", "the catalogs of %d nodes were compared at %s, and %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
 	}
 }
 
@@ -129,5 +129,5 @@ func (rep *Reporter) examineShards(note noting) {
 	}
 	note("shards", worse(s.Bad > 0, s.Waiting > 0),
 		"The node repairs damaged shards automatically while enough other shards are readable. Replace the disk if the number keeps growing.",
-		"%d checked since %s, %d damaged or missing, %d of them not repaired", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
+		"%d shards checked since %s, %d damaged or missing, %d of them not repaired", s.Checked, s.Started.Format(time.DateOnly), s.Bad, s.Waiting)
 }

@@ -34,7 +34,7 @@ func (rep *Reporter) deliveryMetrics(gauge func(name, help string, value func() 
 		}
 		return float64(studies), age.Seconds()
 	}
-	gauge("osteon_delivery_owed_studies", "Studies that AEs are still to be sent, or to take charge of.", func() float64 { count, _ := owed(); return count })
+	gauge("osteon_delivery_owed_studies", "Studies that wait to be sent to an AE, or for its Storage Commitment.", func() float64 { count, _ := owed(); return count })
 	gauge("osteon_delivery_oldest_seconds", "How long the oldest of them has waited.", func() float64 { _, oldest := owed(); return oldest })
 }
 
@@ -42,10 +42,10 @@ func (rep *Reporter) scrubMetrics(counter, gauge func(name, help string, value f
 	s := rep.cfg.Stats
 	counter("osteon_scrub_good_shards_total", "Shards of this node read again and found good.", func() float64 { return float64(s.ShardsRead.Load()) })
 	counter("osteon_scrub_bad_blocks_total", "Bad blocks found in shards of this node.", func() float64 { return float64(s.BadBlocks.Load()) })
-	counter("osteon_scrub_mended_shards_total", "Damaged or missing shards of this node written anew.", func() float64 { return float64(s.ShardsMended.Load()) })
+	counter("osteon_scrub_mended_shards_total", "Damaged or missing shards of this node that were rebuilt.", func() float64 { return float64(s.ShardsMended.Load()) })
 	counter("osteon_scrub_quarantined_shards_total", "Shards put into quarantine because the ring does not know them.", func() float64 { return float64(s.ShardsQuarantined.Load()) })
-	gauge("osteon_scrub_damaged_shards", "Damaged shards of this node that are not mended yet.", func() float64 { return float64(rep.cfg.Scrubber.Damaged()) })
-	gauge("osteon_scrub_oldest_seconds", "How long ago the shard that was not read for longest was read, at most.", func() float64 {
+	gauge("osteon_scrub_damaged_shards", "Damaged shards of this node that are not repaired yet.", func() float64 { return float64(rep.cfg.Scrubber.Damaged()) })
+	gauge("osteon_scrub_oldest_seconds", "The longest time since a shard of this node was checked.", func() float64 {
 		return rep.env.Now().Sub(rep.cfg.Scrubber.OldestRead()).Seconds()
 	})
 }
@@ -55,17 +55,17 @@ func (rep *Reporter) repairMetrics(counter, gauge func(name, help string, value 
 	show := func(value func(repair.Status) float64) func() float64 {
 		return func() float64 { return value(rep.cfg.Repairer.Status()) }
 	}
-	gauge("osteon_repair_waiting_shards", "Shards in the ring that wait to be made again elsewhere.", show(func(s repair.Status) float64 { return float64(s.Shards) }))
-	gauge("osteon_repair_waiting_bytes", "Bytes of these.", show(func(s repair.Status) float64 { return float64(s.Bytes) }))
+	gauge("osteon_repair_waiting_shards", "Shards in the ring that wait to be rebuilt on another node.", show(func(s repair.Status) float64 { return float64(s.Shards) }))
+	gauge("osteon_repair_waiting_bytes", "Bytes that wait to be rebuilt.", show(func(s repair.Status) float64 { return float64(s.Bytes) }))
 	gauge("osteon_repair_resting_shards", "Shards at nodes that are away and may come back.", show(func(s repair.Status) float64 { return float64(s.Resting) }))
 	gauge("osteon_repair_stuck_shards", "Shards that no node can take: there are too few.", show(func(s repair.Status) float64 { return float64(s.Stuck) }))
 	gauge("osteon_repair_urgent_packs", "Packs that the loss of one more node may make unreadable.", show(func(s repair.Status) float64 { return float64(s.Urgent) }))
 	gauge("osteon_repair_unreadable_packs", "Packs that cannot be read until a node comes back.", show(func(s repair.Status) float64 { return float64(s.Unreadable) }))
-	gauge("osteon_repair_rate_bytes", "Bytes a second at which this node makes shards while it does.", show(func(s repair.Status) float64 { return s.Rate }))
+	gauge("osteon_repair_rate_bytes", "Bytes a second at which this node rebuilds shards during a repair.", show(func(s repair.Status) float64 { return s.Rate }))
 	gauge("osteon_repair_paused", "1 while an admin has stopped repairs.", show(func(s repair.Status) float64 { return flag(s.Paused) }))
-	counter("osteon_repair_made_shards_total", "Shards that this node made.", show(func(s repair.Status) float64 { return float64(s.Made) }))
-	counter("osteon_repair_made_bytes_total", "Bytes of these.", show(func(s repair.Status) float64 { return float64(s.MadeBytes) }))
-	counter("osteon_repair_failed_shards_total", "Attempts to make a shard that failed.", show(func(s repair.Status) float64 { return float64(s.Failed) }))
+	counter("osteon_repair_made_shards_total", "Shards that this node rebuilt.", show(func(s repair.Status) float64 { return float64(s.Made) }))
+	counter("osteon_repair_made_bytes_total", "Bytes that this node rebuilt.", show(func(s repair.Status) float64 { return float64(s.MadeBytes) }))
+	counter("osteon_repair_failed_shards_total", "Failed attempts to rebuild a shard.", show(func(s repair.Status) float64 { return float64(s.Failed) }))
 	counter("osteon_repair_received_bytes_total", "Bytes that other sites sent for these shards.", func() float64 {
 		var sum int64
 		for _, n := range rep.cfg.Store.RebuildTraffic() {

@@ -92,11 +92,11 @@ func sealAnewJobs(s repair.Status, now time.Time) []Job {
 		return nil
 	}
 	j := Job{
-		Kind: "seal anew", What: "packs that survive less than they should until then", Since: s.WeakSince,
+		Kind: "seal anew", What: "packs that lack their full protection", Since: s.WeakSince,
 		Left: s.Weak, LeftBytes: s.WeakBytes, TotalBytes: s.MostWeakBytes,
 	}
 	if now.Before(s.AnewFrom) {
-		j.Waits = fmt.Sprintf("begins in %s if no node comes or goes", s.AnewFrom.Sub(now).Round(time.Second))
+		j.Waits = fmt.Sprintf("begins in %s unless a node joins, leaves or fails", s.AnewFrom.Sub(now).Round(time.Second))
 		return []Job{j}
 	}
 	worked := j
@@ -112,13 +112,13 @@ func sealAnewJobs(s repair.Status, now time.Time) []Job {
 func repairWaits(s repair.Status, kind, at string) string {
 	switch {
 	case s.Paused:
-		return "paused: osteon repair resume lets it go on"
+		return "repair is paused; run osteon repair resume"
 	case s.Stuck > 0 && s.Stuck+s.Unmendable == s.Shards && kind != "level":
-		return "no node can take what is left: add one, or room"
+		return "no node can take the remaining shards; add a node or a disk"
 	case s.Unmendable > 0 && s.Unmendable == s.Shards && kind != "level":
 		return waitsUnmendable
 	case s.Awaited > 0 && kind != "repair":
-		return fmt.Sprintf("%d lost shards are made again first, most of them at %s: osteon repair", s.Awaited, at)
+		return fmt.Sprintf("%d lost shards are rebuilt first, most of them at %s; see osteon repair", s.Awaited, at)
 	}
 	return ""
 }
@@ -184,7 +184,7 @@ func (rep *Reporter) ringRepair(ctx context.Context) repair.Status {
 	return s
 }
 
-const waitsUnmendable = "cannot be mended from what is reachable; tried again"
+const waitsUnmendable = "cannot be rebuilt from the reachable shards; bring back the missing nodes or disks"
 
 // repairJobs returns the repair that goes on, and apart from it what cannot be mended; what leaves nodes that drain is counted there too.
 func repairJobs(s repair.Status, now time.Time) (jobs []Job) {
@@ -207,7 +207,7 @@ func levelJobs(s repair.Status, now time.Time) []Job {
 	if s.Level == 0 {
 		return nil
 	}
-	j := Job{Kind: "level", What: "safe shards that emptier nodes take", Since: s.LevelSince, Left: s.Level, LeftBytes: s.LevelBytes, TotalBytes: s.MostLevelBytes}
+	j := Job{Kind: "level", What: "shards that move to nodes with more free space", Since: s.LevelSince, Left: s.Level, LeftBytes: s.LevelBytes, TotalBytes: s.MostLevelBytes}
 	j.estimate(now)
 	return []Job{j}
 }

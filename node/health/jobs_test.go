@@ -33,9 +33,9 @@ func TestJobIsEstimated(t *testing.T) {
 	}
 	for s, waits := range map[repair.Status]map[string]string{
 		{}: {"drain": "", "repair": ""}, {Shards: 2, Stuck: 1}: {"drain": "", "repair": ""},
-		{Shards: 2, Stuck: 2}: {"drain": "add one", "repair": "add one", "level": ""}, {Shards: 2, Paused: true}: {"drain": "resume", "repair": "resume"},
-		{Shards: 2, Unmendable: 1}: {"drain": "", "repair": ""}, {Shards: 2, Unmendable: 2}: {"drain": "cannot be mended", "level": ""},
-		{Shards: 3, Awaited: 2}: {"drain": "2 lost shards are made again first, most of them at b1", "retire": "at b1", "repair": ""},
+		{Shards: 2, Stuck: 2}: {"drain": "add a node", "repair": "add a node", "level": ""}, {Shards: 2, Paused: true}: {"drain": "resume", "repair": "resume"},
+		{Shards: 2, Unmendable: 1}: {"drain": "", "repair": ""}, {Shards: 2, Unmendable: 2}: {"drain": "cannot be rebuilt", "level": ""},
+		{Shards: 3, Awaited: 2}: {"drain": "2 lost shards are rebuilt first, most of them at b1", "retire": "at b1", "repair": ""},
 	} {
 		for kind, want := range waits {
 			if got := repairWaits(s, kind, "b1"); (got != "") != (want != "") || !strings.Contains(got, want) {
@@ -44,7 +44,7 @@ func TestJobIsEstimated(t *testing.T) {
 		}
 	}
 	weak := repair.Status{Weak: 3, WeakBytes: 600, MostWeakBytes: 1000, WeakSince: began, AnewFrom: began.Add(time.Minute)}
-	for after, want := range map[time.Duration]Job{30 * time.Second: {Waits: "begins in 30s if no node comes or goes"}, 160 * time.Second: {Rate: 4, Remaining: config.Duration(150 * time.Second)}} {
+	for after, want := range map[time.Duration]Job{30 * time.Second: {Waits: "begins in 30s unless a node joins, leaves or fails"}, 160 * time.Second: {Rate: 4, Remaining: config.Duration(150 * time.Second)}} {
 		jobs := sealAnewJobs(weak, began.Add(after))
 		if len(jobs) != 1 || jobs[0].Left != 3 || jobs[0].Rate != want.Rate || jobs[0].Remaining != want.Remaining || jobs[0].Waits != want.Waits {
 			t.Errorf("weak packs %s after they were found: %+v, want %+v", after, jobs, want)
@@ -60,11 +60,11 @@ func TestUnmendableIsNotForetold(t *testing.T) {
 	if len(jobs) != 2 || jobs[0].Left != 2 || jobs[0].LeftBytes != 400 || time.Duration(jobs[0].Remaining) != 100*time.Second {
 		t.Fatalf("one of three shards cannot be mended: %+v, want 1m40s for the two others", jobs)
 	}
-	if j := jobs[1]; j.Left != 1 || j.LeftBytes != 200 || j.Remaining != 0 || !strings.Contains(j.Waits, "cannot be mended") {
+	if j := jobs[1]; j.Left != 1 || j.LeftBytes != 200 || j.Remaining != 0 || !strings.Contains(j.Waits, "cannot be rebuilt") {
 		t.Errorf("the one that cannot be mended: %+v", j)
 	}
 	s.Shards, s.Bytes = 1, 200
-	if jobs = repairJobs(s, began.Add(time.Hour)); len(jobs) != 1 || jobs[0].Remaining != 0 || !strings.Contains(jobs[0].Waits, "cannot be mended") {
+	if jobs = repairJobs(s, began.Add(time.Hour)); len(jobs) != 1 || jobs[0].Remaining != 0 || !strings.Contains(jobs[0].Waits, "cannot be rebuilt") {
 		t.Errorf("nothing else is left: %+v", jobs)
 	}
 }

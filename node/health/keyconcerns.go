@@ -153,8 +153,8 @@ func (rep *Reporter) examinePackKeys(ctx context.Context, note noting) {
 	}
 	if closed > 0 {
 		note(check, HealthBad, "Run osteon doctor on the other nodes and compare. Keep all older backups and all copies of this node's directory: they may have the keys.",
-			"%d of %d cannot be decrypted, so new backups lack them; first error: %s", closed, packs, such)
+			"%d of %d pack keys cannot be decrypted, so new backups lack them; first error: %s", closed, packs, such)
 		return
 	}
-	note(check, HealthGood, "", "all %d can be decrypted", packs)
+	note(check, HealthGood, "", "all %d pack keys can be decrypted", packs)
 }

@@ -101,5 +101,5 @@ func examineClock(clocks []member.PeerClock, note noting) {
 	slices.SortFunc(clocks, func(a, b member.PeerClock) int { return cmp.Compare(a.Ahead, b.Ahead) })
 	middle := clocks[len(clocks)/2] // most clocks are right: if they all differ from this one, it is wrong
 	off := max(0, max(middle.Ahead, -middle.Ahead)-middle.RTT/2)
-	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "differs by %s from the other nodes", off.Round(time.Millisecond))
+	note("clock", worse(off > clockWarn, off > clockBad), "Synchronize this machine's clock with chrony or systemd-timesyncd.", "the clock differs by %s from those of the other nodes", off.Round(time.Millisecond))
 }

@@ -55,18 +55,18 @@ func (rep *Reporter) metrics() *prometheus.Registry {
 	rep.serverMetrics(counter, gauge)
 	if w := rep.cfg.Servers.Codecs().Workers; w != nil {
 		counter("osteon_codec_frames_total", "Frames of JPEG 2000 and HTJ2K decoded or encoded.", func() float64 { return float64(w.Stats().Frames.Load()) })
-		counter("osteon_codec_failed_workers_total", "Codec workers that crashed, took too long or talked nonsense, a frame each.", func() float64 { return float64(w.Stats().Failed.Load()) })
+		counter("osteon_codec_failed_workers_total", "Codec workers that crashed, took too long or gave a malformed answer. Each failed one frame.", func() float64 { return float64(w.Stats().Failed.Load()) })
 	}
 	gauge("osteon_archive_waiting_instances", "Instances held here that the catalog has not applied.", func() float64 { return float64(rep.cfg.Backlog.Waiting()) })
 	gauge("osteon_archive_unlisted_series", "Always 0: queries find every series that waits here for the catalog.", func() float64 { return 0 })
 	gauge("osteon_archive_unsealed_bytes", "Bytes in the catalog that wait to be sealed, in the whole ring.", rep.unsealedBytes)
 	gauge("osteon_catalog_applied_index", "Last Raft index that the catalog applied.", func() float64 { return float64(rep.cat.Applied()) })
 	gauge("osteon_ring_commit_index", "Last Raft index known to be committed.", func() float64 { return float64(rep.member.Ring().CommitIndex()) })
-	gauge("osteon_ring_differing_catalogs", "Nodes whose catalog was not that of the others when they were compared last.", func() float64 { r, _ := rep.member.Replicas(); return float64(len(r.Differ)) })
+	gauge("osteon_ring_differing_catalogs", "Nodes whose catalog differed from the others at the last comparison.", func() float64 { r, _ := rep.member.Replicas(); return float64(len(r.Differ)) })
 	gauge("osteon_ring_term", "Raft's term as this node knows it: it grows with every election.", func() float64 { return float64(rep.member.Ring().Term()) })
 	gauge("osteon_ring_leader", "1 at the leader.", func() float64 { return flag(rep.member.Ring().IsLeader()) })
 	gauge("osteon_ring_frozen", "1 while nothing is deleted because somebody froze the ring.", func() float64 { frozen, _ := rep.safeguardFigures(); return frozen })
-	gauge("osteon_ring_requests", "Erasures, approvers and limits that were asked for and may still come about.", func() float64 { _, open := rep.safeguardFigures(); return open })
+	gauge("osteon_ring_requests", "Open requests for erasures, approvers and limits.", func() float64 { _, open := rep.safeguardFigures(); return open })
 	gauge("osteon_drill_last_good_seconds", "When the last drill read everything without a site, or before the first one the first pack was sealed, in Unix time; 0: nothing is sealed.", rep.cfg.Driller.LastGood)
 	gauge("osteon_node_ready", "1 when the node is ready.", func() float64 { return flag(rep.cfg.Ready() == nil) })
 	gauge("osteon_node_certificate_seconds", "How long the node's certificate is still good for; it is renewed by itself.", func() float64 { return rep.member.Link().CertificateExpiry().Sub(rep.env.Now()).Seconds() })
@@ -110,13 +110,13 @@ func (rep *Reporter) serverMetrics(counter, gauge func(name, help string, value 
 		counter("osteon_dimse_rejected_associations_total", "Associations rejected by decision.", func() float64 { return float64(d.Rejected.Load()) })
 		counter("osteon_dimse_limited_associations_total", "Associations rejected by a limit.", func() float64 { return float64(d.Limited.Load()) })
 		counter("osteon_dimse_broken_associations_total", "Associations that did not end with a release.", func() float64 { return float64(d.Broken.Load()) })
-		counter("osteon_dimse_held_back_connections_total", "Connections closed at once because too many from their address came to nothing.", func() float64 { return float64(d.HeldBack.Load()) })
+		counter("osteon_dimse_held_back_connections_total", "Connections closed at once because too many from their address had failed.", func() float64 { return float64(d.HeldBack.Load()) })
 		counter("osteon_dimse_evicted_connections_total", "Connections closed because they sent no request while others waited.", func() float64 { return float64(d.Evicted.Load()) })
-		counter("osteon_dimse_panics_total", "Faults of this program that cost an association.", func() float64 { return float64(d.Panics.Load()) })
+		counter("osteon_dimse_panics_total", "Panics that ended an association.", func() float64 { return float64(d.Panics.Load()) })
 		gauge("osteon_dimse_open_associations", "Associations open now.", func() float64 { return float64(d.Open.Load()) })
 	}
 	if s.DICOMweb() != nil {
-		counter("osteon_http_panics_total", "Faults of this program that cost a request.", func() float64 { return float64(s.DICOMweb().Panics()) })
+		counter("osteon_http_panics_total", "Panics that ended a request.", func() float64 { return float64(s.DICOMweb().Panics()) })
 	}
 }
 
@@ -139,7 +139,7 @@ func (rep *Reporter) nodeMetrics(reg prometheus.Registerer) {
 	gauge("osteon_node_certificate_end_seconds", "When the node's certificate ends, in Unix time; it is renewed 30 days before.", nil,
 		func() float64 { return float64(rep.member.Link().CertificateExpiry().Unix()) })
 	for i, c := range rep.shown() {
-		gauge("osteon_shown_certificate_end_seconds", "When the certificate ends that callers are shown, in Unix time; 0: none is set.", prometheus.Labels{"setting": c.setting}, func() float64 {
+		gauge("osteon_shown_certificate_end_seconds", "When a listener's certificate expires, in Unix time; 0: none is set.", prometheus.Labels{"setting": c.setting}, func() float64 {
 			if pair := rep.shown()[i].pair; pair != nil {
 				return float64(pair.Current().Leaf.NotAfter.Unix())
 			}

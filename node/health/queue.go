@@ -51,7 +51,7 @@ func judgeBacklog(b dispatch.Backlog, now time.Time) (problem, remedy string) {
 	switch waited := age(b.Oldest, now); {
 	case b.OnHold:
 		return "on hold since the ring was restored",
-			"When the images are back, cancel what the destination does not need. Then release it with osteon queue retry " + filter + "."
+			"When the images are back, cancel the entries that the destination does not need. Then release it with osteon queue retry " + filter + "."
 	case age(b.Unreachable, now) >= sendAlarm:
 		return "unreachable" + since(b.Unreachable) + ": " + b.Error,
 			"Check that the destination is up. The queue retries by itself; osteon queue retry " + filter + " retries now."

@@ -25,7 +25,7 @@ func (rep *Reporter) examineRestore(note noting) {
 		note("restore", HealthWarn, "Follow it with osteon restore status, and end it with osteon restore finish.",
 			"a restore has been under way since %s; nothing is deleted, repaired, resealed, committed or forwarded", local(state.Began))
 	} else if statefile.Exists(rep.env.FS, old) {
-		note("restore", HealthWarn, "Delete that folder, or move it to where you keep evidence. No erasure reaches it.",
+		note("restore", HealthWarn, "Delete that folder, or move it to where you keep evidence. Erasing a patient does not remove data from it.",
 			"%s holds this node's files from before the restore", old)
 	}
 	if recipients, _ := setting.Escrow.Get(rep.cat); len(recipients) == 0 || rep.cfg.BackedUp == nil || !rep.cat.Reached(catalog.EditionBackup) {
@@ -36,7 +36,7 @@ func (rep *Reporter) examineRestore(note noting) {
 		note("backup", HealthWarn, "Look for a failing job in osteon doctor. The first backup of a large archive takes a while.",
 			"this node's continuous backup has not been current since %s", local(cmp.Or(at, started)))
 	}
-	const check, remedy = "restore proof", "Remove the cause, and run osteon drill restore on that node. A damaged backup is replaced by itself."
+	const check, remedy = "restore proof", "Remove the cause, and run osteon drill restore on that node. A damaged backup is replaced automatically."
 	for _, n := range rep.topo.Placed() {
 		p, _ := setting.Proofs.Key(n.ID.String()).Get(rep.cat)
 		switch overdue := rep.cfg.ProveEvery + min(rep.cfg.ProveEvery+time.Minute, proofGrace); {
@@ -45,7 +45,7 @@ func (rep *Reporter) examineRestore(note noting) {
 			note(check, HealthBad, remedy, "the trial restore on %s failed on %s: %s", n.Name, local(p.At), p.Failure())
 		case p.Proved.IsZero(): // the first trial comes within minutes, and its job reports an error
 		case rep.cfg.ProveEvery > 0 && now.Sub(p.Proved) > overdue:
-			note(check, HealthWarn, "Run osteon drill restore on that node.", "no restore was proved on %s since %s", n.Name, local(p.Proved))
+			note(check, HealthWarn, "Run osteon drill restore on that node.", "no trial restore has succeeded on %s since %s", n.Name, local(p.Proved))
 		case n.ID == rep.id.Node:
 			note(check, HealthGood, "", "a restore from this node's backup was proved on %s", local(p.Proved))
 		}

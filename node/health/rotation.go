@@ -16,7 +16,7 @@ func (rep *Reporter) rotationConcerns(ctx context.Context) []Finding {
 	case r.Number == 0:
 		return nil
 	case !r.Done:
-		f.Found, f.Remedy = r.Step, "Keep more than half of the nodes running. If the step lasts, run osteon doctor on the nodes."
+		f.Found, f.Remedy = r.Step, "Keep more than half of the nodes running. If this step does not end, run osteon doctor --all."
 		if waiting != "" {
 			f.Found += "; waiting for " + waiting
 		}

@@ -45,7 +45,7 @@ func (rep *Reporter) commitmentNote(ctx context.Context) string {
 	if err != nil || open == 0 || rep.env.Now().Sub(oldest) < commitmentAlarm {
 		return ""
 	}
-	return fmt.Sprintf("storage commitment: %d requests are not answered, the oldest for %s; see osteon commitment list",
+	return fmt.Sprintf("storage commitment: %d requests are not answered, and the oldest has waited %s; see osteon commitment list",
 		open, rep.env.Now().Sub(oldest).Round(time.Minute))
 }
 
@@ -55,16 +55,16 @@ func (rep *Reporter) deliveryNote(ctx context.Context) string {
 	if err != nil || oldest < deliveryAlarm {
 		return ""
 	}
-	return fmt.Sprintf("studies for other AEs: %d are not there, the oldest for %s; see osteon ae owed", count, oldest.Round(time.Minute))
+	return fmt.Sprintf("studies for other AEs: %d are not delivered yet, and the oldest has waited %s; see osteon ae owed", count, oldest.Round(time.Minute))
 }
 
 // repairNote says in a line what data would not survive; empty when nothing hurries.
 func (rep *Reporter) repairNote() string {
 	switch s := rep.cfg.Repairer.Status(); {
 	case s.Unreadable > 0:
-		return fmt.Sprintf("%d packs cannot be read until a node comes back, or their studies are sent again: osteon repair", s.Unreadable)
+		return fmt.Sprintf("%d packs cannot be read until a node comes back, or their studies are sent again; see osteon repair", s.Unreadable)
 	case s.Urgent > 0:
-		return fmt.Sprintf("%d packs would not survive the loss of one more node: osteon repair", s.Urgent)
+		return fmt.Sprintf("%d packs would not survive the loss of one more node; see osteon repair", s.Urgent)
 	}
 	return ""
 }

@@ -25,7 +25,7 @@ func newCapped(l net.Listener, cfg config.HTTPConfig, refusals *refusal.Log) *ca
 }
 
 const tooMany = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 10\r\nConnection: close\r\nContent-Type: text/plain; charset=utf-8\r\n" +
-	"Content-Length: 98\r\n\r\nwhat:  too many connections\nwhere: this node\ndo:    close what is not used, or ask another node  \n"
+	"Content-Length: 98\r\n\r\nwhat:  too many connections\nwhere: this node\ndo:    close idle connections, or use another node  \n"
 
 // Accept waits for a connection for which there is a place.
 func (c *capped) Accept() (net.Conn, error) {
@@ -49,7 +49,7 @@ func (c *capped) Accept() (net.Conn, error) {
 
 func (c *capped) refused(host, why string) {
 	c.refusals.Note(refusal.Event{What: "HTTP connection", From: host, Code: "503", Words: "Service Unavailable", Why: why,
-		Do: "see what holds connections open there; raise http.connections_max or http.connections_per_host"})
+		Do: "find the program at that address that keeps connections open, or raise http.connections_max or http.connections_per_host"})
 }
 
 // crowded reports whether half of the places are taken, of all or of those that one address may have.
@@ -66,9 +66,9 @@ func (c *capped) enter(host string) (why string) {
 	defer c.mu.Unlock()
 	switch {
 	case c.open >= c.cfg.ConnectionsMax:
-		return "all HTTP connections that this node takes are open"
+		return "the node has reached its limit of HTTP connections"
 	case c.hosts[host] >= c.cfg.ConnectionsPerHost:
-		return "this address has as many HTTP connections open as one may have"
+		return "this address has reached its limit of HTTP connections"
 	}
 	c.open++
 	c.hosts[host]++

@@ -53,7 +53,7 @@ func TestF48ConnectionsAreCapped(t *testing.T) {
 			t.Errorf("a connection within the limits: %q", got)
 		}
 	}
-	if got := told(open("127.0.0.2")); !strings.HasPrefix(got, "HTTP/1.1 503") || !strings.HasSuffix(got, "ask another node  \n") || !strings.Contains(got, "Retry-After") {
+	if got := told(open("127.0.0.2")); !strings.HasPrefix(got, "HTTP/1.1 503") || !strings.HasSuffix(got, "use another node  \n") || !strings.Contains(got, "Retry-After") {
 		t.Errorf("the third of one address: %q", got)
 	}
 	if got := ask(open("127.0.0.3")); !strings.HasPrefix(got, "HTTP/1.1 200") {

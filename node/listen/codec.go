@@ -29,7 +29,7 @@ func (s *Servers) openCodecs() pixel.Codecs {
 		}
 		path = filepath.Join(filepath.Dir(program), codecProgram)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			s.cfg.Env.Log.Info("JPEG 2000 and HTJ2K are served as stored only", "missing", path)
+			s.cfg.Env.Log.Info("osteon-codec not found; JPEG 2000 and HTJ2K images cannot be previewed or converted", "missing", path)
 			return pixel.Codecs{}
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Servers) openCodecs() pixel.Codecs {
 		Path: path, AtOnce: s.cfg.Codec.Workers, Timeout: time.Duration(s.cfg.Codec.Timeout), Log: s.cfg.Env.Log,
 	})
 	if err != nil {
-		s.cfg.Env.Log.Error("JPEG 2000 and HTJ2K are served as stored only", "err", err)
+		s.cfg.Env.Log.Error("osteon-codec does not run; JPEG 2000 and HTJ2K images cannot be previewed or converted", "err", err)
 		return pixel.Codecs{}
 	}
 	return pixel.Codecs{Workers: workers}

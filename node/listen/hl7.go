@@ -67,7 +67,7 @@ func ReadCAs(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s: holds no certificate: want a PEM file with BEGIN CERTIFICATE", path)
+		return nil, fmt.Errorf("%s: holds no certificate; use a PEM file with BEGIN CERTIFICATE", path)
 	}
 	return pool, nil
 }

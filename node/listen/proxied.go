@@ -111,7 +111,7 @@ func (p *proxied) acceptLoop() {
 				p.awaitHeader(conn)
 			}()
 		default:
-			p.refuse(conn, errors.New("too many connections from proxies whose header has not come"))
+			p.refuse(conn, errors.New("too many connections are waiting for their PROXY header"))
 		}
 	}
 }
@@ -159,8 +159,8 @@ func (p *proxied) awaitHeader(conn net.Conn) {
 
 func (p *proxied) refuse(conn net.Conn, err error) {
 	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-	p.refusals.Note(refusal.Event{What: "connection", From: host, Words: "closed without an answer", Why: "a proxy: " + err.Error(),
-		Do: "let it send the PROXY protocol, version 2 (send-proxy-v2), or take it out of proxies: in the configuration"})
+	p.refusals.Note(refusal.Event{What: "connection", From: host, Words: "closed without an answer", Why: "the address is listed as a proxy, but " + err.Error(),
+		Do: "turn on version 2 of the PROXY protocol in the proxy (send-proxy-v2), or remove its address from the setting proxies"})
 	conn.Close()
 }
 
@@ -177,7 +177,7 @@ func (c *fromProxy) NetConn() net.Conn { return c.Conn }
 
 const proxySignature = "\r\n\r\n\x00\r\nQUIT\n"
 
-var errProxyHeader = errors.New("what it sends first is no header of the PROXY protocol, version 2")
+var errProxyHeader = errors.New("it sent no header that is valid in version 2 of the PROXY protocol")
 
 // readProxyHeader reads a header and not a byte beyond. It returns who connected to the proxy; the zero value when the proxy speaks for
 // itself, as in a health check, or does not know. io.EOF: the peer closed without a byte.
@@ -192,11 +192,11 @@ func readProxyHeader(r io.Reader) (from netip.AddrPort, err error) {
 		return from, errProxyHeader
 	}
 	if length > proxyHeaderBytesMax {
-		return from, fmt.Errorf("%w: %d bytes of it are too many", errProxyHeader, length)
+		return from, fmt.Errorf("%w: the header is too long (%d bytes)", errProxyHeader, length)
 	}
 	body := make([]byte, length)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return from, fmt.Errorf("%w: it ends early", errProxyHeader)
+		return from, fmt.Errorf("%w: the header is truncated", errProxyHeader)
 	}
 	if command == 0 {
 		return from, nil
@@ -206,7 +206,7 @@ func readProxyHeader(r io.Reader) (from netip.AddrPort, err error) {
 		return from, nil
 	}
 	if length < 2*size+4 {
-		return from, fmt.Errorf("%w: it has no room for its addresses", errProxyHeader)
+		return from, fmt.Errorf("%w: the header is too short for its addresses", errProxyHeader)
 	}
 	at, _ := netip.AddrFromSlice(body[:size])
 	return netip.AddrPortFrom(at.Unmap(), binary.BigEndian.Uint16(body[2*size:])), nil

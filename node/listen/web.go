@@ -46,7 +46,7 @@ func (s *Servers) addHTTP3() {
 	}
 	web3, err := s.openHTTP3(s.http.Addr(), s.capped, s.web.Handler, s.httpCert)
 	if err != nil {
-		s.cfg.Env.Log.Warn("HTTP/3 is not served", "err", err)
+		s.cfg.Env.Log.Warn("HTTP/3 could not start; clients use HTTP/2 or HTTP/1.1", "err", err)
 		return
 	}
 	s.web3, s.web.Handler = web3, web3.announced(s.web.Handler)

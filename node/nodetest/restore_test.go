@@ -261,7 +261,7 @@ func TestProofAndRestoreFromTheOffRingCopy(t *testing.T) {
 			}
 		}
 		a.Clock.Set(9 * 24 * time.Hour)
-		s.awaitConcern("restore proof", health.HealthWarn, "no restore was proved")
+		s.awaitConcern("restore proof", health.HealthWarn, "no trial restore has succeeded")
 
 		a.Kill()
 		s.ring.must(a.Disk.Mount().RemoveAll("/osteon"))
