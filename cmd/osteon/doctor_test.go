@@ -68,6 +68,7 @@ func TestBundleOfAStoppedNodeHasNoSecret(t *testing.T) {
 	}
 	plant(filepath.Join(dir, canaryGiven+".dcm"), "CANARY")
 	const log = `{"time":"2020-01-02T03:04:05Z","msg":"job failed","err":"Post \"https://u:CANARY@hooks.example/CANARY?a\u0026b=CANARY\": 1.2.840.4711.9"}
+{"time":"2020-01-02T03:04:05Z","msg":"not delivered","entry":7,"err":"no patient CANARY"}
 osteon: configuration: line 3: CANARY
 line 4: CANARY
 panic: CANARY

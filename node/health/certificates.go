@@ -11,6 +11,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/node/auth"
+	"osteon/node/config"
 )
 
 const (
@@ -48,7 +49,7 @@ func (rep *Reporter) examineCertificates(note noting) {
 	for _, c := range rep.shown() {
 		if c.pair != nil {
 			h, found := judgeChain(c.pair.Current(), now)
-			note(c.setting, h, "Replace "+c.pair.File()+" and its key with a renewed certificate. The node loads them within seconds.", "%s", found)
+			note(c.setting, h, renewal(c.pair), "%s", found)
 		}
 	}
 	cas, aes := rep.cfg.Registry.CAs(), rep.cfg.Registry.Entries()
@@ -59,6 +60,14 @@ func (rep *Reporter) examineCertificates(note noting) {
 				"the certificate %s", found)
 		}
 	}
+}
+
+// renewal says how a listener gets a new certificate.
+func renewal(pair *auth.KeyPair) string {
+	if pair.File() == config.RingCertificate {
+		return "The ring renews this certificate automatically. Check the node's clock, and its log for the error."
+	}
+	return "Replace " + pair.File() + " and its key with a renewed certificate. The node loads them within seconds."
 }
 
 func judgeExpiry(end, now time.Time) (Health, string) {

@@ -59,7 +59,7 @@ func describeMachine(on vfs.FS, cfg *config.Config) map[string]any {
 		"dimse.tls.cert": cfg.DIMSE.TLS.Cert, "http.tls_cert": cfg.HTTP.TLSCert,
 		"hl7.tls.cert": cfg.HL7.TLS.Cert, "share.tls_cert": cfg.Share.TLSCert,
 	} {
-		if file != "" {
+		if file != "" && file != config.RingCertificate {
 			m[setting] = orError(validity(on, file))
 		}
 	}
