@@ -1,6 +1,11 @@
 package erasure
 
-import "context"
+import (
+	"context"
+
+	"osteon/erasure/place"
+	"osteon/erasure/shard"
+)
 
 // Reaches reports whether the holder of a shard can read its header, trailer and first block.
 func (s *Store) Reaches(ctx context.Context, ref PackRef, index int) bool {
@@ -28,4 +33,49 @@ func (s *Store) ReachesEnough(ctx context.Context, ref PackRef) bool {
 		}
 	}
 	return found == ref.Geometry.K
+}
+
+// Decodable reports whether the nodes that are up hold enough shards to read all of a pack.
+func (ref PackRef) Decodable(up func(place.NodeID) bool) bool {
+	found := 0
+	for _, slot := range ref.Placement {
+		if up(slot.Node) {
+			found++
+		}
+	}
+	return found >= ref.Geometry.K
+}
+
+// Supplies reports whether the nodes that are up hold n bytes at off of a pack's data sets. Too few
+// shards for the whole pack still give the chunks that lie within their own cells.
+func (ref PackRef) Supplies(up func(place.NodeID) bool, off, n int64) bool {
+	if ref.Decodable(up) {
+		return true
+	}
+	const sealedBytes = chunkBytes + tagBytes
+	shape := shard.Shape{Geometry: ref.Geometry, CellBytes: ref.CellBytes, StreamBytes: ref.StreamBytes}
+	stripeBytes := int64(ref.Geometry.K) * int64(ref.CellBytes)
+	data := region{bytes: ref.ManifestOffset}
+	end := min(((off+n-1)/chunkBytes+1)*sealedBytes, data.cipherBytes(), ref.StreamBytes)
+	for at := off / chunkBytes * sealedBytes; at < end; {
+		cell, within := int64(shape.CellLen(at/stripeBytes)), at%stripeBytes
+		if !up(ref.Placement[within/cell].Node) {
+			return false
+		}
+		at += cell - within%cell
+	}
+	return true
+}
+
+// CanAcknowledge reports whether the nodes that are up could meet the store's acknowledgement rule.
+func (s *Store) CanAcknowledge() bool {
+	partners := s.partners(nil)
+	for _, n := range partners {
+		if n.Site != s.cfg.Site {
+			return true
+		}
+	}
+	r := replication{store: s, degraded: s.cfg.Ack.Degraded}
+	_, err := r.decide(Acked{Holders: []place.NodeID{s.cfg.Self}}, len(partners) > 0)
+	return err == nil
 }
