@@ -110,7 +110,7 @@ func (l *Lister) List(ctx context.Context, p catalog.Principal, q Request) (page
 	return page, nil
 }
 
-// Mark sets Doubted and Mixed in studies.
+// Mark sets Doubted, Mixed and Unavailable in studies.
 func Mark(ctx context.Context, cautions *query.Cautions, studies []Study) error {
 	for i := range studies {
 		c, err := cautions.Of(ctx, studies[i].UID, "")
@@ -118,6 +118,9 @@ func Mark(ctx context.Context, cautions *query.Cautions, studies []Study) error 
 			return err
 		}
 		studies[i].Doubted, studies[i].Mixed = c.Doubted, c.Mixed
+		if studies[i].Unavailable, err = cautions.Unavailable(ctx, studies[i].UID); err != nil {
+			return err
+		}
 	}
 	return nil
 }

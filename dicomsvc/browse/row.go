@@ -35,6 +35,8 @@ type Study struct {
 	// Doubted and Mixed are those of query.Caution.
 	Doubted bool `json:"doubted,omitempty"`
 	Mixed   bool `json:"mixed,omitempty"`
+	// Unavailable is set if some instances need nodes that this node cannot reach now.
+	Unavailable bool `json:"unavailable,omitempty"`
 }
 
 // describe returns the line of a study.

@@ -6,6 +6,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/identity"
+	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
 
@@ -34,11 +35,12 @@ type Cautions struct {
 	finder *Finder
 	view   *scope
 	survey *identity.Survey // nil if the service has no Identities
+	outage *retrieve.Outage // nil while all nodes are up
 }
 
 // Cautions returns the Cautions for a request of p.
 func (s *Service) Cautions(p catalog.Principal, act access.Action) *Cautions {
-	c := &Cautions{finder: s.finder, view: s.finder.scopeOf(p, act)}
+	c := &Cautions{finder: s.finder, view: s.finder.scopeOf(p, act), outage: s.finder.source.Outage()}
 	if s.cfg.Identities != nil {
 		c.survey = s.cfg.Identities.Survey()
 	}

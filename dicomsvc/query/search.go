@@ -138,8 +138,11 @@ func (s *Service) searchOn(ctx context.Context, c *access.Call, q *catalog.Query
 		s.cfg.Meter.Stats().Examined.Add(int64(rest.Stats.Examined))
 		s.cfg.Meter.Stats().Matched.Add(int64(rest.Stats.Matched))
 	}()
-	until := s.cfg.Now().Add(readerLease)
+	until, outage := s.cfg.Now().Add(readerLease), s.finder.source.Outage()
 	for m, err := range s.finder.guard.Reader(r, c.Who).Search(ctx, c.Who, &rest) {
+		if err == nil {
+			err = markUnavailable(ctx, outage, r, m)
+		}
 		if errors.Is(err, catalog.ErrInvalid) {
 			err = fmt.Errorf("%w: %w", status.ErrMalformed, err)
 		}

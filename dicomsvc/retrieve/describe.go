@@ -220,6 +220,9 @@ func (src *Source) described(ctx context.Context, in *Instance) (description, bo
 		d, err := parseDescription(src.unsealed.get(l.Instance.Version), in.TransferSyntaxUID)
 		return d, err == nil
 	}
+	if src.Outage().cutsOffManifest(ctx, l.Pack) {
+		return description{}, false
+	}
 	series, err := src.manifests.series(ctx, src, seriesKey{pack: l.Pack, series: in.SeriesInstanceUID})
 	if err == nil && series.parts[l.Instance.Version] > 0 {
 		series, err = src.manifests.series(ctx, src, seriesKey{l.Pack, in.SeriesInstanceUID, series.parts[l.Instance.Version]})

@@ -5,6 +5,10 @@ import "time"
 const (
 	// readBehindMax is how long a read that finds nothing where the catalog says waits to hear whether the catalog here is behind.
 	readBehindMax = 2 * time.Second
+	// probeTimeout is how long a read waits for a node that gossip calls down. It allows a new
+	// connection between sites. A node that stays silent is not asked again for silentFor.
+	probeTimeout = 500 * time.Millisecond
+	silentFor    = time.Second
 	// manifestCacheBytes bounds the decoded manifests kept for metadata requests.
 	manifestCacheBytes = 32 << 20
 	// unsealedHeadersBytes bounds the headers kept of instances that are not sealed: those of some 2000 CT slices. Of one that is longer than

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"sync"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/cluster"
@@ -38,6 +39,7 @@ type Source struct {
 	cfg       SourceConfig
 	manifests manifestCache
 	unsealed  unsealedHeaders
+	silent    sync.Map // the IDs of the down nodes that did not answer a recent probe
 }
 
 // NewSource returns a Source with empty caches.
@@ -89,6 +91,9 @@ func (src *Source) openLocated(ctx context.Context, in *Instance) (*Object, erro
 
 // openNearest opens the stored bytes of the nearest copy of a version.
 func (src *Source) openNearest(ctx context.Context, l catalog.Located) (erasure.Object, error) {
+	if hot, err := src.Outage().open(ctx, l); hot != nil || err != nil {
+		return hot, err
+	}
 	key := journal.Key(l.Instance.Version)
 	if l.State != catalog.VersionSealed {
 		from, err := src.cfg.Store.OpenStored(ctx, key, l.Instance.Size, l.Holders)

@@ -244,6 +244,9 @@ func (t *transfer) result(ctx context.Context) dimse.Result {
 	case n.Failed > 0 && n.Completed+n.Warning == 0:
 		r.Status, r.ErrorComment = dimse.StatusSubOperations, "no instance could be sent"
 		r.Advice.Why = r.ErrorComment + ": " + t.why
+		if t.why == retrieve.ErrOutOfReach.Error() {
+			r.ErrorComment = "the images are on nodes that cannot be reached from here now"
+		}
 	case n.Failed > 0 || n.Warning > 0:
 		r.Status = dimse.StatusCoerced
 	}

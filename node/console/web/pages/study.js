@@ -47,6 +47,8 @@ export default function studyPage({ params: { uid }, signal }) {
       series.some((one) => one.stray) && cautionBanner("Some images name another patient", "Their series are marked."),
       is.incomplete && banner("warn", "This study is incomplete",
         h("p", null, "The old archive did not send all of its images. Reload the page to try again.")),
+      text(study, "00080056") === "UNAVAILABLE" && banner("bad", "Images of this study are unavailable here",
+        h("p", null, "They are stored on nodes that this node cannot reach now. Use another site, or try again later.")),
       is.stale && banner("warn", "This node is cut off from the other sites",
         h("p", null, "Images and changes that arrived elsewhere since then may be missing here.")),
       may("retrieve") && series.length > 0 && seriesBrowser(series, patientName(study), showing),

@@ -52,10 +52,11 @@ export function modalityBadges(study) {
 
 /**
  * @param {Study} study
- * @returns {import("../lib/dom.js").Content} a mark if quality control asks whose the study is
+ * @returns {import("../lib/dom.js").Content} marks if the patient is in question, or images are out of reach
  */
-export function cautionBadges({ doubted, mixed }) {
-  return [doubted && [" ", badge("warn", "Patient in question")], mixed && [" ", badge("warn", "Names two patients")]];
+export function cautionBadges({ doubted, mixed, unavailable }) {
+  return [doubted && [" ", badge("warn", "Patient in question")], mixed && [" ", badge("warn", "Names two patients")],
+    unavailable && [" ", badge("bad", "Unavailable")]];
 }
 
 /**

@@ -1,0 +1,208 @@
+package retrieve
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"osteon/dicomsvc/status"
+	"osteon/erasure"
+	"osteon/erasure/journal"
+	"osteon/erasure/place"
+	"osteon/raft/catalog"
+)
+
+// ErrOutOfReach means that a read needs nodes that are down or cut off. It wraps
+// status.ErrUnavailable.
+var ErrOutOfReach error = outOfReach{}
+
+type outOfReach struct{}
+
+func (outOfReach) Error() string {
+	return "the images are stored on nodes that this node cannot reach now; " +
+		"use another site, or wait until osteon status shows those nodes again"
+}
+
+func (outOfReach) Unwrap() []error { return []error{status.ErrUnavailable, erasure.ErrUnavailable} }
+
+// An Outage tells one request which instances this node cannot read while some nodes are down. It
+// is not safe for concurrent use.
+type Outage struct {
+	source *Source
+	down   []place.NodeID
+	pack   *catalog.Pack // the pack that was looked up last
+	// stalled is set once a question about a hot copy has timed out. No further one is asked.
+	stalled bool
+}
+
+// Outage returns nil if every data node is up. It also returns nil while the node does not know
+// that yet, and while a restore may read from the off-ring copy. src may be nil.
+func (src *Source) Outage() *Outage {
+	if src == nil || src.cfg.Ring == nil {
+		return nil
+	}
+	ring := src.cfg.Ring
+	var down []place.NodeID
+	for _, n := range ring.Nodes() {
+		if n.Data && !n.Live && n.ID != ring.Self() {
+			down = append(down, n.ID)
+		}
+	}
+	if len(down) == 0 || !ring.Settled() || ring.Restoring() {
+		return nil
+	}
+	return &Outage{source: src, down: down}
+}
+
+func (o *Outage) isUp(id place.NodeID) bool { return !slices.Contains(o.down, id) }
+
+// Affects reports whether an instance of a study cannot be read. If series is not empty, only that
+// series counts. Other nodes are asked only for the first and the last instance that is missing
+// from each pack, because a journal evicts its hot copies in order.
+func (o *Outage) Affects(ctx context.Context, r *catalog.Reader, study, series string) (bool, error) {
+	if whole, err := o.packsSuffice(ctx, r, study); whole || err != nil {
+		return false, err
+	}
+	last := map[place.PackID]catalog.Located{}
+	for in, err := range r.Served(ctx, study, series) {
+		if err != nil {
+			return false, err
+		}
+		if !o.cutsOff(ctx, in.Located) {
+			continue
+		}
+		if _, asked := last[in.Pack]; !asked && !o.isHotNearby(ctx, in.Located) {
+			return true, nil
+		}
+		last[in.Pack] = in.Located
+	}
+	for _, l := range last {
+		if !o.isHotNearby(ctx, l) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// AffectsInstance reports whether a version cannot be read.
+func (o *Outage) AffectsInstance(ctx context.Context, l catalog.Located) bool {
+	return o.cutsOff(ctx, l) && !o.isHotNearby(ctx, l)
+}
+
+// packsSuffice reports whether a study's own packs hold all of it and can be read. So a ring that
+// survives its outage does not list the instances of each match.
+func (o *Outage) packsSuffice(ctx context.Context, r *catalog.Reader, uid string) (bool, error) {
+	study, err := r.Study(ctx, uid)
+	if err != nil || study.Unsealed > 0 {
+		return false, err
+	}
+	packs, err := r.Packs(ctx, uid)
+	packed := 0
+	for i := range packs {
+		if !ShardsOf(&packs[i]).Decodable(o.isUp) {
+			return false, err
+		}
+		packed += packs[i].Instances
+	}
+	return packed >= study.Instances, err
+}
+
+// cutsOff reports whether this node lacks a version, and the nodes that are up cannot supply it
+// from the places that the catalog records.
+func (o *Outage) cutsOff(ctx context.Context, l catalog.Located) bool {
+	if l.State != catalog.VersionSealed {
+		if len(l.Holders) == 0 || slices.ContainsFunc(l.Holders, o.isUp) {
+			return false
+		}
+	} else if !o.lookUp(ctx, l.Pack) || ShardsOf(o.pack).Supplies(o.isUp, l.Entry.Offset, l.Entry.Size) {
+		return false
+	}
+	_, here := o.source.cfg.Store.Journal().Stat(journal.Key(l.Instance.Version))
+	return !here
+}
+
+// cutsOffManifest reports whether too few shards of a pack are up to be sure of its manifest.
+func (o *Outage) cutsOffManifest(ctx context.Context, id place.PackID) bool {
+	return o != nil && o.lookUp(ctx, id) && !ShardsOf(o.pack).Decodable(o.isUp)
+}
+
+// lookUp sets o.pack. If it cannot, the pack counts as readable, and a read reports the error.
+func (o *Outage) lookUp(ctx context.Context, id place.PackID) bool {
+	if o.pack == nil || o.pack.ID != id {
+		o.pack, _ = o.source.cfg.Catalog.Pack(ctx, id)
+	}
+	return o.pack != nil
+}
+
+// isHotNearby reports whether a node that is up has a hot copy of a version, or may have one.
+func (o *Outage) isHotNearby(ctx context.Context, l catalog.Located) bool {
+	if l.State != catalog.VersionSealed {
+		return false
+	}
+	if o.stalled {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	if hot := o.source.hotNearby(ctx, l); hot != nil {
+		hot.Close()
+		return true
+	}
+	o.stalled = ctx.Err() != nil
+	return o.stalled
+}
+
+// probe asks the down nodes that hold a version, and counts those that answer as up. Gossip needs
+// some seconds to learn that a node is back. Call probe after cutsOff has reported true.
+func (o *Outage) probe(ctx context.Context, l catalog.Located) {
+	store, nodes := o.source.cfg.Store, l.Holders
+	ask := func(ctx context.Context, i int) bool {
+		key := journal.Key(l.Instance.Version)
+		held, err := store.OpenStoredElsewhere(ctx, key, l.Instance.Size, nodes[i:i+1])
+		return err == nil && held.Close() == nil
+	}
+	if l.State == catalog.VersionSealed {
+		nodes = nil
+		for _, slot := range o.pack.Placement {
+			nodes = append(nodes, slot.Node)
+		}
+		ask = func(ctx context.Context, i int) bool { return store.Reaches(ctx, ShardsOf(o.pack), i) }
+	}
+	soon, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	back, silent := make([]place.NodeID, len(nodes)), &o.source.silent
+	var asking sync.WaitGroup
+	for i, id := range nodes {
+		if _, known := silent.Load(id); known || o.isUp(id) {
+			continue
+		}
+		asking.Go(func() { // ends with soon, and owns back[i]
+			if ask(soon, i) {
+				back[i] = id
+			} else if ctx.Err() == nil {
+				silent.Store(id, true)
+				time.AfterFunc(silentFor, func() { silent.Delete(id) })
+			}
+		})
+	}
+	asking.Wait()
+	o.down = slices.DeleteFunc(o.down, func(id place.NodeID) bool { return slices.Contains(back, id) })
+}
+
+// open returns another node's hot copy of a version that is cut off, or else ErrOutOfReach. It
+// returns neither if the version can be read in the usual way.
+func (o *Outage) open(ctx context.Context, l catalog.Located) (erasure.Object, error) {
+	if o == nil || !o.cutsOff(ctx, l) {
+		return nil, nil
+	}
+	if l.State == catalog.VersionSealed {
+		if hot := o.source.hotNearby(ctx, l); hot != nil {
+			return &journalCopy{Object: hot, source: o.source, located: l}, nil
+		}
+	}
+	if o.probe(ctx, l); o.cutsOff(ctx, l) {
+		return nil, ErrOutOfReach
+	}
+	return nil, nil
+}
