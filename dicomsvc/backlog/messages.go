@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -86,6 +87,8 @@ type messageSet struct {
 	waiting    map[journal.Key]*Message
 	generation uint64 // of the set's content
 	wake       chan struct{}
+
+	reportsHeld bool // see EarlySender
 }
 
 func (s *messageSet) init() {
@@ -155,12 +158,16 @@ func (s *messageSet) due(now time.Time, max int) (list []*Message, next time.Tim
 	defer s.mu.Unlock()
 	var putOff []*Message
 	for _, m := range s.waiting {
-		if !now.Before(m.due) {
+		due := m.due
+		if s.reportsHeld && m.isReport() {
+			due = now.Add(earlyCheck)
+		}
+		if !now.Before(due) {
 			list = append(list, m)
 			continue
 		}
-		if next.IsZero() || m.due.Before(next) {
-			next = m.due
+		if next.IsZero() || due.Before(next) {
+			next = due
 		}
 		if m.putOff {
 			putOff = append(putOff, m)
@@ -196,7 +203,7 @@ func (q *Queue) JournalMessage(ctx context.Context, kind MessageKind, subject, n
 	if err := q.Ready(); err != nil {
 		return nil, err
 	}
-	key := journal.Key(sha256.Sum256(append([]byte("osteon message 1\x00"), body...)))
+	key := messageKey(body)
 	to := q.store.Begin(ctx, []byte(near))
 	defer to.Abort()
 	if _, err := to.Write(body); err != nil {
@@ -207,6 +214,34 @@ func (q *Queue) JournalMessage(ctx context.Context, kind MessageKind, subject, n
 	}
 	now := q.cfg.Now()
 	return q.messages.add(Message{key: key, kind: kind, subject: subject, since: now, due: now}), nil
+}
+
+func messageKey(body []byte) journal.Key {
+	return sha256.Sum256(append([]byte("osteon message 1\x00"), body...))
+}
+
+// CanAcknowledge reports whether enough nodes are up for JournalMessage to succeed.
+func (q *Queue) CanAcknowledge() bool { return q.store.CanAcknowledge() }
+
+// ReplaceMessage withdraws the message with the body was, and queues another one in its place. A
+// message for which JournalMessage failed otherwise stays in this node's journal, and reaches the
+// catalog. Only this node's journal is written.
+func (q *Queue) ReplaceMessage(ctx context.Context, was []byte, kind MessageKind, subject string, body []byte) error {
+	key, to := messageKey(was), q.store.Journal().Begin()
+	defer to.Abort()
+	if _, err := to.Write(body); err != nil {
+		return status.FromStore(err)
+	}
+	if err := to.Commit(ctx, key, messageNote(kind, subject)); err != nil {
+		return status.FromStore(err)
+	}
+	now := q.cfg.Now()
+	replacement := Message{key: key, kind: kind, subject: subject, since: now, due: now}
+	if old := q.messages.add(replacement); old.subject != subject {
+		q.messages.settle(old, status.ErrGone)
+		q.messages.add(replacement)
+	}
+	return nil
 }
 
 // MessagesAbout returns the keys of the waiting messages about a subject, oldest first.
@@ -253,6 +288,7 @@ func (q *Queue) messageLoop(ctx context.Context) {
 	const name = "add messages to the catalog"
 	pause := OfferEvery
 	for {
+		q.messages.holdReports(q.pending.hasEarly())
 		list, next := q.messages.due(q.cfg.Now(), messagesAtOnce)
 		if len(list) == 0 {
 			if next.IsZero() { // no message waits
@@ -332,6 +368,12 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 	}
 	if len(commands) == 0 {
 		return nil
+	}
+	// A proposal would wait for a leader, and then overtake a report that was filed meanwhile.
+	if slices.ContainsFunc(offered, (*Message).isReport) {
+		if err := q.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout+time.Duration(size>>20)*offerTimePerMiB)
 	defer cancel()

@@ -31,8 +31,9 @@ type pendingSet struct {
 	seed         maphash.Seed
 	byInstance   map[uint64]*pendingItem // the first to arrive, by a hash of the SOP Instance UID
 	byStudy      map[string]*pendingStudy
-	generation   uint64 // of the set's content
-	itemsChanged uint64 // generation in which an item in memory last came, changed or went
+	earlyReports map[catalog.VersionID]bool // see noteEarly
+	generation   uint64                     // of the set's content
+	itemsChanged uint64                     // generation in which an item in memory last came, changed or went
 	wake         chan struct{}
 	tookAt       time.Time     // when the catalog last took an offer
 	took         chan struct{} // closed when it takes the next
@@ -114,6 +115,7 @@ func (s *pendingSet) init() {
 func (s *pendingSet) add(item catalog.AddItem, due time.Time) (prior []catalog.VersionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.noteEarly(&item)
 	for e := s.firstOf(item.Instance.SOPInstanceUID); e != nil; e = e.sameUID {
 		prior = append(prior, e.version)
 	}

@@ -62,7 +62,7 @@ func New(cfg Config) *Services {
 	s.loops = append(s.loops, s.inbox.Run)
 	oru := reports.New(reports.Config{
 		Ring: a.Ring(), Catalog: cfg.Catalog, Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy,
-		Query: a.Queries(), Retrieve: a.Retrieval(), Workflow: a.Workflow(), Now: env.Now, Log: env.Log,
+		Query: a.Queries(), Retrieve: a.Retrieval(), Workflow: a.Workflow(), Backlog: a.Backlog(), Now: env.Now, Log: env.Log,
 	})
 	s.inbox.Handle(oru, "ORU", "MDM")
 	s.loops = append(s.loops, oru.Run)

@@ -8,6 +8,8 @@
 //  3. The backlog brings it to the catalog, as the records that record.go describes.
 //  4. [Inbox.Run] on one node of the ring has the handler apply it, and records the effect.
 //
+// While there is no quorum, an [EarlyHandler] gets the message after step 2 as well.
+//
 // Messages about one patient or one order are applied in the order of their receipt. A message
 // from an island can still come late, so handlers compare [Received.At] before they overwrite.
 package inbox
@@ -67,6 +69,7 @@ type Inbox struct {
 	stats Stats
 	large chan struct{} // holds a token for each large message in memory
 	cache waitingCache
+	early earlyApplier
 
 	mu sync.Mutex
 
@@ -110,6 +113,9 @@ func (in *Inbox) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { (&applier{Inbox: in, retries: map[string]retry{}}).run(ctx) })
 	loops.Go(func() { in.cfg.Ring.Run(ctx, in.cfg.Ring.Records().Upkeep()...) })
+	loops.Go(func() {
+		in.cfg.Ring.Run(ctx, cluster.Job{Name: "file reports without a quorum", Every: idleCheck, Step: in.applyEarly})
+	})
 	loops.Wait()
 }
 

@@ -57,7 +57,7 @@ func (in *Inbox) receive(ctx context.Context, a arrival) (ack []byte, deferred *
 		err = cmp.Or(err, status.ErrMalformed)
 	case err != nil:
 		in.cfg.Log.Warn("HL7 message not taken; the sender should repeat it", "sender", r.Sender, "err", err)
-		it.fault = hl7.Faultf(hl7.CodeInternal, "", "the message was not stored; send it again, or to another node: %v", err)
+		it.fault = notStored(err)
 	}
 	if it.fault != nil {
 		in.stats.Refused.Add(1)
@@ -187,12 +187,17 @@ func (in *Inbox) examine(a arrival, e Entry) intake {
 	if !errors.As(err, &it.fault) {
 		it.fault = hl7.Faultf(hl7.CodeInternal, "", "%v", err)
 	}
-	if r.State, r.Ack, r.Error = Refused, "AE", clip(it.fault.Error(), textBytesMax); it.fault.Reject {
+	r.refuse(it.fault)
+	return it
+}
+
+// refuse turns a record into that of a refusal.
+func (r *record) refuse(fault *hl7.Fault) {
+	if r.State, r.Ack, r.Error = Refused, "AE", clip(fault.Error(), textBytesMax); fault.Reject {
 		r.Ack = "AR"
 	}
 	// A refusal has an ID of its own, because the same message may be accepted later.
-	r.setDigest(digest([]byte(r.Digest), []byte(r.Error), []byte(oldestFirst(r.Received.Truncate(refusalPeriod(len(a.raw)))))))
-	return it
+	r.setDigest(digest([]byte(r.Digest), []byte(r.Error), []byte(oldestFirst(r.Received.Truncate(refusalPeriod(r.Bytes))))))
 }
 
 // refusalPeriod returns how often the log takes a refused message that its sender keeps trying.
@@ -322,11 +327,41 @@ func (in *Inbox) take(ctx context.Context, it intake, raw []byte) error {
 	case !status.IsNotFound(err):
 		return err
 	}
-	if err := in.journal(ctx, it.ticket.Code, append(r.withText(raw), r.ticket(it.ticket, 0))); err != nil {
-		return err
+	changes := append(r.withText(raw), r.ticket(it.ticket, 0))
+	was, err := []byte(nil), status.ErrAlone
+	if in.cfg.Backlog.CanAcknowledge() {
+		if err = in.journal(ctx, it.ticket.Code, changes); err != nil {
+			was = journalled(changes)
+		}
 	}
-	in.stats.Accepted.Add(1)
-	return nil
+	switch {
+	case err == nil:
+		in.stats.Accepted.Add(1)
+	case in.cfg.Backlog.Ready() == nil && in.cfg.Catalog.Reached(catalog.EditionHL7):
+		in.withdraw(ctx, r, raw, was, err)
+	}
+	return err
+}
+
+// withdraw puts a refusal in the place of a message that did not get its second copy. The message
+// then has no effect, as its sender is told. was is nil if the message was never journalled.
+func (in *Inbox) withdraw(ctx context.Context, r *record, raw, was []byte, cause error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
+	defer cancel()
+	if r.refuse(notStored(cause)); was == nil {
+		was = []byte(r.ID) // the retries of one period replace each other
+	}
+	err := in.cfg.Backlog.ReplaceMessage(ctx, was, backlog.MessageHL7, subjectRefused, journalled(r.withText(raw)))
+	if err != nil {
+		in.cfg.Log.Error("refused HL7 message not withdrawn; it may still be applied", "message", r.ID, "err", err)
+	}
+}
+
+func notStored(cause error) *hl7.Fault {
+	if errors.Is(cause, status.ErrAlone) {
+		cause = status.ErrAlone
+	}
+	return hl7.Faultf(hl7.CodeInternal, "", "the message was not stored; send it again, or to another node: %v", cause)
 }
 
 func (in *Inbox) journal(ctx context.Context, subject string, changes []rec.Change) error {

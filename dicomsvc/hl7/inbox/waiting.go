@@ -62,6 +62,9 @@ func (in *Inbox) Waiting(ctx context.Context, codes ...string) ([]Received, erro
 				if err != nil {
 					return Received{}, err
 				}
+				if r.State == Refused { // it was withdrawn just now
+					return Received{}, status.ErrNotFound
+				}
 				return find.received(ctx, r)
 			}); err != nil {
 				return nil, err
@@ -115,6 +118,9 @@ func (in *Inbox) journalled(ctx context.Context, key journal.Key) (*record, look
 	}
 	find := among(records)
 	r, err := find.record(ctx, records[len(records)-1].Key)
+	if err == nil {
+		in.early.describe(key, &r.Entry)
+	}
 	return r, find, err
 }
 

@@ -92,7 +92,7 @@ func (s *Service) locateBy(ctx context.Context, a address, k catalog.Key, found 
 	var ofOwn, ofLinked []*catalog.Match
 	byUID := k.Tag == dicom.StudyInstanceUID
 	query := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{k}, Limit: studiesMax}
-	for m, err := range s.cfg.Catalog.Search(ctx, s.cfg.Ring.AsSystem(), query) {
+	for m, err := range s.reader().Search(ctx, s.cfg.Ring.AsSystem(), query) {
 		switch {
 		case err != nil:
 			return err

@@ -154,17 +154,22 @@ func (r report) withdrawal() *report {
 
 // studiesWith returns the patients' studies that hold one of the documents.
 func (s *Service) studiesWith(ctx context.Context, patients []catalog.PatientKey, numbers ...string) (uids []string, err error) {
+	return s.studiesWhere(ctx, patients, func(v Version) bool { return slices.Contains(numbers, v.document.Number) })
+}
+
+// studiesWhere returns the patients' studies that hold a wanted version.
+func (s *Service) studiesWhere(ctx context.Context, patients []catalog.PatientKey, wanted func(Version) bool) (uids []string, err error) {
 	for _, patient := range patients {
-		studies, err := s.cfg.Catalog.PatientStudies(ctx, patient)
+		studies, err := s.reader().PatientStudies(ctx, patient)
 		if err != nil {
 			return nil, err
 		}
 		for _, study := range studies {
-			versions, err := List(ctx, s.cfg.Catalog.Reader, study.StudyInstanceUID)
+			versions, err := List(ctx, s.reader(), study.StudyInstanceUID)
 			if err != nil {
 				return nil, err
 			}
-			if slices.ContainsFunc(versions, func(v Version) bool { return slices.Contains(numbers, v.document.Number) }) {
+			if slices.ContainsFunc(versions, wanted) {
 				uids = appendNew(uids, study.StudyInstanceUID)
 			}
 		}

@@ -77,7 +77,7 @@ func (s *Service) complete(ctx context.Context, r *report, study string, version
 			return nil, nil
 		}
 		// A copy of a former patient's report would escape its question.
-		questioned, err := s.questionedSeries(ctx, s.cfg.Catalog.Reader, study)
+		questioned, err := s.questionedSeries(ctx, s.reader(), study)
 		if err != nil || slices.Contains(questioned, own[i].Series()[0]) {
 			return nil, err
 		}

@@ -80,8 +80,8 @@ type exam struct {
 
 func (s *Service) exam(ctx context.Context, uid string) (e exam, err error) {
 	var move *catalog.CorrectionRecord
-	if e.stored, move, err = s.cfg.Catalog.StudyAsStored(ctx, uid); err == nil {
-		e.served, err = s.cfg.Catalog.Study(ctx, uid)
+	if e.stored, move, err = s.reader().StudyAsStored(ctx, uid); err == nil {
+		e.served, err = s.reader().Study(ctx, uid)
 	}
 	if err != nil {
 		return e, fmt.Errorf("study of a report: %w", err)
@@ -159,7 +159,10 @@ func changedPerson(ctx context.Context, r *catalog.Reader, v Version, e exam) (b
 
 // questionMoved asks quality control about the reports of eachMoved.
 func (s *Service) questionMoved(ctx context.Context, uid string) error {
-	return s.eachMoved(ctx, s.cfg.Catalog.Reader, uid, func(_ Version, d identity.Doubt) error { return s.cfg.Identity.Raise(ctx, d) })
+	if s.island != nil { // a question needs a quorum, so Apply asks it later
+		return nil
+	}
+	return s.eachMoved(ctx, s.reader(), uid, func(_ Version, d identity.Doubt) error { return s.cfg.Identity.Raise(ctx, d) })
 }
 
 // endMootQuestions removes the open questions that no study of their patient raises any more.
@@ -169,9 +172,9 @@ func (s *Service) endMootQuestions(ctx context.Context) error {
 			return false, nil
 		}
 		moot := true
-		studies, err := s.cfg.Catalog.PatientStudies(ctx, open.Patients[0])
+		studies, err := s.reader().PatientStudies(ctx, open.Patients[0])
 		for i := 0; i < len(studies) && moot && err == nil; i++ {
-			err = s.eachMoved(ctx, s.cfg.Catalog.Reader, studies[i].StudyInstanceUID, func(v Version, _ identity.Doubt) error {
+			err = s.eachMoved(ctx, s.reader(), studies[i].StudyInstanceUID, func(v Version, _ identity.Doubt) error {
 				moot = moot && v.message != open.Message
 				return nil
 			})

@@ -100,6 +100,9 @@ func (f *filer) followChanges(ctx context.Context) (err error) {
 		Page: func(changes []catalog.ChangeEntry) error {
 			studies := map[string]bool{}
 			for _, c := range changes {
+				if err := f.questionLate(ctx, c); err != nil && !status.IsNotFound(err) {
+					return err
+				}
 				if c.Kind == catalog.ChangeStored || c.Kind == catalog.ChangeCorrected || c.Kind == catalog.ChangeRejected {
 					studies[c.StudyInstanceUID] = true
 				}

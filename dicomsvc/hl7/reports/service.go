@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7"
@@ -42,16 +43,21 @@ type Config struct {
 	Retrieve *retrieve.Service
 	// Workflow knows for which study an accession number was ordered. It may be nil.
 	Workflow *workflow.Service
+	// Backlog lets the service file reports without a quorum. It may be nil.
+	Backlog *backlog.Queue
 }
 
 // A Service is the inbox.Handler for ORU and MDM messages. It is safe for concurrent use.
 type Service struct {
 	cfg Config
+	// onIsland sets the view and the calling AE title with which reports are filed without a quorum.
+	island *catalog.Reader
+	sender string
 }
 
 // New returns a Service. Waiting reports are filed only while Run runs.
 func New(cfg Config) *Service {
-	s := &Service{cfg}
+	s := &Service{cfg: cfg}
 	if cfg.Identity != nil {
 		cfg.Identity.UseReports(s.questionedSeries)
 	}
@@ -89,12 +95,20 @@ func (s *Service) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, er
 		if err != nil {
 			return effect, err
 		}
-		if rep.Document.Number != "" && len(found.studies) > 0 && len(appendNew(slices.Clone(effect.Studies), found.studies...)) == len(effect.Studies) {
-			continue // another order of the document has led to these studies
+		if rep.repeats(found, effect) {
+			continue
+		}
+		if !r.Replayed {
+			if sentence, err := s.followFiled(ctx, rep, found, &effect); err != nil {
+				return effect, err
+			} else if sentence != "" && len(found.studies) == 0 {
+				sentences = appendNew(sentences, sentence)
+				continue
+			}
 		}
 		var versions []Version
 		if len(found.studies) > 0 && (rep.MayAdd || rep.signsByStatus()) {
-			if versions, err = List(ctx, s.cfg.Catalog.Reader, found.studies[0]); err != nil {
+			if versions, err = List(ctx, s.reader(), found.studies[0]); err != nil {
 				return effect, err
 			}
 		}
@@ -126,6 +140,12 @@ func (s *Service) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, er
 	}
 	effect.Summary = strings.Join(sentences, " ")
 	return effect, unsigned
+}
+
+// repeats reports whether another order of the report's document has led to the same studies.
+func (r *report) repeats(found location, effect inbox.Effect) bool {
+	isNew := func(uid string) bool { return !slices.Contains(effect.Studies, uid) }
+	return r.Document.Number != "" && len(found.studies) > 0 && !slices.ContainsFunc(found.studies, isNew)
 }
 
 // withdrawElsewhere ends a replaced or cancelled document in the studies that its message does not name.
@@ -187,9 +207,18 @@ func (s *Service) file(ctx context.Context, by catalog.Principal, r *report, stu
 		if err != nil {
 			return false, err
 		}
-		others, err := List(ctx, s.cfg.Catalog.Reader, uid)
+		others, err := List(ctx, s.reader(), uid)
 		if err != nil {
 			return false, err
+		}
+		if i := slices.IndexFunc(others, r.made); i >= 0 { // an island may have missed a correction
+			if err := s.questionMoved(ctx, uid); err != nil {
+				return false, err
+			}
+			if others[i].filedIn != "" { // it came with another study, and has that study's UIDs
+				kept = true
+				continue
+			}
 		}
 		version, err := s.complete(ctx, r, uid, others)
 		if err != nil {
@@ -226,7 +255,7 @@ func (s *Service) file(ctx context.Context, by catalog.Principal, r *report, stu
 
 func (s *Service) store(ctx context.Context, by catalog.Principal, study *catalog.Study, object *dicom.Dataset) (kept bool, err error) {
 	uid := object.String(dicom.SOPInstanceUID)
-	if known, err := s.cfg.Catalog.Locate(ctx, uid); len(known) > 0 || err != nil && !status.IsNotFound(err) {
+	if known, err := s.reader().Locate(ctx, uid); len(known) > 0 || err != nil && !status.IsNotFound(err) {
 		return err == nil, err
 	}
 	if erased, err := s.cfg.Catalog.Erased(ctx, uid); erased || err != nil {
@@ -239,6 +268,7 @@ func (s *Service) store(ctx context.Context, by catalog.Principal, study *catalo
 	_, err = s.cfg.Put(ctx, ingest.PutRequest{
 		Principal: by, SOPClassUID: object.String(dicom.SOPClassUID), SOPInstanceUID: uid,
 		TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body), Issuer: study.PatientKey.Issuer,
+		CallingAE: s.sender,
 	})
 	return err == nil, err
 }

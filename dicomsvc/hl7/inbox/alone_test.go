@@ -1,0 +1,44 @@
+package inbox_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/hl7/inbox"
+)
+
+func TestAMessageThatALoneNodeRejectsHasNoEffect(t *testing.T) {
+	inWorld(t, threeSites, func(w *world) {
+		w.ring.Net.Isolate("c")
+		c := w.connect("c1")
+		c.send(message("1", "P"), "AR|1") // the node still takes the others for alive
+		time.Sleep(20 * time.Second)
+		c.send(message("2", "P"), "AR|2")
+		check := func(node string) {
+			w.Helper()
+			if waiting, err := w.inbox(node).Waiting(w.Context(), "ZZZ"); len(waiting) > 0 || err != nil {
+				w.Fatalf("%d messages wait at %s, %v", len(waiting), node, err)
+			}
+			for _, id := range []string{"1", "2"} {
+				w.await(node, id, inbox.Refused)
+				if found := w.log(node, inbox.Filter{ControlID: id}); len(found) != 1 || found[0].Ack != "AR" {
+					w.Errorf("the log at %s has %+v, want one AR", node, found)
+				}
+			}
+		}
+		check("c1")
+		w.ring.Node("c1").PowerCut(0)
+		w.ring.Node("c1").Start()
+		w.inbox("c1").Handle(w, "ZZZ")
+		check("c1")
+
+		w.ring.Net.Heal()
+		check("a1")
+		w.connect("a1").send(message("1", "P"), "AA|1")
+		w.await("a1", "1", inbox.Applied)
+		if got := w.doneIDs(); !slices.Equal(got, []string{"1"}) {
+			w.Errorf("applied %q, want only the message that was sent again", got)
+		}
+	})
+}
