@@ -45,10 +45,15 @@ type world struct {
 func inWorld(t *testing.T, nodes int, test func(*world)) { inWorldWith(t, nodes, nil, test) }
 
 func inWorldWith(t *testing.T, nodes int, raft func(*ring.Config), test func(*world)) {
+	inWorldOf(t, nodes, nodetest.Config{Raft: raft}, test)
+}
+
+func inWorldOf(t *testing.T, nodes int, cfg nodetest.Config, test func(*world)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t}
-		w.ring = nodetest.New(t, nodetest.Config{Seed: 27, Dial: w.dial, Raft: raft})
+		cfg.Seed, cfg.Dial = 27, w.dial
+		w.ring = nodetest.New(t, cfg)
 		defer func() {
 			w.ring.Close()
 			for _, stop := range w.stop {

@@ -28,6 +28,12 @@ func (t *transfer) granted(ctx context.Context) error {
 			return queue.Fail(queue.Postponed, cmp.Or(err, identity.ErrQuestioned))
 		}
 	}
+	r, done, err := t.reader(ctx, e.Study)
+	if err != nil {
+		return stop(err, nil)
+	}
+	defer done()
+	source.Catalog = r
 	if holds, err := source.StillHolds(e.Study, e.Holder, e.Queued); !holds {
 		return stop(err, errOtherPatient)
 	}

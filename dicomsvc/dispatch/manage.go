@@ -179,7 +179,7 @@ func (q *Queue) List(ctx context.Context, p catalog.Principal, f Filter) (list L
 
 // show names a study and its patient in the audit record of a call.
 func (q *Queue) show(ctx context.Context, c *access.Call, uid string) (catalog.PatientKey, error) {
-	study, err := q.study(ctx, uid)
+	study, err := q.withBacklog().study(ctx, uid)
 	c.Show(ctx, uid, study.PatientKey)
 	return study.PatientKey, err
 }
@@ -217,8 +217,9 @@ func (q *Queue) change(ctx context.Context, p catalog.Principal, operation strin
 	c, err := q.cfg.Guard.Begin(p, access.Send)
 	c.Operation, c.Object = operation, fmt.Sprintf("%.64s", cmp.Or(f.To, f.Route, f.Kind))
 	defer func() { c.End(ctx, err) }()
+	var noQuorum error
 	if err == nil {
-		err = q.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout)
+		noQuorum, err = q.catchUp(ctx)
 	}
 	if err != nil {
 		return err
@@ -232,9 +233,16 @@ func (q *Queue) change(ctx context.Context, p catalog.Principal, operation strin
 		if err != nil {
 			return err
 		}
+		if noQuorum != nil && !q.queue.Spool.Has(r.ID) {
+			return needsRing{"entry " + r.ID + " cannot be changed without a quorum; " +
+				"name only entries that were queued at this node during the outage", noQuorum}
+		}
 		if ids = append(ids, r.ID); !slices.Contains(lanes, r.Lane) {
 			lanes = append(lanes, r.Lane)
 		}
+	}
+	if noQuorum != nil && len(ids) == 0 { // the ring may have entries that this node does not know
+		return noQuorum
 	}
 	return edit(ids, lanes)
 }

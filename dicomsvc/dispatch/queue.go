@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/exchange"
@@ -24,6 +25,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
+	"osteon/raft/local"
 )
 
 // KindWebhook is the kind of the sink that calls webhooks.
@@ -71,7 +73,7 @@ type invalid struct{ error }
 
 func (invalid) Is(target error) bool { return target == status.ErrMalformed }
 
-// Config is what New needs. All fields but Skip and Web are required.
+// Config is what New needs. All fields but Skip, Web, Local and Backlog are required.
 type Config struct {
 	Catalog   *catalog.Catalog
 	Ring      *cluster.View
@@ -89,6 +91,10 @@ type Config struct {
 	Skip func(*retrieve.Instance) bool
 	Now  func() time.Time
 	Log  *slog.Logger
+	// Local keeps the sends that users ask for without a quorum. Backlog knows the studies that
+	// have arrived since the quorum was lost.
+	Local   *local.DB
+	Backlog *backlog.Queue
 }
 
 // A Queue holds the studies that wait for destinations. It is safe for concurrent use.
@@ -97,6 +103,8 @@ type Queue struct {
 	queue *queue.Queue
 	all   bool // see All
 	sinks map[string]Sink
+
+	seesBacklog bool // see withBacklog
 }
 
 // New returns a Queue that sends nothing until Run is called.
@@ -104,7 +112,8 @@ func New(cfg Config) *Queue {
 	if cfg.Web == nil {
 		cfg.Web = &webclient.Pool{Dial: cfg.Dial}
 	}
-	return &Queue{cfg: cfg, queue: &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log}, sinks: map[string]Sink{}}
+	entries := &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log, Spool: queue.OpenSpool(cfg.Local)}
+	return &Queue{cfg: cfg, queue: entries, sinks: map[string]Sink{}}
 }
 
 // Register adds a kind of destination. Call it before the Queue is used.
@@ -153,6 +162,8 @@ func (q *Queue) protocolOf(ae catalog.AE) (string, error) {
 //
 // A user's item sends the whole study. A route's item sends what the destination does not have yet.
 // A route's item is dropped if its study is gone, and an unknown destination shows as a failure.
+//
+// Without a quorum, this node stores and sends a user's items by itself.
 func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (entries []Entry, err error) {
 	c, err := q.cfg.Guard.Begin(p, access.Send)
 	c.Operation = "queue a send"
@@ -164,9 +175,12 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 		return nil, invalid{fmt.Errorf("name from 1 to %d studies in one request", ItemsMax)}
 	}
 	c.Object = items[0].label()
+	var noQuorum error
 	if items[0].Route == "" {
-		if err := q.cfg.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil {
+		if noQuorum, err = q.catchUp(ctx); err != nil {
 			return nil, err
+		} else if noQuorum != nil {
+			q = q.withBacklog()
 		}
 	}
 	owner, err := q.cfg.Ring.Records().Source(ctx).Owner(c.Who)
@@ -184,6 +198,9 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 			continue
 		}
 		c.Show(ctx, item.Study, study.PatientKey)
+		if err == nil && noQuorum != nil {
+			err = q.admitAlone(ctx, c.Who, item, noQuorum)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -191,7 +208,7 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 		if e.Change = item.Change; item.Route == "" {
 			e.By, e.Owner, e.Mandate = nameOf(c.Who), owner, q.cfg.Guard.Mandate(c.Who)
 		}
-		holder, err := q.cfg.Catalog.Holder(ctx, item.Study)
+		holder, err := q.holder(ctx, item.Study)
 		if e.Holder = &holder; err != nil {
 			return nil, err
 		}
@@ -202,9 +219,13 @@ func (q *Queue) Add(ctx context.Context, p catalog.Principal, items ...Item) (en
 		}
 		admitted = append(admitted, e)
 	}
-	stored, err := q.queue.Add(ctx, admitted...)
+	add := q.queue.Add
+	if noQuorum != nil {
+		add = q.queue.AddHere
+	}
+	stored, err := add(ctx, admitted...)
 	for i := 0; i < len(stored) && err == nil; i++ {
-		if entries = append(entries, shown(stored[i])); stored[i].Route == "" {
+		if entries = append(entries, shown(stored[i])); stored[i].Route == "" && noQuorum == nil {
 			err = q.queue.Wake(ctx, stored[i].Lane)
 		}
 	}
@@ -238,7 +259,12 @@ func (q *Queue) admit(ctx context.Context, p catalog.Principal, item Item) (stud
 
 // study returns a study, or the zero value if the catalog does not have it.
 func (q *Queue) study(ctx context.Context, uid string) (catalog.Study, error) {
-	study, err := q.cfg.Catalog.Study(ctx, uid)
+	r, done, err := q.reader(ctx, uid)
+	if err != nil {
+		return catalog.Study{}, err
+	}
+	defer done()
+	study, err := r.Study(ctx, uid)
 	switch {
 	case status.IsNotFound(err):
 		return catalog.Study{}, nil

@@ -20,6 +20,9 @@ func (q *Queue) Run(ctx context.Context) {
 }
 
 func (q *Queue) deliver(ctx context.Context, a *queue.Attempt) error {
+	if q.queue.Spool.Has(a.Entry.ID) {
+		q = q.withBacklog()
+	}
 	t := &transfer{Queue: q, began: a.Entry}
 	a.OnProgress(t.progress)
 	err := t.run(ctx)

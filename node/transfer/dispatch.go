@@ -11,7 +11,7 @@ func (s *Services) openDispatch(cfg Config) {
 	a := cfg.Archive
 	s.Dispatch = dispatch.New(dispatch.Config{
 		Catalog: cfg.Catalog, Ring: a.Ring(), Guard: a.Guard(), Queries: a.Queries(), Retrieval: a.Retrieval(),
-		Ship: cfg.Ship, Web: s.Web, Codecs: cfg.Codecs, Projects: s.Projects,
+		Ship: cfg.Ship, Web: s.Web, Codecs: cfg.Codecs, Projects: s.Projects, Local: cfg.Local, Backlog: a.Backlog(),
 		Skip: func(in *retrieve.Instance) bool { return results.Is(in.Located().Instance.CallingAE) },
 		Now:  cfg.Env.Now, Log: cfg.Env.Log,
 	})

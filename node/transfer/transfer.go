@@ -25,12 +25,15 @@ import (
 	"osteon/dicomsvc/webhook"
 	"osteon/node/config"
 	"osteon/raft/catalog"
+	"osteon/raft/local"
 )
 
 // Config is what New needs.
 type Config struct {
 	Archive *dicomsvc.Archive
 	Catalog *catalog.Catalog
+	// Local is the node's own database. If it is nil, sending needs a quorum.
+	Local *local.DB
 	// Node and Site are the names of this node and its site.
 	Node, Site string
 	// LocalTime returns the time zone of this node, or nil if it has none.

@@ -37,7 +37,7 @@ func (q *Queue) Lanes(ctx context.Context) (lanes []Lane, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, head := range heads {
+		for _, head := range append(heads, q.Spool.under(string(shelf))...) {
 			if !seen[head.id()] && (shelf != shelfPaused || head.Restored) {
 				seen[head.id()], lanes = true, append(lanes, head.Lane)
 			}
@@ -60,7 +60,7 @@ func (q *Queue) heads(ctx context.Context, shelf Shelf) (heads []Entry, err erro
 
 // head returns the entry that a lane sends next. Its State is empty if none waits.
 func (q *Queue) head(ctx context.Context, l Lane) (Entry, error) {
-	for e, err := range q.EachOf(ctx, l, ShelfQueued) {
+	for e, err := range entries.Scan(ctx, q.Catalog.Reader, l.on(ShelfQueued), l.on(ShelfQueued)) {
 		return e, err
 	}
 	return Entry{}, nil
@@ -73,7 +73,9 @@ func (q *Queue) Summarize(ctx context.Context, l Lane, most int) (Summary, error
 	oldest, err3 := q.first(ctx, l, termSince)
 	refused, err5 := q.first(ctx, l, termRefused)
 	pause, err4 := q.Pause(ctx, l)
-	return Summary{l, waiting, failed, oldest, refused, pause}, errors.Join(err1, err2, err3, err4, err5)
+	s := Summary{l, waiting, failed, oldest, refused, pause}
+	q.Spool.addTo(&s)
+	return s, errors.Join(err1, err2, err3, err4, err5)
 }
 
 // first returns a lane's first entry in an index. Without the index, the next entry stands for it.
@@ -97,7 +99,7 @@ func (q *Queue) Explain(ctx context.Context, e *Entry) error {
 	pause, err := q.Pause(ctx, e.Lane)
 	if pause.Restored {
 		e.Due, e.Error = time.Time{}, OnHold
-	} else if pause.Due.After(e.Due) {
+	} else if pause.Due.After(e.Due) && !q.Spool.Has(e.ID) {
 		e.Due, e.Error = pause.Due, pause.Error
 	}
 	return err

@@ -2,8 +2,8 @@
 // HL7 messages and DICOM notifications.
 //
 // Each destination has one lane, and one node at a time works on it. That node records an attempt
-// before it calls anybody, so a node without a quorum sends nothing. Another node resumes after a
-// crash, so everything is delivered at least once. A [Sender] supplies only the protocol.
+// before it calls anybody, so a node without a quorum sends only its own [Spool]. Another node
+// resumes after a crash, so everything is delivered at least once. A [Sender] supplies the protocol.
 //
 // An entry holds UIDs, the patient of a send, and a destination's reason for a refusal. Its index
 // starts with a shelf:
@@ -17,6 +17,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"slices"
@@ -33,12 +34,13 @@ import (
 const editsAtOnce = 256
 
 // A Queue is a handle on the ring's queue. It checks no permission. Its durable state is in the catalog,
-// so each service has its own. All fields are required.
+// so each service has its own. All fields but Spool are required.
 type Queue struct {
 	Catalog *catalog.Catalog
 	Ring    *cluster.View
 	Now     func() time.Time
 	Log     *slog.Logger
+	Spool   *Spool
 
 	seen sync.Map // a sighting for each lane
 }
@@ -50,20 +52,28 @@ func (q *Queue) TakesAll() bool { return q.Catalog.Reached(catalog.EditionRecord
 
 // Get returns an entry. Its State is empty if there is none.
 func (q *Queue) Get(ctx context.Context, id string) (Entry, error) {
+	if e, ok := q.Spool.get(id); ok {
+		return e, nil
+	}
 	return entries.Load(ctx, q.Catalog.Reader, id)
 }
 
 // Each yields the entries on a shelf.
 func (q *Queue) Each(ctx context.Context, shelf Shelf) iter.Seq2[Entry, error] {
-	return entries.Scan(ctx, q.Catalog.Reader, string(shelf), string(shelf))
+	return q.scan(ctx, string(shelf))
 }
 
 // EachOf yields the entries of a lane on ShelfQueued or ShelfFailed.
 func (q *Queue) EachOf(ctx context.Context, l Lane, shelf Shelf) iter.Seq2[Entry, error] {
-	return entries.Scan(ctx, q.Catalog.Reader, l.on(shelf), l.on(shelf))
+	return q.scan(ctx, l.on(shelf))
 }
 
 func (q *Queue) update(ctx context.Context, id string, edit func(*Entry) error) (Entry, error) {
+	if e, err := q.Spool.update(ctx, id, edit); errors.Is(err, record.ErrUnchanged) {
+		return e, nil
+	} else if !errors.Is(err, errNotSpooled) {
+		return e, err
+	}
 	return entries.Update(ctx, q.Ring.Records(), q.Ring.AsNode(), id, edit)
 }
 
@@ -72,8 +82,12 @@ func (q *Queue) update(ctx context.Context, id string, edit func(*Entry) error) 
 func (q *Queue) edit(ctx context.Context, ids []string, edit func(int, *Entry) bool) (n int, err error) {
 	for start := 0; start < len(ids); start += editsAtOnce {
 		var changes []record.Change
-		var positions []int
+		var positions, spooled []int
 		for i := start; i < min(start+editsAtOnce, len(ids)); i++ {
+			if q.Spool.Has(ids[i]) {
+				spooled = append(spooled, i)
+				continue
+			}
 			e, err := q.Get(ctx, ids[i])
 			if err != nil {
 				return n, err
@@ -86,7 +100,8 @@ func (q *Queue) edit(ctx context.Context, ids []string, edit func(int, *Entry) b
 		if err != nil {
 			return n, err
 		}
-		for k, i := range positions {
+		won = append(won, make([]bool, len(spooled))...) // update changes these one by one
+		for k, i := range append(positions, spooled...) {
 			if !won[k] {
 				_, err = q.update(ctx, ids[i], func(e *Entry) error {
 					won[k] = edit(i, e)
@@ -141,6 +156,12 @@ func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
 	case policyOf(e.Kind).ordered, asked.By == "" && asked.Change != 0 && asked.Change <= e.Change && asked.Restored == e.Restored:
 		return false
 	}
+	e.nextRound(asked, now)
+	return true
+}
+
+// nextRound queues an entry for a request.
+func (e *Entry) nextRound(asked Entry, now time.Time) {
 	e.Change, e.Owner, e.Round, e.Restored = asked.Change, asked.Owner, e.Round+1, asked.Restored
 	e.Holder, e.Mandate = asked.Holder, asked.Mandate
 	e.Local = asked.Local
@@ -150,7 +171,6 @@ func (e *Entry) ask(asked Entry, now time.Time) (changed bool) {
 	if e.Again = e.State == Sending; !e.Again { // otherwise the sender sees the new round, and starts again
 		e.requeue(e.earliest(now))
 	}
-	return true
 }
 
 // Adopt queues the entries of an earlier edition, and then removes their old records. It is safe to
@@ -207,7 +227,7 @@ func (q *Queue) Retry(ctx context.Context, ids []string, state string, named boo
 		if state != "" && e.State != state {
 			return false
 		}
-		if _, known := pauses[e.Lane]; !known {
+		if _, known := pauses[e.Lane]; !known && !q.Spool.Has(e.ID) {
 			pause, err := q.Pause(ctx, e.Lane)
 			pauses[e.Lane], fault = pause, cmp.Or(fault, err)
 		}

@@ -70,6 +70,7 @@ func (q *Queue) Run(ctx context.Context, name string, senders ...Sender) {
 		for _, s := range senders {
 			err = errors.Join(err, r.serve(ctx, s, heads))
 		}
+		err = errors.Join(err, r.serveSpool(ctx, senders))
 		q.Ring.Jobs().KeepParts(name, r.owned)
 		return err
 	}})
@@ -99,16 +100,21 @@ func (r *runner) serve(ctx context.Context, s Sender, heads []Entry) error {
 		if head.Kind != s.Kind || !r.owns(s, head.Lane) || r.Ring.Restoring() {
 			continue
 		}
-		part := "lane " + head.id()[:8] // a destination can be a URL with a secret
-		r.owned = append(r.owned, part)
-		if _, busy := r.busy.LoadOrStore(head.id(), true); !busy {
-			r.draining.Go(func() { // ends when nothing is due, or with ctx
-				defer r.busy.Delete(head.id())
-				r.Ring.Jobs().Try(ctx, job.Part(r.name, part), func() error { return r.drain(ctx, s, head.Lane) })
-			})
-		}
+		r.start(ctx, "lane ", head.Lane, func() error { return r.drain(ctx, s, head.Lane) })
 	}
 	return nil
+}
+
+// start runs drain as a part of the job, unless that part still runs.
+func (r *runner) start(ctx context.Context, prefix string, l Lane, drain func() error) {
+	part := prefix + l.id()[:8] // a destination can be a URL with a secret
+	r.owned = append(r.owned, part)
+	if _, busy := r.busy.LoadOrStore(prefix+l.id(), true); !busy {
+		r.draining.Go(func() { // ends when nothing is due, or with ctx
+			defer r.busy.Delete(prefix + l.id())
+			r.Ring.Jobs().Try(ctx, job.Part(r.name, part), drain)
+		})
+	}
 }
 
 // holdOnce makes sure that a node which lags does not put a released lane on hold again.
@@ -226,6 +232,30 @@ func (q *Queue) seenSince(head Entry, now time.Time) time.Time {
 // run claims an entry, sends it once, and records the result.
 func (a *Attempt) run(ctx context.Context, s Sender, head Entry) (err error) {
 	q := a.q
+	if err := a.claim(ctx, head); err != nil {
+		return err
+	}
+	failure := a.watch(ctx, s)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err := a.conclude(ctx, failure); err != nil {
+		return err
+	}
+	a.logFailure(failure)
+	if failure != nil && (VerdictOf(failure) == Unreachable || retryAfter(failure, q.now()) > 0) {
+		return q.pause(ctx, head.Lane, failure)
+	}
+	pause, err := q.Pause(ctx, head.Lane)
+	if err != nil || pause.base == 0 || !a.Reached {
+		return err
+	}
+	return q.Ring.Records().Apply(ctx, entries.Remove(pause.ID, pause.base))
+}
+
+// claim records the beginning of the attempt.
+func (a *Attempt) claim(ctx context.Context, head Entry) (err error) {
+	q := a.q
 	a.Entry, err = q.update(ctx, head.ID, func(e *Entry) error {
 		if !e.Waits() || e.Turn != head.Turn {
 			return errOvertaken
@@ -236,27 +266,13 @@ func (a *Attempt) run(ctx context.Context, s Sender, head Entry) (err error) {
 		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	failure := a.watch(ctx, s)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err := a.conclude(ctx, failure); err != nil {
-		return err
-	}
+	return err
+}
+
+func (a *Attempt) logFailure(failure error) {
 	if failure != nil && VerdictOf(failure) != Gone && VerdictOf(failure) != Skipped {
-		q.Log.Warn("not delivered; see osteon queue list", "kind", head.Kind, "entry", head.ID, "err", failure)
+		a.q.Log.Warn("not delivered; see osteon queue list", "kind", a.Entry.Kind, "entry", a.Entry.ID, "err", failure)
 	}
-	if failure != nil && (VerdictOf(failure) == Unreachable || retryAfter(failure, q.now()) > 0) {
-		return q.pause(ctx, head.Lane, failure)
-	}
-	pause, err := q.Pause(ctx, head.Lane)
-	if err != nil || pause.base == 0 || !a.Reached {
-		return err
-	}
-	return q.Ring.Records().Apply(ctx, entries.Remove(pause.ID, pause.base))
 }
 
 // watch runs Deliver and records its progress. It stops Deliver if the entry is overtaken.
@@ -328,11 +344,16 @@ func (a *Attempt) conclude(ctx context.Context, failure error) error {
 		if open, err := a.holds(&e); !open {
 			return err
 		}
-		a.report(&e, true)
-		e.Tries++
-		if e.settle(failure, a.q.now()); e.Round != a.Entry.Round { // it was queued again meanwhile
-			e.requeue(a.q.now())
-		}
+		a.finish(&e, failure)
 		return a.q.Ring.Records().Commit(ctx, a.q.Ring.AsNode(), append(slices.Clone(a.Also), entries.Put(e))...)
 	})
+}
+
+// finish gives an entry the result of the attempt.
+func (a *Attempt) finish(e *Entry, failure error) {
+	a.report(e, true)
+	e.Tries++
+	if e.settle(failure, a.q.now()); e.Round != a.Entry.Round { // it was queued again meanwhile
+		e.requeue(a.q.now())
+	}
 }

@@ -1,0 +1,148 @@
+package dispatch_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/browse"
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dispatch"
+	"osteon/dicomsvc/ingest"
+	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/retrieve"
+	"osteon/erasure/journal"
+	"osteon/node/config"
+	"osteon/node/nodetest"
+	"osteon/raft/catalog"
+)
+
+// instance returns the one instance of a study.
+func (w *world) instance(at *nodetest.Node, study string) *retrieve.Instance {
+	for in, err := range at.Node().Archive().Queries().Instances(w.Context(), officer, query.Selection{StudyInstanceUIDs: []string{study}}) {
+		w.must(err)
+		return in
+	}
+	w.Fatalf("study %s is empty", study)
+	return nil
+}
+
+// wantAvailable checks that searches, the study list and a read agree about a study.
+func (w *world) wantAvailable(at *nodetest.Node, study string, want bool) {
+	w.Helper()
+	a := at.Node().Archive()
+	var got []string
+	for _, level := range []catalog.Level{catalog.LevelStudy, catalog.LevelSeries, catalog.LevelImage} {
+		keys := []catalog.Key{{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}}}
+		for m, err := range a.Queries().Search(w.Context(), officer, &catalog.Query{Level: level, Keys: keys, Relational: true}) {
+			w.must(err)
+			got = append(got, m.Attributes.String(dicom.InstanceAvailability))
+		}
+	}
+	lister := browse.New(browse.Config{Guard: a.Guard(), Catalog: at.Node().Catalog(), Backlog: a.Backlog(), Query: a.Queries()})
+	page, err := lister.List(w.Context(), officer, browse.Request{Text: study, Limit: 1})
+	w.must(err)
+	word := map[bool]string{true: "ONLINE", false: "UNAVAILABLE"}[want]
+	if strings.Join(got, "") != strings.Repeat(word, 3) || page.Studies[0].Unavailable == want {
+		w.Errorf("study %s is %q and %+v, want %s", study, got, page.Studies, word)
+	}
+	began := time.Now() // in virtual time
+	o, err := a.Retrieval().Open(w.Context(), officer, w.instance(at, study))
+	if err == nil {
+		_, err = o.WriteTo(io.Discard)
+		o.Close()
+	}
+	if took := time.Since(began); want && err != nil || !want && !errors.Is(err, retrieve.ErrOutOfReach) || took > time.Second {
+		w.Errorf("reading study %s took %v and gave %v, want it %s", study, took, err, word)
+	}
+}
+
+func TestAnIslandSendsWhatItCanRead(t *testing.T) {
+	const cold, hot, fresh = "2.25.1001", "2.25.1002", "2.25.1003"
+	setup := nodetest.Config{Configure: func(_ string, cfg *config.Config) { cfg.Survive = "site" }}
+	inWorldOf(t, 1, setup, func(w *world) {
+		here, beside := w.ring.Node("n0"), w.ring.Join("a2", "a")
+		far := w.ring.Join("b1", "b")
+		w.ring.Join("c1", "c")
+		w.ring.AwaitReady()
+		pacs := w.register("PACS")
+		for _, study := range []string{cold, hot} {
+			w.putAt(beside, study)
+			w.must(beside.Node().Archive().Backlog().AwaitStudy(w.Context(), study))
+			w.must(beside.Node().Archive().Sealer().SealNow(w.Context(), study))
+		}
+		time.Sleep(2 * time.Second)
+		beside.Node().Archive().Store().Journal().Drop(journal.Key(w.instance(here, cold).Located().Instance.Version))
+		w.ring.Net.Isolate("a")
+		time.Sleep(20 * time.Second)
+		w.putAt(here, fresh)
+		w.wantAvailable(here, cold, false)
+		w.wantAvailable(here, hot, true)
+		w.wantAvailable(here, fresh, true)
+		w.wantAvailable(far, cold, true)
+
+		// This queue shares only the disk with the node's own, so the sends must survive a restart.
+		cfg := w.config()
+		cfg.Local, cfg.Backlog = here.Node().Member().Local(), here.Node().Archive().Backlog()
+		q := dispatch.New(cfg)
+		for want, item := range map[string]dispatch.Item{
+			"cannot reach":   {Study: cold, To: "PACS"},
+			"needs a quorum": {Study: hot, To: "PACS", Profile: "basic"},
+		} {
+			if _, err := q.Add(w.Context(), officer, item); !strings.Contains(fmt.Sprint(err), want) {
+				w.Errorf("%+v: got %v, want %q", item, err, want)
+			}
+		}
+		add := func(study string) string {
+			entries, err := q.Add(w.Context(), officer, dispatch.Item{Study: study, To: "PACS"})
+			w.must(err)
+			return entries[0].ID
+		}
+		cancelled := add(hot)
+		if n, err := q.Cancel(w.Context(), officer, dispatch.Filter{To: "PACS"}); n != 1 || err != nil {
+			w.Errorf("Cancel = %d, %v", n, err)
+		}
+		states := map[string]dispatch.State{cancelled: dispatch.Cancelled}
+		for _, study := range []string{hot, fresh, fresh} {
+			states[add(study)] = dispatch.Sent
+		}
+		here.PowerCut(0)
+		here.Start()
+		w.ring.Await("the destination has both studies", func() bool { return len(pacs.got()) == 2 })
+
+		w.ring.Net.Heal()
+		w.ring.Await("the catalog has the entries", func() bool {
+			list, err := w.queue().List(w.Context(), officer, dispatch.Filter{})
+			return err == nil && len(list.Entries) == 3
+		})
+		for id, state := range states {
+			w.await(id, is(state))
+		}
+		time.Sleep(10 * time.Second)
+		w.wantAvailable(here, cold, true)
+		if left, err := here.Node().Member().Local().Names("send/"); len(left) > 0 || err != nil || len(pacs.got()) != 2 {
+			w.Errorf("the node keeps %q (%v), and the destination got %q", left, err, pacs.got())
+		}
+	})
+}
+
+// putAt stores a study of one instance, which is too large for one shard.
+func (w *world) putAt(at *nodetest.Node, study string) {
+	w.Helper()
+	set := dicom.ItemWith(dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, study+".1.1",
+		dicom.SeriesInstanceUID, study+".1", dicom.StudyInstanceUID, study, dicom.PatientID, "ZQ-4815")
+	pixels := make([]byte, 2<<20)
+	rand.NewChaCha8([32]byte{}).Read(pixels)
+	set.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OW, Value: pixels})
+	body, err := set.Encode(nil, dicom.ExplicitVRLittleEndian)
+	w.must(err)
+	_, err = at.Node().Archive().Put(w.Context(), ingest.PutRequest{
+		Principal: officer, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body),
+	})
+	w.must(err)
+}
