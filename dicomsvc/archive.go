@@ -339,7 +339,7 @@ func (a *Archive) Store() *erasure.Store { return a.store }
 
 func (a *Archive) badShard(pack place.PackID, index int, err error) {
 	a.meter.Stats().BadShards.Add(1)
-	a.cfg.Log.Error("shard unreadable, decoded around it", "pack", pack, "shard", index, "err", err)
+	a.cfg.Log.Error("shard unreadable; reading from the other shards", "pack", pack, "shard", index, "err", err)
 }
 
 // StaleSeconds is for how long a node has not heard of the rest of the ring when its answers should say so (design P7), at most a day; 0 when they

@@ -32,7 +32,7 @@ var (
 	// ErrDiskFailed: nothing is written to the disk any more; what can still be read from it is read.
 	ErrDiskFailed = errors.New("the disk has failed")
 	// ErrDiskGone: the disk is not mounted any more.
-	ErrDiskGone = errors.New("its volume is not there any more")
+	ErrDiskGone = errors.New("its volume is no longer mounted")
 	// ErrDiskLeaves: the disk is being emptied and takes nothing new.
 	ErrDiskLeaves = errors.New("the disk is being emptied")
 

@@ -35,7 +35,7 @@ const (
 )
 
 var (
-	errAbandoned = errors.New("partner was given up")
+	errAbandoned = errors.New("the copy to the partner node was abandoned")
 	errUnsent    = errors.New("send to holder")
 	errRefused   = errors.New("holder refused") // it answered: asking again is of no use
 )

@@ -142,7 +142,7 @@ func (n *Node) localTime() *time.Location {
 	}
 	at, err := config.LoadZone(name)
 	if err != nil {
-		n.env.Log.Error("time zone of the site not known here: run the program of the other nodes", "err", err)
+		n.env.Log.Error("this node does not know the site's time zone; install the release that the other nodes run", "err", err)
 	}
 	return at
 }

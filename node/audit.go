@@ -48,7 +48,7 @@ func (a auditLog) close(ctx context.Context, m *member.Member) {
 	a.replicas.Flush(context.WithoutCancel(ctx))
 	err := a.store.Close()
 	if err != nil {
-		m.Env().Log.Error("audit store not closed in order", "err", err)
+		m.Env().Log.Error("audit store not closed cleanly", "err", err)
 	}
 	a.recorder.End(err)
 }

@@ -92,7 +92,7 @@ func (n *Node) Serve(ctx context.Context) error {
 	case cerr := <-closed:
 		return errors.Join(err, cerr)
 	case <-time.After(deadDiskPatience):
-		return fmt.Errorf("%w; nothing was closed in order, because the disk does not answer", err)
+		return fmt.Errorf("%w; the node could not shut down cleanly, because the disk does not answer", err)
 	}
 }
 

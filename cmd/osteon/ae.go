@@ -92,7 +92,7 @@ func (c aeAddCmd) request() (admin.AEAdd, error) {
 		}
 	}
 	if len(add.From) == 0 && (add.DICOMweb == nil || len(c.Address) > 0) {
-		return add, fmt.Errorf("%w: from where may %s call? name its IP address or network with --from, or --from any", term.ErrUsage, c.Title)
+		return add, fmt.Errorf("%w: %s needs the addresses that it may call from: give an IP address or network with --from, or --from any", term.ErrUsage, c.Title)
 	}
 	return add, nil
 }
@@ -190,13 +190,13 @@ func printAELog(w io.Writer, l admin.AELog) {
 		printRefusal(w, e)
 	}
 	if len(l.Events) == 0 {
-		fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", l.Node, l.Kept.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "nothing was refused at %s (since the node started, %s)\n", l.Node, l.Kept.Local().Format(time.DateTime))
 	}
 	for _, other := range l.Others {
 		if other.Error != "" {
 			fmt.Fprintf(w, "the refusals of %s are missing: %s\n", other.Node, term.Escape(other.Error))
 		} else if len(l.Events) == 0 {
-			fmt.Fprintf(w, "nothing was refused at %s (the record begins with the process, %s)\n", other.Node, other.Kept.Local().Format(time.DateTime))
+			fmt.Fprintf(w, "nothing was refused at %s (since the node started, %s)\n", other.Node, other.Kept.Local().Format(time.DateTime))
 		}
 	}
 }
@@ -239,7 +239,7 @@ type aeTestCmd struct {
 	Title string `arg:"" help:"AE title of the device, as shown by osteon ae list."`
 }
 
-var errAE = errors.New("the AE did not answer as it should")
+var errAE = errors.New("the AE failed the test")
 
 func (c aeTestCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	t, err := client.TestAE(ctx, c.Title)
@@ -363,7 +363,7 @@ func readCertificate(path string) ([]byte, error) {
 	defer f.Close()
 	raw, err := textfile.Read(f, certificateBytesMax)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no PEM file with BEGIN CERTIFICATE: %w", path, err)
+		return nil, fmt.Errorf("%s is not a PEM file with BEGIN CERTIFICATE: %w", path, err)
 	}
 	for block, rest := pem.Decode(raw); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {

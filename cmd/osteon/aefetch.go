@@ -190,10 +190,10 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: a --key without a value matches every study: want KEYWORD=VALUE, or --patient '*' for all", term.ErrUsage)
 	}
 	if len(c.UID) == 0 && c.isEmpty() {
-		return fmt.Errorf("%w: which studies? name them, or say --date, --patient, --accession, --modality or --key", term.ErrUsage)
+		return fmt.Errorf("%w: no studies are selected: give their UIDs, or use --date, --patient, --accession, --modality or --key", term.ErrUsage)
 	}
 	if len(c.UID) > 0 && !c.isEmpty() {
-		return fmt.Errorf("%w: name studies, or say which ones match, not both", term.ErrUsage)
+		return fmt.Errorf("%w: give either study UIDs or filters, not both", term.ErrUsage)
 	}
 	days, err := daysOf(c.Date, time.Now())
 	if err != nil {
@@ -224,7 +224,7 @@ func (c aeFetchCmd) Run(ctx context.Context, g *Globals) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", term.ErrPartly, err)
 	case len(f.Failed)+len(f.Lost) > 0:
-		return fmt.Errorf("%w: %d instances and %d studies did not come: the same command asks for what is missing", term.ErrPartly, len(f.Failed), len(f.Lost))
+		return fmt.Errorf("%w: %d instances and %d studies did not arrive: run the same command again to fetch them", term.ErrPartly, len(f.Failed), len(f.Lost))
 	case len(f.Unproven)+len(f.UnprovenLists) > 0:
 		return fmt.Errorf("%w: %d studies and %d lists of studies could not be proven complete: keep the other archive running; %s", term.ErrPartly, len(f.Unproven), len(f.UnprovenLists), raiseLimit)
 	}
@@ -287,7 +287,7 @@ func (f *fetching) stopped(day string, err error) error {
 		return err
 	}
 	_, to, _ := strings.Cut(f.cmd.Date, "-")
-	return fmt.Errorf("stopped: %w; go on with --date %s-%s", err, day, to)
+	return fmt.Errorf("stopped: %w; continue with --date %s-%s", err, day, to)
 }
 
 // all fetches studies one after the other.
@@ -350,7 +350,7 @@ func (f *fetching) patiently(ctx context.Context, do func() error) error {
 		if err == nil || try >= f.tries || isAnswer(err) {
 			return err
 		}
-		fmt.Fprintf(f.g.stderr, "osteon: %v; again in %s\n", err, fetchPause)
+		fmt.Fprintf(f.g.stderr, "osteon: %v; retrying in %s\n", err, fetchPause)
 		select {
 		case <-ctx.Done():
 			return err

@@ -27,7 +27,7 @@ func (approverListCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 			fmt.Fprintln(w, name)
 		}
 		if len(s.Approvers) < 2 {
-			fmt.Fprintln(w, "fewer than two: nothing can be erased, and every admin can delete alone; osteon approver add")
+			fmt.Fprintln(w, "fewer than two approvers: nothing can be erased, and any admin can delete alone; add approvers with osteon approver add")
 		}
 	})
 }

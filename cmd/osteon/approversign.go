@@ -60,7 +60,7 @@ func (f signFlags) sign(ctx context.Context, text []byte) ([]byte, error) {
 	return parseSignature(b)
 }
 
-var errSignature = errors.New("want what ssh-keygen -Y sign writes for an Ed25519 key (ssh-keygen -t ed25519)")
+var errSignature = errors.New("the signature is not valid: create it with ssh-keygen -Y sign and an Ed25519 key (ssh-keygen -t ed25519)")
 
 // parseSignature returns the Ed25519 signature in an armoured SSH signature.
 func parseSignature(armoured []byte) ([]byte, error) {
@@ -81,11 +81,11 @@ func parseSignature(armoured []byte) ([]byte, error) {
 func parsePublicKey(line string) ([]byte, error) {
 	fields := strings.Fields(line)
 	if len(fields) < 2 || fields[0] != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("%w: want the public half of an Ed25519 key, such as ~/.ssh/id_ed25519.pub (ssh-keygen -t ed25519)", term.ErrUsage)
+		return nil, fmt.Errorf("%w: give an Ed25519 public key, such as ~/.ssh/id_ed25519.pub (ssh-keygen -t ed25519)", term.ErrUsage)
 	}
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(fields[0] + " " + fields[1]))
 	if err != nil || key.Type() != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("%w: the public key is cut or damaged", term.ErrUsage)
+		return nil, fmt.Errorf("%w: the public key is truncated or damaged", term.ErrUsage)
 	}
 	return key.(ssh.CryptoPublicKey).CryptoPublicKey().(ed25519.PublicKey), nil
 }

@@ -242,7 +242,7 @@ func (c *benchRetrieveCmd) Run(ctx context.Context, g *Globals) error {
 	wanted := bench.Wanted{Series: c.Series, Verify: c.Verify}
 	if c.Move != "" {
 		if target.Web != "" {
-			return fmt.Errorf("%w: --move wants --dimse, not --web", term.ErrUsage)
+			return fmt.Errorf("%w: --move needs --dimse, not --web", term.ErrUsage)
 		}
 		receiver, err := bench.Receive(c.Move, c.Receive)
 		if err != nil {
@@ -299,13 +299,13 @@ type benchPeersCmd struct {
 
 func (c *benchPeersCmd) Run(ctx context.Context, g *Globals) (err error) {
 	if slices.ContainsFunc(c.Associations, func(n int) bool { return n < 1 }) {
-		return fmt.Errorf("%w: --associations wants numbers from 1 on", term.ErrUsage)
+		return fmt.Errorf("%w: --associations needs numbers of at least 1", term.ErrUsage)
 	}
 	has := func(loads ...string) bool {
 		return slices.ContainsFunc(c.Loads, func(load string) bool { return slices.Contains(loads, load) })
 	}
 	if has("reads", "studies") && !has("store", "window", "stow") {
-		return fmt.Errorf("%w: --loads reads asks for what store, window or stow have stored; name one of these too", term.ErrUsage)
+		return fmt.Errorf("%w: --loads reads needs stored objects; add the load store, window or stow", term.ErrUsage)
 	}
 	sources, err := c.sources(ctx, g)
 	if err != nil {
@@ -452,7 +452,7 @@ func readReport(path string) (*bench.Report, error) {
 	defer f.Close()
 	report, err := bench.ReadReport(f)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; want what osteon bench writes with -o FILE.json", path, err)
+		return nil, fmt.Errorf("%s: %w; give a report that osteon bench wrote with -o FILE.json", path, err)
 	}
 	return report, nil
 }

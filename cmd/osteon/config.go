@@ -98,7 +98,7 @@ func (g *Globals) load(flags listenFlags) (cfg config.Config, faults []string, e
 	if g.File != "" {
 		faults, err = readConfig(g.File, &cfg)
 		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w: run this as the user of the node, as with sudo -u osteon", err)
+			err = fmt.Errorf("%w: run this as the node's user, for example with sudo -u osteon", err)
 		}
 		if err != nil {
 			return cfg, nil, fmt.Errorf("%w: %w", errConfig, err)

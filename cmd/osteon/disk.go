@@ -159,7 +159,7 @@ func (c diskLocateCmd) Run(ctx context.Context, g *Globals, client *admin.Client
 			return c.locate(ctx, g, client, d)
 		}
 	}
-	return fmt.Errorf("%w: this node has no disk %s; osteon disk list names them", config.ErrNotFound, c.Disk)
+	return fmt.Errorf("%w: this node has no disk %s; osteon disk list shows them", config.ErrNotFound, c.Disk)
 }
 
 func (c diskLocateCmd) locate(ctx context.Context, g *Globals, client *admin.Client, d disks.DiskReport) error {
@@ -169,7 +169,7 @@ func (c diskLocateCmd) locate(ctx context.Context, g *Globals, client *admin.Cli
 			fmt.Fprintf(w, "drive     %s, model %s, serial %s, plugged in at %s\n", v.Name, orUnknown(v.Model), orUnknown(v.Serial), orUnknown(v.Path))
 		}
 		if len(d.Devices) == 0 {
-			fmt.Fprintln(w, "drive     not known: nothing is mounted there, or the system does not say what")
+			fmt.Fprintln(w, "drive     not known: nothing is mounted there, or the system does not identify the drive")
 		}
 	})
 	if err != nil || c.Blink <= 0 {
@@ -184,7 +184,7 @@ func (c diskLocateCmd) locate(ctx context.Context, g *Globals, client *admin.Cli
 		}
 		return nil
 	}
-	fmt.Fprintf(g.stderr, "no locate light can be switched on here; its light for activity goes on and off each second for %s, if the drive has one and nobody else uses it\n", c.Blink)
+	fmt.Fprintf(g.stderr, "the locate light cannot be switched on; instead, the activity light blinks once a second for %s, provided that the drive is otherwise idle\n", c.Blink)
 	return client.BlinkDisk(ctx, d.Disk, c.Blink)
 }
 

@@ -78,7 +78,7 @@ func (c drillShowCmd) Run(ctx context.Context, g *Globals, client *admin.Client)
 			return g.print(r, func(w io.Writer) { printDrill(w, r) })
 		}
 	}
-	return fmt.Errorf("%w: no such drill: osteon drill list", config.ErrNotFound)
+	return fmt.Errorf("%w: no such drill; see osteon drill list", config.ErrNotFound)
 }
 
 func printDrill(w io.Writer, r safety.DrillReport) {

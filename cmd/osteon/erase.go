@@ -135,7 +135,7 @@ func nextOf(r admin.RequestRecord, s admin.Safeguards) string {
 }
 
 func tooFewApprovers(s admin.Safeguards) string {
-	return fmt.Sprintf("two approvers have to agree, and the ring has %d: osteon approver add; once there are studies, a new one counts after 7 days", len(s.Approvers))
+	return fmt.Sprintf("two approvers are needed, and the ring has %d: run osteon approver add; in a ring with studies, a new approver must wait 7 days", len(s.Approvers))
 }
 
 func dayText(d config.Duration) string {
@@ -319,7 +319,7 @@ func (c eraseFreezeCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 		return err
 	}
 	return g.print(map[string]any{"state": "frozen", "since": s.Frozen}, func(w io.Writer) {
-		fmt.Fprintln(w, "frozen: nothing is deleted or erased in the whole ring; osteon erase unfreeze asks for the end of it")
+		fmt.Fprintln(w, "frozen: nothing is deleted or erased in the whole ring; to end the freeze, run osteon erase unfreeze")
 		if len(s.Approvers) < 2 {
 			fmt.Fprintln(w, tooFewApprovers(s))
 		}

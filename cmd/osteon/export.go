@@ -35,7 +35,7 @@ type exportCmd struct {
 
 func (c exportCmd) Run(ctx context.Context, g *Globals) error {
 	if c.All == (c.UID != "") {
-		return fmt.Errorf("%w: want the UID of a study, or --all", term.ErrUsage)
+		return fmt.Errorf("%w: give the UID of a study, or --all", term.ErrUsage)
 	}
 	var err error
 	if c.profile, err = chosenProfile(c.Deidentify, c.DeidentifyProfile); err != nil {
@@ -156,7 +156,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 	r, held := exported{Dir: c.Out, HeldBack: map[string][]export.Held{}}, 0
 	for uid, err := range client.AllStudies(ctx) {
 		if err != nil {
-			return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
+			return fmt.Errorf("%w: the export stopped after %d studies: %w", term.ErrPartly, r.Studies, err)
 		}
 		var done save.Result
 		to, err := c.place(ctx, client, uid)
@@ -169,7 +169,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 		}
 		if errors.Is(err, config.ErrNotFound) && c.profile != "" {
 			if _, err := client.Profile(ctx, c.profile); err != nil {
-				return fmt.Errorf("%w: %d studies written: %w", term.ErrPartly, r.Studies, err)
+				return fmt.Errorf("%w: the export stopped after %d studies: %w", term.ErrPartly, r.Studies, err)
 			}
 		}
 		for _, object := range done.HeldBack {
@@ -197,7 +197,7 @@ func (c exportCmd) exportAll(ctx context.Context, g *Globals, client *admin.Clie
 		return err
 	}
 	if r.Failed > 0 {
-		return fmt.Errorf("%w: %d studies could not be read: the same command tries them again", term.ErrPartly, r.Failed)
+		return fmt.Errorf("%w: %d studies could not be read: run the same command again to retry them", term.ErrPartly, r.Failed)
 	}
 	return heldBack(held)
 }

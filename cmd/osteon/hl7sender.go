@@ -71,7 +71,7 @@ type hl7SenderAddCmd struct {
 
 func (c hl7SenderAddCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
 	if len(c.From) == 0 {
-		return fmt.Errorf("%w: from where may %s connect? name its IP address or network with --from, or --from any", term.ErrUsage, c.Name)
+		return fmt.Errorf("%w: %s needs the addresses that it may connect from: give an IP address or network with --from, or --from any", term.ErrUsage, c.Name)
 	}
 	s, err := client.AddHL7Sender(ctx, c.change().Apply(inbox.Sender{Name: c.Name}))
 	if err != nil {

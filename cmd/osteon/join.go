@@ -27,7 +27,7 @@ type joinCmd struct {
 
 func (c joinCmd) Run(ctx context.Context, g *Globals) error {
 	if c.Name == "" && !c.Adopt {
-		return fmt.Errorf("%w: missing flags: --name=STRING", term.ErrUsage)
+		return fmt.Errorf("%w: the node needs a name: give --name", term.ErrUsage)
 	}
 	cfg, err := g.loadValid(c.listenFlags)
 	if err != nil || c.done(g, cfg) {

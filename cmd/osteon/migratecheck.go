@@ -215,7 +215,7 @@ func (c migrateVerifyCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 	}
 	var signed verify.Signed
 	if err := json.Unmarshal(text, &signed); err != nil {
-		return fmt.Errorf("%w: %s is no signed summary: %w", term.ErrUsage, c.File, err)
+		return fmt.Errorf("%w: %s is not a signed summary: %w", term.ErrUsage, c.File, err)
 	}
 	s, err := client.VerifyMigrationReport(ctx, signed)
 	if err != nil {

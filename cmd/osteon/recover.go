@@ -59,7 +59,7 @@ func (c recoverCmd) Run(ctx context.Context, g *Globals) error {
 		}
 		fmt.Fprintf(w, "node      %s, knows the ring up to term %d, entry %d\nstudies   %d can be read from the nodes that are left, %d not whole\n", r.Node, r.Term, r.Applied, r.Studies, len(r.Lost))
 		if r.Epoch == 0 {
-			fmt.Fprintln(w, "Nothing was changed. At the node with the highest term, and of several the highest entry: osteon recover --unsafe")
+			fmt.Fprintln(w, "Nothing was changed. Choose the node with the highest term or, in a tie, the highest entry. On that node, run osteon recover --unsafe")
 			return
 		}
 		fmt.Fprintf(w, "Next: %s\nAt the other nodes that are left: osteon recover --follow %d\n", serve, r.Epoch)

@@ -50,7 +50,7 @@ func (c scrubNowCmd) Run(ctx context.Context, g *Globals, client *admin.Client) 
 		return err
 	}
 	if c.Wait && s.Waiting > 0 {
-		return fmt.Errorf("%w: %d damaged shards are not mended yet: %s", term.ErrPartly, s.Waiting, s.Why)
+		return fmt.Errorf("%w: %d damaged shards are not repaired yet: %s", term.ErrPartly, s.Waiting, s.Why)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func printScrub(w io.Writer, s repair.ScrubStatus) {
 	fmt.Fprintf(w, "shards      %d read in this round, %d of them damaged or missing\n", s.Checked, s.Bad)
 	fmt.Fprintf(w, "oldest      every shard was written or read since %s\n", s.Oldest.Local().Format(time.DateTime))
 	if s.Waiting > 0 {
-		fmt.Fprintf(w, "damaged     %d shards are not mended yet, tried again by itself: %s\n", s.Waiting, s.Why)
+		fmt.Fprintf(w, "damaged     %d shards are not repaired yet; the node keeps trying: %s\n", s.Waiting, s.Why)
 	}
 	if s.Quarantined > 0 {
 		fmt.Fprintf(w, "quarantine  %d shards that the ring does not know, %d bytes; deleted after quarantine.keep\n", s.Quarantined, s.QuarantinedBytes)

@@ -86,7 +86,7 @@ func (c studyReleaseCmd) Run(ctx context.Context, g *Globals, client *admin.Clie
 	}
 	if asks {
 		if c.Hold != "" {
-			return fmt.Errorf("%w: approvers end all holds of a study, not one: leave --hold out", term.ErrUsage)
+			return fmt.Errorf("%w: approvers can only release all holds of a study together: leave out --hold", term.ErrUsage)
 		}
 		return g.ask(ctx, admin.Request{Kind: "release", Studies: []string{c.UID}, Why: c.Reason}, c.signFlags)
 	}

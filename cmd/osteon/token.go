@@ -72,7 +72,7 @@ func (c tokenCreateCmd) createHTTP(ctx context.Context, g *Globals, client *admi
 	request := admin.HTTPTokenRequest{Name: c.Name, Roles: c.Role, View: c.View, Sites: c.Site, Issuers: issuers, FollowLinks: c.FollowLinks}
 	if c.Valid != nil {
 		if *c.Valid <= 0 {
-			return fmt.Errorf("%w: --valid %s: want more than 0; leave it out for a token that is good until it is revoked", term.ErrUsage, *c.Valid)
+			return fmt.Errorf("%w: --valid %s: must be more than 0; leave it out for a token that never expires", term.ErrUsage, *c.Valid)
 		}
 		request.Valid = config.Duration(*c.Valid)
 	}

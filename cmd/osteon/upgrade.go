@@ -36,9 +36,9 @@ func printUpgrade(w io.Writer, u member.Upgrade) {
 	left := slices.IndexFunc(u.Nodes, func(r member.Release) bool { return r.Edition > 0 && r.Edition < u.Edition })
 	switch {
 	case left >= 0:
-		fmt.Fprintf(w, "node %s runs an older release than the ring uses, and may have decided otherwise than the others: upgrade it now, then drain and remove it, and join it anew\n", u.Nodes[left].Node)
+		fmt.Fprintf(w, "node %s runs a release that is too old for the ring, so its catalog may differ: upgrade it now, then drain it, remove it and join it again\n", u.Nodes[left].Node)
 	case u.Edition >= u.Newest:
-		fmt.Fprintln(w, "the ring uses all that this release knows")
+		fmt.Fprintln(w, "The upgrade is finalized.")
 	case len(u.Waits) > 0:
 		fmt.Fprintf(w, "next: upgrade and start %s; before each restart, osteon node restart-check NODE\n", strings.Join(u.Waits, ", "))
 	default:

@@ -23,7 +23,7 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 		return worklistSources(ctx, g, client)
 	}
 	if c.Every < 0 || c.Stop && c.Every > 0 || c.Every > 0 && c.Date != "" {
-		return fmt.Errorf("%w: --every, --stop and --date do not go together", term.ErrUsage)
+		return fmt.Errorf("%w: give only one of --every, --stop and --date", term.ErrUsage)
 	}
 	r, err := client.FetchWorklist(ctx, c.Title, admin.WorklistFetch{Date: c.Date, Every: config.Duration(c.Every), Stop: c.Stop})
 	if err != nil {
@@ -39,7 +39,7 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 		case r.Limited || r.Unproven != "":
 			fmt.Fprintf(w, "%s seems to limit its answers, so no entry is removed; %d entries that it did not list stay\n", c.Title, r.Kept)
 		case r.Kept > 0:
-			fmt.Fprintf(w, "%s lists nothing: %d entries that came from it stay until it lists others; osteon worklist remove takes one off\n", c.Title, r.Kept)
+			fmt.Fprintf(w, "%s returned an empty worklist: its %d earlier entries stay until it lists new ones; to delete one, run osteon worklist remove\n", c.Title, r.Kept)
 		}
 	}); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (c worklistFetchCmd) Run(ctx context.Context, g *Globals, client *admin.Cli
 		return fmt.Errorf("%w: the worklist may lack entries: %s; raise the limit on C-FIND results at %s", term.ErrPartly, r.Unproven, c.Title)
 	}
 	if r.Refused > 0 {
-		return fmt.Errorf("%w: %d entries are not good for modalities, the first because %s", term.ErrPartly, r.Refused, r.Why)
+		return fmt.Errorf("%w: %d entries were skipped as invalid, the first because %s", term.ErrPartly, r.Refused, r.Why)
 	}
 	return nil
 }

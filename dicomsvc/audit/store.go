@@ -35,7 +35,7 @@ var (
 	// ErrDamaged reports stored data that is missing or malformed.
 	ErrDamaged = errors.New("the audit store is damaged")
 	// ErrSetAside marks the damage for which Open began an empty store.
-	ErrSetAside = errors.New("an empty one began")
+	ErrSetAside = errors.New("an empty store was created")
 
 	errNewer = errors.New("a newer release wrote it; run that release")
 )

@@ -43,7 +43,7 @@ const (
 )
 
 // errMessage is returned for the note of a message where that of an instance was expected.
-var errMessage = errors.New("a message and no instance")
+var errMessage = errors.New("the journal record is a message, not an instance")
 
 func messageNote(kind MessageKind, subject string) []byte {
 	return append(append([]byte(messageMagic), messageVersion, byte(kind)), subject...)
@@ -352,7 +352,7 @@ func (q *Queue) offerMessages(ctx context.Context, list []*Message) error {
 		case err != nil && ctx.Err() != nil:
 			return err
 		case errors.As(err, &refused) && !errors.Is(err, journal.ErrCorrupt): // which says nothing of the message
-			q.cfg.Log.Error("journalled message cannot be read now, will be tried again", "err", err)
+			q.cfg.Log.Error("journalled message cannot be read now; retrying", "err", err)
 			q.unreadMessages = readFailure{err, q.cfg.Now().Add(offerRetryMax)}
 			unread = append(unread, m)
 			q.messages.postpone(m, q.cfg.Now().Add(offerRetryMax))
@@ -437,7 +437,7 @@ func (q *Queue) commandOf(ctx context.Context, m *Message, body []byte) (catalog
 // settleMessage lets go of a message that the catalog has decided on.
 func (q *Queue) settleMessage(m *Message, err error) {
 	if err != nil {
-		q.cfg.Log.Warn("message came too late", "kind", m.kind, "err", err)
+		q.cfg.Log.Warn("journalled message arrived too late to be applied", "kind", m.kind, "err", err)
 	}
 	q.store.Journal().Release(m.key)
 	q.messages.settle(m, err)

@@ -29,7 +29,7 @@ func (q *Queue) HeldForPeer(key [32]byte, note []byte, _ place.NodeID) {
 	}
 	item, err := catalog.DecodeItem(note)
 	if err != nil {
-		q.cfg.Log.Error("note of a journalled object is unreadable", "err", err)
+		q.cfg.Log.Error("metadata of a journalled object is unreadable", "err", err)
 		return
 	}
 	item.Holders = []place.NodeID{q.cfg.Ring.Self()}
@@ -74,7 +74,7 @@ func (q *Queue) replaySome(versions []catalog.VersionID) {
 		known[l.Instance.Version] = l.State == catalog.VersionSealed || slices.Contains(l.Holders, q.cfg.Ring.Self())
 	})
 	if err != nil {
-		q.cfg.Log.Error("look up journalled objects", "err", err) // offered again, which does no harm
+		q.cfg.Log.Error("lookup of journalled objects failed", "err", err) // offered again, which does no harm
 	}
 	var unread error
 	for _, v := range versions {
@@ -88,11 +88,11 @@ func (q *Queue) replaySome(versions []catalog.VersionID) {
 		case errors.Is(err, ErrReadFailed):
 			q.unreplayed, unread = append(q.unreplayed, v), err
 		case !errors.Is(err, errMessage):
-			q.cfg.Log.Error("journalled object has no readable note", "err", err)
+			q.cfg.Log.Error("journalled object has no readable metadata", "err", err)
 		}
 	}
 	if unread != nil {
-		q.cfg.Log.Error("journalled objects cannot be read now, will be tried again", "count", len(q.unreplayed), "err", unread)
+		q.cfg.Log.Error("journalled objects cannot be read now; retrying", "count", len(q.unreplayed), "err", unread)
 	}
 }
 
@@ -170,7 +170,7 @@ func (q *Queue) offerLoop(ctx context.Context) {
 			pause, err = copyOutAgain, nil
 		case ctx.Err() == nil:
 			q.awaitSites(copyOutPatience)
-			q.cfg.Log.Warn("offer to the catalog failed, will be repeated", "waiting", q.pending.size(), "err", err)
+			q.cfg.Log.Warn("adding instances to the catalog failed; retrying", "waiting", q.pending.size(), "err", err)
 			pause = min(2*pause, offerRetryMax)
 		}
 		q.cfg.Ring.Jobs().Report(ctx, "add instances to the catalog", cmp.Or(err, q.unreadItems.recent(q.cfg.Now())))
@@ -204,7 +204,7 @@ func (q *Queue) prune(ctx context.Context) {
 }
 
 // errSitesAwaited ends a round of offers early: a whole batch waits for another site, and so would those behind it.
-var errSitesAwaited = errors.New("no other site takes what is spooled")
+var errSitesAwaited = errors.New("no other site accepts the queued instances")
 
 // offer proposes everything that is due now.
 func (q *Queue) offer(ctx context.Context) error {
@@ -231,7 +231,7 @@ func (q *Queue) offer(ctx context.Context) error {
 				switch err := q.enforceNote(ctx, item); {
 				case errors.Is(err, errNoteUnreadable):
 					q.unreadItems = readFailure{err, q.cfg.Now().Add(readAgainAfter)}
-					q.cfg.Log.Error("rejection note cannot be read now, will be tried again", "version", v, "err", err)
+					q.cfg.Log.Error("rejection note cannot be read now; retrying", "version", v, "err", err)
 					q.pending.postpone(v, q.cfg.Now().Add(readAgainAfter))
 				case err != nil:
 					return fmt.Errorf("apply a rejection note: %w", err)
@@ -242,7 +242,7 @@ func (q *Queue) offer(ctx context.Context) error {
 		}
 		if len(unread) > 0 {
 			q.unreadItems = readFailure{unread[0], q.cfg.Now().Add(readAgainAfter)}
-			q.cfg.Log.Error("waiting instances cannot be read now, will be tried again", "count", len(unread), "err", unread[0])
+			q.cfg.Log.Error("waiting instances cannot be read now; retrying", "count", len(unread), "err", unread[0])
 		}
 		q.pending.done(settled, looked)
 		ready := q.copyOut(ctx, items)
@@ -386,7 +386,7 @@ func (q *Queue) wanting(ctx context.Context, v catalog.VersionID) (*catalog.AddI
 			return nil, err
 		}
 		if err != nil { // damaged: mended from another holder, see mend
-			q.cfg.Log.Error("pending object has no readable note", "version", v, "err", err)
+			q.cfg.Log.Error("pending object has no readable metadata", "version", v, "err", err)
 			return nil, nil
 		}
 		item = read

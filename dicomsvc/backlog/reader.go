@@ -167,7 +167,7 @@ func (q *Queue) Study(ctx context.Context, about Subject) (*catalog.Study, error
 	defer done()
 	s, err := r.Study(ctx, about.Studies[0])
 	if status.IsNotFound(err) {
-		return nil, fmt.Errorf("study: %w", status.ErrNotFound)
+		return nil, fmt.Errorf("%w: there is no such study", status.ErrNotFound)
 	}
 	return s, err
 }

@@ -47,7 +47,7 @@ func (m *Upkeep) Do(ctx context.Context) {
 		var failed error
 		for _, key := range q.store.Journal().Corrupt() {
 			if err := m.damaged(ctx, catalog.VersionID(key)); err != nil && ctx.Err() == nil {
-				q.cfg.Log.Error("damaged journal record not mended, will be tried again", "version", catalog.VersionID(key), "err", err)
+				q.cfg.Log.Error("repair of a damaged journal record failed; retrying", "version", catalog.VersionID(key), "err", err)
 				m.retryAt, failed = now.Add(mendRetry), err
 			}
 		}

@@ -28,13 +28,13 @@ var (
 	// ErrMalformed says that the bytes of a frame are no stream of the size that was told, or that a worker ended over them.
 	ErrMalformed = errors.New("the codec cannot read the frame")
 	// ErrUnsupported says that the stream, or the samples, are of a kind that the codec does not take.
-	ErrUnsupported = errors.New("the codec does not take frames of this kind")
+	ErrUnsupported = errors.New("the codec does not support frames of this kind")
 	// ErrTooLarge says that the frame needs more memory than its size justifies.
 	ErrTooLarge = errors.New("the frame needs more memory than the codec has")
 	// ErrNoWorker says that no worker could be asked.
-	ErrNoWorker = errors.New("no codec worker can be run")
+	ErrNoWorker = errors.New("the codec worker cannot be started")
 
-	errProtocol = errors.New("a reply that is none")
+	errProtocol = errors.New("invalid reply from the codec")
 )
 
 // Shape is the size of a frame.
@@ -120,7 +120,7 @@ func readReply(r io.Reader, op operation, asked *Raster) (*Raster, error) {
 		return nil, fmt.Errorf("%w: status %d", errProtocol, h.kind)
 	}
 	if h.Shape != asked.Shape || h.Bits < 1 || h.Bits > 32 {
-		return nil, fmt.Errorf("%w: another frame than was asked for", errProtocol)
+		return nil, fmt.Errorf("%w: it returned the wrong frame", errProtocol)
 	}
 	out := h.Raster
 	if op != opDecode {

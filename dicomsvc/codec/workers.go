@@ -74,7 +74,7 @@ func Open(ctx context.Context, cfg Config) (*Workers, error) {
 	}
 	words := strings.Fields(said.String())
 	if len(words) < 2 || words[0] != "osteon-codec" || words[1] != magic[3:] {
-		return nil, fmt.Errorf("%w: %s is no osteon-codec of version %s", ErrNoWorker, cfg.Path, magic[3:])
+		return nil, fmt.Errorf("%w: %s is not osteon-codec version %s", ErrNoWorker, cfg.Path, magic[3:])
 	}
 	return &Workers{cfg: cfg, can: words[2:], places: make(chan struct{}, cfg.AtOnce)}, nil
 }

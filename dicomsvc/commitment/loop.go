@@ -237,7 +237,7 @@ func (s *Service) callForCommitment(ctx context.Context, ae, calling string) (*d
 	}
 	if !client.Accepts(dimse.StorageCommitmentClass, "") {
 		client.Close()
-		return nil, errors.New("the AE takes no Storage Commitment reports: it refused the presentation context")
+		return nil, errors.New("the AE does not accept Storage Commitment reports: it refused the presentation context")
 	}
 	return client, nil
 }

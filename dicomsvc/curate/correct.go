@@ -100,7 +100,7 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 	}
 	i := slices.IndexFunc(list, func(r *catalog.CorrectionRecord) bool { return r.Number == number })
 	if i < 0 {
-		return nil, fmt.Errorf("correction %d: %w", number, status.ErrNotFound)
+		return nil, fmt.Errorf("%w: there is no correction %d; see osteon qc history", status.ErrNotFound, number)
 	}
 	c.Study = list[i].Study
 	s.noteCorrection(ctx, &c, &list[i].Correction)
@@ -206,14 +206,14 @@ func (s *Service) describePatient(ctx context.Context, d *Decision, from []byte)
 	case err == nil && d.New && d.Kind == catalog.MergePatient:
 		return fmt.Errorf("%w: the receiving ID is not new: a patient has it already; leave out --new if both are the same person", status.ErrConflict)
 	case err == nil && len(d.Values) > 0:
-		return fmt.Errorf("%w: the other patient is there already; correct what is known of him by itself", status.ErrConflict)
+		return fmt.Errorf("%w: the target patient already exists; leave out the attributes, and change them separately with osteon patient correct", status.ErrConflict)
 	case err == nil:
 		d.PatientAttributes = known
 		return nil
 	case !status.IsNotFound(err):
 		return err
 	case !d.New:
-		return fmt.Errorf("%w: nobody has the other patient ID; say that the patient is new if that is meant", status.ErrNotFound)
+		return fmt.Errorf("%w: no patient has the target ID; check the ID, or add --new to create the patient", status.ErrNotFound)
 	case from == nil && d.Values["PatientName"] == "":
 		return fmt.Errorf("%w: a new patient needs a PatientName", status.ErrMalformed)
 	}
@@ -244,10 +244,10 @@ func (s *Service) describeStudy(ctx context.Context, d *Decision) error {
 		}
 	}
 	if !d.New {
-		return fmt.Errorf("%w: there is no study of the other UID; say that the study is new if that is meant", status.ErrNotFound)
+		return fmt.Errorf("%w: no study has the target UID; check the UID, or add --new to create the study", status.ErrNotFound)
 	}
 	if d.ToUID != "" && !dicom.ValidUID(d.ToUID) {
-		return fmt.Errorf("%w: StudyInstanceUID of the new study: want a UID, or none to have one made", status.ErrMalformed)
+		return fmt.Errorf("%w: StudyInstanceUID of the new study: give a valid UID, or leave it out to generate one", status.ErrMalformed)
 	}
 	from, err := s.catalog.Study(ctx, d.Study)
 	if err != nil {

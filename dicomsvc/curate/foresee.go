@@ -30,7 +30,7 @@ func (s *Service) UndoConsequences(ctx context.Context, p catalog.Principal, num
 	}
 	i := slices.IndexFunc(list, func(r *catalog.CorrectionRecord) bool { return r.Number == number })
 	if i < 0 {
-		return nil, fmt.Errorf("correction %d: %w", number, status.ErrNotFound)
+		return nil, fmt.Errorf("%w: there is no correction %d; see osteon qc history", status.ErrNotFound, number)
 	}
 	studies, _, err := s.changedBy(ctx, &list[i].Correction)
 	if err != nil {

@@ -65,7 +65,7 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.
 	var err error
 	switch {
 	case answer != AnswerKeep && answer != AnswerServe && answer != AnswerBoth:
-		err = fmt.Errorf("%w: want keep, serve or both", status.ErrMalformed)
+		err = fmt.Errorf("%w: the answer must be keep, serve or both", status.ErrMalformed)
 	case item.Kind.OfStudy():
 		err = s.settleStudy(ctx, &d, item, answer)
 	case item.Kind == catalog.QCPatient:
@@ -73,7 +73,7 @@ func (s *Service) Settle(ctx context.Context, p catalog.Principal, item catalog.
 	case answer == AnswerKeep:
 		d.Kind = catalog.KeepVersion
 	case item.Kind == catalog.QCErased:
-		err = fmt.Errorf("%w: what was erased is not served again by quality control; keep leaves it aside", status.ErrConflict)
+		err = fmt.Errorf("%w: quality control cannot serve an erased instance again; answer keep to leave it hidden", status.ErrConflict)
 	case answer == AnswerServe:
 		d.Kind = catalog.ServeVersion
 	default:
@@ -94,7 +94,7 @@ func (s *Service) Discard(ctx context.Context, p catalog.Principal, item catalog
 		return fmt.Errorf("%w: the question is about a whole study; answer it, or move or reject the study", status.ErrConflict)
 	}
 	if item.Kind == catalog.QCPatient {
-		return fmt.Errorf("%w: the object is served; only what is kept aside is discarded. Answer keep, serve or both, or reject the object", status.ErrConflict)
+		return fmt.Errorf("%w: this object is being served, so it cannot be discarded; answer keep, serve or both, or reject the object", status.ErrConflict)
 	}
 	return s.decideRemoval(ctx, p, access.Delete, item.StudyInstanceUID, catalog.Discard{Version: item.Version})
 }
@@ -138,7 +138,7 @@ func (s *Service) settlePatient(ctx context.Context, d *Decision, item catalog.Q
 			return err
 		}
 		if l.Instance.PatientKey != d.To {
-			return fmt.Errorf("%w: objects of the series name several patients; serve or keep decides for the whole study", status.ErrConflict)
+			return fmt.Errorf("%w: objects of the series name several patients; answer serve or keep, which applies to the whole study", status.ErrConflict)
 		}
 	}
 	d.Kind, d.Series = catalog.MoveSeries, item.SeriesInstanceUID

@@ -32,7 +32,7 @@ type Hold struct {
 func (s *Service) Reject(ctx context.Context, p catalog.Principal, what Removal, code string) error {
 	reason := catalog.ReasonOf(code)
 	if reason == 0 {
-		return fmt.Errorf("%w: %.16q is not the code of a rejection: use 113001, 113037, 113038 or 113039", status.ErrMalformed, code)
+		return fmt.Errorf("%w: %.16q is not a rejection code: use 113001, 113037, 113038 or 113039", status.ErrMalformed, code)
 	}
 	if err := s.mayDecide(ctx, p, access.Reject, what.Study, what.Instances...); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (s *Service) Restore(ctx context.Context, p catalog.Principal, what Removal
 		return err
 	}
 	if err := s.noteRestored(ctx, p, what.Study, notes); err != nil {
-		return fmt.Errorf("restored here; other archives were not told: %w", err)
+		return fmt.Errorf("restored here; other archives were not notified: %w", err)
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (s *Service) Release(ctx context.Context, p catalog.Principal, study, id st
 		}
 	}
 	if !found {
-		return fmt.Errorf("hold: %w", status.ErrNotFound)
+		return fmt.Errorf("%w: the study has no such hold; see osteon study show", status.ErrNotFound)
 	}
 	return nil
 }
@@ -252,7 +252,7 @@ func (s *Service) Request(ctx context.Context, p catalog.Principal, r catalog.Re
 func (s *Service) AnswerRequest(ctx context.Context, p catalog.Principal, answer catalog.AnswerRequest) error {
 	err := s.decideRemoval(ctx, p, access.Erase, "", answer)
 	if errors.Is(err, status.ErrNotFound) {
-		return fmt.Errorf("request: %w among those that are open", status.ErrNotFound)
+		return fmt.Errorf("%w: no open request has this ID; see osteon erase list", status.ErrNotFound)
 	}
 	return err
 }
@@ -268,17 +268,17 @@ func removalError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, catalog.ErrNotFound):
-		return fmt.Errorf("study: %w", status.ErrNotFound)
+		return fmt.Errorf("%w: there is no such study, or nothing in it that this change applies to", status.ErrNotFound)
 	case errors.Is(err, catalog.ErrHeld):
-		return fmt.Errorf("%w: a hold keeps the study; release it first (osteon study release)", status.ErrConflict)
+		return fmt.Errorf("%w: the study is on hold; release it first (osteon study release)", status.ErrConflict)
 	case errors.Is(err, catalog.ErrShown):
-		return fmt.Errorf("%w: only what was rejected is deleted; reject it first (osteon study reject, or POST .../reject/113039^DCM)", status.ErrConflict)
+		return fmt.Errorf("%w: the study has instances that are not rejected; reject it first (osteon study reject, or POST .../reject/113039^DCM), or add --force", status.ErrConflict)
 	case errors.Is(err, catalog.ErrFrozen):
-		return fmt.Errorf("%w: %w: nothing is deleted until two approvers end it (osteon erase unfreeze)", status.ErrConflict, err)
+		return fmt.Errorf("%w: %w; two approvers must end the freeze first (osteon erase unfreeze)", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrLimited):
-		return fmt.Errorf("%w: %w: go on tomorrow, or let two approvers raise the limit (osteon erase limits)", status.ErrConflict, err)
+		return fmt.Errorf("%w: %w; continue tomorrow, or have two approvers raise the limit (osteon erase limits)", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrUnsigned):
-		return fmt.Errorf("%w: %w (osteon study erase, osteon study release --reason WHY; osteon erase approve)", status.ErrConflict, err)
+		return fmt.Errorf("%w: %w; file a request with osteon study erase or osteon study release --reason WHY, and have it approved with osteon erase approve", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrRaced):
 		return fmt.Errorf("%w: %w", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrInvalid):

@@ -111,14 +111,14 @@ func setValues(set *dicom.Dataset, level catalog.Level, values map[string]string
 	for _, keyword := range slices.Sorted(maps.Keys(values)) {
 		tag, ok := dicom.LookupKeyword(keyword)
 		if !ok {
-			return fmt.Errorf("%w: %.64q is no attribute; write it as PS3.6 does, for instance PatientName", status.ErrMalformed, keyword)
+			return fmt.Errorf("%w: %.64q is not a DICOM attribute; use a keyword such as PatientName", status.ErrMalformed, keyword)
 		}
 		at := catalog.Level(dicom.CorrectableLevel(tag))
 		if at == 0 || dicom.VROf(tag) == dicom.SQ {
-			return fmt.Errorf("%w: %s cannot be corrected: it names something, or belongs to single instances", status.ErrMalformed, keyword)
+			return fmt.Errorf("%w: %s cannot be corrected: it is an identifier, or an attribute of single instances", status.ErrMalformed, keyword)
 		}
 		if at != level {
-			return fmt.Errorf("%w: %s belongs to the level %v", status.ErrMalformed, keyword, at)
+			return fmt.Errorf("%w: %s belongs to the level %v; correct it at that level", status.ErrMalformed, keyword, at)
 		}
 		var list []string
 		if value := values[keyword]; value != "" {

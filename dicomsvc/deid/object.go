@@ -94,7 +94,7 @@ func (r Request) syntax(plan pixelPlan) (string, error) {
 	case to == dicom.ExplicitVRLittleEndian, to == dicom.ImplicitVRLittleEndian:
 		return to, nil
 	case to != r.From:
-		return "", fmt.Errorf("%w: a de-identified object leaves uncompressed or in its stored transfer syntax", status.ErrUnsupported)
+		return "", fmt.Errorf("%w: a de-identified object can only be sent uncompressed or in its stored transfer syntax", status.ErrUnsupported)
 	case plan.changes(), dicom.SyntaxOf(to).Deflated:
 		return dicom.ExplicitVRLittleEndian, nil
 	}

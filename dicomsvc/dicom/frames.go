@@ -8,7 +8,7 @@ import (
 )
 
 // ErrNoFrames: the frames of the pixel data cannot be told apart; the error says why.
-var ErrNoFrames = errors.New("frames cannot be told apart")
+var ErrNoFrames = errors.New("the frame boundaries cannot be found")
 
 // Extent is a run of bytes of the data set stream.
 type Extent struct{ Offset, Length int64 }

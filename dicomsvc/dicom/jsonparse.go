@@ -111,7 +111,7 @@ func (p *jsonParser) members(depth int, parent *Dataset) (*Dataset, error) {
 		}
 		tag, ok := ParseTag(key)
 		if !ok || len(key) != 8 || tag.Group() == 0xFFFE {
-			return nil, p.bad("a key is no tag of eight hexadecimal digits")
+			return nil, p.bad("a key is not a tag of eight hexadecimal digits")
 		}
 		if p.elements++; p.elements > p.lim.Elements {
 			return nil, p.over("too many elements")
@@ -354,7 +354,7 @@ func (p *modelParser) assign(el *Element, values []any) error {
 			case v == nil:
 				item = &Dataset{}
 			case !ok:
-				return p.bad("an item of a sequence is no object")
+				return p.bad("an item of a sequence is not an object")
 			}
 			el.Items = append(el.Items, item)
 		}
@@ -389,7 +389,7 @@ func (p *modelParser) assignText(el *Element, values []any) error {
 			b = append(b, v...)
 		case name:
 			if el.VR != PN {
-				return p.bad("a person name with another VR")
+				return p.bad("a person name in an element whose VR is not PN")
 			}
 			b = append(b, strings.TrimRight(strings.Join(v[:], "="), "=")...)
 		case *Dataset:

@@ -208,7 +208,7 @@ func (p *parser) element(l *level, h header) error {
 	case h.length == undefinedLength && encapsulates(h):
 		return p.encapsulatedValue(l, h)
 	case h.length == undefinedLength && !holdsItems(l, h):
-		return p.bad(h.tag, "undefined length with a VR that has none")
+		return p.bad(h.tag, "undefined length is invalid for this VR")
 	case h.vr == SQ && (!l.explicit || h.implicit) && p.lacksItems(h):
 		h.vr = UN
 	case h.length == undefinedLength || h.vr == SQ || p.hidesItems(h):
@@ -403,7 +403,7 @@ func (p *parser) nextItem(l *level) error {
 		p.src.take(8)
 		return p.pop()
 	case h.tag != Item:
-		return p.bad(l.tag, "sequence holds something that is no item")
+		return p.bad(l.tag, "sequence holds a non-item element")
 	}
 	if p.elements++; p.elements > p.lim.Elements {
 		return p.over(l.tag, "more than %d elements", p.lim.Elements)
@@ -541,7 +541,7 @@ func (p *parser) fragments(tag Tag, l *level, sink *fragmentSink) error {
 			return nil
 		}
 		if h.tag != Item || h.length == undefinedLength {
-			return p.bad(tag, "fragments hold something that is no fragment")
+			return p.bad(tag, "invalid item among the fragments")
 		}
 		p.src.take(8)
 		if sink != nil {

@@ -305,7 +305,7 @@ func (p *xmlParser) place(values []any, el *xml.StartElement, v any) ([]any, err
 	if s := xmlAttr(el, "number"); s != "" {
 		var err error
 		if n, err = strconv.Atoi(s); err != nil || n < 1 {
-			return nil, p.bad("the number of a value is none")
+			return nil, p.bad("the number attribute of a value is not valid")
 		}
 	}
 	// A number far behind the last one would cost memory and stand for nothing.

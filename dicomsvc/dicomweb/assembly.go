@@ -241,20 +241,20 @@ func (a *assembly) pixelSyntax(first *bulkPart) (string, error) {
 	case syntax == dicom.ImplicitVRLittleEndian || syntax == dicom.ExplicitVRLittleEndian:
 		return dicom.ExplicitVRLittleEndian, nil
 	case !dicom.UsableUID(syntax) || !known.Encapsulated:
-		return "", fmt.Errorf("%w: pixel data in a media type or transfer syntax that is none of PS3.18 §8.7.3", status.ErrUnsupported)
+		return "", fmt.Errorf("%w: the media type or transfer syntax of the pixel data is not listed in PS3.18 §8.7.3", status.ErrUnsupported)
 	case a.set.Has(dicom.Rows) && a.set.Has(dicom.Columns) && a.set.Has(dicom.BitsAllocated):
 		return syntax, nil
 	case first.media.kind == "image/jpeg":
 		return syntax, a.describe(first)
 	}
-	return "", fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, which are read out of no compressed pixel data but image/jpeg here", status.ErrMalformed)
+	return "", fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated; add them, because only image/jpeg can supply them", status.ErrMalformed)
 }
 
 // describe adds to the metadata what they do not say of a JPEG image.
 func (a *assembly) describe(image *bulkPart) error {
 	about, err := pixel.AboutJPEG(image.front())
 	if err != nil {
-		return fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, and the image does not tell: %w", status.ErrMalformed, err)
+		return fmt.Errorf("%w: the metadata lack Rows, Columns or Bits Allocated, and they cannot be read from the image: %w", status.ErrMalformed, err)
 	}
 	for _, el := range about.Elements {
 		if !a.set.Has(el.Tag) {
@@ -306,7 +306,7 @@ func (a *assembly) nativeHead(dst []byte, first *bulkPart) ([]byte, error) {
 	}
 	if a.stream.want > 1 { // frame by frame
 		if first.size = a.nativeBytes(); first.size < 0 {
-			return nil, fmt.Errorf("%w: frames of native pixel data whose length the metadata do not tell", status.ErrMalformed)
+			return nil, fmt.Errorf("%w: the metadata do not give the length of the uncompressed frames", status.ErrMalformed)
 		}
 	}
 	if first.size < 0 {
@@ -314,7 +314,7 @@ func (a *assembly) nativeHead(dst []byte, first *bulkPart) ([]byte, error) {
 	}
 	size := first.size + first.size%2
 	if size >= math.MaxUint32 {
-		return nil, fmt.Errorf("%w: a value of 4 GiB", status.ErrLimit)
+		return nil, fmt.Errorf("%w: a value has 4 GiB or more", status.ErrLimit)
 	}
 	return dicom.AppendElementHeader(dst, true, false, a.stream.tag, vr, uint32(size)), nil
 }
@@ -405,7 +405,7 @@ func (v *streamValue) begin() {
 		return
 	}
 	if part.size < 0 || part.size >= math.MaxUint32-1 {
-		v.err = fmt.Errorf("%w: a fragment of unknown length or of 4 GiB", status.ErrLimit)
+		v.err = fmt.Errorf("%w: a fragment has an unknown length, or 4 GiB or more", status.ErrLimit)
 		return
 	}
 	v.left, v.odd = part.size, part.size%2 == 1

@@ -30,7 +30,7 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 		return failure(err)
 	}
 	if el == nil || el.IsEmpty() || el.ItemCount() > 0 {
-		return newProblem(http.StatusNotFound, "the instance has no value at that path", "use a BulkDataURI as it stands in the metadata")
+		return newProblem(http.StatusNotFound, "the instance has no value at that path", "use a BulkDataURI from the metadata")
 	}
 	if el.Bulk != nil && el.Bulk.Encapsulated {
 		p, bad := s.openPixels(r, in)
@@ -42,7 +42,7 @@ func (s *Server) bulkdata(w http.ResponseWriter, r *request) *problem {
 	}
 	form, ok := r.accept.choose([]offer{{media: mediaOctets}, {media: mediaOctets, multipart: true}})
 	if !ok {
-		return newProblem(http.StatusNotAcceptable, "the value can only be sent as octets",
+		return newProblem(http.StatusNotAcceptable, "the value can only be sent as application/octet-stream",
 			`ask for application/octet-stream, or multipart/related; type="application/octet-stream"`)
 	}
 	body := payload{size: int64(len(el.Value)), ranges: true, copy: func(w io.Writer, off, n int64) error {

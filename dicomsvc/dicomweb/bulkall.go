@@ -113,7 +113,7 @@ func (b *bulkList) plan() *problem {
 	case instances == 0:
 		return notFound()
 	case values == 0:
-		return newProblem(http.StatusNotFound, "nothing under that path has such data", "ask for the metadata: every bulk value has a BulkDataURI there")
+		return newProblem(http.StatusNotFound, "the instances at this path have no such bulk data", "ask for the metadata: every bulk value has a BulkDataURI there")
 	}
 	fmt.Fprint(hash, b.r.root, b.inner)
 	b.etag = weak(etagOf(hash.Sum(nil), string(b.r.resource)+"s"))
@@ -125,7 +125,7 @@ func (b *bulkList) accept(v bulkValue, syntax string) (string, *problem) {
 	octets := offer{media: mediaOctets, multipart: true, list: true}
 	if !b.inFrames(v) {
 		if _, ok := b.r.accept.choose([]offer{octets}); !ok {
-			return "", newProblem(http.StatusNotAcceptable, "the values can only be sent as octets", `ask for multipart/related; type="application/octet-stream"; transfer-syntax=*`)
+			return "", newProblem(http.StatusNotAcceptable, "the values can only be sent as application/octet-stream", `ask for multipart/related; type="application/octet-stream"; transfer-syntax=*`)
 		}
 		return mediaOctets, nil
 	}

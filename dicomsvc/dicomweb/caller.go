@@ -45,12 +45,12 @@ func callerProblem(err error) *problem {
 // read the archive through a browser. The error is a *CallerError.
 func Anonymous(r *http.Request, publicRoot string) (dicomsvc.Principal, error) {
 	if !overLoopback(r) {
-		return dicomsvc.Principal{}, &CallerError{Status: http.StatusUnauthorized, What: "no tokens are configured, so that this address serves nobody",
-			Remedy: "configure at least one token on this node, or ask over a loopback address"}
+		return dicomsvc.Principal{}, &CallerError{Status: http.StatusUnauthorized, What: "this address requires a token, but no tokens are configured",
+			Remedy: "configure at least one token on this node, or connect to a loopback address"}
 	}
 	if !loopbackName(r.Host, publicRoot) {
 		return dicomsvc.Principal{}, &CallerError{Status: http.StatusForbidden, What: "the Host field does not name this machine",
-			Remedy: "ask for localhost or a loopback address, set the public root to the name used, or configure tokens"}
+			Remedy: "connect to localhost or a loopback address, set the public root to this host name, or configure tokens"}
 	}
 	return dicomsvc.Principal{Kind: dicomsvc.PrincipalAnonymous}, nil
 }

@@ -54,11 +54,11 @@ func (r *request) position() (position, *problem) {
 		switch param.name {
 		case "since":
 			if p.since, p.now = number, param.value == "now"; err != nil && !p.now {
-				return p, badPosition("since", "give the number next of the last answer, 0 for the beginning, or now")
+				return p, badPosition("since", "give the value of next from the last response, 0 to start at the beginning, or now")
 			}
 		case "limit":
 			if p.limit = int(min(number, changesMax)); err != nil || number == 0 {
-				return p, badPosition("limit", "give a whole number from 1")
+				return p, badPosition("limit", "give a whole number of at least 1")
 			}
 		case "wait":
 			if p.wait = time.Duration(min(number, changesWaitMax)) * time.Second; err != nil {
@@ -88,7 +88,7 @@ func (s *Server) changes(w http.ResponseWriter, r *request) *problem {
 	}
 	form, ok := r.accept.choose([]offer{{media: mediaJSON}, {media: mediaEvents}})
 	if !ok {
-		return newProblem(http.StatusNotAcceptable, "changes cannot be sent in the media types asked for", "ask for application/json or "+mediaEvents)
+		return newProblem(http.StatusNotAcceptable, "changes cannot be sent in the requested media types", "ask for application/json or "+mediaEvents)
 	}
 	if p.now {
 		last, err := s.archive.LastChange(r.Context(), r.who)
@@ -127,8 +127,8 @@ func (s *Server) changesBehind(r *request, p position) (changeList, *problem) {
 		found, last, err = nil, p.since, nil
 	}
 	if errors.Is(err, status.ErrGone) {
-		return changeList{}, newProblem(http.StatusGone, "what followed this number is no longer kept",
-			"list the studies anew, and go on with since="+strconv.FormatUint(last, 10))
+		return changeList{}, newProblem(http.StatusGone, "the change feed no longer goes back to this position",
+			"list the studies again, then continue with since="+strconv.FormatUint(last, 10))
 	}
 	if err != nil {
 		return changeList{}, failure(err)

@@ -20,7 +20,7 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 		return bad
 	}
 	if _, ok := r.accept.choose([]offer{{media: mediaJSON}, {media: mediaDICOMJSON}}); !ok {
-		return newProblem(http.StatusNotAcceptable, "a count is sent in JSON alone", "ask for "+mediaJSON)
+		return newProblem(http.StatusNotAcceptable, "a count is available only as JSON", "ask for "+mediaJSON)
 	}
 	q.match(s.cfg.Names)
 	s.warnStale(q)

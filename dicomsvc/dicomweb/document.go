@@ -45,7 +45,7 @@ func (g *rendering) document(w http.ResponseWriter, r *request) *problem {
 		for _, o := range offers {
 			media = append(media, o.media)
 		}
-		return newProblem(http.StatusNotAcceptable, "the instance is a document, of which no images are made", "ask for "+strings.Join(media, ", "))
+		return newProblem(http.StatusNotAcceptable, "the instance is a document and cannot be rendered as an image", "ask for "+strings.Join(media, ", "))
 	}
 	if own != "" {
 		return g.encapsulated(w, r, own)

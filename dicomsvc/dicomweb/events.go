@@ -47,7 +47,7 @@ func (s *Server) events(w http.ResponseWriter, r *request) *problem {
 			return nil
 		}
 		if err != nil {
-			s.log.Warn("workitem events broke off", "err", err)
+			s.log.Warn("workitem event stream interrupted", "err", err)
 			conn.Close(websocket.StatusTryAgainLater, "connect again, or to another node")
 			return nil
 		}

@@ -54,8 +54,8 @@ func (s *Server) openPixels(r *request, in *retrieve.Instance) (*pixels, *proble
 	case table == nil:
 		return nil, newProblem(http.StatusNotFound, "the instance has no pixel data", "retrieve the instance, or its metadata")
 	case table.Len() == 0:
-		bad := newProblem(http.StatusNotFound, "the instance has no frames that can be told apart: "+table.Reason(), "retrieve the instance itself")
-		bad.flaw = fmt.Errorf("%w: frames that cannot be told apart: %s", pixel.ErrMalformed, table.Reason())
+		bad := newProblem(http.StatusNotFound, "the frames of the instance cannot be located: "+table.Reason(), "retrieve the instance itself")
+		bad.flaw = fmt.Errorf("%w: the frames cannot be located: %s", pixel.ErrMalformed, table.Reason())
 		return nil, bad
 	}
 	p := &pixels{server: s, in: in, table: table, syntax: in.TransferSyntaxUID, width: 1}
@@ -108,7 +108,7 @@ func (p *pixels) send(w http.ResponseWriter, r *request, list []int) *problem {
 	}
 	for _, n := range list {
 		if n > p.table.Len() {
-			return newProblem(http.StatusNotFound, fmt.Sprintf("frame %d is asked for, but the instance has %d", n, p.table.Len()),
+			return newProblem(http.StatusNotFound, fmt.Sprintf("frame %d was requested, but the instance has %d", n, p.table.Len()),
 				"ask for frames from 1 to Number of Frames (0028,0008)")
 		}
 	}
@@ -158,9 +158,9 @@ func (p *pixels) offers(count int) []offer {
 
 // notAcceptable says in which forms the frames can be had.
 func (p *pixels) notAcceptable() *problem {
-	what := "the frames cannot be sent in a form that was asked for: they are stored in " + p.syntax + " (" + dicom.SyntaxOf(p.syntax).Name + ")"
+	what := "the frames cannot be sent in a requested format: they are stored in " + p.syntax + " (" + dicom.SyntaxOf(p.syntax).Name + ")"
 	if len(p.recodes()) == 0 {
-		what += ", and are not decoded here"
+		what += ", which this node cannot decode"
 	}
 	remedy := `ask for multipart/related; type="application/octet-stream"; transfer-syntax=*`
 	if media := mediaOfSyntax(p.syntax); media != mediaOctets {

@@ -48,7 +48,7 @@ func parseLook(params []parameter, thumbnail bool) (look, *problem) {
 				case "technique":
 					l.view.Technique = true
 				default:
-					bad = badLook("annotation", "give patient, technique or both, with a comma between")
+					bad = badLook("annotation", "give patient, technique or both, separated by a comma")
 				}
 			}
 		case "iccprofile":
@@ -126,7 +126,7 @@ func (l *look) viewport(value string) *problem {
 		return bad
 	}
 	if n[0] > pixel.ViewSideMax || n[1] > pixel.ViewSideMax {
-		return newProblem(http.StatusRequestEntityTooLarge, "the viewport is larger than what is rendered", bad.remedy)
+		return newProblem(http.StatusRequestEntityTooLarge, "the viewport exceeds the size limit for rendered images", bad.remedy)
 	}
 	l.view.Columns, l.view.Rows = n[0], n[1]
 	l.view.Mirror, l.view.Flip = n[4] < 0, n[5] < 0

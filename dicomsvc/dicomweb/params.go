@@ -18,7 +18,7 @@ func parseQuery(raw string) ([]parameter, *problem) {
 			continue
 		}
 		if len(params) == queryParametersMax {
-			return nil, newProblem(http.StatusBadRequest, "too many query parameters", "send fewer; lists of UIDs and of includefield take commas")
+			return nil, newProblem(http.StatusBadRequest, "too many query parameters", "send fewer parameters; separate several UIDs or includefield values with commas")
 		}
 		name, value, _ := strings.Cut(field, "=")
 		name, err := url.QueryUnescape(name)

@@ -60,7 +60,7 @@ func (s *Server) sendPayload(w http.ResponseWriter, r *request, contentType, eta
 			from, length, use, ok := parseRange(spec, body.size)
 			switch {
 			case !ok:
-				return newProblem(http.StatusRequestedRangeNotSatisfiable, "the range begins behind the end of the value",
+				return newProblem(http.StatusRequestedRangeNotSatisfiable, "the range begins after the end of the value",
 					fmt.Sprintf("ask for a range within %d bytes", body.size)).
 					with("Content-Range", fmt.Sprintf("bytes */%d", body.size))
 			case use:

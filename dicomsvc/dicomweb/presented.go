@@ -25,16 +25,16 @@ type presentation struct {
 func (p *presentation) rendered(w http.ResponseWriter, r *request, ask *rendering) *problem {
 	refs := p.references()
 	if len(refs) == 0 {
-		return newProblem(http.StatusNotAcceptable, "the presentation state is about no image", "retrieve the instance, or its metadata")
+		return newProblem(http.StatusNotAcceptable, "the presentation state refers to no image", "retrieve the instance, or its metadata")
 	}
 	if len(refs) > 1 {
-		r.warn(w.Header(), "The presentation state is about "+strconv.Itoa(len(refs))+" images, of which the first is shown. WADO-URI shows the others by its presentationUID.")
+		r.warn(w.Header(), "The presentation state refers to "+strconv.Itoa(len(refs))+" images, and only the first is shown. To see the others, use WADO-URI with presentationUID.")
 	}
 	r.series, r.instance, r.list = refs[0].series, refs[0].instance, refs[0].frame
 	ask.state = p
 	bad := ask.send(w, r)
 	if bad != nil && bad.status == http.StatusNotFound {
-		bad.what = "the image that the presentation state is about is not stored in its study, or lacks that frame"
+		bad.what = "the image that the presentation state refers to is not stored in its study, or lacks that frame"
 	}
 	return bad
 }
@@ -60,7 +60,7 @@ func (s *Server) presentationOf(r *request, q map[string]string) (*presentation,
 		return nil, nil
 	}
 	if !isUID(q["presentationUID"]) || !isUID(q["presentationSeriesUID"]) || q["region"] != "" || q["windowCenter"] != "" || q["windowWidth"] != "" {
-		return nil, newProblem(http.StatusBadRequest, "the presentation state is not named by two UIDs, or there is a region or window besides",
+		return nil, newProblem(http.StatusBadRequest, "a presentation state needs two UIDs, and cannot be combined with a region or a window",
 			"give presentationSeriesUID and presentationUID, and leave region, windowCenter and windowWidth out")
 	}
 	only := query.Selection{StudyInstanceUIDs: []string{r.study}, SeriesInstanceUIDs: []string{q["presentationSeriesUID"]}, SOPInstanceUIDs: []string{q["presentationUID"]}}
@@ -70,7 +70,7 @@ func (s *Server) presentationOf(r *request, q map[string]string) (*presentation,
 		}
 		p := &presentation{found.Instance, found.Header}
 		if !slices.ContainsFunc(p.references(), func(ref imageReference) bool { return ref.instance == r.instance }) {
-			return nil, newProblem(http.StatusBadRequest, "the presentation state is not about this image", "name one that refers to it, or leave it out")
+			return nil, newProblem(http.StatusBadRequest, "the presentation state does not refer to this image", "name one that refers to it, or leave it out")
 		}
 		return p, nil
 	}
@@ -81,7 +81,7 @@ func (s *Server) presentationOf(r *request, q map[string]string) (*presentation,
 func (g *rendering) present(r *request) *problem {
 	v := g.look.view
 	if v.Window != nil || !v.Part.Empty() || v.Mirror || v.Flip {
-		return newProblem(http.StatusBadRequest, "a presentation state says itself which part and values are shown", "leave the window out, and all but the first two numbers of the viewport")
+		return newProblem(http.StatusBadRequest, "a presentation state sets its own displayed area and window", "leave out window, and give only the width and height in viewport")
 	}
 	frame, err := strconv.Atoi(r.list)
 	if err != nil || frame < 1 {

@@ -93,8 +93,8 @@ func parseSearch(t target, params []parameter) (*searchQuery, *problem) {
 		}
 	}
 	q.wantHeaders()
-	q.warnUnknown("Parameters that are not known here were ignored: ", q.unknown)
-	q.warnUnknown("No attributes, and ignored in includefield: ", q.unnamed)
+	q.warnUnknown("Unknown parameters were ignored: ", q.unknown)
+	q.warnUnknown("Unknown attributes in includefield were ignored: ", q.unnamed)
 	return q, nil
 }
 
@@ -135,7 +135,7 @@ func (q *searchQuery) warnUnknown(what string, names []string) {
 func readCount(to *int, p parameter) *problem {
 	n, err := strconv.Atoi(p.value)
 	if err != nil || n < 0 {
-		return newProblem(http.StatusBadRequest, "parameter "+p.name+" is not a number", "give a whole number from 0")
+		return newProblem(http.StatusBadRequest, "parameter "+p.name+" is not a number", "give a whole number of at least 0")
 	}
 	*to = n
 	return nil
@@ -148,7 +148,7 @@ func (q *searchQuery) readZone(p parameter) *problem {
 		zone = "+" + zone // a plus sign that was not encoded has come as a space
 	}
 	if p.value != "" && !query.ValidZone(zone) {
-		return newProblem(http.StatusBadRequest, "parameter "+p.name+" is no offset from UTC", "give it like %2B0100 or -0500")
+		return newProblem(http.StatusBadRequest, "parameter "+p.name+" is not an offset from UTC", "give an offset such as %2B0100 or -0500")
 	}
 	if p.value != "" {
 		q.query.Extended.Zone = zone
@@ -170,7 +170,7 @@ func (q *searchQuery) match(names dicomsvc.NameMatching) {
 // stale says that answers may be old (design P7), "" when they are not.
 func (s *Server) stale() string {
 	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return "This node has not heard of the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack what was stored or changed elsewhere since."
+		return "This node has had no contact with the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack recent changes at other nodes."
 	}
 	return ""
 }
@@ -192,7 +192,7 @@ func (q *searchQuery) warnIgnored(described bool) {
 		}
 	}
 	if len(ignored) > 0 {
-		q.warnings = append(q.warnings, "Not matched at this level, and ignored: "+strings.Join(ignored, ", ")+".")
+		q.warnings = append(q.warnings, "These keys cannot be matched at this level and were ignored: "+strings.Join(ignored, ", ")+".")
 	}
 }
 
@@ -224,7 +224,7 @@ func readCharset(list string) *problem {
 			return nil
 		}
 	}
-	return newProblem(http.StatusNotAcceptable, "results are sent in UTF-8 alone", "leave the parameter charset out, or set it to utf-8")
+	return newProblem(http.StatusNotAcceptable, "results are available only in UTF-8", "leave the parameter charset out, or set it to utf-8")
 }
 
 // readInclude reads one includefield: "all", or a list of attributes. What is neither is ignored (PS3.18 §8.3.1), as an attribute is that this archive does not have.
@@ -279,7 +279,7 @@ func (q *searchQuery) readKey(p parameter, values *int) *problem {
 			q.unknown = append(q.unknown, p.name)
 			return nil
 		}
-		return newProblem(http.StatusBadRequest, "parameter "+quote(p.name)+" begins with an attribute and leads to none",
+		return newProblem(http.StatusBadRequest, "parameter "+quote(p.name)+" is not a valid attribute path",
 			"join sequences and the attribute in their items by dots, at most "+strconv.Itoa(queryDepthMax)+" in all")
 	}
 	last := path[len(path)-1]
@@ -292,8 +292,8 @@ func (q *searchQuery) readKey(p parameter, values *int) *problem {
 		return newProblem(http.StatusBadRequest, "too many values in one query", "ask for at most "+strconv.Itoa(queryValuesMax)+" UIDs at a time")
 	}
 	if slices.ContainsFunc(list, func(v string) bool { return !q.canMatch(vr, v) }) {
-		return newProblem(http.StatusBadRequest, "the value of parameter "+quote(p.name)+" is none of its type, "+vr.String(),
-			"give dates like 20260131, times like 235959, ranges of these with a hyphen between, and numbers in decimal")
+		return newProblem(http.StatusBadRequest, "the value of parameter "+quote(p.name)+" is not valid for its VR, "+vr.String(),
+			"write dates as 20260131, times as 235959, ranges with a hyphen, and numbers in decimal")
 	}
 	q.include[path[0]] = true
 	return q.add(&q.query.Keys, path, vr, list, p.name)

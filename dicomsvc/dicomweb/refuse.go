@@ -34,8 +34,8 @@ func (s *Server) guard(w *pacedWriter, r *http.Request) {
 	if !ok {
 		p = &relayed{v, refusal.Stack()}
 	}
-	s.log.Error("panic: the request is given up", "kind", fmt.Sprintf("%T", p.value), "stack", p.stack)
-	bad := newProblem(http.StatusInternalServerError, "a fault in this program", remedyFor(http.StatusInternalServerError))
+	s.log.Error("panic: the request was aborted", "kind", fmt.Sprintf("%T", p.value), "stack", p.stack)
+	bad := newProblem(http.StatusInternalServerError, "an internal error in Osteon", remedyFor(http.StatusInternalServerError))
 	s.noteProblem(r, target{}, bad)
 	if w.status != 0 {
 		panic(http.ErrAbortHandler) // a part must not pass for the whole

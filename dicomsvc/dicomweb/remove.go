@@ -41,7 +41,7 @@ func (s *Server) reject(w http.ResponseWriter, r *request) *problem {
 	}
 	code, scheme, _ := strings.Cut(r.code, "^")
 	if scheme != "DCM" && code != revokeCode {
-		return newProblem(http.StatusBadRequest, "the path does not end in the code of a rejection",
+		return newProblem(http.StatusBadRequest, "the path does not end in a rejection code",
 			"use 113001^DCM (quality), 113037^DCM (patient safety), 113038^DCM (incorrect worklist entry), 113039^DCM (retention expired), or "+
 				revokeCode+"^99DCM4CHEE to end rejections")
 	}

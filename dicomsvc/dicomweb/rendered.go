@@ -71,7 +71,7 @@ func (g *rendering) send(w http.ResponseWriter, r *request) *problem {
 	}
 	form, ok := r.accept.choose(g.offers())
 	if !ok {
-		return newProblem(http.StatusNotAcceptable, "rendered images cannot be sent in the media types asked for",
+		return newProblem(http.StatusNotAcceptable, "rendered images cannot be sent in the requested media types",
 			`ask for image/jpeg, image/png or image/gif, or for a multipart/related of image/jpeg or image/png`)
 	}
 	g.tag = g.look.tag(g.frames, form) + g.stateTag()
@@ -148,7 +148,7 @@ func (g *rendering) pick(r *request) *problem {
 		}
 		for _, n := range list {
 			if n > count {
-				return newProblem(http.StatusNotFound, fmt.Sprintf("frame %d is asked for, but the instance has %d", n, count),
+				return newProblem(http.StatusNotFound, fmt.Sprintf("frame %d was requested, but the instance has %d", n, count),
 					"ask for frames from 1 to Number of Frames (0028,0008)")
 			}
 		}
@@ -197,9 +197,9 @@ func renderFailure(err error) *problem {
 	case errors.Is(err, pixel.ErrNoImage):
 		return newProblem(http.StatusNotAcceptable, "the instance cannot be shown as an image: "+err.Error(), "retrieve the instance, or its metadata")
 	case errors.Is(err, pixel.ErrUnsupportedSyntax), errors.Is(err, pixel.ErrMalformed):
-		return newProblem(http.StatusNotAcceptable, "no image can be made: "+err.Error(), stored)
+		return newProblem(http.StatusNotAcceptable, "the image cannot be rendered: "+err.Error(), stored)
 	case errors.Is(err, pixel.ErrLimit):
-		return newProblem(http.StatusRequestEntityTooLarge, "no image is made: "+err.Error(), "ask for a smaller viewport, or "+stored)
+		return newProblem(http.StatusRequestEntityTooLarge, "the image is too large to render: "+err.Error(), "ask for a smaller viewport, or "+stored)
 	}
 	return failure(err)
 }

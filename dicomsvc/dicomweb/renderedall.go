@@ -38,7 +38,7 @@ func (s *Server) renderedAll(w http.ResponseWriter, r *request) *problem {
 	}
 	form, ok := r.accept.choose([]offer{{media: mediaJPEG, multipart: true, list: true}, {media: mediaPNG, multipart: true, list: true}})
 	if !ok {
-		return newProblem(http.StatusNotAcceptable, "the images of several instances cannot be sent in the media types asked for",
+		return newProblem(http.StatusNotAcceptable, "the images of several instances cannot be sent in the requested media types",
 			`ask for a multipart/related of image/jpeg or image/png`)
 	}
 	all := &renderedList{server: s, r: r, look: look}
@@ -49,7 +49,7 @@ func (s *Server) renderedAll(w http.ResponseWriter, r *request) *problem {
 		return nil
 	}
 	if all.large > 0 {
-		r.warn(w.Header(), strconv.Itoa(all.large)+" instances are too large to be shown among others, and left out; ask for their frames one by one")
+		r.warn(w.Header(), strconv.Itoa(all.large)+" instances were left out because they are too large; request their frames one by one")
 	}
 	gaps := &leftOut{w: w, r: r}
 	return s.sendMultipart(w, r, all.status, form.media, func(w io.Writer, parts *partWriter) error { return all.write(w, parts, gaps) })
@@ -77,7 +77,7 @@ func (a *renderedList) image(found *retrieve.Described, yield func(*rendering, *
 	}
 	defer g.obj.Close()
 	if g.img == nil {
-		return yield(nil, newProblem(http.StatusNotAcceptable, "videos are not shown together with others", "ask for /rendered of the instance"))
+		return yield(nil, newProblem(http.StatusNotAcceptable, "a video cannot be rendered together with other instances", "ask for /rendered of the instance"))
 	}
 	if bad := g.settle(a.r); bad != nil {
 		return yield(nil, bad)

@@ -194,7 +194,7 @@ func (s *Server) describe(r *request) (documents, *problem) {
 	})
 	switch {
 	case !ok:
-		return nil, newProblem(http.StatusNotAcceptable, "none of the media types asked for can be sent",
+		return nil, newProblem(http.StatusNotAcceptable, "none of the requested media types is available",
 			`ask for application/dicom+json, or multipart/related; type="application/dicom+xml"`)
 	case chosen.media == mediaDICOMXML:
 		boundary, err := s.boundary()

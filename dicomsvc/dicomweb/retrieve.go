@@ -116,7 +116,7 @@ func (p *plan) notAcceptable() *problem {
 	}
 	slices.Sort(stored)
 	return newProblem(http.StatusNotAcceptable,
-		fmt.Sprintf("%d of %d instances cannot be sent in a form that was asked for: stored are %s",
+		fmt.Sprintf("%d of %d instances cannot be sent in a requested format: they are stored as %s",
 			total, p.count, strings.Join(stored, ", ")),
 		`ask for multipart/related; type="application/dicom"; transfer-syntax=* to get every instance as it is stored`)
 }

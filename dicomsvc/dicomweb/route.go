@@ -155,7 +155,7 @@ func (p *pathReader) uid(to *string, kind string) *problem {
 	*to = p.next()
 	if !isUID(*to) {
 		return newProblem(http.StatusBadRequest, "the "+kind+" Instance UID in the path is not a UID",
-			"a UID is at most 128 characters: digits and dots (PS3.5 §9.1); letters, hyphens and underscores are let pass")
+			"a UID is at most 128 characters: digits and dots (PS3.5 §9.1); letters, hyphens and underscores are tolerated")
 	}
 	return nil
 }
@@ -258,8 +258,7 @@ func (p *pathReader) render(t target) (target, *problem) {
 // bulk takes the way to a bulk value: tag, then item and tag for every level of nesting.
 func (p *pathReader) bulk(t *target) *problem {
 	bad := newProblem(http.StatusBadRequest, "the bulk data path cannot be read",
-		"use a BulkDataURI as it stands in the metadata: the tag in 8 hexadecimal digits, or "+
-			"sequence tag / item number from 1 / tag")
+		"use a BulkDataURI from the metadata: the tag in 8 hexadecimal digits, or sequence tag / item number from 1 / tag")
 	for {
 		tag, ok := parseHexTag(p.next())
 		if !ok || len(t.path) >= pathDepthMax {

@@ -382,7 +382,7 @@ func remedyFor(status int) string {
 	case http.StatusNotFound:
 		return "search first, with /studies?StudyInstanceUID=..., to see what is stored"
 	case http.StatusForbidden:
-		return "ask the administrator for the right, or use another token"
+		return "ask the administrator for permission, or use another token"
 	case http.StatusServiceUnavailable:
 		return "try again in a few seconds, or ask another node of the ring"
 	case http.StatusInsufficientStorage:
@@ -405,7 +405,7 @@ func (s *Server) abort(r *request, err error) {
 	if errors.Is(err, context.Canceled) || errors.Is(err, errPeer) {
 		level = slog.LevelDebug
 	}
-	s.log.Log(r.Context(), level, "answer broken off", "route", r.route(), "err", err)
+	s.log.Log(r.Context(), level, "response aborted", "route", r.route(), "err", err)
 	panic(http.ErrAbortHandler)
 }
 

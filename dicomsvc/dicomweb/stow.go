@@ -368,10 +368,10 @@ func (r *stored) warnings() (texts []string) {
 		texts = append(texts, "The metadata are "+r.syntax.Error()+". Instances from there on were not read.")
 	}
 	if r.strays > 0 {
-		texts = append(texts, strconv.Itoa(r.strays)+" part(s) were dropped: no metadata in front of them name their Content-Location.")
+		texts = append(texts, strconv.Itoa(r.strays)+" part(s) were dropped because no preceding metadata refer to their Content-Location.")
 	}
 	if r.broken != nil {
-		texts = append(texts, "The rest of the request could not be read: "+strings.ReplaceAll(bodyFault(r.broken), `"`, "'")+". Send again what is not listed.")
+		texts = append(texts, "The rest of the request could not be read: "+strings.ReplaceAll(bodyFault(r.broken), `"`, "'")+". Send the instances that are not listed again.")
 	}
 	if r.refused != nil {
 		texts = append(texts, "The rest of the request was not read because nothing can be stored now. Send all of it again later.")

@@ -42,9 +42,9 @@ type arrival struct {
 }
 
 var (
-	errNoBulk  = fmt.Errorf("%w: bulk data that its metadata name are not in the request", status.ErrMalformed)
-	errTooMuch = fmt.Errorf("%w: more bulk data of incomplete instances than can be held; send the parts of an instance together, pixel data last, each with Content-Length", status.ErrLimit)
-	errBroken  = errors.New("the request broke off")
+	errNoBulk  = fmt.Errorf("%w: the request lacks bulk data that the metadata refer to", status.ErrMalformed)
+	errTooMuch = fmt.Errorf("%w: too much bulk data is waiting for incomplete instances; send the parts of an instance together, pixel data last, each with Content-Length", status.ErrLimit)
+	errBroken  = errors.New("the request was interrupted")
 )
 
 // storeBulk stores the instances of a request for metadata and bulk data. body is read when there are no parts.
@@ -259,7 +259,7 @@ func (b *bulkStore) measure(p *bulkPart) error {
 	data, err := io.ReadAll(io.LimitReader(p.body, room+1))
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: the request broke off within a part: %w", status.ErrMalformed, err)
+		return fmt.Errorf("%w: the request was interrupted within a part: %w", status.ErrMalformed, err)
 	case int64(len(data)) > room:
 		return errTooMuch
 	case p.size >= 0 && p.size != int64(len(data)):

@@ -14,11 +14,11 @@ func (g *rendering) video(w http.ResponseWriter, r *request) *problem {
 		changed = changed || p.name != "accept"
 	}
 	if changed {
-		return newProblem(http.StatusNotAcceptable, "the instance is a video, of which no frames are shown and nothing is changed",
+		return newProblem(http.StatusNotAcceptable, "the instance is a video, so it cannot be split into frames or transformed",
 			"ask for /rendered in "+media+", without parameters")
 	}
 	if _, ok := r.accept.choose([]offer{{media: media}}); !ok {
-		return newProblem(http.StatusNotAcceptable, "the instance is a video in "+dicom.SyntaxOf(g.in.TransferSyntaxUID).Name+", of which no images are made",
+		return newProblem(http.StatusNotAcceptable, "the instance is a video in "+dicom.SyntaxOf(g.in.TransferSyntaxUID).Name+" and cannot be rendered as an image",
 			"ask for "+media)
 	}
 	stored := pixels{server: g.server, in: g.in, table: g.table, obj: g.obj, syntax: g.in.TransferSyntaxUID, width: 1}

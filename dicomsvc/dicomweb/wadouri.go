@@ -27,7 +27,7 @@ func (s *Server) wadoURI(w http.ResponseWriter, r *request) *problem {
 		}
 	}
 	if q["anonymize"] != "" && q["anonymize"] != "no" {
-		return newProblem(http.StatusBadRequest, "instances are not de-identified here", "leave the parameter anonymize out, and de-identify what you get")
+		return newProblem(http.StatusBadRequest, "WADO-URI does not de-identify instances", "leave out the parameter anonymize; for a de-identified copy, use osteon export --deidentify")
 	}
 	if q["charset"] != "" {
 		if bad := readCharset(q["charset"]); bad != nil {

@@ -200,7 +200,7 @@ func (s *Server) subscriber(w http.ResponseWriter, r *request) *problem {
 	q, bad := parseSearch(target{resource: resInstances}, rest)
 	if bad == nil && len(q.unknown) > 0 { // a misspelt filter would subscribe to everything
 		bad = newProblem(http.StatusBadRequest, "parameter "+quote(q.unknown[0])+" is neither an attribute nor a parameter of a subscription",
-			"use a keyword of PS3.6 (case counts) or a tag of 8 hexadecimal digits")
+			"use a keyword of PS3.6 (case-sensitive) or a tag of 8 hexadecimal digits")
 	}
 	if bad != nil {
 		return bad

@@ -27,7 +27,7 @@ func (g *gate) seen(r *dul.Request) { g.peer.calling, g.peer.called = r.CallingA
 func (g *gate) negotiate(ctx context.Context, r *dul.Request) (*dul.Acceptance, *dul.Rejection) {
 	if g.s.isDraining() {
 		g.s.stats.Limited.Add(1)
-		return g.refuse(dul.RejectCongestion(), Advice{"this node is shutting down", "use another node of the ring; senders that retry find this one when it is back"})
+		return g.refuse(dul.RejectCongestion(), Advice{"this node is shutting down", "use another node of the ring, or retry when this node is back"})
 	}
 	var decision Decision
 	if g.s.guarded(func() error { decision = g.s.cfg.Handler.Associate(ctx, r); return nil }) != nil {
@@ -90,7 +90,7 @@ func (g *gate) enter(r *dul.Request) (*dul.Rejection, Advice) {
 	known := g.s.cfg.Known != nil && g.s.cfg.Known(r)
 	s := g.s
 	if s.cfg.Short != nil && s.cfg.Short() {
-		return dul.RejectLocalLimit(), Advice{"this process has hardly any file descriptors left, which are kept for the ring and the disk",
+		return dul.RejectLocalLimit(), Advice{"this node is almost out of file descriptors, and reserves the rest for the ring and its disks",
 			"raise the limit of open files (LimitNOFILE= of the service, ulimit -n), or lower dimse.associations_max"}
 	}
 	s.mu.Lock()
@@ -103,15 +103,15 @@ func (g *gate) enter(r *dul.Request) (*dul.Rejection, Advice) {
 	case s.draining > 0:
 		return dul.RejectCongestion(), Advice{"this node is shutting down", "use another node of the ring"}
 	case s.total >= limit && reserved:
-		return dul.RejectLocalLimit(), Advice{"all places for callers that are not registered are taken",
-			"register the AE with osteon ae add, for which places are kept, or raise dimse.associations_max"}
+		return dul.RejectLocalLimit(), Advice{"the limit on associations for unregistered callers is reached",
+			"register the AE with osteon ae add so that it can use the reserved associations, or raise dimse.associations_max"}
 	case s.total >= limit:
-		return dul.RejectLocalLimit(), Advice{"all associations that this node takes are open", "raise dimse.associations_max, or spread senders over the nodes"}
+		return dul.RejectLocalLimit(), Advice{"this node has reached its limit on open associations", "raise dimse.associations_max, or spread senders over the nodes"}
 	case s.perAE[r.CallingAE] >= s.cfg.MaxPerAE:
-		return dul.RejectLocalLimit(), Advice{"this calling title has as many associations open as one may have",
-			"see whether it leaves associations open; raise dimse.associations_per_ae"}
+		return dul.RejectLocalLimit(), Advice{"this calling AE title has reached its limit on open associations",
+			"check whether it leaves associations open; raise dimse.associations_per_ae"}
 	case !known && s.perHost[g.host] >= s.cfg.MaxPerHost:
-		return dul.RejectLocalLimit(), Advice{"callers at this address that are not registered have as many associations open as one address may have",
+		return dul.RejectLocalLimit(), Advice{"unregistered callers at this address have reached their limit on open associations",
 			"register the AE with osteon ae add; raise dimse.associations_per_host"}
 	}
 	s.total++
@@ -160,7 +160,7 @@ func (g *gate) notOpened(err error) {
 	if errors.As(err, &rej) {
 		if !g.told { // refused below: no configuration could take it
 			s.stats.Rejected.Add(1)
-			g.peer.noteRejection(s, rej, Advice{"the request is none that this node can take: " + rej.Words(), "see that the peer's software speaks DICOM with protocol version 1 and proposes 1 to 128 presentation contexts"})
+			g.peer.noteRejection(s, rej, Advice{"the association request is not valid: " + rej.Words(), "check that the peer's software speaks DICOM with protocol version 1 and proposes 1 to 128 presentation contexts"})
 		}
 		return
 	}

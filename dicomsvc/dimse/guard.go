@@ -8,7 +8,7 @@ import (
 )
 
 // ErrPanic means that this program failed while it worked on an association, which is aborted; others go on.
-var ErrPanic = errors.New("fault in this program")
+var ErrPanic = errors.New("internal error in Osteon")
 
 // guarded runs f. A panic in it is counted, logged and returned as ErrPanic: one object that a decoder cannot
 // stand costs its sender the association and nobody else anything. The log gets the kind of the panic and where

@@ -9,7 +9,7 @@ import (
 
 // ErrIdentityIgnored is what a Verify returns for a user identity that is not looked at: the association is judged as if there
 // were none, and no response goes out (PS3.7 §D.3.3.7).
-var ErrIdentityIgnored = errors.New("user identities are not looked at")
+var ErrIdentityIgnored = errors.New("user identities are ignored")
 
 // IdentityError is why a user identity was refused, for this node's admin. The peer hears no more than that it was.
 type IdentityError struct{ Advice }
@@ -29,11 +29,11 @@ func Identify(ctx context.Context, r *dul.Request, verify func(context.Context, 
 	case id == nil:
 		return nil, nil, Advice{}
 	case id.Type < dul.IdentityUsername || id.Type > dul.IdentityJWT:
-		return nil, dul.RejectIdentity(), Advice{"the user identity is of a type that does not exist", "tell the maker of the peer's software"}
+		return nil, dul.RejectIdentity(), Advice{"the user identity has an unknown type", "report this to the vendor of the peer's software"}
 	case verify == nil && id.Type == dul.IdentityUsername:
 		return []byte{}, nil, Advice{}
 	case verify == nil:
-		return nil, dul.RejectIdentity(), Advice{"the peer shows a user identity, and nothing here can verify it", "turn user identity negotiation off at the peer"}
+		return nil, dul.RejectIdentity(), Advice{"the peer sent a user identity, but this node is not configured to verify it", "turn user identity negotiation off at the peer"}
 	}
 	response, err := verify(ctx, r)
 	var told *IdentityError
@@ -43,7 +43,7 @@ func Identify(ctx context.Context, r *dul.Request, verify func(context.Context, 
 	case errors.As(err, &told):
 		return nil, dul.RejectIdentity(), told.Advice
 	case err != nil:
-		return nil, dul.RejectIdentity(), Advice{"the user identity was not verified", "see whether the credentials configured at the peer are valid"}
+		return nil, dul.RejectIdentity(), Advice{"the user identity was not verified", "check whether the credentials configured at the peer are valid"}
 	}
 	if response == nil {
 		response = []byte{}

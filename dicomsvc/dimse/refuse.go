@@ -17,7 +17,7 @@ import (
 // peer is who is at the other end, as far as it is known.
 type peer struct{ host, calling, called string }
 
-var panicAdvice = Advice{"a fault in this program: the node's log has the place", "send the log to whoever maintains this program; the object that causes it is refused after the third time"}
+var panicAdvice = Advice{"an internal error in Osteon: the node's log has the details", "send the log to Osteon's maintainers; an object that causes this three times is refused from then on"}
 
 func (p peer) event(what, code, words string, advice Advice) refusal.Event {
 	return refusal.Event{What: what, Calling: p.calling, Called: p.called, From: p.host, Code: code, Words: words, Why: advice.Why, Do: advice.Do}
@@ -43,13 +43,13 @@ func (p peer) noteDropped(s *Server, conn net.Conn, err error) {
 	secured, overTLS := conn.(*tls.Conn)
 	switch {
 	case overTLS && !secured.ConnectionState().HandshakeComplete && !errors.Is(err, dul.ErrARTIM) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.As(err, &abort):
-		s.cfg.Refusals.Note(p.event("TLS", "", "no TLS connection came about", tlsAdvice(err)))
+		s.cfg.Refusals.Note(p.event("TLS", "", "the TLS handshake failed", tlsAdvice(err)))
 	case errors.Is(err, dul.ErrARTIM):
 		s.cfg.Refusals.Note(p.event("association", "", "closed when the ARTIM timer expired",
-			Advice{"no complete association request came within 30 s", "see that what calls there speaks DICOM, and that nothing between cuts connections"}))
+			Advice{"no complete association request came within 30 s", "check that the caller speaks DICOM, and that no firewall drops its connections"}))
 	case errors.As(err, &abort) && !abort.Remote && abort.Cause != nil && !errors.Is(err, dul.ErrClosed):
 		s.cfg.Refusals.Note(p.event("association", abort.Code(), abort.Words(),
-			Advice{"what came is no association request: " + abort.Cause.Error(), "see that what calls there means this port: it speaks DICOM without TLS"}))
+			Advice{"the caller did not send an association request: " + abort.Cause.Error(), "check that the caller uses the right port: this one expects DICOM without TLS"}))
 	}
 }
 
@@ -64,28 +64,28 @@ func tlsAdvice(err error) Advice {
 	}
 	switch {
 	case errors.As(err, &plain):
-		return Advice{"what came is not TLS", "turn TLS on at the peer, or let it call the port for plain DICOM"}
+		return Advice{"the caller did not use TLS", "turn TLS on at the peer, or point it at the port for plain DICOM"}
 	case errors.As(err, &told), errors.As(err, &operation) && operation.Op == "remote error":
-		return Advice{"the peer refused: " + why.Error(), "let the peer trust this node's certificate, and see its log"}
+		return Advice{"the peer refused: " + why.Error(), "configure the peer to trust this node's certificate, and see its log"}
 	}
-	return Advice{why.Error(), "let the peer speak TLS 1.3, or 1.2 with ECDHE and AES-GCM; record its certificate with osteon ae add --certificate or its CA with osteon ca add; old machines need dimse.tls.legacy"}
+	return Advice{why.Error(), "configure the peer for TLS 1.3, or 1.2 with ECDHE and AES-GCM; record its certificate with osteon ae add --certificate or its CA with osteon ca add; old machines need dimse.tls.legacy"}
 }
 
 func (s *Server) noteEvicted(host string) {
 	s.cfg.Refusals.Note(peer{host: host}.event("connection", "", "closed without an answer",
-		Advice{"it sent no association request while others waited for a place", "find out what holds connections open there without using them"}))
+		Advice{"the caller sent no association request while other connections were waiting", "find the program at that address that keeps idle connections open"}))
 }
 
 func (s *Server) noteHeldBack(host string) {
 	s.cfg.Refusals.Note(peer{host: host}.event("connection", "", "closed without an answer",
-		Advice{fmt.Sprintf("connections from this address come to nothing many times a second (%d are put up with)", s.cfg.MaxFruitless),
-			"find out what calls there; register its AE with osteon ae add if it may call"}))
+		Advice{fmt.Sprintf("this address opens too many unsuccessful connections each second (the limit is %d)", s.cfg.MaxFruitless),
+			"identify the caller; if it is legitimate, register it with osteon ae add"}))
 }
 
 // noteBroken notes an association that did not end with a release.
 func (s *Session) noteBroken(err error) {
 	var abort *dul.AbortError
-	code, words, advice := "", "connection lost", Advice{"the connection broke inside the association", "see whether the peer or the network between failed"}
+	code, words, advice := "", "connection lost", Advice{"the connection was lost during the association", "check the peer and the network"}
 	switch {
 	case errors.Is(err, ErrPanic):
 		code, words, advice = "0/0", (&dul.AbortError{}).Words(), panicAdvice
@@ -96,7 +96,7 @@ func (s *Session) noteBroken(err error) {
 		code, words, advice = abort.Code(), abort.Words(), abortAdvice(abort)
 	case errors.Is(err, ErrCommand), errors.Is(err, errMisuse):
 		code, words = "0/0", (&dul.AbortError{}).Words()
-		advice = Advice{"the peer sent a command that cannot be understood or does not belong there", "tell the maker of the peer's software"}
+		advice = Advice{"the peer sent a malformed or unexpected command", "report this to the vendor of the peer's software"}
 	}
 	s.server.cfg.Refusals.Note(s.peer.event("association", code, words, advice))
 }
@@ -106,13 +106,13 @@ func abortAdvice(abort *dul.AbortError) Advice {
 	case abort.Remote:
 		return Advice{"the peer aborted", "see the peer's log"}
 	case errors.Is(abort.Cause, dul.ErrIdle):
-		return Advice{"nothing came for the idle time", "let the peer release associations that it does not use"}
+		return Advice{"the association was idle for too long", "configure the peer to release idle associations"}
 	case errors.Is(abort.Cause, dul.ErrStalled):
-		return Advice{"the peer sent or took less than 1 KiB/s inside a PDU", "see whether the peer hangs or the network between is overloaded"}
+		return Advice{"the peer transferred less than 1 KiB/s during a PDU", "check whether the peer hangs or the network is overloaded"}
 	case abort.Cause == nil || errors.Is(abort.Cause, dul.ErrClosed):
-		return Advice{"this node gave the association up", "see the node's log"}
+		return Advice{"this node aborted the association", "see the node's log"}
 	}
-	return Advice{"the peer broke the protocol: " + abort.Cause.Error(), "tell the maker of the peer's software"}
+	return Advice{"the peer broke the protocol: " + abort.Cause.Error(), "report this to the vendor of the peer's software"}
 }
 
 // note notes an operation that was refused or failed.
@@ -166,15 +166,15 @@ var meanings = map[uint16][2]string{
 	StatusInvalidInstance:    {"invalid SOP instance", "correct the SOP Instance UID at the sender: digits and dots, at most 64 characters"},
 	StatusInvalidArgument:    {"invalid argument value", "correct the data set at the sender"},
 	StatusClassNotSupported:  {"SOP class not supported", "use a SOP class of the conformance statement, in a presentation context of its own"},
-	StatusNotAuthorized:      {"refused: not authorized", "give the AE the right in this node's configuration"},
-	StatusDuplicateInvoke:    {"duplicate invocation", "tell the maker of the peer's software: message IDs of operations under way differ"},
-	StatusUnrecognized:       {"unrecognized operation", "tell the maker of the peer's software"},
-	StatusResourceLimitation: {"resource limitation", "let the peer wait for its operations, or open another association"},
-	StatusOutOfResources:     {"refused: out of resources", "try again later or at another node; osteon status says what this one lacks"},
+	StatusNotAuthorized:      {"refused: not authorized", "allow the service for this AE: osteon ae add --replace with --allow"},
+	StatusDuplicateInvoke:    {"duplicate invocation", "report this to the peer's vendor: concurrent operations need different message IDs"},
+	StatusUnrecognized:       {"unrecognized operation", "report this to the vendor of the peer's software"},
+	StatusResourceLimitation: {"resource limitation", "configure the peer to run fewer operations at once, or to open another association"},
+	StatusOutOfResources:     {"refused: out of resources", "try again later or at another node; osteon status shows the cause"},
 	StatusNoMatches:          {"refused: out of resources, unable to calculate number of matches", "try again later or at another node"},
-	StatusSubOperations:      {"refused: out of resources, unable to perform sub-operations", "see whether the destination takes the objects; the node's log says why each failed"},
+	StatusSubOperations:      {"refused: out of resources, unable to perform sub-operations", "check that the destination accepts the objects; the node's log says why each failed"},
 	StatusUnknownDestination: {"refused: move destination unknown", "register the destination with its address: osteon ae add TITLE --address HOST:PORT"},
-	StatusMismatch:           {"data set or identifier does not match SOP class", "correct the element at fault at the sender"},
+	StatusMismatch:           {"data set or identifier does not match SOP class", "correct the offending element at the sender"},
 	StatusCoerced:            {"warning: sub-operations complete, one or more failures", "see the failed instances in the response, and the node's log"},
 }
 

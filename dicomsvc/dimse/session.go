@@ -153,7 +153,7 @@ func (s *Session) dispatch(ctx context.Context, m *Message) error {
 	case NEventRQ, NGetRQ, NSetRQ, NActionRQ, NCreateRQ, NDeleteRQ:
 		return s.notify(ctx, m)
 	}
-	s.note(operationName(c.Field), StatusUnrecognized, "", Advice{Why: "the command is none that a server takes"})
+	s.note(operationName(c.Field), StatusUnrecognized, "", Advice{Why: "an SCP does not accept this command"})
 	return s.conn.Write(m.ContextID, respond(c, StatusUnrecognized), nil)
 }
 

@@ -97,7 +97,7 @@ func parseStudies(params map[string]string) (request, error) {
 	r := request{uids: commaList(params["studyuid"]), accessions: commaList(params["accessionnumber"])}
 	switch {
 	case (len(r.uids) == 0) == (len(r.accessions) == 0):
-		return r, malformed("requestType=STUDY wants either studyUID or accessionNumber")
+		return r, malformed("requestType=STUDY needs either studyUID or accessionNumber")
 	case len(r.uids)+len(r.accessions) > namedMax:
 		return r, malformed("the link names more than %d studies", namedMax)
 	case strings.ContainsAny(params["studyuid"]+params["accessionnumber"], wildcards):
@@ -127,7 +127,7 @@ func parsePatient(params map[string]string, zone *time.Location) (r request, err
 	}
 	if text := params["mostrecentresults"]; text != "" {
 		if r.mostRecent, err = strconv.Atoi(text); err != nil || r.mostRecent < 0 {
-			return r, malformed("mostRecentResults wants a number, or 0 for all")
+			return r, malformed("mostRecentResults needs a number, or 0 for all")
 		}
 	}
 	r.modalities = commaList(strings.ToUpper(params["modalitiesinstudy"]))
@@ -135,7 +135,7 @@ func parsePatient(params map[string]string, zone *time.Location) (r request, err
 	r.from, fromOK = parseTime(params["lowerdatetime"], "T00:00:00", zone)
 	r.to, toOK = parseTime(params["upperdatetime"], "T23:59:59", zone)
 	if !fromOK || !toOK {
-		return r, malformed("lowerDateTime and upperDateTime want a time such as 2026-01-31T08:00:00")
+		return r, malformed("lowerDateTime and upperDateTime need a time such as 2026-01-31T08:00:00")
 	}
 	return r, nil
 }

@@ -187,7 +187,7 @@ func foreign(typ byte) string {
 	case typ >= 'A' && typ <= 'Z', typ >= 'a' && typ <= 'z':
 		return ", text such as HTTP, which this port does not speak"
 	case typ == '\r':
-		return ", a header of the PROXY protocol, which is believed only from addresses that the configuration has under proxies"
+		return ", a PROXY protocol header, which is accepted only from the addresses in the setting proxies"
 	}
 	return ""
 }

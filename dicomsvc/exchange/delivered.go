@@ -119,7 +119,7 @@ func decodeDelivered(value []byte, committed bool) (has delivered, err error) {
 		return has, nil
 	}
 	if err := json.Unmarshal(value, &has); err != nil {
-		return has, fmt.Errorf("%w: what an AE has of a study: %w", status.ErrCorrupt, err)
+		return has, fmt.Errorf("%w: record of the instances delivered to an AE: %w", status.ErrCorrupt, err)
 	}
 	if committed && !has.Committed {
 		return delivered{}, nil

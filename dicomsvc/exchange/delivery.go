@@ -99,7 +99,7 @@ type Delivery struct {
 }
 
 // ErrNotTaken means that an AE was reached and refused a study. It may accept other studies.
-var ErrNotTaken = errors.New("the AE does not take it")
+var ErrNotTaken = errors.New("the AE does not accept it")
 
 // Deliveries returns the queue, sorted by AE title and then oldest first.
 func (s *Deliverer) Deliveries(ctx context.Context) (list []Delivery, err error) {
@@ -182,7 +182,7 @@ func (s *Deliverer) deliver(ctx context.Context, d *Delivery) error {
 		if _, err := s.cfg.Catalog.Study(ctx, d.Study); status.IsNotFound(err) {
 			return queue.Fail(queue.Gone, errors.New("the study is gone"))
 		}
-		return queue.Fail(queue.Skipped, errors.New("the study has no instances but those that came from this AE or lie outside its view"))
+		return queue.Fail(queue.Skipped, errors.New("all instances of the study came from this AE or lie outside its view"))
 	}
 	has, err := s.delivered(d, committed)
 	if err != nil {
@@ -267,7 +267,7 @@ func (s *Deliverer) askCommitment(ctx context.Context, d *Delivery, list []dimse
 	}
 	defer client.Close()
 	if !client.Accepts(dimse.StorageCommitmentClass, "") {
-		return fmt.Errorf("%w: it takes no Storage Commitment requests; take commitment out of what it is sent (osteon ae add --replace --notify)", ErrNotTaken)
+		return fmt.Errorf("%w: it refuses Storage Commitment requests; remove commitment from its notifications (osteon ae add --replace --notify)", ErrNotTaken)
 	}
 	for _, r := range requests {
 		if err := client.RequestCommitment(ctx, r); err != nil {
@@ -325,8 +325,8 @@ func (s *Deliverer) TakeCommitment(ctx context.Context, from string, r *dimse.Co
 	why := ""
 	switch {
 	case len(r.Failed) > 0:
-		why = fmt.Sprintf("it did not take charge of %d instances (%04XH)", len(r.Failed), r.Failed[0].Reason)
-		s.cfg.Log.Warn("AE did not take charge of some instances, they are sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Failed), "reason", fmt.Sprintf("%04X", r.Failed[0].Reason))
+		why = fmt.Sprintf("it did not commit %d instances (%04XH)", len(r.Failed), r.Failed[0].Reason)
+		s.cfg.Log.Warn("AE did not commit some instances; sending them again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Failed), "reason", fmt.Sprintf("%04X", r.Failed[0].Reason))
 	case !bytes.Equal(digestOfNamed(r.Committed), d.Named[r.TransactionUID]):
 		s.cfg.Log.Warn("AE reported Storage Commitment of other instances than it was asked for, the study is sent again", "ae", d.AE, "tries", d.Tries, "instances", len(r.Committed))
 		return s.answer(ctx, d, r.TransactionUID, "its Storage Commitment report does not name the instances that it was asked for")

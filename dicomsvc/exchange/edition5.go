@@ -99,11 +99,11 @@ func namedDelivery(key string) (d Delivery, err error) {
 	parts := strings.Split(key[len(setting.Owed.Prefix()):], "/")
 	n := len(parts)
 	if n < 3 {
-		return d, fmt.Errorf("%w: what an AE is owed: not three parts in its name", status.ErrCorrupt)
+		return d, fmt.Errorf("%w: the name of a queued delivery is malformed", status.ErrCorrupt)
 	}
 	d.AE, d.Study = strings.Join(parts[:n-2], "/"), parts[n-1]
 	if d.Number, err = strconv.ParseUint(parts[n-2], 10, 64); err != nil {
-		return d, fmt.Errorf("%w: what an AE is owed: %w", status.ErrCorrupt, err)
+		return d, fmt.Errorf("%w: queued delivery: %w", status.ErrCorrupt, err)
 	}
 	return d, nil
 }
@@ -115,7 +115,7 @@ func newDelivery(key string, value []byte) (Delivery, error) {
 		return d, err
 	}
 	if err := json.Unmarshal(value, &d); err != nil {
-		return d, fmt.Errorf("%w: what an AE is owed: %w", status.ErrCorrupt, err)
+		return d, fmt.Errorf("%w: queued delivery: %w", status.ErrCorrupt, err)
 	}
 	return d, nil
 }
@@ -244,7 +244,7 @@ func (s *Deliverer) deliverAll(ctx context.Context, list []Delivery) error {
 		}
 		err := s.deliver(ctx, d)
 		if err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("study not delivered, will be tried again", "ae", d.AE, "tries", d.Tries, "err", err)
+			s.cfg.Log.Warn("study not delivered; retrying", "ae", d.AE, "tries", d.Tries, "err", err)
 		}
 		if err != nil && !isRefusal(err) {
 			return err

@@ -55,7 +55,7 @@ func (s *Fetcher) callArchive(ctx context.Context, ae string) (*dimse.Client, er
 	}
 	if !client.Accepts(dimse.StudyRootFind, "") {
 		client.Close()
-		return nil, fmt.Errorf("%w: the AE answers no C-FIND at the Study Root", status.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the AE does not support Study Root C-FIND", status.ErrUnsupported)
 	}
 	return client, nil
 }
@@ -129,7 +129,7 @@ func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int
 		return f.result, err
 	}
 	if !dicom.UsableUID(r.StudyInstanceUID) {
-		return f.result, fmt.Errorf("%w: the study is not named by a UID", status.ErrMalformed)
+		return f.result, fmt.Errorf("%w: the Study Instance UID is missing or not valid", status.ErrMalformed)
 	}
 	if err := f.cfg.Backlog.Ready(); err != nil { // the other archive would send all for nothing
 		return f.result, err
@@ -178,7 +178,7 @@ func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int
 		}
 	}
 	if len(f.missing) > 0 && f.result.By == "" {
-		return f.result, fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
+		return f.result, fmt.Errorf("%w: the AE does not accept %s", status.ErrUnsupported, cmp.Or(r.By, "C-GET or C-MOVE"))
 	}
 	err = f.fetchRest(ctx, takes)
 	return f.result, err
@@ -327,7 +327,7 @@ func (f *fetch) store(ctx context.Context, r ingest.PutRequest) (ingest.PutResul
 }
 
 func notTaken(err error) string {
-	return "this node did not take it: " + status.Kind(err) + "; " + status.Remedy(err)
+	return "this node refused it: " + status.Kind(err) + "; " + status.Remedy(err)
 }
 
 // came tells how many have been sent.

@@ -58,7 +58,7 @@ func (f *fetch) takePart(ctx context.Context) func(instance, transferSyntax stri
 			f.beside[uid] = true
 			f.came(f.sent + 1)
 		case errors.Is(err, webclient.ErrAnswer): // without the words of ingest, which blame the object
-			return fmt.Errorf("%w: an instance is broken off", webclient.ErrAnswer)
+			return fmt.Errorf("%w: an instance is truncated", webclient.ErrAnswer)
 		default:
 			f.refused[uid] = notTaken(err)
 		}

@@ -64,7 +64,7 @@ func (w *wholeFetch) run(ctx context.Context, takes map[string]bool) (err error)
 		}
 	}
 	if w.result.By == "" {
-		return fmt.Errorf("%w: the AE does not take %s", status.ErrUnsupported, cmp.Or(w.By, "C-GET or C-MOVE"))
+		return fmt.Errorf("%w: the AE does not accept %s", status.ErrUnsupported, cmp.Or(w.By, "C-GET or C-MOVE"))
 	}
 	if had := len(w.here); wrong != nil || len(w.missing) > 0 || had+len(w.deleted) < w.contents.Count {
 		if err := w.fetchRest(ctx, takes); err != nil {

@@ -163,7 +163,7 @@ func (s *Session) Read(ctx context.Context, study, series, instance string, use 
 	}
 	defer client.Close()
 	defer client.Release(ctx) // the result holds however the association ends
-	err = fmt.Errorf("%w: the AE does not take C-GET or C-MOVE", status.ErrUnsupported)
+	err = fmt.Errorf("%w: the AE does not accept C-GET or C-MOVE", status.ErrUnsupported)
 	if client.Accepts(dimse.StudyRootGet, "") {
 		var came bool
 		if came, err = get(ctx, client, keys, use); came || !errors.Is(err, errNotSent) {

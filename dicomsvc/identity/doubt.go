@@ -219,7 +219,7 @@ func (s *Service) find(ctx context.Context, c *access.Call, id string) (Doubt, e
 	}
 	i := slices.IndexFunc(list, func(d Doubt) bool { return d.ID == id })
 	if i < 0 {
-		return Doubt{}, fmt.Errorf("%w: quality control asks no such question; see osteon qc list", status.ErrNotFound)
+		return Doubt{}, fmt.Errorf("%w: quality control has no such open question; see osteon qc list", status.ErrNotFound)
 	}
 	for _, key := range list[i].Patients {
 		c.Show(ctx, "", key)

@@ -76,7 +76,7 @@ func (s *Service) repeats(ctx context.Context, stored *catalog.Located, sent *co
 	}
 	kept, err := ContentDigest(ctx, s.cfg.Source, stored)
 	if err != nil {
-		s.cfg.Log.Warn("stored version not compared with what came under its UID, both are kept", "version", stored.Instance.Version, "err", err)
+		s.cfg.Log.Warn("comparison of two versions of an instance failed; keeping both", "version", stored.Instance.Version, "err", err)
 		return false
 	}
 	now := s.resent(ctx, &lookup{catalog: s.cfg.Catalog, uid: stored.Instance.SOPInstanceUID})

@@ -168,7 +168,7 @@ func (in *intake) keep(p []byte) error {
 	}
 	if in.to == nil {
 		if in.early.Len()+len(p) > headerSpillMax {
-			in.putErr = fmt.Errorf("%w: more than %d bytes before the study is known", status.ErrLimit, headerSpillMax)
+			in.putErr = fmt.Errorf("%w: no Study Instance UID in the first %d bytes", status.ErrLimit, headerSpillMax)
 			return in.putErr
 		}
 		in.earlySum = crc32.Update(in.earlySum, castagnoli, p)

@@ -48,7 +48,7 @@ func (s *Service) judge(ctx context.Context, known *lookup, in catalog.Instance,
 		identical = "identical instance already stored"
 		further   = "other content stored under this UID; kept for QC"
 		limbo     = "instance was erased before; kept aside for QC"
-		rejected  = "instance was rejected before; kept out of sight"
+		rejected  = "instance was rejected before; stored but hidden"
 	)
 	now, err := known.now(ctx)
 	if err != nil && !status.IsNotFound(err) {

@@ -100,7 +100,7 @@ func (r *Runner) call(ctx context.Context, f *Feed, ae string) (*dimse.Client, e
 	client, err := r.cfg.Call(ctx, Call{Title: ae, Contexts: f.Contexts})
 	if class := f.Contexts[0].AbstractSyntax; err == nil && !client.Accepts(class, "") {
 		client.Close()
-		return nil, fmt.Errorf("the AE does not take what it is to be told: it refused the presentation context of %s", class)
+		return nil, fmt.Errorf("the AE does not accept these notifications: it refused the presentation context of %s", class)
 	}
 	return client, err
 }
@@ -178,7 +178,7 @@ func (r *Runner) CheckResponse(ae, what string, at time.Time, rsp dimse.NRespons
 	case retriable(rsp.Status) && r.cfg.Now().Sub(at) < forwardedFor:
 		return &dimse.StatusError{Status: rsp.Status, ErrorComment: rsp.ErrorComment}
 	}
-	r.cfg.Log.Warn("AE did not take "+what, "ae", ae, "status", fmt.Sprintf("%04X", rsp.Status), "error_id", fmt.Sprintf("%04X", rsp.ErrorID))
+	r.cfg.Log.Warn("AE refused "+what, "ae", ae, "status", fmt.Sprintf("%04X", rsp.Status), "error_id", fmt.Sprintf("%04X", rsp.ErrorID))
 	return nil
 }
 
@@ -192,7 +192,7 @@ func (r *Runner) Studies(kind catalog.ChangeKind, tell func(ctx context.Context,
 	return func(ctx context.Context, since uint64) (entries []Entry, last uint64, err error) {
 		changes, last, err := r.cfg.Catalog.Changes(ctx, since, changesPage)
 		if errors.Is(err, catalog.ErrTooOld) {
-			r.cfg.Log.Error("an AE was out of reach for longer than the change feed goes back; it has not heard of some studies", "err", err)
+			r.cfg.Log.Error("an AE was unreachable for longer than the change feed goes back; it missed the notifications of some studies", "err", err)
 			return nil, last, nil
 		}
 		for _, c := range changes {

@@ -219,7 +219,7 @@ func (c *Copier) Wait() {
 	select {
 	case <-c.done:
 	case <-time.After(copyCloseMax):
-		c.cfg.Log.Error("the off-ring copy does not answer, not waited for", "to", c.policy.To.String())
+		c.cfg.Log.Error("the off-ring copy does not answer; continuing without it", "to", c.policy.To.String())
 	}
 }
 

@@ -53,9 +53,9 @@ func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, er
 		case err != nil && !status.IsNotFound(err):
 			return nil, err
 		case !listed:
-			r.Why = "not known before the ring has gone through it once more"
+			r.Why = "unknown until the ring's next check of the copy"
 		case len(left) > 0 && !own:
-			r.Why = "ask a node that is set to it; where that copy was destroyed, osteon copy --anew says so to the ring"
+			r.Why = "ask a node whose copy.to names it; if that copy was destroyed, run osteon copy --anew"
 		case len(left) > 0:
 			if err := c.remains(ctx, string(p.Stored), left, &r); err != nil {
 				r.Why = err.Error()
@@ -69,7 +69,7 @@ func (c *Copier) Remains(ctx context.Context, studies [][32]byte) ([]Remains, er
 // remains counts what is there of packs that were given up, in the place that has a marker.
 func (c *Copier) remains(ctx context.Context, marker string, left []catalog.LeftInCopy, r *Remains) error {
 	if have, err := c.marker(ctx, marker); err != nil || have != marker {
-		return errors.Join(errors.New("it is not there now: is the volume mounted"), err)
+		return errors.Join(errors.New("the copy is missing: check that its volume is mounted"), err)
 	}
 	for _, l := range left {
 		for i := range l.Shards {

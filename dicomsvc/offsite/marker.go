@@ -43,12 +43,12 @@ func copyID(marker []byte) uint64 {
 // there returns nil while the place is the one that begin has found.
 func (c *Copier) there(ctx context.Context) error {
 	if have, err := c.marker(ctx, c.marked); err != nil || have != c.marked {
-		return errors.Join(fmt.Errorf("the copy is no longer in %s: is the volume mounted", c.policy.To), err)
+		return errors.Join(fmt.Errorf("the copy is no longer in %s: check that the volume is mounted", c.policy.To), err)
 	}
 	return nil
 }
 
-var errNotBegun = errors.New("another node has to begin the copy: is copy.to in the configuration of all nodes?")
+var errNotBegun = errors.New("another node must start the copy: check that all nodes have copy.to in their configuration")
 
 // begin finds the place where the ring's copy is, by the marker in it, or takes an empty one. What is away, unmounted or another ring's is left alone.
 func (c *Copier) begin(ctx context.Context) error {
@@ -64,9 +64,9 @@ func (c *Copier) begin(ctx context.Context) error {
 	case err != nil:
 		return err
 	case have != "" && !own:
-		return fmt.Errorf("the copy of another ring is in %s: give this one a place of its own", to)
+		return fmt.Errorf("%s holds the copy of another ring: set copy.to to a different location", to)
 	case len(want) > 0 && have != want:
-		return fmt.Errorf("this ring's copy is not in %s: is the volume mounted? Where it is lost for good, osteon copy --anew begins it again", to)
+		return fmt.Errorf("this ring's copy is not in %s: check that the volume is mounted; if the copy is lost, start a new one with osteon copy --anew", to)
 	case len(want) > 0:
 		if have != c.marked { // another copy, which has nothing yet
 			c.last = 0

@@ -140,7 +140,7 @@ func (c *Copier) identify(ctx context.Context, name shard.Name, all []bucket.Ver
 			return h, own, err
 		}
 	}
-	c.cfg.Log.Warn("object in the off-ring copy is no readable shard of this ring; skipped it", "object", all[0].Name, "err", err)
+	c.cfg.Log.Warn("object in the off-ring copy is not a readable shard of this ring; skipped it", "object", all[0].Name, "err", err)
 	return h, false, nil
 }
 

@@ -154,7 +154,7 @@ func Duration(text string) (time.Duration, error) {
 	for first := true; first || rest != ""; first = false {
 		part := durationPart.FindStringSubmatch(rest)
 		if part == nil || len(text) > numberBytesMax {
-			return 0, fmt.Errorf("%.40q is no duration: %s", text, want)
+			return 0, fmt.Errorf("%.40q is not a duration: %s", text, want)
 		}
 		unit := durationUnit(part[2])
 		value := scale(part[1], int64(unit))
@@ -164,7 +164,7 @@ func Duration(text string) (time.Duration, error) {
 		case oneGroup.MatchString(part[1]):
 			return 0, ambiguousNumber(part[1])
 		case unit == 0 || value == nil:
-			return 0, fmt.Errorf("%q is no duration: %s; give months as days", text, want)
+			return 0, fmt.Errorf("%q is not a duration: %s; give months as days", text, want)
 		}
 		sum.Add(sum, value)
 		rest = rest[len(part[0]):]

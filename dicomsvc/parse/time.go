@@ -59,8 +59,7 @@ func Time(text string, now time.Time) (time.Time, error) {
 	if d, err := Duration(text); err == nil && d > 0 {
 		return now.Add(-d), nil
 	}
-	return time.Time{}, fmt.Errorf("%.40q is no time: want a period such as 7d or 6 months, "+
-		"a day such as 2026-03-31 or today, or a time such as 2026-03-31 14:00", text)
+	return time.Time{}, fmt.Errorf("%.40q is not a time: want a period such as 7d or 6 months, a day such as 2026-03-31 or today, or a time such as 2026-03-31 14:00", text)
 }
 
 // monthsBefore stops at the last day of a month that is too short.
@@ -86,7 +85,7 @@ func timeOn(date, clock, offset string, zone *time.Location) (time.Time, error) 
 	at, err := time.ParseInLocation(time.DateTime+"-0700", text+numeric, time.UTC)
 	switch {
 	case err != nil || at.Year() <= 1: // callers take the zero time for "not given"
-		return time.Time{}, fmt.Errorf("%.40q is no time: want one such as 2026-03-31 14:00", text+offset)
+		return time.Time{}, fmt.Errorf("%.40q is not a time: want one such as 2026-03-31 14:00", text+offset)
 	case offset != "":
 		return at, nil
 	}

@@ -96,7 +96,7 @@ func (c Codecs) Encode(ctx context.Context, syntax string, fr *Frame) ([]byte, e
 	case c.Encodes(syntax):
 		return c.encodeJ2K(ctx, syntax, fr)
 	}
-	return nil, fmt.Errorf("%w: nothing is encoded in %s", ErrUnsupportedSyntax, dicom.SyntaxOf(syntax).Name)
+	return nil, fmt.Errorf("%w: Osteon cannot encode %s", ErrUnsupportedSyntax, dicom.SyntaxOf(syntax).Name)
 }
 
 // EncodedFormat is the format that describes frames of format f once they are encoded in the syntax (PS3.5 §8.2).

@@ -96,7 +96,7 @@ func readProfile(b []byte) (*space, error) {
 		}
 	}
 	if math.Abs(s.toXYZ.determinant()) < 1e-6 {
-		return nil, fmt.Errorf("%w: an ICC profile whose primaries are none", ErrMalformed)
+		return nil, fmt.Errorf("%w: an ICC profile with invalid primaries", ErrMalformed)
 	}
 	return s, nil
 }

@@ -230,7 +230,7 @@ func (d *jpeg) reconstruct() error {
 	for i := range d.components {
 		c := &d.components[i]
 		if d.maxH%c.h != 0 || d.maxV%c.v != 0 {
-			return fmt.Errorf("%w: JPEG components in odd proportions", ErrUnsupportedSyntax)
+			return fmt.Errorf("%w: unusual JPEG subsampling factors", ErrUnsupportedSyntax)
 		}
 		if d.pending != nil {
 			continue

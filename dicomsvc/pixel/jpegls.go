@@ -104,7 +104,7 @@ func (d *jpegLS) frame(b []byte) error {
 
 func (d *jpegLS) presets(b []byte) error {
 	if len(b) < 11 || b[0] != 1 {
-		return fmt.Errorf("%w: mapping tables or sizes of their own", ErrUnsupportedSyntax)
+		return fmt.Errorf("%w: mapping tables or oversize dimensions", ErrUnsupportedSyntax)
 	}
 	n := func(i int) int { return int(binary.BigEndian.Uint16(b[1+2*i:])) }
 	d.preset = lsPreset{n(0), n(1), n(2), n(3), n(4)}

@@ -19,7 +19,7 @@ const GrayscaleSoftcopyPresentationState = "1.2.840.10008.5.1.4.1.1.11.1"
 // as outlines. Fails with ErrUnsupportedSyntax for other states, for images in colour, and for masks that are shifted or go back in time.
 func (im *Image) Presented(state *dicom.Dataset, i int) (*Image, View, error) {
 	if state.String(dicom.SOPClassUID) != GrayscaleSoftcopyPresentationState {
-		return nil, View{}, fmt.Errorf("%w: a presentation state that is none for grayscale softcopies", ErrUnsupportedSyntax)
+		return nil, View{}, fmt.Errorf("%w: only grayscale softcopy presentation states are supported", ErrUnsupportedSyntax)
 	}
 	if im.Format.Photometric != Monochrome1 && im.Format.Photometric != Monochrome2 {
 		return nil, View{}, fmt.Errorf("%w: a grayscale presentation state for an image in colour", ErrUnsupportedSyntax)
@@ -229,7 +229,7 @@ func bitmapShutter(state *dicom.Dataset) (func(x, y float64) bool, error) {
 	own := Image{header: state}
 	at, data := own.overlayArea(n), state.Get(dicom.OverlayData+dicom.Tag(n)<<17)
 	if at.Empty() || data == nil || data.Bulk != nil { // its place is in another object
-		return nil, fmt.Errorf("%w: a bitmap shutter without its overlay, or with too large a one", ErrMalformed)
+		return nil, fmt.Errorf("%w: the overlay of a bitmap shutter is missing or too large", ErrMalformed)
 	}
 	hidden := own.plane(data, 0, at.Dx()*at.Dy())
 	if hidden == nil {

@@ -68,7 +68,7 @@ func rleSegments(data []byte, want int) ([][]byte, error) {
 	for i := want - 1; i >= 0; i-- {
 		from := binary.LittleEndian.Uint32(data[4+4*i:])
 		if from < rleHeaderBytes || from > end {
-			return nil, fmt.Errorf("%w: RLE segment %d begins outside of its place", ErrMalformed, i+1)
+			return nil, fmt.Errorf("%w: RLE segment %d has an invalid offset", ErrMalformed, i+1)
 		}
 		segments[i], end = data[from:end], from
 	}

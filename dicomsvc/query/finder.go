@@ -176,7 +176,7 @@ func (s Selection) studies(ctx context.Context, r *catalog.Reader, p catalog.Pri
 	keys := q.Keys
 	for _, id := range s.PatientIDs { // one query each: Patient ID is no UID and takes no list
 		if strings.ContainsAny(id, "*?") {
-			return nil, fmt.Errorf("%w: a retrieve request names one Patient ID, without wildcards", status.ErrMalformed)
+			return nil, fmt.Errorf("%w: a retrieve request must name one Patient ID, without wildcards", status.ErrMalformed)
 		}
 		q.Keys = append(keys[:len(keys):len(keys)], catalog.Key{Tag: keyPatient.tag, VR: keyPatient.vr, Values: []string{id}})
 		some, err := collectStudies(ctx, r, p, q, s.Issuer)

@@ -114,7 +114,7 @@ func (l *Log) note(e Event, now time.Time) *Event {
 		return known
 	}
 	if l.sources[e.From] >= perSourceMax {
-		e.Calling, e.Called, e.Why = Several, Several, "further refusals of callers at this address; see its events before"
+		e.Calling, e.Called, e.Why = Several, Several, "more refusals of callers at this address; see its earlier events"
 		if known := l.find(&e, now); known != nil {
 			known.Count++
 			known.Last = now

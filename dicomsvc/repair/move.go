@@ -195,7 +195,7 @@ func (r *Repairer) run(ctx context.Context, job repairJob) {
 	case ctx.Err() != nil:
 	case err != nil:
 		r.failed.Add(1)
-		r.cfg.Log.Warn("shard not made here, will be tried again", "pack", p.ID, "shard", job.index, "err", err)
+		r.cfg.Log.Warn("shard rebuild failed; retrying", "pack", p.ID, "shard", job.index, "err", err)
 	default:
 		took := r.cfg.Now().Sub(began)
 		r.made.Add(1)

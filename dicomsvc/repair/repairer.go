@@ -169,7 +169,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	var pause time.Duration // before due
 	recalled, began := false, r.cfg.Now()
 	if err := r.recallAway(); err != nil {
-		r.cfg.Log.Warn("not known which nodes were away for long, they are waited for again", "err", err)
+		r.cfg.Log.Warn("downtime of nodes is unknown; the wait before repair starts again", "err", err)
 	}
 	for {
 		select {

@@ -380,7 +380,7 @@ func (p *Scrubber) Verify(ctx context.Context, pack *catalog.Pack, i int, pace f
 		return true, err // collected since the pack was looked up
 	}
 	p.cfg.Meter.Stats().BadBlocks.Add(int64(blocks))
-	p.cfg.Log.Warn("damaged shard found, it is mended from the others", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
+	p.cfg.Log.Warn("damaged shard found; rebuilding it from the other shards", "pack", pack.ID, "shard", i, "blocks", blocks, "err", err)
 	if err := p.store.Mend(ctx, ref, i, pack.Roots[i], pace); err != nil {
 		return false, err
 	}
@@ -444,7 +444,7 @@ func (p *Scrubber) put(ctx context.Context, key shardOf, err error) {
 		return
 	}
 	if err := p.sealer.Retain(ctx, key.pack); err != nil && ctx.Err() == nil {
-		p.cfg.Log.Error("hot copies of a damaged pack not kept, tried again", "pack", key.pack, "err", err)
+		p.cfg.Log.Error("keeping the hot copies of a damaged pack failed; retrying", "pack", key.pack, "err", err)
 	}
 }
 
@@ -459,7 +459,7 @@ func (p *Scrubber) list(key shardOf, err error, beyond bool) {
 		}
 	}
 	if d.tries == 0 {
-		p.cfg.Log.Error("damaged shard not mended, tried again", "pack", key.pack, "shard", key.index, "err", err)
+		p.cfg.Log.Error("repair of a damaged shard failed; retrying", "pack", key.pack, "shard", key.index, "err", err)
 	}
 	d.retryAt = p.cfg.Now().Add(min(mendAgainMin<<min(d.tries, 16), mendAgainMax))
 	d.tries++

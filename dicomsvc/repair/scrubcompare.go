@@ -100,7 +100,7 @@ func (p *Scrubber) strays(ctx context.Context, first byte) error {
 			return err
 		}
 		p.cfg.Meter.Stats().ShardsQuarantined.Add(1)
-		p.cfg.Log.Warn("shard of an unknown encode put into quarantine", "encode", name.Encode, "shard", name.Index)
+		p.cfg.Log.Warn("shard unknown to the catalog was quarantined", "encode", name.Encode, "shard", name.Index)
 	}
 	return nil
 }
@@ -193,7 +193,7 @@ func (p *Scrubber) putBack(encode place.EncodeID, index int) bool {
 		}
 	}
 	if err != nil {
-		p.cfg.Log.Error("shard not put back from quarantine", "encode", encode, "shard", index, "err", err)
+		p.cfg.Log.Error("restoring a shard from quarantine failed", "encode", encode, "shard", index, "err", err)
 	}
 	return false
 }

@@ -21,7 +21,7 @@ func (p *Scrubber) load() {
 	now := p.cfg.Now()
 	cursor, read, open, err := loadPatrol(p.cfg.Local)
 	if err != nil {
-		p.cfg.Log.Error("how far shards were read is not known, begun anew", "err", err)
+		p.cfg.Log.Error("scrub position is unknown; starting from the beginning", "err", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

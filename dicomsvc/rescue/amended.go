@@ -181,7 +181,7 @@ func (r *run) leaving(ctx context.Context, study string, in *erasure.ManifestIns
 		return out, source.failed
 	}
 	if err != nil {
-		r.cfg.Log.Error("instance left as it was received", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
+		r.cfg.Log.Error("instance rescued without its corrections", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
 		return out, nil
 	}
 	out.study, out.uid, out.size, out.digest, out.corrected = shownIn, uid, o.Size(), [32]byte(sum.Sum(nil)), true

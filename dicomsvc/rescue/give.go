@@ -62,7 +62,7 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		case try+1 == giveTries:
 			return &writeError{out.uid, err}
 		}
-		r.cfg.Log.Warn("instance not stored, it is tried again", "err", err)
+		r.cfg.Log.Warn("instance not stored; retrying", "err", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

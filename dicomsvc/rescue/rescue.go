@@ -226,7 +226,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 func (r *run) decided(entry []byte) error {
 	batch, err := catalog.DecodeNote(entry)
 	if err != nil {
-		r.cfg.Log.Warn("decisions of another release cannot be read: studies that are held may be missing in the report", "err", err)
+		r.cfg.Log.Warn("records of another release cannot be read; the report may omit studies that are on hold", "err", err)
 		return nil
 	}
 	for _, c := range batch.Commands {
@@ -387,7 +387,7 @@ func (r *run) reportLost() {
 		if len(r.report.Lost) < lostMax {
 			r.report.Lost = append(r.report.Lost, *p.lost)
 		}
-		r.cfg.Log.Error("pack not given back whole", "pack", p.Pack, "shards", p.lost.Shards, "needed", p.lost.Needed, "err", p.lost.Why)
+		r.cfg.Log.Error("pack only partly rescued", "pack", p.Pack, "shards", p.lost.Shards, "needed", p.lost.Needed, "err", p.lost.Why)
 	}
 }
 
@@ -619,7 +619,7 @@ func (r *run) journals(ctx context.Context) error {
 			return cmp.Or(err, ctx.Err())
 		}
 		if err != nil {
-			r.cfg.Log.Error("journalled instance not given back from here", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
+			r.cfg.Log.Error("journalled instance could not be rescued from this directory", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
 			if p := r.lost[in.Pack]; p == nil || p.lost == nil { // else it is among LostInstances
 				unread[in.Version] = true
 			}

@@ -80,7 +80,7 @@ func (l literal) mistake(all []literal, sites []string) string {
 	case l.field == "sites" && !slices.Contains(sites, l.value):
 		return fmt.Sprintf("the ring has no site %.70q; its sites are %q", l.value, sites)
 	case l.field == "sop_classes" && strings.Trim(l.value, "0123456789.") != "":
-		return fmt.Sprintf("%.70q is no SOP Class UID; write one such as 1.2.840.10008.5.1.4.1.1.2", l.value)
+		return fmt.Sprintf("%.70q is not a SOP Class UID; write one such as 1.2.840.10008.5.1.4.1.1.2", l.value)
 	case l.field == "patient_id" && strings.Contains(l.value, "^^^"):
 		return `patient_id holds no issuer; write patient_id == "ID" && issuer == "ISSUER"`
 	}

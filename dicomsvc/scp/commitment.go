@@ -23,11 +23,11 @@ func (s *Server) commitment(ctx context.Context, r *dimse.NRequest) dimse.NRespo
 	case r.Field == dimse.NEventRQ:
 		return s.commitmentReport(ctx, r)
 	case r.Field != dimse.NActionRQ:
-		return refuse(dimse.StatusUnrecognized, "Storage Commitment is asked for with N-ACTION")
+		return refuse(dimse.StatusUnrecognized, "Storage Commitment must be requested with N-ACTION")
 	case r.SOPInstance != dimse.StorageCommitmentModel:
 		return refuse(dimse.StatusNoSuchInstance, "not the Storage Commitment Push Model instance")
 	case r.ActionType != dimse.CommitmentRequestAction:
-		return refuse(dimse.StatusNoSuchAction, "want action type 1")
+		return refuse(dimse.StatusNoSuchAction, "the Action Type ID must be 1")
 	}
 	asked, err := dimse.ParseCommitmentRequest(r.Dataset)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Server) commitmentReport(ctx context.Context, r *dimse.NRequest) dimse.
 	if errors.Is(err, status.ErrDenied) {
 		s.cfg.Log.Warn("commitment report refused", "session", r.Session.ID, "err", err)
 		return dimse.NResponse{Status: dimse.StatusNotAuthorized, ErrorComment: comment(err), Advice: dimse.Advice{
-			Why: comment(err), Do: "if this is the AE that was asked, let it call under the title that it is registered with",
+			Why: comment(err), Do: "if this is the AE that was asked, configure it to call with its registered title",
 		}}
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ type frameError struct {
 
 func (e *frameError) Error() string { return e.text }
 
-var errFrameKeys = &frameError{dimse.StatusInvalidFrames, "one of Simple Frame List, Calculated Frame List and Time Range is needed, with ascending values"}
+var errFrameKeys = &frameError{dimse.StatusInvalidFrames, "give one frame list or time range, in ascending order"}
 
 // frameKey returns the one key of an identifier that names frames.
 func frameKey(id *dicom.Dataset) (key *dicom.Element, err error) {
@@ -61,14 +61,14 @@ func (t *transfer) frames(ctx context.Context, sel query.Selection, key dicom.El
 			return nil, err
 		}
 		if table != nil && table.Len() > framesMax {
-			return nil, &frameError{dimse.StatusNoNewObject, "the instance has too many frames to make a new one of some"}
+			return nil, &frameError{dimse.StatusNoNewObject, "the instance has too many frames for frame extraction"}
 		}
 		if table == nil || table.Video() || table.Len() == 0 || !header.Has(dicom.NumberOfFrames) {
-			return nil, &frameError{dimse.StatusNoNewObject, "the instance is no multi-frame image whose frames can be told apart"}
+			return nil, &frameError{dimse.StatusNoNewObject, "the instance has no frames that can be extracted"}
 		}
 		at := transform.FrameTimes(header, table.Len())
 		if key.Tag == dicom.TimeRange && at == nil {
-			return nil, &frameError{dimse.StatusNoFrameTimes, "the instance does not tell when its frames were taken"}
+			return nil, &frameError{dimse.StatusNoFrameTimes, "the instance has no frame timing"}
 		}
 		frames, err := frameList(key, table.Len(), at)
 		if err != nil {

@@ -43,7 +43,7 @@ func (s *Server) Move(ctx context.Context, r *dimse.MoveRequest, p *dimse.Progre
 		s.cfg.Log.Warn("move destination failed", "session", t.session, "err", err)
 		result.Advice = dimse.Advice{
 			Why: "destination " + r.Destination + " failed: " + err.Error(),
-			Do:  "see that it is up and takes what is sent: osteon ae test " + r.Destination,
+			Do:  "check that the destination is up and accepts these objects: osteon ae test " + r.Destination,
 		}
 	}
 	return result

@@ -80,20 +80,20 @@ func (s *Server) judge(r *dul.Request, p Peer) *dimse.Decision {
 		return reject(dul.RejectCongestion(), status.ErrDraining.Error(), status.Remedy(status.ErrDraining))
 	case s.cfg.StrictCalled && !called(s.cfg.AETitle) && !slices.ContainsFunc(p.Aliases, called):
 		return reject(dul.RejectCalledAE(), "the called title is not this node's",
-			"let the peer call "+s.cfg.AETitle+", register the title as its alias, or set dimse.strict_called: false in the configuration")
+			"configure the peer to call "+s.cfg.AETitle+", register the title as its alias, or set dimse.strict_called: false in the configuration")
 	case p.Elsewhere:
 		return reject(dul.RejectCallingAE(), "the calling title is registered for other addresses",
-			"if this is the AE, register its address: osteon ae add --replace with --from; else find out who calls under its title")
+			"if this is the AE, register its address: osteon ae add --replace with --from; otherwise find out who is using its title")
 	case p.unproven != nil:
-		return reject(dul.RejectCallingAE(), "who calls did not prove to be this AE: "+p.unproven.Error(),
-			"if this is the AE, record its certificate: osteon ae add --replace with --certificate or --ca; else find out who calls under its title")
+		return reject(dul.RejectCallingAE(), "the caller could not be authenticated as this AE: "+p.unproven.Error(),
+			"if this is the AE, record its certificate: osteon ae add --replace with --certificate or --ca; otherwise find out who is using its title")
 	case p.Known || s.cfg.Promiscuous:
 		return nil
 	case !s.cfg.Settled():
 		return reject(dul.RejectCongestion(), "this node does not have the ring's registry of AEs yet", "try again, or use another node of the ring")
 	}
 	return reject(dul.RejectCallingAE(), "the calling title is not registered",
-		"register the AE with osteon ae add, or set promiscuous where only this machine can call")
+		"register the AE with osteon ae add, or set promiscuous if the node listens only on loopback")
 }
 
 // permitted tells which actions a caller may take; each is asked for once.

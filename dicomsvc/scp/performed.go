@@ -33,7 +33,7 @@ func (s *Server) performedStep(ctx context.Context, r *dimse.NRequest) dimse.NRe
 			}
 		}
 		if !dicom.UsableUID(response.SOPInstance) {
-			return dimse.NResponse{Status: dimse.StatusInvalidInstance, ErrorComment: "the SOP Instance UID is no UID"}
+			return dimse.NResponse{Status: dimse.StatusInvalidInstance, ErrorComment: "the SOP Instance UID is not a UID"}
 		}
 		err = a.CreatePerformed(ctx, who, response.SOPInstance, set)
 	case r.Field == dimse.NSetRQ && !retrieve:

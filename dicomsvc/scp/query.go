@@ -186,7 +186,7 @@ func keyOf(id *dicom.Dataset, el *dicom.Element) (dicomsvc.Key, error) {
 		case err != nil:
 			return key, err
 		case len(items) > 1:
-			return key, mismatch(el.Tag, "a sequence has one item in a query") // PS3.4 §C.2.2.2.6
+			return key, mismatch(el.Tag, "a query sequence must have one item") // PS3.4 §C.2.2.2.6
 		case len(items) == 1:
 			key.Item, err = keysOf(items[0])
 		}
@@ -287,7 +287,7 @@ func (s *Server) complete() dimse.Result {
 // stale is the Error Comment of answers that may lack what was stored elsewhere (design P7), "" when they do not: no status says that.
 func (s *Server) stale() string {
 	if seconds := dicomsvc.StaleSeconds(s.cfg.Behind); seconds > 0 {
-		return fmt.Sprintf("may be incomplete: other nodes not heard for %d s", seconds)
+		return fmt.Sprintf("may be incomplete: no contact with other nodes for %d s", seconds)
 	}
 	return ""
 }

@@ -297,7 +297,7 @@ func (s *Server) Get(ctx context.Context, r *dimse.GetRequest, g *dimse.Getter) 
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
-		s.cfg.Log.Warn("retrieval broken off", "session", t.session, "err", err)
+		s.cfg.Log.Warn("retrieval aborted", "session", t.session, "err", err)
 	}
 	return t.result(ctx)
 }
@@ -360,7 +360,7 @@ func (t *transfer) resolve(ctx context.Context, batch []wanted) map[string]*retr
 	found := make(map[string]*retrieve.Instance, len(batch))
 	for in, err := range t.server.cfg.Archive.Instances(access.Undisclosed(ctx), t.caller.principal, sel) {
 		if err != nil {
-			t.server.cfg.Log.Warn("instances not found again", "session", t.session, "err", err)
+			t.server.cfg.Log.Warn("second lookup of instances failed", "session", t.session, "err", err)
 			break
 		}
 		found[in.SOPInstanceUID] = in
@@ -382,7 +382,7 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	}
 	syntaxes := takes(in.SOPClassUID)
 	if len(syntaxes) == 0 {
-		return &parcel{err: fmt.Errorf("%w: the receiver takes no objects of SOP class %s", status.ErrUnsupported, in.SOPClassUID)}
+		return &parcel{err: fmt.Errorf("%w: the receiver does not accept objects of SOP class %s", status.ErrUnsupported, in.SOPClassUID)}
 	}
 	if t.bare {
 		return t.packBare(ctx, in, syntaxes)
@@ -393,7 +393,7 @@ func (t *transfer) pack(ctx context.Context, in *retrieve.Instance, takes func(c
 	}
 	syntax := choose(t.server.cfg.Codecs, stored, syntaxes)
 	if syntax == "" {
-		return &parcel{err: fmt.Errorf("%w: the receiver takes neither the stored transfer syntax nor one it can be rewritten in", status.ErrUnsupported)}
+		return &parcel{err: fmt.Errorf("%w: the receiver accepts neither the stored transfer syntax nor one that Osteon can convert it to", status.ErrUnsupported)}
 	}
 	if t.cut != nil {
 		o, uid, cut, err := t.server.cfg.Archive.OpenFrames(ctx, t.caller.principal, t.server.cfg.Codecs, in, t.cut.frames, t.cut.key, syntax)
@@ -423,7 +423,7 @@ func (t *transfer) packBare(ctx context.Context, in *retrieve.Instance, takes []
 		return slices.Contains(takes, uid) && !s.Deflated && (!s.BigEndian || uid == in.TransferSyntaxUID)
 	})
 	if i < 0 {
-		return &parcel{err: fmt.Errorf("%w: the peer takes no syntax in which headers are sent", status.ErrUnsupported)}
+		return &parcel{err: fmt.Errorf("%w: the peer accepts no transfer syntax in which headers can be sent", status.ErrUnsupported)}
 	}
 	syntax := choices[i]
 	o, bare, err := t.server.cfg.Archive.OpenWithoutBulkData(ctx, t.caller.principal, in, syntax)

@@ -68,7 +68,7 @@ func (t *transfer) prepare(ctx context.Context, in *retrieve.Instance, p *parcel
 			return err
 		}
 	}
-	return fmt.Errorf("%w: the receiver takes no uncompressed transfer syntax, which this object needs", status.ErrUnsupported)
+	return fmt.Errorf("%w: the receiver accepts no uncompressed transfer syntax, which this object needs", status.ErrUnsupported)
 }
 
 func (s *Server) addressesOf(title string) ([]string, error) {

@@ -140,8 +140,8 @@ func (s *Server) Associate(ctx context.Context, r *dul.Request) dimse.Decision {
 		return dimse.Decision{Rejection: rejection, Advice: advice}
 	}
 	if peer.UserRequired && principal.User == "" {
-		return dimse.Decision{Rejection: dul.RejectIdentity(), Advice: dimse.Advice{Why: "the AE has to prove in whose name it calls, and does not",
-			Do: "let it send a user with a passcode, a Kerberos ticket, a SAML assertion or a JSON Web Token; a user name alone proves nothing"}}
+		return dimse.Decision{Rejection: dul.RejectIdentity(), Advice: dimse.Advice{Why: "this AE must authenticate its user, but sent no credentials",
+			Do: "configure it to send a user with a passcode, a Kerberos ticket, a SAML assertion or a JSON Web Token; a user name alone proves nothing"}}
 	}
 	answer, agreed := negotiate(r, s.cfg.Names, s.cfg.Codecs)
 	answer.IdentityResponse = identity
@@ -178,12 +178,12 @@ func (s *Server) noteContexts(r *dul.Request, answer *dul.Acceptance) {
 		case dul.ContextAccepted:
 			accepted = true
 		case dul.ContextUserRejection:
-			s.notePresentation(r, "1", "user-rejection", dimse.Advice{Why: "a service that this AE may not use was asked for",
-				Do: "if it may, allow it: osteon ae add --replace with --allow"})
+			s.notePresentation(r, "1", "user-rejection", dimse.Advice{Why: "this AE requested a service that it may not use",
+				Do: "to allow the service, run osteon ae add --replace with --allow"})
 			return
 		case dul.ContextTransferSyntaxes:
 			code, words = "4", "transfer-syntaxes-not-supported (provider rejection)"
-			why = dimse.Advice{Why: "none of the proposed transfer syntaxes is taken", Do: "let the peer propose Explicit or Implicit VR Little Endian"}
+			why = dimse.Advice{Why: "none of the proposed transfer syntaxes is supported", Do: "configure the peer to propose Explicit or Implicit VR Little Endian"}
 		}
 	}
 	if !accepted {

@@ -51,7 +51,7 @@ func (s *Server) workitem(ctx context.Context, r *dimse.NRequest) dimse.NRespons
 	case is(dimse.NActionRQ, actionRequestCancel, push, watch):
 		remark, err = a.CancelWorkitem(ctx, who, r.SOPInstance, from.title, set)
 	case is(dimse.NActionRQ, actionSubscribe, watch):
-		return dimse.NResponse{Status: statusNoEvents, ErrorComment: "events are sent over UPS-RS alone"}
+		return dimse.NResponse{Status: statusNoEvents, ErrorComment: "events are available only over UPS-RS"}
 	case is(dimse.NActionRQ, actionUnsubscribe, watch):
 		err = a.UnsubscribeWorkitems(ctx, who, set.String(dicom.ReceivingAE), r.SOPInstance)
 	case is(dimse.NActionRQ, actionSuspend, watch):

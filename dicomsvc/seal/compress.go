@@ -225,7 +225,7 @@ func (p *compressionPass) compressStudy(ctx context.Context, study string) error
 		sealed, err := s.encodeStudy(ctx, &sealing{study: study, anew: due})
 		if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) && !errors.Is(err, errNoGain) {
 			p.problem = problemFailed
-			s.cfg.Log.Warn("packs were not compressed and will be tried again", "packs", due.packs, "err", err)
+			s.cfg.Log.Warn("packs were not compressed; retrying", "packs", due.packs, "err", err)
 		}
 		if sealed > 0 { // a pass can take days, so progress ends an earlier failure
 			p.worked = true

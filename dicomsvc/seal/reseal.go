@@ -169,7 +169,7 @@ func (r *resealer) study(ctx context.Context, study string, floor place.Survive)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, catalog.ErrRaced) {
 		r.retries[study] = retry.after(s.cfg.Now(), err)
-		s.cfg.Log.Warn("packs not sealed anew, will be tried again", "err", err)
+		s.cfg.Log.Warn("resealing of packs failed; retrying", "err", err)
 	}
 	return done, nil
 }

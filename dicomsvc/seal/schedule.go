@@ -136,7 +136,7 @@ func (q *schedule) settle(ctx context.Context, e sealEnd) {
 		return
 	case e.err != nil:
 		s.cfg.Meter.Stats().SealFailed.Add(1)
-		s.cfg.Log.Warn("study not sealed, will be tried again", "versions", e.due.Unsealed, "err", e.err)
+		s.cfg.Log.Warn("study not sealed; retrying", "versions", e.due.Unsealed, "err", e.err)
 	}
 	q.retries[study] = q.retries[study].after(s.cfg.Now(), e.err)
 }

@@ -173,13 +173,13 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
-			s.cfg.Log.Warn("disk took no shard, sealed without it", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
+			s.cfg.Log.Warn("disk refused a shard; sealing without that disk", "disk", t.plan.Placement[sink.Shard].Disk, "err", err)
 		case errors.As(err, &sink) && sink.Shard < len(t.plan.Placement) && t.plan.Placement[sink.Shard].Node != s.self:
 			job.avoid[t.plan.Placement[sink.Shard].Node] = true
-			s.cfg.Log.Warn("node took no shard, sealed without it", "node", t.plan.Placement[sink.Shard].Node, "err", err)
+			s.cfg.Log.Warn("node refused a shard; sealing without that node", "node", t.plan.Placement[sink.Shard].Node, "err", err)
 		case errors.As(err, &unreadable) && job.anew == nil:
 			job.skip[unreadable.version] = true
-			s.cfg.Log.Error("version left out of its pack: no holder can give it", "version", unreadable.version, "err", err)
+			s.cfg.Log.Error("version left out of its pack: no node can supply it", "version", unreadable.version, "err", err)
 		default:
 			return 0, err
 		}
@@ -236,7 +236,7 @@ func (t *attempt) seal(ctx context.Context) error {
 		s.cfg.Log.Info("packs replaced", "pack", t.pack, "packs", len(t.anew.packs), "why", t.anew.why)
 	}
 	if t.plan.Fallback {
-		s.cfg.Log.Warn("pack sealed in a weaker geometry than wanted", "pack", t.pack, "why", t.plan.Why)
+		s.cfg.Log.Warn("pack sealed with less redundancy than the target", "pack", t.pack, "why", t.plan.Why)
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (t *attempt) collect(ctx context.Context) error {
 		t.versions = append(t.versions, l)
 	}
 	if held > 0 && len(t.versions) == 0 {
-		return fmt.Errorf("%w: the journals' copies survive more than a pack would now: %s", status.ErrUnavailable, t.plan.Why)
+		return fmt.Errorf("%w: the journal copies are safer than a pack would be now: %s", status.ErrUnavailable, t.plan.Why)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	case slices.Contains(w.asked, study):
 		return false, nil
 	case len(w.asked) >= warmStudiesMax:
-		return false, fmt.Errorf("%w: %d studies are to be brought here already", status.ErrLimit, len(w.asked))
+		return false, fmt.Errorf("%w: %d studies are already queued for this node's cache", status.ErrLimit, len(w.asked))
 	}
 	w.asked = append(w.asked, study)
 	select {
@@ -163,7 +163,7 @@ func (w *Warmer) Run(ctx context.Context) {
 			err := w.bring(ctx, study)
 			w.ended(study, err)
 			if err != nil && ctx.Err() == nil {
-				w.cfg.Log.Warn("study not brought here whole", "err", err)
+				w.cfg.Log.Warn("study only partly cached", "err", err)
 			}
 		}
 	}

@@ -159,7 +159,7 @@ func (q Request) record(now time.Time) (r *record, err error) {
 	for _, text := range q.Studies {
 		uid, err := parse.UID(text)
 		if err != nil {
-			return nil, badRequest("%.70q is no Study Instance UID; osteon study list shows the UIDs", text)
+			return nil, badRequest("%.70q is not a Study Instance UID; osteon study list shows the UIDs", text)
 		}
 		if !slices.Contains(r.Studies, uid) {
 			r.Studies = append(r.Studies, uid)
@@ -220,7 +220,7 @@ func (s *Service) Create(ctx context.Context, p catalog.Principal, base string, 
 func (s *Service) admit(ctx context.Context, call *access.Call, r *record, uid string) (err error) {
 	notFound := fmt.Errorf("%w: there is no study %s that you may share; osteon study list shows your studies", status.ErrNotFound, uid)
 	if !s.guard.Permits(call.Who, access.Retrieve) {
-		return fmt.Errorf("%w: only who may view a study may share it", status.ErrDenied)
+		return fmt.Errorf("%w: you may share only studies that you may view", status.ErrDenied)
 	}
 	queries := s.cfg.Archive.Queries()
 	q := &catalog.Query{Level: catalog.LevelStudy, Keys: []catalog.Key{studyKey(uid)}, Limit: 1}

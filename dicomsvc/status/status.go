@@ -17,21 +17,21 @@ var (
 	ErrNotFound    = errors.New("not found")
 	ErrGone        = errors.New("no longer kept")
 	ErrDenied      = errors.New("not allowed")
-	ErrMismatch    = errors.New("the object is not what the request says")
+	ErrMismatch    = errors.New("the object does not match the request")
 	ErrMalformed   = errors.New("the object cannot be understood")
 	ErrUnsupported = errors.New("not supported")
-	ErrNonPatient  = errors.New("objects of this SOP class belong to no study and are not kept")
+	ErrNonPatient  = errors.New("non-patient objects belong to no study and are not stored")
 	ErrResources   = errors.New("out of resources; try again later")
-	ErrAlone       = errors.New("no other node takes a second copy; try again later")
+	ErrAlone       = errors.New("no other node can store a second copy; try again later")
 	ErrFull        = errors.New("out of storage space")
-	ErrDraining    = errors.New("the node takes no objects: it is shutting down, leaves the ring or is a witness; use another node")
+	ErrDraining    = errors.New("use another node: this one is stopping, draining or a witness")
 	ErrCorrupt     = errors.New("the stored object failed its check")
-	ErrUnavailable = errors.New("not enough of the object can be reached now")
-	ErrLimit       = errors.New("beyond a limit")
+	ErrUnavailable = errors.New("the data is on nodes that cannot be reached now")
+	ErrLimit       = errors.New("a limit is exceeded")
 	ErrConflict    = errors.New("in conflict with what is stored")
-	ErrDuplicate   = errors.New("the UID is taken")
+	ErrDuplicate   = errors.New("the UID is already in use")
 	ErrFinal       = errors.New("it may no longer be changed")
-	ErrRejected    = errors.New("the instance was rejected and is not taken again")
+	ErrRejected    = errors.New("the instance was rejected and cannot be stored again")
 	ErrPoison      = errors.New("this object made the node fail before; it is refused now")
 )
 
@@ -60,22 +60,22 @@ type statuses struct {
 
 // statusTable is searched from the top; the first error that matches decides.
 var statusTable = []statuses{
-	{ErrPoison, Poison, http.StatusConflict, "osteon status lists such objects: keep one for whoever maintains this program; a restart of the node lets them try again"},
+	{ErrPoison, Poison, http.StatusConflict, "osteon status lists these objects; keep one for Osteon's maintainers; after a restart the node accepts them again"},
 	{ErrRejected, Rejected, http.StatusConflict, "send a corrected object under new UIDs, or end the rejection: osteon study restore"},
 	{ErrFull, OutOfResources, http.StatusInsufficientStorage, "free or add space on the node that is full; other nodes take objects meanwhile"},
-	{ErrDraining, OutOfResources, http.StatusServiceUnavailable, "use another node of the ring; senders that retry find this one when it is back"},
+	{ErrDraining, OutOfResources, http.StatusServiceUnavailable, "use another node of the ring, or retry when this node is back"},
 	{ErrAlone, OutOfResources, http.StatusServiceUnavailable, "osteon status says which nodes are down or full: bring one back, or add one; the sender keeps the object meanwhile"},
-	{ErrResources, OutOfResources, http.StatusServiceUnavailable, "try again later; osteon status says which nodes are up and what they have left"},
+	{ErrResources, OutOfResources, http.StatusServiceUnavailable, "try again later; osteon status shows which nodes are up and their free space"},
 	{ErrUnavailable, OutOfResources, http.StatusServiceUnavailable, "bring back the nodes that osteon status shows down"},
-	{ErrMismatch, Mismatch, http.StatusConflict, "let the sender put the same UIDs in the request and in the object"},
+	{ErrMismatch, Mismatch, http.StatusConflict, "the sender must put the same UIDs in the request and in the object"},
 	{ErrMalformed, CannotUnderstand, http.StatusConflict, "correct the object at the sender; nothing of it was stored"},
-	{ErrNonPatient, NotSupported, http.StatusConflict, "keep such objects where they are used; the conformance statement lists what is stored"},
-	{ErrUnsupported, NotSupported, http.StatusUnsupportedMediaType, "use what the conformance statement offers"},
-	{ErrDenied, NotAuthorized, http.StatusForbidden, "give the caller the right in the configuration of this node"},
-	{ErrGone, NoSuchInstance, http.StatusGone, "read anew what is there, and go on from it"},
+	{ErrNonPatient, NotSupported, http.StatusConflict, "keep such objects on the system that uses them; the conformance statement lists the stored SOP classes"},
+	{ErrUnsupported, NotSupported, http.StatusUnsupportedMediaType, "see the conformance statement for the supported options"},
+	{ErrDenied, NotAuthorized, http.StatusForbidden, "give the caller a role or a service that allows this"},
+	{ErrGone, NoSuchInstance, http.StatusGone, "query the current state, and continue from there"},
 	{ErrNotFound, NoSuchInstance, http.StatusNotFound, "search first to see what is stored"},
 	{ErrLimit, CannotUnderstand, http.StatusRequestEntityTooLarge, "correct or split the object; the limits are in the conformance statement"},
-	{ErrDuplicate, Duplicate, http.StatusConflict, "let the sender make a new UID for each object"},
+	{ErrDuplicate, Duplicate, http.StatusConflict, "the sender must generate a new UID for each object"},
 	{ErrFinal, Processing, http.StatusConflict, "nothing: completed and discontinued steps stay as they are"},
 	{ErrConflict, Processing, http.StatusConflict, "see the node's log"},
 	{ErrCorrupt, Processing, http.StatusInternalServerError, "osteon study verify shows what is damaged; the node's log says where"},
@@ -169,5 +169,5 @@ func FromStore(err error) error {
 
 // Undecided wraps the error of a proposal that the ring may or may not have committed.
 func Undecided(err error) error {
-	return fmt.Errorf("%w: the ring has not confirmed the decision; ask for it again: %w", ErrUnavailable, err)
+	return fmt.Errorf("%w: the ring has not confirmed the change; check osteon status, and try again: %w", ErrUnavailable, err)
 }

@@ -144,7 +144,7 @@ func checkPerformed(set *dicom.Dataset) (steps []catalog.StepID, err error) {
 	case "":
 		return nil, &AttributeFault{Tag: dicom.PerformedProcedureStepStatus, Missing: true, Text: "is missing"}
 	default:
-		return nil, &AttributeFault{Tag: dicom.PerformedProcedureStepStatus, Text: "is not IN PROGRESS, as which every step begins"}
+		return nil, &AttributeFault{Tag: dicom.PerformedProcedureStepStatus, Text: "must be IN PROGRESS in a new step"}
 	}
 	scheduled := set.Get(dicom.ScheduledStepAttributesSequence)
 	if scheduled == nil || len(scheduled.Items) == 0 {
@@ -172,7 +172,7 @@ func encodeSet(set *dicom.Dataset) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", status.ErrMalformed, err)
 	case len(b) > catalog.MaxWorkBytes:
-		return nil, fmt.Errorf("%w: the data set has %d bytes; at most %d are taken", status.ErrLimit, len(b), catalog.MaxWorkBytes)
+		return nil, fmt.Errorf("%w: the data set has %d bytes; at most %d are allowed", status.ErrLimit, len(b), catalog.MaxWorkBytes)
 	}
 	return b, nil
 }

@@ -66,7 +66,7 @@ func (svc *Service) changeWork(ctx context.Context, p catalog.Principal, table r
 	ctx, cancel := context.WithTimeout(ctx, workPatience)
 	defer cancel()
 	if err := svc.cfg.Ring.AwaitCatchUp(ctx); err != nil {
-		return fmt.Errorf("%w: the ring cannot decide anything now: %w", status.ErrResources, err)
+		return fmt.Errorf("%w: the ring cannot accept changes now: %w", status.ErrResources, err)
 	}
 	var refused error
 	_, err := table.Update(ctx, svc.cfg.Ring.Records(), p, key, func(row *rec.Row) error {

@@ -51,9 +51,9 @@ const (
 
 var workitemWords = map[WorkitemStatus]string{
 	WorkitemFinal: "the workitem may no longer be updated", WorkitemWrongTransaction: "the Transaction UID is missing or incorrect",
-	WorkitemClaimed: "the workitem is already IN PROGRESS", WorkitemNotRescheduled: "a workitem becomes SCHEDULED by its creation alone",
+	WorkitemClaimed: "the workitem is already IN PROGRESS", WorkitemNotRescheduled: "a workitem cannot be set back to SCHEDULED",
 	WorkitemNotReady: "the workitem has not met the final state requirements", WorkitemUnknown: "no such workitem",
-	WorkitemNotScheduled: "a workitem is created SCHEDULED", WorkitemNotInProgress: "the workitem is not yet IN PROGRESS",
+	WorkitemNotScheduled: "a new workitem must be SCHEDULED", WorkitemNotInProgress: "the workitem is not yet IN PROGRESS",
 	WorkitemCompleted: "the workitem is already COMPLETED", WorkitemNotAppropriate: "the action does not fit this instance",
 	WorkitemAlreadyCanceled: "The UPS is already in the requested state of CANCELED.", WorkitemAlreadyCompleted: "The UPS is already in the requested state of COMPLETED.",
 }
@@ -399,7 +399,7 @@ func (svc *Service) Workitem(ctx context.Context, p catalog.Principal, uid strin
 	case err != nil:
 		return nil, err
 	case record == nil && stale != nil:
-		return nil, fmt.Errorf("%w: this node does not know the workitem, and the ring cannot tell now", status.ErrUnavailable)
+		return nil, fmt.Errorf("%w: this node does not know the workitem, and cannot reach the ring to look it up", status.ErrUnavailable)
 	}
 	_, w, err := svc.scopeOf(c.Who, access.Worklist).workitem(ctx, record)
 	if err != nil {

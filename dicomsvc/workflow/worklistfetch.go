@@ -246,7 +246,7 @@ func (svc *Service) worklistLoop(ctx context.Context) {
 			result, err := svc.FetchWorklist(fetching, catalog.Principal{Kind: catalog.PrincipalSystem}, ae, "")
 			cancel()
 			if result.Kept > 0 && result.Listed == 0 && !empty[ae] {
-				svc.cfg.Log.Warn("an AE whose worklist is fetched lists nothing any more; what came from it stays until it lists others", "ae", ae, "entries", result.Kept)
+				svc.cfg.Log.Warn("an AE returned an empty worklist; its earlier entries stay until it lists new ones", "ae", ae, "entries", result.Kept)
 			}
 			if result.Limited && !limited[ae] {
 				svc.cfg.Log.Warn("an AE limits its worklist answers, so cancelled entries are not removed: raise its limit", "ae", ae)
@@ -256,7 +256,7 @@ func (svc *Service) worklistLoop(ctx context.Context) {
 			case err == nil && result.Unproven != "":
 				err = fmt.Errorf("the fetched worklist may lack entries; raise the AE's limit on C-FIND results: %s", result.Unproven)
 			case err == nil && result.Refused > 0:
-				err = fmt.Errorf("%d entries are not good for modalities: %s", result.Refused, result.Why)
+				err = fmt.Errorf("%d entries were skipped as invalid: %s", result.Refused, result.Why)
 			}
 			svc.cfg.Ring.Jobs().Report(ctx, job.Part(name, ae), err)
 		}

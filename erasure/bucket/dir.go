@@ -41,7 +41,7 @@ const (
 // ready refuses a directory that is not there: an unmounted share must not be made anew on the disk below it.
 func (d *dir) ready() error {
 	if _, err := d.fs.Stat(d.path); err != nil {
-		return fmt.Errorf("%w: is the volume mounted? A new directory is made by hand", err)
+		return fmt.Errorf("%w: check that the volume is mounted; Osteon does not create this directory", err)
 	}
 	return nil
 }

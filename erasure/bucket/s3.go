@@ -44,7 +44,7 @@ func openS3(cfg Config) (*s3, error) {
 		return nil, fmt.Errorf("endpoint %.200q: want a URL, https://HOST or https://HOST:PORT", cfg.Endpoint)
 	}
 	if cfg.Credentials == "" {
-		return nil, errors.New("want a file with credentials")
+		return nil, errors.New("a credentials file is required")
 	}
 	creds := credentials.NewFileAWSCredentials(cfg.Credentials, "")
 	client, err := minio.New(at.Host, &minio.Options{Creds: creds, Secure: at.Scheme == "https", Region: cfg.Region, MaxRetries: triesMax})

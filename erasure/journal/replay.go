@@ -157,7 +157,7 @@ func (r *replay) segment(number uint64) error {
 	}
 	if errors.Is(err, errHead) {
 		r.j.stats.DamagedFiles++
-		r.j.cfg.Log.Error("journal segment unreadable: all it held is lost here", "segment", number, "bytes", w.size)
+		r.j.cfg.Log.Error("journal segment unreadable; this node has lost its copies of the objects in it", "segment", number, "bytes", w.size)
 		return nil
 	}
 	if errors.Is(err, errErased) {
@@ -280,7 +280,7 @@ func (r *replay) closeBefore(c *scan) {
 		} else {
 			p.s.damaged = true
 			r.j.stats.CutShort++
-			r.j.cfg.Log.Error("journal segment lost its end", "segment", p.s.number, "bytes", p.s.size)
+			r.j.cfg.Log.Error("journal segment is truncated", "segment", p.s.number, "bytes", p.s.size)
 		}
 	}
 	r.report(p.s, p.bad)

@@ -59,7 +59,7 @@ func quarantine(fs vfs.FS, at location, now time.Time, why string) error {
 		}
 		return syncDirs(fs, to, at.dir, at.leaf)
 	}
-	return errors.New("quarantine is full of copies of this shard: look at the disk and empty it")
+	return errors.New("quarantine is full of copies of this shard: check the disk, and empty its quarantine directory")
 }
 
 // Quarantined lists what is in quarantine, the oldest first. Files that [Quarantine] did not put there are left out.

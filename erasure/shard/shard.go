@@ -55,7 +55,7 @@ var (
 	// ErrExists: the shard is here already; shards are never overwritten.
 	ErrExists = errors.New("shard exists")
 	// ErrRoot: what was to take a shard's place is not the shard that was lost.
-	ErrRoot = errors.New("rebuilt shard has another root than the one recorded")
+	ErrRoot = errors.New("the rebuilt shard does not match its recorded hash")
 	// ErrVersion: the file was written by a newer version of the software.
 	ErrVersion = errors.New("unknown shard format version")
 )

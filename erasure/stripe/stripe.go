@@ -174,7 +174,7 @@ type MismatchError struct{ Cell int }
 
 // Error implements error.
 func (e MismatchError) Error() string {
-	return fmt.Sprintf("cell %d decodes to other bytes than were encoded: distrust this machine's memory", e.Cell)
+	return fmt.Sprintf("cell %d decodes to other bytes than were encoded: test this machine's memory", e.Cell)
 }
 
 // Partial adds what the present cells of one place contribute to the lost ones, so that a site

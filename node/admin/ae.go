@@ -86,7 +86,7 @@ func (h *aeAPI) showAE(c call, title string) (ListedAE, error) {
 			return ae, nil
 		}
 	}
-	return ListedAE{}, fmt.Errorf("%w: no AE of the title %.20q is registered; osteon ae list shows those there are", config.ErrNotFound, title)
+	return ListedAE{}, fmt.Errorf("%w: no AE is registered as %.20q; see osteon ae list", config.ErrNotFound, title)
 }
 
 // AEAdd is what `ae add` asks for.
@@ -115,7 +115,7 @@ func (h *aeAPI) add(c call, req AEAdd) (ListedAE, error) {
 	}
 	known, err := h.showAE(c, req.Title)
 	if err == nil && known.Source == SourceRing && !req.Replace {
-		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; osteon ae show %s shows it, --replace takes its place", config.ErrUsage, req.Title, req.Title)
+		return ListedAE{}, fmt.Errorf("%w: the AE %s is registered already; see osteon ae show %s, and add --replace to overwrite it", config.ErrUsage, req.Title, req.Title)
 	}
 	web, err := h.webCommands(record.Title, req.DICOMweb)
 	if err != nil {
@@ -139,7 +139,7 @@ func (h *aeAPI) remove(c call) (none, error) {
 	case err != nil:
 		return none{}, err
 	case known.Source == SourceFile:
-		return none{}, fmt.Errorf("%w: the AE %s is in aes: of this node's configuration; take it out there and start the node again", config.ErrUsage, title)
+		return none{}, fmt.Errorf("%w: the AE %s is listed under aes: in this node's configuration; remove it there and restart the node", config.ErrUsage, title)
 	}
 	web, err := h.webCommands(title, nil)
 	if err != nil {
@@ -182,7 +182,7 @@ func (h *aeAPI) test(c call) (AETest, error) {
 // aeRemedies is what to do when a step of a test fails.
 var aeRemedies = map[string]string{
 	"registry":  "register the AE with its address: osteon ae add TITLE --address HOST:PORT",
-	"connect":   "see that the AE is up, that its address is right, and that no firewall is between",
+	"connect":   "check that the AE is up, that its address is right, and that no firewall blocks it",
 	"associate": "register this node's title and address at the AE, and check the AE's own title",
 	"echo":      "see the log of the AE",
 	"release":   "see the log of the AE",

@@ -55,7 +55,7 @@ func (h *aeAPI) addCA(c call, req CAAdd) (CA, error) {
 	case err != nil:
 		return CA{}, fmt.Errorf("%w: the certificate cannot be read: %w", config.ErrUsage, err)
 	case !cert.IsCA:
-		return CA{}, fmt.Errorf("%w: the certificate is of no CA; osteon ae add --certificate takes that of an AE", config.ErrUsage)
+		return CA{}, fmt.Errorf("%w: this is not a CA certificate; to register an AE's own certificate, use osteon ae add --certificate", config.ErrUsage)
 	case len(req.Certificate) > catalog.MaxCertificateBytes:
 		return CA{}, fmt.Errorf("%w: the certificate has more than %d bytes", config.ErrUsage, catalog.MaxCertificateBytes)
 	}
@@ -64,7 +64,7 @@ func (h *aeAPI) addCA(c call, req CAAdd) (CA, error) {
 	}
 	err = h.member.Do(c.ctx, c.by, catalog.PutCA{CA: catalog.CA{Name: req.Name, Certificate: req.Certificate}})
 	if errors.Is(err, catalog.ErrRaced) {
-		return CA{}, fmt.Errorf("%w: another CA of the name %s exists; osteon ca remove %s first, or choose another name", config.ErrUsage, req.Name, req.Name)
+		return CA{}, fmt.Errorf("%w: a CA named %s already exists; run osteon ca remove %s first, or choose another name", config.ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return CA{}, fmt.Errorf("record the CA: %w", err)
@@ -81,10 +81,10 @@ func (h *aeAPI) removeCA(c call) (none, error) {
 	list := h.cas()
 	i := slices.IndexFunc(list, func(ca CA) bool { return ca.Name == name })
 	if i < 0 {
-		return none{}, fmt.Errorf("%w: no CA of the name %.60q; osteon ca list shows those there are", config.ErrNotFound, name)
+		return none{}, fmt.Errorf("%w: no CA is named %.60q; see osteon ca list", config.ErrNotFound, name)
 	}
 	if users := list[i].UsedBy; len(users) > 0 {
-		return none{}, fmt.Errorf("%w: the CA %s proves %v: change these AEs first (osteon ae add --replace)", config.ErrUsage, name, users)
+		return none{}, fmt.Errorf("%w: the CA %s is used by %v: change these AEs first (osteon ae add --replace)", config.ErrUsage, name, users)
 	}
 	if err := h.member.Do(c.ctx, c.by, catalog.RemoveCA{Name: name}); err != nil {
 		return none{}, fmt.Errorf("remove the CA: %w", err)
@@ -98,7 +98,7 @@ func (h *aeAPI) knownCAs(ae catalog.AE) error {
 	cas := h.registry.CAs()
 	for _, name := range ae.TLS.CAs {
 		if cas[name] == nil {
-			return fmt.Errorf("%w: tls: the ring has no CA of the name %.60q; osteon ca add %s FILE records one", config.ErrUsage, name, name)
+			return fmt.Errorf("%w: tls: the ring has no CA named %.60q; add it with osteon ca add %s FILE", config.ErrUsage, name, name)
 		}
 	}
 	return nil

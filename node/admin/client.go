@@ -56,7 +56,7 @@ func Dial(dir string) *Client {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, "unix", listen.AdminSocket(dir))
 			if errors.Is(err, fs.ErrPermission) {
-				return nil, fmt.Errorf("%w: %s is for the user as whom the node runs: run this as that user, as with sudo -u osteon", config.ErrRing, listen.AdminSocket(dir))
+				return nil, fmt.Errorf("%w: only the node's user may open %s: run this command as that user, for example with sudo -u osteon", config.ErrRing, listen.AdminSocket(dir))
 			}
 			if err != nil {
 				return nil, fmt.Errorf("%w: no node answers on %s (is osteon serve running there?): %w", config.ErrRing, listen.AdminSocket(dir), err)

@@ -153,7 +153,7 @@ func (req CorrectionRequest) decision(caller call, queries *query.Service) (cura
 func (h *correctionAPI) undo(c call, req Answer) (Correction, error) {
 	number, err := strconv.ParseUint(parse.Trim(c.path("number")), 10, 64)
 	if err != nil {
-		return Correction{}, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", config.ErrUsage)
+		return Correction{}, fmt.Errorf("%w: give the number of a correction; osteon qc history lists them", config.ErrUsage)
 	}
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err
@@ -261,7 +261,7 @@ func (h *correctionAPI) patient(c call) (Patient, error) {
 	}
 	if len(report.Studies)+len(report.Corrections) == 0 {
 		_, hint := exactPatient(c, h.query, c.query.Get("id"))
-		return Patient{}, cmp.Or(hint, fmt.Errorf("patient: %w", config.ErrNotFound))
+		return Patient{}, cmp.Or(hint, fmt.Errorf("%w: there is no such patient; see osteon patient list", config.ErrNotFound))
 	}
 	return report, nil
 }
@@ -297,7 +297,7 @@ func (h *correctionAPI) question(c call) (catalog.QCItem, error) {
 			return item, nil
 		}
 	}
-	return catalog.QCItem{}, fmt.Errorf("%w: quality control asks no such question; osteon qc list", config.ErrNotFound)
+	return catalog.QCItem{}, fmt.Errorf("%w: quality control has no such open question; see osteon qc list", config.ErrNotFound)
 }
 
 func (h *correctionAPI) showQuestion(c call) (Question, error) {
@@ -320,7 +320,7 @@ func (h *correctionAPI) settle(c call, req Answer) (Correction, error) {
 		return Correction{}, err
 	}
 	if strings.TrimSpace(req.Why) == "" {
-		return Correction{}, fmt.Errorf("%w: say why", config.ErrUsage)
+		return Correction{}, fmt.Errorf("%w: a reason is required; say why the change is made", config.ErrUsage)
 	}
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return Correction{}, err

@@ -62,7 +62,7 @@ func (h *exportAPI) download(w *response, c call, r export.Request) error {
 func (h *exportAPI) write(w *response, c call, r export.Request, named func(string)) error {
 	err := h.exports.Write(c.ctx, c.by, r, w, named)
 	if err != nil && w.started {
-		h.log.Error("export broke off", "err", err)
+		h.log.Error("export interrupted", "err", err)
 	}
 	return err
 }

@@ -121,7 +121,7 @@ func (h *hl7API) filter(c call) (f inbox.Filter, err error) {
 		Sender: get("sender"), Type: get("type"), State: inbox.State(strings.ToLower(get("state"))), ControlID: get("control-id"),
 	}
 	if f.State != "" && !slices.Contains(inbox.States, f.State) {
-		return f, fmt.Errorf("state: %.20q is none of %s", f.State, inbox.States)
+		return f, fmt.Errorf("state: %.20q is not one of %s", f.State, inbox.States)
 	}
 	if text := get("patient"); text != "" {
 		if f.Patient, err = parse.Patient(text); err != nil {

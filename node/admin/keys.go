@@ -28,7 +28,7 @@ func (h *keyAPI) exportTable(w *response, c call) error {
 		h.log.Info("key table exported")
 		h.keys.NoteExport(c.ctx, c.by)
 	case w.started:
-		h.log.Error("export of the key table broke off", "err", err)
+		h.log.Error("export of the key table interrupted", "err", err)
 	}
 	return err
 }

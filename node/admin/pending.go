@@ -52,7 +52,7 @@ func owedStudy(d exchange.Delivery) OwedStudy {
 	case d.Why != "":
 		s.State = "failing"
 	case len(d.Asked) > 0:
-		s.State, s.Why = "asked", "the AE has not reported yet whether it takes charge of it"
+		s.State, s.Why = "asked", "waiting for the AE's Storage Commitment report"
 	}
 	return s
 }

@@ -91,7 +91,7 @@ func recipientOf(r audit.Record) string {
 func (h *correctionAPI) undoConsequences(c call) (curate.Consequences, error) {
 	number, err := strconv.ParseUint(c.path("number"), 10, 64)
 	if err != nil {
-		return curate.Consequences{}, fmt.Errorf("%w: a correction has a number; osteon qc history lists them", config.ErrUsage)
+		return curate.Consequences{}, fmt.Errorf("%w: give the number of a correction; osteon qc history lists them", config.ErrUsage)
 	}
 	touched, err := h.curate.UndoConsequences(c.ctx, c.by, number)
 	if err != nil {

@@ -96,7 +96,7 @@ func olderNode(name string) error {
 func (h *relayAPI) answerErrand(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
 	var e errand
 	if err := json.Unmarshal(req.Errand, &e); err != nil {
-		return nil, member.Refuse(member.CodeRefused, "the errand is malformed")
+		return nil, member.Refuse(member.CodeRefused, "the relayed request is malformed")
 	}
 	return json.Marshal(h.resultOf(ctx, e))
 }

@@ -44,10 +44,10 @@ func (r Request) decode() (q catalog.Request, err error) {
 		q.Patient = parsePatient(r.Patient)
 	}
 	if n, err := hex.Decode(q.ID[:], []byte(r.ID[:min(len(r.ID), 2*len(q.ID))])); err != nil || n != len(q.ID) || len(r.ID) != 2*n {
-		return q, fmt.Errorf("%w: %.40q is no ID of a request: want 32 hexadecimal digits", config.ErrUsage, r.ID)
+		return q, fmt.Errorf("%w: %.40q is not a request ID: want 32 hexadecimal digits", config.ErrUsage, r.ID)
 	}
 	if n, err := hex.Decode(q.Approver.Key[:], []byte(r.Key[:min(len(r.Key), 2*len(q.Approver.Key))])); err != nil || r.Key != "" && len(r.Key) != 2*len(q.Approver.Key) {
-		return q, fmt.Errorf("%w: a key of %d bytes: want Ed25519", config.ErrUsage, n)
+		return q, fmt.Errorf("%w: the key has %d bytes, so it is not an Ed25519 key", config.ErrUsage, n)
 	}
 	for k := catalog.EraseStudies; k <= catalog.SetRetention; k++ {
 		if k.String() == r.Kind {
@@ -55,7 +55,7 @@ func (r Request) decode() (q catalog.Request, err error) {
 			return q, nil
 		}
 	}
-	return q, fmt.Errorf("%w: nothing of the kind %.20q can be asked for", config.ErrUsage, r.Kind)
+	return q, fmt.Errorf("%w: %.20q is not a kind of request", config.ErrUsage, r.Kind)
 }
 
 // Text returns what approvers sign, for the ring of that tag. ErrUsage for what is no request.
@@ -112,7 +112,7 @@ func (h *removalAPI) request(c call, req Request) (Safeguards, error) {
 	return h.decide(c, func() error {
 		q, err := req.decode()
 		if err == nil && strings.TrimSpace(req.Why) == "" {
-			err = fmt.Errorf("%w: say why", config.ErrUsage)
+			err = fmt.Errorf("%w: a reason is required; say why the change is made", config.ErrUsage)
 		}
 		if err != nil {
 			return err
@@ -189,7 +189,7 @@ func (h *removalAPI) answerRequest(c call, req RequestAnswer) (Safeguards, error
 		}
 		a := catalog.AnswerRequest{ID: q.ID, Withdraw: req.Withdraw, Approver: req.Approver}
 		if copy(a.Signature[:], req.Signature); !req.Withdraw && len(req.Signature) != len(a.Signature) {
-			return fmt.Errorf("%w: a signature of %d bytes: want Ed25519", config.ErrUsage, len(req.Signature))
+			return fmt.Errorf("%w: the signature has %d bytes, so it is not an Ed25519 signature", config.ErrUsage, len(req.Signature))
 		}
 		return h.curate.AnswerRequest(c.ctx, c.by, a)
 	})
@@ -242,11 +242,11 @@ func (h *removalAPI) erasable(c call, key catalog.PatientKey) ([]string, error) 
 	case survivor != key:
 		return nil, fmt.Errorf("%w: the ID was merged into another patient; erase that patient, or undo the merge first", config.ErrNotFound)
 	case !known:
-		return nil, fmt.Errorf("patient: %w", config.ErrNotFound)
+		return nil, fmt.Errorf("%w: there is no such patient; see osteon patient list", config.ErrNotFound)
 	case (len(stored) == 0 || len(stored) < len(uids)) && !h.cat.Reached(catalog.EditionIdentity):
 		return nil, fmt.Errorf("%w: the patient has records or uncopied studies that only a finalized ring can erase; run osteon upgrade finalize", config.ErrUsage)
 	case len(uids) > catalog.MaxErasedStudies:
-		return nil, fmt.Errorf("%w: the patient has more than %d studies; name them in parts (osteon study erase)", config.ErrUsage, catalog.MaxErasedStudies)
+		return nil, fmt.Errorf("%w: the patient has more than %d studies; erase them in several requests (osteon study erase)", config.ErrUsage, catalog.MaxErasedStudies)
 	}
 	return uids, nil
 }

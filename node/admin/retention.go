@@ -27,7 +27,7 @@ func (h *removalAPI) dueUnder(c call, rules []curate.RetentionRule) ([]curate.Ex
 	return h.expired(c, previewRules(rules))
 }
 
-var errRetentionRange = fmt.Errorf("%w: want 1 to 200 years, an age of up to 200 and the code of a modality", config.ErrUsage)
+var errRetentionRange = fmt.Errorf("%w: a rule needs 1 to 200 years, an age of at most 200, and a valid modality code", config.ErrUsage)
 
 // previewRules returns rules that are only tried out, with one rule for each modality of a list.
 func previewRules(given []curate.RetentionRule) (rules []curate.RetentionRule) {
@@ -73,7 +73,8 @@ func (h *removalAPI) setRetention(c call, rule curate.RetentionRule) (curate.Ret
 // unsigned says what to do when studies would go sooner and two approvers have to want that.
 func unsigned(err error) error {
 	if errors.Is(err, catalog.ErrUnsigned) {
-		return fmt.Errorf("%w: %w, since studies may go sooner: give --reason WHY to ask them", status.ErrConflict, err)
+		return fmt.Errorf("%w: %w: studies could be deleted sooner, so two approvers must approve this change; "+
+			"add --reason WHY to ask them", status.ErrConflict, catalog.ErrUnsigned)
 	}
 	return err
 }
@@ -88,7 +89,7 @@ func (h *removalAPI) removeRetention(c call) (none, error) {
 		return none{}, err
 	}
 	if len(plan.remove) == 0 {
-		return none{}, fmt.Errorf("%w: no retention rule of the name %.60q; osteon retention list shows those there are", config.ErrNotFound, name)
+		return none{}, fmt.Errorf("%w: no retention rule is named %.60q; see osteon retention list", config.ErrNotFound, name)
 	}
 	if err := h.applyPlan(c, plan); err != nil {
 		return none{}, err

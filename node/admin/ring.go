@@ -121,7 +121,7 @@ func (h *tokenAPI) createJoinToken(c call, req tokenRequest) (_ TokenResult, err
 	}
 	valid := time.Duration(req.Valid)
 	if valid <= 0 || valid > tokenValidityMax {
-		return TokenResult{}, fmt.Errorf("%w: validity %s: want up to %s", config.ErrUsage, valid, tokenValidityMax)
+		return TokenResult{}, fmt.Errorf("%w: a join token cannot be valid for %s; the limit is %s", config.ErrUsage, valid, tokenValidityMax)
 	}
 	if err := h.member.CheckQuorum(c.ctx); err != nil {
 		return TokenResult{}, err

@@ -24,7 +24,7 @@ type safetyAPI struct {
 func (h *safetyAPI) survive(c call) (safety.SurviveReport, error) {
 	weakest, err := parse.Number(c.query.Get("weakest"))
 	if err != nil || weakest < 0 || weakest > weakestMax {
-		return safety.SurviveReport{}, fmt.Errorf("%w: number of studies to name: want 0 to %d", config.ErrUsage, weakestMax)
+		return safety.SurviveReport{}, fmt.Errorf("%w: the number of studies to list must be from 0 to %d", config.ErrUsage, weakestMax)
 	}
 	r, err := h.assessor.Survive(c.ctx, int(weakest))
 	for i := range r.Weakest {
@@ -105,7 +105,7 @@ func (h *safetyAPI) durability(c call) (safety.DurabilityReport, error) {
 		if text := c.query.Get(name); text != "" {
 			v, err := parse.Decimal(text)
 			if err != nil {
-				return safety.DurabilityReport{}, fmt.Errorf("%w: %s %.20q: want a chance such as 0.04", config.ErrUsage, name, text)
+				return safety.DurabilityReport{}, fmt.Errorf("%w: %s %.20q: want a probability such as 0.04", config.ErrUsage, name, text)
 			}
 			*into = v
 		}

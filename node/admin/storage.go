@@ -50,7 +50,7 @@ func (h *storageAPI) scrubStatus(call) (repair.ScrubStatus, error) {
 
 func (h *storageAPI) scrub(c call) (repair.ScrubStatus, error) {
 	if !h.member.CaughtUp() {
-		return repair.ScrubStatus{}, fmt.Errorf("%w: shards are compared with the catalog, which has not caught up since the node started", config.ErrRing)
+		return repair.ScrubStatus{}, fmt.Errorf("%w: the scrub needs the catalog, which is still catching up after the node's start; try again shortly", config.ErrRing)
 	}
 	h.scrubber.ScrubNow()
 	return h.scrubStatus(c)
@@ -86,7 +86,7 @@ func (h *storageAPI) restartCopy(c call) (none, error) {
 func (h *storageAPI) copyStatus(c call) (r health.CopyReport, err error) {
 	status, there := h.copier.Status()
 	if !there {
-		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to in its configuration, alike at all nodes", config.ErrNotFound)
+		return r, fmt.Errorf("%w: this node has no off-ring copy: set copy.to to the same value in the configuration of every node", config.ErrNotFound)
 	}
 	r.CopyStatus = status
 	ctx, cancel := context.WithTimeout(c.ctx, copyAnswerWait)

@@ -130,7 +130,7 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 		return t, err
 	}
 	if strings.HasPrefix(req.Name, auth.ConfigTokenPrefix) {
-		return t, fmt.Errorf("%w: name %s: names that begin with %s are those of http.tokens in the configuration", config.ErrUsage, req.Name, auth.ConfigTokenPrefix)
+		return t, fmt.Errorf("%w: name %s: names that begin with %s are reserved for http.tokens in the configuration", config.ErrUsage, req.Name, auth.ConfigTokenPrefix)
 	}
 	limit := role.Grant{Sites: req.Sites, Issuers: req.Issuers, View: req.View, FollowLinks: req.FollowLinks}
 	grants, err := role.ForToken(req.Roles, limit, h.member.Topology().Placed())
@@ -165,7 +165,7 @@ func (h *tokenAPI) create(c call, req HTTPTokenRequest) (t NewHTTPToken, err err
 	}
 	err = h.member.Do(c.ctx, c.by, commands...)
 	if errors.Is(err, catalog.ErrRaced) {
-		return t, fmt.Errorf("%w: an HTTP token of the name %s exists; osteon token revoke %s first, or choose another name", config.ErrUsage, req.Name, req.Name)
+		return t, fmt.Errorf("%w: an HTTP token named %s already exists; run osteon token revoke %s first, or choose another name", config.ErrUsage, req.Name, req.Name)
 	}
 	if err != nil {
 		return t, fmt.Errorf("record the token: %w", err)
@@ -186,7 +186,7 @@ func (h *tokenAPI) revoke(c call) (OwnerRemoval, error) {
 	}
 	i := slices.IndexFunc(list, func(t catalog.Bearer) bool { return t.Name == name })
 	if i < 0 {
-		return OwnerRemoval{}, fmt.Errorf("%w: no HTTP token of the name %.60q; osteon token list shows those there are", config.ErrNotFound, name)
+		return OwnerRemoval{}, fmt.Errorf("%w: no HTTP token is named %.60q; see osteon token list", config.ErrNotFound, name)
 	}
 	removal := h.owners.removal(c.ctx, catalog.Principal{Kind: catalog.PrincipalToken, Name: name}, list[i].Created)
 	if err := h.member.Do(c.ctx, c.by, role.RemoveToken(h.cat, list[i])...); err != nil {

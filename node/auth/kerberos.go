@@ -53,7 +53,7 @@ func newTickets(path string, now func() time.Time, log *slog.Logger) (*tickets, 
 	return &tickets{keys: keys, now: now, since: now(), seen: map[[32]byte]time.Time{}}, nil
 }
 
-var errKeytab = errors.New("is no keytab, or an empty one")
+var errKeytab = errors.New("is empty or is not a keytab")
 
 func loadKeytab(path string) (keys *keytab.Keytab, err error) {
 	raw, err := os.ReadFile(path)
@@ -84,7 +84,7 @@ func (t *tickets) verify(raw []byte, caller netip.Addr) (user string, reply []by
 	request, wrapped := unwrapGSS(raw)
 	var req messages.APReq
 	if err := req.Unmarshal(request); err != nil {
-		return "", nil, errors.New("it is no request of Kerberos (AP-REQ); a ticket alone proves nothing")
+		return "", nil, errors.New("it is not a Kerberos AP-REQ; a ticket alone is not enough")
 	}
 	var from types.HostAddress
 	if caller.IsValid() {
@@ -94,7 +94,7 @@ func (t *tickets) verify(raw []byte, caller netip.Addr) (user string, reply []by
 		return "", nil, fmt.Errorf("it does not hold: %w", err)
 	}
 	if made := req.Authenticator.CTime.Add(time.Duration(req.Authenticator.Cusec) * time.Microsecond); made.Before(t.since) {
-		return "", nil, errors.New("it is from before this node started, and may have been used then; the peer has to make a new one")
+		return "", nil, errors.New("it predates this node's start, so it could be a replay; the peer must create a new one")
 	}
 	if !t.first(sha256.Sum256(req.EncryptedAuthenticator.Cipher)) {
 		return "", nil, errors.New("it was used before")

@@ -63,7 +63,7 @@ func (k *KeyPair) Current() *tls.Certificate {
 		k.read = now
 		pair, err := k.load()
 		if err != nil {
-			k.log.Error("certificate not read again, the last one stays", "err", err)
+			k.log.Error("certificate reload failed; the previous certificate stays in use", "err", err)
 			return k.pair
 		}
 		k.pair = pair

@@ -50,7 +50,7 @@ func loadSAMLCerts(path string) (certs []*x509.Certificate, err error) {
 	}
 	for block, rest := pem.Decode(raw); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("a PEM block %.40q: want CERTIFICATE alone", block.Type)
+			return nil, fmt.Errorf("has a PEM block %.40q: only CERTIFICATE is allowed", block.Type)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -68,7 +68,7 @@ func loadSAMLCerts(path string) (certs []*x509.Certificate, err error) {
 func (a *assertions) verify(raw []byte) (subject string, err error) {
 	doc := etree.NewDocument()
 	if err := doc.ReadFromBytes(raw); err != nil || doc.Root() == nil {
-		return "", errors.New("it is no XML")
+		return "", errors.New("it is not XML")
 	}
 	if err := plainXML(doc.Root()); err != nil {
 		return "", err
@@ -81,10 +81,10 @@ func (a *assertions) verify(raw []byte) (subject string, err error) {
 		return "", fmt.Errorf("its signature does not hold: %w", err)
 	}
 	if signed.Tag != "Assertion" || signed.NamespaceURI() != samlNamespace {
-		return "", errors.New("it is no SAML 2.0 assertion")
+		return "", errors.New("it is not a SAML 2.0 assertion")
 	}
 	if textOf(signed, "Issuer") != a.issuer {
-		return "", errors.New("it is of another issuer")
+		return "", errors.New("it is from another issuer")
 	}
 	if err := a.inForce(child(signed, "Conditions")); err != nil {
 		return "", err
@@ -94,7 +94,7 @@ func (a *assertions) verify(raw []byte) (subject string, err error) {
 		return "", errors.New("it does not say who the user is (NameID)")
 	}
 	if !a.confirms(named) {
-		return "", errors.New("it does not count for whoever bears it, or not now (SubjectConfirmation)")
+		return "", errors.New("it has no bearer confirmation that is valid now (SubjectConfirmation)")
 	}
 	return subject, nil
 }
@@ -126,7 +126,7 @@ func plainXML(root *etree.Element) error {
 				}
 			case *etree.CharData:
 			default:
-				return errors.New("it has comments or instructions, which can hide what it says")
+				return errors.New("it has XML comments or processing instructions, which are not allowed")
 			}
 		}
 		return nil
@@ -135,7 +135,7 @@ func plainXML(root *etree.Element) error {
 		return err
 	}
 	if references != 1 {
-		return errors.New("it is not signed, or more is signed than the assertion")
+		return errors.New("it is not signed, or the signature covers more than the assertion")
 	}
 	return nil
 }
@@ -143,10 +143,10 @@ func plainXML(root *etree.Element) error {
 // inForce returns why the conditions of an assertion do not let it count here and now.
 func (a *assertions) inForce(conditions *etree.Element) error {
 	if conditions == nil {
-		return errors.New("it does not say for whom it is, and until when (Conditions)")
+		return errors.New("it has no audience and no expiry time (Conditions)")
 	}
 	if conditions.SelectAttr("NotOnOrAfter") == nil {
-		return errors.New("it does not say until when it is good (NotOnOrAfter)")
+		return errors.New("it has no expiry time (NotOnOrAfter)")
 	}
 	if err := a.within(conditions); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (a *assertions) inForce(conditions *etree.Element) error {
 		})
 	}
 	if child(conditions, "AudienceRestriction") == nil || slices.ContainsFunc(conditions.ChildElements(), excludes) {
-		return errors.New("it is for somebody else (Audience)")
+		return errors.New("it is meant for another service (Audience)")
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (a *assertions) within(el *etree.Element) error {
 	}
 	if from := el.SelectAttr("NotBefore"); from != nil {
 		if at, err := time.Parse(time.RFC3339, from.Value); err != nil || a.now().Before(at.Add(-samlLeeway)) {
-			return errors.New("it is not good yet")
+			return errors.New("it is not valid yet")
 		}
 	}
 	return nil

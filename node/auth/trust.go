@@ -17,7 +17,7 @@ import (
 // trust are the CAs of the ring by name: what proves AEs over TLS besides pinned certificates.
 type trust map[string]*x509.Certificate
 
-var errNoCertificate = errors.New("it shows no certificate")
+var errNoCertificate = errors.New("it presented no certificate")
 
 // prove returns nil when the certificates that a peer has shown, its own first, are what an identity asks for. RSA keys, certificates
 // without a Subject Alternative Name and any extended key usage are good: modalities have such. A pinned certificate needs no CA.
@@ -60,14 +60,14 @@ func (t trust) signed(cas []string, shown []*x509.Certificate, now time.Time) er
 	case err == nil:
 		return nil
 	case errors.As(err, &unknown):
-		return fmt.Errorf("%s is neither pinned nor signed by a CA that counts", described(shown[0]))
+		return fmt.Errorf("%s is neither pinned nor signed by a trusted CA", described(shown[0]))
 	}
 	return fmt.Errorf("%s does not hold: %w", described(shown[0]), err)
 }
 
 func inForce(c *x509.Certificate, now time.Time) error {
 	if now.Before(c.NotBefore) {
-		return fmt.Errorf("%s is valid from %s on only", described(c), c.NotBefore.Format(time.DateTime))
+		return fmt.Errorf("%s is not valid before %s", described(c), c.NotBefore.Format(time.DateTime))
 	}
 	if now.After(c.NotAfter) {
 		return fmt.Errorf("%s has expired on %s", described(c), c.NotAfter.Format(time.DateOnly))

@@ -138,21 +138,21 @@ func (u *Users) Verify(ctx context.Context, id *dul.UserIdentity) (name string, 
 		return name, nil, err
 	case id.Type == dul.IdentityKerberos && u.tickets != nil:
 		if name, response, err = u.tickets.verify(id.Primary, scp.CallerAddress(ctx)); err != nil {
-			return "", nil, refusedUser("what the peer shows of Kerberos is not taken: "+err.Error(), "see whether the peer asks for a service of dimse.users.kerberos_keytab, and its clock")
+			return "", nil, refusedUser("the peer's Kerberos credentials were refused: "+err.Error(), "check the peer's clock, and that it requests a service from dimse.users.kerberos_keytab")
 		}
 		return kerberosUser + name, response, nil
 	case id.Type == dul.IdentitySAML && u.saml != nil:
 		if name, err = u.saml.verify(id.Primary); err != nil {
-			return "", nil, refusedUser("the SAML assertion that the peer shows is not taken: "+err.Error(), "see whether it is for this archive, and dimse.users in the configuration")
+			return "", nil, refusedUser("the peer's SAML assertion was refused: "+err.Error(), "check whether it is for this archive, and dimse.users in the configuration")
 		}
 		return samlUser + name, nil, nil
 	case u.cfg.Ignore:
 		return "", nil, dimse.ErrIdentityIgnored
 	case id.Type == dul.IdentityJWT:
-		return "", nil, refusedUser("the peer shows a JSON Web Token, and no keys are configured to verify it",
+		return "", nil, refusedUser("the peer sent a JSON Web Token, and no keys are configured to verify it",
 			"name the issuer's keys in dimse.users.jwt_keys, or set dimse.users.ignore")
 	}
-	return "", nil, refusedUser("the peer shows a Kerberos ticket or a SAML assertion, and nothing is configured to verify it",
+	return "", nil, refusedUser("the peer sent a Kerberos ticket or a SAML assertion, and nothing is configured to verify it",
 		"set kerberos_keytab or saml_certs in dimse.users, turn user identity negotiation off at the peer, or set dimse.users.ignore")
 }
 
@@ -162,18 +162,18 @@ func (u *Users) passcode(name string, word []byte) (string, error) {
 	hash := sha256.Sum256(word)
 	same := subtle.ConstantTimeCompare(hash[:], t.Hash[:]) == 1
 	if !known || !same || !isGood(t, u.now()) {
-		return "", refusedUser("the user name and passcode are not those of a token that is good now",
-			"make one with osteon token create --http --name NAME --role ROLE; the passcode is the word that it prints")
+		return "", refusedUser("the user name and passcode do not match a valid token",
+			"make one with osteon token create --http --name NAME --role ROLE; the passcode is the secret that it prints")
 	}
 	return name, nil
 }
 
 // token verifies a JSON Web Token.
 func (u *Users) token(word string) (string, error) {
-	const do = "see whether the peer's token is for this archive, and dimse.users in the configuration"
+	const do = "check whether the peer's token is for this archive, and dimse.users in the configuration"
 	parsed, err := jwt.ParseSigned(word, jwtAlgorithms)
 	if err != nil {
-		return "", refusedUser("what the peer shows is no JSON Web Token with a signature that is taken", do)
+		return "", refusedUser("the peer's credential is not a JSON Web Token with a supported signature", do)
 	}
 	var claims jwt.Claims
 	verified := false
@@ -186,14 +186,14 @@ func (u *Users) token(word string) (string, error) {
 		}
 	}
 	if !verified {
-		return "", refusedUser("the signature of the JSON Web Token is of none of the configured keys", do)
+		return "", refusedUser("none of the configured keys signed the JSON Web Token", do)
 	}
 	if claims.Expiry == nil || claims.Subject == "" {
-		return "", refusedUser("the JSON Web Token does not say whom it is for (sub), or until when (exp)", do)
+		return "", refusedUser("the JSON Web Token lacks a subject (sub) or an expiry time (exp)", do)
 	}
 	expected := jwt.Expected{Issuer: u.cfg.JWTIssuer, AnyAudience: jwt.Audience{u.cfg.JWTAudience}, Time: u.now()}
 	if err := claims.ValidateWithLeeway(expected, jwtLeeway); err != nil {
-		return "", refusedUser("the JSON Web Token is not good here and now: "+err.Error(), do)
+		return "", refusedUser("the JSON Web Token is not valid: "+err.Error(), do)
 	}
 	return jwtUser + claims.Subject, nil
 }

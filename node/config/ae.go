@@ -56,7 +56,7 @@ func servicesOf(words []string) (bits catalog.Services, err error) {
 	for _, word := range words {
 		i := slices.Index(services, word)
 		if i < 0 {
-			return 0, fmt.Errorf("%.20q is no service: want some of %s", word, strings.Join(services, ", "))
+			return 0, fmt.Errorf("%.20q is not a service: choose from %s", word, strings.Join(services, ", "))
 		}
 		bits |= 1 << i
 	}
@@ -84,7 +84,7 @@ func checkTitle(s string) error {
 	case s == "" || len(s) > catalog.MaxTitleBytes:
 		return fmt.Errorf("%.40q is not an AE title: want 1 to %d characters", s, catalog.MaxTitleBytes)
 	case strings.TrimSpace(s) != s:
-		return fmt.Errorf("%q is not an AE title: spaces around it mean nothing; leave them out", s)
+		return fmt.Errorf("%q is not an AE title: remove the spaces around it", s)
 	case strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '\\' }):
 		return fmt.Errorf("%q is not an AE title: want ASCII without backslash and control characters", s)
 	}
@@ -111,7 +111,7 @@ func ParsePrefix(s string) (netip.Prefix, error) {
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil || p.Addr().Is4In6() {
-		return p, fmt.Errorf("%.60q is no IP address and no network such as 192.0.2.0/24", s)
+		return p, fmt.Errorf("%.60q is not an IP address or a network such as 192.0.2.0/24", s)
 	}
 	return p.Masked(), nil
 }
@@ -156,7 +156,7 @@ func (ae AE) Record() (catalog.AE, error) {
 	}
 	f.add("issuer", checkIssuer(ae.Issuer))
 	if n := max(len(r.Aliases), len(r.Addresses), len(r.From)); n > catalog.MaxAEList {
-		f.add("aliases, addresses, from", fmt.Errorf("%d are more than %d", n, catalog.MaxAEList))
+		f.add("aliases, addresses, from", fmt.Errorf("has %d entries; the limit is %d", n, catalog.MaxAEList))
 	}
 	ae.extend(&r, &f)
 	return r, errors.Join(f...)

@@ -45,7 +45,7 @@ var (
 func wordNumber(words []string, word string) (int, error) {
 	i := slices.Index(words, word)
 	if i < 0 {
-		return 0, fmt.Errorf("%.20q is none of %s", word, strings.TrimPrefix(strings.Join(words, ", "), ", "))
+		return 0, fmt.Errorf("%.20q is not one of %s", word, strings.TrimPrefix(strings.Join(words, ", "), ", "))
 	}
 	return i, nil
 }
@@ -66,7 +66,7 @@ func (ae AE) extend(r *catalog.AE, f *faults) {
 		f.add("notices", errors.New("cannot be sent to an AE without an address"))
 	}
 	if r.Notices&catalog.NoticeCommitment != 0 && (r.Notices&catalog.NoticeStudies == 0 || r.Services&catalog.ServiceCommitment == 0) {
-		f.add("notices", errors.New("commitment is asked for studies that are sent, and reported by the service of that name: want studies among the notices, and commitment among the services"))
+		f.add("notices", errors.New("commitment needs two more settings: add studies to the notifications, and commitment to the allowed services"))
 	}
 	i, err := wordNumber(ackPolicies, ae.Ack)
 	f.add("ack", err)
@@ -83,10 +83,10 @@ func (ae AE) extend(r *catalog.AE, f *faults) {
 		view, err := v.view()
 		f.add("views", err)
 		if v.Alias != "" && !slices.Contains(ae.Aliases, v.Alias) {
-			f.add("views", fmt.Errorf("%.20q is no alias of the AE", v.Alias))
+			f.add("views", fmt.Errorf("%.20q is not an alias of the AE", v.Alias))
 		}
 		if slices.ContainsFunc(r.Views, func(o catalog.View) bool { return o.Alias == view.Alias }) {
-			f.add("views", fmt.Errorf("%.20q has two views: join their keys", v.Alias))
+			f.add("views", fmt.Errorf("%.20q has two views: combine their keys into one", v.Alias))
 		}
 		r.Views = append(r.Views, view)
 	}
@@ -96,7 +96,7 @@ func (ae AE) extend(r *catalog.AE, f *faults) {
 func checkCharacterSet(s string) error {
 	for _, term := range strings.Split(s, `\`) {
 		if s != "" && !dicom.KnownCharset(term) {
-			return fmt.Errorf("%.20q is no Defined Term of Specific Character Set, such as ISO_IR 100 (PS3.3 C.12.1.1.2)", term)
+			return fmt.Errorf("%.20q is not a Defined Term of Specific Character Set, such as ISO_IR 100 (PS3.3 C.12.1.1.2)", term)
 		}
 	}
 	return nil
@@ -113,9 +113,9 @@ func (t *AETLS) identity() (id catalog.TLSIdentity, err error) {
 	}
 	switch {
 	case len(t.Names) > 0 && len(t.CAs) == 0:
-		return id, errors.New("names go with cas: a pinned certificate is good whatever it names")
+		return id, errors.New("names need cas: the names in a pinned certificate are not checked")
 	case t.Dial && !id.Proves():
-		return id, errors.New("dial needs certificates or cas: how else could this node tell the AE from an impostor")
+		return id, errors.New("dial needs certificates or cas, so that this node can verify the AE")
 	}
 	return id, nil
 }
@@ -124,7 +124,7 @@ func (t *AETLS) identity() (id catalog.TLSIdentity, err error) {
 func pinOf(s string) (pin [32]byte, err error) {
 	b, err := hex.DecodeString(strings.ReplaceAll(s, ":", ""))
 	if err != nil || len(b) != len(pin) {
-		return pin, fmt.Errorf("%.80q is no SHA-256 of a certificate: want 64 hexadecimal digits", s)
+		return pin, fmt.Errorf("%.80q is not a SHA-256 fingerprint: want 64 hexadecimal digits", s)
 	}
 	return [32]byte(b), nil
 }
@@ -144,9 +144,9 @@ func ParseViewKeys(texts []string) (keys []catalog.Key, err error) {
 		tag, known := dicom.LookupKeyword(keyword)
 		switch {
 		case !known:
-			return nil, fmt.Errorf("%.40q is no keyword of PS3.6: want KEYWORD=VALUE", keyword)
+			return nil, fmt.Errorf("%.40q is not a DICOM keyword: want KEYWORD=VALUE", keyword)
 		case !query.Scopes(tag):
-			return nil, fmt.Errorf("%s does not tell studies apart here: want an attribute of patients, studies or series", keyword)
+			return nil, fmt.Errorf("%s cannot be used in a view: choose a patient, study or series attribute", keyword)
 		case strings.Trim(value, `*\ `) == "":
 			return nil, fmt.Errorf("%s matches everything: give it a value", keyword)
 		}

@@ -393,7 +393,7 @@ func LoadZone(name string) (*time.Location, error) {
 	}
 	at, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
-		return nil, fmt.Errorf("%.40q is no time zone: want one such as Europe/Berlin", name)
+		return nil, fmt.Errorf("%.40q is not a time zone: want one such as Europe/Berlin", name)
 	}
 	return at, nil
 }
@@ -410,5 +410,5 @@ func (c SearchConfig) NameMatching() (catalog.NameMatching, error) {
 	case Off:
 		return 0, nil
 	}
-	return 0, fmt.Errorf("%q is none of prefix+sound, prefix, sound, off", c.Names)
+	return 0, fmt.Errorf("%q is not one of prefix+sound, prefix, sound, off", c.Names)
 }

@@ -29,10 +29,10 @@ type UserIdentityConfig struct {
 // faults returns what is wrong, each with its setting.
 func (c *UserIdentityConfig) faults() (f [][2]string) {
 	if c.JWTKeys != "" && (c.JWTIssuer == "" || c.JWTAudience == "") {
-		f = append(f, [2]string{"dimse.users.jwt_keys", "needs jwt_issuer and jwt_audience: a token made for somebody else must not open this archive"})
+		f = append(f, [2]string{"dimse.users.jwt_keys", "needs jwt_issuer and jwt_audience, so that tokens for other services are refused"})
 	}
 	if c.SAMLCerts != "" && (c.SAMLIssuer == "" || c.SAMLAudience == "") {
-		f = append(f, [2]string{"dimse.users.saml_certs", "needs saml_issuer and saml_audience: an assertion made for somebody else must not open this archive"})
+		f = append(f, [2]string{"dimse.users.saml_certs", "needs saml_issuer and saml_audience, so that assertions for other services are refused"})
 	}
 	return f
 }
@@ -86,9 +86,9 @@ const (
 func (c *DIMSETLSConfig) faults() (f [][2]string) {
 	switch {
 	case isHalfPair(c.Cert, c.Key):
-		f = append(f, [2]string{"dimse.tls.cert", "and dimse.tls.key go together"})
+		f = append(f, [2]string{"dimse.tls.cert", "and dimse.tls.key must be set together"})
 	case c.Cert == "" && (c.Listen != Off || c.Legacy != Off || c.Obsolete != Off):
-		f = append(f, [2]string{"dimse.tls.cert", "is required where dimse.tls listens: a PEM file with this node's certificate, and its key in dimse.tls.key"})
+		f = append(f, [2]string{"dimse.tls.cert", "is required with dimse.tls.listen: name a PEM file with this node's certificate, and its key in dimse.tls.key"})
 	}
 	if c.Clients != ClientsRequired && c.Clients != clientsOptional {
 		f = append(f, [2]string{"dimse.tls.clients", fmt.Sprintf("%q is neither required nor optional", c.Clients)})

@@ -16,7 +16,7 @@ type Duration time.Duration
 // to further faults.
 func (d *Duration) UnmarshalYAML(value *yaml.Node) error {
 	if err := d.UnmarshalText([]byte(value.Value)); err != nil || value.Kind != yaml.ScalarNode {
-		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.40q is no duration: want 90s, 10m or 30d", value.Line, value.Value)}}
+		return &yaml.TypeError{Errors: []string{fmt.Sprintf("line %d: %.40q is not a duration: want 90s, 10m or 30d", value.Line, value.Value)}}
 	}
 	return nil
 }

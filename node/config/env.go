@@ -90,7 +90,7 @@ func listen(network, address string) (net.Listener, error) {
 
 func listenUnix(path string) (net.Listener, error) {
 	if most := len(syscall.RawSockaddrUnix{}.Path) - 1; len(path) > most {
-		return nil, fmt.Errorf("%s: the name of a socket has %d bytes at most: give the node's directory a shorter one, or reach it by a symbolic link", path, most)
+		return nil, fmt.Errorf("%s: a socket's path may have at most %d bytes: use a shorter path for the node's directory, or a symbolic link to it", path, most)
 	}
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {
 		conn.Close()

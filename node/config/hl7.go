@@ -43,7 +43,7 @@ func (c *HL7Config) Ports() []Port {
 func (c *HL7Config) validate(fault func(setting, format string, args ...any)) {
 	switch t := c.TLS; {
 	case isHalfPair(t.Cert, t.Key):
-		fault("hl7.tls.cert", "and hl7.tls.key go together")
+		fault("hl7.tls.cert", "and hl7.tls.key must be set together")
 	case t.Cert == "" && t.Listen != Off:
 		fault("hl7.tls.cert", "is required with hl7.tls.listen: name a PEM file with this node's certificate, and its key in hl7.tls.key")
 	case t.ClientCA != "" && t.Listen == Off:

@@ -18,7 +18,7 @@ func severity(name string) (slog.Level, error) {
 	case "error":
 		return slog.LevelError, nil
 	default:
-		return 0, fmt.Errorf("%q is none of debug, info, warn, error", name)
+		return 0, fmt.Errorf("%q is not one of debug, info, warn, error", name)
 	}
 }
 

@@ -21,7 +21,7 @@ type ShareConfig struct {
 func (c *ShareConfig) validate(fault func(setting, format string, args ...any)) {
 	switch {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
-		fault("share.tls_cert", "and share.tls_key go together")
+		fault("share.tls_cert", "and share.tls_key must be set together")
 	case c.Listen == Off && c.TLSCert != "":
 		fault("share.tls_cert", "has no effect without a listener: set share.listen")
 	case c.Listen != Off && c.TLSCert == "" && !IsLoopback(c.Listen):
@@ -35,7 +35,7 @@ func (c *ShareConfig) validate(fault func(setting, format string, args ...any)) 
 	}
 	switch u, err := url.Parse(c.URL); {
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || strings.ContainsAny(c.URL, "?# "):
-		fault("share.url", "%q is no address for links: want https://host, with a port and a path if needed", c.URL)
+		fault("share.url", "%q is not an address for links: want https://host, with a port and a path if needed", c.URL)
 	case u.Scheme == "http" && !IsLoopback(net.JoinHostPort(u.Hostname(), "80")):
 		fault("share.url", "%q would send images unencrypted: use https", c.URL)
 	}

@@ -56,16 +56,16 @@ func ParseToken(s string) (Token, error) {
 	word := strings.Join(strings.Fields(parse.Trim(string(text))), "") // a mail program may have wrapped it
 	encoded, ok := strings.CutPrefix(strings.Trim(word, `"'`), tokenPrefix)
 	if !ok || len(encoded) > tokenBytesMax {
-		return t, fmt.Errorf("%w: does not begin with %s; copy the whole word that osteon token create printed", ErrToken, tokenPrefix)
+		return t, fmt.Errorf("%w: does not begin with %s; copy the whole token that osteon token create printed", ErrToken, tokenPrefix)
 	}
 	body, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || len(body) < 8 {
-		return t, fmt.Errorf("%w: is not whole; copy it again", ErrToken)
+		return t, fmt.Errorf("%w: is incomplete; copy it again", ErrToken)
 	}
 	sum := body[len(body)-8:]
 	body = body[:len(body)-8]
 	if string(sum) != fmt.Sprintf("%08x", crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))) {
-		return t, fmt.Errorf("%w: is not whole; copy it again", ErrToken)
+		return t, fmt.Errorf("%w: is incomplete; copy it again", ErrToken)
 	}
 	if err := json.Unmarshal(body, &t); err != nil {
 		return t, fmt.Errorf("%w: %w", ErrToken, err)

@@ -42,11 +42,11 @@ func (c *Config) Validate() error {
 		if _, port, err := net.SplitHostPort(s.address); err != nil {
 			fault(s.setting, "%q is not host:port", s.address)
 		} else if _, err := net.LookupPort("tcp", port); err != nil {
-			fault(s.setting, "%q has no port that there is: want up to 65535", s.address)
+			fault(s.setting, "%q has an invalid port: use a number up to 65535", s.address)
 		}
 	}
 	if host, _, err := net.SplitHostPort(c.Link.Advertise); err == nil && (host == "" || host == hostExample || net.ParseIP(host).IsUnspecified()) {
-		fault("link.advertise", "%s is no address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
+		fault("link.advertise", "%s is not an address that other nodes can reach: name this machine's host:port", c.Link.Advertise)
 	}
 	if _, err := c.PublicHosts(); err != nil && (len(c.Hosts) > 0 || c.UsesRingCertificate()) {
 		fault("hosts", "%v", err)
@@ -71,14 +71,14 @@ func (c *Config) Validate() error {
 		}
 	}
 	if len(c.Proxies) > 0 && c.HTTP.Listen != Off && !c.RequiresToken() {
-		fault("http.auth", "is off while proxies bring callers from elsewhere: leave it on")
+		fault("http.auth", "is off although proxies forward remote callers: turn it on")
 	}
 	for i, o := range c.HTTP.Origins {
 		switch u, err := url.Parse(o); {
 		case o == "*" && !c.RequiresToken():
 			fault(fmt.Sprintf("http.origins[%d]", i), "lets every web page read the archive through a browser on this machine: set http.auth, or name the origins")
 		case o != "*" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || o != strings.ToLower(u.Scheme+"://"+u.Host)):
-			fault(fmt.Sprintf("http.origins[%d]", i), "%q is no origin: want https://host or https://host:port, in lower case and without a slash at the end", o)
+			fault(fmt.Sprintf("http.origins[%d]", i), "%q is not an origin: want https://host or https://host:port, in lower case and without a slash at the end", o)
 		}
 	}
 	for i, p := range c.Proxies {
@@ -101,7 +101,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if isHalfPair(c.HTTP.TLSCert, c.HTTP.TLSKey) {
-		fault("http.tls_cert", "and http.tls_key go together")
+		fault("http.tls_cert", "and http.tls_key must be set together")
 	}
 	if c.Ack.Degraded != "local" && c.Ack.Degraded != "refuse" {
 		fault("ack.degraded", "%q is neither local nor refuse", c.Ack.Degraded)
@@ -110,10 +110,10 @@ func (c *Config) Validate() error {
 		fault("ack.policy", "%q is neither journalled nor catalogued", c.Ack.Policy)
 	}
 	if c.Survive != "" && !c.Survive.Valid() {
-		fault("survive", "%q is none of node, site, site+node, two-sites", c.Survive)
+		fault("survive", "%q is not one of node, site, site+node, two-sites", c.Survive)
 	}
 	if c.Commit.Floor != "" && !c.Commit.Floor.Valid() {
-		fault("commit.floor", "%q is none of none, node, site, site+node, two-sites", c.Commit.Floor)
+		fault("commit.floor", "%q is not one of none, node, site, site+node, two-sites", c.Commit.Floor)
 	}
 	for _, s := range []struct {
 		setting string
@@ -141,7 +141,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	if n := c.Catalog.CacheBytes; n != 0 && n < catalog.CacheBytesMin {
-		fault("catalog.cache_bytes", "%d is less than %d, of which writes take up to a half", n, catalog.CacheBytesMin)
+		fault("catalog.cache_bytes", "%d is below the minimum of %d; writes can use up to half of it", n, catalog.CacheBytesMin)
 	}
 	if _, err := c.Search.NameMatching(); err != nil {
 		fault("search.names", "%v", err)
@@ -173,11 +173,11 @@ func (c *Config) Validate() error {
 	}
 	for _, l := range c.DIMSE.Ports() {
 		if c.Promiscuous != nil && *c.Promiscuous && !IsLoopback(l.Address) {
-			fault("promiscuous", "is on while %s is %s: name the AEs, or listen on 127.0.0.1", l.Setting, l.Address)
+			fault("promiscuous", "is on while %s is %s: register the AEs, or listen on 127.0.0.1", l.Setting, l.Address)
 		}
 	}
 	if c.Promiscuous != nil && *c.Promiscuous && len(c.Proxies) > 0 {
-		fault("promiscuous", "is on while proxies bring callers from elsewhere: name the AEs")
+		fault("promiscuous", "is on although proxies forward remote callers: turn it off, and register the AEs")
 	}
 	return errors.Join(faults...)
 }

@@ -20,7 +20,7 @@ import (
 // retired or had failed. Errors: ErrUsage with the next step, ErrRing, catalog.ErrEdition.
 func (mg *Manager) Add(ctx context.Context, by catalog.Principal, req DiskRequest) (r AddedDisk, err error) {
 	if mg.id.Witness {
-		return r, fmt.Errorf("%w: this node only votes and keeps no shards", config.ErrUsage)
+		return r, fmt.Errorf("%w: this node is a witness and stores no shards; add the disk to another node", config.ErrUsage)
 	}
 	if err := mg.cat.Permits(catalog.SetDisk{}); err != nil {
 		return r, err
@@ -46,7 +46,7 @@ func (mg *Manager) Add(ctx context.Context, by catalog.Principal, req DiskReques
 			return r, fmt.Errorf("add disk at %s: %w", path, mayWrite(err, path))
 		}
 	case err != nil:
-		return r, fmt.Errorf("%w: add disk at %s: %w: look what it is, and empty it if nobody needs it", config.ErrUsage, path, err)
+		return r, fmt.Errorf("%w: add disk at %s: %w: check the disk's contents, and empty it if they are not needed", config.ErrUsage, path, err)
 	case owner.Ring != mg.id.Ring || owner.Node != mg.id.Node:
 		return r, fmt.Errorf("%w: the disk at %s belongs to node %s of ring %s: its shards are needed there; empty it only if that node was removed", config.ErrUsage, path, owner.Node, owner.Ring)
 	default:
@@ -87,11 +87,11 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 		return fmt.Errorf("%w: add disk at %s: %s", config.ErrUsage, path, fmt.Sprintf(format, args...))
 	}
 	if !filepath.IsAbs(path) {
-		return usage("name the whole path")
+		return usage("give an absolute path")
 	}
 	info, err := mg.env.FS.Stat(path)
 	if err != nil || !info.IsDir() {
-		return usage("there is no such directory: make a file system on the disk, mount it, and name where")
+		return usage("there is no such directory: make a file system on the disk, mount it, and give the mount point")
 	}
 	names, err := mg.env.FS.List(path)
 	if err != nil {
@@ -101,11 +101,11 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 		return filepath.Base(name) == "lost+found" || filepath.Base(name) == diskMark+".tmp" // of an attempt that was interrupted
 	})
 	if len(names) > 0 {
-		return usage("the directory is not empty: use one that is, since nothing in it would be looked after")
+		return usage("the directory is not empty: choose an empty one")
 	}
 	entries := mg.member.Disks()
 	if len(entries) >= disksMax {
-		return usage("a node has %d disks at most: join the others as nodes, or make one file system of them", disksMax+1)
+		return usage("a node can have at most %d disks: add another node, or combine disks into one file system", disksMax+1)
 	}
 	if anywhere {
 		return nil
@@ -118,7 +118,7 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 	}
 	for _, other := range used {
 		if o, err := mg.env.FS.Stat(other); err == nil && o.DeviceID() == info.DeviceID() {
-			return usage("it is on the file system of %s, which adds no room and is lost with it: is the disk mounted? --same-file-system adds it all the same", other)
+			return usage("it is on the same file system as %s, so it adds no space: check that the disk is mounted, or add --same-file-system", other)
 		}
 	}
 	return nil
@@ -128,7 +128,7 @@ func (mg *Manager) vacantDisk(path string, anywhere bool) error {
 func mayWrite(err error, path string) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w: give it to the user that runs the node: chown osteon: %s", err, path)
+		return fmt.Errorf("%w: make the node's user its owner: chown osteon: %s", err, path)
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("%w: mount it for writing; a service may write below /var/lib/osteon only, unless ReadWritePaths= names more", err)
 	}

@@ -17,7 +17,7 @@ const blinkMax = 10 * time.Minute
 // returns after length. Errors: ErrNotFound, ErrUsage.
 func (mg *Manager) Blink(ctx context.Context, disk place.DiskID, length time.Duration) error {
 	if length <= 0 || length > blinkMax {
-		return fmt.Errorf("%w: blink for %s: want up to %s", config.ErrUsage, length, blinkMax)
+		return fmt.Errorf("%w: a disk cannot blink for %s; the limit is %s", config.ErrUsage, length, blinkMax)
 	}
 	path := mg.member.Dir()
 	if disk != mg.id.Disk {
@@ -26,7 +26,7 @@ func (mg *Manager) Blink(ctx context.Context, disk place.DiskID, length time.Dur
 			return err
 		}
 		if path = e.Path; e.Failed != "" || e.Retired {
-			return fmt.Errorf("%w: disk %s is not written to any more: look for the drive by its serial number, or for the one that stays dark while osteon disk locate lets the others blink", config.ErrUsage, e.Disk)
+			return fmt.Errorf("%w: disk %s is out of use and cannot blink: find the drive by its serial number, or make the other disks blink with osteon disk locate", config.ErrUsage, e.Disk)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, length)

@@ -118,7 +118,7 @@ func (mg *Manager) diskReport(ctx context.Context, disk place.DiskID) (DiskRepor
 	}
 	at := slices.IndexFunc(list, func(d DiskReport) bool { return d.Disk == disk })
 	if at < 0 {
-		return DiskReport{}, fmt.Errorf("%w: disk %s", config.ErrNotFound, disk)
+		return DiskReport{}, fmt.Errorf("%w: this node has no disk %s; see osteon disk list", config.ErrNotFound, disk)
 	}
 	return list[at], nil
 }
@@ -130,5 +130,5 @@ func findDisk(name string, entries []member.DiskEntry) (member.DiskEntry, error)
 			return e, nil
 		}
 	}
-	return member.DiskEntry{}, fmt.Errorf("%w: this node has no further disk %.200q; osteon disk list names them", config.ErrNotFound, name)
+	return member.DiskEntry{}, fmt.Errorf("%w: this node has no additional disk %.200q; osteon disk list shows them", config.ErrNotFound, name)
 }

@@ -100,7 +100,7 @@ func Check(dir string, env config.Env) error {
 			err = diskOwner{id.Ring, id.Node, e.Disk}.save(env.FS, e.Path)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("disk %s is not at %s: %w: mount it and start again; if it is lost, osteon disk retire %s --lost --dir %s, and the ring makes anew what it held", e.Disk, e.Path, err, e.Disk, dir))
+			errs = append(errs, fmt.Errorf("disk %s is not at %s: %w: mount it and restart the node; if it is lost, run osteon disk retire %s --lost --dir %s to rebuild its data", e.Disk, e.Path, err, e.Disk, dir))
 		}
 	}
 	return errors.Join(errs...)

@@ -22,7 +22,7 @@ import (
 // others that give the obstacle.
 func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskRequest) (r RetiredDisk, err error) {
 	if req.Disk == mg.id.Disk.String() || filepath.Clean(req.Disk) == filepath.Clean(mg.member.Dir()) {
-		return r, fmt.Errorf("%w: this disk has the node's journal, catalog and log: osteon node drain %s empties the node, and osteon node replace takes a dead one out", config.ErrUsage, mg.id.Name)
+		return r, fmt.Errorf("%w: this disk holds the node's journal, catalog and log, so it cannot be retired: run osteon node drain %s, or osteon node replace if the node is dead", config.ErrUsage, mg.id.Name)
 	}
 	e, err := findDisk(req.Disk, mg.member.Disks())
 	if err != nil {
@@ -53,7 +53,7 @@ func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskReq
 	}
 	switch {
 	case len(r.Stops) > 0 && !req.Force:
-		return r, fmt.Errorf("disk %s cannot be emptied: %s; add a disk or a node first; --force moves what there is room for", e.Disk, r.Stops[0])
+		return r, fmt.Errorf("disk %s cannot be emptied: %s; add a disk or a node first; --force moves as much as fits", e.Disk, r.Stops[0])
 	case req.Lost:
 		if err := mayBeLost(e, mg.env.FS, mg.id, req.Force); err != nil {
 			return r, err
@@ -78,7 +78,7 @@ func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskReq
 }
 
 // CalledLost is the reason of failure of a disk that an admin has given up.
-const CalledLost = "an admin called it lost"
+const CalledLost = "an admin declared it lost"
 
 // lose notes that an admin gave the disk up.
 func lose(e *member.DiskEntry) { e.Failed, e.Gone = CalledLost, false }
@@ -88,7 +88,7 @@ func mayBeLost(e member.DiskEntry, fs vfs.FS, id member.Self, force bool) error 
 	if force || e.Failed != "" && !e.Gone || present(e, fs, id) != nil {
 		return nil
 	}
-	return fmt.Errorf("%w: disk %s is mounted at %s and can be read: without --lost the running node moves its shards off it; --force calls it lost", config.ErrUsage, e.Disk, e.Path)
+	return fmt.Errorf("%w: disk %s is mounted at %s and can be read: leave out --lost to have the running node move its shards, or add --force to declare it lost", config.ErrUsage, e.Disk, e.Path)
 }
 
 // withoutDisk compares the ring with one without a disk of this node, whose shards are gone or have gone elsewhere.

@@ -69,7 +69,7 @@ func (mg *Manager) takeBack(store *erasure.Store) error {
 		err := present(e, mg.env.FS, mg.id)
 		for _, o := range entries { // two that were mounted in each other's places
 			if moved := (member.DiskEntry{Disk: e.Disk, Path: o.Path}); err != nil && o.Gone && present(moved, mg.env.FS, mg.id) == nil {
-				mg.env.Log.Warn("disk is mounted elsewhere than before", "disk", e.Disk, "path", o.Path, "before", e.Path)
+				mg.env.Log.Warn("disk has a new mount point", "disk", e.Disk, "path", o.Path, "before", e.Path)
 				if err = mg.member.ChangeDisk(e.Disk, func(e *member.DiskEntry) { e.Path = o.Path }); err != nil {
 					return err
 				}
@@ -93,7 +93,7 @@ func (mg *Manager) takeBack(store *erasure.Store) error {
 			return err
 		}
 		if err != nil {
-			mg.env.Log.Error("disk is back and cannot be used", "disk", e.Disk, "path", e.Path, "err", err)
+			mg.env.Log.Error("disk is back but cannot be used", "disk", e.Disk, "path", e.Path, "err", err)
 			continue
 		}
 		mg.env.Log.Info("disk is back", "disk", e.Disk, "path", e.Path)
@@ -144,7 +144,7 @@ func (mg *Manager) tendDisks(ctx context.Context, by catalog.Principal, asked pl
 		if d.Failed == nil || at < 0 {
 			continue
 		}
-		mg.env.Log.Error("disk failed, what it held is made again elsewhere", "disk", d.ID, "path", mg.member.Disks()[at].Path, "err", d.Failed)
+		mg.env.Log.Error("disk failed; rebuilding its shards elsewhere", "disk", d.ID, "path", mg.member.Disks()[at].Path, "err", d.Failed)
 		err := mg.member.ChangeDisk(d.ID, func(e *member.DiskEntry) {
 			e.Failed, e.Gone = d.Failed.Error(), errors.Is(d.Failed, erasure.ErrDiskGone)
 		})
@@ -273,7 +273,7 @@ func (mg *Manager) vacate(e member.DiskEntry) {
 // emptyDisk removes what is on a retired disk, which no pack needs, apart from shards in quarantine.
 func emptyDisk(fs vfs.FS, path string) error {
 	if kept, err := fs.List(fs.PathJoin(path, "shards", "quarantine")); err == nil && len(kept) > 0 {
-		return fmt.Errorf("%d shards that the ring does not know are in %s: look whose they are, and empty the disk", len(kept), fs.PathJoin(path, "shards", "quarantine"))
+		return fmt.Errorf("%d shards that the ring does not know are in %s: check which ring they belong to before you empty the disk", len(kept), fs.PathJoin(path, "shards", "quarantine"))
 	}
 	if err := errors.Join(fs.RemoveAll(fs.PathJoin(path, "shards")), statefile.SyncDir(fs, path)); err != nil {
 		return err

@@ -116,7 +116,7 @@ func (h *gossipHead) check() error {
 	return nil
 }
 
-var errGossipHead = errors.New("gossip: an exchange of states begins with what no node of a ring sends")
+var errGossipHead = errors.New("gossip: the state exchange has an invalid header")
 
 // field reads one name, a string of less than 32 bytes, and its value.
 func (h *gossipHead) field() error {

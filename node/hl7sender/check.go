@@ -65,7 +65,7 @@ func cleanList(items []string) (list []string) {
 
 func cleanIdentity(s *inbox.Sender, f *faults) {
 	if len(s.Name) > nameBytesMax || !namePattern.MatchString(s.Name) {
-		f.add("name", fmt.Errorf("%.70q is no name: want 1 to %d letters, digits, dots, hyphens and underscores", s.Name, nameBytesMax))
+		f.add("name", fmt.Errorf("%.70q is not a name: want 1 to %d letters, digits, dots, hyphens and underscores", s.Name, nameBytesMax))
 	}
 	s.Application = cmp.Or(s.Application, s.Name)
 	if s.Facility == Any {
@@ -115,7 +115,7 @@ func cleanDefaults(s *inbox.Sender, sites []place.SiteID, f *faults) {
 	}
 	s.ProcessingID = strings.ToUpper(s.ProcessingID)
 	if !slices.Contains([]string{"", "P", "T", "D", inbox.AnyProcessingID}, s.ProcessingID) {
-		f.add("processing_id", fmt.Errorf("%.20q is none of P (production), T (training), D (debugging) and * (any)", s.ProcessingID))
+		f.add("processing_id", fmt.Errorf("%.20q is not one of P (production), T (training), D (debugging) and * (any)", s.ProcessingID))
 	}
 }
 
@@ -125,7 +125,7 @@ func cleanFields(s *inbox.Sender, f *faults) {
 	for _, key := range slices.Sorted(maps.Keys(typed)) {
 		name, path := fieldName(key), strings.ToUpper(parse.Trim(typed[key]))
 		if _, known := inbox.Fields[name]; !known {
-			f.add("fields", fmt.Errorf("%.40q is none of %s", key, strings.Join(slices.Sorted(maps.Keys(inbox.Fields)), ", ")))
+			f.add("fields", fmt.Errorf("%.40q is not one of %s", key, strings.Join(slices.Sorted(maps.Keys(inbox.Fields)), ", ")))
 		} else if path != "" {
 			f.add("fields."+name, hl7.CheckPath(path))
 			s.Fields[name] = path
@@ -141,7 +141,7 @@ func fieldName(typed string) string {
 func checkReceiver(s inbox.Sender, f *faults) {
 	for _, notice := range s.Notify {
 		if !slices.Contains(Notices, notice) {
-			f.add("notify", fmt.Errorf("%.20q is none of %s", notice, strings.Join(Notices, ", ")))
+			f.add("notify", fmt.Errorf("%.20q is not one of %s", notice, strings.Join(Notices, ", ")))
 		}
 	}
 	if s.Address == "" {

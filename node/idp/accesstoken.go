@@ -23,8 +23,7 @@ const (
 	untypedLifeMax = 24 * time.Hour
 )
 
-var errNoAccessToken = rejected("the token is no access token, but an ID token or a refresh token; " +
-	"an access token has the type at+jwt or a scope")
+var errNoAccessToken = rejected("the token is not an access token, but an ID token or a refresh token; an access token has the type at+jwt or a scope")
 
 // CheckToken verifies an access token. A JWT goes to the provider that it names as its issuer. An
 // opaque token names none, so it is checked only if the ring has a single OpenID provider: no
@@ -51,7 +50,7 @@ func (r *Registry) issuerOf(ctx context.Context, token string) (*provider, error
 	_, c, isJWT := peek(token)
 	if !isJWT {
 		if len(all) != 1 {
-			return nil, rejected("the token is no signed JWT, and an opaque token needs exactly one OpenID provider")
+			return nil, rejected("the token is not a signed JWT, and an opaque token needs exactly one OpenID provider")
 		}
 		return all[0], nil
 	}
@@ -178,7 +177,7 @@ func (o *openID) isAudienceOf(c claims) bool {
 // introspect asks the provider about an opaque token, as RFC 7662 defines.
 func (o *openID) introspect(ctx context.Context, d *discovery, token string) (c claims, err error) {
 	if d.Introspection == "" {
-		return nil, rejected("the token is no JWT, and the provider offers no introspection")
+		return nil, rejected("the token is not a JWT, and the provider offers no introspection")
 	}
 	form := url.Values{"token": {token}, "token_type_hint": {"access_token"}}
 	inHeader := o.oauth(d, "").Endpoint.AuthStyle == oauth2.AuthStyleInHeader

@@ -53,7 +53,7 @@ func newKeySet(url string, client *http.Client, now func() time.Time) *keySet {
 func (s *keySet) VerifySignature(ctx context.Context, token string) ([]byte, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return nil, errors.New("the token is no JWT with a public-key signature")
+		return nil, errors.New("the token is not a JWT with a public-key signature")
 	}
 	known := s.latest.Load()
 	if s.now().Sub(known.at) < keysAgeMax {

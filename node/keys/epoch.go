@@ -190,7 +190,7 @@ func (k *Keeper) askKeys(ctx context.Context, take func(bundle []byte) error) er
 	if err != nil {
 		return err
 	}
-	causes := []error{errors.New("nobody has what is missing")}
+	causes := []error{errors.New("no reachable node has the missing keys")}
 	for _, id := range slices.DeleteFunc(k.m.Others(), k.m.Excluded) {
 		bundle, err := k.link.Call(ctx, id, link.KindAdmin, request)
 		if err == nil {
@@ -221,7 +221,7 @@ func (k *Keeper) followKeys(ctx context.Context) error {
 		return nil
 	}
 	if !k.outdated.Swap(true) {
-		k.env.Log.Error("this node's keys are older than those that the ring still has: it seals nothing before another node has given it the present ones", "epoch", using, "want", oldest)
+		k.env.Log.Error("this node's keys are out of date; it cannot seal studies until another node sends it the current keys", "epoch", using, "want", oldest)
 	}
 	if _, ok := k.vault.EpochCheck(oldest); !ok {
 		if err := errors.Join(k.noteEpoch(using), k.askKeys(ctx, k.vault.Complete)); err != nil {
@@ -253,12 +253,12 @@ func (k *Keeper) OpenJournal(open func(destroyed uint32) error) error {
 func (k *Keeper) openWithOthersKeys(open func(destroyed uint32) error, cause error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), completePatience)
 	defer cancel()
-	k.env.Log.Error("this node's journal was written under keys that it does not have: the others are asked for them", "err", cause)
+	k.env.Log.Error("this node lacks the keys of its journal; requesting them from the other nodes", "err", cause)
 	destroyed := min(k.vault.Epochs().Oldest, k.destroyedElsewhere(ctx)) // before it may get older ones
 	asked := errors.Join(k.noteEpoch(k.vault.Epochs().Using), k.askKeys(ctx, k.vault.Complete))
 	err := open(destroyed)
 	if errors.Is(err, vault.ErrUnknownEpoch) {
-		return fmt.Errorf("%w: bring back a newer backup of root.key and vault, or start the other nodes: one of them has the key, or all know that it was destroyed: %w", err, asked)
+		return fmt.Errorf("%w: restore a newer backup of root.key and vault, or start the other nodes so that they can supply the key or confirm its destruction: %w", err, asked)
 	}
 	return err
 }

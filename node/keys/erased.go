@@ -95,7 +95,7 @@ func (k *Keeper) NoteExport(ctx context.Context, by catalog.Principal) {
 		return setting.KeyExports.Put(times[max(0, len(times)-exportsMax):]).Value, nil
 	})
 	if err != nil {
-		k.env.Log.Warn("certificates of erasures will not name this export of the keys", "err", err)
+		k.env.Log.Warn("key export not recorded; erasure certificates will not list it", "err", err)
 	}
 }
 
@@ -106,13 +106,13 @@ func (k *Keeper) Certificate(ctx context.Context, id, uid string) (s SignedCerti
 	var q catalog.Request
 	raw, err := hex.DecodeString(id)
 	if err != nil || len(raw) != len(q.ID) {
-		return s, fmt.Errorf("%w: %.40q is no ID of a request: want 32 hexadecimal digits", config.ErrUsage, id)
+		return s, fmt.Errorf("%w: %.40q is not a request ID: want 32 hexadecimal digits", config.ErrUsage, id)
 	}
 	copy(q.ID[:], raw)
 	k.m.TryCatchUp(ctx)
 	r, err := k.cat.Request(ctx, q.ID)
 	if errors.Is(err, catalog.ErrNotFound) || err == nil && (r.Kind != catalog.EraseStudies || r.Ended.IsZero()) {
-		return s, fmt.Errorf("%w: no erasure with this ID has been carried out; osteon erase list", config.ErrNotFound)
+		return s, fmt.Errorf("%w: no erasure with this ID has been carried out; see osteon erase list", config.ErrNotFound)
 	}
 	if err != nil {
 		return s, err
@@ -216,7 +216,7 @@ func (k *Keeper) CheckCertificate(statement []byte) (c ErasureCertificate, err e
 		err = json.Unmarshal(said.Body, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("%w: no certificate of an erasure: %w", config.ErrUsage, err)
+		return c, fmt.Errorf("%w: this is not an erasure certificate: %w", config.ErrUsage, err)
 	}
 	peer, err := k.link.Check(erasedLabel, said, c.At)
 	if err != nil {

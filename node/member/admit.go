@@ -33,13 +33,13 @@ func (a *admission) admitNode(ctx context.Context, request []byte) ([]byte, erro
 func (a *admission) admit(ctx context.Context, request []byte) ([]byte, error) {
 	var req joinRequest
 	if err := json.Unmarshal(request, &req); err != nil || req.Version != 1 {
-		return nil, Refuse(CodeRefused, "the request is not one that this release understands; install the same release on both nodes")
+		return nil, Refuse(CodeRefused, "this release does not understand the request; install the same release on both nodes")
 	}
 	if req.Ring != a.m.id.Ring {
-		return nil, Refuse(CodeRefused, "the token is of another ring; make one with osteon token create at a node of this ring")
+		return nil, Refuse(CodeRefused, "the token belongs to another ring; make one with osteon token create at a node of this ring")
 	}
 	if edition := a.m.edition(); max(1, req.Edition) < edition {
-		return nil, Refuse(CodeRefused, "the ring uses what the release on the new node does not know; install the release that the other nodes run")
+		return nil, Refuse(CodeRefused, "the new node's release is too old for this ring; install the release that the other nodes run")
 	}
 	if err := CheckName(req.Name, string(req.Site)); err != nil {
 		return nil, Refuse(CodeRefused, "%v", err)

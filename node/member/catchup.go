@@ -30,7 +30,7 @@ func (m *Member) readIndex(ctx context.Context) (uint64, error) {
 	}
 	index, err := m.ring.ReadIndex(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("the ring cannot decide anything now: %w", err)
+		return 0, fmt.Errorf("the ring cannot accept changes now: %w", err)
 	}
 	return index, nil
 }
@@ -65,7 +65,7 @@ func (m *Member) TryCatchUp(ctx context.Context) {
 // members. Without a quorum, its error tells the admin how to get one back.
 func (m *Member) CatchUpTopology(ctx context.Context) error {
 	if err := m.CheckQuorum(ctx); err != nil && m.LeftBehind() == nil {
-		return fmt.Errorf("%w; bring back nodes that vote, or, where most of them are lost for good, see osteon recover --help", err)
+		return fmt.Errorf("%w; start the voting nodes that are down; if most of them are permanently lost, see osteon recover --help", err)
 	}
 	if err := m.CatchUpIfLed(ctx); err != nil {
 		return err

@@ -54,7 +54,7 @@ func middleClock(peers []PeerClock) (time.Duration, error) {
 		}
 	}
 	if all := len(peers) + 1; 2*len(ahead) <= all {
-		return 0, fmt.Errorf("%w: %d of %d nodes tell their time; a majority has to", config.ErrRing, len(ahead), all)
+		return 0, fmt.Errorf("%w: only %d of %d nodes reported their time, and a majority is needed; start the nodes that are down", config.ErrRing, len(ahead), all)
 	}
 	slices.Sort(ahead)
 	return ahead[(len(ahead)-1)/2], nil

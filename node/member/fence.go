@@ -49,7 +49,7 @@ func (m *Member) Mend(err error) error {
 // diskFailed hears of an error of the disk after which a database writes nothing more: the node ends.
 func (f *fence) diskFailed(cause error) {
 	select {
-	case f.broken <- fmt.Errorf("this node fenced itself: %w: look at the disk, then start the node again", cause):
+	case f.broken <- fmt.Errorf("this node fenced itself: %w: check the disk, then start the node again", cause):
 	default:
 	}
 }

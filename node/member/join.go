@@ -85,7 +85,7 @@ func Join(ctx context.Context, cfg config.Config, env config.Env, req JoinReques
 		req.Site = req.Token.Site
 	}
 	if req.Site == "" {
-		return JoinResult{}, fmt.Errorf("%w: the token is for any site: say with --site at which one this node is", config.ErrUsage)
+		return JoinResult{}, fmt.Errorf("%w: the token is for any site: give this node's site with --site", config.ErrUsage)
 	}
 	if err := CheckName(req.NodeName, string(req.Site)); err != nil {
 		return JoinResult{}, err
@@ -208,7 +208,7 @@ func askToJoin(ctx context.Context, env config.Env, token config.Token, request 
 		}
 		ca, err := x509.ParseCertificate(answer.CA)
 		if err != nil || link.Fingerprint(ca) != token.CA {
-			return answer, fmt.Errorf("the ring's answer names another CA than the token")
+			return answer, fmt.Errorf("the ring's CA does not match the token")
 		}
 		return answer, nil
 	}

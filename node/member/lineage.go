@@ -107,13 +107,13 @@ func (s sighting) doubt(m memory, end ring.End) string {
 	case !m.Known || m.Incarnation < s.Incarnation:
 		return ""
 	case m.Incarnation > s.Incarnation:
-		return fmt.Sprintf("it holds incarnation %d of this node, the ring has had incarnation %d", s.Incarnation, m.Incarnation)
+		return fmt.Sprintf("it holds incarnation %d of this node, but the ring has seen incarnation %d", s.Incarnation, m.Incarnation)
 	case !s.descends(m):
-		return fmt.Sprintf("the ring has met this node at its start number %d, which this directory does not know of", m.Boot)
+		return fmt.Sprintf("the ring has seen start number %d of this node, but this directory has no record of it", m.Boot)
 	case m.Index > end.Index:
-		return fmt.Sprintf("its log ends at entry %d, this node has had entry %d", end.Index, m.Index)
+		return fmt.Sprintf("its log ends at entry %d, but this node had reached entry %d", end.Index, m.Index)
 	case m.Term > end.Term:
-		return fmt.Sprintf("it is in term %d, this node has been in term %d", end.Term, m.Term)
+		return fmt.Sprintf("it is in term %d, but this node had reached term %d", end.Term, m.Term)
 	}
 	return ""
 }

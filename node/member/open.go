@@ -118,7 +118,7 @@ func (m *Member) move() error {
 		return fmt.Errorf("%w: link.advertise is %s, but the ring was told to find this node at %s: set --link or --advertise (link.listen, link.advertise) as they were at init or join, or to this machine's new address",
 			config.ErrUsage, now, before)
 	}
-	m.env.Log.Warn("this node has another address than before, and tells the ring", "address", now, "before", before)
+	m.env.Log.Warn("this node's address has changed; notifying the ring", "address", now, "before", before)
 	m.id.Address = now
 	return nil
 }
@@ -143,7 +143,7 @@ func (m *Member) openCatalog() (err error) {
 	if vault.Exhausted(err) {
 		return fmt.Errorf("open catalog: %w", err)
 	}
-	m.env.Log.Error("catalog cannot be opened, it is made anew from Raft's snapshot and log", "err", err)
+	m.env.Log.Error("catalog cannot be opened; rebuilding it from Raft's snapshot and log", "err", err)
 	if err := m.setAside("catalog"); err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (m *Member) openLocal() (err error) {
 	if m.local, err = local.Open(lcfg); err == nil || errors.Is(err, local.ErrNewer) || vault.Exhausted(err) {
 		return err
 	}
-	m.env.Log.Error("local index cannot be opened, it is begun anew", "err", err)
+	m.env.Log.Error("local index cannot be opened; creating a new one", "err", err)
 	if err := m.setAside("local"); err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (m *Member) addBulk(lcfg *link.Config) (err error) {
 	}
 	if err != nil {
 		lcfg.Listener = nil
-		m.env.Log.Warn("no TCP for bulk: other nodes send it over QUIC, at three times the processor time", "err", err)
+		m.env.Log.Warn("link cannot listen on TCP; bulk data will use QUIC, which takes three times the CPU", "err", err)
 	}
 	return nil
 }
@@ -268,7 +268,7 @@ func (m *Member) openRing() (err error) {
 		}
 	}
 	if errors.Is(err, ring.ErrWrongServer) {
-		return fmt.Errorf("open ring: %w: mount this node's own volume; if only files were mixed up, delete %s, and the ring gives it back", err, m.Path("raft"))
+		return fmt.Errorf("open ring: %w: mount this node's own volume; if only files were mixed up, delete %s, and the ring rebuilds it", err, m.Path("raft"))
 	}
 	if err != nil {
 		return fmt.Errorf("open ring: %w", err)

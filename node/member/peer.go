@@ -98,7 +98,7 @@ func (m *Member) answerPeer(ctx context.Context, from link.Peer, request []byte)
 	case err == nil && req.Replica > 0:
 		return m.comparer.answerReplica(ctx, req.Replica)
 	case err != nil || req.Return == 0:
-		return nil, Refuse(CodeRefused, "the request is not one that this release understands")
+		return nil, Refuse(CodeRefused, "this release does not understand the request")
 	case m.standing.ring.Load() == nil:
 		return nil, Refuse(CodeUnavailable, "this node is still starting")
 	}

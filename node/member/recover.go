@@ -247,7 +247,7 @@ func OpenOffline(dir string, key config.RootKeyConfig, env config.Env) (_ *Membe
 		m.cat, m.onReplayed = all.cat, true
 		return m, nil
 	}
-	env.Log.Warn("log not read: what the node had not written to its catalog yet is missing", "dir", dir, "err", err)
+	env.Log.Warn("Raft log unreadable; changes that had not reached this node's catalog are missing", "dir", dir, "err", err)
 	if m.cat, err = catalog.Open(m.catalogConfig()); err != nil {
 		return nil, fmt.Errorf("open the catalog of %s: %w", dir, err)
 	}

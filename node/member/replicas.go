@@ -105,7 +105,7 @@ func (c *comparer) replicasLoop(ctx context.Context) {
 			err = c.keepReplicas(ctx, r)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.m.env.Log.Warn("catalogs of the nodes not compared, it is tried again", "err", err)
+			c.m.env.Log.Warn("comparison of the nodes' catalogs failed; retrying", "err", err)
 		}
 		if errors.Is(err, errPassed) { // the ring is only busy
 			c.m.jobs.Forget(name)

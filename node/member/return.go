@@ -29,7 +29,7 @@ const (
 )
 
 // errStartOver: the ring goes on without what is in this directory.
-var errStartOver = errors.New("log and catalog are given up")
+var errStartOver = errors.New("the node's Raft log and catalog must be rebuilt")
 
 // setAside renames a part of the directory, in place of what was set aside before. What is missing is no error.
 func (m *Member) setAside(part string) error {
@@ -65,7 +65,7 @@ func (m *Member) dropAside() error {
 // distrust notes durably that log and catalog are not to be used again. A ring's only node cannot give them up.
 func (m *Member) distrust(cause error) error {
 	if len(m.Others()) == 0 {
-		return fmt.Errorf("%w; this is the ring's only node, so nobody can give it back: keep the directory, bring back the newest backup of it in another place, and start the node there", cause)
+		return fmt.Errorf("%w; this is the ring's only node, so no other node has a copy: keep the directory, restore its newest backup to another location, and start the node there", cause)
 	}
 	return m.ChangeIdentity(func(id *Identity) { id.Distrust = cause.Error() })
 }
@@ -74,7 +74,7 @@ func (m *Member) distrust(cause error) error {
 // given up. A crash on the way repeats it.
 func (m *Member) giveUpDamaged() error {
 	for _, part := range m.id.Damaged {
-		m.env.Log.Error("a part of the directory is damaged and is made anew", "part", part)
+		m.env.Log.Error("a part of the directory is damaged; rebuilding it", "part", part)
 		if err := m.setAside(part); err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (m *Member) newIncarnation() error {
 	m.standing.mu.Lock()
 	highest := m.standing.highest
 	m.standing.mu.Unlock()
-	m.env.Log.Error("raft state is not to be trusted, this node returns as a new incarnation without a vote",
+	m.env.Log.Error("Raft state cannot be trusted; this node rejoins without a vote",
 		"incarnation", max(m.id.Incarnation, highest)+1, "err", m.id.Distrust)
 	for _, part := range []string{"raft", "catalog"} {
 		if err := m.setAside(part); err != nil {
@@ -118,7 +118,7 @@ func (m *Member) startOver(cause error) error {
 		return fmt.Errorf("open ring: %w", err)
 	}
 	if err := m.cat.Close(); err != nil {
-		m.env.Log.Warn("close the old catalog", "err", err)
+		m.env.Log.Warn("closing the old catalog failed", "err", err)
 	}
 	if err := m.newIncarnation(); err != nil {
 		return err

@@ -94,7 +94,7 @@ func (m *Member) enrolled() {
 		err = m.dropAside()
 	}
 	if err != nil {
-		m.env.Log.Error("write node identity", "err", err)
+		m.env.Log.Error("writing the node identity failed", "err", err)
 	}
 }
 

@@ -240,14 +240,14 @@ func (t *Topology) Find(name string) (m catalog.Node, err error) {
 		return named[0], nil
 	case 0:
 	default:
-		return m, fmt.Errorf("%w: %d nodes are named %s: say which by its ID, %s or %s", config.ErrUsage, len(named), name, named[0].ID, named[1].ID)
+		return m, fmt.Errorf("%w: %d nodes are named %s: give the node's ID, %s or %s", config.ErrUsage, len(named), name, named[0].ID, named[1].ID)
 	}
 	for _, m := range t.Nodes() {
 		if m.Name == name { // a removed one
-			return m, fmt.Errorf("%w: node %s was removed from the ring; a new one joins with a token of osteon token create --site %s", config.ErrNotFound, name, m.Site)
+			return m, fmt.Errorf("%w: node %s was removed from the ring; to add a new node, run osteon token create --site %s", config.ErrNotFound, name, m.Site)
 		}
 	}
-	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list names them", config.ErrNotFound, name)
+	return m, fmt.Errorf("%w: no node %.80q is in the ring; osteon node list shows them", config.ErrNotFound, name)
 }
 
 // Label returns the name of a node, or its ID while the catalog does not list it.

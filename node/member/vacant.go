@@ -127,7 +127,7 @@ func CheckFinished(cfg config.Config, env config.Env) error {
 	}
 	again := "run osteon init in it again"
 	if strings.HasPrefix(string(mark), "join") {
-		again = "run osteon join in it again, with a new token (osteon token create) where the ring says that this one was used"
+		again = "run osteon join in it again, with a new token (osteon token create) if the old token was used"
 	}
 	return fmt.Errorf("%w: %s was left unfinished by an interrupted attempt; %s", ErrNoNode, cfg.Dir, again)
 }

@@ -72,7 +72,7 @@ func (v *votes) reconcileMembers(ctx context.Context, deadSince map[place.NodeID
 	return nil
 }
 
-var errNotCaughtUp = errors.New("the catalog here has not applied what is committed yet")
+var errNotCaughtUp = errors.New("this node's catalog is still catching up")
 
 // memberChange returns what is to be done next so that Raft's configuration is as the catalog here wants it; nil: nothing.
 func (v *votes) memberChange(deadSince map[place.NodeID]time.Time) func(context.Context) error {

@@ -68,11 +68,11 @@ type standing struct {
 // sighted answers what was known of a node, and remembers what it tells.
 func (st *standing) sighted(from place.NodeID, s sighting) ([]byte, error) {
 	if len(s.Starts) == 0 || len(s.Starts) > startsMax || s.Incarnation == 0 {
-		return nil, Refuse(CodeRefused, "the request is not one that this release understands")
+		return nil, Refuse(CodeRefused, "this release does not understand the request")
 	}
 	before, err := st.met(from, s)
 	if err != nil {
-		st.m.env.Log.Error("remember what another node told", "node", from, "err", err)
+		st.m.env.Log.Error("saving another node's progress failed", "node", from, "err", err)
 		return nil, Refuse(CodeUnavailable, "this node's local index does not answer")
 	}
 	answer := vouching{memory: before, Succeeded: st.m.tenure.successor()}
@@ -244,7 +244,7 @@ func (st *standing) weigh(s sighting, a answered, end func() ring.End) error {
 	var refused *link.RefusedError
 	switch {
 	case errors.As(a.err, &refused) && refused.Remote && refused.Code == link.RefusalDuplicate:
-		return fmt.Errorf("%w: node %s serves another one, on another machine or from a copied directory: stop one of the two", ErrSecondProcess, st.m.topo.Label(a.from))
+		return fmt.Errorf("%w: node %s is connected to that process, on another machine or from a copied directory: stop one of the two", ErrSecondProcess, st.m.topo.Label(a.from))
 	case errors.As(a.err, &refused) && refused.Remote && refused.Code == link.RefusalNotAllowed:
 		if st.m.Following() {
 			return fmt.Errorf("%w, says node %s: keep %s, which may hold images that the ring lacks; at a node of the ring, run osteon node uncordon %s; then run osteon recover --follow %d here again",
@@ -261,7 +261,7 @@ func (st *standing) weigh(s sighting, a answered, end func() ring.End) error {
 	st.highest = max(st.highest, a.Incarnation)
 	if why := s.doubt(a.memory, end()); why != "" {
 		if st.doubt == "" {
-			st.m.env.Log.Error("this directory is older than what this node had", "why", why, "told_by", st.m.topo.Label(a.from))
+			st.m.env.Log.Error("the data directory is older than this node's last known state", "why", why, "told_by", st.m.topo.Label(a.from))
 		}
 		st.doubt, st.led = why, st.led || a.Led
 		return nil

@@ -188,7 +188,7 @@ func (s *Service) RevokeUser(ctx context.Context, by catalog.Principal, name str
 		}
 		name = u.Name
 	} else if _, known := s.cfg.Providers.Grants(Identity{Name: name[:at], Provider: name[at+1:]}); !known {
-		return fmt.Errorf("%w: no identity provider of the name %.80q; osteon idp list shows the providers", config.ErrNotFound, name[at+1:])
+		return fmt.Errorf("%w: no identity provider named %.80q; osteon idp list shows the providers", config.ErrNotFound, name[at+1:])
 	}
 	return s.revokeMany(ctx, by, name, name)
 }

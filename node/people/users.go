@@ -134,7 +134,7 @@ func (s *Service) AddUser(ctx context.Context, by catalog.Principal, n NewUser) 
 	change := UserChange{Password: &n.Password, Grants: append([]role.Grant{}, n.Grants...), TOTP: &n.TOTP}
 	return s.update(ctx, by, n.Name, change, func(stored []byte) (account, error) {
 		if stored != nil {
-			return account{}, fmt.Errorf("%w: a user of the name %s exists; change it with osteon user set, or choose another name", config.ErrUsage, n.Name)
+			return account{}, fmt.Errorf("%w: a user named %s exists; change it with osteon user set, or choose another name", config.ErrUsage, n.Name)
 		}
 		a := account{Version: accountVersion, Name: n.Name, Created: s.now().UTC().Truncate(time.Second), CreatedBy: by.Name}
 		if s.cat.Reached(catalog.EditionRecords) { // an older node would drop the ID at the next change
@@ -299,7 +299,7 @@ func (s *Service) Whoami(ctx context.Context, p catalog.Principal) (User, error)
 }
 
 func noSuchUser(name string) error {
-	return fmt.Errorf("%w: no local user of the name %.80q; osteon user list shows the users", config.ErrNotFound, name)
+	return fmt.Errorf("%w: no local user named %.80q; osteon user list shows the users", config.ErrNotFound, name)
 }
 
 func checkLocalName(name string) error {

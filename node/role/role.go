@@ -66,7 +66,7 @@ func parse(word string, among []Role) (Role, error) {
 	if r := Role(strings.ToLower(strings.TrimSpace(word))); slices.Contains(among, r) {
 		return r, nil
 	}
-	return "", fmt.Errorf("%w: %.20q is no role: want some of %s", config.ErrUsage, word, join(among))
+	return "", fmt.Errorf("%w: %.20q is not a role: choose from %s", config.ErrUsage, word, join(among))
 }
 
 func join(roles []Role) string {

@@ -31,7 +31,7 @@ func OfTokens() []Role { return append([]Role{Read, Store}, OfPeople()...) }
 // The error wraps config.ErrUsage.
 func ForToken(words []string, limit Grant, nodes []place.Node) (grants []Grant, err error) {
 	if len(words) == 0 {
-		return nil, fmt.Errorf("%w: a token needs a role: some of %s", config.ErrUsage, join(OfTokens()))
+		return nil, fmt.Errorf("%w: a token needs a role: choose from %s", config.ErrUsage, join(OfTokens()))
 	}
 	for _, word := range words {
 		limit.Role, limit.Because = Role(word), becauseToken

@@ -21,7 +21,7 @@ func Key(text string) (tag dicom.Tag, values []string, err error) {
 	keyword = parse.Trim(keyword)
 	tag, known := dicom.LookupKeyword(keyword)
 	if !known || dicom.VROf(tag) == dicom.SQ {
-		return tag, nil, fmt.Errorf("%.40q is no attribute to search by: want KEYWORD=VALUE with a keyword of PS3.6", keyword)
+		return tag, nil, fmt.Errorf("%.40q is not an attribute to search by: want KEYWORD=VALUE with a keyword of PS3.6", keyword)
 	}
 	if value == "" {
 		return tag, nil, nil
@@ -45,7 +45,7 @@ func parseKeyValue(tag dicom.Tag, v string) (values []string, err error) {
 		v, err = parse.DateRange(v)
 	case vr == dicom.TM:
 		if v = strings.ReplaceAll(v, ":", ""); v == "-" || !timeRange.MatchString(v) {
-			err = fmt.Errorf("%.40q is no time or range of times: want HHMMSS or HHMMSS-HHMMSS", v)
+			err = fmt.Errorf("%.40q is not a time or range of times: want HHMMSS or HHMMSS-HHMMSS", v)
 		}
 	case vr == dicom.UI && !isPattern:
 		v, err = parse.UID(v)
@@ -70,7 +70,7 @@ func CleanViews(views []config.AEView) error {
 			}
 			clean := strings.Join(values, `\`)
 			if dicom.VROf(tag) == dicom.DA && clean != parse.Trim(typed) {
-				return fmt.Errorf("%s: %.40q is no DICOM date or range of dates: write %s", tag.Keyword(), typed, clean)
+				return fmt.Errorf("%s: %.40q is not a DICOM date or range of dates: write %s", tag.Keyword(), typed, clean)
 			}
 			view.Keys[i] = tag.Keyword() + "=" + clean
 		}

@@ -77,7 +77,7 @@ func (s *state) settle(r *CorrectionRecord) (Result, error) {
 	}
 	item, err := s.get(keyQC(r.QC, r.Version))
 	if item == nil && err == nil {
-		return refuse(CodeUnknown, "quality control asks nothing of this kind about this version; osteon qc list"), nil
+		return refuse(CodeUnknown, "quality control has no such open question about this version; see osteon qc list"), nil
 	}
 	r.item = item
 	return Result{}, err
@@ -124,7 +124,7 @@ func (s *state) full(target []byte) (Result, error) {
 		return Result{}, s.fault(err)
 	}
 	if len(list) >= maxCorrections {
-		return refuse(CodeInvalid, "64 corrections of it are in force; undo some"), nil
+		return refuse(CodeInvalid, "the limit of 64 active corrections is reached; undo some with osteon qc undo"), nil
 	}
 	return Result{}, nil
 }
@@ -462,7 +462,7 @@ func (s *state) undo(c UndoCorrection) (Result, error) {
 		return Result{}, s.fault(err)
 	}
 	if r == nil {
-		return refuse(CodeUnknown, "no correction of this ID"), nil
+		return refuse(CodeUnknown, "no correction has this ID"), nil
 	}
 	if r.Undone() {
 		return Result{}, nil

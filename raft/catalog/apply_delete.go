@@ -555,7 +555,7 @@ func (s *state) readmit(c Readmit) (Result, error) {
 		return Result{}, err
 	}
 	if len(limbo) == 0 {
-		return refuse(CodeUnknown, "nothing of it was sent again"), nil
+		return refuse(CodeUnknown, "no instance of the study was sent again; send the study first"), nil
 	}
 	for _, key := range limbo {
 		m, err := s.removeLimbo(key)

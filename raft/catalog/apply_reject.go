@@ -10,7 +10,7 @@ import (
 func (s *state) reject(c Reject) (Result, error) {
 	if c.Reason == RejectedAsExpired { // the first step to a deletion
 		if frozen, err := s.frozen(); frozen || err != nil {
-			return refuse(CodeFrozen, "everything is frozen"), err
+			return refuse(CodeFrozen, "deletions are frozen"), err
 		}
 	}
 	if c.Note == "" {

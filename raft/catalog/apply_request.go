@@ -75,13 +75,13 @@ func (s *state) checkRequest(r *RequestRecord) (Result, error) {
 	case r.Kind == Unfreeze && !frozen:
 		return refuse(CodeUnknown, "nothing is frozen"), nil
 	case frozen && (r.Kind == EraseStudies || r.Kind == SetLimits):
-		return refuse(CodeFrozen, "everything is frozen"), nil
+		return refuse(CodeFrozen, "deletions are frozen"), nil
 	case r.Kind == DismissApprover && !named:
 		return refuse(CodeUnknown, "no approver has this name"), nil
 	case r.Kind == AdmitApprover && named:
 		return refuse(CodeRaced, "an approver has this name already"), nil
 	case r.Kind == AdmitApprover && slices.ContainsFunc(approvers, func(a Approver) bool { return a.Key == r.Approver.Key }):
-		return refuse(CodeRaced, "an approver has this key already: two names for one person are not two persons"), nil
+		return refuse(CodeRaced, "an approver has this key already; each approver needs a separate key"), nil
 	}
 	return Result{}, nil
 }
@@ -147,7 +147,7 @@ func (s *state) answerRequest(c AnswerRequest) (Result, error) {
 	}
 	i := slices.IndexFunc(approvers, func(a Approver) bool { return a.Name == c.Approver })
 	if i < 0 || !ed25519.Verify(approvers[i].Key[:], SignedBytes(r.Text(ringTag(s.sealed.keys))), c.Signature[:]) {
-		return refuse(CodeUnsigned, "the signature is not that of an approver of this name, over the text of this request"), nil
+		return refuse(CodeUnsigned, "the signature does not match this approver's key and the text of this request"), nil
 	}
 	r.Approvals = append(r.Approvals, Approval{Approver: c.Approver, At: s.now})
 	if len(r.Approvals) < 2 && !plant.Is(plant.ApprovedByOne) {
@@ -388,7 +388,7 @@ func (s *state) spend() (Result, error) {
 		return Result{}, err
 	}
 	if day.spent >= limits.PerDay {
-		return refuse(CodeLimited, fmt.Sprintf("%d studies, as many as may be, were deleted within a day", limits.PerDay)), nil
+		return refuse(CodeLimited, fmt.Sprintf("the daily limit of %d deleted studies is reached", limits.PerDay)), nil
 	}
 	day.spent++
 	s.setDay(day)
@@ -448,7 +448,7 @@ func (s *state) guard() (Result, error) {
 		return Result{}, err
 	}
 	if frozen {
-		return refuse(CodeFrozen, "everything is frozen"), nil
+		return refuse(CodeFrozen, "deletions are frozen"), nil
 	}
 	if s.by.Kind == PrincipalSystem {
 		return Result{}, nil
@@ -457,7 +457,7 @@ func (s *state) guard() (Result, error) {
 	if err != nil || len(approvers) < 2 {
 		return Result{}, err
 	}
-	return refuse(CodeUnsigned, "the ring has approvers, two of whom have to approve it"), nil
+	return refuse(CodeUnsigned, "two approvers must approve this change"), nil
 }
 
 func (s *state) frozen() (bool, error) {

@@ -18,7 +18,7 @@ func (r *CorrectionRecord) series() seriesName { return seriesName{r.stored, r.S
 // checkSeries looks whether a series can be corrected or moved, or a whole study moved into another.
 func (s *state) checkSeries(r *CorrectionRecord) (Result, error) {
 	if r.Series == "" && r.Kind == CorrectSeries {
-		return refuse(CodeInvalid, "a series is to be named"), nil
+		return refuse(CodeInvalid, "name a series"), nil
 	}
 	study, err := s.study(r.Study)
 	if err != nil {
@@ -88,21 +88,21 @@ func (s *state) storedIn(study, series string) (string, error) {
 // checkDestination refuses a study that cannot take what r moves.
 func (s *state) checkDestination(r *CorrectionRecord) (Result, error) {
 	if r.ToUID == "" || r.ToUID == r.Study {
-		return refuse(CodeInvalid, "want another study to move to"), nil
+		return refuse(CodeInvalid, "name a different study as the target"), nil
 	}
 	list, err := s.rulings().of(appendStudyTarget(nil, r.ToUID))
 	if err != nil {
 		return Result{}, s.fault(err)
 	}
 	if moveOf(list) != nil {
-		return refuse(CodeRaced, "the other study was moved itself; name the study that it is in now"), nil
+		return refuse(CodeRaced, "the target study was itself moved; name the study that now holds its series"), nil
 	}
 	to, err := s.study(r.ToUID)
 	if err != nil {
 		return Result{}, err
 	}
 	if to == nil && r.To.ID == "" {
-		return refuse(CodeUnknown, "no such study to move to; a new one needs a patient"), nil
+		return refuse(CodeUnknown, "the target study does not exist; to create it, name a patient"), nil
 	}
 	if r.Series == "" {
 		others, err := s.keysWith(appendKeyString(keyOf(tableShown), r.Study))

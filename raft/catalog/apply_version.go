@@ -75,7 +75,7 @@ func (s *state) further(r *CorrectionRecord) (*found, Result, error) {
 	case v == nil:
 		return nil, refuse(CodeUnknown, "no such version"), nil
 	case v.limbo:
-		return nil, refuse(CodeInvalid, "its UID was erased: it can only be kept aside"), nil
+		return nil, refuse(CodeInvalid, "its UID was erased, so it cannot be served"), nil
 	case v.served || split != nil:
 		return nil, refuse(CodeRaced, "this version is served already"), nil
 	}
@@ -119,7 +119,7 @@ func (s *state) splitVersion(r *CorrectionRecord) (Result, error) {
 	case err != nil:
 		return Result{}, err
 	case r.ToUID == "" || taken != nil || len(known.row)+len(known.sealed) > 0:
-		return refuse(CodeRaced, "want a SOP Instance UID that nothing else has"), nil
+		return refuse(CodeRaced, "give a SOP Instance UID that is not in use"), nil
 	}
 	s.set(keySplitVersion(r.Version), appendString(appendTime(nil, r.At), r.ToUID))
 	s.set(keySplitUID(r.ToUID), r.Version[:])
@@ -173,7 +173,7 @@ func (s *state) restore(r *CorrectionRecord) (Result, error) {
 		return Result{}, err // that one was deleted since: v stays, or nothing would be served
 	}
 	if split, err := s.get(keySplitVersion(r.before)); err != nil || split != nil {
-		return refuse(CodeRaced, "the version before is served under another UID since; undo that decision first"), err
+		return refuse(CodeRaced, "the previous version is now served under another UID; undo that decision first"), err
 	}
 	return Result{}, firstError(s.setServed(v, false), s.setServed(before, true))
 }

@@ -239,7 +239,7 @@ func (r *Reader) Changes(ctx context.Context, since uint64, limit int) (changes 
 			return err
 		}
 		if last > changesKept && since < last-changesKept {
-			return fmt.Errorf("changes since %d: %w, which begins behind %d", since, ErrTooOld, last-changesKept)
+			return fmt.Errorf("changes since %d: %w, which begins after %d", since, ErrTooOld, last-changesKept)
 		}
 		c, err := v.scan(keyChange(since+1), after(keyOf(tableChange)), false)
 		if err != nil {

@@ -50,7 +50,7 @@ func (r *Reader) Claim(ctx context.Context, uid string) (c Claim, err error) {
 	err = r.read(ctx, func(v *view) error {
 		study, err := v.studyRow(uid)
 		if study == nil || err != nil {
-			return cmp.Or(err, fmt.Errorf("study: %w", ErrNotFound))
+			return cmp.Or(err, fmt.Errorf("%w: there is no such study", ErrNotFound))
 		}
 		c, err = v.rulings().claim(study)
 		return err

@@ -71,13 +71,13 @@ func (l pebbleLog) Infof(format string, args ...any) {
 }
 
 func (l pebbleLog) Errorf(format string, args ...any) {
-	l.cfg.Log.Error("pebble complained", "line", fmt.Sprintf(format, args...))
+	l.cfg.Log.Error("catalog database reported an error", "line", fmt.Sprintf(format, args...))
 }
 
 // Fatalf must not return: it ends the goroutine that met the error, which holds no lock that is not deferred.
 func (l pebbleLog) Fatalf(format string, args ...any) {
 	err := fmt.Errorf("%w: %s", ErrDisk, fmt.Sprintf(format, args...))
-	l.cfg.Log.Error("catalog database gave up", "err", err)
+	l.cfg.Log.Error("catalog database failed", "err", err)
 	if l.cfg.Failed != nil {
 		l.cfg.Failed(err)
 	}
@@ -202,7 +202,7 @@ func (d *database) release() error {
 		err = firstError(err, d.fs.RemoveAll(d.dir))
 	}
 	if err != nil {
-		d.log.Error("catalog database did not close well", "err", err)
+		d.log.Error("catalog database did not close cleanly", "err", err)
 	}
 	return err
 }

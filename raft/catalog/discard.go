@@ -52,7 +52,7 @@ func (s *state) discard(c Discard) (Result, error) {
 	case held:
 		return refuse(CodeHeld, "the study is held"), nil
 	case v.served || split != nil:
-		return refuse(CodeRaced, "this version is served; only what is kept aside is discarded"), nil
+		return refuse(CodeRaced, "this version is being served, so it cannot be discarded"), nil
 	}
 	if refusal, err := s.spend(); err != nil || refusal.Code != CodeOK {
 		return refusal, err

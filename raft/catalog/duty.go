@@ -140,7 +140,7 @@ func (s *state) decided(seen uint64) (Result, error) {
 		return Result{}, err
 	}
 	if seen != 0 && seen != n+1 {
-		return refuse(CodeRaced, "somebody else changed nodes or sites meanwhile; look again"), nil
+		return refuse(CodeRaced, "somebody else changed nodes or sites meanwhile; check osteon node list, and try again"), nil
 	}
 	s.setCount(metaDuties, n+1)
 	return Result{}, nil

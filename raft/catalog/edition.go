@@ -14,7 +14,7 @@ const Edition = 6
 const SettingEdition = "ring/edition"
 
 // ErrEdition: the command is newer than what the ring has agreed to use.
-var ErrEdition = errors.New("not while nodes of an older release may be in the ring: run osteon upgrade check, and osteon upgrade finalize when all are new")
+var ErrEdition = errors.New("this needs a finalized upgrade: run osteon upgrade check, and osteon upgrade finalize once every node runs the new release")
 
 // firstEdition are the commands that every release knows.
 var firstEdition = func() (known [256]bool) {

@@ -87,7 +87,7 @@ func (s *state) putErrand(c PutErrand) (Result, error) {
 		}
 	}
 	if c.Errand.Turn != turn+1 {
-		return refuse(CodeRaced, "another node has the errand"), nil
+		return refuse(CodeRaced, "another node is running this task"), nil
 	}
 	s.set(key, append(appendTime([]byte{rowVersion}, s.now), body...))
 	return Result{}, nil

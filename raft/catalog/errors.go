@@ -18,9 +18,9 @@ var (
 	ErrMalformed = errors.New("malformed")
 	// ErrUnknownCommand: a log entry holds a format version or a command that this program does not
 	// know, or the ring uses more than it knows. The catalog applies nothing from there on.
-	ErrUnknownCommand = errors.New("decided by a newer release")
+	ErrUnknownCommand = errors.New("written by a newer release")
 	// ErrRaced: the command came too late; what it would change has been decided otherwise.
-	ErrRaced = errors.New("decided otherwise already")
+	ErrRaced = errors.New("another change came first")
 	// ErrExpired: the token's time is over.
 	ErrExpired = errors.New("token expired")
 	// ErrUsed: the token was spent by another node.
@@ -32,7 +32,7 @@ var (
 	// ErrFrozen: nothing is deleted until two approvers end the freeze.
 	ErrFrozen = errors.New("frozen")
 	// ErrLimited: as much was deleted within a day as may be.
-	ErrLimited = errors.New("too much at once")
+	ErrLimited = errors.New("the daily limit on deletions is reached")
 	// ErrUnsigned: approvers have to sign it, and did not.
 	ErrUnsigned = errors.New("not approved")
 	// ErrDisk: a write or fsync of the database failed; it is not tried again. Restart the node when the disk is sound.

@@ -137,7 +137,7 @@ func (s *state) putKeyEpoch(c PutKeyEpoch) (Result, error) {
 		return refuse(CodeRaced, restoringDetail), err
 	}
 	if frozen, err := s.frozen(); frozen || err != nil {
-		return refuse(CodeFrozen, "everything is frozen"), err
+		return refuse(CodeFrozen, "deletions are frozen"), err
 	}
 	switch {
 	case c.Number == last.Number && c.Check == last.Check:
@@ -150,7 +150,7 @@ func (s *state) putKeyEpoch(c PutKeyEpoch) (Result, error) {
 		return refuse(CodeRaced, "another key epoch was begun"), nil
 	}
 	if settled, err := s.settled(last); !settled || err != nil {
-		return refuse(CodeRaced, "some member of the ring has not destroyed the keys before the last ones yet"), err
+		return refuse(CodeRaced, "a node has not finished the previous key change; start the nodes that are down, and try again"), err
 	}
 	return Result{}, s.beginKeyEpoch(c)
 }

@@ -189,7 +189,7 @@ func (c AddPerformed) applyTo(s *state) (Result, error) {
 		return Result{}, err
 	}
 	if late, err := s.performedGone(c.At); late || err != nil {
-		return refuse(CodeExpired, "the message is older than performed procedure steps are kept"), err
+		return refuse(CodeExpired, "the message is older than the retention period of performed procedure steps"), err
 	}
 	value, err := s.get(key)
 	if err != nil {
@@ -203,7 +203,7 @@ func (c AddPerformed) applyTo(s *state) (Result, error) {
 	}
 	switch {
 	case c.Create && row.created:
-		return refuse(CodeRaced, "another N-CREATE was first"), nil
+		return refuse(CodeRaced, "another N-CREATE has already created this step"), nil
 	case !c.Create && row.state.Final():
 		return refuse(CodeRaced, "the step is final"), nil
 	case len(row.messages) == maxPerformedMessages:

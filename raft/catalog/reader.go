@@ -203,7 +203,7 @@ func (r *Reader) Study(ctx context.Context, studyInstanceUID string) (study *Stu
 			return err
 		}
 		if row == nil {
-			return fmt.Errorf("study: %w", ErrNotFound)
+			return fmt.Errorf("%w: there is no such study", ErrNotFound)
 		}
 		study = row.study()
 		return nil

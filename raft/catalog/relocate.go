@@ -160,7 +160,7 @@ func (c Relocate) applyTo(s *state) (Result, error) {
 		return refuse(CodeUnknown, "the pack is gone"), nil
 	}
 	if pack.Encode != c.Encode {
-		return refuse(CodeRaced, "the pack was sealed anew"), nil
+		return refuse(CodeRaced, "the pack was resealed"), nil
 	}
 	if slices.ContainsFunc(c.Moves, func(m ShardMove) bool { return m.Index >= len(pack.Placement) }) {
 		return refuse(CodeInvalid, "the pack has fewer shards"), nil

@@ -170,27 +170,27 @@ func (c PutRequest) check() error {
 		return invalid("Request.Patient", "want an ID, and only for an erasure")
 	}
 	if (len(r.Studies) > 0 || r.Patient.ID != "") != (r.Kind == EraseStudies || r.Kind == ReleaseHolds) || len(r.Studies) > MaxErasedStudies {
-		return invalid("Request.Studies", "want 1 to 4096 to erase or release")
+		return invalid("Request.Studies", "name 1 to 4096 studies to erase or release")
 	}
 	for i, uid := range r.Studies {
 		if err := checkUID("Request.Studies", uid); err != nil {
 			return err
 		}
 		if i > 0 && uid <= r.Studies[i-1] {
-			return invalid("Request.Studies", "want them in order, each once")
+			return invalid("Request.Studies", "list them in ascending order, without duplicates")
 		}
 	}
 	if (r.Approver.Name != "") != (r.Kind == AdmitApprover || r.Kind == DismissApprover) || len(r.Approver.Name) > maxApproverBytes {
 		return invalid("Request.Approver", "want a name of up to 64 bytes")
 	}
 	if (r.Approver.Key != Approver{}.Key) != (r.Kind == AdmitApprover) {
-		return invalid("Request.Approver", "want a key for a new one")
+		return invalid("Request.Approver", "a new approver needs a key")
 	}
 	if l := r.Limits; l != (Limits{}) && r.Kind != SetLimits || l.Delay < 0 || l.Delay > maxDelay || l.PerDay < 0 || l.PerDay > maxPerDay {
 		return invalid("Request.Limits", "want a delay of up to a year and up to a million studies a day")
 	}
 	if (len(r.Rules) > 0) != (r.Kind == SetRetention) || len(r.Rules) > MaxRules {
-		return invalid("Request.Rules", "want 1 to 64 to set")
+		return invalid("Request.Rules", "give 1 to 64 rules")
 	}
 	for i := range r.Rules {
 		rule := &r.Rules[i]
@@ -198,7 +198,7 @@ func (c PutRequest) check() error {
 			return err
 		}
 		if rule.Name == "" || rule.Years < 0 || rule.Years > maxYears || rule.UntilAge < 0 || rule.UntilAge > maxYears {
-			return invalid("Request.Rules", "want names, and up to 200 years")
+			return invalid("Request.Rules", "each rule needs a name, and at most 200 years")
 		}
 	}
 	return checkText("Request.Why", r.Why)

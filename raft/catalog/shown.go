@@ -382,7 +382,7 @@ func (r *Reader) Patient(ctx context.Context, key PatientKey) (studies int, attr
 			return err
 		}
 		if row == nil || key.ID == "" {
-			return fmt.Errorf("patient: %w", ErrNotFound)
+			return fmt.Errorf("%w: there is no such patient", ErrNotFound)
 		}
 		sets, err := v.descriptions(row)
 		if err != nil {

@@ -14,7 +14,7 @@ func (r *Reader) StudyAsStored(ctx context.Context, uid string) (study *Study, m
 			return err
 		}
 		if row == nil {
-			return fmt.Errorf("study: %w", ErrNotFound)
+			return fmt.Errorf("%w: there is no such study", ErrNotFound)
 		}
 		study = row.study()
 		target := appendStudyTarget(nil, uid)

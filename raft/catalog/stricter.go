@@ -122,7 +122,7 @@ func (s *state) alone() (Result, error) {
 	if err != nil || len(approvers) < 2 {
 		return Result{}, err
 	}
-	return refuse(CodeUnsigned, "the ring has approvers, two of whom have to approve it"), nil
+	return refuse(CodeUnsigned, "two approvers must approve this change"), nil
 }
 
 // releaseHolds ends the holds on the studies of a request that were there when it was made. Who approved it did not mean any later one.

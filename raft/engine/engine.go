@@ -83,13 +83,13 @@ func open(dir string, o *pebble.Options) (db *pebble.DB, begin func() *Guard, er
 	if o.DisableTableStats { // else there is no log to be written into tables, and it is the statistics that fail, for which Close waits
 		o.AddEventListener(pebble.EventListener{BackgroundError: w.fail})
 	}
-	err = errors.New("the opening of the database gave up; its log says why")
+	err = errors.New("the database could not be opened; see the node's log")
 	done := make(chan struct{})
 	go func() { // ends with the opening; after w.failed it may stay, and waits for ever
 		defer close(done)
 		defer func() {
 			if p := recover(); p != nil {
-				err = fmt.Errorf("the opening of the database gave up: %v", p)
+				err = fmt.Errorf("the database could not be opened: %v", p)
 			}
 		}()
 		db, err = pebble.Open(dir, o)

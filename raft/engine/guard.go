@@ -6,7 +6,7 @@ import (
 )
 
 // ErrAborted means that Pebble did not return from a write, because the disk failed.
-var ErrAborted = errors.New("the database gave up")
+var ErrAborted = errors.New("the database failed")
 
 // A Guard turns the ways in which Pebble aborts a write into errors. Pebble calls its logger's
 // Fatalf, which ends the goroutine, or it panics, or it gets stuck as rotation.go explains.

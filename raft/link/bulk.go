@@ -41,11 +41,11 @@ func ParseBulk(text string) (Bulk, error) {
 	case "tcp":
 		return BulkTCP, nil
 	}
-	return 0, fmt.Errorf("%.40q is none of auto, quic and tcp", text)
+	return 0, fmt.Errorf("%.40q is not one of auto, quic and tcp", text)
 }
 
 var (
-	errNoLines   = errors.New("this node has no TCP")
+	errNoLines   = errors.New("this node's link does not use TCP")
 	errManyLines = fmt.Errorf("%d TCP connections to the node are in use", linesPeerMax)
 )
 
@@ -369,7 +369,7 @@ func readWelcome(r io.Reader) (hello, error) {
 	}
 	op, n, err := parseLineHead([lineHead]byte(b[:]))
 	if err != nil || op != lineBye {
-		return hello{}, fmt.Errorf("%w: not a welcome", ErrMalformed)
+		return hello{}, fmt.Errorf("%w: invalid answer to the handshake", ErrMalformed)
 	}
 	said := make([]byte, n)
 	if _, err := io.ReadFull(r, said); err != nil {

@@ -409,7 +409,7 @@ func (l *Link) admit(c *conn) error {
 		return refused
 	}
 	p.contact()
-	c.expiry = time.AfterFunc(c.ends.Sub(l.cfg.Now()), func() { c.end(RefusalExpired, "a certificate ran out") })
+	c.expiry = time.AfterFunc(c.ends.Sub(l.cfg.Now()), func() { c.end(RefusalExpired, "a certificate expired") })
 	if c.line != nil {
 		p.lines = append(p.lines, c)
 		l.mu.Unlock()

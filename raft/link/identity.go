@@ -234,7 +234,7 @@ func checkFingerprint(chain []*x509.Certificate, fingerprint [32]byte) error {
 		_, err = id.verify(chain, time.Time{}) // the zero time means now
 		return err
 	}
-	return fmt.Errorf("%w: the answering node's ring has not the fingerprint in the token: wrong address or wrong token", ErrIdentity)
+	return fmt.Errorf("%w: the node at this address belongs to another ring than the token: check the address and the token", ErrIdentity)
 }
 
 // handshakeKey finds the token of an unfinished handshake in its connection's context.

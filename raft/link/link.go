@@ -308,7 +308,7 @@ func Open(cfg Config) (*Link, error) {
 		go l.acceptLines() // the same
 	}
 	if left := l.CertificateExpiry().Sub(cfg.Now()); left < 30*24*time.Hour {
-		l.log.Warn("node certificate runs out soon", "left", left.Round(time.Hour))
+		l.log.Warn("node certificate expires soon", "left", left.Round(time.Hour))
 	}
 	return l, nil
 }

@@ -339,7 +339,7 @@ type engineLog struct{ d *DB }
 func (l engineLog) Infof(string, ...any) {}
 
 func (l engineLog) Errorf(format string, args ...any) {
-	l.d.log.Warn("local database complained", "text", fmt.Sprintf(format, args...))
+	l.d.log.Warn("local database reported an error", "text", fmt.Sprintf(format, args...))
 }
 
 // Fatalf must not return.

@@ -22,7 +22,7 @@ type pebbleLogger struct {
 func (p pebbleLogger) Infof(format string, args ...any) {}
 
 func (p pebbleLogger) Errorf(format string, args ...any) {
-	p.log.Warn("raft log database complained", "text", fmt.Sprintf(format, args...))
+	p.log.Warn("raft log database reported an error", "text", fmt.Sprintf(format, args...))
 }
 
 func (p pebbleLogger) Fatalf(format string, args ...any) {

@@ -123,7 +123,7 @@ func contained(f func() error) error {
 	}()
 	err, answered := <-result
 	if !answered {
-		return fmt.Errorf("%w: the database gave up", ErrDisk)
+		return fmt.Errorf("%w: the database failed", ErrDisk)
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (r *Ring) changeMembers(ctx context.Context, q message) error {
 	}
 	node := place.NodeID(q.payload)
 	if !r.IsLeader() {
-		return fmt.Errorf("%w: this node does not lead", errTryAgain)
+		return fmt.Errorf("%w: this node is not the leader", errTryAgain)
 	}
 	switch q.verb {
 	case verbAddNonvoter:

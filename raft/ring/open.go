@@ -24,11 +24,11 @@ func Open(cfg Config, fsm FSM) (*Ring, error) {
 	r := newRing(cfg.withStandards(), fsm)
 	errs := make(chan error, 1)
 	go func() { // ends with start; what meets damage inside the library ends this goroutine instead of the process
-		err := fmt.Errorf("%w: starting was given up", ErrDamaged)
+		err := fmt.Errorf("%w: the start was aborted", ErrDamaged)
 		defer func() {
 			if p := recover(); p != nil {
-				r.log.Error("library gave up", "stack", string(debug.Stack()))
-				err = fmt.Errorf("%w: the library gave up while starting", ErrDamaged)
+				r.log.Error("Raft library failed", "stack", string(debug.Stack()))
+				err = fmt.Errorf("%w: the Raft library failed while starting", ErrDamaged)
 			}
 			errs <- err
 		}()
@@ -427,7 +427,7 @@ func (r *Ring) Transfer(ctx context.Context) error {
 // successor asks every other voter how far it is and returns the furthest.
 func (r *Ring) successor(ctx context.Context) (raft.ServerID, error) {
 	if !r.IsLeader() {
-		return "", errors.New("this node does not lead")
+		return "", errors.New("this node is not the leader")
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()

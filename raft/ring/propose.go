@@ -14,7 +14,7 @@ import (
 
 var (
 	// errTryAgain: nothing was proposed; another leader, or a later attempt, may do it.
-	errTryAgain = errors.New("not now")
+	errTryAgain = errors.New("temporarily unavailable")
 	// errUncertain: it was proposed, but how it ended is not known.
 	errUncertain = errors.New("outcome not seen")
 )

@@ -24,7 +24,7 @@ func (r *Ring) readIndex(ctx context.Context) (uint64, error) {
 	o := r.opening
 	r.mu.Unlock()
 	if o == nil {
-		return 0, fmt.Errorf("%w: this node does not lead", errTryAgain)
+		return 0, fmt.Errorf("%w: this node is not the leader", errTryAgain)
 	}
 	select {
 	case <-o.ready:

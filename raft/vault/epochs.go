@@ -174,7 +174,7 @@ func (v *Vault) change(f func(*keyring) error) error {
 		return err
 	}
 	if len(keys.epochs) > epochsMax {
-		return fmt.Errorf("more than %d key epochs: some node has not destroyed old ones for long", epochsMax)
+		return fmt.Errorf("more than %d key epochs: a node has not destroyed its old keys; start or remove the nodes that are down", epochsMax)
 	}
 	if err := v.write(v.cfg.Root, keys); err != nil {
 		return err

@@ -139,11 +139,11 @@ func getStudy(ctx context.Context, n *devNode, uid string, samples []Sample) (to
 			s, ok := want[sub.SOPInstance]
 			switch {
 			case !ok:
-				differ = errors.New("an instance came that was not sent, or came twice")
+				differ = errors.New("an instance was returned twice, or was never sent")
 			case sub.Syntax != s.Syntax:
 				differ = fmt.Errorf("%s came in transfer syntax %s, not %s", term.Quote(s.Path), sub.Syntax, s.Syntax)
 			case [sha256.Size]byte(hash.Sum(nil)) != s.Digest:
-				differ = fmt.Errorf("%s came with other bytes than were sent (%d)", term.Quote(s.Path), size)
+				differ = fmt.Errorf("%s was returned with different bytes (%d)", term.Quote(s.Path), size)
 			}
 			delete(want, sub.SOPInstance)
 			return dimse.StoreResponse{Status: dimse.StatusSuccess}

@@ -406,7 +406,7 @@ func (r *devRing) awaitVoters(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: nodes are missing or votes are not where they belong after %s", config.ErrRing, devReadyTimeout)
+			return fmt.Errorf("%w: some nodes have not joined or have no vote after %s; see the nodes' logs", config.ErrRing, devReadyTimeout)
 		case <-time.After(devPoll):
 		}
 	}

@@ -227,7 +227,7 @@ func (k *Keeper) fetch(ctx context.Context, id place.NodeID, o offer) error {
 		}
 		last := from
 		if from = k.shelf.size(o.Log); from <= last {
-			return errors.New("the node sent other entries than it was asked for")
+			return errors.New("the node sent entries that were not requested")
 		}
 	}
 	if k.shelf.differs(o.Log, o.tree) {

@@ -75,7 +75,7 @@ func New(cfg Config) *Keeper {
 		peers: map[place.NodeID]*peer{}, lost: map[string]int64{},
 	}
 	if err := k.start(); err != nil {
-		cfg.Log.Error("audit log not begun; the node keeps trying", "err", err)
+		cfg.Log.Error("audit log could not be started; retrying", "err", err)
 	}
 	cfg.Mesh.HandleCall(link.KindAudit, k.answer)
 	return k
@@ -124,7 +124,7 @@ func (k *Keeper) abandon(log string) {
 		return
 	}
 	if err := errors.Join(k.begin(), k.sign(log)); err != nil {
-		k.cfg.Log.Error("new audit log not begun", "err", err)
+		k.cfg.Log.Error("new audit log could not be started", "err", err)
 	}
 }
 

@@ -273,5 +273,5 @@ func (a *applier) postpone(j *job) {
 		r.faults++
 	}
 	a.retries[j.work.Key] = r
-	a.cfg.Log.Warn("HL7 message not applied, will be tried again", "message", j.work.Key, "attempts", r.attempts, "kind", status.Kind(j.err))
+	a.cfg.Log.Warn("HL7 message not applied; retrying", "message", j.work.Key, "attempts", r.attempts, "kind", status.Kind(j.err))
 }

@@ -56,7 +56,7 @@ func (in *Inbox) receive(ctx context.Context, a arrival) (ack []byte, deferred *
 		in.logRefused(ctx, it, a.raw)
 		err = cmp.Or(err, status.ErrMalformed)
 	case err != nil:
-		in.cfg.Log.Warn("HL7 message not taken; the sender should repeat it", "sender", r.Sender, "err", err)
+		in.cfg.Log.Warn("HL7 message not stored; the sender should repeat it", "sender", r.Sender, "err", err)
 		it.fault = notStored(err)
 	}
 	if it.fault != nil {

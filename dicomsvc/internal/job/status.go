@@ -46,7 +46,7 @@ func (r *Runner) Report(ctx context.Context, name string, err error) {
 	}
 	if now.Sub(s.logged).Abs() >= logEvery {
 		s.logged = now
-		r.cfg.Log.Warn("job failed, and will be tried again", "job", name, "failures", s.Failures, "err", err)
+		r.cfg.Log.Warn("job failed; retrying", "job", name, "failures", s.Failures, "err", err)
 	}
 	r.statuses[name] = s
 }

@@ -57,7 +57,7 @@ type Attempt struct {
 }
 
 // errOvertaken means that an entry was cancelled or removed, or that another node took it over.
-var errOvertaken = errors.New("the entry is no longer this node's to send")
+var errOvertaken = errors.New("another node has taken over this entry")
 
 // Run delivers the senders' entries in the lanes that this node owns. name is the name of its job.
 // Run returns when ctx has ended and all attempts have stopped.

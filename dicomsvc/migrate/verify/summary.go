@@ -81,7 +81,7 @@ func (s *Service) Check(signed Signed) (summary Summary, err error) {
 		err = json.Unmarshal(said.Body, &summary)
 	}
 	if err != nil {
-		return Summary{}, malformed{fmt.Errorf("this is no signed summary of a migration report: %v", err)}
+		return Summary{}, malformed{fmt.Errorf("this is not a signed summary of a migration report: %v", err)}
 	}
 	if _, err := s.cfg.Signer.Check(summaryLabel, said, summary.At); err != nil {
 		return Summary{}, malformed{fmt.Errorf("no node of this ring signed the summary: %v", err)}

@@ -167,13 +167,13 @@ func readMatches(body io.Reader, each func(match *dicom.Dataset, size int) bool)
 		return nil
 	}
 	if first != json.Delim('[') {
-		return fmt.Errorf("%w: it is no JSON array: check the base URL", ErrAnswer)
+		return fmt.Errorf("%w: it is not a JSON array: check the base URL", ErrAnswer)
 	}
 	for decoder.More() {
 		limited.N = matchBytesMax
 		var raw json.RawMessage
 		if decoder.Decode(&raw) != nil {
-			return fmt.Errorf("%w: a match is broken off, is no JSON, or is longer than %d MiB", ErrAnswer, matchBytesMax>>20)
+			return fmt.Errorf("%w: a match is truncated, is not JSON, or is longer than %d MiB", ErrAnswer, matchBytesMax>>20)
 		}
 		match, err := dicom.ParseJSON(raw, dicom.Limits{})
 		if err != nil {
@@ -184,7 +184,7 @@ func readMatches(body io.Reader, each func(match *dicom.Dataset, size int) bool)
 		}
 	}
 	if end, _ := decoder.Token(); end != json.Delim(']') {
-		return fmt.Errorf("%w: the list of matches is broken off", ErrAnswer)
+		return fmt.Errorf("%w: the list of matches is truncated", ErrAnswer)
 	}
 	return nil
 }

@@ -90,11 +90,11 @@ func readInstances(contentType string, body io.Reader, each func(instance, trans
 			return unreadable
 		}
 		if err != nil {
-			return fmt.Errorf("%w: it is broken off or is no valid multipart message", ErrAnswer)
+			return fmt.Errorf("%w: it is truncated or is not a valid multipart message", ErrAnswer)
 		}
 		meta, syntax, data, err := dicom.ReadPart10(unbroken{part})
 		if err != nil {
-			unreadable = fmt.Errorf("%w: a part is no DICOM file, or is broken off", ErrAnswer)
+			unreadable = fmt.Errorf("%w: a part is truncated or is not a DICOM file", ErrAnswer)
 			continue
 		}
 		if err := each(meta.String(dicom.MediaStorageSOPInstanceUID), syntax, data); err != nil {
@@ -118,7 +118,7 @@ type unbroken struct{ part io.Reader }
 func (u unbroken) Read(b []byte) (int, error) {
 	n, err := u.part.Read(b)
 	if err != io.EOF && (errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)) {
-		err = fmt.Errorf("%w: an instance is broken off", ErrAnswer)
+		err = fmt.Errorf("%w: an instance is truncated", ErrAnswer)
 	}
 	return n, err
 }

@@ -95,7 +95,7 @@ func (c *Client) post(ctx context.Context, header http.Header, body io.Reader, f
 func refusalsIn(text []byte, files []File) (refused []Refusal, err error) {
 	var receipt *dicom.Dataset
 	if fault := dicom.SplitJSON(text, func(object []byte) { receipt, err = dicom.ParseJSON(object, dicom.Limits{}) }); fault != nil || err != nil || receipt == nil {
-		return nil, fmt.Errorf("%w: the receipt of the store is no DICOM JSON", ErrAnswer)
+		return nil, fmt.Errorf("%w: the receipt of the store is not DICOM JSON", ErrAnswer)
 	}
 	stored, reasons := map[string]bool{}, map[string]uint16{}
 	for _, item := range dicom.ItemsOf(receipt, dicom.ReferencedSOPSequence) {

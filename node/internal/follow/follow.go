@@ -191,7 +191,7 @@ func (f *Follower) bringMessages(ctx context.Context, epoch uint64, former *cata
 			return err
 		}
 		if late := results[0].Err(); late != nil { // the ring has ended or forgotten the step
-			f.m.Env().Log.Warn("message came too late", "kind", backlog.MessagePerformed, "err", late)
+			f.m.Env().Log.Warn("journalled message arrived too late to be applied", "kind", backlog.MessagePerformed, "err", late)
 		} else {
 			f.messages.Add(1)
 		}

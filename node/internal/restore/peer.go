@@ -85,7 +85,7 @@ func (s *Service) ask(ctx context.Context, node place.NodeID, q question) (a ans
 func (s *Service) handle(ctx context.Context, _ place.NodeID, req member.Request) ([]byte, error) {
 	var q question
 	if err := json.Unmarshal(req.Restore, &q); err != nil {
-		return nil, member.Refuse(member.CodeRefused, "the request is not one that this release understands")
+		return nil, member.Refuse(member.CodeRefused, "this release does not understand the request")
 	}
 	a, err := s.answer(ctx, q)
 	if err != nil {
