@@ -24,13 +24,13 @@ type tokenCmd struct {
 const joinValidity = time.Hour
 
 type tokenCreateCmd struct {
-	Site   []string       `help:"Site that the new node must join. With --http, limit the token to studies that arrived at these sites. Default: any site." placeholder:"SITE"`
+	Site   []string       `help:"Site that the new node must join. With --http, limit the token to studies that arrived at these sites. Default: any site." placeholder:"SITE" limit:""`
 	Valid  *time.Duration `help:"How long the token is valid, such as 24h. Default: 1h for a join token; an HTTP token is valid until it is revoked."`
 	HTTP   bool           `name:"http" help:"Create a bearer token for HTTP and DICOMweb. Requires --name and --role."`
 	Name   string         `help:"Name of the person or system that uses the HTTP token. Audit records show this name."`
 	Role   []string       `help:"Roles of the HTTP token, separated by commas: read (search and retrieve), store, clinician, curator, operator, auditor, admin (everything)." values:"read,store,clinician,curator,operator,auditor,admin"`
-	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
-	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
+	Issuer []string       `help:"Limit the HTTP token to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none" limit:""`
+	View   []string       `help:"Let the HTTP token find and retrieve only matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none" limit:""`
 
 	FollowLinks bool `help:"Let a search of the HTTP token for one patient also find the studies of linked identities."`
 }

@@ -173,6 +173,10 @@ func (m *typedMapper) warnRepeated(flag string) {
 }
 
 func (m *typedMapper) decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	// A flag with the tag limit narrows access. A script's unset variable must not lift that limit.
+	if ctx.Value.Tag.Has("limit") && strings.Trim(fmt.Sprint(ctx.Scan.Peek().Value), ",") == "" {
+		return errors.New("the value is empty; give one, or leave out the flag to set no limit")
+	}
 	if err := m.inner.Decode(ctx, target); err != nil || isPath(ctx.Value) {
 		return err
 	}

@@ -25,9 +25,9 @@ type userCmd struct {
 // grantFlags are the roles of a user. The limits apply to each of the roles.
 type grantFlags struct {
 	Role   []string `help:"Roles, separated by commas: clinician, curator, operator, auditor, admin." values:"clinician,curator,operator,auditor,admin"`
-	Site   []string `help:"Limit the roles to studies that arrived at these sites. Default: all sites." placeholder:"SITE"`
-	Issuer []string `help:"Limit the roles to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none"`
-	View   []string `help:"Limit the roles to matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none"`
+	Site   []string `help:"Limit the roles to studies that arrived at these sites. Default: all sites." placeholder:"SITE" limit:""`
+	Issuer []string `help:"Limit the roles to patients with this Issuer of Patient ID. Repeat the flag for several. Default: all patients." placeholder:"ISSUER" sep:"none" limit:""`
+	View   []string `help:"Limit the roles to matching studies, such as InstitutionName=CLINIC*. If repeated, all conditions must match. Default: all studies." placeholder:"KEYWORD=VALUE" sep:"none" limit:""`
 }
 
 func (f grantFlags) grants(warnings io.Writer) (grants []role.Grant, _ error) {
