@@ -211,7 +211,7 @@ func TestB27DICOMOverTLS(t *testing.T) {
 		{"expired", "CT1", modern, with(s.hospital.Issue(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })), "has expired"},
 		{"self-signed", "CT1", modern, with(authtest.SelfSigned(t)), "neither pinned nor signed"},
 		{"another CA", "CT1", modern, with(authtest.NewCA(t, "other").IssueRSA("ct1")), "neither pinned nor signed"},
-		{"no TLS", "CT1", modern, nil, "is not TLS"},
+		{"no TLS", "CT1", modern, nil, "did not use TLS"},
 	} {
 		if err := s.call(tt.title, tt.port, tt.cfg); err == nil {
 			t.Errorf("%s: let in", tt.name)

@@ -63,7 +63,7 @@ func TestOneNodeManagesTheDisksOfAnother(t *testing.T) {
 	})
 
 	// The other node's errors keep their status and their text.
-	if text := ask("POST", "b1/disks/add", `{"path": "relative"}`, http.StatusBadRequest, nil); !strings.Contains(text, "whole path") {
+	if text := ask("POST", "b1/disks/add", `{"path": "relative"}`, http.StatusBadRequest, nil); !strings.Contains(text, "absolute path") {
 		t.Errorf("a relative path: %s", text)
 	}
 	ask("POST", "b1/disks/retire", `{"disk": "/no/such/disk"}`, http.StatusNotFound, nil)

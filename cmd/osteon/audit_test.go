@@ -10,7 +10,7 @@ func TestAuditListRefusesBadFlags(t *testing.T) {
 	for want, args := range map[string][]string{
 		"--user is empty":        {"--user", ""},
 		"--patient is empty":     {"--patient", ""},
-		"is no time":             {"--since", "soon"},
+		"is not a time":          {"--since", "soon"},
 		"either --csv or --json": {"--csv", "--json"},
 	} {
 		var out bytes.Buffer

@@ -187,7 +187,7 @@ func TestExitCodesWithoutRing(t *testing.T) {
 		{[]string{"join", "@" + missing, "--name", "b1", "--dir", empty}, exitUsage, "no such file"},
 		{[]string{"study", "show"}, exitUsage, "<uid>"},
 		{[]string{"dev", "--sites", "0"}, exitUsage, "want 1 to 26 sites"},
-		{[]string{"bench", "peers", "--loads", "reads,small"}, exitUsage, "name one of these too"},
+		{[]string{"bench", "peers", "--loads", "reads,small"}, exitUsage, "needs stored objects"},
 		{[]string{"status"}, exitUsage, "--dir or OSTEON_DIR"},
 		{[]string{"status", "--dir", empty}, exitRing, "no node answers"},
 		{[]string{"study", "show", "1.2", "--dir", empty}, exitRing, "is osteon serve running there?"},
@@ -196,8 +196,8 @@ func TestExitCodesWithoutRing(t *testing.T) {
 		{[]string{"serve", "--dir", missing}, exitUsage, "run osteon init or osteon join first, or mount the volume that holds it"},
 		{[]string{"serve", "--dir", empty, "--http", "0.0.0.0:8104"}, exitUsage, "is not loopback: set http.tls_cert"},
 		{[]string{"init", "--dir", empty, "--site", "a b"}, exitUsage, "want letters"},
-		{[]string{"init", "--dir", empty, "--survive", "everything"}, exitUsage, "is none of node, site, site+node, two-sites"},
-		{[]string{"init", "--dir", empty, "--link", "0.0.0.0:7400"}, exitUsage, "no address that other nodes can reach"},
+		{[]string{"init", "--dir", empty, "--survive", "everything"}, exitUsage, "is not one of node, site, site+node, two-sites"},
+		{[]string{"init", "--dir", empty, "--link", "0.0.0.0:7400"}, exitUsage, "not an address that other nodes can reach"},
 		{[]string{"config", "check", "--config", missing}, exitUsage, "no such file"},
 		{[]string{"config", "check", "--config", good}, exitOK, ""},
 		{[]string{"version"}, exitOK, ""},
@@ -536,13 +536,13 @@ func TestCommandsOnOneNode(t *testing.T) {
 		code int
 		says string
 	}{
-		{[]string{"study", "show", "1.2.3"}, exitNotFound, "not found"},
-		{[]string{"study", "verify", "1.2.3"}, exitNotFound, "not found"},
-		{[]string{"study", "seal", "1.2.3"}, exitNotFound, "not found"},
-		{[]string{"export", "1.2.3", "--out", filepath.Join(dir, "none")}, exitNotFound, "not found"},
+		{[]string{"study", "show", "1.2.3"}, exitNotFound, "no such study"},
+		{[]string{"study", "verify", "1.2.3"}, exitNotFound, "no such study"},
+		{[]string{"study", "seal", "1.2.3"}, exitNotFound, "no such study"},
+		{[]string{"export", "1.2.3", "--out", filepath.Join(dir, "none")}, exitNotFound, "no such study"},
 		{[]string{"study", "list", "--limit", "0"}, exitUsage, "want 1 to"},
 		{[]string{"token", "create", "--site", "a b"}, exitUsage, "want letters"},
-		{[]string{"token", "create", "--valid=-1h"}, exitUsage, "want up to"},
+		{[]string{"token", "create", "--valid=-1h"}, exitUsage, "the limit is"},
 		{[]string{"export", one.study, "--out", out}, exitFailed, "nothing exported"},
 	} {
 		if got := at(c.args...); got.code != c.code || !strings.Contains(got.err, c.says) {
@@ -556,7 +556,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 	if err := os.Remove(filepath.Join(out, "00000001.dcm")); err != nil {
 		t.Fatal(err)
 	}
-	if got := at("export", one.study, "--out", out); got.code != exitPartly || !strings.Contains(got.err, "done in part") {
+	if got := at("export", one.study, "--out", out); got.code != exitPartly || !strings.Contains(got.err, "files written to") {
 		t.Errorf("export over a file: exit code %d: %s", got.code, got.err)
 	}
 	checkSamples(t, r, a, at)

@@ -38,7 +38,7 @@ func TestStudiesAreDelivered(t *testing.T) {
 		must(t, &owed, "ae", "owed", "--dir", r.nodes[1].Dir)
 		return len(owed) == 1 && owed[0].State == "failing"
 	})
-	if o := owed[0]; o.AE != plain.title || o.Study != in.study || !strings.Contains(o.Why, "takes no Storage Commitment requests") {
+	if o := owed[0]; o.AE != plain.title || o.Study != in.study || !strings.Contains(o.Why, "refuses Storage Commitment requests") {
 		t.Errorf("owed: %+v", o)
 	}
 	got, err := plain.take()

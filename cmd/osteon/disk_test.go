@@ -23,7 +23,7 @@ func TestDisksByCommand(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(memory) })
 	r := startRing(t, 1, 1, "--seal-quiet", "1s")
 	a1 := r.nodes[0]
-	if got := osteon(t, "disk", "add", t.TempDir(), "--dir", a1.Dir); got.code != exitUsage || !strings.Contains(got.err, "is the disk mounted?") {
+	if got := osteon(t, "disk", "add", t.TempDir(), "--dir", a1.Dir); got.code != exitUsage || !strings.Contains(got.err, "check that the disk is mounted") {
 		t.Errorf("a directory of the machine's own disk: exit code %d, %s", got.code, got.err)
 	}
 	var added disks.AddedDisk

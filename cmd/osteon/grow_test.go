@@ -478,13 +478,13 @@ func TestTokensAreRefused(t *testing.T) {
 		{"bad name", join(b, word, "--site", "b/c"), exitUsage, "want letters"},
 		{"expired", join(b, newToken(t, &a.testNode, "--valid", "1ns"), "--site", "b"), exitFailed, "it has expired"},
 		{"secret changed", join(b, reforge(t, word, func(t *config.Token) { t.Secret[0] ^= 1 })), exitFailed, "this ring did not issue it"},
-		{"fingerprint changed", join(b, reforge(t, word, func(t *config.Token) { t.CA[0] ^= 1 })), exitFailed, "fingerprint"},
-		{"another ring", join(b, reforge(t, word, func(t *config.Token) { t.Ring[0] ^= 1 })), exitFailed, "the token is of another ring"},
+		{"fingerprint changed", join(b, reforge(t, word, func(t *config.Token) { t.CA[0] ^= 1 })), exitFailed, "another ring than the token"},
+		{"another ring", join(b, reforge(t, word, func(t *config.Token) { t.Ring[0] ^= 1 })), exitFailed, "the token belongs to another ring"},
 		{"nobody there", join(b, reforge(t, word, elsewhere)), exitRing, "no node of the ring let this one join"},
-		{"word cut short", join(b, word[:len(word)-4]), exitUsage, "is not whole"},
-		{"another word", join(b, "hello"), exitUsage, "copy the whole word"},
+		{"word cut short", join(b, word[:len(word)-4]), exitUsage, "is incomplete"},
+		{"another word", join(b, "hello"), exitUsage, "copy the whole token"},
 		{"used directory", join(a, word), exitUsage, "a node is here already"},
-		{"validity too long", osteon(t, "token", "create", "--dir", a.Dir, "--valid", "10000h"), exitUsage, "want up to"},
+		{"validity too long", osteon(t, "token", "create", "--dir", a.Dir, "--valid", "10000h"), exitUsage, "the limit is"},
 	} {
 		if c.got.code != c.code || !strings.Contains(c.got.err, c.says) {
 			t.Errorf("%s: exit code %d, %q; want %d and %q", c.name, c.got.code, c.got.err, c.code, c.says)

@@ -80,7 +80,7 @@ func behindProxy(t *testing.T, r *testRing, a, b *served) {
 	}
 	for _, s := range []*served{a, b} {
 		shown := osteon(t, "ae", "log", "--dir", s.Dir).out
-		for _, text := range []string{"BALANCER -> OSTEON  from 127.0.0.1", "a header of the PROXY protocol", "DICOMweb  from 127.0.0.3"} {
+		for _, text := range []string{"BALANCER -> OSTEON  from 127.0.0.1", "a PROXY protocol header", "DICOMweb  from 127.0.0.3"} {
 			if !strings.Contains(shown, text) {
 				t.Errorf("ae log of %s does not say %q:\n%s", s.ID, text, shown)
 			}

@@ -46,7 +46,7 @@ func TestCommandsReachANodeByURL(t *testing.T) {
 
 	expect("status", exitOK, "clinic")
 	expect("study list --name doe", exitOK, "2.25.1000004")
-	expect("study show 2.25.9", exitNotFound, "not found")
+	expect("study show 2.25.9", exitNotFound, "no such study")
 	expect("study hold 2.25.1000001 --reason lawsuit", exitOK, "2.25.1000001")
 	expect("export --all --out "+filepath.Join(home, "out"), exitOK, "5")
 	expect("status --dir "+c.dir, exitUsage, "give only one")

@@ -24,6 +24,7 @@ import (
 
 	"osteon/cmd/osteon/credential"
 	"osteon/cmd/osteon/term"
+	"osteon/dicomsvc/status"
 	"osteon/node/admin"
 	"osteon/node/config"
 	"osteon/node/member"
@@ -196,11 +197,12 @@ func run(args []string, stdout, stderr io.Writer) (code int) {
 // report prints an error once and chooses the exit code.
 func report(g *Globals, err error) int {
 	code := exitCode(err)
+	text := status.Message(err, term.ErrUsage, term.ErrPartly, config.ErrUsage, config.ErrNotFound)
 	if g.JSON {
-		json.NewEncoder(g.stderr).Encode(map[string]any{"error": err.Error(), "exit": code})
+		json.NewEncoder(g.stderr).Encode(map[string]any{"error": text, "exit": code})
 		return code
 	}
-	fmt.Fprintln(escapingWriter{g.stderr}, "osteon:", err)
+	fmt.Fprintln(escapingWriter{g.stderr}, "osteon:", text)
 	return code
 }
 

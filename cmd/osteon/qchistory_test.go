@@ -54,7 +54,7 @@ func TestBulkUndoUndoesExactlyThePreview(t *testing.T) {
 	before := c.decisions()
 	stale := c.confirmedUndo("--since "+between, 3)
 	for flags, want := range map[string]string{
-		"": "give the number", "1 --dry-run": "cannot be combined", "--since 1h": "would undo 4", "--since soon": "is no time",
+		"": "give the number", "1 --dry-run": "cannot be combined", "--since 1h": "would undo 4", "--since soon": "is not a time",
 		"--since 1h --confirm yes": "not valid", "--since 1h --until 2h --dry-run": "period is empty",
 	} {
 		c.failsWith(exitUsage, "qc undo --why x "+flags, want)

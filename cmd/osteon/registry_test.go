@@ -85,7 +85,7 @@ func TestAERegistryOfTheRing(t *testing.T) {
 		{[]string{"VIEWER", "--from", "127.0.0.1", "--allow", "query,retrieve", "--issuer", "HOSPITAL A"}, exitOK, ""},
 		{[]string{"DEST", "--address", gone, "--address", peer.address, "--allow", "commitment"}, exitOK, ""},
 		{[]string{"CT1", "--from", "any"}, exitUsage, "registered already"},
-		{[]string{"CT2"}, exitUsage, "from where may CT2 call?"},
+		{[]string{"CT2"}, exitUsage, "CT2 needs the addresses"},
 		{[]string{"CT2", "--from", "nowhere", "--allow", "print"}, exitUsage, "services:"},
 		{[]string{"SEVENTEEN LETTERS", "--from", "any"}, exitUsage, "1 to 16 characters"},
 	} {
@@ -175,7 +175,7 @@ func checkHTTPTokens(t *testing.T, r *testRing, a, b *served) {
 		says string
 	}{
 		{[]string{"--http", "--name", "viewer"}, "--role"}, {[]string{"--role", "read"}, "add --http"},
-		{[]string{"--http", "--name", "viewer", "--role", "write"}, "no role"}, {[]string{"--http", "--name", "config-0", "--role", "read"}, "config-"},
+		{[]string{"--http", "--name", "viewer", "--role", "write"}, "not a role"}, {[]string{"--http", "--name", "config-0", "--role", "read"}, "config-"},
 	} {
 		if got := create(a, c.args...); got.code != exitUsage || !strings.Contains(got.err, c.says) {
 			t.Errorf("token create %v: exit code %d: %s", c.args, got.code, got.err)

@@ -140,7 +140,7 @@ func TestTypedValuesReachTheRing(t *testing.T) {
 
 	// The node cleans values too, for callers other than the command line.
 	if _, err := client.Correct(ctx, admin.CorrectionRequest{Kind: "study move", Study: " 2.25.1000005", To: "P2 ", New: true, Why: "t",
-		Values: map[string]string{"PatientName": "Other^Otto"}}); err == nil || !strings.Contains(err.Error(), "there already") {
+		Values: map[string]string{"PatientName": "Other^Otto"}}); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("a second patient P2: %v", err)
 	}
 	if p, err := client.Patient(ctx, "\u00a0P2 "); err != nil || len(p.Studies) != 1 {

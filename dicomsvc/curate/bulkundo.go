@@ -187,7 +187,7 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 			commands, numbers = append(commands, catalog.UndoCorrection{ID: r.ID, Why: why}), append(numbers, r.Number)
 		case refusesOne(err):
 			c.Outcome = "undo, refused in part"
-			result.Failed = append(result.Failed, UndoFailure{r.Number, err.Error()})
+			result.Failed = append(result.Failed, UndoFailure{r.Number, status.Message(err)})
 		default:
 			return err
 		}
@@ -203,7 +203,7 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 	for i, outcome := range outcomes {
 		if refusal := outcome.Err(); refusal != nil {
 			c.Outcome = "undo, refused in part"
-			result.Failed = append(result.Failed, UndoFailure{numbers[i], refusal.Error()})
+			result.Failed = append(result.Failed, UndoFailure{numbers[i], status.Message(refusal)})
 		} else {
 			result.Undone++
 		}

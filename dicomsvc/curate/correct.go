@@ -190,10 +190,10 @@ func (s *Service) describePatient(ctx context.Context, d *Decision, from []byte)
 		return fmt.Errorf("%w: a patient needs an ID", status.ErrMalformed)
 	}
 	if want := transform.WrongValue(dicom.LO, d.To.ID); want != "" || strings.Contains(d.To.ID, `\`) {
-		return fmt.Errorf("%w: PatientID: want %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+		return fmt.Errorf("%w: PatientID: enter %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
 	}
 	if want := transform.WrongValue(dicom.LO, d.To.Issuer); want != "" || strings.Contains(d.To.Issuer, `\`) {
-		return fmt.Errorf("%w: IssuerOfPatientID: want %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
+		return fmt.Errorf("%w: IssuerOfPatientID: enter %s", status.ErrMalformed, cmp.Or(want, "one value, without a backslash"))
 	}
 	if len(d.PatientAttributes) > 0 {
 		return nil

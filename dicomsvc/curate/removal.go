@@ -270,9 +270,10 @@ func removalError(err error) error {
 	case errors.Is(err, catalog.ErrNotFound):
 		return fmt.Errorf("%w: there is no such study, or nothing in it that this change applies to", status.ErrNotFound)
 	case errors.Is(err, catalog.ErrHeld):
-		return fmt.Errorf("%w: the study is on hold; release it first (osteon study release)", status.ErrConflict)
+		return fmt.Errorf("%w: %w: the study is on hold; release it first (osteon study release)", status.ErrConflict, catalog.ErrHeld)
 	case errors.Is(err, catalog.ErrShown):
-		return fmt.Errorf("%w: the study has instances that are not rejected; reject it first (osteon study reject, or POST .../reject/113039^DCM), or add --force", status.ErrConflict)
+		return fmt.Errorf("%w: %w: the study is not rejected; reject it first (osteon study reject, or "+
+			"POST .../reject/113039^DCM), or add --force", status.ErrConflict, catalog.ErrShown)
 	case errors.Is(err, catalog.ErrFrozen):
 		return fmt.Errorf("%w: %w; two approvers must end the freeze first (osteon erase unfreeze)", status.ErrConflict, err)
 	case errors.Is(err, catalog.ErrLimited):

@@ -54,7 +54,7 @@ func cleanValue(tag dicom.Tag, value string, now time.Time) (string, error) {
 		return value, nil
 	}
 	if strings.Contains(value, `\`) && !slices.Contains(multiValued, tag.Keyword()) {
-		return "", errors.New("want one value: DICOM reads a backslash as the start of a second value, so use / instead")
+		return "", errors.New("enter one value: DICOM reads a backslash as the start of a second value, so use / instead")
 	}
 	switch vr {
 	case dicom.DA:
@@ -66,7 +66,7 @@ func cleanValue(tag dicom.Tag, value string, now time.Time) (string, error) {
 	case dicom.DS:
 		number, err := parse.Decimal(value)
 		if err != nil || number < 0 || strings.Trim(value, "0123456789.,+-eE") != "" {
-			return "", errors.New("want a number such as 72.5: not negative, with a decimal point, without a unit")
+			return "", errors.New("enter a number such as 72.5: not negative, with a decimal point, without a unit")
 		}
 		value = strings.Replace(value, ",", ".", 1)
 	case dicom.CS, dicom.AS:
@@ -74,9 +74,9 @@ func cleanValue(tag dicom.Tag, value string, now time.Time) (string, error) {
 	}
 	switch {
 	case tag == dicom.PatientSex && !slices.Contains([]string{"M", "F", "O"}, value):
-		return "", errors.New("want M (male), F (female), O (other), or nothing if it is unknown")
+		return "", errors.New("enter M (male), F (female), O (other), or nothing if it is unknown")
 	case tag == dicom.Modality && parse.CheckModality(value) != nil && len(parse.MeantModalities(value)) > 0:
-		return "", errors.New("want one DICOM modality code, such as CT, MR or MG")
+		return "", errors.New("enter one DICOM modality code, such as CT, MR or MG")
 	}
 	return value, nil
 }
@@ -85,7 +85,7 @@ func cleanDate(value string, now time.Time) (string, error) {
 	date, err := parse.Date(value)
 	switch {
 	case err != nil:
-		return "", errors.New("want a date as YYYYMMDD or YYYY-MM-DD; with the year last, day and month can be ambiguous")
+		return "", errors.New("enter a date as YYYYMMDD or YYYY-MM-DD; with the year last, day and month can be ambiguous")
 	case date.After(now.AddDate(0, 0, 1)): // another time zone may be a day ahead
 		return "", errors.New("the date is in the future: check the year")
 	case date.Year() < earliestYear:
@@ -126,7 +126,7 @@ func setValues(set *dicom.Dataset, level catalog.Level, values map[string]string
 		}
 		for _, value := range list {
 			if want := transform.WrongValue(dicom.VROf(tag), value); want != "" {
-				return fmt.Errorf("%w: %s: want %s", status.ErrMalformed, keyword, want)
+				return fmt.Errorf("%w: %s: enter %s", status.ErrMalformed, keyword, want)
 			}
 		}
 		set.SetStrings(tag, list...)

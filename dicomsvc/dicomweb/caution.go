@@ -25,7 +25,13 @@ func warnOfPatient(s *Server, h http.Header, r *request, study string) {
 	caution, err := s.archive.Caution(r.Context(), r.who, actionOf(r.Request, r.target), study, r.series)
 	if err != nil && r.Context().Err() == nil {
 		s.log.Warn("check of a study's patient failed", "route", r.route(), "err", err)
-		r.warn(h, uncheckedWarning)
+		r.warnAs(h, codeUnchecked, uncheckedWarning)
+	}
+	if caution.Doubted {
+		h.Add(warningCodeField, codeDoubted)
+	}
+	if caution.Mixed {
+		h.Add(warningCodeField, codeMixed)
 	}
 	for _, text := range caution.Texts() {
 		r.warn(h, text)

@@ -23,7 +23,7 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 		return newProblem(http.StatusNotAcceptable, "a count is available only as JSON", "ask for "+mediaJSON)
 	}
 	q.match(s.cfg.Names)
-	s.warnStale(q)
+	q.stale = s.stale()
 	var stats dicomsvc.QueryStats
 	if !q.impossible {
 		search := q.query
@@ -36,6 +36,7 @@ func (s *Server) count(w http.ResponseWriter, r *request) *problem {
 	}
 	q.warnIgnored(stats.Described)
 	body := fmt.Sprintf("{\"count\":%d}\n", stats.Matched)
+	r.warnAs(w.Header(), codeStale, q.stale)
 	for _, text := range q.warnings {
 		w.Header().Add("Warning", "299 "+r.root+` "`+text+`"`)
 	}

@@ -72,7 +72,7 @@ func TestFrameNegotiation(t *testing.T) {
 			t.Errorf("%s: status %d, want %d: %s", name, r.StatusCode, tt.status, clip(r.body[:min(len(r.body), 300)]))
 			continue
 		}
-		if decodes := (pixel.Codecs{}).Decodes(tt.stored); tt.status == 406 && decodes == bytes.Contains(r.body, []byte("not decoded here")) {
+		if decodes := (pixel.Codecs{}).Decodes(tt.stored); tt.status == 406 && decodes == bytes.Contains(r.body, []byte("cannot decode")) {
 			t.Errorf("%s: %s", name, r.body)
 		}
 		if tt.status != 200 {

@@ -17,7 +17,7 @@ import (
 // metadata answers with the data sets of a study, series or instance without their bulk values
 // (PS3.18 §10.4.1.1.2). Every bulk value gets a BulkDataURI that this server resolves.
 func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
-	r.warn(w.Header(), s.stale())
+	r.warnAs(w.Header(), codeStale, s.stale())
 	docs, bad := s.describe(r)
 	if bad != nil {
 		return bad
@@ -32,7 +32,7 @@ func (s *Server) metadata(w http.ResponseWriter, r *request) *problem {
 	code := http.StatusOK
 	if shortfall.Happened() {
 		code = http.StatusPartialContent // PS3.18 §10.4.3.1
-		r.warn(h, incompleteWarning)
+		r.warnAs(h, codeIncomplete, incompleteWarning)
 		h.Set("Cache-Control", "no-store")
 	} else if notModified(w, r, etag) {
 		return nil

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"osteon/dicomsvc/status"
 )
 
 // problem is a refusal: what is wrong, and what to do about it. It is sent as RFC 9457 JSON, or as plain
@@ -16,6 +18,7 @@ type problem struct {
 	remedy string
 	header http.Header // further fields, or nil
 	cause  error       // what the log is told and the client is not, or nil
+	kind   error       // the error that decides the code in the field cause, or nil
 	flaw   error       // what is wrong with the stored pixel data themselves, or nil
 }
 
@@ -56,7 +59,8 @@ func (p *problem) write(w http.ResponseWriter, r *http.Request, where string) {
 			Detail string `json:"detail"`
 			Where  string `json:"where"`
 			Remedy string `json:"remedy"`
-		}{"about:blank", http.StatusText(p.status), p.status, p.what, where, p.remedy})
+			Cause  string `json:"cause"`
+		}{"about:blank", http.StatusText(p.status), p.status, p.what, where, p.remedy, status.Cause(p.kind, p.status)})
 		body = append(body, '\n')
 	}
 	h.Set("Content-Length", strconv.Itoa(len(body)))

@@ -29,6 +29,7 @@ type searchQuery struct {
 	unknown, unnamed []string
 	// warnings are the texts of the Warning fields to answer with.
 	warnings []string
+	stale    string // the warning that the results may be old, or ""
 }
 
 // levelOf is the query level of a search resource.
@@ -173,13 +174,6 @@ func (s *Server) stale() string {
 		return "This node has had no contact with the rest of the archive for " + strconv.Itoa(seconds) + " seconds or more. Results may lack recent changes at other nodes."
 	}
 	return ""
-}
-
-// warnStale notes that the results may be old.
-func (s *Server) warnStale(q *searchQuery) {
-	if text := s.stale(); text != "" {
-		q.warnings = append(q.warnings, text)
-	}
 }
 
 // warnIgnored names the keys with a value that restricted nothing. described tells that headers were read.

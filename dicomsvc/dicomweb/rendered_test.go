@@ -270,7 +270,7 @@ func TestRenderedStudyAndSeries(t *testing.T) {
 	s.get(t, study+"?viewport=4,4", "If-None-Match", tag).want(t, 206)
 	long := picture{1, 1, partsMax + 1, "MONOCHROME2", "", ramp} // too long, which a warning says
 	long.put(t, s, 4)
-	if warning := check(206, study, "*/*", "image/jpeg").Header.Get("Warning"); !strings.Contains(warning, `"1 instances are too large`) {
+	if warning := check(206, study, "*/*", "image/jpeg").Header.Get("Warning"); !strings.Contains(warning, `"1 instances were left out`) {
 		t.Errorf("Warning %q", warning)
 	}
 	alone := newService(t, nil)

@@ -124,7 +124,7 @@ func (p *plan) notAcceptable() *problem {
 // retrieve answers WADO-RS for studies, series and instances (PS3.18 §10.4): PS3.10 files, each streamed
 // out of the archive with its digest checked.
 func (s *Server) retrieve(w http.ResponseWriter, r *request) *problem {
-	r.warn(w.Header(), s.stale())
+	r.warnAs(w.Header(), codeStale, s.stale())
 	if r.Method == http.MethodGet && !r.wantsZIP() && viewerOf(r.Context()) == nil && s.archive.Awaits(r.Context(), r.who, r.selection()) {
 		return sendArriving(s, w, r)
 	}

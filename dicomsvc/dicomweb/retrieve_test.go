@@ -110,7 +110,7 @@ func TestRetrieveNegotiation(t *testing.T) {
 			continue
 		}
 		if tt.status != 200 {
-			if text := string(r.body); !strings.Contains(text, "transfer-syntax=*") || strings.Contains(text, "not decoded") {
+			if text := string(r.body); !strings.Contains(text, "transfer-syntax=*") || strings.Contains(text, "cannot decode") {
 				t.Errorf("%s: the refusal does not say what to do, or more than is known: %s", name, r.body)
 			}
 			continue

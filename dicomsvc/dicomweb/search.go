@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strings"
 
 	"osteon/dicomsvc"
 	"osteon/dicomsvc/access"
@@ -107,7 +106,7 @@ func (s *Server) search(w http.ResponseWriter, r *request) *problem {
 		return bad
 	}
 	q.match(s.cfg.Names)
-	s.warnStale(q)
+	q.stale = s.stale()
 	docs, bad := s.describe(r)
 	if bad != nil {
 		return bad
@@ -147,7 +146,6 @@ func searchFailure(err error) *problem {
 	p := failure(err)
 	if errors.Is(err, status.ErrMalformed) || errors.Is(err, status.ErrLimit) {
 		p.status = http.StatusBadRequest
-		p.what = strings.Replace(p.what, status.ErrMalformed.Error(), "the query cannot be understood", 1)
 	}
 	return p
 }
@@ -180,11 +178,12 @@ func (a *answer) header(more bool) {
 	if more {
 		warnings = append(warnings, "There are additional results that can be requested.")
 	}
-	if a.shortfall.Happened() {
-		warnings = append(warnings, incompleteWarning)
-	}
+	a.request.warnAs(h, codeStale, a.query.stale)
 	for _, text := range warnings {
 		a.request.warn(h, text)
+	}
+	if a.shortfall.Happened() {
+		a.request.warnAs(h, codeIncomplete, incompleteWarning)
 	}
 }
 

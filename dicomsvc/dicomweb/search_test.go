@@ -262,16 +262,16 @@ func TestSearchWarnings(t *testing.T) {
 		t.Errorf("Warning %q where the client set the limit", got)
 	}
 	for _, path := range []string{"/studies", "/studies/count"} {
-		if got := s.get(t, path+"?SoftwareVersions=x&InstitutionName=x&00091001=x&SeriesNumber=").want(t, 200).Header.Get("Warning"); got != "299 "+s.root+` "Not matched at this level, and ignored: SoftwareVersions, 00091001."` {
+		if got := s.get(t, path+"?SoftwareVersions=x&InstitutionName=x&00091001=x&SeriesNumber=").want(t, 200).Header.Get("Warning"); got != "299 "+s.root+` "These keys cannot be matched at this level and were ignored: SoftwareVersions, 00091001."` {
 			t.Errorf("%s: Warning %q", path, got)
 		}
 	}
 	for path, want := range map[string]string{
-		"/studies?_=CANARY&orderby=CANARY":                             "Parameters that are not known here were ignored: _, orderby.",
-		"/studies?a%22%5C%C3%A9%0D%0Ab=1":                              "Parameters that are not known here were ignored: a???b.",
-		"/studies?" + strings.Repeat("x=1&", 10):                       "Parameters that are not known here were ignored: x, x, x, x, x, x, x, x and 2 more.",
-		"/studies?includefield=Nonsense,StudyDate.PatientID,StudyDate": "No attributes, and ignored in includefield: Nonsense, StudyDate.PatientID.",
-		"/instances?KVP=1":                                             "Not matched at this level, and ignored: KVP.",
+		"/studies?_=CANARY&orderby=CANARY":                             "Unknown parameters were ignored: _, orderby.",
+		"/studies?a%22%5C%C3%A9%0D%0Ab=1":                              "Unknown parameters were ignored: a???b.",
+		"/studies?" + strings.Repeat("x=1&", 10):                       "Unknown parameters were ignored: x, x, x, x, x, x, x, x and 2 more.",
+		"/studies?includefield=Nonsense,StudyDate.PatientID,StudyDate": "Unknown attributes in includefield were ignored: Nonsense, StudyDate.PatientID.",
+		"/instances?KVP=1":                                             "These keys cannot be matched at this level and were ignored: KVP.",
 		"/instances?KVP=&SeriesNumber=1&PatientID=CANARY":              "",
 		"/studies?StudyDate=2020*&ModalitiesInStudy=CT":                "",
 	} {

@@ -364,7 +364,8 @@ func failure(err error) *problem {
 		return newProblem(http.StatusNotAcceptable, err.Error(), "ask for transfer-syntax=* to get what is stored")
 	}
 	code := status.HTTP(err)
-	p := newProblem(code, err.Error(), remedyFor(code))
+	p := newProblem(code, status.Message(err), remedyFor(code))
+	p.kind = err
 	switch code {
 	case http.StatusServiceUnavailable, http.StatusInsufficientStorage:
 		p.with("Retry-After", strconv.Itoa(retryAfterSeconds))

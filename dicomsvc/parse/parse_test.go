@@ -59,7 +59,7 @@ var kinds = map[string]struct {
 			"1y": "2025-03-31T10:00:00Z", "1 month ago": "2026-02-28T11:00:00Z", "2h": "2026-03-31T08:00:00Z",
 		},
 		map[string]string{
-			"7": "no time", "1M": "no time", "-1d": "no time", "25:00": "no time", "01/02/2026 8:00": "ambiguous",
+			"7": "not a time", "1M": "not a time", "-1d": "not a time", "25:00": "not a time", "01/02/2026 8:00": "ambiguous",
 			"2026-10-25 02:30": "clocks changed", "2026-03-29 02:30": "clocks changed",
 		}},
 	"UID": {UID,

@@ -18,7 +18,7 @@ type Caution struct {
 	Mixed bool
 }
 
-// Texts returns the warnings for the caller. They name nobody. The console recognizes their words.
+// Texts returns the warnings for the caller. They name nobody.
 func (c Caution) Texts() (texts []string) {
 	if c.Doubted {
 		texts = append(texts, "The patient of this study is in question: it contradicts the patient of its ID or its order. Ask a curator.")

@@ -68,7 +68,7 @@ func TestMistakesAreRefused(t *testing.T) {
 			`description == "CT*"`:               "no wildcard",
 			`patient_sex == "female"`:            `write "F"`,
 			`"Chest" in body_parts`:              `write "CHEST"`,
-			`"CTImageStorage" in sop_classes`:    "no SOP Class UID",
+			`"CTImageStorage" in sop_classes`:    "not a SOP Class UID",
 			`patient_id == "1^^^A"`:              "no issuer",
 			`"CT1 " in senders`:                  "spaces",
 			`date >= "01/06/2024"`:               "ambiguous",

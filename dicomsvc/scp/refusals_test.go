@@ -132,13 +132,13 @@ func TestRefusals(t *testing.T) {
 		{name: "another application context", do: func(s *service) answered {
 			_, err := s.spoilt(func(b []byte) { copy(b[bytes.Index(b, []byte(dul.ApplicationContext)):], "9.9.840") })
 			return rejectedWith(err)
-		}, what: "association", code: "1/1/2", why: "none that this node can take"},
+		}, what: "association", code: "1/1/2", why: "request is not valid"},
 		{name: "draining", change: func(c *Config) { c.Archive.Backlog().Drain() }, do: calling(nil),
-			what: "association", code: "2/3/1", why: "shutting down"},
+			what: "association", code: "2/3/1", why: "stopping"},
 		{name: "too many of one title", change: func(c *Config) { c.PerAEMax = 1 }, do: func(s *service) answered {
 			s.client([]string{ctStorage, explicit})
 			return calling(nil)(s)
-		}, what: "association", code: "2/3/2", why: "this calling title"},
+		}, what: "association", code: "2/3/2", why: "this calling AE title"},
 		{name: "too many of one address", change: func(c *Config) { c.PerHostMax = 1 }, do: func(s *service) answered {
 			s.client([]string{ctStorage, explicit})
 			return calling(func(r *dul.RequestorConfig) { r.CallingAE = "SECOND" })(s)
@@ -146,7 +146,7 @@ func TestRefusals(t *testing.T) {
 		{name: "too many in all", change: func(c *Config) { c.AssociationsMax = 1 }, do: func(s *service) answered {
 			s.client([]string{ctStorage, explicit})
 			return calling(func(r *dul.RequestorConfig) { r.CallingAE = "SECOND" })(s)
-		}, what: "association", code: "2/3/2", why: "places"},
+		}, what: "association", code: "2/3/2", why: "unregistered callers"},
 		{name: "no class is offered", do: calling(nil, "1.2.840.10008.5.1.1.9", explicit), what: "presentation contexts", code: "3", why: "SOP classes", mute: true},
 		{name: "no syntax is taken", do: calling(nil, dimse.VerificationClass, "1.2.840.10008.1.2.4.50"), what: "presentation contexts", code: "4", why: "transfer syntaxes", mute: true},
 
@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 			return statusOf(r.Status, r.ErrorComment, nil)
 		}, what: "C-MOVE", code: "A702", why: "destination GONE failed: connect"},
 		{name: "destination that does not take the class", do: sending(&destination{takes: func(class, _ string) bool { return class != ctStorage }}),
-			what: "C-MOVE", code: "A702", why: "the receiver takes no objects of SOP class " + ctStorage},
+			what: "C-MOVE", code: "A702", why: "the receiver does not accept objects of SOP class " + ctStorage},
 		{name: "destination that is full", do: sending(&destination{store: func(int, *dimse.StoreRequest, []byte) dimse.StoreResponse {
 			return dimse.StoreResponse{Status: dimse.StatusOutOfResources}
 		}}), what: "C-MOVE", code: "A702", why: "the receiver answered A700, refused: out of resources"},

@@ -59,9 +59,9 @@ func TestS3(t *testing.T) {
 func TestOpenRefuses(t *testing.T) {
 	good := credentialsFile(t)
 	for name, cfg := range map[string]Config{
-		"want s3://":  {To: "s3://", Credentials: good},
-		"want a URL":  {To: "s3://copies", Endpoint: "s3.example:9000", Credentials: good},
-		"want a file": {To: "s3://copies"},
+		"want s3://":                   {To: "s3://", Credentials: good},
+		"want a URL":                   {To: "s3://copies", Endpoint: "s3.example:9000", Credentials: good},
+		"credentials file is required": {To: "s3://copies"},
 	} {
 		if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%+v: got %v, want %q", cfg, err, name)

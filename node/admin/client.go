@@ -130,7 +130,7 @@ func (a conn) send(ctx context.Context, method, path string, payload io.Reader) 
 		}
 		return nil, fmt.Errorf("the node answered %s", response.Status)
 	}
-	again := func(err error) error {
+	again := func(err error) error { // an older node begins its text with the kind
 		return fmt.Errorf("%w: %s", err, strings.TrimPrefix(failure.Error, err.Error()+": "))
 	}
 	switch failure.Code {

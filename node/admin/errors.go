@@ -30,6 +30,8 @@ type Problem struct {
 	Detail string `json:"detail"`
 	// Code is the kind of failure, for programs.
 	Code string `json:"code"`
+	// Cause is a more specific code, such as needs-approval. DICOMweb uses the same values.
+	Cause string `json:"cause,omitempty"`
 }
 
 const problemMediaType = "application/problem+json"
@@ -90,15 +92,8 @@ const apiPrefix = "/api"
 
 func underAPI(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, apiPrefix+"/") }
 
-// errorText returns the message for the caller. Services report a wrong request as
-// status.ErrMalformed, whose text speaks of a DICOM object. That text stays only if an element of
-// an object is at fault.
-func errorText(err error) string {
-	if element, _ := status.Fault(err); element != "" {
-		return err.Error()
-	}
-	return strings.ReplaceAll(err.Error(), status.ErrMalformed.Error()+": ", "")
-}
+// errorText returns the message for the caller, who learns the kind of the error from its code.
+func errorText(err error) string { return status.Message(err, config.ErrUsage, config.ErrNotFound) }
 
 func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	httpStatus := statusOf(err)
@@ -118,7 +113,10 @@ func writeAdminError(w http.ResponseWriter, r *http.Request, err error) {
 	mediaType, body := "application/json", any(adminError{Code: code, Error: errorText(err)})
 	if underAPI(r) {
 		mediaType = problemMediaType
-		body = Problem{Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus, Detail: errorText(err), Code: code}
+		body = Problem{
+			Type: "about:blank", Title: http.StatusText(httpStatus), Status: httpStatus,
+			Detail: errorText(err), Code: code, Cause: status.Cause(err, httpStatus),
+		}
 	}
 	w.Header().Set("Content-Type", mediaType)
 	w.WriteHeader(httpStatus)

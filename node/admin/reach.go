@@ -117,5 +117,5 @@ func (w uidHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 // A hiddenError is an error whose text shows no UID.
 type hiddenError struct{ error }
 
-func (e hiddenError) Error() string { return hideUIDs(e.error.Error()) }
+func (e hiddenError) Error() string { return hideUIDs(errorText(e.error)) }
 func (e hiddenError) Unwrap() error { return e.error }

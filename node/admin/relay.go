@@ -107,7 +107,7 @@ func (h *relayAPI) resultOf(ctx context.Context, e errand) (r errandResult) {
 		r.Answer, err = json.Marshal(answer)
 	}
 	if err != nil {
-		return errandResult{Status: statusOf(err), Error: err.Error()}
+		return errandResult{Status: statusOf(err), Error: errorText(err)}
 	}
 	return r
 }

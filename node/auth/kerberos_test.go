@@ -49,7 +49,7 @@ func TestUserOfKerberosIsWhoTheKDCNames(t *testing.T) {
 	if user, _, err := node(start.Add(-time.Minute)).verify(token, netip.Addr{}); user != "jane@GUESTS.TEST" || err != nil {
 		t.Errorf("the user is %q, %v; want jane@GUESTS.TEST", user, err)
 	}
-	if user, _, err := node(start.Add(time.Minute)).verify(token, netip.Addr{}); user != "" || err == nil || !strings.Contains(err.Error(), "before this node started") {
+	if user, _, err := node(start.Add(time.Minute)).verify(token, netip.Addr{}); user != "" || err == nil || !strings.Contains(err.Error(), "predates this node's start") {
 		t.Errorf("after a restart: %q, %v", user, err)
 	}
 }

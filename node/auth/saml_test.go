@@ -45,14 +45,14 @@ func TestUserOfSAML(t *testing.T) {
 		{"as it is", ours, good, signed, "jane", ""},
 		{"expired", ours, good.Add(24 * time.Hour), signed, "", "expired"},
 		{"no longer confirmed", ours, good.Add(45 * time.Minute), signed, "", "SubjectConfirmation"},
-		{"from tomorrow", ours, good.Add(-24 * time.Hour), signed, "", "not good yet"},
+		{"from tomorrow", ours, good.Add(-24 * time.Hour), signed, "", "not valid yet"},
 		{"for somebody else", change(func(c *config.UserIdentityConfig) { c.SAMLAudience = "mail" }), good, signed, "", "Audience"},
 		{"of another issuer", change(func(c *config.UserIdentityConfig) { c.SAMLIssuer = "https://other" }), good, signed, "", "another issuer"},
 		{"signed by another", change(func(c *config.UserIdentityConfig) { c.SAMLCerts = "testdata/saml-other.pem" }), good, signed, "", "signature"},
 		{"another subject", ours, good, replaced(">jane<", ">root<"), "", "signature"},
 		{"a comment in the subject", ours, good, replaced(">jane<", ">ja<!-- -->ne<"), "", "comments"},
 		{"no signature", ours, good, []byte(`<Assertion xmlns="urn:oasis:names:tc:SAML:2.0:assertion" ID="a"/>`), "", "not signed"},
-		{"no XML", ours, good, []byte("assertion"), "", "no XML"},
+		{"no XML", ours, good, []byte("assertion"), "", "not XML"},
 	} {
 		a, err := newAssertions(tt.cfg, func() time.Time { return tt.at }, slog.New(slog.DiscardHandler))
 		if err != nil {

@@ -37,7 +37,7 @@ func TestB27F60WhatProvesAnAE(t *testing.T) {
 		{"named by address", catalog.TLSIdentity{CAs: []string{"hospital"}, Names: []string{"127.0.0.1"}}, hospital.Issue(plain).Leaf, ""},
 		{"pinned, self-signed", catalog.TLSIdentity{Pins: pin(lone)}, lone.Leaf, ""},
 		{"pinned besides a CA", catalog.TLSIdentity{Pins: pin(lone), CAs: []string{"hospital"}, Names: []string{"x"}}, lone.Leaf, ""},
-		{"none", catalog.TLSIdentity{CAs: []string{"hospital"}}, nil, "shows no certificate"},
+		{"none", catalog.TLSIdentity{CAs: []string{"hospital"}}, nil, "presented no certificate"},
 		{"self-signed", catalog.TLSIdentity{CAs: []string{"hospital"}}, lone.Leaf, "neither pinned nor signed"},
 		{"another CA", catalog.TLSIdentity{CAs: []string{"hospital"}}, other.Issue(plain).Leaf, "neither pinned nor signed"},
 		{"a CA that was removed", catalog.TLSIdentity{CAs: []string{"gone"}}, ct.Leaf, "neither pinned nor signed"},

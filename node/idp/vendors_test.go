@@ -51,9 +51,9 @@ func TestEntraID(t *testing.T) {
 	}
 	otherTenant := strings.ReplaceAll(entraV1, "5", "6")
 	for advice, changes := range map[string]claims{
-		"check the tenant": {"iss": otherTenant, "ver": "1.0"},
-		"no access token":  {"iss": entraV1, "scope": nil, "roles": "radiology"},
-		"--audience":       {"iss": entraV1, "aud": "api://payroll"},
+		"check the tenant":    {"iss": otherTenant, "ver": "1.0"},
+		"not an access token": {"iss": entraV1, "scope": nil, "roles": "radiology"},
+		"--audience":          {"iss": entraV1, "aud": "api://payroll"},
 		"overage": {"iss": v2, "groups": nil, "_claim_names": claims{"groups": "src1"},
 			"_claim_sources": claims{"src1": claims{}}},
 		"--groups-claim roles": {"iss": v2, "groups": nil, "roles": "radiology"},
@@ -68,7 +68,7 @@ func TestADFS(t *testing.T) {
 	s.expect(t, "access token", s.token(t, claims{
 		"iss": adfsAccess, "sub": nil, "scope": nil, "preferred_username": nil, "upn": "alice",
 	}), nil)
-	s.explains(t, s.token(t, claims{"iss": issuer, "nonce": "n"}), "no access token")
+	s.explains(t, s.token(t, claims{"iss": issuer, "nonce": "n"}), "not an access token")
 
 	f := flow{s.registry, testMAC}
 	page, err := f.begin(t.Context(), Start{Provider: "sso", Origin: "https://pacs.example.org", Challenge: Challenge("s")})

@@ -450,7 +450,7 @@ func (c damageCase) run(t *testing.T, w damageWorld) (outcome string) {
 			s.awaitVotes(3)
 			if s.ring.Logged(saysAnew) {
 				outcome = "new incarnation"
-			} else if s.ring.Logged("made anew") || s.ring.Logged("begun anew") {
+			} else if s.ring.Logged("; rebuilding it") || s.ring.Logged("creating a new one") {
 				outcome = "part made anew"
 			}
 		}

@@ -109,7 +109,7 @@ func TestF60CertificatesEndUnderTraffic(t *testing.T) {
 				}
 			}
 		}
-		if !ring.Logged("a certificate ran out") {
+		if !ring.Logged("a certificate expired") {
 			t.Error("no connection ended with a certificate")
 		}
 		if now := ring.Node("a1").Node().Ring().Term(); now != term {

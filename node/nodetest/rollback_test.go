@@ -100,7 +100,7 @@ func (s *stored) awaitVotes(n int) {
 
 const (
 	saysOlder = "the data directory was rolled back to an older copy"
-	saysAnew  = "this node returns as a new incarnation without a vote"
+	saysAnew  = "this node rejoins without a vote"
 )
 
 // F21: a directory that was brought back from a copy is found out, whenever the copy was taken, and starts over; what the others

@@ -136,7 +136,7 @@ func TestJoin(t *testing.T) {
 		want    error
 		text    string
 	}{
-		{"wrong fingerprint", addr, [32]byte{1}, "x", ErrIdentity, "fingerprint"},
+		{"wrong fingerprint", addr, [32]byte{1}, "x", ErrIdentity, "another ring than the token"},
 		{"fingerprint of the leaf", addr, Fingerprint(server.identity.Load().leaf()), "x", ErrIdentity, ""},
 		{"refused with words", addr, print, "spent", ErrJoinRefused, "used already"},
 		{"refused without words", addr, print, "secret", ErrJoinRefused, "new token"},

@@ -144,7 +144,7 @@ func classify(err error, done string) error {
 	case err == nil, errors.Is(err, catalog.ErrRaced), errors.Is(err, catalog.ErrMalformed), errors.Is(err, status.ErrDenied):
 		return err // tried a few times
 	case errors.Is(err, status.ErrConflict), errors.Is(err, status.ErrMalformed):
-		return hl7.Faultf(hl7.CodeDuplicateKey, "PID", "%s", strings.TrimSpace(done+" The archive refused the change: "+err.Error()))
+		return hl7.Faultf(hl7.CodeDuplicateKey, "PID", "%s", strings.TrimSpace(done+" The archive refused the change: "+status.Message(err)))
 	}
 	return fmt.Errorf("%w: %w", status.ErrUnavailable, err)
 }

@@ -156,6 +156,9 @@ func TestReadThrough(t *testing.T) {
 			r.Header.Set("Accept", "*/*")
 			web.ServeHTTP(w, r)
 			warned := strings.Contains(fmt.Sprint(w.Header()["Warning"]), "incomplete")
+			if coded := w.Header().Get("Osteon-Warning") == "incomplete"; coded != warned {
+				t.Errorf("the warning and its code disagree: %v", w.Header())
+			}
 			if n := strings.Count(w.Body.String(), c.text); w.Code != c.code || n != c.count || warned != c.incomplete {
 				t.Errorf("%+v: status %d, count %d, warned %v: %.200s", c, w.Code, n, warned, w.Body)
 			}

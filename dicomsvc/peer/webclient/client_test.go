@@ -80,10 +80,10 @@ func TestBadAnswersAreErrorsThatNameNoPatient(t *testing.T) {
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a redirect was followed") }))
 	defer other.Close()
 	for want, handle := range map[string]http.HandlerFunc{
-		"redirects":     func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, other.URL+"?DOE", http.StatusFound) },
-		"no JSON array": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>DOE") },
-		"broken off":    func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[{}") },
-		"403":           func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "DOE", http.StatusForbidden) },
+		"redirects":        func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, other.URL+"?DOE", http.StatusFound) },
+		"not a JSON array": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>DOE") },
+		"truncated":        func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[{}") },
+		"403":              func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "DOE", http.StatusForbidden) },
 	} {
 		_, err := remote.Studies(t.Context(), serve(t, handle), dicom.ItemWith(dicom.PatientName, "DOE"), func(*dicom.Dataset) error { return nil })
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "DOE") {

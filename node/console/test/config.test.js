@@ -103,7 +103,7 @@ test("an admin adds, tests, edits and removes an AE", async (t) => {
 
   await press(page, "Remove WS1");
   await confirm(page, "Remove WS1?", "Remove device", "scrapped");
-  await assert.rejects(json("ae", "show", "WS1"), /no AE of the title/);
+  await assert.rejects(json("ae", "show", "WS1"), /no AE is registered as/);
   await visit(page, "/audit?user=root");
   await page.getByRole("row", { name: /Remove an AE.*WS1.*Reason: scrapped/ }).waitFor();
 });

@@ -53,9 +53,9 @@
   }
 
   const cautions = [
-    ["is in question", "The patient of this study is in question. Ask a curator."],
-    ["name another patient", "Some images of this study name another patient. Ask a curator."],
-    ["could not check", "The archive could not check whose study this is. Reload the page."],
+    ["patient-in-question", "The patient of this study is in question. Ask a curator."],
+    ["mixed-patients", "Some images of this study name another patient. Ask a curator."],
+    ["patient-unchecked", "The archive could not check whose study this is. Reload the page."],
   ];
   let warnedOf = "";
 
@@ -71,9 +71,9 @@
     banner.textContent = "";
     const warnings = await Promise.all(studies.split(",").filter(Boolean).map((uid) =>
       fetch(`${dicomWeb}/studies/${encodeURIComponent(uid)}/series?limit=1`, { headers: { Accept: "application/dicom+json" } })
-        .then(({ status, headers }) => (status < 500 ? headers.get("Warning") : "could not check"), () => "could not check")));
+        .then(({ status, headers }) => (status < 500 ? headers.get("Osteon-Warning") : "patient-unchecked"), () => "patient-unchecked")));
     if (studies !== warnedOf) return;
-    banner.textContent = cautions.filter(([words]) => warnings.join().includes(words)).map(([, text]) => text).join(" ");
+    banner.textContent = cautions.filter(([code]) => warnings.join().includes(code)).map(([, text]) => text).join(" ");
   }
 
   /**

@@ -36,10 +36,12 @@ export class RequestError extends Error {
   /**
    * @param {number} status
    * @param {string} message
+   * @param {string} [code] the field cause of the node's answer; branch on it, never on the message
    */
-  constructor(status, message) {
+  constructor(status, message, code = "") {
     super(message);
     this.status = status;
+    this.code = code;
   }
 }
 
@@ -95,17 +97,19 @@ export async function send(method, path, body, options = {}) {
   }
   if (response.ok) return response;
   if (response.status === 401 || response.status === 410) dispatchEvent(new Event(sessionEnded));
-  throw new RequestError(response.status, await problemText(response));
+  throw await errorOf(response);
 }
 
 /**
  * @param {Response} response
- * @returns {Promise<string>}
+ * @returns {Promise<RequestError>}
  */
-async function problemText(response) {
+async function errorOf(response) {
   const problem = await response.json().catch(() => null);
-  if (!problem?.detail) return `The node, or a proxy in front of it, answered with status ${response.status}.`;
-  return [problem.detail, problem.remedy].filter(Boolean).join(": ");
+  const text = problem?.detail
+    ? [problem.detail, problem.remedy].filter(Boolean).join(": ")
+    : `The node, or a proxy in front of it, answered with status ${response.status}.`;
+  return new RequestError(response.status, text, problem?.cause);
 }
 
 /**

@@ -142,7 +142,7 @@ function confirmRules(title, verb, changes) {
  * @returns {boolean}
  */
 function needsApproval(error) {
-  return error instanceof RequestError && error.status === 409 && error.message.includes("not approved");
+  return error instanceof RequestError && error.code === "needs-approval";
 }
 
 /**

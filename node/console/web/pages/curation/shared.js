@@ -167,18 +167,15 @@ export function attributeValue(keyword, value) {
   return keyword === "PatientSex" ? sexOf(value) : value;
 }
 
-const errorKinds = new RegExp("^((the object cannot be understood|in conflict with what is stored|wrong request"
-  + "|decided otherwise already|not found|not in the catalog): )+");
-
 /**
- * Throws an error again, without the kinds of error with which the node starts its messages.
+ * Throws an error again, with the attribute's name in place of a leading DICOM keyword.
  * @param {unknown} error
  * @returns {never}
  */
 export function plainly(error) {
   if (!(error instanceof RequestError)) throw error;
-  throw new RequestError(error.status, error.message.replace(errorKinds, "")
-    .replace(/^([A-Z]\w+): (want )?/, (_, keyword, want) => `${attributeName(keyword)}: ${want ? "enter " : ""}`));
+  const text = error.message.replace(/^[A-Z]\w+(?=: )/, (keyword) => attributeName(keyword));
+  throw new RequestError(error.status, text, error.code);
 }
 
 /**

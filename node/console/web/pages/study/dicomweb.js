@@ -78,27 +78,28 @@ export function downloadURL(path, media) {
 /**
  * @param {string} path
  * @param {Options} options
- * @returns {Promise<{matches: Dataset[], stale: boolean, incomplete: boolean, warning: string}>} stale if the node is cut off from the ring
+ * @returns {Promise<{matches: Dataset[], stale: boolean, incomplete: boolean, warnings: string[]}>} stale if the node is cut off from the ring
  */
 async function search(path, options) {
   const response = await send("GET", path, null, { ...options, headers: dicomJSON });
-  const warning = response.headers.get("Warning") ?? "";
-  const stale = /has not heard/.test(warning);
-  const incomplete = /study is incomplete/.test(warning);
-  return { matches: response.status === 204 ? [] : await response.json(), stale, incomplete, warning };
+  const warnings = response.headers.get("Osteon-Warning")?.split(/, */) ?? [];
+  const stale = warnings.includes("stale");
+  const incomplete = warnings.includes("incomplete");
+  return { matches: response.status === 204 ? [] : await response.json(), stale, incomplete, warnings };
 }
 
 /**
  * @param {string} uid of a study
- * @param {{matches: Dataset[], warning: string}} series the answer to a search for its series
+ * @param {{matches: Dataset[], warnings: string[]}} series the answer to a search for its series
  * @param {Options} options
  * @returns {Promise<boolean[]>} for each series, whether an instance names another patient
  */
-function findStrays(uid, { matches, warning }, options) {
-  const mixed = /name another patient/;
+function findStrays(uid, { matches, warnings }, options) {
+  const mixed = "mixed-patients";
   return Promise.all(matches.map(async (match) => {
     const path = `${studyPath(uid)}/series/${encodeURIComponent(text(match, "0020000E"))}/instances`;
-    return mixed.test(warning) && mixed.test((await search(path, { ...options, query: { limit: 1 } })).warning);
+    return warnings.includes(mixed)
+      && (await search(path, { ...options, query: { limit: 1 } })).warnings.includes(mixed);
   }));
 }
 
@@ -114,7 +115,7 @@ export async function fetchStudy(uid, options) {
   ]);
   const strays = await findStrays(uid, series, options);
   return {
-    doubted: /is in question/.test(series.warning),
+    doubted: series.warnings.includes("patient-in-question"),
     study: studies.matches.find((match) => text(match, "0020000D") === uid),
     stale: studies.stale,
     incomplete: series.incomplete,

@@ -1,0 +1,26 @@
+package dicomweb
+
+import (
+	"bytes"
+	"testing"
+	"time"
+)
+
+func TestWarningsAndProblemsCarryCodes(t *testing.T) {
+	var behind time.Duration
+	s := newService(t, func(c *Config, _ *fakeArchive) { c.Behind = func() time.Duration { return behind } })
+	study := "/studies/" + s.load(t, fileCT1)[0].StudyInstanceUID
+	for want, lag := range map[string]time.Duration{"": 0, "stale": time.Minute} {
+		behind = lag
+		for _, path := range []string{"/studies", "/studies/count", study, study + "/metadata"} {
+			if got := s.get(t, path).want(t, 200).Header.Get("Osteon-Warning"); got != want {
+				t.Errorf("%s: code %q, want %q", path, got, want)
+			}
+		}
+	}
+	for path, want := range map[string]string{"/studies/1.2.3.4": "not-found", "/studies?limit=x": "invalid"} {
+		if body := s.get(t, path).body; !bytes.Contains(body, []byte(`"cause":"`+want+`"`)) {
+			t.Errorf("%s: got %s, want the cause %s", path, body, want)
+		}
+	}
+}
