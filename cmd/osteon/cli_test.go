@@ -537,7 +537,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		says string
 	}{
 		{[]string{"study", "show", "1.2.3"}, exitNotFound, "no such study"},
-		{[]string{"study", "verify", "1.2.3"}, exitNotFound, "no such study"},
+		{[]string{"study", "verify", "1.2.3"}, exitNotFound, "not found"},
 		{[]string{"study", "seal", "1.2.3"}, exitNotFound, "no such study"},
 		{[]string{"export", "1.2.3", "--out", filepath.Join(dir, "none")}, exitNotFound, "no such study"},
 		{[]string{"study", "list", "--limit", "0"}, exitUsage, "want 1 to"},

@@ -101,7 +101,7 @@ func (s *Service) Write(ctx context.Context, by catalog.Principal, r Request, w 
 		}
 	}
 	if !found {
-		return status.ErrNotFound
+		return fmt.Errorf("%w: there is no such study, or it has no visible instances", status.ErrNotFound)
 	}
 	return job.out.close(job.held)
 }
