@@ -246,7 +246,10 @@ func (c *setupCmd) enrol(ctx context.Context, g *Globals, m machine, cfg config.
 	g.setupProgress("Joining the ring at " + c.token.Addresses[0] + " ...")
 	req := member.JoinRequest{Token: c.token, NodeName: c.Name, Site: site, Witness: c.Witness}
 	return m.asUser(func() error {
-		_, err := member.Join(ctx, cfg, config.Env{}, req)
+		joined, err := member.Join(ctx, cfg, config.Env{}, req)
+		if joined.Warning != "" {
+			fmt.Fprintln(escapingWriter{g.stderr}, "Warning:", joined.Warning)
+		}
 		return err
 	})
 }
