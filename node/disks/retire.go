@@ -78,7 +78,7 @@ func (mg *Manager) Retire(ctx context.Context, by catalog.Principal, req DiskReq
 }
 
 // CalledLost is the reason of failure of a disk that an admin has given up.
-const CalledLost = "an admin declared it lost"
+const CalledLost = "an admin called it lost"
 
 // lose notes that an admin gave the disk up.
 func lose(e *member.DiskEntry) { e.Failed, e.Gone = CalledLost, false }
