@@ -396,7 +396,7 @@ func TestWithdrawnErasureNamesNoNumber(t *testing.T) {
 // Which nodes are old is said whatever their builds are called, also when one is left although the ring uses what is new.
 func TestUpgradeNamesOlderNodes(t *testing.T) {
 	u := member.Upgrade{Edition: 4, Newest: 5, Nodes: []member.Release{{Node: "a1", Release: "(devel)", Edition: 5}, {Node: "b1", Release: "(devel)", Edition: 4}}, Waits: []string{"b1"}}
-	for edition, want := range map[int]string{4: "next: upgrade and start b1;", 5: "node b1 runs an older release than the ring uses"} {
+	for edition, want := range map[int]string{4: "next: upgrade and start b1;", 5: "node b1 runs a release that is too old for the ring"} {
 		var out strings.Builder
 		u.Edition = edition
 		printUpgrade(&out, u)
@@ -581,7 +581,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 	if got := at("study", "verify", one.study); got.code != exitPartly || !strings.Contains(got.out, "1 of 2 instances good") {
 		t.Errorf("verify of a damaged study: exit code %d, %s%s", got.code, got.out, got.err)
 	}
-	if got := at("scrub", "now", "--wait"); got.code != exitPartly || !strings.Contains(got.err, "1 damaged shards are not mended yet") {
+	if got := at("scrub", "now", "--wait"); got.code != exitPartly || !strings.Contains(got.err, "1 damaged shards are not repaired yet") {
 		t.Errorf("scrub of a damaged disk without others: exit code %d, %s%s", got.code, got.out, got.err)
 	}
 	if got := at("doctor"); !strings.Contains(got.out, "1 of them not repaired") {

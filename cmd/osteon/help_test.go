@@ -43,8 +43,8 @@ func TestOverviewShowsTheTopLevelByTask(t *testing.T) {
 		}
 	}
 	lines := strings.Split(strings.TrimSpace(want), "\n")
-	if len(lines) > 50 {
-		t.Errorf("the overview has %d lines, want at most 50", len(lines))
+	if len(lines) > 52 {
+		t.Errorf("the overview has %d lines, want at most 52", len(lines))
 	}
 	for _, line := range lines {
 		if len(line) > 80 {

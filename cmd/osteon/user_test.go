@@ -28,7 +28,7 @@ func TestUserAndSessionCommands(t *testing.T) {
 	want(exitUsage, "--password-file", "user add alice --role clinician")
 	want(exitOK, "clinician (sites a)", "user add alice --role clinician --site a --password-file FILE")
 	for _, command := range []string{"user set alice", "token create --http --name viewer"} {
-		want(exitUsage, "want an Issuer", command+" --role clinician --issuer=")
+		want(exitUsage, "the value is empty", command+" --role clinician --issuer=")
 		want(exitUsage, "repeat --issuer", command+" --role clinician --issuer NORTH,SOUTH")
 	}
 	want(exitUsage, "exists", "user add Alice --role admin --password-file FILE")

@@ -34,7 +34,7 @@ func TestWorkersThatFail(t *testing.T) {
 		"crashes":             {"kill -SEGV $$", "segmentation fault"},
 		"ends":                {"exit 3", "exit status 3"},
 		"hangs":               {"exec /bin/sleep 1000", "no reply within"},
-		"talks for ever":      {"while :; do echo nonsense nonsense nonsense; done", "a reply that is none"},
+		"talks for ever":      {"while :; do echo nonsense nonsense nonsense; done", "invalid reply from the codec"},
 		"closes and hangs":    {"exec >&-; exec /bin/sleep 1000", "signal"},
 		"says half a header":  {"printf OCW1", "exit status 0"},
 		"reads nothing, ends": {"exec <&-; exit 1", "exit status 1"},

@@ -376,7 +376,7 @@ func table(h handlers) []Route {
 		{"POST", "/v1/alerts", access.Admin, "Add or replace a receiver of alerts.",
 			answerTo(alertBytesMax, h.alerts.add)},
 		{"DELETE", "/v1/alerts/{name}", access.Admin, "Remove a receiver of alerts.", answer(h.alerts.remove)},
-		{"POST", "/v1/alerts/{name}/test", access.Admin, "Send a test message to a receiver of alerts.",
+		{"POST", "/v1/alerts/{name}/test", access.Admin, "Try a receiver of alerts with a test message.",
 			answer(h.alerts.test)},
 
 		// The hosts that webhooks may call.

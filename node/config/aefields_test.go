@@ -32,11 +32,11 @@ func TestFaultsOfAEs(t *testing.T) {
 		says string
 	}{
 		{AE{CommitmentTitle: "SEVENTEEN LETTERS"}, "commitment_title:"},
-		{AE{Notices: []string{"fax"}}, `notices: "fax" is none of ian, mpps`},
+		{AE{Notices: []string{"fax"}}, `notices: "fax" is not one of ian, mpps`},
 		{AE{Notices: []string{"ian"}}, "without an address"},
 		{AE{Address: "vna:104", Notices: []string{"commitment"}}, "add studies to the notifications"},
 		{AE{Address: "vna:104", Notices: []string{"studies", "commitment"}, Services: []string{"store"}}, "commitment to the allowed services"},
-		{AE{Ack: "soon"}, `ack: "soon" is none of journalled, catalogued`},
+		{AE{Ack: "soon"}, `ack: "soon" is not one of journalled, catalogued`},
 		{AE{Degraded: "x"}, "degraded:"},
 		{AE{CharacterSet: "LATIN"}, "character_set:"},
 		{AE{TLS: &AETLS{Certificates: []string{"abc"}}}, "64 hexadecimal digits"},

@@ -113,7 +113,7 @@ func TestAERecords(t *testing.T) {
 		{AE{Title: "CT1", Services: []string{"print"}}, "services:"},
 		{AE{Title: "CT1", Commitment: ":104"}, "commitment:"},
 		{AE{Title: "CT1", Issuer: strings.Repeat("x", 65)}, "issuer:"},
-		{AE{Title: "CT1", Addresses: make([]string, 65)}, "more than 64"},
+		{AE{Title: "CT1", Addresses: make([]string, 65)}, "the limit is 64"},
 	} {
 		_, err := tt.ae.Record()
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {

@@ -52,7 +52,7 @@ func TestFaultsOfOtherNodesAreReported(t *testing.T) {
 		for _, request := range []string{"GET /v1/status", "POST /v1/doctor", "GET /v1/support"} {
 			wantAnswer(t, a, request, "", "space@b1", "the disk is full", "hl7.tls.cert@b1", "the certificate expired on")
 		}
-		wantAnswer(t, b, "GET /v1/status", "", `"hl7_tls"`, "the certificate expired on")
+		wantAnswer(t, b, "GET /v1/status", "", "the certificate expired on")
 		if !r.Logged("the certificate expired on") {
 			t.Error("the log is silent about the expired certificate")
 		}

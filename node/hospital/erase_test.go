@@ -237,9 +237,10 @@ func TestAnErasedMessageDoesNotComeBackFromAnIsland(t *testing.T) {
 		e := newErasing(t, ring)
 		ring.Join("b1", "b")
 		island := (&erasing{T: t, ring: ring, machine: ring.Join("c1", "c"), count: e.count}).connect()
+		ring.Join("c2", "c") // holds the second copy
 		ring.AwaitReady()
 		time.Sleep(20 * time.Second)
-		ring.Net.Isolate("c1")
+		ring.Net.Isolate("c")
 		time.Sleep(20 * time.Second)
 		island.send("ADT^A08", inbox.Waiting, "PID|||GONE||Vanish^Vera")
 		e.send("ADT^A08", inbox.Applied, "PID|||GONE||Vanish^Vera")

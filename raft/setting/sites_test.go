@@ -14,5 +14,5 @@ func TestStoredBytesOfTheMajorityAndTheFloor(t *testing.T) {
 		Ring: place.RingID{1}, RingEpoch: 2,
 	}
 	stores(t, CommitFloor, floor, "commit/floor", `{"version":1,"level":"node",`+
-		`"until":"2026-03-01T12:00:00Z","ring":"01000000000000000000000000000000","ring_epoch":2}`)
+		`"until":"2026-03-01T12:00:00Z","ring":"01000000-0000-0000-0000-000000000000","ring_epoch":2}`)
 }

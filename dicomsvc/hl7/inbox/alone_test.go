@@ -35,6 +35,10 @@ func TestAMessageThatALoneNodeRejectsHasNoEffect(t *testing.T) {
 
 		w.ring.Net.Heal()
 		check("a1")
+		time.Sleep(time.Minute) // until the nodes agree on who applies messages
+		if got := w.doneIDs(); len(got) > 0 {
+			w.Fatalf("applied the rejected messages %q", got)
+		}
 		w.connect("a1").send(message("1", "P"), "AA|1")
 		w.await("a1", "1", inbox.Applied)
 		if got := w.doneIDs(); !slices.Equal(got, []string{"1"}) {

@@ -1,4 +1,4 @@
-package alert_test
+package nodetest_test
 
 import (
 	"bufio"
