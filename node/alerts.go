@@ -55,7 +55,7 @@ func newAlerts(n *Node) *alert.Service {
 // outageChecks are the checks that the loss of other nodes can make fail.
 var outageChecks = []string{
 	"ready", "stores", "unreadable data", "rebuild", "repair", "jobs",
-	"commitment", "commitment requests",
+	"commitment", "commitment requests", "redundancy",
 }
 
 func faultsOf(nodes []health.NodeFindings) map[place.NodeID][]alert.Fault {
@@ -75,6 +75,7 @@ func faultsOf(nodes []health.NodeFindings) map[place.NodeID][]alert.Fault {
 			faults[i] = alert.Fault{
 				Key: f.Key, Critical: f.Health == health.HealthBad, Found: found,
 				Works: f.Works, Remedy: f.Remedy, FollowsOutage: slices.Contains(outageChecks, f.Check),
+				NeedsDecision: f.Check == "commitment",
 			}
 		}
 		byNode[n.Node] = faults

@@ -58,6 +58,42 @@ func TestOutageHidesNoNewFault(t *testing.T) {
 	})
 }
 
+func TestUnlistedCriticalFaultIsReported(t *testing.T) {
+	for name, before := range map[string]func(*world){
+		"a paused site is down": func(w *world) {
+			w.each("c", func(m *machine) { m.Paused = true })
+			w.kill("c")
+			w.expect(long)
+		},
+		"a node restarted": func(w *world) {
+			w.kill("b1")
+			w.expect(roundEvery)
+			w.start("b1")
+		},
+		"an outage was just reported": func(w *world) {
+			w.kill("c")
+			w.expect(confirmRounds*roundEvery, "Critical: site c")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				before(w)
+				w.fail("b1", noQuorum)
+				w.expect(promised, "Critical: no quorum")
+			})
+		})
+	}
+}
+
+func TestOutageHidesNoDecision(t *testing.T) {
+	simulate(t, func(w *world) {
+		w.kill("c")
+		w.expect(long, "Critical: site c")
+		w.fail("", Fault{Key: "commitment", Found: "it waits", FollowsOutage: true, NeedsDecision: true})
+		w.expect(promised, "Warning: it waits")
+	})
+}
+
 func TestRestartsRepeatNothing(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.each("a1", func(m *machine) { m.diskFull = true })
@@ -160,6 +196,7 @@ func TestPause(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.each("c", func(m *machine) { m.Paused = true })
 		w.fail("", stuck)
+		w.fail("c", noQuorum)
 		w.split(isolateC)
 		w.expect(long)
 		w.kill("c")

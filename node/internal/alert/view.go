@@ -25,6 +25,8 @@ type Fault struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// FollowsOutage is set if unreachable nodes can cause the fault.
 	FollowsOutage bool `json:"-"`
+	// NeedsDecision is set for a warning that an admin may have to act on before the outage ends.
+	NeedsDecision bool `json:"-"`
 }
 
 // An origin says where and when a message is written.

@@ -18,9 +18,13 @@ type watch struct {
 	absent map[partID]int
 	// excused holds the last round in which a fault counted as a consequence of an outage.
 	excused map[string]int
-	// Before the round outageUntil, new warnings count as such consequences. Critical faults do
-	// before shiftUntil, which is while nodes go and return.
+	// down names the nodes that did not answer in the last round.
+	down []string
+	// Before the round outageUntil, new warnings count as such consequences. Other faults are put
+	// off before shiftUntil, which is while nodes go and return.
 	outageUntil, shiftUntil int
+	// putOff counts those rounds for each fault, so that a crash loop cannot hide it.
+	putOff map[string]int
 }
 
 type partID struct{ key, part string }
@@ -33,6 +37,7 @@ type sighting struct {
 func newWatch() *watch {
 	return &watch{
 		sightings: map[partID]sighting{}, absent: map[partID]int{}, excused: map[string]int{},
+		putOff: map[string]int{},
 	}
 }
 
@@ -43,6 +48,7 @@ func (w *watch) observe(l *ledger, v view) {
 		return w.round-s.lastRound > forgetRounds
 	})
 	maps.DeleteFunc(w.excused, func(_ string, last int) bool { return w.round-last > catchUpRounds })
+	maps.DeleteFunc(w.putOff, func(key string, _ int) bool { return !v.shows(key, incident{}) })
 	w.observeOutage(l, v)
 	open := 0
 	for key, in := range l.Incidents {
@@ -59,7 +65,7 @@ func (w *watch) observe(l *ledger, v view) {
 	}
 	for _, f := range v.faults {
 		isNew := !l.Incidents[f.Key].isOpen()
-		if w.excuses(f, l.Incidents[outageKey]) || isNew && open >= incidentsMax {
+		if w.excuses(f, l.Incidents[outageKey], v) || isNew && open >= incidentsMax {
 			continue
 		}
 		if isNew {
@@ -77,11 +83,11 @@ func (w *watch) observeOutage(l *ledger, v view) {
 			lost = append(lost, n.Name)
 		}
 	}
-	if len(v.down) > 0 || slices.ContainsFunc(v.up, isPaused) {
+	if l.Incidents[outageKey].isOpen() || slices.ContainsFunc(slices.Concat(v.up, v.down), isPaused) {
 		w.outageUntil = w.round + confirmRounds
 	}
-	if !slices.Equal(names(v.down), l.Incidents[outageKey].Parts) {
-		w.shiftUntil = w.round + confirmRounds
+	if down := names(v.down); !slices.Equal(down, w.down) {
+		w.down, w.shiftUntil = down, w.round+confirmRounds
 	}
 	if !v.isPausedIsland() {
 		w.update(l, outageKey, v.now, lost, v.outage(lost))
@@ -89,15 +95,20 @@ func (w *watch) observeOutage(l *ledger, v view) {
 }
 
 // excuses reports whether a fault belongs to an outage or a pause, and needs no message of its own.
-// A critical fault that begins in the middle of an outage is news.
-func (w *watch) excuses(f Fault, outage incident) bool {
+// A fault that the outage's message did not list is news if it is critical or needs a decision.
+func (w *watch) excuses(f Fault, outage incident, v view) bool {
 	if !f.FollowsOutage {
 		return false
 	}
 	isListed := outage.isOpen() &&
 		slices.ContainsFunc(outage.Faults, func(g Fault) bool { return g.Key == f.Key })
-	if isListed || w.round < w.shiftUntil || w.round < w.outageUntil && !f.Critical {
+	isNews := f.Critical || f.NeedsDecision && outage.isOpen()
+	if isListed || v.isPausedIsland() || w.round < w.outageUntil && !isNews {
 		w.excused[f.Key] = w.round
+	}
+	if w.round < w.shiftUntil && w.putOff[f.Key] < confirmRounds {
+		w.putOff[f.Key]++
+		return true
 	}
 	return w.excused[f.Key] > 0
 }
