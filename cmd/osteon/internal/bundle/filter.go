@@ -19,8 +19,9 @@ const (
 
 var (
 	quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-	// deliveryError matches the cause of a failed delivery, which may quote the receiver.
-	deliveryError = regexp.MustCompile(`("(?:entry|receiver)":.*?"err":)` + quoted.String())
+	// unsafeValue matches the cause of a failed delivery or job, which may quote another system. It
+	// also matches the key of a patient's record, from which the patient ID can be guessed.
+	unsafeValue = regexp.MustCompile(`("(?:entry|receiver|job|ae)":.*?"err":|"record":)` + quoted.String())
 	// plainLine matches the useful part of a line that the logger did not write: the last words of
 	// the program, a report of systemd, or a crash. Of a configuration error it matches only the
 	// start, because the rest may quote the file.
@@ -66,7 +67,7 @@ func (f filter) log(text string) string {
 	var kept strings.Builder
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, `{"time":`) && json.Valid([]byte(line)) {
-			kept.WriteString(f.json(deliveryError.ReplaceAllString(line, `$1"`+omitted+`"`)))
+			kept.WriteString(f.json(unsafeValue.ReplaceAllString(line, `$1"`+omitted+`"`)))
 		} else {
 			plain := quoted.ReplaceAllString(f.text(plainLine.FindString(line)), omitted)
 			kept.WriteString(cmp.Or(plain, omitted) + "\n")
