@@ -15,6 +15,10 @@ const (
 	checkUserKeys  = "user keys"
 )
 
+// anonymousRemedy begins with the admin, who must be able to sign in to the console afterwards.
+const anonymousRemedy = "First create an admin user (osteon user add NAME --role admin). " +
+	auth.AnonymousRemedy
+
 // forwardedAlarm is how long one forwarded request keeps the alarm raised.
 const forwardedAlarm = 24 * time.Hour
 
@@ -33,13 +37,13 @@ func (rep *Reporter) accessConcerns(_ context.Context) (found []Finding) {
 		return append(found, Finding{Check: checkHTTPAuth, Health: HealthGood, Found: "DICOMweb and /admin require a token"})
 	}
 	if !rep.cfg.Trial {
-		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: auth.AnonymousRisk, Remedy: auth.AnonymousRemedy})
+		found = append(found, Finding{Check: checkHTTPAuth, Health: HealthWarn, Found: auth.AnonymousRisk, Remedy: anonymousRemedy})
 	}
 	count, last := rep.cfg.Servers.Forwarded()
 	if count == 0 || rep.env.Now().Sub(last) > forwardedAlarm {
 		return append(found, Finding{Check: checkHTTPProxy, Health: HealthGood, Found: "no recent request without a token had the headers of a proxy"})
 	}
-	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: auth.AnonymousRemedy,
+	return append(found, Finding{Check: checkHTTPProxy, Health: HealthBad, Remedy: anonymousRemedy,
 		Found: fmt.Sprintf("a proxy forwards requests without a token (%d since the start, the last at %s), so its clients may be able to read and delete studies",
 			count, last.Local().Format(time.DateTime))})
 }

@@ -2,13 +2,21 @@ package health
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
+
+	"osteon/dicomsvc/repair"
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
 )
 
 // quickShare bounds the cost of the quick checks: they take at most one part in so many of the
 // node's time, however many consoles and load balancers ask.
 const quickShare = 20
+
+// drillLate is when a drill is overdue, as in the rule OsteonDrillLate.
+const drillLate = 31 * 24 * time.Hour
 
 // A quickResult is one run of the quick checks. Nobody changes it.
 type quickResult struct {
@@ -39,7 +47,11 @@ func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
 	rep.examineFailedDisks(found.note, nil)
 	rep.examineShards(found.note)
 	rep.examineCodec(ctx, found.note, codecBudgetQuick)
-	rep.examineRepair(found.note)
+	examineRepair(found.note, rep.cfg.Repairer.Status())
+	if spansSites(rep.topo.Placed()) {
+		examineDrill(found.note, rep.cfg.Driller.LastGood(), rep.env.Now())
+	}
+	rep.examineRequests(ctx, found.note)
 	rep.examineReplicas(found.note)
 	rep.examineFreeze(ctx, found.note)
 	rep.examineCertificates(found.note)
@@ -49,7 +61,10 @@ func (rep *Reporter) quickChecks(ctx context.Context) []Finding {
 	}
 	jobs, _ := rep.member.AskJobs(ctx, rep.id.Node) // it cannot fail for this node
 	found = slices.Concat(found, rep.concerns(ctx), jobWarnings([]NodeJobs{{Node: rep.id.Name, JobReport: jobs}}))
-	return identify(rep.id.Name, slices.DeleteFunc(append(found, rep.readiness()), isCalm))
+	if !errors.Is(rep.cfg.Ready(), status.ErrDraining) { // a drain is planned
+		found = append(found, rep.readiness())
+	}
+	return identify(rep.id.Name, slices.DeleteFunc(found, isCalm))
 }
 
 // readiness says whether the node serves requests. A missing quorum is one fault of the whole ring.
@@ -88,10 +103,42 @@ func (rep *Reporter) examineIntake(ctx context.Context, note noting) {
 	}
 }
 
-// examineRepair reports the damage that the ring cannot repair by itself.
-func (rep *Reporter) examineRepair(note noting) {
+// examineRequests reports open requests while somebody can still withdraw them.
+func (rep *Reporter) examineRequests(ctx context.Context, note noting) {
+	if open, err := rep.cat.OpenRequests(ctx); err == nil && open > 0 {
+		note("requests", HealthWarn,
+			"Run osteon erase list. If nobody knows of a request, run osteon erase withdraw.",
+			"open requests to erase studies or to change the rules for that: %d", open)
+	}
+}
+
+// spansSites reports whether more than one site has data nodes.
+func spansSites(nodes []place.Node) bool {
+	sites := map[place.SiteID]bool{}
+	for _, n := range nodes {
+		if n.Data {
+			sites[n.Site] = true
+		}
+	}
+	return len(sites) > 1
+}
+
+// examineDrill reports an overdue drill. lastGood is in Unix time, or 0 if nothing is sealed.
+func examineDrill(note noting, lastGood float64, now time.Time) {
+	if last := time.Unix(int64(lastGood), 0); lastGood > 0 && now.Sub(last) > drillLate {
+		note("drill", HealthWarn, "Run osteon drill run --lose site=SITE, then osteon drill show.",
+			"no drill since %s has shown that studies can be read without a site",
+			last.Local().Format(time.DateOnly))
+	}
+}
+
+// examineRepair reports the damage that is urgent, or that the ring cannot repair by itself.
+func examineRepair(note noting, s repair.Status) {
 	const bringBack = "Bring back the missing nodes and disks. Keep every backup."
-	s := rep.cfg.Repairer.Status()
+	if s.Urgent > 0 {
+		note("redundancy", HealthWarn, "Stop no other node. Follow the repair with osteon repair status.",
+			"%d packs of images would not survive the loss of one more node", s.Urgent)
+	}
 	if s.Unreadable > 0 {
 		note("unreadable data", HealthBad, bringBack, "%d packs of images have too few reachable shards to be read", s.Unreadable)
 	}
