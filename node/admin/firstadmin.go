@@ -25,9 +25,9 @@ func (h *peopleAPI) firstAdminLink(c call) (FirstAdminLink, error) {
 		return FirstAdminLink{}, fmt.Errorf(
 			"%w: only the admin socket gives out this address; run osteon setup on the node", config.ErrUsage)
 	}
-	secret, expires := h.people.InviteFirstAdmin(c.ctx)
+	secret, expires, err := h.people.InviteFirstAdmin(c.ctx)
 	if secret == "" {
-		return FirstAdminLink{}, nil
+		return FirstAdminLink{}, err
 	}
 	return FirstAdminLink{Needed: true, Path: "/#/welcome?secret=" + secret, Expires: expires}, nil
 }

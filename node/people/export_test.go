@@ -6,4 +6,10 @@ func (s *Service) SkipGrace(user string) {
 }
 
 // ExpiredInvitation returns an authentic secret whose time has just ended.
-func (s *Service) ExpiredInvitation() string { return s.invitation(s.now().Unix()) }
+func (s *Service) ExpiredInvitation() string {
+	nonce, _ := s.member.Local().Get(invitationRow)
+	return s.invitation(nonce, s.now().Unix())
+}
+
+// InvitationFromKeys returns the secret that the ring's keys alone yield.
+func (s *Service) InvitationFromKeys() string { return s.invitation(nil, s.now().Unix()+3600) }

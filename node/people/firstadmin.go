@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/subtle"
 	"encoding/hex"
+	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -18,6 +20,9 @@ const (
 	invitationLifetime = 24 * time.Hour
 	// firstAdminTimeout bounds the wait for the ring to record the first admin.
 	firstAdminTimeout = time.Minute
+	// invitationRow holds a random nonce in the local index. Every secret depends on it, because the
+	// MAC key is also in key backups and on stolen nodes, and never rotates.
+	invitationRow = "people/invitation"
 )
 
 // FirstAdmin is the request of the person who holds an invitation.
@@ -29,23 +34,42 @@ type FirstAdmin struct {
 }
 
 // InviteFirstAdmin returns a secret for CreateFirstAdmin, or "" if the ring has or had a user or an
-// identity provider. It stores nothing, so earlier secrets stay valid, also after a restart. The
-// caller must have authorized the request.
-func (s *Service) InviteFirstAdmin(ctx context.Context) (secret string, expires time.Time) {
+// identity provider. Earlier secrets stay valid, also after a restart. The caller must have
+// authorized the request.
+func (s *Service) InviteFirstAdmin(ctx context.Context) (secret string, expires time.Time, err error) {
 	s.member.TryCatchUp(ctx) // a node that has just joined may not know the users yet
 	if s.Required() {
-		return "", time.Time{}
+		return "", time.Time{}, nil
+	}
+	nonce, err := s.ensureInvitationNonce(ctx)
+	if err != nil {
+		return "", time.Time{}, fmt.Errorf("record the one-time address: %w", err)
 	}
 	expires = s.now().Add(invitationLifetime).UTC().Truncate(time.Second)
-	return s.invitation(expires.Unix()), expires
+	return s.invitation(nonce, expires.Unix()), expires, nil
+}
+
+func (s *Service) ensureInvitationNonce(ctx context.Context) ([]byte, error) {
+	if err := acquire(ctx, s.inviting); err != nil {
+		return nil, err
+	}
+	defer func() { <-s.inviting }()
+	if nonce, _ := s.member.Local().Get(invitationRow); len(nonce) > 0 { // an unreadable one is replaced
+		return nonce, nil
+	}
+	nonce := make([]byte, idBytes)
+	if _, err := io.ReadFull(s.member.Env().Rand, nonce); err != nil {
+		return nil, err
+	}
+	return nonce, s.member.Local().Put(invitationRow, nonce)
 }
 
 // invitation returns the secret that expires at a Unix time. Only this node accepts it, so a local
 // lock is enough to keep it from being used twice.
-func (s *Service) invitation(expires int64) string {
+func (s *Service) invitation(nonce []byte, expires int64) string {
 	body := strconv.FormatInt(expires, 36)
 	node := s.member.Self().Node
-	sum := s.member.Vault().MAC("people/first-admin", node[:], []byte(body))
+	sum := s.member.Vault().MAC("people/first-admin", node[:], nonce, []byte(body))
 	// Terminals leave a final '-' out of a link, so the MAC is not in base64.
 	return body + "." + hex.EncodeToString(sum[:idBytes])
 }
@@ -86,7 +110,9 @@ func (s *Service) checkInvitation(secret string) error {
 	const remedy = "run osteon setup on this node again, and open the whole address that it prints"
 	body, _, _ := strings.Cut(secret, ".")
 	expires, err := strconv.ParseInt(body, 36, 64)
-	if err != nil || subtle.ConstantTimeCompare([]byte(secret), []byte(s.invitation(expires))) != 1 {
+	nonce, _ := s.member.Local().Get(invitationRow) // the remedy also replaces an unreadable nonce
+	want := s.invitation(nonce, expires)
+	if err != nil || len(nonce) == 0 || subtle.ConstantTimeCompare([]byte(secret), []byte(want)) != 1 {
 		return &Refusal{Status: http.StatusForbidden,
 			What: "this address is incomplete, or belongs to another node", Remedy: remedy}
 	}

@@ -34,8 +34,15 @@ func TestTheFirstAdminsAddressWorksOnce(t *testing.T) {
 				t.Errorf("secret %q at %s: status %d, want %d", secret, at.node.Name, got, status)
 			}
 		}
-		secret, _ := a.InviteFirstAdmin(t.Context())
-		ofB, _ := b.InviteFirstAdmin(t.Context())
+		invite := func(at *desk) string {
+			secret, _, err := at.InviteFirstAdmin(t.Context())
+			check(t, err)
+			return secret
+		}
+		want(http.StatusForbidden, a, a.InvitationFromKeys())
+		secret, ofB := invite(a), invite(b)
+		invite(a) // the earlier secret stays valid
+		want(http.StatusForbidden, a, a.InvitationFromKeys())
 		for i := range len(secret) {
 			want(http.StatusForbidden, a, secret[:i])
 			want(http.StatusForbidden, a, secret[:i]+string(secret[i]^1)+secret[i+1:])
@@ -65,7 +72,7 @@ func TestTheFirstAdminsAddressWorksOnce(t *testing.T) {
 		restarted := openDesk(t, a.node, nil)
 		defer restarted.stop()
 		want(http.StatusGone, restarted, secret)
-		if again, _ := restarted.InviteFirstAdmin(t.Context()); again != "" {
+		if invite(restarted) != "" {
 			t.Error("a ring that had a user gives out another address")
 		}
 	})

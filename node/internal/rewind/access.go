@@ -92,7 +92,7 @@ func accountOf(stored []byte) (a struct{ ID, Created string }) {
 
 // signIn keeps a ring closed to anonymous callers although it has lost its last user or token.
 func (w *rewind) signIn(ctx context.Context) error {
-	var closed [2]bool
+	var closed, hasPeople [2]bool
 	for i, c := range []*catalog.Catalog{w.Earlier, w.Newest} {
 		tokens, err1 := c.Bearers(ctx)
 		users, err2 := setting.User.All(ctx, c)
@@ -100,12 +100,14 @@ func (w *rewind) signIn(ctx context.Context) error {
 		if err := cmp.Or(err1, err2, err3); err != nil {
 			return err
 		}
-		closed[i] = len(tokens)+len(users)+len(providers) > 0
+		hasPeople[i] = len(users)+len(providers) > 0
+		closed[i] = hasPeople[i] || len(tokens) > 0
 	}
-	if closed[0] || !closed[1] {
-		return nil
+	// A token alone does not keep the first admin's address from working again.
+	if closed[1] && !closed[0] || hasPeople[1] && !hasPeople[0] {
+		return w.Do(setting.SignInRequired.Put(true))
 	}
-	return w.Do(setting.SignInRequired.Put(true))
+	return nil
 }
 
 // senders keeps the character sets without which the images stored since cannot be read.

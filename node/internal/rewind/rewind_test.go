@@ -121,3 +121,12 @@ func TestOnlyAPersonEndsTheDoubtAboutAKeptStudy(t *testing.T) {
 		}
 	}
 }
+
+func TestARingRemembersThatItHadAUser(t *testing.T) {
+	token := catalog.Bearer{Name: "viewer", Hash: [32]byte{1}, Roles: catalog.RoleRead}
+	user := catalog.PutSetting{Key: "people/user/ada", Value: []byte("{}")}
+	c, _ := rewound(t, []catalog.Command{catalog.PutBearer{Bearer: token}}, []catalog.Command{user})
+	if required, err := setting.SignInRequired.Get(c); !required {
+		t.Errorf("the first admin's address works again: %v", err)
+	}
+}
