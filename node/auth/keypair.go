@@ -76,6 +76,12 @@ func (k *KeyPair) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error)
 	return k.Current(), nil
 }
 
-func (k *KeyPair) show(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	return k.Current(), nil
+// show withholds the ring's certificate from a peer that asks for other CAs, because that peer may
+// accept a caller without one.
+func (k *KeyPair) show(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	pair := k.Current()
+	if k.issued != nil && request.SupportsCertificate(pair) != nil {
+		return new(tls.Certificate), nil
+	}
+	return pair, nil
 }
