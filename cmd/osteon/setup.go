@@ -49,7 +49,7 @@ func (c setupCmd) Run(ctx context.Context, g *Globals, parsed *kong.Context) err
 	if err := c.readFlags(); err != nil {
 		return err
 	}
-	if err := g.chooseSetupFile(); err != nil {
+	if err := g.chooseSetupFile(os.Geteuid() == 0); err != nil {
 		return err
 	}
 	lock, err := lockDirOf(g.File)
@@ -96,19 +96,30 @@ func (c *setupCmd) readFlags() (err error) {
 }
 
 // chooseSetupFile sets g.File. It makes both paths absolute, because the node runs elsewhere.
-func (g *Globals) chooseSetupFile() (err error) {
+func (g *Globals) chooseSetupFile(isRoot bool) (err error) {
 	if g.Dir != "" {
 		if g.Dir, err = filepath.Abs(g.Dir); err != nil {
 			return err
 		}
-		g.File = cmp.Or(g.File, filepath.Join(g.Dir, "osteon.yaml"))
+		own := filepath.Join(g.Dir, "osteon.yaml")
+		if isRoot && g.File == "" && !isAbsent(g.installed) && isAbsent(own) {
+			return fmt.Errorf("%w: with --dir alone, the node would run as root and not as the service.\n"+
+				"To keep the service's data there, add --config %s\n"+
+				"For a trial, run this without root, or add --config %s", term.ErrUsage, g.installed, own)
+		}
+		g.File = cmp.Or(g.File, own)
 	}
 	g.File, err = filepath.Abs(cmp.Or(g.File, g.installed))
-	if g.File == g.installed && os.Geteuid() != 0 {
+	if g.File == g.installed && !isRoot {
 		return fmt.Errorf("%w: setting up the service needs root: run this with sudo, "+
 			"or add --dir DIR for a node that runs as you", term.ErrUsage)
 	}
 	return err
+}
+
+func isAbsent(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // lockDirOf makes the directory of a file, and keeps another setup out until the result is closed.
@@ -130,6 +141,14 @@ func lockDirOf(file string) (*os.File, error) {
 
 // create writes the configuration, and makes the node in dir.
 func (c *setupCmd) create(ctx context.Context, g *Globals, m machine, file *setupFile, dir string) (cfg config.Config, err error) {
+	if cfg.Dir = dir; dir != "" { // configure reports a missing dir
+		if member.Enrolled(cfg, config.Env{}) {
+			return cfg, fmt.Errorf("%w: to use %s, set dir in %s yourself", member.ErrNodeExists, dir, g.File)
+		}
+		if err := member.CheckVacant(cfg, config.Env{}); err != nil {
+			return cfg, err
+		}
+	}
 	if len(c.Host) == 0 {
 		c.Host = file.before.Hosts
 	}
@@ -141,9 +160,6 @@ func (c *setupCmd) create(ctx context.Context, g *Globals, m machine, file *setu
 	}
 	if cfg, err = c.configure(file, dir); err != nil {
 		return cfg, err
-	}
-	if member.Enrolled(cfg, config.Env{}) {
-		return cfg, fmt.Errorf("%w: to use %s, set dir in %s yourself", member.ErrNodeExists, dir, g.File)
 	}
 	if err := checkPortsFree(cfg); err != nil {
 		return cfg, err
@@ -212,7 +228,7 @@ func markRing(configFile string, ring place.RingID) error {
 
 func (c *setupCmd) checkNoSecondRing(configFile, dir string) error {
 	mark := configFile + ringMarkSuffix
-	if _, err := os.Stat(mark); c.Join != "" || errors.Is(err, fs.ErrNotExist) {
+	if c.Join != "" || isAbsent(mark) {
 		return nil
 	}
 	return fmt.Errorf("%w: this machine was set up for a ring, but %s holds no node.\n"+

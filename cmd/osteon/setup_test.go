@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"osteon/node/config"
@@ -38,6 +39,10 @@ func TestSetupEditsTheConfiguration(t *testing.T) {
 
 		"http: {tls_cert: /c, tls_key: /k}\nlink: {listen: ':7500'}": "http.tls_cert=/c link.advertise=a.example:7500",
 		"link: {advertise: '10.9.0.1:7400'}\ndimse: {aet: OLD}":      "link.advertise=10.9.0.1:7400 dimse.aet=NEW",
+
+		"hl7: {listen: off}": "hl7.tls.listen=off dimse.tls.listen=0.0.0.0:2762",
+
+		"proxies: [127.0.0.1]\nhttp: {listen: '127.0.0.1:8104'}": "http.listen=127.0.0.1:8104 http.tls_cert=",
 	} {
 		got, cfg, err := edit(text, setupCmd{Host: []string{"a.example"}, listenFlags: listenFlags{AET: "NEW"}})
 		for pair := range strings.FieldsSeq(want) {
@@ -52,6 +57,13 @@ func TestSetupEditsTheConfiguration(t *testing.T) {
 	}
 	if _, _, err := edit("http: &both {}\nshare: *both\n", c); !errors.Is(err, errConfig) {
 		t.Errorf("a shared section: got %v, want a refusal", err)
+	}
+	c.Witness = true
+	got, cfg, err := edit(readPage(t, "deploy/osteon.yaml"), c)
+	for _, p := range setupPorts[2:] {
+		if err != nil || p.protocols(cfg) != nil {
+			t.Errorf("a witness opens %s (%v):\n%s", p.setting, err, got)
+		}
 	}
 }
 
@@ -137,8 +149,23 @@ func TestSetupHarmsNothing(t *testing.T) {
 		t.Error("a refused setup wrote the configuration")
 	}
 
+	const own = "issuer: NORTH\n"
+	shards := filepath.Join(dir, "shards")
+	if err := errors.Join(os.WriteFile(file, []byte(own), 0o600), os.MkdirAll(shards, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	want(exitUsage, "shards already exists")
+	if got, _ := os.ReadFile(file); string(got) != own {
+		t.Errorf("the configuration of a damaged node has changed:\n%s", got)
+	}
+	os.Remove(shards)
+
 	want(exitOK, "osteon serve --config "+file)
+	if got, err := os.ReadFile(file + ".bak"); string(got) != own {
+		t.Errorf("the copy of the admin's file: %q, %v", got, err)
+	}
 	before, _ := os.ReadFile(file)
+	os.Remove(file + ringMarkSuffix) // init and join leave no mark
 	want(exitOK, "was already set up")
 	want(exitUsage, "To set hosts", "--host=localhost")
 	want(exitUsage, "To set dir", "--dir", dir+"2")
@@ -150,5 +177,23 @@ func TestSetupHarmsNothing(t *testing.T) {
 	want(exitUsage, "Mount its volume")
 	if after, _ := os.ReadFile(file); !bytes.Equal(before, after) {
 		t.Errorf("the configuration has changed:\n%s", after)
+	}
+}
+
+func TestSetupRunsNoNodeAsTheWrongUser(t *testing.T) {
+	dir := t.TempDir()
+	installed := filepath.Join(dir, "installed.yaml")
+	if err := errors.Join(os.WriteFile(installed, nil, 0o600), os.WriteFile(dir+"/node", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, isRoot := range []bool{true, false} {
+		g := Globals{Dir: dir, installed: installed}
+		if err := g.chooseSetupFile(isRoot); (err != nil) != isRoot {
+			t.Errorf("--dir beside the package, root %t: got %v", isRoot, err)
+		}
+	}
+	other := machine{user: &syscall.Credential{Uid: uint32(os.Geteuid() + 1)}}
+	if err := other.checkOwner(dir); err == nil {
+		t.Error("setup would start the node of another user")
 	}
 }

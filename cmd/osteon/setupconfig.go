@@ -94,11 +94,17 @@ func (c *setupCmd) differences(cfg config.Config, dir string) (changes []string)
 // that an admin has put in the file, and that wins over setup's own choice.
 func (c *setupCmd) configure(f *setupFile, dir string) (config.Config, error) {
 	chosen := withoutDerived(f.before)
+	if c.Witness && chosen.DIMSE.Listen == "0.0.0.0:11112" { // from the packaged file
+		chosen.DIMSE.Listen = ""
+	}
 	f.set("dir", dir)
 	f.set("hosts", c.Host)
 	for _, p := range setupPorts {
 		if settingOf(chosen, p.setting) == "" {
-			f.set(p.setting, usualAddress(c.Host[0], p))
+			f.set(p.setting, c.defaultAddress(chosen, p))
+		}
+		if p.flag == "http" && isProxiedOnLoopback(chosen) && c.HTTP == "" {
+			continue // the proxy expects plain HTTP
 		}
 		if p.certSetting != "" && settingOf(chosen, p.certSetting) == "" {
 			f.set(p.certSetting, config.RingCertificate)
@@ -123,6 +129,22 @@ func (c *setupCmd) configure(f *setupFile, dir string) (config.Config, error) {
 	return f.render()
 }
 
+// defaultAddress leaves the devices' ports off on a witness, and a TLS port whose plain port is off.
+func (c *setupCmd) defaultAddress(chosen config.Config, p setupPort) string {
+	service := strings.TrimSuffix(p.flag, "-tls")
+	flag, isForDevices := map[string]string{"dimse": c.DIMSE, "hl7": c.HL7}[service]
+	plain := cmp.Or(parse.Trim(flag), settingOf(chosen, service+".listen"))
+	if isForDevices && (c.Witness || plain == config.Off) {
+		return config.Off
+	}
+	return usualAddress(c.Host[0], p)
+}
+
+func isProxiedOnLoopback(cfg config.Config) bool {
+	hasProxy := len(cfg.Proxies) > 0 || cfg.HTTP.PublicRoot != ""
+	return hasProxy && cfg.HTTP.Listen != "" && config.IsLoopback(cfg.HTTP.Listen)
+}
+
 // usualAddress keeps a node whose host is on loopback away from the network.
 func usualAddress(host string, p setupPort) string {
 	if at := net.JoinHostPort(host, p.number); config.IsLoopback(at) {
@@ -137,7 +159,7 @@ func withoutDerived(cfg config.Config) config.Config {
 	if strings.HasPrefix(cfg.Link.Advertise, "HOST.hospital.example:") {
 		cfg.Link.Advertise = ""
 	}
-	if cfg.HTTP.Listen == "127.0.0.1:8104" && cfg.HTTP.TLSCert == "" {
+	if cfg.HTTP.Listen == "127.0.0.1:8104" && cfg.HTTP.TLSCert == "" && !isProxiedOnLoopback(cfg) {
 		cfg.HTTP.Listen = ""
 	}
 	if len(cfg.Hosts) == 0 {
@@ -278,8 +300,14 @@ func (f *setupFile) render() (cfg config.Config, err error) {
 	return cfg, err
 }
 
-// save replaces the file in one step. Its owner and the given group can read it.
+// save replaces the file in one step. Its owner and the given group can read it. The first
+// version that setup replaces stays as FILE.bak.
 func (f *setupFile) save(group int) error {
+	if old, err := os.ReadFile(f.path); err == nil && isAbsent(f.path+".bak") {
+		if err := os.WriteFile(f.path+".bak", old, 0o600); err != nil {
+			return fmt.Errorf("keep a copy of the configuration: %w", err)
+		}
+	}
 	path := f.path
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target

@@ -128,8 +128,28 @@ type launch struct {
 	ended func(context.Context) error
 }
 
+// checkOwner refuses the node of another user, who could not read the files that it would write.
+func (m machine) checkOwner(dir string) error {
+	info, err := os.Stat(filepath.Join(dir, "node"))
+	if err != nil {
+		return err
+	}
+	runner := uint32(os.Geteuid())
+	if m.user != nil {
+		runner = m.user.Uid
+	}
+	if owner := info.Sys().(*syscall.Stat_t).Uid; owner != runner {
+		return fmt.Errorf("%w: the node in %s belongs to user ID %d, but would run as user ID %d; "+
+			"start it as its owner", term.ErrUsage, dir, owner, runner)
+	}
+	return nil
+}
+
 // spawn starts the node in the background, in a session of its own, so that it outlives setup.
 func (m machine) spawn(configFile, dir string) (launch, error) {
+	if err := m.checkOwner(dir); err != nil {
+		return launch{}, err
+	}
 	program, err := os.Executable()
 	if err != nil {
 		return launch{}, err

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +54,12 @@ func (c *setupCmd) start(ctx context.Context, g *Globals, m machine, cfg config.
 		return err
 	}
 	r.Ring, r.Name, r.Site, r.Dir = id.Ring, id.Name, id.Site, cfg.Dir
+	if isAbsent(g.File + ringMarkSuffix) { // init or join has made the node
+		if err := markRing(g.File, id.Ring); err != nil {
+			r.Warnings = append(r.Warnings, "Setup cannot record that this machine has a ring: "+err.Error()+
+				". Run it only while the data volume is mounted.")
+		}
+	}
 	var l launch
 	switch {
 	case isServed(cfg.Dir):
@@ -67,7 +75,7 @@ func (c *setupCmd) start(ctx context.Context, g *Globals, m machine, cfg config.
 		g.setupProgress("Waiting for the node ...")
 		r.Running, r.PID, r.Log = true, l.pid, l.log
 		err = r.await(ctx, client, cfg, l)
-		r.Warnings = append(hostWarnings(ctx, cfg), linkWarnings(ctx, client)...)
+		r.Warnings = slices.Concat(r.Warnings, hostWarnings(ctx, cfg), linkWarnings(ctx, client))
 	}
 	if err == nil {
 		err = r.invite(ctx, client)
@@ -195,6 +203,9 @@ func (r *setupResult) write(w io.Writer, m machine, cfg config.Config) {
 		fmt.Fprintf(w, "\nStart the node, and then run osteon setup again for the console's address:\n  %s\n", serve)
 	case r.PID != 0:
 		fmt.Fprintf(w, "\nThe node is not a service, because %s.\n", m.noService)
+		if m.user == nil && os.Geteuid() == 0 {
+			fmt.Fprintln(w, "It runs as root. For production, use the package's service or another user.")
+		}
 		fmt.Fprintf(w, "It runs in the background. To stop it: kill %d\n", r.PID)
 		fmt.Fprintf(w, "Nothing restarts it after a crash or a reboot. Have a supervisor run:\n  %s\n", serve)
 	case r.Log != "":
@@ -220,6 +231,9 @@ func (r *setupResult) writeConsole(w io.Writer, cfg config.Config) {
 		fmt.Fprintln(w, "The console then has you save the recovery key. Backups begin only after that.")
 	} else if at.ConsoleURL != "" {
 		fmt.Fprintf(w, "\nConsole: %s\n", at.ConsoleURL)
+		if !r.Created {
+			fmt.Fprintln(w, "If nobody can sign in, run: osteon user add NAME --role admin")
+		}
 	}
 	if at.CAURL != "" && config.FromRing(cfg.HTTP.TLSCert, cfg.HTTP.TLSKey) {
 		fmt.Fprintf(w, "\nBrowsers warn until they trust the ring's current CA file, %s\n", at.CAURL)

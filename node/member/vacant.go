@@ -58,23 +58,36 @@ func beginDir(cfg config.Config, env config.Env, mark string) error {
 	if err := vault.MakeDir(env.FS, cfg.Dir); err != nil {
 		return fmt.Errorf("make %s: %w", cfg.Dir, err)
 	}
-	if statefile.Exists(env.FS, env.FS.PathJoin(cfg.Dir, reclaimingFile)) {
-		return CheckFinished(cfg, env)
+	if err := CheckVacant(cfg, env); err != nil {
+		return err
 	}
 	if statefile.Exists(env.FS, unfinishedPath(cfg, env)) {
 		if err := clearParts(cfg, env); err != nil {
 			return fmt.Errorf("remove the files of an interrupted attempt: %w", err)
 		}
 	}
+	if err := statefile.Write(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
+		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
+	}
+	return requireHTTPAuth(cfg, env)
+}
+
+// CheckVacant refuses a directory that holds a node, its remains or an interrupted restore. It
+// accepts what an interrupted init or join has left, and changes nothing.
+func CheckVacant(cfg config.Config, env config.Env) error {
+	env = env.Filled()
+	if statefile.Exists(env.FS, env.FS.PathJoin(cfg.Dir, reclaimingFile)) {
+		return CheckFinished(cfg, env)
+	}
+	if statefile.Exists(env.FS, unfinishedPath(cfg, env)) {
+		return nil
+	}
 	for _, name := range parts {
 		if path := env.FS.PathJoin(cfg.Dir, name); statefile.Exists(env.FS, path) {
 			return fmt.Errorf("%w: %s", ErrNodeExists, occupant(cfg, env, path))
 		}
 	}
-	if err := statefile.Write(env.FS, unfinishedPath(cfg, env), []byte(mark)); err != nil {
-		return fmt.Errorf("mark %s as unfinished: %w", cfg.Dir, err)
-	}
-	return requireHTTPAuth(cfg, env)
+	return nil
 }
 
 func requireHTTPAuth(cfg config.Config, env config.Env) error {

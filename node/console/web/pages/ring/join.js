@@ -47,7 +47,8 @@ export async function addNode(nodes, proposal) {
     content: [
       h("p", null, "Install the Osteon package on the new machine. Then paste this line there:"),
       command(made.line),
-      h("p", null, "The node appears on this page when it has joined. Scanners and viewers need no change."),
+      h("p", null, "The node appears on this page when it has joined. ",
+        "Browsers and devices that call it over TLS then need the ring's new CA file."),
       note(`Keep the line secret: it lets one machine join until ${moment(made.expires)}. It is not shown again.`),
     ],
   });
