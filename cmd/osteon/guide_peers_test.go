@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/emersion/go-smtp"
+
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/hl7"
@@ -72,6 +74,28 @@ func (w *guideWorld) startWeb(pair tls.Certificate) {
 	server.StartTLS()
 	w.t.Cleanup(server.Close)
 	w.own("WEB", server.Listener.Addr().String())
+}
+
+type guideMailbox struct {
+	mailbox
+	world *guideWorld
+}
+
+func (m *guideMailbox) Data(r io.Reader) error {
+	text, err := io.ReadAll(r)
+	m.world.note(string(text))
+	return err
+}
+
+func (w *guideWorld) startMail() {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	w.check(err)
+	w.own("MAIL", l.Addr().String())
+	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) {
+		return &guideMailbox{world: w}, nil
+	}))
+	go server.Serve(l) // until Close
+	w.t.Cleanup(func() { server.Close() })
 }
 
 func (w *guideWorld) startProviders() {

@@ -153,7 +153,7 @@ func (r *guideReader) run(line string, wants []string) {
 		r.t.Fatalf("%s: %s\n%s is no server of the test; map it in testdata/guide", r.page, line, host)
 	}
 	if strings.HasPrefix(line, "osteon setup") && !strings.Contains(line, "--no-start") {
-		r.t.Fatalf("%s: %s would change this machine; skip it in testdata/guide", r.page, line)
+		r.t.Fatalf("%s: %s would leave a node running; add --no-start in testdata/guide", r.page, line)
 	}
 	if command, ok := strings.CutSuffix(line, " &"); ok {
 		r.spawn(command)

@@ -56,6 +56,8 @@ func newGuideWorld(t *testing.T) *guideWorld {
 	w.append(w.path("received"), "")
 	w.startDevice()
 	w.startWeb(pair)
+	w.startMail()
+	w.own("SPARE", freeAddress(t))
 	w.enter("a1")
 	return w
 }
