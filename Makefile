@@ -29,7 +29,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race race-short
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage fuzz-short race samba journey helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race samba journey helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -221,8 +221,12 @@ life: # hospital life with its mistakes on a virtual clock: SEEDS=n from FIRST o
 	$(ROOMY) $(GO) test -count=1 -timeout 0 ./node/internal/life -args -seeds $(or $(SEEDS),100) -first $(or $(FIRST),1)
 
 .PHONY: sim-short
-sim-short: # seeds 5 to 80 of sim, after the four of make test; make sim SEEDS=n for more
-	$(ROOMY) $(GO) test -count=1 -timeout 30m -run 'TestSim$$' ./node/nodetest -args -first 5 -seeds 76
+sim-short: # seeds 5 to 20 of sim, after the four of make test; make sim SEEDS=n for more
+	$(ROOMY) $(GO) test -count=1 -timeout 30m -run 'TestSim$$' ./node/nodetest -args -first 5 -seeds 16
+
+.PHONY: sim-more
+sim-more: # seeds 21 to 80 of sim
+	@$(ROOMY) $(MAKE) --no-print-directory sim FIRST=21 SEEDS=60
 
 .PHONY: sim-race
 sim-race: # 4 seeds of sim under the race detector (needs gcc)
