@@ -26,6 +26,8 @@ type resealJudge struct {
 	floor place.Survive // that somebody waits for, with the nodes that are up; empty: nobody
 	bytes int64         // the most that one pack takes, counted as received
 	hold  bool          // reseals that only save space must wait, because they would make backups stale
+
+	lowered bool // an admin has lowered the floor for a time
 }
 
 // due returns what to do for the packs of a study; nil when they are best left as they are.
@@ -62,7 +64,11 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 
 // reason says why one pack should be sealed anew, "" when it should not, and whether that can wait.
 func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
+	whole := place.Survives(p.Geometry, p.Placement, nil)
 	if j.floor != "" {
+		if j.lowered && whole.Meets(place.SurviveSite) && !j.plan.Survives.Meets(place.SurviveSite) {
+			return "", false // earlier commitments rely on its shards at the absent site
+		}
 		now := place.Survives(p.Geometry, place.Lost(j.nodes).Strike(p.Placement), func(id place.NodeID) bool {
 			return slices.ContainsFunc(j.nodes, func(n place.Node) bool { return n.ID == id && n.Live })
 		})
@@ -71,7 +77,6 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 		}
 		return "", false
 	}
-	whole := place.Survives(p.Geometry, p.Placement, nil)
 	if !whole.Meets(j.plan.Wanted) && j.plan.Survives.Meets(whole) && j.plan.Survives != whole && !j.spreads(p) {
 		return "it survives less than it should", false
 	}

@@ -14,6 +14,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // errNoGain: the nodes changed since it was decided that a new pack would be better than the old ones.
@@ -242,6 +243,10 @@ func (s *Sealer) renewalOf(ctx context.Context, study string, packs []catalog.St
 		return nil, err
 	}
 	j := &resealJudge{nodes: nodes, plan: plan, floor: floor, bytes: s.cfg.Policy.Bytes, hold: !s.cfg.Catalog.Reached(LineageEdition)}
+	if floor != "" {
+		low, err := setting.CommitFloor.Get(s.cfg.Catalog)
+		j.lowered = err == nil && low.Level == floor
+	}
 	var lost, rest []catalog.StudyPack
 	for _, p := range packs {
 		if s.isLost(nodes, &p.Pack) {
