@@ -1,8 +1,11 @@
 package backlog
 
 import (
+	"context"
 	"time"
 
+	"osteon/dicomsvc/status"
+	"osteon/erasure/journal"
 	"osteon/raft/catalog"
 )
 
@@ -18,9 +21,37 @@ func (m *Message) isReport() bool {
 	return m.kind == MessageHL7 && (m.subject == "ORU" || m.subject == "MDM")
 }
 
+func isEarly(item *catalog.AddItem) bool { return item.Instance.CallingAE == EarlySender }
+
+// unlessFiled returns an early report, or drops it and returns nil if another node has filed the same
+// message. Both objects have the UID that the message gives, but they differ in details such as the
+// time of receipt. The caller has caught up with the ring.
+func (q *Queue) unlessFiled(ctx context.Context, item *catalog.AddItem) (*catalog.AddItem, error) {
+	known, err := q.catalog.Locate(ctx, item.Instance.SOPInstanceUID)
+	if status.IsNotFound(err) {
+		return item, nil
+	}
+	if err != nil || len(known) == 0 || !isReportClass(item.Instance.SOPClassUID) {
+		return item, err
+	}
+	for i := range known {
+		if known[i].Instance.Version == item.Version {
+			return item, nil
+		}
+	}
+	q.store.Journal().Drop(journal.Key(item.Version))
+	return nil, nil
+}
+
+// isReportClass reports whether a SOP class is Basic Text SR, Encapsulated PDF or Encapsulated CDA.
+func isReportClass(uid string) bool {
+	const storage = "1.2.840.10008.5.1.4.1.1."
+	return uid == storage+"88.11" || uid == storage+"104.1" || uid == storage+"104.2"
+}
+
 // noteEarly remembers an item if it is from EarlySender. The caller holds the mutex.
 func (s *pendingSet) noteEarly(item *catalog.AddItem) {
-	if item.Instance.CallingAE != EarlySender {
+	if !isEarly(item) {
 		return
 	}
 	if s.earlyReports == nil {
@@ -42,9 +73,22 @@ func (s *pendingSet) hasEarly() bool {
 	return false
 }
 
-// holdReports sets whether due leaves out the report messages.
+// holdReports sets whether due leaves out the report messages, and the HL7 messages after them.
 func (s *messageSet) holdReports(held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reportsHeld = held
+}
+
+// firstHeld returns the oldest report message that is held, or nil. The caller holds the mutex.
+func (s *messageSet) firstHeld() (first *Message) {
+	if !s.reportsHeld {
+		return nil
+	}
+	for _, m := range s.waiting {
+		if m.isReport() && (first == nil || m.since.Before(first.since)) {
+			first = m
+		}
+	}
+	return first
 }

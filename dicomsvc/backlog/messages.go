@@ -157,9 +157,10 @@ func (s *messageSet) due(now time.Time, max int) (list []*Message, next time.Tim
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var putOff []*Message
+	held := s.firstHeld()
 	for _, m := range s.waiting {
 		due := m.due
-		if s.reportsHeld && m.isReport() {
+		if held != nil && m.kind == MessageHL7 && !m.since.Before(held.since) {
 			due = now.Add(earlyCheck)
 		}
 		if !now.Before(due) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -217,8 +218,17 @@ func (q *Queue) offer(ctx context.Context) error {
 		var items []catalog.AddItem
 		var settled []catalog.VersionID
 		var unread []error
+		caughtUp := sync.OnceValue(func() bool { return q.cfg.Ring.TryCatchUp(ctx, catchUpMax) })
 		for _, v := range versions {
 			item, err := q.wanting(ctx, v)
+			if err == nil && item != nil && isEarly(item) {
+				if !caughtUp() {
+					q.awaitSites(copyOutPatience)
+					q.pending.postpone(v, q.cfg.Now().Add(copyOutAgain))
+					continue
+				}
+				item, err = q.unlessFiled(ctx, item)
+			}
 			switch {
 			case errors.Is(err, ErrReadFailed):
 				unread = append(unread, err)

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
+	"osteon/raft/ring"
 )
 
 // An EarlyHandler can give a message its effect at a site that has no quorum.
@@ -77,9 +78,14 @@ func (in *Inbox) applyEarly(ctx context.Context) (err error) {
 	return err
 }
 
+// isAlone reports whether this node may file reports by itself. A node that only lags may not.
+// Before edition 6, an older node could file the same report again.
 func (in *Inbox) isAlone(ctx context.Context) bool {
-	ring := in.cfg.Ring
-	return !ring.Restoring() && !ring.TryCatchUp(ctx, cluster.CatchUpTimeout) && ctx.Err() == nil
+	view := in.cfg.Ring
+	if view.Restoring() || view.LeftBehind() != nil || !in.cfg.Catalog.Reached(catalog.EditionRecords) {
+		return false
+	}
+	return errors.Is(view.CatchUp(ctx, cluster.CatchUpTimeout), ring.ErrNoQuorum) && ctx.Err() == nil
 }
 
 // unfinishedEarly returns the messages to try, and forgets those that have left the backlog.

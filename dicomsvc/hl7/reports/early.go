@@ -37,6 +37,11 @@ func (s *Service) ApplyEarly(ctx context.Context, r inbox.Received) (effect inbo
 	if err != nil || len(list) == 0 || s.cfg.Backlog == nil {
 		return effect, true, err
 	}
+	// A notice acts on the latest version of a report, and this node may lack that version.
+	if slices.ContainsFunc(list, func(rep report) bool { return rep.Notice != "" }) {
+		effect.Summary = "The message waits for a quorum, because it changes a report without sending its text."
+		return effect, true, nil
+	}
 	var sentences []string
 	var found location
 	done = true

@@ -37,6 +37,7 @@ func (l *oneConn) Accept() (net.Conn, error) {
 }
 
 // receive delivers a report over MLLP, and wants AA. Its text is its state.
+// The state U is a signature without text.
 func (h hospital) receive(id, accession, state string) {
 	h.Helper()
 	near, far := net.Pipe()
@@ -48,8 +49,12 @@ func (h hospital) receive(id, accession, state string) {
 	var b hl7.Builder
 	b.Add("MSH", hl7.Fields{3: "RIS", 7: "20260304101500+0100", 9: "ORU^R01", 10: accession + state})
 	b.Add("PID", hl7.Fields{3: id})
+	result := hl7.Fields{2: "TX", 5: state}
+	if state == "U" {
+		state, result = "F", hl7.Fields{2: "TX", 11: "U"}
+	}
 	b.Add("OBR", hl7.Fields{4: "71020^Chest", 18: accession, 25: state})
-	b.Add("OBX", hl7.Fields{2: "TX", 5: state})
+	b.Add("OBX", result)
 	h.must(hl7.WriteFrame(near, b.Bytes()))
 	if ack, err := hl7.ReadFrame(bufio.NewReader(near), 1<<16); !bytes.Contains(ack, []byte("MSA|AA")) {
 		h.Fatalf("got %q, %v; want AA", ack, err)
@@ -85,10 +90,17 @@ func TestReportsOnAnIsland(t *testing.T) {
 			h.imageOf("2.25."+n, patient("P"+n), "A"+n, name, "19"+n+"00101")
 		}
 		h.imageOf("2.25.6", patient("P4"), "A4b", "Dunn^Di", "19400101")
+		h.imageOf("2.25.8", patient("P8"), "A8", "Fox^Fay", "19800101")
+		h.imageOf("2.25.9", patient("P9"), "A9", "Gray^Gus", "19900101")
 		time.Sleep(2 * time.Second)
 
 		h.ring.Net.Isolate("c")
 		time.Sleep(15 * time.Second)
+		c1.receive("P8", "A8", "P")
+		c1.receive("P9", "A9", "F")
+		time.Sleep(time.Second)
+		c1.receive("P8", "A8", "U")
+		h.receive("P9", "A9", "F") // the sender repeats it at the other site
 		c1.receive("P2", "A2", "P")
 		for _, n := range []string{"1", "2", "3", "4", "7"} {
 			c2.receive("P"+n, "A"+n, "F")
@@ -114,6 +126,10 @@ func TestReportsOnAnIsland(t *testing.T) {
 			}
 		}
 
+		if got := c1.texts("2.25.8"); len(got) != 1 {
+			h.Errorf("the island has %q, want only the draft", got)
+		}
+
 		h.correct(catalog.Correction{Kind: catalog.MoveStudy, Study: "2.25.1", To: patient("P0")}, nil)
 		h.merge(patient("P2"), patient("P0"))
 		h.correct(catalog.Correction{Kind: catalog.MoveSeries, Study: "2.25.3", ToUID: "2.25.0"}, nil)
@@ -123,7 +139,7 @@ func TestReportsOnAnIsland(t *testing.T) {
 		var log []inbox.Entry
 		h.ring.Await("all messages are applied", func() bool {
 			log, _, err = h.machine.Node().Hospital().Inbox().Log(h.Context(), system, inbox.Filter{State: inbox.Applied})
-			return err == nil && len(log) == 7
+			return err == nil && len(log) == 10
 		})
 		for _, e := range log { // the third report is in question, and also waits for its own patient's images
 			if stored := strings.Contains(e.Effect, "stored with its study"); stored == (e.ControlID == "A5F" || e.ControlID == "A3F") {
@@ -137,6 +153,8 @@ func TestReportsOnAnIsland(t *testing.T) {
 			}
 		}
 		h.awaitVersions("2.25.2", "(preliminary) final")
+		h.awaitVersions("2.25.8", "(preliminary) final")
+		h.awaitVersions("2.25.9", "final")
 		h.wantPatient("2.25.2", "P0 Hill^Hal")
 		for item, err := range h.machine.Node().Catalog().QC(h.Context()) {
 			h.Errorf("quality control asks %v, %v", item.Kind, err)
