@@ -2,11 +2,13 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/retrieve"
 	"osteon/raft/catalog"
 )
@@ -18,10 +20,21 @@ func (q *Queue) catchUp(ctx context.Context) (noQuorum, err error) {
 	defer cancel()
 	ring := q.cfg.Ring
 	err = ring.AwaitCatchUp(wait)
+	if !errors.Is(err, job.ErrNoQuorum) { // a node that only lags must not use its stale catalog
+		return nil, err
+	}
 	if q.queue.Spool == nil || ring.Restoring() || ring.LeftBehind() != nil || ctx.Err() != nil {
 		return nil, err
 	}
 	return err, nil
+}
+
+// awaitOwn waits until the catalog has this node's waiting instances of a study.
+func (cfg Config) awaitOwn(ctx context.Context, study string) error {
+	if cfg.Backlog == nil {
+		return nil
+	}
+	return cfg.Backlog.AwaitStudy(ctx, study)
 }
 
 // withBacklog returns a view of the queue that also knows the studies which wait for the catalog.

@@ -2,6 +2,7 @@ package dispatch_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,15 +12,16 @@ import (
 	"time"
 
 	"osteon/dicomsvc/browse"
+	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dispatch"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/journal"
-	"osteon/node/config"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // instance returns the one instance of a study.
@@ -64,12 +66,13 @@ func (w *world) wantAvailable(at *nodetest.Node, study string, want bool) {
 
 func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 	const cold, hot, fresh = "2.25.1001", "2.25.1002", "2.25.1003"
-	setup := nodetest.Config{Configure: func(_ string, cfg *config.Config) { cfg.Survive = "site" }}
-	inWorldOf(t, 1, setup, func(w *world) {
+	inWorld(t, 1, func(w *world) {
 		here, beside := w.ring.Node("n0"), w.ring.Join("a2", "a")
 		far := w.ring.Join("b1", "b")
 		w.ring.Join("c1", "c")
 		w.ring.AwaitReady()
+		member := beside.Node().Member()
+		w.must(member.Do(w.Context(), member.System(), setting.Survive.Put("site")))
 		pacs := w.register("PACS")
 		for _, study := range []string{cold, hot} {
 			w.putAt(beside, study)
@@ -115,6 +118,7 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 		here.Start()
 		w.ring.Await("the destination has both studies", func() bool { return len(pacs.got()) == 2 })
 
+		w.putAt(far, fresh, dicom.SOPInstanceUID, fresh+".2.1", dicom.SeriesInstanceUID, fresh+".2")
 		w.ring.Net.Heal()
 		w.ring.Await("the catalog has the entries", func() bool {
 			list, err := w.queue().List(w.Context(), officer, dispatch.Filter{})
@@ -125,17 +129,17 @@ func TestAnIslandSendsWhatItCanRead(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		w.wantAvailable(here, cold, true)
-		if left, err := here.Node().Member().Local().Names("send/"); len(left) > 0 || err != nil || len(pacs.got()) != 2 {
+		if left, err := here.Node().Member().Local().Names("send/"); len(left) > 0 || err != nil || len(pacs.got()) != 3 {
 			w.Errorf("the node keeps %q (%v), and the destination got %q", left, err, pacs.got())
 		}
 	})
 }
 
-// putAt stores a study of one instance, which is too large for one shard.
-func (w *world) putAt(at *nodetest.Node, study string) {
+// putAt stores a study of one instance, which is too large for one shard. pairs are as in store.
+func (w *world) putAt(at *nodetest.Node, study string, pairs ...any) {
 	w.Helper()
-	set := dicom.ItemWith(dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, study+".1.1",
-		dicom.SeriesInstanceUID, study+".1", dicom.StudyInstanceUID, study, dicom.PatientID, "ZQ-4815")
+	set := dicom.ItemWith(append([]any{dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, study + ".1.1",
+		dicom.SeriesInstanceUID, study + ".1", dicom.StudyInstanceUID, study, dicom.PatientID, "ZQ-4815"}, pairs...)...)
 	pixels := make([]byte, 2<<20)
 	rand.NewChaCha8([32]byte{}).Read(pixels)
 	set.Set(dicom.Element{Tag: dicom.PixelData, VR: dicom.OW, Value: pixels})
@@ -145,4 +149,21 @@ func (w *world) putAt(at *nodetest.Node, study string) {
 		Principal: officer, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body),
 	})
 	w.must(err)
+}
+
+func TestALaggingNodeIsNoIsland(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.register("PACS")
+		w.store("CT", "2.25.1", 1, 1)
+		cfg := w.config()
+		cfg.Local = w.ring.Node("n0").Node().Member().Local()
+		cfg.Ring = cluster.New(cluster.Config{
+			Self: cfg.Ring.Self(), Catalog: cfg.Catalog, Topology: cfg.Ring.Nodes, Now: time.Now,
+			Barrier: func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
+		})
+		_, err := dispatch.New(cfg).Add(w.Context(), officer, dispatch.Item{Study: "2.25.1", To: "PACS"})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			w.Errorf("got %v, want a refusal", err)
+		}
+	})
 }

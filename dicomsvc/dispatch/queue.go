@@ -112,7 +112,7 @@ func New(cfg Config) *Queue {
 	if cfg.Web == nil {
 		cfg.Web = &webclient.Pool{Dial: cfg.Dial}
 	}
-	entries := &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log, Spool: queue.OpenSpool(cfg.Local)}
+	entries := &queue.Queue{Catalog: cfg.Catalog, Ring: cfg.Ring, Now: cfg.Now, Log: cfg.Log, Spool: queue.OpenSpool(cfg.Local, cfg.awaitOwn)}
 	return &Queue{cfg: cfg, queue: entries, sinks: map[string]Sink{}}
 }
 

@@ -64,11 +64,15 @@ var errOvertaken = errors.New("another node has taken over this entry")
 func (q *Queue) Run(ctx context.Context, name string, senders ...Sender) {
 	r := &runner{Queue: q, name: name}
 	defer r.draining.Wait()
-	q.Ring.Run(ctx, job.Job{Name: name, Owner: job.EachNode, Every: tick, Step: func(ctx context.Context) error {
+	// A node that restarts without a quorum does not settle, but it still sends from its spool.
+	owner := func(in job.Ring) bool { return in.Settled() || q.Spool != nil && !q.Spool.isEmpty() }
+	q.Ring.Run(ctx, job.Job{Name: name, Owner: owner, Every: tick, Step: func(ctx context.Context) error {
 		heads, err := q.heads(ctx, ShelfQueued)
 		r.owned = nil
 		for _, s := range senders {
-			err = errors.Join(err, r.serve(ctx, s, heads))
+			if q.Ring.Settled() {
+				err = errors.Join(err, r.serve(ctx, s, heads))
+			}
 		}
 		err = errors.Join(err, r.serveSpool(ctx, senders))
 		q.Ring.Jobs().KeepParts(name, r.owned)

@@ -30,17 +30,20 @@ type Spool struct {
 	turn chan struct{} // holds a token during a change, which waits for the disk or the ring
 	err  error         // why entries could not be loaded
 
+	awaitOwn func(ctx context.Context, study string) error
+
 	mu sync.Mutex
 
 	entries map[string]Entry
 }
 
 // OpenSpool loads the entries in db. It returns nil if db is nil. Queue.Run reports a failure.
-func OpenSpool(db *local.DB) *Spool {
+// awaitOwn waits until the catalog has this node's waiting instances of a study.
+func OpenSpool(db *local.DB, awaitOwn func(context.Context, string) error) *Spool {
 	if db == nil {
 		return nil
 	}
-	s := &Spool{db: db, turn: make(chan struct{}, 1), entries: map[string]Entry{}}
+	s := &Spool{db: db, awaitOwn: awaitOwn, turn: make(chan struct{}, 1), entries: map[string]Entry{}}
 	names, err := db.Names(spoolPrefix)
 	for _, name := range names {
 		body, readErr := db.Get(name)

@@ -9,6 +9,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/internal/job"
 	"osteon/dicomsvc/internal/record"
+	"osteon/dicomsvc/status"
 )
 
 // serveSpool starts to drain each lane of the spool, and moves the ended entries to the catalog.
@@ -40,7 +41,10 @@ func (q *Queue) drainSpool(ctx context.Context, s Sender, waiting []Entry) error
 		if rest := e.Due.Sub(q.now()); rest > 0 && rest <= retryAfterMax {
 			continue
 		}
-		q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) // a correction or a removed user counts at once
+		// While a leader answers, the entry waits for the ring's corrections and removed users.
+		if err := q.Ring.CatchUp(ctx, cluster.CatchUpTimeout); err != nil && !errors.Is(err, job.ErrNoQuorum) {
+			return job.ErrNoQuorum
+		}
 		a := &Attempt{q: q}
 		failure, err := a.runSpooled(ctx, s, e)
 		if err != nil && !errors.Is(err, errOvertaken) {
@@ -72,27 +76,56 @@ func (a *Attempt) runSpooled(ctx context.Context, s Sender, head Entry) (failure
 }
 
 // handOver moves ended entries to the catalog, where every node lists them and they expire. It
-// drops those of a study that was erased meanwhile.
+// drops those of a study that was erased meanwhile. A sent entry stays until the catalog has the
+// instances of all nodes, because this node may have known only a part of the study.
 func (q *Queue) handOver(ctx context.Context) error {
 	hasEnded := func(e *Entry) bool { return !e.Waits() }
 	if q.Spool.isEmpty() || !q.Ring.TryCatchUp(ctx, cluster.CatchUpTimeout) {
 		return nil
 	}
+	gathered := len(q.Spool.list(hasEnded)) > 0 && q.Ring.GatherAll(ctx, "")
+	wait, cancel := context.WithTimeout(ctx, tick)
+	defer cancel()
 	return q.Spool.exclusively(ctx, func() error {
-		ended := q.Spool.list(hasEnded)
-		ended = ended[:min(len(ended), editsAtOnce)]
 		var changes []record.Change
-		for _, e := range ended {
-			if erased, err := q.Catalog.Erased(ctx, e.Study); err != nil {
+		var leaving []string
+		for _, e := range q.Spool.list(hasEnded) {
+			erased, err := q.Catalog.Erased(ctx, e.Study)
+			if err != nil {
 				return err
-			} else if !erased {
+			}
+			if !erased && e.State == Sent {
+				if !gathered || q.Spool.awaitOwn(wait, e.Study) != nil {
+					continue
+				}
+				if err := q.requeuePartial(ctx, &e); err != nil {
+					return err
+				}
+			}
+			if !erased {
 				changes = append(changes, entries.Put(e))
+			}
+			if leaving = append(leaving, e.ID); len(leaving) == editsAtOnce {
+				break
 			}
 		}
 		err := q.Ring.Records().Apply(ctx, changes...)
-		for i := 0; i < len(ended) && err == nil; i++ {
-			err = q.Spool.remove(ended[i].ID)
+		for i := 0; i < len(leaving) && err == nil; i++ {
+			err = q.Spool.remove(leaving[i])
 		}
 		return err
 	})
+}
+
+// requeuePartial queues a sent entry again if its study has more instances. The entry remembers
+// what the destination has.
+func (q *Queue) requeuePartial(ctx context.Context, e *Entry) error {
+	study, err := q.Catalog.Study(ctx, e.Study)
+	if status.IsNotFound(err) {
+		return nil
+	}
+	if err == nil && study.Instances > e.Instances {
+		e.requeue(q.now())
+	}
+	return err
 }
