@@ -26,6 +26,12 @@ func (q *Queue) deliver(ctx context.Context, a *queue.Attempt) error {
 	t := &transfer{Queue: q, began: a.Entry}
 	a.OnProgress(t.progress)
 	err := t.run(ctx)
+	// After a power cut, the catalog may lack its latest changes until the node has caught up.
+	if err != nil && !q.cfg.Ring.Settled() {
+		if v := queue.VerdictOf(err); v == queue.Gone || v == queue.Final {
+			err = queue.Fail(queue.Postponed, errors.New("this node has restarted, and needs a quorum to check the send"))
+		}
+	}
 	if a.Reached = t.reached; errors.Is(err, ErrRefused) && queue.VerdictOf(err) == queue.Unreachable {
 		return queue.Fail(queue.Refused, err)
 	}

@@ -214,3 +214,15 @@ func TestCompressionNeverWeakensAPack(t *testing.T) {
 		}
 	}
 }
+
+func TestALoweredFloorKeepsAPackAtTwoSites(t *testing.T) {
+	both := ringOf(2, 2)
+	one := down(both, "a")
+	packs := []catalog.StudyPack{packIn(1, planned(t, both, place.SurviveSite), 100, 0)}
+	j := resealJudge{nodes: one, plan: planned(t, one, place.SurviveSite), floor: place.SurviveNode, bytes: 1000}
+	for _, j.lowered = range []bool{false, true} {
+		if due := j.due(packs) != nil; due == j.lowered {
+			t.Errorf("lowered %t: due %t", j.lowered, due)
+		}
+	}
+}

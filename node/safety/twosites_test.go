@@ -121,14 +121,11 @@ func TestAnOutageOfOneOfTwoSites(t *testing.T) {
 		}
 
 		s.must(s.lower("b2", place.SurviveNode, 45*time.Second))
-		s.Await("committed at one site", fresh)
+		s.Await("committed at one site", func() bool { return old() && fresh() })
 		if !s.warns("b1", "lowered until") {
 			s.Error("status does not show the lowered floor")
 		}
 		time.Sleep(time.Until(s.assessor("b1").Floor().Until))
-		if old() {
-			s.Error("a pack at two sites was replaced by a pack at one")
-		}
 		late := s.commit("b2", 2)
 		time.Sleep(5 * time.Second)
 		if shown := s.warns("b1", "lowered until"); late() || cutOff() || shown {
@@ -136,7 +133,7 @@ func TestAnOutageOfOneOfTwoSites(t *testing.T) {
 		}
 
 		s.Net.Heal()
-		s.Await("the other requests succeed", func() bool { return old() && late() && cutOff() })
+		s.Await("the other requests succeed", func() bool { return late() && cutOff() })
 	})
 }
 
