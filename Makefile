@@ -29,7 +29,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race race-short
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race samba journey helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race samba journey guide helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -176,6 +176,10 @@ cross-short:
 .PHONY: compose-test
 compose-test: deps build # run compose.yaml's three sites in a private Docker engine (as root)
 	deploy/compose-check
+
+.PHONY: guide
+guide: deps # run all examples of the admin guide
+	$(GO) test -tags full,long -count=1 -parallel 6 -run '^TestGuide$$' ./cmd/osteon
 
 .PHONY: helm-test
 helm-test: deps build # run the Helm chart in a private Kubernetes cluster (as root)

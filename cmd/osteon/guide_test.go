@@ -34,6 +34,9 @@ func TestGuide(t *testing.T) {
 		}
 	}
 	for name, script := range scripts {
+		if strings.HasSuffix(name, "-long") && !judgesTime { // only with the tag long
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			(&guideReader{guideWorld: newGuideWorld(t)}).follow(script)

@@ -50,6 +50,7 @@ func newGuideWorld(t *testing.T) *guideWorld {
 	w.append(w.path("ca.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw})))
 	w.env = []string{
 		"PATH=" + w.dir + ":" + os.Getenv("PATH"), "HOME=" + w.dir,
+		"GOMAXPROCS=1", "GOGC=400", // hundreds of short commands then take less CPU time
 		"SSL_CERT_FILE=" + w.path("ca.pem"), "CURL_CA_BUNDLE=" + w.path("ca.pem"),
 	}
 	w.append(w.path(".curlrc"), "silent\nshow-error\nfail-with-body\n")
