@@ -15,6 +15,7 @@ func fhirConfig(n *Node) fhir.Config {
 		Archive: n.archive, Identify: n.people.Authenticate, InScope: n.registry.InScope, Provider: n.providers.SMARTProvider,
 		Issuer: n.cfg.Issuer, PublicRoot: n.cfg.HTTP.PublicRoot, Origins: n.cfg.HTTP.Origins,
 		LocalTime: n.localTime, Version: member.Build(), Now: n.env.Now, Log: n.env.Log,
+		MAC: n.member.Vault().MAC,
 	}
 }
 

@@ -335,6 +335,11 @@ func (f *fhirRing) testCursors(t *testing.T) {
 			if strings.Contains(path, "_cursor=") != (got != nil) {
 				t.Errorf("%s: want a cursor in each next link", path)
 			}
+			cursor, _, _ := strings.Cut(path[max(0, strings.Index(path, "_cursor=")):], "&")
+			place, _ := base64.RawURLEncoding.DecodeString(cursor[strings.LastIndex(cursor, ".")+1:])
+			if strings.Contains(string(place), "2.25.") {
+				t.Errorf("%s: the cursor names a study: %q", search, place)
+			}
 			if len(got) == 1 { // a client that sets its own offset
 				f.finds(t, f.token, map[string]string{strings.Replace(path, "_offset=1", "_offset=2", 1): want[2]})
 			}
@@ -349,6 +354,7 @@ func (f *fhirRing) testCursors(t *testing.T) {
 	}
 	f.get(t, f.token, "ImagingStudy?_cursor=x", 400)
 	f.get(t, f.token, "ImagingStudy?_offset=1&_cursor=1.1.0.0.0.AAAA", 400)
+	f.get(t, f.token, "Patient?_offset=1&_cursor=1.1.0.0.0."+strings.Repeat("A", 80), 400)
 }
 
 func (f *fhirRing) testErrors(t *testing.T) {

@@ -60,6 +60,10 @@ func (q *request) search(ctx context.Context, k *kind) (any, []resource, error) 
 	if err != nil {
 		return nil, nil, err
 	}
+	if s.cursor.place, err = q.decryptPlace(s.cursor.place); err != nil {
+		return nil, nil, err
+	}
+	s.walk.from = s.cursor.place
 	page, seen, complete, err := q.pageOf(k, s)
 	if err != nil {
 		return nil, nil, err
@@ -215,7 +219,8 @@ func (q *request) link(relation string, k *kind, s *search, to cursor) link {
 	if params.Del("_offset"); to.offset > 0 {
 		params.Set("_offset", strconv.Itoa(to.offset))
 	}
-	if params.Del("_cursor"); to.place != "" && q.allNodesReadCursors() {
+	if params.Del("_cursor"); to.place != "" && q.cfg.MAC != nil && q.allNodesReadCursors() {
+		to.place = q.encryptPlace(to.place)
 		params.Set("_cursor", to.String())
 	}
 	return link{relation, strings.TrimSuffix(q.base+"/"+k.name+"?"+params.Encode(), "?")}

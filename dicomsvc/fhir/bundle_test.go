@@ -27,6 +27,7 @@ func TestPagesNearTheEndHaveATotal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.walk.from = s.cursor.place
 		page, seen, complete, _ := new(request).pageOf(&k, s)
 		return page, max(seen, s.cursor.seen), complete
 	}

@@ -128,7 +128,6 @@ func parseSearch(k *kind, params url.Values, lenient bool) (*search, error) {
 	if s.cursor.offset != s.offset || s.sortBy != nil || s.count == 0 {
 		s.cursor = cursor{}
 	}
-	s.walk.from = s.cursor.place
 	return s, nil
 }
 
@@ -146,7 +145,7 @@ func (s *search) add(k *kind, name, value string) *problem {
 	case "_cursor":
 		var ok bool
 		if s.cursor, ok = parseCursor(value); !ok {
-			return invalid("_cursor is not valid; take it from the next link of the page before")
+			return invalidCursor()
 		}
 	case "_total":
 		s.accurate = value == "accurate"

@@ -1,6 +1,8 @@
 package fhir
 
 import (
+	"crypto/aes"
+	"crypto/cipher"
 	"encoding/base64"
 	"fmt"
 	"iter"
@@ -16,6 +18,7 @@ import (
 
 // A cursor lets the next page start where this one ended. A next link has it in _cursor, as
 // 1.OFFSET.SKIP.TOTAL.SEEN.PLACE. It grants nothing: each page checks the caller's limits.
+// PLACE is encrypted, because a patient's place can name a study beyond those limits.
 type cursor struct {
 	// offset is the _offset of the link. If a client changes that, the cursor is ignored.
 	offset int
@@ -49,6 +52,42 @@ func parseCursor(text string) (c cursor, ok bool) {
 	place, err := base64.RawURLEncoding.DecodeString(parts[5])
 	c.place = string(place)
 	return c, err == nil && c.place != ""
+}
+
+func invalidCursor() *problem {
+	return invalid("_cursor is not valid; take it from the next link of the page before")
+}
+
+const nonceBytes = 12 // of AES-GCM
+
+func (q *request) placeCipher() cipher.AEAD {
+	key := q.cfg.MAC("fhir cursor key")
+	block, _ := aes.NewCipher(key[:]) // the key and the block have valid sizes
+	aead, _ := cipher.NewGCM(block)
+	return aead
+}
+
+// encryptPlace returns a nonce and the ciphertext. The nonce is a MAC of the place, so a page's self
+// link repeats the link that led to it.
+func (q *request) encryptPlace(place string) string {
+	sum := q.cfg.MAC("fhir cursor nonce", []byte(place))
+	nonce := sum[:nonceBytes]
+	return string(nonce) + string(q.placeCipher().Seal(nil, nonce, []byte(place), nil))
+}
+
+// decryptPlace undoes encryptPlace. The empty place of a first page stays empty.
+func (q *request) decryptPlace(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	if q.cfg.MAC == nil || len(text) < nonceBytes {
+		return "", invalidCursor()
+	}
+	place, err := q.placeCipher().Open(nil, []byte(text[:nonceBytes]), []byte(text[nonceBytes:]), nil)
+	if err != nil {
+		return "", invalidCursor()
+	}
+	return string(place), nil
 }
 
 // allNodesReadCursors reports whether any node can answer a link with a cursor.

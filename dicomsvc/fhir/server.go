@@ -49,6 +49,9 @@ type Config struct {
 	// LocalTime returns the time zone of stored times that name no offset. If it is nil or returns
 	// nil, the zone of Now applies.
 	LocalTime func() *time.Location
+	// MAC is a keyed hash that all nodes share. It keys the encryption of paging cursors. If it is
+	// nil, links have only an offset.
+	MAC func(label string, parts ...[]byte) [32]byte
 	// Version is the version of the software.
 	Version string
 	Now     func() time.Time
