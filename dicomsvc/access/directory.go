@@ -1,6 +1,10 @@
 package access
 
-import "osteon/raft/catalog"
+import (
+	"strings"
+
+	"osteon/raft/catalog"
+)
 
 // A Directory looks up registered AEs and tokens. Its functions must be quick and safe for
 // concurrent use. The zero value knows nobody.
@@ -48,6 +52,6 @@ func (d Directory) Charset(in *catalog.Instance) string {
 	if in.CallingAE == "" {
 		return ""
 	}
-	ae, _ := d.Lookup(in.CallingAE)
+	ae, _ := d.Lookup(strings.TrimSuffix(in.CallingAE, catalog.AnnotationMark))
 	return ae.CharacterSet
 }

@@ -18,6 +18,10 @@ func NewItem(facts dicom.Facts, in catalog.Instance) (catalog.AddItem, error) {
 	in.StudyInstanceUID, in.SeriesInstanceUID = facts.StudyInstanceUID, facts.SeriesInstanceUID
 	in.Frames = uint32(max(facts.Frames, 0))
 	in.PatientKey = catalog.PatientKey{Issuer: cmp.Or(facts.Issuer, in.PatientKey.Issuer), ID: facts.PatientID}
+	if in.IsAnnotation() { // it may be indexed before the images, which must describe the study
+		facts.Patient = dicom.ItemWith(dicom.SpecificCharacterSet, "ISO_IR 192", dicom.PatientID, facts.PatientID)
+		facts.Study = dicom.ItemWith(dicom.StudyInstanceUID, facts.StudyInstanceUID)
+	}
 	item := catalog.AddItem{Instance: in}
 	for _, level := range []struct {
 		to   *[]byte

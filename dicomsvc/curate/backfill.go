@@ -141,6 +141,10 @@ func (p *backfillPass) study(ctx context.Context, uid string) (failed error) {
 
 // instance proposes what an instance adds. previous holds the attributes of the instance before it.
 func (p *backfillPass) instance(ctx context.Context, in *retrieve.Instance, previous *string) error {
+	stored := in.Located().Instance
+	if stored.IsAnnotation() {
+		return nil
+	}
 	s := p.service
 	header, err := s.cfg.Source.StoredHeader(ctx, in)
 	if err != nil {
@@ -150,7 +154,6 @@ func (p *backfillPass) instance(ctx context.Context, in *retrieve.Instance, prev
 	if err != nil {
 		return err
 	}
-	stored := in.Located().Instance
 	c := catalog.CompleteStudy{
 		Version: stored.Version, PatientKey: stored.PatientKey,
 		SOPInstanceUID: stored.SOPInstanceUID, StudyInstanceUID: stored.StudyInstanceUID, SeriesInstanceUID: stored.SeriesInstanceUID,

@@ -151,8 +151,12 @@ func (m imageMover) store(ctx context.Context, who catalog.Principal, in *retrie
 		_, err := o.WriteTo(w)
 		w.CloseWithError(err)
 	})
-	_, err = m.service.cfg.Ingest.Put(ctx, ingest.PutRequest{
+	req := ingest.PutRequest{
 		Principal: who, TransferSyntaxUID: in.TransferSyntaxUID, Body: body, Issuer: in.Whose().Patient.Issuer,
-	})
+	}
+	if original := in.Located().Instance; original.IsAnnotation() {
+		req.CallingAE = catalog.AnnotationMark
+	}
+	_, err = m.service.cfg.Ingest.Put(ctx, req)
 	return errors.Join(err, body.Close())
 }

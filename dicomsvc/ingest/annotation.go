@@ -39,6 +39,7 @@ const (
 	errOtherImages  AnnotationError = "the annotation refers to images of another patient; ask a curator to check the study"
 	errTakenUID     AnnotationError = "an annotation cannot replace or restore an object; give it a new SOP Instance UID"
 	errTakenSeries  AnnotationError = "an annotation cannot join this series; give it a new Series Instance UID"
+	errNotFinalized AnnotationError = "annotations need a finalized upgrade; ask an admin to run osteon upgrade finalize"
 	errTooLarge     AnnotationError = "the annotation is over 64 MiB; save fewer measurements at a time"
 )
 
@@ -82,10 +83,13 @@ func (s *Service) admit(ctx context.Context, req PutRequest, scanner *dicom.Scan
 	return err
 }
 
-// admitAnnotation also gives item the attributes of its study, so that it fills no empty one.
+// admitAnnotation also marks item as an annotation, and gives it the attributes of its study.
 func (s *Service) admitAnnotation(ctx context.Context, p catalog.Principal, set *dicom.Dataset, item *catalog.AddItem) error {
 	if err := checkAnnotation(set); err != nil {
 		return err
+	}
+	if !s.cfg.Catalog.Reached(catalog.EditionAnnotations) {
+		return errNotFinalized
 	}
 	uid := item.StudyInstanceUID
 	s.cfg.Ring.Gather(ctx, p, uid)
@@ -110,34 +114,8 @@ func (s *Service) admitAnnotation(ctx context.Context, p catalog.Principal, set 
 	}
 	item.PatientKey = study.PatientKey
 	item.PatientAttributes, item.StudyAttributes = stored.PatientAttributes, stored.StudyAttributes
-	if item.SeriesAttributes, err = listingOf(item.SeriesAttributes); err != nil {
-		return err
-	}
+	item.CallingAE += catalog.AnnotationMark
 	return checkReferences(ctx, r, set, study.PatientKey)
-}
-
-// listingTags are the attributes by which viewers list a series.
-var listingTags = []dicom.Tag{
-	dicom.SpecificCharacterSet, dicom.SeriesDate, dicom.SeriesTime, dicom.Modality,
-	dicom.TimezoneOffsetFromUTC, dicom.SeriesDescription, dicom.SeriesInstanceUID, dicom.SeriesNumber,
-}
-
-// listingOf returns what the catalog keeps of an annotation's series. A view covers a study if one
-// series matches, so a Station Name would open the whole study to that station's viewers.
-func listingOf(attributes []byte) ([]byte, error) {
-	set, err := dicom.Decode(slices.Clone(attributes), dicom.ExplicitVRLittleEndian, dicom.Limits{})
-	if err != nil {
-		return nil, err
-	}
-	set.Elements = slices.DeleteFunc(set.Elements, func(el dicom.Element) bool {
-		return !slices.Contains(listingTags, el.Tag)
-	})
-	return set.Encode(nil, dicom.ExplicitVRLittleEndian)
-}
-
-// measurementClasses are Enhanced SR, Comprehensive SR and Comprehensive 3D SR.
-var measurementClasses = []string{
-	"1.2.840.10008.5.1.4.1.1.88.22", "1.2.840.10008.5.1.4.1.1.88.33", "1.2.840.10008.5.1.4.1.1.88.34",
 }
 
 const (
@@ -156,8 +134,8 @@ func checkAnnotation(set *dicom.Dataset) error {
 	}
 	class, modality, title := set.String(dicom.SOPClassUID), set.String(dicom.Modality), titles[0].String(dicom.CodeValue)
 	selects := class == backlog.KeyObjectSelection && modality == "KO"
-	measures := slices.Contains(measurementClasses, class) && modality == "SR" && title == measurementReport &&
-		titles[0].String(dicom.CodingSchemeDesignator) == "DCM"
+	measures := catalog.IsAnnotationClass(class) && class != backlog.KeyObjectSelection && modality == "SR" &&
+		title == measurementReport && titles[0].String(dicom.CodingSchemeDesignator) == "DCM"
 	switch {
 	case catalog.ReasonOf(title) != 0:
 		return errRejects
@@ -230,7 +208,7 @@ func checkUIDs(ctx context.Context, r *catalog.Reader, in *catalog.Instance) err
 }
 
 // checkSeries lets only key images share a series. OHIF shows just the last report of a series, so
-// a report that joined one would hide the others.
+// a report that joined one would hide the others. A device's series would stop counting for views.
 func checkSeries(ctx context.Context, r *catalog.Reader, in *catalog.Instance) error {
 	q := &catalog.Query{Level: catalog.LevelSeries, Relational: true, Keys: []catalog.Key{
 		{Tag: dicom.SeriesInstanceUID, VR: dicom.UI, Values: []string{in.SeriesInstanceUID}},
@@ -245,10 +223,14 @@ func checkSeries(ctx context.Context, r *catalog.Reader, in *catalog.Instance) e
 			return errTakenSeries
 		}
 	}
-	if !joins {
-		for _, err := range r.Versions(ctx, in.StudyInstanceUID, in.SeriesInstanceUID) { // rejected ones
+	known := false
+	for l, err := range r.Versions(ctx, in.StudyInstanceUID, in.SeriesInstanceUID) { // also rejected ones
+		if known = true; err != nil || !joins || !l.Instance.IsAnnotation() {
 			return cmp.Or(err, error(errTakenSeries))
 		}
+	}
+	if joins && !known { // the series was moved here
+		return errTakenSeries
 	}
 	return nil
 }

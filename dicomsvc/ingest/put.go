@@ -233,6 +233,9 @@ func (s *Service) put(ctx context.Context, req PutRequest, patient *catalog.Pati
 	if err := in.end(result.Digest); err != nil {
 		return result, err
 	}
+	if rescued != nil {
+		req.CallingAE = rescued.CallingAE // which may mark an annotation
+	}
 	item, err := backlog.NewItem(facts, catalog.Instance{
 		TransferSyntaxUID: req.TransferSyntaxUID, Digest: result.Digest, Size: result.Size, PixelOffset: pixelOffset,
 		PatientKey: catalog.PatientKey{Issuer: req.Issuer}, ReceivedAt: s.cfg.Now(), ReceivedBy: s.cfg.Ring.Self(), CallingAE: req.CallingAE,

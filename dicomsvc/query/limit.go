@@ -108,14 +108,14 @@ func meets(ctx context.Context, r *catalog.Reader, uid string, l access.Limit, s
 
 // firstSite returns the site at which the oldest version of a study arrived, or "" if the ring does
 // not know that node. Later instances do not count: otherwise whoever can store at a site could
-// bring any study within its limit.
+// bring any study within its limit. Annotations never count.
 func firstSite(ctx context.Context, r *catalog.Reader, uid string) (string, error) {
 	var first *catalog.Instance
 	for l, err := range r.Versions(ctx, uid, "") {
 		if err != nil {
 			return "", err
 		}
-		if first == nil || l.Instance.ReceivedAt.Before(first.ReceivedAt) {
+		if !l.Instance.IsAnnotation() && (first == nil || l.Instance.ReceivedAt.Before(first.ReceivedAt)) {
 			first = &l.Instance
 		}
 	}

@@ -151,11 +151,12 @@ func (s *Service) readInstances(ctx context.Context, uid string, st *study, valu
 			st.hasResults = true
 			continue
 		}
-		from := source{in.Instance.CallingAE, isDerived(in.Instance.SOPClassUID)}
+		sender := strings.TrimSuffix(in.Instance.CallingAE, catalog.AnnotationMark)
+		from := source{sender, isDerived(in.Instance.SOPClassUID)}
 		st.parts[from] = st.parts[from].plus(contentOf(in))
 		series[in.Instance.SeriesInstanceUID] = true
 		values.add("sop_classes", in.Instance.SOPClassUID)
-		values.add("senders", in.Instance.CallingAE)
+		values.add("senders", sender)
 		values.add("sites", string(sites[in.Instance.ReceivedBy]))
 	}
 	return series, nil

@@ -81,8 +81,7 @@ func (r *Registry) Limits(p catalog.Principal, act access.Action) (limits []acce
 	}
 	grants, byRoles := r.inForce(p)
 	if act == access.Annotate {
-		// Emergency access does not count. A new series could make the study match the caller's view,
-		// and so keep it open after the hour.
+		// Emergency access does not count. It lets a clinician read a study, but not add to it.
 		grants, byRoles = r.granted(p)
 	}
 	if !byRoles {

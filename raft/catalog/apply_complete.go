@@ -72,7 +72,13 @@ func (c StudyReviewed) applyTo(s *state) (Result, error) {
 }
 
 // completeFrom gives a study and a series the attributes of a new instance that they lack.
+// An annotation gives none.
 func (s *state) completeFrom(study *studyRow, series *seriesRow, it *AddItem) error {
+	if it.IsAnnotation() {
+		if obeyed, err := s.reached(EditionAnnotations); obeyed || err != nil {
+			return err
+		}
+	}
 	return s.complete(study, series, &CompleteStudy{
 		PatientKey: it.PatientKey, names: it.names,
 		PatientAttributes: it.PatientAttributes, StudyAttributes: it.StudyAttributes, SeriesAttributes: it.SeriesAttributes,

@@ -73,11 +73,12 @@ func usedBy(clauses []studyindex.Clause) func(studyindex.Field) bool {
 }
 
 // firstNode returns the bytes of the ID of the node that received a study's oldest version.
+// Annotations do not count.
 func (v *view) firstNode(uid string) (node string, err error) {
 	var first *Instance
 	err = v.eachSeries(uid, "", func(series *seriesRow) (bool, error) {
 		return true, v.eachVersion(series, func(l Located, _ int32) bool {
-			if first == nil || l.Instance.ReceivedAt.Before(first.ReceivedAt) {
+			if !l.Instance.IsAnnotation() && (first == nil || l.Instance.ReceivedAt.Before(first.ReceivedAt)) {
 				first, node = new(l.Instance), string(l.Instance.ReceivedBy[:])
 			}
 			return true
@@ -124,7 +125,8 @@ func (v *view) devicesOf(uid string) (devices []string, err error) {
 		failed := v.eachServed(series, nil, func(l Located, _ int32) bool {
 			var whose Whose
 			if whose, err = v.whose(&l.Instance); !whose.Stray {
-				devices = append(devices, strings.Join(distinctTexts(station, l.Instance.CallingAE, model), ", "))
+				sender := strings.TrimSuffix(l.Instance.CallingAE, AnnotationMark)
+				devices = append(devices, strings.Join(distinctTexts(station, sender, model), ", "))
 			}
 			return whose.Stray && err == nil
 		})

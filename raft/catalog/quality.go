@@ -138,19 +138,23 @@ func (v *view) withQualityStudy(row *studyRow) error {
 	}
 	row.series, row.instances, row.modalities, row.classes = 0, 0, nil, nil
 	return v.eachSeries(row.uid, "", func(series *seriesRow) (bool, error) {
-		if series.instances == 0 {
-			return true, nil
-		}
-		row.series++
-		row.instances += series.instances
-		if series.modality != "" {
-			row.modalities.add(series.modality, 1)
-		}
-		for _, e := range series.classes {
-			row.classes.add(e.name, e.n)
+		if series.instances > 0 {
+			row.addToTotals(series)
 		}
 		return true, nil
 	})
+}
+
+// addToTotals counts a series that serves an instance.
+func (r *studyRow) addToTotals(series *seriesRow) {
+	r.series++
+	r.instances += series.instances
+	if series.modality != "" {
+		r.modalities.add(series.modality, 1)
+	}
+	for _, e := range series.classes {
+		r.classes.add(e.name, e.n)
+	}
 }
 
 // withQualityPatient does the same for a patient, study by study.

@@ -14,7 +14,7 @@ func Scopes(tag dicom.Tag) bool {
 
 // Covers reports whether a study is among those that keys describe (PS3.4 §C.2.2.2): each key of the patient or study
 // matches, and one of its series matches all those of series. What a study does not say it does not match. A
-// study that the catalog does not have is not among them.
+// study that the catalog does not have is not among them. Annotations do not count.
 func (r *Reader) Covers(ctx context.Context, studyInstanceUID string, keys []Key) (covered bool, err error) {
 	err = r.read(ctx, func(v *view) error {
 		row, err := v.studyRow(studyInstanceUID)
@@ -32,13 +32,17 @@ func (r *Reader) Covers(ctx context.Context, studyInstanceUID string, keys []Key
 				ofStudy = append(ofStudy, compile(k))
 			}
 		}
-		if covered, err = said(ofStudy, &record{v: v, study: row}); !covered || err != nil || len(ofSeries) == 0 {
+		study, err := v.recordForViews(row, ofStudy)
+		if err != nil {
+			return err
+		}
+		if covered, err = said(ofStudy, study); !covered || err != nil || len(ofSeries) == 0 {
 			return err
 		}
 		covered = false
 		return v.eachSeries(row.uid, "", func(series *seriesRow) (bool, error) {
-			if series.instances > 0 {
-				covered, err = said(ofSeries, &record{v: v, study: row, series: series})
+			if covered, err = said(ofSeries, &record{v: v, study: row, series: series}); covered {
+				covered, err = v.countsForViews(series)
 			}
 			return !covered, err
 		})

@@ -110,17 +110,32 @@ func (w *world) annotateWhileMisfiled(s *study, to *chart) {
 	}
 }
 
-func (w *world) annotateAtWard(t *testing.T, s *study) {
+func (w *world) wantNotAtWard(t *testing.T, s *study) {
+	for _, tag := range []dicom.Tag{dicom.StationName, dicom.ProtocolName, dicom.SeriesDescription, dicom.Modality} {
+		view := []catalog.Key{{Tag: tag, VR: dicom.VROf(tag), Values: []string{"WARD", "Lesion", "KO"}}}
+		if must(w.desk.Node().Catalog().Covers(w.ctx, s.uid, view)) {
+			t.Errorf("an annotation has brought %s into a view by %s", s, tag.Keyword())
+		}
+	}
+}
+
+func (w *world) annotateAtWard(t *testing.T, s, other *study) {
 	first := w.keyImage(s, object{"00081010": element("SH", "WARD"), "0008103E": element("LO", "Lesion")})
 	w.annotate(first, "")
 	w.annotate(w.keyImage(s, object{"0020000E": first["0020000E"], "00181030": element("LO", "WARD")}), "")
 	w.settle(w.desk)
-	for _, tag := range []dicom.Tag{dicom.StationName, dicom.ProtocolName} {
-		view := []catalog.Key{{Tag: tag, VR: dicom.VROf(tag), Values: []string{"WARD"}}}
-		if must(w.desk.Node().Catalog().Covers(w.ctx, s.uid, view)) {
-			t.Errorf("an annotation has brought its study into the view %s=WARD", tag.Keyword())
-		}
-	}
+	w.wantNotAtWard(t, s)
+	series := first["0020000E"].(object)["Value"].([]any)[0].(string)
+	w.do(root, "POST /corrections", object{
+		"kind": "series move", "study": s.uid, "series": series, "instance": series + ".1",
+		"toStudy": other.uid, "why": "wrong patient",
+	})
+	w.settle(w.desk)
+	w.wantNotAtWard(t, s)
+	w.wantNotAtWard(t, other)
+	imported := w.keyImage(s)
+	w.ask(root, "POST /dicom-web/studies", []object{imported})
+	w.annotate(w.keyImage(s, object{"0020000E": imported["0020000E"]}), "join")
 	if text := w.ask(root, "GET /dicom-web/studies/"+s.uid+"/series", nil).text; !strings.Contains(text, "Lesion") {
 		t.Errorf("the annotation is listed without its name: %s", text)
 	}
@@ -174,7 +189,7 @@ func TestAnnotations(t *testing.T) {
 			if open := w.questions(); len(open) > asked {
 				fail("an annotation raises a question", "%v", open)
 			}
-			w.annotateAtWard(t, own[0])
+			w.annotateAtWard(t, own[0], own[1])
 			w.moveAnnotated(t, own[0], own[1])
 		})
 		if failed != nil {
