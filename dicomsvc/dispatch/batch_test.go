@@ -274,12 +274,37 @@ func TestAMovedImageIsNeverShownUnderTwoPatients(t *testing.T) {
 		w.ask(officer, 409, `POST /studies/1.1/restore {}`)
 		step(undo(3), 2, 1)
 		step(`POST /studies/1.1/delete {"reason":"x","series":"`+copied.Series+`"}`, 2, 1)
-		step(move("1.1.1.1"), 1, 2)
+		copied = step(move("1.1.1.1"), 1, 2)
 		step(move("1.1.1.2"), 0, 3) // the last image must not take the hidden first one along
 		step(undo(4), 1, 2)
 		step(`POST /studies/1.1/reject {"code":"113037","instances":["1.1.1.1"]}`, 0, 2)
 		step(`POST /studies/1.1/delete {"reason":"x","instances":["1.1.1.1"]}`, 0, 2)
-		step(`POST /studies/1.1/restore {}`, 1, 2) // a copy without its original is no duplicate
+		// A copy without its original is no duplicate.
+		step(`POST /studies/1.1/restore {"series":"`+copied.Series+`"}`, 1, 2)
+		time.Sleep(time.Second)
+		step(`POST /studies/1.1/reject {"code":"113038"}`, 0, 2)
+		step(`POST /studies/1.1/restore {}`, 1, 2)
+	})
+}
+
+func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.store("CT", "1.1", 1, 2)
+		w.store("CT", "1.2", 1, 1, dicom.PatientID, "B", dicom.PatientName, "Other^Olga")
+		const move = `POST /corrections {"kind":"series move","study":"1.1","toStudy":"1.2","why":"x",`
+		for _, request := range []string{
+			move + `"instance":"1.1.1.1"}`, `POST /corrections/1/undo {"why":"x"}`,
+			move + `"instance":"1.1.1.1"}`, `POST /corrections/2/undo {"why":"x"}`,
+			move + `"series":"1.1.1"}`,
+			`POST /studies/1.2/reject {"code":"113037"}`, `POST /studies/1.2/delete {"reason":"x"}`,
+		} {
+			w.ask(officer, 200, request)
+			time.Sleep(time.Second)
+		}
+		w.serve(httptest.NewRecorder(), officer, `POST /studies/1.1/restore {}`)
+		if got, err := w.config().Catalog.Study(w.Context(), "1.1"); err != nil || got.Instances != 0 {
+			w.Errorf("the first patient's study is %+v, want no image: %v", got, err)
+		}
 	})
 }
 

@@ -69,19 +69,20 @@ func (s *state) withOriginals(parts []Removal) ([]Removal, error) {
 
 // keepDoublesHidden takes spare copies and the originals of moved images out of the instances that
 // a Restore of a study names. It refuses the Restore if they are the only rejected ones.
-func (s *state) keepDoublesHidden(shownIn string, parts map[string][]string) (Result, error) {
+func (s *state) keepDoublesHidden(r *Removal, parts map[string][]string) (Result, error) {
 	studies, why := slices.Sorted(maps.Keys(parts)), ""
 	for _, study := range studies {
-		left, err := s.dropSpareCopies(study, parts[study])
+		left, err := s.dropSpareCopies(study, parts[study], r.Series == "" && len(r.Instances) == 0)
 		if err != nil {
 			return Result{}, err
 		}
 		if len(left) < len(parts[study]) {
 			parts[study] = left
-			why = "the rejected image is a copy from an undone or interrupted move; use its original"
+			why = "the rejected image is a copy from an undone or interrupted move; use its original, " +
+				"or name the series of an undone copy whose original was deleted"
 		}
 	}
-	for _, study := range append([]string{shownIn}, studies...) {
+	for _, study := range append([]string{r.Study}, studies...) {
 		keys, err := s.keysWith(appendKeyString(keyOf(tableMoved), study))
 		if err != nil {
 			return Result{}, err

@@ -115,7 +115,7 @@ func (s *state) restoreRejected(c Restore) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if refusal, err := s.keepDoublesHidden(c.Study, parts); err != nil || refusal.Code != CodeOK {
+	if refusal, err := s.keepDoublesHidden(&c.Removal, parts); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
 	expiredOnly, err := s.reached(4)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -42,8 +43,9 @@ func (s *state) showCopy(r *CorrectionRecord) error {
 	return s.setCauses(r.stored, ImageCopyUID(r.stored, r.Series), nil)
 }
 
-// dropSpareCopies takes the spare copies out of the instances of a study.
-func (s *state) dropSpareCopies(study string, uids []string) (left []string, _ error) {
+// dropSpareCopies takes the spare copies out of the instances of a study. whole is set if
+// the Restore names no series or instance.
+func (s *state) dropSpareCopies(study string, uids []string, whole bool) (left []string, _ error) {
 	if able, err := s.reached(EditionIdentity); !able || err != nil {
 		return uids, err
 	}
@@ -52,7 +54,7 @@ func (s *state) dropSpareCopies(study string, uids []string) (left []string, _ e
 		name, isCopy := seriesOfCopy(study, uid)
 		if isCopy && needed == nil {
 			var err error
-			if needed, err = s.neededCopies(study); err != nil {
+			if needed, err = s.neededCopies(study, whole); err != nil {
 				return nil, err
 			}
 		}
@@ -64,24 +66,27 @@ func (s *state) dropSpareCopies(study string, uids []string) (left []string, _ e
 }
 
 // neededCopies returns the copies stored in a study whose move is in force, or whose original was
-// deleted.
-func (s *state) neededCopies(study string) (map[seriesName]bool, error) {
+// deleted. If whole is set, it omits those that an undo hid, because their originals may have moved
+// to another patient before the deletion.
+func (s *state) neededCopies(study string, whole bool) (map[seriesName]bool, error) {
 	made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, study))
 	if err != nil {
 		return nil, err
 	}
 	needed := map[seriesName]bool{}
-	for _, r := range made {
+	for _, r := range made { // the last move of a copy decides
 		if !r.Image || r.stored != study {
 			continue
 		}
-		original, err := s.originalOf(r)
-		if err != nil {
+		original, err1 := s.originalOf(r)
+		known, err2 := s.causes(study, ImageCopyUID(study, r.Series))
+		if err := firstError(err1, err2); err != nil {
 			return nil, err
 		}
-		if original == nil || !r.Undone() {
-			needed[r.series()] = true
-		}
+		staysHidden := whole && slices.ContainsFunc(known, func(c cause) bool {
+			return c.reason == RejectedForWorklist && !c.at.After(r.UndoneAt)
+		})
+		needed[r.series()] = !r.Undone() || original == nil && !staysHidden
 	}
 	return needed, nil
 }
