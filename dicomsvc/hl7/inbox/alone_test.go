@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,28 @@ func TestAMessageThatMayBeAppliedIsNotRejected(t *testing.T) {
 		if got := slices.Compact(w.doneIDs()); !slices.Equal(got, []string{"1"}) {
 			w.Errorf("applied %q, want only the unanswered message", got)
 		}
+	})
+}
+
+func TestASenderThatTakesSilenceForSuccessKeepsItsConnection(t *testing.T) {
+	inWorld(t, threeSites, func(w *world) {
+		asking := func(id, acks string) string {
+			return strings.Replace(message(id, "P"), "2.5.1", "2.5.1|||"+acks, 1)
+		}
+		onError, never := w.connect("c1"), w.connect("c1")
+		w.ring.Net.Isolate("c")
+		if err := hl7.WriteFrame(never, []byte(asking("1", "NE|NE"))); err != nil {
+			w.Fatal(err)
+		}
+		if ack := onError.send(asking("2", "ER|NE"), "CR|2"); !strings.Contains(ack, "may still be applied") {
+			w.Errorf("%q does not say that the outcome is unknown", ack)
+		}
+		w.ring.Net.Heal()
+		w.await("c1", "1", inbox.Applied)
+		time.Sleep(20 * time.Second)
+		if err := hl7.WriteFrame(never, []byte(asking("3", "NE|NE"))); err != nil {
+			w.Fatal(err)
+		}
+		w.await("c1", "3", inbox.Applied)
 	})
 }

@@ -55,7 +55,11 @@ func (in *Inbox) receive(ctx context.Context, a arrival) (ack []byte, deferred *
 	case it.fault != nil:
 		in.logRefused(ctx, it, a.raw)
 		err = cmp.Or(err, status.ErrMalformed)
-	case err != nil && !errors.Is(err, errUnconfirmed):
+	case errors.Is(err, errUnconfirmed):
+		if it.fault = unconfirmedFault(it); it.fault != nil {
+			in.cfg.Log.Warn("HL7 message not confirmed; the sender should repeat it", "sender", r.Sender, "err", err)
+		}
+	case err != nil:
 		in.cfg.Log.Warn("HL7 message not stored; the sender should repeat it", "sender", r.Sender, "err", err)
 		it.fault = notStored(err)
 	}
@@ -69,7 +73,7 @@ func (in *Inbox) receive(ctx context.Context, a arrival) (ack []byte, deferred *
 		show(ctx, &call, &r.Entry)
 		call.End(ctx, err)
 	}
-	if errors.Is(err, errUnconfirmed) {
+	if it.fault == nil && errors.Is(err, errUnconfirmed) {
 		return nil, nil, true, err
 	}
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/journal"
 	"osteon/raft/catalog"
@@ -13,8 +14,18 @@ import (
 
 // errUnconfirmed marks a message that is not known to be safe, but may still be applied. Neither AA
 // nor AR would be true, so the connection ends without an answer.
-var errUnconfirmed = errors.New("a message got no answer, because its second copy is not " +
-	"confirmed; the sender must repeat it")
+var errUnconfirmed = errors.New("the second copy of a message is not confirmed; " +
+	"the sender must repeat the message")
+
+// unconfirmedFault returns nil if the sender waits for an answer. Any other sender takes silence
+// for success, and closing its connection would also drop the messages that it has sent since.
+func unconfirmedFault(it intake) *hl7.Fault {
+	if hl7.WantsAck(it.message, hl7.Answer{Mode: hl7.AckMode(it.record.As.Ack)}) {
+		return nil
+	}
+	return hl7.Faultf(hl7.CodeInternal, "", "the message is not known to be safe, "+
+		"but may still be applied; send it again, or to another node")
+}
 
 // heldIDs caches the IDs of the backlog's messages, so that a sender's retries read each only once.
 type heldIDs struct {
