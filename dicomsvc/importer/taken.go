@@ -14,14 +14,16 @@ import (
 // The user would discard the file. id is the file's Patient ID.
 func (r *run) warnOfTakenUID(ctx context.Context, held holding, id string, result *Result) error {
 	const inOtherStudy = "the archive has an image with the same UID in another study"
-	if held.study != nil {
+	// A study that shows nothing, as after its move into another one, still holds its UIDs.
+	inSameStudy := held.instance != nil && held.instance.StudyInstanceUID == result.Study
+	if held.study != nil || inSameStudy && !r.subjectsOnly {
 		isTaken, err := r.isAnothers(ctx, result.Study, held, id, result.traits())
 		if err != nil {
 			return err
 		}
 		if isTaken {
 			owner := "another patient"
-			if !r.subjectsOnly && r.cfg.Guard.PermitsAll(r.who, access.Query) {
+			if held.study != nil && !r.subjectsOnly && r.cfg.Guard.PermitsAll(r.who, access.Query) {
 				owner = "the patient " + patientText(held.study.PatientKey)
 			}
 			result.Outcome = Fresh
@@ -30,7 +32,7 @@ func (r *run) warnOfTakenUID(ctx context.Context, held holding, id string, resul
 			return nil
 		}
 	}
-	if held.instance == nil || r.subjectsOnly || held.instance.StudyInstanceUID == result.Study {
+	if held.instance == nil || r.subjectsOnly || inSameStudy {
 		return nil
 	}
 	isTaken, err := r.isAnothers(ctx, held.instance.StudyInstanceUID, held, id, result.traits())

@@ -141,6 +141,12 @@ func TestUploadsKeepPeopleApart(t *testing.T) {
 		time.Sleep(2 * jobsPass)
 		h.api(200, "curator", "POST /corrections", `{"kind":"study move","study":"2.25.72","to":"7","why":"test"}`)
 		wantPreview("curator", "", moved, "duplicate")
+		joined := h.image("2.25.73", anna)
+		h.api(200, "curator", "POST /import", string(joined))
+		time.Sleep(2 * jobsPass)
+		h.api(200, "curator", "POST /corrections", `{"kind":"series move","study":"2.25.73","toStudy":"2.25.72","why":"test"}`)
+		wantPreview("curator", "", joined, "duplicate")
+		wantPreview("curator", "", h.image("2.25.73", bob), "same UID")
 
 		erased := record.Erased{
 			Studies: map[string]bool{annas: true}, Patients: map[catalog.PatientKey]time.Time{{ID: "7"}: time.Now()},
