@@ -410,7 +410,11 @@ func printCertificate(w io.Writer, c keys.ErasureCertificate) {
 		fmt.Fprintln(w, "the request named studies, not a patient: orders, worklist entries, steps and workitems for other studies stay")
 	}
 	if len(c.Records) > 0 {
-		fmt.Fprintf(w, "still named in: %s; osteon upgrade finalize removes these records\n", strings.Join(c.Records, ", "))
+		remedy := "osteon upgrade finalize removes these records"
+		if slices.Contains(c.Records, "uploads") {
+			remedy = "ask a curator to accept or discard the marked uploads, then run osteon erase finish"
+		}
+		fmt.Fprintf(w, "still named in: %s; %s\n", strings.Join(c.Records, ", "), remedy)
 	}
 	for _, text := range c.Exceptions {
 		fmt.Fprintln(w, "exception:", text)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -220,6 +221,9 @@ func (s *Service) decideRemoval(ctx context.Context, p catalog.Principal, act ac
 	if err := s.cfg.Backlog.AwaitStudy(ctx, study); err != nil {
 		return status.Undecided(err)
 	}
+	if err := checkUploads(ctx, s.cfg.Ring, commands); err != nil {
+		return err
+	}
 	results, index, err := s.catalog.Do(ctx, c.Who, commands...)
 	if errors.Is(err, catalog.ErrInvalid) {
 		return fmt.Errorf("%w: %w", status.ErrMalformed, err)
@@ -238,6 +242,34 @@ func (s *Service) decideRemoval(ctx context.Context, p catalog.Principal, act ac
 		}
 		if err := explain(r.Err()); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkUploads refuses a new request to erase what a waiting upload names.
+func checkUploads(ctx context.Context, ring *cluster.View, commands []catalog.Command) error {
+	const namedMax = 5
+	for _, command := range commands {
+		put, ok := command.(catalog.PutRequest)
+		if !ok || put.Kind != catalog.EraseStudies {
+			continue
+		}
+		ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
+		if _, err := ring.Records().Reader().Request(ctx, put.ID); err == nil {
+			continue // a repetition
+		}
+		keys, err := ring.Records().Obstacles(ctx, put.Request)
+		if err != nil {
+			return err
+		}
+		if more := len(keys) - namedMax; more > 0 {
+			keys = append(keys[:namedMax], fmt.Sprintf("and %d more", more))
+		}
+		if len(keys) > 0 {
+			return fmt.Errorf("%w: a waiting upload names this patient or study, and may hold other files too (%s); "+
+				"ask a curator to accept or discard it on the console's Import page, then repeat the request",
+				status.ErrConflict, strings.Join(keys, ", "))
 		}
 	}
 	return nil

@@ -72,7 +72,7 @@ func localTraits(ctx context.Context, from *catalog.Reader, key catalog.PatientK
 }
 
 // dropStrangersID removes an outside patient ID that equals the ID of another person here.
-// The erasure of that person would otherwise delete the upload.
+// The erasure of that person would otherwise wait for the upload.
 func (r *run) dropStrangersID(ctx context.Context, key catalog.PatientKey, result *Result) error {
 	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
 	local, err := localTraits(ctx, r.cfg.Catalog.Reader, key)

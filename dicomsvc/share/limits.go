@@ -51,9 +51,6 @@ const (
 	nameMax       = 255
 	messageMax    = 1000
 	offerBytesMax = 16 << 10
-	// noticeFor is how long after its arrival an erased upload is listed. It exceeds waitsFor, so that
-	// curators see a late erasure too.
-	noticeFor = 2 * waitsFor
 	// waitsFor is how long a whole upload waits for a curator. An unfinished one stays for idleFor.
 	waitsFor = 90 * 24 * time.Hour
 	idleFor  = 24 * time.Hour

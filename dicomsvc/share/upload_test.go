@@ -18,7 +18,6 @@ import (
 	"osteon/dicomsvc/share/internal/pieces"
 	"osteon/node"
 	"osteon/node/statefile"
-	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
 
@@ -99,7 +98,7 @@ func TestUploadsKeepPeopleApart(t *testing.T) {
 		anna, bob := person("7", "Adler^Anna", "19700203"), person("7", "Brown^Bob", "19810405")
 		const annas = "2.25.70"
 		h.api(200, "curator", "POST /import", string(h.image(annas, anna)))
-		u := h.newLink(`{"note":"West Clinic"}`)
+		u := h.newLink("{}")
 
 		both := u.send(h.zip(map[string][]byte{"A": h.image(second), "B": h.image(earlier, bob)}))
 		h.api(409, "curator", acceptance(both), "{}")
@@ -148,15 +147,14 @@ func TestUploadsKeepPeopleApart(t *testing.T) {
 		wantPreview("curator", "", joined, "duplicate")
 		wantPreview("curator", "", h.image("2.25.73", bob), "same UID")
 
-		erased := record.Erased{
-			Studies: map[string]bool{annas: true}, Patients: map[catalog.PatientKey]time.Time{{ID: "7"}: time.Now()},
+		request := `{"id":"` + strings.Repeat("a", 32) + `","kind":"erase","patient":"7","why":"test"}`
+		if got := h.api(409, "admin", "POST /requests", request); !strings.Contains(got, "(upload "+own+")") {
+			h.Errorf("got the refusal %s, want only Anna's upload in it", got)
 		}
+		erased := record.Erased{Studies: map[string]bool{annas: true}}
 		h.must(h.machine.Node().Archive().Ring().Records().Erase(h.Context(), erased))
-		if left := h.waiting(); len(left) != 3 || slices.ContainsFunc(left, func(u share.Upload) bool { return u.ID == own }) {
-			h.Errorf("Anna's erasure leaves %+v, want Bob's three uploads", left)
-		}
-		if all := h.listed(); len(all) != 4 || slices.ContainsFunc(all, func(u share.Upload) bool { return u.Note == "" }) {
-			h.Errorf("got %+v, want a notice too, with its link's note", all)
+		if got := h.awaited(); len(h.waiting()) != 4 || !slices.Equal(got, []string{own}) {
+			h.Errorf("Anna's erasure waits for %q, want %s and none of Bob's uploads", got, own)
 		}
 	})
 }
@@ -270,6 +268,9 @@ func TestAnUploadOutlivesAPowerCutARotationAndARestore(t *testing.T) {
 			r, err := keys.Rotation(h.Context())
 			return err == nil && r.Done
 		})
+		time.Sleep(jobsPass)
+		erased := record.Erased{Studies: map[string]bool{earlier: true}}
+		h.must(h.machine.Node().Archive().Ring().Records().Erase(h.Context(), erased))
 		key := h.machine.BeginBackups()
 		time.Sleep(2 * jobsPass)
 		h.must(h.machine.Env().FS.Remove(piecePath(h.machine, lost)))
@@ -282,6 +283,9 @@ func TestAnUploadOutlivesAPowerCutARotationAndARestore(t *testing.T) {
 		u.do(200, "GET link", "")
 		h.api(200, "curator", acceptance(kept), "{}")
 		h.api(409, "curator", acceptance(lost), "{}")
+		if got := h.awaited(); !slices.Equal(got, []string{lost}) {
+			h.Errorf("after the restore, the erasure waits for %q, want %s", got, lost)
+		}
 		if left := h.waiting(); !h.finds(second) || len(left) != 1 || left[0].State != "missing" {
 			h.Errorf("want one upload stored and one missing; got %+v", left)
 		}
@@ -299,7 +303,7 @@ func TestWhatEndsLinksAndUploads(t *testing.T) {
 		}
 		brief, revoked := h.newLink(`{"valid":"1m"}`), h.newLink(`{"patient":"`+patient+`"}`)
 		small := h.newLink(`{"quota":"9B"}`)
-		mixed := brief.send(h.zip(map[string][]byte{"IMAGE": h.image(second), "OTHER": h.image("2.25.73")}))
+		brief.send(h.zip(map[string][]byte{"IMAGE": h.image(second), "OTHER": h.image("2.25.73")}))
 		brief.send(h.image(earlier))
 		brief.send([]byte("names nobody"))
 		revoked.send([]byte("expected for the patient"))
@@ -325,26 +329,9 @@ func TestWhatEndsLinksAndUploads(t *testing.T) {
 		}
 
 		h.must(store.Erase(h.Context(), record.Erased{Studies: map[string]bool{second: true}}))
-		wantLeft("the erasure of a study", 4)
-		time.Sleep(jobsPass)
-		notices := slices.DeleteFunc(h.listed(), func(u share.Upload) bool { return u.State != "erased" })
-		if len(notices) != 1 || notices[0].Link != brief.id ||
-			strings.Contains(notices[0].Name, outsider) || len(h.holders(mixed)) > 0 {
-			h.Fatalf("got %+v, want one notice that names only the link, and no files", notices)
-		}
-		h.api(409, "curator", "GET /uploads/"+notices[0].ID+"/content", "")
-		h.api(200, "curator", "DELETE /uploads/"+notices[0].ID, "")
-		for i, id := range []string{outsider, patient} {
-			h.must(store.Erase(h.Context(), record.Erased{Patients: map[catalog.PatientKey]time.Time{{ID: id}: time.Now()}}))
-			wantLeft("the erasure of "+id, 3-i)
-		}
+		wantLeft("the erasure of a study", 5)
 		h.must(store.Expire(h.Context(), time.Now().AddDate(0, 0, 91)))
 		wantLeft("91 days", 0)
-		before := len(h.listed())
-		h.must(store.Expire(h.Context(), time.Now().AddDate(0, 0, 181)))
-		if after := len(h.listed()); before != 2 || after != 0 {
-			h.Errorf("got %d notices after 91 days and %d after 181, want 2 and 0", before, after)
-		}
 	})
 }
 

@@ -33,7 +33,7 @@ const (
 	jobsPass = 70 * time.Second
 )
 
-// A hospital is a simulated ring that is used through its HTTP ports. It has a study of patient.
+// A hospital is a simulated ring that is used through its HTTP ports.
 type hospital struct {
 	*door
 	ring   *nodetest.Ring
@@ -41,7 +41,15 @@ type hospital struct {
 	tokens map[string]string // by name
 }
 
+// inHospital runs a test in a hospital that has a study of patient.
 func inHospital(t *testing.T, nodes int, test func(*hospital)) {
+	inEmptyHospital(t, nodes, func(h *hospital) {
+		h.storeCT(first, patient)
+		test(h)
+	})
+}
+
+func inEmptyHospital(t *testing.T, nodes int, test func(*hospital)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := &hospital{tokens: map[string]string{}}
@@ -65,7 +73,6 @@ func inHospital(t *testing.T, nodes int, test func(*hospital)) {
 			h.ring.Join("c1", "c")
 		}
 		h.ring.AwaitReady()
-		h.storeCT(first, patient)
 		for name, rest := range map[string]string{
 			"admin": `["admin"]`, "curator": `["curator"]`, "clinician": `["clinician"]`, "operator": `["operator"]`,
 			"limited": `["curator"],"issuers":["NORTH"]`,
@@ -148,12 +155,23 @@ func decode[T any](h *hospital, text string) (v T) {
 	return v
 }
 
-func (h *hospital) waiting() []share.Upload {
+// awaited returns the sorted IDs of the uploads for which an erasure waits.
+func (h *hospital) awaited() (ids []string) {
 	h.Helper()
-	return slices.DeleteFunc(h.listed(), func(u share.Upload) bool { return u.State == "erased" })
+	type upload struct {
+		ID     string
+		Erased []string
+	}
+	for _, u := range decode[[]upload](h, h.api(200, "curator", "GET /uploads", "")) {
+		if len(u.Erased) > 0 {
+			ids = append(ids, u.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
-func (h *hospital) listed() []share.Upload {
+func (h *hospital) waiting() []share.Upload {
 	h.Helper()
 	return decode[[]share.Upload](h, h.api(200, "curator", "GET /uploads", ""))
 }

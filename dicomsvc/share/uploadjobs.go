@@ -20,7 +20,7 @@ func (s *Uploads) Run(ctx context.Context) {
 	owner := job.OneNode("uploads")
 	s.ring.Run(ctx,
 		job.Job{Name: "repair waiting uploads", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.repair)},
-		job.Job{Name: "index waiting uploads", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.inspect)},
+		job.Job{Name: "index waiting uploads", Owner: owner, Every: tendEvery, Step: s.eachWhole(s.index)},
 		job.Job{Name: "check that no upload is forgotten", Owner: owner, Every: tendEvery, Step: func(ctx context.Context) error {
 			return checkOverdue(ctx, s.cfg.Catalog.Reader, s.cfg.Now())
 		}},
@@ -29,14 +29,18 @@ func (s *Uploads) Run(ctx context.Context) {
 }
 
 // checkOverdue fails while an upload has waited too long, so that the status and the alerts report
-// the upload before it expires.
+// the upload before it expires. It also fails while an erasure waits for an upload.
 func checkOverdue(ctx context.Context, from *catalog.Reader, now time.Time) error {
 	var ends []time.Time
 	for u, err := range uploads.Scan(ctx, from, uploadPrefix, uploadPrefix) {
 		if err != nil {
 			return err
 		}
-		if u.isWhole() && !u.IsErased && now.Sub(u.Arrived) > overdueAfter {
+		if !u.Erased.IsZero() {
+			return fmt.Errorf("an erasure waits for upload %s; "+
+				"ask a curator to accept or discard it on the console's Import page", u.id())
+		}
+		if u.isWhole() && now.Sub(u.Arrived) > overdueAfter {
 			ends = append(ends, u.expires())
 		}
 	}
@@ -55,7 +59,7 @@ func (s *Uploads) eachWhole(handle func(context.Context, *upload) error) func(co
 		}
 		var ids []string // no scan stays open during the long work
 		for u, err := range uploads.Scan(ctx, s.cfg.Catalog.Reader, uploadPrefix, uploadPrefix) {
-			if first = cmp.Or(first, err); err == nil && u.isWhole() && !u.IsErased {
+			if first = cmp.Or(first, err); err == nil && u.isWhole() {
 				ids = append(ids, u.id())
 			}
 		}
@@ -86,6 +90,16 @@ func (s *Uploads) repair(ctx context.Context, u *upload) error {
 		return nil
 	})
 	return cmp.Or(err, failure)
+}
+
+// index inspects an upload, and marks it if an erasure has come first.
+func (s *Uploads) index(ctx context.Context, u *upload) error {
+	failure := s.inspect(ctx, u)
+	u, err := s.upload(ctx, u.id())
+	if err == nil {
+		err = s.ring.Records().MarkMissed(ctx, u.stored)
+	}
+	return cmp.Or(failure, err)
 }
 
 // inspect notes the patients and studies that an upload's files name, so that an erasure finds it.
@@ -131,7 +145,7 @@ func (n *named) add(r importer.Result) {
 	if key := patientKey(r.Patient, n.issuer); key.ID != "" && !slices.Contains(n.patients, key) {
 		n.patients, n.bytes = append(n.patients, key), n.bytes+len(key.ID)+len(key.Issuer)+overhead
 	}
-	// With a warning, the UID is that of another person's study, whose erasure must spare the upload.
+	// With a warning, the UID is that of another person's study, whose erasure does not concern it.
 	if r.Study != "" && r.Warning == "" && !slices.Contains(n.studies, r.Study) {
 		n.studies, n.bytes = append(n.studies, r.Study), n.bytes+len(r.Study)+overhead
 	}

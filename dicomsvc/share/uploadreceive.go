@@ -153,7 +153,7 @@ func (s *Uploads) releaseAbandoned(ctx context.Context, l *uploadLink) error {
 	return nil
 }
 
-// own returns an upload of the visitor's link. An upload that was accepted, discarded or erased
+// own returns an upload of the visitor's link. An upload that was accepted or discarded
 // looks like one that still waits.
 func (v visitor) own(ctx context.Context, id string) (*upload, error) {
 	r, ok := v.through.Reserved[id]

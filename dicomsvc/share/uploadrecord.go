@@ -63,8 +63,8 @@ type upload struct {
 	Patients    []catalog.PatientKey `json:"patients,omitempty"`
 	Studies     []string             `json:"studies,omitempty"`
 	IsMissing   bool                 `json:"is_missing,omitempty"`
-	// IsErased marks the notice that replaces an erased upload. A notice has no key and no files.
-	IsErased bool `json:"is_erased,omitempty"`
+	// Erased is set while an erasure waits for a curator's decision.
+	Erased rec.Mark `json:"erased,omitzero"`
 	// Lease is the time until which one curator's import excludes other decisions.
 	Lease time.Time `json:"lease,omitzero"`
 
@@ -76,9 +76,6 @@ func (u *upload) file() pieces.File { return pieces.File{ID: u.id(), Key: u.Key,
 func (u *upload) isWhole() bool     { return u.Stored == u.file().Count() }
 
 func (u *upload) expires() time.Time {
-	if u.IsErased {
-		return u.Arrived.Add(noticeFor)
-	}
 	if u.isWhole() {
 		return u.Arrived.Add(waitsFor)
 	}
@@ -112,7 +109,7 @@ var uploadLinks = rec.Register(rec.Kind[*uploadLink]{
 var uploads = rec.Register(rec.Kind[*upload]{
 	Number: catalog.WorkUpload, Name: "uploads", Holds: func(key string) bool { return !isID(key) },
 	Rules: rec.Rules{
-		Identity: rec.FollowsMerges, Erasure: rec.GoesWithStudies, OwnerLoss: rec.NoOwner,
+		Identity: rec.FollowsMerges, Erasure: rec.GoesWithPerson, OwnerLoss: rec.NoOwner,
 		Expiry: rec.Expires, Backup: rec.Carried,
 	},
 	Decode: func(w catalog.WorkRecord) (*upload, error) {
@@ -124,28 +121,12 @@ var uploads = rec.Register(rec.Kind[*upload]{
 		patients := append([]catalog.PatientKey{u.Patient}, u.Patients...)
 		return rec.Envelope{Patients: patients, Studies: u.Studies, Since: u.Begun, Expires: u.expires()}, nil
 	},
-	BeforeErasure: leaveNotice,
+	// Only a person can tell whose a letter or a damaged file is, so no erasure takes an upload apart.
+	Undecided: func(u *upload) *rec.Mark {
+		if !u.isWhole() {
+			return nil // nothing is acknowledged yet, and the sender's next request fails
+		}
+		return &u.Erased
+	},
+	Parts: func(_ rec.Source, u *upload) ([]rec.Change, error) { return u.Erased.Uncover(), nil },
 })
-
-// leaveNotice tells the curators of an erased upload. An upload has one key, so its other studies and
-// documents go too, and its sender believes that they have arrived. The notice names no patient.
-func leaveNotice(from rec.Source, u *upload) ([]rec.Change, error) {
-	if !u.isWhole() {
-		return nil, nil // the sender's next request fails
-	}
-	notice := &upload{
-		Version: uploadVersion, Link: u.Link, Creator: u.Creator, IsErased: true,
-		offer: offer{Name: "Erased upload", Size: u.Size}, Stored: u.Stored, Begun: u.Begun, Arrived: u.Arrived,
-	}
-	key := u.stored.Key + "-erased"
-	if old, err := from.Catalog.Record(from.Context, catalog.WorkUpload, key); old.Number != 0 || err != nil {
-		return nil, err // an interrupted erasure has left the notice
-	}
-	notice.stored.Key = key
-	return []rec.Change{putUpload(notice)}, nil
-}
-
-// putUpload is uploads.Put. The declaration of a table cannot refer to the table itself.
-var putUpload func(*upload) rec.Change
-
-func init() { putUpload = uploads.Put }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,11 +35,13 @@ type Upload struct {
 	Name    string `json:"name"`
 	Message string `json:"message"`
 	Bytes   int64  `json:"bytes"`
-	// State is arriving, waiting, importing, missing or erased. No running node has all of a missing
-	// upload. An erasure has deleted all files of an erased one.
+	// State is arriving, waiting, importing or missing. No running node has all of a missing upload.
 	State   string    `json:"state"`
 	Arrived time.Time `json:"arrived"`
 	Expires time.Time `json:"expires"`
+	// Erased lists what the upload names of an erasure, as "patient ID" or "study UID". That erasure is
+	// incomplete until the upload is gone.
+	Erased []string `json:"erased,omitempty"`
 }
 
 // An Acceptance holds a curator's choices.
@@ -50,10 +54,9 @@ type Acceptance struct {
 }
 
 var (
-	errNoUpload = fmt.Errorf("%w: no such upload waits; it may have been accepted, discarded or erased", status.ErrNotFound)
+	errNoUpload = fmt.Errorf("%w: no such upload waits; it may have been accepted or discarded", status.ErrNotFound)
 	errArriving = fmt.Errorf("%w: the upload is unfinished; wait for its sender, or discard it", status.ErrConflict)
 	errSeveral  = fmt.Errorf(`%w: the files name several patients; list this patient's studies in "studies"`, status.ErrConflict)
-	errErased   = fmt.Errorf("%w: an erasure has deleted this upload; ask its sender for any other files", status.ErrConflict)
 	errLeased   = fmt.Errorf("%w: a curator is importing this upload; look again in a few minutes", status.ErrConflict)
 )
 
@@ -75,26 +78,28 @@ func (s *Uploads) List(ctx context.Context, p catalog.Principal) (list []Upload,
 		if err != nil {
 			return nil, err
 		}
-		if u.IsErased { // the note may name a patient, so only the link keeps it
-			if l, err := s.link(ctx, u.Link); err == nil {
-				u.Note = l.Note
-			} else if !errors.Is(err, errUnknown) {
-				return nil, err
-			}
-		}
 		list = append(list, Upload{
 			ID: u.id(), Link: u.Link, Note: u.Note, Creator: u.Creator, Patient: patient, Name: u.Name,
 			Message: u.Message, Bytes: u.Size, State: u.state(s.cfg.Now()), Arrived: u.Arrived, Expires: u.expires(),
+			Erased: u.erased(),
 		})
 	}
 	slices.SortStableFunc(list, func(a, b Upload) int { return a.Arrived.Compare(b.Arrived) })
 	return list, nil
 }
 
+func (u *upload) erased() (names []string) {
+	for _, key := range u.Erased.Patients {
+		names = append(names, "patient "+strings.TrimSuffix(key.ID+issuerMark+key.Issuer, issuerMark))
+	}
+	for _, uid := range u.Erased.Studies {
+		names = append(names, "study "+uid)
+	}
+	return names
+}
+
 func (u *upload) state(now time.Time) string {
 	switch {
-	case u.IsErased:
-		return "erased"
 	case !u.isWhole():
 		return "arriving"
 	case now.Before(u.Lease):
@@ -127,9 +132,6 @@ func (s *Uploads) curate(ctx context.Context, p catalog.Principal, operation, id
 
 // request opens a whole upload for the importer.
 func (s *Uploads) request(ctx context.Context, u *upload) (importer.Request, error) {
-	if u.IsErased {
-		return importer.Request{}, errErased
-	}
 	if !u.isWhole() {
 		return importer.Request{}, errArriving
 	}
@@ -141,7 +143,7 @@ func (s *Uploads) request(ctx context.Context, u *upload) (importer.Request, err
 }
 
 // Preview reports each file of an upload, and stores nothing. Errors: ErrDenied, ErrNotFound, and
-// ErrConflict for an unfinished, missing or erased upload.
+// ErrConflict for an unfinished or missing upload.
 func (s *Uploads) Preview(ctx context.Context, p catalog.Principal, id string, report func(importer.Result)) error {
 	return s.curate(ctx, p, "preview upload", id, func(call *access.Call, u *upload) error {
 		req, err := s.request(ctx, u)
@@ -149,6 +151,7 @@ func (s *Uploads) Preview(ctx context.Context, p catalog.Principal, id string, r
 			return err
 		}
 		return s.importer.Review(ctx, call.Who, req, func(r importer.Result) {
+			r = u.hideErased(r)
 			call.Show(ctx, r.Study, catalog.PatientKey{}) // the file's patient ID is another hospital's
 			report(r)
 		})
@@ -184,16 +187,17 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 		call.Patient = patientKey(target.Patient, "")
 		return s.withLease(ctx, call.Who, id, func(leased context.Context) error {
 			req, err := s.request(leased, u)
+			studies := slices.DeleteFunc(slices.Clone(a.Studies), u.isErased)
 			if err == nil && a.Studies == nil {
-				err = s.checkOnePatient(leased, u)
+				studies, err = s.studiesOfOnePatient(leased, u)
 			}
 			if err != nil {
 				return err
 			}
 			req.To = to
 			left := 0
-			err = s.importer.Accept(leased, call.Who, req, a.Studies, a.Documents, func(r importer.Result) {
-				if r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {
+			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, func(r importer.Result) {
+				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {
 					left++
 				} else if r.Outcome != importer.Skipped {
 					call.Instances++
@@ -209,22 +213,36 @@ func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to
 	})
 }
 
-// checkOnePatient returns errSeveral if an upload's files differ in ID, name or birth date.
-func (s *Uploads) checkOnePatient(ctx context.Context, u *upload) error {
+// studiesOfOnePatient returns an upload's studies, except for erased ones. It returns errSeveral if
+// their files differ in ID, name or birth date.
+func (s *Uploads) studiesOfOnePatient(ctx context.Context, u *upload) ([]string, error) {
 	req, err := s.request(ctx, u)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	people := map[[3]string]bool{}
+	people, studies := map[[3]string]bool{}, map[string]bool{}
 	err = s.importer.Inspect(ctx, req, func(r importer.Result) {
-		if r.Study != "" && len(people) < 2 {
-			people[[3]string{r.Patient, r.PatientName, r.BirthDate}] = true
+		if r.Study != "" && !u.isErased(r.Study) && len(people) < 2 {
+			people[[3]string{r.Patient, r.PatientName, r.BirthDate}], studies[r.Study] = true, true
 		}
 	})
 	if len(people) > 1 {
-		return errSeveral
+		return nil, errSeveral
 	}
-	return err
+	return slices.AppendSeq([]string{}, maps.Keys(studies)), err // nil would choose all
+}
+
+func (u *upload) isErased(study string) bool { return slices.Contains(u.Erased.Studies, study) }
+
+// hideErased replaces the report on a file of an erased study.
+func (u *upload) hideErased(r importer.Result) importer.Result {
+	if !u.isErased(r.Study) {
+		return r
+	}
+	return importer.Result{
+		Name: r.Name, Kind: r.Kind, Bytes: r.Bytes, Of: r.Of,
+		Outcome: importer.Skipped, Reason: "its study was erased",
+	}
 }
 
 // withLease keeps other curators from an upload during work. Two imports at once could split a
@@ -311,6 +329,6 @@ func (s *Uploads) remove(ctx context.Context, by catalog.Principal, id string, c
 		if err != nil {
 			return err
 		}
-		return s.ring.Records().Commit(ctx, by, rec.Removal(u.stored))
+		return s.ring.Records().Commit(ctx, by, append(u.Erased.Uncover(), rec.Removal(u.stored))...)
 	})
 }

@@ -45,7 +45,7 @@ type ErasureCertificate struct {
 	// and performed work for other studies has stayed.
 	Patient bool `json:"patient"`
 	// Records names the kinds of records that still name what was erased. Finalizing the upgrade to
-	// edition 6 removes them. The erasure is not complete until then.
+	// edition 6 removes them, but a curator removes "uploads". The erasure is not complete until then.
 	Records []string `json:"records,omitempty"`
 	// Exceptions say, in sentences, what else the ring still has of the patient or the studies.
 	Exceptions []string `json:"exceptions,omitempty"`

@@ -119,7 +119,9 @@ func (s *Store) erasable(ctx context.Context, d *Declared, e Erased) (changes []
 		if err == nil && !named && envelope.Unsure && d.Mentions != nil {
 			named, err = d.Mentions(s.Source(ctx), v, e)
 		}
-		if seen[w.Key] = named; err == nil && named {
+		if seen[w.Key] = named; err == nil && named && markOf(d, v) != nil {
+			changes, err = s.appendMark(ctx, changes, d, w.WorkRecord, e)
+		} else if err == nil && named {
 			changes, err = s.appendErasure(ctx, changes, d, w.WorkRecord, v)
 		} else if slices.ContainsFunc(envelope.Studies, func(uid string) bool { return e.Studies[uid] }) {
 			changes = append(changes, Command(s.spared(d, w.Key).Put([]byte{1})))
@@ -142,7 +144,7 @@ type studyPatients map[string][]catalog.PatientKey
 
 // patientIDs returns the patients of the erased studies, if a kind holds planned work.
 func (s *Store) patientIDs(ctx context.Context, d *Declared) (studyPatients, error) {
-	if d.Rules.Erasure != GoesWithPerson || d.Number == catalog.WorkPerformed {
+	if d.Rules.Erasure != GoesWithPerson || d.Number == catalog.WorkPerformed || d.Undecided != nil {
 		return nil, nil
 	}
 	notes, err := s.Reader().ErasedStudies(ctx)
@@ -340,12 +342,15 @@ func (s *Store) missed(ctx context.Context, p past, d *Declared, key string, e E
 }
 
 // Remains names the kinds whose records still name what a request has erased. Before edition 6, an
-// erasure does not reach all kinds.
+// erasure does not reach all kinds. It never removes an undecided record.
 func (s *Store) Remains(ctx context.Context, request [16]byte) (kinds []string, err error) {
 	r, err := s.Reader().Request(ctx, request)
 	if status.IsNotFound(err) {
 		return nil, nil
 	} else if err != nil {
+		return nil, err
+	}
+	if kinds, err = s.awaited(ctx, request); err != nil {
 		return nil, err
 	}
 	p, err := s.pastOf(r)
@@ -364,7 +369,7 @@ func (s *Store) Remains(ctx context.Context, request [16]byte) (kinds []string, 
 			if missed, err := s.missed(ctx, p, d, w.Key, e); err != nil {
 				return nil, err
 			} else if missed != nil {
-				kinds = append(kinds, d.Name)
+				kinds = including(kinds, d.Name)
 				break
 			}
 		}

@@ -121,6 +121,9 @@ type Kind[T any] struct {
 	// BeforeErasure returns changes that must precede a record's erasure. Its error postpones the
 	// erasure of all kinds, so a kind that has it is erased first.
 	BeforeErasure func(Source, T) ([]Change, error)
+	// Undecided returns the Mark inside a value that an erasure must not remove, or else nil. Such a
+	// kind needs the rule GoesWithPerson. Its service calls Store.MarkMissed and Mark.Uncover.
+	Undecided func(T) *Mark
 }
 
 // A Source is what the functions of a Kind may read.
@@ -154,6 +157,9 @@ func Register[T any](k Kind[T]) Table[T] {
 	}
 	if k.Mentions != nil {
 		d.Mentions = func(s Source, v any, e Erased) (bool, error) { return k.Mentions(s, v.(T), e) }
+	}
+	if k.Undecided != nil {
+		d.Undecided = func(v any) *Mark { return k.Undecided(v.(T)) }
 	}
 	if k.End != nil {
 		d.End = func(v any, now time.Time) any { return k.End(v.(T), now) }

@@ -66,7 +66,7 @@ func samplesOf(p person) map[string]record.Row {
 		"uses of shared links":           {"$LINK usage", "usage", `{$V,"opened":1}`},
 		"labels":                         {`$STUDY\1`, "1", `{$V,"study":"$STUDY","name":"$ID"}`},
 		"upload links":                   {"$LINK", "link ", `{$V,"patient":$KEY,"quota":9,"creator":"u$N","creator_kind":4,"created":$TIME,"expires":$TIME}`},
-		"uploads":                        {"upload $LINK", "upload $LINK", `{$V,"name":"$ID.zip","size":9,"studies":["$STUDY"],"begun":$TIME,"arrived":$TIME}`},
+		"uploads":                        {"upload $LINK", "upload $LINK", `{$V,"name":"$ID.zip","size":9,"patient":$KEY,"begun":$TIME,"arrived":$TIME}`},
 		"pseudonyms":                     {"2.25.7$N", "X ", `{$V,"profile":"basic","study":"$STUDY","patient":"$ID"}`},
 		"batches":                        {"b$N", "h 1 ", `{$V,"action":"download","total":1,"by":"u$N","by_kind":4,"created":$TIME}`},
 		"studies of batches":             {"b$N/000001", "i b$N done ", `{$V,"batch":"b$N","number":1,"study":"$STUDY","state":"done","expires":"2000-02-01T00:00:00Z"}`},

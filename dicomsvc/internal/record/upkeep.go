@@ -128,7 +128,7 @@ func (s *Store) wrapping(ctx context.Context, d *Declared, erased func() (past, 
 		}
 		if missed, err := s.missed(ctx, p, d, w.Key, e); err != nil {
 			return nil, err
-		} else if missed != nil {
+		} else if missed != nil && markOf(d, v) == nil {
 			return s.appendErasure(ctx, []Change{Command(catalog.Uncover{Request: missed.ID})}, d, w, v)
 		}
 		if done, err := s.Reader().HasTags(ctx, w.Kind, w.Key, e.tags()); done || err != nil {

@@ -132,8 +132,17 @@ test("a disc comes through an upload link", async (t) => {
     ]);
     await press(sender, "Send");
     await sender.getByText("The hospital has Files").waitFor();
+    const erased = ["patient L2^^^NORTH", `study 2.25.${"1234567890".repeat(5)}`];
+    await staff.route("**/api/v1/uploads", async (route) => {
+      const uploads = await (await route.fetch()).json();
+      await route.fulfill({ json: uploads.map((upload) => ({ ...upload, erased })) });
+    });
     await visit(staff, "/import");
+    await staff.getByText("Delays an erasure").waitFor();
+    await shots(staff, "erasure");
     await staff.getByRole("link", { name: "Files.tar" }).click();
+    await staff.getByText(erased[0]).waitFor();
+    await staff.unroute("**/api/v1/uploads");
     await staff.getByRole("table", { name: "Studies found" }).locator("tbody tr").nth(1).waitFor();
     await staff.getByText("a study with the same UID under the patient L1").waitFor();
     await press(staff, "Import");

@@ -391,6 +391,7 @@ func (w *world) askErasure() *study {
 	if len(listed) != len(r.studies) {
 		fail("an erasure names the wrong studies", "it names %v, want %v", listed, r.studies)
 	}
+	w.discardDiscs(p, listed)
 	r.id, p.request = w.request(object{"kind": "erase", "patient": p.home.String(), "studies": listed}), r
 	return nil
 }
@@ -398,6 +399,7 @@ func (w *world) askErasure() *study {
 func (w *world) carryOut() *study {
 	p := w.somebody(func(p *person) bool { return p.request != nil && w.clear(p) })
 	r := p.request
+	w.discardDiscs(p, nil)
 	w.tell("The erasure of %s is carried out.", p.home)
 	w.approve(r.id)
 	w.checkErasure(p, r, w.erase(p))

@@ -63,6 +63,25 @@ func (w *world) bringDisc() *study {
 	return s
 }
 
+// discardDiscs discards the waiting uploads. Until then, a person's own disc must prevent the erasure.
+func (w *world) discardDiscs(p *person, studies []string) {
+	var discs []struct{ ID, Patient string }
+	if a := w.ask(root, "GET /api/v1/uploads", nil); json.Unmarshal([]byte(a.text), &discs) != nil {
+		fail("a proper request is refused", "the list of uploads: %d %s", a.code, a.text)
+	}
+	erasure := object{
+		"id": strings.Repeat("d", 32), "kind": "erase", "patient": p.home.String(), "studies": studies, "why": "test",
+	}
+	for _, disc := range discs {
+		if disc.Patient == p.home.String() {
+			if a := w.ask(root, "POST /api/v1/requests", erasure); a.code != http.StatusConflict {
+				fail("an erasure ignores a waiting upload", "it is answered with %d %s", a.code, a.text)
+			}
+		}
+		w.do(root, "DELETE /uploads/"+disc.ID, nil)
+	}
+}
+
 // asSender sends "METHOD PATH" below an upload link, and returns the status and the ID in the answer.
 func (w *world) asSender(link object, request, body string) (code int, id string) {
 	method, path, _ := strings.Cut(request, " ")

@@ -14,7 +14,7 @@ import { inPages, patientLabel } from "../curation/shared.js";
 /** @type {Record<string, [import("../../lib/ui.js").Tone, string]>} */
 const states = {
   arriving: ["neutral", "Unfinished"], waiting: ["info", "Waiting"], importing: ["neutral", "Being imported"],
-  missing: ["bad", "Files missing"], erased: ["bad", "Erased"],
+  missing: ["bad", "Files missing"],
 };
 
 /**
@@ -26,8 +26,12 @@ export function inbox(signal) {
   return load(signal, (options) => get("/api/v1/uploads", options), (uploads) =>
     uploads && card({ title: "Sent through upload links" }, uploads.length === 0 ? note("No upload is waiting.")
       : inPages(uploads, (page) => table("Uploads", page, [
-        { title: "Upload", class: "wraps", cell: (u) => [h("a", { href: review(u) }, u.name), note(bytes(u.bytes))] },
-        { title: "State", cell: (u) => [badge(...states[u.state]), note(`kept until ${day(u.expires)}`)] },
+        { title: "Upload", class: "wraps", cell: (u) =>
+          [h("a", { href: review(u) }, u.name), note(`${bytes(u.bytes)}, ID ${u.id}`)] },
+        { title: "State", cell: (u) => [
+          badge(...states[u.state]), " ", u.erased && badge("warn", "Delays an erasure"),
+          note(`kept until ${day(u.expires)}`),
+        ] },
         { title: "Link", class: "wraps", cell: (u) => [u.note, note(`by ${u.creator}`)] },
         { title: "Arrived", class: "nowrap", cell: (u) => ago(u.arrived) },
       ], { href: review }))));

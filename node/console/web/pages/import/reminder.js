@@ -18,11 +18,10 @@ export function uploadReminder(signal) {
     const waiting = uploads?.filter(({ state }) => state !== "arriving") ?? [];
     if (waiting.length === 0) return;
     const [verb, oldest] = waiting.length === 1 ? ["waits", "It"] : ["wait", "The oldest"];
-    const erased = waiting.filter(({ state }) => state === "erased").length;
-    const kept = waiting.find(({ state }) => state !== "erased");
+    const erased = waiting.filter((upload) => upload.erased).length;
     fill(place, banner("info", `${count(waiting.length, "upload")} ${verb} for a curator`,
-      h("p", null, kept && `${oldest} will be deleted on ${day(kept.expires)}. `,
-        erased > 0 && `An erasure has deleted the files of ${count(erased, "upload")}. `,
+      h("p", null, `${oldest} will be deleted on ${day(waiting[0].expires)}. `,
+        erased > 0 && `An erasure waits for ${count(erased, "upload")}. `,
         h("a", { href: href("/import") }, "Review the uploads"))));
     place.hidden = false;
   }, () => { /* the page's own request reports a node that does not answer */ });

@@ -31,7 +31,7 @@ export function reviewPage(id, signal) {
     load(signal, (options) => get("/api/v1/uploads", options), (uploads) => {
       const upload = uploads?.find((one) => one.id === id);
       return upload ? review(upload, signal)
-        : empty("This upload no longer waits", "It was accepted, discarded or erased, or it has expired.");
+        : empty("This upload no longer waits", "It was accepted or discarded, or it has expired.");
     }),
   ];
 }
@@ -48,6 +48,9 @@ function review(upload, signal) {
   const actions = row(
     isReadable && linkButton("Download", url("/api/v1/uploads/{id}/content", { path }), { icon: "download" }),
     discardButton(upload));
+  const erasure = upload.erased && banner("warn", "An erasure waits for this upload",
+    h("p", null, "Import only the files that do not belong to the following. Then discard what is left."),
+    h("ul", null, upload.erased.map((name) => h("li", { class: "upload-message" }, name))));
 
   /**
    * Shows the progress of a request, or its failure.
@@ -103,19 +106,14 @@ function review(upload, signal) {
     if (!lines) return;
     const isKept = await get("/api/v1/uploads", { signal }).then((all) => all?.some(({ id }) => id === upload.id), () => true);
     actions.hidden = !isKept;
+    if (!isKept) erasure?.remove();
     fill(step, card({ title: "Result" }, resultView(lines), isKept && banner("info", "The upload still waits",
       h("p", null, "Some files failed or were not chosen. Import them next, or discard the upload when you are done."),
       row(button("Review it again", preview)))));
   }
 
-  if (upload.state === "erased") {
-    fill(step, banner("warn", "An erasure has deleted this upload",
-      h("p", null, "It named an erased study or patient, and all its files are gone. "
-        + "Ask the sender for any other studies or documents. Then discard this notice.")));
-  } else {
-    preview();
-  }
-  return [card({}, uploadFacts(upload), actions), step];
+  preview();
+  return [erasure, card({}, uploadFacts(upload), actions), step];
 }
 
 /**
