@@ -33,14 +33,29 @@ func (j *job) store(ctx context.Context, key catalog.PatientKey, p Patient) (*re
 	}
 	from := value{Stated: j.At.UTC(), Since: j.At.UTC(), Message: j.messageID(), Source: j.source()}
 	named, err := j.named(ctx, key, p)
-	if err == nil && named != key {
-		_, err = j.state(ctx, named, p, from) // which counts after an unmerge
-		from.Via = &named
-	}
 	if err != nil {
 		return nil, err
 	}
-	return j.state(ctx, key, p, from)
+	if named == key {
+		return j.state(ctx, key, p, from)
+	}
+	retired, err := table.Load(ctx, j.cfg.Catalog.Reader, keyOf(named))
+	if err != nil {
+		return nil, err
+	}
+	// A message that was applied before the merge must not reach the survivor in a second run.
+	if isNew := retired.state(p.Values, from); !isNew && !j.Replayed {
+		p.Values = nil
+	}
+	via := from
+	via.Via = &named
+	r, err := j.state(ctx, key, p, via)
+	if err != nil {
+		return nil, err
+	}
+	// This record counts after an unmerge. It comes last, because it marks the message as applied.
+	_, err = j.state(ctx, named, p, from)
+	return r, err
 }
 
 func (j *job) state(ctx context.Context, key catalog.PatientKey, p Patient, from value) (*record, error) {

@@ -47,7 +47,8 @@ type Handler interface {
 	// Check decides from the message alone whether it can be used, so it also works on an island.
 	// It returns nil or an *hl7.Fault.
 	Check(Received) error
-	// Apply makes the change. It must be idempotent, because it can run twice after a crash. An
-	// *hl7.Fault is final. After any other error, Apply is called again.
+	// Apply makes the change. It must be idempotent: after a crash, or while two nodes own the inbox,
+	// it can run again, also beside or after later messages. An *hl7.Fault is final. After any other
+	// error, Apply is called again.
 	Apply(context.Context, Received) (Effect, error)
 }

@@ -58,7 +58,7 @@ func (b *book) enter(ctx context.Context, o *order, patient catalog.PatientKey) 
 		}
 		own, others, shared := c.withoutCoincidences(own, others)
 		c.aim(own, others)
-		targets := c.targets(own, claimed)
+		targets := c.targets(o, own, claimed)
 		if len(targets) == 0 {
 			targets = []*step{b.create(o, c, own)}
 		}
@@ -84,12 +84,12 @@ func (b *book) admit(ctx context.Context, o *order, c *change, patient catalog.P
 		return err
 	}
 	own, others, _ = c.withoutCoincidences(own, others)
-	if len(own)+len(others) >= stepsMax && len(c.targets(own, nil)) == 0 {
+	if len(own)+len(others) >= stepsMax && len(c.targets(o, own, nil)) == 0 {
 		return hl7.Faultf(hl7.CodeDuplicateKey, "ORC-2", "%d steps already have this order number or accession number; give each order its own", stepsMax)
 	}
 	for _, s := range others {
 		if same(c.numbers.Accession, s.Numbers.Accession) || same(c.numbers.Study, s.Study) ||
-			c.verb != verbNew && c.fits(s.Numbers) && len(c.targets(own, nil)) == 0 {
+			c.verb != verbNew && c.fits(s.Numbers) && len(c.targets(o, own, nil)) == 0 {
 			if s.ordered() && s.State != cancelled {
 				return hl7.Faultf(hl7.CodeDuplicateKey, "PID-3", "another patient has an order with this number or Study UID. "+
 					"Cancel that order or merge the patients, then replay this message")
@@ -149,11 +149,17 @@ func (b *book) step(ctx context.Context, id string) (*step, error) {
 
 // targets returns the steps that a change is about. A status is about all steps that it fits. Any
 // other change is about one step, which no earlier part of the message has claimed.
-func (c *change) targets(steps []*step, claimed map[*step]bool) (list []*step) {
+func (c *change) targets(o *order, steps []*step, claimed map[*step]bool) (list []*step) {
 	for _, s := range steps {
-		if c.fits(s.Numbers) && (c.verb == verbStatus && c.values == nil || s.ordered() && (c.verb == verbStatus || !claimed[s])) {
+		fits := c.fits(s.Numbers) || c.fitted(o, s)
+		if fits && (c.verb == verbStatus && c.values == nil || s.ordered() && (c.verb == verbStatus || !claimed[s])) {
 			list = append(list, s)
 		}
+	}
+	// A message that is applied again must not reach the steps that were ordered after it.
+	isLater := func(s *step) bool { return s.First.After(o.at) }
+	if slices.ContainsFunc(list, func(s *step) bool { return s.ordered() && !isLater(s) }) {
+		list = slices.DeleteFunc(list, isLater)
 	}
 	if len(list) < 2 {
 		return list

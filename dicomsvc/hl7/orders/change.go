@@ -84,6 +84,14 @@ func (c *change) fits(n numbers) bool {
 	return same(m.accession(), n.accession()) || same(m.Placer, n.Placer) || same(m.Filler, n.Filler) || same(m.Study, n.Study)
 }
 
+// fitted reports whether a change names a step by a Study UID that a later message has replaced.
+func (c *change) fitted(o *order, s *step) bool {
+	n := s.Numbers
+	n.Study = c.numbers.Study
+	had := func(f formerItem) bool { return f.Study == n.Study }
+	return o.at.Before(s.Changed) && slices.ContainsFunc(s.Former, had) && c.fits(n)
+}
+
 // aim drops the numbers that a cancellation has of its own. Some systems make it a new order, with
 // a new accession number and Study UID, that refers to the old one by its order numbers.
 func (c *change) aim(own, others []*step) {
@@ -142,10 +150,16 @@ func (c *change) reorders(o *order, s *step) bool {
 // apply changes a step. It reports false if the change is outdated, says nothing, or tried to reopen
 // a step that has ended.
 func (c *change) apply(o *order, s *step) (taken bool) {
+	if o.at.Before(s.Reordered) && c.state.final() {
+		return false // it ended the earlier appointment
+	}
 	known := len(s.Values)
 	s.Version = max(s.Version, o.version)
 	if c.reorders(o, s) {
 		s.State = scheduled
+		if s.Version > 1 {
+			s.Reordered = o.at
+		}
 	}
 	// A new order that was written before the step's last message is a repeat under a new control ID.
 	repeat := c.verb == verbNew && !o.sent.IsZero() && o.sent.Before(s.Sent)

@@ -1,6 +1,7 @@
 package orders
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -87,6 +88,25 @@ func stepsUnder(ctx context.Context, r *catalog.Reader, hash string) (ids []stri
 		ids = append(ids, strings.TrimPrefix(record.Key, numberKey(hash, "")))
 	}
 	return ids, nil
+}
+
+// reload replaces the changed steps that the catalog has otherwise, and reports whether it did.
+func (b *book) reload(ctx context.Context) (replaced bool, err error) {
+	for _, s := range b.changed {
+		stored, err := b.catalog.Record(ctx, catalog.WorkOrder, stepKey(s.ID))
+		if err != nil {
+			return false, err
+		}
+		if stored.Number <= s.base || bytes.Equal(stored.Body, stepTable.Put(s).Record().Body) {
+			continue
+		}
+		now, err := decodeStep(stored)
+		if err != nil {
+			return false, err
+		}
+		*s, replaced = *now, true
+	}
+	return replaced, nil
 }
 
 // puts returns the changes that store the book's steps. A step's numbers come before the step, so

@@ -17,6 +17,7 @@ import (
 	"osteon/dicomsvc/hl7"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/identity"
+	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure/place"
@@ -151,8 +152,22 @@ func (svc *Service) siteNamed(name string) string {
 	return ""
 }
 
-// publish makes the worklist match the changed steps of a book.
+// publish makes the worklist match the changed steps of a book. While two nodes own the inbox, the
+// other can change a step meanwhile. publish then replaces the outdated entry that it has written.
 func (svc *Service) publish(ctx context.Context, by catalog.Principal, b *book) error {
+	return rec.Retry(func() error {
+		if err := svc.writeEntries(ctx, by, b); err != nil {
+			return err
+		}
+		replaced, err := b.reload(ctx)
+		if replaced {
+			return catalog.ErrRaced
+		}
+		return err
+	})
+}
+
+func (svc *Service) writeEntries(ctx context.Context, by catalog.Principal, b *book) error {
 	entries, err := b.entries(ctx, svc.cfg)
 	if err != nil {
 		return err

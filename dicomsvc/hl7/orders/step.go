@@ -107,6 +107,8 @@ type step struct {
 	First   time.Time `json:"first"`
 	Changed time.Time `json:"changed,omitzero"`
 	StateAt time.Time `json:"state_at,omitzero"`
+	// Reordered is the receipt time of the last order that reopened the step. It needs version 2.
+	Reordered time.Time `json:"reordered,omitzero"`
 	// Sent is the latest MSH-7.
 	Sent time.Time `json:"sent,omitzero"`
 

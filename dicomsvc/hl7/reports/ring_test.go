@@ -84,6 +84,11 @@ func (h hospital) report(id, accession, state, segments string) inbox.Effect {
 func (h hospital) apply(raw []byte) inbox.Effect {
 	h.Helper()
 	time.Sleep(time.Millisecond)
+	return h.applyReceived(raw, h.machine.Clock.Now())
+}
+
+func (h hospital) applyReceived(raw []byte, at time.Time) inbox.Effect {
+	h.Helper()
 	m, err := hl7.Parse(raw, hl7.Defaults{})
 	h.must(err)
 	a := h.machine.Node().Archive()
@@ -91,7 +96,7 @@ func (h hospital) apply(raw []byte) inbox.Effect {
 		Ring: a.Ring(), Catalog: h.machine.Node().Catalog(), Identity: a.Identities(), Put: a.Put, AwaitStudy: a.Backlog().AwaitStudy,
 		Query: a.Queries(), Retrieve: a.Retrieval(),
 	})
-	r := inbox.Received{ID: sha256.Sum256(raw), At: h.machine.Clock.Now(), Sender: inbox.Sender{Name: "ris", Issuer: "NORTH", Issuers: []string{"SOUTH"}}, Who: system, Message: m}
+	r := inbox.Received{ID: sha256.Sum256(raw), At: at, Sender: inbox.Sender{Name: "ris", Issuer: "NORTH", Issuers: []string{"SOUTH"}}, Who: system, Message: m}
 	h.must(s.Check(r))
 	_, err = s.Apply(h.Context(), r)
 	h.must(err)
@@ -270,5 +275,23 @@ func TestAccessionNumberDoesNotCrossALink(t *testing.T) {
 		h.image("2.25.2", patient("P1"), "A1")
 		h.awaitVersions("2.25.2", "final")
 		h.awaitVersions("2.25.1", "")
+	})
+}
+
+func TestALateSecondRunAddsNoVersion(t *testing.T) {
+	withHospital(t, func(h hospital) {
+		h.image("2.25.1", patient("P1"), "A1")
+		first := h.machine.Clock.Now()
+		for run, n := range []int{0, 1, 2, 1, 0} {
+			var b hl7.Builder
+			b.Add("MSH", hl7.Fields{3: "RIS", 7: "20260304101500+0100", 9: "ORU^R01", 10: "C1"})
+			b.Add("PID", hl7.Fields{3: "P1^^^NORTH"})
+			b.Add("OBR", hl7.Fields{4: "71020^Chest", 18: "A1", 25: "PFC"[n : n+1]})
+			h.applyReceived(fmt.Append(b.Bytes(), "OBX|1|TX|||text ", n), first.Add(time.Duration(n)*time.Second))
+			if got := h.versions("2.25.1"); run >= 2 && got != "(preliminary) (final) corrected" {
+				h.Errorf("run %d: versions = %q", run, got)
+			}
+		}
+		h.awaitClean()
 	})
 }
