@@ -114,24 +114,22 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 // Fetch is Fetcher.Fetch with the session's principal and AE. pace, if not nil, is told of the bytes
 // that arrive, and may block to limit the rate.
 func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
-	return s.FetchFiled(ctx, r, Filing{Put: s.fetcher.cfg.Ingest.Put, MayMove: true}, pace, progress)
+	return s.FetchFiled(ctx, r, Filing{Put: s.fetcher.cfg.Ingest.Put}, pace, progress)
 }
 
 // A Filing lets the caller of a fetch decide under which patient its instances are stored.
 type Filing struct {
 	// Put stores an instance of a C-GET or of WADO-RS. It may refuse with ErrOtherPatient.
 	Put func(context.Context, ingest.PutRequest) (ingest.PutResult, error)
-	// MayMove allows C-MOVE, whose instances arrive at any node and do not pass Put.
-	MayMove bool
+	// BeforeMove, if not nil, is called before each association for C-MOVE, whose instances arrive at
+	// any node and do not pass Put. After an error, that association is not opened.
+	BeforeMove func() error
 }
 
-// The errors of a Filing.
-var (
-	ErrOtherPatient = errors.New("it names another patient than its study; have the other archive correct it")
-	ErrOnlyMove     = errors.New("the other archive sends only by C-MOVE")
-)
+// ErrOtherPatient is the refusal of a Filing.
+var ErrOtherPatient = errors.New("it names another patient than its study; have the other archive correct it")
 
-// FetchFiled is Fetch with a Filing. It can also fail with ErrOnlyMove.
+// FetchFiled is Fetch with a Filing.
 func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 	pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
 	r.Principal, r.AE = s.by, s.ae
@@ -142,7 +140,7 @@ func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 		c.End(ctx, err)
 	}()
 	f := &fetch{
-		cfg: &s.fetcher.cfg, FetchRequest: r, web: s.web, pace: pace, progress: progress, put: filing.Put,
+		cfg: &s.fetcher.cfg, FetchRequest: r, web: s.web, pace: pace, progress: progress, filing: filing,
 		result: Fetched{Study: r.StudyInstanceUID}, refused: map[string]string{}, beside: map[string]bool{},
 	}
 	if err != nil {
@@ -167,11 +165,6 @@ func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 	done()
 	if err != nil {
 		return f.result, listingError(err)
-	}
-	if takes[FetchByMove] && !filing.MayMove {
-		if delete(takes, FetchByMove); !takes[FetchByGet] {
-			return f.result, fmt.Errorf("%w: %w", status.ErrConflict, ErrOnlyMove)
-		}
 	}
 	for _, in := range contents.Instances {
 		f.listed = append(f.listed, listedInstance{in.Series, in.Class, in.UID})
@@ -216,7 +209,7 @@ type fetch struct {
 	web      *webclient.Client // nil for DIMSE
 	pace     func(bytes int64)
 	progress func(Fetched)
-	put      func(context.Context, ingest.PutRequest) (ingest.PutResult, error)
+	filing   Filing
 	listed   []listedInstance
 	missing  []listedInstance
 	result   Fetched
@@ -278,7 +271,7 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	if f.result.By == FetchByWADO {
 		return f.retrieveWeb(ctx)
 	}
-	client, err := f.cfg.Call(ctx, f.retrievalCall(f.result.By, f.missing))
+	client, err := f.dial(ctx, f.result.By, f.retrievalCall(f.result.By, f.missing))
 	if err != nil {
 		return err
 	}
@@ -296,6 +289,16 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 	}
 	client.Release(ctx) // what was answered is answered, however this ends
 	return wrong
+}
+
+// dial opens an association for a retrieval.
+func (f *fetch) dial(ctx context.Context, by string, call notify.Call) (*dimse.Client, error) {
+	if by == FetchByMove && f.filing.BeforeMove != nil {
+		if err := f.filing.BeforeMove(); err != nil {
+			return nil, err
+		}
+	}
+	return f.cfg.Call(ctx, call)
 }
 
 // retrievalCall describes an association for a C-MOVE, or for a C-GET of the expected instances.
@@ -349,7 +352,7 @@ func (f *fetch) take(ctx context.Context, r *dimse.StoreRequest) dimse.StoreResp
 func (f *fetch) store(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
 	r.Principal, r.CallingAE, r.Body = catalog.Principal{Kind: catalog.PrincipalAE, Name: f.AE}, f.AE, f.paced(r.Body)
 	r.Issuer = cmp.Or(f.cfg.Guard.Directory().Sender(r.Principal).Issuer, f.Issuer)
-	return f.put(ctx, r)
+	return f.filing.Put(ctx, r)
 }
 
 func notTaken(err error) string {

@@ -124,7 +124,7 @@ func (r *restFetch) requestWeb(ctx context.Context, uids []string) {
 
 func (r *restFetch) requestDIMSE(ctx context.Context, uids []string) {
 	if r.client == nil {
-		client, err := r.cfg.Call(ctx, r.call())
+		client, err := r.dial(ctx, r.by, r.call())
 		if r.isOver = err != nil; r.isOver {
 			return
 		}

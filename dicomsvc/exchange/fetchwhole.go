@@ -182,7 +182,7 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 	if by == FetchByMove {
 		query.SOPClass, query.Destination = dimse.StudyRootMove, w.cfg.AETitle
 	}
-	client, err := w.cfg.Call(ctx, w.retrievalCall(by, w.expectedClasses()))
+	client, err := w.dial(ctx, by, w.retrievalCall(by, w.expectedClasses()))
 	if err != nil {
 		return nil, err
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/exchange"
 	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -18,12 +20,39 @@ type Identity struct {
 	catalog.Traits
 }
 
-// PutAs stores a data set under the patient whom choose returns for the one that it names. If the
-// two differ, it changes the header as an import does. Errors: those of choose and of Config.Put.
-func (s *Service) PutAs(ctx context.Context, req ingest.PutRequest,
-	choose func(named Identity) (Identity, error)) (none ingest.PutResult, err error) {
+// A Choice says under which patient the files of another archive's study are stored.
+type Choice struct {
+	// Listed is the person under whom that archive lists the study.
+	Listed Identity `json:"listed"`
+	// As is written into the files. They keep their own traits if it has none.
+	As Identity `json:"as"`
+}
+
+// choose returns the identity that a file gets. It refuses the file of another person, which the
+// change would disguise.
+func (c Choice) choose(named Identity) (Identity, error) {
+	isRenumbered := c.As.ID != "" && named.Alike(c.Listed.Traits) && named.BirthDate == c.Listed.BirthDate
+	if named.Contradicts(c.Listed.Traits) || named.ID != c.Listed.ID && !isRenumbered {
+		return named, exchange.ErrOtherPatient
+	}
+	return Identity{c.As.PatientKey, cmp.Or(c.As.Traits, named.Traits)}, nil
+}
+
+// PutAs stores a data set under the chosen patient. If it names that patient otherwise, PutAs changes
+// the header as an import does. Errors: exchange.ErrOtherPatient, and those of Config.Put.
+func (s *Service) PutAs(ctx context.Context, req ingest.PutRequest, c Choice) (ingest.PutResult, error) {
 	o := new(object)
 	defer o.close()
+	req, err := s.rewrite(o, req, s.cfg.Now(), c.choose)
+	if err != nil {
+		return ingest.PutResult{}, err
+	}
+	return s.cfg.Put(ctx, req)
+}
+
+// rewrite gives a request the patient whom choose returns. The new body reads from o.
+func (s *Service) rewrite(o *object, req ingest.PutRequest, at time.Time,
+	choose func(named Identity) (Identity, error)) (none ingest.PutRequest, err error) {
 	o.data = o.newSpool(&s.cfg, req.Body)
 	scanner := dicom.NewScanner(o.data.reader(), req.TransferSyntaxUID, dicom.LeanLimits)
 	if o.header, err = scanner.Header(); err != nil {
@@ -42,11 +71,11 @@ func (s *Service) PutAs(ctx context.Context, req ingest.PutRequest,
 		return none, err
 	}
 	r := &run{Service: s, target: to.target()}
-	if req.Body, err = r.coerce(o, s.cfg.Now()); err != nil {
+	if req.Body, err = r.coerce(o, at); err != nil {
 		return none, fmt.Errorf("change the patient: %w", err)
 	}
 	req.Issuer, req.TransferSyntaxUID = to.Issuer, o.syntax
-	return s.cfg.Put(ctx, req)
+	return req, nil
 }
 
 func (id Identity) target() *Target {

@@ -1,6 +1,14 @@
 package importer
 
+import "time"
+
 const (
+	// moveKept is how long a fetch's choice applies after its last renewal. Archives queue their
+	// C-MOVEs, and some read from tape.
+	moveKept       = time.Hour
+	moveRenewEvery = 5 * time.Minute
+	// refusedMax bounds the refusals that a fetch explains. Each one rewrites the fetch's record.
+	refusedMax = 200
 	// PreviewBytes is how much of a file a preview needs as a rule.
 	PreviewBytes = 256 << 10
 	// memoryBytesMax is how much of an upload a spool keeps in memory before it uses the disk.

@@ -70,7 +70,10 @@ type PutRequest struct {
 	OwnNote bool
 	// Vouched says that Body starts with the voucher of a rescue, which gives the object's first arrival.
 	Vouched bool
+	// Moved says that the C-STORE names the originator of a C-MOVE.
+	Moved bool
 
+	fetched    bool // a FetchClaim made this request
 	refiled    bool // a Refiler made this request
 	annotation bool // the principal may only annotate
 }

@@ -2,10 +2,12 @@ package ingest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 
+	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/raft/catalog"
 )
@@ -24,16 +26,45 @@ type Refile func(ctx context.Context, req PutRequest, charset string) (PutReques
 // RefileWith makes Put offer each object to r.
 func (s *Service) RefileWith(r Refiler) { s.refiler.Store(&r) }
 
+// A FetchClaim returns nil unless a fetch by C-MOVE has chosen the patient of a study. Its Refile
+// keeps the UIDs. If that returns a Body with a Close method, Put calls it, also after an error.
+type FetchClaim func(ctx context.Context, study, instance string) (Refile, error)
+
+// FileFetchedWith makes Put offer the object of each C-STORE to c, before the Refiler sees it.
+func (s *Service) FileFetchedWith(c FetchClaim) { s.fetches.Store(&c) }
+
 // errClaimed stops the scanner when the Refiler has claimed an object with a long header.
 var errClaimed = errors.New("the object is filed elsewhere")
 
-// claim asks the Refiler, if there is one, about an object that has not been refiled yet.
+// claim asks the FetchClaim and then the Refiler about an object. Each changes it at most once.
 func (s *Service) claim(ctx context.Context, req PutRequest, header *dicom.Dataset) (Refile, error) {
-	r := s.refiler.Load()
-	if r == nil || req.refiled || req.annotation || req.OwnNote || req.Vouched {
+	if req.refiled || req.annotation || req.OwnNote || req.Vouched {
 		return nil, nil
 	}
-	return (*r).Claim(ctx, header)
+	if c := s.fetches.Load(); c != nil && !req.fetched && req.Principal.Door == access.DoorDIMSE {
+		refile, err := (*c)(ctx, header.String(dicom.StudyInstanceUID), header.String(dicom.SOPInstanceUID))
+		if refile != nil || err != nil {
+			return refile.then(func(r *PutRequest) { r.fetched = true }), err
+		}
+	}
+	r := s.refiler.Load()
+	if r == nil {
+		return nil, nil
+	}
+	refile, err := (*r).Claim(ctx, header)
+	return refile.then(func(r *PutRequest) { r.refiled, r.StudyInstanceUID = true, "" }), err
+}
+
+// then returns a Refile that also marks the new request, or nil if f is nil.
+func (f Refile) then(mark func(*PutRequest)) Refile {
+	if f == nil {
+		return nil
+	}
+	return func(ctx context.Context, req PutRequest, charset string) (PutRequest, error) {
+		req, err := f(ctx, req, charset)
+		mark(&req)
+		return req, err
+	}
 }
 
 // putRefiled stores a claimed object, of which in has read the beginning. The sender learns only
@@ -44,12 +75,14 @@ func (s *Service) putRefiled(ctx context.Context, req PutRequest, refile Refile,
 	}
 	req.Body = io.MultiReader(bytes.NewReader(in.early.Bytes()), req.Body)
 	req, err := refile(ctx, req, s.cfg.Guard.Directory().Sender(req.Principal).CharacterSet)
+	if body, ok := req.Body.(io.Closer); ok && !req.refiled {
+		defer body.Close()
+	}
 	if err != nil {
 		return sent, err
 	}
-	req.refiled, req.StudyInstanceUID = true, ""
 	result, err := s.put(ctx, req, patient)
-	result.filedIn = result.StudyInstanceUID
+	result.filedIn = cmp.Or(result.filedIn, result.StudyInstanceUID)
 	result.StudyInstanceUID, result.SeriesInstanceUID = sent.StudyInstanceUID, sent.SeriesInstanceUID
 	return result, err
 }

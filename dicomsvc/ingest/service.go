@@ -50,6 +50,7 @@ type Service struct {
 	intakes intakes
 	poison  poison
 	refiler atomic.Pointer[Refiler]
+	fetches atomic.Pointer[FetchClaim]
 }
 
 // New returns a Service. The backlog must have been replayed before the first Put.

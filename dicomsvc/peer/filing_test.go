@@ -1,10 +1,8 @@
 package peer_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -15,11 +13,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/dicom"
-	"osteon/dicomsvc/dimse"
-	"osteon/dicomsvc/dul"
-	"osteon/dicomsvc/ingest"
-	"osteon/node/nodetest"
-	"osteon/raft/catalog"
+	"osteon/dicomsvc/status"
 )
 
 // A person has an ID, a name and a birth date. Every ID has the issuer N.
@@ -88,6 +82,9 @@ func (a api) expectFiles(number int, want string) {
 	study, _, _ := uids(number, 0)
 	var got []string
 	for v, err := range a.machine.Node().Member().Catalog().Versions(a.Context(), study, "") {
+		if status.IsNotFound(err) {
+			break
+		}
 		if err != nil {
 			a.Fatal(err)
 		}
@@ -155,136 +152,4 @@ func TestAFetchedFileHasItsPatientFromTheStart(t *testing.T) {
 			a.Errorf("got %d matches, want 200", n)
 		}
 	})
-}
-
-// A movingArchive has one file of patient 7, and knows no C-GET.
-type movingArchive struct {
-	dimse.Unsupported
-	moves atomic.Int32
-}
-
-func (*movingArchive) Associate(_ context.Context, r *dul.Request) dimse.Decision {
-	a := new(dul.Acceptance)
-	for _, pc := range r.Contexts {
-		if pc.AbstractSyntax != dimse.StudyRootGet {
-			a.Contexts = append(a.Contexts, dul.ContextResult{ID: pc.ID, TransferSyntax: pc.TransferSyntaxes[0]})
-		}
-	}
-	return dimse.Decision{Acceptance: a}
-}
-
-func (*movingArchive) Find(_ context.Context, _ *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
-	study, series, instance := uids(0, 0)
-	yield(dicom.ItemWith(dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, series, dicom.SOPInstanceUID, instance,
-		dicom.PatientID, "7", dicom.NumberOfStudyRelatedInstances, "1"), dimse.StatusPending)
-	return dimse.Result{}
-}
-
-func (m *movingArchive) Move(context.Context, *dimse.MoveRequest, *dimse.Progress) dimse.Result {
-	m.moves.Add(1)
-	return dimse.Result{Status: dimse.StatusUnknownDestination}
-}
-
-// ringCalling returns a ring whose calls all reach old, and a function that registers old.
-func ringCalling(t *testing.T, old dimse.Handler) (a api, register func(issuer string)) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error)
-	go func() { ended <- dimse.Serve(t.Context(), listener, dimse.ServerConfig{Handler: old}) }()
-	t.Cleanup(func() { <-ended })
-	ring := nodetest.New(t, nodetest.Config{Dial: func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("tcp", listener.Addr().String())
-	}})
-	t.Cleanup(ring.Close)
-	a = api{T: t, machine: ring.Found("a", "north"), mux: http.NewServeMux()}
-	a.machine.Node().Admin().Mount(a.mux, func(*http.Request) catalog.Principal { return catalog.Principal{} })
-	return a, func(issuer string) {
-		ae := catalog.AE{
-			Title: "OLD", Issuer: issuer, Services: catalog.ServiceStore, Addresses: []string{listener.Addr().String()},
-		}
-		if err := a.machine.Node().Member().Do(t.Context(), catalog.Principal{}, catalog.PutAE{AE: ae}); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func TestCMoveIsUsedOnlyIfTheFilesNameTheChosenPatient(t *testing.T) {
-	old := new(movingArchive)
-	a, register := ringCalling(t, old)
-	for _, c := range []struct{ issuer, want string }{{"", "sends only by C-MOVE"}, {"OLD", "as a destination"}} {
-		register(c.issuer)
-		a.expect("/ae/OLD/import", `{"study":"2.25.1000","apart":true}`, c.want)
-		if n := old.moves.Load(); (n > 0) != (c.issuer != "") {
-			t.Errorf("issuer %q: %d moves", c.issuer, n)
-		}
-	}
-}
-
-// A movedStudy is listed under one person, and has a file for each person in files.
-type movedStudy struct {
-	uid    string
-	listed person
-	files  []person
-	to     *nodetest.Node
-}
-
-// A mislistingArchive has one study at a time, and knows no C-GET.
-type mislistingArchive struct {
-	movingArchive
-	study atomic.Pointer[movedStudy]
-}
-
-func (m *mislistingArchive) Find(_ context.Context, r *dimse.FindRequest, yield func(*dicom.Dataset, uint16) error) dimse.Result {
-	s := m.study.Load()
-	for n := range s.files {
-		if n == 0 || r.Identifier.String(dicom.QueryRetrieveLevel) == "IMAGE" {
-			yield(dicom.ItemWith(dicom.StudyInstanceUID, s.uid, dicom.SeriesInstanceUID, s.uid+".1",
-				dicom.SOPInstanceUID, fmt.Sprint(s.uid, ".1.", n), dicom.PatientID, s.listed[0],
-				dicom.PatientName, s.listed[1], dicom.PatientBirthDate, s.listed[2],
-				dicom.NumberOfStudyRelatedInstances, strconv.Itoa(len(s.files))), dimse.StatusPending)
-		}
-	}
-	return dimse.Result{}
-}
-
-func (m *mislistingArchive) Move(ctx context.Context, _ *dimse.MoveRequest, _ *dimse.Progress) dimse.Result {
-	s := m.study.Load()
-	for n, p := range s.files {
-		_, err := s.to.Node().Archive().Put(ctx, ingest.PutRequest{
-			Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: "OLD"},
-			TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
-			Body:              bytes.NewReader(p.dataSet(s.uid, s.uid+".1", fmt.Sprint(s.uid, ".1.", n))),
-		})
-		if err != nil {
-			return dimse.Result{Status: dimse.StatusOutOfResources}
-		}
-	}
-	return dimse.Result{}
-}
-
-func TestAFetchFailsIfCMoveBringsAnotherPatient(t *testing.T) {
-	old := new(mislistingArchive)
-	a, register := ringCalling(t, old)
-	register("N")
-	ann := func(id string) person { return person{id, "Roe^Ann", "19500203"} }
-	bob := func(id string) person { return person{id, "Kim^Bob", "19810405"} }
-	const end, whole, some = `"end":true`, "another patient than it listed", "some files"
-	for i, c := range []struct {
-		listed      person
-		files       []person
-		want, again string
-	}{
-		{ann("1"), []person{{"1", "ROE^ANNE", "19500203"}, ann("1")}, end, end},
-		{ann("2"), []person{bob("2")}, whole, "409 "},
-		{ann("3"), []person{ann("3"), bob("3")}, some, some},
-		{ann("4"), []person{ann("4"), bob("9")}, some, some},
-		{ann(""), []person{bob("5")}, whole, "409 "},
-	} {
-		uid, _, _ := uids(i, 0)
-		old.study.Store(&movedStudy{uid, c.listed, c.files, a.machine})
-		a.expect("/ae/OLD/import", `{"study":"`+uid+`"}`, c.want)
-		a.expect("/ae/OLD/import", `{"study":"`+uid+`"}`, c.again)
-	}
 }

@@ -65,6 +65,7 @@ type exchangeAPI struct {
 	commitment *commitment.Service
 	identities *identity.Service
 	importer   *importer.Service
+	moves      *importer.Moves
 	issuer     string
 	now        func() time.Time
 	log        *slog.Logger

@@ -3,9 +3,9 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -21,10 +21,15 @@ import (
 // A fetched file gets its patient before it is stored. So it never shows under its foreign ID,
 // wherever the fetch stops.
 
-const moveRemedy = "C-MOVE cannot change a file's patient: allow C-GET or DICOMweb there, or register " +
-	"that archive with an issuer of its own, fetch under its ID and then move the study"
+// spreadTimeout is how long the nodes may take to learn of a fetch by C-MOVE. It outlasts an election.
+const spreadTimeout = 10 * time.Second
 
-// The files of a C-MOVE arrive at any node as ordinary stores, so a fetch checks them afterwards.
+var errNodeUnheard = fmt.Errorf("%w: the files of a C-MOVE can arrive at any node, and one does not answer; "+
+	"bring back or remove the node that osteon status shows down, or allow C-GET or DICOMweb at the other archive",
+	status.ErrConflict)
+
+// An archive that stores under another title and names no Move Originator looks like a scanner,
+// which no node refuses. So a fetch also checks its result.
 var (
 	errMislisted = fmt.Errorf("%w: the other archive sent the files of another patient than it listed; "+
 		"they are stored under the patient whom they name, so open the study and move or reject it", status.ErrConflict)
@@ -58,15 +63,8 @@ type filing struct {
 	as importer.Identity
 }
 
-// choose returns the identity that a file gets. It refuses the file of another person, which the
-// change would disguise.
-func (f filing) choose(named importer.Identity) (importer.Identity, error) {
-	listed := f.study.traits()
-	isRenumbered := f.as.ID != "" && isSamePerson(named.Traits, listed)
-	if named.Contradicts(listed) || named.ID != f.study.PatientID && !isRenumbered {
-		return named, exchange.ErrOtherPatient
-	}
-	return importer.Identity{PatientKey: f.as.PatientKey, Traits: cmp.Or(f.as.Traits, named.Traits)}, nil
+func (f filing) choice() importer.Choice {
+	return importer.Choice{Listed: importer.Identity{PatientKey: f.study.named, Traits: f.study.traits()}, As: f.as}
 }
 
 func (h *exchangeAPI) fetchAndFile(out lines[outsideLine], c call, req outsideFetch) error {
@@ -100,24 +98,70 @@ func (h *exchangeAPI) fetchFiled(c call, f filing, progress func(exchange.Fetche
 		return exchange.Fetched{}, err
 	}
 	defer source.Close(c.ctx)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, stop := context.WithCancelCause(c.ctx)
+	defer stop(nil)
+	var hasMoved bool
+	var cannotMove error
 	how := exchange.Filing{
-		MayMove: f.as.PatientKey == f.study.named,
 		Put: func(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
 			r.StudyInstanceUID = f.study.Study
-			return h.importer.PutAs(ctx, r, f.choose)
+			return h.importer.PutAs(ctx, r, f.choice())
 		},
+		BeforeMove: sync.OnceValue(func() error {
+			if cannotMove = h.announceMove(ctx, c.path("title"), f); cannotMove == nil {
+				hasMoved = true
+				renewing.Go(func() { stop(h.moves.Renew(ctx, f.study.Study)) }) // ends with the fetch
+			}
+			return cannotMove
+		}),
 	}
-	result, err := source.FetchFiled(c.ctx, exchange.FetchRequest{StudyInstanceUID: f.study.Study}, how, nil, progress)
-	if errors.Is(err, exchange.ErrOnlyMove) {
-		err = fmt.Errorf("%w; %s", err, moveRemedy)
+	result, err := source.FetchFiled(ctx, exchange.FetchRequest{StudyInstanceUID: f.study.Study}, how, nil, progress)
+	if err = cmp.Or(context.Cause(ctx), err); err == nil && result.By == exchange.FetchByMove {
+		err = cannotMove
+	}
+	if err == nil && hasMoved {
+		err = h.explainRefusals(ctx, &result)
 	}
 	if err == nil && result.Received > 0 {
-		err = h.checkFiled(c.ctx, f, result.By)
+		err = h.checkFiled(ctx, f, result.By)
 	}
-	if err == nil && how.MayMove && result.Here+result.Received > 0 { // a repeated fetch fails too
+	isRepeat := result.By == "" && f.as.PatientKey == f.study.named // an earlier C-MOVE may have mixed it
+	if err == nil && (hasMoved || isRepeat) && result.Here+result.Received > 0 {
 		err = h.checkUnmixed(c, f.study.Study)
 	}
 	return result, err
+}
+
+// announceMove returns once every node knows the patient of the files that a C-MOVE will bring.
+func (h *exchangeAPI) announceMove(ctx context.Context, ae string, f filing) error {
+	spread := func() error {
+		ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+		defer cancel()
+		if !h.member.Gatherer().Spread(ctx, f.study.Study) {
+			return errNodeUnheard
+		}
+		return nil
+	}
+	if err := spread(); err != nil { // so that a refused fetch leaves no record
+		return err
+	}
+	if err := h.moves.Expect(ctx, ae, f.study.Study, f.choice()); err != nil {
+		return err
+	}
+	return spread()
+}
+
+// explainRefusals gives the cause for the missing files that a node has refused during a C-MOVE.
+func (h *exchangeAPI) explainRefusals(ctx context.Context, result *exchange.Fetched) error {
+	refused, err := h.moves.Refused(ctx, result.Study)
+	for i, file := range result.Failed {
+		if slices.Contains(refused, file.SOPInstanceUID) {
+			result.Failed[i].Why = "a node refused it: " + exchange.ErrOtherPatient.Error()
+		}
+	}
+	return err
 }
 
 // checkFiled compares the stored study with the one that the caller has confirmed.
@@ -136,7 +180,8 @@ func (h *exchangeAPI) checkFiled(ctx context.Context, f filing, by string) error
 		if err != nil {
 			return err
 		}
-		if claim.Named.ID != f.study.PatientID && stored.PatientKey != f.patient || claim.Own.Contradicts(f.study.traits()) {
+		chosen := cmp.Or(f.as.Traits, f.study.traits())
+		if claim.Named.ID != f.study.PatientID && stored.PatientKey != f.patient || claim.Own.Contradicts(chosen) {
 			return errMislisted
 		}
 	}

@@ -154,7 +154,7 @@ func New(cfg Config) *Server {
 		peer: &exchangeAPI{
 			member: m, query: cfg.Query, backlog: cfg.Backlog, fetcher: cfg.Fetcher, deliverer: cfg.Deliverer,
 			commitment: cfg.Commitment, issuer: cfg.Issuer, web: cfg.Transfer.Web, now: env.Now, log: env.Log,
-			registry: cfg.Registry, identities: cfg.Identities, importer: cfg.Transfer.Importer,
+			registry: cfg.Registry, identities: cfg.Identities, importer: cfg.Transfer.Importer, moves: cfg.Transfer.Moves,
 		},
 		history:   &historyAPI{history: cfg.History, cat: m.Catalog()},
 		emergency: &emergencyAPI{member: m, guard: cfg.Guard, registry: cfg.Registry},

@@ -56,6 +56,34 @@ func (g *Gatherer) GatherHeld(ctx context.Context, study string) {
 	g.awaitAnswered(ctx, Request{Held: study}, func() bool { return true })
 }
 
+// Spread waits until every data node has applied all that the local catalog has now. It reports
+// false if ctx ends first. The nodes answer once they have no pending instance of the study.
+func (g *Gatherer) Spread(ctx context.Context, study string) bool {
+	wanted := g.m.cat.Applied()
+	for range cluster.Ticks(ctx, silenceLook) {
+		behind := g.otherDataNodes()
+		g.AskLive(ctx, Request{Applied: &study}, func(answer []byte) {
+			var index uint64
+			if json.Unmarshal(answer, &index) == nil && index >= wanted {
+				behind--
+			}
+		})
+		if behind <= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (g *Gatherer) otherDataNodes() (n int) {
+	for _, m := range g.m.topo.Placed() {
+		if m.ID != g.m.id.Node && m.Data {
+			n++
+		}
+	}
+	return n
+}
+
 // rests reports whether a study is known here and all sealed.
 func (g *Gatherer) rests(ctx context.Context, study string) bool {
 	s, err := g.m.cat.Study(ctx, study)
@@ -66,12 +94,7 @@ func (g *Gatherer) rests(ctx context.Context, study string) bool {
 // node that holds data has answered.
 func (g *Gatherer) awaitAnswered(ctx context.Context, question Request, hurried func() bool) (all bool) {
 	var last uint64
-	unheard := 0
-	for _, m := range g.m.topo.Placed() {
-		if m.ID != g.m.id.Node && m.Data {
-			unheard++
-		}
-	}
+	unheard := g.otherDataNodes()
 	g.askLive(ctx, question, hurried, func(answer []byte) {
 		var index uint64
 		if json.Unmarshal(answer, &index) == nil {

@@ -70,6 +70,8 @@ type Services struct {
 	Web *webclient.Pool
 	// Importer stores uploaded files.
 	Importer *importer.Service
+	// Moves gives the files of a fetch by C-MOVE their patient.
+	Moves *importer.Moves
 	// Verify makes the inventory and the report of a migration.
 	Verify *verify.Service
 	// Projects holds the de-identification profiles.
@@ -114,6 +116,8 @@ func New(cfg Config) *Services {
 	s.openResults(cfg)
 	s.Verify = newVerify(cfg, s.Peers)
 	s.Importer = newImporter(cfg)
+	s.Moves = importer.NewMoves(s.Importer, cfg.Archive.Ring())
+	cfg.Archive.FileFetchedWith(s.Moves.Claim)
 	s.openLinks(cfg)
 	s.openRoutes(cfg)
 	s.openBatches(cfg)

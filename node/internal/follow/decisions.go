@@ -185,7 +185,7 @@ func (c comparison) links(ctx context.Context) error {
 // otherWork counts the kinds of work that may or may not come from a person.
 func (c comparison) otherWork(ctx context.Context) (err error) {
 	for kind, name := range map[catalog.WorkKind]string{
-		catalog.WorkShare: "shared links", catalog.WorkItem: "workitems", catalog.WorkMigration: "migrations", catalog.WorkSend: "the outgoing queue",
+		catalog.WorkShare: "shared links", catalog.WorkItem: "workitems", catalog.WorkMigration: "migrations and fetches", catalog.WorkSend: "the outgoing queue",
 		catalog.WorkPseudonym: "pseudonyms", catalog.WorkScheduled: "the worklist (those from HL7 orders come along)",
 		catalog.WorkLabel: "labels", catalog.WorkUpload: "upload links and uploads",
 	} {
