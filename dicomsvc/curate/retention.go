@@ -146,7 +146,7 @@ func (s *Service) Expire(ctx context.Context) (hidden, deleted int, err error) {
 	return (&retentionRound{service: s, most: math.MaxInt}).enforce(ctx)
 }
 
-// enforce is Expire for the next step of a round.
+// enforce is Expire for one tick.
 func (r *retentionRound) enforce(ctx context.Context) (hidden, deleted int, err error) {
 	s := r.service
 	now, err := s.cfg.Ring.Time(ctx)
@@ -160,7 +160,7 @@ func (r *retentionRound) enforce(ctx context.Context) (hidden, deleted int, err 
 		return 0, 0, err
 	}
 	var due []string
-	for e, err := range r.expired(ctx, s.retentionRules(), now) {
+	for e, err := range r.due(ctx, s.retentionRules(), now) {
 		if err != nil {
 			return 0, 0, err
 		}

@@ -3,6 +3,7 @@ package curate
 import (
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/dicom"
@@ -16,6 +17,30 @@ type retentionRound struct {
 	most int
 	// day is the date at which the next step starts. It is zero between two rounds.
 	day time.Time
+
+	// The last urgent round began on this date and under these rules.
+	date     string
+	rules    []RetentionRule
+	isUrgent bool // that round has not ended
+}
+
+// due yields the expired studies of one tick. Studies expire at midnight UTC or by a new rule, so
+// the first tick after either makes a whole round. The other ticks take one step, which finds the
+// effects of corrections and of released holds.
+func (r *retentionRound) due(ctx context.Context, rules []RetentionRule, at time.Time) iter.Seq2[Expired, error] {
+	return func(yield func(Expired, error) bool) {
+		if date := at.UTC().Format(dicomDate); date != r.date || !slices.Equal(rules, r.rules) {
+			r.date, r.rules, r.day, r.isUrgent = date, rules, time.Time{}, true
+		}
+		for more := true; more; more = r.isUrgent {
+			for e, err := range r.expired(ctx, rules, at) {
+				if !yield(e, err) || err != nil {
+					return
+				}
+			}
+			r.isUrgent = r.isUrgent && !r.day.IsZero()
+		}
+	}
 }
 
 // expired yields the expired studies of one step. If the caller stops early, the step is repeated.

@@ -52,4 +52,14 @@ func TestARetentionRoundJudgesEachStudyOnceInBoundedSteps(t *testing.T) {
 			t.Fatalf("step %d read %d rows, has found %d studies, and goes on at %v", step, rows, len(found), round.day)
 		}
 	}
+	for _, tick := range []struct{ hour, years, want int }{{0, 10, 90}, {1, 10, 6}, {2, 9, 90}, {3, 9, 6}, {24, 9, 90}} {
+		got, at := 0, stored.AddDate(11, 0, 0).Add(time.Duration(tick.hour)*time.Hour)
+		for _, err := range round.due(t.Context(), []RetentionRule{{Name: "all", Years: tick.years}}, at) {
+			must(nil, err)
+			got++
+		}
+		if got != tick.want {
+			t.Errorf("%+v: got %d studies", tick, got)
+		}
+	}
 }
