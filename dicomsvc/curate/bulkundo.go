@@ -182,13 +182,14 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 	if err != nil {
 		return err
 	}
-	var commands []catalog.Command
+	var commands, notes []catalog.Command
 	var numbers []uint64
 	for _, r := range batch {
 		s.noteCorrection(ctx, &c, &r.Correction)
 		switch err := s.checkUndo(ctx, c.Who, &r.Correction); {
 		case err == nil:
 			commands, numbers = append(commands, catalog.UndoCorrection{ID: r.ID, Why: why}), append(numbers, r.Number)
+			notes = append(notes, undoNotes(s.catalog, r)...)
 		case refusesOne(err):
 			c.Outcome = "undo, refused in part"
 			result.Failed = append(result.Failed, UndoFailure{r.Number, status.Message(err)})
@@ -200,11 +201,11 @@ func (s *Service) undoBatch(ctx context.Context, p catalog.Principal, batch []*c
 		c.Outcome = "undo, refused"
 		return nil
 	}
-	outcomes, index, err := s.catalog.Do(ctx, c.Who, commands...)
+	outcomes, index, err := s.catalog.Do(ctx, c.Who, append(commands, notes...)...)
 	if err != nil {
 		return err
 	}
-	for i, outcome := range outcomes {
+	for i, outcome := range outcomes[:len(commands)] {
 		if refusal := outcome.Err(); refusal != nil {
 			c.Outcome = "undo, refused in part"
 			result.Failed = append(result.Failed, UndoFailure{numbers[i], status.Message(refusal)})

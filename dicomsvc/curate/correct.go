@@ -112,7 +112,8 @@ func (s *Service) UndoCorrection(ctx context.Context, p catalog.Principal, numbe
 	if err := s.checkUndo(ctx, c.Who, &made.Correction); err != nil {
 		return nil, err
 	}
-	if err := s.decide(ctx, c.Who, catalog.UndoCorrection{ID: made.ID, Why: why}); err != nil {
+	undo := []catalog.Command{catalog.UndoCorrection{ID: made.ID, Why: why}}
+	if err := s.decide(ctx, c.Who, append(undo, undoNotes(s.catalog, made)...)...); err != nil {
 		return nil, err
 	}
 	s.undone.call(ctx, made)
@@ -138,9 +139,10 @@ func (s *Service) Corrections(ctx context.Context, p catalog.Principal) ([]*cata
 	return s.History(ctx, p, Selection{})
 }
 
-// decide proposes a decision of a person and returns once it is applied here.
-func (s *Service) decide(ctx context.Context, who catalog.Principal, command catalog.Command) error {
-	results, index, err := s.catalog.Do(ctx, who, command)
+// decide proposes a decision of a person and returns once it is applied here. Only the first command
+// may be one that the catalog can refuse.
+func (s *Service) decide(ctx context.Context, who catalog.Principal, commands ...catalog.Command) error {
+	results, index, err := s.catalog.Do(ctx, who, commands...)
 	if err != nil {
 		return err
 	}

@@ -8,10 +8,14 @@ const (
 	retentionTick   = time.Hour
 	retentionAtOnce = 500
 	retentionGrace  = 30 * 24 * time.Hour
-	// retentionJudgedMax is how many old studies the leader judges at each retentionTick.
+	// retentionJudgedMax is how many old studies the leader judges in one step of a round.
 	retentionJudgedMax = 100_000
 	// undoAtOnce bounds one log entry of a bulk undo: its corrections plus the studies they rewrite.
 	undoAtOnce = 128
+	// FollowUndos leaves an undo to the node that took it for undoHookTime, so that the two seldom
+	// race. One call removes up to undoNotesAtOnce notes.
+	undoHookTime    = 2 * time.Second
+	undoNotesAtOnce = 256
 	// undoReasonBytesMax is the longest text that the catalog stores.
 	undoReasonBytesMax = 1024
 	// noteLag is how long a rejection note may be in coming after it has taken effect, before it counts as lost.

@@ -53,12 +53,9 @@ type undoHook struct {
 
 func (h *undoHook) call(ctx context.Context, undone ...*catalog.CorrectionRecord) {
 	for _, r := range undone {
-		switch after := h.Load(); {
-		case after == nil:
-		case r.Kind == catalog.MergePatient:
-			(*after)(ctx, r.To)
-		case r.Kind == catalog.CorrectPatient:
-			(*after)(ctx, r.Patient)
+		after := h.Load()
+		if patient, ok := undonePatient(r); ok && after != nil {
+			(*after)(ctx, patient)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func New(cfg Config) *Services {
 	})
 	s.orders = orders.New(orders.Config{
 		Catalog: cfg.Catalog, Ring: a.Ring(), Workflow: a.Workflow(), Identities: a.Identities(), Waiting: s.inbox.Waiting,
-		Now: env.Now, Rand: env.Rand, Log: env.Log,
+		Now: env.Now, Rand: env.Rand, Log: env.Log, Undos: patients.FollowUndos,
 	})
 	a.Workflow().SetOverlay(s.orders)
 	s.inbox.Handle(s.orders, orders.Codes()...)

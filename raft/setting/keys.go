@@ -51,6 +51,8 @@ var (
 	// Hidden says whether a "rule" or a "person" hid an expired study, by Study Instance UID.
 	// A study that has this setting and is visible was sent again.
 	Hidden = Family[string]{"retention/hidden/", verbatim[string]()}
+	// Undone notes an undo that the worklist has yet to follow, by correction ID/log index.
+	Undone = Family[bool]{"correction/undone/", flag}
 )
 
 // The off-ring copy. A restored ring takes over none of these.

@@ -38,6 +38,7 @@ func TestStoredBytes(t *testing.T) {
 	stores(t, RepairPaused, true, "repair/paused", "\x01")
 	stores(t, Retention.Key("all"), catalog.RetentionRule{Name: "all", Years: 10}, "ring/retention/all", `{"name":"all","years":10}`)
 	stores(t, Hidden.Key("1.2"), "rule", "retention/hidden/1.2", "rule")
+	stores(t, Undone.Key("ab/7"), true, "correction/undone/ab/7", "\x01")
 	stores(t, CopyPlace.Key("ab"), "ring 01", "copy/place/ab", "ring 01")
 	stores(t, CopyListed.Key("ab"), true, "copy/listed/ab", "\x01")
 	stores(t, CopyLeft.Key("ab/cd"), []byte{2}, "copy/left/ab/cd", "\x02")

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/curate"
 	feed "osteon/dicomsvc/internal/job"
 	"osteon/raft/catalog"
 )
@@ -60,17 +61,30 @@ func (s *Service) retract(ctx context.Context, r *record) (*record, error) {
 	return r, s.cfg.Ring.Records().Commit(ctx, s.cfg.Ring.AsNode(), table.Put(r))
 }
 
-// afterUndo gives a survivor their own name back before the curator gets the answer. If that fails, Run
-// repeats it and reports the cause.
+// afterUndo gives a survivor their own name back before the curator gets the answer.
 func (s *Service) afterUndo(ctx context.Context, survivor catalog.PatientKey) {
-	r, err1 := table.Load(ctx, s.cfg.Catalog.Reader, keyOf(survivor))
-	studies, err2 := s.cfg.Catalog.PatientStudies(ctx, survivor)
-	if err1 == nil && err2 == nil {
-		_ = s.enforceLate(ctx, r, studies)
-	}
+	_ = s.restate(ctx, survivor) // Run or FollowUndos repeats it, and reports the cause
 	if s.cfg.Undone != nil {
 		s.cfg.Undone(survivor)
 	}
+}
+
+// FollowUndos completes the undos that any node took, and then calls follow with each patient. One
+// node of the ring must call it regularly.
+func (s *Service) FollowUndos(ctx context.Context, follow func(context.Context, catalog.PatientKey) error) error {
+	return curate.FollowUndos(ctx, s.cfg.Curate, s.cfg.Now(), func(patient catalog.PatientKey) error {
+		return errors.Join(s.restate(ctx, patient), follow(ctx, patient))
+	})
+}
+
+// restate enforces the values that ADT still states of a patient after an undo.
+func (s *Service) restate(ctx context.Context, patient catalog.PatientKey) error {
+	r, err1 := table.Load(ctx, s.cfg.Catalog.Reader, keyOf(patient))
+	studies, err2 := s.cfg.Catalog.PatientStudies(ctx, patient)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	return s.enforceLate(ctx, r, studies)
 }
 
 // named returns the ID by which a PID names a surviving patient.

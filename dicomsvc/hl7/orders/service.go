@@ -24,7 +24,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// Config is what a Service needs. All fields are required.
+// Config is what a Service needs. All fields but Undos are required.
 type Config struct {
 	Catalog    *catalog.Catalog
 	Ring       *cluster.View
@@ -35,6 +35,8 @@ type Config struct {
 	Now     func() time.Time
 	Rand    io.Reader
 	Log     *slog.Logger
+	// Undos is adt.Service.FollowUndos.
+	Undos func(context.Context, func(context.Context, catalog.PatientKey) error) error
 }
 
 // A Service keeps the orders. It is safe for concurrent use.

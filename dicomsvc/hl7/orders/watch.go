@@ -12,14 +12,15 @@ import (
 )
 
 // No message announces a correction that a person makes or undoes. The leader learns of it from the
-// change feed, and updates that patient's entries. A slow sweep covers what the feed cannot show.
+// change feed and from the notes of undos, and updates that patient's entries. A slow sweep covers
+// gaps in the feed, and the time before edition 6.
 
 // Run keeps the patients of the entries current and removes old steps, until ctx ends.
 func (svc *Service) Run(ctx context.Context) {
 	w := &watcher{Service: svc}
 	watch := job.Job{Name: "update patients on the worklist", Every: watchEvery, Step: func(ctx context.Context) (err error) {
 		if svc.cfg.Ring.Leads() {
-			err = cmp.Or(w.readFeed(ctx), w.sweepSome(ctx))
+			err = cmp.Or(w.readFeed(ctx), svc.followUndos(ctx), w.sweepSome(ctx))
 		} else {
 			*w = watcher{Service: svc}
 		}
@@ -46,6 +47,13 @@ func (svc *Service) followChanged(ctx context.Context) (first error) {
 		}
 	}
 	return first
+}
+
+func (svc *Service) followUndos(ctx context.Context) error {
+	if svc.cfg.Undos == nil {
+		return nil
+	}
+	return svc.cfg.Undos(ctx, svc.followFamily)
 }
 
 func (svc *Service) followFamily(ctx context.Context, patient catalog.PatientKey) error {

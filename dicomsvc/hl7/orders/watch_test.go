@@ -1,13 +1,18 @@
 package orders
 
 import (
+	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"osteon/dicomsvc/curate"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 func TestUnmergeWithoutStudiesInBulk(t *testing.T) {
@@ -74,4 +79,39 @@ func TestQueryByNameReadsOnlyTheNewCorrection(t *testing.T) {
 	if rows[5] > rows[1] {
 		t.Errorf("rows after each further correction: %v", rows)
 	}
+}
+
+func TestAnUndoOutlivesTheNodeThatTookIt(t *testing.T) {
+	w, ctx := indexedWard(t), t.Context()
+	cfg, curation := &w.svc.cfg, w.archive.Curation()
+	cfg.Undos = adt.New(adt.Config{
+		Ring: cfg.Ring, Catalog: cfg.Catalog, Curate: curation, Identity: cfg.Identities, Rand: rand.Reader,
+		Now: func() time.Time { return time.Now().Add(time.Hour) },
+	}).FollowUndos
+	curation.AfterUndo(func(context.Context, catalog.PatientKey) {}) // the node stops here
+	takeOver := func(_ any, err error) {
+		t.Helper()
+		w.must(err)
+		w.want("Poe^Anna", name)
+		stop := func(context.Context, catalog.PatientKey) error { return context.Canceled }
+		if err := cfg.Undos(ctx, stop); !errors.Is(err, context.Canceled) {
+			t.Errorf("a leader that stops too: got %v", err)
+		}
+		w.must(w.svc.followUndos(ctx))
+		w.wantFor([]catalog.Key{key(name, "Roe*")}, "Roe^Anna", name)
+		if notes, err := setting.Undone.All(ctx, cfg.Catalog); len(notes) > 0 || err != nil {
+			t.Errorf("%d notes are left: %v", len(notes), err)
+		}
+	}
+	w.send(orm, "PID|1||P2||Roe^Anna", "ORC|NW|1", "OBR|1")
+	since := curate.Selection{Since: w.clock}
+	merge := w.send("ADT^A40", "PID|1||P2", "MRG|P1")
+	w.send("ADT^A08", "PID|1||P1||Poe^Anna")
+	takeOver(curation.UndoCorrection(ctx, system, merge.Corrections[0], "two people"))
+
+	w.send("ADT^A40", "PID|1||P2", "MRG|P3")
+	w.send("ADT^A08", "PID|1||P3||Poe^Anna")
+	_, code, err := curation.PreviewUndo(ctx, system, since)
+	w.must(err)
+	takeOver(curation.UndoSelected(ctx, system, since, code, "two people"))
 }
