@@ -77,8 +77,12 @@ func (c jobListCmd) Run(ctx context.Context, g *Globals, client *admin.Client) e
 			case j.Remaining > 0:
 				remaining = "about " + time.Duration(j.Remaining).String()
 			}
-			t.row(j.Kind, j.What, j.Since.Local().Format(time.DateTime), j.Left,
-				term.Bytes(j.LeftBytes), term.Bytes(j.TotalBytes), term.Bytes(j.Rate), remaining)
+			about := ""
+			if j.Estimated {
+				about = "about "
+			}
+			t.row(j.Kind, j.What, j.Since.Local().Format(time.DateTime), about+fmt.Sprint(j.Left),
+				about+term.Bytes(j.LeftBytes), about+term.Bytes(j.TotalBytes), term.Bytes(j.Rate), remaining)
 		}
 	})
 }

@@ -99,6 +99,20 @@ type awaited struct {
 	lost  int       // when they were counted last
 	since time.Time // when that number changed
 	idle  int       // so many of them nobody could make for repairStall: they are not waited for
+
+	missing int // as of the last call of steady
+}
+
+// steady prepares count for an estimate. Estimates differ from survey to survey although nothing
+// happens, so only the exact number of missing shards may restart the wait.
+func (w *awaited) steady(lost map[place.NodeID]int, missing int, now time.Time) {
+	if missing != w.missing {
+		w.missing, w.since = missing, now
+	}
+	w.lost, w.idle = 0, 0
+	for _, n := range lost {
+		w.lost += n
+	}
 }
 
 // count takes how many shards each node is to make again, and returns how many are waited for and which node is to make most of them.

@@ -39,6 +39,8 @@ type Status struct {
 	// Estimated is set if too many packs need work for one survey. The figures that depend on where
 	// a shard can go, or on rules, then come from a sample. Urgent and Unreadable are always exact.
 	Estimated bool `json:"estimated,omitempty"`
+	// Stalled is set if shards wait, and their number has not changed for half an hour.
+	Stalled bool `json:"stalled,omitempty"`
 	// Paused: an admin stopped repairs.
 	Paused bool `json:"paused"`
 	// Shards and Bytes wait to be made again elsewhere, or to leave a node that is drained, in the whole ring.
@@ -124,9 +126,10 @@ type Repairer struct {
 
 	made, madeBytes, failed, busy atomic.Int64 // busy: nanoseconds
 
-	mu      sync.Mutex
-	status  Status
-	studies map[string]bool // unsealed ones with a copy too few
+	mu         sync.Mutex
+	status     Status
+	progressAt time.Time       // when status.Shards last changed
+	studies    map[string]bool // unsealed ones with a copy too few
 }
 
 type shardName struct {

@@ -215,3 +215,30 @@ func TestScrubRateFollowsTheDeadline(t *testing.T) {
 		t.Errorf("after two hours without progress: %v behind", got)
 	}
 }
+
+func TestChangingEstimatesDoNotHoldUpMoves(t *testing.T) {
+	var w awaited
+	for i, tt := range []struct{ estimate, missing, awaited int }{
+		{70, 100, 70}, {60, 100, 60}, {80, 100, 0}, {90, 100, 0}, {90, 99, 90},
+	} {
+		lost, now := map[place.NodeID]int{{1}: tt.estimate}, time.Unix(1e9, 0).Add(time.Duration(i)*repairStall/2)
+		w.steady(lost, tt.missing, now)
+		if got, _ := w.count(lost, now); got != tt.awaited {
+			t.Errorf("survey %d: got %d awaited shards, want %d", i, got, tt.awaited)
+		}
+	}
+}
+
+func TestASampledSurveyNoticesAStall(t *testing.T) {
+	s, now := newSurveyed(t), time.Unix(1e9, 0)
+	s.seal(12, []place.Node{s.ring[0], s.ring[6]})
+	s.ring[0].Live, s.away[s.ring[0].ID], s.sampler.most = false, time.Unix(1, 0), 5
+	s.cfg.Now = func() time.Time { return now }
+	for _, want := range []bool{false, false, true} {
+		s.run()
+		if got := s.Status(); got.Stalled != want || (got.Awaited == 0) != want || s.await.missing != 12 {
+			t.Errorf("got %+v with %d missing shards; want stalled: %t", got, s.await.missing, want)
+		}
+		now = now.Add(repairStall / 2)
+	}
+}

@@ -38,6 +38,7 @@ type packPlan struct {
 	hurt    bool // shards are away, or leave their node; false: some only leave a disk that is retired
 	resting int  // shards at nodes that may come back
 	away    int  // shards that have to be made again or moved
+	missing int  // lost shards that are due or soon due, whether or not a node can take them
 	moves   []place.Move
 }
 
@@ -63,8 +64,12 @@ func (r *Repairer) plan(p *catalog.Pack, v *ringView) (plan packPlan) {
 		switch {
 		case !listed || n.Draining || lost || !n.Live && !n.Paused && gone >= r.cfg.Policy.Grace:
 			away = append(away, i)
+			if lost || !n.Live {
+				plan.missing++
+			}
 		case !n.Paused && gone >= repairSettle:
 			soon = append(soon, i)
+			plan.missing++
 			plan.resting++
 		default:
 			plan.resting++
@@ -126,6 +131,10 @@ type tally struct {
 	better  leveling
 	betters seal.LayoutCache     // whether a move betters a layout
 	lost    map[place.NodeID]int // shards, by the node that is to make them again
+
+	// missing sums up packPlan.missing. It is exact, because the packs of a group agree in it.
+	missing       int
+	lostEstimated bool
 }
 
 // add plans the work on a pack, and counts it for all the packs that it stands for.
@@ -139,6 +148,8 @@ func (t *tally) add(ctx context.Context, p *catalog.Pack, weight catalog.PackTot
 		status.WeakBytes += weight.ReceivedBytes()
 	}
 	plan := r.plan(p, v)
+	t.missing += packs * plan.missing
+	t.lostEstimated = t.lostEstimated || packs > 1 && plan.missing > 0
 	status.Resting += packs * plan.resting
 	status.Shards += packs * plan.away
 	status.Bytes += int64(plan.away) * weight.ShardBytes
@@ -232,6 +243,9 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 	if err != nil {
 		return nil, false, err
 	}
+	if t.lostEstimated {
+		r.await.steady(t.lost, t.missing, v.now)
+	}
 	status.Awaited, status.AwaitedAt = r.await.count(t.lost, v.now)
 	if status.Awaited > 0 {
 		jobs = slices.DeleteFunc(jobs, repairJob.canWait)
@@ -259,6 +273,10 @@ func (r *Repairer) survey(ctx context.Context) (jobs []repairJob, more bool, err
 	slices.SortStableFunc(jobs, compareJobs)
 	status.Estimated = r.sampler.partial && status.Shards+status.Weak+status.Level > 0
 	r.mu.Lock()
+	if status.Shards != r.status.Shards || v.now.Before(r.progressAt) {
+		r.progressAt = v.now
+	}
+	status.Stalled = status.Shards > 0 && v.now.Sub(r.progressAt) >= repairStall
 	status.HeldAt, status.HeldBytes = r.status.HeldAt, r.status.HeldBytes
 	if status.Awaited > 0 {
 		status.HeldAt, status.HeldBytes = v.now, status.Bytes

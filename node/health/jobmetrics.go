@@ -59,6 +59,8 @@ func (rep *Reporter) repairMetrics(counter, gauge func(name, help string, value 
 	gauge("osteon_repair_waiting_bytes", "Bytes that wait to be rebuilt.", show(func(s repair.Status) float64 { return float64(s.Bytes) }))
 	gauge("osteon_repair_resting_shards", "Shards at nodes that are away and may come back.", show(func(s repair.Status) float64 { return float64(s.Resting) }))
 	gauge("osteon_repair_stuck_shards", "Shards that no node can take: there are too few.", show(func(s repair.Status) float64 { return float64(s.Stuck) }))
+	gauge("osteon_repair_estimated", "1 while the waiting, resting and stuck shards are estimated from a sample of the packs.",
+		show(func(s repair.Status) float64 { return flag(s.Estimated) }))
 	gauge("osteon_repair_urgent_packs", "Packs that the loss of one more node may make unreadable.", show(func(s repair.Status) float64 { return float64(s.Urgent) }))
 	gauge("osteon_repair_unreadable_packs", "Packs that cannot be read until a node comes back.", show(func(s repair.Status) float64 { return float64(s.Unreadable) }))
 	gauge("osteon_repair_rate_bytes", "Bytes a second at which this node rebuilds shards during a repair.", show(func(s repair.Status) float64 { return s.Rate }))

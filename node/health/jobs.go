@@ -30,6 +30,8 @@ type Job struct {
 	Remaining config.Duration `json:"remaining,omitempty"`
 	// Waits says what keeps it from going on, and what to do; empty: nothing. There is no Remaining then.
 	Waits string `json:"waits,omitempty"`
+	// Estimated is set if the amounts come from a sample of the packs.
+	Estimated bool `json:"estimated,omitempty"`
 }
 
 // estimate fills in Rate and Remaining.
@@ -93,7 +95,7 @@ func sealAnewJobs(s repair.Status, now time.Time) []Job {
 	}
 	j := Job{
 		Kind: "seal anew", What: "packs that lack their full protection", Since: s.WeakSince,
-		Left: s.Weak, LeftBytes: s.WeakBytes, TotalBytes: s.MostWeakBytes,
+		Left: s.Weak, LeftBytes: s.WeakBytes, TotalBytes: s.MostWeakBytes, Estimated: s.Estimated,
 	}
 	if now.Before(s.AnewFrom) {
 		j.Waits = fmt.Sprintf("begins in %s unless a node joins, leaves or fails", s.AnewFrom.Sub(now).Round(time.Second))
@@ -118,9 +120,30 @@ func repairWaits(s repair.Status, kind, at string) string {
 	case s.Unmendable > 0 && s.Unmendable == s.Shards && kind != "level":
 		return waitsUnmendable
 	case s.Awaited > 0 && kind != "repair":
-		return fmt.Sprintf("%d lost shards are rebuilt first, most of them at %s; see osteon repair", s.Awaited, at)
+		return fmt.Sprintf("%s lost shards are rebuilt first, most of them at %s; see osteon repair", figure(s, s.Awaited), at)
+	case s.Estimated && s.Stalled && kind != "level":
+		return stallCause(s)
 	}
 	return ""
+}
+
+// stallCause explains a stall from estimates, which need not add up to the waiting shards.
+func stallCause(s repair.Status) string {
+	switch {
+	case s.Stuck > 0:
+		return fmt.Sprintf("no node can take about %d of the remaining shards; add a node or a disk", s.Stuck)
+	case s.Unmendable > 0:
+		return fmt.Sprintf("at least %d shards %s", s.Unmendable, waitsUnmendable)
+	}
+	return "no shard was rebuilt or moved for half an hour; see osteon job list --background"
+}
+
+// figure formats a number of s that may come from a sample.
+func figure(s repair.Status, n int) string {
+	if s.Estimated {
+		return fmt.Sprint("about ", n)
+	}
+	return fmt.Sprint(n)
 }
 
 // drains are the nodes that drain.
@@ -190,6 +213,7 @@ const waitsUnmendable = "cannot be rebuilt from the reachable shards; bring back
 func repairJobs(s repair.Status, now time.Time) (jobs []Job) {
 	if left := s.Shards - s.Unmendable; left > 0 {
 		j := Job{Kind: "repair", Since: s.Since, Left: left, LeftBytes: s.Bytes - s.UnmendableBytes, TotalBytes: s.MostBytes - s.UnmendableBytes}
+		j.Estimated = s.Estimated
 		j.estimate(now)
 		jobs = append(jobs, j)
 	}
@@ -208,6 +232,7 @@ func levelJobs(s repair.Status, now time.Time) []Job {
 		return nil
 	}
 	j := Job{Kind: "level", What: "shards that move to nodes with more free space", Since: s.LevelSince, Left: s.Level, LeftBytes: s.LevelBytes, TotalBytes: s.MostLevelBytes}
+	j.Estimated = s.Estimated
 	j.estimate(now)
 	return []Job{j}
 }

@@ -68,3 +68,24 @@ func TestUnmendableIsNotForetold(t *testing.T) {
 		t.Errorf("nothing else is left: %+v", jobs)
 	}
 }
+
+func TestEstimatesAreMarkedAndExplainAStall(t *testing.T) {
+	s, now := repair.Status{Estimated: true, Shards: 9, Weak: 1, Level: 1}, time.Unix(1000, 0)
+	for _, jobs := range [][]Job{repairJobs(s, now), levelJobs(s, now), sealAnewJobs(s, now)} {
+		if !jobs[0].Estimated {
+			t.Errorf("not marked: %+v", jobs[0])
+		}
+	}
+	for want, s := range map[string]repair.Status{
+		"":                         {Stuck: 5},
+		"about 4 lost":             {Awaited: 4},
+		"no node can take about 5": {Stalled: true, Stuck: 5, Unmendable: 2},
+		"at least 2 shards cannot": {Stalled: true, Unmendable: 2},
+		"no shard was rebuilt":     {Stalled: true},
+	} {
+		s.Estimated, s.Shards = true, 9
+		if got := repairWaits(s, "drain", "a1"); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

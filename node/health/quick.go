@@ -125,6 +125,6 @@ func examineRepair(note noting, s repair.Status) {
 		note("rebuild", HealthBad, bringBack, "%d shards cannot be rebuilt from the reachable shards", s.Unmendable)
 	}
 	if s.Stuck > 0 {
-		note("repair", HealthWarn, "Bring back the missing nodes, or add a node.", "no node can take %d shards that must be rebuilt or moved", s.Stuck)
+		note("repair", HealthWarn, "Bring back the missing nodes, or add a node.", "no node can take %s shards that must be rebuilt or moved", figure(s, s.Stuck))
 	}
 }

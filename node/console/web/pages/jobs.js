@@ -83,7 +83,7 @@ function jobTitle({ kind, what }) {
 function jobView(job, reload) {
   const done = job.total_bytes > 0 ? 1 - job.left_bytes / job.total_bytes : 0;
   const pace = [
-    `${bytes(job.left_bytes)} of ${bytes(job.total_bytes)} left`,
+    `${job.estimated ? "About " : ""}${bytes(job.left_bytes)} of ${bytes(job.total_bytes)} left`,
     job.bytes_per_second && !job.waits && `${bytes(job.bytes_per_second)}/s`,
     job.remaining && `about ${duration(seconds(job.remaining))} to go`,
   ].filter(Boolean).join(" · ");
