@@ -48,7 +48,7 @@ func (c copyCmd) Run(ctx context.Context, g *Globals, client *admin.Client) erro
 			fmt.Fprintf(w, "failed      %s\n", term.Escape(r.Why))
 		}
 		for _, f := range findings {
-			if f.Health != health.HealthGood {
+			if f.Health != health.HealthGood && f.Health != health.HealthUnknown {
 				fmt.Fprintf(w, "alarm       %s\n            %s\n", term.Escape(f.Found), f.Remedy)
 			}
 		}

@@ -39,9 +39,10 @@ const (
 const (
 	// blockPacks is the number of pack numbers in a block. A round reads up to busyBlocksMax blocks
 	// with known work, and up to staleBlocksMax others. An idle node reads about blocksPerHour.
+	// After a start or a repair, five million packs are counted within an hour.
 	blockPacks     = 4096
 	busyBlocksMax  = 8
-	staleBlocksMax = 4
+	staleBlocksMax = 32
 	blocksPerHour  = 64
 	// A node that starts looks for lost records in sampleRuns runs of samplePacks packs.
 	sampleRuns  = 64

@@ -40,7 +40,7 @@ func TestRoundsAreBoundedAndReachEveryPack(t *testing.T) {
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var s search
-		last := rng.Uint32N(100 * blockPacks)
+		last := rng.Uint32N(800 * blockPacks)
 		for range 100 {
 			added := rng.Uint32N(blockPacks)
 			last, s.outdated = last+added, s.round+1
@@ -75,5 +75,18 @@ func TestListingOfALargeCopyOutlastsARestart(t *testing.T) {
 	}
 	if now = now.Add(-24 * time.Hour); !c.loadDue(dueCheck, "m").IsZero() {
 		t.Error("the time holds after the clock was set back")
+	}
+}
+
+func TestFiveMillionPacksAreCountedWithinAnHour(t *testing.T) {
+	var s search
+	for _, cause := range []string{"a start", "a repair"} {
+		for range time.Hour / copyLook {
+			readRound(&s, 5_000_000, func(*block) bool { return false })
+		}
+		if all, since := s.sum(); all.shards != 5_000_000 || since < max(1, s.outdated) {
+			t.Errorf("after %s: counted %d packs, all since round %d", cause, all.shards, since)
+		}
+		s.outdated = s.round + 1
 	}
 }

@@ -90,7 +90,11 @@ func (r CopyReport) Findings(now time.Time) (all []Finding) {
 		add("ok", HealthGood, "", "the ring only reads the off-ring copy until the restore ends")
 	}
 	if len(all) == 0 && r.Looked.IsZero() {
-		add("ok", HealthGood, "", "the count is incomplete: the off-ring copy has %d of the %d shards that this node has counted so far",
+		level := HealthUnknown
+		if r.Shards == 0 { // every node begins so, until its first round
+			level = HealthGood
+		}
+		add("ok", level, "", "the count is incomplete: the off-ring copy has %d of the %d shards that this node has counted so far",
 			r.Shards-r.Waiting, r.Shards)
 	}
 	if len(all) == 0 {

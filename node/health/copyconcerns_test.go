@@ -18,7 +18,7 @@ func TestCopyFindings(t *testing.T) {
 		lag    time.Duration
 	}{
 		{offsite.Status{Shards: 4, Waiting: 1, Oldest: hour, Looked: now}, HealthGood, "3 of this node's 4", time.Hour},
-		{offsite.Status{Shards: 4}, HealthGood, "incomplete", 0},
+		{offsite.Status{Shards: 4}, HealthUnknown, "incomplete", 0},
 		{offsite.Status{Waiting: 2, Dead: true, Why: "refused"}, HealthBad, "at least 2 shards", 0},
 		{offsite.Status{Dead: true, Why: "refused", FailingSince: hour}, HealthBad, "refused", time.Hour},
 		{offsite.Status{Why: "no lock", FailingSince: hour}, HealthWarn, "no lock", time.Hour},
