@@ -109,7 +109,11 @@ func (rep *Reporter) examineEscrow(note noting) {
 	case e.Written.IsZero() || rep.env.Now().Sub(e.Written) > escrowOld:
 		note(check, HealthWarn, "The node writes this file automatically, the first time within a minute. Check the node's log for the error.", "%s is missing or older than a day", rep.member.Path(keys.EscrowFile))
 	default:
-		note(check, HealthGood, "", "key backup written at %s for %d recipients", e.Written.Local().Format(time.DateTime), len(e.Recipients))
+		audit := ""
+		if at, behind := keys.AuditFileBehind(rep.env.FS, rep.member.Dir()); behind {
+			audit = fmt.Sprintf("; %s ends at %s, so copy the folder audit.more with it", keys.AuditFile, at.Local().Format(time.DateTime))
+		}
+		note(check, HealthGood, "", "key backup written at %s for %d recipients%s", e.Written.Local().Format(time.DateTime), len(e.Recipients), audit)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
 )
@@ -49,28 +51,37 @@ func (k *Keeper) isLarge(name string) bool {
 	return err == nil && info.Size() >= k.largeBytes && k.cat.Reached(catalog.EditionBackup)
 }
 
+// readAuditChain returns the chain in a directory, or nil unless all its files are there.
+func readAuditChain(fs vfs.FS, dir string) *auditChain {
+	var chain auditChain
+	raw, err := statefile.Read(fs, fs.PathJoin(dir, auditChainFile), auditSizesBytesMax)
+	body, ok := statefile.Unsummed(auditChainMagic, raw)
+	if err != nil || !ok || json.Unmarshal(body, &chain) != nil {
+		return nil
+	}
+	for n, size := range chain.Files {
+		if info, err := fs.Stat(fs.PathJoin(dir, auditPartName(n))); err != nil || info.Size() != size {
+			return nil
+		}
+	}
+	return &chain
+}
+
 // openAuditChain returns the chain, or nil unless it is whole and a part for these recipients fits.
 func (k *Keeper) openAuditChain(recipients []string) *auditChain {
-	var chain auditChain
-	raw, err := statefile.Read(k.env.FS, k.m.Path(auditChainFile), auditSizesBytesMax)
-	body, ok := statefile.Unsummed(auditChainMagic, raw)
-	if err != nil || !ok || json.Unmarshal(body, &chain) != nil || k.cfg.WriteAuditSince == nil {
+	chain := readAuditChain(k.env.FS, k.m.Dir())
+	if chain == nil || k.cfg.WriteAuditSince == nil {
 		return nil
 	}
 	if !slices.Equal(chain.Recipients, recipients) || len(chain.Files) > auditPartsMax {
 		return nil
 	}
-	for n, size := range chain.Files {
-		info, err := k.env.FS.Stat(k.m.Path(auditPartName(n)))
-		if err != nil || info.Size() != size {
-			return nil
-		}
-		// The off-ring copy and many scripts take only AuditFile, so it must not stay behind.
-		if n == 0 && k.env.Now().Sub(info.ModTime()).Abs() >= max(auditPartEvery, rewritePause(size)) {
-			return nil
-		}
+	// The off-ring copy and many scripts take only AuditFile, so it must not stay behind.
+	info, err := k.env.FS.Stat(k.m.Path(AuditFile))
+	if err != nil || k.env.Now().Sub(info.ModTime()).Abs() >= max(auditPartEvery, rewritePause(info.Size())) {
+		return nil
 	}
-	return &chain
+	return chain
 }
 
 // writeAuditPart backs up the entries that the chain lacks.

@@ -16,6 +16,7 @@ import (
 
 	"osteon/erasure/bucket"
 	"osteon/node/member"
+	"osteon/node/statefile"
 	"osteon/raft/setting"
 )
 
@@ -137,10 +138,19 @@ func TestLargeFilesAloneAreSaidToLag(t *testing.T) {
 		t.Errorf("files that are written hourly: %q", got)
 	}
 	got := warnings(2 << 30)
-	if len(got) != 1 || !strings.Contains(got[0], "48 hours") {
+	if len(got) != 1 || !strings.Contains(got[0], "48 hours, or 96") {
 		t.Errorf("large files: %q", got)
 	}
 	succeeds(t, os.Mkdir(filepath.Join(dir, auditPartsDir), 0o700))
+	chain := statefile.Summed(auditChainMagic, []byte(`{"files":[2147483648,1]}`))
+	succeeds(t, os.WriteFile(filepath.Join(dir, auditChainFile), chain, 0o600))
+	if _, behind := AuditFileBehind(vfs.Default, dir); behind || warnings(2<<30) == nil {
+		t.Error("a missing part counts as present")
+	}
+	succeeds(t, os.WriteFile(filepath.Join(dir, auditPartName(1)), []byte{1}, 0o600))
+	if _, behind := AuditFileBehind(vfs.Default, dir); !behind {
+		t.Error("a file with a part counts as complete")
+	}
 	if got := warnings(2 << 30); got != nil {
 		t.Errorf("with the parts of the audit log: %q", got)
 	}

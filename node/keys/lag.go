@@ -2,6 +2,7 @@ package keys
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,10 +21,21 @@ func rewritePause(size int64) time.Duration {
 func LagWarnings(fs vfs.FS, dir string) []string {
 	path := fs.PathJoin(dir, AuditFile)
 	info, err := fs.Stat(path)
-	if err != nil || rewritePause(info.Size()) <= time.Hour || statefile.Exists(fs, fs.PathJoin(dir, auditPartsDir)) {
+	if err != nil || rewritePause(info.Size()) <= time.Hour || readAuditChain(fs, dir) != nil {
 		return nil
 	}
-	hours := (rewritePause(info.Size()) + time.Hour - 1) / time.Hour
-	return []string{fmt.Sprintf("%s is large, so it may lack the audit records of about the last %d hours; "+
-		"the folder backup of a node or of the off-ring copy has them", path, int(hours))}
+	hours := int((rewritePause(info.Size()) + time.Hour - 1) / time.Hour)
+	upload := int(math.Ceil(24 * float64(info.Size()) / auditCopyRate))
+	return []string{fmt.Sprintf("%s is large and has no complete folder %s beside it, so it may lack the audit "+
+		"records of about the last %d hours, or %d if it comes from the off-ring copy; "+
+		"the folder backup of a node or of the off-ring copy has them", path, auditPartsDir, hours, hours+upload)}
+}
+
+// AuditFileBehind returns when the AuditFile in dir was written, if newer records are in its parts.
+func AuditFileBehind(fs vfs.FS, dir string) (written time.Time, behind bool) {
+	info, err := fs.Stat(fs.PathJoin(dir, AuditFile))
+	if err != nil {
+		return written, false
+	}
+	return info.ModTime(), statefile.Exists(fs, fs.PathJoin(dir, auditPartName(1)))
 }
