@@ -64,6 +64,10 @@ func (rep *Reporter) examineFreeze(ctx context.Context, note noting) {
 func (rep *Reporter) examineReplicas(note noting) {
 	if r, err := rep.member.Replicas(); err == nil && r.Nodes > 0 {
 		note("catalogs", worse(false, len(r.Differ) > 0), "The catalog of a node differs from the others: "+member.ReplicasRemedy+".", "the catalogs of %d nodes were compared at %s, and %d differ: %s", r.Nodes, r.At.Local().Format(time.DateTime), len(r.Differ), cmp.Or(strings.Join(r.Differ, ", "), "none"))
+		if len(r.LeftOut) > 0 {
+			note("catalogs left out", HealthUnknown, "Start or upgrade these nodes. The comparison is repeated daily.",
+				"the last comparison of the catalogs did not cover %s", strings.Join(r.LeftOut, ", "))
+		}
 	}
 }
 

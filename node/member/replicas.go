@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +34,8 @@ type Replicas struct {
 	Nodes int       `json:"nodes"` // that were compared
 	// Differ are names of nodes whose catalog is not that of most, or of the leader where no catalog is that of most.
 	Differ []string `json:"differ,omitempty"`
+	// LeftOut names the nodes whose catalog was not compared in full.
+	LeftOut []string `json:"left_out,omitempty"`
 }
 
 // replicaHash is a node's answer: the hash of its catalog at an index, or no hash where it has passed the one that was asked for.
@@ -45,7 +48,7 @@ type replicaHash struct {
 // A comparer checks that all nodes have the same catalog.
 type comparer struct{ m *Member }
 
-// replicaAt hashes the whole catalog as it is at an index. Only a leader of an older release asks.
+// replicaAt hashes the whole catalog as it is at an index. It serves rings with older nodes.
 func (c *comparer) replicaAt(ctx context.Context, index uint64) (r replicaHash, err error) {
 	wait, cancel := context.WithTimeout(ctx, replicaWait)
 	defer cancel()
@@ -81,6 +84,7 @@ func (c *comparer) answerReplica(ctx context.Context, index uint64) ([]byte, err
 // doing, and nothing else would tell of it.
 func (c *comparer) replicasLoop(ctx context.Context) {
 	const name = "compare the catalogs"
+	var triedWhole time.Time
 	for range cluster.Ticks(ctx, replicasLook) {
 		now, peers := c.m.env.Now(), c.peers()
 		if !c.m.ring.IsLeader() || !c.m.caughtUp.Load() || len(peers) == 0 {
@@ -95,15 +99,33 @@ func (c *comparer) replicasLoop(ctx context.Context) {
 			cat: c.m.cat, name: c.m.id.Name, by: c.m.System(), now: c.m.env.Now,
 			rangeBytes: rangeBytes, ask: c.askRange, leads: c.m.ring.IsLeader,
 		}
-		r, err := pass.run(ctx, 1+len(peers))
+		for _, n := range c.m.topo.Placed() {
+			pass.members = append(pass.members, n.Name)
+		}
+		var r Replicas
+		var err error
+		if c.hasOlderPeer(ctx) {
+			if now.Sub(triedWhole).Abs() < wholeBackoff {
+				continue
+			}
+			triedWhole = now
+			r, err = pass.runWhole(ctx, c.askWhole)
+		}
+		if unwhole := err; r.Nodes == 0 {
+			if r, err = pass.run(ctx, 1+len(peers)); err != nil && unwhole != nil {
+				err = fmt.Errorf("compare with the nodes of an older release: %w; upgrade them", unwhole)
+			}
+		}
+		if len(r.LeftOut) > 0 {
+			c.m.env.Log.Warn("comparison of the catalogs left out nodes that were down or run an older release", "nodes", r.LeftOut)
+		}
 		if len(r.Differ) > 0 {
 			c.m.env.Log.Error("catalogs of nodes differ from the others: "+ReplicasRemedy, "nodes", r.Differ, "index", r.Index)
 		}
 		if err != nil && ctx.Err() == nil {
 			c.m.env.Log.Warn("comparison of the nodes' catalogs failed; retrying", "err", err)
 		}
-		// Until the upgrade is finalized, all others may run a release that does not know the question.
-		if !c.m.ring.IsLeader() || errors.Is(err, errNoAnswer) && !c.m.cat.Reached(catalog.EditionBackup) {
+		if !c.m.ring.IsLeader() {
 			c.m.jobs.Forget(name)
 		} else {
 			c.m.jobs.Report(ctx, name, err)
@@ -140,7 +162,12 @@ const ReplicasRemedy = "drain that node, remove it and join it again"
 func (c *comparer) askRange(ctx context.Context, q rangeQuestion) []replicaHash {
 	ctx, cancel := context.WithTimeout(ctx, rangeTimeout)
 	defer cancel()
-	request, _ := json.Marshal(Request{Range: &q}) // numbers and bytes cannot fail
+	return c.askPeers(ctx, Request{Range: &q}, func() {})
+}
+
+// askPeers asks the other nodes for a hash. It calls passed as soon as one answers without a hash.
+func (c *comparer) askPeers(ctx context.Context, q Request, passed func()) []replicaHash {
+	request, _ := json.Marshal(q) // numbers and bytes cannot fail
 	peers := c.peers()
 	all := make([]replicaHash, len(peers))
 	var asked sync.WaitGroup
@@ -148,7 +175,9 @@ func (c *comparer) askRange(ctx context.Context, q rangeQuestion) []replicaHash 
 		asked.Go(func() { // ends with ctx at the latest
 			answer, err := c.m.link.Call(ctx, m.ID, link.KindAdmin, request)
 			if err == nil && json.Unmarshal(answer, &all[i]) == nil {
-				all[i].Name = m.Name
+				if all[i].Name = m.Name; all[i].Hash == nil {
+					passed()
+				}
 			}
 		})
 	}

@@ -33,8 +33,9 @@ type comparisonProgress struct {
 	Version int              `json:"version"`
 	Next    catalog.Position `json:"next"`
 	// Nodes is the smallest number of nodes that have hashed one range.
-	Nodes  int      `json:"nodes"`
-	Differ []string `json:"differ,omitempty"`
+	Nodes   int      `json:"nodes"`
+	Differ  []string `json:"differ,omitempty"`
+	LeftOut []string `json:"left_out,omitempty"`
 }
 
 // A rangeQuestion asks for the hash of a range, as of the mark at a log index.
@@ -59,6 +60,7 @@ func (q rangeQuestion) answer(ctx context.Context, cat *catalog.Catalog) (replic
 type comparison struct {
 	cat        *catalog.Catalog
 	name       string
+	members    []string // the names of all nodes
 	by         catalog.Principal
 	now        func() time.Time
 	rangeBytes int64
@@ -84,7 +86,7 @@ func (c *comparison) run(ctx context.Context, nodes int) (Replicas, error) {
 		case len(r.hashes) < 2:
 			err = errNoAnswer
 		default:
-			progress.add(r.hashes)
+			progress.add(r.hashes, c.members)
 			if r.next == nil {
 				return c.finish(ctx, progress, r.hashes[0].Index)
 			}
@@ -107,7 +109,13 @@ func (c *comparison) progress(nodes int) (p comparisonProgress, err error) {
 	return p, nil
 }
 
-func (p *comparisonProgress) add(hashes []replicaHash) {
+func (p *comparisonProgress) add(hashes []replicaHash, members []string) {
+	for _, name := range members {
+		answered := slices.ContainsFunc(hashes, func(h replicaHash) bool { return h.Name == name })
+		if !answered && !slices.Contains(p.LeftOut, name) {
+			p.LeftOut = append(p.LeftOut, name)
+		}
+	}
 	p.Nodes, p.Differ = min(p.Nodes, len(hashes)), append(p.Differ, differing(hashes)...)
 	slices.Sort(p.Differ)
 	p.Differ = slices.Compact(p.Differ)
@@ -142,7 +150,7 @@ func (c *comparison) compare(ctx context.Context, p comparisonProgress, from []b
 }
 
 func (c *comparison) finish(ctx context.Context, p comparisonProgress, index uint64) (Replicas, error) {
-	r := Replicas{At: c.now().UTC(), Index: index, Nodes: p.Nodes, Differ: p.Differ}
+	r := Replicas{At: c.now().UTC(), Index: index, Nodes: p.Nodes, Differ: p.Differ, LeftOut: p.LeftOut}
 	raw, err := json.Marshal(r)
 	if err == nil {
 		_, err = c.propose(ctx, setting.Replicas.Put(raw), setting.Comparison.Remove())

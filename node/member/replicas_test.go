@@ -72,6 +72,7 @@ func TestComparisonEndsUnderWritesAndNewLeaders(t *testing.T) {
 			var err error
 			for ; got.Nodes == 0 && err == nil && term < 20; term++ {
 				c := comparison{cat: log[term%2], name: fmt.Sprint(term % 2), now: time.Now, rangeBytes: 200}
+				c.members = []string{"0", "1", "2"}
 				c.leads = func() bool { return asked < 5*(term+1) }
 				c.ask = func(ctx context.Context, q rangeQuestion) (all []replicaHash) {
 					asked++
@@ -84,6 +85,9 @@ func TestComparisonEndsUnderWritesAndNewLeaders(t *testing.T) {
 				}
 				got, err = c.run(t.Context(), 3)
 			}
+			if slices.Equal(got.LeftOut, []string{"2"}) != (tt.nodes == 2) {
+				t.Errorf("%s: left out %v", name, got.LeftOut)
+			}
 			stored, _ := setting.Comparison.Get(log[0])
 			if tt.nodes == 0 {
 				const golden = `{"version":1,"next":{"prefix":null,"hash":null},"nodes":3}`
@@ -95,4 +99,32 @@ func TestComparisonEndsUnderWritesAndNewLeaders(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOlderNodesAreComparedAsAWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, busy := openBusyLog(t), wholeTries+1
+		c := comparison{cat: log[0], now: time.Now, members: []string{"0", "1", "2", "down"}}
+		ask := func(ctx context.Context, index uint64) (all []replicaHash, _ error) {
+			if busy--; busy >= 0 {
+				return nil, errPassed
+			}
+			for n, cat := range log {
+				r, err := (&comparer{&Member{cat: cat}}).replicaAt(ctx, index)
+				if r.Name = fmt.Sprint(n); err != nil {
+					return nil, err
+				}
+				all = append(all, r)
+			}
+			return all, nil
+		}
+		if _, err := c.runWhole(t.Context(), ask); !errors.Is(err, errPassed) {
+			t.Errorf("a busy ring: got %v", err)
+		}
+		_, err1 := c.runWhole(t.Context(), ask)
+		got, err2 := (&Member{cat: log[1]}).Replicas()
+		if err := errors.Join(err1, err2); err != nil || fmt.Sprint(got.Nodes, got.Differ, got.LeftOut) != "3 [2] [down]" {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
 }
