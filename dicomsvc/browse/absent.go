@@ -19,7 +19,8 @@ func (s *search) withAbsent(ctx context.Context, queries []catalog.Query, tryAll
 		if matches, cut, err = s.query.Absent(ctx, s.who, catalog.Query{Level: catalog.LevelStudy}, s.absentMax); err != nil {
 			return nil, false, err
 		}
-		partial = cut && len(s.filter.text) > 0
+		// The queries find only the beginning of an ID or an accession number.
+		partial = cut && len(s.filter.text)+len(s.filter.id)+len(s.filter.accession) > 0
 	}
 	if cut {
 		matches = nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -336,4 +337,49 @@ func (w *world) costs() map[string]int64 {
 		measure(browse.Request{})
 	}
 	return costs
+}
+
+func TestPagesAreTheSameWithoutTheIndex(t *testing.T) {
+	inWorld(t, func(w *world) {
+		rng := rand.New(rand.NewPCG(1, 2))
+		oneOf := func(texts ...string) string { return texts[rng.IntN(len(texts))] }
+		for n := 4; n <= 28; n++ {
+			w.store(fmt.Sprint(n), dicom.PatientID, oneOf("", "p1", "P1", "Q-1", "a1"),
+				dicom.IssuerOfPatientID, fmt.Sprint(n), dicom.AccessionNumber, oneOf("", "a1", "A1", "A10"),
+				dicom.PatientName, oneOf("", "ADLER^ZOE", "Adler^Zoe", "Adler", "Zoe^Adler"),
+				dicom.StudyDate, oneOf("", "2024", "2024-01-02", "2024.01.02", "20240102", "20240103", "00000000"),
+				dicom.StudyTime, oneOf("", "10", "100000", "10:00:00.5", "0930"))
+		}
+		time.Sleep(12 * time.Second)
+		w.config.RowsMax = 8
+		w.lister = browse.New(w.config)
+		pages := func(q browse.Request) (uids []string) {
+			for total := 1; q.Offset < total; q.Offset += q.Limit {
+				page, err := w.lister.List(w.Context(), reader, q)
+				w.is(err, nil)
+				total = page.Total
+				for _, s := range page.Studies {
+					uids = append(uids, s.UID)
+				}
+			}
+			return uids
+		}
+		unused := func(*studyindex.Index) error { return nil }
+		w.is(catalog.ReadStudyIndex(w.Context(), w.config.Catalog.Reader, nil, unused), nil)
+		want := map[browse.Request][]string{}
+		for _, sort := range strings.Fields("date -date -patient id") {
+			for _, q := range []browse.Request{{}, {Text: "a1"}, {Date: "..2024-01-02"}} {
+				q.Sort, q.Limit, q.RoughTotal = sort, 6, true
+				want[q] = pages(q)
+			}
+		}
+		synctest.Wait()
+		w.is(w.config.Catalog.Load(func(catalog.RowFunc) error { return nil }), nil)
+		for q := range want {
+			if got := pages(q); !slices.Equal(got, want[q]) || len(got) == 0 {
+				w.Errorf("%+v:\n got %s\nwant %s", q, got, want[q])
+			}
+		}
+		w.is(catalog.ReadStudyIndex(w.Context(), w.config.Catalog.Reader, nil, unused), catalog.ErrStudiesNotIndexed)
+	})
 }

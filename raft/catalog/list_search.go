@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"hash/maphash"
 	"slices"
@@ -20,6 +21,8 @@ const (
 	sieveStudiesMax, sieveWordsMax = 3000, 250_000
 	// skipLeast is the offset from which a search counts whole days instead of reading them.
 	skipLeast = 200
+	// undatedMax bounds the matches without a date that a search sorts in memory.
+	undatedMax = 250
 )
 
 type studyFunc = func(*studyRow) (more bool, err error)
@@ -116,18 +119,50 @@ func (s *search) eachByDate(p plan, f studyFunc) error {
 	q.IgnoreTime = true
 	return s.v.withIndex(need, func(x *studyindex.Index) error {
 		for turn := range max(1, len(p.modalities)) {
+			prefix := keyOf(tableByDate)
 			if p.modalities != nil {
+				prefix = keyText(tableByModality, p.modalities[turn])
 				q.Need = append(need, studyindex.Clause{studyindex.Where(studyindex.Modalities, func(_, all string) bool {
 					has := func(modality string) bool { return strings.Contains(dayMark(all), dayMark(modality)) }
 					return slices.IndexFunc(p.modalities, has) == turn
 				})})
 			}
-			if more, err := s.eachFound(x, q, f); !more || err != nil {
+			if more, err := s.eachUndatedLast(x, q, p, prefix, f); !more || err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// eachUndatedLast is eachFound in the order of a plan by date, so that pages do not shift when the
+// index becomes ready. The index sorts a malformed date such as "2024" by its digits. A plan has all
+// studies without a valid date at its end, by descending UID. prefix begins the keys of the plan.
+func (s *search) eachUndatedLast(x *studyindex.Index, q studyindex.Query, p plan, prefix []byte, f studyFunc) (bool, error) {
+	const zero = "00000000" // the index cannot tell this date from none
+	var undated []*studyRow
+	more := true
+	_, err := s.eachFound(x, q, func(study *studyRow) (_ bool, err error) {
+		switch {
+		case study.date() > zero:
+			more, err = f(study)
+		case len(undated) < undatedMax:
+			undated = append(undated, study)
+		case study.date() == zero || textOf(study.studySet, dicom.StudyDate) == "":
+			return false, nil // no dated study follows
+		}
+		return more, err
+	})
+	if more && err == nil && len(undated) == undatedMax {
+		return s.v.eachIndexed(p, dateRange(prefix, "", zero), f)
+	}
+	slices.SortFunc(undated, func(a, b *studyRow) int {
+		return cmp.Or(strings.Compare(b.date(), a.date()), strings.Compare(b.uid, a.uid))
+	})
+	for i := 0; i < len(undated) && more && err == nil; i++ {
+		more, err = f(undated[i])
+	}
+	return more, err
 }
 
 func (s *search) eachFound(x *studyindex.Index, q studyindex.Query, f studyFunc) (more bool, err error) {

@@ -148,3 +148,33 @@ func TestSearchesThroughTheStudyIndex(t *testing.T) {
 		}
 	}
 }
+
+func TestTheStudyIndexKeepsTheOrderOfMalformedDates(t *testing.T) {
+	checkOrderOfDates(t, 16)
+	checkOrderOfDates(t, 3*undatedMax+60)
+}
+
+func checkOrderOfDates(t *testing.T, studies int) {
+	c, add := openTest(t), listedStudies(t, 10, 10+studies)
+	for i := range add.Items {
+		date := []string{"20240105", "2024-01-06", "", "20240107", "2025", "00000000", "2024.01.04"}[i%7]
+		add.Items[i].StudyAttributes = set(t, dicom.StudyDate, date, dicom.StudyDescription, "Knee")
+	}
+	for items := range slices.Chunk(add.Items, MaxBatchItems) {
+		apply(t, c, at(0), countersOn, Add{Items: items})
+	}
+	lists := func() (all [][]string) {
+		for _, k := range []Key{
+			key(dicom.StudyDate), key(dicom.StudyDate, "-20240106"), key(dicom.ModalitiesInStudy, "MR", "CT"),
+		} {
+			got, _ := find(t, c.Reader, Query{Level: LevelStudy, Keys: []Key{k, key(dicom.StudyDescription, "Knee")}})
+			all = append(all, got)
+		}
+		return all
+	}
+	want := lists()
+	countAll(t, c, countStep(1e6, nodeSites))
+	if got := lists(); !slices.EqualFunc(got, want, slices.Equal) || len(want[0]) != len(add.Items) {
+		t.Errorf("with the index:\n got %v\nwant %v", got, want)
+	}
+}

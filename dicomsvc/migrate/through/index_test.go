@@ -110,5 +110,11 @@ func TestSearchesDoNotGrowWithTheLedger(t *testing.T) {
 				t.Errorf("%+v after a merge: got %+v", q, page)
 			}
 		}
+
+		m.list(1100, 2010)
+		m.must(m.at.Node().Catalog().Load(func(catalog.RowFunc) error { return nil })) // drops the index
+		if page := m.page(browse.Request{ID: "101999"}); page.Total != 1 && !page.Partial {
+			t.Errorf("without the index, a match is silently missing: %+v", page)
+		}
 	})
 }
