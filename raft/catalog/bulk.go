@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/klauspost/compress/zstd"
 
 	"osteon/erasure/place"
 	"osteon/raft/engine"
@@ -22,6 +23,8 @@ const (
 	partMemTableBytes = 256 << 20
 	// partWorkNumbers is how many changes of work records one part may make.
 	partWorkNumbers = 1 << 20
+	// derivedRows is about how many rows of indexes a study brings.
+	derivedRows = 64
 )
 
 // ErrNotEmpty means that a catalog cannot take a bulk load, because it is in use.
@@ -111,6 +114,8 @@ func isHistory(key []byte) bool {
 type BulkPart struct {
 	// Number counts the parts from 0. PacksBefore is how many packs the earlier parts have.
 	Number, PacksBefore int
+	// Studies is about how many studies the part has. It only sizes memory.
+	Studies int
 	// Now is the clock of the part's catalog.
 	Now func() time.Time
 	// Fill changes the part's catalog with Do and Apply, from one goroutine. Ring time starts at zero.
@@ -143,7 +148,12 @@ func (b *Bulk) Add(ctx context.Context, p BulkPart) (err error) {
 	if work, err := c.WorkNumber(); err != nil || work > b.workBefore(p.Number+1) {
 		return firstError(err, invalid("BulkPart", "too many work records"))
 	}
-	err = count(c.CountChanges)
+	err = count(func(ctx context.Context, step CountStep) (bool, error) {
+		return c.runCount(ctx, step, func(r *countRun) error {
+			r.out.writes = make(map[string][]byte, p.Studies*derivedRows)
+			return r.changes()
+		})
+	})
 	for lane := 0; lane < bulkLanes && err == nil; lane++ {
 		err = b.writeRun(c.db, p.Number, lane)
 	}
@@ -160,6 +170,7 @@ func (b *Bulk) openPart(p BulkPart) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
+	tables.dense.level = zstd.SpeedFastest // resetting a larger encoder costs more than a small table
 	cfg := Config{FS: vfs.NewMem(), MAC: b.first.cfg.MAC, Now: p.Now, Log: b.first.cfg.Log}
 	o := pebbleOptions(cfg, nil)
 	o.DisableWAL, o.DisableTableStats, o.MemTableSize = true, true, partMemTableBytes

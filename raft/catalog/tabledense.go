@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -51,6 +52,8 @@ const (
 
 // denseCompressor compresses the sections of a body into one zstd frame. Safe for concurrent use.
 type denseCompressor struct {
+	level zstd.EncoderLevel // zero means zstd.SpeedDefault
+
 	mu  sync.Mutex
 	enc *zstd.Encoder // nil until first use
 }
@@ -59,7 +62,8 @@ func (c *denseCompressor) compress(row []byte, sections [][]byte) (_ []byte, err
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.enc == nil {
-		c.enc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedDefault),
+		level := cmp.Or(c.level, zstd.SpeedDefault)
+		c.enc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(level),
 			zstd.WithAllLitEntropyCompression(true), zstd.WithWindowSize(1<<18), zstd.WithEncoderCRC(true),
 			zstd.WithLowerEncoderMem(true), zstd.WithEncoderDictRaw(densePresetID, []byte(densePreset)))
 		if err != nil {

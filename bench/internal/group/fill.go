@@ -150,7 +150,7 @@ func (g *generator) run(ctx context.Context, bulk *catalog.Bulk, progress func(d
 		workers.Go(func() error {
 			p := newPart(g, first, min(first+size, g.Studies))
 			err := bulk.Add(running, catalog.BulkPart{
-				Number: first / size, PacksBefore: first, Now: p.now,
+				Number: first / size, PacksBefore: first, Studies: size, Now: p.now,
 				Fill: func(c *catalog.Catalog) error { return p.fill(running, c) },
 			})
 			mu.Lock()

@@ -133,7 +133,7 @@ var benchStudies = flag.Int("studies", 20_000, "size of the archive in Benchmark
 func BenchmarkFill(b *testing.B) {
 	for b.Loop() {
 		cfg := config.Config{Dir: b.TempDir()}
-		cfg.Link.Listen = "127.0.0.1:0"
+		cfg.Link.Listen, cfg.Link.Bulk = "127.0.0.1:0", "quic"
 		_, err := node.Init(b.Context(), cfg, config.Env{}, node.InitRequest{RingName: "group", NodeName: "a1", Site: "a"})
 		if err != nil {
 			b.Fatal(err)
