@@ -150,7 +150,8 @@ func (c *change) reorders(o *order, s *step) bool {
 // apply changes a step. It reports false if the change is outdated, says nothing, or tried to reopen
 // a step that has ended.
 func (c *change) apply(o *order, s *step) (taken bool) {
-	if o.at.Before(s.Reordered) && c.state.final() {
+	isUndone := o.at.Before(s.Reordered) || o.at.Before(s.Changed) && slices.ContainsFunc(s.Starts, o.at.Equal)
+	if isUndone && c.state.final() {
 		return false // it ended the earlier appointment
 	}
 	known := len(s.Values)
@@ -159,6 +160,8 @@ func (c *change) apply(o *order, s *step) (taken bool) {
 		s.State = scheduled
 		if s.Version > 1 {
 			s.Reordered = o.at
+		} else if len(s.Starts) < startsMax {
+			s.Starts = append(s.Starts, s.StateAt)
 		}
 	}
 	// A new order that was written before the step's last message is a repeat under a new control ID.

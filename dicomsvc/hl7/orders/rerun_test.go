@@ -5,6 +5,7 @@ import (
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/inbox"
+	"osteon/raft/catalog"
 )
 
 // control returns a message about one order. The day of March and the study may be empty.
@@ -46,6 +47,21 @@ func TestALateSecondRunLeavesTheWorklistAlone(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestASecondRunCancelsNoReorderedStepOfEdition5(t *testing.T) {
+	w := newWard(t)
+	w.edition = catalog.EditionHL7
+	w.apply(w.control("NW", "02", "2.25.1"))
+	cancel := w.control("CA", "", "")
+	w.apply(cancel)
+	w.apply(w.control("NW", "03", "2.25.1"))
+	for _, w.edition = range []int{catalog.EditionHL7, catalog.EditionIdentity} {
+		w.apply(cancel)
+		w.want("20260303", dicom.ScheduledProcedureStepStartDate)
+	}
+	w.apply(w.control("CA", "", ""))
+	w.want("", dicom.ScheduledProcedureStepStartDate)
 }
 
 func TestAnOvertakenRunBringsBackNoCancelledEntry(t *testing.T) {

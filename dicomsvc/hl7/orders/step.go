@@ -97,7 +97,8 @@ type step struct {
 	// that are ordered under these numbers afterwards inherit the state.
 	Values values `json:"values,omitempty"`
 	Site   string `json:"site,omitempty"`
-	// Start is the appointment, and Starts lists the start times that the step has had.
+	// Start is the appointment, and Starts lists the start times that the step has had. Version 1
+	// lacks Reordered, so there Starts also has the receipt time of each cancellation that was undone.
 	Start  time.Time   `json:"start,omitzero"`
 	Starts []time.Time `json:"starts,omitempty"`
 
