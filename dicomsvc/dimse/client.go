@@ -268,6 +268,7 @@ type QueryArgs struct {
 	Identifier  *dicom.Dataset
 	Priority    uint16
 	Destination string // AE title, of C-MOVE
+	MessageID   uint16 // 0: the association's next
 }
 
 // Response is one response to a C-MOVE or C-GET.
@@ -346,6 +347,9 @@ func (c *Client) query(ctx context.Context, field uint16, q QueryArgs, pending f
 		defer func() { c.handler = nil }()
 	}
 	cmd := &Command{Field: field, MessageID: c.nextID(), AffectedClass: q.SOPClass, Priority: q.Priority, MoveDestination: q.Destination}
+	if q.MessageID != 0 {
+		cmd.MessageID = q.MessageID
+	}
 	if err := c.conn.Write(pc.ID, cmd, bytes.NewReader(id)); err != nil {
 		return Response{}, c.lost(err)
 	}

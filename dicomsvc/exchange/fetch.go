@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -38,7 +39,15 @@ type FetcherConfig struct {
 
 // A Fetcher searches other archives and copies studies from them. Every method requires the
 // principal to be an admin, and writes an audit record. It is safe for concurrent use.
-type Fetcher struct{ cfg FetcherConfig }
+type Fetcher struct {
+	cfg       FetcherConfig
+	checkMove atomic.Pointer[func(context.Context, string) error]
+}
+
+// CheckMovesWith makes Fetch call check before each C-MOVE of a study. An error prevents the C-MOVE.
+func (s *Fetcher) CheckMovesWith(check func(ctx context.Context, study string) error) {
+	s.checkMove.Store(&check)
+}
 
 // NewFetcher returns a Fetcher.
 func NewFetcher(cfg FetcherConfig) *Fetcher { return &Fetcher{cfg: cfg} }
@@ -114,7 +123,11 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 // Fetch is Fetcher.Fetch with the session's principal and AE. pace, if not nil, is told of the bytes
 // that arrive, and may block to limit the rate.
 func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
-	return s.FetchFiled(ctx, r, Filing{Put: s.fetcher.cfg.Ingest.Put}, pace, progress)
+	filing := Filing{Put: s.fetcher.cfg.Ingest.Put}
+	if check := s.fetcher.checkMove.Load(); check != nil {
+		filing.BeforeMove = func([]string) error { return (*check)(ctx, r.StudyInstanceUID) }
+	}
+	return s.FetchFiled(ctx, r, filing, pace, progress)
 }
 
 // A Filing lets the caller of a fetch decide under which patient its instances are stored.
@@ -122,8 +135,11 @@ type Filing struct {
 	// Put stores an instance of a C-GET or of WADO-RS. It may refuse with ErrOtherPatient.
 	Put func(context.Context, ingest.PutRequest) (ingest.PutResult, error)
 	// BeforeMove, if not nil, is called before each association for C-MOVE, whose instances arrive at
-	// any node and do not pass Put. After an error, that association is not opened.
-	BeforeMove func() error
+	// any node and do not pass Put. It gets the series that the archive lists. After an error, that
+	// association is not opened.
+	BeforeMove func(series []string) error
+	// MoveID, if not 0, is the Message ID of each C-MOVE.
+	MoveID uint16
 }
 
 // ErrOtherPatient is the refusal of a Filing.
@@ -166,6 +182,7 @@ func (s *Session) FetchFiled(ctx context.Context, r FetchRequest, filing Filing,
 	if err != nil {
 		return f.result, listingError(err)
 	}
+	f.series = contents.Series
 	for _, in := range contents.Instances {
 		f.listed = append(f.listed, listedInstance{in.Series, in.Class, in.UID})
 	}
@@ -210,6 +227,7 @@ type fetch struct {
 	pace     func(bytes int64)
 	progress func(Fetched)
 	filing   Filing
+	series   []string
 	listed   []listedInstance
 	missing  []listedInstance
 	result   Fetched
@@ -294,7 +312,7 @@ func (f *fetch) retrieve(ctx context.Context) (wrong error) {
 // dial opens an association for a retrieval.
 func (f *fetch) dial(ctx context.Context, by string, call notify.Call) (*dimse.Client, error) {
 	if by == FetchByMove && f.filing.BeforeMove != nil {
-		if err := f.filing.BeforeMove(); err != nil {
+		if err := f.filing.BeforeMove(f.series); err != nil {
 			return nil, err
 		}
 	}
@@ -328,7 +346,9 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 		f.came(before + int(r.Counters.Completed) + int(r.Counters.Warning))
 		return true
 	}
-	r, err := client.Move(ctx, dimse.QueryArgs{SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle}, count)
+	r, err := client.Move(ctx, dimse.QueryArgs{
+		SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle, MessageID: f.filing.MoveID,
+	}, count)
 	count(r)
 	return r, err
 }

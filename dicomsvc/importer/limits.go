@@ -3,10 +3,14 @@ package importer
 import "time"
 
 const (
-	// moveKept is how long a fetch's choice applies after its last renewal. Archives queue their
-	// C-MOVEs, and some read from tape.
-	moveKept       = time.Hour
-	moveRenewEvery = 5 * time.Minute
+	// moveKept is how long the choice of an incomplete fetch applies to late files. Archives queue
+	// their C-MOVEs, and some read from tape.
+	moveKept = time.Hour
+	// moveLease is how long a fetch counts as running after its last renewal.
+	moveLease      = 2 * time.Minute
+	moveRenewEvery = 20 * time.Second
+	// moveWriteTimeout outlasts an election.
+	moveWriteTimeout = 10 * time.Second
 	// refusedMax bounds the refusals that a fetch explains. Each one rewrites the fetch's record.
 	refusedMax = 200
 	// PreviewBytes is how much of a file a preview needs as a rule.

@@ -4,37 +4,50 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
 
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/exchange"
-	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
 // The files of a C-MOVE arrive at any node as ordinary stores. So a fetch first puts its Choice into
-// the catalog. That record outlasts the fetch, because an archive can go on sending after a
-// cancellation, or after the fetching node has died.
+// the catalog. That record outlasts an incomplete fetch, because an archive can go on sending after
+// a cancellation, or after the fetching node has died.
 
 const (
 	moveVersion = 1
 	movePrefix  = "fetch "
+	moveIndex   = "f"
+)
+
+var (
+	errBeingFetched = fmt.Errorf("%w: the study is being fetched; try again in two minutes", status.ErrConflict)
+	errClaimed      = fmt.Errorf("%w: a fetch that chose the study's patient has not finished; "+
+		"finish it in the console, or try again in an hour", status.ErrConflict)
+	errMoveLost   = fmt.Errorf("%w: an erasure or another fetch has ended this fetch; search again", status.ErrConflict)
+	errOtherStudy = errors.New("it has another Study Instance UID than was asked for; have the other archive correct it")
 )
 
 // A move is the record of a study that an archive was asked to send.
 type move struct {
-	Version int    `json:"version"`
-	Study   string `json:"study"`
-	AE      string `json:"ae"`
+	Version int      `json:"version"`
+	Study   string   `json:"study"`
+	Series  []string `json:"series,omitempty"`
+	AE      string   `json:"ae"`
 	Choice
+	// Began identifies the fetch. It counts as running until Lease.
+	Began time.Time `json:"began"`
+	Lease time.Time `json:"lease,omitzero"`
 	Until time.Time `json:"until"`
-	// Refused lists the instances that named another person.
+	// Refused lists the instances that named another person, and Strays those of another study.
 	Refused []string `json:"refused,omitempty"`
+	Strays  []string `json:"strays,omitempty"`
 
 	number uint64
 }
@@ -47,7 +60,7 @@ var moveTable = record.Register(record.Kind[move]{
 		Expiry: record.Expires, Backup: record.Omitted,
 	},
 	Decode: decodeMove,
-	Encode: func(m move) (record.Row, error) { return record.JSON(movePrefix+m.Study, m.number, "f", m) },
+	Encode: func(m move) (record.Row, error) { return record.JSON(movePrefix+m.Study, m.number, moveIndex, m) },
 	Blank:  func(string) move { return move{} },
 	Envelope: func(_ record.Source, m move) (record.Envelope, error) {
 		return record.Envelope{
@@ -71,109 +84,133 @@ type Moves struct {
 // NewMoves returns the Moves of a node.
 func NewMoves(files *Service, ring *cluster.View) *Moves { return &Moves{files, ring} }
 
-// Expect records the choice for a study of an AE. The caller must wait until every node has the
-// record before it asks for the files. Errors: status.ErrConflict before the upgrade is finalized;
-// status.ErrUnavailable without a quorum.
-func (s *Moves) Expect(ctx context.Context, ae, study string, c Choice) error {
-	if !s.files.cfg.Catalog.Reached(catalog.EditionRecords) {
-		return fmt.Errorf("%w: fetch by C-MOVE: %w", status.ErrConflict, catalog.ErrEdition)
+// MoveID returns the Message ID for the C-MOVEs of a study whose patient was chosen. An archive repeats
+// it in each C-STORE (PS3.7 §9.1.1.1). It lies far above the IDs of other C-MOVEs, which count from 1.
+func MoveID(study string) uint16 { return uint16(0x4000 | crc32.ChecksumIEEE([]byte(study))&0x3FFF) }
+
+// CheckUnclaimed returns status.ErrConflict if a choice would change the files of a study.
+func (s *Moves) CheckUnclaimed(ctx context.Context, study string) error {
+	m, err := s.load(ctx, study)
+	if err == nil && s.files.cfg.Now().Before(m.Until) {
+		return errClaimed
 	}
-	return s.update(ctx, study, func(m *move) error {
-		until := s.files.cfg.Now().Add(moveKept)
-		*m = move{Version: moveVersion, Study: study, AE: ae, Choice: c, Until: until, number: m.number}
-		return nil
-	})
+	return err
 }
 
-// Renew keeps a study's record from expiring until ctx ends. After an error, the fetch must stop.
-func (s *Moves) Renew(ctx context.Context, study string) error {
+// An Expected is one fetch's hold on the record of its study.
+type Expected struct {
+	moves *Moves
+	study string
+	began time.Time
+	// followsAnother says that the files of an earlier fetch may still come.
+	followsAnother bool
+}
+
+// Expect records the choice for a study of an AE. The caller must wait until every node has the
+// record before it asks for the files, and must call End. Errors: status.ErrConflict before the
+// upgrade is finalized, or while another fetch runs; status.ErrUnavailable without a quorum.
+func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c Choice) (*Expected, error) {
+	if !s.files.cfg.Catalog.Reached(catalog.EditionRecords) {
+		return nil, fmt.Errorf("%w: fetch by C-MOVE: %w", status.ErrConflict, catalog.ErrEdition)
+	}
+	now := s.files.cfg.Now()
+	e := &Expected{moves: s, study: study, began: now}
+	err := s.update(ctx, study, func(m *move) error {
+		if now.Before(m.Lease) {
+			return errBeingFetched
+		}
+		e.followsAnother = now.Before(m.Until)
+		*m = move{
+			Version: moveVersion, Study: study, Series: series, AE: ae, Choice: c,
+			Began: now, Lease: now.Add(moveLease), Until: now.Add(moveKept), number: m.number,
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// Renew keeps the record from expiring until ctx ends. After an error, the fetch must stop.
+func (e *Expected) Renew(ctx context.Context) error {
+	renewed := e.began
 	for range cluster.Ticks(ctx, moveRenewEvery) {
-		err := s.update(ctx, study, func(m *move) error {
-			if m.number == 0 { // it was erased
-				return status.ErrGone
-			}
-			m.Until = s.files.cfg.Now().Add(moveKept)
-			return nil
-		})
-		if err != nil {
+		now := e.moves.files.cfg.Now()
+		switch err := e.setLease(ctx, now.Add(moveLease)); {
+		case err == nil:
+			renewed = now
+		case errors.Is(err, errMoveLost), now.Sub(renewed) > moveLease/2:
 			return err
 		}
 	}
 	return nil
 }
 
-// Refused returns the first instances of a study that the nodes have refused as another person's.
-func (s *Moves) Refused(ctx context.Context, study string) ([]string, error) {
-	s.ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
-	m, err := moveTable.Load(ctx, s.files.cfg.Catalog.Reader, movePrefix+study)
-	return m.Refused, err
-}
-
-func (s *Moves) update(ctx context.Context, study string, edit func(*move) error) error {
-	if _, err := moveTable.Update(ctx, s.ring.Records(), s.ring.AsNode(), movePrefix+study, edit); err != nil {
-		return status.Undecided(err)
+// End removes the record if the archive has nothing more to send. Otherwise the record stays for
+// late files. End also works after ctx has ended.
+func (e *Expected) End(ctx context.Context, isAllSent bool) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWriteTimeout)
+	defer cancel()
+	if !isAllSent || e.followsAnother {
+		return e.setLease(ctx, time.Time{})
 	}
-	return nil
-}
-
-// Claim is an ingest.FetchClaim. It reads only the local catalog, so no store waits for the ring.
-func (s *Moves) Claim(ctx context.Context, study, instance string) (ingest.Refile, error) {
-	w, err := s.files.cfg.Catalog.Record(ctx, catalog.WorkMigration, movePrefix+study)
-	if w.Number == 0 || err != nil {
-		return nil, err
-	}
-	m, err := decodeMove(w)
-	if err != nil || s.files.cfg.Now().After(m.Until) {
-		return nil, err
-	}
-	return func(ctx context.Context, req ingest.PutRequest, _ string) (ingest.PutRequest, error) {
-		return s.refile(ctx, m, instance, req)
-	}, nil
-}
-
-func (s *Moves) refile(ctx context.Context, m move, instance string, req ingest.PutRequest) (ingest.PutRequest, error) {
-	stored, err := s.files.cfg.Catalog.Locate(ctx, instance)
-	if err != nil && !status.IsNotFound(err) {
-		return req, err
-	}
-	at := s.files.cfg.Now()
-	if len(stored) > 0 { // it comes again with the rest of its series, and must get the same bytes
-		at = stored[0].Instance.ReceivedAt
-	}
-	// An archive can store under a second title, so the choice applies to every sender. But such a
-	// sender may be a scanner, which is never refused.
-	isFetched := req.Moved || req.Principal.Name == m.AE
-	o := new(object)
-	req, err = s.files.rewrite(o, req, at, func(named Identity) (Identity, error) {
-		if to, err := m.choose(named); err == nil || isFetched {
-			return to, err
+	return record.Retry(func() error {
+		m, err := e.moves.load(ctx, e.study)
+		if err != nil || !m.Began.Equal(e.began) {
+			return err
 		}
-		return named, nil
+		ring := e.moves.ring
+		return ring.Records().Commit(ctx, ring.AsNode(), moveTable.Remove(movePrefix+e.study, m.number))
 	})
-	req.Body = objectBody{req.Body, o}
-	if errors.Is(err, exchange.ErrOtherPatient) {
-		err = errors.Join(fmt.Errorf("%w: %w", status.ErrConflict, err), s.noteRefusal(ctx, m.Study, instance))
-	}
-	return req, err
 }
 
-func (s *Moves) noteRefusal(ctx context.Context, study, instance string) error {
-	return s.update(ctx, study, func(m *move) error {
-		if m.number == 0 || len(m.Refused) >= refusedMax || slices.Contains(m.Refused, instance) {
-			return record.ErrUnchanged
+func (e *Expected) setLease(ctx context.Context, lease time.Time) error {
+	return e.moves.update(ctx, e.study, func(m *move) error {
+		if !m.Began.Equal(e.began) {
+			return errMoveLost
 		}
-		m.Refused = append(m.Refused, instance)
+		m.Lease, m.Until = lease, e.moves.files.cfg.Now().Add(moveKept)
 		return nil
 	})
 }
 
-// An objectBody frees the spools of its object when it is closed.
-type objectBody struct {
-	io.Reader
-	of *object
+// Explain adds to a result the first files that the nodes have refused, each with the cause.
+func (e *Expected) Explain(ctx context.Context, result *exchange.Fetched) error {
+	e.moves.ring.TryCatchUp(ctx, cluster.CatchUpTimeout)
+	m, err := e.moves.load(ctx, e.study)
+	if err != nil {
+		return err
+	}
+	if !m.Began.Equal(e.began) {
+		return errMoveLost
+	}
+	explain := func(instances []string, cause error) {
+		for _, uid := range instances {
+			file := exchange.NotFetched{SOPInstanceUID: uid, Why: "a node refused it: " + cause.Error()}
+			isSame := func(f exchange.NotFetched) bool { return f.SOPInstanceUID == uid }
+			if i := slices.IndexFunc(result.Failed, isSame); i >= 0 {
+				result.Failed[i] = file
+			} else {
+				result.Failed, result.Listed = append(result.Failed, file), result.Listed+1
+			}
+		}
+	}
+	explain(m.Refused, exchange.ErrOtherPatient)
+	explain(m.Strays, errOtherStudy)
+	return nil
 }
 
-func (b objectBody) Close() error {
-	b.of.close()
-	return nil
+func (s *Moves) load(ctx context.Context, study string) (move, error) {
+	return moveTable.Load(ctx, s.files.cfg.Catalog.Reader, movePrefix+study)
+}
+
+func (s *Moves) update(ctx context.Context, study string, edit func(*move) error) error {
+	ctx, cancel := context.WithTimeout(ctx, moveWriteTimeout)
+	defer cancel()
+	_, err := moveTable.Update(ctx, s.ring.Records(), s.ring.AsNode(), movePrefix+study, edit)
+	if err == nil || errors.Is(err, errBeingFetched) || errors.Is(err, errMoveLost) {
+		return err
+	}
+	return status.Undecided(err)
 }

@@ -70,8 +70,8 @@ type PutRequest struct {
 	OwnNote bool
 	// Vouched says that Body starts with the voucher of a rescue, which gives the object's first arrival.
 	Vouched bool
-	// Moved says that the C-STORE names the originator of a C-MOVE.
-	Moved bool
+	// MoveID is the Move Originator Message ID of a C-STORE that names this ring as the originator.
+	MoveID uint16
 
 	fetched    bool // a FetchClaim made this request
 	refiled    bool // a Refiler made this request

@@ -26,9 +26,9 @@ type Refile func(ctx context.Context, req PutRequest, charset string) (PutReques
 // RefileWith makes Put offer each object to r.
 func (s *Service) RefileWith(r Refiler) { s.refiler.Store(&r) }
 
-// A FetchClaim returns nil unless a fetch by C-MOVE has chosen the patient of a study. Its Refile
+// A FetchClaim returns nil unless a fetch by C-MOVE has chosen the patient of an object. Its Refile
 // keeps the UIDs. If that returns a Body with a Close method, Put calls it, also after an error.
-type FetchClaim func(ctx context.Context, study, instance string) (Refile, error)
+type FetchClaim func(ctx context.Context, req PutRequest, header *dicom.Dataset) (Refile, error)
 
 // FileFetchedWith makes Put offer the object of each C-STORE to c, before the Refiler sees it.
 func (s *Service) FileFetchedWith(c FetchClaim) { s.fetches.Store(&c) }
@@ -42,7 +42,7 @@ func (s *Service) claim(ctx context.Context, req PutRequest, header *dicom.Datas
 		return nil, nil
 	}
 	if c := s.fetches.Load(); c != nil && !req.fetched && req.Principal.Door == access.DoorDIMSE {
-		refile, err := (*c)(ctx, header.String(dicom.StudyInstanceUID), header.String(dicom.SOPInstanceUID))
+		refile, err := (*c)(ctx, req, header)
 		if refile != nil || err != nil {
 			return refile.then(func(r *PutRequest) { r.fetched = true }), err
 		}

@@ -13,11 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dimse"
 	"osteon/dicomsvc/dul"
-	"osteon/dicomsvc/ingest"
+	"osteon/node/config"
 	"osteon/node/nodetest"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
@@ -31,12 +30,16 @@ type movedStudy struct {
 	// title is the Calling AE Title of the stores.
 	title           string
 	namesOriginator bool
+	// studySuffix and seriesSuffix make the UIDs in the files differ from the listed ones.
+	studySuffix, seriesSuffix string
+	// meanwhile, if not nil, runs before the files are sent.
+	meanwhile func()
 }
 
 // A movingArchive has one study at a time, and knows no C-GET.
 type movingArchive struct {
 	dimse.Unsupported
-	to    *nodetest.Node
+	to    pipes
 	study atomic.Pointer[movedStudy]
 }
 
@@ -63,24 +66,47 @@ func (m *movingArchive) Find(_ context.Context, r *dimse.FindRequest, yield func
 	return dimse.Result{}
 }
 
-func (m *movingArchive) Move(ctx context.Context, _ *dimse.MoveRequest, _ *dimse.Progress) (result dimse.Result) {
+func (m *movingArchive) Move(ctx context.Context, r *dimse.MoveRequest, _ *dimse.Progress) (result dimse.Result) {
 	s := m.study.Load()
+	result.Counters = new(dimse.Counters)
+	if s.meanwhile != nil {
+		s.meanwhile()
+	}
 	for n := range s.files {
-		if m.store(ctx, *s, n) != nil {
+		if m.store(ctx, *s, n, r.MessageID) != nil {
 			result.Status = dimse.StatusOutOfResources
+		} else {
+			result.Counters.Completed++
 		}
 	}
 	return result
 }
 
-func (m *movingArchive) store(ctx context.Context, s movedStudy, file int) error {
-	_, err := m.to.Node().Archive().Put(ctx, ingest.PutRequest{
-		Principal:         catalog.Principal{Kind: catalog.PrincipalAE, Name: s.title, Door: access.DoorDIMSE},
-		TransferSyntaxUID: dicom.ExplicitVRLittleEndian,
-		Body:              bytes.NewReader(s.files[file].dataSet(uids(s.number, file))),
-		Moved:             s.namesOriginator,
-	})
-	return err
+func (m *movingArchive) store(ctx context.Context, s movedStudy, file int, moveID uint16) error {
+	const syntax = dicom.ExplicitVRLittleEndian
+	conn, _ := m.to.dial(ctx, "", "")
+	client, err := dimse.Dial(ctx, conn, dimse.ClientConfig{Association: dul.RequestorConfig{
+		CallingAE: s.title, CalledAE: "OSTEON",
+		Contexts: []dul.ProposedContext{{ID: 1, AbstractSyntax: secondaryCapture, TransferSyntaxes: []string{syntax}}},
+	}})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	study, series, instance := uids(s.number, file)
+	instance += s.seriesSuffix
+	args := dimse.StoreArgs{
+		SOPClass: secondaryCapture, SOPInstance: instance, Syntax: syntax,
+		Data: bytes.NewReader(s.files[file].dataSet(study+s.studySuffix, series+s.seriesSuffix, instance)),
+	}
+	if s.namesOriginator {
+		args.MoveOriginator, args.MoveOriginatorID = "OSTEON", moveID
+	}
+	answer, err := client.Store(ctx, args)
+	if err != nil || answer.Status != dimse.StatusSuccess {
+		return fmt.Errorf("status %04XH, %v", answer.Status, err)
+	}
+	return client.Release(ctx)
 }
 
 type closedOnce struct {
@@ -92,12 +118,23 @@ func (l closedOnce) Close() error { return l.close() }
 
 func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		listener := make(pipes)
-		ring := nodetest.New(t, nodetest.Config{Dial: listener.dial})
+		listener, old := make(pipes), &movingArchive{to: make(pipes)}
+		const port = "127.0.0.1:11112"
+		ring := nodetest.New(t, nodetest.Config{
+			Dial:      listener.dial,
+			Configure: func(_ string, cfg *config.Config) { cfg.DIMSE.Listen = port },
+			Listen: func(node, address string) net.Listener {
+				door := make(pipes)
+				if node == "c" && address == port {
+					door = old.to
+				}
+				return closedOnce{door, sync.OnceValue(door.Close)}
+			},
+		})
 		defer ring.Close()
 		a := api{T: t, machine: ring.Found("a", "north"), mux: http.NewServeMux()}
 		ring.Join("b", "south")
-		old := &movingArchive{to: ring.Join("c", "west")}
+		ring.Join("c", "west")
 		ring.AwaitReady()
 		go dimse.Serve(t.Context(), closedOnce{listener, sync.OnceValue(listener.Close)}, dimse.ServerConfig{Handler: old})
 		a.machine.Node().Admin().Mount(a.mux, func(*http.Request) catalog.Principal { return catalog.Principal{} })
@@ -142,25 +179,72 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		s.number, s.files, s.namesOriginator = 6, []person{ann("1")}, true
 		fetch(s, `,"apart":true`, refused, "")
 		s.number, s.files, s.namesOriginator = 7, []person{ann("7")}, false
-		fetch(s, `,"apart":true`, "another patient than it listed", "7/N")
+		fetch(s, `,"apart":true`, refused, "")
+
+		send := func(title string, s movedStudy, isTaken bool) {
+			t.Helper()
+			s.title = title
+			if err := old.store(t.Context(), s, 0, 1); (err == nil) != isTaken {
+				t.Errorf("study %d from %s: got %v, want taken = %t", s.number, title, err, isTaken)
+			}
+		}
+		newSeries := func(number int, p person) movedStudy {
+			return movedStudy{number: number, files: []person{p}, seriesSuffix: "9"}
+		}
+
+		// A file of another study is known by its series, or by its Move Originator.
+		s = of(10, bob("10"), bob("10"))
+		s.title, s.studySuffix = "SENDER", "0"
+		fetch(s, "", "another Study Instance UID", "")
+		a.expectFiles(9100, "")
+		s.number, s.seriesSuffix, s.namesOriginator = 11, "9", true
+		fetch(s, "", "another Study Instance UID", "")
+		a.expectFiles(9110, "")
+
+		// A complete fetch leaves no choice behind. An incomplete one changes no other caller's files.
+		send("OLD", newSeries(5, bob("1")), true)
+		a.expectFiles(5, "1/FROM-OLD 1/N")
+		send("CT", newSeries(6, bob("1")), true)
+		a.expectFiles(6, "1/N")
+		s = of(7, bob("1"), bob("1"))
+		old.study.Store(&s)
+		a.expect("/ae/OLD/fetch", `{"study":"2.25.1007"}`, "has not finished")
+		a.expectFiles(7, "")
+		fetch(s, `,"patient":"1^^^N"`, end, "1/N")
+
+		// A long fetch keeps its choice, and leaves other studies alone.
+		setClocks := func(ahead time.Duration) {
+			for _, n := range ring.Nodes() {
+				n.Clock.Set(ahead)
+			}
+		}
+		s = of(12, bob("12"), bob("12"))
+		s.meanwhile = func() {
+			s.meanwhile = nil
+			old.study.Store(&s)
+			for _, ahead := range []time.Duration{40 * time.Minute, 80 * time.Minute} {
+				setClocks(ahead)
+				time.Sleep(21 * time.Second)
+			}
+			a.expect("/ae/OLD/import", `{"study":"2.25.1012","apart":true}`, "is being fetched")
+			send("SENDER", newSeries(12, ann("13")), false)
+			send("CT", newSeries(12, ann("1")), true)
+			send("OLD", movedStudy{number: 13, files: []person{ann("1")}, namesOriginator: true}, true)
+		}
+		fetch(s, `,"patient":"1^^^N"`, end, "1/N 1/N")
 
 		ring.Net.Isolate("c")
 		fetch(of(8, ann("8"), bob("8")), "", "osteon status", "")
 		ring.Net.Heal()
 		time.Sleep(10 * time.Second)
 
+		late := of(14, ann("2"), bob("2"))
+		fetch(late, "", refused, "")
 		a.machine.Kill()
-		late := of(1, ann("2"), bob("2"))
-		if old.store(t.Context(), late, 0) == nil {
-			t.Error("a wrong file was stored after the fetching node died")
-		}
-		late.title = "CT"
-		if err := old.store(t.Context(), late, 0); err != nil {
-			t.Errorf("a scanner's store: %v", err)
-		}
-		old.to.Clock.Set(2 * time.Hour)
-		if err := old.store(t.Context(), of(2, ann(""), bob("5")), 0); err != nil {
-			t.Errorf("a store after the choice has expired: %v", err)
-		}
+		send("OLD", late, false)
+		send("SENDER", late, false)
+		send("CT", newSeries(14, bob("2")), true)
+		setClocks(3 * time.Hour)
+		send("OLD", late, true)
 	})
 }

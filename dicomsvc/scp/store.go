@@ -28,10 +28,14 @@ func (s *Server) Store(ctx context.Context, r *dimse.StoreRequest) dimse.StoreRe
 			OffendingElements: []dicom.Tag{affectedClass}}
 	}
 	from := callerOf(r.Session)
+	var moveID uint16
+	if strings.EqualFold(r.MoveOriginator, s.cfg.AETitle) {
+		moveID = r.MoveOriginatorMessageID
+	}
 	result, err := s.cfg.Archive.Put(ctx, ingest.PutRequest{
 		Principal: from.principal, SOPClassUID: r.SOPClass, SOPInstanceUID: r.SOPInstance,
 		TransferSyntaxUID: r.Syntax, Body: r.Data, CallingAE: from.title, Issuer: cmp.Or(from.issuer, s.cfg.Issuer), Vouched: from.vouches,
-		Moved: r.MoveOriginator != "",
+		MoveID: moveID,
 	})
 	if err != nil {
 		s.cfg.Log.Warn("object refused", "session", r.Session.ID, "err", err)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"osteon/dicomsvc/access"
@@ -21,15 +20,7 @@ import (
 // A fetched file gets its patient before it is stored. So it never shows under its foreign ID,
 // wherever the fetch stops.
 
-// spreadTimeout is how long the nodes may take to learn of a fetch by C-MOVE. It outlasts an election.
-const spreadTimeout = 10 * time.Second
-
-var errNodeUnheard = fmt.Errorf("%w: the files of a C-MOVE can arrive at any node, and one does not answer; "+
-	"bring back or remove the node that osteon status shows down, or allow C-GET or DICOMweb at the other archive",
-	status.ErrConflict)
-
-// An archive that stores under another title and names no Move Originator looks like a scanner,
-// which no node refuses. So a fetch also checks its result.
+// The nodes check only C-STOREs, and files can come in other ways. So a fetch also checks its result.
 var (
 	errMislisted = fmt.Errorf("%w: the other archive sent the files of another patient than it listed; "+
 		"they are stored under the patient whom they name, so open the study and move or reject it", status.ErrConflict)
@@ -98,31 +89,25 @@ func (h *exchangeAPI) fetchFiled(c call, f filing, progress func(exchange.Fetche
 		return exchange.Fetched{}, err
 	}
 	defer source.Close(c.ctx)
-	var renewing sync.WaitGroup
-	defer renewing.Wait()
 	ctx, stop := context.WithCancelCause(c.ctx)
 	defer stop(nil)
-	var hasMoved bool
-	var cannotMove error
+	move := &outsideMove{api: h, ae: c.path("title"), filing: f, stop: stop}
+	defer move.end(ctx)
 	how := exchange.Filing{
 		Put: func(ctx context.Context, r ingest.PutRequest) (ingest.PutResult, error) {
 			r.StudyInstanceUID = f.study.Study
 			return h.importer.PutAs(ctx, r, f.choice())
 		},
-		BeforeMove: sync.OnceValue(func() error {
-			if cannotMove = h.announceMove(ctx, c.path("title"), f); cannotMove == nil {
-				hasMoved = true
-				renewing.Go(func() { stop(h.moves.Renew(ctx, f.study.Study)) }) // ends with the fetch
-			}
-			return cannotMove
-		}),
+		BeforeMove: func(series []string) error { return move.before(ctx, series) },
+		MoveID:     importer.MoveID(f.study.Study),
 	}
 	result, err := source.FetchFiled(ctx, exchange.FetchRequest{StudyInstanceUID: f.study.Study}, how, nil, progress)
 	if err = cmp.Or(context.Cause(ctx), err); err == nil && result.By == exchange.FetchByMove {
-		err = cannotMove
+		err = move.refusal
 	}
+	hasMoved := move.requests > 0
 	if err == nil && hasMoved {
-		err = h.explainRefusals(ctx, &result)
+		err = move.conclude(ctx, &result)
 	}
 	if err == nil && result.Received > 0 {
 		err = h.checkFiled(ctx, f, result.By)
@@ -132,36 +117,6 @@ func (h *exchangeAPI) fetchFiled(c call, f filing, progress func(exchange.Fetche
 		err = h.checkUnmixed(c, f.study.Study)
 	}
 	return result, err
-}
-
-// announceMove returns once every node knows the patient of the files that a C-MOVE will bring.
-func (h *exchangeAPI) announceMove(ctx context.Context, ae string, f filing) error {
-	spread := func() error {
-		ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
-		defer cancel()
-		if !h.member.Gatherer().Spread(ctx, f.study.Study) {
-			return errNodeUnheard
-		}
-		return nil
-	}
-	if err := spread(); err != nil { // so that a refused fetch leaves no record
-		return err
-	}
-	if err := h.moves.Expect(ctx, ae, f.study.Study, f.choice()); err != nil {
-		return err
-	}
-	return spread()
-}
-
-// explainRefusals gives the cause for the missing files that a node has refused during a C-MOVE.
-func (h *exchangeAPI) explainRefusals(ctx context.Context, result *exchange.Fetched) error {
-	refused, err := h.moves.Refused(ctx, result.Study)
-	for i, file := range result.Failed {
-		if slices.Contains(refused, file.SOPInstanceUID) {
-			result.Failed[i].Why = "a node refused it: " + exchange.ErrOtherPatient.Error()
-		}
-	}
-	return err
 }
 
 // checkFiled compares the stored study with the one that the caller has confirmed.

@@ -118,6 +118,7 @@ func New(cfg Config) *Services {
 	s.Importer = newImporter(cfg)
 	s.Moves = importer.NewMoves(s.Importer, cfg.Archive.Ring())
 	cfg.Archive.FileFetchedWith(s.Moves.Claim)
+	cfg.Archive.Fetcher().CheckMovesWith(s.Moves.CheckUnclaimed)
 	s.openLinks(cfg)
 	s.openRoutes(cfg)
 	s.openBatches(cfg)

@@ -17,10 +17,11 @@
 package ledger
 
 import (
+	"strings"
+
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
-	"strings"
 )
 
 // recordVersion is the version of every record's body.
