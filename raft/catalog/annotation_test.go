@@ -52,3 +52,21 @@ func TestAnAnnotationChangesNoView(t *testing.T) {
 		t.Errorf("the study is indexed under node %x, %v; want that of its image", got, err)
 	}
 }
+
+func TestAViewFollowsAMovedSeries(t *testing.T) {
+	c := openTest(t)
+	moved, to := ct(1, 2, 1).item(t), ct(2, 1, 1).studyUID()
+	moved.SeriesAttributes = set(t, dicom.Modality, "CT", dicom.StationName, "WARD")
+	from := moved.StudyInstanceUID
+	mustOK(t, apply(t, c, at(1), newEdition, items(t, ct(1, 1, 1), ct(2, 1, 1)), Add{Items: []AddItem{moved}}))
+	move := decision(1, Correction{Kind: MoveSeries, Study: from, Series: moved.SeriesInstanceUID, ToUID: to})
+	for step, command := range []Command{move, UndoCorrection{ID: [16]byte{1}}} {
+		mustOK(t, apply(t, c, at(2+step), command))
+		for study, want := range map[string]bool{to: step == 0, from: step == 1} {
+			got, err := c.Covers(ctxb, study, []Key{key(dicom.StationName, "WARD")})
+			if got != want || err != nil {
+				t.Errorf("step %d, study %s: got %t, %v; want %t", step, study, got, err, want)
+			}
+		}
+	}
+}

@@ -40,7 +40,7 @@ func (r *Reader) Covers(ctx context.Context, studyInstanceUID string, keys []Key
 			return err
 		}
 		covered = false
-		return v.eachSeries(row.uid, "", func(series *seriesRow) (bool, error) {
+		return v.eachShown(row.uid, "", func(series *seriesRow) (bool, error) {
 			if covered, err = said(ofSeries, &record{v: v, study: row, series: series}); covered {
 				covered, err = v.countsForViews(series)
 			}
