@@ -95,10 +95,10 @@ func (m imageMover) ensureCopy(ctx context.Context, who catalog.Principal, c *ca
 	}
 	// A copy holds the corrections of its series, so a further correction needs a new copy.
 	corrected := cmp.Or(image.Amendment, &catalog.Amendment{}).SeriesAttributes
-	c.Series = fmt.Sprintf("%s %x %x", c.Study, c.Version[:], corrected)
+	c.Series = fmt.Sprintf("%s %x", c.Study, corrected)
 	var uid string
 	for deleted := true; deleted; { // the UIDs of a deleted copy cannot be used again
-		c.Series = dicom.DeriveUID("series of a moved image", c.Series)
+		c.Series = catalog.ImageCopySeries(c.Version, c.Series)
 		uid = catalog.ImageCopyUID(c.Study, c.Series)
 		if deleted, err = m.service.catalog.Erased(ctx, c.Series, uid); err != nil {
 			return err

@@ -279,11 +279,9 @@ func TestAMovedImageIsNeverShownUnderTwoPatients(t *testing.T) {
 		step(undo(4), 1, 2)
 		step(`POST /studies/1.1/reject {"code":"113037","instances":["1.1.1.1"]}`, 0, 2)
 		step(`POST /studies/1.1/delete {"reason":"x","instances":["1.1.1.1"]}`, 0, 2)
-		// A copy without its original is no duplicate.
-		step(`POST /studies/1.1/restore {"series":"`+copied.Series+`"}`, 1, 2)
-		time.Sleep(time.Second)
-		step(`POST /studies/1.1/reject {"code":"113038"}`, 0, 2)
-		step(`POST /studies/1.1/restore {}`, 1, 2)
+		for range w.config().Catalog.Versions(w.Context(), "1.1", copied.Series) {
+			w.Error("the copy has outlived its original")
+		}
 	})
 }
 
@@ -302,8 +300,8 @@ func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.serve(httptest.NewRecorder(), officer, `POST /studies/1.1/restore {}`)
-		if got, err := w.config().Catalog.Study(w.Context(), "1.1"); err != nil || got.Instances != 0 {
-			w.Errorf("the first patient's study is %+v, want no image: %v", got, err)
+		for l, err := range w.config().Catalog.Versions(w.Context(), "1.1", "") {
+			w.Errorf("the first patient's study still stores %s: %v", l.Instance.SOPInstanceUID, err)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func (s *state) removeNow(c Delete) (Result, error) {
 	}
 	byRules, err := s.isByRules(&c)
 	if !byRules && err == nil {
-		parts, err = s.withOriginals(parts)
+		parts, err = s.withDoubles(parts)
 	}
 	if err != nil {
 		return Result{}, err

@@ -52,9 +52,9 @@ func (s *state) originalBehind(name seriesName) (*Removal, error) {
 	return s.originalOf(moveOf(list))
 }
 
-// withOriginals adds the hidden originals of the moved images among parts. Otherwise a patient's
-// erasure would leave their image in another patient's study.
-func (s *state) withOriginals(parts []Removal) ([]Removal, error) {
+// withDoubles adds the hidden originals and the spare copies of the images among parts. Otherwise a
+// patient's erasure would leave their image in another patient's study.
+func (s *state) withDoubles(parts []Removal) ([]Removal, error) {
 	for _, part := range parts {
 		original, err := s.originalBehind(seriesName{part.Study, part.Series})
 		if err != nil {
@@ -64,7 +64,8 @@ func (s *state) withOriginals(parts []Removal) ([]Removal, error) {
 			parts = append(parts, *original)
 		}
 	}
-	return parts, nil
+	copies, err := s.spareCopiesOf(parts)
+	return append(parts, copies...), err
 }
 
 // keepDoublesHidden takes spare copies and the originals of moved images out of the instances that

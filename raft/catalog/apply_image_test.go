@@ -56,3 +56,53 @@ func TestAMovedImageHidesItsOriginal(t *testing.T) {
 		})
 	}
 }
+
+func TestASpareCopyGoesWithItsOriginal(t *testing.T) {
+	original := ct(1, 1, 2).item(t)
+	from, to := original.StudyInstanceUID, ct(2, 1, 1).studyUID()
+	image := Removal{Study: from, Instances: []string{original.SOPInstanceUID}}
+	series := ImageCopySeries(original.Version, "")
+	move := decision(1, Correction{Kind: MoveSeries, Study: from, Series: series, ToUID: to, Image: true, Version: original.Version})
+	moveSeries := decision(1, Correction{Kind: MoveSeries, Study: from, Series: original.SeriesInstanceUID, ToUID: to})
+	undo := UndoCorrection{ID: [16]byte{1}}
+	remove := func(r Removal) Command { return Delete{Removal: r, Shown: true} }
+	expire := []Command{move, undo, Reject{Removal: image, Reason: RejectedAsExpired}, Delete{Removal: image}}
+	for name, tc := range map[string]struct {
+		study int // that stores the copy
+		then  []Command
+		want  string
+	}{
+		"interrupted":      {1, []Command{moveSeries, remove(Removal{Study: to})}, "gone"},
+		"undone":           {1, []Command{move, undo, remove(image)}, "gone"},
+		"whole study":      {1, []Command{move, undo, remove(Removal{Study: from})}, "gone"},
+		"in a former home": {2, []Command{moveSeries, undo, remove(image)}, "gone"},
+		"another image":    {1, []Command{remove(Removal{Study: from, Instances: []string{ct(1, 1, 1).uid()}})}, "hidden"},
+		"move in force":    {1, []Command{move, Reject{Removal: Removal{Study: to}, Reason: RejectedForSafety}, remove(image)}, "hidden"},
+		"expired":          {1, append(expire, Reject{Removal: Removal{Study: from}, Reason: RejectedForSafety}, Restore{Removal{Study: from}}), "hidden"},
+		"expired, named":   {1, append(expire, Restore{Removal{Study: from, Series: series}}), "shown"},
+	} {
+		c, copied := openTest(t), ct(tc.study, 9, 1).item(t)
+		uid := ImageCopyUID(copied.StudyInstanceUID, series)
+		copied.SeriesInstanceUID, copied.SOPInstanceUID = series, uid
+		copied.Version = VersionOf(uid, copied.TransferSyntaxUID, copied.Digest)
+		hide := Reject{Removal: Removal{Study: copied.StudyInstanceUID, Series: series}, Reason: RejectedForWorklist}
+		mustOK(t, apply(t, c, at(3), newEdition, items(t, ct(1, 1, 1), ct(1, 1, 2), ct(2, 1, 1)), Add{Items: []AddItem{copied}}, hide))
+		for i, command := range tc.then {
+			by := Principal{Kind: PrincipalPerson}
+			if d, ok := command.(Delete); ok && !d.Shown {
+				by.Kind = PrincipalSystem
+			}
+			mustOK(t, applyBy(t, c, at(4+i), by, command))
+		}
+		got := "hidden"
+		if _, err := c.ServedAs(ctxb, uid); err == nil {
+			got = "shown"
+		} else if _, err := c.Find(ctxb, copied.Version); errors.Is(err, ErrNotFound) {
+			got = "gone"
+		}
+		if got != tc.want {
+			t.Errorf("%s: the copy is %s, want %s", name, got, tc.want)
+		}
+		checkCounts(t, c, name)
+	}
+}

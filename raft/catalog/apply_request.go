@@ -310,7 +310,7 @@ func (s *state) erase(r *RequestRecord, left *int) error {
 		if why != "" {
 			result = refuse(CodeRaced, why)
 		} else if !moved && err == nil {
-			result, err = s.removeNow(Delete{Removal: Removal{Study: uid}, Why: "erased", Shown: true})
+			result, err = s.eraseWithCopies(r, uid)
 		}
 		if err == nil {
 			err = s.dropGone()
