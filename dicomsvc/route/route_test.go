@@ -482,3 +482,18 @@ func TestChangedConditionLeavesPastStudiesAlone(t *testing.T) {
 		w.expect("a 2")
 	})
 }
+
+func TestAnAnnotationTriggersNoRoute(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.store(1, "MR", "MR1")
+		time.Sleep(time.Minute)
+		w.add("later", `"MR" in modalities`)
+		w.add("reported", `"SR" in modalities || instances > 1 || series > 1`)
+		w.store(2, "CT", "CT1")
+		w.store(1, "SR", catalog.AnnotationMark)
+		w.store(2, "SR", catalog.AnnotationMark)
+		w.expect()
+		w.store(2, "SR", "CT1")
+		w.expect("reported 2")
+	})
+}

@@ -19,6 +19,7 @@ import (
 )
 
 // A study is what the rules see of a study: its served instances, corrected and without results.
+// Annotations count as results, because a clinician must not decide where a study is sent.
 type study struct {
 	patient catalog.PatientKey
 	fields  map[string]any
@@ -147,11 +148,11 @@ func (s *Service) readInstances(ctx context.Context, uid string, st *study, valu
 		if err != nil {
 			return nil, err
 		}
-		if s.cfg.IsResult(in.Instance.CallingAE) {
+		if s.cfg.IsResult(in.Instance.CallingAE) || in.Instance.IsAnnotation() {
 			st.hasResults = true
 			continue
 		}
-		sender := strings.TrimSuffix(in.Instance.CallingAE, catalog.AnnotationMark)
+		sender := in.Instance.CallingAE
 		from := source{sender, isDerived(in.Instance.SOPClassUID)}
 		st.parts[from] = st.parts[from].plus(contentOf(in))
 		series[in.Instance.SeriesInstanceUID] = true
