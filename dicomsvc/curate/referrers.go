@@ -27,7 +27,7 @@ type referrerSearch struct {
 // warnOfReferrers adds a warning to e for each such series. It searches the study that the images
 // leave, and the other studies of its patient that who may curate.
 func warnOfReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d *Decision, e *CorrectionEffect) error {
-	if d.Kind != catalog.MoveSeries || d.Series == "" || e.Studies == 0 {
+	if d.Kind != catalog.MoveSeries && d.Kind != catalog.MoveStudy || e.Studies == 0 {
 		return nil
 	}
 	r := &referrerSearch{cfg: cfg, move: d, moved: map[string]bool{}}
@@ -54,11 +54,14 @@ func warnOfReferrers(ctx context.Context, cfg *Config, who catalog.Principal, d 
 
 // candidates returns the series of referringModalities, first those of the study that is left.
 func (r *referrerSearch) candidates(ctx context.Context, who catalog.Principal, patient catalog.PatientKey) (list []*catalog.Match, err error) {
-	others, err := r.otherStudies(ctx, who, patient)
+	studies, err := r.otherStudies(ctx, who, patient)
 	if err != nil {
 		return nil, err
 	}
-	for _, study := range append([]string{r.move.Study}, others...) {
+	if r.move.Series != "" { // a whole study takes its own series along
+		studies = slices.Insert(studies, 0, r.move.Study)
+	}
+	for _, study := range studies {
 		q := &catalog.Query{Level: catalog.LevelSeries, Keys: []catalog.Key{
 			{Tag: dicom.StudyInstanceUID, VR: dicom.UI, Values: []string{study}},
 		}}
@@ -93,7 +96,10 @@ func (r *referrerSearch) otherStudies(ctx context.Context, who catalog.Principal
 }
 
 func (r *referrerSearch) each(ctx context.Context, study, series string, visit func(*retrieve.Instance) bool) error {
-	selection := query.Selection{SeriesInstanceUIDs: []string{series}}
+	var selection query.Selection
+	if series != "" {
+		selection.SeriesInstanceUIDs = []string{series}
+	}
 	_, err := r.cfg.Finder.EachOfStudy(ctx, r.cfg.Ring.AsSystem(), selection, study, visit)
 	return err
 }

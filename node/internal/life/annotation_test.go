@@ -143,6 +143,7 @@ func (w *world) annotateAtWard(t *testing.T, s, other *study) {
 
 func (w *world) moveAnnotated(t *testing.T, s, into *study) {
 	later := w.scanAs(w.newStudy(s.person, s.typed))
+	third := w.scanAs(w.newStudy(into.person, into.typed))
 	w.settle(w.desk)
 	named := func(name string, shows *study) object {
 		return object{"0008103E": element("LO", name), "0040A730": pointsAt(shows)}
@@ -151,6 +152,15 @@ func (w *world) moveAnnotated(t *testing.T, s, into *study) {
 	w.annotate(w.keyImage(s, named("Unrelated", later)), "")
 	w.annotate(w.keyImage(later, named("Compared", s)), "")
 	w.settle(w.desk)
+	for _, whole := range []object{
+		{"kind": "study move", "to": into.typed.String()}, {"kind": "series move", "toStudy": third.uid},
+	} {
+		whole["study"], whole["why"] = s.uid, "wrong patient"
+		got := fmt.Sprint(w.do(root, "POST /dry-run/corrections", whole))
+		if !strings.Contains(got, "Compared") || strings.Contains(got, "Nodule") {
+			t.Errorf("%v: want only the annotation that stays behind, got %s", whole, got)
+		}
+	}
 	series := s.items[0].series
 	for _, c := range []struct{ path, instance string }{
 		{"/dry-run/corrections", series + ".1"}, {"/dry-run/corrections", ""}, {"/corrections", ""},
