@@ -412,7 +412,8 @@ func printCertificate(w io.Writer, c keys.ErasureCertificate) {
 	if len(c.Records) > 0 {
 		remedy := "osteon upgrade finalize removes these records"
 		if slices.Contains(c.Records, "uploads") {
-			remedy = "ask a curator to accept or discard the marked uploads, then run osteon erase finish"
+			remedy = "let uploads that are arriving finish, ask a curator to accept or discard " +
+				"those that are marked or missing, then run osteon erase finish"
 		}
 		fmt.Fprintf(w, "still named in: %s; %s\n", strings.Join(c.Records, ", "), remedy)
 	}

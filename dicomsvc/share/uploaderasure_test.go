@@ -127,3 +127,25 @@ func eraseBesideUploads(h *hospital, person string) {
 		h.Errorf("in the end, the certificate is %+v", certificate())
 	}
 }
+
+func TestACertificateWaitsForUploadsThatAreNotReadYet(t *testing.T) {
+	inEmptyHospital(t, 1, func(h *hospital) {
+		approve, id := h.approvers(), [16]byte{3}
+		h.storeCT(first, patient)
+		u, disc := h.newLink("{}"), h.image(second)
+		slow := u.begin(len(disc))
+		h.api(200, "admin", "POST /requests", fmt.Sprintf(`{"id":"%x","kind":"erase","studies":[%q],"why":"test"}`, id, first))
+		approve(id)
+		waits := func() bool {
+			return strings.Contains(h.api(200, "admin", fmt.Sprintf("GET /requests/%x/certificate", id), ""), `"uploads"`)
+		}
+		if !waits() {
+			h.Error("the certificate ignores an upload that may hold the erased study")
+		}
+		u.do(200, "PUT files/"+slow+"/0", string(disc))
+		time.Sleep(jobsPass)
+		if u.begin(len(disc)); waits() {
+			h.Error("the certificate waits for another study, or for a later upload")
+		}
+	})
+}

@@ -128,5 +128,6 @@ var uploads = rec.Register(rec.Kind[*upload]{
 		}
 		return &u.Erased
 	},
-	Parts: func(_ rec.Source, u *upload) ([]rec.Change, error) { return u.Erased.Uncover(), nil },
+	Unread: func(u *upload) bool { return u.Inspections < inspectionsMax },
+	Parts:  func(_ rec.Source, u *upload) ([]rec.Change, error) { return u.Erased.Uncover(), nil },
 })

@@ -350,7 +350,7 @@ func (s *Store) Remains(ctx context.Context, request [16]byte) (kinds []string, 
 	} else if err != nil {
 		return nil, err
 	}
-	if kinds, err = s.awaited(ctx, request); err != nil {
+	if kinds, err = s.awaited(ctx, r); err != nil {
 		return nil, err
 	}
 	p, err := s.pastOf(r)

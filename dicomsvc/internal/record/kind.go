@@ -124,6 +124,9 @@ type Kind[T any] struct {
 	// Undecided returns the Mark inside a value that an erasure must not remove, or else nil. Such a
 	// kind needs the rule GoesWithPerson. Its service calls Store.MarkMissed and Mark.Uncover.
 	Undecided func(T) *Mark
+	// Unread reports whether a value's envelope may still gain patients and studies. An erasure that
+	// came after the value stays incomplete meanwhile. A kind that has Undecided needs it.
+	Unread func(T) bool
 }
 
 // A Source is what the functions of a Kind may read.
@@ -160,6 +163,7 @@ func Register[T any](k Kind[T]) Table[T] {
 	}
 	if k.Undecided != nil {
 		d.Undecided = func(v any) *Mark { return k.Undecided(v.(T)) }
+		d.Unread = func(v any) bool { return k.Unread(v.(T)) }
 	}
 	if k.End != nil {
 		d.End = func(v any, now time.Time) any { return k.End(v.(T), now) }

@@ -53,26 +53,41 @@ func (s *Store) Obstacles(ctx context.Context, r catalog.Request) (keys []string
 	for _, uid := range r.Studies {
 		studies[uid] = true
 	}
-	err = s.eachUndecided(ctx, func(w catalog.WorkRecord, e Envelope, _ *Mark) {
+	err = s.eachUndecided(ctx, func(w catalog.WorkRecord, e Envelope, v any) error {
+		if markOf(KindOf(w), v) == nil {
+			return nil
+		}
 		if slices.ContainsFunc(e.Studies, func(uid string) bool { return studies[uid] }) ||
 			slices.ContainsFunc(e.Patients, func(p catalog.PatientKey) bool { return slices.Contains(ids, p) }) {
 			keys = append(keys, w.Key)
 		}
+		return nil
 	})
 	return keys, err
 }
 
-// awaited names the kinds of the undecided records for which an erasure waits.
-func (s *Store) awaited(ctx context.Context, request [16]byte) (kinds []string, err error) {
-	err = s.eachUndecided(ctx, func(w catalog.WorkRecord, _ Envelope, m *Mark) {
-		if slices.Contains(m.Requests, request) {
-			kinds = including(kinds, KindOf(w).Name)
+// awaited names the kinds of the records for which an erasure waits. They have its mark, or may
+// still get it.
+func (s *Store) awaited(ctx context.Context, r *catalog.RequestRecord) (kinds []string, err error) {
+	p, err := s.pastOf(r)
+	if err != nil {
+		return nil, err
+	}
+	err = s.eachUndecided(ctx, func(w catalog.WorkRecord, e Envelope, v any) error {
+		d := KindOf(w)
+		m := d.Undecided(v)
+		isMarked := m != nil && slices.Contains(m.Requests, r.ID)
+		missed, err := s.missed(ctx, p, d, w.Key, e)
+		if isMarked || missed != nil || d.Unread(v) && !e.Since.After(r.Ended) {
+			kinds = including(kinds, d.Name)
 		}
+		return err
 	})
 	return kinds, err
 }
 
-func (s *Store) eachUndecided(ctx context.Context, visit func(catalog.WorkRecord, Envelope, *Mark)) error {
+// eachUndecided visits all records of the kinds that can be undecided.
+func (s *Store) eachUndecided(ctx context.Context, visit func(catalog.WorkRecord, Envelope, any) error) error {
 	for _, d := range declared {
 		if d.Undecided == nil {
 			continue
@@ -88,8 +103,8 @@ func (s *Store) eachUndecided(ctx context.Context, visit func(catalog.WorkRecord
 			if err != nil {
 				return err
 			}
-			if m := d.Undecided(v); m != nil {
-				visit(w, e, m)
+			if err := visit(w, e, v); err != nil {
+				return err
 			}
 		}
 	}

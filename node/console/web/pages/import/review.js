@@ -50,7 +50,8 @@ function review(upload, signal) {
     discardButton(upload));
   const erasure = upload.erased && banner("warn", "An erasure waits for this upload",
     h("p", null, "Import only the files that do not belong to the following. Then discard what is left."),
-    h("ul", null, upload.erased.map((name) => h("li", { class: "upload-message" }, name))));
+    h("ul", null, upload.erased.map((name) => h("li", { class: "upload-message" }, name))),
+    h("p", null, "A download still contains the erased files. Delete it when you have read the others."));
 
   /**
    * Shows the progress of a request, or its failure.
