@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { hasKnownOrder } from "../web/pages/study/order.js";
 import { checkAccessible, openConsole, settled, shot, startRing } from "./harness.js";
 import { code, file, greyImage, items, newUID, overlayPlane, quarterGreys, seriesOf, studyElements } from "./instances.js";
 
@@ -271,4 +272,20 @@ test("a de-identified link orders slices too, or says that it cannot", async (t)
   await choose(page, "CT · 3 files");
   await warning.waitFor();
   await shot(page, "light-phone-unordered");
+});
+
+test("slices have a known order only if one measure places them all", () => {
+  const orientation = [1, 0, 0, 0, 1, 0];
+  for (const [want, ...places] of [
+    [false, { position: [0, 0, 9], orientation }, { location: 5 }],
+    [false, { position: [0, 0, 9], orientation }, { position: [0, 0, 5] }],
+    [false, { position: [0, 0, 9] }, { location: -5 }],
+    [false, { position: [9, 0, 0] }, { position: [5, 0, 0] }],
+    [true, { position: [0, 0, 9], orientation, location: 1 }, { position: [0, 0, 5], orientation }],
+    [true, { position: [0, 0, 9] }, { position: [0, 0, 5] }],
+    [true, { position: [0, 0, 9], location: -9 }, { location: -5 }],
+  ]) {
+    const slices = places.map((place) => ({ number: "", position: [], orientation: [], ...place }));
+    assert.equal(hasKnownOrder(slices), want, JSON.stringify(places));
+  }
 });

@@ -30,8 +30,15 @@ export function isNumbered(instances) {
  * @returns {boolean} whether their numbers or their positions give their order
  */
 export function hasKnownOrder(instances) {
-  return instances.length < 2 || isNumbered(instances)
-    || instances.every(({ position, location }) => position.length === 3 || location !== undefined);
+  if (instances.length < 2 || isNumbered(instances)) return true;
+  // Slice Location has its own origin and direction, so it cannot be compared with a position.
+  if (instances.some(normalOf)) return instances.every(normalOf);
+  const located = instances.filter(({ location }) => location !== undefined);
+  if (located.length > 0) return located.length === instances.length;
+  // Without an orientation, only the third coordinate is sorted.
+  const positions = instances.map(({ position }) => position);
+  return positions.every(({ length }) => length === 3)
+    && new Set(positions.map(([, , z]) => z)).size === new Set(positions.map(String)).size;
 }
 
 /**
