@@ -1,8 +1,10 @@
 package catalog
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -50,7 +52,7 @@ func (d *drawer) compareStudyIndexes(v *view) error {
 	if len(want) > 0 && d.step%3 == 0 {
 		from, want = want[0], want[1:]
 	}
-	got := all(d.t, StudiesByUpdate(ctxb, d.c.Reader, from.At, from.UID))
+	got := all(d.t, studiesByUpdate(ctxb, d.c.Reader, from.At, from.UID))
 	isHidden := func(u StudyUpdate) bool { return scan.Changed[u.UID] == nil && slices.Contains(uids, u.UID) }
 	got, want = slices.DeleteFunc(got, isHidden), slices.DeleteFunc(want, isHidden)
 	if err != nil || slices.CompareFunc(got, want, StudyUpdate.compare) != 0 {
@@ -114,7 +116,7 @@ func TestSearchesThroughTheStudyIndex(t *testing.T) {
 	}
 	indexed, plain, cost := openTest(t), openTest(t), map[int]int64{}
 	apply(t, indexed, at(0), countersOn)
-	if _, err := collect(StudiesByUpdate(ctxb, indexed.Reader, time.Time{}, "")); !errors.Is(err, ErrStudiesNotIndexed) {
+	if _, err := collect(studiesByUpdate(ctxb, indexed.Reader, time.Time{}, "")); !errors.Is(err, ErrStudiesNotIndexed) {
 		t.Errorf("got %v before the index is built", err)
 	}
 	for round, size := range [][2]int{{3, 150}, {150, 450}} {
@@ -176,5 +178,17 @@ func checkOrderOfDates(t *testing.T, studies int) {
 	countAll(t, c, countStep(1e6, nodeSites))
 	if got := lists(); !slices.EqualFunc(got, want, slices.Equal) || len(want[0]) != len(add.Items) {
 		t.Errorf("with the index:\n got %v\nwant %v", got, want)
+	}
+}
+
+func studiesByUpdate(ctx context.Context, r *Reader, from time.Time, afterUID string) iter.Seq2[StudyUpdate, error] {
+	return func(yield func(StudyUpdate, error) bool) {
+		err := r.read(ctx, func(v *view) error {
+			start := StudyUpdate{At: from, UID: afterUID}
+			return v.eachUpdate(start, func(u StudyUpdate) bool { return yield(u, nil) })
+		})
+		if err != nil {
+			yield(StudyUpdate{}, err)
+		}
 	}
 }

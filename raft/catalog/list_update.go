@@ -3,11 +3,9 @@ package catalog
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 	"time"
@@ -46,22 +44,9 @@ func (u StudyUpdate) key() []byte {
 	return append(binary.BigEndian.AppendUint64(keyCount(listByUpdate), uint64(nanoseconds)), u.UID...)
 }
 
-// StudiesByUpdate yields the studies that follow (from, afterUID) in the order of At and UID. That
-// includes studies with nothing to show, whose At may lag.
-// Provisional studies come last, with an At in the year 2262.
-// If the index is not ready, the only result is ErrStudiesNotIndexed.
-func StudiesByUpdate(ctx context.Context, r *Reader, from time.Time, afterUID string) iter.Seq2[StudyUpdate, error] {
-	return func(yield func(StudyUpdate, error) bool) {
-		err := r.read(ctx, func(v *view) error {
-			start := StudyUpdate{At: from, UID: afterUID}
-			return v.eachUpdate(start, func(u StudyUpdate) bool { return yield(u, nil) })
-		})
-		if err != nil {
-			yield(StudyUpdate{}, err)
-		}
-	}
-}
-
+// eachUpdate yields the studies that follow start in the order of At and UID. That includes studies
+// with nothing to show, whose At may lag. Provisional studies come last, with an At in the year 2262.
+// Errors: ErrStudiesNotIndexed.
 func (v *view) eachUpdate(start StudyUpdate, yield func(StudyUpdate) bool) error {
 	changed, ready, err := v.uncounted(unindexedMax)
 	if !ready {
