@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"cmp"
 	"iter"
 	"strconv"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/adt"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -241,7 +243,7 @@ func (q *request) correctedAt(cat *catalog.Reader, key catalog.PatientKey) (at t
 }
 
 // patientUpdated returns the later of the last correction and the last arrival of an instance. For
-// a patient without studies, the last ADT message takes the place of the arrival.
+// a patient without studies, the last ADT message or listing by a migration takes its place.
 func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err error) {
 	err = q.withCatalog(func(cat *catalog.Reader) error {
 		if at, err = q.correctedAt(cat, key); err != nil {
@@ -253,7 +255,9 @@ func (q *request) patientUpdated(key catalog.PatientKey) (at time.Time, err erro
 			for _, stated := range record.Stated {
 				at = later(at, stated)
 			}
-			return err
+			listed, failed := query.PatientListedAt(q.ctx, q.cfg.Archive.Queries(), q.who, key)
+			at = later(at, listed)
+			return cmp.Or(err, failed)
 		}
 		for _, s := range studies {
 			study, err := cat.Study(q.ctx, s.StudyInstanceUID)

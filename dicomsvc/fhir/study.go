@@ -13,6 +13,7 @@ import (
 	"osteon/dicomsvc/backlog"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/reports"
+	"osteon/dicomsvc/query"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -266,15 +267,19 @@ func (q *request) studyUpdated(m *catalog.Match) (time.Time, error) {
 		return time.Time{}, err
 	}
 	defer done()
+	corrected, err := q.correctedAt(cat, m.PatientKey)
+	if err != nil {
+		return time.Time{}, err
+	}
 	study, err := cat.Study(q.ctx, m.StudyInstanceUID)
-	if status.IsNotFound(err) { // deleted since the search
-		return q.cfg.Now(), nil
+	if status.IsNotFound(err) { // not copied yet, or deleted since the search
+		listed, err := query.ListedAt(q.ctx, q.cfg.Archive.Queries(), m.StudyInstanceUID)
+		return later(listed, corrected), err
 	}
 	if err != nil {
 		return time.Time{}, err
 	}
-	corrected, err := q.correctedAt(cat, m.PatientKey)
-	return later(study.Last, corrected), err
+	return later(study.Last, corrected), nil
 }
 
 // studyIdentifiers returns the Study Instance UID and the accession number.

@@ -23,6 +23,8 @@ type absentSearch struct {
 	view   *scope
 	query  *catalog.Query // with Stats
 	yield  func(*catalog.Match, error) bool
+	// candidates lists the studies for finish.
+	candidates func(Clues) absentStudies
 
 	given int
 	ended bool
@@ -50,6 +52,7 @@ func (s *Service) withAbsent(ctx context.Context, p catalog.Principal, q *catalo
 	return &absentSearch{
 		ctx: ctx, elsewhere: e, before: before, who: p, view: s.finder.scopeOf(p, access.Query),
 		query: &counted, yield: yield, seen: map[access.Subject]bool{},
+		candidates: func(clues Clues) absentStudies { return e.Studies(ctx, before, clues) },
 	}, nil
 }
 
@@ -143,7 +146,7 @@ func (a *absentSearch) finish(c *access.Call) error {
 		return err
 	}
 	stats := a.query.Stats
-	for study, err := range eachAwaited(a.ctx, a.elsewhere, a.before, cluesOf(search, a.query)) {
+	for study, err := range awaitedAmong(a.ctx, a.before, a.candidates(cluesOf(search, a.query))) {
 		if err != nil {
 			return err
 		}

@@ -67,8 +67,14 @@ func (a awaited) missing() int { return max(a.Instances-a.here, 0) }
 // eachAwaited yields the awaited studies that may meet the clues. It leaves out the studies that
 // were deleted or rejected here, and those of which the ring has as much as the other archive.
 func eachAwaited(ctx context.Context, e Elsewhere, r *catalog.Reader, clues Clues) iter.Seq2[awaited, error] {
+	return awaitedAmong(ctx, r, e.Studies(ctx, r, clues))
+}
+
+type absentStudies = iter.Seq2[*catalog.AbsentStudy, error]
+
+func awaitedAmong(ctx context.Context, r *catalog.Reader, studies absentStudies) iter.Seq2[awaited, error] {
 	return func(yield func(awaited, error) bool) {
-		for study, err := range e.Studies(ctx, r, clues) {
+		for study, err := range studies {
 			a, wanted := awaited{AbsentStudy: study}, false
 			if err == nil {
 				a.here, wanted, err = lacks(ctx, r, study)

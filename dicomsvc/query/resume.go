@@ -5,14 +5,52 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
-// placeAbsent is the place of all matches that a migration has not copied yet. They come last.
+// placeAbsent begins the places of the matches that a migration has not copied yet. They come last.
 const placeAbsent = "a"
+
+// A resumableElsewhere is an Elsewhere that knows the times and the places of its studies.
+type resumableElsewhere interface {
+	StudiesFrom(ctx context.Context, r *catalog.Reader, clues Clues, from catalog.Resumption,
+		at func(place string)) absentStudies
+	ListedAt(ctx context.Context, r *catalog.Reader, uid string) (time.Time, error)
+}
+
+// ListedAt returns when a study that a migration has not copied last changed, apart from corrections
+// of its patient. If that is unknown, it returns the present. It checks no permission.
+func ListedAt(ctx context.Context, s *Service, uid string) (at time.Time, err error) {
+	if e := s.finder.elsewhere.Load(); e != nil {
+		if timed, ok := (*e).(resumableElsewhere); ok {
+			at, err = timed.ListedAt(ctx, s.cfg.Catalog.Reader, uid)
+		}
+	}
+	if at.IsZero() {
+		at = s.cfg.Now()
+	}
+	return at, err
+}
+
+// PatientListedAt returns the latest ListedAt of a patient's uncopied studies, or the zero time.
+func PatientListedAt(ctx context.Context, s *Service, p catalog.Principal, key catalog.PatientKey) (at time.Time, err error) {
+	uids, err := s.finder.Uncopied(ctx, p, s.cfg.Catalog.Reader, key)
+	for _, uid := range uids {
+		listed, err := ListedAt(ctx, s, uid)
+		if err != nil {
+			return at, err
+		}
+		if listed.After(at) {
+			at = listed
+		}
+	}
+	return at, err
+}
 
 // SearchFrom is Service.Search for a query at STUDY or PATIENT level that names no patient and has no
 // offset or limit. It starts at a place, and tells the place of each match; see catalog.SearchFrom.
@@ -35,13 +73,11 @@ func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog
 		defer absent.close()
 		r.take = absent.give
 	}
-	if err == nil && from.Place != placeAbsent {
+	if err == nil && !strings.HasPrefix(from.Place, placeAbsent) {
 		err = r.stored(ctx)
 	}
-	// A study that is not here yet counts as changed now.
-	if err == nil && absent != nil && (from.Until.IsZero() || !from.Until.Before(s.cfg.Now())) {
-		r.at = placeAbsent
-		err = absent.finish(&c)
+	if err == nil && absent != nil {
+		err = r.uncopied(ctx, absent)
 	}
 	switch err = cmp.Or(err, failure); {
 	case errors.Is(err, catalog.ErrInvalid):
@@ -52,7 +88,7 @@ func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog
 	return err
 }
 
-// resumed is the part of SearchFrom that reads the catalog.
+// resumed is the state of SearchFrom.
 type resumed struct {
 	service *Service
 	call    *access.Call
@@ -109,4 +145,26 @@ func (r *resumed) forOneLease(ctx context.Context) (more bool, err error) {
 	s.cfg.Meter.Stats().Examined.Add(int64(r.query.Stats.Examined))
 	s.cfg.Meter.Stats().Matched.Add(int64(r.query.Stats.Matched))
 	return more, cmp.Or(failed, err)
+}
+
+// uncopied continues the search with the studies that a migration has not copied yet.
+func (r *resumed) uncopied(ctx context.Context, absent *absentSearch) error {
+	r.at = placeAbsent
+	from := catalog.Resumption{Since: r.from.Since, Until: r.from.Until}
+	if place, ok := strings.CutPrefix(r.from.Place, placeAbsent); ok {
+		from.Place = place
+	}
+	if e, ok := absent.elsewhere.(resumableElsewhere); ok {
+		absent.candidates = func(c Clues) absentStudies {
+			// Patients share one place, because a later page would repeat those with several studies.
+			hasPlaces := r.query.Level == catalog.LevelStudy &&
+				len(c.Studies)+len(c.Accessions)+len(c.PatientIDs)+len(c.Terms) == 0
+			return e.StudiesFrom(ctx, absent.before, c, from, func(place string) {
+				if hasPlaces {
+					r.at = placeAbsent + place
+				}
+			})
+		}
+	}
+	return absent.finish(r.call)
 }

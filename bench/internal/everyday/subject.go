@@ -71,7 +71,7 @@ func (s *subject) expand(text string) string {
 		"{order-family}", s.order.Patient.Family, "{order-date}", s.order.Date(),
 		"{order-modality}", s.order.Modality, "{station}", s.order.Station,
 		"{message}", s.message.ControlID, "{message-patient}", qualified(s.message.Patient),
-		"{tomorrow}", s.archive.Now.Add(24*time.Hour).Format(time.RFC3339),
+		"{filled}", s.archive.Now.Format(time.RFC3339),
 		"{studies}", strconv.Itoa(s.archive.Studies),
 	).Replace(text)
 }

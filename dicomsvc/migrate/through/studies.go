@@ -18,9 +18,14 @@ type records = iter.Seq2[ledger.Study, error]
 // Studies yields each uncopied study that may meet the clues once, with the patient that it has in r.
 // Without a clue for an index, the newest study comes first.
 func (s *Service) Studies(ctx context.Context, r *catalog.Reader, clues query.Clues) iter.Seq2[*catalog.AbsentStudy, error] {
+	return identified(ctx, r, s.candidates(ctx, r, clues))
+}
+
+// identified yields the study of each record once.
+func identified(ctx context.Context, r *catalog.Reader, candidates records) iter.Seq2[*catalog.AbsentStudy, error] {
 	return func(yield func(*catalog.AbsentStudy, error) bool) {
 		var seen distinct.Texts // a study can have several sources, and several rows in an index
-		for record, err := range s.candidates(ctx, r, clues) {
+		for record, err := range candidates {
 			if _, isNew := seen.Number(record.UID); err == nil && !isNew {
 				continue
 			}
