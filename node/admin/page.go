@@ -114,8 +114,8 @@ func inPages[A any](f func(call) (A, error)) func(call) (A, error) {
 		if err != nil {
 			return list, err
 		}
-		if !c.query.Has("limit") { // a route's default limit must not end the pages early
-			c.query.Set("limit", strconv.Itoa(studiesMax))
+		if !c.query.Has("limit") { // one item beyond the page tells whether another page follows
+			c.query.Set("limit", strconv.Itoa(min(min(from, studiesMax)+p.size+1, studiesMax)))
 		}
 		if list, err = f(c); err != nil {
 			return list, err
