@@ -14,6 +14,8 @@ import (
 const (
 	codecBudgetQuick  = 2000
 	codecBudgetDoctor = 500_000
+	// codecStudiesMax ends a check of small studies early, because each study costs several seeks.
+	codecStudiesMax = 2500
 	// codecPage is how many changes or studies are fetched at once.
 	codecPage = 256
 )
@@ -86,13 +88,14 @@ func (s *codecSearch) advance(ctx context.Context, cat *catalog.Catalog) error {
 	if err := s.readChanges(ctx, cat); err != nil || s.study != "" {
 		return err
 	}
-	for !s.complete {
+	for studiesRead := 0; !s.complete; {
 		studies, err := cat.StudiesAfter(ctx, s.after, codecPage)
 		if err != nil {
 			return err
 		}
 		for _, study := range studies {
-			if s.budget <= 0 {
+			if studiesRead++; s.budget <= 0 || studiesRead > codecStudiesMax {
+				s.budget = 0
 				return nil
 			}
 			if found, err := s.read(ctx, cat, study, ""); found || err != nil {
