@@ -156,6 +156,7 @@ var rooms = map[string]int{
 	"raft/catalog": 4,
 
 	"internal/studyindex": 2,
+	"internal/seed":       0,
 
 	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,

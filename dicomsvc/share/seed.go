@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"osteon/dicomsvc/cluster"
+	"osteon/internal/seed"
 	"osteon/raft/catalog"
 )
 
 // Seed stores a link of the ring itself, and discards its secret. It bypasses the guard, so it is
 // only for a part of a catalog.Bulk.
-func Seed(ctx context.Context, ring *cluster.View, q Request, created time.Time, random io.Reader) error {
+func Seed(ctx context.Context, permit seed.Permit, ring *cluster.View, q Request,
+	created time.Time, random io.Reader) error {
+	if err := permit.Check(); err != nil {
+		return err
+	}
 	r, err := q.record(created)
 	if err != nil {
 		return err

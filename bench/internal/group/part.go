@@ -23,6 +23,7 @@ import (
 	"osteon/dicomsvc/share"
 	"osteon/dicomsvc/workflow"
 	"osteon/erasure/place"
+	"osteon/internal/seed"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -87,7 +88,8 @@ func (p *part) linkPatients(ctx context.Context) (err error) {
 func (p *part) shareStudies(ctx context.Context) (err error) {
 	for i := p.from.Links; i < p.to.Links && err == nil; i++ {
 		l := p.Link(i)
-		err = share.Seed(ctx, p.ring, share.Request{Studies: []string{l.Study.UID}, Valid: "30d", Note: l.Note}, l.Created, p.random)
+		request := share.Request{Studies: []string{l.Study.UID}, Valid: "30d", Note: l.Note}
+		err = share.Seed(ctx, seed.Grant(), p.ring, request, l.Created, p.random)
 	}
 	return err
 }
@@ -113,7 +115,7 @@ func (p *part) receiveMessages(ctx context.Context) error {
 		failed[m.ControlID] = m.Failed
 		list = append(list, inbox.Seeded{Raw: m.text(), At: m.Received})
 	}
-	return inbox.Seed(ctx, in, list)
+	return inbox.Seed(ctx, seed.Grant(), in, list)
 }
 
 // updates is a handler that changes nothing. It tells by control ID whether a message fails.

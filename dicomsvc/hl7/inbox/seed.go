@@ -7,6 +7,7 @@ import (
 
 	"osteon/dicomsvc/hl7"
 	rec "osteon/dicomsvc/internal/record"
+	"osteon/internal/seed"
 )
 
 // A Seeded message is a part of the log of a generated archive.
@@ -17,7 +18,10 @@ type Seeded struct {
 
 // Seed applies and logs messages as if they had been received at their times. It bypasses the
 // journals and the guard, so it is only for a part of a catalog.Bulk.
-func Seed(ctx context.Context, in *Inbox, list []Seeded) error {
+func Seed(ctx context.Context, permit seed.Permit, in *Inbox, list []Seeded) error {
+	if err := permit.Check(); err != nil {
+		return err
+	}
 	var changes []rec.Change
 	for _, m := range list {
 		it := in.examine(arrival{raw: m.Raw}, Entry{Received: m.At, Node: in.cfg.Node, Site: in.cfg.Site})
