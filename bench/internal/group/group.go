@@ -68,11 +68,14 @@ func SizesOf(studies int) Sizes {
 type Archive struct {
 	Sizes
 	Now time.Time
+	// SoonOrders, if it is not 0, puts off all later orders by three days. Archives of different sizes
+	// then have the same appointments to prefetch for.
+	SoonOrders int
 }
 
 // New returns an archive. now must be the present by the ring's clock, because records expire.
 func New(studies int, now time.Time) Archive {
-	return Archive{SizesOf(studies), now.UTC().Truncate(time.Second)}
+	return Archive{Sizes: SizesOf(studies), Now: now.UTC().Truncate(time.Second)}
 }
 
 // dice returns the random numbers of one item.
@@ -171,8 +174,11 @@ func (a Archive) Study(i int) Study {
 // Order returns an open order with one worklist step, which is due in the next 30 days. Its
 // accession number is also its placer number, its filler number and its step ID.
 func (a Archive) Order(i int) Study {
-	r := dice('o', i)
-	return examine(r, a.patientIn(r, i+i/4), "O"+number(i), a.Now.Add(time.Hour+within(r, 30*day)))
+	r, first := dice('o', i), a.Now.Add(time.Hour)
+	if a.SoonOrders > 0 && i >= a.SoonOrders {
+		first = first.Add(3 * day)
+	}
+	return examine(r, a.patientIn(r, i+i/4), "O"+number(i), first.Add(within(r, 30*day)))
 }
 
 // Remote returns a study that only Source has. It is 5 to 20 years old. The patient of an even i
