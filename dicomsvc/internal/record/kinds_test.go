@@ -88,6 +88,7 @@ func TestFinalizingCompletesAnEarlierErasure(t *testing.T) {
 		if w.sample(erika, record.KindOf(catalog.WorkRecord{Kind: catalog.WorkOwed})).Number != 0 {
 			w.Error("the study is still owed")
 		}
+		time.Sleep(time.Second) // samples have whole seconds, and Karin's upload must begin after the erasure
 		w.finalize()
 		if w.wantErased(); len(remains()) > 0 {
 			w.Errorf("the certificate still lists %q", remains())
