@@ -183,6 +183,7 @@ func (w *world) report() *study {
 	}
 	w.tell("%s reports on %s of %s: %s.", s.typed.issuer, s.accession, s.person, it.token)
 	if w.message(s.typed.issuer, "ORU^R01", pid(s.typed, s.person), obr(s, "C"), "OBX|1|TX|||"+it.token+"||||||F"); early {
+		w.noteKinds() // the report waits only until the scan
 		w.scanAs(s)
 	}
 	if !it.optional {
