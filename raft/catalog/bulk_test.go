@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+
 	"osteon/erasure/place"
 )
 
@@ -19,6 +21,7 @@ func TestBulkGivesTheRowsOfApply(t *testing.T) {
 		}
 	}
 	plain, first, second := openTest(t), openTest(t), openTest(t)
+	plain.tables.dense.level = zstd.SpeedFastest // as in the parts, so that the bytes are comparable
 	for _, c := range []*Catalog{plain, first, second} {
 		mustOK(t, apply(t, c, at(0), newEdition))
 	}
