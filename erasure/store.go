@@ -75,6 +75,9 @@ type Config struct {
 	Journal   JournalLimits
 	// Topology returns the ring's data nodes as seen from here, this one included.
 	Topology func() []place.Node
+	// RoundTrip returns the current round-trip time to a node, if it is known. nil: all sites are
+	// equally near.
+	RoundTrip func(place.NodeID) (time.Duration, bool)
 	// Settled reports whether Topology has come up with the ring since this node started: until then nodes
 	// and sites may be missing from it. nil: always.
 	Settled func() bool
@@ -117,6 +120,7 @@ type Store struct {
 	sweeps  *sweeps
 	codec   Codec
 	paces   paces
+	sites   distances
 	shared  sharedPacks
 	stalled atomic.Int32            // own copies that were given up and have not ended
 	disks   atomic.Pointer[[]*disk] // the first one first; changed under mu
@@ -185,6 +189,7 @@ func Open(cfg Config) (*Store, error) {
 		slow:     map[place.NodeID]lateness{},
 		making:   map[shardAddress]bool{},
 		sweeps:   newSweeps(),
+		sites:    distances{to: map[place.SiteID]distance{}},
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background()) // a store is opened before Serve's context is
 	if s.cfg.Free == nil {
@@ -238,7 +243,8 @@ func (s *Store) Journal() *journal.Journal { return s.journal }
 // shardDir is where the shards on the first disk are.
 func (s *Store) shardDir() string { return s.cfg.FS.PathJoin(s.cfg.Dir, "shards") }
 
-// partners returns whom to ask for a second copy, best first: live nodes of other sites by rendezvous,
+// partners returns whom to ask for a second copy, best first: live nodes of other sites,
+// by distance and then by rendezvous,
 // the second from another site than the first where there is one, then live nodes of this site. Within
 // its group a peer that was slow a moment ago comes last, and then those that are to get nothing new, which is still better than
 // one site less; one that failed comes after everybody.
@@ -280,6 +286,7 @@ func (s *Store) partners(study []byte) []place.Node {
 			fresh = append(fresh, n)
 		}
 	}
+	s.sites.sort(&s.cfg, fresh)
 	return slices.Concat(fresh, repeated, slow, spared, same, sameSlow, sameSpared, suspects)
 }
 
