@@ -26,16 +26,24 @@ type PackWriter struct {
 	stripe      *stripe.Stripe
 	fill        int
 	streamBytes int64
+
+	cutters []*cutSink // are told of all plaintext
 }
 
 // packWriterBytes is the memory that a PackWriter is given.
 const packWriterBytes = 2*chunkBytes + tagBytes
 
 func newPackWriter(ctx context.Context, e *encoder, room []byte) *PackWriter {
-	return &PackWriter{
+	w := &PackWriter{
 		ctx: ctx, e: e, id: packID{e.spec.Ring, e.spec.Pack, e.spec.Encode},
 		plain: room[:0:chunkBytes], spare: room[chunkBytes:chunkBytes],
 	}
+	for _, sink := range e.sinks {
+		if c, ok := sink.(*cutSink); ok {
+			w.cutters = append(w.cutters, c)
+		}
+	}
+	return w
 }
 
 // Offset returns the pack address of the next byte written.
@@ -56,6 +64,11 @@ func (w *PackWriter) write(p []byte) error {
 	}
 	if int64(len(p)) > packBytesMax-w.Offset() {
 		return fmt.Errorf("pack grows beyond %d bytes", int64(packBytesMax))
+	}
+	for _, c := range w.cutters {
+		if err := c.describe(p); err != nil {
+			return err
+		}
 	}
 	for len(p) > 0 {
 		// A full chunk waits until more follows: only then is it known not to be the region's last.
@@ -92,6 +105,9 @@ func (w *PackWriter) Finish(manifest []byte) error {
 	}
 	if err := w.endRegion(regionData); err != nil {
 		return err
+	}
+	for _, c := range w.cutters {
+		c.beginManifest()
 	}
 	if err := w.write(manifest); err != nil {
 		return err

@@ -164,6 +164,8 @@ type encoder struct {
 	free   chan *stripe.Stripe
 	filled chan filled
 	cells  []chan *flight
+	// cut is the only shard that is made, or nil. The sealer proves and hashes such a shard.
+	cut *shard.Header
 }
 
 // filled is a stripe of data that waits for its parity.
@@ -274,7 +276,10 @@ func (e *encoder) fill(cells [][]byte, number int, scratch [][]byte) error {
 		}
 		return nil
 	}
-	if err := e.coder.Encode(cells); err != nil {
+	if e.cut != nil && e.cut.Index < e.spec.Geometry.K {
+		return nil
+	}
+	if err := e.coder.Encode(cells); err != nil || e.cut != nil {
 		return err
 	}
 	if err := e.prove(cells, number, scratch); err != nil {
@@ -321,11 +326,15 @@ func (e *encoder) prove(cells [][]byte, number int, scratch [][]byte) error {
 // send hashes and sends the cells of one shard.
 func (e *encoder) send(ctx context.Context, i int) error {
 	for fl := range e.cells[i] {
-		if err := e.builds[i].Hash(fl.cells[i]); err != nil {
-			return err
+		if e.cut == nil {
+			if err := e.builds[i].Hash(fl.cells[i]); err != nil {
+				return err
+			}
 		}
-		if err := e.sinks[i].WriteCell(ctx, fl.cells[i]); err != nil {
-			return &SinkError{i, err}
+		if e.cut == nil || e.cut.Index == i {
+			if err := e.sinks[i].WriteCell(ctx, fl.cells[i]); err != nil {
+				return &SinkError{i, err}
+			}
 		}
 		if fl.pending.Add(-1) == 0 {
 			e.free <- fl.s // has room for every stripe there is
@@ -348,6 +357,9 @@ func (e *encoder) commit(ctx context.Context, info PackInfo, committed []bool) e
 			root, err := sink.Commit(ctx, info.StreamBytes)
 			if err == nil && root != want && !plant.Is(plant.RootNotCompared) {
 				err = ErrRootMismatch
+				if _, cut := sink.(*cutSink); cut {
+					err = notCut(err)
+				}
 			}
 			if err != nil {
 				return &SinkError{i, err}
@@ -356,11 +368,15 @@ func (e *encoder) commit(ctx context.Context, info PackInfo, committed []bool) e
 			return nil
 		})
 	}
-	err := g.Wait()
+	defer e.recycle()
+	return g.Wait()
+}
+
+// recycle returns the stripes of a finished run to the pool.
+func (e *encoder) recycle() {
 	for len(e.free) > 0 {
 		if s := <-e.free; s != nil {
 			e.pool.Put(s)
 		}
 	}
-	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
@@ -19,6 +20,9 @@ type SealSpec struct {
 	Generation uint64
 	Key        vault.Key
 	Lineage    Lineage
+	// Cutters are nodes whose journals have every record that PackWriter.FromJournal will name. They
+	// cut their shards themselves, unless the pack has a Lineage. They must know edition 6.
+	Cutters []place.NodeID
 }
 
 // Cells returns the cell and block size that a seal of this release uses, in bytes.
@@ -45,6 +49,9 @@ func (s *Store) Seal(ctx context.Context, spec SealSpec, src func(w *PackWriter)
 				open.Abort()
 			}
 			return PackInfo{}, fmt.Errorf("open shard at node %s: %w", slot.Node, &SinkError{i, err})
+		}
+		if remote, ok := sink.(*remoteSink); ok && len(spec.Lineage) == 0 && slices.Contains(spec.Cutters, slot.Node) {
+			sink = newCutSink(remote, i, PackKey(spec.Key))
 		}
 		sinks = append(sinks, sink)
 	}

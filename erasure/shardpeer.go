@@ -23,6 +23,7 @@ import (
 //
 // and the holder answers the commit, after fsync and reading the file again, with status u8 (0 = durable),
 // length u16, and the root (32 bytes) or a text. A stream that ends before its commit leaves nothing.
+// cut.go describes the frames that can replace the cells.
 //
 // The shard read stream (kind KindShardRead) carries any number of requests
 //
@@ -245,7 +246,7 @@ func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Ro
 	}()
 	room := s.codec.slabs.get(min(h.CellBytes, shard.CellBytesMax))
 	defer s.codec.slabs.put(room)
-	for {
+	for first := true; ; first = false {
 		var frame [5]byte
 		if _, err := io.ReadFull(r, frame[:]); err != nil {
 			return root, fmt.Errorf("read shard: %w", err)
@@ -260,6 +261,8 @@ func (s *Store) receiveShard(ctx context.Context, st link.Stream) (root shard.Ro
 			if err := sink.WriteCell(ctx, cell); err != nil {
 				return root, err
 			}
+		case frame[0] == opCutBegin && length == len(PackKey{}) && first:
+			return cutShard(ctx, s.journal, &s.codec, h, r, sink)
 		case frame[0] == opShardCommit && length == 8:
 			var size [8]byte
 			if _, err := io.ReadFull(r, size[:]); err != nil {
