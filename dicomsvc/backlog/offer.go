@@ -166,7 +166,7 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		err := q.offer(ctx)
 		switch {
 		case err == nil:
-			pause = OfferEvery
+			pause = offerPause(len(q.cfg.Ring.Nodes()))
 		case errors.Is(err, errSitesAwaited):
 			pause, err = copyOutAgain, nil
 		case ctx.Err() == nil:
@@ -179,6 +179,12 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		q.cfg.Ring.Jobs().Report(ctx, "queue waiting instances on disk", q.pending.overflowFault())
 		offered = q.cfg.Now()
 	}
+}
+
+// offerPause is how long a batch gathers. Every node syncs every entry of the log, so a larger ring
+// makes fewer and larger entries.
+func offerPause(nodes int) time.Duration {
+	return min(max(OfferEvery, OfferEvery*time.Duration(nodes)/3), offerPauseMax)
 }
 
 // refusal returns an error while an instance waits that the catalog has refused.
