@@ -51,6 +51,9 @@ func printDurability(w io.Writer, r safety.DurabilityReport) {
 	if r.New.Stored != "" {
 		line("new packs: "+r.New.Stored, r.New)
 	}
+	if r.NewSmall != nil {
+		line("new small packs: "+r.NewSmall.Stored, *r.NewSmall)
+	}
 	t.flush()
 	fmt.Fprintf(w, "\nexpected losses: %.2g packs or unsealed instances in a year, %.2g in 30 years\n", r.ExpectedYear, r.ExpectedThirtyYears)
 	fmt.Fprintln(w, "\nnot modelled")

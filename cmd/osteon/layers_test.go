@@ -157,6 +157,7 @@ var rooms = map[string]int{
 
 	"internal/studyindex": 2,
 	"internal/seed":       0,
+	"internal/smallpack":  2,
 
 	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,

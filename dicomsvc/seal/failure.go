@@ -20,11 +20,11 @@ func (r sealRetry) after(now time.Time, err error) sealRetry {
 }
 
 // failure returns the latest error among the studies that this node still has to retry, or nil.
-func (s *Sealer) failure(retries map[string]sealRetry) error {
+func (s *Sealer) failure(retries map[string]sealRetry, mine func(study string) bool) error {
 	var last sealRetry
 	now := s.cfg.Now()
 	for study, retry := range retries {
-		if retry.at.After(last.at) && s.isFailure(retry.err) && (s.sealsHere(study) || s.cfg.Commitments.Wants(study, now)) {
+		if retry.at.After(last.at) && s.isFailure(retry.err) && (mine(study) || s.cfg.Commitments.Wants(study, now)) {
 			last = retry
 		}
 	}

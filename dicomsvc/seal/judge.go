@@ -6,6 +6,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 )
 
@@ -27,6 +28,7 @@ type resealJudge struct {
 	bytes int64         // the most that one pack takes, counted as received
 	hold  bool          // reseals that only save space must wait, because they would make backups stale
 
+	anySize bool // the verdict must hold for packs of every size
 	lowered bool // an admin has lowered the floor for a time
 }
 
@@ -86,11 +88,17 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 	if p.Dead.Bytes > 0 && p.Dead.Bytes >= p.ReceivedBytes()/resealDeadShare {
 		return "part of it was deleted", true
 	}
-	old, new := p.Geometry, j.plan.Geometry
-	if !j.plan.Fallback && 10*new.N()*old.K <= 9*old.N()*new.K {
+	if !j.plan.Fallback && j.wastesSpace(p) {
 		return "it takes more space than it needs", true
 	}
 	return "", false
+}
+
+// wastesSpace reports whether a new pack would be a tenth smaller.
+func (j *resealJudge) wastesSpace(p *catalog.StudyPack) bool {
+	saves := func(g place.Geometry) bool { return 10*g.N()*p.Geometry.K <= 9*p.Geometry.N()*g.K }
+	return saves(j.plan.Geometry) &&
+		(j.anySize || saves(smallpack.Narrow(j.plan, p.ReceivedBytes()-p.ManifestSize-p.Dead.Bytes).Geometry))
 }
 
 // spreads reports whether a pack is weak only because nodes that hold two of its shards stand in for others: these come back, or repair

@@ -47,7 +47,7 @@ func (s *Sealer) resealLoop(ctx context.Context) {
 		}
 		err := r.run(ctx)
 		r.expireErrors()
-		s.cfg.Ring.Jobs().Report(ctx, "reseal packs", cmp.Or(err, s.failure(r.retries)))
+		s.cfg.Ring.Jobs().Report(ctx, "reseal packs", cmp.Or(err, s.failure(r.retries, s.sealsHere)))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"osteon/raft/catalog"
 )
 
-// sealLoop seals the studies that are due and whose first live node is this one: one at a time, as many as have seats while more than
+// sealLoop seals the studies that are due and assigned to this node: one at a time, as many as have seats while more than
 // sealAloneMax waits, since an encode spends part of its time in waiting for disks. It looks anew at what is due at least every sealTick, also while it seals.
 func (s *Sealer) sealLoop(ctx context.Context) {
 	tick := time.NewTimer(sealTick)
@@ -51,6 +51,7 @@ type schedule struct {
 	sealer  *Sealer
 	retries map[string]sealRetry
 	watch   sealWatch
+	held    map[string]holding // of the studies that were due at the last look
 	due     []catalog.StudyDue // and not yet begun since the last look
 	backlog int64              // cost of what this node had to seal at the last look
 	looked  time.Time          // when the last look was
@@ -80,12 +81,13 @@ func (q *schedule) look(ctx context.Context) time.Duration {
 	}
 	now := s.cfg.Now()
 	q.due = q.watch.due(unsealed, now, s.cfg.Policy, s.isUrgent)
+	q.held = s.assign(ctx, q.due, q.held)
 	maps.DeleteFunc(q.retries, func(study string, _ sealRetry) bool { // sealed meanwhile, by whomever
 		return !slices.ContainsFunc(q.due, func(d catalog.StudyDue) bool { return d.Study == study })
 	})
-	s.cfg.Ring.Jobs().Report(ctx, name, s.failure(q.retries))
+	s.cfg.Ring.Jobs().Report(ctx, name, s.failure(q.retries, q.isMine))
 	var versions int64
-	q.backlog, versions = s.dueCost(q.due)
+	q.backlog, versions = q.dueCost()
 	s.pace.SetBehind(q.backlog > sealBehindMax || versions > sealBehindVersions)
 	passed := min(max(now.Sub(q.looked), sealTickMin), sealTick)
 	q.looked = now
@@ -99,6 +101,9 @@ func (q *schedule) look(ctx context.Context) time.Duration {
 func (s *Sealer) isUrgent(study string, now time.Time) bool {
 	return s.cfg.Commitments.Wants(study, now) || s.cfg.Endangered(study)
 }
+
+// isMine reports whether this node is to seal a due study.
+func (q *schedule) isMine(study string) bool { return q.held[study].mine }
 
 // mayStart reports whether another study may be sealed beside those that are.
 func (q *schedule) mayStart() bool {
@@ -115,7 +120,7 @@ func (q *schedule) next() (catalog.StudyDue, bool) {
 	for len(q.due) > 0 {
 		d := q.due[0]
 		q.due = q.due[1:]
-		if q.running[d.Study] > 0 || now.Before(q.retries[d.Study].at) || !s.sealsHere(d.Study) && !s.cfg.Commitments.Wants(d.Study, now) {
+		if q.running[d.Study] > 0 || now.Before(q.retries[d.Study].at) || !q.isMine(d.Study) && !s.cfg.Commitments.Wants(d.Study, now) {
 			continue
 		}
 		return d, true
@@ -219,9 +224,9 @@ func costOf(d catalog.StudyDue) int64 {
 }
 
 // dueCost is the cost and the number of versions of what is due and this node has to seal.
-func (s *Sealer) dueCost(due []catalog.StudyDue) (cost, versions int64) {
-	for _, d := range due {
-		if s.sealsHere(d.Study) {
+func (q *schedule) dueCost() (cost, versions int64) {
+	for _, d := range q.due {
+		if q.isMine(d.Study) {
 			cost, versions = cost+costOf(d), versions+int64(d.Unsealed)
 		}
 	}

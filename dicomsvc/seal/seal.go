@@ -15,6 +15,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
 	"osteon/raft/vault"
@@ -91,6 +92,7 @@ type sealing struct {
 	anew   *renewal                   // the packs that it takes the place of; nil: journalled versions are sealed
 	small  bool                       // no more than sealSmallBytes were due
 	decode bool                       // a container could not be copied as it is, so all are decoded
+	uncut  bool                       // an attempt has failed, so every node is sent its shard
 	whole  bool                       // the last attempt took every journalled version that there was
 }
 
@@ -162,7 +164,11 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		}
 		var unreadable *unreadableError
 		var sink *erasure.SinkError
+		job.uncut = true
 		switch {
+		case ctx.Err() == nil && errors.Is(err, erasure.ErrNotCut):
+			tries-- // this happens only once
+			s.cfg.Log.Warn("node could not cut its shard from its journal; sending the shard", "err", err)
 		case ctx.Err() == nil && errors.Is(err, errMustDecode):
 			tries-- // this happens only once
 			job.decode = true
@@ -199,6 +205,7 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err := collect(ctx); err != nil || len(t.versions) == 0 {
 		return err
 	}
+	t.plan = smallpack.Narrow(t.plan, t.receivedBytes())
 	if t.anew != nil {
 		if err := t.link(ctx); err != nil {
 			return err
@@ -215,7 +222,7 @@ func (t *attempt) seal(ctx context.Context) error {
 	}
 	info, err := s.cfg.Store.Seal(ctx, erasure.SealSpec{
 		Pack: t.pack, Encode: t.encode, Geometry: t.plan.Geometry, Placement: t.plan.Placement,
-		Generation: FirstGeneration, Key: t.key, Lineage: t.lineage,
+		Generation: FirstGeneration, Key: t.key, Lineage: t.lineage, Cutters: t.cutters(),
 	}, func(w *erasure.PackWriter) error { return t.write(ctx, w) })
 	if err == nil {
 		err = t.noteUnlinked(ctx)
@@ -413,7 +420,14 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 		if err != nil {
 			return opened{version: v, err: err}
 		}
-		return opened{version: v, object: c.Prepare(o)}
+		next := opened{version: v}
+		if container := o.Container(); container != nil {
+			next.verbatim = container.Size()
+		} else if !c.Compressor.On() {
+			next.verbatim = v.Instance.Size
+		}
+		next.object = c.Prepare(o)
+		return next
 	}
 	for next := range retrieve.AheadBy(ctx, sealAhead, slices.Values(t.versions), open, opened.close) {
 		if err := t.writeVersion(ctx, w, manifest, &c, next); err != nil {
@@ -433,9 +447,10 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 
 // opened is a version that is ready to be written, or the reason why it could not be opened.
 type opened struct {
-	version catalog.Located
-	object  *retrieve.Prepared
-	err     error
+	version  catalog.Located
+	object   *retrieve.Prepared
+	verbatim int64 // the size of its stored copy, if the pack takes that unchanged
+	err      error
 }
 
 func (o opened) close() {
@@ -455,6 +470,7 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 		return t.unreadable(ctx, in.Version, next.err)
 	}
 	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), PixelOffset: in.PixelOffset}
+	w.FromJournal(journal.Key(in.Version), next.verbatim)
 	out := &tally{w: w}
 	blob, err := c.Copy(out, next.object)
 	switch {

@@ -34,7 +34,7 @@ func NewSurvey(view *cluster.View, nodes []place.Node, ring place.Survive) (*Sur
 		if err != nil && !errors.Is(err, place.ErrNoNodes) {
 			return nil, err
 		}
-		w.judges[want] = &resealJudge{nodes: nodes, plan: plan} // no nodes: the plan is empty, and by it no pack is weak
+		w.judges[want] = &resealJudge{nodes: nodes, plan: plan, anySize: true} // no nodes: the plan is empty, and by it no pack is weak
 	}
 	return w, nil
 }

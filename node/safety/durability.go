@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/internal/smallpack"
 	"osteon/node/config"
 	"osteon/raft/catalog"
 )
@@ -22,6 +23,8 @@ type DurabilityReport struct {
 	// New is a pack that would be sealed now; Stored what there is, grouped by how its shards lie, the worst first.
 	New    DurabilityGroup   `json:"new"`
 	Stored []DurabilityGroup `json:"stored"`
+	// NewSmall is a small pack that would be sealed now, if it gets fewer shards than New.
+	NewSmall *DurabilityGroup `json:"new_small,omitempty"`
 	// ExpectedYear and ExpectedThirtyYears are how many of the packs and journalled instances will be lost within these, on average.
 	ExpectedYear        float64 `json:"expected_lost_in_a_year"`
 	ExpectedThirtyYears float64 `json:"expected_lost_in_30_years"`
@@ -39,16 +42,8 @@ type Assumed struct {
 	Measured bool `json:"node_repair_measured"`
 }
 
-// The defaults are on the careful side of what disks and sites have been seen to do (shared figures of the field: 1 to 4 % of disks
-// a year; three days until somebody has replaced a node).
-const (
-	assumedNodeLoss    = 0.04
-	assumedNodeRepair  = 72 * time.Hour
-	assumedSiteLoss    = 0.001
-	assumedSiteRebuild = 14 * 24 * time.Hour
-	// repairNoticed is how long it takes until the repair of a dead node begins, where its rate is measured.
-	repairNoticed = 15 * time.Minute
-)
+// repairNoticed is how long it takes until the repair of a dead node begins, where its rate is measured.
+const repairNoticed = 15 * time.Minute
 
 // DurabilityGroup is what is stored alike.
 type DurabilityGroup struct {
@@ -147,6 +142,10 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 		r.New = *describeSpread(plan.Geometry, place.SpreadOf(plan.Geometry, plan.Placement, nil))
 		err = r.New.solve(h)
 	}
+	if small := smallpack.Narrow(plan, 0); err == nil && small.Geometry != plan.Geometry {
+		r.NewSmall = describeSpread(small.Geometry, place.SpreadOf(small.Geometry, small.Placement, nil))
+		err = r.NewSmall.solve(h)
+	}
 	if err != nil && !errors.Is(err, place.ErrNoNodes) {
 		return r, err
 	}
@@ -166,13 +165,14 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 
 // assume fills in what was not asked for; held is what each node has, in bytes.
 func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
+	usual := smallpack.UsualHazards()
 	if a.NodeLoss == 0 {
-		a.NodeLoss = assumedNodeLoss
+		a.NodeLoss = usual.NodeLoss
 	}
 	if a.SiteLoss == 0 {
-		a.SiteLoss = assumedSiteLoss
+		a.SiteLoss = usual.SiteLoss
 	}
-	a.SiteRebuild = cmp.Or(a.SiteRebuild, config.Duration(assumedSiteRebuild))
+	a.SiteRebuild = cmp.Or(a.SiteRebuild, config.Duration(usual.SiteRebuild))
 	a.Measured = false
 	if rate := as.rebuildRate(); a.NodeRepair == 0 && rate > 0 {
 		var most int64
@@ -182,7 +182,7 @@ func (as *Assessor) assume(a Assumed, held map[place.NodeID]int64) Assumed {
 		a.Measured = true
 		a.NodeRepair = config.Duration(repairNoticed + time.Duration(float64(most)/rate*float64(time.Second)))
 	}
-	a.NodeRepair = cmp.Or(a.NodeRepair, config.Duration(assumedNodeRepair))
+	a.NodeRepair = cmp.Or(a.NodeRepair, config.Duration(usual.NodeRepair))
 	return a
 }
 
