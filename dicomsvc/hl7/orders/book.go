@@ -96,6 +96,9 @@ func (b *book) admit(ctx context.Context, o *order, c *change, patient catalog.P
 			}
 		}
 	}
+	if err := c.admitLateState(o, own, others); err != nil {
+		return err
+	}
 	return b.admitStudy(ctx, c, o.named)
 }
 

@@ -150,19 +150,14 @@ func (c *change) reorders(o *order, s *step) bool {
 // apply changes a step. It reports false if the change is outdated, says nothing, or tried to reopen
 // a step that has ended.
 func (c *change) apply(o *order, s *step) (taken bool) {
-	isUndone := o.at.Before(s.Reordered) || o.at.Before(s.Changed) && slices.ContainsFunc(s.Starts, o.at.Equal)
+	isUndone := s.isReorderedAfter(o.at)
 	if isUndone && c.state.final() {
 		return false // it ended the earlier appointment
 	}
 	known := len(s.Values)
 	s.Version = max(s.Version, o.version)
 	if c.reorders(o, s) {
-		s.State = scheduled
-		if s.Version > 1 {
-			s.Reordered = o.at
-		} else if len(s.Starts) < startsMax {
-			s.Starts = append(s.Starts, s.StateAt)
-		}
+		s.reopen(o.at)
 	}
 	// A new order that was written before the step's last message is a repeat under a new control ID.
 	repeat := c.verb == verbNew && !o.sent.IsZero() && o.sent.Before(s.Sent)
@@ -171,7 +166,7 @@ func (c *change) apply(o *order, s *step) (taken bool) {
 		c.describe(o, s, taken && !repeat && !o.at.Before(s.Changed))
 	}
 	switch {
-	case c.state == "" || !taken:
+	case c.state == "" || !taken || isUndone:
 	case c.state.final() && !s.State.final(), !repeat && !o.at.Before(s.StateAt):
 		s.State, s.StateAt = c.state, o.at
 	}

@@ -1,7 +1,11 @@
 package orders
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7/inbox"
@@ -62,6 +66,79 @@ func TestASecondRunCancelsNoReorderedStepOfEdition5(t *testing.T) {
 	}
 	w.apply(w.control("CA", "", ""))
 	w.want("", dicom.ScheduledProcedureStepStartDate)
+}
+
+func TestNoSecondRunChangesAStep(t *testing.T) {
+	w := newWard(t)
+	var extend func(codes []string, messages []inbox.Received)
+	extend = func(codes []string, messages []inbox.Received) {
+		b := newBook(w.svc.cfg.Catalog.Reader)
+		run := func(m inbox.Received) (steps string) {
+			_, _, err := w.svc.enter(w.Context(), b, m)
+			for _, s := range b.changed {
+				if s.ordered() {
+					steps += fmt.Sprintln(s.State, s.Start)
+				}
+			}
+			return fmt.Sprint(steps, err)
+		}
+		var want string
+		for _, m := range messages {
+			want = run(m)
+		}
+		for i, m := range messages {
+			if got := run(m); got != want {
+				t.Fatalf("edition %d, %s, number %d again: got %s, want %s", w.edition, codes, i+1, got, want)
+			}
+		}
+		if len(codes) == 5 {
+			return
+		}
+		day := fmt.Sprint(10 + len(codes))
+		for _, m := range [][2]string{{"NW", day}, {"XO", day}, {"CA"}, {"DC"}, {"HD"}} {
+			extend(append(codes, m[0]), append(messages, w.control(m[0], m[1], "")))
+		}
+	}
+	for _, w.edition = range []int{catalog.EditionIdentity, catalog.EditionHL7} {
+		extend(nil, nil)
+	}
+}
+
+func TestAStepOfEdition5OutlastsAnyNumberOfReorders(t *testing.T) {
+	w := newWard(t)
+	w.edition = catalog.EditionHL7
+	var cancel inbox.Received
+	for day := 10; day <= 31; day++ {
+		if day > 10 {
+			cancel = w.control("CA", "", "")
+			w.apply(cancel)
+		}
+		w.apply(w.control("NW", fmt.Sprint(day), "2.25.1"))
+	}
+	w.apply(cancel)
+	w.want("20260331", dicom.ScheduledProcedureStepStartDate)
+}
+
+func TestACancelThatAnOlderReleaseMayHaveUndoneIsRefused(t *testing.T) {
+	w := newWard(t)
+	w.edition = catalog.EditionHL7
+	b := newBook(w.svc.cfg.Catalog.Reader)
+	run := func(m inbox.Received) error {
+		_, _, err := w.svc.enter(w.Context(), b, m)
+		return err
+	}
+	w.must(run(w.control("NW", "02", "")))
+	cancel := w.control("CA", "", "")
+	w.must(run(cancel))
+	w.must(run(w.control("NW", "03", "")))
+	s := b.changed[0]
+	s.Starts = []time.Time{s.Starts[0], s.Start} // as release 5f0cbb5 leaves them
+	if err := run(cancel); !strings.Contains(fmt.Sprint(err), "send it as a new message") || s.State != scheduled {
+		t.Errorf("got %s, %v; want a refusal", s.State, err)
+	}
+	if w.must(run(w.control("CA", "", ""))); slices.ContainsFunc(b.changed, (*step).listed) {
+		t.Error("a new cancellation left the step on the worklist")
+	}
 }
 
 func TestAnOvertakenRunBringsBackNoCancelledEntry(t *testing.T) {

@@ -98,7 +98,7 @@ type step struct {
 	Values values `json:"values,omitempty"`
 	Site   string `json:"site,omitempty"`
 	// Start is the appointment, and Starts lists the start times that the step has had. Version 1
-	// lacks Reordered, so there Starts also has the receipt time of each cancellation that was undone.
+	// lacks Reordered, so there Starts also holds that time; see reorderYearsBack.
 	Start  time.Time   `json:"start,omitzero"`
 	Starts []time.Time `json:"starts,omitempty"`
 
