@@ -41,11 +41,11 @@ type FetcherConfig struct {
 // principal to be an admin, and writes an audit record. It is safe for concurrent use.
 type Fetcher struct {
 	cfg       FetcherConfig
-	checkMove atomic.Pointer[func(context.Context, string) error]
+	checkMove atomic.Pointer[func(context.Context, string, string, []string) error]
 }
 
 // CheckMovesWith makes Fetch call check before each C-MOVE of a study. An error prevents the C-MOVE.
-func (s *Fetcher) CheckMovesWith(check func(ctx context.Context, study string) error) {
+func (s *Fetcher) CheckMovesWith(check func(ctx context.Context, ae, study string, series []string) error) {
 	s.checkMove.Store(&check)
 }
 
@@ -125,7 +125,7 @@ func (s *Fetcher) Fetch(ctx context.Context, r FetchRequest, progress func(Fetch
 func (s *Session) Fetch(ctx context.Context, r FetchRequest, pace func(bytes int64), progress func(Fetched)) (result Fetched, err error) {
 	filing := Filing{Put: s.fetcher.cfg.Ingest.Put}
 	if check := s.fetcher.checkMove.Load(); check != nil {
-		filing.BeforeMove = func([]string) error { return (*check)(ctx, r.StudyInstanceUID) }
+		filing.BeforeMove = func(series []string) error { return (*check)(ctx, s.ae, r.StudyInstanceUID, series) }
 	}
 	return s.FetchFiled(ctx, r, filing, pace, progress)
 }

@@ -64,9 +64,7 @@ func (s *Service) rewrite(o *object, req ingest.PutRequest, at time.Time,
 	o.syntax, o.pixelsAt = scanner.TransferSyntax(), scanner.Offset()
 	dicom.NameCharset(o.header, s.cfg.Guard.Directory().Sender(req.Principal).CharacterSet)
 
-	own, key := subjectOf(o.header), patientOf(o.header)
-	key.Issuer = cmp.Or(key.Issuer, req.Issuer)
-	to, err := choose(Identity{key, catalog.Traits{Name: own.PatientName, BirthDate: own.BirthDate, Sex: own.Sex}})
+	to, err := choose(identityOf(o.header, req.Issuer))
 	if err != nil {
 		return none, err
 	}

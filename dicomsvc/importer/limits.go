@@ -6,6 +6,12 @@ const (
 	// moveKept is how long the choice of an incomplete fetch applies to late files. Archives queue
 	// their C-MOVEs, and some read from tape.
 	moveKept = time.Hour
+	// traceKept is how long after the start of a fetch its late files are refused.
+	traceKept = 30 * 24 * time.Hour
+	// wantedKept is how long the files may take that a fetch without a Choice has asked for.
+	wantedKept = 24 * time.Hour
+	// traceBatchMax is how many traces are written at once.
+	traceBatchMax = 256
 	// moveLease is how long a fetch counts as running after its last renewal.
 	moveLease      = 2 * time.Minute
 	moveRenewEvery = 20 * time.Second

@@ -48,6 +48,8 @@ type move struct {
 	// Refused lists the instances that named another person, and Strays those of another study.
 	Refused []string `json:"refused,omitempty"`
 	Strays  []string `json:"strays,omitempty"`
+	// PutOff lists the instances of another study that may also have been ordinary sends.
+	PutOff []string `json:"put_off,omitempty"`
 
 	number uint64
 }
@@ -77,24 +79,43 @@ func decodeMove(w catalog.WorkRecord) (move, error) {
 
 // Moves applies a fetch's Choice to the files that come by C-MOVE. It is safe for concurrent use.
 type Moves struct {
-	files *Service
-	ring  *cluster.View
+	files  *Service
+	ring   *cluster.View
+	traits func(context.Context, catalog.PatientKey) (catalog.Traits, error)
 }
 
-// NewMoves returns the Moves of a node.
-func NewMoves(files *Service, ring *cluster.View) *Moves { return &Moves{files, ring} }
+// NewMoves returns the Moves of a node. traits is identity.Service.Traits.
+func NewMoves(files *Service, ring *cluster.View,
+	traits func(context.Context, catalog.PatientKey) (catalog.Traits, error)) *Moves {
+	return &Moves{files, ring, traits}
+}
 
 // MoveID returns the Message ID for the C-MOVEs of a study whose patient was chosen. An archive repeats
 // it in each C-STORE (PS3.7 §9.1.1.1). It lies far above the IDs of other C-MOVEs, which count from 1.
 func MoveID(study string) uint16 { return uint16(0x4000 | crc32.ChecksumIEEE([]byte(study))&0x3FFF) }
 
-// CheckUnclaimed returns status.ErrConflict if a choice would change the files of a study.
-func (s *Moves) CheckUnclaimed(ctx context.Context, study string) error {
-	m, err := s.load(ctx, study)
-	if err == nil && s.files.cfg.Now().Before(m.Until) {
-		return errClaimed
+// AllowPlain prepares a C-MOVE without a Choice, so that no node takes its files for those of another
+// fetch. It returns status.ErrConflict if a choice would change them.
+func (s *Moves) AllowPlain(ctx context.Context, ae, study string, series []string) error {
+	mayBeRefused, err := s.isTraced(ctx, fileClues(ae, study, series...)...)
+	if err != nil {
+		return err
 	}
-	return err
+	for m, err := range moveTable.Scan(ctx, s.files.cfg.Catalog.Reader, moveIndex, moveIndex) {
+		switch {
+		case err != nil:
+			return err
+		case s.files.cfg.Now().After(m.Until):
+		case m.Study == study:
+			return errClaimed
+		case m.AE == ae:
+			mayBeRefused = true
+		}
+	}
+	if !mayBeRefused {
+		return nil
+	}
+	return s.keepTraces(ctx, wantedKept, wantedClue(study))
 }
 
 // An Expected is one fetch's hold on the record of its study.
@@ -112,6 +133,13 @@ type Expected struct {
 func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c Choice) (*Expected, error) {
 	if !s.files.cfg.Catalog.Reached(catalog.EditionRecords) {
 		return nil, fmt.Errorf("%w: fetch by C-MOVE: %w", status.ErrConflict, catalog.ErrEdition)
+	}
+	clues := append(fileClues(ae, study, series...), messageClue(MoveID(study)))
+	if err := s.keepTraces(ctx, traceKept, clues...); err != nil {
+		return nil, err
+	}
+	if err := s.keepTraces(ctx, 0, wantedClue(study)); err != nil {
+		return nil, err
 	}
 	now := s.files.cfg.Now()
 	e := &Expected{moves: s, study: study, began: now}
@@ -198,6 +226,9 @@ func (e *Expected) Explain(ctx context.Context, result *exchange.Fetched) error 
 	}
 	explain(m.Refused, exchange.ErrOtherPatient)
 	explain(m.Strays, errOtherStudy)
+	if len(result.Failed) > 0 || result.Unproven != "" {
+		explain(m.PutOff, errOtherStudy)
+	}
 	return nil
 }
 

@@ -19,3 +19,14 @@ func TestGoldenMove(t *testing.T) {
 		t.Errorf("got %q %s, %v; want %s", got.Key, got.Body, err, golden)
 	}
 }
+
+func TestGoldenTrace(t *testing.T) {
+	golden, err := os.ReadFile("testdata/trace-v1.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := decodeTrace(catalog.WorkRecord{Body: golden})
+	if got := traceTable.Put(v).Record().Body; err != nil || !bytes.Equal(got, bytes.TrimSpace(golden)) {
+		t.Errorf("got %s, %v; want %s", got, err, golden)
+	}
+}

@@ -17,6 +17,7 @@ import (
 // Claim is an ingest.FetchClaim. It reads only the local catalog, so only a refusal waits for the ring.
 func (s *Moves) Claim(ctx context.Context, req ingest.PutRequest, header *dicom.Dataset) (ingest.Refile, error) {
 	var stray ingest.Refile
+	var unfinished []move // of the sender
 	for m, err := range moveTable.Scan(ctx, s.files.cfg.Catalog.Reader, moveIndex, moveIndex) {
 		if err != nil {
 			return nil, err
@@ -35,9 +36,17 @@ func (s *Moves) Claim(ctx context.Context, req ingest.PutRequest, header *dicom.
 			stray = func(ctx context.Context, req ingest.PutRequest, _ string) (ingest.PutRequest, error) {
 				return req, s.refuse(ctx, m.Study, instance, errOtherStudy)
 			}
+		case req.Principal.Name == m.AE && req.MoveID == 0:
+			unfinished = append(unfinished, m)
 		}
 	}
-	return stray, nil
+	if stray != nil {
+		return stray, nil
+	}
+	if late, err := s.claimLate(ctx, req, header); late != nil || err != nil || len(unfinished) == 0 {
+		return late, err
+	}
+	return s.claimUnmarked(ctx, req, header, unfinished)
 }
 
 // refile applies a choice to a file. Unless isFetched, the file may come from one of our scanners.
@@ -71,6 +80,8 @@ func (s *Moves) refuse(ctx context.Context, study, instance string, cause error)
 		list := &m.Refused
 		if errors.Is(cause, errOtherStudy) {
 			list = &m.Strays
+		} else if errors.Is(cause, ingest.ErrFetchRuns) {
+			list = &m.PutOff
 		}
 		if m.number == 0 || len(*list) >= refusedMax || slices.Contains(*list, instance) {
 			return record.ErrUnchanged
@@ -78,7 +89,11 @@ func (s *Moves) refuse(ctx context.Context, study, instance string, cause error)
 		*list = append(*list, instance)
 		return nil
 	})
-	return errors.Join(fmt.Errorf("%w: %w", status.ErrConflict, cause), err)
+	kind := status.ErrConflict
+	if errors.Is(cause, ingest.ErrFetchRuns) {
+		kind = status.ErrResources // which senders retry
+	}
+	return errors.Join(fmt.Errorf("%w: %w", kind, cause), err)
 }
 
 // An objectBody frees the spools of its object when it is closed.

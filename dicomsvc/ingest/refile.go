@@ -26,9 +26,15 @@ type Refile func(ctx context.Context, req PutRequest, charset string) (PutReques
 // RefileWith makes Put offer each object to r.
 func (s *Service) RefileWith(r Refiler) { s.refiler.Store(&r) }
 
-// A FetchClaim returns nil unless a fetch by C-MOVE has chosen the patient of an object. Its Refile
+// A FetchClaim returns nil unless a fetch by C-MOVE changes or refuses an object. Its Refile
 // keeps the UIDs. If that returns a Body with a Close method, Put calls it, also after an error.
 type FetchClaim func(ctx context.Context, req PutRequest, header *dicom.Dataset) (Refile, error)
+
+// These refusals of a FetchClaim fit an Error Comment.
+var (
+	ErrFetchEnded = errors.New("the fetch of this file has ended; fetch the study again")
+	ErrFetchRuns  = errors.New("a fetch of another study is unfinished; send this again later")
+)
 
 // FileFetchedWith makes Put offer the object of each C-STORE to c, before the Refiler sees it.
 func (s *Service) FileFetchedWith(c FetchClaim) { s.fetches.Store(&c) }

@@ -104,7 +104,7 @@ func (m *movingArchive) store(ctx context.Context, s movedStudy, file int, moveI
 	}
 	answer, err := client.Store(ctx, args)
 	if err != nil || answer.Status != dimse.StatusSuccess {
-		return fmt.Errorf("status %04XH, %v", answer.Status, err)
+		return fmt.Errorf("status %04XH %s, %v", answer.Status, answer.ErrorComment, err)
 	}
 	return client.Release(ctx)
 }
@@ -116,7 +116,15 @@ type closedOnce struct {
 
 func (l closedOnce) Close() error { return l.close() }
 
-func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
+// A moveRing fetches at its node a, and receives the files at its node c.
+type moveRing struct {
+	api
+	ring *nodetest.Ring
+	old  *movingArchive
+	do   func(catalog.Command)
+}
+
+func withMoveRing(t *testing.T, test func(moveRing)) {
 	synctest.Test(t, func(t *testing.T) {
 		listener, old := make(pipes), &movingArchive{to: make(pipes)}
 		const port = "127.0.0.1:11112"
@@ -148,18 +156,46 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 				Title: title, Issuer: "N", Services: catalog.ServiceStore, Addresses: []string{"127.0.0.1:104"},
 			}})
 		}
-		fetch := func(s movedStudy, choice, answer, files string) {
-			t.Helper()
-			old.study.Store(&s)
-			study, _, _ := uids(s.number, 0)
-			a.expect("/ae/OLD/import", fmt.Sprintf(`{"study":%q%s}`, study, choice), answer)
-			a.expectFiles(s.number, files)
-		}
-		of := func(number int, listed person, files ...person) movedStudy {
-			return movedStudy{number: number, listed: listed, files: files, title: "OLD"}
-		}
-		ann := func(id string) person { return person{id, "Roe^Ann", "19500203"} }
-		bob := func(id string) person { return person{id, "Kim^Bob", "19810405"} }
+		test(moveRing{a, ring, old, do})
+	})
+}
+
+func (a moveRing) fetch(s movedStudy, choice, answer, files string) {
+	a.Helper()
+	a.old.study.Store(&s)
+	study, _, _ := uids(s.number, 0)
+	a.expect("/ae/OLD/import", fmt.Sprintf(`{"study":%q%s}`, study, choice), answer)
+	a.expectFiles(s.number, files)
+}
+
+func (a moveRing) send(title string, s movedStudy, isTaken bool) {
+	a.Helper()
+	s.title = title
+	if err := a.old.store(a.Context(), s, 0, 1); (err == nil) != isTaken {
+		a.Errorf("study %d from %s: got %v, want taken = %t", s.number, title, err, isTaken)
+	}
+}
+
+func (a moveRing) setClocks(ahead time.Duration) {
+	for _, n := range a.ring.Nodes() {
+		n.Clock.Set(ahead)
+	}
+}
+
+func of(number int, listed person, files ...person) movedStudy {
+	return movedStudy{number: number, listed: listed, files: files, title: "OLD"}
+}
+
+func newSeries(number int, p person) movedStudy {
+	return movedStudy{number: number, files: []person{p}, seriesSuffix: "9"}
+}
+
+func ann(id string) person { return person{id, "Roe^Ann", "19500203"} }
+func bob(id string) person { return person{id, "Kim^Bob", "19810405"} }
+
+func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		ring, old, do, fetch, send, setClocks := a.ring, a.old, a.do, a.fetch, a.send, a.setClocks
 		const end, refused = `"end":true`, "names another patient than its study"
 
 		first := of(0, ann("1"), person{"1", "ROE^ANNE", "19500203"}, ann("1"))
@@ -181,17 +217,6 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		s.number, s.files, s.namesOriginator = 7, []person{ann("7")}, false
 		fetch(s, `,"apart":true`, refused, "")
 
-		send := func(title string, s movedStudy, isTaken bool) {
-			t.Helper()
-			s.title = title
-			if err := old.store(t.Context(), s, 0, 1); (err == nil) != isTaken {
-				t.Errorf("study %d from %s: got %v, want taken = %t", s.number, title, err, isTaken)
-			}
-		}
-		newSeries := func(number int, p person) movedStudy {
-			return movedStudy{number: number, files: []person{p}, seriesSuffix: "9"}
-		}
-
 		// A file of another study is known by its series, or by its Move Originator.
 		s = of(10, bob("10"), bob("10"))
 		s.title, s.studySuffix = "SENDER", "0"
@@ -202,8 +227,8 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		a.expectFiles(9110, "")
 
 		// A complete fetch leaves no choice behind. An incomplete one changes no other caller's files.
-		send("OLD", newSeries(5, bob("1")), true)
-		a.expectFiles(5, "1/FROM-OLD 1/N")
+		send("OLD", newSeries(5, bob("1")), false)
+		a.expectFiles(5, "1/FROM-OLD")
 		send("CT", newSeries(6, bob("1")), true)
 		a.expectFiles(6, "1/N")
 		s = of(7, bob("1"), bob("1"))
@@ -213,11 +238,6 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		fetch(s, `,"patient":"1^^^N"`, end, "1/N")
 
 		// A long fetch keeps its choice, and leaves other studies alone.
-		setClocks := func(ahead time.Duration) {
-			for _, n := range ring.Nodes() {
-				n.Clock.Set(ahead)
-			}
-		}
 		s = of(12, bob("12"), bob("12"))
 		s.meanwhile = func() {
 			s.meanwhile = nil
@@ -243,8 +263,8 @@ func TestTheFilesOfACMoveAreCheckedWhereTheyArrive(t *testing.T) {
 		a.machine.Kill()
 		send("OLD", late, false)
 		send("SENDER", late, false)
-		send("CT", newSeries(14, bob("2")), true)
 		setClocks(3 * time.Hour)
-		send("OLD", late, true)
+		send("OLD", late, false)
+		send("CT", newSeries(14, bob("2")), true)
 	})
 }

@@ -61,6 +61,7 @@ func samplesOf(p person) map[string]record.Row {
 		"events for HL7 receivers":       {"event $N", "r 1", `{$V,"study":"$STUDY","refused":$TIME,"reason":"who is $ID?"}`},
 		"migrations":                     {"progress OLD$N", "p", `{$V,"record":{}}`},
 		"fetches by C-MOVE":              {"fetch $STUDY", "f", `{$V,"study":"$STUDY","as":$KEY,"until":"2000-01-02T00:00:00Z"}`},
+		"traces of fetches":              {"fetched $N", "t", `{$V,"until":"2000-01-31T00:00:00Z"}`},
 		"studies of migrations":          {`OLD\$STUDY`, "w", `{$V,"record":{"source":"OLD","uid":"$STUDY","state":"waiting","patient":$KEY}}`},
 		"index rows of migrations":       {`p0 OLD\$STUDY`, `p $ID\`, `{$V,"record":null}`},
 		"shared links":                   {"$LINK", "link ", `{$V,"studies":["$STUDY"],"note":"$ID","creator":"u$N","creator_kind":4,"created":$TIME,"expires":$TIME}`},

@@ -61,7 +61,7 @@ func encode(key, index string, base uint64, value any) record.Row {
 // A migration is the hospital's, so it goes on when the admin who started it leaves.
 var jobTable = record.Register(record.Plain(record.Kind[record.Row]{
 	Number: catalog.WorkMigration, Name: "migrations",
-	Holds: func(key string) bool { return !strings.HasPrefix(key, "fetch ") }, // those are the importer's
+	Holds: func(key string) bool { return !strings.HasPrefix(key, "fetch") }, // those are the importer's
 	Rules: record.Rules{
 		Identity: record.NamesNobody, Erasure: record.NothingToErase, OwnerLoss: record.NoOwner,
 		Expiry: record.UntilRemoved, Backup: record.Omitted,

@@ -1,0 +1,106 @@
+package peer_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"osteon/dicomsvc/importer"
+	"osteon/dicomsvc/internal/record"
+	"osteon/raft/catalog"
+)
+
+const fetchEnd = `"end":true`
+
+// fetchPlain asks for a study in the way of a migration.
+func (a moveRing) fetchPlain(s movedStudy, files string) {
+	a.Helper()
+	a.old.study.Store(&s)
+	study, _, _ := uids(s.number, 0)
+	a.expect("/ae/OLD/fetch", fmt.Sprintf(`{"study":%q}`, study), `"received":1`)
+	a.expectFiles(s.number, files)
+}
+
+func TestACMoveBringsNoUnmarkedFileOfAnotherStudy(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		a.send("CT", newSeries(0, ann("1")), true)
+		s := of(1, bob("2"), bob("2"))
+		s.meanwhile = func() {
+			a.send("OLD", newSeries(2, bob("2")), false)
+			a.send("OLD", newSeries(3, bob("1")), false)
+			a.send("OLD", newSeries(4, ann("1")), true)
+			a.send("OLD", newSeries(5, bob("5")), true)
+			a.send("CT", newSeries(6, bob("2")), true)
+			a.fetchPlain(of(7, bob("2"), bob("2")), "2/N")
+		}
+		a.fetch(s, "", fetchEnd, "2/N")
+		a.send("OLD", newSeries(2, bob("2")), true)
+
+		s = of(10, bob("1"), bob("1"))
+		s.studySuffix, s.seriesSuffix = "0", "9"
+		a.fetch(s, `,"apart":true`, "another Study Instance UID", "")
+		a.send("OLD", s, false)
+		a.expectFiles(9100, "")
+	})
+}
+
+func TestTheLateFilesOfACMoveAreRefused(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		a.fetch(of(0, ann("1"), ann("1")), "", fetchEnd, "1/N")
+		a.send("OLD", newSeries(0, bob("1")), false)
+		a.send("OLD", newSeries(0, ann("2")), false)
+		a.send("OLD", newSeries(0, ann("1")), true)
+
+		// The chosen patient is erased before the first file comes, so no tombstone covers the study.
+		n, erased := a.machine.Node(), of(1, bob("PID7"), bob("PID7"))
+		s := erased
+		s.meanwhile = func() {
+			gone := map[catalog.PatientKey]time.Time{{Issuer: "N", ID: "1"}: time.Now()}
+			if err := n.Archive().Ring().Records().Erase(a.Context(), record.Erased{Patients: gone}); err != nil {
+				a.Error(err)
+			}
+			time.Sleep(time.Second)
+		}
+		a.fetch(s, `,"patient":"1^^^N"`, "an erasure", "")
+		for w, err := range n.Member().Catalog().Records(a.Context(), catalog.WorkMigration, "", "") {
+			text := w.Key + w.Index + string(w.Body)
+			if err != nil || strings.Contains(text, "2.25.") || strings.Contains(text, "PID7") {
+				a.Errorf("the erasure left %s, %v", text, err)
+			}
+		}
+		a.send("SENDER", erased, false)
+		a.send("OLD", newSeries(1, bob("PID7")), false)
+		s.title, s.studySuffix, s.seriesSuffix, s.namesOriginator = "SENDER", "0", "9", true
+		err := a.old.store(a.Context(), s, 0, importer.MoveID("2.25.1001"))
+		if !strings.Contains(fmt.Sprint(err), "fetch the study again") {
+			a.Errorf("a file with the Move Originator: got %v, want a refusal", err)
+		}
+		a.fetch(erased, "", fetchEnd, "PID7/N")
+
+		for _, number := range []int{2, 3} {
+			a.fetch(of(number, ann("3"), bob("3")), "", "names another patient", "")
+		}
+		a.setClocks(29 * 24 * time.Hour)
+		a.send("OLD", newSeries(2, bob("3")), false)
+		a.fetchPlain(of(3, bob("3"), bob("3")), "3/N")
+		a.setClocks(31 * 24 * time.Hour)
+		a.send("OLD", newSeries(2, bob("3")), true)
+	})
+}
+
+func TestAStoreOfNoCMoveIsCheckedLikeAScanners(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		for i, title := range []string{"CT", "OLD"} {
+			a.fetch(of(i, ann(title), ann(title)), "", fetchEnd, title+"/N")
+			a.send(title, newSeries(10+i, bob(title)), true)
+			time.Sleep(10 * time.Second)
+			w := httptest.NewRecorder()
+			a.mux.ServeHTTP(w, httptest.NewRequestWithContext(a.Context(), "GET", "/v1/qc", nil))
+			if study, _, _ := uids(10+i, 0); !strings.Contains(w.Body.String(), study) {
+				a.Errorf("quality control does not ask about the store of %s: %s", title, w.Body)
+			}
+		}
+	})
+}
