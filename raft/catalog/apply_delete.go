@@ -58,11 +58,15 @@ func (s *state) removeNow(c Delete) (Result, error) {
 		return refusal, err
 	}
 	byRules, err := s.isByRules(&c)
+	named := len(parts)
 	if !byRules && err == nil {
 		parts, err = s.withDoubles(parts)
 	}
 	if err != nil {
 		return Result{}, err
+	}
+	if refusal, err := s.checkDoubles(parts[:named], parts[named:]); err != nil || refusal.Code != CodeOK {
+		return refusal, err
 	}
 	var all []member
 	var limbo []string
@@ -97,7 +101,7 @@ func (s *state) removeNow(c Delete) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		if err := firstError(s.entomb(&parts[i], c.Why, members), s.removeMembers(parts[i].Study, members)); err != nil {
+		if err := firstError(s.entomb(&parts[i], c.Why, members), s.removeMembers(parts[i].Study, members), s.forgetDoubles(&parts[i])); err != nil {
 			return Result{}, err
 		}
 	}
@@ -520,8 +524,7 @@ func (s *state) limboOf(r *Removal) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.in.StudyInstanceUID == r.Study && (r.Series == "" || m.in.SeriesInstanceUID == r.Series) &&
-			(len(r.Instances) == 0 || slices.Contains(r.Instances, m.in.SOPInstanceUID)) {
+		if m.isIn(*r) {
 			found = append(found, key)
 		}
 	}

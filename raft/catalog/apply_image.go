@@ -1,10 +1,5 @@
 package catalog
 
-import (
-	"maps"
-	"slices"
-)
-
 // An instance cannot leave its series, so one image moves as a copy in a series of its own. The move
 // of that series hides the original, and undoing the move hides the copy. See Correction.Image.
 
@@ -14,9 +9,8 @@ func (s *state) swapImage(r *CorrectionRecord) error {
 	if original == nil || err != nil { // without its original, the copy stays visible
 		return err
 	}
-	hidden := cause{reason: RejectedForWorklist, at: s.now}
 	if !r.Undone() {
-		return s.addCause(original.Study, original.Instances, hidden, noted{})
+		return s.hideDoubles(original.Study, original.Instances)
 	}
 	uid := original.Instances[0]
 	known, err1 := s.causes(original.Study, uid)
@@ -24,10 +18,7 @@ func (s *state) swapImage(r *CorrectionRecord) error {
 	if err := firstError(err1, err2); err != nil {
 		return err
 	}
-	left := slices.DeleteFunc(slices.Clone(known), func(c cause) bool {
-		return c.note == "" && c.reason == hidden.reason
-	})
-	return firstError(s.setCauses(original.Study, uid, left), s.addCause(r.stored, copies, hidden, noted{}))
+	return firstError(s.setCauses(original.Study, uid, known.unmarked()), s.hideDoubles(r.stored, copies))
 }
 
 // originalOf names the image that r moves. It returns nil for other corrections, and if the
@@ -66,54 +57,6 @@ func (s *state) withDoubles(parts []Removal) ([]Removal, error) {
 	}
 	copies, err := s.spareCopiesOf(parts)
 	return append(parts, copies...), err
-}
-
-// keepDoublesHidden takes spare copies and the originals of moved images out of the instances that
-// a Restore of a study names. It refuses the Restore if they are the only rejected ones.
-func (s *state) keepDoublesHidden(r *Removal, parts map[string][]string) (Result, error) {
-	studies, why := slices.Sorted(maps.Keys(parts)), ""
-	for _, study := range studies {
-		left, err := s.dropSpareCopies(study, parts[study], r.Series == "" && len(r.Instances) == 0)
-		if err != nil {
-			return Result{}, err
-		}
-		if len(left) < len(parts[study]) {
-			parts[study] = left
-			why = "the rejected image is a copy from an undone or interrupted move; use its original, " +
-				"or name the series of an undone copy whose original was deleted"
-		}
-	}
-	for _, study := range append([]string{r.Study}, studies...) {
-		keys, err := s.keysWith(appendKeyString(keyOf(tableMoved), study))
-		if err != nil {
-			return Result{}, err
-		}
-		for _, key := range keys {
-			series, _ := keyStringAt([]byte(key), 1)
-			o, err := s.originalBehind(seriesName{study, series})
-			if err != nil {
-				return Result{}, err
-			}
-			if o == nil {
-				continue
-			}
-			if i := slices.Index(parts[o.Study], o.Instances[0]); i >= 0 {
-				parts[o.Study] = slices.Delete(parts[o.Study], i, i+1)
-				why = "the image was moved to another study; undo that correction instead"
-			}
-		}
-	}
-	if why == "" {
-		return Result{}, nil
-	}
-	for _, study := range studies {
-		for _, uid := range parts[study] {
-			if known, err := s.causes(study, uid); len(known) > 0 || err != nil {
-				return Result{}, err
-			}
-		}
-	}
-	return refuse(CodeRaced, why), nil
 }
 
 // checkImage refuses to move an image that is no longer shown, as after somebody else's move.

@@ -79,14 +79,10 @@ func TestASpareCopyGoesWithItsOriginal(t *testing.T) {
 		"another image":    {1, []Command{remove(Removal{Study: from, Instances: []string{ct(1, 1, 1).uid()}})}, "hidden"},
 		"move in force":    {1, []Command{move, Reject{Removal: Removal{Study: to}, Reason: RejectedForSafety}, remove(image)}, "hidden"},
 		"expired":          {1, append(expire, Reject{Removal: Removal{Study: from}, Reason: RejectedForSafety}, Restore{Removal{Study: from}}), "hidden"},
-		"expired, named":   {1, append(expire, Restore{Removal{Study: from, Series: series}}), "shown"},
 	} {
-		c, copied := openTest(t), ct(tc.study, 9, 1).item(t)
-		uid := ImageCopyUID(copied.StudyInstanceUID, series)
-		copied.SeriesInstanceUID, copied.SOPInstanceUID = series, uid
-		copied.Version = VersionOf(uid, copied.TransferSyntaxUID, copied.Digest)
-		hide := Reject{Removal: Removal{Study: copied.StudyInstanceUID, Series: series}, Reason: RejectedForWorklist}
-		mustOK(t, apply(t, c, at(3), newEdition, items(t, ct(1, 1, 1), ct(1, 1, 2), ct(2, 1, 1)), Add{Items: []AddItem{copied}}, hide))
+		c := openTest(t)
+		copied, hide := copyIn(t, tc.study, original.Version)
+		mustOK(t, apply(t, c, at(3), newEdition, items(t, ct(1, 1, 1), ct(1, 1, 2), ct(2, 1, 1)), hide, Add{Items: []AddItem{copied}}))
 		for i, command := range tc.then {
 			by := Principal{Kind: PrincipalPerson}
 			if d, ok := command.(Delete); ok && !d.Shown {
@@ -94,13 +90,7 @@ func TestASpareCopyGoesWithItsOriginal(t *testing.T) {
 			}
 			mustOK(t, applyBy(t, c, at(4+i), by, command))
 		}
-		got := "hidden"
-		if _, err := c.ServedAs(ctxb, uid); err == nil {
-			got = "shown"
-		} else if _, err := c.Find(ctxb, copied.Version); errors.Is(err, ErrNotFound) {
-			got = "gone"
-		}
-		if got != tc.want {
+		if got := studyShowing(c, copied); got != tc.want {
 			t.Errorf("%s: the copy is %s, want %s", name, got, tc.want)
 		}
 		checkCounts(t, c, name)

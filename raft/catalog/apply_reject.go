@@ -55,8 +55,8 @@ func (s *state) reject(c Reject) (Result, error) {
 func (s *state) rejectShown(c Reject) (Result, error) {
 	if awaited, err := s.awaitsCopy(&c.Removal); err != nil {
 		return Result{}, err
-	} else if awaited {
-		return Result{}, s.addCause(c.Study, c.Instances, cause{reason: c.Reason, at: s.now}, noted{})
+	} else if awaited || c.double {
+		return Result{}, firstError(s.hideDoubles(c.Study, c.Instances), s.indexQuality())
 	}
 	parts, refusal, err := s.asShown(c.Removal)
 	if err != nil || refusal.Code != CodeOK {
@@ -115,7 +115,7 @@ func (s *state) restoreRejected(c Restore) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if refusal, err := s.keepDoublesHidden(&c.Removal, parts); err != nil || refusal.Code != CodeOK {
+	if refusal, err := s.refuseDoubles(parts); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
 	expiredOnly, err := s.reached(4)
@@ -132,10 +132,10 @@ func (s *state) restoreRejected(c Restore) (Result, error) {
 			if err != nil {
 				return Result{}, err
 			}
-			if len(known) == 0 || expiredOnly && known.resend() != ResendRestores {
+			if len(known) == 0 || expiredOnly && known.unmarked().resend() != ResendRestores {
 				continue
 			}
-			own := slices.DeleteFunc(slices.Clone(known), func(c cause) bool { return c.note != uid }) // notes stay out of sight
+			own := slices.DeleteFunc(slices.Clone(known), func(c cause) bool { return c.note != uid && !c.double }) // notes and doubles stay out of sight
 			if err := s.setCauses(study, uid, own); err != nil {
 				return Result{}, err
 			}

@@ -129,8 +129,14 @@ func (s *state) checkDestination(r *CorrectionRecord) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	able, err := s.reached(EditionIdentity)
+	if err != nil {
+		return Result{}, err
+	}
 	for _, name := range names {
-		if there, err := s.storedIn(r.ToUID, name.series); err != nil || there != "" {
+		there, err := s.storedIn(r.ToUID, name.series)
+		movedBefore := able && r.Series == "" && there == name.study
+		if err != nil || there != "" && !movedBefore {
 			return refuse(CodeRaced, "the other study has a series of the same UID"), err
 		}
 	}

@@ -296,6 +296,12 @@ func (r *Reader) rejectedByPeople(ctx context.Context) iter.Seq2[Command, error]
 				if c.note != "" || c.reason == RejectedAsExpired {
 					continue
 				}
+				if c.double {
+					if !yield(Reject{Removal: Removal{Study: study, Instances: []string{row.uid}}, Reason: c.reason, double: true}, nil) {
+						return
+					}
+					continue
+				}
 				if open[c.reason] == nil {
 					open[c.reason] = &Reject{Removal: Removal{Study: study}, Reason: c.reason}
 				}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"math/big"
 	"slices"
@@ -87,9 +88,8 @@ func (s *state) studiesThatShowed(parts []Removal) (studies []string, _ error) {
 
 // appendSpareCopies appends the spare copies that a study stores.
 func (s *state) appendSpareCopies(copies []Removal, study string) ([]Removal, error) {
-	series, err1 := s.seriesIn(study, "")
-	needed, err2 := s.neededCopies(study, false)
-	if err := firstError(err1, err2); err != nil {
+	series, err := s.seriesIn(study, "")
+	if err != nil {
 		return nil, err
 	}
 	for _, row := range series {
@@ -98,7 +98,7 @@ func (s *state) appendSpareCopies(copies []Removal, study string) ([]Removal, er
 		if err != nil {
 			return nil, err
 		}
-		if len(hidden) > 0 && !needed[seriesName{study, row.uid}] {
+		if hidden.isDouble() {
 			copies = append(copies, Removal{Study: study, Series: row.uid, Instances: []string{uid}})
 		}
 	}
@@ -117,4 +117,47 @@ func (s *state) eraseWithCopies(r *RequestRecord, uid string) (Result, error) {
 		r.except(leftInPacks)
 	}
 	return result, err
+}
+
+// checkDoubles refuses a deletion of the named parts that cannot take their doubles along. The study
+// to which a double has moved may be held, or another image may have come under the same UID.
+func (s *state) checkDoubles(named, doubles []Removal) (Result, error) {
+	for i := range doubles {
+		members, err := s.members(&doubles[i])
+		if err != nil {
+			return Result{}, err
+		}
+		for _, m := range members {
+			if slices.ContainsFunc(named, m.isIn) {
+				continue
+			}
+			if refusal, err := s.checkDouble(&m.in); err != nil || refusal.Code != CodeOK {
+				return refusal, err
+			}
+		}
+	}
+	return Result{}, nil
+}
+
+func (m *member) isIn(r Removal) bool {
+	return m.in.StudyInstanceUID == r.Study && (r.Series == "" || m.in.SeriesInstanceUID == r.Series) &&
+		(len(r.Instances) == 0 || slices.Contains(r.Instances, m.in.SOPInstanceUID))
+}
+
+func (s *state) checkDouble(in *Instance) (Result, error) {
+	home, err1 := s.rulings().home(seriesName{in.StudyInstanceUID, in.SeriesInstanceUID})
+	held, err2 := s.held(in.StudyInstanceUID, home)
+	own, err3 := s.ownUID(in.Version)
+	hidden, err4 := s.causes(in.StudyInstanceUID, cmp.Or(own, in.SOPInstanceUID))
+	switch err := firstError(err1, err2, err3, err4); {
+	case err != nil:
+		return Result{}, err
+	case held:
+		return refuse(CodeHeld, "a held study has the original or a copy of a moved image; "+
+			"lift that hold first"), nil
+	case len(hidden) == 0:
+		return refuse(CodeShown, "a visible image came under the UID of a moved one, and would be "+
+			"deleted too; undo the move, or reject that image first"), nil
+	}
+	return Result{}, nil
 }

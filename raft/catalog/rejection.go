@@ -87,6 +87,7 @@ type cause struct {
 	note   string // SOP Instance UID of the note, "" without one
 	reason Reason
 	at     time.Time // ring time
+	double bool      // see doubleBit
 }
 
 // causes is a row of tableRejection: why an instance is rejected, in the order in which that was applied.
@@ -138,7 +139,7 @@ func (c causes) encode() []byte {
 	}
 	b := appendUint([]byte{rowVersion}, uint64(len(c)))
 	for i := range c {
-		b = appendTime(append(appendString(b, c[i].note), byte(c[i].reason)), c[i].at)
+		b = appendTime(appendReason(appendString(b, c[i].note), c[i].reason, c[i].double), c[i].at)
 	}
 	return b
 }
@@ -151,7 +152,9 @@ func decodeCauses(b []byte) (causes, error) {
 	d.version(rowVersion)
 	var c causes
 	for n := d.count(maxCauses); n > 0 && !d.bad; n-- {
-		c = append(c, cause{note: d.string(maxUIDBytes), reason: Reason(d.byte()), at: d.time()})
+		note := d.string(maxUIDBytes)
+		reason, double := decodeReason(d)
+		c = append(c, cause{note: note, reason: reason, at: d.time(), double: double})
 	}
 	return c, rowError("rejection", d)
 }

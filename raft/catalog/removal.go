@@ -17,6 +17,8 @@ type Reject struct {
 	// Note is the SOP Instance UID of the rejection note and NoteStudy the study that it is in; both are empty when an
 	// admin decides without one. A note is as visible as what it rejects. Rejecting it revokes it.
 	Note, NoteStudy string
+
+	double bool // carries the mark of doubles into a new ring
 }
 
 // Restore ends all rejections of instances. On behalf of PrincipalSystem it leaves alone what is rejected for another reason than RejectedAsExpired.
@@ -88,7 +90,7 @@ func decodeRemoval(d *decoder) Removal {
 }
 
 func (c Reject) append(b []byte, _ *blobWriter) []byte {
-	return appendString(appendString(append(c.Removal.append(b), byte(c.Reason)), c.Note), c.NoteStudy)
+	return appendString(appendString(appendReason(c.Removal.append(b), c.Reason, c.double), c.Note), c.NoteStudy)
 }
 
 func (c Restore) append(b []byte, _ *blobWriter) []byte { return c.Removal.append(b) }
@@ -119,7 +121,8 @@ func decodeRemovalCommand(n commandNumber, d *decoder) (Command, error) {
 		c.Shown = flags == 1
 		return c, nil
 	}
-	c := Reject{Removal: removal, Reason: Reason(d.byte())}
+	c := Reject{Removal: removal}
+	c.Reason, c.double = decodeReason(d)
 	if c.Reason.Rule().Reason == 0 && !d.bad {
 		return nil, fmt.Errorf("%w: reason %d of a rejection", ErrUnknownCommand, c.Reason)
 	}

@@ -1,0 +1,133 @@
+package catalog
+
+import (
+	"errors"
+	"testing"
+)
+
+// copyIn returns the copy of an image in a study, and the command that hides it before it arrives.
+func copyIn(t *testing.T, study int, original VersionID) (AddItem, Reject) {
+	it := ct(study, 9, 1).item(t)
+	it.SeriesInstanceUID = ImageCopySeries(original, "")
+	it.SOPInstanceUID = ImageCopyUID(it.StudyInstanceUID, it.SeriesInstanceUID)
+	it.Version = VersionOf(it.SOPInstanceUID, it.TransferSyntaxUID, it.Digest)
+	what := Removal{it.StudyInstanceUID, it.SeriesInstanceUID, []string{it.SOPInstanceUID}}
+	return it, Reject{Removal: what, Reason: RejectedForWorklist}
+}
+
+func TestWhatFollowsTheMoveOfAnImage(t *testing.T) {
+	original := ct(1, 1, 2).item(t)
+	copied, hide := copyIn(t, 1, original.Version)
+	twin := original
+	twin.Digest[0]++
+	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	from, to, third := original.StudyInstanceUID, ct(2, 1, 1).studyUID(), ct(3, 1, 1).studyUID()
+	series := original.SeriesInstanceUID
+	image := Removal{Study: from, Instances: []string{original.SOPInstanceUID}}
+	source, target, spare := Removal{Study: from}, Removal{Study: to}, Removal{Study: from, Series: hide.Series}
+	undo := UndoCorrection{ID: [16]byte{1}}
+	move := func(series, to string) Command {
+		return decision(2, Correction{Kind: MoveSeries, Study: from, Series: series, ToUID: to})
+	}
+	split := decision(2, Correction{Kind: SplitVersion, Version: twin.Version, ToUID: "2.25.7"})
+	expire := func(r Removal) Command { return Reject{Removal: r, Reason: RejectedAsExpired} }
+	purge := func(r Removal) Command { return Delete{Removal: r} } // by the retention rules
+	remove := func(r Removal) Command { return Delete{Removal: r, Shown: true} }
+	hold := func(study string) Command { return Hold{Target: study, ID: [16]byte{1}, Body: []byte("x")} }
+	var newRing Command
+	for name, tc := range map[string]struct {
+		then             []Command
+		last             ResultCode
+		original, copied string
+	}{
+		"original expired":  {[]Command{undo, expire(image), purge(image), Restore{spare}}, CodeRaced, "gone", "hidden"},
+		"copy named":        {[]Command{undo, expire(image), purge(image), Restore{hide.Removal}}, CodeRaced, "gone", "hidden"},
+		"spare, new ring":   {[]Command{undo, expire(image), purge(image), newRing, Restore{spare}}, CodeRaced, "gone", "hidden"},
+		"copy expired":      {[]Command{expire(target), purge(target), Restore{source}}, CodeRaced, "hidden", "gone"},
+		"moved, new ring":   {[]Command{expire(target), purge(target), newRing, Restore{image}}, CodeRaced, "hidden", "gone"},
+		"undo without copy": {[]Command{expire(target), purge(target), newRing, undo}, CodeOK, from, "gone"},
+		"only the copy":     {[]Command{remove(image), undo, newRing, expire(spare), Restore{spare}}, CodeOK, "gone", from},
+		"restored, undone":  {[]Command{expire(source), Restore{source}, undo}, CodeOK, from, "hidden"},
+		"study follows":     {[]Command{move("", to)}, CodeOK, "hidden", to},
+		"series follows":    {[]Command{move(series, to)}, CodeOK, "hidden", to},
+		"study, then undo":  {[]Command{move("", to), undo}, CodeOK, to, "hidden"},
+		"undo, then study":  {[]Command{undo, move("", to)}, CodeOK, to, "hidden"},
+		"undo, then series": {[]Command{undo, move(series, to)}, CodeOK, to, "hidden"},
+		"source held":       {[]Command{hold(from), remove(target)}, CodeHeld, "hidden", to},
+		"target held":       {[]Command{hold(to), remove(target)}, CodeHeld, "hidden", to},
+		"spare held":        {[]Command{undo, move(series, to), hold(from), remove(target)}, CodeHeld, to, "hidden"},
+		"new home held":     {[]Command{move(series, third), hold(third), remove(target)}, CodeHeld, "hidden", to},
+		"a twin is shown":   {[]Command{Add{Items: []AddItem{twin}}, split, remove(target)}, CodeShown, "hidden", to},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := openTest(t)
+			all := []AddItem{ct(1, 1, 1).item(t), original, ct(2, 1, 1).item(t), ct(3, 1, 1).item(t), copied}
+			mustOK(t, apply(t, c, at(3), newEdition, hide, Add{Items: all}, decision(1, Correction{
+				Kind: MoveSeries, Study: from, Series: hide.Series, ToUID: to, Image: true, Version: original.Version,
+			})))
+			var results []Result
+			for i, command := range tc.then {
+				mustOK(t, results)
+				by := Principal{Kind: PrincipalPerson}
+				if d, ok := command.(Delete); ok && !d.Shown {
+					by.Kind = PrincipalSystem
+				}
+				if command == newRing {
+					c = ringRestoredFrom(t, c, all)
+				} else {
+					results = applyBy(t, c, at(4+i), by, command)
+				}
+			}
+			a, b := studyShowing(c, original), studyShowing(c, copied)
+			if results[0].Code != tc.last || a != tc.original || b != tc.copied {
+				t.Errorf("got %+v, %s and %s, want %v, %s and %s", results[0], a, b, tc.last, tc.original, tc.copied)
+			}
+			checkCounts(t, c, name)
+		})
+	}
+}
+
+// ringRestoredFrom returns a new catalog with the decisions of old, and the items that old still has.
+func ringRestoredFrom(t *testing.T, old *Catalog, all []AddItem) *Catalog {
+	c := openTest(t)
+	mustOK(t, apply(t, c, at(3), newEdition))
+	for command, err := range old.decisions(ctxb) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustOK(t, apply(t, c, at(3), command))
+	}
+	for _, it := range all {
+		if studyShowing(old, it) != "gone" {
+			mustOK(t, apply(t, c, at(3), Add{Items: []AddItem{it}}))
+		}
+	}
+	return c
+}
+
+// studyShowing returns the study that shows an item, "hidden" or "gone".
+func studyShowing(c *Catalog, it AddItem) string {
+	if shown, err := c.ServedAs(ctxb, it.SOPInstanceUID); err == nil {
+		return shown.StudyInstanceUID
+	}
+	if _, err := c.Find(ctxb, it.Version); errors.Is(err, ErrNotFound) {
+		return "gone"
+	}
+	return "hidden"
+}
+
+func TestTheMarkOfADoubleIsOfEdition6AndGoesWithItsStudy(t *testing.T) {
+	_, hide := copyIn(t, 1, VersionID{1})
+	hide.double = true
+	if editionOf(hide) != EditionIdentity {
+		t.Errorf("got the edition %d", editionOf(hide))
+	}
+	golden(t, "reject-double.golden", hide.append(nil, nil))
+	golden(t, "rejection-double.golden", causes{{reason: hide.Reason, at: at(3), double: true}}.encode())
+	c := openTest(t)
+	mustOK(t, apply(t, c, at(3), newEdition, items(t, ct(1, 1, 1)), hide))
+	mustOK(t, apply(t, c, at(4), Delete{Removal: Removal{Study: hide.Study}, Shown: true}))
+	for left, err := range c.RejectionsByPeople(ctxb) {
+		t.Errorf("left: %+v, %v", left, err)
+	}
+}
