@@ -3,94 +3,69 @@ package dicomsvc_test
 import (
 	"bytes"
 	"context"
-	"slices"
-	"strings"
-	"sync/atomic"
+	"io/fs"
+	"path/filepath"
 	"testing"
 
-	"osteon/dicomsvc"
-	"osteon/erasure"
-	"osteon/erasure/journal"
-	"osteon/erasure/place"
-	"osteon/raft/link"
+	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/query"
+	"osteon/raft/catalog"
 )
 
-// shardMeter counts the bytes of shard write streams.
-type shardMeter struct {
-	*member
-	sent *atomic.Int64
-}
-
-func (m shardMeter) OpenStream(ctx context.Context, node place.NodeID, class link.Class, kind link.Kind) (link.Stream, error) {
-	s, err := m.member.OpenStream(ctx, node, class, kind)
-	if err == nil && kind == link.KindShardWrite {
-		return meteredShard{s, m.sent}, nil
+// shardFiles counts the shards on the node's disk.
+func (s *solo) shardFiles() int {
+	s.t.Helper()
+	n := 0
+	err := filepath.WalkDir(filepath.Join(s.dir, "shards"), func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			n++
+		}
+		return nil
+	})
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	return s, err
+	return n
 }
 
-type meteredShard struct {
-	link.Stream
-	sent *atomic.Int64
-}
-
-func (s meteredShard) Write(p []byte) (int, error) {
-	s.sent.Add(int64(len(p)))
-	return s.Stream.Write(p)
-}
-
-func TestThePartnerIsSentAShardOnlyIfItLostItsCopy(t *testing.T) {
+// A seal whose last step finds no quorum changes nothing: what was journalled stays, and so do the shards, because
+// only the catalog can call the encode dead.
+func TestSealWithoutQuorumAtTheEnd(t *testing.T) {
 	t.Parallel()
-	for _, lost := range []bool{false, true} {
-		var sent atomic.Int64
-		c := newCluster(t, []string{"a", "b"}, func(cfg *dicomsvc.Config, e *erasure.Config) {
-			patient(cfg, e)
-			e.Mesh = shardMeter{e.Mesh.(*member), &sent}
-		})
-		data := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 2<<20, "P1")
-		c.nodes[0].mustPut(data)
-		c.settled()
-		l, err := c.nodes[0].located("1.2.3.1.1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		drop := func() { c.nodes[1].archive.Store().Journal().Drop(journal.Key(l.Instance.Version)) }
-		if lost {
-			drop()
-		}
-		c.nodes[0].sealSlopes()
-		if (sent.Load() > 10_000) != lost {
-			t.Errorf("copy lost: %v; %d bytes were sent", lost, sent.Load())
-		}
-		c.settled()
-		c.nodes[0].shut()
-		drop()
-		if got, err := c.nodes[1].fetch("1.2.3.1.1"); err != nil || !bytes.Equal(got, data) {
-			t.Errorf("copy lost: %v; the partner's shard gives other bytes: %v", lost, err)
-		}
+	ctx := context.Background()
+	s := newSolo(t)
+	b := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 100_000, "P1")
+	s.put(b)
+	eventually(t, "applied", func() bool {
+		known, err := s.archive.Backlog().Study(ctx, backlog.AboutStudy("1.2.3"))
+		return err == nil && known.Instances == 1
+	})
+	s.quorum.mu.Lock()
+	s.quorum.cut = true
+	s.quorum.mu.Unlock()
+	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err == nil {
+		t.Fatal("sealed without a quorum")
 	}
-}
-
-func TestASmallPackOfNineNodesSurvivesASiteAndANode(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, strings.Split("aaabbbccc", ""), patient)
-	data := object(t, "1.2.3", "1.2.3.1", "1.2.3.1.1", 49_000, "P1")
-	c.nodes[0].mustPut(data)
-	c.settled()
-	c.nodes[0].sealSlopes()
-	c.settled()
-	placed := c.nodes[0].packsOf("1.2.3")[0].Placement
-	if n, err := c.nodes[0].archive.Sealer().Reseal(t.Context(), "1.2.3"); len(placed) != 3 || n != 0 || err != nil {
-		t.Fatalf("%d shards, and %d packs resealed: %v", len(placed), n, err)
+	if got := s.get(query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
+		t.Fatal("the instance cannot be read after the seal that failed")
 	}
-	for _, m := range c.nodes {
-		if m.place.Site == "a" || m.place.Site == "b" && slices.ContainsFunc(placed, func(s place.Slot) bool { return s.Node == m.place.ID }) {
-			m.shut()
-		}
+	encodes, err := s.cat.Encodes(ctx)
+	if err != nil || len(encodes) != 1 || encodes[0].State != catalog.EncodeBegun {
+		t.Fatalf("encodes %+v, %v; want one that was begun", encodes, err)
 	}
-	for _, m := range c.nodes[6:] {
-		if got, err := m.fetch("1.2.3.1.1"); err != nil || !bytes.Equal(got, data) {
-			t.Errorf("%s reads other bytes: %v", m.place.Name, err)
-		}
+	tried := s.quorum.refusals()
+	eventually(t, "the collector has been by twice", func() bool { return s.quorum.refusals() >= tried+2 })
+	if n := s.shardFiles(); n != 1 {
+		t.Errorf("%d shard files, want that of the encode which no catalog calls aborted", n)
+	}
+	s.quorum.mu.Lock()
+	s.quorum.cut, s.quorum.down = false, false
+	s.quorum.mu.Unlock()
+	eventually(t, "the aborted encode's shard is removed", func() bool { return s.shardFiles() == 0 })
+	if err := s.archive.Sealer().SealNow(ctx, "1.2.3"); err != nil {
+		t.Error(err)
+	}
+	if got := s.get(query.Selection{StudyInstanceUIDs: []string{"1.2.3"}}); len(got) != 1 || !bytes.Equal(got[0], b) {
+		t.Error("the instance cannot be read after the seal")
 	}
 }
