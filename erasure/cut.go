@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 
@@ -17,19 +18,20 @@ import (
 // its shard write stream then carries a recipe for the pack's plaintext, in these frames:
 //
 //	opCutBegin     the pack's key 32; it is the first frame
-//	opCutCopy      journal key 32, size of that record u64, offset u64, length u64
+//	opCutCopy      journal key 32, size of that record u64, offset u64, length u64, CRC32C u32
 //	opCutLiteral   plaintext that no journal has
 //	opCutManifest  empty; the data sets end, and the manifest follows as literals
 //
 // The commit and its answer are those of any shard. The sealer still computes the shard itself and
-// compares the roots, so a copy that differs in any bit fails the attempt.
+// compares the roots, so a copy that differs in any bit fails the attempt. The node checks each
+// range before it encrypts it, so that other bytes do not get the same key and nonce.
 const (
 	opCutBegin    = 3
 	opCutCopy     = 4
 	opCutLiteral  = 5
 	opCutManifest = 6
 
-	cutCopyBytes = 32 + 3*8
+	cutCopyBytes = 32 + 3*8 + 4
 	// cutLiteralMax bounds one frame of plaintext.
 	cutLiteralMax = 64 << 10
 	// cutLagMax is how much plaintext the sealer describes before it sends the recipe.
@@ -45,6 +47,7 @@ var errRecipe = errors.New("shard write: malformed recipe")
 type recordRange struct {
 	key                  journal.Key
 	size, offset, length int64
+	sum                  uint32
 }
 
 // FromJournal announces that the next size bytes equal the whole journal record of key. The nodes
@@ -85,14 +88,15 @@ func (c *cutSink) noteCopy() {
 	for _, n := range []int64{r.size, r.offset, r.length} {
 		payload = binary.LittleEndian.AppendUint64(payload, uint64(n))
 	}
-	c.note(opCutCopy, payload)
-	r.offset, r.length = r.offset+r.length, 0
+	c.note(opCutCopy, binary.LittleEndian.AppendUint32(payload, r.sum))
+	r.offset, r.length, r.sum = r.offset+r.length, 0, 0
 }
 
 // describe adds the next bytes of plaintext to the recipe.
 func (c *cutSink) describe(p []byte) error {
 	for len(p) > 0 {
-		n := int(min(int64(len(p)), c.record.size-c.record.offset-c.record.length))
+		n := int(min(int64(min(len(p), cutLagMax-c.lag)), c.record.size-c.record.offset-c.record.length))
+		c.record.sum = crc32.Update(c.record.sum, castagnoli, p[:n])
 		if c.record.length += int64(n); n == 0 {
 			n = min(len(p), cutLiteralMax)
 			c.noteCopy()
@@ -170,7 +174,7 @@ func cutShard(ctx context.Context, j *journal.Journal, codec *Codec, h shard.Hea
 
 // followRecipe writes the plaintext of a pack of one section, and returns at the commit frame.
 func followRecipe(w *PackWriter, j *journal.Journal, recipe io.Reader) error {
-	room := w.e.spec.Codec.slabs.get(cutLiteralMax)
+	room := w.e.spec.Codec.slabs.get(cutLagMax)
 	defer w.e.spec.Codec.slabs.put(room)
 	for inManifest := false; ; {
 		var head [5]byte
@@ -190,7 +194,8 @@ func followRecipe(w *PackWriter, j *journal.Journal, recipe io.Reader) error {
 			err = w.write(payload)
 		case op == opCutCopy && length == cutCopyBytes && !inManifest:
 			number := func(at int) int64 { return int64(binary.LittleEndian.Uint64(payload[at:])) }
-			err = recordRange{journal.Key(payload[:32]), number(32), number(40), number(48)}.copyTo(w, j)
+			part := recordRange{journal.Key(payload[:32]), number(32), number(40), number(48), binary.LittleEndian.Uint32(payload[56:])}
+			err = part.copyTo(w, j, *room)
 		case op == opCutManifest && !inManifest:
 			inManifest, err = true, w.endRegion(regionData)
 		case op == opShardCommit && inManifest:
@@ -204,15 +209,22 @@ func followRecipe(w *PackWriter, j *journal.Journal, recipe io.Reader) error {
 	}
 }
 
-func (r recordRange) copyTo(w io.Writer, j *journal.Journal) error {
+// copyTo reads the range into room, checks it, and writes it to w.
+func (r recordRange) copyTo(w *PackWriter, j *journal.Journal, room []byte) error {
+	if r.length < 0 || r.length > cutLagMax {
+		return errRecipe
+	}
 	object, err := j.OpenObject(r.key)
 	if err != nil {
 		return fmt.Errorf("cut shard: %w", err)
 	}
 	defer object.Close()
-	if object.Size() != r.size {
+	room = room[:r.length]
+	if _, err := object.ReadAt(room, r.offset); err != nil {
+		return fmt.Errorf("cut shard: %w", err)
+	}
+	if object.Size() != r.size || checksum(room) != r.sum {
 		return errors.New("cut shard: this journal has the instance in another form")
 	}
-	_, err = object.CopyRange(w, r.offset, r.length)
-	return err
+	return w.write(room)
 }

@@ -104,16 +104,16 @@ func TestPartnerCutsItsShard(t *testing.T) {
 				t.Errorf("%v, shard %d: the pack differs without its sealer: %v", g, i%3, err)
 			}
 		}
-		records[3][0]++
-		if _, err := m.sealCut(place.Geometry{K: 2, M: 1}, partner, 2, keys, records); !errors.Is(err, ErrNotCut) || !errors.Is(err, ErrRootMismatch) {
-			t.Errorf("a copy that differs in one byte: got %v", err)
+		other := recordRange{key: keys[3], size: 999, length: 999, sum: checksum(records[3]) + 1}
+		if other.copyTo(nil, m.node(partner).journal, make([]byte, 999)) == nil {
+			t.Error("a copy with other bytes is accepted")
 		}
 	}))
 }
 
 // goldenRecipe is a recipe of edition 6 after its first frame, up to its commit.
-var goldenRecipe = "0438000000" + "07" + strings.Repeat("00", 31) + "0200000000000000" + "0000000000000000" + "0200000000000000" +
-	"050100000063" + "0600000000" + "05010000006d"
+var goldenRecipe = "043c000000" + "07" + strings.Repeat("00", 31) + "0200000000000000" + "0000000000000000" + "0200000000000000" +
+	"3629a2e2" + "050100000063" + "0600000000" + "05010000006d"
 
 func TestRecipeKeepsItsFormat(t *testing.T) {
 	c := newCutSink(nil, 0, PackKey{})
