@@ -3,6 +3,7 @@ package seal
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"osteon/erasure/place"
@@ -17,7 +18,7 @@ const (
 	// holdersKept is how long a node trusts the holders that it read. Nodes that read them at
 	// different times may disagree for that long.
 	holdersKept = 10 * time.Second
-	// handOverAfter is for how long a due study may make no progress before a second node tries it.
+	// handOverAfter is for how long a due study may wait for idle holders before a second node tries it.
 	handOverAfter = 5 * time.Minute
 	// cutBytesMin is the least size of a pack whose shards are cut.
 	cutBytesMin = 512 << 10
@@ -39,6 +40,7 @@ type holding struct {
 func (s *Sealer) assign(ctx context.Context, due []catalog.StudyDue, was map[string]holding) map[string]holding {
 	now, nodes, all := s.cfg.Now(), s.cfg.Ring.Nodes(), make(map[string]holding, len(due))
 	byHolder := len(nodes) > 1 && s.cfg.Catalog.Reached(holdersEdition)
+	busy := sync.OnceValue(func() map[place.NodeID]bool { return s.busySealers(ctx) })
 	for _, d := range due {
 		h, known := was[d.Study]
 		if !known || !h.first.Equal(d.First) {
@@ -47,10 +49,24 @@ func (s *Sealer) assign(ctx context.Context, due []catalog.StudyDue, was map[str
 		if byHolder && now.Sub(h.read).Abs() >= holdersKept {
 			h.holders, h.read = s.firstHolders(ctx, d.Study), now
 		}
+		if now.Sub(h.waits) >= handOverAfter && slices.ContainsFunc(h.holders, func(id place.NodeID) bool { return id != s.self && busy()[id] }) {
+			h.waits = now // a second sealer would only load a slow line further
+		}
 		h.mine = h.fallsTo(s.self, d.Study, nodes, now)
 		all[d.Study] = h
 	}
 	return all
+}
+
+// busySealers returns the nodes that have begun a pack. It returns none after an error.
+func (s *Sealer) busySealers(ctx context.Context) map[place.NodeID]bool {
+	busy := map[place.NodeID]bool{}
+	if encodes, err := s.cfg.Catalog.Encodes(ctx); err == nil {
+		for _, e := range encodes {
+			busy[e.Sealer] = busy[e.Sealer] || e.State == catalog.EncodeBegun
+		}
+	}
+	return busy
 }
 
 // firstHolders returns the holders of a study's first unsealed version. It returns none after an
@@ -68,19 +84,21 @@ func (s *Sealer) firstHolders(ctx context.Context, study string) []place.NodeID 
 // study's rendezvous order. Without one, or if it takes too long, it is the first live node.
 func (h holding) fallsTo(self place.NodeID, study string, nodes []place.Node, now time.Time) bool {
 	var live, holders []place.NodeID
+	late := now.Sub(h.waits) >= handOverAfter
 	for _, n := range nodes {
-		if !n.Live || !n.Data {
-			continue
-		}
-		live = append(live, n.ID)
-		if !n.Cordoned && !n.Paused && n.Free != place.NoRoom && slices.Contains(h.holders, n.ID) {
+		if n.Live && n.Data && !n.Cordoned && !n.Paused && n.Free != place.NoRoom && slices.Contains(h.holders, n.ID) {
 			holders = append(holders, n.ID)
+		}
+	}
+	for i := 0; i < len(nodes) && (late || len(holders) == 0); i++ {
+		if nodes[i].Live && nodes[i].Data {
+			live = append(live, nodes[i].ID)
 		}
 	}
 	leads := func(ids []place.NodeID) bool {
 		return slices.Contains(ids, self) && place.Rendezvous([]byte(study), ids)[0] == self
 	}
-	return leads(holders) || (len(holders) == 0 || now.Sub(h.waits) >= handOverAfter) && leads(live)
+	return leads(holders) || leads(live)
 }
 
 // cutters returns the nodes that hold every version of the pack, if a recipe is smaller than a shard.

@@ -51,3 +51,22 @@ func TestCopiesOfATinyPackAreNotResealed(t *testing.T) {
 		}
 	}
 }
+
+func TestTinyPacksAreSearchedRarely(t *testing.T) {
+	nodes := ringOf(3, 3, 3)
+	j := &resealJudge{nodes: nodes, plan: planned(t, nodes, place.SurviveSiteNode)}
+	survey := Survey{judges: map[place.Survive]*resealJudge{"": j}}
+	for _, size := range []int64{1, 1 << 30} { // the sample of a group can have any size
+		sample, now := packIn(1, smallpack.Narrow(j.plan, 1), size, 0).Pack, time.Now()
+		r, days := resealer{found: true}, []int{}
+		for day := range 12 {
+			if survey.mayBeDue(&sample, r.cleared.IsZero()) {
+				days = append(days, day)
+			}
+			r.endSearch(now.Add(time.Duration(day) * 24 * time.Hour))
+		}
+		if !slices.Equal(days, []int{0, 1, 9}) {
+			t.Errorf("searched on days %v", days)
+		}
+	}
+}

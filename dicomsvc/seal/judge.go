@@ -28,7 +28,6 @@ type resealJudge struct {
 	bytes int64         // the most that one pack takes, counted as received
 	hold  bool          // reseals that only save space must wait, because they would make backups stale
 
-	anySize bool // the verdict must hold for packs of every size
 	lowered bool // an admin has lowered the floor for a time
 }
 
@@ -97,8 +96,7 @@ func (j *resealJudge) reason(p *catalog.StudyPack) (why string, lazy bool) {
 // wastesSpace reports whether a new pack would be a tenth smaller.
 func (j *resealJudge) wastesSpace(p *catalog.StudyPack) bool {
 	saves := func(g place.Geometry) bool { return 10*g.N()*p.Geometry.K <= 9*p.Geometry.N()*g.K }
-	return saves(j.plan.Geometry) &&
-		(j.anySize || saves(smallpack.Narrow(j.plan, p.ReceivedBytes()-p.ManifestSize-p.Dead.Bytes).Geometry))
+	return saves(j.plan.Geometry) && saves(smallpack.Narrow(j.plan, p.ReceivedBytes()-p.ManifestSize-p.Dead.Bytes).Geometry)
 }
 
 // spreads reports whether a pack is weak only because nodes that hold two of its shards stand in for others: these come back, or repair

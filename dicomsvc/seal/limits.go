@@ -35,6 +35,8 @@ const (
 	// pause, up to searchRestMax.
 	searchRest    = 100
 	searchRestMax = 30 * time.Second
+	// searchTinyEvery is how often the search reads the packs with the geometry of tiny ones.
+	searchTinyEvery = 7 * 24 * time.Hour
 	// resealSoon is how long the nodes must have been as they are before packs are sealed anew for a commitment that waits: a node that
 	// starts again is back sooner.
 	resealSoon = 15 * time.Second

@@ -31,6 +31,11 @@ type resealer struct {
 	next    time.Time    // when to look on
 	queue   []dueStudy   // found due
 	retries map[string]sealRetry
+
+	// cleared is when a whole search last found nothing. Until it is zero again, searches skip the
+	// geometry of tiny packs, which would waste space only in larger ones.
+	cleared time.Time
+	found   bool // this search has found a study
 }
 
 type dueStudy struct {
@@ -69,7 +74,7 @@ func (r *resealer) run(ctx context.Context) error {
 	now, nodes := s.cfg.Now(), s.cfg.Ring.Nodes()
 	if !sameNodes(nodes, r.nodes) {
 		r.nodes, r.since, r.scanned, r.next, r.queue = slices.Clone(nodes), now, 0, now, nil
-		r.tidied = ""
+		r.tidied, r.cleared = "", time.Time{}
 		for study, retry := range r.retries { // the old errors say nothing about these nodes
 			retry.err = nil
 			r.retries[study] = retry
@@ -122,6 +127,7 @@ func (r *resealer) search(ctx context.Context) error {
 	if !more {
 		now := s.cfg.Now()
 		r.scanned, r.tidied, r.next = 0, "", now.Add(s.cfg.Policy.Anew)
+		r.endSearch(now)
 		maps.DeleteFunc(r.retries, func(_ string, retry sealRetry) bool { return now.Sub(retry.at) > sealRetryMax })
 		return r.searchLost(ctx)
 	}
@@ -135,13 +141,23 @@ func (r *resealer) search(ctx context.Context) error {
 			return err
 		}
 		if found != nil {
-			r.queue = append(r.queue, dueStudy{study, found.lazy})
+			r.queue, r.found = append(r.queue, dueStudy{study, found.lazy}), true
 		}
 	}
 	if now := s.cfg.Now(); len(r.queue) == 0 {
 		r.next = now.Add(min(searchRest*now.Sub(began), searchRestMax))
 	}
 	return nil
+}
+
+// endSearch decides whether the next search includes the geometry of tiny packs.
+func (r *resealer) endSearch(now time.Time) {
+	if r.cleared.IsZero() && !r.found {
+		r.cleared = now
+	} else if now.Sub(r.cleared).Abs() >= searchTinyEvery {
+		r.cleared = time.Time{}
+	}
+	r.found = false
 }
 
 // candidates returns the next studies that may be due: the untidy ones, and those with a pack whose
@@ -156,7 +172,7 @@ func (r *resealer) candidates(ctx context.Context) (studies [][]catalog.StudyPac
 	if err != nil {
 		return nil, false, err
 	}
-	wanted := func(p *catalog.Pack) bool { return !ready || survey.mayBeDue(p) }
+	wanted := func(p *catalog.Pack) bool { return !ready || survey.mayBeDue(p, r.cleared.IsZero()) }
 	studies, scanned, err := catalog.StudiesWithPacks(ctx, cat, r.scanned, resealScan, wanted)
 	if err != nil {
 		return nil, false, err

@@ -205,7 +205,9 @@ func (t *attempt) seal(ctx context.Context) error {
 	if err := collect(ctx); err != nil || len(t.versions) == 0 {
 		return err
 	}
-	t.plan = smallpack.Narrow(t.plan, t.receivedBytes())
+	if s.cfg.Catalog.Reached(smallpack.Edition) {
+		t.plan = smallpack.Narrow(t.plan, t.receivedBytes())
+	}
 	if t.anew != nil {
 		if err := t.link(ctx); err != nil {
 			return err

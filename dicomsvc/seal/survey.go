@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/cluster"
 	"osteon/erasure/place"
+	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 )
 
@@ -34,7 +35,7 @@ func NewSurvey(view *cluster.View, nodes []place.Node, ring place.Survive) (*Sur
 		if err != nil && !errors.Is(err, place.ErrNoNodes) {
 			return nil, err
 		}
-		w.judges[want] = &resealJudge{nodes: nodes, plan: plan, anySize: true} // no nodes: the plan is empty, and by it no pack is weak
+		w.judges[want] = &resealJudge{nodes: nodes, plan: plan} // no nodes: the plan is empty, and by it no pack is weak
 	}
 	return w, nil
 }
@@ -71,9 +72,13 @@ func (w *Survey) IsSound(p *catalog.Pack) bool {
 }
 
 // mayBeDue reports whether the geometry or placement of any pack in p's group could be a reason to
-// reseal it.
-func (w *Survey) mayBeDue(p *catalog.Pack) bool {
-	urgent, lazy := w.reasons(p)
+// reseal it. A group has packs of all sizes. Unless large is set, they all count as tiny.
+func (w *Survey) mayBeDue(p *catalog.Pack, large bool) bool {
+	sample := *p
+	if sample.PlainBytes, sample.SavedBytes = sample.ManifestSize, 0; large {
+		sample.PlainBytes += smallpack.SmallBytes + 1
+	}
+	urgent, lazy := w.reasons(&sample)
 	return urgent || lazy || isCrowded(p)
 }
 

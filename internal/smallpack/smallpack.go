@@ -14,6 +14,9 @@ import (
 )
 
 const (
+	// Edition is the first edition with narrow packs. An older node would reseal some of them.
+	Edition = 6
+
 	// SmallBytes bounds the packs that take fewer shards for the same disk space.
 	SmallBytes = 32 << 20
 	// TinyBytes bounds the packs that may also take more space. Much of theirs is padding to the

@@ -142,7 +142,7 @@ func (as *Assessor) Durability(ctx context.Context, a Assumed) (DurabilityReport
 		r.New = *describeSpread(plan.Geometry, place.SpreadOf(plan.Geometry, plan.Placement, nil))
 		err = r.New.solve(h)
 	}
-	if small := smallpack.Narrow(plan, 0); err == nil && small.Geometry != plan.Geometry {
+	if small := smallpack.Narrow(plan, 0); err == nil && small.Geometry != plan.Geometry && as.cat.Reached(smallpack.Edition) {
 		r.NewSmall = describeSpread(small.Geometry, place.SpreadOf(small.Geometry, small.Placement, nil))
 		err = r.NewSmall.solve(h)
 	}
