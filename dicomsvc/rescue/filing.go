@@ -32,11 +32,11 @@ const filedAtOnce = 1 << 14
 
 // Filed records how the catalog has filed the instances of the next Pack. hasIssuers says that the
 // pack's manifest names their issuers. Without TableHead.Strays it writes nothing.
-func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.Pack, hasIssuers bool) error {
+func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.NumberedPack, hasIssuers bool) error {
 	if !t.strays {
 		return nil
 	}
-	name, err := nameSum(ctx, r, p.Study)
+	name, err := t.names.of(ctx, r, p.Number)
 	if err != nil || hasIssuers {
 		return cmp.Or(err, t.filed(name, nil))
 	}
@@ -68,6 +68,38 @@ func nameSum(ctx context.Context, r *catalog.Reader, uid string) (uint32, error)
 		return 0, err
 	}
 	return voucher.NameSum(catalog.TraitsOf(study.PatientAttributes).Name), nil
+}
+
+// nameSumsAtOnce bounds a nameSums to 32 MiB.
+const nameSumsAtOnce = 8 << 20
+
+// nameSums holds the nameSum of each pack in one range of pack numbers.
+type nameSums struct {
+	read  bool
+	first uint32
+	sums  []uint32 // from first on, without the zeros at the end
+}
+
+// of returns the sum for a pack. Callers ask in ascending order, and with one state of the catalog.
+func (n *nameSums) of(ctx context.Context, r *catalog.Reader, number uint32) (uint32, error) {
+	if !n.read || number-n.first >= nameSumsAtOnce {
+		*n = nameSums{first: number}
+		if err := catalog.StoredNames(ctx, r, n.add); err != nil {
+			return 0, err
+		}
+		n.read = true
+	}
+	if at := int(number - n.first); at < len(n.sums) {
+		return n.sums[at], nil
+	}
+	return 0, nil
+}
+
+func (n *nameSums) add(pack uint32, name string) {
+	if sum, at := voucher.NameSum(name), pack-n.first; sum != 0 && at < nameSumsAtOnce {
+		n.sums = append(n.sums, make([]uint32, max(0, int(at)+1-len(n.sums)))...)
+		n.sums[at] = sum
+	}
 }
 
 // filed writes the records for the versions of each issuer. It lists none for the most common one.

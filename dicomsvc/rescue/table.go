@@ -87,6 +87,7 @@ type TableWriter struct {
 	sum    hash.Hash32
 	buf    []byte
 	strays bool
+	names  nameSums
 }
 
 // NewTableWriter begins a table on w, which it does not close.

@@ -84,7 +84,7 @@ func WriteTableOf(ctx context.Context, cat *catalog.Catalog, v *vault.Vault, mad
 		}
 		// Derived keys and issuers in manifests came together.
 		derived := slices.Contains(v.DerivedKeys(retrieve.PackKeyAAD(head.Ring, p.ID, p.Encode)), key)
-		if err := t.Filed(ctx, now, &p.Pack, derived); err != nil {
+		if err := t.Filed(ctx, now, p, derived); err != nil {
 			return err
 		}
 		if err := t.Pack(rescue.PackEntry{

@@ -33,3 +33,28 @@ func (r *Reader) StudyAsStored(ctx context.Context, uid string) (study *Study, m
 	})
 	return study, move, err
 }
+
+// StoredNames calls visit with the number of each pack and the patient's name of its StudyAsStored.
+// It reads the studies in their order on disk, which is far quicker than a lookup for each pack.
+func StoredNames(ctx context.Context, r *Reader, visit func(pack uint32, name string)) error {
+	return r.read(ctx, func(v *view) error {
+		return v.walk(keyOf(tableStudy), after(keyOf(tableStudy)), func(key, value []byte) (bool, error) {
+			uid, ok := keyStringAt(key, 0)
+			if !ok {
+				return false, fmt.Errorf("%w key of a study", ErrMalformed)
+			}
+			row, err := decodeStudyRow(uid, value)
+			if err != nil {
+				return false, err
+			}
+			was, err := v.rulings().original(appendStudyTarget(nil, uid))
+			if was != nil {
+				row.patientSet = was.patientSet
+			}
+			for _, p := range row.packs {
+				visit(p.seq, TraitsOf(row.patientSet).Name)
+			}
+			return true, firstError(err, ctx.Err())
+		})
+	})
+}
