@@ -200,6 +200,7 @@ func (r *countRun) recount(uid string) error {
 		return nil
 	}
 	r.counted[uid] = true
+	defer r.v.keepVersions()()
 	if err := r.indexPeople(uid); err != nil {
 		return err
 	}

@@ -45,6 +45,14 @@ func (v *view) eachSeriesFrom(study, series, first string, f func(*seriesRow) (m
 
 // eachVersionFrom is eachVersion that starts at a bookmark, unless that is nil.
 func (v *view) eachVersionFrom(row *seriesRow, from *bookmark, f func(l Located, number int32) bool) error {
+	if v.kept != nil && from == nil {
+		return v.kept.each(v, row, f)
+	}
+	return v.readVersions(row, from, f)
+}
+
+// readVersions is eachVersionFrom without the kept versions.
+func (v *view) readVersions(row *seriesRow, from *bookmark, f func(l Located, number int32) bool) error {
 	within := prefixRange(keyUnsealedOf(row.study, row.uid))
 	if from != nil {
 		within.lower = keyUnsealed(row.study, row.uid, from.number, from.uid, from.version)

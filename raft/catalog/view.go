@@ -162,6 +162,8 @@ type view struct {
 	close    func()
 	straight *bool // nothing was ever corrected; nil: not looked yet
 
+	kept *keptVersions // nil unless keepVersions is in force
+
 	isDraft      bool       // it reads a Draft
 	owned        *ownership // of the series that was judged last
 	quality      bool
