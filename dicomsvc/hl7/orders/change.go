@@ -150,12 +150,11 @@ func (c *change) reorders(o *order, s *step) bool {
 // apply changes a step. It reports false if the change is outdated, says nothing, or tried to reopen
 // a step that has ended.
 func (c *change) apply(o *order, s *step) (taken bool) {
-	isUndone := s.isReorderedAfter(o.at)
-	if isUndone && c.state.final() {
+	if o.at.Before(s.Reordered) && c.state.final() {
 		return false // it ended the earlier appointment
 	}
 	known := len(s.Values)
-	s.Version = max(s.Version, o.version)
+	s.raise(o.version)
 	if c.reorders(o, s) {
 		s.reopen(o.at)
 	}
@@ -166,7 +165,7 @@ func (c *change) apply(o *order, s *step) (taken bool) {
 		c.describe(o, s, taken && !repeat && !o.at.Before(s.Changed))
 	}
 	switch {
-	case c.state == "" || !taken || isUndone:
+	case c.state == "" || !taken:
 	case c.state.final() && !s.State.final(), !repeat && !o.at.Before(s.StateAt):
 		s.State, s.StateAt = c.state, o.at
 	}

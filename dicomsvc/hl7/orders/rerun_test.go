@@ -24,6 +24,15 @@ func (w *ward) control(code, day, study string) inbox.Received {
 	return w.message(orm, segments...)
 }
 
+func asksAnew(err error) bool { return strings.Contains(fmt.Sprint(err), "send it as a new message") }
+
+func (w *ward) wantAskedAnew(m inbox.Received) {
+	w.Helper()
+	if _, err := w.svc.Apply(w.Context(), m); !asksAnew(err) {
+		w.Errorf("edition %d: got %v, want a refusal", w.edition, err)
+	}
+}
+
 func TestALateSecondRunLeavesTheWorklistAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		later [][3]string
@@ -61,7 +70,8 @@ func TestASecondRunCancelsNoReorderedStepOfEdition5(t *testing.T) {
 	w.apply(cancel)
 	w.apply(w.control("NW", "03", "2.25.1"))
 	for _, w.edition = range []int{catalog.EditionHL7, catalog.EditionIdentity} {
-		w.apply(cancel)
+		w.apply(w.control("XO", "03", "2.25.1"))
+		w.wantAskedAnew(cancel)
 		w.want("20260303", dicom.ScheduledProcedureStepStartDate)
 	}
 	w.apply(w.control("CA", "", ""))
@@ -73,21 +83,25 @@ func TestNoSecondRunChangesAStep(t *testing.T) {
 	var extend func(codes []string, messages []inbox.Received)
 	extend = func(codes []string, messages []inbox.Received) {
 		b := newBook(w.svc.cfg.Catalog.Reader)
-		run := func(m inbox.Received) (steps string) {
+		run := func(m inbox.Received, isSecond bool) (steps string) {
 			_, _, err := w.svc.enter(w.Context(), b, m)
 			for _, s := range b.changed {
 				if s.ordered() {
 					steps += fmt.Sprintln(s.State, s.Start)
 				}
 			}
-			return fmt.Sprint(steps, err)
+			if w.edition == catalog.EditionHL7 && asksAnew(err) && isSecond {
+				return steps
+			}
+			w.must(err)
+			return steps
 		}
 		var want string
 		for _, m := range messages {
-			want = run(m)
+			want = run(m, false)
 		}
 		for i, m := range messages {
-			if got := run(m); got != want {
+			if got := run(m, true); got != want {
 				t.Fatalf("edition %d, %s, number %d again: got %s, want %s", w.edition, codes, i+1, got, want)
 			}
 		}
@@ -115,7 +129,7 @@ func TestAStepOfEdition5OutlastsAnyNumberOfReorders(t *testing.T) {
 		}
 		w.apply(w.control("NW", fmt.Sprint(day), "2.25.1"))
 	}
-	w.apply(cancel)
+	w.wantAskedAnew(cancel)
 	w.want("20260331", dicom.ScheduledProcedureStepStartDate)
 }
 
@@ -130,11 +144,21 @@ func TestACancelThatAnOlderReleaseMayHaveUndoneIsRefused(t *testing.T) {
 	w.must(run(w.control("NW", "02", "")))
 	cancel := w.control("CA", "", "")
 	w.must(run(cancel))
+	hold := w.control("HD", "", "")
+	w.must(run(hold))
 	w.must(run(w.control("NW", "03", "")))
 	s := b.changed[0]
-	s.Starts = []time.Time{s.Starts[0], s.Start} // as release 5f0cbb5 leaves them
-	if err := run(cancel); !strings.Contains(fmt.Sprint(err), "send it as a new message") || s.State != scheduled {
-		t.Errorf("got %s, %v; want a refusal", s.State, err)
+	if len(s.Starts) != 2 || !s.Reordered.IsZero() {
+		t.Errorf("version 1 holds more than the two appointments: %v, %v", s.Starts, s.Reordered)
+	}
+	s.Starts, s.StateAt = []time.Time{s.Starts[0], s.Start}, cancel.At // as release 5f0cbb5 leaves them
+	for _, w.edition = range []int{catalog.EditionHL7, catalog.EditionIdentity} {
+		w.must(run(w.control("XO", "03", "")))
+		for _, m := range []inbox.Received{hold, cancel} {
+			if err := run(m); !asksAnew(err) || s.State != scheduled {
+				t.Errorf("edition %d: got %s, %v; want a refusal", w.edition, s.State, err)
+			}
+		}
 	}
 	if w.must(run(w.control("CA", "", ""))); slices.ContainsFunc(b.changed, (*step).listed) {
 		t.Error("a new cancellation left the step on the worklist")

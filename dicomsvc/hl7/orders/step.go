@@ -97,8 +97,7 @@ type step struct {
 	// that are ordered under these numbers afterwards inherit the state.
 	Values values `json:"values,omitempty"`
 	Site   string `json:"site,omitempty"`
-	// Start is the appointment, and Starts lists the start times that the step has had. Version 1
-	// lacks Reordered, so there Starts also holds that time; see reorderYearsBack.
+	// Start is the appointment, and Starts lists the start times that the step has had.
 	Start  time.Time   `json:"start,omitzero"`
 	Starts []time.Time `json:"starts,omitempty"`
 
@@ -110,6 +109,8 @@ type step struct {
 	StateAt time.Time `json:"state_at,omitzero"`
 	// Reordered is the receipt time of the last order that reopened the step. It needs version 2.
 	Reordered time.Time `json:"reordered,omitzero"`
+	// MaybeReordered keeps the result of maybeReordered from version 1. It needs version 2.
+	MaybeReordered time.Time `json:"maybe_reordered,omitzero"`
 	// Sent is the latest MSH-7.
 	Sent time.Time `json:"sent,omitzero"`
 
