@@ -138,6 +138,8 @@ type Filing struct {
 	// any node and do not pass Put. It gets the series that the archive lists. After an error, that
 	// association is not opened.
 	BeforeMove func(series []string) error
+	// AfterMove, if not nil, is called after each C-MOVE that has brought instances or still may.
+	AfterMove func()
 	// MoveID, if not 0, is the Message ID of each C-MOVE.
 	MoveID uint16
 }
@@ -346,10 +348,19 @@ func (f *fetch) unit(ctx context.Context, client *dimse.Client, by string, keys 
 		f.came(before + int(r.Counters.Completed) + int(r.Counters.Warning))
 		return true
 	}
-	r, err := client.Move(ctx, dimse.QueryArgs{
+	r, err := f.move(ctx, client, dimse.QueryArgs{
 		SOPClass: dimse.StudyRootMove, Identifier: keys, Destination: f.cfg.AETitle, MessageID: f.filing.MoveID,
 	}, count)
 	count(r)
+	return r, err
+}
+
+func (f *fetch) move(ctx context.Context, client *dimse.Client, query dimse.QueryArgs,
+	pending func(dimse.Response) bool) (dimse.Response, error) {
+	r, err := client.Move(ctx, query, pending)
+	if r.Status != dimse.StatusUnknownDestination && f.filing.AfterMove != nil {
+		f.filing.AfterMove()
+	}
 	return r, err
 }
 

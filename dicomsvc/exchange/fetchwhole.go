@@ -201,7 +201,7 @@ func (w *wholeFetch) retrieveStudy(ctx context.Context, by string) (failure, err
 	if by == FetchByGet {
 		r, err = client.Get(ctx, query, w.takeUnlessDeleted, count)
 	} else {
-		r, err = client.Move(ctx, query, count)
+		r, err = w.move(ctx, client, query, count)
 	}
 	switch {
 	case confirmed:

@@ -32,6 +32,8 @@ var (
 		"finish it in the console, or try again in an hour", status.ErrConflict)
 	errMoveLost   = fmt.Errorf("%w: an erasure or another fetch has ended this fetch; search again", status.ErrConflict)
 	errOtherStudy = errors.New("it has another Study Instance UID than was asked for; have the other archive correct it")
+	errPutOff     = errors.New("it has another Study Instance UID than was asked for. If it belongs to this study, " +
+		"have the other archive correct it. If not, have that archive send it again in an hour")
 )
 
 // A move is the record of a study that an archive was asked to send.
@@ -125,6 +127,8 @@ type Expected struct {
 	began time.Time
 	// followsAnother says that the files of an earlier fetch may still come.
 	followsAnother bool
+	// ownClues is nil if an earlier fetch needs their traces too.
+	ownClues []clue
 }
 
 // Expect records the choice for a study of an AE. The caller must wait until every node has the
@@ -134,8 +138,12 @@ func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c
 	if !s.files.cfg.Catalog.Reached(catalog.EditionRecords) {
 		return nil, fmt.Errorf("%w: fetch by C-MOVE: %w", status.ErrConflict, catalog.ErrEdition)
 	}
-	clues := append(fileClues(ae, study, series...), messageClue(MoveID(study)))
-	if err := s.keepTraces(ctx, traceKept, clues...); err != nil {
+	clues := fileClues(ae, study, series...)
+	wasTraced, err := s.isTraced(ctx, clues...)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.keepTraces(ctx, traceKept, append(clues, messageClue(MoveID(study)))...); err != nil {
 		return nil, err
 	}
 	if err := s.keepTraces(ctx, 0, wantedClue(study)); err != nil {
@@ -143,7 +151,10 @@ func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c
 	}
 	now := s.files.cfg.Now()
 	e := &Expected{moves: s, study: study, began: now}
-	err := s.update(ctx, study, func(m *move) error {
+	if !wasTraced {
+		e.ownClues = clues
+	}
+	err = s.update(ctx, study, func(m *move) error {
 		if now.Before(m.Lease) {
 			return errBeingFetched
 		}
@@ -173,6 +184,21 @@ func (e *Expected) Renew(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Withdraw removes the traces of a fetch that can bring no file, so that the study can be sent in
+// another way. Call it before End. It also works after ctx has ended.
+func (e *Expected) Withdraw(ctx context.Context) error {
+	if e.ownClues == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWriteTimeout)
+	defer cancel()
+	t, err := e.moves.loadTrace(ctx, e.ownClues[0])
+	if isRenewed := t.Until.After(e.began.Add(traceKept)); isRenewed || err != nil {
+		return err // a later fetch needs them
+	}
+	return e.moves.keepTraces(ctx, 0, e.ownClues...)
 }
 
 // End removes the record if the archive has nothing more to send. Otherwise the record stays for
@@ -227,7 +253,7 @@ func (e *Expected) Explain(ctx context.Context, result *exchange.Fetched) error 
 	explain(m.Refused, exchange.ErrOtherPatient)
 	explain(m.Strays, errOtherStudy)
 	if len(result.Failed) > 0 || result.Unproven != "" {
-		explain(m.PutOff, errOtherStudy)
+		explain(m.PutOff, errPutOff)
 	}
 	return nil
 }

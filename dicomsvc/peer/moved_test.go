@@ -34,6 +34,8 @@ type movedStudy struct {
 	studySuffix, seriesSuffix string
 	// meanwhile, if not nil, runs before the files are sent.
 	meanwhile func()
+	// knowsNoRing makes the archive refuse the destination.
+	knowsNoRing bool
 }
 
 // A movingArchive has one study at a time, and knows no C-GET.
@@ -69,6 +71,9 @@ func (m *movingArchive) Find(_ context.Context, r *dimse.FindRequest, yield func
 func (m *movingArchive) Move(ctx context.Context, r *dimse.MoveRequest, _ *dimse.Progress) (result dimse.Result) {
 	s := m.study.Load()
 	result.Counters = new(dimse.Counters)
+	if s.knowsNoRing {
+		return dimse.Result{Status: dimse.StatusUnknownDestination}
+	}
 	if s.meanwhile != nil {
 		s.meanwhile()
 	}

@@ -90,6 +90,30 @@ func TestTheLateFilesOfACMoveAreRefused(t *testing.T) {
 	})
 }
 
+func TestARefusedCMoveHoldsUpNoStore(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		asked, unasked := of(0, ann("1"), bob("1")), of(1, ann("2"), ann("2"))
+		a.fetch(asked, "", "names another patient", "")
+		a.setClocks(2 * time.Hour)
+		for _, s := range []movedStudy{asked, unasked} {
+			s.knowsNoRing = true
+			a.fetch(s, "", "register the title", "")
+		}
+		a.send("OLD", newSeries(2, ann("2")), true)
+		a.setClocks(4 * time.Hour)
+		a.send("CT", unasked, true)
+		a.send("OLD", asked, false) // the first C-MOVE can still bring it
+	})
+}
+
+func TestAFetchBlamesNoArchiveForAnOrdinarySend(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		s := of(0, ann("1"), bob("1"))
+		s.meanwhile = func() { a.send("OLD", newSeries(1, ann("1")), false) }
+		a.fetch(s, "", "send it again in an hour", "")
+	})
+}
+
 func TestAStoreOfNoCMoveIsCheckedLikeAScanners(t *testing.T) {
 	withMoveRing(t, func(a moveRing) {
 		for i, title := range []string{"CT", "OLD"} {

@@ -99,6 +99,7 @@ func (h *exchangeAPI) fetchFiled(c call, f filing, progress func(exchange.Fetche
 			return h.importer.PutAs(ctx, r, f.choice())
 		},
 		BeforeMove: func(series []string) error { return move.before(ctx, series) },
+		AfterMove:  func() { move.mayBring = true },
 		MoveID:     importer.MoveID(f.study.Study),
 	}
 	result, err := source.FetchFiled(ctx, exchange.FetchRequest{StudyInstanceUID: f.study.Study}, how, nil, progress)

@@ -29,6 +29,7 @@ type outsideMove struct {
 	renewing   sync.WaitGroup
 	refusal    error // why the fetch cannot use C-MOVE
 	requests   int   // associations for C-MOVE
+	mayBring   bool  // whether the archive may have accepted a C-MOVE
 	isComplete bool
 }
 
@@ -77,8 +78,13 @@ func (m *outsideMove) end(ctx context.Context) {
 	if m.expected == nil {
 		return
 	}
+	if !m.mayBring {
+		if err := m.expected.Withdraw(ctx); err != nil {
+			m.api.log.Warn("a failed fetch was not withdrawn; fetch its study again if its files are refused", "err", err)
+		}
+	}
 	// An archive that was asked twice may still have the second request in its queue.
-	isAllSent := m.requests == 0 || m.requests == 1 && m.isComplete
+	isAllSent := !m.mayBring || m.requests == 1 && m.isComplete
 	if err := m.expected.End(ctx, isAllSent); err != nil {
 		m.api.log.Warn("the end of a fetch was not recorded; its choice expires within an hour", "err", err)
 	}
