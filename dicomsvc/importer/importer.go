@@ -93,6 +93,8 @@ type run struct {
 	// isOutside, chosen and studies serve Review and Accept. subjectsOnly serves Inspect.
 	isOutside, subjectsOnly bool
 	chosen, studies         map[string]bool
+	check                   func() error // nil except for Accept
+	locals                  sync.Map     // the results of localTraits
 
 	mu     sync.Mutex
 	report func(Result)
@@ -135,6 +137,9 @@ func (s *Service) read(ctx context.Context, r *run, req Request) error {
 		}
 	}
 	result, isDone := r.file(ctx, u)
+	if r.subjectsOnly && content.err != nil && content.err != io.EOF {
+		return fmt.Errorf("read the file: %w", content.err)
+	}
 	if item.Kind == media.Directory && item.Err == nil {
 		result.Warning = "the disc was not checked for missing files, because its files came one by one; " +
 			"to check it, import it as an archive or with osteon import"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"slices"
 
 	"osteon/dicomsvc/dicom"
@@ -33,14 +34,34 @@ func (s *Service) Review(ctx context.Context, p catalog.Principal, req Request, 
 }
 
 // Accept is Import for an outsider's file. documents names the Optional results to import too.
-// studies names the studies to import. If it is nil, all are imported.
+// studies names the studies to import. If it is nil, all are imported. A file fails if check does
+// before its last byte is read. check may be called concurrently.
 func (s *Service) Accept(ctx context.Context, p catalog.Principal, req Request,
-	studies, documents []string, report func(Result)) error {
-	r := &run{Service: s, who: p, report: report, isOutside: true, chosen: setOf(documents)}
+	studies, documents []string, check func() error, report func(Result)) error {
+	r := &run{Service: s, who: p, report: report, isOutside: true, chosen: setOf(documents), check: check}
 	if studies != nil {
 		r.studies = setOf(studies)
 	}
 	return s.start(ctx, r, req)
+}
+
+// Checked returns a reader that passes on each read of source only if check then succeeds.
+func Checked(source io.Reader, check func() error) io.Reader {
+	return &checked{source: source, check: check}
+}
+
+type checked struct {
+	source  io.Reader
+	check   func() error
+	refusal error // stays, because the refused bytes are lost
+}
+
+func (c *checked) Read(p []byte) (int, error) {
+	n, err := c.source.Read(p)
+	if c.refusal = cmp.Or(c.refusal, c.check()); c.refusal != nil {
+		return 0, c.refusal
+	}
+	return n, err
 }
 
 func setOf(list []string) map[string]bool {
@@ -53,7 +74,7 @@ func setOf(list []string) map[string]bool {
 
 // Inspect reports the Subject of each DICOM file to the node itself, so it needs no principal. It
 // leaves out a patient ID that belongs to another person here. It sets Warning if the study's UID
-// does. It ignores req.To.
+// does. It ignores req.To. It fails if it cannot read or keep the body, which is no fault of the files.
 func (s *Service) Inspect(ctx context.Context, req Request, report func(Result)) error {
 	return s.read(ctx, &run{Service: s, report: report, preview: true, subjectsOnly: true}, req)
 }
@@ -63,19 +84,29 @@ func (s Subject) traits() catalog.Traits {
 }
 
 // localTraits returns the traits of a patient. They are empty if the archive lacks the patient.
-func localTraits(ctx context.Context, from *catalog.Reader, key catalog.PatientKey) (catalog.Traits, error) {
-	_, attributes, err := from.Patient(ctx, key)
-	if status.IsNotFound(err) {
-		return catalog.Traits{}, nil
+func (r *run) localTraits(ctx context.Context, key catalog.PatientKey) (catalog.Traits, error) {
+	if known, ok := r.locals.Load(key); ok {
+		return known.(catalog.Traits), nil
 	}
-	return catalog.TraitsOf(attributes), err
+	from, done, err := r.cfg.Backlog.Reader() // the patient may be too new for the catalog
+	if err != nil {
+		return catalog.Traits{}, err
+	}
+	defer done()
+	_, attributes, err := from.Patient(ctx, key)
+	if err != nil && !status.IsNotFound(err) {
+		return catalog.Traits{}, err
+	}
+	traits := catalog.TraitsOf(attributes)
+	r.locals.Store(key, traits)
+	return traits, nil
 }
 
 // dropStrangersID removes an outside patient ID that equals the ID of another person here.
 // The erasure of that person would otherwise wait for the upload.
 func (r *run) dropStrangersID(ctx context.Context, key catalog.PatientKey, result *Result) error {
 	key.Issuer = cmp.Or(key.Issuer, r.cfg.Issuer)
-	local, err := localTraits(ctx, r.cfg.Catalog.Reader, key)
+	local, err := r.localTraits(ctx, key)
 	if local.Contradicts(result.traits()) {
 		result.Patient = ""
 	}

@@ -140,7 +140,13 @@ func (r *run) document(ctx context.Context, u upload, result *Result) error {
 
 func (r *run) put(ctx context.Context, req ingest.PutRequest, result *Result) error {
 	req.Principal = r.who
+	if r.check != nil {
+		req.Body = Checked(req.Body, r.check)
+	}
 	stored, err := r.cfg.Put(ctx, req)
+	if err != nil && r.check != nil {
+		err = cmp.Or(r.check(), err) // ingest takes a failed read for a damaged file
+	}
 	switch {
 	case errors.Is(err, status.ErrMalformed):
 		return fmt.Errorf("%w; the file may be damaged, so get a new copy", err)

@@ -198,6 +198,7 @@ func TestAnUploadLinkReadsNothingAndChecksItsInput(t *testing.T) {
 		other.do(409, "PUT files/"+id+"/0", "different!")
 		other.do(200, "PUT files/"+id+"/0", "0123456789")
 		other.do(200, "PUT files/"+id+"/0", "different!")
+		h.api(200, "curator", "GET /uploads/"+id+"/preview", "")
 		if got := h.api(200, "curator", "GET /uploads/"+id+"/content", ""); got != "0123456789" {
 			h.Errorf("the upload has become %q", got)
 		}

@@ -149,3 +149,61 @@ func TestACertificateWaitsForUploadsThatAreNotReadYet(t *testing.T) {
 		}
 	})
 }
+
+// besideErasure runs a test while a request to erase the study first waits. erase carries it out.
+func besideErasure(t *testing.T, test func(h *hospital, u uploader, erase func())) {
+	inEmptyHospital(t, 1, func(h *hospital) {
+		approve, id := h.approvers(), [16]byte{3}
+		h.storeCT(first, patient)
+		h.storeCT(second, patient)
+		h.api(200, "admin", "POST /requests", fmt.Sprintf(`{"id":"%x","kind":"erase","studies":[%q],"why":"test"}`, id, first))
+		test(h, h.newLink("{}"), func() { approve(id) })
+	})
+}
+
+func TestNoDownloadHasErasedFiles(t *testing.T) {
+	besideErasure(t, func(h *hospital, u uploader, erase func()) {
+		send := func(study string) string {
+			disc := h.zip(map[string][]byte{"IM": h.image(study), "viewer.dll": make([]byte, 1<<18)})
+			return "GET /api/v1/uploads/" + u.send(disc) + "/content"
+		}
+		download := func(what, request string, want int, advice string, meanwhile ...func()) {
+			got, text := h.call("a1"+httpPort, h.tokens["curator"], request, "", meanwhile...)
+			if got != want || !strings.Contains(text, advice) {
+				h.Errorf("%s: got %d %.80q, want %d %q", what, got, text, want, advice)
+			}
+		}
+		erased, other := send(first), send(second)
+		download("unread", erased, 409, "preview")
+		time.Sleep(jobsPass)
+		download("another study", other, 200, "", func() { download("running", erased, 0, "", erase) })
+		download("marked", erased, 409, "discard")
+	})
+}
+
+func TestNoImportHasErasedFiles(t *testing.T) {
+	besideErasure(t, func(h *hospital, u uploader, erase func()) {
+		disc := h.image(first)
+		early, slow := u.send(disc), u.begin(len(disc))
+		if got := h.api(200, "curator", acceptance(early), "{}"); !strings.Contains(got, "request to erase") {
+			h.Errorf("an import races with the erasure of its study: %s", got)
+		}
+
+		parts := map[string][]byte{} // inner archives are imported one by one
+		for i := range 5 {
+			parts[fmt.Sprint(i, ".zip")] = h.zip(map[string][]byte{"IM": h.image(fmt.Sprint("2.25.8", i))})
+		}
+		running := acceptance(u.send(h.zip(parts)))
+		_, got := h.call("a1"+httpPort, h.tokens["curator"], strings.Replace(running, " ", " /api/v1", 1), "{}", erase)
+		if !strings.Contains(got, "review the upload again") {
+			h.Errorf("an import goes on after an erasure: %.200s", got)
+		} else if got = h.api(200, "curator", running, "{}"); strings.Contains(got, `"failed"`) {
+			h.Errorf("the second import fails: %s", got)
+		}
+
+		u.do(200, "PUT files/"+slow+"/0", string(disc))
+		if got := h.api(200, "curator", acceptance(slow), "{}"); !strings.Contains(got, "its study was erased") {
+			h.Errorf("an unread upload brings an erased study back: %s", got)
+		}
+	})
+}

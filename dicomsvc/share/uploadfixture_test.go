@@ -109,8 +109,9 @@ type loopback struct{ net.Conn }
 func (loopback) LocalAddr() net.Addr    { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 8080} }
 func (c loopback) RemoteAddr() net.Addr { return c.LocalAddr() }
 
-// call sends "METHOD PATH" to a port. The status is 0 if the answer is not whole.
-func (h *hospital) call(to, bearer, request, body string) (int, string) {
+// call sends "METHOD PATH" to a port. The status is 0 if the answer is not whole. The functions of
+// meanwhile run when the answer has begun, and hold up its rest.
+func (h *hospital) call(to, bearer, request, body string, meanwhile ...func()) (int, string) {
 	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		p, _ := h.ports.Load(to)
 		near, far := net.Pipe()
@@ -127,6 +128,9 @@ func (h *hospital) call(to, bearer, request, body string) (int, string) {
 		return 0, err.Error()
 	}
 	defer resp.Body.Close()
+	for _, do := range meanwhile {
+		do()
+	}
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return 0, err.Error()

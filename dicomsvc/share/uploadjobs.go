@@ -102,28 +102,42 @@ func (s *Uploads) index(ctx context.Context, u *upload) error {
 	return cmp.Or(failure, err)
 }
 
-// inspect notes the patients and studies that an upload's files name, so that an erasure finds it.
+// inspect reads an upload, unless that has stopped a node too often.
 func (s *Uploads) inspect(ctx context.Context, u *upload) error {
-	if u.Inspections >= inspectionsMax || u.IsMissing {
+	switch {
+	case u.IsRead || u.IsMissing:
 		return nil
+	case u.Inspections >= inspectionsMax:
+		return errors.New("nodes have stopped while they read it; " +
+			"ask a curator to open or discard it on the console's Import page")
 	}
+	count := func(attempts int) error {
+		_, err := s.change(ctx, s.ring.AsNode(), u.id(), func(u *upload) error {
+			u.Inspections += attempts
+			return nil
+		})
+		return err
+	}
+	if err := count(1); err != nil {
+		return err
+	}
+	return cmp.Or(s.read(ctx, u), count(-1))
+}
+
+// read notes the patients and studies that an upload's files name, so that an erasure finds it.
+func (s *Uploads) read(ctx context.Context, u *upload) error {
 	req, err := s.request(ctx, u)
 	if err != nil {
 		return err
 	}
-	_, err = s.change(ctx, s.ring.AsNode(), u.id(), func(u *upload) error {
-		u.Inspections++
-		return nil
-	})
-	if err != nil {
+	found := named{issuer: s.ring.Records().Source(ctx).Issuer}
+	if err := s.importer.Inspect(ctx, req, found.add); err != nil {
 		return err
 	}
-	found := named{issuer: s.ring.Records().Source(ctx).Issuer}
-	if err := s.importer.Inspect(ctx, req, found.add); err != nil || found.bytes == 0 {
-		return err // the next pass tries again, in case a read has failed
-	}
 	_, err = s.change(ctx, s.ring.AsNode(), u.id(), func(u *upload) error {
-		u.Inspections, u.Patients, u.Studies = inspectionsMax, found.patients, found.studies
+		if !u.IsRead {
+			u.IsRead, u.Patients, u.Studies = true, found.patients, found.studies
+		}
 		return nil
 	})
 	return err

@@ -58,7 +58,9 @@ type upload struct {
 	Stored  int       `json:"stored,omitempty"`
 	NextSum []byte    `json:"next_sum,omitempty"`
 	Arrived time.Time `json:"arrived"` // the time of the latest piece
-	// Patients and Studies are those that the files name, once Inspections has reached its maximum.
+	// Patients and Studies are those that the files name, once IsRead is set. Inspections counts the
+	// attempts of the job that have not ended.
+	IsRead      bool                 `json:"is_read,omitempty"`
 	Inspections int                  `json:"inspections,omitempty"`
 	Patients    []catalog.PatientKey `json:"patients,omitempty"`
 	Studies     []string             `json:"studies,omitempty"`
@@ -128,6 +130,6 @@ var uploads = rec.Register(rec.Kind[*upload]{
 		}
 		return &u.Erased
 	},
-	Unread: func(u *upload) bool { return u.Inspections < inspectionsMax },
+	Unread: func(u *upload) bool { return !u.IsRead },
 	Parts:  func(_ rec.Source, u *upload) ([]rec.Change, error) { return u.Erased.Uncover(), nil },
 })

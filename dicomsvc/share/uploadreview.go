@@ -146,6 +146,10 @@ func (s *Uploads) request(ctx context.Context, u *upload) (importer.Request, err
 // ErrConflict for an unfinished or missing upload.
 func (s *Uploads) Preview(ctx context.Context, p catalog.Principal, id string, report func(importer.Result)) error {
 	return s.curate(ctx, p, "preview upload", id, func(call *access.Call, u *upload) error {
+		u, err := s.compared(ctx, u)
+		if err != nil {
+			return err
+		}
 		req, err := s.request(ctx, u)
 		if err != nil {
 			return err
@@ -158,7 +162,8 @@ func (s *Uploads) Preview(ctx context.Context, p catalog.Principal, id string, r
 	})
 }
 
-// Download copies an upload, as it was sent, to the writer that open returns. Errors: as for Preview.
+// Download copies an upload, as it was sent, to the writer that open returns. Errors: those of
+// Preview, and ErrConflict if the upload is unread or an erasure concerns it, also during the copy.
 func (s *Uploads) Download(ctx context.Context, p catalog.Principal, id string,
 	open func(name string) io.Writer) error {
 	return s.curate(ctx, p, "download upload", id, func(call *access.Call, u *upload) error {
@@ -166,10 +171,14 @@ func (s *Uploads) Download(ctx context.Context, p catalog.Principal, id string,
 		if err != nil {
 			return err
 		}
+		check, err := s.guardDownload(ctx, id)
+		if err != nil {
+			return err
+		}
 		for _, study := range u.Studies {
 			call.Show(ctx, study, catalog.PatientKey{})
 		}
-		call.Bytes, err = io.Copy(open(u.Name), req.Body)
+		call.Bytes, err = io.Copy(open(u.Name), importer.Checked(req.Body, check))
 		return err
 	})
 }
@@ -180,27 +189,43 @@ func (s *Uploads) Download(ctx context.Context, p catalog.Principal, id string,
 func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to importer.Address,
 	a Acceptance, report func(importer.Result)) error {
 	return s.curate(ctx, p, "accept upload", id, func(call *access.Call, u *upload) error {
+		// Any erasure stops the import, because it may also be that of the chosen patient.
+		check, err := s.afterErasure(ctx, func() error { return errOvertaken })
+		if err != nil {
+			return err
+		}
 		target, err := s.importer.Resolve(access.Undisclosed(ctx), call.Who, to)
 		if err != nil {
 			return err
 		}
 		call.Patient = patientKey(target.Patient, "")
+		if u, err = s.compared(ctx, u); err != nil {
+			return err
+		}
+		toErase, err := s.studiesToErase(ctx)
+		if err != nil {
+			return err
+		}
 		return s.withLease(ctx, call.Who, id, func(leased context.Context) error {
 			req, err := s.request(leased, u)
-			studies := slices.DeleteFunc(slices.Clone(a.Studies), u.isErased)
+			studies := slices.Clone(a.Studies)
 			if err == nil && a.Studies == nil {
 				studies, err = s.studiesOfOnePatient(leased, u)
 			}
 			if err != nil {
 				return err
 			}
+			studies = slices.DeleteFunc(studies, func(uid string) bool { return u.isErased(uid) || toErase[uid] })
 			req.To = to
 			left := 0
-			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, func(r importer.Result) {
+			err = s.importer.Accept(leased, call.Who, req, studies, a.Documents, check, func(r importer.Result) {
 				if r = u.hideErased(r); r.Outcome == importer.Failed || r.Reason == importer.LeftWaiting {
 					left++
 				} else if r.Outcome != importer.Skipped {
 					call.Instances++
+				}
+				if r.Reason == importer.LeftWaiting && toErase[r.Study] {
+					r.Reason = awaitsErasure
 				}
 				report(r)
 			})
@@ -230,19 +255,6 @@ func (s *Uploads) studiesOfOnePatient(ctx context.Context, u *upload) ([]string,
 		return nil, errSeveral
 	}
 	return slices.AppendSeq([]string{}, maps.Keys(studies)), err // nil would choose all
-}
-
-func (u *upload) isErased(study string) bool { return slices.Contains(u.Erased.Studies, study) }
-
-// hideErased replaces the report on a file of an erased study.
-func (u *upload) hideErased(r importer.Result) importer.Result {
-	if !u.isErased(r.Study) {
-		return r
-	}
-	return importer.Result{
-		Name: r.Name, Kind: r.Kind, Bytes: r.Bytes, Of: r.Of,
-		Outcome: importer.Skipped, Reason: "its study was erased",
-	}
 }
 
 // withLease keeps other curators from an upload during work. Two imports at once could split a

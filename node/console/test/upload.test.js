@@ -115,6 +115,8 @@ test("a disc comes through an upload link", async (t) => {
     await staff.getByText("<i>left knee</i>").waitFor();
     assert.doesNotMatch(await found(), /Lena/);
     assert.equal(await staff.getByLabel("The patients named in the files").count(), 0);
+    const download = await staff.getByRole("link", { name: "Download" }).evaluate((link) => link.href);
+    assert.equal((await staff.request.get(download)).status(), 200);
     await staff.getByLabel("report.pdf").check();
     await checkAccessible(staff);
     await shots(staff, "review");
@@ -142,8 +144,11 @@ test("a disc comes through an upload link", async (t) => {
     await shots(staff, "erasure");
     await staff.getByRole("link", { name: "Files.tar" }).click();
     await staff.getByText(erased[0]).waitFor();
-    await staff.unroute("**/api/v1/uploads");
     await staff.getByRole("table", { name: "Studies found" }).locator("tbody tr").nth(1).waitFor();
+    await staff.unroute("**/api/v1/uploads");
+    await staff.getByText("This upload cannot be downloaded").waitFor();
+    assert.equal(await staff.getByRole("link", { name: "Download" }).count(), 0);
+    await shots(staff, "marked");
     await staff.getByText("a study with the same UID under the patient L1").waitFor();
     await press(staff, "Import");
     await staff.getByText("Tick the person").waitFor();

@@ -44,14 +44,23 @@ export function reviewPage(id, signal) {
 function review(upload, signal) {
   const path = { id: upload.id };
   const step = h("div", { class: "stack import-step" });
-  const isReadable = ["waiting", "importing"].includes(upload.state);
-  const actions = row(
-    isReadable && linkButton("Download", url("/api/v1/uploads/{id}/content", { path }), { icon: "download" }),
-    discardButton(upload));
-  const erasure = upload.erased && banner("warn", "An erasure waits for this upload",
-    h("p", null, "Import only the files that do not belong to the following. Then discard what is left."),
-    h("ul", null, upload.erased.map((name) => h("li", { class: "upload-message" }, name))),
-    h("p", null, "A download still contains the erased files. Delete it when you have read the others."));
+  const download = linkButton("Download", url("/api/v1/uploads/{id}/content", { path }), { icon: "download" });
+  download.hidden = true; // until the preview has compared the upload with erasures
+  const actions = row(download, discardButton(upload));
+  const erasure = h("div", null);
+  const current = () => get("/api/v1/uploads", { signal })
+    .then((all) => all?.find(({ id }) => id === upload.id), () => upload);
+
+  /** @param {Upload["erased"]} erased */
+  function showErasure(erased) {
+    erasure.hidden = !erased;
+    if (!erased) return;
+    download.hidden = true;
+    fill(erasure, banner("warn", "An erasure waits for this upload",
+      h("p", null, "Import only the files that do not belong to the following. Then discard what is left."),
+      h("ul", null, erased.map((name) => h("li", { class: "upload-message" }, name))),
+      h("p", null, "This upload cannot be downloaded. If you cannot tell whose a document is, ask the sender.")));
+  }
 
   /**
    * Shows the progress of a request, or its failure.
@@ -75,6 +84,9 @@ function review(upload, signal) {
     const lines = await follow("Reading", "Nothing is stored yet.",
       send("GET", "/api/v1/uploads/{id}/preview", null, { path, signal }));
     if (!lines) return;
+    const erased = (await current())?.erased;
+    download.hidden = false;
+    showErasure(erased);
     const contents = contentsOf(lines.filter((line) => !line.optional));
     const optional = lines.filter((line) => line.optional);
     const boxes = optional.map(({ name }) => h("input", { type: "checkbox", value: name }));
@@ -88,8 +100,8 @@ function review(upload, signal) {
         optional.length > 0 && group("Also import these documents",
           optional.map((line, i) => choice(`${line.name} (${bytes(line.bytes ?? 0)})`, boxes[i]))),
         contents.skipped.length + optional.length > 0
-          && note("Documents and passed-over files that you do not import are deleted with the upload. "
-            + "Download the upload to read them first.")),
+          && note("Documents and passed-over files that you do not import are deleted with the upload."
+            + (erased ? "" : " Download the upload to read them first."))),
       card({}, people.element, all.images.length + all.documents.length === 0
         ? empty("There is nothing to import", "No DICOM file and no document was found.")
         : importForm(all, signal, start, () => location.assign(href("/import")), people.read)));
@@ -105,14 +117,15 @@ function review(upload, signal) {
       send("POST", "/api/v1/uploads/{id}/accept", { studies, documents }, { path, query, signal }));
     if (signal.aborted) toast("The import stopped when you left its page. Open the upload again to finish.", "bad");
     if (!lines) return;
-    const isKept = await get("/api/v1/uploads", { signal }).then((all) => all?.some(({ id }) => id === upload.id), () => true);
-    actions.hidden = !isKept;
-    if (!isKept) erasure?.remove();
-    fill(step, card({ title: "Result" }, resultView(lines), isKept && banner("info", "The upload still waits",
+    const kept = await current();
+    actions.hidden = !kept;
+    showErasure(kept?.erased);
+    fill(step, card({ title: "Result" }, resultView(lines), kept && banner("info", "The upload still waits",
       h("p", null, "Some files failed or were not chosen. Import them next, or discard the upload when you are done."),
       row(button("Review it again", preview)))));
   }
 
+  showErasure(upload.erased);
   preview();
   return [erasure, card({}, uploadFacts(upload), actions), step];
 }
