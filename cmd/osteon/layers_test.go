@@ -140,6 +140,7 @@ var rooms = map[string]int{
 
 	"dicomsvc/share/internal/pieces": 8,
 	"dicomsvc/internal/distinct":     0,
+	"dicomsvc/internal/birthterm":    0,
 
 	"dicomsvc/share/handout":  0,
 	"dicomsvc/share":          23,

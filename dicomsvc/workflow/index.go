@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/birthterm"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/raft/catalog"
 )
@@ -34,11 +36,12 @@ const byClass = `*\`
 var (
 	byPatientID = index("p", dicom.PatientID)
 	byName      = index("n", dicom.PatientName)
+	byBirth     = index("b", dicom.PatientBirthDate)
 	byStation   = index("s", dicom.ScheduledProcedureStepSequence, dicom.ScheduledStationAETitle)
 
 	entryIndexes = []indexed{
 		index("u", dicom.StudyInstanceUID), index("a", dicom.AccessionNumber), byPatientID,
-		index("r", dicom.RequestedProcedureID), byName, byStation,
+		index("r", dicom.RequestedProcedureID), byName, byBirth, byStation,
 	}
 	workitemIndexes = []indexed{
 		index("i", dicom.SOPInstanceUID), index("u", dicom.StudyInstanceUID),
@@ -83,8 +86,11 @@ func termsOf(set *dicom.Dataset, indexes []indexed, class, date string) []string
 	terms := []string{rec.Listed(byClass+class, date)}
 	for _, ix := range indexes {
 		values := valuesAt(set, ix.path...)
-		if ix.letter == byName.letter {
+		switch ix.letter {
+		case byName.letter:
 			values = catalog.FoldedNames(strings.Join(values, `\`))
+		case byBirth.letter:
+			values = birthterm.Of(strings.Join(values, `\`))
 		}
 		if values = slices.DeleteFunc(values, func(v string) bool { return v == "" }); len(values) > valuesIndexedMax {
 			values = []string{""}
@@ -155,6 +161,9 @@ func (s *search) prefixes(ctx context.Context, ix indexed) ([]string, error) {
 		return nil, rec.ErrNoIndex
 	}
 	prefixes := []string{ix.letter + `\`, byPatientID.letter + `\`}
+	if ix.letter == byBirth.letter {
+		return s.appendBorn(ctx, prefixes, onlyValue(keys[0]))
+	}
 	for _, value := range keys[0].Values {
 		start, whole := ix.literalStart(value)
 		if start == "" {
@@ -182,6 +191,25 @@ func (s *search) prefixes(ctx context.Context, ix indexed) ([]string, error) {
 			start += `\`
 		}
 		prefixes = append(prefixes, ix.letter+start)
+	}
+	return prefixes, nil
+}
+
+// appendBorn appends the prefixes for a birth date or a range of them, or returns rec.ErrNoIndex.
+func (s *search) appendBorn(ctx context.Context, prefixes []string, key string) ([]string, error) {
+	starts := birthterm.Starts(key)
+	if starts == nil || s.low != "" && s.low == s.high { // one day has fewer entries than a range has people
+		return nil, rec.ErrNoIndex
+	}
+	for _, start := range starts {
+		ids, err := s.svc.renamedTo(ctx, start)
+		if err != nil || len(prefixes)+len(ids) > namesakesMax {
+			return nil, cmp.Or(err, rec.ErrNoIndex)
+		}
+		for _, id := range ids {
+			prefixes = append(prefixes, byPatientID.letter+id+`\`)
+		}
+		prefixes = append(prefixes, byBirth.letter+start)
 	}
 	return prefixes, nil
 }

@@ -28,6 +28,8 @@ const (
 	namesakesMax = 4096
 	// nameStartBytes is how much of a corrected name is kept in memory.
 	nameStartBytes = 4
+	// birthStartBytes keeps the term of a corrected birth date up to its month.
+	birthStartBytes = 7
 	// Every classifyEvery, the index follows up to classifyAtOnce work events.
 	classifyEvery  = 5 * time.Second
 	classifyAtOnce = 256

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/internal/birthterm"
 	rec "osteon/dicomsvc/internal/record"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
@@ -13,11 +14,12 @@ import (
 
 // A record shows its own name, or one from the Registry, or one from a correction. The index has only
 // its own. So a search by name also reads the work of the patients whom the other two give that name.
+// A birth date is found in the same way: its term from package birthterm counts as a further name.
 
 // A NameRegistry finds the patients of a Registry by name. An Overlay may implement it.
 type NameRegistry interface {
 	// Namesakes returns the patients who may have a name with this start, as catalog.FoldedNames
-	// gives it. ok is false if it cannot tell, or if they are more than most.
+	// or birthterm.Starts gives it. ok is false if it cannot tell, or if they are more than most.
 	Namesakes(ctx context.Context, start string, most int) (patients []catalog.PatientKey, ok bool, err error)
 }
 
@@ -67,13 +69,19 @@ type correctedNames struct {
 	byStart map[string][][16]byte
 }
 
-func nameStart(name string) string { return name[:min(len(name), nameStartBytes)] }
+func nameStart(name string) string {
+	if strings.HasPrefix(name, birthterm.Mark) {
+		return name[:min(len(name), birthStartBytes)]
+	}
+	return name[:min(len(name), nameStartBytes)]
+}
 
 func namesIn(c *catalog.CorrectionRecord) []string {
 	if c.Kind != catalog.CorrectPatient && c.Kind != catalog.MergePatient || c.Undone() {
 		return nil
 	}
-	return catalog.FoldedNames(string(catalog.TextIn(c.PatientAttributes, dicom.PatientName)))
+	text := textsOf(c.PatientAttributes)
+	return append(catalog.FoldedNames(text(dicom.PatientName)), birthterm.Of(text(dicom.PatientBirthDate))...)
 }
 
 // patients returns the patients whose correction or merge gives a name with some start.

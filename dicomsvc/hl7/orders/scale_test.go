@@ -136,6 +136,54 @@ func TestRowsDoNotGrowWithTheWorklist(t *testing.T) {
 	}
 }
 
+func TestBirthDateReadsOnlyItsEntries(t *testing.T) {
+	w := indexedWard(t)
+	order := func(id, born string) {
+		w.send(orm, "PID|1||"+id+"||Roe^Ann||"+born, "ORC|NW|"+id, seg("OBR", 18, id, 24, "CT"))
+	}
+	enter := func(id string) { // unlike an order's entry, this one is never rewritten
+		w.plan("1."+id, id, "Roe^Ann", "MR", "MR1", "20260401")
+	}
+	order("own", "19800202")
+	enter("1")
+	w.send("ADT^A08", "PID|1||1||Roe^Ann||19800202")
+	enter("2")
+	w.send("ADT^A40", "PID|1||1", "MRG|2")
+	enter("3")
+	corrected, err := dicom.ItemWith(name, "Roe^Ann", dicom.PatientBirthDate, "1980.02.02").Encode(nil, dicom.ExplicitVRLittleEndian)
+	w.must(err)
+	w.must(w.do(catalog.Correct{Correction: catalog.Correction{
+		ID: [16]byte{1}, Kind: catalog.MergePatient, PatientAttributes: corrected, Why: "one person", Ahead: true,
+		Patient: catalog.PatientKey{Issuer: "HOSP", ID: "3"}, To: catalog.PatientKey{Issuer: "HOSP", ID: "4"},
+	}}))
+	few := map[string]int64{}
+	for i := range 20 {
+		order(fmt.Sprint("Q", i), "19800203")
+		if w.send("ADT^A08", fmt.Sprint("PID|1||Q", i, "||Roe^Ann||19800203")); i != 3 && i != 19 {
+			continue
+		}
+		w.wrap()
+		for _, born := range []string{"19800202", "19791115-19800202", "-19800202"} {
+			ask := func() {
+				if got := w.page(math.MaxInt, key(dicom.PatientBirthDate, born)); len(got) != 4 {
+					t.Errorf("%s finds %v, want four entries", born, got)
+				}
+			}
+			ask()
+			if rows := w.rows(ask); i == 3 {
+				few[born] = rows
+			} else if rows > few[born] {
+				t.Errorf("%s: %d rows, but %d with a fifth of the orders", born, rows, few[born])
+			}
+		}
+	}
+	for born, want := range map[string]int{"1980": 24, "19800203-": 20, "1980-02-02": 4, "*03": 20, "1981-1979": 0} {
+		if got := w.page(math.MaxInt, key(dicom.PatientBirthDate, born)); len(got) != want {
+			t.Errorf("%s finds %d entries, want %d", born, len(got), want)
+		}
+	}
+}
+
 func TestIndexedWorklistEqualsTheScan(t *testing.T) {
 	const seed = 43
 	w, rng := indexedWard(t), rand.New(rand.NewPCG(seed, 0))
