@@ -59,13 +59,13 @@ func (s *state) removeNow(c Delete) (Result, error) {
 	}
 	byRules, err := s.isByRules(&c)
 	named := len(parts)
-	if !byRules && err == nil {
+	if err == nil {
 		parts, err = s.withDoubles(parts)
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	if refusal, err := s.checkDoubles(parts[:named], parts[named:]); err != nil || refusal.Code != CodeOK {
+	if refusal, err := s.checkDoubles(parts[:named], parts[named:], byRules); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
 	var all []member
@@ -75,7 +75,9 @@ func (s *state) removeNow(c Delete) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		all = append(all, members...)
+		if i < named { // checkDoubles has judged the others
+			all = append(all, members...)
+		}
 		if byRules {
 			continue
 		}
@@ -88,7 +90,7 @@ func (s *state) removeNow(c Delete) (Result, error) {
 	if refusal, err := s.removalRefusal(&c, byRules, parts, all, len(limbo)); err != nil || refusal.Code != CodeOK {
 		return refusal, err
 	}
-	if len(all)+len(limbo) > 0 {
+	if len(all)+len(limbo) > 0 || len(parts) > named {
 		if refusal, err := s.spend(); err != nil || refusal.Code != CodeOK {
 			return refusal, err
 		}

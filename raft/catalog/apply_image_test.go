@@ -78,7 +78,7 @@ func TestASpareCopyGoesWithItsOriginal(t *testing.T) {
 		"in a former home": {2, []Command{moveSeries, undo, remove(image)}, "gone"},
 		"another image":    {1, []Command{remove(Removal{Study: from, Instances: []string{ct(1, 1, 1).uid()}})}, "hidden"},
 		"move in force":    {1, []Command{move, Reject{Removal: Removal{Study: to}, Reason: RejectedForSafety}, remove(image)}, "hidden"},
-		"expired":          {1, append(expire, Reject{Removal: Removal{Study: from}, Reason: RejectedForSafety}, Restore{Removal{Study: from}}), "hidden"},
+		"expired":          {1, expire, "gone"},
 	} {
 		c := openTest(t)
 		copied, hide := copyIn(t, tc.study, original.Version)

@@ -263,7 +263,7 @@ func (s *state) addCause(study string, uids []string, by cause, seen noted) erro
 		if err != nil {
 			return err
 		}
-		if len(c) == maxCauses || slices.ContainsFunc(c, func(c cause) bool { return c.note == by.note && c.reason == by.reason }) {
+		if len(c) == maxCauses || slices.ContainsFunc(c, func(c cause) bool { return c.note == by.note && c.reason == by.reason && !c.double }) {
 			continue
 		}
 		if err := s.setCauses(study, uid, append(slices.Clone(c), by)); err != nil {

@@ -121,7 +121,7 @@ func (s *state) eraseWithCopies(r *RequestRecord, uid string) (Result, error) {
 
 // checkDoubles refuses a deletion of the named parts that cannot take their doubles along. The study
 // to which a double has moved may be held, or another image may have come under the same UID.
-func (s *state) checkDoubles(named, doubles []Removal) (Result, error) {
+func (s *state) checkDoubles(named, doubles []Removal, byRules bool) (Result, error) {
 	for i := range doubles {
 		members, err := s.members(&doubles[i])
 		if err != nil {
@@ -131,7 +131,7 @@ func (s *state) checkDoubles(named, doubles []Removal) (Result, error) {
 			if slices.ContainsFunc(named, m.isIn) {
 				continue
 			}
-			if refusal, err := s.checkDouble(&m.in); err != nil || refusal.Code != CodeOK {
+			if refusal, err := s.checkDouble(&m, byRules); err != nil || refusal.Code != CodeOK {
 				return refusal, err
 			}
 		}
@@ -144,7 +144,8 @@ func (m *member) isIn(r Removal) bool {
 		(len(r.Instances) == 0 || slices.Contains(r.Instances, m.in.SOPInstanceUID))
 }
 
-func (s *state) checkDouble(in *Instance) (Result, error) {
+func (s *state) checkDouble(m *member, byRules bool) (Result, error) {
+	in := &m.in
 	home, err1 := s.rulings().home(seriesName{in.StudyInstanceUID, in.SeriesInstanceUID})
 	held, err2 := s.held(in.StudyInstanceUID, home)
 	own, err3 := s.ownUID(in.Version)
@@ -155,9 +156,15 @@ func (s *state) checkDouble(in *Instance) (Result, error) {
 	case held:
 		return refuse(CodeHeld, "a held study has the original or a copy of a moved image; "+
 			"lift that hold first"), nil
-	case len(hidden) == 0:
-		return refuse(CodeShown, "a visible image came under the UID of a moved one, and would be "+
-			"deleted too; undo the move, or reject that image first"), nil
+	case !hidden.isDouble():
+		return refuse(CodeRaced, "another image came under the UID of a moved one, and would be "+
+			"deleted too; undo the move first with osteon qc undo"), nil
+	case !m.served && !isImageCopy(in.StudyInstanceUID, in.SOPInstanceUID):
+		return refuse(CodeRaced, "the original of a moved image has a second version, which would be "+
+			"deleted too; remove it with osteon qc discard, or undo the move"), nil
+	case byRules && !hidden.unmarked().expired(s.now.Add(1)):
+		return refuse(CodeRaced, "the original or a copy of a moved image was rejected for another "+
+			"reason than its retention; a person must delete it"), nil
 	}
 	return Result{}, nil
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -34,18 +35,32 @@ func TestWhatFollowsTheMoveOfAnImage(t *testing.T) {
 	purge := func(r Removal) Command { return Delete{Removal: r} } // by the retention rules
 	remove := func(r Removal) Command { return Delete{Removal: r, Shown: true} }
 	hold := func(study string) Command { return Hold{Target: study, ID: [16]byte{1}, Body: []byte("x")} }
-	var newRing Command
+	reject := func(r Removal) Command { return Reject{Removal: r, Reason: RejectedForWorklist} }
+	type intoNewRing struct {
+		Command
+		lost VersionID
+	}
+	newRing := intoNewRing{}
+	lose := func(it AddItem) Command { return intoNewRing{lost: it.Version} }
 	for name, tc := range map[string]struct {
 		then             []Command
 		last             ResultCode
 		original, copied string
 	}{
-		"original expired":  {[]Command{undo, expire(image), purge(image), Restore{spare}}, CodeRaced, "gone", "hidden"},
-		"copy named":        {[]Command{undo, expire(image), purge(image), Restore{hide.Removal}}, CodeRaced, "gone", "hidden"},
-		"spare, new ring":   {[]Command{undo, expire(image), purge(image), newRing, Restore{spare}}, CodeRaced, "gone", "hidden"},
-		"copy expired":      {[]Command{expire(target), purge(target), Restore{source}}, CodeRaced, "hidden", "gone"},
-		"moved, new ring":   {[]Command{expire(target), purge(target), newRing, Restore{image}}, CodeRaced, "hidden", "gone"},
-		"undo without copy": {[]Command{expire(target), purge(target), newRing, undo}, CodeOK, from, "gone"},
+		"original expired":  {[]Command{undo, move(series, to), expire(target), purge(target)}, CodeOK, "gone", "gone"},
+		"copy expired":      {[]Command{expire(target), purge(target)}, CodeOK, "gone", "gone"},
+		"both expired":      {[]Command{expire(source), expire(target), purge(target)}, CodeOK, "gone", "gone"},
+		"expired, held":     {[]Command{move(series, third), hold(third), expire(target), purge(target)}, CodeHeld, "hidden", "hidden"},
+		"expired, rejected": {[]Command{reject(source), expire(target), purge(target)}, CodeRaced, "hidden", "hidden"},
+		"expired, a twin":   {[]Command{Add{Items: []AddItem{twin}}, split, expire(target), purge(target)}, CodeRaced, "hidden", "hidden"},
+		"a twin waits":      {[]Command{Add{Items: []AddItem{twin}}, remove(target)}, CodeRaced, "hidden", to},
+		"twin discarded":    {[]Command{Add{Items: []AddItem{twin}}, Discard{Version: twin.Version}, remove(target)}, CodeOK, "gone", "gone"},
+		"rejected, undone":  {[]Command{reject(source), undo}, CodeOK, "hidden", "hidden"},
+		"copy rejected":     {[]Command{reject(target), newRing}, CodeOK, "hidden", "hidden"},
+		"copy named":        {[]Command{undo, lose(original), Restore{hide.Removal}}, CodeRaced, "gone", "hidden"},
+		"spare, new ring":   {[]Command{undo, lose(original), Restore{spare}}, CodeRaced, "gone", "hidden"},
+		"moved, new ring":   {[]Command{lose(copied), Restore{image}}, CodeRaced, "hidden", "gone"},
+		"undo without copy": {[]Command{lose(copied), undo}, CodeOK, from, "gone"},
 		"only the copy":     {[]Command{remove(image), undo, newRing, expire(spare), Restore{spare}}, CodeOK, "gone", from},
 		"restored, undone":  {[]Command{expire(source), Restore{source}, undo}, CodeOK, from, "hidden"},
 		"study follows":     {[]Command{move("", to)}, CodeOK, "hidden", to},
@@ -57,7 +72,7 @@ func TestWhatFollowsTheMoveOfAnImage(t *testing.T) {
 		"target held":       {[]Command{hold(to), remove(target)}, CodeHeld, "hidden", to},
 		"spare held":        {[]Command{undo, move(series, to), hold(from), remove(target)}, CodeHeld, to, "hidden"},
 		"new home held":     {[]Command{move(series, third), hold(third), remove(target)}, CodeHeld, "hidden", to},
-		"a twin is shown":   {[]Command{Add{Items: []AddItem{twin}}, split, remove(target)}, CodeShown, "hidden", to},
+		"a twin is shown":   {[]Command{Add{Items: []AddItem{twin}}, split, remove(target)}, CodeRaced, "hidden", to},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := openTest(t)
@@ -72,7 +87,8 @@ func TestWhatFollowsTheMoveOfAnImage(t *testing.T) {
 				if d, ok := command.(Delete); ok && !d.Shown {
 					by.Kind = PrincipalSystem
 				}
-				if command == newRing {
+				if step, ok := command.(intoNewRing); ok {
+					all = slices.DeleteFunc(all, func(it AddItem) bool { return it.Version == step.lost })
 					c = ringRestoredFrom(t, c, all)
 				} else {
 					results = applyBy(t, c, at(4+i), by, command)
