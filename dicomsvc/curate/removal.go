@@ -318,7 +318,8 @@ func removalError(err error) error {
 	case errors.Is(err, catalog.ErrNotFound):
 		return fmt.Errorf("%w: there is no such study, or nothing in it that this change applies to", status.ErrNotFound)
 	case errors.Is(err, catalog.ErrHeld):
-		return fmt.Errorf("%w: %w: the study is on hold; release it first (osteon study release)", status.ErrConflict, catalog.ErrHeld)
+		return fmt.Errorf("%w: %w: the study is on hold, or shares a moved image with one that is; "+
+			"release it first (osteon study release)", status.ErrConflict, catalog.ErrHeld)
 	case errors.Is(err, catalog.ErrShown):
 		return fmt.Errorf("%w: %w: the study is not rejected; reject it first (osteon study reject, or "+
 			"POST .../reject/113039^DCM), or add --force", status.ErrConflict, catalog.ErrShown)
