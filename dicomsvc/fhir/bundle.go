@@ -118,7 +118,8 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		return nil, 0, true, nil
 	}
 	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count+1
-	var at cursor // of the next match, if that has the same place
+	by := append(slices.Clip(s.sortBy), paramID.name) // so equal matches keep their order between pages
+	var at cursor                                     // of the next match, if that has the same place
 	for m, err := range k.find(q, s.criteria) {
 		if err == nil && s.dates[paramUpdated.name] != nil {
 			updated, failed := m.updated()
@@ -127,7 +128,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 			}
 		}
 		if err == nil && sorted {
-			m.keys, err = m.keysFor(s.sortBy)
+			m.keys, err = m.keysFor(by)
 		}
 		if err != nil {
 			return nil, 0, false, err
@@ -154,7 +155,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		}
 	}
 	if sorted {
-		sortMatches(page, s.sortBy)
+		sortMatches(page, by)
 		page = page[min(s.offset, seen):min(end, seen)]
 	}
 	if s.isResumed() {
@@ -164,13 +165,15 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 }
 
 // countTo returns how many matches a search must see if the one after its page is number end. A page
-// has a total unless more than countAhead matches follow it.
+// has a total unless more than countAhead or countAheadByTraits matches follow it.
 func (s *search) countTo(end int) int {
 	switch {
 	case s.isResumed() && s.cursor.total >= end:
 		return end
 	case s.accurate:
 		return math.MaxInt
+	case s.walk.byTraits:
+		return end + countAheadByTraits
 	case !s.isResumed():
 		return end + countAhead
 	case s.cursor.seen >= end+countAhead:

@@ -33,8 +33,25 @@ func (q *request) notesOn(study string) (notes []annotation, err error) {
 
 // traitsOf returns the name, birth date and sex of a patient. None comes from a doubted study.
 func (q *request) traitsOf(p *patient) (catalog.Traits, error) {
+	if p.traits == nil {
+		traits, err := q.readTraits(p)
+		if err != nil {
+			return traits, err
+		}
+		p.traits = &traits
+	}
+	return *p.traits, nil
+}
+
+func (q *request) readTraits(p *patient) (catalog.Traits, error) {
+	d := p.attributes
+	shown := catalog.Traits{Name: d.String(dicom.PatientName), BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex)}
+	known, err := q.cfg.Archive.Identities().Traits(q.ctx, p.key)
+	if known == shown || err != nil { // a doubt would change nothing, so no study is judged
+		return shown, err
+	}
 	var claims []catalog.Claim
-	err := q.withCatalog(func(r *catalog.Reader) (err error) {
+	err = q.withCatalog(func(r *catalog.Reader) (err error) {
 		claims, err = r.Claims(q.ctx, p.key)
 		return err
 	})
@@ -43,8 +60,7 @@ func (q *request) traitsOf(p *patient) (catalog.Traits, error) {
 		return doubted || err != nil
 	})
 	if anyDoubted && err == nil {
-		return q.cfg.Archive.Identities().Traits(q.ctx, p.key)
+		return known, nil
 	}
-	d := p.attributes
-	return catalog.Traits{Name: d.String(dicom.PatientName), BirthDate: d.String(dicom.PatientBirthDate), Sex: d.String(dicom.PatientSex)}, err
+	return shown, err
 }

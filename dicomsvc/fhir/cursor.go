@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"encoding/base64"
@@ -102,6 +103,8 @@ type walk struct {
 	// at is the place of the latest match. It stays empty if the search cannot be resumed.
 	at     string
 	isUsed bool
+	// byTraits is set in a search by name or birth date.
+	byTraits bool
 }
 
 // walkThrough is a search for a query that names no patient and no study. It starts at the request's
@@ -122,17 +125,48 @@ func (q *request) walkThrough(w *walk, asked *catalog.Query, updated dateClauses
 	}
 }
 
-// walkPatients is walkThrough for the patients with some traits. Few patients have one birth date,
-// and the catalog chooses their index itself.
+// walkPatients is walkThrough for the patients with some traits.
 func (q *request) walkPatients(w *walk, c criteria) iter.Seq2[*catalog.Match, error] {
 	asked := c.patientQuery()
-	switch {
-	case c.dates["birthdate"].spanAtMost(fewDays):
-		return q.cfg.Archive.Queries().Search(q.ctx, q.who, asked)
-	case asked.Keys != nil:
+	if w.byTraits = asked.Keys != nil; w.byTraits {
 		return q.walkThrough(w, asked, nil)
 	}
 	return q.walkThrough(w, asked, c.dates[paramUpdated.name])
+}
+
+// searchInOrder finds the studies of a query that names patients or studies. Its pages go by offset,
+// so a study must keep its position when a migration copies it.
+func (q *request) searchInOrder(asked *catalog.Query, byPatient bool) iter.Seq2[*catalog.Match, error] {
+	return func(yield func(*catalog.Match, error) bool) {
+		isMigrating, err := q.cfg.Archive.Queries().ReadsThrough(q.ctx, q.who)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		var held []*catalog.Match
+		flush := func() (more bool) {
+			slices.SortFunc(held, func(a, b *catalog.Match) (order int) { // as the catalog does
+				if byPatient {
+					order = cmp.Compare(a.PatientKey.ID, b.PatientKey.ID)
+				}
+				return cmp.Or(order, cmp.Compare(a.StudyInstanceUID, b.StudyInstanceUID))
+			})
+			for more = true; more && len(held) > 0; held = held[1:] {
+				more = yield(held[0], nil)
+			}
+			return more
+		}
+		for m, err := range q.cfg.Archive.Queries().Search(q.ctx, q.who, asked) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if held = append(held, m); (!isMigrating || len(held) == sortMax) && !flush() {
+				return
+			}
+		}
+		flush()
+	}
 }
 
 // bounds returns two instants between which every match lies. The zero time is no bound.

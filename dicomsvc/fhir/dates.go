@@ -100,17 +100,21 @@ func (d dateClauses) hold(target period) bool {
 
 // dicomRange returns a DICOM date range that includes every match in any zone, or "" for all dates.
 func (d dateClauses) dicomRange() string {
-	const layout, margin = "20060102", 2
+	const layout = "20060102"
 	var from, to string
 	for _, conditions := range d {
 		c := conditions[0]
 		if len(conditions) > 1 || c.low.Year() < 1 || c.high.Year() > 9998 {
 			continue
 		}
+		margin := 0 // a condition without a zone compares the date as it is written
+		if c.zoned {
+			margin = 2
+		}
 		if slices.Contains([]string{"eq", "gt", "ge", "sa"}, c.prefix) {
 			from = max(from, c.low.AddDate(0, 0, -margin).Format(layout))
 		}
-		if day := c.high.AddDate(0, 0, margin).Format(layout); slices.Contains([]string{"eq", "lt", "le", "eb"}, c.prefix) && (to == "" || day < to) {
+		if day := c.high.Add(-1).AddDate(0, 0, margin).Format(layout); slices.Contains([]string{"eq", "lt", "le", "eb"}, c.prefix) && (to == "" || day < to) {
 			to = day
 		}
 	}

@@ -12,6 +12,9 @@ const (
 	includedWeightMax = 200_000
 	// countAhead is how many matches beyond its page a search reads to learn its total.
 	countAhead = 1000
+	// countAheadByTraits takes its place in a search by name or birth date. Each match there costs
+	// the reads of all studies of a patient.
+	countAheadByTraits = 20
 	// fewDays is the longest range of dates that narrows a search better than any other index.
 	fewDays = 31 * 24 * time.Hour
 	// sortMax bounds the matches of a search with _sort, because they are held in memory.

@@ -38,6 +38,7 @@ type patient struct {
 	attributes *dicom.Dataset
 	// identities is the result of identitiesOf. It begins with another key if the patient was merged.
 	identities []catalog.PatientKey
+	traits     *catalog.Traits // caches traitsOf
 }
 
 // patientAt returns nil if the archive knows nothing of a key, or the caller may not see it.

@@ -202,7 +202,7 @@ func (q *request) scanStudies(c criteria, patients []catalog.PatientKey, uids []
 	}
 	found := q.walkThrough(c.walk, query, c.dates[paramUpdated.name])
 	if patients != nil || uids != nil {
-		found = q.cfg.Archive.Queries().Search(q.ctx, q.who, query)
+		found = q.searchInOrder(query, uids == nil)
 	} else if c.dates["started"].spanAtMost(fewDays) {
 		found = q.walkThrough(c.walk, query, nil)
 	}

@@ -25,6 +25,8 @@ type absentSearch struct {
 	yield  func(*catalog.Match, error) bool
 	// candidates lists the studies for finish.
 	candidates func(Clues) absentStudies
+	// skipsCounts spares a search for patients the reads of all their uncopied studies.
+	skipsCounts bool
 
 	given int
 	ended bool
@@ -81,8 +83,15 @@ func (a *absentSearch) give(m *catalog.Match, err error) bool {
 	return !a.ended
 }
 
+// seenPatientsMax bounds the patients in absentSearch.seen who may have no awaited study.
+const seenPatientsMax = 10_000
+
 func (a *absentSearch) complete(m *catalog.Match) error {
 	id, d := identityOf(m), m.Attributes
+	if a.skipsCounts && len(a.seen) < seenPatientsMax {
+		a.seen[id] = true
+		return nil
+	}
 	clues := cluesOfStudy(id.Study)
 	if id.Study == "" {
 		clues = Clues{catalog.Clues{PatientIDs: []string{id.Patient.ID}}, true}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"strings"
 	"time"
 
@@ -13,14 +14,24 @@ import (
 	"osteon/raft/catalog"
 )
 
-// placeAbsent begins the places of the matches that a migration has not copied yet. They come last.
+// placeAbsent begins the places of the matches that a migration has not copied yet.
+// They follow the stored ones.
 const placeAbsent = "a"
 
 // A resumableElsewhere is an Elsewhere that knows the times and the places of its studies.
 type resumableElsewhere interface {
 	StudiesFrom(ctx context.Context, r *catalog.Reader, clues Clues, from catalog.Resumption,
-		at func(place string)) absentStudies
+		began time.Time) iter.Seq2[Placed, error]
 	ListedAt(ctx context.Context, r *catalog.Reader, uid string) (time.Time, error)
+	Lists(ctx context.Context, r *catalog.Reader, uid string) (bool, error)
+}
+
+// Placed is an uncopied study in a search with pages.
+type Placed struct {
+	Study *catalog.AbsentStudy
+	Place string
+	// Earlier yields the studies of the same patient that earlier pages have come by.
+	Earlier iter.Seq2[*catalog.AbsentStudy, error]
 }
 
 // ListedAt returns when a study that a migration has not copied last changed, apart from corrections
@@ -54,6 +65,7 @@ func PatientListedAt(ctx context.Context, s *Service, p catalog.Principal, key c
 
 // SearchFrom is Service.Search for a query at STUDY or PATIENT level that names no patient and has no
 // offset or limit. It starts at a place, and tells the place of each match; see catalog.SearchFrom.
+// The counts of a patient are not valid during a migration.
 func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog.Query, from catalog.Resumption,
 	visit func(m *catalog.Match, place string) bool) (err error) {
 	c, err := s.finder.guard.Begin(p, access.Query)
@@ -66,18 +78,16 @@ func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog
 	r := &resumed{service: s, call: &c, query: *q, from: from, view: s.finder.scopeOf(c.Who, access.Query)}
 	r.take = disclosing(ctx, &c, func(m *catalog.Match, err error) bool {
 		failure = err
-		return err == nil && visit(m, r.at)
+		r.isOver = err != nil || !visit(m, marked(markBegan, r.began)+marked(markEnded, r.ended)+r.at)
+		return !r.isOver
 	})
 	absent, err := s.withAbsent(ctx, c.Who, q, r.take)
 	if absent != nil {
 		defer absent.close()
-		r.take = absent.give
+		r.take, absent.skipsCounts = absent.give, q.Level == catalog.LevelPatient
 	}
-	if err == nil && !strings.HasPrefix(from.Place, placeAbsent) {
-		err = r.stored(ctx)
-	}
-	if err == nil && absent != nil {
-		err = r.uncopied(ctx, absent)
+	if err == nil {
+		err = r.run(ctx, absent)
 	}
 	switch err = cmp.Or(err, failure); {
 	case errors.Is(err, catalog.ErrInvalid):
@@ -97,12 +107,34 @@ type resumed struct {
 	view    *scope
 	take    func(*catalog.Match, error) bool
 	at      string // the place of the last match
+	isOver  bool   // the caller wants no more
+
+	began, ended time.Time // see markBegan and markEnded
 }
 
-func (r *resumed) stored(ctx context.Context) (err error) {
-	if r.query.Within, err = (Reach{r.view}).Clauses(ctx); err != nil {
-		return err
+// run gives the stored matches, the uncopied ones, and those that were copied since the first page.
+// absent is nil unless a migration runs.
+func (r *resumed) run(ctx context.Context, absent *absentSearch) (err error) {
+	r.began, r.from.Place = cutMark(markBegan, r.from.Place)
+	r.ended, r.from.Place = cutMark(markEnded, r.from.Place)
+	isLaterPage := !r.began.IsZero()
+	r.query.Within, err = Reach{r.view}.Clauses(ctx)
+	if err == nil && absent != nil && !isLaterPage {
+		r.began, err = catalog.RingTime(ctx, absent.before)
 	}
+	if err == nil && r.ended.IsZero() && !strings.HasPrefix(r.from.Place, placeAbsent) {
+		err = r.stored(ctx)
+	}
+	if err == nil && r.ended.IsZero() && absent != nil {
+		err = r.uncopied(ctx, absent)
+	}
+	if err == nil && isLaterPage && !r.isOver {
+		err = r.copiedMeanwhile(ctx)
+	}
+	return err
+}
+
+func (r *resumed) stored(ctx context.Context) error {
 	for mayGather := r.from.Place == ""; ; {
 		switch more, err := r.forOneLease(ctx); {
 		case err != nil:
@@ -135,6 +167,9 @@ func (r *resumed) forOneLease(ctx context.Context) (more bool, err error) {
 		if r.at, err = place, markUnavailable(ctx, outage, reader, m); err == nil && r.view != nil {
 			shown, err = r.view.match(ctx, m)
 		}
+		if shown && err == nil && !r.ended.IsZero() {
+			shown, err = r.isLatecomer(ctx, reader, m)
+		}
 		if !shown || err != nil {
 			return err == nil
 		}
@@ -156,15 +191,43 @@ func (r *resumed) uncopied(ctx context.Context, absent *absentSearch) error {
 	}
 	if e, ok := absent.elsewhere.(resumableElsewhere); ok {
 		absent.candidates = func(c Clues) absentStudies {
-			// Patients share one place, because a later page would repeat those with several studies.
-			hasPlaces := r.query.Level == catalog.LevelStudy &&
-				len(c.Studies)+len(c.Accessions)+len(c.PatientIDs)+len(c.Terms) == 0
-			return e.StudiesFrom(ctx, absent.before, c, from, func(place string) {
-				if hasPlaces {
-					r.at = placeAbsent + place
+			return func(yield func(*catalog.AbsentStudy, error) bool) {
+				for p, err := range e.StudiesFrom(ctx, absent.before, c, from, r.began) {
+					isKnown := false
+					if r.at = placeAbsent + p.Place; err == nil && r.query.Level == catalog.LevelPatient {
+						isKnown, err = r.hadPatient(ctx, absent, p)
+					}
+					if (err != nil || !isKnown) && !yield(p.Study, err) {
+						return
+					}
 				}
-			})
+			}
 		}
 	}
 	return absent.finish(r.call)
+}
+
+// hadPatient reports whether this page or an earlier one has dealt with the patient of a study.
+func (r *resumed) hadPatient(ctx context.Context, absent *absentSearch, p Placed) (bool, error) {
+	id := access.Subject{Patient: p.Study.Patient}
+	if absent.seen[id] {
+		return true, nil
+	}
+	for other, err := range awaitedAmong(ctx, absent.before, p.Earlier) {
+		if err != nil {
+			return false, err
+		}
+		search, err := catalog.NewAbsentSearch(r.query)
+		if err != nil {
+			return false, err
+		}
+		m, err := search.Match(other.AbsentStudy)
+		if m != nil && m.PatientKey == id.Patient {
+			absent.seen[id], err = absent.view.study(ctx, other.UID)
+		}
+		if absent.seen[id] || err != nil {
+			return true, err
+		}
+	}
+	return false, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/internal/studyindex"
@@ -22,9 +23,10 @@ const stateUnreadable = "?"
 type ledgerRecord struct {
 	Version int `json:"version"`
 	Record  struct {
-		State      string `json:"state"`
-		Instances  int    `json:"instances"`
-		Attributes []byte `json:"attributes"`
+		State      string    `json:"state"`
+		Instances  int       `json:"instances"`
+		Attributes []byte    `json:"attributes"`
+		Since      time.Time `json:"since,omitzero"`
 	} `json:"record"`
 }
 
@@ -84,6 +86,9 @@ func decodeLedgerRecord(w WorkRecord) (recordShare, *AbsentStudy) {
 		return unreadable, nil
 	}
 	study.Instances, share.patient = body.Record.Instances, study.Patient
+	if share.listed = w.At.UnixNano(); !body.Record.Since.IsZero() {
+		share.listed = body.Record.Since.UnixNano()
+	}
 	return share, study
 }
 

@@ -158,13 +158,14 @@ func CountAbsent(ctx context.Context, r *Reader, source string) (counts map[stri
 
 // absentState is the counters of a source, and the cards that its indexes lack.
 type absentState struct {
-	counts  map[string]Amount
-	changed [shelves]map[string]*studyindex.Card
+	counts   map[string]Amount
+	changed  [shelves]map[string]*studyindex.Card
+	listings []StudyUpdate // of the changed studies that are uncopied
 }
 
 // absentNow accounts for the notes that wait. Errors: ErrStudiesNotIndexed.
 func (v *view) absentNow(source string) (absentState, error) {
-	now := absentState{map[string]Amount{}, [shelves]map[string]*studyindex.Card{{}, {}}}
+	now := absentState{map[string]Amount{}, [shelves]map[string]*studyindex.Card{{}, {}}, nil}
 	records, err1 := v.unindexedAbsent()
 	prefix := keyCountOf(absentCounter, source)
 	err2 := v.walk(prefix, after(prefix), func(key, row []byte) (_ bool, err error) {
@@ -186,6 +187,9 @@ func (v *view) absentNow(source string) (absentState, error) {
 		}
 		now.counts[was.state] = now.counts[was.state].plus(was.amount(), -1)
 		now.counts[share.state] = now.counts[share.state].plus(share.amount(), 1)
+		if share.listed != 0 {
+			now.listings = append(now.listings, share.listing(uid))
+		}
 		for shelf, card := range cards {
 			now.changed[shelf][uid] = card
 		}

@@ -19,10 +19,11 @@ import (
 //
 //	f0 30                       progress: done, the last old record that was indexed
 //	f0 31 index(u64)            note: the keys of the records and correction lists that a commit wrote
-//	f0 32 record                share: state, instances, the listed patient
+//	f0 32 record                share: state, instances, the listed patient, any listing time
 //	f0 33 patient record        the uncopied studies that the source lists for a patient
 //	f0 34 source state          counter: studies, instances
 //	f0 35 source shelf(u8) key  a row of an index
+//	f0 36 source time(u64) uid  the uncopied studies by their listing time
 const (
 	absentProgress byte = 0x30 + iota
 	absentNote
@@ -30,6 +31,7 @@ const (
 	absentOfPatient
 	absentCounter
 	absentShelf
+	absentByListing
 )
 
 // The two indexes of a source.
@@ -167,6 +169,12 @@ func (r *countRun) reindexAbsent(key string) error {
 		return err
 	}
 	r.out.set(keyCountOf(absentShare, key), now.encode())
+	if was.listed != 0 {
+		r.out.delete(keyListing(source, was.listing(uid)))
+	}
+	if now.listed != 0 {
+		r.out.mark(keyListing(source, now.listing(uid)))
+	}
 	if was.patient.ID != "" {
 		r.out.delete(append(keyAbsentOf(was.patient), key...))
 	}
@@ -193,6 +201,7 @@ type recordShare struct {
 	state     string
 	instances int64
 	patient   PatientKey
+	listed    int64 // in nanoseconds; 0 unless the study is uncopied
 }
 
 func (s recordShare) amount() Amount { return Amount{Studies: 1, Instances: s.instances} }
@@ -202,7 +211,11 @@ func (s recordShare) encode() []byte {
 		return nil
 	}
 	row := appendInt(appendString([]byte{rowVersion}, s.state), s.instances)
-	return appendString(appendString(row, s.patient.ID), s.patient.Issuer)
+	row = appendString(appendString(row, s.patient.ID), s.patient.Issuer)
+	if s.listed != 0 {
+		row = appendInt(row, s.listed)
+	}
+	return row
 }
 
 func readRecordShare(get getter, key string) (recordShare, error) {
@@ -212,7 +225,10 @@ func readRecordShare(get getter, key string) (recordShare, error) {
 	}
 	d := &decoder{b: row}
 	d.version(rowVersion)
-	s := recordShare{d.string(len(row)), d.int(), PatientKey{ID: d.string(len(row)), Issuer: d.string(len(row))}}
+	s := recordShare{d.string(len(row)), d.int(), PatientKey{ID: d.string(len(row)), Issuer: d.string(len(row))}, 0}
+	if len(d.b) > 0 {
+		s.listed = d.int()
+	}
 	return s, rowError("share of a migration", d)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"osteon/dicomsvc/dicom"
@@ -45,8 +46,10 @@ func TestAbsentRows(t *testing.T) {
 	apply(t, c, at(2), ledgerChange(t, c, "1.2", "failed", study))
 	rows := keyShelf("OLD", shelfListed)
 	if err := c.read(ctxb, func(v *view) error {
-		return v.walk(keyCount(absentProgress), keyCount(absentShelf), func(key, row []byte) (bool, error) {
-			rows = appendBytes(appendBytes(rows, key), row)
+		return v.walk(keyCount(absentProgress), keyCount(absentByListing+1), func(key, row []byte) (bool, error) {
+			if key[1] != absentShelf {
+				rows = appendBytes(appendBytes(rows, key), row)
+			}
 			return true, nil
 		})
 	}); err != nil {
@@ -103,6 +106,9 @@ func TestTheAbsentIndexAgreesWithAScan(t *testing.T) {
 			if step == 10 || step > 10 && rng.IntN(3) == 0 {
 				indexLedger(t, c)
 			}
+			if step >= 10 {
+				compareListings(t, c, StudyUpdate{At: at(step / 2)})
+			}
 			for i := 0; i < len(queries) && step >= 10; i++ {
 				if err := compareAbsent(t, c, queries[i]); err != nil {
 					t.Fatalf("seed %d, step %d, %v: %v", seed, step, queries[i].Keys, err)
@@ -145,12 +151,28 @@ func compareAbsent(t *testing.T, c *Catalog, q Query) error {
 	return err
 }
 
+func compareListings(t *testing.T, c *Catalog, start StudyUpdate) {
+	var got, want []StudyUpdate
+	for _, w := range all(t, c.Records(ctxb, WorkRemoteStudy, "", "")) {
+		if share, study := decodeLedgerRecord(w); study != nil && !w.At.Before(start.At) {
+			want = append(want, share.listing(study.UID))
+		}
+	}
+	err := EachListing(ctxb, c.Reader, "OLD", start, func(u StudyUpdate) (bool, error) {
+		got = append(got, u)
+		return true, nil
+	})
+	if slices.SortFunc(want, StudyUpdate.compare); !slices.Equal(got, want) || err != nil {
+		t.Fatalf("got the listings %v, %v; want %v", got, err, want)
+	}
+}
+
 func wantNoTraceOfLedger(t *testing.T, c *Catalog) {
 	for _, w := range all(t, c.Records(ctxb, WorkRemoteStudy, "", "")) {
 		apply(t, c, at(99), ledgerChange(t, c, w.Key[len(`OLD\`):], "", nil))
 	}
 	err := firstError(c.settleCounters(ctxb), c.read(ctxb, func(v *view) error {
-		return v.walk(keyCount(absentNote), keyCount(absentShelf+1), func(key, _ []byte) (bool, error) {
+		return v.walk(keyCount(absentNote), keyCount(absentByListing+1), func(key, _ []byte) (bool, error) {
 			return false, fmt.Errorf("the row %q remains", key)
 		})
 	}))

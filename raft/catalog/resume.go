@@ -24,6 +24,7 @@ type Resumption struct {
 }
 
 // A place is a key of an index, or placeByUpdate, a time in nanoseconds, a space and a UID.
+// See also placeByBirth.
 const placeByUpdate = "u"
 
 var errPlace = invalid("Resumption.Place", "it belongs to another search")
@@ -47,8 +48,23 @@ func SearchFrom(ctx context.Context, r *Reader, q *Query, from Resumption, visit
 				return err
 			}
 		}
+		if need := w.birthClauses(); need != nil && (w.Place == "" || strings.HasPrefix(w.Place, placeByBirth)) {
+			if err := w.byBirth(need); w.Place != "" || !errors.Is(err, ErrStudiesNotIndexed) {
+				return err
+			}
+		}
 		return w.byIndex()
 	})
+}
+
+// RingTime returns the time of the last command that r sees. It never goes back, but it stands
+// still after a command from a clock that is ahead.
+func RingTime(ctx context.Context, r *Reader) (at time.Time, err error) {
+	err = r.read(ctx, func(v *view) error {
+		at, err = readTime(v.shared.snapshot)
+		return err
+	})
+	return at, err
 }
 
 // A resumed search visits candidates from a place on.

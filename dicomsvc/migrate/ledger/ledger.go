@@ -12,8 +12,8 @@
 // The inverted date puts the newest study first. A copied study has no attributes and no index
 // rows, so its record holds no patient data but the UID.
 //
-// The catalog derives counters and a search index from the version, state, instances and attributes
-// of each study; see catalog.AbsentIndex.
+// The catalog derives counters and a search index from the version, state, instances, attributes
+// and listing time of each study; see catalog.AbsentIndex.
 package ledger
 
 import (

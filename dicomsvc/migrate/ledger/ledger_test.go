@@ -126,6 +126,17 @@ func TestErasureLeavesNoRecordEvenIfAFetchWritesLate(t *testing.T) {
 	}
 }
 
+func TestTheListingTimeGolden(t *testing.T) {
+	const name = "testdata/study-since-v1.golden"
+	row, _ := Study{Source: "OLD", UID: "1.1", State: Failed, Since: time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)}.row()
+	if *update {
+		must(t, os.WriteFile(name, row.Body, 0o644))
+	}
+	if want, err := os.ReadFile(name); err != nil || string(row.Body) != string(want) {
+		t.Errorf("the stored format has changed (%v):\n%s", err, row.Body)
+	}
+}
+
 func TestRecordsGolden(t *testing.T) {
 	const name = "testdata/records-v1.golden"
 	got := dump(t, filled(t))

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"osteon/dicomsvc/internal/record"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/setting"
 )
 
 // State tells whether a study is copied.
@@ -44,6 +46,10 @@ type Study struct {
 	Accession string             `json:"accession,omitempty"`
 	Name      string             `json:"name,omitempty"`
 
+	// Since keeps ListedAt when a record is rewritten with the same description. PutStudies sets it
+	// from edition 6 on.
+	Since time.Time `json:"since,omitzero"`
+
 	// Why says what went wrong in the last try. Tries counts the failed tries in a row.
 	Why   string `json:"why,omitempty"`
 	Tries int    `json:"tries,omitempty"`
@@ -72,6 +78,29 @@ func (s *Study) Describe(answer *dicom.Dataset) (err error) {
 	}
 	s.Attributes, err = answer.Encode(nil, dicom.ExplicitVRLittleEndian)
 	return err
+}
+
+// ListedAt returns when an uncopied study got its present attributes and count.
+func (s Study) ListedAt() time.Time {
+	if s.Since.IsZero() {
+		return s.Changed
+	}
+	return s.Since
+}
+
+// unchangedSince returns the Since with which a study is stored.
+func (l *Ledger) unchangedSince(ctx context.Context, s Study) (none time.Time, _ error) {
+	if s.Number == 0 || s.State == Copied {
+		return none, nil
+	}
+	if edition, err := setting.Edition.Get(l.ring.Records().Reader()); edition < catalog.EditionCounters || err != nil {
+		return none, err
+	}
+	was, ok, err := l.Study(ctx, s.Source, s.UID)
+	if !ok || was.Instances != s.Instances || !bytes.Equal(was.Attributes, s.Attributes) {
+		return none, err
+	}
+	return was.ListedAt().UTC(), nil
 }
 
 func digits(text string) string {
@@ -185,6 +214,9 @@ func (l *Ledger) PutStudies(ctx context.Context, studies ...Study) (made []bool,
 	}
 	first := len(changes)
 	for _, s := range studies {
+		if s.Since, err = l.unchangedSince(ctx, s); err != nil {
+			return nil, err
+		}
 		changes = append(changes, studyTable.Put(s))
 	}
 	if made, err = l.ring.Records().Try(ctx, l.ring.AsNode(), changes...); err != nil {

@@ -8,92 +8,58 @@ import (
 	"osteon/raft/catalog"
 )
 
-// An uncopied study counts as changed when its record was written. The ledger has no index of that
-// time, so the time stops advancing once the job has settled and the study's date is past. A poll
-// then needs only the index of dates. A later change shows when the study is copied.
-const (
-	// settledAfter is the longest time from a job's start in which its listings count as changes.
-	settledAfter = 24 * time.Hour
-	// recentFor covers the days that a job lists every minute, in any time zone.
-	recentFor = 4 * 24 * time.Hour
+// jobStarts has the start of each running job, by source.
+type jobStarts map[string]time.Time
 
-	dayLayout = "20060102"
-)
-
-// A listingSpan bounds the times of a job's old studies. end is zero during the first listing.
-type listingSpan struct{ start, end time.Time }
-
-// listingSpans has the span of each running job, by source.
-type listingSpans map[string]listingSpan
-
-func readSpans(ctx context.Context, l *ledger.Ledger) (listingSpans, error) {
+func readStarts(ctx context.Context, l *ledger.Ledger) (jobStarts, error) {
 	jobs, err := l.Jobs(ctx)
-	spans := listingSpans{}
+	starts := jobStarts{}
 	for _, job := range jobs {
-		progress, err := l.Progress(ctx, job.Source)
-		if err != nil {
-			return nil, err
-		}
-		span := listingSpan{start: job.Started}
-		if !progress.Listed.Before(job.Started) {
-			span.end = earlier(progress.Listed, job.Started.Add(settledAfter))
-		}
-		spans[job.Source] = span
+		starts[job.Source] = job.Started
 	}
-	return spans, err
+	return starts, err
 }
 
-func (spans listingSpans) timeOf(s ledger.Study) time.Time {
-	span, at := spans[s.Source], s.Changed
-	if !span.end.IsZero() {
-		day, _ := time.Parse(dayLayout, dayOf(s)) // a study without a valid date is old
-		at = earlier(at, later(span.end, day.Add(recentFor)))
-	}
-	return later(at, span.start)
+// timeOf returns when clients first saw a study as it is. Its record can be from an earlier job.
+func (starts jobStarts) timeOf(s ledger.Study) time.Time {
+	return later(s.ListedAt(), starts[s.Source])
 }
 
-// firstDay returns the earliest date of a study whose time is not before since, or "" for any.
-func (spans listingSpans) firstDay(since time.Time) string {
-	for _, span := range spans {
-		if span.end.IsZero() || !span.end.Before(since) {
-			return ""
+// anyBefore reports whether a job started before a time.
+func (starts jobStarts) anyBefore(t time.Time) bool {
+	for _, start := range starts {
+		if start.Before(t) {
+			return true
 		}
 	}
-	return since.UTC().Add(-recentFor).Format(dayLayout)
-}
-
-// startAfter reports whether every job started after a time.
-func (spans listingSpans) startAfter(t time.Time) bool {
-	for _, span := range spans {
-		if !span.start.After(t) {
-			return false
-		}
-	}
-	return true
+	return false
 }
 
 // ListedAt returns when an uncopied study last changed, apart from corrections of its patient. It
 // returns the zero time if no job has the study pending.
 func (s *Service) ListedAt(ctx context.Context, r *catalog.Reader, uid string) (at time.Time, err error) {
 	l := ledger.At(r)
-	spans, err := readSpans(ctx, l)
+	starts, err := readStarts(ctx, l)
 	if err != nil {
 		return at, err
 	}
 	pending, err := l.Pending(ctx, uid)
 	for _, study := range pending {
-		at = later(at, spans.timeOf(study))
+		at = later(at, starts.timeOf(study))
 	}
 	return at, err
 }
 
-func dayOf(s ledger.Study) string { return s.When[:min(len(s.When), len(dayLayout))] }
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
+// Lists reports whether a running job has a study, copied or not.
+func (s *Service) Lists(ctx context.Context, r *catalog.Reader, uid string) (bool, error) {
+	l := ledger.At(r)
+	jobs, err := l.Jobs(ctx)
+	for _, job := range jobs {
+		if _, ok, err := l.Study(ctx, job.Source, uid); ok || err != nil {
+			return ok, err
+		}
 	}
-	return a
+	return false, err
 }
 
 func later(a, b time.Time) time.Time {

@@ -8,60 +8,137 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"osteon/dicomsvc/internal/distinct"
+	"osteon/dicomsvc/migrate"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
 
-// StudiesFrom is Studies from a place on, and narrowed by the time of the last change. It calls at
-// with the place of each study before it yields the study. Places serve only the searches whose
-// clues name no study, accession number, Patient ID or name.
+// StudiesFrom is Studies from a place on, and narrowed by the time of the last change. began is the
+// time of the first page. It does not tell which studies are doubted.
 func (s *Service) StudiesFrom(ctx context.Context, r *catalog.Reader, clues query.Clues, from catalog.Resumption,
-	at func(place string)) iter.Seq2[*catalog.AbsentStudy, error] {
-	return identified(ctx, r, func(yield func(ledger.Study, error) bool) {
-		w := &walk{service: s, reader: r, ledger: ledger.At(r), from: from, rest: batch{}}
+	began time.Time) iter.Seq2[query.Placed, error] {
+	return func(yield func(query.Placed, error) bool) {
+		w := &walk{service: s, reader: r, ledger: ledger.At(r), from: from, began: began, rest: batch{}}
 		w.firstDay, w.firstUID, _ = strings.Cut(from.Place, " ")
-		w.visit = func(study ledger.Study, place string) bool {
-			at(place)
-			return yield(study, nil)
+		var seen distinct.Texts // two sources can give a study different dates
+		w.visit = func(record ledger.Study, place string) error {
+			if _, isNew := seen.Number(record.UID); !isNew {
+				return nil
+			}
+			study, err := w.describe(ctx, record)
+			if err == nil && !yield(query.Placed{Study: study, Place: place, Earlier: w.passed(ctx, study.Patient)}, nil) {
+				return errEnough
+			}
+			return err
 		}
 		if err := w.run(ctx, clues); err != nil && !errors.Is(err, errEnough) {
-			yield(ledger.Study{}, err)
+			yield(query.Placed{}, err)
 		}
-	})
+	}
 }
+
+// describe judges a study only if a correction or a stored part could change its patient.
+func (w *walk) describe(ctx context.Context, record ledger.Study) (*catalog.AbsentStudy, error) {
+	corrections, err := w.reader.PatientCorrections(ctx, record.Patient)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := w.reader.Study(ctx, record.UID); status.IsNotFound(err) && len(corrections) == 0 {
+		return record.Listed()
+	}
+	return migrate.Identify(ctx, w.reader, record)
+}
+
+// passed yields the studies of a patient that earlier pages have come by.
+func (w *walk) passed(ctx context.Context, patient catalog.PatientKey) iter.Seq2[*catalog.AbsentStudy, error] {
+	return func(yield func(*catalog.AbsentStudy, error) bool) {
+		if w.from.Place == "" || patient.ID == "" {
+			return
+		}
+		for record, err := range w.ledger.OfPerson(ctx, patient) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if w.hasPassed(record) && !yield(w.describe(ctx, record)) {
+				return
+			}
+		}
+	}
+}
+
+func (w *walk) hasPassed(s ledger.Study) bool {
+	switch {
+	case !w.starts.timeOf(s).Before(w.began): // the walk may have been there before the study
+		return false
+	case !w.isInTime(s):
+		_, isCorrected := w.rest[s.UID]
+		return isCorrected && (w.firstDay == "" || w.firstDay == dayOfCorrected) && s.UID < w.firstUID
+	case w.resumesByTime():
+		return timedPlace(s) < w.from.Place
+	}
+	return dayOf(s) > w.firstDay || dayOf(s) == w.firstDay && s.UID < w.firstUID
+}
+
+func dayOf(s ledger.Study) string { return s.When[:min(len(s.When), len("YYYYMMDD"))] }
 
 var errEnough = errors.New("the caller wants no more studies")
 
 // A walk visits the days from the newest on, and the studies of a day by UID. A place is a day, a
-// space and a UID, so it stays valid while other studies are copied.
+// space and a UID, so it stays valid while other studies are copied. A poll goes by time.
 type walk struct {
 	service *Service
 	reader  *catalog.Reader
 	ledger  *ledger.Ledger
-	spans   listingSpans
-	visit   func(s ledger.Study, place string) bool
+	starts  jobStarts
+	visit   func(s ledger.Study, place string) error
 
 	from               catalog.Resumption
+	began              time.Time
+	lacksIndex         bool   // known only for a name, or the first page of a poll
 	firstDay, firstUID string // of from.Place
 	// rest comes last, under the empty day. It has the studies without a date, and those that only
 	// a correction has changed.
 	rest batch
 }
 
-// A batch has the source of each of its studies, by UID.
-type batch map[string]string
+// A batch has studies by UID.
+type batch map[string]batched
+
+// A batched study has its record only if it is among the first recordsKept.
+type batched struct {
+	source string
+	record *ledger.Study
+}
+
+const recordsKept = 2000
 
 func (w *walk) run(ctx context.Context, clues query.Clues) (err error) {
-	if w.spans, err = readSpans(ctx, w.ledger); err != nil {
+	if w.starts, err = readStarts(ctx, w.ledger); err != nil {
 		return err
 	}
-	if !w.from.Until.IsZero() && w.spans.startAfter(w.from.Until) {
-		return nil
+	isPoll := w.from.Place == "" && (w.starts.anyBefore(w.from.Since) || !w.from.Until.IsZero())
+	if isPoll || len(clues.Terms) > 0 {
+		index := catalog.AbsentIndex{Reader: w.reader, Sources: slices.Collect(maps.Keys(w.starts))}
+		_, err = index.Count(ctx)
+		if w.lacksIndex = errors.Is(err, catalog.ErrStudiesNotIndexed); err != nil && !w.lacksIndex {
+			return err
+		}
 	}
+	if w.resumesByTime() || isPoll && !w.lacksIndex {
+		return w.byTime(ctx)
+	}
+	return w.byDay(ctx, clues)
+}
+
+func (w *walk) byDay(ctx context.Context, clues query.Clues) (err error) {
 	isResumed := w.from.Place != ""
-	clues.From, clues.To = max(clues.From, w.spans.firstDay(w.from.Since)), cmp.Or(w.firstDay, clues.To)
+	clues.To = cmp.Or(w.firstDay, clues.To)
 	if (!isResumed || w.firstDay != "") && (clues.To == "" || clues.From <= clues.To) {
 		if err := w.visitDays(ctx, clues); err != nil {
 			return err
@@ -77,70 +154,68 @@ func (w *walk) run(ctx context.Context, clues query.Clues) (err error) {
 	return w.visitBatch(ctx, "", w.rest)
 }
 
-func (w *walk) isInTime(s ledger.Study) bool {
-	at := w.spans.timeOf(s)
-	return !at.Before(w.from.Since) && (w.from.Until.IsZero() || !at.After(w.from.Until))
-}
-
 func (w *walk) visitDays(ctx context.Context, clues query.Clues) error {
-	day, studies := "", batch{}
+	days := map[string]batch{}
+	flush := func() error {
+		for _, day := range slices.Backward(slices.Sorted(maps.Keys(days))) {
+			if err := w.visitBatch(ctx, day, days[day]); err != nil {
+				return err
+			}
+		}
+		clear(days)
+		return nil
+	}
+	isSorted := len(clues.Terms) == 0 || !w.lacksIndex && len(clues.Clauses()) > 0 // the ledger has names by UID
 	for s, err := range w.service.candidates(ctx, w.reader, clues) {
+		day := dayOf(s)
 		switch {
 		case err != nil:
 			return err
-		case !w.isInTime(s):
-		case s.When == "":
+		case !w.isInTime(s) || w.firstDay != "" && day > w.firstDay:
+			continue
+		case day == "":
 			w.rest.add(s)
-		case dayOf(s) == day:
-			studies.add(s)
-		default:
-			if err := w.visitBatch(ctx, day, studies); err != nil {
+			continue
+		case days[day] == nil && isSorted:
+			if err := flush(); err != nil {
 				return err
 			}
-			day, studies = dayOf(s), batch{s.UID: s.Source}
+		}
+		if days[day] == nil {
+			days[day] = batch{}
+		}
+		if isSorted {
+			days[day].add(s)
+		} else {
+			days[day][s.UID] = batched{source: s.Source}
 		}
 	}
-	return w.visitBatch(ctx, day, studies)
+	return flush()
 }
 
 // add keeps the first source of a study, as Service.Studies does.
-func (b batch) add(s ledger.Study) { b[s.UID] = cmp.Or(b[s.UID], s.Source) }
+func (b batch) add(s ledger.Study) {
+	entry := batched{source: s.Source}
+	if len(b) < recordsKept {
+		entry.record = &s
+	}
+	b[s.UID] = cmp.Or(b[s.UID], entry)
+}
 
-func (w *walk) visitBatch(ctx context.Context, day string, studies batch) error {
+func (w *walk) visitBatch(ctx context.Context, day string, studies batch) (err error) {
 	for _, uid := range slices.Sorted(maps.Keys(studies)) {
 		if day == w.firstDay && uid < w.firstUID {
 			continue
 		}
-		s, ok, err := w.ledger.Study(ctx, studies[uid], uid)
+		s, ok := studies[uid].record, true
+		if s == nil {
+			s = new(ledger.Study)
+			*s, ok, err = w.ledger.Study(ctx, studies[uid].source, uid)
+		}
+		if ok {
+			err = w.visit(*s, day+" "+uid)
+		}
 		if err != nil {
-			return err
-		}
-		if ok && !w.visit(s, day+" "+uid) {
-			return errEnough
-		}
-	}
-	return nil
-}
-
-// addCorrected adds the studies that were listed before Since, and whose patient was corrected later.
-func (w *walk) addCorrected(ctx context.Context) error {
-	since := w.from.Since
-	if since.IsZero() || w.spans.startAfter(since) {
-		return nil
-	}
-	isOlder := func(s ledger.Study) bool { return w.spans.timeOf(s).Before(since) }
-	for c, err := range catalog.CorrectionsIn(ctx, w.reader, catalog.CorrectionRange{Since: since}) {
-		if err != nil {
-			return err
-		}
-		if c.At.Before(since) || c.Kind != catalog.CorrectPatient && c.Kind != catalog.MergePatient {
-			continue
-		}
-		patient, err := w.reader.Survivor(ctx, c.Patient)
-		if err != nil {
-			return err
-		}
-		if err := w.addToRest(w.ledger.OfPerson(ctx, patient), isOlder); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,8 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 	m.Helper()
 	n, anonymous := m.at.Node(), catalog.Principal{Kind: catalog.PrincipalAnonymous}
 	server := fhir.New(fhir.Config{
-		Archive: n.Archive(), Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Archive: n.Archive(), Log: slog.New(slog.DiscardHandler),
+		Now:      func() time.Time { return time.Now().Add(time.Hour) }, // no page may depend on this clock
 		Identify: func(*http.Request) (catalog.Principal, error) { return anonymous, nil },
 		MAC: func(label string, parts ...[]byte) [32]byte {
 			return sha256.Sum256(fmt.Append(nil, label, parts))
@@ -48,7 +49,7 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 				next = link.URL
 			}
 		}
-		if afterPage != nil {
+		if afterPage != nil && len(uids) > 0 {
 			afterPage(uids[len(uids)-1])
 		}
 	}
@@ -86,6 +87,9 @@ func TestAPollFindsEachChangeOfAnUncopiedStudyOnce(t *testing.T) {
 			t.Errorf("got the new patients %v, want 4", got)
 		}
 		poll("more of the first listing", 4)
+		if rows := poll("a pause in the first listing", 0); rows > listed {
+			t.Errorf("a poll during the first listing read %d rows", rows)
+		}
 
 		m.must(m.ledger.PutProgress(m.Context(), "OLD", ledger.Progress{Listed: time.Now(), Round: 1}))
 		poll("the end of the listing", 0)
@@ -94,6 +98,12 @@ func TestAPollFindsEachChangeOfAnUncopiedStudyOnce(t *testing.T) {
 		}
 		m.listDated("3.1", time.Now().Format("20060102"))
 		poll("a new study", 1)
+		m.enter(roe(0, "R"), ledger.Waiting)
+		poll("an old study that is listed late", 1)
+		m.enter(roe(0, "R"), ledger.Failed)
+		poll("a failed copy", 0)
+		m.enter(roe(0, "S"), ledger.Failed)
+		poll("a change at the source", 1)
 		_, err := m.at.Node().Archive().Curation().CorrectAhead(m.Context(), reader, catalog.Correction{
 			ID: [16]byte{1}, Kind: catalog.MergePatient, KeepOwn: true,
 			Patient: catalog.PatientKey{ID: "Q"}, To: catalog.PatientKey{ID: "Z"},

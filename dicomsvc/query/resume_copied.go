@@ -1,0 +1,86 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"osteon/dicomsvc/status"
+	"osteon/raft/catalog"
+)
+
+// A study that is copied between two pages leaves the uncopied matches, and may join the stored ones
+// behind the cursor. So the pages end with the studies that have arrived since the first page. The
+// times are the catalog's, and no node's clock matters.
+
+// Each of these marks in a place precedes a time in nanoseconds and a space.
+const (
+	// markBegan is the time of the first page during a migration. Another place follows.
+	markBegan = "m"
+	// markEnded is the time at which the uncopied matches ended. A place of the catalog follows.
+	markEnded = "n"
+)
+
+func marked(mark string, at time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf("%s%d ", mark, at.UnixNano())
+}
+
+func cutMark(mark, place string) (at time.Time, rest string) {
+	head, rest, _ := strings.Cut(place, " ")
+	digits, ok := strings.CutPrefix(head, mark)
+	if n, err := strconv.ParseInt(digits, 10, 64); ok && err == nil {
+		return time.Unix(0, n), rest
+	}
+	return at, place
+}
+
+// copiedMeanwhile continues the search with the studies that arrived between began and ended.
+func (r *resumed) copiedMeanwhile(ctx context.Context) (err error) {
+	if r.ended.IsZero() {
+		r.from.Place = ""
+		r.ended, err = catalog.RingTime(ctx, r.service.cfg.Catalog.Reader)
+	}
+	r.from.Since, r.from.Until = r.began, time.Time{}
+	for more := true; more && err == nil; {
+		more, err = r.forOneLease(ctx)
+	}
+	return err
+}
+
+// isLatecomer reports whether a match is such a study, or the patient of one.
+func (r *resumed) isLatecomer(ctx context.Context, reader *catalog.Reader, m *catalog.Match) (_ bool, err error) {
+	studies := []catalog.PatientStudy{{StudyInstanceUID: cmp.Or(m.StudyInstanceUID, m.OnlyStudy)}}
+	if studies[0].StudyInstanceUID == "" {
+		studies, err = reader.PatientStudies(ctx, m.PatientKey)
+	}
+	for _, s := range studies {
+		if late, err := r.cameLate(ctx, s.StudyInstanceUID); late || err != nil {
+			return late, err
+		}
+	}
+	return false, err
+}
+
+func (r *resumed) cameLate(ctx context.Context, uid string) (bool, error) {
+	applied := r.service.cfg.Catalog.Reader
+	switch study, err := applied.Study(ctx, uid); {
+	case status.IsNotFound(err): // a provisional study still counts as uncopied
+		return false, nil
+	case err != nil:
+		return false, err
+	case !study.First.Equal(r.began):
+		return study.First.After(r.began) && !study.First.After(r.ended), nil
+	}
+	// The ring's time may have stood still, so the study came just before the first page or after it.
+	e, err := r.service.finder.elsewhereFor(ctx, r.call.Who)
+	if migration, ok := e.(resumableElsewhere); ok {
+		return migration.Lists(ctx, applied, uid)
+	}
+	return true, err
+}
