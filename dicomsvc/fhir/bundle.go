@@ -147,6 +147,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		if seen++; sorted || seen > s.offset && seen <= end {
 			page = append(page, m)
 		}
+		s.walk.isPageFull = !sorted && seen >= end
 		switch {
 		case sorted && seen > sortMax:
 			return nil, 0, false, problemf(http.StatusBadRequest, "too-costly", "_sort takes at most %d matches; narrow the search or leave _sort out", sortMax)

@@ -104,14 +104,15 @@ type walk struct {
 	at     string
 	isUsed bool
 	// byTraits is set in a search by name or birth date.
-	byTraits bool
+	byTraits   bool
+	isPageFull bool
 }
 
 // walkThrough is a search for a query that names no patient and no study. It starts at the request's
 // cursor. updated narrows it by the index of changes.
 func (q *request) walkThrough(w *walk, asked *catalog.Query, updated dateClauses) iter.Seq2[*catalog.Match, error] {
 	return func(yield func(*catalog.Match, error) bool) {
-		from, more := catalog.Resumption{Place: w.from}, true
+		from, more := catalog.Resumption{Place: w.from, OnlyCounts: func() bool { return w.isPageFull }}, true
 		from.Since, from.Until = updated.bounds()
 		w.isUsed = true
 		err := query.SearchFrom(q.ctx, q.cfg.Archive.Queries(), q.who, asked, from, func(m *catalog.Match, place string) bool {

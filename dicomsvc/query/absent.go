@@ -25,7 +25,7 @@ type absentSearch struct {
 	yield  func(*catalog.Match, error) bool
 	// candidates lists the studies for finish.
 	candidates func(Clues) absentStudies
-	// skipsCounts spares a search for patients the reads of all their uncopied studies.
+	// skipsCounts spares a match the reads of its uncopied studies.
 	skipsCounts bool
 
 	given int
@@ -83,12 +83,12 @@ func (a *absentSearch) give(m *catalog.Match, err error) bool {
 	return !a.ended
 }
 
-// seenPatientsMax bounds the patients in absentSearch.seen who may have no awaited study.
-const seenPatientsMax = 10_000
+// seenMax bounds the matches in absentSearch.seen that may have no awaited study.
+const seenMax = 10_000
 
 func (a *absentSearch) complete(m *catalog.Match) error {
 	id, d := identityOf(m), m.Attributes
-	if a.skipsCounts && len(a.seen) < seenPatientsMax {
+	if a.skipsCounts && len(a.seen) < seenMax {
 		a.seen[id] = true
 		return nil
 	}

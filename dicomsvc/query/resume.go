@@ -84,7 +84,11 @@ func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog
 	absent, err := s.withAbsent(ctx, c.Who, q, r.take)
 	if absent != nil {
 		defer absent.close()
-		r.take, absent.skipsCounts = absent.give, q.Level == catalog.LevelPatient
+		r.take = func(m *catalog.Match, err error) bool {
+			absent.skipsCounts = absent.skipsCounts || from.OnlyCounts != nil && from.OnlyCounts()
+			return absent.give(m, err)
+		}
+		absent.skipsCounts = q.Level == catalog.LevelPatient
 	}
 	if err == nil {
 		err = r.run(ctx, absent)

@@ -128,7 +128,9 @@ func (c Clues) Clauses() []studyindex.Clause {
 		return nil
 	}
 	q := c.search.q
-	need := append(clausesOf(q, func(studyindex.Field) bool { return true }), soundClauses(q)...)
+	words := wordClauses(q)
+	isWanted := func(f studyindex.Field) bool { return f != studyindex.Name || words == nil }
+	need := slices.Concat(words, clausesOf(q, isWanted), soundClauses(q))
 	for _, m := range c.search.late {
 		if m.clock != nil || m.matches(attribute{}) || m.tag != dicom.PatientSex && !lacksField(m.tag) {
 			continue
@@ -142,6 +144,21 @@ func (c Clues) Clauses() []studyindex.Clause {
 		})})
 	}
 	return append(need, q.Within...)
+}
+
+// wordClauses returns nil unless a name matches only by the beginnings of its words. Those cost far
+// fewer seeks than the parts that clausesOf looks for.
+func wordClauses(q *Query) (need []studyindex.Clause) {
+	values := q.unique(dicom.PatientName)
+	if q.Extended.Names != NamesByPrefix || len(values) != 1 || strings.ContainsAny(values[0], "*?=") {
+		return nil
+	}
+	for _, word := range nameWords(foldName(values[0])) {
+		need = append(need, studyindex.Clause{
+			studyindex.Begins(studyindex.Name, studyindex.Fold(word)), studyindex.Between(studyindex.Odd, "", ""),
+		})
+	}
+	return need
 }
 
 // soundClauses returns a clause for each word of a name that may also match by its sound.

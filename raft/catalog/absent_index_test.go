@@ -63,6 +63,7 @@ func TestTheAbsentIndexAgreesWithAScan(t *testing.T) {
 		return Query{Keys: []Key{key(dicom.PatientName, value)}, Extended: Extended{Names: how}}
 	}
 	queries := []Query{{}, name("*ülle*", 0), name("meier", NamesBySound), name("an mil", NamesBySound|NamesByPrefix)}
+	queries = append(queries, name("an mül", NamesByPrefix))
 	for _, k := range []Key{
 		key(dicom.PatientBirthDate, "19700101"), key(dicom.PatientID, "*2"), key(dicom.PatientSex, "F"),
 		key(dicom.ModalitiesInStudy, "MR"), key(dicom.OtherPatientNames, "X"),

@@ -21,6 +21,8 @@ type Resumption struct {
 	// Since and Until bound the time of the last change; see StudyUpdate. If one is set, the matches
 	// come in the order of that time once it is indexed. The bounds only narrow the search.
 	Since, Until time.Time
+	// OnlyCounts, if set, reports that the page is full. Further matches need no valid counts.
+	OnlyCounts func() bool
 }
 
 // A place is a key of an index, or placeByUpdate, a time in nanoseconds, a space and a UID.
