@@ -26,7 +26,6 @@ var boundedGrowth = map[string]int{
 	"QIDO-RS: fuzzy name": 535,
 
 	// These read a dictionary, which has each word of a name or each referrer only once.
-	"FHIR: patients by name":  338,
 	"QIDO-RS: part of a name": 642,
 	"console: no match":       564,
 	"console: referrer":       2072,

@@ -93,8 +93,8 @@ func (l *Ledger) unchangedSince(ctx context.Context, s Study) (none time.Time, _
 	if s.Number == 0 || s.State == Copied {
 		return none, nil
 	}
-	if edition, err := setting.Edition.Get(l.ring.Records().Reader()); edition < catalog.EditionCounters || err != nil {
-		return none, err
+	if edition, _ := setting.Edition.Get(l.ring.Records().Reader()); edition < catalog.EditionCounters {
+		return none, nil // also if no edition is set
 	}
 	was, ok, err := l.Study(ctx, s.Source, s.UID)
 	if !ok || was.Instances != s.Instances || !bytes.Equal(was.Attributes, s.Attributes) {
