@@ -1,15 +1,20 @@
 package dicomsvc_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"osteon/dicomsvc"
 	"osteon/dicomsvc/backlog"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/ingest"
+	"osteon/erasure"
 	"osteon/raft/catalog"
 )
 
@@ -185,4 +190,28 @@ func TestIdenticalPuts(t *testing.T) {
 	if n != 1 {
 		t.Errorf("%d versions, want 1", n)
 	}
+}
+
+// A large ring gathers its batches for longer, but not while a sender waits for the catalog.
+func TestALargeRingDoesNotSlowACataloguedSender(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, strings.Split("aabbcc", ""), func(d *dicomsvc.Config, _ *erasure.Config) {
+			d.Directory = knows(catalog.AE{Title: "SURE", Ack: catalog.AckCatalogued})
+		})
+		const count = 8
+		began := time.Now()
+		for i := range count {
+			body := bytes.NewReader(object(t, "1.2.3", "1.2.3.1", fmt.Sprint("1.2.3.1.", i), 100, "P1"))
+			_, err := c.nodes[0].archive.Put(t.Context(), ingest.PutRequest{
+				Principal: aePrincipal("SURE", "OSTEON"), TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: body,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took > (count+1)*backlog.OfferEvery {
+			t.Errorf("%d stores took %v of virtual time, want %v each", count, took, backlog.OfferEvery)
+		}
+	})
 }

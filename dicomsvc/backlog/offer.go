@@ -165,6 +165,8 @@ func (q *Queue) offerLoop(ctx context.Context) {
 		q.prune(ctx)
 		err := q.offer(ctx)
 		switch {
+		case err == nil && q.awaited.Swap(false):
+			pause = OfferEvery
 		case err == nil:
 			pause = offerPause(len(q.cfg.Ring.Nodes()))
 		case errors.Is(err, errSitesAwaited):

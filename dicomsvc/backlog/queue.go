@@ -42,6 +42,7 @@ type Queue struct {
 	drafts   draftView
 	draining atomic.Bool
 	retired  atomic.Bool
+	awaited  atomic.Bool // a sender has waited for the catalog since the last offer
 
 	sitesAwaited time.Time // until then what is spooled waits for another site; of offerLoop
 	copyOutAt    time.Time // before then no other site takes what is spooled; of offerLoop
@@ -113,7 +114,10 @@ func (q *Queue) HoldBack(ctx context.Context) bool { return q.pending.holdBack(c
 
 // WhenApplied returns a channel that is closed once a version no longer waits. The caller needs a
 // time limit: deep in a very long backlog, the channel is nil.
-func (q *Queue) WhenApplied(v catalog.VersionID) <-chan struct{} { return q.pending.applied(v) }
+func (q *Queue) WhenApplied(v catalog.VersionID) <-chan struct{} {
+	q.awaited.Store(true)
+	return q.pending.applied(v)
+}
 
 // AwaitStudy blocks until the local catalog has applied every instance of a study that was waiting
 // at the call. Its only error is that of ctx.

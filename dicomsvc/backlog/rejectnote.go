@@ -135,7 +135,7 @@ func (q *Queue) AwaitNote(ctx context.Context, in *catalog.Instance) {
 	late := time.NewTimer(noteWait)
 	defer late.Stop()
 	select {
-	case <-q.pending.applied(in.Version):
+	case <-q.WhenApplied(in.Version):
 	case <-late.C:
 		q.cfg.Log.Warn("rejection note stored, but the ring has not applied it yet", "version", in.Version)
 	case <-ctx.Done():
