@@ -10,6 +10,7 @@ import (
 	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
+	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 	"osteon/raft/setting"
 )
@@ -159,7 +160,7 @@ func (p *compressionPass) survey(ctx context.Context, packs []catalog.StudyPack)
 			if err != nil {
 				return err
 			}
-			if p.found = mayCompress(pack, plan, nodes); !p.found {
+			if p.found = compression(pack, plan, nodes, p.narrows()) != nil; !p.found {
 				p.strong++
 			}
 		}
@@ -267,12 +268,29 @@ func (p *compressionPass) choose(ctx context.Context, study string, tried map[pl
 		return nil, err
 	}
 	for i := range packs {
-		if mayCompress(&packs[i].Pack, plan, nodes) {
-			return &renewal{packs: []place.PackID{packs[i].ID}, plan: plan, lazy: true, why: "it is not compressed"}, nil
+		if r := compression(&packs[i].Pack, plan, nodes, p.narrows()); r != nil {
+			return r, nil
 		}
 	}
 	p.problem = problemWeaker
 	return nil, nil
+}
+
+// narrows reports whether small packs get fewer shards.
+func (p *compressionPass) narrows() bool { return p.sealer.cfg.Catalog.Reached(smallpack.Edition) }
+
+// compression returns the reseal that compresses a pack, or nil if mayCompress refuses it. A small
+// pack is narrowed only as far as it already is, because fewer shards survive fewer lost nodes.
+func compression(p *catalog.Pack, wide place.Plan, nodes []place.Node, narrows bool) *renewal {
+	r := &renewal{packs: []place.PackID{p.ID}, plan: wide, lazy: true, why: "it is not compressed", shardsMin: p.Geometry.N()}
+	plan := wide
+	if narrows {
+		plan = r.narrow(wide, p.ReceivedBytes()-p.ManifestSize)
+	}
+	if !mayCompress(p, plan, nodes) {
+		return nil
+	}
+	return r
 }
 
 // mayCompress reports whether a pack may be replaced by one of the given plan only to compress it.

@@ -81,7 +81,7 @@ func (s *Sealer) firstHolders(ctx context.Context, study string) []place.NodeID 
 }
 
 // fallsTo reports whether self is to seal the study. That is the first holder in service by the
-// study's rendezvous order. Without one, or if it takes too long, it is the first live node.
+// study's rendezvous order. Without one, or if it takes too long, it is the first other live node.
 func (h holding) fallsTo(self place.NodeID, study string, nodes []place.Node, now time.Time) bool {
 	var live, holders []place.NodeID
 	late := now.Sub(h.waits) >= handOverAfter
@@ -90,15 +90,15 @@ func (h holding) fallsTo(self place.NodeID, study string, nodes []place.Node, no
 			holders = append(holders, n.ID)
 		}
 	}
+	leads := func(id place.NodeID, among []place.NodeID) bool {
+		return slices.Contains(among, id) && place.Rendezvous([]byte(study), among)[0] == id
+	}
 	for i := 0; i < len(nodes) && (late || len(holders) == 0); i++ {
-		if nodes[i].Live && nodes[i].Data {
-			live = append(live, nodes[i].ID)
+		if n := nodes[i]; n.Live && n.Data && !leads(n.ID, holders) {
+			live = append(live, n.ID)
 		}
 	}
-	leads := func(ids []place.NodeID) bool {
-		return slices.Contains(ids, self) && place.Rendezvous([]byte(study), ids)[0] == self
-	}
-	return leads(holders) || leads(live)
+	return leads(self, holders) || leads(self, live)
 }
 
 // cutters returns the nodes that hold every version of the pack, if a recipe is smaller than a shard.

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOneHolderSealsAStudy(t *testing.T) {
-	now, helped := time.Now(), 0
+	now := time.Now()
 	for study := range 50 {
 		nodes := ringOf(3, 3, 3)
 		h := holding{holders: []place.NodeID{nodes[0].ID, nodes[4].ID}, waits: now}
@@ -27,7 +27,9 @@ func TestOneHolderSealsAStudy(t *testing.T) {
 		if got := sealers(now); len(got) != 1 || got[0] != 0 && got[0] != 4 {
 			t.Fatalf("sealed by %v, want one holder", got)
 		}
-		helped += len(sealers(now.Add(handOverAfter))) - 1
+		if got := sealers(now.Add(handOverAfter)); len(got) != 2 {
+			t.Fatalf("a study that is stuck is sealed by %v, want two nodes", got)
+		}
 		nodes[0].Cordoned = true
 		if got := sealers(now); !slices.Equal(got, []int{4}) {
 			t.Fatalf("with a cordoned holder: sealed by %v", got)
@@ -36,9 +38,6 @@ func TestOneHolderSealsAStudy(t *testing.T) {
 		if got := sealers(now); len(got) != 1 || got[0] == 4 {
 			t.Fatalf("without a holder in service: sealed by %v", got)
 		}
-	}
-	if helped == 0 {
-		t.Error("no other node takes over a study that is stuck")
 	}
 }
 
@@ -67,6 +66,34 @@ func TestTinyPacksAreSearchedRarely(t *testing.T) {
 		}
 		if !slices.Equal(days, []int{0, 1, 9}) {
 			t.Errorf("searched on days %v", days)
+		}
+	}
+}
+
+func TestAnotherSurviveSearchesTinyPacksAgain(t *testing.T) {
+	var r resealer
+	for i, want := range []place.Survive{place.SurviveTwoSites, place.SurviveTwoSites, place.SurviveSiteNode} {
+		r.follow([]place.Survive{want})
+		if again := r.cleared.IsZero(); again != (i != 1) {
+			t.Errorf("search %d, for %s: includes tiny packs: %t", i, want, again)
+		}
+		r.endSearch(time.Now())
+	}
+}
+
+func TestCompressionJudgesThePackThatItWrites(t *testing.T) {
+	nodes := ringOf(3, 3, 3)
+	site, siteNode := planned(t, nodes, place.SurviveSite), planned(t, nodes, place.SurviveSiteNode)
+	for name, test := range map[string]struct{ old, wide place.Plan }{
+		"nine shards stay nine":   {site, site},
+		"three copies stay three": {smallpack.Narrow(siteNode, 1), siteNode},
+	} {
+		p := packIn(1, test.old, 100, 0)
+		r := compression(&p.Pack, test.wide, nodes, true)
+		if r == nil {
+			t.Errorf("%s: the pack is not compressed", name)
+		} else if got := r.narrow(test.wide, 100).Geometry; got != test.old.Geometry {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -17,6 +17,16 @@ type renewal struct {
 	why   string
 	lazy  bool // it saves space, no more
 	lost  bool // the old pack cannot be read; journals have its instances
+
+	shardsMin int // the new pack is not narrowed to fewer shards
+}
+
+// narrow is smallpack.Narrow within the bound of a renewal, which may be nil.
+func (r *renewal) narrow(wide place.Plan, bytes int64) place.Plan {
+	if plan := smallpack.Narrow(wide, bytes); r == nil || plan.Geometry.N() >= r.shardsMin {
+		return plan
+	}
+	return wide
 }
 
 // resealJudge decides which packs of a study are worth being sealed anew. Whatever it finds due is not due any more once that is done

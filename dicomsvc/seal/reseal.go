@@ -35,7 +35,8 @@ type resealer struct {
 	// cleared is when a whole search last found nothing. Until it is zero again, searches skip the
 	// geometry of tiny packs, which would waste space only in larger ones.
 	cleared time.Time
-	found   bool // this search has found a study
+	found   bool            // this search has found a study
+	wants   []place.Survive // of the ring and its rules, when cleared was set
 }
 
 type dueStudy struct {
@@ -120,6 +121,7 @@ func (r *resealer) take(awaited int) string {
 func (r *resealer) search(ctx context.Context) error {
 	s := r.sealer
 	began := s.cfg.Now()
+	r.follow(append(s.cfg.Ring.SurviveByRules(), s.cfg.Ring.Survive()))
 	studies, more, err := r.candidates(ctx)
 	if err != nil {
 		return err
@@ -148,6 +150,13 @@ func (r *resealer) search(ctx context.Context) error {
 		r.next = now.Add(min(searchRest*now.Sub(began), searchRestMax))
 	}
 	return nil
+}
+
+// follow starts a whole search if the admin wants packs to survive something else than before.
+func (r *resealer) follow(wants []place.Survive) {
+	if !slices.Equal(wants, r.wants) {
+		r.wants, r.scanned, r.cleared = wants, 0, time.Time{}
+	}
 }
 
 // endSearch decides whether the next search includes the geometry of tiny packs.

@@ -206,7 +206,7 @@ func (t *attempt) seal(ctx context.Context) error {
 		return err
 	}
 	if s.cfg.Catalog.Reached(smallpack.Edition) {
-		t.plan = smallpack.Narrow(t.plan, t.receivedBytes())
+		t.plan = t.anew.narrow(t.plan, t.receivedBytes())
 	}
 	if t.anew != nil {
 		if err := t.link(ctx); err != nil {
