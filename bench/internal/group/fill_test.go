@@ -14,6 +14,7 @@ import (
 	"osteon/bench/internal/group"
 	"osteon/dicomsvc/deid/project"
 	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/migrate/ledger"
 	"osteon/dicomsvc/retrieve"
@@ -114,6 +115,14 @@ func checkServed(t *testing.T, n *node.Node, a group.Archive) {
 	for state, want := range map[inbox.State]int{inbox.Applied: a.Messages - 1, inbox.Failed: 1} {
 		entries, _, err := n.Hospital().Inbox().Log(ctx, by, inbox.Filter{State: state, Limit: inbox.PageMax})
 		count("messages that are "+string(state), len(entries), want, err)
+	}
+	for i := range a.Messages {
+		if m := a.Message(i); m.Type == "ADT^A08" && !m.Failed {
+			got, _, err := adt.Namesakes(ctx, archive.Ring(), catalog.FoldedNames(m.Patient.Name)[0], a.Patients)
+			if !slices.Contains(got, m.Patient.Key()) {
+				t.Errorf("message %d: the registry has %v, %v; want %v", i, got, err, m.Patient.Key())
+			}
+		}
 	}
 	shares := share.New(share.Config{Archive: archive, Catalog: c, Projects: &project.Service{}, Now: time.Now})
 	for i := range a.Links {

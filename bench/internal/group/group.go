@@ -21,7 +21,7 @@ import (
 // Synthetic tells the reader of a report how the archive differs from a real one.
 const Synthetic = "All people are made up. Each study has one instance. Packs have wrapped keys but no " +
 	"shards, so their images cannot be read, and scrubbing and repair leave them alone. The change " +
-	"feed and the audit log start empty. Of the logged HL7 messages, only the orders were applied."
+	"feed and the audit log start empty. The logged patient updates agree with the studies."
 
 const (
 	// Source is the AE title of the archive that is being migrated. The migration is paused.

@@ -16,6 +16,7 @@ import (
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/hl7"
+	"osteon/dicomsvc/hl7/adt"
 	"osteon/dicomsvc/hl7/inbox"
 	"osteon/dicomsvc/hl7/orders"
 	"osteon/dicomsvc/identity"
@@ -107,8 +108,9 @@ func (p *part) receiveMessages(ctx context.Context) error {
 	in.Handle(orders.New(orders.Config{
 		Catalog: p.catalog, Ring: p.ring, Workflow: worklist, Identities: p.identities, Now: p.now, Rand: p.random, Log: p.log,
 	}), "ORM")
-	failed := updates{}
-	in.Handle(failed, "ADT")
+	failed := map[string]bool{}
+	registry := adt.New(adt.Config{Catalog: p.catalog, Ring: p.ring, Now: p.now, Rand: p.random, Log: p.log})
+	in.Handle(updates{registry, failed}, "ADT")
 	var list []inbox.Seeded
 	for i := p.from.Messages; i < p.to.Messages; i++ {
 		m := p.Message(i)
@@ -118,16 +120,18 @@ func (p *part) receiveMessages(ctx context.Context) error {
 	return inbox.Seed(ctx, seed.Grant(), in, list)
 }
 
-// updates is a handler that changes nothing. It tells by control ID whether a message fails.
-type updates map[string]bool
+// updates is a handler that stores each patient's record, and corrects no study.
+type updates struct {
+	*adt.Service
+	failed map[string]bool // by control ID
+}
 
-func (updates) Check(inbox.Received) error { return nil }
-
-func (u updates) Apply(_ context.Context, r inbox.Received) (inbox.Effect, error) {
-	if u[r.Message.ControlID()] {
+func (u updates) Apply(ctx context.Context, r inbox.Received) (inbox.Effect, error) {
+	if u.failed[r.Message.ControlID()] {
 		return inbox.Effect{}, hl7.Faultf(hl7.CodeInternal, "", "this failure was generated for a benchmark")
 	}
-	return inbox.Effect{Summary: "This update was generated for a benchmark, and changed nothing."}, nil
+	effect := inbox.Effect{Summary: "This update was generated for a benchmark, and changed no study."}
+	return effect, adt.Seed(ctx, seed.Grant(), u.Service, r)
 }
 
 func (m Message) text() []byte {

@@ -31,7 +31,7 @@ func (j *job) store(ctx context.Context, key catalog.PatientKey, p Patient) (*re
 	if err := j.startWatch(ctx); err != nil {
 		return nil, err
 	}
-	from := value{Stated: j.At.UTC(), Since: j.At.UTC(), Message: j.messageID(), Source: j.source()}
+	from := j.origin()
 	named, err := j.named(ctx, key, p)
 	if err != nil {
 		return nil, err
@@ -56,6 +56,11 @@ func (j *job) store(ctx context.Context, key catalog.PatientKey, p Patient) (*re
 	// This record counts after an unmerge. It comes last, because it marks the message as applied.
 	_, err = j.state(ctx, named, p, from)
 	return r, err
+}
+
+// origin says when and by which message a value was stated.
+func (j *job) origin() value {
+	return value{Stated: j.At.UTC(), Since: j.At.UTC(), Message: j.messageID(), Source: j.source()}
 }
 
 func (j *job) state(ctx context.Context, key catalog.PatientKey, p Patient, from value) (*record, error) {
