@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -95,10 +96,14 @@ type run struct {
 	chosen, studies         map[string]bool
 	check                   func() error // nil except for Accept
 	locals                  sync.Map     // the results of localTraits
+	// fault is the first failure of a temporary file.
+	fault atomic.Pointer[error]
 
 	mu     sync.Mutex
 	report func(Result)
 }
+
+func (r *run) noteFault(err error) { r.fault.CompareAndSwap(nil, &err) }
 
 // An upload is a file whose content is being read.
 type upload struct {
@@ -124,7 +129,7 @@ func (s *Service) start(ctx context.Context, r *run, req Request) (err error) {
 }
 
 func (s *Service) read(ctx context.Context, r *run, req Request) error {
-	content := &spool{cfg: &s.cfg, source: req.Body}
+	content := &spool{cfg: &s.cfg, source: req.Body, onFault: r.noteFault}
 	defer content.close()
 	item := media.Identify(media.File{Name: req.Name, Size: req.Size, Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(content.reader()), nil
@@ -139,6 +144,9 @@ func (s *Service) read(ctx context.Context, r *run, req Request) error {
 	result, isDone := r.file(ctx, u)
 	if r.subjectsOnly && content.err != nil && content.err != io.EOF {
 		return fmt.Errorf("read the file: %w", content.err)
+	}
+	if fault := r.fault.Load(); r.subjectsOnly && fault != nil {
+		return fmt.Errorf("read the file: %w", *fault)
 	}
 	if item.Kind == media.Directory && item.Err == nil {
 		result.Warning = "the disc was not checked for missing files, because its files came one by one; " +
@@ -243,7 +251,7 @@ func (r *run) archive(ctx context.Context, u upload) error {
 	if r.budget == nil {
 		r.budget = media.NewBudget(u.size)
 	}
-	scratch := &spool{cfg: &r.cfg, err: io.EOF}
+	scratch := &spool{cfg: &r.cfg, err: io.EOF, onFault: r.noteFault}
 	defer scratch.close()
 	files, err := r.unpack(ctx, u, scratch)
 	if err != nil {
@@ -283,7 +291,7 @@ func (r *run) entry(ctx context.Context, u upload, total int) {
 		var content io.ReadCloser
 		if content, u.Err = u.Open(); u.Err == nil {
 			defer content.Close()
-			u.spool = &spool{cfg: &r.cfg, source: content}
+			u.spool = &spool{cfg: &r.cfg, source: content, onFault: r.noteFault}
 			defer u.close()
 		}
 	}

@@ -74,7 +74,8 @@ func setOf(list []string) map[string]bool {
 
 // Inspect reports the Subject of each DICOM file to the node itself, so it needs no principal. It
 // leaves out a patient ID that belongs to another person here. It sets Warning if the study's UID
-// does. It ignores req.To. It fails if it cannot read or keep the body, which is no fault of the files.
+// does. It ignores req.To. It fails if it cannot read the body or use a temporary file, which is no
+// fault of the files.
 func (s *Service) Inspect(ctx context.Context, req Request, report func(Result)) error {
 	return s.read(ctx, &run{Service: s, report: report, preview: true, subjectsOnly: true}, req)
 }

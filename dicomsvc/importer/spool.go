@@ -28,6 +28,9 @@ type spool struct {
 	step   []byte // the buffer of pull
 	// passed counts the bytes after size, which rest has handed on.
 	passed int64
+	// onFault, if set, learns of each failure of the temporary file. Readers of the spool cannot tell
+	// such an error from a damaged source.
+	onFault func(error)
 
 	path      string
 	file      vfs.File
@@ -48,7 +51,7 @@ func (s *spool) ReadAt(p []byte, off int64) (n int, err error) {
 	if rest := part[n:]; len(rest) > 0 {
 		at := off + int64(n) - int64(len(s.memory))
 		if got, err := s.file.ReadAt(rest, at); got < len(rest) {
-			return n, fmt.Errorf("read the temporary file: %w", err)
+			return n, s.fault(fmt.Errorf("read the temporary file: %w", err))
 		}
 		s.crypt(rest, at)
 	}
@@ -121,20 +124,28 @@ func (s *spool) keep(p []byte) error {
 	}
 	if s.file == nil {
 		if err := s.create(); err != nil {
-			return fmt.Errorf("create a temporary file: %w", err)
+			return s.fault(fmt.Errorf("create a temporary file: %w", err))
 		}
 	}
 	if s.size-s.checkedAt >= diskCheckBytes {
 		s.checkedAt = s.size
 		if usage, err := s.cfg.FS.GetDiskUsage(s.cfg.Dir); err == nil && usage.AvailBytes < diskFreeBytesMin {
-			return fmt.Errorf("%w: the node's data directory has no room for this upload; free some space, or use osteon import", status.ErrFull)
+			return s.fault(fmt.Errorf("%w: the node's data directory has no room for this upload; free some space, or use osteon import", status.ErrFull))
 		}
 	}
 	s.crypt(p, s.size-int64(len(s.memory)))
 	if _, err := s.file.Write(p); err != nil {
-		return fmt.Errorf("write the temporary file: %w", err)
+		return s.fault(fmt.Errorf("write the temporary file: %w", err))
 	}
 	return nil
+}
+
+// fault reports a failure of the temporary file, and returns it.
+func (s *spool) fault(err error) error {
+	if s.onFault != nil {
+		s.onFault(err)
+	}
+	return err
 }
 
 func (s *spool) create() (err error) {

@@ -48,6 +48,7 @@ func (r *run) dicom(ctx context.Context, u upload, result *Result) error {
 	o := &object{syntax: syntax}
 	defer o.close()
 	o.data = o.newSpool(&r.cfg, body)
+	o.data.onFault = r.noteFault
 	scanner := dicom.NewScanner(o.data.reader(), syntax, dicom.LeanLimits)
 	o.header, err = scanner.Header()
 	if r.preview && o.data.err == io.EOF && u.size+u.passed < u.Size {
