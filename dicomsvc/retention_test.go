@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -213,5 +214,58 @@ func TestRetentionOfMovedSeries(t *testing.T) {
 			t.Errorf("%s: %d hidden, %d deleted, %v, %d shown; want %+v", step.when, h, d, err, a.shown(anyone, study), step)
 		}
 		a.jumpRing(clock, 31*24*time.Hour)
+	}
+}
+
+func TestRetentionReportsAStudyThatAMovedImageKeeps(t *testing.T) {
+	t.Parallel()
+	clock := &jumping{}
+	c := newCluster(t, []string{"a"}, func(cfg *dicomsvc.Config, _ *erasure.Config) {
+		cfg.Now = clock.now
+		cfg.Retention = func() []curate.RetentionRule { return []curate.RetentionRule{{Name: "all", Modality: "CT", Years: 10}} }
+	})
+	a, ctx := c.nodes[0], context.Background()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, _, err := a.cat.Do(ctx, administrator, catalog.PutSetting{Key: catalog.SettingEdition, Value: []byte("6")})
+	must(nil, err)
+	const source, target, later, image = "1.2.1", "1.2.2", "1.2.3", "1.2.1.2.1"
+	a.mustPut(instanceAt(t, source, "P1", "Here", "MR")) // no rule covers it
+	a.mustPut(instanceAt(t, target, "P2", "Here", "CT"))
+	a.mustPut(instanceAt(t, later, "P3", "Here", "CT"))
+	for range 2 { // the pixels differ
+		a.mustPut(object(t, source, source+".2", image, 100, "P1"))
+		c.settled()
+	}
+	question := func() catalog.QCItem {
+		list, err := a.archive.Questions(ctx, administrator)
+		i := slices.IndexFunc(list, func(item catalog.QCItem) bool { return item.Kind == catalog.QCDigest })
+		if err != nil || i < 0 {
+			t.Fatalf("the questions are %+v, %v", list, err)
+		}
+		return list[i]
+	}
+	answer, err := a.archive.Settle(ctx, administrator, question(), curate.AnswerKeep, "test")
+	must(nil, err)
+	move := catalog.Correction{Kind: catalog.MoveSeries, Study: source, ToUID: target, Why: "test"}
+	must(a.archive.Correct(ctx, administrator, curate.Decision{Correction: move, Instance: image}))
+	a.jumpRing(clock, elevenYears)
+	if hidden, _, err := a.archive.Expire(ctx); hidden != 2 || err != nil {
+		t.Fatalf("%d hidden, %v", hidden, err)
+	}
+	a.jumpRing(clock, 31*24*time.Hour)
+	_, deleted, err := a.archive.Expire(ctx)
+	if text := fmt.Sprint(err); deleted != 1 || !strings.Contains(text, "osteon qc undo") || strings.Contains(text, "1.2.") {
+		t.Errorf("%d deleted, %v; want the later study deleted, and advice without a UID", deleted, err)
+	}
+
+	must(a.archive.UndoCorrection(ctx, administrator, answer.Number, "test"))
+	must(nil, a.archive.Discard(ctx, administrator, question()))
+	if _, deleted, err := a.archive.Expire(ctx); deleted != 1 || err != nil {
+		t.Errorf("after the advice was followed: %d deleted, %v", deleted, err)
 	}
 }

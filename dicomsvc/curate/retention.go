@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -141,7 +142,8 @@ func (s *Service) keepRestored(ctx context.Context, p catalog.Principal, study s
 // sent again gets a hold.
 //
 // Expire skips held studies and handles at most retentionAtOnce studies per step. It does nothing
-// while the ring's time is in doubt or the ring is frozen.
+// while the ring's time is in doubt or the ring is frozen. If a person must act before a study can
+// be deleted, Expire handles the other studies and returns an error.
 func (s *Service) Expire(ctx context.Context) (hidden, deleted int, err error) {
 	return (&retentionRound{service: s, most: math.MaxInt}).enforce(ctx)
 }
@@ -210,7 +212,7 @@ func (s *Service) hide(ctx context.Context, study string) (hid bool, err error) 
 // deleteExpired deletes what was hidden for long enough and is still due, and restores what is not and was hidden by a rule.
 func (s *Service) deleteExpired(ctx context.Context, now time.Time) (deleted int, err error) {
 	var errs []error
-	restored, next := 0, ""
+	restored, next, isBlocked := 0, "", false
 	judge := newRetentionJudge(s, nil)
 	for deleted+restored < retentionAtOnce && ctx.Err() == nil {
 		old, err := s.catalog.ExpiredBefore(ctx, now.Add(-retentionGrace), next, retentionAtOnce-deleted-restored)
@@ -233,6 +235,9 @@ func (s *Service) deleteExpired(ctx context.Context, now time.Time) (deleted int
 			case due && !held:
 				if err = s.Delete(ctx, s.cfg.Ring.AsSystem(), Removal{Study: study}, "its retention is over", false); err == nil {
 					deleted++
+				} else if errors.Is(err, catalog.ErrRaced) && !isBlocked { // one is reported at a time
+					isBlocked = true
+					errs = append(errs, fmt.Errorf("an expired study is not deleted; osteon audit list names it: %w", err))
 				}
 			case by == hiddenByRule:
 				if err = s.decideRemoval(ctx, s.cfg.Ring.AsSystem(), access.Restore, study, catalog.Restore{Removal: Removal{Study: study}}, markHidden(study, "")); err == nil {
@@ -242,7 +247,7 @@ func (s *Service) deleteExpired(ctx context.Context, now time.Time) (deleted int
 			if errors.Is(err, catalog.ErrLimited) {
 				return deleted, errors.Join(append(errs, err)...)
 			}
-			if !errors.Is(err, status.ErrConflict) { // held, or something of it is shown
+			if !errors.Is(err, status.ErrConflict) { // held, shown in part, or blocked
 				errs = append(errs, err)
 			}
 		}

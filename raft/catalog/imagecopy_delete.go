@@ -161,7 +161,8 @@ func (s *state) checkDouble(m *member, byRules bool) (Result, error) {
 			"deleted too; undo the move first with osteon qc undo"), nil
 	case !m.served && !isImageCopy(in.StudyInstanceUID, in.SOPInstanceUID):
 		return refuse(CodeRaced, "the original of a moved image has a second version, which would be "+
-			"deleted too; remove it with osteon qc discard, or undo the move"), nil
+			"deleted too; remove it with osteon qc discard; if its question was answered, first reopen "+
+			"that with osteon qc undo"), nil
 	case byRules && !hidden.unmarked().expired(s.now.Add(1)):
 		return refuse(CodeRaced, "the original or a copy of a moved image was rejected for another "+
 			"reason than its retention; a person must delete it"), nil
