@@ -43,7 +43,8 @@ func (s *state) addItem(it *AddItem) (ItemOutcome, error) {
 	if v := known.sealedVersion(it.Version); v != nil {
 		return knownOutcome(v.served), s.again(it, v.in.ReceivedAt)
 	}
-	if old, err := s.isDeleted(it); err != nil || old {
+	deleted, old, err := s.wasDeleted(it)
+	if err != nil || old {
 		return OutcomeDeleted, err
 	}
 	if stolen, err := s.versionTaken(it); err != nil || stolen {
@@ -55,6 +56,11 @@ func (s *state) addItem(it *AddItem) (ItemOutcome, error) {
 	}
 	if erased {
 		return OutcomeLimbo, s.addLimbo(it, known)
+	}
+	if deleted { // it passes limbo by if another image of its study was readmitted first
+		if err := s.hideMoved(it.StudyInstanceUID, map[VersionID]string{it.Version: it.SOPInstanceUID}); err != nil {
+			return 0, err
+		}
 	}
 	return s.addNew(it, known)
 }

@@ -357,21 +357,22 @@ func (s *state) forgetVersion(in *Instance) error {
 	return err
 }
 
-// isDeleted reports whether the item is a copy from before its version was deleted.
-func (s *state) isDeleted(it *AddItem) (bool, error) {
+// wasDeleted reports whether the item's version was ever deleted, and whether the item is a copy
+// from before that.
+func (s *state) wasDeleted(it *AddItem) (deleted, old bool, _ error) {
 	n, err := s.count(metaDeleted)
 	if n == 0 || err != nil {
-		return false, err
+		return false, false, err
 	}
 	row, err := s.get(keyDeleted(it.Version))
 	if row == nil || err != nil {
-		return false, err
+		return false, false, err
 	}
 	at, err := decodeDeleted(row)
 	if err != nil {
-		return false, s.fault(err)
+		return false, false, s.fault(err)
 	}
-	return !it.ReceivedAt.After(at) && !plant.Is(plant.DeletedCopyAdded), nil
+	return true, !it.ReceivedAt.After(at) && !plant.Is(plant.DeletedCopyAdded), nil
 }
 
 func decodeDeleted(b []byte) (time.Time, error) {
@@ -565,11 +566,13 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	if len(limbo) == 0 {
 		return refuse(CodeUnknown, "no instance of the study was sent again; send the study first"), nil
 	}
+	readmitted := map[VersionID]string{}
 	for _, key := range limbo {
 		m, err := s.removeLimbo(key)
 		if err != nil {
 			return Result{}, err
 		}
+		readmitted[m.in.Version] = m.in.SOPInstanceUID
 		for _, uid := range []string{m.in.SOPInstanceUID, m.in.SeriesInstanceUID, m.in.StudyInstanceUID} {
 			if err := s.exhume(uid); err != nil {
 				return Result{}, err
@@ -578,7 +581,7 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	}
 	n, err := s.count(metaDeleted)
 	s.setCount(metaDeleted, n+1) // nodes look at their journals again
-	return Result{}, err
+	return Result{}, firstError(err, s.hideMoved(c.Study, readmitted))
 }
 
 // exhume removes the tombstone over a UID.

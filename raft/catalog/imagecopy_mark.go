@@ -55,6 +55,31 @@ func (s *state) hideDoubles(study string, uids []string) error {
 	return nil
 }
 
+// hideMoved marks the versions that return to a study, if a move in force names them as its
+// original. Their marks went with their deletion. uids has the SOP Instance UID of each version.
+func (s *state) hideMoved(study string, uids map[VersionID]string) error {
+	if able, err := s.reached(EditionIdentity); !able || err != nil {
+		return err
+	}
+	studies, err := s.studiesThatShowed([]Removal{{Study: study}})
+	if err != nil {
+		return err
+	}
+	var moved []string
+	for _, home := range studies {
+		made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, home))
+		if err != nil {
+			return err
+		}
+		for _, r := range made {
+			if uid, ok := uids[r.Version]; ok && r.Image && !r.Undone() {
+				moved = append(moved, uid)
+			}
+		}
+	}
+	return firstError(s.hideDoubles(study, moved), s.indexQuality())
+}
+
 // refuseDoubles refuses a Restore if all rejected instances among parts are doubles.
 func (s *state) refuseDoubles(parts map[string][]string) (refusal Result, _ error) {
 	for _, study := range slices.Sorted(maps.Keys(parts)) {

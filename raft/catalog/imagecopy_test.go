@@ -147,3 +147,53 @@ func TestTheMarkOfADoubleIsOfEdition6AndGoesWithItsStudy(t *testing.T) {
 		t.Errorf("left: %+v, %v", left, err)
 	}
 }
+
+func TestAReadmittedOriginalStaysHidden(t *testing.T) {
+	other, original := ct(1, 1, 1).item(t), ct(1, 1, 2).item(t)
+	from, to, third := original.StudyInstanceUID, ct(2, 1, 1).studyUID(), ct(3, 1, 1).studyUID()
+	for name, tc := range map[string]struct {
+		home    int  // the study that shows the original's series
+		isLate  bool // the original comes after the readmission of another image
+		newRing bool
+	}{
+		"with its study":      {home: 1},
+		"after its study":     {home: 1, isLate: true},
+		"in a new ring":       {home: 1, newRing: true},
+		"from a moved series": {home: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			copied, hide := copyIn(t, tc.home, original.Version)
+			stored := []AddItem{other, original, ct(2, 1, 1).item(t), ct(3, 1, 1).item(t), copied}
+			w.do(hide, Add{Items: stored})
+			if hide.Study == third {
+				w.do(decision(2, Correction{Kind: MoveSeries, Study: from, Series: original.SeriesInstanceUID, ToUID: third}))
+			}
+			w.do(moveOfImage(hide, original.Version, to))
+			w.do(Delete{Removal: Removal{Study: hide.Study, Series: original.SeriesInstanceUID}, Shown: true})
+			if tc.newRing {
+				w.c = ringRestoredFrom(t, w.c, stored)
+			}
+			again := []AddItem{other, original}
+			w.second += 10
+			again[0].ReceivedAt, again[1].ReceivedAt = at(w.second), at(w.second)
+			w.do(Add{Items: again[:2-bit(tc.isLate)]})
+			w.do(Readmit{Removal{Study: from}})
+			w.do(Add{Items: again})
+			a, b, c := studyShowing(w.c, other), studyShowing(w.c, original), studyShowing(w.c, copied)
+			if a != hide.Study || b != "hidden" || c != to {
+				t.Errorf("the other image, the original and the copy are %s, %s and %s", a, b, c)
+			}
+			checkCounts(t, w.c, "readmitted")
+			w.undo(1)
+			if b, c = studyShowing(w.c, original), studyShowing(w.c, copied); b != hide.Study || c != "hidden" {
+				t.Errorf("after the undo, the original and the copy are %s and %s", b, c)
+			}
+		})
+	}
+}
+
+// moveOfImage returns the correction 1, which moves the copy that hide names.
+func moveOfImage(hide Reject, original VersionID, to string) Command {
+	return decision(1, Correction{Kind: MoveSeries, Study: hide.Study, Series: hide.Series, ToUID: to, Image: true, Version: original})
+}
