@@ -129,6 +129,9 @@ func (w *Rewind) erase(uid string) error {
 		parts = append(parts, Removal{Study: stored, Series: series})
 		w.erased[w.Earlier.UIDHash(series)] = true
 	}
+	if err == nil {
+		err = w.eraseDoubles(parts)
+	}
 	for i := 0; i < len(parts) && err == nil; i++ {
 		var members []member
 		if members, err = s.members(&parts[i]); err == nil {
@@ -137,6 +140,37 @@ func (w *Rewind) erase(uid string) error {
 	}
 	w.erased[w.Earlier.UIDHash(uid)] = true
 	return firstError(err, s.dropGone(), s.eraseInCopies(uid), s.change(ChangeDeleted, uid, ""))
+}
+
+// eraseDoubles removes the hidden halves of the moved images among parts. It spares those that the
+// newest catalog has, such as the original of a move that was undone since.
+func (w *Rewind) eraseDoubles(parts []Removal) error {
+	all, err := w.s.withDoubles(parts)
+	if err != nil {
+		return err
+	}
+	for _, double := range all[len(parts):] {
+		members, err := w.s.members(&double)
+		if err != nil {
+			return err
+		}
+		var gone []member
+		for _, m := range members {
+			own, err1 := w.s.ownUID(m.in.Version)
+			hidden, err2 := w.s.causes(double.Study, cmp.Or(own, m.in.SOPInstanceUID))
+			kept, err3 := w.n.version(m.in.Version)
+			if err := firstError(err1, err2, err3); err != nil {
+				return err
+			}
+			if hidden.isDouble() && (kept == nil || kept.limbo) {
+				gone, w.erased[w.Earlier.UIDHash(m.in.SOPInstanceUID)] = append(gone, m), true
+			}
+		}
+		if err := w.s.removeMembers(double.Study, gone); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // keepTombstones takes the tombstones of erasures. It also keeps readmissions, because the images that

@@ -208,3 +208,37 @@ func TestARewindAsksBeforeAKeptStudyChangesItsPatient(t *testing.T) {
 		})
 	}
 }
+
+func TestARewindKeepsTheOriginalOfAnErasedImageErased(t *testing.T) {
+	for _, isUndone := range []bool{false, true} {
+		t.Run(fmt.Sprint("undone ", isUndone), func(t *testing.T) {
+			w := newWard(t, "6")
+			other, original, target, last := ct(1, 1, 1), ct(1, 1, 2).item(t), ct(2, 1, 1), ct(9, 1, 1)
+			copied, hide := copyIn(t, 1, original.Version)
+			w.do(items(t, other, target, last), hide, Add{Items: []AddItem{original, copied}})
+			w.do(moveOfImage(hide, original.Version, target.studyUID()))
+			earlier := loaded(t, w.c)
+
+			r := toErase(1, last)
+			if r.Patient.ID = target.patient; isUndone { // so the image is not the erased patient's
+				w.undo(1)
+				w.do(Delete{Removal: Removal{Study: target.studyUID()}, Shown: true})
+			} else {
+				w.do(Delete{Removal: Removal{Study: target.studyUID(), Series: hide.Series}, Shown: true})
+				r.Studies = append(r.Studies, target.studyUID())
+				slices.Sort(r.Studies)
+			}
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			w.rewind(earlier, target.patient)
+			isGone := studyShowing(w.c, original) == "gone"
+			isEntombed, err := w.c.Erased(ctxb, original.SOPInstanceUID)
+			if succeeds(t, err); isGone == isUndone || isEntombed == isUndone {
+				t.Errorf("the original is gone: %t; it has a tombstone: %t", isGone, isEntombed)
+			}
+			if got := studyShowing(w.c, other.item(t)); got != other.studyUID() {
+				t.Errorf("the other image is %s", got)
+			}
+		})
+	}
+}
