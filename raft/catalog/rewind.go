@@ -25,7 +25,9 @@ type Rewind struct {
 	erasedAt map[int64]bool
 	erasures []*RequestRecord
 	erasedID ErasedIDs
-	counts   Rewound
+	// copies names the copies of images that only the newest catalog has.
+	copies []Removal
+	counts Rewound
 }
 
 // Rewound counts what has happened since the time of the earlier catalog.
@@ -224,7 +226,7 @@ func (w *Rewind) Keep(ctx context.Context, erased ErasedIDs) (Rewound, error) {
 	w.erasedID = erased
 	for _, step := range []func(context.Context) error{
 		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.separateErased, w.compareStudies,
-		w.keepTombstones, w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepCopies,
+		w.keepTombstones, w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepCopies, w.hideNewCopies,
 	} {
 		if err := step(ctx); err != nil {
 			return Rewound{}, err

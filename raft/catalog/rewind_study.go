@@ -29,7 +29,7 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 			old, err = nil, w.erase(uid)
 		}
 		if last != nil && last.versions > 0 && (old == nil || !old.last.Equal(last.last)) && err == nil {
-			err = w.screen(last)
+			err = firstError(w.screen(last), w.noteNewCopies(uid))
 		}
 		return firstError(err, w.announce(old, last))
 	})
@@ -110,6 +110,72 @@ func (w *Rewind) parted(last *studyRow) (bool, error) {
 		return wrong && known == nil, firstError(err1, err2)
 	})
 	return slices.Contains(wrong, true), firstError(err, failed)
+}
+
+// noteNewCopies notes the copies of images that a study has got since the earlier catalog.
+func (w *Rewind) noteNewCopies(study string) error {
+	series, err := w.n.seriesIn(study, "")
+	for _, row := range series {
+		copied := Removal{Study: study, Series: row.uid, Instances: []string{ImageCopyUID(study, row.uid)}}
+		last, err := w.n.members(&copied)
+		if err != nil {
+			return err
+		}
+		if len(last) == 0 {
+			continue
+		}
+		old, err1 := w.s.members(&copied)
+		made, err2 := w.s.rulings().of(appendSeriesTarget(nil, seriesName{study, row.uid}))
+		if err := firstError(err1, err2); err != nil {
+			return err
+		}
+		if len(old) == 0 && moveOf(made) == nil {
+			w.copies = append(w.copies, copied)
+		}
+	}
+	return err
+}
+
+// hideNewCopies makes those copies spare, because their moves are undone but their bytes are
+// adopted. A shown copy stays visible if its original is gone. Call it after the erasures.
+func (w *Rewind) hideNewCopies(ctx context.Context) error {
+	for _, c := range w.copies {
+		hidden, err1 := w.n.causes(c.Study, c.Instances[0])
+		isSpare, err2 := w.hasOriginal(c)
+		err := firstError(err1, err2, ctx.Err())
+		if err == nil && (isSpare || hidden.isDouble()) {
+			err = w.s.hideDoubles(c.Study, c.Instances)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hasOriginal reports whether either catalog has the original of a copy. It lies in the copy's
+// study, or in one whose series that study has shown.
+func (w *Rewind) hasOriginal(copied Removal) (bool, error) {
+	tag, ok := originTagIn(copied.Series)
+	made, err := w.n.correctionsIn(keyCorrectionsOf(correctionsOfStudy, copied.Study))
+	if !ok || err != nil {
+		return false, err
+	}
+	parts := []Removal{{Study: copied.Study}}
+	for _, r := range made {
+		if r.Kind == MoveSeries && r.ToUID == copied.Study {
+			parts = append(parts, Removal{Study: r.stored, Series: r.Series})
+		}
+	}
+	isOriginal := func(m member) bool { return originTagOf(m.in.Version) == tag }
+	for i := range parts {
+		for _, s := range []*state{w.s, w.n} {
+			if members, err := s.members(&parts[i]); err != nil || slices.ContainsFunc(members, isOriginal) {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
 }
 
 func (w *Rewind) doubt(uid string) error {

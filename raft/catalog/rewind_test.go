@@ -242,3 +242,44 @@ func TestARewindKeepsTheOriginalOfAnErasedImageErased(t *testing.T) {
 		})
 	}
 }
+
+func TestARewindHidesTheCopyOfALaterMove(t *testing.T) {
+	original := ct(1, 1, 2).item(t)
+	from, to := original.StudyInstanceUID, ct(2, 1, 1).studyUID()
+	copied, hide := copyIn(t, 1, original.Version)
+	move, undo := moveOfImage(hide, original.Version, to), UndoCorrection{ID: [16]byte{1}}
+	series := decision(2, Correction{Kind: MoveSeries, Study: from, Series: original.SeriesInstanceUID, ToUID: to})
+	remove := Delete{Removal: Removal{Study: from, Instances: []string{original.SOPInstanceUID}}, Shown: true}
+	for name, test := range map[string]struct {
+		isNew            bool // the original came after the earlier catalog too
+		then             []Command
+		original, copied string
+	}{
+		"interrupted":      {false, nil, from, "hidden"},
+		"moved":            {false, []Command{move}, from, "hidden"},
+		"series instead":   {false, []Command{move, undo, series}, from, "hidden"},
+		"original returns": {false, []Command{move, remove}, from, "hidden"},
+		"both are new":     {true, []Command{move}, from, "hidden"},
+		"only the copy":    {true, []Command{move, remove}, "gone", from},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			both := Add{Items: []AddItem{original, copied}}
+			if w.do(items(t, ct(1, 1, 1), ct(2, 1, 1))); !test.isNew {
+				w.do(Add{Items: both.Items[:1]})
+			}
+			earlier := loaded(t, w.c)
+			w.do(hide, both)
+			for _, command := range test.then {
+				w.do(command)
+			}
+			both.Items = slices.DeleteFunc(both.Items, func(it AddItem) bool { return studyShowing(w.c, it) == "gone" })
+			w.rewind(earlier)
+			w.do(both)
+			if a, b := studyShowing(w.c, original), studyShowing(w.c, copied); a != test.original || b != test.copied {
+				t.Errorf("the original and the copy are %s and %s, want %s and %s", a, b, test.original, test.copied)
+			}
+			checkCounts(t, w.c, name)
+		})
+	}
+}
