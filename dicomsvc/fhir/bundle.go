@@ -1,6 +1,7 @@
 package fhir
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"osteon/dicomsvc/query"
 )
 
 type bundle struct {
@@ -80,10 +83,13 @@ func (q *request) search(ctx context.Context, k *kind) (any, []resource, error) 
 	self, total := s.cursor, s.cursor.total
 	self.offset = s.offset
 	b := bundle{ResourceType: "Bundle", Type: "searchset", Timestamp: instant(q.cfg.Now()), Link: []link{q.link("self", k, s, self)}}
-	if complete {
+	switch {
+	case query.MayRepeat(cmp.Or(s.walk.at, s.walk.from)): // seen may count a match twice
+		total = 0
+	case complete:
 		total = seen
-	}
-	if complete || total >= seen {
+		b.Total = &total
+	case total >= seen:
 		b.Total = &total
 	}
 	if matches > 0 && matches < len(page) {

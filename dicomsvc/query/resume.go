@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"osteon/dicomsvc/access"
+	"osteon/dicomsvc/internal/distinct"
 	"osteon/dicomsvc/status"
 	"osteon/raft/catalog"
 )
@@ -76,11 +77,14 @@ func SearchFrom(ctx context.Context, s *Service, p catalog.Principal, q *catalog
 	defer s.countSearch(s.cfg.Now())
 	var failure error
 	r := &resumed{service: s, call: &c, query: *q, from: from, view: s.finder.scopeOf(c.Who, access.Query)}
-	r.take = disclosing(ctx, &c, func(m *catalog.Match, err error) bool {
+	disclose := disclosing(ctx, &c, func(m *catalog.Match, err error) bool {
 		failure = err
-		r.isOver = err != nil || !visit(m, marked(markBegan, r.began)+marked(markEnded, r.ended)+r.at)
+		r.isOver = err != nil || !visit(m, r.marks.String()+r.at)
 		return !r.isOver
 	})
+	r.take = func(m *catalog.Match, err error) bool {
+		return err == nil && r.isRepeat(m) || disclose(m, err)
+	}
 	absent, err := s.withAbsent(ctx, c.Who, q, r.take)
 	if absent != nil {
 		defer absent.close()
@@ -113,14 +117,14 @@ type resumed struct {
 	at      string // the place of the last match
 	isOver  bool   // the caller wants no more
 
-	began, ended time.Time // see markBegan and markEnded
+	marks
+	given distinct.Texts // see isRepeat
 }
 
 // run gives the stored matches, the uncopied ones, and those that were copied since the first page.
 // absent is nil unless a migration runs.
 func (r *resumed) run(ctx context.Context, absent *absentSearch) (err error) {
-	r.began, r.from.Place = cutMark(markBegan, r.from.Place)
-	r.ended, r.from.Place = cutMark(markEnded, r.from.Place)
+	r.marks, r.from.Place = cutMarks(r.from.Place)
 	isLaterPage := !r.began.IsZero()
 	r.query.Within, err = Reach{r.view}.Clauses(ctx)
 	if err == nil && absent != nil && !isLaterPage {

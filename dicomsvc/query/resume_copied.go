@@ -24,6 +24,26 @@ const (
 	markEnded = "n"
 )
 
+// marks are the beginning of each place during a migration.
+type marks struct {
+	began, ended time.Time
+}
+
+func (m marks) String() string { return marked(markBegan, m.began) + marked(markEnded, m.ended) }
+
+func cutMarks(place string) (m marks, rest string) {
+	m.began, rest = cutMark(markBegan, place)
+	m.ended, rest = cutMark(markEnded, rest)
+	return m, rest
+}
+
+// MayRepeat reports whether a place of SearchFrom is among the arrivals since the first page. An
+// earlier page may have had such a match too.
+func MayRepeat(place string) bool {
+	m, _ := cutMarks(place)
+	return !m.ended.IsZero()
+}
+
 func marked(mark string, at time.Time) string {
 	if at.IsZero() {
 		return ""
@@ -51,6 +71,19 @@ func (r *resumed) copiedMeanwhile(ctx context.Context) (err error) {
 		more, err = r.forOneLease(ctx)
 	}
 	return err
+}
+
+// givenMax bounds resumed.given to about 14 MB.
+const givenMax = 1 << 20
+
+// isRepeat notes a match, and reports whether it is a latecomer that this request has given already.
+func (r *resumed) isRepeat(m *catalog.Match) bool {
+	if r.began.IsZero() || r.ended.IsZero() && r.given.Len() >= givenMax {
+		return false
+	}
+	id := identityOf(m)
+	_, isNew := r.given.Number(id.Study + `\` + id.Patient.Issuer + `\` + id.Patient.ID)
+	return !isNew && !r.ended.IsZero()
 }
 
 // isLatecomer reports whether a match is such a study, or the patient of one.

@@ -77,6 +77,23 @@ func TestPagesMissNothingThatIsCopiedBetweenThem(t *testing.T) {
 	}
 }
 
+func TestAStudyThatArrivesBetweenPagesComesOnce(t *testing.T) {
+	whileMigrating(t, func(m migrating) {
+		for n := range 4 {
+			m.copyStudy(roe(n, "R"))
+		}
+		m.enter(dicom.ItemWith(dicom.StudyInstanceUID, "3.1", dicom.ModalitiesInStudy, "CT"), ledger.Waiting)
+		got, _ := m.sync("ImagingStudy?modality=XA&_lastUpdated=gt1999", func(uid string) {
+			if uid == "4.1002" {
+				m.copyStudy(roe(4, "R"))
+			}
+		})
+		if len(got) != 5 {
+			t.Errorf("got %v, want 5 studies", got)
+		}
+	})
+}
+
 func TestPagesOfUncopiedPatientsDoNotGrow(t *testing.T) {
 	whileMigrating(t, func(m migrating) {
 		time.Sleep(3 * time.Second)
@@ -86,8 +103,6 @@ func TestPagesOfUncopiedPatientsDoNotGrow(t *testing.T) {
 			for n := range 2 * patients { // the two studies of a patient are on different pages
 				m.enter(roe(n, fmt.Sprint("R", n/10*5+n%5)), ledger.Waiting)
 			}
-			time.Sleep(3 * time.Second)
-			m.enter(roe(0, "R0"), ledger.Failed) // the ring's time moves past the listing
 			time.Sleep(3 * time.Second)
 			for _, search := range []string{"Patient?family=roe", "Patient?birthdate=1960-01-01", poll} {
 				var first int64

@@ -19,6 +19,7 @@ import (
 
 // sync follows the pages of a FHIR search. It returns the sorted UIDs, and the rows that the last
 // page has read. It calls afterPage, if that is not nil, with the last UID of each page.
+// No page may have a match twice, and no total may count one twice.
 func (m migrating) sync(search string, afterPage func(uid string)) (uids []string, rows int64) {
 	m.Helper()
 	n, anonymous := m.at.Node(), catalog.Principal{Kind: catalog.PrincipalAnonymous}
@@ -30,6 +31,7 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 			return sha256.Sum256(fmt.Append(nil, label, parts))
 		},
 	})
+	var total, highest int // of the last page, and of all pages
 	for next := "/fhir/" + search + "&_count=3"; next != ""; {
 		w, before := httptest.NewRecorder(), catalog.RowsRead(n.Catalog())
 		if server.ServeHTTP(w, httptest.NewRequest("GET", next, nil)); w.Code != http.StatusOK {
@@ -37,11 +39,17 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 		}
 		next, rows = "", catalog.RowsRead(n.Catalog())-before
 		var bundle struct {
+			Total int
 			Link  []struct{ Relation, URL string }
 			Entry []struct{ Resource struct{ ID string } }
 		}
 		m.must(json.Unmarshal(w.Body.Bytes(), &bundle))
+		total, highest = bundle.Total, max(highest, bundle.Total)
+		earlier := len(uids)
 		for _, entry := range bundle.Entry {
+			if slices.Contains(uids[earlier:], entry.Resource.ID) {
+				m.Errorf("%s: one page has %s twice", search, entry.Resource.ID)
+			}
 			uids = append(uids, entry.Resource.ID)
 		}
 		for _, link := range bundle.Link {
@@ -54,6 +62,9 @@ func (m migrating) sync(search string, afterPage func(uid string)) (uids []strin
 		}
 	}
 	slices.Sort(uids)
+	if n := len(slices.Compact(slices.Clone(uids))); highest > n || total != 0 && total != n {
+		m.Errorf("%s: got totals up to %d and at last %d, want %d", search, highest, total, n)
+	}
 	return uids, rows
 }
 
