@@ -130,6 +130,28 @@ func TestPagesOfUncopiedPatientsDoNotGrow(t *testing.T) {
 	})
 }
 
+func TestLaterPagesReadNoUndatedStudiesOfOthers(t *testing.T) {
+	whileMigrating(t, func(m migrating) {
+		for n, date := range []string{"19950101", "19950102", "19950103", "19950104", "", "", "1999"} {
+			d := roe(n, fmt.Sprint("R", n))
+			d.SetStrings(dicom.StudyDate, date)
+			m.enter(d, ledger.Waiting)
+		}
+		var few int64
+		for _, others := range []int{20, 120} {
+			for i := range others {
+				m.listDated(fmt.Sprint("9.", i), "")
+			}
+			time.Sleep(3 * time.Second)
+			got, rows := m.sync("Patient?family=roe", nil)
+			if len(got) != 7 || len(slices.Compact(got)) != 7 || few > 0 && rows > few+50 {
+				t.Errorf("with %d others: got %v from %d rows, up from %d", others, got, rows, few)
+			}
+			few = rows
+		}
+	})
+}
+
 func TestASearchForADayReadsNoOtherDay(t *testing.T) {
 	whileMigrating(t, func(m migrating) {
 		for i := range 100 {

@@ -137,21 +137,38 @@ func (w *walk) run(ctx context.Context, clues query.Clues) (err error) {
 }
 
 func (w *walk) byDay(ctx context.Context, clues query.Clues) (err error) {
-	isResumed := w.from.Place != ""
+	isResumed, asked := w.from.Place != "", clues
 	clues.To = cmp.Or(w.firstDay, clues.To)
 	if (!isResumed || w.firstDay != "") && (clues.To == "" || clues.From <= clues.To) {
 		if err := w.visitDays(ctx, clues); err != nil {
 			return err
 		}
 	}
-	if isResumed && clues.From == "" { // the index sorts a malformed date among the days
-		undated := w.service.fromLedger(ctx, w.reader, query.Clues{Clues: catalog.Clues{To: "00000000"}})
-		err = w.addToRest(undated, func(s ledger.Study) bool { return s.When == "" && w.isInTime(s) })
+	if isResumed && clues.From == "" {
+		err = w.addToRest(w.undatedAmong(ctx, asked), func(s ledger.Study) bool { return s.When == "" && w.isInTime(s) })
 	}
 	if err := cmp.Or(err, w.addCorrected(ctx)); err != nil {
 		return err
 	}
 	return w.visitBatch(ctx, "", w.rest)
+}
+
+// undatedAmong yields at least the undated studies that meet the clues. The index sorts a malformed
+// date among the days, so only two lists have them all: the ledger's undated studies, and all
+// candidates. Either can be huge, so it reads them in turn until one ends.
+func (w *walk) undatedAmong(ctx context.Context, clues query.Clues) records {
+	return func(yield func(ledger.Study, error) bool) {
+		next, stop := iter.Pull2(w.service.candidates(ctx, w.reader, clues))
+		defer stop()
+		for s, err := range w.service.fromLedger(ctx, w.reader, query.Clues{Clues: catalog.Clues{To: "00000000"}}) {
+			if !yield(s, err) {
+				return
+			}
+			if candidate, err, ok := next(); !ok || !yield(candidate, err) {
+				return
+			}
+		}
+	}
 }
 
 func (w *walk) visitDays(ctx context.Context, clues query.Clues) error {
