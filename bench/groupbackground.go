@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,7 +26,7 @@ var memoryGoal = goal{unit: "MB", limit: 500}
 
 // measureBackground measures what the nodes do besides answering requests.
 func (g *groupRun) measureBackground(ctx context.Context) {
-	peak := func(r *groupRing, _ context.Context) reading { return reading{value: r.peakMB()} }
+	peak := func(r *groupRing, _ context.Context) reading { return r.peakMB() }
 	g.measure(ctx, "peak memory", memoryGoal, 0, peak)
 	g.measure(ctx, "CPU of an idle node", goal{unit: "% of a core", limit: 3}, 3*g.Duration, (*groupRing).busy)
 	g.measure(ctx, "peak memory with an inventory", memoryGoal, 9*g.Duration, (*groupRing).inventory)
@@ -78,13 +79,20 @@ func (r *groupRing) busy(ctx context.Context) (got reading) {
 	for _, u := range processes {
 		got.value = max(got.value, 100*u.CPU.Seconds()/time.Since(began).Seconds())
 	}
+	got.err = r.peakMB().err // no CPU time is a valid reading only if all processes are there
 	return got
 }
 
 // peakMB returns the most memory that any node has had resident since its start.
-func (r *groupRing) peakMB() (most float64) {
+func (r *groupRing) peakMB() (most reading) {
+	if len(r.PIDs) == 0 {
+		most.err = errNoProcess
+	}
 	for _, pid := range r.PIDs {
-		most = max(most, float64(usageOf(pid).RSS)/1e6)
+		resident := usageOf(pid).RSS
+		if most.value = max(most.value, float64(resident)/1e6); resident == 0 {
+			most.err = errNoProcess
+		}
 	}
 	return most
 }
@@ -104,7 +112,8 @@ func (r *groupRing) inventory(ctx context.Context) reading {
 	case err == nil && got.Studies != want:
 		err = fmt.Errorf("the inventory has %d studies instead of %d", got.Studies, want)
 	}
-	return reading{r.peakMB(), err}
+	peak := r.peakMB()
+	return reading{peak.value, cmp.Or(peak.err, err)}
 }
 
 // backupBytes turns the continuous backup on, and returns the size of the step that adds one study.
@@ -127,7 +136,11 @@ func (r *groupRing) backupBytes(ctx context.Context) reading {
 			return reading{err: err}
 		}
 	}
-	return reading{value: float64(fileBytes(dir) - before)}
+	added := fileBytes(dir) - before
+	if added <= 0 {
+		return reading{err: fmt.Errorf("a new study changed the size of %s by %d bytes", dir, added)}
+	}
+	return reading{value: float64(added)}
 }
 
 // awaitBackup waits for the end of the backup's next step.

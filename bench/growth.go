@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"io"
 )
@@ -53,3 +54,6 @@ func (o goal) judge(what string, small, large float64) Growth {
 	}
 	return g
 }
+
+// errNoProcess keeps a missing reading from meeting a limit.
+var errNoProcess = errors.New("cannot read a node's process in /proc; look in its log for why it has ended")
