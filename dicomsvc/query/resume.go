@@ -22,7 +22,7 @@ const placeAbsent = "a"
 // A resumableElsewhere is an Elsewhere that knows the times and the places of its studies.
 type resumableElsewhere interface {
 	StudiesFrom(ctx context.Context, r *catalog.Reader, clues Clues, from catalog.Resumption,
-		began time.Time) iter.Seq2[Placed, error]
+		began Beginning) iter.Seq2[Placed, error]
 	ListedAt(ctx context.Context, r *catalog.Reader, uid string) (time.Time, error)
 	Lists(ctx context.Context, r *catalog.Reader, uid string) (bool, error)
 }
@@ -125,10 +125,10 @@ type resumed struct {
 // absent is nil unless a migration runs.
 func (r *resumed) run(ctx context.Context, absent *absentSearch) (err error) {
 	r.marks, r.from.Place = cutMarks(r.from.Place)
-	isLaterPage := !r.began.IsZero()
+	isLaterPage := !r.began.At.IsZero()
 	r.query.Within, err = Reach{r.view}.Clauses(ctx)
 	if err == nil && absent != nil && !isLaterPage {
-		r.began, err = catalog.RingTime(ctx, absent.before)
+		r.began, err = beginningOf(ctx, absent.before)
 	}
 	if err == nil && r.ended.IsZero() && !strings.HasPrefix(r.from.Place, placeAbsent) {
 		err = r.stored(ctx)

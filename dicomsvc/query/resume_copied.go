@@ -18,21 +18,46 @@ import (
 
 // Each of these marks in a place precedes a time in nanoseconds and a space.
 const (
-	// markBegan is the time of the first page during a migration. Another place follows.
+	// markBegan is the time of the first page during a migration. The work number of that page, a
+	// space and another place follow.
 	markBegan = "m"
 	// markEnded is the time at which the uncopied matches ended. A place of the catalog follows.
 	markEnded = "n"
 )
 
-// marks are the beginning of each place during a migration.
-type marks struct {
-	began, ended time.Time
+// A Beginning is the state of the catalog at the first page.
+type Beginning struct {
+	At time.Time
+	// WorkNumber tells which records of the time At existed already; see catalog.Reader.WorkNumber.
+	WorkNumber uint64
 }
 
-func (m marks) String() string { return marked(markBegan, m.began) + marked(markEnded, m.ended) }
+func beginningOf(ctx context.Context, r *catalog.Reader) (b Beginning, err error) {
+	if b.At, err = catalog.RingTime(ctx, r); err == nil {
+		b.WorkNumber, err = r.WorkNumber()
+	}
+	return b, err
+}
+
+// marks are the beginning of each place during a migration.
+type marks struct {
+	began Beginning
+	ended time.Time
+}
+
+func (m marks) String() string {
+	if m.began.At.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf("%s%d %s", marked(markBegan, m.began.At), m.began.WorkNumber, marked(markEnded, m.ended))
+}
 
 func cutMarks(place string) (m marks, rest string) {
-	m.began, rest = cutMark(markBegan, place)
+	if m.began.At, rest = cutMark(markBegan, place); m.began.At.IsZero() {
+		return m, place
+	}
+	digits, rest, _ := strings.Cut(rest, " ")
+	m.began.WorkNumber, _ = strconv.ParseUint(digits, 10, 64) // String wrote it
 	m.ended, rest = cutMark(markEnded, rest)
 	return m, rest
 }
@@ -66,7 +91,7 @@ func (r *resumed) copiedMeanwhile(ctx context.Context) (err error) {
 		r.from.Place = ""
 		r.ended, err = catalog.RingTime(ctx, r.service.cfg.Catalog.Reader)
 	}
-	r.from.Since, r.from.Until = r.began, time.Time{}
+	r.from.Since, r.from.Until = r.began.At, time.Time{}
 	for more := true; more && err == nil; {
 		more, err = r.forOneLease(ctx)
 	}
@@ -78,7 +103,7 @@ const givenMax = 1 << 20
 
 // isRepeat notes a match, and reports whether it is a latecomer that this request has given already.
 func (r *resumed) isRepeat(m *catalog.Match) bool {
-	if r.began.IsZero() || r.ended.IsZero() && r.given.Len() >= givenMax {
+	if r.began.At.IsZero() || r.ended.IsZero() && r.given.Len() >= givenMax {
 		return false
 	}
 	id := identityOf(m)
@@ -107,8 +132,8 @@ func (r *resumed) cameLate(ctx context.Context, uid string) (bool, error) {
 		return false, nil
 	case err != nil:
 		return false, err
-	case !study.First.Equal(r.began):
-		return study.First.After(r.began) && !study.First.After(r.ended), nil
+	case !study.First.Equal(r.began.At):
+		return study.First.After(r.began.At) && !study.First.After(r.ended), nil
 	}
 	// The ring's time may have stood still, so the study came just before the first page or after it.
 	e, err := r.service.finder.elsewhereFor(ctx, r.call.Who)

@@ -183,3 +183,20 @@ func TestPagesMissNoCopyWhileTheRingsTimeStandsStill(t *testing.T) {
 		}
 	})
 }
+
+func TestPagesHaveEachPatientOnceWhileTheRingsTimeStandsStill(t *testing.T) {
+	whileMigrating(t, func(m migrating) {
+		time.Sleep(time.Second)
+		m.at.Clock.Set(time.Minute)
+		for n := range 10 {
+			m.enter(roe(1+n, fmt.Sprint("R", n%5)), ledger.Waiting)
+		}
+		m.enter(roe(0, "S"), ledger.Waiting)
+		m.at.Clock.Set(0)
+		// The new study of S lies behind the cursor, and so must not stand for its patient.
+		got, _ := m.sync("Patient?family=roe", func(string) { m.enter(roe(20, "S"), ledger.Waiting) })
+		if want := []string{"R0", "R1", "R2", "R3", "R4", "S"}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"osteon/dicomsvc/internal/distinct"
 	"osteon/dicomsvc/migrate"
@@ -18,10 +17,10 @@ import (
 	"osteon/raft/catalog"
 )
 
-// StudiesFrom is Studies from a place on, and narrowed by the time of the last change. began is the
-// time of the first page. It does not tell which studies are doubted.
+// StudiesFrom is Studies from a place on, and narrowed by the time of the last change. It does
+// not tell which studies are doubted.
 func (s *Service) StudiesFrom(ctx context.Context, r *catalog.Reader, clues query.Clues, from catalog.Resumption,
-	began time.Time) iter.Seq2[query.Placed, error] {
+	began query.Beginning) iter.Seq2[query.Placed, error] {
 	return func(yield func(query.Placed, error) bool) {
 		w := &walk{service: s, reader: r, ledger: ledger.At(r), from: from, began: began, rest: batch{}}
 		w.firstDay, w.firstUID, _ = strings.Cut(from.Place, " ")
@@ -74,7 +73,7 @@ func (w *walk) passed(ctx context.Context, patient catalog.PatientKey) iter.Seq2
 
 func (w *walk) hasPassed(s ledger.Study) bool {
 	switch {
-	case !w.starts.timeOf(s).Before(w.began): // the walk may have been there before the study
+	case !w.wasListedAtFirst(s): // the walk may have been there before the study
 		return false
 	case !w.isInTime(s):
 		_, isCorrected := w.rest[s.UID]
@@ -83,6 +82,12 @@ func (w *walk) hasPassed(s ledger.Study) bool {
 		return timedPlace(s) < w.from.Place
 	}
 	return dayOf(s) > w.firstDay || dayOf(s) == w.firstDay && s.UID < w.firstUID
+}
+
+// wasListedAtFirst reports whether the first page is sure to have known a study as it is.
+func (w *walk) wasListedAtFirst(s ledger.Study) bool {
+	at := w.began.At
+	return w.starts[s.Source].Before(at) && (s.ListedAt().Before(at) || s.Number <= w.began.WorkNumber)
 }
 
 func dayOf(s ledger.Study) string { return s.When[:min(len(s.When), len("YYYYMMDD"))] }
@@ -99,7 +104,7 @@ type walk struct {
 	visit   func(s ledger.Study, place string) error
 
 	from               catalog.Resumption
-	began              time.Time
+	began              query.Beginning
 	lacksIndex         bool   // known only for a name, or the first page of a poll
 	firstDay, firstUID string // of from.Place
 	// rest comes last, under the empty day. It has the studies without a date, and those that only
