@@ -23,7 +23,7 @@ type sender func(context.Context, *Client, *subject) error
 
 // Requests must be sent in this order, because the changes make the archive differ from the generator.
 var Requests = []Request{
-	{"console: name", Page, console("text={given} {family}", ofName)},
+	{"console: name", Page, console("text={given} {family}", ofName.orLike("{given} {family}", itsLine))},
 	{"console: newest", Page, console("", all.by(newest))},
 	{"console: fifth page", Page, console("offset=200", all.by(newest))},
 	{"console: oldest", Page, console("sort=date", all.by(oldest))},
@@ -31,10 +31,10 @@ var Requests = []Request{
 	{"console: sorted by accession", Page, console("sort=accession", all.by(accessionOrder))},
 	{"console: sorted by arrival", Page, console("sort=-received", all)},
 	{"console: family name", Page, console("name={family}", ofFamily)},
-	{"console: birth date and name", Page, console("text={born-iso} {family}", ofBirth.and(ofFamily))},
-	{"console: modality and name", Page, console("text={modality} {family}", ofModality.and(ofFamily))},
+	{"console: birth date and name", Page, console("text={born-iso} {family}", ofBirth.and(ofFamily).orLike("{born} {family}", itsLine))},
+	{"console: modality and name", Page, console("text={modality} {family}", ofModality.and(ofFamily).orLike("{modality} {family}", itsLine))},
 	{"console: name, not yet migrated", Page, console("text={remote-name}", ofRemote)},
-	{"console: patient ID", Page, console("id={id}", atLeast(ofPatient.match))},
+	{"console: patient ID", Page, console("id={id}", ofPatient.orLike("{id}", itsID))},
 	{"console: a patient's studies", Page, console("patient_id={id}", ofPatient.by(newest))},
 	{"console: accession", Page, console("text={accession}", theStudy)},
 	{"console: day", Page, console("date={date-iso}", ofDay.by(newest))},

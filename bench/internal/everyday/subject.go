@@ -1,11 +1,14 @@
 package everyday
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"osteon/bench/internal/group"
+	"osteon/internal/studyindex"
+	"osteon/raft/catalog"
 )
 
 // These patients of a block have no linked identity.
@@ -77,16 +80,47 @@ func (s *subject) expand(text string) string {
 }
 
 func exactly(match func(*subject, *item) bool) want { return want{match: match} }
-func atLeast(match func(*subject, *item) bool) want { return want{match: match, loose: true} }
+
+// orLike also allows the items whose text resembles the typed words. See expand for their braces.
+func (w want) orLike(typed string, text func(*item) string) want {
+	w.near = func(s *subject, it *item) bool { return resembles(s.expand(typed), text(it)) }
+	return w
+}
+
+// resembles reports whether each typed word is a part of the text in some spelling, or sounds like
+// one of its words. That is wider than the matching of any protocol.
+func resembles(typed, text string) bool {
+	letters, terms := strings.ReplaceAll(studyindex.Searchable(text), " ", ""), catalog.NameTerms(text)
+	isPart := func(spelling []string) bool {
+		return !slices.ContainsFunc(spelling, func(word string) bool { return !strings.Contains(letters, word[1:]) })
+	}
+	isTerm := func(term string) bool { return slices.Contains(terms, term) }
+	for word := range strings.FieldsSeq(strings.ReplaceAll(typed, "-", " ")) {
+		if !slices.ContainsFunc(studyindex.Spellings(word), isPart) && !slices.ContainsFunc(catalog.NameTerms(word), isTerm) {
+			return false
+		}
+	}
+	return true
+}
+
+func itsID(it *item) string          { return it.Patient.ID }
+func itsName(it *item) string        { return it.Patient.Name }
+func itsReferrer(it *item) string    { return it.Referrer }
+func itsDescription(it *item) string { return it.Description }
+
+// itsLine has the fields in which the console's free text can find a word or a date.
+func itsLine(it *item) string {
+	return strings.Join([]string{it.Patient.Name, it.Description, it.Modality, it.Patient.BirthDate, it.Date()}, " ")
+}
 
 func (w want) by(rank func(*item) int64) want {
 	w.rank = rank
 	return w
 }
 
+// and wants exactly the common matches.
 func (w want) and(other want) want {
-	both := func(s *subject, it *item) bool { return w.match(s, it) && other.match(s, it) }
-	return want{match: both, loose: w.loose || other.loose}
+	return exactly(func(s *subject, it *item) bool { return w.match(s, it) && other.match(s, it) })
 }
 
 func oldest(it *item) int64 { return it.At.Unix() }
@@ -111,14 +145,19 @@ var (
 	rare      = exactly(func(_ *subject, it *item) bool { return it.Modality == group.RareModality })
 
 	ofModality = exactly(func(s *subject, it *item) bool { return it.Modality == s.study.Modality })
-	ofReferrer = atLeast(func(s *subject, it *item) bool { return it.Referrer == s.study.Referrer })
-	ofExam     = atLeast(func(s *subject, it *item) bool { return it.Description == s.study.Description })
+	ofReferrer = exactly(func(s *subject, it *item) bool { return it.Referrer == s.study.Referrer }).
+			orLike("{referrer}", itsReferrer)
+	ofExam = exactly(func(s *subject, it *item) bool { return it.Description == s.study.Description }).
+		orLike("{description}", itsDescription)
 
 	ofPatient = exactly(func(s *subject, it *item) bool { return it.Patient.ID == s.study.Patient.ID })
-	ofFamily  = atLeast(func(s *subject, it *item) bool { return it.Patient.Family == s.study.Patient.Family })
-	ofName    = atLeast(func(s *subject, it *item) bool { return it.Patient.Name == s.study.Patient.Name })
-	ofRemote  = atLeast(func(s *subject, it *item) bool { return it.Patient.Name == s.remote.Patient.Name })
-	ofBirth   = atLeast(func(s *subject, it *item) bool {
+	ofFamily  = exactly(func(s *subject, it *item) bool { return it.Patient.Family == s.study.Patient.Family }).
+			orLike("{family}", itsName)
+	ofName = exactly(func(s *subject, it *item) bool { return it.Patient.Name == s.study.Patient.Name }).
+		orLike("{given} {family}", itsName)
+	ofRemote = exactly(func(s *subject, it *item) bool { return it.Patient.Name == s.remote.Patient.Name }).
+			orLike("{remote-name}", itsLine)
+	ofBirth = exactly(func(s *subject, it *item) bool {
 		return it.Patient.BirthDate == s.study.Patient.BirthDate
 	})
 	ofPair = exactly(func(s *subject, it *item) bool {
@@ -130,12 +169,12 @@ var (
 	orderStation  = exactly(func(s *subject, it *item) bool { return it.Station == s.order.Station })
 	orderModality = exactly(func(s *subject, it *item) bool { return it.Modality == s.order.Modality })
 	orderPatient  = exactly(func(s *subject, it *item) bool { return it.Patient.ID == s.order.Patient.ID })
-	orderFamily   = atLeast(func(s *subject, it *item) bool {
+	orderFamily   = exactly(func(s *subject, it *item) bool {
 		return it.Patient.Family == s.order.Patient.Family
-	})
+	}).orLike("{order-family}", itsName)
 
 	theMessage     = exactly(func(s *subject, it *item) bool { return it.id == s.message.ControlID })
 	failed         = exactly(func(_ *subject, it *item) bool { return it.failed })
 	placedOrder    = exactly(func(_ *subject, it *item) bool { return it.Description == "ORM^O01" })
-	messagePatient = atLeast(func(s *subject, it *item) bool { return it.Patient.ID == s.message.Patient.ID })
+	messagePatient = exactly(func(s *subject, it *item) bool { return it.Patient.ID == s.message.Patient.ID })
 )

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"osteon/bench/internal/group"
 )
@@ -26,11 +28,37 @@ type part struct {
 type table struct {
 	pattern *regexp.Regexp
 	parts   []*part
+	// number returns the number that an ID's item has in its part.
+	number func(id string) int
 }
 
 func newTable(id string, parts ...*part) table {
-	return table{regexp.MustCompile(`"(` + id + `)"`), parts}
+	return table{regexp.MustCompile(`"(` + id + `)"`), parts, group.NumberIn}
 }
+
+func (t table) numberedBy(number func(id string) int) table {
+	t.number = number
+	return t
+}
+
+// find returns the item that has an ID, or nil.
+func (t table) find(a group.Archive, id string) *item {
+	for _, p := range t.parts {
+		if i := t.number(id); i >= 0 && i < p.size(a) {
+			if it := p.item(a, i); it.id == id {
+				return &it
+			}
+		}
+	}
+	return nil
+}
+
+func linkNumber(note string) int {
+	n, _ := strconv.Atoi(note[strings.LastIndexByte(note, ' ')+1:]) // find compares the note
+	return n
+}
+
+func patientItem(p group.Patient) item { return item{Study: group.Study{Patient: p}, id: p.ID} }
 
 func studyItem(s group.Study) item { return item{Study: s, id: s.Accession} }
 
@@ -50,10 +78,10 @@ var (
 	})
 	patients = newTable(`X?\d{9}`, &part{
 		func(a group.Archive) int { return a.Patients },
-		func(a group.Archive, i int) item {
-			p := a.Patient(i)
-			return item{Study: group.Study{Patient: p}, id: p.ID}
-		},
+		func(a group.Archive, i int) item { return patientItem(a.Patient(i)) },
+	}, &part{ // each six uncopied studies have one patient without stored studies
+		func(a group.Archive) int { return a.Remotes / 6 },
+		func(a group.Archive, i int) item { return patientItem(a.Remote(6*i + 1).Patient) },
 	})
 	messages = newTable(`M\d{9}`, &part{
 		func(a group.Archive) int { return a.Messages },
@@ -69,7 +97,7 @@ var (
 			l := a.Link(i)
 			return item{Study: l.Study, id: l.Note}
 		},
-	})
+	}).numberedBy(linkNumber)
 )
 
 // idsIn returns the IDs in a page, in the order of their first appearance.
@@ -86,10 +114,14 @@ func (t table) idsIn(page []byte) (ids []string) {
 // A want describes the right answer to a search.
 type want struct {
 	match func(*subject, *item) bool
-	// loose allows further matches, such as names that begin or sound alike.
-	loose bool
+	// near, if not nil, tells the further items that may be shown, such as names that sound alike.
+	near func(*subject, *item) bool
 	// rank, if not nil, is lowest for the item that must come first.
 	rank func(*item) int64
+}
+
+func (w want) allows(s *subject, it *item) bool {
+	return w.match(s, it) || w.near != nil && w.near(s, it)
 }
 
 // An answer is a page that a node returned, with what Verify has learned about it so far.
@@ -116,6 +148,7 @@ type Verdict struct {
 
 // Verify checks the pages that Send has received, and returns the verdicts by the requests' names.
 // It compares round 0 with the whole archive. A later round must have the matches of its own block.
+// No round may show an item that its search does not allow.
 func (c *Client) Verify(ctx context.Context) map[string]Verdict {
 	archive, whole := c.cfg.Archive, map[*part][]*answer{}
 	walk := func(p *part, from, to int, answers ...*answer) {
@@ -137,7 +170,6 @@ func (c *Client) Verify(ctx context.Context) map[string]Verdict {
 				whole[p] = append(whole[p], a)
 				continue
 			}
-			a.loose = true
 			from, to := a.subject.span(p.size(archive))
 			walk(p, from, to, a)
 		}
@@ -181,21 +213,24 @@ func (a *answer) see(it *item) {
 }
 
 func (a *answer) judge() error {
+	for _, id := range a.ids {
+		if it := a.find(a.subject.archive, id); it == nil || !a.allows(a.subject, it) {
+			return fmt.Errorf("%s is no match", id)
+		}
+	}
 	page := a.best[min(a.offset, len(a.best)):]
 	switch {
 	case len(a.shown) < len(a.ids):
 		return fmt.Errorf("%d matches appear twice", len(a.ids)-len(a.shown))
 	case a.missing != "" && a.offset == 0 && len(a.ids) < a.limit:
 		return fmt.Errorf("the answer has %d matches, and lacks %s", len(a.ids), a.missing)
-	case a.loose:
+	case a.near != nil || a.subject.round > 0:
 		return nil
 	case len(a.ids) != len(page):
 		return fmt.Errorf("the page has %d matches instead of %d", len(a.ids), len(page))
 	}
 	for i, id := range a.ids {
-		if rank, ok := a.ranks[id]; !ok {
-			return fmt.Errorf("%s is no match", id)
-		} else if rank != page[i] {
+		if a.ranks[id] != page[i] {
 			return fmt.Errorf("%s does not belong at position %d", id, a.offset+i+1)
 		}
 	}

@@ -95,6 +95,14 @@ func number(i int) string {
 	return strconv.FormatInt(1e9+int64(i+1)*387_420_489%1e9, 10)[1:]
 }
 
+// NumberIn returns the number of the item whose ID or accession number ends with these nine digits.
+// It returns a negative number if id has no such end.
+func NumberIn(id string) int {
+	const inverse = 513_180_409                               // of the factor in number, modulo 1e9
+	n, _ := strconv.ParseUint(id[max(0, len(id)-9):], 10, 64) // 0 if they are no digits
+	return int(n*inverse%1e9) - 1
+}
+
 // uid returns a UID with 120 random bits (PS3.5 §B.2).
 func uid(r *rand.Rand) string {
 	return "2.25." + strconv.FormatUint(1+r.Uint64()>>4, 10) + strconv.FormatUint(r.Uint64()>>4, 10)
