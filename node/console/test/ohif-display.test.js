@@ -94,6 +94,9 @@ function seeImage(page, want) {
 const tile = (page, name) => page.locator("[data-cy^=study-browser-thumbnail]").filter({ hasText: name });
 const inPane = (page, text) => page.locator("[data-cy=viewport-pane]").getByText(text);
 
+// A message about a broken thumbnail can cover this button, and stays while the pointer is over it.
+const hideDisclaimer = (page) => page.getByRole("button", { name: /Confirm and hide/i }).dispatchEvent("click");
+
 async function measure(page) {
   await page.evaluate(() => window.commandsManager.run("setToolActive", { toolName: "Length" }));
   const { x, y, width, height } = await page.locator("[data-cy=viewport-pane]").boundingBox();
@@ -138,7 +141,7 @@ test("a clinician's visit", async (t) => {
   const page = await home.context().newPage();
   await page.goto(`${address}/ohif/viewer?StudyInstanceUIDs=${uid}`);
   await seeSlices(page);
-  await page.getByRole("button", { name: /Confirm and hide/i }).click();
+  await hideDisclaimer(page);
 
   await t.test("an overlay lies at its origin on oblong pixels, and follows a flip", async () => {
     await seeImage(page, { shape: 1, greys: quarterGreys, ink: [10, 2, 14, 6], letters: [] });
@@ -297,7 +300,7 @@ test("a link opens OHIF within its rules", async (t) => {
   await home.getByRole("link", { name: "Open in OHIF" }).click();
   const page = await opened;
   await seeSlices(page);
-  await page.getByRole("button", { name: /Confirm and hide/i }).click();
+  await hideDisclaimer(page);
   await page.locator("#sender").getByText("Saint <b>Anne</b>").waitFor();
   await shots(page, "ohif-link");
   await measure(page);
