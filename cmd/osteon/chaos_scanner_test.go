@@ -157,7 +157,7 @@ func (s *scanner) startNameServer() {
 	if err := os.WriteFile(s.resolver, []byte("nameserver 127.0.0.1\n"), 0o644); err != nil {
 		s.t.Fatal(err)
 	}
-	speaks(s.t, s.command("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file=", "--user=root", "--log-facility=-",
+	speaks(s.t, s.command("dnsmasq", "--keep-in-foreground", "--conf-file="+emptyFile(s.t), "--pid-file=", "--user=root", "--log-facility=-",
 		"--no-resolv", "--no-hosts", "--hostsdir="+s.names, "--local-ttl=30"))
 }
 

@@ -52,9 +52,19 @@ func TestBashCompletesWithTab(t *testing.T) {
 	cmd := exec.CommandContext(ctx, bash, "--norc", "--noprofile", "-i")
 	var screen strings.Builder
 	cmd.Dir, cmd.Stdin, cmd.Stderr = dir, strings.NewReader(keys), &screen
-	cmd.Env = []string{"PATH=" + dir, "HOME=" + dir, "TERM=dumb", "INPUTRC=/dev/null"}
+	cmd.Env = []string{"PATH=" + dir, "HOME=" + dir, "TERM=dumb", "INPUTRC=" + emptyFile(t)}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // keeps bash away from the terminal of go test
 	if got, err := cmd.Output(); err != nil || string(got) != want {
 		t.Errorf("bash: %v; got\n%swant\n%sscreen:\n%s", err, got, want, screen.String())
 	}
+}
+
+// emptyFile returns a configuration file that keeps a program from reading the machine's own.
+func emptyFile(t testing.TB) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "empty")
+	if err := os.WriteFile(path, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
