@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 )
@@ -116,6 +117,9 @@ func appendKeyPrefix(b []byte, s string) []byte {
 
 // cutKeyString reverses appendKeyString and returns what follows.
 func cutKeyString(b []byte) (s string, rest []byte, ok bool) {
+	if i := bytes.IndexByte(b, escape); i >= 0 && i+1 < len(b) && b[i+1] == escapeEnd { // nothing is escaped
+		return string(b[:i]), b[i+2:], true
+	}
 	var out []byte
 	for i := 0; i < len(b); i++ {
 		if b[i] != escape {

@@ -141,6 +141,14 @@ func (v *view) eachSeries(study, series string, f func(*seriesRow) (more bool, e
 		_, err = f(row)
 		return err
 	}
+	if v.kept != nil {
+		return v.kept.eachSeries(v, study, f)
+	}
+	return v.readSeries(study, f)
+}
+
+// readSeries is eachSeries for a whole study, without the kept rows.
+func (v *view) readSeries(study string, f func(*seriesRow) (more bool, err error)) error {
 	c, err := v.scanPrefix(keySeriesOf(study))
 	if err != nil {
 		return err
