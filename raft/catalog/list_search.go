@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"hash/maphash"
@@ -18,7 +19,9 @@ const (
 	// missesMax is how many candidates a plan reads in vain before it asks the index.
 	missesMax = 100
 	// sieveStudiesMax and sieveWordsMax bound the studies of a sieve from cards, and from one word.
-	sieveStudiesMax, sieveWordsMax = 3000, 250_000
+	sieveStudiesMax, sieveWordsMax = 3000, 1_000_000
+	// keysPerMiss is how many keys of an index cost as much as one candidate that is read in vain.
+	keysPerMiss = 100
 	// skipLeast is the offset from which a search counts whole days instead of reading them.
 	skipLeast = 200
 	// undatedMax bounds the matches without a date that a search sorts in memory.
@@ -230,22 +233,25 @@ func (s *search) skipDays(p *plan) error {
 // A sieve rules out candidates of a plan by name, ID or accession number before their rows are read.
 type sieve struct {
 	*search
-	read    int
+	read    int // candidates that were admitted
 	isBuilt bool
 	seed    maphash.Seed
 	sets    [][]uint64 // sorted hashes of UIDs; a match is in each
+	words   []wordSet  // that are not complete yet
+}
+
+// A wordSet is the studies that match one word of a fuzzy name.
+type wordSet struct {
+	rest   []keyRange // of the index, still to be read
+	hashes []uint64
 }
 
 // admits reports whether a study may match, and whether any may.
 func (s *sieve) admits(uid string) (admitted, more bool, err error) {
-	if s.read++; !s.isBuilt && s.read > missesMax+4*s.stats.Matched {
-		s.isBuilt, s.seed = true, maphash.MakeSeed()
-		if err := firstError(s.addWords(), s.addCards()); err != nil && !errors.Is(err, ErrStudiesNotIndexed) {
+	if !s.isBuilt && s.read >= missesMax+4*s.stats.Matched {
+		s.isBuilt, s.seed, s.words = true, maphash.MakeSeed(), wordSetsOf(s.q)
+		if err := s.addCards(); err != nil && !errors.Is(err, ErrStudiesNotIndexed) {
 			return false, false, err
-		}
-		slices.SortFunc(s.sets, func(a, b []uint64) int { return len(a) - len(b) })
-		for _, set := range s.sets {
-			slices.Sort(set)
 		}
 	}
 	for _, set := range s.sets {
@@ -253,7 +259,17 @@ func (s *sieve) admits(uid string) (admitted, more bool, err error) {
 			return false, len(set) > 0, nil
 		}
 	}
-	return true, true, nil
+	if s.isBuilt && s.read%missesMax == 0 {
+		err = s.extendWords()
+	}
+	s.read++
+	return true, err == nil, err
+}
+
+func (s *sieve) add(set []uint64) {
+	slices.Sort(set)
+	s.sets = append(s.sets, set)
+	slices.SortFunc(s.sets, func(a, b []uint64) int { return len(a) - len(b) })
 }
 
 // addCards adds the set that the index of studies finds, unless it is large.
@@ -276,7 +292,7 @@ func (s *sieve) addCards() error {
 				return s.v.eachStudyOf(study.patient, add)
 			})
 			if isWhole {
-				s.sets = append(s.sets, set)
+				s.add(set)
 			}
 			return err
 		}
@@ -286,35 +302,55 @@ func (s *sieve) addCards() error {
 			}
 			set = append(set, maphash.String(s.seed, c[studyindex.UID]))
 		}
-		s.sets = append(s.sets, set)
+		s.add(set)
 		return nil
 	})
 }
 
-// addWords adds a set for each word of a fuzzy name, since the cards know no sounds.
-func (s *sieve) addWords() error {
-	if _, ok := planTerms(s.q); !ok {
+// wordSetsOf returns an empty set for each word of a fuzzy name, since the cards know no sounds. It
+// leaves out the word that the plan follows.
+func wordSetsOf(q *Query) (sets []wordSet) {
+	p, ok := planTerms(q)
+	if !ok {
 		return nil
 	}
-	words := fuzzyWords(foldName(s.q.unique(dicom.PatientName)[0]), s.q.Extended.Names)
-	for _, w := range words {
-		if w.sound == "" || len(words) == 1 {
-			continue
+	isPlanned := len(q.unique(dicom.AccessionNumber))+len(q.unique(dicom.PatientID)) == 0
+	for _, w := range fuzzyWords(foldName(q.unique(dicom.PatientName)[0]), q.Extended.Names) {
+		ranges := w.ranges()
+		if w.sound != "" && !(isPlanned && bytes.Equal(ranges[0].lower, p.ranges[0].lower)) {
+			sets = append(sets, wordSet{rest: ranges})
 		}
-		var set []uint64
-		for _, r := range w.ranges() {
+	}
+	return sets
+}
+
+// extendWords reads on in the set of each word, at the cost of missesMax candidates. So a frequent
+// word never costs much more than the candidates that it could rule out.
+func (s *sieve) extendWords() error {
+	var open []wordSet
+	for _, w := range s.words {
+		for until := len(w.hashes) + missesMax*keysPerMiss; len(w.rest) > 0 && len(w.hashes) < until; {
+			r := w.rest[0]
+			w.rest = w.rest[1:]
 			err := s.v.walk(r.lower, r.upper, func(key, _ []byte) (bool, error) {
+				if len(w.hashes) == until {
+					w.rest = slices.Insert(w.rest, 0, keyRange{slices.Clone(key), r.upper})
+					return false, nil
+				}
 				uid, _ := keyStringAt(key, 1)
-				set = append(set, maphash.String(s.seed, uid))
-				return len(set) < sieveWordsMax, nil
+				w.hashes = append(w.hashes, maphash.String(s.seed, uid))
+				return true, nil
 			})
 			if err != nil {
 				return err
 			}
 		}
-		if len(set) < sieveWordsMax {
-			s.sets = append(s.sets, set)
+		if len(w.rest) == 0 {
+			s.add(w.hashes)
+		} else if len(w.hashes) < sieveWordsMax {
+			open = append(open, w)
 		}
 	}
+	s.words = open
 	return nil
 }
