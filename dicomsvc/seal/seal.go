@@ -407,7 +407,7 @@ func (t *attempt) begin(ctx context.Context) error {
 	if t.anew != nil {
 		return t.sealer.cfg.Ring.Propose(ctx, catalog.Reseal{SealBegin: begin, Replaces: t.anew.packs})
 	}
-	return t.sealer.cfg.Ring.Propose(ctx, begin)
+	return t.propose(ctx, begin)
 }
 
 // write streams every version into the pack, and then the manifest.
@@ -530,7 +530,7 @@ func (t *attempt) finish(ctx context.Context, info erasure.PackInfo) error {
 			t.sealer.cfg.Store.Journal().Drop(journal.Key(e.Version))
 		}
 	}
-	if err := t.sealer.cfg.Ring.Propose(ctx, seal); err != nil {
+	if err := t.propose(ctx, seal); err != nil {
 		return fmt.Errorf("record pack: %w", err)
 	}
 	return nil

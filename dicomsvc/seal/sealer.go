@@ -89,6 +89,7 @@ type Sealer struct {
 	self     place.NodeID
 	seats    *semaphore.Weighted // of sealSeats, for the studies that are being encoded
 	pace     *load.SealPace
+	gatherer *gatherer
 	encoding encoding
 	pin      pinned
 	weak     weakPacks
@@ -103,10 +104,12 @@ func New(ctx context.Context, cfg Config) (*Sealer, error) {
 		return nil, err
 	}
 	cfg.Policy = cfg.Policy.WithDefaults()
-	return &Sealer{
+	s := &Sealer{
 		cfg: cfg, self: cfg.Ring.Self(), released: last,
 		seats: semaphore.NewWeighted(sealSeats), pace: cfg.Meter.SealPace(cfg.Now),
-	}, nil
+	}
+	s.gatherer = newGatherer(s.do)
+	return s, nil
 }
 
 // Run seals, reseals, releases journal records and reports stable studies until ctx ends.
