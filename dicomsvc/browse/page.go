@@ -89,11 +89,13 @@ func (s *search) pageOf(ctx context.Context, p *pool, f *filter) (Page, error) {
 // countBound returns the total at which counting stops behind the page. Programs compute their
 // pages from the first total, so it is exact unless they ask for less or the archive is very large.
 func (s *search) countBound(p *pool) (int, error) {
-	if s.RoughTotal {
-		return s.roughMax, nil
-	}
 	stored, err := p.index.Count()
-	if stored+p.uncopiedCount > exactStudiesMax {
+	switch isLarge := stored+p.uncopiedCount > exactStudiesMax; {
+	case s.RoughTotal && isLarge:
+		return largeRoughMax, err
+	case s.RoughTotal:
+		return s.roughMax, err
+	case isLarge:
 		return largeCountMax, err
 	}
 	return math.MaxInt, err

@@ -123,6 +123,12 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 			"search by patient, by accession number as identifier, or by encounter.identifier")
 		return nil, 0, true, nil
 	}
+	ahead := countAhead
+	if packs, err := q.cfg.Archive.Ring().Records().Reader().LastPack(q.ctx); err != nil {
+		return nil, 0, false, err
+	} else if packs > largePacks {
+		ahead = countAheadInLarge
+	}
 	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count+1
 	by := append(slices.Clip(s.sortBy), paramID.name) // so equal matches keep their order between pages
 	var at cursor                                     // of the next match, if that has the same place
@@ -157,7 +163,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		switch {
 		case sorted && seen > sortMax:
 			return nil, 0, false, problemf(http.StatusBadRequest, "too-costly", "_sort takes at most %d matches; narrow the search or leave _sort out", sortMax)
-		case !sorted && seen >= s.countTo(end):
+		case !sorted && seen >= s.countTo(end, ahead):
 			return page, seen, false, nil
 		}
 	}
@@ -172,8 +178,8 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 }
 
 // countTo returns how many matches a search must see if the one after its page is number end. A page
-// has a total unless more than countAhead or countAheadByTraits matches follow it.
-func (s *search) countTo(end int) int {
+// has a total unless more than ahead or countAheadByTraits matches follow it.
+func (s *search) countTo(end, ahead int) int {
 	switch {
 	case s.isResumed() && s.cursor.total >= end:
 		return end
@@ -182,11 +188,11 @@ func (s *search) countTo(end int) int {
 	case s.walk.byTraits:
 		return end + countAheadByTraits
 	case !s.isResumed():
-		return end + countAhead
-	case s.cursor.seen >= end+countAhead:
+		return end + ahead
+	case s.cursor.seen >= end+ahead:
 		return end
 	}
-	return end + countAhead + min(s.offset, countAhead) // so the next pages need not count
+	return end + ahead + min(s.offset, ahead) // so the next pages need not count
 }
 
 // isResumed reports whether the search has left out the earlier pages.

@@ -12,6 +12,9 @@ const (
 	includedWeightMax = 200_000
 	// countAhead is how many matches beyond its page a search reads to learn its total.
 	countAhead = 1000
+	// countAheadInLarge takes its place once the ring has sealed more than largePacks packs, because
+	// each match then costs a read from the disk.
+	countAheadInLarge, largePacks = 100, 1_000_000
 	// countAheadByTraits takes its place in a search by name or birth date. Each match there costs
 	// the reads of all studies of a patient.
 	countAheadByTraits = 20
