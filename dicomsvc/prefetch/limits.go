@@ -32,4 +32,8 @@ const (
 	retryAfter = 30 * time.Second
 	// touchEvery is how often the hot copies of an arrived study are checked and marked as used.
 	touchEvery = 15 * time.Minute
+	// urgentStudies is how many studies get those two intervals. Later ones get a multiple of them,
+	// up to askAgainMax.
+	urgentStudies = 256
+	askAgainMax   = 2 * time.Hour
 )

@@ -90,6 +90,15 @@ type hotCopy struct {
 	err        error
 }
 
+// askAgainAfter is chooseAgainAfter for a study, whose rank counts the more urgent studies.
+func (c hotCopy) askAgainAfter(rank int) time.Duration {
+	interval := retryAfter
+	if c.here {
+		interval = touchEvery
+	}
+	return min(interval*time.Duration(1+rank/urgentStudies), askAgainMax)
+}
+
 // New returns a Service.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
@@ -125,12 +134,12 @@ func (s *Service) pass(ctx context.Context) error {
 		room = s.cfg.HotAllowed() / hotPart
 	}
 	copies := make(map[string]hotCopy, len(share))
-	for _, earlier := range share {
+	for rank, earlier := range share {
 		if earlier.bytes > room {
 			counts.Skipped++
 			continue
 		}
-		c, err := s.warm(ctx, earlier.uid, now)
+		c, err := s.warm(ctx, earlier.uid, rank, now)
 		if status.IsNotFound(err) {
 			continue
 		}
@@ -154,9 +163,9 @@ func (s *Service) pass(ctx context.Context) error {
 }
 
 // warm asks the warmer for a study, unless its last answer is recent.
-func (s *Service) warm(ctx context.Context, uid string, now time.Time) (hotCopy, error) {
+func (s *Service) warm(ctx context.Context, uid string, rank int, now time.Time) (hotCopy, error) {
 	c := s.copies[uid]
-	if recent(c.at, now, retryAfter) || c.here && recent(c.at, now, touchEvery) {
+	if recent(c.at, now, c.askAgainAfter(rank)) {
 		return c, c.err
 	}
 	here, err := s.cfg.Warm(ctx, uid)
