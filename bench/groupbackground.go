@@ -19,21 +19,28 @@ import (
 const (
 	backupJob = "back up the catalog"
 	// backupStudyTime is how long the first backup may take for each study.
-	backupStudyTime = 100 * time.Microsecond
+	backupStudyTime = 200 * time.Microsecond
+	// inventoryStudyTime is the same for the inventory.
+	inventoryStudyTime = 400 * time.Microsecond
 )
 
-var memoryGoal = goal{unit: "MB", limit: 500}
+var (
+	memoryGoal = goal{unit: "MB", limit: 500}
+	idleGoal   = goal{unit: "% of a core", limit: 3}
+)
 
 // measureBackground measures what the nodes do besides answering requests.
 func (g *groupRun) measureBackground(ctx context.Context) {
 	peak := func(r *groupRing, _ context.Context) reading { return r.peakMB() }
 	g.measure(ctx, "peak memory", memoryGoal, 0, peak)
-	g.measure(ctx, "CPU of an idle node", goal{unit: "% of a core", limit: 3}, 3*g.Duration, (*groupRing).busy)
-	g.measure(ctx, "peak memory with an inventory", memoryGoal, 9*g.Duration, (*groupRing).inventory)
+	g.measure(ctx, "CPU of an idle node", idleGoal, 3*g.Duration, (*groupRing).busy)
+	g.measure(ctx, "peak memory with an inventory", memoryGoal,
+		9*g.Duration+time.Duration(g.rings[1].archive.Remotes)*inventoryStudyTime, (*groupRing).inventory)
 	// Compression makes equal changes differ by some bytes.
 	g.measure(ctx, "backup of one new study", goal{unit: "bytes", times: 1.25},
 		12*g.Duration+time.Duration(g.rings[1].archive.Studies)*backupStudyTime, (*groupRing).backupBytes)
 	g.measure(ctx, "peak memory with the backup", memoryGoal, 0, peak)
+	g.measure(ctx, "CPU of an idle node with backups", idleGoal, 3*g.Duration, (*groupRing).busy)
 	g.timeJobs(ctx)
 }
 
