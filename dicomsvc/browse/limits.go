@@ -13,6 +13,8 @@ const (
 	exactStudiesMax, largeCountMax = 1_000_000, 10_000
 	// largeRoughMax takes the place of countMax there, because each match costs reads from the disk.
 	largeRoughMax = 200
+	// readersMax is how many goroutines complete the studies of a page.
+	readersMax = 4
 	// rowsMax is the most matches that a request keeps in memory while the index is not built.
 	rowsMax = 50_000
 	// candidatesMax is the most studies that one request takes from an index of the catalog.

@@ -111,37 +111,6 @@ func (l *Lister) List(ctx context.Context, p catalog.Principal, q Request) (page
 	return page, nil
 }
 
-// disclose completes the studies that the caller is about to get, and names them in the call.
-func (s *search) disclose(ctx context.Context, c *access.Call, studies []Study) error {
-	if err := Mark(ctx, s.query.Cautions(c.Who, access.Query), studies); err != nil {
-		return err
-	}
-	for i := range studies {
-		study := &studies[i]
-		if err := s.source.addDetails(ctx, study); err != nil {
-			return err
-		}
-		c.Show(ctx, study.UID, catalog.PatientKey{Issuer: study.Issuer, ID: study.PatientID})
-	}
-	c.Instances = len(studies)
-	return nil
-}
-
-// Mark sets Doubted, Mixed and Unavailable in studies.
-func Mark(ctx context.Context, cautions *query.Cautions, studies []Study) error {
-	for i := range studies {
-		c, err := cautions.Of(ctx, studies[i].UID, "")
-		if err != nil {
-			return err
-		}
-		studies[i].Doubted, studies[i].Mixed = c.Doubted, c.Mixed
-		if studies[i].Unavailable, err = cautions.Unavailable(ctx, studies[i].UID); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // A search is one request under way.
 type search struct {
 	Request
