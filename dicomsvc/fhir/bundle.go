@@ -178,7 +178,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 }
 
 // countTo returns how many matches a search must see if the one after its page is number end. A page
-// has a total unless more than ahead or countAheadByTraits matches follow it.
+// has a total unless more than ahead matches follow it, or proportionally fewer by traits.
 func (s *search) countTo(end, ahead int) int {
 	switch {
 	case s.isResumed() && s.cursor.total >= end:
@@ -186,7 +186,7 @@ func (s *search) countTo(end, ahead int) int {
 	case s.accurate:
 		return math.MaxInt
 	case s.walk.byTraits:
-		return end + countAheadByTraits
+		return end + countAheadByTraits*ahead/countAhead
 	case !s.isResumed():
 		return end + ahead
 	case s.cursor.seen >= end+ahead:

@@ -20,8 +20,8 @@ const (
 	missesMax = 100
 	// sieveStudiesMax and sieveWordsMax bound the studies of a sieve from cards, and from one word.
 	sieveStudiesMax, sieveWordsMax = 3000, 1_000_000
-	// keysPerMiss is how many keys of an index cost as much as one candidate that is read in vain.
-	keysPerMiss = 100
+	// keysPerMiss is how many keys of an index cost a quarter of a candidate that is read in vain.
+	keysPerMiss = 25
 	// skipLeast is the offset from which a search counts whole days instead of reading them.
 	skipLeast = 200
 	// undatedMax bounds the matches without a date that a search sorts in memory.
@@ -324,8 +324,8 @@ func wordSetsOf(q *Query) (sets []wordSet) {
 	return sets
 }
 
-// extendWords reads on in the set of each word, at the cost of missesMax candidates. So a frequent
-// word never costs much more than the candidates that it could rule out.
+// extendWords reads on in the set of each word, after missesMax more candidates. So a frequent word
+// adds only a part of the cost of the candidates that it could rule out.
 func (s *sieve) extendWords() error {
 	var open []wordSet
 	for _, w := range s.words {
