@@ -75,13 +75,9 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	if err != nil {
 		return false, err
 	}
-	cold, err := w.cold(ctx, study)
+	cold, size, err := w.cold(ctx, study)
 	if err != nil || len(cold) == 0 {
 		return err == nil, err
-	}
-	size, err := w.storedBytes(ctx, study)
-	if err != nil {
-		return false, err
 	}
 	if allowed := w.cfg.Store.HotAllowed(); size > allowed {
 		return false, fmt.Errorf("%w: the study has %d bytes, and hot copies may take %d here: see journal.hot_bytes", status.ErrFull, size, allowed)
@@ -102,29 +98,20 @@ func (w *Warmer) Warm(ctx context.Context, study string) (here bool, err error) 
 	return false, nil
 }
 
-// storedBytes returns the space that the hot copies of a study take. They keep the form that they
-// have in their packs. An unsealed instance counts with its size as received.
-func (w *Warmer) storedBytes(ctx context.Context, study string) (size int64, err error) {
+// cold returns the instances of a study that are not in this node's journal. The others count as
+// used now. size is the space that the hot copies of all take. They keep the form that they have in
+// their packs. An unsealed instance counts with its size as received.
+func (w *Warmer) cold(ctx context.Context, study string) (cold []catalog.Located, size int64, err error) {
 	for l, err := range w.cfg.Catalog.Served(ctx, study, "") {
 		if err != nil {
-			return 0, err
+			return nil, 0, err
 		}
 		size += cmp.Or(l.Entry.Size, l.Instance.Size)
-	}
-	return size, nil
-}
-
-// cold returns the instances of a study that are not in this node's journal. The others count as used now.
-func (w *Warmer) cold(ctx context.Context, study string) (cold []catalog.Located, err error) {
-	for l, err := range w.cfg.Catalog.Served(ctx, study, "") {
-		if err != nil {
-			return nil, err
-		}
 		if !w.cfg.Store.Journal().Touch(journal.Key(l.Instance.Version)) {
 			cold = append(cold, l.Located)
 		}
 	}
-	return cold, nil
+	return cold, size, nil
 }
 
 // Status returns the size of the hot copies and the state of the queue.
@@ -200,7 +187,7 @@ func (w *Warmer) ended(study string, err error) {
 
 // bring journals the sealed instances of a study that are not here.
 func (w *Warmer) bring(ctx context.Context, study string) error {
-	size, err := w.storedBytes(ctx, study)
+	cold, size, err := w.cold(ctx, study)
 	if status.IsNotFound(err) {
 		return nil
 	}
@@ -209,10 +196,6 @@ func (w *Warmer) bring(ctx context.Context, study string) error {
 	}
 	if w.isRead(study) && size > w.cfg.Store.HotAllowed()/warmPart {
 		return nil
-	}
-	cold, err := w.cold(ctx, study)
-	if err != nil {
-		return err
 	}
 	for _, l := range cold {
 		if l.State != catalog.VersionSealed { // its turn comes when it is asked for again

@@ -35,7 +35,7 @@ const (
 	// A sweep begins every sweepEvery if anything was written, and reads sweepSteps at a time. It covers
 	// a step until sweepBack after its appointment.
 	sweepEvery = 6 * time.Hour
-	sweepSteps = 8
+	sweepSteps = 4
 	sweepBack  = 3 * 24 * time.Hour
 	// Before edition 6 the stored entries hold merges, and an older node does not report an undo.
 	earlySweepEvery = 15 * time.Second
