@@ -57,8 +57,8 @@ func (s *state) addItem(it *AddItem) (ItemOutcome, error) {
 	if erased {
 		return OutcomeLimbo, s.addLimbo(it, known)
 	}
-	if deleted { // it passes limbo by if another image of its study was readmitted first
-		if err := s.hideMoved(it.StudyInstanceUID, map[VersionID]string{it.Version: it.SOPInstanceUID}); err != nil {
+	if deleted {
+		if err := s.hideMoved(&it.Instance); err != nil {
 			return 0, err
 		}
 	}

@@ -566,13 +566,13 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	if len(limbo) == 0 {
 		return refuse(CodeUnknown, "no instance of the study was sent again; send the study first"), nil
 	}
-	readmitted := map[VersionID]string{}
+	var readmitted []VersionID
 	for _, key := range limbo {
 		m, err := s.removeLimbo(key)
 		if err != nil {
 			return Result{}, err
 		}
-		readmitted[m.in.Version] = m.in.SOPInstanceUID
+		readmitted = append(readmitted, m.in.Version)
 		for _, uid := range []string{m.in.SOPInstanceUID, m.in.SeriesInstanceUID, m.in.StudyInstanceUID} {
 			if err := s.exhume(uid); err != nil {
 				return Result{}, err
@@ -581,7 +581,7 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	}
 	n, err := s.count(metaDeleted)
 	s.setCount(metaDeleted, n+1) // nodes look at their journals again
-	return Result{}, firstError(err, s.hideMoved(c.Study, readmitted))
+	return Result{}, firstError(err, s.expectMoved(c.Study, readmitted))
 }
 
 // exhume removes the tombstone over a UID.

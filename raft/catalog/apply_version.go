@@ -88,6 +88,9 @@ func (s *state) serveVersion(r *CorrectionRecord) (Result, error) {
 	if v == nil || err != nil {
 		return refusal, err
 	}
+	if refusal, err := s.refuseMoved(v.in); refusal.Code != CodeOK || err != nil {
+		return refusal, err
+	}
 	if split, err := s.get(keySplitUID(v.in.SOPInstanceUID)); err != nil || split != nil {
 		return refuse(CodeRaced, "a decision serves another version under this UID; undo that one first"), err
 	}
@@ -108,6 +111,9 @@ func (s *state) serveVersion(r *CorrectionRecord) (Result, error) {
 func (s *state) splitVersion(r *CorrectionRecord) (Result, error) {
 	v, refusal, err := s.further(r)
 	if v == nil || err != nil {
+		return refusal, err
+	}
+	if refusal, err := s.refuseMoved(v.in); refusal.Code != CodeOK || err != nil {
 		return refusal, err
 	}
 	known, err := s.versionsOf(r.ToUID)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // A double is the hidden half of a moved image: the original while the move is in force, otherwise
@@ -55,29 +56,68 @@ func (s *state) hideDoubles(study string, uids []string) error {
 	return nil
 }
 
-// hideMoved marks the versions that return to a study, if a move in force names them as its
-// original. Their marks went with their deletion. uids has the SOP Instance UID of each version.
-func (s *state) hideMoved(study string, uids map[VersionID]string) error {
+// movedFrom returns the versions that a move in force names as its original, for a study and for
+// those that have shown its series.
+func (s *state) movedFrom(study string) (originals []VersionID, _ error) {
 	if able, err := s.reached(EditionIdentity); !able || err != nil {
-		return err
+		return nil, err
 	}
 	studies, err := s.studiesThatShowed([]Removal{{Study: study}})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var moved []string
 	for _, home := range studies {
 		made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, home))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, r := range made {
-			if uid, ok := uids[r.Version]; ok && r.Image && !r.Undone() {
-				moved = append(moved, uid)
+			if r.Image && !r.Undone() {
+				originals = append(originals, r.Version)
 			}
 		}
 	}
-	return firstError(s.hideDoubles(study, moved), s.indexQuality())
+	return originals, nil
+}
+
+// hideMoved marks a deleted original that returns, because its mark went with its deletion. It
+// spares another image that is served under the UID by now; refuseMoved then keeps the original out.
+func (s *state) hideMoved(in *Instance) error {
+	originals, err := s.movedFrom(in.StudyInstanceUID)
+	if err != nil || !slices.Contains(originals, in.Version) {
+		return err
+	}
+	if other, err := s.servedOf(in.SOPInstanceUID); other != nil || err != nil {
+		return err
+	}
+	return firstError(s.hideDoubles(in.StudyInstanceUID, []string{in.SOPInstanceUID}), s.indexQuality())
+}
+
+// expectMoved makes sure that the moved originals of a study count as deleted versions, so that
+// hideMoved sees them return. A ring that was made from a backup knows only their tombstones.
+func (s *state) expectMoved(study string, returning []VersionID) error {
+	originals, err := s.movedFrom(study)
+	for _, v := range originals {
+		if !slices.Contains(returning, v) {
+			continue
+		}
+		if row, err := s.get(keyDeleted(v)); err != nil {
+			return err
+		} else if row == nil {
+			s.set(keyDeleted(v), appendTime([]byte{rowVersion}, time.Unix(0, 0)))
+		}
+	}
+	return err
+}
+
+// refuseMoved refuses a decision that would show a moved original which has no mark.
+func (s *state) refuseMoved(in *Instance) (refusal Result, _ error) {
+	originals, err1 := s.movedFrom(in.StudyInstanceUID)
+	hidden, err2 := s.causes(in.StudyInstanceUID, in.SOPInstanceUID)
+	if slices.Contains(originals, in.Version) && !hidden.isDouble() {
+		refusal = refuse(CodeRaced, "this version was moved to another study; discard it, or undo the move")
+	}
+	return refusal, firstError(err1, err2)
 }
 
 // refuseDoubles refuses a Restore if all rejected instances among parts are doubles.

@@ -193,6 +193,50 @@ func TestAReadmittedOriginalStaysHidden(t *testing.T) {
 	}
 }
 
+func TestAReturningOriginalHidesNothingElse(t *testing.T) {
+	original := ct(1, 1, 2).item(t)
+	from, to := original.StudyInstanceUID, ct(2, 1, 1).studyUID()
+	copied, hide := copyIn(t, 1, original.Version)
+	stored := []AddItem{original, ct(2, 1, 1).item(t), copied}
+	readmit := func(it AddItem, newRing bool) (*ward, Add) {
+		w := newWard(t, "6")
+		w.do(hide, Add{Items: stored}, moveOfImage(hide, original.Version, to))
+		w.do(Delete{Removal: Removal{Study: from, Series: original.SeriesInstanceUID}, Shown: true})
+		if newRing {
+			w.c = ringRestoredFrom(t, w.c, stored)
+		}
+		w.second += 10
+		it.ReceivedAt = at(w.second)
+		again := Add{Items: []AddItem{it}}
+		w.do(again)
+		w.do(Readmit{Removal{Study: from}})
+		return w, again
+	}
+	for _, newRing := range []bool{false, true} {
+		w, again := readmit(original, newRing)
+		w.undo(1) // before a holder has offered the original again
+		if w.do(again); studyShowing(w.c, original) != from {
+			t.Errorf("new ring %t: the original is %s without a move", newRing, studyShowing(w.c, original))
+		}
+	}
+
+	twin, late := original, original
+	twin.Digest[0]++
+	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	w, again := readmit(twin, false)
+	late.ReceivedAt = at(w.second)
+	w.do(again, Add{Items: []AddItem{late}})
+	if got := studyShowing(w.c, twin); got != from {
+		t.Errorf("another image under the original's UID is %s", got)
+	}
+	for _, c := range []Correction{{Kind: ServeVersion}, {Kind: SplitVersion, ToUID: "2.25.7"}} {
+		c.Version = original.Version
+		if got := apply(t, w.c, at(w.second), decision(2, c)); got[0].Code != CodeRaced {
+			t.Errorf("a decision that shows the moved original: got %+v", got)
+		}
+	}
+}
+
 // moveOfImage returns the correction 1, which moves the copy that hide names.
 func moveOfImage(hide Reject, original VersionID, to string) Command {
 	return decision(1, Correction{Kind: MoveSeries, Study: hide.Study, Series: hide.Series, ToUID: to, Image: true, Version: original})
