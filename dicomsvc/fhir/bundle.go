@@ -123,11 +123,11 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 			"search by patient, by accession number as identifier, or by encounter.identifier")
 		return nil, 0, true, nil
 	}
-	ahead := countAhead
+	byTraits := countAheadByTraits
 	if packs, err := q.cfg.Archive.Ring().Records().Reader().LastPack(q.ctx); err != nil {
 		return nil, 0, false, err
 	} else if packs > largePacks {
-		ahead = countAheadInLarge
+		byTraits = countAheadInLarge
 	}
 	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count+1
 	by := append(slices.Clip(s.sortBy), paramID.name) // so equal matches keep their order between pages
@@ -163,7 +163,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		switch {
 		case sorted && seen > sortMax:
 			return nil, 0, false, problemf(http.StatusBadRequest, "too-costly", "_sort takes at most %d matches; narrow the search or leave _sort out", sortMax)
-		case !sorted && seen >= s.countTo(end, ahead):
+		case !sorted && seen >= s.countTo(end, byTraits):
 			return page, seen, false, nil
 		}
 	}
@@ -178,21 +178,21 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 }
 
 // countTo returns how many matches a search must see if the one after its page is number end. A page
-// has a total unless more than ahead matches follow it, or proportionally fewer by traits.
-func (s *search) countTo(end, ahead int) int {
+// has a total unless more than countAhead matches follow it, or byTraits in a search by traits.
+func (s *search) countTo(end, byTraits int) int {
 	switch {
 	case s.isResumed() && s.cursor.total >= end:
 		return end
 	case s.accurate:
 		return math.MaxInt
 	case s.walk.byTraits:
-		return end + countAheadByTraits*ahead/countAhead
+		return end + byTraits
 	case !s.isResumed():
-		return end + ahead
-	case s.cursor.seen >= end+ahead:
+		return end + countAhead
+	case s.cursor.seen >= end+countAhead:
 		return end
 	}
-	return end + ahead + min(s.offset, ahead) // so the next pages need not count
+	return end + countAhead + min(s.offset, countAhead) // so the next pages need not count
 }
 
 // isResumed reports whether the search has left out the earlier pages.

@@ -12,12 +12,12 @@ const (
 	includedWeightMax = 200_000
 	// countAhead is how many matches beyond its page a search reads to learn its total.
 	countAhead = 1000
-	// countAheadInLarge takes its place once the ring has sealed more than largePacks packs, because
-	// each match then costs a read from the disk.
-	countAheadInLarge, largePacks = 100, 1_000_000
 	// countAheadByTraits takes its place in a search by name or birth date. Each match there costs
 	// the reads of all studies of a patient.
 	countAheadByTraits = 20
+	// countAheadInLarge replaces countAheadByTraits once the ring has sealed more than largePacks
+	// packs, because those reads then wait for the disk.
+	countAheadInLarge, largePacks = 2, 1_000_000
 	// fewDays is the longest range of dates that narrows a search better than any other index.
 	fewDays = 31 * 24 * time.Hour
 	// sortMax bounds the matches of a search with _sort, because they are held in memory.
