@@ -476,7 +476,7 @@ func (s *state) succeed(uid string) error {
 	if next == nil {
 		return nil
 	}
-	return s.setServed(&found{in: &next.in}, true)
+	return firstError(s.hideMoved(&next.in), s.setServed(&found{in: &next.in}, true))
 }
 
 func (m *member) olderThan(o *member) bool {

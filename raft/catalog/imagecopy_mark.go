@@ -80,8 +80,8 @@ func (s *state) movedFrom(study string) (originals []VersionID, _ error) {
 	return originals, nil
 }
 
-// hideMoved marks a deleted original that returns, because its mark went with its deletion. It
-// spares another image that is served under the UID by now; refuseMoved then keeps the original out.
+// hideMoved marks a deleted original before it is served again, because its mark went with its
+// deletion. It spares another image that is served under the UID by now.
 func (s *state) hideMoved(in *Instance) error {
 	originals, err := s.movedFrom(in.StudyInstanceUID)
 	if err != nil || !slices.Contains(originals, in.Version) {
@@ -104,16 +104,16 @@ func (s *state) expectMoved(study string, returning []VersionID) error {
 		if row, err := s.get(keyDeleted(v)); err != nil {
 			return err
 		} else if row == nil {
-			s.set(keyDeleted(v), appendTime([]byte{rowVersion}, time.Unix(0, 0)))
+			s.set(keyDeleted(v), appendTime([]byte{rowVersion}, time.Unix(0, 1))) // 0 would mean no time
 		}
 	}
 	return err
 }
 
-// refuseMoved refuses a decision that would show a moved original which has no mark.
-func (s *state) refuseMoved(in *Instance) (refusal Result, _ error) {
+// refuseMoved refuses a decision that would serve a moved original under a UID without a mark.
+func (s *state) refuseMoved(in *Instance, uid string) (refusal Result, _ error) {
 	originals, err1 := s.movedFrom(in.StudyInstanceUID)
-	hidden, err2 := s.causes(in.StudyInstanceUID, in.SOPInstanceUID)
+	hidden, err2 := s.causes(in.StudyInstanceUID, uid)
 	if slices.Contains(originals, in.Version) && !hidden.isDouble() {
 		refusal = refuse(CodeRaced, "this version was moved to another study; discard it, or undo the move")
 	}

@@ -214,6 +214,9 @@ func TestAReturningOriginalHidesNothingElse(t *testing.T) {
 	}
 	for _, newRing := range []bool{false, true} {
 		w, again := readmit(original, newRing)
+		if deleted, err := w.c.DeletedAt(ctxb, original.Version); deleted.IsZero() {
+			t.Errorf("new ring %t: the deletion has no time, so a rescue would leave the image out: %v", newRing, err)
+		}
 		w.undo(1) // before a holder has offered the original again
 		if w.do(again); studyShowing(w.c, original) != from {
 			t.Errorf("new ring %t: the original is %s without a move", newRing, studyShowing(w.c, original))
@@ -234,6 +237,34 @@ func TestAReturningOriginalHidesNothingElse(t *testing.T) {
 		if got := apply(t, w.c, at(w.second), decision(2, c)); got[0].Code != CodeRaced {
 			t.Errorf("a decision that shows the moved original: got %+v", got)
 		}
+	}
+
+	// The other image has a series of its own, whose deletion makes the original its successor.
+	twin.SeriesInstanceUID += ".9"
+	w, again = readmit(original, false)
+	w.do(Add{Items: []AddItem{twin}}, again)
+	w.do(Delete{Removal: Removal{Study: from, Series: twin.SeriesInstanceUID}, Shown: true})
+	if got := studyShowing(w.c, original); got != "hidden" {
+		t.Errorf("after the deletion of the other image, the moved original is %s", got)
+	}
+	checkCounts(t, w.c, "succeeded")
+}
+
+func TestAMovedOriginalIsNotSplitOff(t *testing.T) {
+	w, original := newWard(t, "6"), ct(1, 1, 2).item(t)
+	copied, hide := copyIn(t, 1, original.Version)
+	twin := original
+	twin.Digest[0]++
+	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	w.do(hide, Add{Items: []AddItem{original, ct(2, 1, 1).item(t), copied}}, moveOfImage(hide, original.Version, ct(2, 1, 1).studyUID()))
+	w.do(Add{Items: []AddItem{twin}}, decision(2, Correction{Kind: ServeVersion, Version: twin.Version}))
+	split := decision(3, Correction{Kind: SplitVersion, Version: original.Version, ToUID: "2.25.7"})
+	if got := apply(t, w.c, at(w.second), split); got[0].Code != CodeRaced {
+		t.Errorf("got %+v, want a refusal", got)
+	}
+	w.undo(2) // the original is served again, under its mark
+	if got := studyShowing(w.c, original); got != "hidden" {
+		t.Errorf("the original is %s", got)
 	}
 }
 
