@@ -23,14 +23,12 @@ var boundedGrowth = map[string]int{
 
 	// These read the index entries of namesakes, until the page is full.
 	"console: name":       290,
-	"QIDO-RS: fuzzy name": 535,
+	"QIDO-RS: fuzzy name": 385,
 
 	// These read a dictionary, which has each word of a name or each referrer only once.
 	"QIDO-RS: part of a name": 642,
 	"console: no match":       564,
 	"console: referrer":       2072,
-	"patient list: name":      335,
-	"study list: name":        335,
 
 	// Each month has at most one counter for each modality, site, sender and station.
 	"statistics":         4279,
