@@ -66,7 +66,11 @@ func (q *request) search(ctx context.Context, k *kind) (any, []resource, error) 
 	if s.cursor.place, err = q.decryptPlace(s.cursor.place); err != nil {
 		return nil, nil, err
 	}
-	s.walk.from = s.cursor.place
+	packs, err := q.cfg.Archive.Ring().Records().Reader().LastPack(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.walk.from, s.walk.isInLarge = s.cursor.place, packs > largePacks
 	page, seen, complete, err := q.pageOf(k, s)
 	if err != nil {
 		return nil, nil, err
@@ -123,12 +127,6 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 			"search by patient, by accession number as identifier, or by encounter.identifier")
 		return nil, 0, true, nil
 	}
-	byTraits := countAheadByTraits
-	if packs, err := q.cfg.Archive.Ring().Records().Reader().LastPack(q.ctx); err != nil {
-		return nil, 0, false, err
-	} else if packs > largePacks {
-		byTraits = countAheadInLarge
-	}
 	sorted, end := s.sortBy != nil && s.count > 0, s.offset+s.count+1
 	by := append(slices.Clip(s.sortBy), paramID.name) // so equal matches keep their order between pages
 	var at cursor                                     // of the next match, if that has the same place
@@ -163,7 +161,7 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 		switch {
 		case sorted && seen > sortMax:
 			return nil, 0, false, problemf(http.StatusBadRequest, "too-costly", "_sort takes at most %d matches; narrow the search or leave _sort out", sortMax)
-		case !sorted && seen >= s.countTo(end, byTraits):
+		case !sorted && seen >= s.countTo(end):
 			return page, seen, false, nil
 		}
 	}
@@ -178,15 +176,17 @@ func (q *request) pageOf(k *kind, s *search) (page []match, seen int, complete b
 }
 
 // countTo returns how many matches a search must see if the one after its page is number end. A page
-// has a total unless more than countAhead matches follow it, or byTraits in a search by traits.
-func (s *search) countTo(end, byTraits int) int {
+// has a total unless more than countAhead or countAheadByTraits matches follow it.
+func (s *search) countTo(end int) int {
 	switch {
 	case s.isResumed() && s.cursor.total >= end:
 		return end
 	case s.accurate:
 		return math.MaxInt
+	case s.walk.byTraits && s.walk.isInLarge:
+		return end + countAheadInLarge
 	case s.walk.byTraits:
-		return end + byTraits
+		return end + countAheadByTraits
 	case !s.isResumed():
 		return end + countAhead
 	case s.cursor.seen >= end+countAhead:

@@ -105,6 +105,7 @@ type walk struct {
 	isUsed bool
 	// byTraits is set in a search by name or birth date.
 	byTraits   bool
+	isInLarge  bool // see countAheadInLarge
 	isPageFull bool
 }
 
