@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,6 +19,9 @@ import (
 // However a run ends, its archives do not go on; and unless it is killed, their data go too.
 func TestBenchLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
+	if signal.Ignored(syscall.SIGHUP) { // under nohup; a child would ignore it too, unless it is caught here
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	// A run that a signal ends gets so many rounds that it cannot end first. A run whose output is
 	// closed goes on to its end, which may come before the test has listed its processes.
 	const endless = 1000
