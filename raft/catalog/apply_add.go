@@ -43,7 +43,7 @@ func (s *state) addItem(it *AddItem) (ItemOutcome, error) {
 	if v := known.sealedVersion(it.Version); v != nil {
 		return knownOutcome(v.served), s.again(it, v.in.ReceivedAt)
 	}
-	deleted, old, err := s.wasDeleted(it)
+	old, err := s.wasDeleted(it)
 	if err != nil || old {
 		return OutcomeDeleted, err
 	}
@@ -56,11 +56,6 @@ func (s *state) addItem(it *AddItem) (ItemOutcome, error) {
 	}
 	if erased {
 		return OutcomeLimbo, s.addLimbo(it, known)
-	}
-	if deleted {
-		if err := s.hideMoved(&it.Instance); err != nil {
-			return 0, err
-		}
 	}
 	return s.addNew(it, known)
 }

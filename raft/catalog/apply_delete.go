@@ -280,7 +280,11 @@ func (s *state) dropMembers(study string, members []member) error {
 // forgetRejection removes what is noted of the rejection of an instance that is gone, and what it says if it was a note
 // itself. What it rejected elsewhere stays rejected.
 func (s *state) forgetRejection(study, uid string) error {
-	if err := s.setCauses(study, uid, nil); err != nil {
+	left, err := s.causesAfterDeletion(study, uid)
+	if err == nil {
+		err = s.setCauses(study, uid, left)
+	}
+	if err != nil {
 		return err
 	}
 	if head, err := s.get(keyNoteParts(uid)); head == nil || err != nil {
@@ -357,22 +361,21 @@ func (s *state) forgetVersion(in *Instance) error {
 	return err
 }
 
-// wasDeleted reports whether the item's version was ever deleted, and whether the item is a copy
-// from before that.
-func (s *state) wasDeleted(it *AddItem) (deleted, old bool, _ error) {
+// wasDeleted reports whether the item is a copy from before the deletion of its version.
+func (s *state) wasDeleted(it *AddItem) (bool, error) {
 	n, err := s.count(metaDeleted)
 	if n == 0 || err != nil {
-		return false, false, err
+		return false, err
 	}
 	row, err := s.get(keyDeleted(it.Version))
 	if row == nil || err != nil {
-		return false, false, err
+		return false, err
 	}
 	at, err := decodeDeleted(row)
 	if err != nil {
-		return false, false, s.fault(err)
+		return false, s.fault(err)
 	}
-	return true, !it.ReceivedAt.After(at) && !plant.Is(plant.DeletedCopyAdded), nil
+	return !it.ReceivedAt.After(at) && !plant.Is(plant.DeletedCopyAdded), nil
 }
 
 func decodeDeleted(b []byte) (time.Time, error) {
@@ -476,7 +479,7 @@ func (s *state) succeed(uid string) error {
 	if next == nil {
 		return nil
 	}
-	return firstError(s.hideMoved(&next.in), s.setServed(&found{in: &next.in}, true))
+	return s.setServed(&found{in: &next.in}, true)
 }
 
 func (m *member) olderThan(o *member) bool {
@@ -566,13 +569,11 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	if len(limbo) == 0 {
 		return refuse(CodeUnknown, "no instance of the study was sent again; send the study first"), nil
 	}
-	var readmitted []VersionID
 	for _, key := range limbo {
 		m, err := s.removeLimbo(key)
 		if err != nil {
 			return Result{}, err
 		}
-		readmitted = append(readmitted, m.in.Version)
 		for _, uid := range []string{m.in.SOPInstanceUID, m.in.SeriesInstanceUID, m.in.StudyInstanceUID} {
 			if err := s.exhume(uid); err != nil {
 				return Result{}, err
@@ -581,7 +582,7 @@ func (s *state) readmit(c Readmit) (Result, error) {
 	}
 	n, err := s.count(metaDeleted)
 	s.setCount(metaDeleted, n+1) // nodes look at their journals again
-	return Result{}, firstError(err, s.expectMoved(c.Study, readmitted))
+	return Result{}, err
 }
 
 // exhume removes the tombstone over a UID.

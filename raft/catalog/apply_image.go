@@ -5,42 +5,49 @@ package catalog
 
 // swapImage shows either the copy or the original of the image that r moves.
 func (s *state) swapImage(r *CorrectionRecord) error {
-	original, err := s.originalOf(r)
-	if original == nil || err != nil { // without its original, the copy stays visible
-		return err
+	if !r.Image {
+		return nil
 	}
+	study, uid := r.original.study, r.original.uid
 	if !r.Undone() {
-		return s.hideDoubles(original.Study, original.Instances)
+		return s.hideDoubles(study, []string{uid})
 	}
-	uid := original.Instances[0]
-	known, err1 := s.causes(original.Study, uid)
-	copies, err2 := s.named(&Removal{Study: r.stored, Series: r.Series})
-	if err := firstError(err1, err2); err != nil {
+	known, err1 := s.causes(study, uid)
+	original, err2 := s.originalOf(r)
+	copies, err3 := s.named(&Removal{Study: r.stored, Series: r.Series})
+	if err := firstError(err1, err2, err3); err != nil {
 		return err
 	}
-	return firstError(s.setCauses(original.Study, uid, known.unmarked()), s.hideDoubles(r.stored, copies))
+	if original == nil { // without its original, the copy stays visible
+		copies = nil
+	}
+	return firstError(s.setCauses(study, uid, known.unmarked()), s.hideDoubles(r.stored, copies))
 }
 
-// originalOf names the image that r moves. It returns nil for other corrections, and if the
-// original was deleted.
-func (s *state) originalOf(r *CorrectionRecord) (*Removal, error) {
-	if r == nil || !r.Image {
-		return nil, nil
-	}
+// originalOf returns the image that r moves, or nil if it was deleted.
+func (s *state) originalOf(r *CorrectionRecord) (*Instance, error) {
 	v, err := s.version(r.Version)
 	if v == nil || v.limbo || err != nil {
 		return nil, err
 	}
-	return &Removal{Study: v.in.StudyInstanceUID, Instances: []string{v.in.SOPInstanceUID}}, nil
+	return v.in, nil
 }
 
-// originalBehind is originalOf for the move of a series that is in force.
+// originalBehind names what is stored under the UID of the original, if a series is a moved copy.
 func (s *state) originalBehind(name seriesName) (*Removal, error) {
 	list, err := s.rulings().of(appendSeriesTarget(nil, name))
 	if err != nil {
 		return nil, s.fault(err)
 	}
-	return s.originalOf(moveOf(list))
+	r := moveOf(list)
+	if r == nil || !r.Image {
+		return nil, nil
+	}
+	original := &Removal{Study: r.original.study, Instances: []string{r.original.uid}}
+	if members, err := s.members(original); len(members) == 0 || err != nil {
+		return nil, err
+	}
+	return original, nil
 }
 
 // withDoubles adds the hidden originals and the spare copies of the images among parts. Otherwise a
@@ -59,16 +66,18 @@ func (s *state) withDoubles(parts []Removal) ([]Removal, error) {
 	return append(parts, copies...), err
 }
 
-// checkImage refuses to move an image that is no longer shown, as after somebody else's move.
+// checkImage notes the original in r. It refuses to move an image that is no longer shown, as after
+// somebody else's move.
 func (s *state) checkImage(r *CorrectionRecord) (Result, error) {
-	original, err := s.originalOf(r)
-	if !r.Image || err != nil {
-		return Result{}, err
+	if !r.Image {
+		return Result{}, nil
 	}
+	original, err := s.originalOf(r)
 	if original != nil {
-		if known, err := s.causes(original.Study, original.Instances[0]); len(known) == 0 || err != nil {
+		r.original.study, r.original.uid = original.StudyInstanceUID, original.SOPInstanceUID
+		if known, err := s.causes(r.original.study, r.original.uid); len(known) == 0 || err != nil {
 			return Result{}, err
 		}
 	}
-	return refuse(CodeRaced, "the image was moved, rejected or deleted meanwhile"), nil
+	return refuse(CodeRaced, "the image was moved, rejected or deleted meanwhile"), err
 }

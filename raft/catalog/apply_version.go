@@ -88,9 +88,6 @@ func (s *state) serveVersion(r *CorrectionRecord) (Result, error) {
 	if v == nil || err != nil {
 		return refusal, err
 	}
-	if refusal, err := s.refuseMoved(v.in, v.in.SOPInstanceUID); refusal.Code != CodeOK || err != nil {
-		return refusal, err
-	}
 	if split, err := s.get(keySplitUID(v.in.SOPInstanceUID)); err != nil || split != nil {
 		return refuse(CodeRaced, "a decision serves another version under this UID; undo that one first"), err
 	}
@@ -113,7 +110,7 @@ func (s *state) splitVersion(r *CorrectionRecord) (Result, error) {
 	if v == nil || err != nil {
 		return refusal, err
 	}
-	if refusal, err := s.refuseMoved(v.in, r.ToUID); refusal.Code != CodeOK || err != nil {
+	if refusal, err := s.refuseMoved(v.in); refusal.Code != CodeOK || err != nil {
 		return refusal, err
 	}
 	known, err := s.versionsOf(r.ToUID)
@@ -180,9 +177,6 @@ func (s *state) restore(r *CorrectionRecord) (Result, error) {
 	}
 	if split, err := s.get(keySplitVersion(r.before)); err != nil || split != nil {
 		return refuse(CodeRaced, "the previous version is now served under another UID; undo that decision first"), err
-	}
-	if refusal, err := s.refuseMoved(before.in, before.in.SOPInstanceUID); refusal.Code != CodeOK || err != nil {
-		return refusal, err
 	}
 	return Result{}, firstError(s.setServed(v, false), s.setServed(before, true))
 }

@@ -83,6 +83,8 @@ type CorrectionRecord struct {
 	stored string    // of a series, or a whole study that was moved: the study that its objects name
 	before VersionID // ServeVersion: what was served
 	item   []byte    // the row of the QC item
+	// original is where an Image lies: the study that it names, and its SOP Instance UID.
+	original struct{ study, uid string }
 }
 
 // Undone reports whether the correction is no longer in force.
@@ -220,11 +222,16 @@ func (d *decoder) principal() (p Principal) {
 }
 
 // encode returns the row: the correction, then number | by | at | undone by | undone at | undone why | stored in | served before [32] | QC row.
+// The move of an image ends with the study and the UID of its original.
 func (r *CorrectionRecord) encode() []byte {
 	b := appendUint(appendCorrection(nil, &r.Correction), r.Number)
 	b = appendTime(appendPrincipal(b, r.By), r.At)
 	b = appendString(appendTime(appendPrincipal(b, r.UndoneBy), r.UndoneAt), r.UndoneWhy)
-	return appendBytes(append(appendString(b, r.stored), r.before[:]...), r.item)
+	b = appendBytes(append(appendString(b, r.stored), r.before[:]...), r.item)
+	if r.Image {
+		b = appendString(appendString(b, r.original.study), r.original.uid)
+	}
+	return b
 }
 
 func decodeCorrectionRow(b []byte) (*CorrectionRecord, error) {
@@ -240,6 +247,9 @@ func decodeCorrectionRow(b []byte) (*CorrectionRecord, error) {
 	r.stored = d.string(maxUIDBytes)
 	d.fixed(r.before[:])
 	r.item = d.bytes(maxStringBytes)
+	if r.Image {
+		r.original.study, r.original.uid = d.string(maxUIDBytes), d.string(maxUIDBytes)
+	}
 	return r, rowError("correction", d)
 }
 

@@ -150,16 +150,18 @@ func (s *state) checkDouble(m *member, byRules bool) (Result, error) {
 	held, err2 := s.held(in.StudyInstanceUID, home)
 	own, err3 := s.ownUID(in.Version)
 	hidden, err4 := s.causes(in.StudyInstanceUID, cmp.Or(own, in.SOPInstanceUID))
-	switch err := firstError(err1, err2, err3, err4); {
+	moved, err5 := s.movedVersions(in.StudyInstanceUID)
+	isCopy := isImageCopy(in.StudyInstanceUID, in.SOPInstanceUID)
+	switch err := firstError(err1, err2, err3, err4, err5); {
 	case err != nil:
 		return Result{}, err
 	case held:
 		return refuse(CodeHeld, "a held study has the original or a copy of a moved image; "+
 			"lift that hold first"), nil
-	case !hidden.isDouble():
+	case !hidden.isDouble(), m.served && !isCopy && !slices.Contains(moved, in.Version):
 		return refuse(CodeRaced, "another image came under the UID of a moved one, and would be "+
 			"deleted too; undo the move first with osteon qc undo"), nil
-	case !m.served && !isImageCopy(in.StudyInstanceUID, in.SOPInstanceUID):
+	case !m.served && !isCopy:
 		return refuse(CodeRaced, "the original of a moved image has a second version, which would be "+
 			"deleted too; remove it with osteon qc discard; if its question was answered, first reopen "+
 			"that with osteon qc undo"), nil

@@ -3,7 +3,6 @@ package catalog
 import (
 	"maps"
 	"slices"
-	"time"
 )
 
 // A double is the hidden half of a moved image: the original while the move is in force, otherwise
@@ -56,9 +55,19 @@ func (s *state) hideDoubles(study string, uids []string) error {
 	return nil
 }
 
-// movedFrom returns the versions that a move in force names as its original, for a study and for
+// causesAfterDeletion returns what stays of the causes of a deleted instance. A moved original keeps its
+// mark until the undo, because it may be sent again, and then perhaps with other bytes.
+func (s *state) causesAfterDeletion(study, uid string) (causes, error) {
+	known, err := s.causes(study, uid)
+	if i := slices.IndexFunc(known, cause.isDouble); i >= 0 && !isImageCopy(study, uid) {
+		return known[i : i+1], err
+	}
+	return nil, err
+}
+
+// movedVersions returns the versions that a move in force names as its original, for a study and for
 // those that have shown its series.
-func (s *state) movedFrom(study string) (originals []VersionID, _ error) {
+func (s *state) movedVersions(study string) (originals []VersionID, _ error) {
 	if able, err := s.reached(EditionIdentity); !able || err != nil {
 		return nil, err
 	}
@@ -80,44 +89,13 @@ func (s *state) movedFrom(study string) (originals []VersionID, _ error) {
 	return originals, nil
 }
 
-// hideMoved marks a deleted original before it is served again, because its mark went with its
-// deletion. It spares another image that is served under the UID by now.
-func (s *state) hideMoved(in *Instance) error {
-	originals, err := s.movedFrom(in.StudyInstanceUID)
-	if err != nil || !slices.Contains(originals, in.Version) {
-		return err
-	}
-	if other, err := s.servedOf(in.SOPInstanceUID); other != nil || err != nil {
-		return err
-	}
-	return firstError(s.hideDoubles(in.StudyInstanceUID, []string{in.SOPInstanceUID}), s.indexQuality())
-}
-
-// expectMoved makes sure that the moved originals of a study count as deleted versions, so that
-// hideMoved sees them return. A ring that was made from a backup knows only their tombstones.
-func (s *state) expectMoved(study string, returning []VersionID) error {
-	originals, err := s.movedFrom(study)
-	for _, v := range originals {
-		if !slices.Contains(returning, v) {
-			continue
-		}
-		if row, err := s.get(keyDeleted(v)); err != nil {
-			return err
-		} else if row == nil {
-			s.set(keyDeleted(v), appendTime([]byte{rowVersion}, time.Unix(0, 1))) // 0 would mean no time
-		}
-	}
-	return err
-}
-
-// refuseMoved refuses a decision that would serve a moved original under a UID without a mark.
-func (s *state) refuseMoved(in *Instance, uid string) (refusal Result, _ error) {
-	originals, err1 := s.movedFrom(in.StudyInstanceUID)
-	hidden, err2 := s.causes(in.StudyInstanceUID, uid)
-	if slices.Contains(originals, in.Version) && !hidden.isDouble() {
+// refuseMoved refuses to give a moved original another UID, under which it would have no mark.
+func (s *state) refuseMoved(in *Instance) (refusal Result, _ error) {
+	originals, err := s.movedVersions(in.StudyInstanceUID)
+	if slices.Contains(originals, in.Version) {
 		refusal = refuse(CodeRaced, "this version was moved to another study; discard it, or undo the move")
 	}
-	return refusal, firstError(err1, err2)
+	return refusal, err
 }
 
 // refuseDoubles refuses a Restore if all rejected instances among parts are doubles.
@@ -149,7 +127,7 @@ func (s *state) forgetDoubles(deleted *Removal) error {
 	for _, key := range keys {
 		uid, _ := keyStringAt([]byte(key), 1)
 		known, err := s.causes(deleted.Study, uid)
-		if known.isDouble() {
+		if known.isDouble() && isImageCopy(deleted.Study, uid) {
 			err = s.setCauses(deleted.Study, uid, nil)
 		}
 		if err != nil {

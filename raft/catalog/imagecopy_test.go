@@ -19,9 +19,7 @@ func copyIn(t *testing.T, study int, original VersionID) (AddItem, Reject) {
 func TestWhatFollowsTheMoveOfAnImage(t *testing.T) {
 	original := ct(1, 1, 2).item(t)
 	copied, hide := copyIn(t, 1, original.Version)
-	twin := original
-	twin.Digest[0]++
-	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	twin := twinOf(original)
 	from, to, third := original.StudyInstanceUID, ct(2, 1, 1).studyUID(), ct(3, 1, 1).studyUID()
 	series := original.SeriesInstanceUID
 	image := Removal{Study: from, Instances: []string{original.SOPInstanceUID}}
@@ -155,8 +153,11 @@ func TestAReadmittedOriginalStaysHidden(t *testing.T) {
 		home    int  // the study that shows the original's series
 		isLate  bool // the original comes after the readmission of another image
 		newRing bool
+		recoded bool // it comes with other bytes
 	}{
 		"with its study":      {home: 1},
+		"with other bytes":    {home: 1, recoded: true},
+		"all at once":         {home: 3, recoded: true, isLate: true, newRing: true},
 		"after its study":     {home: 1, isLate: true},
 		"in a new ring":       {home: 1, newRing: true},
 		"from a moved series": {home: 3},
@@ -174,6 +175,10 @@ func TestAReadmittedOriginalStaysHidden(t *testing.T) {
 			if tc.newRing {
 				w.c = ringRestoredFrom(t, w.c, stored)
 			}
+			original := original
+			if tc.recoded {
+				original = twinOf(original)
+			}
 			again := []AddItem{other, original}
 			w.second += 10
 			again[0].ReceivedAt, again[1].ReceivedAt = at(w.second), at(w.second)
@@ -186,14 +191,18 @@ func TestAReadmittedOriginalStaysHidden(t *testing.T) {
 			}
 			checkCounts(t, w.c, "readmitted")
 			w.undo(1)
-			if b, c = studyShowing(w.c, original), studyShowing(w.c, copied); b != hide.Study || c != "hidden" {
+			want := "hidden"
+			if tc.recoded { // it may be another image, so the copy is no spare
+				want = hide.Study
+			}
+			if b, c = studyShowing(w.c, original), studyShowing(w.c, copied); b != hide.Study || c != want {
 				t.Errorf("after the undo, the original and the copy are %s and %s", b, c)
 			}
 		})
 	}
 }
 
-func TestAReturningOriginalHidesNothingElse(t *testing.T) {
+func TestTheMarkOfADeletedOriginalLastsAsLongAsItsMove(t *testing.T) {
 	original := ct(1, 1, 2).item(t)
 	from, to := original.StudyInstanceUID, ct(2, 1, 1).studyUID()
 	copied, hide := copyIn(t, 1, original.Version)
@@ -214,29 +223,24 @@ func TestAReturningOriginalHidesNothingElse(t *testing.T) {
 	}
 	for _, newRing := range []bool{false, true} {
 		w, again := readmit(original, newRing)
-		if deleted, err := w.c.DeletedAt(ctxb, original.Version); deleted.IsZero() {
-			t.Errorf("new ring %t: the deletion has no time, so a rescue would leave the image out: %v", newRing, err)
-		}
 		w.undo(1) // before a holder has offered the original again
 		if w.do(again); studyShowing(w.c, original) != from {
 			t.Errorf("new ring %t: the original is %s without a move", newRing, studyShowing(w.c, original))
 		}
 	}
 
-	twin, late := original, original
-	twin.Digest[0]++
-	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	// What came under the UID may be another image, so it does not go with the copy.
+	twin := twinOf(original)
 	w, again := readmit(twin, false)
-	late.ReceivedAt = at(w.second)
-	w.do(again, Add{Items: []AddItem{late}})
-	if got := studyShowing(w.c, twin); got != from {
-		t.Errorf("another image under the original's UID is %s", got)
+	w.do(again)
+	if got := apply(t, w.c, at(w.second), Delete{Removal: Removal{Study: to}, Shown: true}); got[0].Code != CodeRaced {
+		t.Errorf("the deletion of the copy: got %+v", got)
 	}
-	for _, c := range []Correction{{Kind: ServeVersion}, {Kind: SplitVersion, ToUID: "2.25.7"}} {
-		c.Version = original.Version
-		if got := apply(t, w.c, at(w.second), decision(2, c)); got[0].Code != CodeRaced {
-			t.Errorf("a decision that shows the moved original: got %+v", got)
-		}
+	w.do(Delete{Removal: Removal{Study: from, Series: twin.SeriesInstanceUID}, Shown: true})
+	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
+	w.undo(1)
+	for left, err := range w.c.RejectionsByPeople(ctxb) {
+		t.Errorf("the undo has left %+v, %v", left, err)
 	}
 
 	// The other image has a series of its own, whose deletion makes the original its successor.
@@ -253,9 +257,7 @@ func TestAReturningOriginalHidesNothingElse(t *testing.T) {
 func TestAMovedOriginalIsNotSplitOff(t *testing.T) {
 	w, original := newWard(t, "6"), ct(1, 1, 2).item(t)
 	copied, hide := copyIn(t, 1, original.Version)
-	twin := original
-	twin.Digest[0]++
-	twin.Version = VersionOf(twin.SOPInstanceUID, twin.TransferSyntaxUID, twin.Digest)
+	twin := twinOf(original)
 	w.do(hide, Add{Items: []AddItem{original, ct(2, 1, 1).item(t), copied}}, moveOfImage(hide, original.Version, ct(2, 1, 1).studyUID()))
 	w.do(Add{Items: []AddItem{twin}}, decision(2, Correction{Kind: ServeVersion, Version: twin.Version}))
 	split := decision(3, Correction{Kind: SplitVersion, Version: original.Version, ToUID: "2.25.7"})
@@ -271,4 +273,26 @@ func TestAMovedOriginalIsNotSplitOff(t *testing.T) {
 // moveOfImage returns the correction 1, which moves the copy that hide names.
 func moveOfImage(hide Reject, original VersionID, to string) Command {
 	return decision(1, Correction{Kind: MoveSeries, Study: hide.Study, Series: hide.Series, ToUID: to, Image: true, Version: original})
+}
+
+// twinOf returns an item with the same UIDs and other bytes.
+func twinOf(it AddItem) AddItem {
+	it.Digest[0]++
+	it.Version = VersionOf(it.SOPInstanceUID, it.TransferSyntaxUID, it.Digest)
+	return it
+}
+
+func TestTheMarkOfADeletedOriginalKeepsNoStudyFromExpiring(t *testing.T) {
+	w, original, to := newWard(t, "6"), ct(1, 1, 2).item(t), ct(2, 1, 1).studyUID()
+	copied, hide := copyIn(t, 1, original.Version)
+	w.do(items(t, ct(1, 1, 1), ct(2, 1, 1)), hide, Add{Items: []AddItem{original, copied}})
+	w.do(moveOfImage(hide, original.Version, to))
+	move, err := w.c.Correction(ctxb, [16]byte{1})
+	succeeds(t, err)
+	golden(t, "correction-image.golden", move.encode())
+	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
+	w.do(Reject{Removal: Removal{Study: hide.Study}, Reason: RejectedAsExpired})
+	if due, err := w.c.ExpiredBefore(ctxb, at(w.second+1), "", 9); !slices.Equal(due, []string{hide.Study}) {
+		t.Errorf("due: %v, %v", due, err)
+	}
 }

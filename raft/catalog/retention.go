@@ -39,8 +39,15 @@ func (r *Reader) ExpiredBefore(ctx context.Context, before time.Time, from strin
 // expiredAlone is ExpiredBefore for one study that shows no series of others. It stops at the first
 // rejection that is not due.
 func (v *view) expiredAlone(study string, before time.Time) (due bool, err error) {
-	err = v.walk(keyRejectionsOf(study), after(keyRejectionsOf(study)), func(_, row []byte) (bool, error) {
+	err = v.walk(keyRejectionsOf(study), after(keyRejectionsOf(study)), func(key, row []byte) (bool, error) {
 		why, err := decodeCauses(row)
+		if uid, _ := keyStringAt(key, 1); why.isDouble() && err == nil {
+			there, err := v.locate(uid)
+			isHere := func(l Located) bool { return l.Instance.StudyInstanceUID == study && l.State != VersionLimbo }
+			if !slices.ContainsFunc(there, isHere) { // the mark alone keeps no study
+				return true, err
+			}
+		}
 		due = why.expired(before)
 		return due, err
 	})

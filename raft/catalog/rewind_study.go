@@ -79,6 +79,9 @@ func (w *Rewind) screen(last *studyRow) error {
 
 // screenDeleted doubts a study that was moved and then deleted, if it came since or went to an erased person.
 func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
+	if r.Kind == MoveSeries && !r.Undone() {
+		return w.screenSource(r)
+	}
 	if r.Kind != MoveStudy || w.Erased(r.Study) {
 		return nil
 	}
@@ -88,6 +91,21 @@ func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
 		return err
 	}
 	return w.doubt(r.Study)
+}
+
+// screenSource doubts the study to which a part returns that was moved away and then deleted. The
+// newest catalog no longer tells whose the part was, and that patient may have been erased.
+func (w *Rewind) screenSource(r *CorrectionRecord) error {
+	shown, err := w.n.members(&Removal{Study: r.stored, Series: r.Series})
+	if len(shown) > 0 || err != nil {
+		return err
+	}
+	for _, study := range []string{r.Study, r.stored, r.original.study} {
+		if study != "" && !w.Erased(study) && err == nil {
+			err = w.doubt(study)
+		}
+	}
+	return err
 }
 
 // parted reports whether a part of a study was taken from its patient in only one of the catalogs.

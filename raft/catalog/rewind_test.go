@@ -283,3 +283,31 @@ func TestARewindHidesTheCopyOfALaterMove(t *testing.T) {
 		})
 	}
 }
+
+func TestARewindAsksBeforeADeletedPartReturnsFromAMove(t *testing.T) {
+	for _, what := range []string{"image", "image, and its study", "series", "study"} {
+		t.Run(what, func(t *testing.T) {
+			w := newWard(t, "6")
+			original, target := ct(1, 1, 2).item(t), ct(2, 1, 1)
+			from, to := original.StudyInstanceUID, target.studyUID()
+			w.do(items(t, ct(1, 1, 1), ct(1, 2, 1), target), Add{Items: []AddItem{original}})
+			earlier := loaded(t, w.c)
+			move := Correction{Kind: MoveSeries, Study: from, ToUID: to}
+			if what == "series" {
+				move.Series = original.SeriesInstanceUID
+			}
+			if copied, hide := copyIn(t, 1, original.Version); what == "series" || what == "study" {
+				w.do(decision(1, move))
+			} else {
+				w.do(hide, Add{Items: []AddItem{copied}}, moveOfImage(hide, original.Version, to))
+			}
+			w.do(Delete{Removal: Removal{Study: to}, Shown: true})
+			if what == "image, and its study" {
+				w.do(Delete{Removal: Removal{Study: from}, Shown: true})
+			}
+			if n := w.rewind(earlier, target.patient); n.Doubted != 1 || studyShowing(w.c, original) != from {
+				t.Errorf("%d studies have a question, and the image is %s", n.Doubted, studyShowing(w.c, original))
+			}
+		})
+	}
+}
