@@ -143,30 +143,30 @@ func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c
 	if err != nil {
 		return nil, err
 	}
-	if err := s.keepTraces(ctx, traceKept, append(clues, messageClue(MoveID(study)))...); err != nil {
-		return nil, err
-	}
-	if err := s.keepTraces(ctx, 0, wantedClue(study)); err != nil {
-		return nil, err
+	err = s.keepTraces(ctx, traceKept, append(clues, messageClue(MoveID(study)))...)
+	if err == nil {
+		err = s.keepTraces(ctx, 0, wantedClue(study))
 	}
 	now := s.files.cfg.Now()
 	e := &Expected{moves: s, study: study, began: now}
 	if !wasTraced {
 		e.ownClues = clues
 	}
-	err = s.update(ctx, study, func(m *move) error {
-		if now.Before(m.Lease) {
-			return errBeingFetched
-		}
-		e.followsAnother = now.Before(m.Until)
-		*m = move{
-			Version: moveVersion, Study: study, Series: series, AE: ae, Choice: c,
-			Began: now, Lease: now.Add(moveLease), Until: now.Add(moveKept), number: m.number,
-		}
-		return nil
-	})
+	if err == nil {
+		err = s.update(ctx, study, func(m *move) error {
+			if now.Before(m.Lease) {
+				return errBeingFetched
+			}
+			e.followsAnother = now.Before(m.Until)
+			*m = move{
+				Version: moveVersion, Study: study, Series: series, AE: ae, Choice: c,
+				Began: now, Lease: now.Add(moveLease), Until: now.Add(moveKept), number: m.number,
+			}
+			return nil
+		})
+	}
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, e.Withdraw(ctx))
 	}
 	return e, nil
 }
@@ -194,9 +194,12 @@ func (e *Expected) Withdraw(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWriteTimeout)
 	defer cancel()
-	t, err := e.moves.loadTrace(ctx, e.ownClues[0])
-	if isRenewed := t.Until.After(e.began.Add(traceKept)); isRenewed || err != nil {
-		return err // a later fetch needs them
+	t, err1 := e.moves.loadTrace(ctx, e.ownClues[0])
+	m, err2 := e.moves.load(ctx, e.study)
+	isRenewed := t.Until.After(e.began.Add(traceKept))
+	isOvertaken := !m.Began.Equal(e.began) && e.began.Before(m.Lease)
+	if err := errors.Join(err1, err2); isRenewed || isOvertaken || err != nil {
+		return err // another fetch needs them
 	}
 	return e.moves.keepTraces(ctx, 0, e.ownClues...)
 }

@@ -1,11 +1,14 @@
 package peer_test
 
 import (
+	"context"
 	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"osteon/dicomsvc/importer"
 	"osteon/dicomsvc/internal/record"
@@ -125,6 +128,32 @@ func TestAStoreOfNoCMoveIsCheckedLikeAScanners(t *testing.T) {
 			if study, _, _ := uids(10+i, 0); !strings.Contains(w.Body.String(), study) {
 				a.Errorf("quality control does not ask about the store of %s: %s", title, w.Body)
 			}
+		}
+	})
+}
+
+func TestAFetchThatEndsWhileItIsRecordedHoldsUpNoStore(t *testing.T) {
+	withMoveRing(t, func(a moveRing) {
+		n := a.machine.Node()
+		for step := 0; ; step++ { // the caller goes away at each look at the clock
+			ctx, cancel := context.WithCancel(a.Context())
+			defer cancel()
+			looks := 0
+			now := func() time.Time {
+				if looks++; looks == step+1 {
+					cancel()
+				}
+				return time.Now()
+			}
+			files := importer.New(importer.Config{Catalog: n.Member().Catalog(), FS: vfs.NewMem(), Dir: "spool", Now: now})
+			study, series, _ := uids(step, 0)
+			moves := importer.NewMoves(files, n.Archive().Ring(), nil)
+			if _, err := moves.Expect(ctx, "OLD", study, []string{series}, importer.Choice{}); err == nil {
+				return
+			}
+			a.setClocks(time.Duration(step+1) * 2 * time.Hour)
+			time.Sleep(time.Second)
+			a.send("OLD", of(step, ann(fmt.Sprint(step)), ann(fmt.Sprint(step))), true)
 		}
 	})
 }
