@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"osteon/bench/internal/everyday"
 	"osteon/node/admin"
 	"osteon/node/health"
+	"osteon/node/keys"
 )
 
 const (
@@ -39,6 +41,7 @@ func (g *groupRun) measureBackground(ctx context.Context) {
 	// Compression makes equal changes differ by some bytes.
 	g.measure(ctx, "backup of one new study", goal{unit: "bytes", times: 1.25},
 		12*g.Duration+time.Duration(g.rings[1].archive.Studies)*backupStudyTime, (*groupRing).backupBytes)
+	g.measure(ctx, "size of "+keys.EscrowFile+", which is rewritten whole", goal{unit: "MB"}, 0, (*groupRing).escrowMB)
 	g.measure(ctx, "peak memory with the backup", memoryGoal, 0, peak)
 	g.measure(ctx, "CPU of an idle node with backups", idleGoal, 3*g.Duration, (*groupRing).busy)
 	g.timeJobs(ctx)
@@ -148,6 +151,14 @@ func (r *groupRing) backupBytes(ctx context.Context) reading {
 		return reading{err: fmt.Errorf("a new study changed the size of %s by %d bytes", dir, added)}
 	}
 	return reading{value: float64(added)}
+}
+
+func (r *groupRing) escrowMB(context.Context) reading {
+	info, err := os.Stat(filepath.Join(r.nodes[0].Dir, keys.EscrowFile))
+	if err != nil {
+		return reading{err: errUnfinished}
+	}
+	return reading{value: float64(info.Size()) / 1e6}
 }
 
 // awaitBackup waits for the end of the backup's next step.

@@ -38,7 +38,7 @@ func (c *Client) next() int {
 }
 
 // Prepare registers the HL7 sender, Peer and two approvers, ends the delay of erasures, and queues
-// one study of each round for Peer.
+// one study of each round for Peer. It also corrects a study, because reads take a shortcut until then.
 func (c *Client) Prepare(ctx context.Context) error {
 	sender := inbox.Sender{
 		Name: group.Sender, Application: group.Sender, Issuer: group.Issuers[0], Issuers: group.Issuers[1:],
@@ -56,6 +56,12 @@ func (c *Client) Prepare(ctx context.Context) error {
 		}
 	}
 	if err := c.decide(ctx, admin.Request{Kind: "set limits", PerDay: 1000}, approvers...); err != nil {
+		return err
+	}
+	correction := admin.CorrectionRequest{
+		Kind: "study correct", Study: c.cfg.Archive.Study(0).UID, Values: map[string]string{"StudyID": "1"}, Why: reason,
+	}
+	if err := c.Call(ctx, "/v1/corrections", correction, nil); err != nil {
 		return err
 	}
 	send := admin.SendRequest{To: Peer}

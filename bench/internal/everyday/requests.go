@@ -94,7 +94,7 @@ var Requests = []Request{
 	{"HL7 log: control ID", Page, hl7Log("control-id={message}", theMessage)},
 
 	{"quality control: questions", Page, questions},
-	{"quality control: history", Page, shows("/v1/corrections?page-size=50", nil, "[]")},
+	{"quality control: history", Page, shows("/v1/corrections?page-size=50", nil, `"study correct"`)},
 	{"shared links", Page, get(links, 1, "/v1/shares", "page-size=50", all)},
 	{"shared links: study", Page, get(links, 1, "/v1/shares", "study={shared}", theShared)},
 	{"queue: summary", Page, shows("/v1/queue", nil, Peer)},
