@@ -18,6 +18,7 @@ import (
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dispatch"
+	"osteon/dicomsvc/ingest"
 	"osteon/dicomsvc/internal/label"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -302,6 +303,21 @@ func TestARestoreShowsNoCopyOfAnotherPatientsDeletedImage(t *testing.T) {
 		w.serve(httptest.NewRecorder(), officer, `POST /studies/1.1/restore {}`)
 		for l, err := range w.config().Catalog.Versions(w.Context(), "1.1", "") {
 			w.Errorf("the first patient's study still stores %s: %v", l.Instance.SOPInstanceUID, err)
+		}
+	})
+}
+
+func TestTheSenderOfAMovedAndDeletedImageIsWarned(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		w.store("CT", "1.1", 1, 2)
+		w.store("CT", "1.2", 1, 1)
+		w.ask(officer, 200, `POST /corrections {"kind":"series move","study":"1.1","toStudy":"1.2","why":"x","instance":"1.1.1.2"}`)
+		w.ask(officer, 200, `POST /studies/1.1/reject {"code":"113037"}`)
+		w.ask(officer, 200, `POST /studies/1.1/delete {"reason":"x","series":"1.1.1"}`)
+		time.Sleep(time.Second)
+		got := w.put("CT", "1.1", 2, dicom.SeriesInstanceUID, "1.1.9")
+		if got.Outcome != ingest.OutcomeRejected {
+			w.Errorf("got %+v", got)
 		}
 	})
 }

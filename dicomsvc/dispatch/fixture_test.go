@@ -96,18 +96,25 @@ func (w *world) queue() *dispatch.Queue { return dispatch.New(w.config()) }
 // store stores the instances STUDY.1.FROM to STUDY.1.TO. pairs are further tags and values.
 func (w *world) store(sender, study string, from, to int, pairs ...any) {
 	w.Helper()
-	a := w.ring.Nodes()[0].Node().Archive()
 	for i := from; i <= to; i++ {
-		body, err := dicom.ItemWith(append([]any{
-			dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, fmt.Sprint(study, ".1.", i), dicom.SeriesInstanceUID, study + ".1",
-			dicom.StudyInstanceUID, study, dicom.Modality, "CT", dicom.PatientName, "Zimmerli^Quirin", dicom.PatientID, "ZQ-4815",
-		}, pairs...)...).Encode(nil, dicom.ExplicitVRLittleEndian)
-		w.must(err)
-		body = append(body, "\xe0\x7f\x10\x00OW\x00\x00\x02\x00\x00\x00px"...) // Pixel Data
-		_, err = a.Put(w.Context(), ingest.PutRequest{Principal: officer, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body), CallingAE: sender})
-		w.must(err)
+		w.put(sender, study, i, pairs...)
 	}
-	w.must(a.Backlog().AwaitStudy(w.Context(), study))
+	w.must(w.ring.Nodes()[0].Node().Archive().Backlog().AwaitStudy(w.Context(), study))
+}
+
+func (w *world) put(sender, study string, i int, pairs ...any) ingest.PutResult {
+	w.Helper()
+	body, err := dicom.ItemWith(append([]any{
+		dicom.SOPClassUID, ctImage, dicom.SOPInstanceUID, fmt.Sprint(study, ".1.", i), dicom.SeriesInstanceUID, study + ".1",
+		dicom.StudyInstanceUID, study, dicom.Modality, "CT", dicom.PatientName, "Zimmerli^Quirin", dicom.PatientID, "ZQ-4815",
+	}, pairs...)...).Encode(nil, dicom.ExplicitVRLittleEndian)
+	w.must(err)
+	body = append(body, "\xe0\x7f\x10\x00OW\x00\x00\x02\x00\x00\x00px"...) // Pixel Data
+	result, err := w.ring.Nodes()[0].Node().Archive().Put(w.Context(), ingest.PutRequest{
+		Principal: officer, TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(body), CallingAE: sender,
+	})
+	w.must(err)
+	return result
 }
 
 func (w *world) add(item dispatch.Item) string {

@@ -76,7 +76,10 @@ func (s *Service) judge(ctx context.Context, known *lookup, in catalog.Instance,
 	if erased, err := s.cfg.Catalog.Erased(ctx, uids...); err == nil && erased && find(now, in.Version) == nil {
 		return OutcomeLimbo, limbo
 	}
+	moved, err := catalog.WasMovedAway(ctx, s.cfg.Catalog.Reader, in.StudyInstanceUID, in.SOPInstanceUID)
 	switch {
+	case moved && err == nil:
+		return OutcomeRejected, rejected
 	case len(prior) == 0 || find(now, in.Version) != nil:
 		return OutcomeStored, ""
 	case prior[0] == in.Version:

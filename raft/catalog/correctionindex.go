@@ -58,7 +58,7 @@ func (r *CorrectionRecord) lists() [][]byte {
 			}
 		}
 	}
-	add(correctionsOfStudy, r.Study, r.ToUID, r.stored)
+	add(correctionsOfStudy, r.Study, r.ToUID, r.stored, r.original.study)
 	add(correctionsOfSource, sourceWord(r.By.Name))
 	if r.Ahead && strings.Contains(r.Why, " from ") {
 		add(correctionsOfSource, sourceWord(r.Why))

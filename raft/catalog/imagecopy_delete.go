@@ -150,7 +150,7 @@ func (s *state) checkDouble(m *member, byRules bool) (Result, error) {
 	held, err2 := s.held(in.StudyInstanceUID, home)
 	own, err3 := s.ownUID(in.Version)
 	hidden, err4 := s.causes(in.StudyInstanceUID, cmp.Or(own, in.SOPInstanceUID))
-	moved, err5 := s.movedVersions(in.StudyInstanceUID)
+	isOriginal, err5 := s.isMovedOriginal(in)
 	isCopy := isImageCopy(in.StudyInstanceUID, in.SOPInstanceUID)
 	switch err := firstError(err1, err2, err3, err4, err5); {
 	case err != nil:
@@ -158,9 +158,9 @@ func (s *state) checkDouble(m *member, byRules bool) (Result, error) {
 	case held:
 		return refuse(CodeHeld, "a held study has the original or a copy of a moved image; "+
 			"lift that hold first"), nil
-	case !hidden.isDouble(), m.served && !isCopy && !slices.Contains(moved, in.Version):
+	case !hidden.isDouble(), m.served && !isCopy && !isOriginal:
 		return refuse(CodeRaced, "another image came under the UID of a moved one, and would be "+
-			"deleted too; undo the move first with osteon qc undo"), nil
+			"deleted too; delete that image first, or undo the move with osteon qc undo"), nil
 	case !m.served && !isCopy:
 		return refuse(CodeRaced, "the original of a moved image has a second version, which would be "+
 			"deleted too; remove it with osteon qc discard; if its question was answered, first reopen "+

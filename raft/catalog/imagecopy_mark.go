@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"maps"
 	"slices"
 )
@@ -65,34 +66,32 @@ func (s *state) causesAfterDeletion(study, uid string) (causes, error) {
 	return nil, err
 }
 
-// movedVersions returns the versions that a move in force names as its original, for a study and for
-// those that have shown its series.
-func (s *state) movedVersions(study string) (originals []VersionID, _ error) {
+// WasMovedAway reports whether a move in force hides whatever a study stores under a SOP Instance UID.
+func WasMovedAway(ctx context.Context, r *Reader, study, uid string) (moved bool, err error) {
+	err = r.read(ctx, func(v *view) error {
+		row, err1 := v.get(keyRejection(study, uid))
+		known, err2 := decodeCauses(row)
+		moved = known.isDouble() && !isImageCopy(study, uid)
+		return firstError(err1, err2)
+	})
+	return moved, err
+}
+
+// isMovedOriginal reports whether a move in force names exactly this version.
+func (s *state) isMovedOriginal(in *Instance) (bool, error) {
 	if able, err := s.reached(EditionIdentity); !able || err != nil {
-		return nil, err
+		return false, err
 	}
-	studies, err := s.studiesThatShowed([]Removal{{Study: study}})
-	if err != nil {
-		return nil, err
-	}
-	for _, home := range studies {
-		made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, home))
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range made {
-			if r.Image && !r.Undone() {
-				originals = append(originals, r.Version)
-			}
-		}
-	}
-	return originals, nil
+	made, err := s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, in.StudyInstanceUID))
+	return slices.ContainsFunc(made, func(r *CorrectionRecord) bool {
+		return r.Image && !r.Undone() && r.Version == in.Version
+	}), err
 }
 
 // refuseMoved refuses to give a moved original another UID, under which it would have no mark.
 func (s *state) refuseMoved(in *Instance) (refusal Result, _ error) {
-	originals, err := s.movedVersions(in.StudyInstanceUID)
-	if slices.Contains(originals, in.Version) {
+	moved, err := s.isMovedOriginal(in)
+	if moved {
 		refusal = refuse(CodeRaced, "this version was moved to another study; discard it, or undo the move")
 	}
 	return refusal, err

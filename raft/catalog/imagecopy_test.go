@@ -296,3 +296,18 @@ func TestTheMarkOfADeletedOriginalKeepsNoStudyFromExpiring(t *testing.T) {
 		t.Errorf("due: %v, %v", due, err)
 	}
 }
+
+func TestANewRingKnowsAnOriginalWhoseSeriesWentBack(t *testing.T) {
+	w, original, to := newWard(t, "6"), ct(1, 1, 2).item(t), ct(2, 1, 1).studyUID()
+	copied, hide := copyIn(t, 3, original.Version)
+	stored := []AddItem{ct(1, 1, 1).item(t), original, ct(2, 1, 1).item(t), ct(3, 1, 1).item(t), copied}
+	w.do(hide, Add{Items: stored}, decision(2, Correction{
+		Kind: MoveSeries, Study: original.StudyInstanceUID, Series: original.SeriesInstanceUID, ToUID: hide.Study,
+	}))
+	w.do(moveOfImage(hide, original.Version, to))
+	w.undo(2)
+	w.c = ringRestoredFrom(t, w.c, stored)
+	if w.do(Delete{Removal: Removal{Study: to}, Shown: true}); studyShowing(w.c, original) != "gone" {
+		t.Error("the original has outlived its copy")
+	}
+}

@@ -79,7 +79,7 @@ func (w *Rewind) screen(last *studyRow) error {
 
 // screenDeleted doubts a study that was moved and then deleted, if it came since or went to an erased person.
 func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
-	if r.Kind == MoveSeries && !r.Undone() {
+	if r.Kind == MoveSeries {
 		return w.screenSource(r)
 	}
 	if r.Kind != MoveStudy || w.Erased(r.Study) {
@@ -96,8 +96,16 @@ func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
 // screenSource doubts the study to which a part returns that was moved away and then deleted. The
 // newest catalog no longer tells whose the part was, and that patient may have been erased.
 func (w *Rewind) screenSource(r *CorrectionRecord) error {
-	shown, err := w.n.members(&Removal{Study: r.stored, Series: r.Series})
-	if len(shown) > 0 || err != nil {
+	part := &Removal{Study: r.stored, Series: r.Series}
+	old, err1 := w.s.members(part)
+	last, err2 := w.n.members(part)
+	left := map[VersionID]bool{}
+	for _, m := range last {
+		left[m.in.Version] = true
+	}
+	isWhole := len(last) > 0 && !slices.ContainsFunc(old, func(m member) bool { return !left[m.in.Version] })
+	err := firstError(err1, err2)
+	if isWhole || err != nil {
 		return err
 	}
 	for _, study := range []string{r.Study, r.stored, r.original.study} {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -285,7 +286,7 @@ func TestARewindHidesTheCopyOfALaterMove(t *testing.T) {
 }
 
 func TestARewindAsksBeforeADeletedPartReturnsFromAMove(t *testing.T) {
-	for _, what := range []string{"image", "image, and its study", "series", "study"} {
+	for _, what := range []string{"image", "image, and its study", "image, undone", "series", "part", "study"} {
 		t.Run(what, func(t *testing.T) {
 			w := newWard(t, "6")
 			original, target := ct(1, 1, 2).item(t), ct(2, 1, 1)
@@ -293,17 +294,23 @@ func TestARewindAsksBeforeADeletedPartReturnsFromAMove(t *testing.T) {
 			w.do(items(t, ct(1, 1, 1), ct(1, 2, 1), target), Add{Items: []AddItem{original}})
 			earlier := loaded(t, w.c)
 			move := Correction{Kind: MoveSeries, Study: from, ToUID: to}
-			if what == "series" {
+			gone := Removal{Study: to}
+			switch what {
+			case "series":
 				move.Series = original.SeriesInstanceUID
+			case "part":
+				gone.Instances = []string{original.SOPInstanceUID}
 			}
-			if copied, hide := copyIn(t, 1, original.Version); what == "series" || what == "study" {
+			if copied, hide := copyIn(t, 1, original.Version); !strings.HasPrefix(what, "image") {
 				w.do(decision(1, move))
 			} else {
 				w.do(hide, Add{Items: []AddItem{copied}}, moveOfImage(hide, original.Version, to))
 			}
-			w.do(Delete{Removal: Removal{Study: to}, Shown: true})
-			if what == "image, and its study" {
+			switch w.do(Delete{Removal: gone, Shown: true}); what {
+			case "image, and its study":
 				w.do(Delete{Removal: Removal{Study: from}, Shown: true})
+			case "image, undone":
+				w.undo(1)
 			}
 			if n := w.rewind(earlier, target.patient); n.Doubted != 1 || studyShowing(w.c, original) != from {
 				t.Errorf("%d studies have a question, and the image is %s", n.Doubted, studyShowing(w.c, original))
