@@ -139,11 +139,16 @@ func (s *Moves) Expect(ctx context.Context, ae, study string, series []string, c
 		return nil, fmt.Errorf("%w: fetch by C-MOVE: %w", status.ErrConflict, catalog.ErrEdition)
 	}
 	clues := fileClues(ae, study, series...)
-	wasTraced, err := s.isTraced(ctx, clues...)
-	if err != nil {
+	wasTraced, err1 := s.isTraced(ctx, clues...)
+	running, err2 := s.load(ctx, study)
+	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	err = s.keepTraces(ctx, traceKept, append(clues, messageClue(MoveID(study)))...)
+	if s.files.cfg.Now().Before(running.Lease) { // renewed traces would keep that fetch from withdrawing
+		return nil, errBeingFetched
+	}
+	ctx = context.WithoutCancel(ctx) // Withdraw and End would miss a write that is still under way
+	err := s.keepTraces(ctx, traceKept, append(clues, messageClue(MoveID(study)))...)
 	if err == nil {
 		err = s.keepTraces(ctx, 0, wantedClue(study))
 	}

@@ -94,9 +94,8 @@ func (s *Moves) keepTraces(ctx context.Context, period time.Duration, clues ...c
 	return nil
 }
 
-// writeTraces also goes on after ctx has ended. Withdraw would miss traces that are still under way.
 func (s *Moves) writeTraces(ctx context.Context, period time.Duration, clues []clue) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), moveWriteTimeout)
+	ctx, cancel := context.WithTimeout(ctx, moveWriteTimeout)
 	defer cancel()
 	var changes []record.Change
 	for _, c := range clues {

@@ -2,6 +2,7 @@ package peer_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"strings"
@@ -148,12 +149,21 @@ func TestAFetchThatEndsWhileItIsRecordedHoldsUpNoStore(t *testing.T) {
 			files := importer.New(importer.Config{Catalog: n.Member().Catalog(), FS: vfs.NewMem(), Dir: "spool", Now: now})
 			study, series, _ := uids(step, 0)
 			moves := importer.NewMoves(files, n.Archive().Ring(), nil)
-			if _, err := moves.Expect(ctx, "OLD", study, []string{series}, importer.Choice{}); err == nil {
+			e, err := moves.Expect(ctx, "OLD", study, []string{series}, importer.Choice{})
+			isLast := ctx.Err() == nil
+			if time.Sleep(time.Second); err == nil {
+				if _, err := moves.Expect(a.Context(), "OLD", study, []string{series}, importer.Choice{}); err == nil {
+					a.Error("a second fetch of the study was let in")
+				}
+				err = errors.Join(e.Withdraw(ctx), e.End(ctx, true))
+			}
+			if err != nil && !errors.Is(err, context.Canceled) {
+				a.Errorf("step %d: %v", step, err)
+			}
+			time.Sleep(time.Second)
+			if a.send("OLD", of(step, ann(fmt.Sprint(step)), ann(fmt.Sprint(step))), true); isLast {
 				return
 			}
-			a.setClocks(time.Duration(step+1) * 2 * time.Hour)
-			time.Sleep(time.Second)
-			a.send("OLD", of(step, ann(fmt.Sprint(step)), ann(fmt.Sprint(step))), true)
 		}
 	})
 }
