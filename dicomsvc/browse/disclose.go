@@ -2,11 +2,13 @@ package browse
 
 import (
 	"context"
+	"fmt"
 
 	"golang.org/x/sync/errgroup"
 
 	"osteon/dicomsvc/access"
 	"osteon/dicomsvc/query"
+	"osteon/dicomsvc/refusal"
 	"osteon/raft/catalog"
 )
 
@@ -15,7 +17,14 @@ import (
 func (s *search) disclose(ctx context.Context, c *access.Call, studies []Study) error {
 	var readers errgroup.Group
 	for _, share := range dealByPatient(studies) {
-		readers.Go(func() error { return s.complete(ctx, s.query.Cautions(c.Who, access.Query), share) })
+		readers.Go(func() (err error) {
+			defer func() { // the server recovers only on the goroutine of the request
+				if recover() != nil {
+					err = fmt.Errorf("a bug in Osteon stopped this page; report it with this trace: %s", refusal.Stack())
+				}
+			}()
+			return s.complete(ctx, s.query.Cautions(c.Who, access.Query), share)
+		})
 	}
 	if err := readers.Wait(); err != nil {
 		return err
