@@ -7,6 +7,7 @@
 package prefetch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -127,7 +128,11 @@ func (s *Service) Run(ctx context.Context) {
 // pass returns the first error.
 func (s *Service) pass(ctx context.Context) error {
 	now := s.cfg.Now()
-	share, first := s.share(ctx, now)
+	share, err := s.share(ctx, now)
+	return cmp.Or(err, s.warmAll(ctx, share, now))
+}
+
+func (s *Service) warmAll(ctx context.Context, share []study, now time.Time) (first error) {
 	var counts Status
 	var room int64
 	if len(share) > 0 {
@@ -138,6 +143,11 @@ func (s *Service) pass(ctx context.Context) error {
 		if earlier.bytes > room {
 			counts.Skipped++
 			continue
+		}
+		if !s.copies[earlier.uid].here {
+			rank = counts.Waiting
+		} else if earlier.isPressing {
+			rank = 0
 		}
 		c, err := s.warm(ctx, earlier.uid, rank, now)
 		if status.IsNotFound(err) {
@@ -186,11 +196,10 @@ func (s *Service) share(ctx context.Context, now time.Time) (share []study, firs
 	if !slices.Contains(peers, self) {
 		return nil, nil
 	}
-	coming, err := s.cfg.Appointments(ctx, site, now.Add(-overdue), now.Add(ahead))
-	past, first := s.cfg.Appointments(ctx, site, now.Add(-behind), now.Add(-overdue))
-	if err != nil {
-		first = err
-	}
+	pressing, err1 := s.cfg.Appointments(ctx, site, now.Add(-overdue), now.Add(overdue))
+	coming, err2 := s.cfg.Appointments(ctx, site, now.Add(overdue), now.Add(ahead))
+	past, err3 := s.cfg.Appointments(ctx, site, now.Add(-behind), now.Add(-overdue))
+	first = cmp.Or(err1, err2, err3)
 	slices.Reverse(past)
 	if !slices.Equal(peers, s.peers) {
 		s.peers = peers
@@ -198,7 +207,7 @@ func (s *Service) share(ctx context.Context, now time.Time) (share []study, firs
 			c.assign(self, peers)
 		}
 	}
-	all := slices.Concat(coming, past)
+	all := slices.Concat(pressing, coming, past)
 	choices, seen := make(map[Appointment]*choice, len(all)), map[string]bool{}
 	applied, left := s.cfg.Catalog.Applied(), chooseAtOnce
 	for rank, a := range all {
@@ -220,6 +229,7 @@ func (s *Service) share(ctx context.Context, now time.Time) (share []study, firs
 		choices[a] = c
 		for _, earlier := range c.own {
 			if !seen[earlier.uid] {
+				earlier.isPressing = rank < len(pressing)
 				share, seen[earlier.uid] = append(share, earlier), true
 			}
 		}

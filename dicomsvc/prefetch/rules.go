@@ -16,6 +16,7 @@ type study struct {
 	began      string // Study Date followed by Study Time
 	modalities []string
 	bytes      int64 // as received; set by choose
+	isPressing bool  // its appointment is within overdue of now; set by share
 }
 
 // choose returns the studies to warm for an appointment.
