@@ -14,14 +14,16 @@ import (
 
 	"osteon/bench/internal/everyday"
 	"osteon/bench/internal/group"
+	"osteon/erasure"
 	"osteon/node/listen"
 )
 
 const (
 	groupStudies = 5000 // without --studies
-	// groupStudyBytes is the disk space of one study on a node, with its share of the other records
-	// and of the backup. groupNodeBytes comes on top.
-	groupStudyBytes, groupNodeBytes = 4800, 500e6
+	// groupStudyBytes is the disk space of one study on a node, with its share of the other records.
+	// It counts twice, because the backup begins only if a copy of the catalog fits.
+	groupStudyBytes = 2 * 4500
+	groupNodeBytes  = 500e6 // comes on top
 	// requestTimeout ends one request. After slowMax such requests, the limit is a fifth of it.
 	requestTimeout = 20 * time.Second
 	slowMax        = 4
@@ -94,12 +96,19 @@ func playGroup(ctx context.Context, p *play) error {
 
 func checkGroupSpace(dir string, studies, nodes int) error {
 	usage, err := vfs.Default.GetDiskUsage(dir)
-	need := float64(nodes) * (float64(studies)*groupStudyBytes + groupNodeBytes)
-	if err == nil && float64(usage.AvailBytes) < need {
-		return fmt.Errorf("%d studies need about %.1f GB, but %s has %.1f GB free; lower --studies, or choose another --dir",
-			studies, need/1e9, dir, float64(usage.AvailBytes)/1e9)
+	if err != nil {
+		return err
 	}
-	return err
+	return checkGroupFits(usage, dir, studies, nodes)
+}
+
+func checkGroupFits(usage vfs.DiskUsage, dir string, studies, nodes int) error {
+	need := int64(nodes) * (int64(studies)*groupStudyBytes + groupNodeBytes)
+	if left := int64(usage.AvailBytes) - need; left < 0 || erasure.BelowReserve(left, int64(usage.TotalBytes)) {
+		return fmt.Errorf("%d studies need about %.1f GB above the disk's reserve, but %s has %.1f GB free; "+
+			"lower --studies, or choose another --dir", studies, float64(need)/1e9, dir, float64(usage.AvailBytes)/1e9)
+	}
+	return nil
 }
 
 func (g *groupRun) describe() {

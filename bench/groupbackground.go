@@ -38,10 +38,10 @@ func (g *groupRun) measureBackground(ctx context.Context) {
 	g.measure(ctx, "CPU of an idle node", idleGoal, 3*g.Duration, (*groupRing).busy)
 	g.measure(ctx, "peak memory with an inventory", memoryGoal,
 		9*g.Duration+time.Duration(g.rings[1].archive.Remotes)*inventoryStudyTime, (*groupRing).inventory)
+	backupTime := 12*g.Duration + time.Duration(g.rings[1].archive.Studies)*backupStudyTime
 	// Compression makes equal changes differ by some bytes.
-	g.measure(ctx, "backup of one new study", goal{unit: "bytes", times: 1.25},
-		12*g.Duration+time.Duration(g.rings[1].archive.Studies)*backupStudyTime, (*groupRing).backupBytes)
-	g.measure(ctx, "size of "+keys.EscrowFile+", which is rewritten whole", goal{unit: "MB"}, 0, (*groupRing).escrowMB)
+	g.measure(ctx, "backup of one new study", goal{unit: "bytes", times: 1.25}, backupTime, (*groupRing).backupBytes)
+	g.measure(ctx, "size of "+keys.EscrowFile+", which is rewritten whole", goal{unit: "MB"}, backupTime, (*groupRing).escrowMB)
 	g.measure(ctx, "peak memory with the backup", memoryGoal, 0, peak)
 	g.measure(ctx, "CPU of an idle node with backups", idleGoal, 3*g.Duration, (*groupRing).busy)
 	g.timeJobs(ctx)
@@ -153,12 +153,14 @@ func (r *groupRing) backupBytes(ctx context.Context) reading {
 	return reading{value: float64(added)}
 }
 
-func (r *groupRing) escrowMB(context.Context) reading {
-	info, err := os.Stat(filepath.Join(r.nodes[0].Dir, keys.EscrowFile))
-	if err != nil {
-		return reading{err: errUnfinished}
+// escrowMB waits for the first key backup, and returns its size.
+func (r *groupRing) escrowMB(ctx context.Context) reading {
+	for sleepUntil(ctx, time.Now().Add(time.Second)) {
+		if info, err := os.Stat(filepath.Join(r.nodes[0].Dir, keys.EscrowFile)); err == nil {
+			return reading{value: float64(info.Size()) / 1e6}
+		}
 	}
-	return reading{value: float64(info.Size()) / 1e6}
+	return reading{err: errUnfinished}
 }
 
 // awaitBackup waits for the end of the backup's next step.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/bench/internal/everyday"
 )
 
@@ -25,6 +27,14 @@ func TestAMissingReadingMeetsNoTarget(t *testing.T) {
 			if row.Verdict == "met" {
 				t.Errorf("with the processes %v, %q meets its target", pids, row.What)
 			}
+		}
+	}
+}
+
+func TestAGroupNeedsRoomForItsBackup(t *testing.T) {
+	for free, fits := range map[uint64]bool{56e9: false, 80e9: true} {
+		if err := checkGroupFits(vfs.DiskUsage{AvailBytes: free, TotalBytes: 270e9}, "dir", 5e6, 1); (err == nil) != fits {
+			t.Errorf("with %d bytes free: %v", free, err)
 		}
 	}
 }
