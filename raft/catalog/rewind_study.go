@@ -108,7 +108,13 @@ func (w *Rewind) screenSource(r *CorrectionRecord) error {
 	if isWhole || err != nil {
 		return err
 	}
-	for _, study := range []string{r.Study, r.stored, r.original.study} {
+	homes := []string{r.Study, r.stored, r.original.study}
+	if then, err := w.s.rulings().record(r.ID); err != nil {
+		return err
+	} else if then != nil && r.Undone() { // the move is in force again
+		homes = []string{r.ToUID}
+	}
+	for _, study := range homes {
 		if study != "" && !w.Erased(study) && err == nil {
 			err = w.doubt(study)
 		}

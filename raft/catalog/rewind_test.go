@@ -318,3 +318,16 @@ func TestARewindAsksBeforeADeletedPartReturnsFromAMove(t *testing.T) {
 		})
 	}
 }
+
+func TestARewindAsksBeforeADeletedPartReturnsToAnUndoneMove(t *testing.T) {
+	w, part, to := newWard(t, "6"), ct(1, 2, 1), ct(2, 1, 1).studyUID()
+	w.do(items(t, ct(1, 1, 1), part, ct(2, 1, 1)))
+	w.do(decision(1, Correction{Kind: MoveSeries, Study: part.studyUID(), Series: part.seriesUID(), ToUID: to}))
+	earlier := loaded(t, w.c)
+	w.undo(1)
+	w.do(Delete{Removal: Removal{Study: part.studyUID(), Series: part.seriesUID()}, Shown: true})
+	w.rewind(earlier)
+	if claim, err := w.c.Claim(ctxb, to); !claim.Doubt.Rewound() || studyShowing(w.c, part.item(t)) != to {
+		t.Errorf("the study that shows the part has no question: %+v, %v", claim, err)
+	}
+}
