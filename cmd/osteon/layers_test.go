@@ -159,6 +159,7 @@ var rooms = map[string]int{
 	"internal/studyindex": 2,
 	"internal/seed":       0,
 	"internal/smallpack":  2,
+	"internal/dense":      2,
 
 	"dicomsvc/deid/internal/mp4":  0,
 	"dicomsvc/wrap/internal/bmp":  0,
