@@ -13,6 +13,7 @@ import (
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/erasure/stripe"
+	"osteon/internal/dense"
 )
 
 // Source is where one shard of a pack can be read.
@@ -72,6 +73,7 @@ type PackReader struct {
 	reported []atomic.Bool
 	reading  sync.WaitGroup
 	slabs    *slabs
+	decoded  *dense.Cache
 
 	fallback *PackReader // may be nil
 	fellBack atomic.Bool
@@ -132,7 +134,7 @@ func newFetcher(spec PackSpec, shape shard.Shape, coder *stripe.Coder) *PackRead
 	n := len(spec.Sources)
 	r := &PackReader{
 		spec: spec, shape: shape, coder: coder, id: packID{spec.Ring, spec.Pack, spec.Encode},
-		order: byCost(spec.Sources), slabs: &spec.Codec.slabs,
+		order: byCost(spec.Sources), slabs: &spec.Codec.slabs, decoded: new(dense.Cache),
 		down: make([]atomic.Bool, n), shy: make([]atomic.Int32, n), reported: make([]atomic.Bool, n),
 	}
 	for i, src := range spec.Sources {
@@ -229,6 +231,9 @@ func (r *PackReader) ManifestBytes(ctx context.Context, section int) ([]byte, er
 func (r *PackReader) stream(ctx context.Context, scan *Scan, off, n int64, emit func([]byte) error) error {
 	if n == 0 {
 		return nil
+	}
+	if off >= dense.Base {
+		return r.copyDense(ctx, emitter(emit), off, n)
 	}
 	end := off + n
 	for _, g := range r.regions {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"osteon/erasure/place"
+	"osteon/internal/dense"
 )
 
 // sharedPacks are the packs that are open for more than one reader. The instances of a study are read one by one, a few at a time: each of them would
@@ -14,6 +15,8 @@ type sharedPacks struct {
 	mu sync.Mutex
 
 	open map[sharedKey]*sharedPack
+	// decoded outlasts the open packs, because each instance of a series needs the same model.
+	decoded dense.Cache
 }
 
 type sharedKey struct {
@@ -39,6 +42,7 @@ func (s *Store) OpenShared(ctx context.Context, ref PackRef) (*SealedPack, error
 		if err != nil {
 			return nil, err
 		}
+		opened.reader.decoded = &s.shared.decoded
 		p = &sharedPack{SealedPack: opened, since: now}
 		s.shared.open[key] = p
 	}

@@ -5,6 +5,7 @@ import (
 
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
+	"osteon/internal/dense"
 )
 
 // Reaches reports whether the holder of a shard can read its header, trailer and first block.
@@ -51,6 +52,9 @@ func (ref PackRef) Decodable(up func(place.NodeID) bool) bool {
 func (ref PackRef) Supplies(up func(place.NodeID) bool, off, n int64) bool {
 	if ref.Decodable(up) {
 		return true
+	}
+	if off >= dense.Base { // the read also needs the directory and the manifest
+		return false
 	}
 	const sealedBytes = chunkBytes + tagBytes
 	shape := shard.Shape{Geometry: ref.Geometry, CellBytes: ref.CellBytes, StreamBytes: ref.StreamBytes}

@@ -437,7 +437,7 @@ func (s *state) removePack(study string, seq uint32, pack *packRow, why string) 
 	s.delete(keyID(tablePackID, pack.ID))
 	delete(s.sealed.packs, seq)
 	encode, err := s.encodeRow(pack.Encode)
-	if err = firstError(err, s.leaveInCopies(pack)); err != nil {
+	if err = firstError(err, s.leaveInCopies(pack), s.countDenseSaved(-pack.DenseSaved)); err != nil {
 		return err
 	}
 	if encode != nil {

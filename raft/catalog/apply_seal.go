@@ -264,6 +264,11 @@ func (s *state) putPack(row *encodeRow, c *Seal, versions []sealedVersion) error
 		Instances: len(versions), SealedAt: s.now,
 	}}
 	pack.Containers, pack.SavedBytes = countContainers(versions)
+	if c.isDense() {
+		if err := s.markDense(&pack.Pack, c, row.undenseBytes); err != nil {
+			return err
+		}
+	}
 	for first := 0; first < len(versions); {
 		n := tableLength(versions[first:])
 		if err := s.putTable(seq, uint32(first), versions[first:first+n]); err != nil {

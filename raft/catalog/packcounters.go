@@ -55,6 +55,9 @@ type PackTotals struct {
 // TotalsOf returns the totals of one pack.
 func TotalsOf(p *Pack) PackTotals {
 	shard := p.StreamBytes / int64(max(1, p.Geometry.K))
+	if p.Dense { // its manifest has the only copy of the headers, so it counts as data
+		return PackTotals{1, int64(p.Instances), p.PlainBytes, 0, p.SavedBytes - p.ManifestSize, shard}
+	}
 	return PackTotals{1, int64(p.Instances), p.PlainBytes, p.ManifestSize, p.SavedBytes, shard}
 }
 

@@ -153,6 +153,7 @@ func (s *state) takeReplaced(row *encodeRow, entries []SealEntry) ([]sealedVersi
 	}
 	versions := make([]sealedVersion, 0, len(entries))
 	for _, p := range old {
+		row.undenseBytes += p.undenseBytes()
 		for i := range p.members {
 			m := &p.members[i]
 			if err := s.removePlaces(m); err != nil {

@@ -428,7 +428,9 @@ type packRow struct {
 
 func (r *packRow) encode() []byte {
 	version := byte(rowVersion)
-	if r.Containers > 0 {
+	if r.Density != (Density{}) {
+		version = densePackVersion
+	} else if r.Containers > 0 {
 		version = compressedPackVersion
 	}
 	b := append(make([]byte, 0, 1024), version)
@@ -449,8 +451,11 @@ func (r *packRow) encode() []byte {
 	for _, n := range r.firsts {
 		b = appendUint(b, uint64(n))
 	}
-	if version == compressedPackVersion {
+	if version >= compressedPackVersion {
 		b = appendInt(appendUint(b, uint64(r.Containers)), r.SavedBytes)
+	}
+	if version == densePackVersion {
+		b = r.Density.append(b)
 	}
 	return b
 }
@@ -458,7 +463,7 @@ func (r *packRow) encode() []byte {
 func decodePackRow(b []byte) (*packRow, error) {
 	d := &decoder{b: b}
 	version := d.byte()
-	if version != rowVersion && version != compressedPackVersion {
+	if version < rowVersion || version > densePackVersion {
 		d.fail()
 	}
 	r := &packRow{}
@@ -477,8 +482,11 @@ func decodePackRow(b []byte) (*packRow, error) {
 	for n := d.count(MaxPackVersions); n > 0; n-- {
 		r.firsts = append(r.firsts, uint32(d.uint()))
 	}
-	if version == compressedPackVersion {
+	if version >= compressedPackVersion {
 		r.Containers, r.SavedBytes = d.size(MaxPackVersions), d.int()
+	}
+	if version == densePackVersion {
+		r.Density = decodeDensity(d)
 	}
 	return r, rowError("pack", d)
 }
@@ -487,6 +495,7 @@ func decodePackRow(b []byte) (*packRow, error) {
 type encodeRow struct {
 	EncodeRecord
 	versionsHash [32]byte // over the versions in ascending order
+	undenseBytes int64    // that the versions took in the replaced packs; not stored
 }
 
 // resealVersion is the second layout of an encode, which ends with the packs that it replaces.

@@ -208,6 +208,7 @@ type Pack struct {
 	// their data sets minus their stored length, so it is negative if they did not shrink.
 	Containers int
 	SavedBytes int64
+	Density
 }
 
 // EncodeState tells what became of an attempt to encode a pack.

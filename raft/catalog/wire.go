@@ -360,6 +360,8 @@ func decodeCommand(n commandNumber, r *blobReader) (Command, error) {
 		return decodeReseal(d), nil
 	case numberDiscard:
 		return decodeDiscard(d), nil
+	case numberSparePack:
+		return decodeSparePack(d)
 	case numberRotateKeys:
 		return decodeRotateKeys(d)
 	case numberPutDrill:
