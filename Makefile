@@ -31,7 +31,7 @@ RACE := $(RACE_SHORT) ./erasure ./erasure/journal ./raft/vault ./raft/ring ./nod
 # The stages of the three tiers are targets of this file. In A+B, B uses the cores that A leaves idle.
 TEST_STAGES := compile check test-packages+test-simulated
 REST_STAGES := deps compile-rest test-full+sim-short+cross-short test-console+sim-race
-RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race video corpus-pages samba journey guide helm-test compose-test
+RELEASE_STAGES := upgrades planted chaos load crashpoints damage sim-more fuzz-short race video dense corpus-pages samba journey guide helm-test compose-test
 RELEASES := $(patsubst cmd/released/api_%_test.go,%,$(wildcard cmd/released/api_*_test.go))
 
 .PHONY: help
@@ -193,6 +193,10 @@ helm-test: deps build # run the Helm chart in a private Kubernetes cluster (as r
 .PHONY: video
 video: # have FFmpeg play repacked videos
 	$(GO) test -tags full,long -count=1 ./dicomsvc/dicomweb/internal/remux
+
+.PHONY: dense
+dense: # read the corpus back from dense packs, and measure their sizes
+	$(GO) test -tags full,long -count=1 -v -run 'FromDensePacks|DenseSizes' ./cmd/osteon
 
 .PHONY: corpus-pages
 corpus-pages: deps build # open every object of CORPUS in the study page, in headless Chromium

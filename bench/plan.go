@@ -92,6 +92,8 @@ type Plan struct {
 	// CompressedBytes is KeptBytes after compression by Ratio, without redundancy.
 	CompressedBytes float64 `json:"compressedBytes"`
 	Ratio           float64 `json:"ratio"`
+	// DenseBytes is about how much of CompressedBytes dense packs would save. Layouts do not count on it.
+	DenseBytes float64 `json:"denseBytes"`
 	// PeakMBSecond is what arrives in the busiest hour of the last year, in 10^6 bytes a second at all sites together.
 	PeakMBSecond float64 `json:"peakMBPerSecond"`
 	PeakCores    float64 `json:"peakCores"` // that storing and sealing then keep busy, in all
@@ -125,6 +127,8 @@ const (
 	nodesMax      = 20 // a site
 	layoutsMax    = 3
 	ratioMax      = 100
+	denseShare    = 0.3  // of a pack, that its dense form saves
+	denseYears    = 0.25 // after which a study becomes dense
 )
 
 // NewPlan says what is needed.
@@ -152,6 +156,7 @@ func NewPlan(q PlanRequest) (*Plan, error) {
 		year *= 1 + q.Growth
 	}
 	p.Ratio, p.CompressedBytes = q.Ratio, p.KeptBytes/q.Ratio
+	p.DenseBytes = denseShare * (p.KeptBytes - year/(1+q.Growth)*denseYears) / q.Ratio
 	p.PeakCores = p.PeakMBSecond / 1e3 * p.Measurement.CPUPerGB
 	var missing error
 	for nodes := 1; nodes <= nodesMax && len(p.Layouts) < layoutsMax; nodes++ {
@@ -275,6 +280,7 @@ func (p *Plan) assume(q PlanRequest, mix string, perStudy float64) {
 	say := func(format string, args ...any) { p.Assumptions = append(p.Assumptions, fmt.Sprintf(format, args...)) }
 	say("a study has %.0f MB as received: %s", perStudy/1e6, mix)
 	say("images compress %g to 1; osteon status shows the ratio of a running ring, and images that arrive compressed have 1", q.Ratio)
+	say("dense packs save %.0f %% of studies older than 90 days, and nothing of JPEG 2000, lossy JPEG or video; the table does not count on it", 100*denseShare)
 	say("%g %% more studies each year; everything is kept %d years", 100*q.Growth, q.KeepYears)
 	say("%d working days a year, %.0f %% of a day's studies in its busiest hour, spread evenly over the sites", workdays, 100*busiest())
 	say("a node has up to %d disks of %.0f TB and %d cores; disks are filled to %.0f %%, cores to %.0f %%", q.Disks, q.DiskBytes/1e12, q.Cores, 100*diskFull, 100*coresBusy)

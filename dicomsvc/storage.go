@@ -1,6 +1,9 @@
 package dicomsvc
 
 import (
+	"cmp"
+	"time"
+
 	"osteon/dicomsvc/offsite"
 	"osteon/dicomsvc/repair"
 	"osteon/dicomsvc/seal"
@@ -9,9 +12,13 @@ import (
 // This file wires the background services that look after stored data.
 
 func (a *Archive) sealConfig() seal.Config {
+	var copyKeep time.Duration
+	if a.cfg.Copy.To != nil {
+		copyKeep = cmp.Or(a.cfg.Copy.Keep, offsite.KeepDefault)
+	}
 	return seal.Config{
-		Directory: a.cfg.Directory,
-		Policy:    a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
+		Directory: a.cfg.Directory, CopyKeep: copyKeep,
+		Policy: a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
 		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: a.commitments,
 		Compressor: a.compressor,
 		Endangered: a.repairer.IsEndangered, Unrepairable: a.scrubber.IsUnrepairable,

@@ -123,6 +123,8 @@ func TestAdminActsAreProposedAsTheCaller(t *testing.T) {
 		{"POST", "/v1/repair/resume"},
 		{"POST", "/v1/compression/start"},
 		{"POST", "/v1/compression/stop"},
+		{"POST", "/v1/compression/dense/start", `{"older_than": "30d"}`},
+		{"POST", "/v1/compression/dense/stop"},
 		{"POST", "/v1/survive/rules", `{"survive": "none"}`},
 		{"POST", "/v1/retention", `{"name": "all", "years": 100}`},
 		{"DELETE", "/v1/retention/all"},

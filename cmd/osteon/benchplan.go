@@ -46,6 +46,7 @@ func (c *benchPlanCmd) Run(g *Globals) error {
 func printPlan(w io.Writer, sites int, p *bench.Plan) {
 	fmt.Fprintf(w, "received  %.1f TB in the first year, %.1f TB kept in the end\n", p.YearBytes/1e12, p.KeptBytes/1e12)
 	fmt.Fprintf(w, "stored    %.1f TB in the end at a compression of %g to 1, before redundancy\n", p.CompressedBytes/1e12, p.Ratio)
+	fmt.Fprintf(w, "dense     packs would save about %.1f TB of that\n", p.DenseBytes/1e12)
 	fmt.Fprintf(w, "peak      %.1f MB/s arrive in the busiest hour and keep %.1f cores busy in all\n\n", p.PeakMBSecond, p.PeakCores)
 	t := newTable(w, "NODES", "DISKS A NODE", "DISKS", "STORED TB", "SHARDS", "SURVIVES", "BANDWIDTH PER SITE", "TIME TO REBUILD A NODE")
 	for _, l := range p.Layouts {

@@ -531,6 +531,7 @@ var examples = map[string][]example{
 	"job compress": {
 		{"After an upgrade, compress the studies that an earlier release stored.", "osteon job compress"},
 		{"Stop compressing them.", "osteon job compress --stop"},
+		{"Keep studies in less space once they are three months old.", "osteon job compress --dense --older-than 90d"},
 	},
 	"repair status": {
 		{"See how much data still has to be rebuilt.", "osteon repair status"},

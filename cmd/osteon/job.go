@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,20 +10,62 @@ import (
 
 	"osteon/cmd/osteon/term"
 	"osteon/dicomsvc/cluster"
+	"osteon/dicomsvc/seal"
 	"osteon/node/admin"
+	"osteon/node/config"
 	"osteon/node/health"
 )
 
 type jobCmd struct {
 	List     jobListCmd     `cmd:"" help:"List the ring's long-running jobs, with their progress and remaining time, and the background jobs that fail."`
-	Compress jobCompressCmd `cmd:"" help:"Compress the studies that were sealed without compression, as a throttled job in the whole ring."`
+	Compress jobCompressCmd `cmd:"" help:"Compress the studies that were sealed without compression, as a throttled job in the whole ring. With --dense, keep old studies in less space."`
 }
 
 type jobCompressCmd struct {
 	Stop bool `help:"Stop the job. A later start continues with the remaining studies."`
+
+	Dense     bool           `help:"Rewrite old studies as dense packs, without loss. This job stays on until you stop it."`
+	OlderThan *time.Duration `help:"With --dense: how long a study must have received nothing. Default: the age of the running job, or 90d."`
+}
+
+func (c jobCompressCmd) runDense(ctx context.Context, g *Globals, client *admin.Client) (err error) {
+	var r seal.DenseReport
+	switch {
+	case c.OlderThan != nil && (!c.Dense || c.Stop):
+		return fmt.Errorf("%w: --older-than needs --dense, without --stop", term.ErrUsage)
+	case c.OlderThan != nil && *c.OlderThan < time.Second:
+		return fmt.Errorf("%w: --older-than must be 1s or more, such as 90d", term.ErrUsage)
+	case c.Stop:
+		r, err = client.StopDense(ctx)
+	default:
+		r, err = client.StartDense(ctx, admin.DenseRequest{OlderThan: config.Duration(*cmp.Or(c.OlderThan, new(time.Duration)))})
+	}
+	if err != nil {
+		return err
+	}
+	return g.print(r, func(w io.Writer) {
+		if !r.On {
+			fmt.Fprintln(w, "the job is off; each node finishes the pack that it is writing, and dense packs stay dense")
+			return
+		}
+		age := (time.Duration(r.OlderThanSeconds) * time.Second).String()
+		if day := int64(24 * 3600); r.OlderThanSeconds%day == 0 {
+			age = fmt.Sprint(r.OlderThanSeconds/day, "d")
+		}
+		fmt.Fprintf(w, "studies become dense once they have received nothing for %s\n", age)
+		if r.SavedBytes > 0 {
+			fmt.Fprintf(w, "dense packs have saved %s, before redundancy\n", term.Bytes(r.SavedBytes))
+		}
+		if r.WouldSaveBytes > 0 {
+			fmt.Fprintf(w, "the job will save about %s more\n", term.Bytes(r.WouldSaveBytes))
+		}
+	})
 }
 
 func (c jobCompressCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {
+	if c.Dense || c.OlderThan != nil {
+		return c.runDense(ctx, g, client)
+	}
 	change := client.StartCompression
 	if c.Stop {
 		change = client.StopCompression

@@ -25,6 +25,9 @@ import (
 	"osteon/raft/local"
 )
 
+// KeepDefault is the default of Policy.Keep.
+const KeepDefault = 30 * 24 * time.Hour
+
 // Policy says where the off-ring copy is and how it is kept.
 type Policy struct {
 	// To is the same place at all nodes; nil: there is no copy.
@@ -157,7 +160,7 @@ func New(cfg Config) *Copier {
 	if c.policy.To == nil {
 		return c
 	}
-	c.policy.Keep = cmp.Or(c.policy.Keep, 30*24*time.Hour)
+	c.policy.Keep = cmp.Or(c.policy.Keep, KeepDefault)
 	c.policy.Rate = cmp.Or(c.policy.Rate, 16<<20)
 	c.status.To, c.done, c.eraseAt = c.policy.To.String(), make(chan struct{}), map[place.EncodeID]time.Time{}
 	c.checker.copies = c

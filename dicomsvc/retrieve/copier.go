@@ -130,12 +130,13 @@ func (c *Copier) copyPlain(w io.Writer, o *Object) error {
 	plain, end := pull(o.ctx, o.from, o.instance.Size, func(p []byte) error { return c.Pace(len(p)) })
 	defer end()
 	packed := c.Compressor.Begin(w, o.instance.TransferSyntaxUID)
+	var atPixels func(*dicom.Scanner)
 	if packed != nil {
 		defer packed.Close()
-		w = packed
+		w, atPixels = packed, packed.ExpectPixels
 	}
 	plain.tee = io.MultiWriter(w, hash) // in this order: see compress.Writer
-	if err := c.scan(plain, o, packed); err != nil {
+	if err := c.scan(plain, o, atPixels); err != nil {
 		return status.FromRead(err)
 	}
 	var digest [sha256.Size]byte
@@ -150,16 +151,16 @@ func (c *Copier) copyPlain(w io.Writer, o *Object) error {
 }
 
 // scan reads a data set to its end and keeps what describe needs. It returns only errors of from.
-// It tells packed, if that is not nil, where the pixels lie.
-func (c *Copier) scan(from skipReader, o *Object, packed *compressor.Writer) error {
+// It calls atPixels, if that is not nil, after the header.
+func (c *Copier) scan(from skipReader, o *Object, atPixels func(*dicom.Scanner)) error {
 	c.head = headKeeper{from: from, kept: c.head.kept[:0], until: erasure.HeaderBytesMax + pixelHeadBytes}
 	c.scanner.Reset(&c.head, o.instance.TransferSyntaxUID, dicom.LeanLimits)
 	_, c.scanErr = c.scanner.Header()
 	c.pixelsAt = c.scanner.Offset()
 	c.head.until = min(c.head.until, c.pixelsAt+pixelHeadBytes)
 	if c.scanErr == nil {
-		if packed != nil {
-			packed.ExpectPixels(&c.scanner)
+		if atPixels != nil {
+			atPixels(&c.scanner)
 		}
 		c.scanErr = c.scanner.Rest()
 	}

@@ -196,10 +196,11 @@ func (p *compressionPass) rest(ctx context.Context, began time.Time) error {
 	return load.Pause(ctx, min(resealRest*p.sealer.cfg.Now().Sub(began), sealRetryMax))
 }
 
-// awaitTurn blocks while lost shards are rebuilt or new studies wait to be sealed.
-func (p *compressionPass) awaitTurn(ctx context.Context) error {
+// awaitTurn blocks while lost shards are rebuilt or new studies wait to be sealed. It ends with
+// an error of checkJob.
+func (p *compressionPass) awaitTurn(ctx context.Context, checkJob func() error) error {
 	for s := p.sealer; ; {
-		if err := p.checkJob(); err != nil || s.cfg.LostShards() == 0 && !s.pace.IsPressed() {
+		if err := checkJob(); err != nil || s.cfg.LostShards() == 0 && !s.pace.IsPressed() {
 			return err
 		}
 		if err := load.Pause(ctx, resealTick); err != nil {
@@ -213,7 +214,7 @@ func (p *compressionPass) awaitTurn(ctx context.Context) error {
 func (p *compressionPass) compressStudy(ctx context.Context, study string) error {
 	tried := map[place.PackID]bool{}
 	for s := p.sealer; s.sealsHere(study); {
-		if err := p.awaitTurn(ctx); err != nil {
+		if err := p.awaitTurn(ctx, p.checkJob); err != nil {
 			return err
 		}
 		began := s.cfg.Now()

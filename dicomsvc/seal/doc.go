@@ -2,7 +2,8 @@
 //
 // A [Sealer] seals a study once it is quiet, old or large, or at once on [Sealer.SealNow]. It
 // reseals packs that survive too little or waste space, and after [Sealer.StartCompression] those
-// that are not compressed. It releases the journal records of sealed instances, and removes the
+// that are not compressed. After [Sealer.SetDense] it makes the packs of old studies dense.
+// It releases the journal records of sealed instances, and removes the
 // shards of encodes that failed or were replaced. A [Warmer] does the reverse: it copies sealed
 // studies back into the local journal, where they are fast to read.
 //

@@ -19,6 +19,11 @@ type renewal struct {
 	lost  bool // the old pack cannot be read; journals have its instances
 
 	shardsMin int // the new pack is not narrowed to fewer shards
+
+	// dense asks for a dense pack. It must be gainMin percent smaller than bytesBefore.
+	dense       bool
+	gainMin     int
+	bytesBefore int64
 }
 
 // narrow is smallpack.Narrow within the bound of a renewal, which may be nil.
@@ -51,7 +56,7 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 			return
 		}
 		room, versions = room-size, versions-left
-		r.packs = append(r.packs, p.ID)
+		r.packs, r.dense = append(r.packs, p.ID), p.Dense && lazy && (r.dense || len(r.packs) == 0)
 		if r.why == "" || r.lazy && !lazy {
 			r.why = why
 		}

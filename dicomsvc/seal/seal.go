@@ -15,6 +15,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/erasure/plant"
+	"osteon/internal/dense"
 	"osteon/internal/smallpack"
 	"osteon/raft/catalog"
 	"osteon/raft/link"
@@ -112,6 +113,9 @@ type attempt struct {
 	// adoptable is set if Adopt can take in the pack without any record of it.
 	adoptable bool
 
+	// dense writes the data of a dense pack. It is nil for any other.
+	dense *dense.Writer
+
 	manifestOffset, manifestSize int64
 	saved                        int64 // bytes of the data sets, less those of their stored copies
 }
@@ -176,6 +180,10 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		case ctx.Err() == nil && errors.As(err, &sink) && errors.Is(sink, link.ErrLost) && t.mayRedial(sink.Shard):
 			tries-- // this happens only once for each node
 			s.cfg.Log.Warn("connection lost while a shard was sent, sealing again", "node", t.plan.Placement[sink.Shard].Node, "err", err)
+		case ctx.Err() == nil && t.dense != nil && job.anew.gainMin == 0:
+			tries-- // this happens only once
+			job.anew.dense = false
+			s.cfg.Log.Warn("pack could not stay dense; sealing it in the usual form", "err", err)
 		case ctx.Err() != nil || tries == sealTriesMax:
 			return 0, err
 		case errors.As(err, &sink) && t.shunDisk(sink.Shard):
@@ -226,6 +234,9 @@ func (t *attempt) seal(ctx context.Context) error {
 		Pack: t.pack, Encode: t.encode, Geometry: t.plan.Geometry, Placement: t.plan.Placement,
 		Generation: FirstGeneration, Key: t.key, Lineage: t.lineage, Cutters: t.cutters(),
 	}, func(w *erasure.PackWriter) error { return t.write(ctx, w) })
+	if err == nil && t.dense != nil {
+		err = t.checkDense(ctx, info)
+	}
 	if err == nil {
 		err = t.noteUnlinked(ctx)
 	}
@@ -411,11 +422,16 @@ func (t *attempt) begin(ctx context.Context) error {
 }
 
 // write streams every version into the pack, and then the manifest.
-func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
+func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) (err error) {
 	manifest := w.NewManifestBuilder(t.study)
 	c := retrieve.Copier{
 		Pace:       func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) },
 		Compressor: t.sealer.cfg.Compressor, Decode: t.decode,
+	}
+	out := &tally{w: w}
+	if t.anew != nil && t.anew.dense && c.Compressor.On() {
+		t.dense = dense.NewWriter(out)
+		defer surviveDense(&err)
 	}
 	open := func(ctx context.Context, v catalog.Located) opened {
 		o, err := t.sealer.cfg.Source.Open(ctx, retrieve.NewInstance(v))
@@ -432,7 +448,7 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 		return next
 	}
 	for next := range retrieve.AheadBy(ctx, sealAhead, slices.Values(t.versions), open, opened.close) {
-		if err := t.writeVersion(ctx, w, manifest, &c, next); err != nil {
+		if err := t.writeVersion(ctx, w, out, manifest, &c, next); err != nil {
 			return err
 		}
 	}
@@ -440,6 +456,10 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) error {
 		return err
 	}
 	encoded, err := manifest.Bytes()
+	if err == nil && t.dense != nil {
+		err = finishDense(t.dense, encoded)
+		t.saved = t.dense.Size() - w.Offset()
+	}
 	if err != nil {
 		return err
 	}
@@ -461,8 +481,9 @@ func (o opened) close() {
 	}
 }
 
-// writeVersion copies a version into the pack and closes it.
-func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manifest *erasure.ManifestBuilder, c *retrieve.Copier, next opened) error {
+// writeVersion copies a version into the pack and closes it. out writes to w.
+func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, out *tally, manifest *erasure.ManifestBuilder,
+	c *retrieve.Copier, next opened) (err error) {
 	defer next.close()
 	if err := c.Pace(sealVersionCost); err != nil {
 		return err
@@ -472,9 +493,15 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 		return t.unreadable(ctx, in.Version, next.err)
 	}
 	entry := catalog.SealEntry{Version: in.Version, Offset: w.Offset(), PixelOffset: in.PixelOffset}
-	w.FromJournal(journal.Key(in.Version), next.verbatim)
-	out := &tally{w: w}
-	blob, err := c.Copy(out, next.object)
+	var blob []byte
+	if t.dense != nil {
+		entry.Offset, entry.Size = dense.Base+t.dense.Size(), in.Size
+		blob, err = c.CopyDense(t.dense, len(t.entries), next.object)
+	} else {
+		w.FromJournal(journal.Key(in.Version), next.verbatim)
+		blob, err = c.Copy(out, next.object)
+		entry.Size = w.Offset() - entry.Offset
+	}
 	switch {
 	case out.err != nil:
 		return out.err
@@ -483,7 +510,6 @@ func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, manif
 	case err != nil:
 		return t.unreadable(ctx, in.Version, err)
 	}
-	entry.Size = out.n
 	var stored int64
 	if entry.Size != in.Size { // only a container differs in length from its data set
 		stored = entry.Size

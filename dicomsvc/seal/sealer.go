@@ -70,6 +70,8 @@ type Config struct {
 	Directory access.Directory
 	// Compressor says whether plain copies are compressed on their way into a pack.
 	Compressor *compressor.Compressor
+	// CopyKeep is how long the off-ring copy keeps a replaced pack. It is 0 if there is no copy.
+	CopyKeep time.Duration
 	// Endangered reports whether a study has an unsealed version whose second copy is lost.
 	Endangered func(study string) bool
 	// LostShards returns how many shards the ring has to rebuild before it does optional work.
@@ -93,6 +95,7 @@ type Sealer struct {
 	encoding encoding
 	pin      pinned
 	weak     weakPacks
+	forecast forecast
 	released uint32 // number of the last pack whose versions were released; of releaseLoop
 }
 
@@ -115,7 +118,7 @@ func New(ctx context.Context, cfg Config) (*Sealer, error) {
 // Run seals, reseals, releases journal records and reports stable studies until ctx ends.
 func (s *Sealer) Run(ctx context.Context) {
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context){s.sealLoop, s.resealLoop, s.compressLoop, s.releaseLoop, s.stableLoop} {
+	for _, loop := range []func(context.Context){s.sealLoop, s.resealLoop, s.compressLoop, s.denseLoop, s.releaseLoop, s.stableLoop} {
 		loops.Go(func() { loop(ctx) })
 	}
 	loops.Wait()

@@ -124,6 +124,7 @@ func found(ctx context.Context, cfg config.Config, env config.Env, req CreateReq
 		setting.Survive.Put(cfg.Survive),
 		setting.Edition.Put(catalog.Edition),
 		setting.AllWrapped(),
+		setting.Dense.Put(setting.NewDenseJob(setting.DenseAfter, time.Time{})),
 	}
 	self, err := RecordNode(m.record(), m.id.Certificate, catalog.Edition)
 	if err == nil {

@@ -85,8 +85,8 @@ func (w *Workload) checkForms(ctx context.Context) {
 	}
 	for id, want := range counted {
 		p, err := cat.Pack(ctx, id)
-		if err != nil || p.Instances != want.Instances {
-			continue // it was replaced meanwhile, or it holds versions that another test sent
+		if err != nil || p.Instances != want.Instances || p.Dense {
+			continue // it was replaced meanwhile, holds versions that another test sent, or has no containers
 		}
 		if p.Containers != want.Containers || p.SavedBytes != want.SavedBytes {
 			w.fault("pack %s counts %d containers that save %d bytes, want %d and %d", id, p.Containers, p.SavedBytes, want.Containers, want.SavedBytes)

@@ -58,6 +58,9 @@ func (c *Client) Prepare(ctx context.Context) error {
 	if err := c.decide(ctx, admin.Request{Kind: "set limits", PerDay: 1000}, approvers...); err != nil {
 		return err
 	}
+	if err := c.Call(ctx, "/v1/compression/dense/stop", struct{}{}, nil); err != nil { // the packs have no shards
+		return err
+	}
 	correction := admin.CorrectionRequest{
 		Kind: "study correct", Study: c.cfg.Archive.Study(0).UID, Values: map[string]string{"StudyID": "1"}, Why: reason,
 	}

@@ -63,3 +63,24 @@ test("the jobs page shows the job and stops it", async (t) => {
   await page.getByRole("button", { name: "Stop compressing" }).click();
   await page.getByText("The job is stopped").waitFor();
 });
+
+test("old studies become dense, and the capacity page says what that saves", async (t) => {
+  await assert.rejects(ring.osteon(["job", "compress", "--older-than", "1d"]), /needs --dense/);
+  assert.match(await ring.osteon(["job", "compress", "--dense", "--stop"]), /the job is off/);
+  const page = await openConsole(t, ring.nodes[0].http, { user: "ada", path: "/capacity" });
+  await page.getByRole("button", { name: "Turn on" }).click();
+  await page.getByLabel("Reason").fill("save space");
+  await page.getByRole("dialog").getByRole("button", { name: "Turn on" }).click();
+  await page.getByText(/On, for studies older than/).waitFor();
+
+  const before = await usage();
+  assert.match(await ring.osteon(["job", "compress", "--dense", "--older-than", "1s"]), /received nothing for 1s/);
+  await eventually("the pack is dense", async () => (await usage()).shard_bytes < before.shard_bytes);
+  assert.equal((await usage()).received_bytes, before.received_bytes);
+  await page.reload();
+  await page.getByRole("button", { name: "Turn off" }).waitFor();
+  await checkAccessible(page);
+  await shot(page, "dense");
+  await page.getByRole("button", { name: "Turn off" }).click();
+  await page.getByText("The job is off").waitFor();
+});

@@ -7,7 +7,7 @@ import { live } from "../lib/load.js";
 import { plot } from "../lib/plot.js";
 import { href } from "../lib/route.js";
 import { badge, banner, card, facts, linkButton, note, pageHeader, progress, tabs } from "../lib/ui.js";
-import { compressionCard } from "./compression.js";
+import { compressionCard, denseCard } from "./compression.js";
 import { statistics } from "./statistics.js";
 
 /** @import {Schemas} from "../lib/api.js" */
@@ -54,6 +54,7 @@ function space({ signal }) {
       note("Used space includes other files on the same disks. A disk takes no images into its last 5%."),
     ], refreshMillis),
     live(signal, (options) => get("/api/v1/compression", options), compressionCard, refreshMillis),
+    live(signal, (options) => get("/api/v1/compression/dense", options), denseCard, refreshMillis),
   ];
 }
 

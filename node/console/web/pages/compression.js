@@ -3,7 +3,7 @@
 import { post } from "../lib/api.js";
 import { confirmChange } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { bytes } from "../lib/format.js";
+import { bytes, duration } from "../lib/format.js";
 import { href } from "../lib/route.js";
 import { may } from "../lib/session.js";
 import { button, card, facts, note, toast } from "../lib/ui.js";
@@ -71,4 +71,39 @@ export function stopCompressionButton(reload) {
     await reload();
   };
   return may("operate") && button("Stop compressing", stop, { kind: "small", icon: "pause" });
+}
+
+/**
+ * @param {Schemas["seal.DenseReport"]} report
+ * @param {Reload} reload
+ * @returns {HTMLElement}
+ */
+export function denseCard({ on, older_than_seconds: seconds, saved_bytes: saved, would_save_bytes: more }, reload) {
+  const age = duration(seconds);
+  const start = () => confirmChange({
+    title: "Make old studies dense?", verb: "Turn on", undoable: true,
+    effect: () => Promise.resolve({
+      content: [
+        h("p", null, `The ring rewrites each study that has received nothing for ${age}. Every image stays readable and unchanged.`),
+        h("p", null, "Reading such a study takes more processor time. An off-ring copy receives it again."),
+      ],
+    }),
+    apply: (reason) => post("/api/v1/compression/dense/start", {}, { reason }),
+  });
+  const stop = async () => {
+    await post("/api/v1/compression/dense/stop", null);
+    toast("The job is off. Dense studies stay dense.");
+  };
+  const change = async () => {
+    await (on ? stop() : start());
+    await reload();
+  };
+  const actions = may("operate") && button(on ? "Turn off" : "Turn on", change, { kind: "small", icon: on ? "pause" : "play" });
+  return card({ title: "Dense packs", actions },
+    facts([
+      ["Job", on ? `On, for studies older than ${age}` : "Off"],
+      ["Saved", bytes(saved)],
+      [on ? "Still to save" : "Would save", more > 0 && `About ${bytes(more)}`],
+    ]),
+    note("Old studies take less space in dense packs, without any loss. The sizes leave out redundancy."));
 }

@@ -1,0 +1,167 @@
+package seal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"osteon/dicomsvc/status"
+	"osteon/erasure/place"
+	"osteon/internal/dense"
+	"osteon/raft/catalog"
+	"osteon/raft/setting"
+)
+
+// densifying names the dense job in the registry.
+const densifying = "make old packs dense"
+
+const (
+	// densePassEvery is the pause between two passes. The first one waits for denseAfterStart, unless
+	// an admin changes the job.
+	densePassEvery  = 24 * time.Hour
+	denseAfterStart = time.Hour
+)
+
+// SetDense turns the job on that rewrites the studies which have received nothing for a time. Zero
+// turns it off. It returns status.ErrConflict before the upgrade is finalized, or if this node does
+// not compress.
+func (s *Sealer) SetDense(ctx context.Context, by catalog.Principal, olderThan time.Duration) error {
+	switch {
+	case olderThan != 0 && olderThan < time.Second:
+		return fmt.Errorf("%w: the age must be a second or more, such as 90d", status.ErrMalformed)
+	case !s.cfg.Catalog.Reached(catalog.EditionDense):
+		return fmt.Errorf("%w: %w", status.ErrConflict, catalog.ErrEdition)
+	case olderThan > 0 && !s.cfg.Compressor.On():
+		return fmt.Errorf("%w: this node %s", status.ErrConflict, problemOff)
+	}
+	return s.cfg.Ring.ProposeAs(ctx, by, setting.Dense.Put(setting.NewDenseJob(olderThan, s.cfg.Now())))
+}
+
+// denseJob returns the zero value while the job is off.
+func (s *Sealer) denseJob() (setting.DenseJob, error) {
+	job, err := setting.Dense.Get(s.cfg.Catalog)
+	if status.IsNotFound(err) || !s.cfg.Catalog.Reached(catalog.EditionDense) {
+		return setting.DenseJob{}, nil
+	}
+	return job, err
+}
+
+// denseLoop runs a pass over all packs now and then. It stores nothing but the verdicts in the packs' rows.
+func (s *Sealer) denseLoop(ctx context.Context) {
+	last, _ := s.denseJob() // the first tick reports an error
+	next := s.cfg.Now().Add(denseAfterStart)
+	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
+		job, err := s.denseJob()
+		switch {
+		case err == nil && job.OlderThan() == 0:
+			s.cfg.Ring.Jobs().Forget(densifying)
+			continue
+		case s.cfg.Ring.Restoring(), err == nil && job.Since.Equal(last.Since) && s.cfg.Now().Before(next):
+			continue
+		case err == nil:
+			pass := &densePass{compressionPass: compressionPass{sealer: s}, job: job}
+			err = cmp.Or(pass.run(ctx), pass.fault)
+			last, next = job, s.cfg.Now().Add(min(densePassEvery, max(job.OlderThan(), time.Minute)))
+		}
+		if errors.Is(err, errJobOver) || !s.isFailure(err) {
+			err = nil
+		}
+		s.cfg.Ring.Jobs().Report(ctx, densifying, err)
+	}
+}
+
+// A densePass rewrites the packs of the old studies that this node owns. It borrows the throttle
+// and the rules for placement from a compressionPass.
+type densePass struct {
+	compressionPass
+	job setting.DenseJob
+	// fault is why the pass left a pack that it should have rewritten.
+	fault error
+}
+
+func (p *densePass) run(ctx context.Context) error {
+	s := p.sealer
+	last, err := s.cfg.Catalog.LastPack(ctx)
+	for from := uint32(0); from < last && err == nil; from += min(resealScan, last-from) {
+		began := s.cfg.Now()
+		var due []*catalog.Pack
+		for pack, err := range s.cfg.Catalog.PacksBetween(ctx, from, from+min(resealScan, last-from)) {
+			if err != nil {
+				return err
+			}
+			if s.mayGain(pack) && s.sealsHere(pack.Study) {
+				due = append(due, pack)
+			}
+		}
+		err = cmp.Or(p.rest(ctx, began), p.checkJob())
+		for i := 0; i < len(due) && err == nil; i++ {
+			if err = p.awaitTurn(ctx, p.checkJob); err == nil {
+				began = s.cfg.Now()
+				p.note(ctx, due[i].ID, p.rewrite(ctx, due[i]))
+				err = p.rest(ctx, began)
+			}
+		}
+	}
+	return err
+}
+
+func (p *densePass) checkJob() error {
+	job, err := p.sealer.denseJob()
+	if err == nil && (!job.Since.Equal(p.job.Since) || p.sealer.cfg.Ring.Restoring()) {
+		return errJobOver
+	}
+	return err
+}
+
+// note reports a failure at once, because a pass can take weeks.
+func (p *densePass) note(ctx context.Context, pack place.PackID, err error) {
+	if err == nil || ctx.Err() != nil || status.IsNotFound(err) || errors.Is(err, catalog.ErrRaced) || errors.Is(err, errNoGain) {
+		return
+	}
+	p.sealer.cfg.Log.Warn("pack was not made dense; the next pass tries again", "pack", pack, "err", err)
+	if p.fault == nil && p.sealer.isFailure(err) {
+		p.fault = fmt.Errorf("pack %s: %w", pack, err)
+		p.sealer.cfg.Ring.Jobs().Report(ctx, densifying, p.fault)
+	}
+}
+
+// rewrite makes a pack dense if its study is old, and if that is safe and worth it.
+func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
+	s, nodes := p.sealer, p.sealer.cfg.Ring.Nodes()
+	if isOld, err := s.isOld(ctx, pack.Study, p.job.OlderThan()); !isOld || err != nil || s.isLost(nodes, pack) {
+		return err
+	}
+	saving, err := s.denseSaving(ctx, pack)
+	if err != nil {
+		return err
+	}
+	if gain := gainOf(saving, pack.PlainBytes); gain < s.gainMin() {
+		return s.cfg.Ring.Propose(ctx, catalog.SparePack{Pack: pack.ID, Gain: uint8(gain)})
+	}
+	plan, err := p.plan(ctx, pack.Study, nodes)
+	if err != nil {
+		return err
+	}
+	r := compression(pack, plan, nodes, p.narrows())
+	switch {
+	case !s.cfg.Compressor.On():
+		return errors.New("this node " + problemOff)
+	case s.cfg.Store.Ready() != nil:
+		return errors.New("this node " + problemDisk)
+	case r == nil: // a new pack would be less safe now
+		return nil
+	}
+	r.why, r.dense, r.gainMin, r.bytesBefore = "its study is old", true, s.gainMin(), pack.PlainBytes
+	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r})
+	if little := new(littleGainError); errors.As(err, &little) || errors.Is(err, dense.ErrTooLarge) {
+		return s.cfg.Ring.Propose(ctx, catalog.SparePack{Pack: pack.ID, Gain: uint8(little.percent)})
+	}
+	return err
+}
+
+func (s *Sealer) isOld(ctx context.Context, uid string, olderThan time.Duration) (bool, error) {
+	study, err := s.cfg.Catalog.Study(ctx, uid)
+	return err == nil && study.Unsealed == 0 && s.cfg.Now().Sub(study.Last) >= olderThan, err
+}
