@@ -17,7 +17,7 @@ const (
 	densePackVersion = 3
 
 	numberSparePack commandNumber = 69
-	spareVersion                  = 1
+	spareVersion    byte          = 1
 
 	metaDenseSaved = "dense saved" // the sum of Density.DenseSaved
 )
