@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"osteon/node/admin"
 	"osteon/node/config"
 	"osteon/node/safety"
 	"osteon/raft/catalog"
@@ -192,10 +193,22 @@ func TestUpgradeFrom(t *testing.T) {
 	l.judgeFault(t, began)
 	l.checkHealed(t)
 	checkCompressionJob(t, l, predates)
+	checkDenseJob(t, r)
 	parts.checkUpgraded(r)
 	r.awaitSameState(r.nodes...)
 	r.stop()
 	parts.checkRestored(backup)
+}
+
+// checkDenseJob wants that job off in an upgraded ring, until an admin turns it on.
+func checkDenseJob(t *testing.T, r *testRing) {
+	ctx, client := t.Context(), r.nodes[0].admin()
+	if report, err := client.Dense(ctx); err != nil || report.On {
+		t.Errorf("after the upgrade: %+v, %v", report, err)
+	}
+	if report, err := client.StartDense(ctx, admin.DenseRequest{}); err != nil || !report.On {
+		t.Errorf("after the start: %+v, %v", report, err)
+	}
 }
 
 // checkCompressionJob compresses the old packs, and wants every node to serve every instance then.
