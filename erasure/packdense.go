@@ -20,10 +20,10 @@ func (r *PackReader) copyDense(ctx context.Context, w io.Writer, off, n int64) e
 	}
 	pack := dense.Pack{ID: r.spec.Encode, Stored: r, DataBytes: r.regions[0].bytes}
 	switch err := r.decoded.CopyRange(ctx, pack, w, off-dense.Base, n); {
-	case errors.Is(err, dense.ErrCorrupt):
-		return fmt.Errorf("read pack %v: %w: %w", r.spec.Pack, ErrPackCorrupt, err)
 	case errors.Is(err, dense.ErrRange):
 		return fmt.Errorf("read pack %v at %d: %w", r.spec.Pack, off, ErrRange)
+	case errors.Is(err, dense.ErrCorrupt):
+		return fmt.Errorf("read pack %v: %w: %w", r.spec.Pack, ErrPackCorrupt, err)
 	default:
 		return err
 	}

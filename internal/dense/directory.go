@@ -3,6 +3,7 @@ package dense
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 )
 
@@ -103,7 +104,7 @@ func readDirectory(ctx context.Context, from Stored, dataBytes int64) (*director
 		return nil, err
 	}
 	if len(tail) < trailerBytes || !bytes.HasSuffix(tail[:n-1], []byte(mark[:len(mark)-1])) {
-		return nil, corrupt("the format's mark is missing")
+		return nil, errors.Join(ErrRange, corrupt("the format's mark is missing")) // any other pack has no content
 	}
 	if !bytes.HasSuffix(tail, []byte(mark)) {
 		return nil, ErrVersion
