@@ -52,7 +52,9 @@ func (s *scenario) awaitDense(study string) catalog.Pack {
 	s.Helper()
 	s.ring.must(s.setDense(time.Second))
 	s.ring.Await("the pack is dense", func() bool { return packOf(s.T, s.node("a1").Node(), study).Dense })
-	time.Sleep(10 * time.Second) // the old shards are gone
+	for _, n := range s.ring.Nodes() {
+		s.ring.Await("the old shard is gone", func() bool { return len(s.filesIn(n.Name, "/osteon/shards")) == 1 })
+	}
 	return packOf(s.T, s.node("a1").Node(), study).Pack
 }
 
@@ -151,6 +153,7 @@ func TestARestoreTakesInADensePackThatIsNewerThanTheBackup(t *testing.T) {
 		a.Ransack("shards")
 		b.Ransack("shards")
 		c.Wipe()
+		s.ring.must(a.Disk.Mount().RemoveAll("/osteon/backup"))
 		_, err := vfs.Clone(old.Mount(), a.Disk.Mount(), "/osteon/backup", "/osteon/backup")
 		s.ring.must(err)
 		a.RestoreInPlace(node.RestoreRequest{Identity: key})
@@ -161,7 +164,11 @@ func TestARestoreTakesInADensePackThatIsNewerThanTheBackup(t *testing.T) {
 		}
 		c.Adopt()
 		s.ring.must(s.finishRestore(true))
-		s.ring.Await("c1 has its shard again", func() bool { return len(s.filesIn("c1", "/osteon/shards")) > 0 })
+		s.ring.Await("c1 has its shard again", func() bool {
+			ref := retrieve.ShardsOf(&packOf(t, c.Node(), dense.Study).Pack)
+			reaches := func(shard int) bool { return c.Node().Archive().Store().Reaches(t.Context(), ref, shard) }
+			return reaches(0) && reaches(1) && reaches(2)
+		})
 		a.Kill()
 		for _, o := range objects {
 			s.wantReadable("c1", o)
