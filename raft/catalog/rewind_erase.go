@@ -89,10 +89,12 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 		switch {
 		case old != nil && last.Undone():
 			at, _ := w.erasedID(old.To)
+			toErased, err := w.isErasedStudy(old.ToUID)
 			if old.Kind == MergePatient && w.isErasedID(old.To) != w.isErasedID(old.Patient) ||
-				old.Kind == MoveStudy && last.UndoneAt.Before(at) || old.Kind == MoveSeries && w.Erased(old.ToUID) {
+				old.Kind == MoveStudy && last.UndoneAt.Before(at) || old.Kind == MoveSeries && toErased {
 				undone = append(undone, UndoCorrection{ID: old.ID, Why: last.UndoneWhy})
 			}
+			return err
 		case old != nil || last.Undone():
 		case last.Kind == MergePatient:
 			if _, person := w.erasedID(last.Patient); person {
@@ -118,15 +120,23 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 	return err
 }
 
-// erase removes all that a study stores or shows, and asks no safeguard.
+// erase removes all that a study stores or shows, and asks no safeguard. It spares the series that
+// have moved on to another study since.
 func (w *Rewind) erase(uid string) error {
 	s := w.s
 	parts := []Removal{{Study: uid}}
+	var spared []seriesName
 	shown, err := s.keysWith(keyText(tableShown, uid))
-	for _, key := range shown { // these were deleted before the erasure
+	for _, key := range shown {
 		series, _ := keyStringAt([]byte(key), 1)
 		stored, _ := keyStringAt([]byte(key), 2)
-		parts = append(parts, Removal{Study: stored, Series: series})
+		part := Removal{Study: stored, Series: series}
+		left, failed := w.n.members(&part)
+		if err = firstError(err, failed); len(left) > 0 {
+			spared = append(spared, seriesName{stored, series})
+			continue
+		}
+		parts = append(parts, part) // it was deleted before the erasure
 		w.erased[w.Earlier.UIDHash(series)] = true
 	}
 	if err == nil {
@@ -139,7 +149,29 @@ func (w *Rewind) erase(uid string) error {
 		}
 	}
 	w.erased[w.Earlier.UIDHash(uid)] = true
+	for i := 0; i < len(spared) && err == nil; i++ {
+		err = w.returnSeries(spared[i])
+	}
 	return firstError(err, s.dropGone(), s.eraseInCopies(uid), s.change(ChangeDeleted, uid, ""))
+}
+
+// returnSeries undoes the moves that show a series in an erased study. It doubts the study that then
+// shows the series, because a person had found that the series does not belong there.
+func (w *Rewind) returnSeries(name seriesName) error {
+	for _, target := range [][]byte{appendSeriesTarget(nil, name), appendStudyTarget(nil, name.study)} {
+		made, err := w.s.rulings().of(target)
+		if move := moveOf(made); move != nil && w.Erased(move.ToUID) {
+			err = w.Do(UndoCorrection{ID: move.ID})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	home, err := w.s.rulings().home(name)
+	if err != nil {
+		return err
+	}
+	return w.doubt(home)
 }
 
 // eraseDoubles removes the hidden halves of the moved images among parts. It spares those that the
@@ -291,6 +323,9 @@ func (w *Rewind) keepBlanks(ctx context.Context) error {
 			w.s.delete(append(keyMergedInto(old.To), old.ID[:]...))
 		}
 		w.s.keepCorrection(last)
+		if last.Kind == MoveSeries && last.Undone() {
+			return w.screenSource(last)
+		}
 		return nil
 	})
 }

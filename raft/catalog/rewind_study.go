@@ -20,12 +20,9 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 		uid, _ := keyStringAt(key, 0)
 		old, err1 := w.s.study(uid)
 		last, err2 := w.n.study(uid)
-		err := firstError(err1, err2)
-		erased := old != nil && w.Erased(uid)
-		if old != nil && last == nil && !erased && err == nil {
-			erased, err = w.ofErasedPerson(uid)
-		}
-		if erased && err == nil {
+		erased, err3 := w.isErasedStudy(uid)
+		err := firstError(err1, err2, err3)
+		if old != nil && erased && err == nil {
 			old, err = nil, w.erase(uid)
 		}
 		if last != nil && last.versions > 0 && (old == nil || !old.last.Equal(last.last)) && err == nil {
@@ -55,8 +52,16 @@ func (w *Rewind) patientOf(uid string) (named, patient PatientKey, err error) {
 	return named, patient, nil
 }
 
-// ofErasedPerson reports whether a deleted study belonged to a person who was erased.
-func (w *Rewind) ofErasedPerson(uid string) (bool, error) {
+// isErasedStudy reports whether a study was erased since, or is gone and belonged to an erased person.
+func (w *Rewind) isErasedStudy(uid string) (bool, error) {
+	if uid == "" || w.Erased(uid) {
+		return uid != "", nil
+	}
+	old, err1 := w.s.study(uid)
+	last, err2 := w.n.study(uid)
+	if err := firstError(err1, err2); old == nil || last != nil || err != nil {
+		return false, err
+	}
 	_, patient, err := w.patientOf(uid)
 	_, person := w.erasedID(patient)
 	return person, err
@@ -111,7 +116,7 @@ func (w *Rewind) screenSource(r *CorrectionRecord) error {
 	homes := []string{r.Study, r.stored, r.original.study}
 	if then, err := w.s.rulings().record(r.ID); err != nil {
 		return err
-	} else if then != nil && r.Undone() { // the move is in force again
+	} else if then != nil && !then.Undone() && r.Undone() { // the move is in force again
 		homes = []string{r.ToUID}
 	}
 	for _, study := range homes {

@@ -331,3 +331,59 @@ func TestARewindAsksBeforeADeletedPartReturnsToAnUndoneMove(t *testing.T) {
 		t.Errorf("the study that shows the part has no question: %+v, %v", claim, err)
 	}
 }
+
+func TestARewindRepeatsTheUndoOfAMoveToAnErasedPatient(t *testing.T) {
+	for _, test := range []struct{ isNew, isDeleted bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
+			w, part, hers := newWard(t, "6"), ct(1, 2, 1), ct(2, 1, 1)
+			from := part.studyUID()
+			w.do(items(t, ct(1, 1, 1), part, hers))
+			move := Correction{Kind: MoveSeries, Study: from, Series: part.seriesUID(), ToUID: hers.studyUID()}
+			if test.isNew {
+				move.ToUID, move.To.ID, move.PatientAttributes = "1.2.3.9", hers.patient, patientSet(t, hers.patient, hers.name)
+			}
+			w.do(decision(1, move))
+			earlier := loaded(t, w.c)
+			if test.isDeleted {
+				w.do(Delete{Removal: Removal{Study: move.ToUID, Series: part.seriesUID()}, Shown: true})
+			}
+			w.undo(1)
+			r := toErase(1, hers)
+			r.Patient.ID = hers.patient
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
+			w.rewind(earlier, hers.patient)
+			claim, err := w.c.Claim(ctxb, from)
+			if got := studyShowing(w.c, part.item(t)); got != from || claim.Doubt.Rewound() != test.isDeleted || err != nil {
+				t.Errorf("the part is in %s, and its study has the doubt %+v, %v", got, claim.Doubt, err)
+			}
+		})
+	}
+}
+
+func TestARewindErasesNoSeriesThatHasLeftTheErasedPatient(t *testing.T) {
+	w, part, deleted, hers, third := newWard(t, "6"), ct(1, 2, 1), ct(1, 1, 1), ct(2, 1, 1), ct(3, 1, 1)
+	from, to := part.studyUID(), "1.2.3.9"
+	w.do(items(t, deleted, part, hers, third))
+	w.do(decision(1, Correction{
+		Kind: MoveSeries, Study: from, ToUID: to,
+		To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
+	}))
+	earlier := loaded(t, w.c)
+	w.do(decision(2, Correction{Kind: MoveSeries, Study: to, Series: part.seriesUID(), ToUID: third.studyUID()}))
+	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
+	r := toErase(1, hers)
+	r.Patient.ID = hers.patient
+	w.do(PutRequest{r})
+	w.carryOut(r)
+	w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
+	w.rewind(earlier, hers.patient)
+	claim, err := w.c.Claim(ctxb, from)
+	if got := studyShowing(w.c, part.item(t)); got != from || !claim.Doubt.Rewound() {
+		t.Errorf("the part is in %s, and its study has the doubt %+v, %v", got, claim.Doubt, err)
+	}
+	if got := studyShowing(w.c, deleted.item(t)); got != "gone" {
+		t.Errorf("the erased patient's series is in %s", got)
+	}
+}
