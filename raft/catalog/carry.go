@@ -135,12 +135,13 @@ func (r *Reader) Decisions(ctx context.Context) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		var page []Command
 		var size int
+		var encoded []byte
 		flush := func() bool {
 			if len(page) == 0 {
 				return true
 			}
 			entry, err := Encode(Batch{Commands: page})
-			page, size = nil, 0
+			page, size = page[:0], 0
 			return yield(entry, err) && err == nil
 		}
 		for c, err := range r.decisions(ctx) {
@@ -148,7 +149,8 @@ func (r *Reader) Decisions(ctx context.Context) iter.Seq2[[]byte, error] {
 				yield(nil, err)
 				return
 			}
-			bytes := len(c.append(nil, &blobWriter{refs: map[string]uint64{}, names: folder{}}))
+			encoded = c.append(encoded[:0], &blobWriter{refs: map[string]uint64{}, names: folder{}})
+			bytes := len(encoded)
 			if (len(page) == decisionsAtOnce || size+bytes > MaxBatchBytes) && !flush() {
 				return
 			}

@@ -1,8 +1,11 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+
+	"osteon/dicomsvc/dicom"
 )
 
 // StudyAsStored returns a study with the patient and the attributes that its instances have before
@@ -38,6 +41,13 @@ func (r *Reader) StudyAsStored(ctx context.Context, uid string) (study *Study, m
 // It reads the studies in their order on disk, which is far quicker than a lookup for each pack.
 func StoredNames(ctx context.Context, r *Reader, visit func(pack uint32, name string)) error {
 	return r.read(ctx, func(v *view) error {
+		// The rows from before corrections have the order of the studies, so one cursor follows along.
+		originals, err := v.scanPrefix(append(keyOf(tableOriginal), byte(LevelStudy)))
+		if err != nil {
+			return err
+		}
+		defer originals.close()
+		more, uidAt := originals.next(), len(keyOf(tableStudy))
 		return v.walk(keyOf(tableStudy), after(keyOf(tableStudy)), func(key, value []byte) (bool, error) {
 			uid, ok := keyStringAt(key, 0)
 			if !ok {
@@ -47,14 +57,20 @@ func StoredNames(ctx context.Context, r *Reader, visit func(pack uint32, name st
 			if err != nil {
 				return false, err
 			}
-			was, err := v.rulings().original(appendStudyTarget(nil, uid))
-			if was != nil {
+			for more && bytes.Compare(originals.key[uidAt+1:], key[uidAt:]) < 0 {
+				more = originals.next()
+			}
+			if more && bytes.Equal(originals.key[uidAt+1:], key[uidAt:]) {
+				was, err := decodeOriginal(originals.value)
+				if err != nil {
+					return false, err
+				}
 				row.patientSet = was.patientSet
 			}
 			for _, p := range row.packs {
-				visit(p.seq, TraitsOf(row.patientSet).Name)
+				visit(p.seq, textOf(row.patientSet, dicom.PatientName))
 			}
-			return true, firstError(err, ctx.Err())
+			return true, firstError(originals.err, ctx.Err())
 		})
 	})
 }
