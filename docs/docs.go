@@ -1,9 +1,13 @@
 // Package docs embeds the manual, so that a node can show it in a hospital without internet.
 package docs
 
-import "embed"
+import (
+	"embed"
 
-// Pages holds the manual's pages in Markdown.
-//
+	"osteon/internal/manual"
+)
+
 //go:embed *.md guide/*.md
-var Pages embed.FS
+var pages embed.FS
+
+func init() { manual.Pages = pages }

@@ -22,7 +22,8 @@ import (
 	"sync"
 	"time"
 
-	"osteon/docs"
+	_ "osteon/docs" // fills manual.Pages
+	"osteon/internal/manual"
 )
 
 //go:embed web
@@ -56,7 +57,7 @@ type file struct {
 // site maps each file's name to a function that prepares the file on first use.
 type site map[string]func() (file, error)
 
-var embeddedSite = sync.OnceValue(func() site { return newSite(embedded).withManual(docs.Pages) })
+var embeddedSite = sync.OnceValue(func() site { return newSite(embedded).withManual(manual.Pages) })
 
 // New returns the handler of /, /favicon.ico and /console/. It answers other paths with status 404.
 func New() http.Handler {
