@@ -62,7 +62,7 @@ var rooms = map[string]int{
 	"node/internal/program":        0,
 	"node/internal/serviceca":      0,
 	"node/internal/button":         0,
-	"docs":                         0,
+	"docs":                         1,
 	"node/internal/reach":          0,
 	"node/rootkey":                 24,
 	"node/gossip":                  24,
@@ -157,6 +157,8 @@ var rooms = map[string]int{
 	"raft/catalog": 4,
 
 	"internal/studyindex": 2,
+	"internal/manual":     0,
+	"internal/memo":       0,
 	"internal/seed":       0,
 	"internal/smallpack":  2,
 	"internal/dense":      2,

@@ -37,6 +37,12 @@ func denseForm(syntax dicom.Syntax) (dense.Form, bool) {
 	return dense.Interleaved, !syntax.Deflated && (!syntax.Encapsulated || syntax.UID == dicom.EncapsulatedUncompressed)
 }
 
+// CodesWholeFrames reports whether a dense pack keeps each frame of a transfer syntax in one piece.
+func CodesWholeFrames(syntax string) bool {
+	form, _ := denseForm(dicom.SyntaxOf(syntax))
+	return form >= dense.JPEGLossless
+}
+
 // PlanDense describes the pixel data at which the scanner's Header has stopped. Call it before the
 // scanner reads on, and set Frames afterwards.
 func PlanDense(scanner *dicom.Scanner) DensePlan {

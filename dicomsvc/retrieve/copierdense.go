@@ -13,6 +13,19 @@ import (
 	"osteon/internal/dense"
 )
 
+// undescribedBytesMax is the largest object whose encoded frames a dense pack codes although the manifest
+// has no table of them. A request for one frame then decodes all to find it.
+const undescribedBytesMax = 32 << 20
+
+// denseStep returns how much of an instance in a dense pack is decoded at once, or 0 for little. A
+// reader with smaller steps may decode an encoded frame again for each of them.
+func denseStep(in *Instance) int64 {
+	if in.located.Entry.Offset < dense.Base || !compressor.CodesWholeFrames(in.TransferSyntaxUID) {
+		return 0
+	}
+	return min(in.Size/int64(max(1, in.Frames)), dense.FrameBytesMax)
+}
+
 // CopyDense is Copy for a dense pack. If the manifest can keep the description, the object's header
 // is stored only there. key then names it to dense.Writer.Finish.
 func (c *Copier) CopyDense(w *dense.Writer, key int, p *Prepared) ([]byte, error) {
@@ -28,10 +41,11 @@ func (c *Copier) CopyDense(w *dense.Writer, key int, p *Prepared) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	if c.scanErr == nil {
+	blob, hash := c.describe(o), sha256.New()
+	isDescribed := len(blob) > 0 && len(blob) <= erasure.HeaderBytesMax
+	if c.scanErr == nil && (isDescribed || in.Size <= undescribedBytesMax || !c.scanner.Syntax().Encapsulated) {
 		plan.Frames = c.scanner.Frames()
 	}
-	blob, hash := c.describe(o), sha256.New()
 	data, end := pull(o.ctx, o.from, in.Size, func(b []byte) error { return c.Pace(len(b)) })
 	defer end()
 	data.tee = hash

@@ -182,7 +182,7 @@ func (r *ranged) Read(p []byte) (int, error) {
 	if r.buf.Len() == 0 {
 		step := r.step
 		if step == 0 {
-			step = rangedStep
+			step = max(rangedStep, denseStep(r.o.instance))
 		}
 		step = min(step, r.n)
 		if step == 0 {

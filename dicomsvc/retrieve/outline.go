@@ -1,13 +1,12 @@
 package retrieve
 
 import (
-	"container/list"
 	"context"
 	"io"
-	"sync"
 
 	"osteon/dicomsvc/dicom"
 	"osteon/erasure/compress"
+	"osteon/internal/memo"
 	"osteon/raft/catalog"
 )
 
@@ -41,98 +40,30 @@ type outlineKey struct {
 // outlineCache keeps the outlines that were used last. Concurrent requests for the same outline
 // share one read. The zero value is ready to use.
 type outlineCache struct {
-	mu      sync.Mutex
-	entries map[outlineKey]*list.Element
-	order   list.List // of *outlineEntry, most recently used first
-	bytes   int
-	reading map[outlineKey]chan struct{} // closed when the read has ended
+	kept memo.Cache[outlineKey, outline]
 }
 
-type outlineEntry struct {
-	key outlineKey
-	outline
-}
+var outlineLimits = memo.Limits{Bytes: outlineCacheBytes, Largest: outlineCacheBytes / 2}
 
 // load returns the cached outline, or calls read and caches its result.
 func (c *outlineCache) load(ctx context.Context, key outlineKey, read func() (outline, error)) (outline, error) {
-	for {
-		found, busy := c.claim(key)
-		if found != nil {
-			return *found, nil
-		}
-		if busy == nil {
-			break
-		}
-		select {
-		case <-busy:
-		case <-ctx.Done():
-			return outline{}, ctx.Err()
-		}
-	}
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		close(c.reading[key])
-		delete(c.reading, key)
-	}()
-	o, err := read()
-	if err == nil {
-		c.add(key, o)
-	}
-	return o, err
+	return c.kept.Load(ctx, outlineLimits, key, func() (outline, int, error) {
+		o, err := read()
+		return o, o.bytes, err
+	})
 }
 
-// claim returns the outline or a read to wait for. If it returns neither, the caller must read.
-func (c *outlineCache) claim(key outlineKey) (*outline, <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if at := c.entries[key]; at != nil {
-		c.order.MoveToFront(at)
-		return &at.Value.(*outlineEntry).outline, nil
-	}
-	if busy := c.reading[key]; busy != nil {
-		return nil, busy
-	}
-	if c.reading == nil {
-		c.reading = map[outlineKey]chan struct{}{}
-	}
-	c.reading[key] = make(chan struct{})
-	return nil, nil
-}
-
-func (c *outlineCache) add(key outlineKey, o outline) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.addLocked(key, o)
-}
-
-func (c *outlineCache) addLocked(key outlineKey, o outline) {
-	if c.entries[key] != nil || o.bytes > outlineCacheBytes/2 {
-		return
-	}
-	if c.entries == nil {
-		c.entries = map[outlineKey]*list.Element{}
-	}
-	c.entries[key] = c.order.PushFront(&outlineEntry{key, o})
-	for c.bytes += o.bytes; c.bytes > outlineCacheBytes; {
-		old := c.order.Remove(c.order.Back()).(*outlineEntry)
-		delete(c.entries, old.key)
-		c.bytes -= old.bytes
-	}
+func (c *outlineCache) add(key outlineKey, o outline) outline {
+	return c.kept.Add(outlineLimits, key, o, o.bytes)
 }
 
 // pages returns the index pages that all readers of a container share.
 func (c *outlineCache) pages(in *catalog.Instance, stored int64) *compress.Pages {
 	key := outlineKey{version: in.Version, stored: stored}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if at := c.entries[key]; at != nil {
-		c.order.MoveToFront(at)
-		return at.Value.(*outlineEntry).pages
+	if o, ok := c.kept.Get(key); ok {
+		return o.pages
 	}
-	o := outline{pages: new(compress.Pages), bytes: 4*descriptionOverhead + compress.PagesBytes(in.Size)}
-	c.addLocked(key, o)
-	return o.pages
+	return c.add(key, outline{pages: new(compress.Pages), bytes: 4*descriptionOverhead + compress.PagesBytes(in.Size)}).pages
 }
 
 // hasLongHeader reports whether the header of a multi-frame instance is costly to parse.

@@ -1,81 +1,47 @@
 package dense
 
 import (
-	"container/list"
+	"context"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"osteon/internal/memo"
 )
 
-const (
-	// cacheBytes bounds a Cache. It has room for the largest piece, which is read in many steps.
-	cacheBytes = FrameBytesMax + 8<<20
-	// cacheEntriesMax keeps a Cache far smaller for images of the usual size.
-	cacheEntriesMax = 64
+// Each kind of value has its own limits, so that large frames do not push out their directory.
+var (
+	directoryLimits = memo.Limits{Bytes: 64 << 20, Entries: 64}
+	partLimits      = memo.Limits{Bytes: 16 << 20, Entries: 64}
+	contentLimits   = memo.Limits{Bytes: FrameBytesMax, Entries: 32}
 )
 
-// What a Cache keeps of a pack.
-const (
-	cachedDirectory = iota
-	cachedModel
-	cachedGroup
-	cachedContent
-)
+// largeBytes is the size from which the decoding of a piece waits for room.
+const largeBytes = 4 << 20
 
 // A Cache reads dense packs, and keeps what the last reads have decoded for the next ones. The zero
 // value is ready. It is safe for concurrent use.
 type Cache struct {
-	mu      sync.Mutex
-	entries map[cacheKey]*list.Element
-	order   list.List // of cacheEntry, most recently used first
-	bytes   int
+	directories memo.Cache[[16]byte, *directory]
+	decoders    memo.Cache[part, *decoder]
+	groups      memo.Cache[part, [][]byte]
+	contents    memo.Cache[part, []byte]
+
+	once     sync.Once
+	decoding *semaphore.Weighted // in bytes of content
 }
 
-type cacheKey struct {
-	pack         [16]byte
-	what, number int
+// A part names a model, a group or a piece of a pack.
+type part struct {
+	pack   [16]byte
+	number int
 }
 
-type cacheEntry struct {
-	key   cacheKey
-	value any
-	bytes int
-}
-
-// get returns nil for a missing entry.
-func (c *Cache) get(key cacheKey) any {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	at := c.entries[key]
-	if at == nil {
-		return nil
+// reserve waits until a piece may be decoded, which takes several times its size.
+func (c *Cache) reserve(ctx context.Context, size int) (release func(), _ error) {
+	if size < largeBytes {
+		return func() {}, nil
 	}
-	c.order.MoveToFront(at)
-	return at.Value.(cacheEntry).value
-}
-
-func (c *Cache) put(key cacheKey, value any, bytes int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.entries == nil {
-		c.entries = map[cacheKey]*list.Element{}
-	} else if c.entries[key] != nil {
-		return
-	}
-	c.entries[key] = c.order.PushFront(cacheEntry{key, value, bytes})
-	for c.bytes += bytes; c.bytes > cacheBytes || c.order.Len() > cacheEntriesMax; {
-		old := c.order.Remove(c.order.Back()).(cacheEntry)
-		delete(c.entries, old.key)
-		c.bytes -= old.bytes
-	}
-}
-
-// load returns an entry, or makes it. Concurrent calls may each make it.
-func load[T any](c *Cache, key cacheKey, build func() (T, int, error)) (T, error) {
-	if value, ok := c.get(key).(T); ok {
-		return value, nil
-	}
-	value, bytes, err := build()
-	if err == nil {
-		c.put(key, value, bytes)
-	}
-	return value, err
+	c.once.Do(func() { c.decoding = semaphore.NewWeighted(FrameBytesMax) })
+	return func() { c.decoding.Release(int64(size)) }, c.decoding.Acquire(ctx, int64(size))
 }

@@ -2,6 +2,7 @@ package dense
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"flag"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -71,8 +73,11 @@ func TestBothImplementationsWriteTheSameBytes(t *testing.T) {
 }
 
 func TestAnyRangeOfRandomPacksComesBack(t *testing.T) {
+	images, vector := 0, hasVector
+	defer func() { hasVector = vector }()
 	for seed := range uint64(40) {
 		s, r := newSample(t), rand.New(rand.NewPCG(seed, 0))
+		hasVector = vector && seed%2 == 0 // the other implementation reads
 		for i := range 1 + r.IntN(4) {
 			l := Layout{Form(r.IntN(4)), 1 + r.IntN(1<<r.IntN(8)), 1 + r.IntN(90), 1 + r.IntN(planesMax), 1 + r.IntN(2), r.IntN(2) == 0}
 			noise := make([]byte, r.IntN(3000))
@@ -87,6 +92,10 @@ func TestAnyRangeOfRandomPacksComesBack(t *testing.T) {
 			})
 		}
 		pack, cache := packOf(s.finish()), new(Cache)
+		hasVector = vector && seed%2 == 1
+		for _, p := range s.pieces {
+			images += bit(p.kind == kindImage)
+		}
 		for i := range 20 {
 			off := r.IntN(len(s.content)) * min(i, 1)
 			n := len(s.content) - off - r.IntN(len(s.content)-off)*min(i, 1)
@@ -98,6 +107,9 @@ func TestAnyRangeOfRandomPacksComesBack(t *testing.T) {
 		if err := cache.CopyRange(t.Context(), pack, io.Discard, 1, s.Size()); !errors.Is(err, ErrRange) {
 			t.Errorf("seed %d: a read beyond the end: %v", seed, err)
 		}
+	}
+	if images < 20 {
+		t.Errorf("only %d frames were coded", images)
 	}
 }
 
@@ -186,7 +198,11 @@ func FuzzImage(f *testing.F) {
 		}
 		var results []string
 		eachImplementation(func() {
-			content, err := newDecoder(m).image(body, int(size))
+			d, room := newDecoder(m), new(scratch)
+			content, err := d.imageIn(room, body, int(size))
+			if err == nil || strings.Contains(err.Error(), "wrong bytes") { // the samples were decoded
+				content = fmt.Append(content, room.pix)
+			}
 			results = append(results, fmt.Sprint(sumOf(content), err))
 		})
 		if len(slices.Compact(results)) > 1 {
@@ -217,11 +233,60 @@ func FuzzFrame(f *testing.F) {
 func TestOddFramesCostLittle(t *testing.T) {
 	l := Layout{RLE, 128, 1, 1, 1, false}
 	frame := slices.Concat([]byte{0: 1, 4: 64, 63: 0}, bytes.Repeat([]byte{rleNothing}, 1<<16), []byte{129, 7})
-	if readImage(frame, l, []Extent{{0, len(frame)}}) != nil {
+	if NewWriter(io.Discard).readImage(frame, l, []Extent{{0, len(frame)}}) != nil {
 		t.Error("a frame of idle control bytes is coded")
 	}
 	w := NewWriter(io.Discard)
 	if err := w.Native(bytes.NewReader(make([]byte, 3000)), "", Layout{Planar, 1, 1, 3, 1, false}, 1000); err != nil || len(w.batch) != 1 {
 		t.Errorf("tiny planar frames make %d pieces: %v", len(w.batch), err)
+	}
+}
+
+// bounded fails the test if a read asks for the pack's content, which would call the reader again.
+type bounded struct {
+	Stored
+	t *testing.T
+}
+
+func (b bounded) CopyRange(ctx context.Context, w io.Writer, off, n int64) error {
+	if off >= Base {
+		b.t.Error("the reader asks for its own content")
+	}
+	return b.Stored.CopyRange(ctx, w, off, n)
+}
+
+func TestAGroupCannotLeadBackToTheContent(t *testing.T) {
+	s := newSample(t)
+	s.header("header")
+	if err := s.Finish([]Group{{Base, sumBytes}}, func(int) (int, int) { return 0, 0 }); err != nil {
+		t.Fatal(err)
+	}
+	pack := Pack{Stored: bounded{memory(s.stored.Bytes()), t}, DataBytes: int64(s.stored.Len())}
+	if err := new(Cache).CopyRange(t.Context(), pack, io.Discard, 0, 1); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestADirectoryMayBeLongerThanTheTail(t *testing.T) {
+	s, r := newSample(t), rand.New(rand.NewPCG(9, 10))
+	for range 30000 {
+		s.header(strings.Repeat("h", 1+r.IntN(40)))
+	}
+	file := s.finish()
+	got, err := contentOf(t.Context(), file)
+	if le.Uint32(file) <= tailBytes || err != nil || !bytes.Equal(got, s.content) {
+		t.Errorf("with a directory of %d bytes, the content differs: %v", le.Uint32(file), err)
+	}
+}
+
+func TestInsertsMustAddUp(t *testing.T) {
+	inserts := appendBytes(appendNumbers(nil, 1), []byte("xy"))
+	for size, want := range map[int]string{2: "", 3: "", 4: "axyb", 5: ""} {
+		if got := insert(append(make([]byte, 0, size), "ab"...), &parser{b: inserts}, size); string(got) != want {
+			t.Errorf("for %d bytes: got %q, want %q", size, got, want)
+		}
+	}
+	if got := insert(nil, &parser{b: inserts}, 2); got != nil {
+		t.Errorf("after a recipe that failed: got %q", got)
 	}
 }

@@ -1,7 +1,6 @@
 package dense
 
 import (
-	"bytes"
 	"slices"
 	"sync"
 )
@@ -46,7 +45,7 @@ type image struct {
 
 // readImage finds the samples of a frame. It returns nil if it cannot. fragments are the parts of
 // content that hold an encoded frame.
-func readImage(content []byte, l Layout, fragments []Extent) *image {
+func (w *Writer) readImage(content []byte, l Layout, fragments []Extent) *image {
 	if !l.IsValid() || len(content) > FrameBytesMax {
 		return nil
 	}
@@ -68,7 +67,7 @@ func readImage(content []byte, l Layout, fragments []Extent) *image {
 	}
 	read := m.readJPEG
 	if l.Form == RLE {
-		read = m.readRLE
+		read = func(frame []byte) []Extent { return m.readRLE(frame, w.packer) }
 	}
 	runs, at := read(encoded), 0
 	for _, f := range fragments {
@@ -156,6 +155,12 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 // image returns the content of an image piece, which has size bytes.
 func (d *decoder) image(body []byte, size int) ([]byte, error) {
+	room := scratches.Get().(*scratch)
+	defer scratches.Put(room)
+	return d.imageIn(room, body, size)
+}
+
+func (d *decoder) imageIn(room *scratch, body []byte, size int) ([]byte, error) {
 	in := &parser{b: body}
 	sum := in.take(sumBytes)
 	l := Layout{
@@ -168,8 +173,6 @@ func (d *decoder) image(body []byte, size int) ([]byte, error) {
 	if in.bad || !l.IsValid() || samples > 64*size || l.Form <= Planar && samples*l.SampleBytes > size {
 		return nil, corrupt("an image piece has an invalid head")
 	}
-	room := scratches.Get().(*scratch)
-	defer scratches.Put(room)
 	p := room.reset(l.Width, l.Height, l.Planes)
 	if err := d.samples(p, in, &room.stream); err != nil {
 		return nil, err
@@ -184,22 +187,35 @@ func (d *decoder) image(body []byte, size int) ([]byte, error) {
 		out = out[:samples*l.SampleBytes]
 		l.eachNativeRow(p, out, l.writeRow)
 	}
-	out = insert(out, inserts)
+	out = insert(out, inserts, size)
 	if recipe.bad || inserts.bad || len(out) != size || checksum(out) != le.Uint32(sum) {
 		return nil, corrupt("an image piece decodes to the wrong bytes")
 	}
 	return out, nil
 }
 
-// insert puts the stored bytes of a piece between its generated ones.
-func insert(generated []byte, inserts *parser) []byte {
-	if len(inserts.b) == 0 {
+// insert puts the stored bytes of a piece between its generated ones, in their memory. It returns nil
+// if they do not add up to size.
+func insert(generated []byte, inserts *parser, size int) []byte {
+	if len(generated) > size || cap(generated) < size {
+		return nil
+	} else if len(inserts.b) == 0 {
 		return generated
 	}
-	var parts [][]byte
+	out, at := generated[:size], 0
+	rest := out[size-len(generated):]
+	copy(rest, generated)
 	for len(inserts.b) > 0 {
-		n := inserts.number(0, len(generated))
-		parts, generated = append(parts, generated[:n], inserts.bytes()), generated[n:]
+		n := inserts.number(0, len(rest))
+		stored := inserts.bytes()
+		if len(stored) > size-at-len(rest) {
+			return nil
+		}
+		at += copy(out[at:], rest[:n])
+		at, rest = at+copy(out[at:], stored), rest[n:]
 	}
-	return bytes.Join(append(parts, generated), nil)
+	if at+len(rest) != size {
+		return nil
+	}
+	return out
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sort"
 	"unsafe"
 )
@@ -23,6 +24,7 @@ type Pack struct {
 // A read is one call of CopyRange. It is the writer that receives the bodies of its pieces.
 type read struct {
 	Pack
+	ctx       context.Context
 	cache     *Cache
 	directory *directory
 	w         io.Writer
@@ -36,11 +38,12 @@ type read struct {
 // CopyRange writes n bytes of a pack's content, from off on, to w. It decodes only the pieces that the
 // range touches, one at a time. Errors of the Stored and of w are returned as they are.
 func (c *Cache) CopyRange(ctx context.Context, p Pack, w io.Writer, off, n int64) error {
-	d, err := load(c, cacheKey{p.ID, cachedDirectory, 0}, func() (*directory, int, error) {
+	d, err := c.directories.Load(ctx, directoryLimits, p.ID, func() (*directory, int, error) {
 		d, err := readDirectory(ctx, p.Stored, p.DataBytes)
 		if err != nil {
 			return nil, 0, err
 		}
+		d.pieces = slices.Clone(d.pieces) // without the room to grow
 		bytes := cap(d.pieces) * int(unsafe.Sizeof(piece{}))
 		for _, m := range d.models {
 			bytes += len(m)
@@ -53,9 +56,9 @@ func (c *Cache) CopyRange(ctx context.Context, p Pack, w io.Writer, off, n int64
 	if off < 0 || n < 0 || n > d.size-off {
 		return ErrRange
 	}
-	r := &read{Pack: p, cache: c, directory: d, w: w, from: off, to: off + n, next: d.find(off)}
+	r := &read{Pack: p, ctx: ctx, cache: c, directory: d, w: w, from: off, to: off + n, next: d.find(off)}
 	for r.from < r.to && err == nil {
-		err = r.step(ctx)
+		err = r.step()
 	}
 	return err
 }
@@ -67,13 +70,13 @@ func (d *directory) find(offset int64) int {
 
 // step delivers the next piece if it needs no body. Otherwise it fetches all bodies up to the next
 // header with one request.
-func (r *read) step(ctx context.Context) error {
+func (r *read) step() error {
 	pieces := r.directory.pieces
 	first := pieces[r.next]
 	if first.kind == kindHeader {
-		return r.header(ctx, first)
+		return r.header(first)
 	}
-	if content, ok := r.cache.get(cacheKey{r.ID, cachedContent, r.next}).([]byte); ok {
+	if content, ok := r.cache.contents.Get(part{r.ID, r.next}); ok {
 		return r.deliver(content)
 	}
 	last := r.next
@@ -87,7 +90,7 @@ func (r *read) step(ctx context.Context) error {
 	if p := pieces[last]; p.kind == kindRaw {
 		to = min(to, p.position+r.to-p.offset)
 	}
-	err := r.Stored.CopyRange(ctx, r, from, to-from)
+	err := r.Stored.CopyRange(r.ctx, r, from, to-from)
 	if err = cmp.Or(r.err, err); err == nil && r.next <= last && r.from < r.to {
 		return corrupt("it is cut short")
 	}
@@ -106,6 +109,7 @@ func (r *read) Write(b []byte) (int, error) {
 			continue
 		}
 		n := min(len(b), p.stored-len(r.body))
+		r.body = slices.Grow(r.body, p.stored-len(r.body))
 		if b, r.body = b[n:], append(r.body, b[:n]...); len(r.body) == p.stored {
 			r.err, r.body = r.decode(p), r.body[:0]
 		}
@@ -113,23 +117,36 @@ func (r *read) Write(b []byte) (int, error) {
 	return total - len(b), r.err
 }
 
-func (r *read) decode(p piece) (err error) {
-	var content []byte
-	if p.kind == kindImage {
-		var d *decoder
-		if d, err = r.decoder(p.number); err == nil {
-			content, err = d.image(r.body, p.size)
-		}
-	} else if content, err = unpack(r.body[sumBytes:], p.size); err == nil && (len(content) != p.size || checksum(content) != le.Uint32(r.body)) {
-		err = corrupt("a piece decodes to the wrong bytes")
-	}
+func (r *read) decode(p piece) error {
+	content, err := r.content(p)
 	if err != nil {
 		return err
 	}
 	if r.to < p.offset+int64(p.size) { // the next read is likely to go on here
-		r.cache.put(cacheKey{r.ID, cachedContent, r.next}, content, len(content))
+		r.cache.contents.Add(contentLimits, part{r.ID, r.next}, content, len(content))
 	}
 	return r.deliver(content)
+}
+
+// content decodes the body that has arrived.
+func (r *read) content(p piece) ([]byte, error) {
+	if p.kind != kindImage {
+		content, err := unpack(r.body[sumBytes:], p.size)
+		if err == nil && (len(content) != p.size || checksum(content) != le.Uint32(r.body)) {
+			err = corrupt("a piece decodes to the wrong bytes")
+		}
+		return content, err
+	}
+	d, err := r.decoder(p.number)
+	if err != nil {
+		return nil, err
+	}
+	release, err := r.cache.reserve(r.ctx, p.size)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return d.image(r.body, p.size)
 }
 
 // deliver writes the wanted part of the next piece.
@@ -142,7 +159,7 @@ func (r *read) deliver(content []byte) error {
 }
 
 func (r *read) decoder(number int) (*decoder, error) {
-	return load(r.cache, cacheKey{r.ID, cachedModel, number}, func() (*decoder, int, error) {
+	return r.cache.decoders.Load(r.ctx, partLimits, part{r.ID, number}, func() (*decoder, int, error) {
 		m, err := parseModel(r.directory.models[number])
 		if err != nil {
 			return nil, 0, err
@@ -155,10 +172,13 @@ func (r *read) decoder(number int) (*decoder, error) {
 	})
 }
 
-func (r *read) header(ctx context.Context, p piece) error {
-	headers, err := load(r.cache, cacheKey{r.ID, cachedGroup, p.group}, func() ([][]byte, int, error) {
+func (r *read) header(p piece) error {
+	headers, err := r.cache.groups.Load(r.ctx, partLimits, part{r.ID, p.group}, func() ([][]byte, int, error) {
 		g := r.directory.groups[p.group]
-		b, err := readRange(ctx, r.Stored, r.DataBytes+int64(g.Offset), int64(g.Bytes))
+		if r.DataBytes+int64(g.Offset) >= Base { // that address would lead back here
+			return nil, 0, corrupt("a group of headers lies beyond the manifest")
+		}
+		b, err := readRange(r.ctx, r.Stored, r.DataBytes+int64(g.Offset), int64(g.Bytes))
 		if err != nil {
 			return nil, 0, err
 		}
@@ -187,5 +207,5 @@ func parseGroup(b []byte) (headers [][]byte, bytes int, _ error) {
 	if in.bad {
 		err = corrupt("a group of headers is invalid")
 	}
-	return headers, cap(plain), err
+	return headers, cap(plain) + cap(headers)*int(unsafe.Sizeof(b)), err
 }

@@ -1,6 +1,10 @@
 package dense
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/klauspost/compress/zstd"
+)
 
 // This file rebuilds the segments of an RLE frame (PS3.5 annex G). It guesses each control byte by a
 // rule, and stores by how much the real ones differ.
@@ -88,7 +92,7 @@ func appendRLE(out []byte, p *picture, sampleBytes int, recipe *parser) []byte {
 }
 
 // readRLE reads the samples of a frame, and returns where the bytes lie that they generate.
-func (m *image) readRLE(frame []byte) (runs []Extent) {
+func (m *image) readRLE(frame []byte, packer *zstd.Encoder) (runs []Extent) {
 	segments, size := m.Planes*m.SampleBytes, m.Width*m.Height
 	if len(frame) < rleHeaderBytes || le.Uint32(frame) != uint32(segments) || segments*size > 64*len(frame) {
 		return nil
@@ -127,7 +131,7 @@ func (m *image) readRLE(frame []byte) (runs []Extent) {
 			best = rule
 		}
 	}
-	m.recipe = packer().EncodeAll(differences[best], appendNumbers(nil, best))
+	m.recipe = packer.EncodeAll(differences[best], appendNumbers(nil, best))
 	return runs
 }
 

@@ -3,7 +3,9 @@
 package dense
 
 import (
+	"bytes"
 	"os/exec"
+	"path/filepath"
 	"testing"
 )
 
@@ -12,5 +14,18 @@ func TestTheSecondDecoderReadsTheGoldenFile(t *testing.T) {
 	content, err := exec.CommandContext(t.Context(), "python3", "testdata/decode.py", goldenPath).Output()
 	if err != nil || sumOf(content) != string(readFile(t, goldenSumPath)) {
 		t.Errorf("the content differs: %v", err)
+	}
+}
+
+// This one follows docs/pack-format.md too. It lacks a data shard, and its key table is older than the pack.
+func TestTheSecondDecoderReadsShardFiles(t *testing.T) {
+	shards, err := filepath.Glob("testdata/shards-v1/*.shard")
+	if err != nil {
+		t.Fatal(err)
+	}
+	args := append([]string{"testdata/unpack.py", "testdata/shards-v1/keys.table"}, shards...)
+	got, err := exec.CommandContext(t.Context(), "/usr/bin/python3", args...).Output()
+	if err != nil || !bytes.Equal(got, readFile(t, "testdata/shards-v1/instances.sha256")) {
+		t.Errorf("got %s, %v", got, err)
 	}
 }

@@ -122,7 +122,7 @@ func (w *Writer) read(r io.Reader, n int) []byte {
 }
 
 func (w *Writer) addImage(content []byte, series string, l Layout, fragments []Extent) {
-	m := readImage(content, l, fragments)
+	m := w.readImage(content, l, fragments)
 	if m != nil {
 		if kindred := (kindred{series, m.Planes, m.SampleBytes}); kindred != w.kindred {
 			w.flush()

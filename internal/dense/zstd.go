@@ -7,7 +7,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// zstdWindow is the largest window of a frame that the package writes or reads.
+// zstdWindow is the largest window of a frame that the package writes. It reads eight times that.
 const zstdWindow = 1 << 20
 
 // packer returns an encoder for a few calls. A shared one would hold channels, which must not outlive

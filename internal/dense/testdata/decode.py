@@ -96,7 +96,8 @@ def read_tables(r: Reader, count: int) -> list[Table]:
 
 def read_model(r: Reader) -> Model:
     first, span, bitmap = r.number(0, 65535), r.number(1, 65536), r.string()
-    check(not bitmap or 8 * len(bitmap) >= span, "short bitmap")
+    check(len(bitmap) in (0, (span + 7) // 8), "wrong length of a bitmap")
+    check(not bitmap or bitmap[0] & 1 == 1, "bitmap without candidate 0")
     samples = [(first + i) % 65536 for i in range(span)
                if not bitmap or bitmap[i // 8] >> (i % 8) & 1]
     planes = [read_tables(r, 43 if p else 27) for p in range(r.number(1, 4))]
