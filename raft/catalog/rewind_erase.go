@@ -90,6 +90,12 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 		case old != nil && last.Undone():
 			at, _ := w.erasedID(old.To)
 			toErased, err := w.isErasedStudy(old.ToUID)
+			if old.Image && !toErased && err == nil { // the erasure takes the copy, so the original must return
+				toErased, err = w.isErasedStudy(old.stored)
+			}
+			if old.Kind == MoveSeries && toErased && !old.Undone() {
+				w.returned = append(w.returned, old.stored)
+			}
 			if old.Kind == MergePatient && w.isErasedID(old.To) != w.isErasedID(old.Patient) ||
 				old.Kind == MoveStudy && last.UndoneAt.Before(at) || old.Kind == MoveSeries && toErased {
 				undone = append(undone, UndoCorrection{ID: old.ID, Why: last.UndoneWhy})
@@ -125,16 +131,18 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 func (w *Rewind) erase(uid string) error {
 	s := w.s
 	parts := []Removal{{Study: uid}}
-	var spared []seriesName
 	shown, err := s.keysWith(keyText(tableShown, uid))
 	for _, key := range shown {
 		series, _ := keyStringAt([]byte(key), 1)
 		stored, _ := keyStringAt([]byte(key), 2)
 		part := Removal{Study: stored, Series: series}
-		left, failed := w.n.members(&part)
-		if err = firstError(err, failed); len(left) > 0 {
-			spared = append(spared, seriesName{stored, series})
+		hasLeft, err1 := w.hasLeft(seriesName{stored, series}, uid)
+		source, err2 := w.n.study(stored)
+		if err = firstError(err, err1, err2); hasLeft {
+			w.spared = append(w.spared, seriesName{stored, series})
 			continue
+		} else if source != nil && source.versions > 0 { // later series would follow a move of it all
+			w.spared = append(w.spared, seriesName{study: stored})
 		}
 		parts = append(parts, part) // it was deleted before the erasure
 		w.erased[w.Earlier.UIDHash(series)] = true
@@ -149,26 +157,48 @@ func (w *Rewind) erase(uid string) error {
 		}
 	}
 	w.erased[w.Earlier.UIDHash(uid)] = true
-	for i := 0; i < len(spared) && err == nil; i++ {
-		err = w.returnSeries(spared[i])
-	}
 	return firstError(err, s.dropGone(), s.eraseInCopies(uid), s.change(ChangeDeleted, uid, ""))
+}
+
+// hasLeft reports whether a series has left an erased study since, even if it was deleted afterwards.
+func (w *Rewind) hasLeft(name seriesName, erased string) (bool, error) {
+	left, err1 := w.n.members(&Removal{Study: name.study, Series: name.series})
+	made, err2 := w.n.rulings().of(appendSeriesTarget(nil, name))
+	move := moveOf(made)
+	if err := firstError(err1, err2); len(left) > 0 || move == nil || move.ToUID == erased || err != nil {
+		return len(left) > 0, err
+	}
+	isErased, err1 := w.isErasedStudy(move.ToUID)
+	_, owner, err2 := w.patientOf(move.ToUID)
+	owner = cmp.Or(owner, move.To) // an erasure blanks its patient in a move
+	return !isErased && owner != PatientKey{} && !w.isErasedID(owner), firstError(err1, err2)
+}
+
+// returnSpared follows all erasures, because one undo may concern several erased studies.
+func (w *Rewind) returnSpared(ctx context.Context) error {
+	for _, name := range w.spared {
+		if err := firstError(ctx.Err(), w.returnSeries(name), w.s.dropGone()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // returnSeries undoes the moves that show a series in an erased study. It doubts the study that then
 // shows the series, because a person had found that the series does not belong there.
 func (w *Rewind) returnSeries(name seriesName) error {
+	isUndone := false
 	for _, target := range [][]byte{appendSeriesTarget(nil, name), appendStudyTarget(nil, name.study)} {
 		made, err := w.s.rulings().of(target)
 		if move := moveOf(made); move != nil && w.Erased(move.ToUID) {
-			err = w.Do(UndoCorrection{ID: move.ID})
+			isUndone, err = true, w.Do(UndoCorrection{ID: move.ID})
 		}
 		if err != nil {
 			return err
 		}
 	}
 	home, err := w.s.rulings().home(name)
-	if err != nil {
+	if !isUndone || err != nil {
 		return err
 	}
 	return w.doubt(home)
@@ -306,6 +336,15 @@ func (w *Rewind) leaveLimbo(key, old, last []byte) error {
 // keepBlanks empties the corrections that an erasure has emptied. The others go back.
 func (w *Rewind) keepBlanks(ctx context.Context) error {
 	return w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
+		if old == nil && last.Kind == MoveSeries && !last.Undone() && slices.Contains(w.returned, last.stored) {
+			home, err := w.s.rulings().home(last.series()) // neither catalog had the part there
+			if err == nil && !w.Erased(home) {
+				err = w.doubt(home)
+			}
+			if err != nil {
+				return err
+			}
+		}
 		if old == nil || last.Why != erasedWhy {
 			if last.Undone() != (old == nil || old.Undone()) {
 				w.counts.Corrections++
@@ -323,7 +362,7 @@ func (w *Rewind) keepBlanks(ctx context.Context) error {
 			w.s.delete(append(keyMergedInto(old.To), old.ID[:]...))
 		}
 		w.s.keepCorrection(last)
-		if last.Kind == MoveSeries && last.Undone() {
+		if last.Kind == MoveSeries && last.UndoneAt.After(w.Then) {
 			return w.screenSource(last)
 		}
 		return nil

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"osteon/internal/dense"
 )
 
 // rewind replaces the ward's catalog by an earlier one. people are the IDs that were erased in between.
@@ -385,5 +388,134 @@ func TestARewindErasesNoSeriesThatHasLeftTheErasedPatient(t *testing.T) {
 	}
 	if got := studyShowing(w.c, deleted.item(t)); got != "gone" {
 		t.Errorf("the erased patient's series is in %s", got)
+	}
+}
+
+// In each story a series is in a study of a patient who is erased later, and leaves that study in time.
+func TestARewindAsksAboutASeriesThatWentOnFromAnErasedPatient(t *testing.T) {
+	part, late, hers, third, to := ct(1, 2, 1), ct(1, 3, 1), ct(2, 1, 1), ct(3, 1, 1), "1.2.3.9"
+	from := part.studyUID()
+	moveOn := func(s shot, study string) Command {
+		return decision(2, Correction{Kind: MoveSeries, Study: study, Series: s.seriesUID(), ToUID: third.studyUID()})
+	}
+	remove := func(study string) Command { return Delete{Removal: Removal{Study: study}, Shown: true} }
+	for name, test := range map[string]struct {
+		series string // of the first move, or none for the whole study
+		then   []Command
+		kept   shot
+	}{
+		"after an undo":    {part.seriesUID(), []Command{UndoCorrection{ID: [16]byte{1}}, moveOn(part, from)}, part},
+		"before the undo":  {"", []Command{moveOn(part, to), UndoCorrection{ID: [16]byte{1}}}, part},
+		"and was deleted":  {"", []Command{moveOn(part, to), remove(to), remove(third.studyUID())}, part},
+		"and arrived late": {"", []Command{items(t, late), moveOn(late, to), remove(to)}, late},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			w.do(items(t, ct(1, 1, 1), part, hers, third))
+			w.do(decision(1, Correction{
+				Kind: MoveSeries, Study: from, Series: test.series, ToUID: to,
+				To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
+			}))
+			earlier := loaded(t, w.c)
+			for _, command := range test.then {
+				w.do(command)
+			}
+			r := toErase(1, hers)
+			r.Patient.ID = hers.patient
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
+			w.rewind(earlier, hers.patient)
+			w.do(items(t, test.kept))
+			claim, err := w.c.Claim(ctxb, from)
+			if got := studyShowing(w.c, test.kept.item(t)); got != from || !claim.Doubt.Rewound() {
+				t.Errorf("the series is in %s, and its study has the doubt %+v, %v", got, claim.Doubt, err)
+			}
+		})
+	}
+}
+
+func TestARewindShowsAnOriginalWhoseCopyLayInAnErasedStudy(t *testing.T) {
+	w, original, hers, third, to := newWard(t, "6"), ct(1, 1, 2).item(t), ct(2, 1, 1), ct(3, 1, 1), ct(4, 1, 1).studyUID()
+	w.do(items(t, ct(1, 1, 1), hers, third), Add{Items: []AddItem{original}})
+	w.do(decision(2, Correction{
+		Kind: MoveSeries, Study: original.StudyInstanceUID, ToUID: to,
+		To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
+	}))
+	copied, hide := copyIn(t, 4, original.Version)
+	w.do(hide, Add{Items: []AddItem{copied}})
+	w.do(moveOfImage(hide, original.Version, third.studyUID()))
+	earlier := loaded(t, w.c)
+	w.undo(1)
+	w.do(decision(3, Correction{Kind: MoveSeries, Study: to, Series: original.SeriesInstanceUID, ToUID: third.studyUID()}))
+	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
+	r := toErase(1, hers)
+	r.Patient.ID = hers.patient
+	w.do(PutRequest{r})
+	w.carryOut(r)
+	w.rewind(earlier, hers.patient)
+	if got := studyShowing(w.c, original); got != original.StudyInstanceUID {
+		t.Errorf("the original is %s", got)
+	}
+}
+
+func TestARewindKeepsADensePackWithTheSameVersions(t *testing.T) {
+	for _, isDeleted := range []bool{false, true} {
+		w, add := newWard(t, "6"), items(t, ct(1, 1, 1), ct(1, 2, 1))
+		old := adoptionOf(1, add.Items)
+		w.do(add, old)
+		earlier := loaded(t, w.c)
+		if isDeleted {
+			w.do(Delete{Removal: Removal{Study: old.Begin.Study, Series: add.Items[1].SeriesInstanceUID}, Shown: true})
+			add.Items = add.Items[:1]
+		}
+		made := adoptionOf(2, add.Items, old.Begin.Pack)
+		for i := range made.Seal.Entries {
+			made.Seal.Entries[i].Offset += dense.Base
+		}
+		w.do(made)
+		want := packOf(t, w.c, made.Begin.Pack)
+		if isDeleted {
+			want = packOf(t, earlier, old.Begin.Pack)
+		}
+		w.rewind(earlier)
+		l, err := w.c.Find(ctxb, add.Items[0].Version)
+		succeeds(t, err)
+		if got := packOf(t, w.c, l.Pack); !reflect.DeepEqual(got, want) || !isDeleted && l.Entry != made.Seal.Entries[0] {
+			t.Errorf("after a deletion %t: got %+v at %+v, want %+v", isDeleted, got, l.Entry, want)
+		}
+	}
+}
+
+func TestARewindBringsBackNothingThatStayedWithAnErasedPatient(t *testing.T) {
+	first, second, others, hers, third := ct(1, 1, 1), ct(1, 2, 1), ct(1, 3, 1), ct(2, 1, 1), ct(3, 1, 1)
+	from, one, two := first.studyUID(), "1.2.3.8", "1.2.3.9"
+	toHer := func(n byte, study, series, to string) Command {
+		return decision(n, Correction{
+			Kind: MoveSeries, Study: study, Series: series, ToUID: to,
+			To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
+		})
+	}
+	away := decision(3, Correction{Kind: MoveSeries, Study: from, Series: others.seriesUID(), ToUID: third.studyUID()})
+	for name, test := range map[string]struct{ before, after []Command }{
+		"in two studies":      {[]Command{away, toHer(1, from, first.seriesUID(), one), toHer(2, from, "", two)}, nil},
+		"between her studies": {[]Command{away, toHer(2, from, "", two)}, []Command{toHer(1, two, first.seriesUID(), one)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			w.do(append([]Command{items(t, first, second, others, hers, third)}, test.before...)...)
+			earlier := loaded(t, w.c)
+			w.do(append(test.after, Delete{Removal: Removal{Study: one}, Shown: true}, Delete{Removal: Removal{Study: two}, Shown: true})...)
+			r := toErase(1, hers)
+			r.Patient.ID = hers.patient
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
+			w.rewind(earlier, hers.patient)
+			got := []string{studyShowing(w.c, first.item(t)), studyShowing(w.c, second.item(t)), studyShowing(w.c, others.item(t))}
+			if want := []string{"gone", "gone", third.studyUID()}; !slices.Equal(got, want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		})
 	}
 }
