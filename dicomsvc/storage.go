@@ -18,7 +18,8 @@ func (a *Archive) sealConfig() seal.Config {
 	}
 	return seal.Config{
 		Directory: a.cfg.Directory, CopyKeep: copyKeep,
-		Policy: a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
+		CopyWaits: func() time.Time { s, _ := a.copier.Status(); return s.Oldest },
+		Policy:    a.cfg.Seal, RingID: a.cfg.Ring, Ring: a.ring, Catalog: a.catalog, Vault: a.cfg.Vault,
 		Store: a.store, Source: a.source, Backlog: a.backlog, Meter: &a.meter, Commitments: a.commitments,
 		Compressor: a.compressor,
 		Endangered: a.repairer.IsEndangered, Unrepairable: a.scrubber.IsUnrepairable,

@@ -53,6 +53,7 @@ var table = []row{
 	{plant.FailedCopyDone, "dicomsvc", "^TestFailedCopyIsNotDone$"},
 	{plant.AbortedSealAccepted, "raft/catalog", "^TestSealRefusals$"},
 	{plant.ResealNotCompared, "raft/catalog", "^TestResealIsCompareAndSet$"},
+	{plant.DenseNotCompared, "node/nodetest", "^TestADensePackThatDoesNotComeBackReplacesNothing$"},
 	{plant.ResealWeaker, "dicomsvc/seal", "^TestResealJudge$"},
 	{plant.ReadNotFollowed, "dicomsvc", "^TestSealedAnewWhenASiteIsBack$"},
 	{plant.DutyNotCompared, "raft/catalog", "^TestDutiesOfNodes$"},

@@ -15,6 +15,7 @@ import (
 	"osteon/dicomsvc/status"
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/internal/dense"
 	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
@@ -27,6 +28,9 @@ type Found struct {
 	// Amend may correct the issuer and the arrival that the manifest gives a version, or leave the
 	// version out by returning false. It may be nil.
 	Amend func(*catalog.Instance) (bool, error)
+	// Keeps reports whether a pack that was resealed into this one stays, with the versions that were
+	// deleted from it before. It may be nil.
+	Keeps func(context.Context, *catalog.Pack) (bool, error)
 }
 
 // An adoption is a Found that is open.
@@ -202,6 +206,11 @@ func (a *adoption) command(ctx context.Context) (c catalog.AdoptPack, err error)
 			return c, err
 		case l.State == catalog.VersionJournalled || slices.Contains(c.Replaces, l.Pack):
 			c.Begin.Versions, c.Seal.Entries = append(c.Begin.Versions, m.Version), append(c.Seal.Entries, entryOf(m))
+			if l.Entry = entryOf(m); l.State == catalog.VersionSealed && m.Offset >= dense.Base { // its encode may have ended before checkDense
+				if _, err := retrieve.InPack(ctx, a.pack, l).WriteStored(io.Discard); err != nil {
+					return c, fmt.Errorf("version %s: %w", m.Version, err)
+				}
+			}
 		}
 	}
 	if c.Seal.WrappedKey, err = a.cfg.Vault.Wrap(a.key, a.aad()); err == nil && p.Roots == nil && len(c.Seal.Entries) > 0 {
@@ -228,7 +237,15 @@ func (a *adoption) replaced(ctx context.Context) (ids []place.PackID, err error)
 			return nil, err
 		}
 		if slices.ContainsFunc(versions, func(v catalog.VersionID) bool { return !has[v] }) {
-			ids = append(ids, old.ID)
+			stays := false
+			if a.Keeps != nil {
+				if stays, err = a.Keeps(ctx, &old.Pack); err != nil {
+					return nil, err
+				}
+			}
+			if !stays {
+				ids = append(ids, old.ID)
+			}
 			continue
 		}
 		if !a.cfg.Store.ReachesEnough(ctx, retrieve.ShardsOf(&old.Pack)) {

@@ -295,14 +295,15 @@ func compression(p *catalog.Pack, wide place.Plan, nodes []place.Node, narrows b
 }
 
 // mayCompress reports whether a pack may be replaced by one of the given plan only to compress it.
-// The new pack must survive all that the old one does. It may have more redundancy only if that is
-// not the passing result of a missing node.
+// The new pack must survive all that the old one does. It may have more redundancy, or fewer parity
+// shards, only if that is not the passing result of a missing node.
 func mayCompress(p *catalog.Pack, plan place.Plan, nodes []place.Node) bool {
 	if !plan.Survives.Meets(place.Survives(p.Geometry, p.Placement, nil)) {
 		return false
 	}
 	allLive := !slices.ContainsFunc(nodes, func(n place.Node) bool { return n.Data && !n.Live })
-	return allLive && !plan.Fallback || plan.Geometry.N()*p.Geometry.K <= p.Geometry.N()*plan.Geometry.K
+	was, now := p.Geometry, plan.Geometry
+	return allLive && !plan.Fallback || now.M >= was.M && now.N()*was.K <= was.N()*now.K
 }
 
 // report ends the job if the pass found no pack to wait for. Otherwise it records this node's

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
+	"osteon/dicomsvc/load"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
 	"osteon/internal/dense"
@@ -22,9 +24,14 @@ const (
 	// an admin changes the job.
 	densePassEvery  = 24 * time.Hour
 	denseAfterStart = time.Hour
+	// A pack whose encode has failed is tried again after denseAgain. A node remembers denseFailedMax.
+	denseAgain     = 7 * 24 * time.Hour
+	denseFailedMax = 10000
+	// copyLagMax is how far the off-ring copy may fall behind before the job waits for it.
+	copyLagMax = 5 * time.Minute
 )
 
-// SetDense turns the job on that rewrites the studies which have received nothing for a time. Zero
+// SetDense turns on the job that rewrites the studies which have received nothing for a time. Zero
 // turns it off. It returns status.ErrConflict before the upgrade is finalized, or if this node does
 // not compress.
 func (s *Sealer) SetDense(ctx context.Context, by catalog.Principal, olderThan time.Duration) error {
@@ -51,7 +58,7 @@ func (s *Sealer) denseJob() (setting.DenseJob, error) {
 // denseLoop runs a pass over all packs now and then. It stores nothing but the verdicts in the packs' rows.
 func (s *Sealer) denseLoop(ctx context.Context) {
 	last, _ := s.denseJob() // the first tick reports an error
-	next := s.cfg.Now().Add(denseAfterStart)
+	next, failed := s.cfg.Now().Add(denseAfterStart), map[place.PackID]denseFailure{}
 	for range s.cfg.Ring.SettledTicks(ctx, resealTick) {
 		job, err := s.denseJob()
 		switch {
@@ -61,8 +68,13 @@ func (s *Sealer) denseLoop(ctx context.Context) {
 		case s.cfg.Ring.Restoring(), err == nil && job.Since.Equal(last.Since) && s.cfg.Now().Before(next):
 			continue
 		case err == nil:
-			pass := &densePass{compressionPass: compressionPass{sealer: s}, job: job}
-			err = cmp.Or(pass.run(ctx), pass.fault)
+			maps.DeleteFunc(failed, func(_ place.PackID, f denseFailure) bool {
+				return !job.Since.Equal(last.Since) || s.cfg.Now().Sub(f.at) > denseAgain
+			})
+			pass := &densePass{compressionPass: compressionPass{sealer: s}, job: job, failed: failed}
+			if err = pass.run(ctx); err == nil {
+				err = pass.fault
+			}
 			last, next = job, s.cfg.Now().Add(min(densePassEvery, max(job.OlderThan(), time.Minute)))
 		}
 		if errors.Is(err, errJobOver) || !s.isFailure(err) {
@@ -79,10 +91,21 @@ type densePass struct {
 	job setting.DenseJob
 	// fault is why the pass left a pack that it should have rewritten.
 	fault error
+	// failed outlives the pass.
+	failed map[place.PackID]denseFailure
+}
+
+// A denseFailure is an encode that is likely to fail again.
+type denseFailure struct {
+	at  time.Time
+	err error
 }
 
 func (p *densePass) run(ctx context.Context) error {
 	s := p.sealer
+	if !s.cfg.Compressor.On() { // its admin has chosen that
+		return nil
+	}
 	last, err := s.cfg.Catalog.LastPack(ctx)
 	for from := uint32(0); from < last && err == nil; from += min(resealScan, last-from) {
 		began := s.cfg.Now()
@@ -97,7 +120,7 @@ func (p *densePass) run(ctx context.Context) error {
 		}
 		err = cmp.Or(p.rest(ctx, began), p.checkJob())
 		for i := 0; i < len(due) && err == nil; i++ {
-			if err = p.awaitTurn(ctx, p.checkJob); err == nil {
+			if err = p.awaitReady(ctx); err == nil {
 				began = s.cfg.Now()
 				p.note(ctx, due[i].ID, p.rewrite(ctx, due[i]))
 				err = p.rest(ctx, began)
@@ -115,12 +138,43 @@ func (p *densePass) checkJob() error {
 	return err
 }
 
+// awaitReady is awaitTurn, and also waits for the off-ring copy, which the job must not keep from new
+// studies. It ends the pass without room on the disk, and during a freeze. A restore may then need
+// the deleted images that the old packs still hold.
+func (p *densePass) awaitReady(ctx context.Context) error {
+	for p.sealer.copyLags() {
+		if err := cmp.Or(p.checkJob(), load.Pause(ctx, resealTick)); err != nil {
+			return err
+		}
+	}
+	if err := p.awaitTurn(ctx, p.checkJob); err != nil {
+		return err
+	}
+	switch guard, err := p.sealer.cfg.Catalog.Safeguard(ctx); {
+	case err != nil:
+		return err
+	case !guard.Frozen.IsZero():
+		return errJobOver
+	case p.sealer.cfg.Store.Ready() != nil:
+		return errors.New("this node " + problemDisk)
+	}
+	return nil
+}
+
+func (s *Sealer) copyLags() bool {
+	if s.cfg.CopyWaits == nil {
+		return false
+	}
+	since := s.cfg.CopyWaits()
+	return !since.IsZero() && s.cfg.Now().Sub(since) > copyLagMax
+}
+
 // note reports a failure at once, because a pass can take weeks.
 func (p *densePass) note(ctx context.Context, pack place.PackID, err error) {
 	if err == nil || ctx.Err() != nil || status.IsNotFound(err) || errors.Is(err, catalog.ErrRaced) || errors.Is(err, errNoGain) {
 		return
 	}
-	p.sealer.cfg.Log.Warn("pack was not made dense; the next pass tries again", "pack", pack, "err", err)
+	p.sealer.cfg.Log.Warn("pack was not made dense; a later pass tries again", "pack", pack, "err", err)
 	if p.fault == nil && p.sealer.isFailure(err) {
 		p.fault = fmt.Errorf("pack %s: %w", pack, err)
 		p.sealer.cfg.Ring.Jobs().Report(ctx, densifying, p.fault)
@@ -129,6 +183,9 @@ func (p *densePass) note(ctx context.Context, pack place.PackID, err error) {
 
 // rewrite makes a pack dense if its study is old, and if that is safe and worth it.
 func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
+	if f, ok := p.failed[pack.ID]; ok {
+		return f.err
+	}
 	s, nodes := p.sealer, p.sealer.cfg.Ring.Nodes()
 	if isOld, err := s.isOld(ctx, pack.Study, p.job.OlderThan()); !isOld || err != nil || s.isLost(nodes, pack) {
 		return err
@@ -145,18 +202,16 @@ func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
 		return err
 	}
 	r := compression(pack, plan, nodes, p.narrows())
-	switch {
-	case !s.cfg.Compressor.On():
-		return errors.New("this node " + problemOff)
-	case s.cfg.Store.Ready() != nil:
-		return errors.New("this node " + problemDisk)
-	case r == nil: // a new pack would be less safe now
+	if r == nil { // a new pack would be less safe now
 		return nil
 	}
 	r.why, r.dense, r.gainMin, r.bytesBefore = "its study is old", true, s.gainMin(), pack.PlainBytes
 	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r})
 	if little := new(littleGainError); errors.As(err, &little) || errors.Is(err, dense.ErrTooLarge) {
 		return s.cfg.Ring.Propose(ctx, catalog.SparePack{Pack: pack.ID, Gain: uint8(little.percent)})
+	}
+	if s.isFailure(err) && !isPassing(err) && len(p.failed) < denseFailedMax {
+		p.failed[pack.ID] = denseFailure{s.cfg.Now(), err}
 	}
 	return err
 }

@@ -2,13 +2,19 @@ package seal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"osteon/dicomsvc/refusal"
 	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/status"
 	"osteon/erasure"
+	"osteon/erasure/plant"
 	"osteon/internal/dense"
+	"osteon/raft/catalog"
+	"osteon/raft/ring"
 )
 
 // A littleGainError stops an encode whose dense pack saves only that many percent.
@@ -16,6 +22,14 @@ type littleGainError struct{ percent int }
 
 func (e *littleGainError) Error() string {
 	return fmt.Sprintf("a dense pack would save only %d%%", e.percent)
+}
+
+// isPassing reports whether an encode has failed for a reason that has nothing to do with its images.
+func isPassing(err error) bool {
+	var sink *erasure.SinkError
+	return errors.As(err, &sink) || slices.ContainsFunc([]error{
+		catalog.ErrRaced, status.ErrUnavailable, erasure.ErrUnavailable, ring.ErrNoQuorum, ring.ErrUnknownOutcome,
+	}, func(passing error) bool { return errors.Is(err, passing) })
 }
 
 // surviveDense turns a panic of the dense writer, which parses what senders have sent, into an error.
@@ -53,6 +67,9 @@ func (t *attempt) checkDense(ctx context.Context, info erasure.PackInfo) error {
 		if gain := gainOf(r.bytesBefore-info.PlainBytes, r.bytesBefore); gain < r.gainMin {
 			return &littleGainError{gain}
 		}
+	}
+	if plant.Is(plant.DenseNotCompared) {
+		return nil
 	}
 	pack, err := t.sealer.cfg.Store.OpenSealed(ctx, erasure.PackRef{
 		Pack: t.pack, Encode: t.encode, Geometry: t.plan.Geometry, Placement: t.plan.Placement, Generation: FirstGeneration,

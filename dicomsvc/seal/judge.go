@@ -56,7 +56,7 @@ func (j *resealJudge) due(packs []catalog.StudyPack) *renewal {
 			return
 		}
 		room, versions = room-size, versions-left
-		r.packs, r.dense = append(r.packs, p.ID), p.Dense && lazy && (r.dense || len(r.packs) == 0)
+		r.packs, r.dense = append(r.packs, p.ID), (r.dense || p.Dense) && lazy && r.lazy
 		if r.why == "" || r.lazy && !lazy {
 			r.why = why
 		}

@@ -192,7 +192,8 @@ func TestDeletedShareOfACompressedPack(t *testing.T) {
 }
 
 func TestCompressionNeverWeakensAPack(t *testing.T) {
-	three, four := ringOf(2, 2, 2), ringOf(2, 2, 2, 2)
+	three, four, five := ringOf(2, 2, 2), ringOf(2, 2, 2, 2), ringOf(2, 2, 2)
+	five[0].Live = false
 	for _, test := range []struct {
 		name string
 		old  place.Plan
@@ -206,6 +207,7 @@ func TestCompressionNeverWeakensAPack(t *testing.T) {
 		{"less is wanted", planned(t, three, place.SurviveTwoSites), three, place.SurviveSite, false},
 		{"one site is left", planned(t, three, ""), down(down(three, "b"), "c"), "", false},
 		{"a site is away, so copies would replace parity", planned(t, three, place.SurviveSite), down(three, "c"), place.SurviveSite, false},
+		{"a node is away, so 2+1 would replace 4+2", planned(t, three, place.SurviveSite), five, place.SurviveSite, false},
 		{"a site is away that the pack does not need", planned(t, three, place.SurviveSite), down(four, "d"), place.SurviveSite, true},
 	} {
 		p := packIn(1, test.old, 100, 0)

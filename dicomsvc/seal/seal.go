@@ -180,7 +180,7 @@ func (s *Sealer) encodeStudy(ctx context.Context, job *sealing) (int, error) {
 		case ctx.Err() == nil && errors.As(err, &sink) && errors.Is(sink, link.ErrLost) && t.mayRedial(sink.Shard):
 			tries-- // this happens only once for each node
 			s.cfg.Log.Warn("connection lost while a shard was sent, sealing again", "node", t.plan.Placement[sink.Shard].Node, "err", err)
-		case ctx.Err() == nil && t.dense != nil && job.anew.gainMin == 0:
+		case ctx.Err() == nil && t.dense != nil && job.anew.gainMin == 0 && !isPassing(err):
 			tries-- // this happens only once
 			job.anew.dense = false
 			s.cfg.Log.Warn("pack could not stay dense; sealing it in the usual form", "err", err)
@@ -428,7 +428,7 @@ func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) (err error) 
 		Pace:       func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) },
 		Compressor: t.sealer.cfg.Compressor, Decode: t.decode,
 	}
-	out := &tally{w: w}
+	out := &watchedWriter{w: w}
 	if t.anew != nil && t.anew.dense && c.Compressor.On() {
 		t.dense = dense.NewWriter(out)
 		defer surviveDense(&err)
@@ -482,7 +482,7 @@ func (o opened) close() {
 }
 
 // writeVersion copies a version into the pack and closes it. out writes to w.
-func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, out *tally, manifest *erasure.ManifestBuilder,
+func (t *attempt) writeVersion(ctx context.Context, w *erasure.PackWriter, out *watchedWriter, manifest *erasure.ManifestBuilder,
 	c *retrieve.Copier, next opened) (err error) {
 	defer next.close()
 	if err := c.Pace(sealVersionCost); err != nil {

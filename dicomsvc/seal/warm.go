@@ -226,6 +226,12 @@ func (w *Warmer) instance(ctx context.Context, l catalog.Located) error {
 		return nil
 	}
 	from, err := w.cfg.Source.OpenPacked(ctx, l)
+	if status.IsNotFound(err) { // its pack may have been replaced meanwhile
+		if now, unknown := w.cfg.Catalog.Find(ctx, l.Instance.Version); unknown == nil && now.State == catalog.VersionSealed {
+			l.Pack, l.Entry = now.Pack, now.Entry
+			from, err = w.cfg.Source.OpenPacked(ctx, l)
+		}
+	}
 	if err != nil {
 		return err
 	}

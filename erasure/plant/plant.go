@@ -120,6 +120,8 @@ const (
 	AbortedSealAccepted Bug = "aborted-seal-accepted"
 	// ResealNotCompared: a pack takes the place of others although something was deleted from them since it was begun.
 	ResealNotCompared Bug = "reseal-not-compared"
+	// DenseNotCompared: a dense pack replaces the old one although no image was read back from it.
+	DenseNotCompared Bug = "dense-not-compared"
 	// ResealWeaker: packs are sealed anew although the new one survives less.
 	ResealWeaker Bug = "reseal-weaker"
 	// ReadNotFollowed: a read ends when the pack that it reads is replaced.

@@ -12,6 +12,7 @@ import (
 	"osteon/node/health"
 	"osteon/node/member"
 	"osteon/node/safety"
+	"osteon/raft/setting"
 )
 
 // compressionAPI serves the compression ratio and the job that compresses old packs.
@@ -52,7 +53,7 @@ func (h *compressionAPI) stop(c call) (health.CompressionReport, error) {
 	return h.report(c)
 }
 
-// A DenseRequest turns the job on that makes old packs dense.
+// A DenseRequest turns on the job that makes old packs dense.
 type DenseRequest struct {
 	// OlderThan is how long a study must have received nothing. Default: the age of the running job, or 90 days.
 	OlderThan config.Duration `json:"older_than,omitempty"`
@@ -67,11 +68,11 @@ func (h *compressionAPI) dense(c call) (seal.DenseReport, error) {
 }
 
 func (h *compressionAPI) startDense(c call, q DenseRequest) (seal.DenseReport, error) {
-	was, err := h.dense(c)
-	if err != nil {
-		return was, err
+	was, err := setting.Dense.Get(h.member.Catalog())
+	if err != nil && !status.IsNotFound(err) {
+		return seal.DenseReport{}, err
 	}
-	return h.setDense(c, cmp.Or(time.Duration(q.OlderThan), time.Duration(was.OlderThanSeconds)*time.Second))
+	return h.setDense(c, cmp.Or(time.Duration(q.OlderThan), was.OlderThan(), setting.DenseAfter))
 }
 
 func (h *compressionAPI) stopDense(c call) (seal.DenseReport, error) { return h.setDense(c, 0) }
@@ -91,7 +92,7 @@ func (a ringClient) Dense(ctx context.Context) (r seal.DenseReport, err error) {
 	return r, a.call(ctx, "GET", "/v1/compression/dense", nil, &r)
 }
 
-// StartDense turns the job on that makes old packs dense, or changes its age.
+// StartDense turns on the job that makes old packs dense, or changes its age.
 func (a ringClient) StartDense(ctx context.Context, q DenseRequest) (r seal.DenseReport, err error) {
 	return r, a.call(ctx, "POST", "/v1/compression/dense/start", q, &r)
 }

@@ -24,16 +24,24 @@ import (
 
 // newDenseScenario returns a ring without hot copies, in which one study has every kind of image.
 func newDenseScenario(t *testing.T, seed uint64) (s *scenario, objects []*object) {
-	s = newCalmScenario(t, seed, 3, 1, func(cfg *config.Config) {
+	s = newDenseRing(t, seed, 3, func(cfg *config.Config) { cfg.Survive = place.SurviveSite })
+	return s, s.sealImages()
+}
+
+func newDenseRing(t *testing.T, seed uint64, sites int, configure func(*config.Config)) *scenario {
+	return newCalmScenario(t, seed, sites, 1, func(cfg *config.Config) {
 		sealByHand(cfg)
-		cfg.Survive, cfg.Storage.Compress = place.SurviveSite, new(true)
-		cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = 64<<10, 1
+		cfg.Storage.Compress, cfg.Journal.SegmentBytes, cfg.Journal.HotBytes = new(true), 64<<10, 1
+		configure(cfg)
 	})
+}
+
+func (s *scenario) sealImages() (objects []*object) {
 	for i, m := range dicomtest.Images() {
 		objects = append(objects, s.storeImage(s.node("a1"), m, i))
 	}
-	s.ring.must(s.node("a1").Node().Archive().Sealer().SealNow(t.Context(), objects[0].study))
-	return s, objects
+	s.ring.must(s.node("a1").Node().Archive().Sealer().SealNow(s.Context(), objects[0].study))
+	return objects
 }
 
 func (s *scenario) setDense(olderThan time.Duration) error {

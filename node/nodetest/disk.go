@@ -40,7 +40,9 @@ type Disk struct {
 	tree  *tree
 	usage vfs.DiskUsage
 	watch func(op Op, name string) error
-	locks map[*fileLock]struct{} // of all mounts, ended ones too
+	// opening is told the name of each file before it is opened for reading.
+	opening atomic.Pointer[func(name string)]
+	locks   map[*fileLock]struct{} // of all mounts, ended ones too
 }
 
 // NewDisk returns an empty disk of 1 TiB.

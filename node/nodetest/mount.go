@@ -66,6 +66,9 @@ func (m *mount) Link(oldname, newname string) error {
 
 // Open opens a file or directory for reading.
 func (m *mount) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if opening := m.disk.opening.Load(); opening != nil {
+		(*opening)(name)
+	}
 	m.tree.mu.Lock()
 	n, err := m.tree.look(name)
 	m.tree.mu.Unlock()

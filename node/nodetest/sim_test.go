@@ -94,6 +94,7 @@ var mustReach = map[string]int{
 	"bit flipped in a shard":                   12,
 	"compression job started under faults":     12,
 	"one version both plain and compressed":    8,
+	"pack made dense under faults":             12,
 	"corrected":                                4,
 	"disk lost":                                12,
 	"duplicate stored at two nodes at once":    2,
@@ -167,6 +168,9 @@ func newSimulation(t *testing.T, opt options, sometimes func(string)) *simulatio
 		},
 	})
 	s.load = NewWorkload(s.ring, opt.seed, true)
+	if opt.forms == formsDense { // small packs gain too little
+		s.load.bigEvery = 6
+	}
 	s.regs = &registers{load: s.load}
 	s.chaos = newChaos(s.ring, opt)
 	return s
@@ -180,6 +184,9 @@ func (s *simulation) run() {
 	if s.opt.forms == formsUpgrade {
 		s.rewindEdition()
 	}
+	if s.opt.forms == formsDense {
+		s.sealOldStudies()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.opt.phase)
 	defer cancel()
 	var all sync.WaitGroup
@@ -188,6 +195,7 @@ func (s *simulation) run() {
 	all.Go(func() { s.chaos.run(ctx) })
 	all.Go(func() { s.chaos.rot(ctx) })
 	all.Go(func() { s.upgrade(ctx) })
+	all.Go(func() { s.densify(ctx) })
 	all.Wait()
 	s.ring.Logf("healing")
 	for _, err := range s.chaos.heal() {
@@ -197,6 +205,7 @@ func (s *simulation) run() {
 		s.t.Error(err)
 		return
 	}
+	s.stopDense()
 	for _, n := range s.load.running() { // now that each knows every pack
 		n.Node().Archive().Scrubber().ScrubNow()
 	}

@@ -23,11 +23,13 @@ const (
 	formsUpgrade forms = "upgrade"
 	// In formsMixed some nodes have compression off, and others hash every read.
 	formsMixed forms = "mixed"
+	// In formsDense, packs are made dense under the faults.
+	formsDense forms = "dense"
 )
 
-// formsOf gives half of the seeds the default settings.
+// formsOf gives a quarter of the seeds the default settings.
 func formsOf(seed uint64) forms {
-	return [...]forms{formsCompressed, formsUpgrade, formsMixed, formsCompressed}[seed%4]
+	return [...]forms{formsCompressed, formsUpgrade, formsMixed, formsDense}[seed%4]
 }
 
 func (o *options) setForms(f forms) {
@@ -114,6 +116,42 @@ func (s *simulation) upgrade(ctx context.Context) {
 	s.ring.Sometimes("finalized under faults")
 	if s.atAnyNode(ctx, "start the compression job", startCompression) {
 		s.ring.Sometimes("compression job started under faults")
+	}
+}
+
+// sealOldStudies gives the dense job work before the faults begin.
+func (s *simulation) sealOldStudies() {
+	ctx, cancel := context.WithTimeout(context.Background(), 6*s.opt.pause)
+	defer cancel()
+	s.load.Run(ctx, s.opt.senders, s.opt.pause)
+	if err := s.load.Settle(true); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// densify starts a new pass of the dense job now and then.
+func (s *simulation) densify(ctx context.Context) {
+	for isOn := s.opt.forms == formsDense; isOn; isOn = s.setDense(ctx, time.Second) {
+		pause(ctx, s.opt.phase/6)
+	}
+}
+
+func (s *simulation) setDense(ctx context.Context, olderThan time.Duration) bool {
+	return s.atAnyNode(ctx, "set the dense job", func(ctx context.Context, n *node.Node) error {
+		return n.Archive().Sealer().SetDense(ctx, n.Member().System(), olderThan)
+	})
+}
+
+func (s *simulation) stopDense() {
+	ctx, cancel := context.WithTimeout(context.Background(), settleMax)
+	defer cancel()
+	if s.opt.forms != formsDense || !s.setDense(ctx, 0) {
+		return
+	}
+	for p, err := range s.load.running()[0].Node().Catalog().AllPacks(ctx) {
+		if err == nil && p.Dense {
+			s.ring.Sometimes("pack made dense under faults")
+		}
 	}
 }
 

@@ -25,6 +25,8 @@ type Workload struct {
 	ring    *Ring
 	history history
 	seals   bool
+	// bigEvery makes every so many fresh objects a large, compressible study. It may be 0.
+	bigEvery int
 
 	mu        sync.Mutex
 	rng       *rand.Rand
@@ -133,7 +135,14 @@ func (w *Workload) fresh() *object {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.next++
-	return w.remember(newObject(w.rng, w.rng.IntN(studiesMax), w.next, 1))
+	if w.bigEvery == 0 || w.next%w.bigEvery != 1 {
+		return w.remember(newObject(w.rng, w.rng.IntN(studiesMax), w.next, 1))
+	}
+	for {
+		if o, err := newObject(w.rng, studiesMax+w.next, w.next, 1); err != nil || o.shrinks && len(o.data) >= bigBytes {
+			return w.remember(o, err)
+		}
+	}
 }
 
 // remember keeps an object; mu is held.

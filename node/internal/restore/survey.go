@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
+	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
 	"osteon/erasure/place"
@@ -138,7 +140,7 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 		case v.settled[encode] && (status.IsNotFound(err) || err == nil && e.State == catalog.EncodeBegun):
 			done(encode, nil)
 		case status.IsNotFound(err) || err == nil && e.State == catalog.EncodeBegun && e.BegunAt.Before(v.state.Began):
-			var c candidate
+			c := candidate{Found: seal.Found{Keeps: v.undoesDeletion}}
 			if c.Pack, err = v.assemble(shards); err == nil {
 				c.arrival, err = v.cfg.Sealer.FirstArrival(ctx, c.Found)
 			}
@@ -161,6 +163,34 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 	if failure != nil {
 		r.problem("Packs on the disks that the catalog lacks, and that cannot be taken in: %d. They may hold images from after the backup. The first: %v.", len(v.strays), failure)
 	}
+}
+
+// undoesDeletion reports whether the restore goes back in time, and can still read a pack whose
+// deleted images a newer pack has left out.
+func (v *survey) undoesDeletion(ctx context.Context, p *catalog.Pack) (bool, error) {
+	if !v.state.Backup.Before(v.state.Newest) {
+		return false, nil
+	}
+	open, ref := v.cfg.Store.OpenSealed, retrieve.ShardsOf(p)
+	if !v.cfg.Store.ReachesEnough(ctx, ref) {
+		if has, err := v.cfg.Copier.HasPack(ctx, p); !has || err != nil {
+			return false, err
+		}
+		open = v.cfg.Copier.OpenPack
+	}
+	var err error
+	if ref.Key, err = retrieve.PackKey(v.m.Vault(), v.m.Self().Ring, p); err != nil {
+		return false, err
+	}
+	pack, err := open(ctx, ref)
+	if err == nil {
+		defer pack.Close()
+		err = pack.CopyRange(ctx, io.Discard, 0, p.PlainBytes)
+	}
+	if err != nil && ctx.Err() == nil { // the newer pack is the only sound one
+		v.env.Log.Warn("deleted images do not return, because their pack cannot be read", "pack", p.ID, "err", err)
+	}
+	return err == nil, ctx.Err()
 }
 
 // assemble describes a pack by its strays. It expects the other shards at the nodes that are absent.
