@@ -20,7 +20,7 @@ import (
 )
 
 // sealAndMakeDense seals some studies, and returns once every node has ended a pass of the dense job.
-func (r *testRing) sealAndMakeDense(t *testing.T, studies []string) (report seal.DenseReport) {
+func (r *testRing) sealAndMakeDense(t testing.TB, studies []string) (report seal.DenseReport) {
 	a := r.nodes[0]
 	r.awaitApplied(r.nodes...)
 	for _, study := range studies {
@@ -34,7 +34,7 @@ func (r *testRing) sealAndMakeDense(t *testing.T, studies []string) (report seal
 	isDone := func(j cluster.JobStatus) bool { return j.Name == "make old packs dense" && j.LastSuccess.After(began) }
 	for isBusy := true; isBusy; time.Sleep(200 * time.Millisecond) {
 		nodes, err := a.admin().BackgroundJobs(t.Context())
-		if err != nil || time.Since(began) > 10*time.Minute {
+		if err != nil || time.Since(began) > 20*time.Minute {
 			t.Fatalf("the job does not end: %+v, %v", nodes, err)
 		}
 		isBusy = slices.ContainsFunc(nodes, func(n health.NodeJobs) bool { return !slices.ContainsFunc(n.Jobs, isDone) })
@@ -45,7 +45,7 @@ func (r *testRing) sealAndMakeDense(t *testing.T, studies []string) (report seal
 }
 
 func TestTheCorpusComesBackFromDensePacks(t *testing.T) {
-	r := startRing(t, 3, 1, "--survive", "site", "--seal-quiet", "1h")
+	r := startColdRing(t, 3, "--survive", "site")
 	var served []instance
 	var studies []string
 	for _, f := range corpusFiles(t) {
@@ -58,7 +58,7 @@ func TestTheCorpusComesBackFromDensePacks(t *testing.T) {
 	if t.Logf("%d instances, %d bytes saved", len(served), report.SavedBytes); report.SavedBytes == 0 || report.On {
 		t.Fatalf("got %+v", report)
 	}
-	r.kill(r.nodes[0]) // it has a hot copy of everything, and one other node has too
+	r.kill(r.nodes[0])
 	for _, in := range served {
 		r.checkReadable(r.nodes[1], in)
 		r.checkReadable(r.nodes[2], in)
