@@ -25,10 +25,6 @@ type Rewind struct {
 	erasedAt map[int64]bool
 	erasures []*RequestRecord
 	erasedID ErasedIDs
-	// returned lists the studies that store a part whose move from before was undone again.
-	returned []string
-	// spared names what erased studies show of other patients. Without a series, it names a whole source.
-	spared []seriesName
 	// copies names the copies of images that only the newest catalog has.
 	copies []Removal
 	counts Rewound
@@ -229,7 +225,7 @@ func (w *Rewind) Tags(r WorkRecord) ([]string, error) {
 func (w *Rewind) Keep(ctx context.Context, erased ErasedIDs) (Rewound, error) {
 	w.erasedID = erased
 	for _, step := range []func(context.Context) error{
-		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.separateErased, w.compareStudies, w.returnSpared,
+		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.checkMoves, w.separateErased, w.compareStudies,
 		w.keepTombstones, w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepDense, w.keepCopies, w.hideNewCopies,
 	} {
 		if err := step(ctx); err != nil {

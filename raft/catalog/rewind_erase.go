@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -80,6 +81,49 @@ func (w *Rewind) eachCorrection(ctx context.Context, visit func(old, last *Corre
 	})
 }
 
+// checkMoves refuses to go back to a time at which an erased patient had a series that has moved on
+// since. The series would be erased, return to that patient, or be shown where neither catalog has it.
+func (w *Rewind) checkMoves(ctx context.Context) error {
+	var latest *CorrectionRecord
+	decided := func(r *CorrectionRecord) time.Time { return cmp.Or(r.UndoneAt, r.At) }
+	err := w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
+		isNew := old == nil && !last.Undone() && (last.Kind == MoveSeries || last.Kind == MoveStudy)
+		isEnded := old != nil && !old.Undone() && last.Undone() && last.Kind == MoveSeries && last.Series == ""
+		if !isNew && !isEnded {
+			return nil
+		}
+		homes, err := w.homesOf(last)
+		for _, home := range homes {
+			_, patient, failed := w.patientOf(home)
+			_, person := w.erasedID(patient)
+			if err = firstError(err, failed); (person || w.Erased(home)) && (latest == nil || decided(last).After(decided(latest))) {
+				latest = last
+			}
+		}
+		return err
+	})
+	if latest == nil || err != nil {
+		return err
+	}
+	return tooEarly(fmt.Sprintf("correction %d moved images of a patient who has been erased since", latest.Number), decided(latest))
+}
+
+// homesOf returns the studies in which the earlier catalog may show what a move concerns. It leaves
+// out those for which separateErased repeats the move or its undo.
+func (w *Rewind) homesOf(move *CorrectionRecord) (homes []string, _ error) {
+	stored := cmp.Or(move.stored, move.Study)
+	if move.Kind == MoveSeries && !move.Undone() {
+		homes = []string{stored, move.Study}
+	}
+	made, err := w.s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, stored))
+	for _, r := range made {
+		if r.Kind == MoveSeries && !r.Undone() && r.stored == stored && r.ID != move.ID {
+			homes = append(homes, r.ToUID)
+		}
+	}
+	return homes, err
+}
+
 // separateErased repeats the decisions that settled what an erased patient had. Otherwise the erasure
 // would take another person's data, or that person's study would get the erased name back.
 func (w *Rewind) separateErased(ctx context.Context) error {
@@ -90,12 +134,6 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 		case old != nil && last.Undone():
 			at, _ := w.erasedID(old.To)
 			toErased, err := w.isErasedStudy(old.ToUID)
-			if old.Image && !toErased && err == nil { // the erasure takes the copy, so the original must return
-				toErased, err = w.isErasedStudy(old.stored)
-			}
-			if old.Kind == MoveSeries && toErased && !old.Undone() {
-				w.returned = append(w.returned, old.stored)
-			}
 			if old.Kind == MergePatient && w.isErasedID(old.To) != w.isErasedID(old.Patient) ||
 				old.Kind == MoveStudy && last.UndoneAt.Before(at) || old.Kind == MoveSeries && toErased {
 				undone = append(undone, UndoCorrection{ID: old.ID, Why: last.UndoneWhy})
@@ -126,25 +164,15 @@ func (w *Rewind) separateErased(ctx context.Context) error {
 	return err
 }
 
-// erase removes all that a study stores or shows, and asks no safeguard. It spares the series that
-// have moved on to another study since.
+// erase removes all that a study stores or shows, and asks no safeguard.
 func (w *Rewind) erase(uid string) error {
 	s := w.s
 	parts := []Removal{{Study: uid}}
 	shown, err := s.keysWith(keyText(tableShown, uid))
-	for _, key := range shown {
+	for _, key := range shown { // these were deleted before the erasure
 		series, _ := keyStringAt([]byte(key), 1)
 		stored, _ := keyStringAt([]byte(key), 2)
-		part := Removal{Study: stored, Series: series}
-		hasLeft, err1 := w.hasLeft(seriesName{stored, series}, uid)
-		source, err2 := w.n.study(stored)
-		if err = firstError(err, err1, err2); hasLeft {
-			w.spared = append(w.spared, seriesName{stored, series})
-			continue
-		} else if source != nil && source.versions > 0 { // later series would follow a move of it all
-			w.spared = append(w.spared, seriesName{study: stored})
-		}
-		parts = append(parts, part) // it was deleted before the erasure
+		parts = append(parts, Removal{Study: stored, Series: series})
 		w.erased[w.Earlier.UIDHash(series)] = true
 	}
 	if err == nil {
@@ -158,50 +186,6 @@ func (w *Rewind) erase(uid string) error {
 	}
 	w.erased[w.Earlier.UIDHash(uid)] = true
 	return firstError(err, s.dropGone(), s.eraseInCopies(uid), s.change(ChangeDeleted, uid, ""))
-}
-
-// hasLeft reports whether a series has left an erased study since, even if it was deleted afterwards.
-func (w *Rewind) hasLeft(name seriesName, erased string) (bool, error) {
-	left, err1 := w.n.members(&Removal{Study: name.study, Series: name.series})
-	made, err2 := w.n.rulings().of(appendSeriesTarget(nil, name))
-	move := moveOf(made)
-	if err := firstError(err1, err2); len(left) > 0 || move == nil || move.ToUID == erased || err != nil {
-		return len(left) > 0, err
-	}
-	isErased, err1 := w.isErasedStudy(move.ToUID)
-	_, owner, err2 := w.patientOf(move.ToUID)
-	owner = cmp.Or(owner, move.To) // an erasure blanks its patient in a move
-	return !isErased && owner != PatientKey{} && !w.isErasedID(owner), firstError(err1, err2)
-}
-
-// returnSpared follows all erasures, because one undo may concern several erased studies.
-func (w *Rewind) returnSpared(ctx context.Context) error {
-	for _, name := range w.spared {
-		if err := firstError(ctx.Err(), w.returnSeries(name), w.s.dropGone()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// returnSeries undoes the moves that show a series in an erased study. It doubts the study that then
-// shows the series, because a person had found that the series does not belong there.
-func (w *Rewind) returnSeries(name seriesName) error {
-	isUndone := false
-	for _, target := range [][]byte{appendSeriesTarget(nil, name), appendStudyTarget(nil, name.study)} {
-		made, err := w.s.rulings().of(target)
-		if move := moveOf(made); move != nil && w.Erased(move.ToUID) {
-			isUndone, err = true, w.Do(UndoCorrection{ID: move.ID})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	home, err := w.s.rulings().home(name)
-	if !isUndone || err != nil {
-		return err
-	}
-	return w.doubt(home)
 }
 
 // eraseDoubles removes the hidden halves of the moved images among parts. It spares those that the
@@ -336,15 +320,6 @@ func (w *Rewind) leaveLimbo(key, old, last []byte) error {
 // keepBlanks empties the corrections that an erasure has emptied. The others go back.
 func (w *Rewind) keepBlanks(ctx context.Context) error {
 	return w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
-		if old == nil && last.Kind == MoveSeries && !last.Undone() && slices.Contains(w.returned, last.stored) {
-			home, err := w.s.rulings().home(last.series()) // neither catalog had the part there
-			if err == nil && !w.Erased(home) {
-				err = w.doubt(home)
-			}
-			if err != nil {
-				return err
-			}
-		}
 		if old == nil || last.Why != erasedWhy {
 			if last.Undone() != (old == nil || old.Undone()) {
 				w.counts.Corrections++
@@ -362,8 +337,8 @@ func (w *Rewind) keepBlanks(ctx context.Context) error {
 			w.s.delete(append(keyMergedInto(old.To), old.ID[:]...))
 		}
 		w.s.keepCorrection(last)
-		if last.Kind == MoveSeries && last.UndoneAt.After(w.Then) {
-			return w.screenSource(last)
+		if last.UndoneAt.After(w.Then) {
+			return w.screenDeleted(last)
 		}
 		return nil
 	})

@@ -3,7 +3,9 @@ package catalog
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
+	"time"
 )
 
 // This file holds the steps of a Rewind that compare studies.
@@ -25,11 +27,31 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 		if old != nil && erased && err == nil {
 			old, err = nil, w.erase(uid)
 		}
+		if old != nil && last != nil && old.instances > last.instances && err == nil {
+			err = w.checkRemains(uid)
+		}
 		if last != nil && last.versions > 0 && (old == nil || !old.last.Equal(last.last)) && err == nil {
 			err = firstError(w.screen(last), w.noteNewCopies(uid))
 		}
 		return firstError(err, w.announce(old, last))
 	})
+}
+
+// checkRemains refuses to give images back to an erased patient. That patient's study can outlast the
+// erasure, because it stores series that were moved to others.
+func (w *Rewind) checkRemains(uid string) error {
+	_, patient, err1 := w.patientOf(uid)
+	moved, err2 := w.n.hasMoved(uid)
+	at, person := w.erasedID(patient)
+	if err := firstError(err1, err2); !person || !moved || err != nil {
+		return err
+	}
+	return tooEarly("a study of an erased patient stores series of other patients", at)
+}
+
+func tooEarly(why string, at time.Time) error {
+	return fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s",
+		why, at.UTC().Add(time.Second).Format(time.RFC3339))
 }
 
 // patientOf returns whom a study of either catalog names, and whose it is in the earlier one.
@@ -82,7 +104,8 @@ func (w *Rewind) screen(last *studyRow) error {
 	return nil
 }
 
-// screenDeleted doubts a study that was moved and then deleted, if it came since or went to an erased person.
+// screenDeleted doubts a study that was moved and then deleted, if it came since, went to an erased
+// person, or had its move undone since.
 func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
 	if r.Kind == MoveSeries {
 		return w.screenSource(r)
@@ -92,7 +115,8 @@ func (w *Rewind) screenDeleted(r *CorrectionRecord) error {
 	}
 	old, err1 := w.s.study(r.Study)
 	last, err2 := w.n.study(r.Study)
-	if err := firstError(err1, err2); err != nil || last != nil || r.To.ID != "" && (old != nil || r.Undone()) {
+	isSettled := r.To.ID != "" && (old != nil && !r.UndoneAt.After(w.Then) || old == nil && r.Undone())
+	if err := firstError(err1, err2); err != nil || last != nil && last.instances > 0 || isSettled {
 		return err
 	}
 	return w.doubt(r.Study)

@@ -16,8 +16,15 @@ import (
 // rewind replaces the ward's catalog by an earlier one. people are the IDs that were erased in between.
 func (w *ward) rewind(earlier *Catalog, people ...string) (n Rewound) {
 	w.Helper()
+	n, err := w.tryRewind(earlier, people...)
+	succeeds(w, err)
+	return n
+}
+
+func (w *ward) tryRewind(earlier *Catalog, people ...string) (n Rewound, _ error) {
+	w.Helper()
 	before := stateHash(w, w.c)
-	succeeds(w, RewindTo(earlier, w.c, at(w.second+1), func(r *Rewind) (err error) {
+	err := RewindTo(earlier, w.c, at(w.second+1), func(r *Rewind) (err error) {
 		n, err = r.Keep(ctxb, func(p PatientKey) (time.Time, bool) {
 			if slices.Contains(people, p.ID) {
 				return at(w.second - 1), true
@@ -25,13 +32,15 @@ func (w *ward) rewind(earlier *Catalog, people ...string) (n Rewound) {
 			return time.Time{}, false
 		})
 		return err
-	}))
+	})
 	if stateHash(w, w.c) != before {
 		w.Error("the newest catalog has changed")
 	}
-	w.c = earlier
-	checkCounts(w.T, w.c, "after the rewind")
-	return n
+	if err == nil {
+		w.c = earlier
+		checkCounts(w.T, w.c, "after the rewind")
+	}
+	return n, err
 }
 
 func (w *ward) offer(want ItemOutcome, shots ...shot) {
@@ -365,100 +374,6 @@ func TestARewindRepeatsTheUndoOfAMoveToAnErasedPatient(t *testing.T) {
 	}
 }
 
-func TestARewindErasesNoSeriesThatHasLeftTheErasedPatient(t *testing.T) {
-	w, part, deleted, hers, third := newWard(t, "6"), ct(1, 2, 1), ct(1, 1, 1), ct(2, 1, 1), ct(3, 1, 1)
-	from, to := part.studyUID(), "1.2.3.9"
-	w.do(items(t, deleted, part, hers, third))
-	w.do(decision(1, Correction{
-		Kind: MoveSeries, Study: from, ToUID: to,
-		To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
-	}))
-	earlier := loaded(t, w.c)
-	w.do(decision(2, Correction{Kind: MoveSeries, Study: to, Series: part.seriesUID(), ToUID: third.studyUID()}))
-	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
-	r := toErase(1, hers)
-	r.Patient.ID = hers.patient
-	w.do(PutRequest{r})
-	w.carryOut(r)
-	w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
-	w.rewind(earlier, hers.patient)
-	claim, err := w.c.Claim(ctxb, from)
-	if got := studyShowing(w.c, part.item(t)); got != from || !claim.Doubt.Rewound() {
-		t.Errorf("the part is in %s, and its study has the doubt %+v, %v", got, claim.Doubt, err)
-	}
-	if got := studyShowing(w.c, deleted.item(t)); got != "gone" {
-		t.Errorf("the erased patient's series is in %s", got)
-	}
-}
-
-// In each story a series is in a study of a patient who is erased later, and leaves that study in time.
-func TestARewindAsksAboutASeriesThatWentOnFromAnErasedPatient(t *testing.T) {
-	part, late, hers, third, to := ct(1, 2, 1), ct(1, 3, 1), ct(2, 1, 1), ct(3, 1, 1), "1.2.3.9"
-	from := part.studyUID()
-	moveOn := func(s shot, study string) Command {
-		return decision(2, Correction{Kind: MoveSeries, Study: study, Series: s.seriesUID(), ToUID: third.studyUID()})
-	}
-	remove := func(study string) Command { return Delete{Removal: Removal{Study: study}, Shown: true} }
-	for name, test := range map[string]struct {
-		series string // of the first move, or none for the whole study
-		then   []Command
-		kept   shot
-	}{
-		"after an undo":    {part.seriesUID(), []Command{UndoCorrection{ID: [16]byte{1}}, moveOn(part, from)}, part},
-		"before the undo":  {"", []Command{moveOn(part, to), UndoCorrection{ID: [16]byte{1}}}, part},
-		"and was deleted":  {"", []Command{moveOn(part, to), remove(to), remove(third.studyUID())}, part},
-		"and arrived late": {"", []Command{items(t, late), moveOn(late, to), remove(to)}, late},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWard(t, "6")
-			w.do(items(t, ct(1, 1, 1), part, hers, third))
-			w.do(decision(1, Correction{
-				Kind: MoveSeries, Study: from, Series: test.series, ToUID: to,
-				To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
-			}))
-			earlier := loaded(t, w.c)
-			for _, command := range test.then {
-				w.do(command)
-			}
-			r := toErase(1, hers)
-			r.Patient.ID = hers.patient
-			w.do(PutRequest{r})
-			w.carryOut(r)
-			w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
-			w.rewind(earlier, hers.patient)
-			w.do(items(t, test.kept))
-			claim, err := w.c.Claim(ctxb, from)
-			if got := studyShowing(w.c, test.kept.item(t)); got != from || !claim.Doubt.Rewound() {
-				t.Errorf("the series is in %s, and its study has the doubt %+v, %v", got, claim.Doubt, err)
-			}
-		})
-	}
-}
-
-func TestARewindShowsAnOriginalWhoseCopyLayInAnErasedStudy(t *testing.T) {
-	w, original, hers, third, to := newWard(t, "6"), ct(1, 1, 2).item(t), ct(2, 1, 1), ct(3, 1, 1), ct(4, 1, 1).studyUID()
-	w.do(items(t, ct(1, 1, 1), hers, third), Add{Items: []AddItem{original}})
-	w.do(decision(2, Correction{
-		Kind: MoveSeries, Study: original.StudyInstanceUID, ToUID: to,
-		To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
-	}))
-	copied, hide := copyIn(t, 4, original.Version)
-	w.do(hide, Add{Items: []AddItem{copied}})
-	w.do(moveOfImage(hide, original.Version, third.studyUID()))
-	earlier := loaded(t, w.c)
-	w.undo(1)
-	w.do(decision(3, Correction{Kind: MoveSeries, Study: to, Series: original.SeriesInstanceUID, ToUID: third.studyUID()}))
-	w.do(Delete{Removal: Removal{Study: to}, Shown: true})
-	r := toErase(1, hers)
-	r.Patient.ID = hers.patient
-	w.do(PutRequest{r})
-	w.carryOut(r)
-	w.rewind(earlier, hers.patient)
-	if got := studyShowing(w.c, original); got != original.StudyInstanceUID {
-		t.Errorf("the original is %s", got)
-	}
-}
-
 func TestARewindKeepsADensePackWithTheSameVersions(t *testing.T) {
 	for _, isDeleted := range []bool{false, true} {
 		w, add := newWard(t, "6"), items(t, ct(1, 1, 1), ct(1, 2, 1))
@@ -484,38 +399,5 @@ func TestARewindKeepsADensePackWithTheSameVersions(t *testing.T) {
 		if got := packOf(t, w.c, l.Pack); !reflect.DeepEqual(got, want) || !isDeleted && l.Entry != made.Seal.Entries[0] {
 			t.Errorf("after a deletion %t: got %+v at %+v, want %+v", isDeleted, got, l.Entry, want)
 		}
-	}
-}
-
-func TestARewindBringsBackNothingThatStayedWithAnErasedPatient(t *testing.T) {
-	first, second, others, hers, third := ct(1, 1, 1), ct(1, 2, 1), ct(1, 3, 1), ct(2, 1, 1), ct(3, 1, 1)
-	from, one, two := first.studyUID(), "1.2.3.8", "1.2.3.9"
-	toHer := func(n byte, study, series, to string) Command {
-		return decision(n, Correction{
-			Kind: MoveSeries, Study: study, Series: series, ToUID: to,
-			To: PatientKey{ID: hers.patient}, PatientAttributes: patientSet(t, hers.patient, hers.name),
-		})
-	}
-	away := decision(3, Correction{Kind: MoveSeries, Study: from, Series: others.seriesUID(), ToUID: third.studyUID()})
-	for name, test := range map[string]struct{ before, after []Command }{
-		"in two studies":      {[]Command{away, toHer(1, from, first.seriesUID(), one), toHer(2, from, "", two)}, nil},
-		"between her studies": {[]Command{away, toHer(2, from, "", two)}, []Command{toHer(1, two, first.seriesUID(), one)}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWard(t, "6")
-			w.do(append([]Command{items(t, first, second, others, hers, third)}, test.before...)...)
-			earlier := loaded(t, w.c)
-			w.do(append(test.after, Delete{Removal: Removal{Study: one}, Shown: true}, Delete{Removal: Removal{Study: two}, Shown: true})...)
-			r := toErase(1, hers)
-			r.Patient.ID = hers.patient
-			w.do(PutRequest{r})
-			w.carryOut(r)
-			w.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
-			w.rewind(earlier, hers.patient)
-			got := []string{studyShowing(w.c, first.item(t)), studyShowing(w.c, second.item(t)), studyShowing(w.c, others.item(t))}
-			if want := []string{"gone", "gone", third.studyUID()}; !slices.Equal(got, want) {
-				t.Errorf("got %v, want %v", got, want)
-			}
-		})
 	}
 }

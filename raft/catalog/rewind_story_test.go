@@ -1,0 +1,139 @@
+package catalog
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var rewindStories = flag.Uint64("rewind.stories", 150, "the number of random stories before a rewind")
+
+// A moveStory moves and deletes the series of three patients at random.
+type moveStory struct {
+	*ward
+	rng   *rand.Rand
+	shots []shot
+	told  []string
+	acts  byte
+}
+
+// owners returns the patient under whom each shot is shown, or "" if it is not shown.
+func (s *moveStory) owners() (owners []string) {
+	for _, shot := range s.shots {
+		h, _ := s.c.Holder(ctxb, studyShowing(s.c, shot.item(s)))
+		owners = append(owners, h.Patient.ID)
+	}
+	return owners
+}
+
+func (s *moveStory) act() {
+	s.acts++
+	it, other := s.shots[s.rng.IntN(len(s.shots))], s.shots[s.rng.IntN(len(s.shots))]
+	move := Correction{Kind: MoveSeries, Study: studyShowing(s.c, it.item(s)), Series: it.seriesUID(), ToUID: studyShowing(s.c, other.item(s))}
+	if move.Study == "gone" || move.ToUID == "gone" {
+		return
+	}
+	if s.rng.IntN(3) == 0 {
+		move.Series = ""
+	}
+	command, kind := Command(nil), s.rng.IntN(7)
+	if kind < 3 {
+		move.ToUID, move.To.ID, move.PatientAttributes = fmt.Sprint("1.2.3.", s.acts), other.patient, patientSet(s.T, other.patient, other.name)
+	}
+	switch kind {
+	case 0:
+		move.Kind, move.Series, move.ToUID = MoveStudy, "", ""
+		fallthrough
+	case 1, 2, 3:
+		command = decision(s.acts, move)
+	case 4:
+		command = Delete{Removal: Removal{Study: move.Study, Series: move.Series}, Shown: true}
+	default:
+		command = UndoCorrection{ID: decision(1+byte(s.rng.IntN(int(s.acts))), Correction{}).ID}
+	}
+	if s.second++; apply(s, s.c, at(s.second), command)[0].Code == CodeOK {
+		what := fmt.Sprintf("%T %v from %s %s to %s %s", command, move.Kind, move.Study, move.Series, move.ToUID, move.To.ID)
+		if undo, ok := command.(UndoCorrection); ok {
+			what = fmt.Sprint("undo ", undo.ID[0])
+		}
+		s.told = append(s.told, fmt.Sprint(s.acts, ": ", what))
+	}
+}
+
+// erase deletes what a patient has, and erases the patient with a last study.
+func (s *moveStory) erase(last shot) {
+	for i, owner := range s.owners() {
+		if study := studyShowing(s.c, s.shots[i].item(s)); owner == last.patient && study != "gone" {
+			s.do(Delete{Removal: Removal{Study: study}, Shown: true})
+		}
+	}
+	r := toErase(200, last)
+	r.Patient.ID = last.patient
+	s.do(PutRequest{r})
+	s.carryOut(r)
+	s.do(ForgetPerson{Request: r.ID, IDs: []PatientKey{r.Patient}})
+}
+
+// A rewind may refuse. Otherwise it loses no image, keeps the patient erased, and asks about each
+// image whose patient is that of neither catalog.
+func TestARewindAfterRandomMovesAndAnErasure(t *testing.T) {
+	refused := uint64(0)
+	for seed := range *rewindStories {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			s := &moveStory{ward: newWard(t, "6"), rng: rand.New(rand.NewPCG(seed, 42))}
+			s.shots = []shot{ct(1, 1, 1), ct(1, 2, 1), ct(2, 1, 1), ct(2, 2, 1), ct(3, 1, 1)}
+			hers := ct(9, 1, 1) // of the patient of study 2
+			s.do(items(t, append(slices.Clone(s.shots), hers)...))
+			for range s.rng.IntN(4) {
+				s.act()
+			}
+			earlier, then := loaded(t, s.c), s.owners()
+			s.told = append(s.told, "the backup")
+			final, homes := slices.Clone(then), make([]string, len(then)) // the last patient and study of each shot
+			for acts := 1 + s.rng.IntN(5); ; acts-- {
+				for i, shot := range s.shots {
+					if study := studyShowing(s.c, shot.item(t)); study != "gone" {
+						homes[i] = study
+					}
+					if h, err := s.c.Holder(ctxb, homes[i]); err == nil {
+						final[i] = h.Patient.ID
+					}
+				}
+				if acts == 0 {
+					break
+				}
+				s.act()
+			}
+			s.erase(hers)
+			newest := s.owners()
+			if _, err := s.tryRewind(earlier, hers.patient); err != nil {
+				if refused++; !strings.Contains(err.Error(), "choose a time after") {
+					t.Error(err)
+				}
+				return
+			}
+			for i, owner := range s.owners() {
+				claim, _ := s.c.Claim(ctxb, studyShowing(s.c, s.shots[i].item(s)))
+				isAsked, fault := claim.Doubt.Rewound(), ""
+				switch {
+				case owner == "" && (newest[i] != "" || then[i] != "" && !slices.Contains([]string{then[i], final[i], s.shots[i].patient}, hers.patient)):
+					fault = "is lost"
+				case owner == hers.patient:
+					fault = "is shown under the erased patient"
+				case owner != "" && !isAsked && (final[i] == hers.patient || owner != then[i] && owner != final[i]):
+					fault = "has no question"
+				default:
+					continue
+				}
+				t.Errorf("series %s %s: it was of %q, %q and %q, and is of %q after\n%s",
+					s.shots[i].seriesUID(), fault, then[i], final[i], newest[i], owner, strings.Join(s.told, "\n"))
+			}
+		})
+	}
+	if t.Logf("%d stories were refused", refused); refused > *rewindStories/2 {
+		t.Error("too many stories were refused")
+	}
+}
