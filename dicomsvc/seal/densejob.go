@@ -28,7 +28,9 @@ const (
 	denseAgain     = 7 * 24 * time.Hour
 	denseFailedMax = 10000
 	// copyLagMax is how far the off-ring copy may fall behind before the job waits for it.
-	copyLagMax = 5 * time.Minute
+	// After copyWaitMax the pass fails.
+	copyLagMax  = 5 * time.Minute
+	copyWaitMax = 6 * time.Hour
 )
 
 // SetDense turns on the job that rewrites the studies which have received nothing for a time. Zero
@@ -142,7 +144,11 @@ func (p *densePass) checkJob() error {
 // studies. It ends the pass without room on the disk, and during a freeze. A restore may then need
 // the deleted images that the old packs still hold.
 func (p *densePass) awaitReady(ctx context.Context) error {
-	for p.sealer.copyLags() {
+	s := p.sealer
+	for began := s.cfg.Now(); s.copyLags(); {
+		if s.cfg.Now().Sub(began) > copyWaitMax {
+			return errors.New("the off-ring copy is behind; see osteon copy")
+		}
 		if err := cmp.Or(p.checkJob(), load.Pause(ctx, resealTick)); err != nil {
 			return err
 		}
@@ -150,12 +156,12 @@ func (p *densePass) awaitReady(ctx context.Context) error {
 	if err := p.awaitTurn(ctx, p.checkJob); err != nil {
 		return err
 	}
-	switch guard, err := p.sealer.cfg.Catalog.Safeguard(ctx); {
+	switch guard, err := s.cfg.Catalog.Safeguard(ctx); {
 	case err != nil:
 		return err
 	case !guard.Frozen.IsZero():
 		return errJobOver
-	case p.sealer.cfg.Store.Ready() != nil:
+	case s.cfg.Store.Ready() != nil:
 		return errors.New("this node " + problemDisk)
 	}
 	return nil

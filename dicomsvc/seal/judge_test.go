@@ -217,6 +217,21 @@ func TestCompressionNeverWeakensAPack(t *testing.T) {
 	}
 }
 
+func TestAMergeWithADensePackIsDense(t *testing.T) {
+	nodes := ringOf(2, 2, 2)
+	j := resealJudge{nodes: nodes, plan: planned(t, nodes, ""), bytes: 1000}
+	for dense := range 5 {
+		var packs []catalog.StudyPack
+		for i := range 4 {
+			packs = append(packs, packIn(byte(1+i), j.plan, 10, 0))
+			packs[i].Dense = i == dense
+		}
+		if r := j.due(packs); r == nil || r.dense != (dense < 4) {
+			t.Errorf("with pack %d dense: got %+v", dense, r)
+		}
+	}
+}
+
 func TestALoweredFloorKeepsAPackAtTwoSites(t *testing.T) {
 	both := ringOf(2, 2)
 	one := down(both, "a")

@@ -158,12 +158,16 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 		_, err := v.cfg.Sealer.Adopt(ctx, c.Found)
 		if done(c.Pack.Encode, err); err == nil {
 			v.settled[c.Pack.Encode] = true
+		} else if errors.Is(err, errCopyUnread) { // not even --force may then give up the newer pack
+			r.OnlyInCopy++
 		}
 	}
 	if failure != nil {
 		r.problem("Packs on the disks that the catalog lacks, and that cannot be taken in: %d. They may hold images from after the backup. The first: %v.", len(v.strays), failure)
 	}
 }
+
+var errCopyUnread = errors.New("the off-ring copy may have its deleted images, but cannot be read")
 
 // undoesDeletion reports whether the restore goes back in time, and can still read a pack whose
 // deleted images a newer pack has left out.
@@ -173,8 +177,10 @@ func (v *survey) undoesDeletion(ctx context.Context, p *catalog.Pack) (bool, err
 	}
 	open, ref := v.cfg.Store.OpenSealed, retrieve.ShardsOf(p)
 	if !v.cfg.Store.ReachesEnough(ctx, ref) {
-		if has, err := v.cfg.Copier.HasPack(ctx, p); !has || err != nil {
-			return false, err
+		if has, err := v.cfg.Copier.HasPack(ctx, p); err != nil {
+			return false, fmt.Errorf("%w: %w", errCopyUnread, err)
+		} else if !has {
+			return false, nil
 		}
 		open = v.cfg.Copier.OpenPack
 	}
