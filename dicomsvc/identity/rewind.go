@@ -57,7 +57,7 @@ func (s *Service) markErased(ctx context.Context, e Erased) error {
 }
 
 // ErasedSince returns the IDs that were erased between the two catalogs. It includes those whose records
-// were still to be removed.
+// were still to be removed. It also sets w.IsAbout.
 func ErasedSince(ctx context.Context, w *catalog.Rewind) (catalog.ErasedIDs, error) {
 	notes, err1 := w.Newest.ErasedStudies(ctx)
 	pending, err2 := New(Config{Catalog: w.Newest}).erasedBy(ctx, notes)
@@ -69,6 +69,10 @@ func ErasedSince(ctx context.Context, w *catalog.Rewind) (catalog.ErasedIDs, err
 		}
 		return old
 	})
+	w.IsAbout = func(request [16]byte, p catalog.PatientKey) bool {
+		named, _ := setting.ErasedPerson(request).Get(w.Newest) // an erasure of single studies has none
+		return fmt.Sprintf("%x", named) == markOf(w.Newest, p)
+	}
 	return func(p catalog.PatientKey) (time.Time, bool) {
 		id := markOf(w.Newest, p)
 		return marks[id].At, marks[id+ofPerson].Person

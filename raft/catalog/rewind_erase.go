@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -81,49 +80,6 @@ func (w *Rewind) eachCorrection(ctx context.Context, visit func(old, last *Corre
 	})
 }
 
-// checkMoves refuses to go back to a time at which an erased patient had a series that has moved on
-// since. The series would be erased, return to that patient, or be shown where neither catalog has it.
-func (w *Rewind) checkMoves(ctx context.Context) error {
-	var latest *CorrectionRecord
-	decided := func(r *CorrectionRecord) time.Time { return cmp.Or(r.UndoneAt, r.At) }
-	err := w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
-		isNew := old == nil && !last.Undone() && (last.Kind == MoveSeries || last.Kind == MoveStudy)
-		isEnded := old != nil && !old.Undone() && last.Undone() && last.Kind == MoveSeries && last.Series == ""
-		if !isNew && !isEnded {
-			return nil
-		}
-		homes, err := w.homesOf(last)
-		for _, home := range homes {
-			_, patient, failed := w.patientOf(home)
-			_, person := w.erasedID(patient)
-			if err = firstError(err, failed); (person || w.Erased(home)) && (latest == nil || decided(last).After(decided(latest))) {
-				latest = last
-			}
-		}
-		return err
-	})
-	if latest == nil || err != nil {
-		return err
-	}
-	return tooEarly(fmt.Sprintf("correction %d moved images of a patient who has been erased since", latest.Number), decided(latest))
-}
-
-// homesOf returns the studies in which the earlier catalog may show what a move concerns. It leaves
-// out those for which separateErased repeats the move or its undo.
-func (w *Rewind) homesOf(move *CorrectionRecord) (homes []string, _ error) {
-	stored := cmp.Or(move.stored, move.Study)
-	if move.Kind == MoveSeries && !move.Undone() {
-		homes = []string{stored, move.Study}
-	}
-	made, err := w.s.correctionsIn(keyCorrectionsOf(correctionsOfStudy, stored))
-	for _, r := range made {
-		if r.Kind == MoveSeries && !r.Undone() && r.stored == stored && r.ID != move.ID {
-			homes = append(homes, r.ToUID)
-		}
-	}
-	return homes, err
-}
-
 // separateErased repeats the decisions that settled what an erased patient had. Otherwise the erasure
 // would take another person's data, or that person's study would get the erased name back.
 func (w *Rewind) separateErased(ctx context.Context) error {
@@ -173,6 +129,7 @@ func (w *Rewind) erase(uid string) error {
 		series, _ := keyStringAt([]byte(key), 1)
 		stored, _ := keyStringAt([]byte(key), 2)
 		parts = append(parts, Removal{Study: stored, Series: series})
+		err = firstError(err, w.checkGone(parts[len(parts)-1]))
 		w.erased[w.Earlier.UIDHash(series)] = true
 	}
 	if err == nil {

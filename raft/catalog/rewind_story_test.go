@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 var rewindStories = flag.Uint64("rewind.stories", 150, "the number of random stories before a rewind")
@@ -135,5 +136,49 @@ func TestARewindAfterRandomMovesAndAnErasure(t *testing.T) {
 	}
 	if t.Logf("%d stories were refused", refused); refused > *rewindStories/2 {
 		t.Error("too many stories were refused")
+	}
+}
+
+func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
+	part, sibling, hers, her, last := ct(1, 1, 1), ct(1, 2, 1), ct(2, 1, 1), ct(2, 2, 1), ct(9, 1, 1)
+	move := func(n byte, s, to shot) Command {
+		return decision(n, Correction{Kind: MoveSeries, Study: s.studyUID(), Series: s.seriesUID(), ToUID: to.studyUID()})
+	}
+	undo := func(n byte) Command { return UndoCorrection{ID: [16]byte{n}} }
+	remove := Delete{Removal: Removal{Study: hers.studyUID()}, Shown: true}
+	merge := decision(3, Correction{Kind: MergePatient, Patient: PatientKey{ID: hers.patient}, To: PatientKey{ID: ct(3, 1, 1).patient}})
+	for name, test := range map[string]struct {
+		before, after []Command
+		marked        []string // the patients whom the erasure has left without a study
+		isRefused     bool
+	}{
+		"an unmerge":       {[]Command{merge, move(1, part, hers)}, []Command{undo(3), undo(1), remove}, []string{hers.patient}, true},
+		"her study stays":  {nil, []Command{move(1, her, part), remove}, nil, true},
+		"an earlier move":  {[]Command{move(1, her, part)}, []Command{remove}, nil, true},
+		"a sibling's move": {[]Command{move(1, part, hers)}, []Command{remove, move(2, sibling, ct(3, 1, 1))}, []string{hers.patient}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			w.do(append([]Command{items(t, part, sibling, hers, her, last, ct(3, 1, 1))}, test.before...)...)
+			earlier := loaded(t, w.c)
+			w.do(test.after...)
+			r := toErase(1, last)
+			r.Patient.ID = hers.patient
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			err := RewindTo(earlier, w.c, at(w.second+1), func(back *Rewind) error {
+				back.IsAbout = func(id [16]byte, p PatientKey) bool { return id == r.ID && p == r.Patient }
+				_, err := back.Keep(ctxb, func(p PatientKey) (time.Time, bool) {
+					if slices.Contains(test.marked, p.ID) {
+						return at(w.second), true
+					}
+					return time.Time{}, false
+				})
+				return err
+			})
+			if (err != nil) != test.isRefused || err != nil && !strings.Contains(err.Error(), "choose a time after") {
+				t.Errorf("got %v", err)
+			}
+		})
 	}
 }

@@ -3,9 +3,7 @@ package catalog
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"slices"
-	"time"
 )
 
 // This file holds the steps of a Rewind that compare studies.
@@ -35,23 +33,6 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 		}
 		return firstError(err, w.announce(old, last))
 	})
-}
-
-// checkRemains refuses to give images back to an erased patient. That patient's study can outlast the
-// erasure, because it stores series that were moved to others.
-func (w *Rewind) checkRemains(uid string) error {
-	_, patient, err1 := w.patientOf(uid)
-	moved, err2 := w.n.hasMoved(uid)
-	at, person := w.erasedID(patient)
-	if err := firstError(err1, err2); !person || !moved || err != nil {
-		return err
-	}
-	return tooEarly("a study of an erased patient stores series of other patients", at)
-}
-
-func tooEarly(why string, at time.Time) error {
-	return fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s",
-		why, at.UTC().Add(time.Second).Format(time.RFC3339))
 }
 
 // patientOf returns whom a study of either catalog names, and whose it is in the earlier one.
