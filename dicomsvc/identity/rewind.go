@@ -3,6 +3,7 @@ package identity
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -57,7 +58,7 @@ func (s *Service) markErased(ctx context.Context, e Erased) error {
 }
 
 // ErasedSince returns the IDs that were erased between the two catalogs. It includes those whose records
-// were still to be removed. It also sets w.IsAbout.
+// were still to be removed. It also sets w.RequestsAbout.
 func ErasedSince(ctx context.Context, w *catalog.Rewind) (catalog.ErasedIDs, error) {
 	notes, err1 := w.Newest.ErasedStudies(ctx)
 	pending, err2 := New(Config{Catalog: w.Newest}).erasedBy(ctx, notes)
@@ -69,14 +70,28 @@ func ErasedSince(ctx context.Context, w *catalog.Rewind) (catalog.ErasedIDs, err
 		}
 		return old
 	})
-	w.IsAbout = func(request [16]byte, p catalog.PatientKey) bool {
-		named, _ := setting.ErasedPerson(request).Get(w.Newest) // an erasure of single studies has none
-		return fmt.Sprintf("%x", named) == markOf(w.Newest, p)
+	requests, err5 := requestsByPerson(ctx, w.Newest)
+	w.RequestsAbout = func(p catalog.PatientKey) ([][16]byte, error) {
+		survivor, err := w.Newest.Survivor(ctx, p) // a request can name only that one
+		return slices.Concat(requests[markOf(w.Newest, p)], requests[markOf(w.Newest, survivor)]), err
 	}
 	return func(p catalog.PatientKey) (time.Time, bool) {
 		id := markOf(w.Newest, p)
 		return marks[id].At, marks[id+ofPerson].Person
-	}, errors.Join(err1, err2, err3, err4)
+	}, errors.Join(err1, err2, err3, err4, err5)
+}
+
+// requestsByPerson returns the requests for erasure by the markOf the patient whom they name.
+func requestsByPerson(ctx context.Context, c *catalog.Catalog) (map[string][][16]byte, error) {
+	all, err := setting.ErasedPeople.All(ctx, c)
+	requests := map[string][][16]byte{}
+	for _, e := range all {
+		if id, _ := hex.DecodeString(e.ID); len(id) == 16 {
+			person := hex.EncodeToString(e.Stored)
+			requests[person] = append(requests[person], [16]byte(id))
+		}
+	}
+	return requests, err
 }
 
 // EraseAgain removes the records that erasures have removed since the earlier catalog. It covers the kinds

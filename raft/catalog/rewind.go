@@ -17,8 +17,8 @@ type Rewind struct {
 	Earlier, Newest *Catalog
 	// Then is the ring time that the earlier catalog had.
 	Then time.Time
-	// IsAbout reports whether a request for erasure named a patient. It may be nil.
-	IsAbout func(request [16]byte, p PatientKey) bool
+	// RequestsAbout returns the requests for erasure that named a patient. It may be nil.
+	RequestsAbout func(PatientKey) ([][16]byte, error)
 
 	s, n *state // of Earlier and Newest; each commit replaces them
 	// erased holds the hashes of the studies that were erased since, and erasedAt the ring times at

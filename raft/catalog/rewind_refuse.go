@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -18,15 +19,21 @@ func tooEarly(why string, at time.Time) error {
 }
 
 // ownerErased returns when an erasure since the earlier catalog was about the patient of a study, or
-// the zero time. It counts an erasure that had to keep some of that patient's studies.
+// the zero time. It counts an erasure that had to keep some of that patient's studies. An unfinished
+// one lasts until now.
 func (w *Rewind) ownerErased(study string) (erased time.Time, _ error) {
 	_, patient, err := w.patientOf(study)
 	if at, person := w.erasedID(patient); person && at.After(w.Then) {
 		return at, err
+	} else if w.RequestsAbout == nil || len(w.erasures) == 0 || err != nil {
+		return erased, err
 	}
-	for _, r := range w.erasures {
-		if at := cmp.Or(r.Ended, r.At); w.IsAbout != nil && at.After(erased) && w.IsAbout(r.ID, patient) {
-			erased = at
+	ids, err := w.RequestsAbout(patient)
+	for _, id := range ids {
+		if i := slices.IndexFunc(w.erasures, func(r *RequestRecord) bool { return r.ID == id }); i >= 0 {
+			if at := cmp.Or(w.erasures[i].Ended, w.s.now); at.After(w.Then) && at.After(erased) {
+				erased = at
+			}
 		}
 	}
 	return erased, err
@@ -41,8 +48,11 @@ func (w *Rewind) checkMoves(ctx context.Context) error {
 		homes, err := w.homesOf(old, last)
 		for _, home := range homes {
 			erased, failed := w.ownerErased(home)
-			isTangled := !erased.IsZero() || home != last.stored && w.Erased(home)
-			if at := cmp.Or(last.UndoneAt, last.At); isTangled && !at.Before(latest) {
+			isTangled, at := !erased.IsZero() || home != last.stored && w.Erased(home), cmp.Or(last.UndoneAt, last.At)
+			if !erased.IsZero() && erased.Before(at) { // a time after the erasure will do
+				at = erased
+			}
+			if isTangled && !at.Before(latest) {
 				number, latest = last.Number, at
 			}
 			err = firstError(err, failed)
@@ -100,8 +110,8 @@ func (w *Rewind) checkGone(part Removal) error {
 	}
 	at := w.Then
 	for _, r := range w.erasures {
-		if r.Ended.After(at) {
-			at = r.Ended
+		if ended := cmp.Or(r.Ended, w.s.now); ended.After(at) {
+			at = ended
 		}
 	}
 	return tooEarly("a study of an erased patient showed a series that belongs to another", at)

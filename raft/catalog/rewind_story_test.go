@@ -167,7 +167,9 @@ func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
 			w.do(PutRequest{r})
 			w.carryOut(r)
 			err := RewindTo(earlier, w.c, at(w.second+1), func(back *Rewind) error {
-				back.IsAbout = func(id [16]byte, p PatientKey) bool { return id == r.ID && p == r.Patient }
+				back.RequestsAbout = func(p PatientKey) ([][16]byte, error) {
+					return map[PatientKey][][16]byte{r.Patient: {r.ID}}[p], nil
+				}
 				_, err := back.Keep(ctxb, func(p PatientKey) (time.Time, bool) {
 					if slices.Contains(test.marked, p.ID) {
 						return at(w.second), true

@@ -83,6 +83,11 @@ func TestARewindKeepsMessagesAndErasures(t *testing.T) {
 
 		w.check(catalog.RewindTo(earlier, w.copyCatalog(), time.Now(), func(r *catalog.Rewind) error {
 			erased, err1 := identity.ErasedSince(ctx, r)
+			for id, want := range map[string]bool{"HERS": true, "OTHER": false} {
+				if got, err := r.RequestsAbout(catalog.PatientKey{ID: id, Issuer: "H"}); (len(got) > 0) != want || err != nil {
+					w.Errorf("the requests about %s are %v, %v", id, got, err)
+				}
+			}
 			_, err2 := r.Keep(ctx, erased)
 			_, err3 := inbox.Rewind(ctx, r, time.Now())
 			return errors.Join(err1, err2, err3, identity.EraseAgain(ctx, r, erased))
