@@ -26,6 +26,8 @@ type Rewind struct {
 	erased   map[[32]byte]bool
 	erasedAt map[int64]bool
 	erasures []*RequestRecord
+	// ongoing lists those of the erasures that had not ended in the earlier catalog.
+	ongoing  []*RequestRecord
 	erasedID ErasedIDs
 	// copies names the copies of images that only the newest catalog has.
 	copies []Removal

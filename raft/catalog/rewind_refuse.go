@@ -14,7 +14,7 @@ import (
 const backupLag = time.Minute
 
 func tooEarly(why string, at time.Time) error {
-	return fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s",
+	return fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s, or restore without --at",
 		why, at.UTC().Add(backupLag).Format(time.RFC3339))
 }
 
@@ -25,13 +25,13 @@ func (w *Rewind) ownerErased(study string) (erased time.Time, _ error) {
 	_, patient, err := w.patientOf(study)
 	if at, person := w.erasedID(patient); person && at.After(w.Then) {
 		return at, err
-	} else if w.RequestsAbout == nil || len(w.erasures) == 0 || err != nil {
+	} else if w.RequestsAbout == nil || len(w.ongoing) == 0 || err != nil {
 		return erased, err
 	}
 	ids, err := w.RequestsAbout(patient)
 	for _, id := range ids {
-		if i := slices.IndexFunc(w.erasures, func(r *RequestRecord) bool { return r.ID == id }); i >= 0 {
-			if at := cmp.Or(w.erasures[i].Ended, w.s.now); at.After(w.Then) && at.After(erased) {
+		if i := slices.IndexFunc(w.ongoing, func(r *RequestRecord) bool { return r.ID == id }); i >= 0 {
+			if at := cmp.Or(w.ongoing[i].Ended, w.s.now); at.After(erased) {
 				erased = at
 			}
 		}
@@ -48,8 +48,9 @@ func (w *Rewind) checkMoves(ctx context.Context) error {
 		homes, err := w.homesOf(old, last)
 		for _, home := range homes {
 			erased, failed := w.ownerErased(home)
-			isTangled, at := !erased.IsZero() || home != last.stored && w.Erased(home), cmp.Or(last.UndoneAt, last.At)
-			if !erased.IsZero() && erased.Before(at) { // a time after the erasure will do
+			isGone := home != last.stored && w.Erased(home)
+			isTangled, at := isGone || !erased.IsZero(), cmp.Or(last.UndoneAt, last.At)
+			if isTangled && !isGone && erased.Before(at) { // a time after the erasure will do
 				at = erased
 			}
 			if isTangled && !at.Before(latest) {
@@ -109,7 +110,7 @@ func (w *Rewind) checkGone(part Removal) error {
 		return err
 	}
 	at := w.Then
-	for _, r := range w.erasures {
+	for _, r := range w.ongoing {
 		if ended := cmp.Or(r.Ended, w.s.now); ended.After(at) {
 			at = ended
 		}

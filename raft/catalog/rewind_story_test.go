@@ -154,12 +154,16 @@ func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
 	}{
 		"an unmerge":       {[]Command{merge, move(1, part, hers)}, []Command{undo(3), undo(1), remove}, []string{hers.patient}, true},
 		"her study stays":  {nil, []Command{move(1, her, part), remove}, nil, true},
+		"time stands":      {[]Command{move(1, her, part)}, []Command{remove}, nil, true},
 		"an earlier move":  {[]Command{move(1, her, part)}, []Command{remove}, nil, true},
 		"a sibling's move": {[]Command{move(1, part, hers)}, []Command{remove, move(2, sibling, ct(3, 1, 1))}, []string{hers.patient}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWard(t, "6")
 			w.do(append([]Command{items(t, part, sibling, hers, her, last, ct(3, 1, 1))}, test.before...)...)
+			if name == "time stands" { // a clock has run ahead
+				apply(t, w.c, at(1e6), PutSetting{Key: "x", Value: []byte{1}})
+			}
 			earlier := loaded(t, w.c)
 			w.do(test.after...)
 			r := toErase(1, last)
