@@ -71,10 +71,7 @@ func ErasedSince(ctx context.Context, w *catalog.Rewind) (catalog.ErasedIDs, err
 		return old
 	})
 	requests, err5 := requestsByPerson(ctx, w.Newest)
-	w.RequestsAbout = func(p catalog.PatientKey) ([][16]byte, error) {
-		survivor, err := w.Newest.Survivor(ctx, p) // a request can name only that one
-		return slices.Concat(requests[markOf(w.Newest, p)], requests[markOf(w.Newest, survivor)]), err
-	}
+	w.RequestsAbout = func(p catalog.PatientKey) [][16]byte { return requests[markOf(w.Newest, p)] }
 	return func(p catalog.PatientKey) (time.Time, bool) {
 		id := markOf(w.Newest, p)
 		return marks[id].At, marks[id+ofPerson].Person

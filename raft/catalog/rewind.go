@@ -18,7 +18,7 @@ type Rewind struct {
 	// Then is the ring time that the earlier catalog had.
 	Then time.Time
 	// RequestsAbout returns the requests for erasure that named a patient. It may be nil.
-	RequestsAbout func(PatientKey) ([][16]byte, error)
+	RequestsAbout func(PatientKey) [][16]byte
 
 	s, n *state // of Earlier and Newest; each commit replaces them
 	// erased holds the hashes of the studies that were erased since, and erasedAt the ring times at
@@ -26,9 +26,14 @@ type Rewind struct {
 	erased   map[[32]byte]bool
 	erasedAt map[int64]bool
 	erasures []*RequestRecord
-	// ongoing lists those of the erasures that had not ended in the earlier catalog.
-	ongoing  []*RequestRecord
+	// ongoing has the end of each erasure that had not ended in the earlier catalog, by its request.
+	ongoing  map[[16]byte]time.Time
 	erasedID ErasedIDs
+	// givenTo lists the patients that merges and moves have named since, by the correction's target.
+	givenTo map[string][]PatientKey
+	// refusal says why the Rewind cannot go back beyond refusedAt. It is nil if it can.
+	refusal   error
+	refusedAt time.Time
 	// copies names the copies of images that only the newest catalog has.
 	copies []Removal
 	counts Rewound
@@ -227,13 +232,14 @@ func (w *Rewind) Tags(r WorkRecord) ([]string, error) {
 // Keep carries over what must not go back in the catalog's own tables. Call it once, before any other
 // change. Settings and work records are left to the caller, unless the catalog writes them itself.
 func (w *Rewind) Keep(ctx context.Context, erased ErasedIDs) (Rewound, error) {
-	w.erasedID = erased
+	w.erasedID, w.ongoing = erased, map[[16]byte]time.Time{}
 	for _, step := range []func(context.Context) error{
-		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.checkMoves, w.separateErased, w.compareStudies,
-		w.keepTombstones, w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepDense, w.keepCopies, w.hideNewCopies,
+		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.noteOwners, w.checkMoves, w.separateErased,
+		w.compareStudies, func(context.Context) error { return w.refusal }, w.keepTombstones,
+		w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepDense, w.keepCopies, w.hideNewCopies,
 	} {
 		if err := step(ctx); err != nil {
-			return Rewound{}, err
+			return Rewound{}, firstError(w.refusal, err)
 		}
 	}
 	return w.counts, w.commit()

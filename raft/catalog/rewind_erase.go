@@ -40,7 +40,7 @@ func (w *Rewind) keepRequests(ctx context.Context) error {
 			r.Epoch = 0 // the earlier catalog was readable, and is on a disk again
 			w.erasures, w.erasedAt[r.Ended.UnixNano()] = append(w.erasures, r), true
 			if old.Ended.IsZero() {
-				w.ongoing = append(w.ongoing, r)
+				w.ongoing[r.ID] = cmp.Or(r.Ended, w.s.now)
 			}
 			w.counts.Erasures++
 			w.counts.Unfinished += int(bit(r.open()))

@@ -8,30 +8,36 @@ import (
 	"time"
 )
 
-// This file holds the checks that refuse a Rewind in which moved series meet an erasure.
+// This file holds the checks that refuse a Rewind in which moves or deletions meet an erasure.
 
 // backupLag exceeds the time between two states of a backup.
 const backupLag = time.Minute
 
-func tooEarly(why string, at time.Time) error {
-	return fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s, or restore without --at",
-		why, at.UTC().Add(backupLag).Format(time.RFC3339))
+// refuse notes that the Rewind cannot go back beyond a time. The latest such time counts, so that the
+// admin needs only one more try.
+func (w *Rewind) refuse(why string, at time.Time) {
+	if w.refusal == nil || !at.Before(w.refusedAt) {
+		w.refusedAt = at
+		w.refusal = fmt.Errorf("%s, so going back could lose images or undo the erasure; choose a time after %s, or restore without --at",
+			why, at.UTC().Add(backupLag).Format(time.RFC3339))
+	}
 }
 
 // ownerErased returns when an erasure since the earlier catalog was about the patient of a study, or
 // the zero time. It counts an erasure that had to keep some of that patient's studies. An unfinished
 // one lasts until now.
 func (w *Rewind) ownerErased(study string) (erased time.Time, _ error) {
-	_, patient, err := w.patientOf(study)
-	if at, person := w.erasedID(patient); person && at.After(w.Then) {
+	named, patient, err := w.patientOf(study)
+	at, person := w.erasedID(patient)
+	if person && (at.After(w.Then) || at.Equal(w.Then) && len(w.ongoing) > 0) { // ring time can stand still
 		return at, err
 	} else if w.RequestsAbout == nil || len(w.ongoing) == 0 || err != nil {
 		return erased, err
 	}
-	ids, err := w.RequestsAbout(patient)
-	for _, id := range ids {
-		if i := slices.IndexFunc(w.ongoing, func(r *RequestRecord) bool { return r.ID == id }); i >= 0 {
-			if at := cmp.Or(w.ongoing[i].Ended, w.s.now); at.After(erased) {
+	owners, err := w.ownersSince(study, named)
+	for _, owner := range owners {
+		for _, id := range w.RequestsAbout(owner) {
+			if at := w.ongoing[id]; at.After(erased) {
 				erased = at
 			}
 		}
@@ -39,31 +45,62 @@ func (w *Rewind) ownerErased(study string) (erased time.Time, _ error) {
 	return erased, err
 }
 
+// noteOwners fills w.givenTo. It counts a correction that was made and undone since, because an
+// erasure may have been requested in between.
+func (w *Rewind) noteOwners(ctx context.Context) error {
+	w.givenTo = map[string][]PatientKey{}
+	return w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
+		if old == nil && (last.Kind == MergePatient || last.Kind == MoveStudy) {
+			target := string(last.target())
+			w.givenTo[target] = append(w.givenTo[target], last.To)
+		}
+		return nil
+	})
+}
+
+// ownersSince returns every ID that a study may have had since the earlier catalog. named is the ID
+// in its images.
+func (w *Rewind) ownersSince(study string, named PatientKey) ([]PatientKey, error) {
+	owners := []PatientKey{named}
+	seen := map[PatientKey]bool{named: true}
+	follow := func(target []byte) error {
+		next := slices.Clone(w.givenTo[string(target)])
+		made, err := w.s.rulings().of(target)
+		for _, r := range made {
+			if r.Kind == MergePatient || r.Kind == MoveStudy {
+				next = append(next, r.To)
+			}
+		}
+		for _, p := range next {
+			if !seen[p] {
+				owners, seen[p] = append(owners, p), true
+			}
+		}
+		return err
+	}
+	err := follow(appendStudyTarget(nil, study))
+	for i := 0; i < len(owners) && err == nil; i++ {
+		err = follow(appendPatientTarget(nil, owners[i]))
+	}
+	return owners, err
+}
+
 // checkMoves refuses to go back to a time at which an erased patient had a series that has moved on
 // since. The series would be erased, return to that patient, or be shown where neither catalog has it.
 func (w *Rewind) checkMoves(ctx context.Context) error {
-	var number uint64
-	var latest time.Time
-	err := w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
+	return w.eachCorrection(ctx, func(old, last *CorrectionRecord) error {
 		homes, err := w.homesOf(old, last)
 		for _, home := range homes {
-			erased, failed := w.ownerErased(home)
-			isGone := home != last.stored && w.Erased(home)
-			isTangled, at := isGone || !erased.IsZero(), cmp.Or(last.UndoneAt, last.At)
-			if isTangled && !isGone && erased.Before(at) { // a time after the erasure will do
-				at = erased
+			at, failed := w.ownerErased(home)
+			if home != last.stored && w.Erased(home) {
+				at = cmp.Or(last.UndoneAt, last.At)
 			}
-			if isTangled && !at.Before(latest) {
-				number, latest = last.Number, at
+			if err = firstError(err, failed); !at.IsZero() {
+				w.refuse(fmt.Sprintf("correction %d moved images of a patient or a study that has been erased since", last.Number), at)
 			}
-			err = firstError(err, failed)
 		}
 		return err
 	})
-	if number == 0 || err != nil {
-		return err
-	}
-	return tooEarly(fmt.Sprintf("correction %d moved images of a patient or a study that has been erased since", number), latest)
 }
 
 // homesOf returns the studies in which the earlier catalog may have what a changed move concerns. It
@@ -90,17 +127,25 @@ func (w *Rewind) homesOf(old, move *CorrectionRecord) (homes []string, _ error) 
 	return homes, err
 }
 
-// checkRemains refuses to give images back to an erased patient. That patient's study can outlast the
-// erasure, because it stores series that were moved to others.
-func (w *Rewind) checkRemains(uid string) error {
-	if moved, err := w.n.hasMoved(uid); !moved || err != nil {
-		return err
+// checkRemains refuses to give deleted images back to an erased patient. That patient's study can
+// outlast the erasure, because it stores series that were moved to others. An incomplete erasure also
+// leaves no mark that would keep a deleted study away. last is nil for such a study.
+func (w *Rewind) checkRemains(old, last *studyRow) error {
+	why := "a patient's study was deleted, and that patient's erasure is incomplete"
+	if last != nil {
+		if old.instances <= last.instances && old.versions <= last.versions {
+			return nil
+		}
+		if moved, err := w.n.hasMoved(old.uid); !moved || err != nil {
+			return err
+		}
+		why = "a study of an erased patient stores series of other patients"
 	}
-	at, err := w.ownerErased(uid)
-	if at.IsZero() || err != nil {
-		return err
+	at, err := w.ownerErased(old.uid)
+	if !at.IsZero() {
+		w.refuse(why, at)
 	}
-	return tooEarly("a study of an erased patient stores series of other patients", at)
+	return err
 }
 
 // checkGone refuses to erase a moved series that the newest catalog still has.
@@ -110,10 +155,11 @@ func (w *Rewind) checkGone(part Removal) error {
 		return err
 	}
 	at := w.Then
-	for _, r := range w.ongoing {
-		if ended := cmp.Or(r.Ended, w.s.now); ended.After(at) {
+	for _, ended := range w.ongoing {
+		if ended.After(at) {
 			at = ended
 		}
 	}
-	return tooEarly("a study of an erased patient showed a series that belongs to another", at)
+	w.refuse("a study of an erased patient showed a series that belongs to another", at)
+	return nil
 }

@@ -155,13 +155,14 @@ func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
 		"an unmerge":       {[]Command{merge, move(1, part, hers)}, []Command{undo(3), undo(1), remove}, []string{hers.patient}, true},
 		"her study stays":  {nil, []Command{move(1, her, part), remove}, nil, true},
 		"time stands":      {[]Command{move(1, her, part)}, []Command{remove}, nil, true},
+		"time stands, too": {[]Command{move(1, her, part)}, []Command{remove}, []string{hers.patient}, true},
 		"an earlier move":  {[]Command{move(1, her, part)}, []Command{remove}, nil, true},
 		"a sibling's move": {[]Command{move(1, part, hers)}, []Command{remove, move(2, sibling, ct(3, 1, 1))}, []string{hers.patient}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWard(t, "6")
 			w.do(append([]Command{items(t, part, sibling, hers, her, last, ct(3, 1, 1))}, test.before...)...)
-			if name == "time stands" { // a clock has run ahead
+			if strings.HasPrefix(name, "time stands") { // a clock has run ahead
 				apply(t, w.c, at(1e6), PutSetting{Key: "x", Value: []byte{1}})
 			}
 			earlier := loaded(t, w.c)
@@ -171,12 +172,12 @@ func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
 			w.do(PutRequest{r})
 			w.carryOut(r)
 			err := RewindTo(earlier, w.c, at(w.second+1), func(back *Rewind) error {
-				back.RequestsAbout = func(p PatientKey) ([][16]byte, error) {
-					return map[PatientKey][][16]byte{r.Patient: {r.ID}}[p], nil
+				if test.marked == nil {
+					back.RequestsAbout = func(p PatientKey) [][16]byte { return map[PatientKey][][16]byte{r.Patient: {r.ID}}[p] }
 				}
 				_, err := back.Keep(ctxb, func(p PatientKey) (time.Time, bool) {
 					if slices.Contains(test.marked, p.ID) {
-						return at(w.second), true
+						return slices.MaxFunc([]time.Time{back.Then, at(w.second)}, time.Time.Compare), true
 					}
 					return time.Time{}, false
 				})
@@ -184,6 +185,64 @@ func TestARewindRefusesOnlyWhereAMoveMeetsTheErasure(t *testing.T) {
 			})
 			if (err != nil) != test.isRefused || err != nil && !strings.Contains(err.Error(), "choose a time after") {
 				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
+	part, sibling, hers, third, stranger := ct(1, 1, 1), ct(1, 2, 1), ct(2, 1, 1), ct(3, 1, 1), ct(4, 1, 1)
+	merge := func(n byte, from, to shot) Command {
+		return decision(n, Correction{Kind: MergePatient, Patient: PatientKey{ID: from.patient}, To: PatientKey{ID: to.patient}})
+	}
+	move := func(n byte, to shot) Command {
+		return decision(n, Correction{Kind: MoveStudy, Study: part.studyUID(), To: PatientKey{ID: to.patient}, PatientAttributes: patientSet(t, to.patient, to.name)})
+	}
+	undo := func(n byte) Command { return UndoCorrection{ID: [16]byte{n}} }
+	away := decision(1, Correction{Kind: MoveSeries, Study: sibling.studyUID(), Series: sibling.seriesUID(), ToUID: stranger.studyUID()})
+	reject := Reject{Removal: Removal{Study: part.studyUID()}, Reason: RejectedForSafety}
+	type acts = []Command
+	for name, test := range map[string]struct {
+		before, after, later acts // later ones follow the erasure
+		isRefused            bool
+	}{
+		"a chain of merges":      {acts{away}, acts{merge(2, part, hers)}, acts{merge(3, hers, third)}, true},
+		"an undone merge":        {acts{away}, acts{merge(2, part, hers)}, acts{undo(2)}, true},
+		"an undone chain":        {acts{away}, acts{merge(2, part, third), merge(3, third, hers)}, acts{undo(3), undo(2)}, true},
+		"a shortened chain":      {acts{away, merge(2, part, hers), merge(3, hers, third)}, acts{undo(3)}, nil, true},
+		"a moved study":          {acts{away}, acts{move(2, hers)}, nil, true},
+		"an undone move":         {acts{away}, acts{move(2, hers)}, acts{undo(2)}, true},
+		"stacked moves":          {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
+		"rejected images":        {acts{away, merge(2, part, hers), reject}, nil, nil, true},
+		"a whole study":          {acts{merge(2, part, hers)}, nil, nil, true},
+		"a move since":           {acts{merge(2, part, hers)}, acts{away}, nil, true},
+		"another person's study": {nil, nil, nil, false},
+		"another person's merge": {acts{away}, acts{merge(2, third, hers)}, nil, false},
+		"a merge undone before":  {acts{away, merge(2, part, hers), undo(2)}, nil, nil, false},
+		"she was wrongly merged": {acts{away, merge(2, hers, part)}, acts{undo(2)}, nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWard(t, "6")
+			w.do(append(acts{items(t, part, sibling, hers, ct(9, 1, 1), third, stranger)}, test.before...)...)
+			earlier := loaded(t, w.c)
+			w.do(append(test.after, Delete{Removal: Removal{Study: part.studyUID()}, Shown: true})...)
+			w.second += 3600
+			r, soonest := toErase(1, hers), at(w.second)
+			r.Patient.ID = hers.patient
+			w.do(PutRequest{r})
+			w.carryOut(r)
+			for _, command := range test.later {
+				w.do(command)
+			}
+			err := RewindTo(earlier, w.c, at(w.second+1), func(back *Rewind) error {
+				back.RequestsAbout = func(p PatientKey) [][16]byte { return map[PatientKey][][16]byte{r.Patient: {r.ID}}[p] }
+				_, err := back.Keep(ctxb, func(PatientKey) (time.Time, bool) { return time.Time{}, false })
+				return err
+			})
+			_, advice, _ := strings.Cut(fmt.Sprint(err), "choose a time after ")
+			named, _ := time.Parse(time.RFC3339, strings.Split(advice, ",")[0])
+			if (err != nil) != test.isRefused || err != nil && named.Before(soonest) {
+				t.Errorf("got %v; the erasure came after %s", err, soonest)
 			}
 		})
 	}

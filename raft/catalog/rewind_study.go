@@ -25,8 +25,8 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 		if old != nil && erased && err == nil {
 			old, err = nil, w.erase(uid)
 		}
-		if old != nil && last != nil && old.instances > last.instances && err == nil {
-			err = w.checkRemains(uid)
+		if old != nil && err == nil {
+			err = w.checkRemains(old, last)
 		}
 		if last != nil && last.versions > 0 && (old == nil || !old.last.Equal(last.last)) && err == nil {
 			err = firstError(w.screen(last), w.noteNewCopies(uid))

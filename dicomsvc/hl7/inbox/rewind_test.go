@@ -84,8 +84,8 @@ func TestARewindKeepsMessagesAndErasures(t *testing.T) {
 		w.check(catalog.RewindTo(earlier, w.copyCatalog(), time.Now(), func(r *catalog.Rewind) error {
 			erased, err1 := identity.ErasedSince(ctx, r)
 			for id, want := range map[string]bool{"HERS": true, "OTHER": false} {
-				if got, err := r.RequestsAbout(catalog.PatientKey{ID: id, Issuer: "H"}); (len(got) > 0) != want || err != nil {
-					w.Errorf("the requests about %s are %v, %v", id, got, err)
+				if got := r.RequestsAbout(catalog.PatientKey{ID: id, Issuer: "H"}); (len(got) > 0) != want {
+					w.Errorf("the requests about %s are %v", id, got)
 				}
 			}
 			_, err2 := r.Keep(ctx, erased)
