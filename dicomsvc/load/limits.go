@@ -17,4 +17,10 @@ const (
 	sealIdle = 100 * time.Millisecond
 	// sealPause is how often a sealer that is held back looks again.
 	sealPause = 5 * time.Millisecond
+	// yieldRest leaves optional work a tenth of a core while senders send. One pause lasts
+	// yieldPauseMax at most, because the work has streams to other nodes open. Later pauses make up
+	// for the rest, up to yieldOwedMax.
+	yieldOwedMax  = 10 * time.Second
+	yieldRest     = 9
+	yieldPauseMax = time.Second
 )

@@ -62,9 +62,8 @@ func (p *SealPace) granted(n int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.earn()
-	rest := p.asked.Sub(p.last) >= sealIdle && !p.busy.Load()
 	switch {
-	case p.urgent.Load() > 0 || p.behind.Load() || rest:
+	case p.urgent.Load() > 0 || p.behind.Load() || p.isIdle():
 		p.credit = max(0, p.credit-n)
 	case p.credit > 0: // into debt, or who asks for much would wait as long as another asks for little
 		p.credit -= n
@@ -86,3 +85,31 @@ func (p *SealPace) earn() {
 	p.asked = now
 	p.credit = min(p.credit+fresh/sealShare+int64(passed)*sealFloor/int64(time.Second), sealBurst)
 }
+
+// Yield returns a function that optional work calls between its steps. While senders send, that
+// function pauses yieldRest times as long as the step took. The pauses end when they add up to budget,
+// so that the work keeps its deadline. Only one goroutine may call the function at a time.
+func (p *SealPace) Yield(budget time.Duration) func(context.Context) error {
+	began, owed := p.now(), time.Duration(0)
+	return func(ctx context.Context) (err error) {
+		if owed = min(owed+yieldRest*p.now().Sub(began), yieldOwedMax, budget); !p.mayYield() {
+			owed = 0
+		}
+		if pause := min(owed, yieldPauseMax); pause > 0 {
+			owed, budget = owed-pause, budget-pause
+			err = Pause(ctx, pause)
+		}
+		began = p.now()
+		return err
+	}
+}
+
+// mayYield reports whether senders send, and no seal is urgent or far behind.
+func (p *SealPace) mayYield() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.earn()
+	return !p.isIdle() && p.urgent.Load() == 0 && !p.behind.Load()
+}
+
+func (p *SealPace) isIdle() bool { return p.asked.Sub(p.last) >= sealIdle && !p.busy.Load() }

@@ -91,3 +91,56 @@ func TestSealersShareThePace(t *testing.T) {
 		}
 	})
 }
+
+func TestOptionalWorkPausesWhileSendersSend(t *testing.T) {
+	const steps, step = 10, 10 * time.Millisecond
+	for name, tc := range map[string]struct {
+		arriving       int64
+		set            func(*SealPace)
+		budget, pauses time.Duration
+	}{
+		"nobody sends":           {0, func(*SealPace) {}, time.Hour, 0},
+		"senders send":           {1, func(*SealPace) {}, time.Hour, yieldRest * steps * step},
+		"senders send to others": {0, func(p *SealPace) { p.SetBusy(true) }, time.Hour, yieldRest * steps * step},
+		"the budget ends":        {1, func(*SealPace) {}, time.Second, time.Second},
+		"far behind":             {1, func(p *SealPace) { p.SetBehind(true) }, time.Hour, 0},
+		"a caller waits":         {1, func(p *SealPace) { p.Hurry() }, time.Hour, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := new(Meter).SealPace(time.Now)
+				tc.set(p)
+				began, yield := time.Now(), p.Yield(tc.budget)
+				for range steps {
+					time.Sleep(step)
+					p.meter.arrived.Add(tc.arriving)
+					if err := yield(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := time.Since(began) - steps*step; got != tc.pauses {
+					t.Errorf("it paused for %s, want %s", got, tc.pauses)
+				}
+			})
+		})
+	}
+}
+
+func TestLaterPausesMakeUpForALongStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(Meter).SealPace(time.Now)
+		p.SetBusy(true)
+		yield, total := p.Yield(time.Hour), time.Duration(0)
+		time.Sleep(time.Second / 2)
+		for range 20 {
+			began := time.Now()
+			if err := yield(t.Context()); err != nil || time.Since(began) > yieldPauseMax {
+				t.Fatalf("a pause took %s: %v", time.Since(began), err)
+			}
+			total += time.Since(began)
+		}
+		if want := yieldRest * time.Second / 2; total != want {
+			t.Errorf("it paused for %s, want %s", total, want)
+		}
+	})
+}

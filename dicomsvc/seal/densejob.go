@@ -27,6 +27,10 @@ const (
 	// A pack whose encode has failed is tried again after denseAgain. A node remembers denseFailedMax.
 	denseAgain     = 7 * 24 * time.Hour
 	denseFailedMax = 10000
+	// denseYieldMax bounds the pauses of one encode, so that it ends before sealTimeout. An encode
+	// makes no pause once a stripe has taken denseStripeMax, because a node gives up a silent shard stream.
+	denseYieldMax  = sealTimeout / 3
+	denseStripeMax = 5 * time.Second
 	// copyLagMax is how far the off-ring copy may fall behind before the job waits for it.
 	// After copyWaitMax the pass fails.
 	copyLagMax  = 5 * time.Minute
@@ -156,15 +160,19 @@ func (p *densePass) awaitReady(ctx context.Context) error {
 	if err := p.awaitTurn(ctx, p.checkJob); err != nil {
 		return err
 	}
-	switch guard, err := s.cfg.Catalog.Safeguard(ctx); {
-	case err != nil:
+	if err := p.checkWanted(ctx); err != nil || s.cfg.Store.Ready() == nil {
 		return err
-	case !guard.Frozen.IsZero():
-		return errJobOver
-	case s.cfg.Store.Ready() != nil:
-		return errors.New("this node " + problemDisk)
 	}
-	return nil
+	return errors.New("this node " + problemDisk)
+}
+
+// checkWanted returns errJobOver if the job has ended or the ring is frozen.
+func (p *densePass) checkWanted(ctx context.Context) error {
+	guard, err := p.sealer.cfg.Catalog.Safeguard(ctx)
+	if err == nil && !guard.Frozen.IsZero() {
+		return errJobOver
+	}
+	return cmp.Or(err, p.checkJob())
 }
 
 func (s *Sealer) copyLags() bool {
@@ -212,7 +220,10 @@ func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
 		return nil
 	}
 	r.why, r.dense, r.gainMin, r.bytesBefore = "its study is old", true, s.gainMin(), pack.PlainBytes
-	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r})
+	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r, yield: s.pace.Yield(denseYieldMax), checkWanted: p.checkWanted})
+	if errors.Is(err, errJobOver) { // the pass ends at its next check
+		return nil
+	}
 	if little := new(littleGainError); errors.As(err, &little) || errors.Is(err, dense.ErrTooLarge) {
 		return s.cfg.Ring.Propose(ctx, catalog.SparePack{Pack: pack.ID, Gain: uint8(little.percent)})
 	}

@@ -40,6 +40,26 @@ func surviveDense(err *error) {
 	}
 }
 
+// pace returns the function that an encode calls before it reads n more bytes. written returns the
+// size of the new pack so far.
+func (t *attempt) pace(ctx context.Context, written func() int64) func(n int) error {
+	s := t.sealer
+	if t.yield == nil {
+		return func(n int) error { return s.pace.Wait(ctx, int64(n)) }
+	}
+	cell, _ := erasure.Cells()
+	stripe, since := int64(0), s.cfg.Now()
+	return func(int) error {
+		if now := written() / int64(cell*t.plan.Geometry.K); now > stripe {
+			stripe, since = now, s.cfg.Now()
+		}
+		if s.cfg.Now().Sub(since) > denseStripeMax {
+			return nil
+		}
+		return t.yield(ctx)
+	}
+}
+
 // finishDense ends the data of a dense pack. Its headers are those of the manifest, by ordinal.
 func finishDense(w *dense.Writer, manifest []byte) error {
 	m, err := erasure.DecodeManifest(manifest)
@@ -81,6 +101,11 @@ func (t *attempt) checkDense(ctx context.Context, info erasure.PackInfo) error {
 	}
 	defer pack.Close()
 	for i, l := range t.versions {
+		if t.yield != nil {
+			if err := t.yield(ctx); err != nil {
+				return err
+			}
+		}
 		l.Entry = t.entries[i]
 		if _, err := retrieve.InPack(ctx, pack, l).WriteStored(io.Discard); err != nil {
 			return fmt.Errorf("read version %s from the new dense pack: %w", l.Instance.Version, err)

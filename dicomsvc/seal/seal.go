@@ -95,6 +95,10 @@ type sealing struct {
 	decode bool                       // a container could not be copied as it is, so all are decoded
 	uncut  bool                       // an attempt has failed, so every node is sent its shard
 	whole  bool                       // the last attempt took every journalled version that there was
+
+	// Only the dense job sets these. yield replaces the usual pace, and checkWanted can keep a finished
+	// encode from replacing the old pack.
+	yield, checkWanted func(context.Context) error
 }
 
 // attempt is one encode.
@@ -236,6 +240,9 @@ func (t *attempt) seal(ctx context.Context) error {
 	}, func(w *erasure.PackWriter) error { return t.write(ctx, w) })
 	if err == nil && t.dense != nil {
 		err = t.checkDense(ctx, info)
+	}
+	if err == nil && t.checkWanted != nil {
+		err = t.checkWanted(ctx)
 	}
 	if err == nil {
 		err = t.noteUnlinked(ctx)
@@ -425,7 +432,7 @@ func (t *attempt) begin(ctx context.Context) error {
 func (t *attempt) write(ctx context.Context, w *erasure.PackWriter) (err error) {
 	manifest := w.NewManifestBuilder(t.study)
 	c := retrieve.Copier{
-		Pace:       func(n int) error { return t.sealer.pace.Wait(ctx, int64(n)) },
+		Pace:       t.pace(ctx, w.Offset),
 		Compressor: t.sealer.cfg.Compressor, Decode: t.decode,
 	}
 	out := &watchedWriter{w: w}

@@ -58,6 +58,31 @@ func TestADensePackThatDoesNotComeBackReplacesNothing(t *testing.T) {
 	})
 }
 
+func TestAFreezeKeepsThePackThatIsBecomingDense(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 450, 1, func(*config.Config) {})
+		a, objects := s.node("a1"), s.sealImages()
+		old, m := packOf(t, a.Node(), objects[0].study), a.Node().Member()
+		oldShard := s.filesIn("a1", "/osteon/shards")[0]
+		time.Sleep(2 * time.Second) // so that the study is old
+		var opens atomic.Int32
+		a.Disk.opening.Store(new(func(name string) {
+			if strings.HasSuffix(name, ".shard") && name != oldShard && opens.Add(1) == 2 {
+				if err := m.Do(t.Context(), m.System(), catalog.Freeze{Why: "test"}); err != nil {
+					t.Error(err)
+				}
+			}
+		}))
+		s.ring.must(s.setDense(time.Second))
+		time.Sleep(30 * time.Second)
+		jobs := fmt.Sprint(m.Jobs().Statuses())
+		if got := packOf(t, a.Node(), old.Study); got.ID != old.ID || opens.Load() < 2 || strings.Contains(jobs, old.ID.String()+":") {
+			t.Fatalf("after %d opens the pack is %+v, and the jobs are %s", opens.Load(), got, jobs)
+		}
+	})
+}
+
 func TestAResealKeepsAPackDense(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
