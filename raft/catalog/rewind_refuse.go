@@ -128,18 +128,17 @@ func (w *Rewind) homesOf(old, move *CorrectionRecord) (homes []string, _ error) 
 }
 
 // checkRemains refuses to give deleted images back to an erased patient. That patient's study can
-// outlast the erasure, because it stores series that were moved to others. An incomplete erasure also
-// leaves no mark that would keep a deleted study away. last is nil for such a study.
+// outlast the erasure, because it is held or stores series that were moved to others. An incomplete
+// erasure also leaves no mark that would keep a deleted study away. last is nil for such a study.
 func (w *Rewind) checkRemains(old, last *studyRow) error {
-	why := "a patient's study was deleted, and that patient's erasure is incomplete"
-	if last != nil {
-		if old.instances <= last.instances && old.versions <= last.versions {
-			return nil
-		}
-		if moved, err := w.n.hasMoved(old.uid); !moved || err != nil {
-			return err
-		}
-		why = "a study of an erased patient stores series of other patients"
+	if last != nil && old.instances <= last.instances && old.versions <= last.versions {
+		return nil
+	}
+	why := "a study of an erased patient stores series of other patients"
+	if moved, err := w.n.hasMoved(old.uid); err != nil || !moved && last != nil && old.versions <= last.versions {
+		return err
+	} else if !moved {
+		why = "images of a patient were deleted, and that patient's erasure is incomplete"
 	}
 	at, err := w.ownerErased(old.uid)
 	if !at.IsZero() {

@@ -215,6 +215,7 @@ func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
 		"stacked moves":          {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
 		"rejected images":        {acts{away, merge(2, part, hers), reject}, nil, nil, true},
 		"a whole study":          {acts{merge(2, part, hers)}, nil, nil, true},
+		"one series":             {acts{merge(2, part, hers)}, nil, nil, true},
 		"a move since":           {acts{merge(2, part, hers)}, acts{away}, nil, true},
 		"another person's study": {nil, nil, nil, false},
 		"another person's merge": {acts{away}, acts{merge(2, third, hers)}, nil, false},
@@ -225,7 +226,11 @@ func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
 			w := newWard(t, "6")
 			w.do(append(acts{items(t, part, sibling, hers, ct(9, 1, 1), third, stranger)}, test.before...)...)
 			earlier := loaded(t, w.c)
-			w.do(append(test.after, Delete{Removal: Removal{Study: part.studyUID()}, Shown: true})...)
+			gone := Removal{Study: part.studyUID()}
+			if name == "one series" {
+				gone.Series = part.seriesUID()
+			}
+			w.do(append(test.after, Delete{Removal: gone, Shown: true})...)
 			w.second += 3600
 			r, soonest := toErase(1, hers), at(w.second)
 			r.Patient.ID = hers.patient
