@@ -45,7 +45,7 @@ func (c jobCompressCmd) runDense(ctx context.Context, g *Globals, client *admin.
 	}
 	return g.print(r, func(w io.Writer) {
 		if !r.On {
-			fmt.Fprintln(w, "the job is off; each node finishes the pack that it is writing, and dense packs stay dense")
+			fmt.Fprintln(w, "the job is off; a pack that is being rewritten stays as it was, and dense packs stay dense")
 			return
 		}
 		age := (time.Duration(r.OlderThanSeconds) * time.Second).String()

@@ -102,7 +102,7 @@ func TestOptionalWorkPausesWhileSendersSend(t *testing.T) {
 		"nobody sends":           {0, func(*SealPace) {}, time.Hour, 0},
 		"senders send":           {1, func(*SealPace) {}, time.Hour, yieldRest * steps * step},
 		"senders send to others": {0, func(p *SealPace) { p.SetBusy(true) }, time.Hour, yieldRest * steps * step},
-		"the budget ends":        {1, func(*SealPace) {}, time.Second, time.Second},
+		"the budget ends":        {1, func(*SealPace) {}, time.Second / 2, time.Second / 2},
 		"far behind":             {1, func(p *SealPace) { p.SetBehind(true) }, time.Hour, 0},
 		"a caller waits":         {1, func(p *SealPace) { p.Hurry() }, time.Hour, 0},
 	} {

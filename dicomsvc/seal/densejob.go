@@ -97,6 +97,8 @@ type densePass struct {
 	job setting.DenseJob
 	// fault is why the pass left a pack that it should have rewritten.
 	fault error
+	// paused is how long the latest encode has paused for senders.
+	paused time.Duration
 	// failed outlives the pass.
 	failed map[place.PackID]denseFailure
 }
@@ -127,9 +129,9 @@ func (p *densePass) run(ctx context.Context) error {
 		err = cmp.Or(p.rest(ctx, began), p.checkJob())
 		for i := 0; i < len(due) && err == nil; i++ {
 			if err = p.awaitReady(ctx); err == nil {
-				began = s.cfg.Now()
+				began, p.paused = s.cfg.Now(), 0
 				p.note(ctx, due[i].ID, p.rewrite(ctx, due[i]))
-				err = p.rest(ctx, began)
+				err = p.rest(ctx, began.Add(p.paused))
 			}
 		}
 	}
@@ -220,7 +222,7 @@ func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
 		return nil
 	}
 	r.why, r.dense, r.gainMin, r.bytesBefore = "its study is old", true, s.gainMin(), pack.PlainBytes
-	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r, yield: s.pace.Yield(denseYieldMax), checkWanted: p.checkWanted})
+	_, err = s.encodeStudy(ctx, &sealing{study: pack.Study, anew: r, yield: p.newYield(), checkWanted: p.checkWanted})
 	if errors.Is(err, errJobOver) { // the pass ends at its next check
 		return nil
 	}
@@ -231,6 +233,17 @@ func (p *densePass) rewrite(ctx context.Context, pack *catalog.Pack) error {
 		p.failed[pack.ID] = denseFailure{s.cfg.Now(), err}
 	}
 	return err
+}
+
+// newYield returns the function by which one encode pauses for senders.
+func (p *densePass) newYield() func(context.Context) error {
+	now, yield := p.sealer.cfg.Now, p.sealer.pace.Yield(denseYieldMax)
+	return func(ctx context.Context) error {
+		began := now()
+		err := yield(ctx)
+		p.paused += now().Sub(began)
+		return err
+	}
 }
 
 func (s *Sealer) isOld(ctx context.Context, uid string, olderThan time.Duration) (bool, error) {

@@ -96,7 +96,7 @@ type sealing struct {
 	uncut  bool                       // an attempt has failed, so every node is sent its shard
 	whole  bool                       // the last attempt took every journalled version that there was
 
-	// Only the dense job sets these. yield replaces the usual pace, and checkWanted can keep a finished
+	// Only the dense job sets these. yield pauses for senders, and checkWanted can keep a finished
 	// encode from replacing the old pack.
 	yield, checkWanted func(context.Context) error
 }
