@@ -13,6 +13,8 @@ import (
 // backupLag exceeds the time between two states of a backup.
 const backupLag = time.Minute
 
+const whyDeleted = "images of a patient were deleted, and that patient's erasure is incomplete"
+
 // refuse notes that the Rewind cannot go back beyond a time. The latest such time counts, so that the
 // admin needs only one more try.
 func (w *Rewind) refuse(why string, at time.Time) {
@@ -60,27 +62,32 @@ func (w *Rewind) noteOwners(ctx context.Context) error {
 
 // ownersSince returns every ID that a study may have had since the earlier catalog. named is the ID
 // in its images.
-func (w *Rewind) ownersSince(study string, named PatientKey) ([]PatientKey, error) {
-	owners := []PatientKey{named}
-	seen := map[PatientKey]bool{named: true}
-	follow := func(target []byte) error {
-		next := slices.Clone(w.givenTo[string(target)])
-		made, err := w.s.rulings().of(target)
+func (w *Rewind) ownersSince(study string, named PatientKey) (owners []PatientKey, _ error) {
+	next := []PatientKey{named}
+	moves, err1 := w.s.rulings().moves(study)
+	kept, err2 := w.n.rulings().moves(study)
+	for _, r := range moves {
+		if slices.ContainsFunc(kept, func(k *CorrectionRecord) bool { return k.ID == r.ID }) {
+			next = nil // that move has stood all the time
+		}
+		next = append(next, r.To)
+	}
+	next = append(next, w.givenTo[string(appendStudyTarget(nil, study))]...)
+	err := firstError(err1, err2)
+	for seen := make(map[PatientKey]bool); len(next) > 0 && err == nil; next = next[1:] {
+		p := next[0]
+		if seen[p] {
+			continue
+		}
+		target := appendPatientTarget(nil, p)
+		owners, seen[p], next = append(owners, p), true, append(next, w.givenTo[string(target)]...)
+		var made []*CorrectionRecord
+		made, err = w.s.rulings().of(target)
 		for _, r := range made {
-			if r.Kind == MergePatient || r.Kind == MoveStudy {
+			if r.Kind == MergePatient {
 				next = append(next, r.To)
 			}
 		}
-		for _, p := range next {
-			if !seen[p] {
-				owners, seen[p] = append(owners, p), true
-			}
-		}
-		return err
-	}
-	err := follow(appendStudyTarget(nil, study))
-	for i := 0; i < len(owners) && err == nil; i++ {
-		err = follow(appendPatientTarget(nil, owners[i]))
 	}
 	return owners, err
 }
@@ -131,20 +138,51 @@ func (w *Rewind) homesOf(old, move *CorrectionRecord) (homes []string, _ error) 
 // outlast the erasure, because it is held or stores series that were moved to others. An incomplete
 // erasure also leaves no mark that would keep a deleted study away. last is nil for such a study.
 func (w *Rewind) checkRemains(old, last *studyRow) error {
-	if last != nil && old.instances <= last.instances && old.versions <= last.versions {
-		return nil
-	}
-	why := "a study of an erased patient stores series of other patients"
-	if moved, err := w.n.hasMoved(old.uid); err != nil || !moved && last != nil && old.versions <= last.versions {
-		return err
-	} else if !moved {
-		why = "images of a patient were deleted, and that patient's erasure is incomplete"
-	}
 	at, err := w.ownerErased(old.uid)
-	if !at.IsZero() {
-		w.refuse(why, at)
+	if at.IsZero() || err != nil {
+		return err
+	}
+	moved, err1 := w.n.hasMoved(old.uid)
+	lost, err2 := w.hasLostVersions(Removal{Study: old.uid})
+	switch {
+	case moved && (lost || last == nil || old.instances > last.instances):
+		w.refuse("a study of an erased patient stores series of other patients", at)
+	case lost || last == nil:
+		w.refuse(whyDeleted, at)
+	}
+	return firstError(err1, err2)
+}
+
+// checkMovedOut does the same for the series that a study stores, and that other studies showed.
+func (w *Rewind) checkMovedOut(stored string) error {
+	if moved, err := w.s.hasMoved(stored); !moved || err != nil {
+		return err
+	}
+	all, err := w.s.seriesIn(stored, "")
+	for _, series := range all {
+		home, err1 := w.s.rulings().home(seriesName{stored, series.uid})
+		isGone, err2 := w.isErasedStudy(home) // erase then removes the series
+		if err = firstError(err, err1, err2); home == stored || isGone || err != nil {
+			continue
+		}
+		at, err1 := w.ownerErased(home)
+		lost, err2 := w.hasLostVersions(Removal{Study: stored, Series: series.uid})
+		if err = firstError(err1, err2); lost && !at.IsZero() {
+			w.refuse(whyDeleted, at)
+		}
 	}
 	return err
+}
+
+// hasLostVersions reports whether a part of a study had a version that the newest catalog lacks.
+func (w *Rewind) hasLostVersions(part Removal) (bool, error) {
+	members, err := w.s.members(&part)
+	for _, m := range members {
+		if kept, err := w.n.version(m.in.Version); kept == nil || kept.limbo || err != nil {
+			return true, err
+		}
+	}
+	return false, err
 }
 
 // checkGone refuses to erase a moved series that the newest catalog still has.

@@ -201,34 +201,43 @@ func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
 	undo := func(n byte) Command { return UndoCorrection{ID: [16]byte{n}} }
 	away := decision(1, Correction{Kind: MoveSeries, Study: sibling.studyUID(), Series: sibling.seriesUID(), ToUID: stranger.studyUID()})
 	reject := Reject{Removal: Removal{Study: part.studyUID()}, Reason: RejectedForSafety}
+	hersToo := ct(9, 1, 1) // the erasure leaves this study
+	toHer := decision(1, Correction{Kind: MoveSeries, Study: part.studyUID(), Series: part.seriesUID(), ToUID: hersToo.studyUID()})
 	type acts = []Command
 	for name, test := range map[string]struct {
 		before, after, later acts // later ones follow the erasure
 		isRefused            bool
 	}{
-		"a chain of merges":      {acts{away}, acts{merge(2, part, hers)}, acts{merge(3, hers, third)}, true},
-		"an undone merge":        {acts{away}, acts{merge(2, part, hers)}, acts{undo(2)}, true},
-		"an undone chain":        {acts{away}, acts{merge(2, part, third), merge(3, third, hers)}, acts{undo(3), undo(2)}, true},
-		"a shortened chain":      {acts{away, merge(2, part, hers), merge(3, hers, third)}, acts{undo(3)}, nil, true},
-		"a moved study":          {acts{away}, acts{move(2, hers)}, nil, true},
-		"an undone move":         {acts{away}, acts{move(2, hers)}, acts{undo(2)}, true},
-		"stacked moves":          {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
-		"rejected images":        {acts{away, merge(2, part, hers), reject}, nil, nil, true},
-		"a whole study":          {acts{merge(2, part, hers)}, nil, nil, true},
-		"one series":             {acts{merge(2, part, hers)}, nil, nil, true},
-		"a move since":           {acts{merge(2, part, hers)}, acts{away}, nil, true},
-		"another person's study": {nil, nil, nil, false},
-		"another person's merge": {acts{away}, acts{merge(2, third, hers)}, nil, false},
-		"a merge undone before":  {acts{away, merge(2, part, hers), undo(2)}, nil, nil, false},
-		"she was wrongly merged": {acts{away, merge(2, hers, part)}, acts{undo(2)}, nil, false},
+		"a chain of merges":                 {acts{away}, acts{merge(2, part, hers)}, acts{merge(3, hers, third)}, true},
+		"an undone merge":                   {acts{away}, acts{merge(2, part, hers)}, acts{undo(2)}, true},
+		"an undone chain":                   {acts{away}, acts{merge(2, part, third), merge(3, third, hers)}, acts{undo(3), undo(2)}, true},
+		"a shortened chain":                 {acts{away, merge(2, part, hers), merge(3, hers, third)}, acts{undo(3)}, nil, true},
+		"a moved study":                     {acts{away}, acts{move(2, hers)}, nil, true},
+		"an undone move":                    {acts{away}, acts{move(2, hers)}, acts{undo(2)}, true},
+		"stacked moves":                     {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
+		"rejected images":                   {acts{away, merge(2, part, hers), reject}, nil, nil, true},
+		"a whole study":                     {acts{merge(2, part, hers)}, nil, nil, true},
+		"one series":                        {acts{merge(2, part, hers)}, nil, nil, true},
+		"one series, new images":            {acts{merge(2, part, hers)}, acts{items(t, ct(1, 3, 1), ct(1, 3, 2))}, nil, true},
+		"one series, moved in":              {acts{toHer}, nil, nil, true},
+		"one series, moved in and rejected": {acts{toHer, Reject{Removal: Removal{Study: hersToo.studyUID()}, Reason: RejectedForSafety}}, nil, nil, true},
+		"misfiled under her long ago":       {acts{move(2, hers), move(3, third)}, nil, nil, false},
+		"a move since":                      {acts{merge(2, part, hers)}, acts{away}, nil, true},
+		"another person's study":            {nil, nil, nil, false},
+		"another person's merge":            {acts{away}, acts{merge(2, third, hers)}, nil, false},
+		"a merge undone before":             {acts{away, merge(2, part, hers), undo(2)}, nil, nil, false},
+		"she was wrongly merged":            {acts{away, merge(2, hers, part)}, acts{undo(2)}, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWard(t, "6")
-			w.do(append(acts{items(t, part, sibling, hers, ct(9, 1, 1), third, stranger)}, test.before...)...)
+			w.do(append(acts{items(t, part, sibling, hers, hersToo, third, stranger)}, test.before...)...)
 			earlier := loaded(t, w.c)
 			gone := Removal{Study: part.studyUID()}
-			if name == "one series" {
+			if strings.HasPrefix(name, "one series") {
 				gone.Series = part.seriesUID()
+			}
+			if strings.Contains(name, "moved in") {
+				gone.Study = hersToo.studyUID()
 			}
 			w.do(append(test.after, Delete{Removal: gone, Shown: true})...)
 			w.second += 3600

@@ -26,7 +26,7 @@ func (w *Rewind) compareStudies(ctx context.Context) error {
 			old, err = nil, w.erase(uid)
 		}
 		if old != nil && err == nil {
-			err = w.checkRemains(old, last)
+			err = firstError(w.checkRemains(old, last), w.checkMovedOut(uid))
 		}
 		if last != nil && last.versions > 0 && (old == nil || !old.last.Equal(last.last)) && err == nil {
 			err = firstError(w.screen(last), w.noteNewCopies(uid))
