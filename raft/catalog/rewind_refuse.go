@@ -63,16 +63,17 @@ func (w *Rewind) noteOwners(ctx context.Context) error {
 // ownersSince returns every ID that a study may have had since the earlier catalog. named is the ID
 // in its images.
 func (w *Rewind) ownersSince(study string, named PatientKey) (owners []PatientKey, _ error) {
-	next := []PatientKey{named}
+	next, given := []PatientKey{named}, w.givenTo[string(appendStudyTarget(nil, study))]
 	moves, err1 := w.s.rulings().moves(study)
 	kept, err2 := w.n.rulings().moves(study)
 	for _, r := range moves {
-		if slices.ContainsFunc(kept, func(k *CorrectionRecord) bool { return k.ID == r.ID }) {
+		isNew := slices.Contains(given, r.To) // separateErased may have repeated it
+		if !isNew && slices.ContainsFunc(kept, func(k *CorrectionRecord) bool { return k.ID == r.ID }) {
 			next = nil // that move has stood all the time
 		}
 		next = append(next, r.To)
 	}
-	next = append(next, w.givenTo[string(appendStudyTarget(nil, study))]...)
+	next = append(next, given...)
 	err := firstError(err1, err2)
 	for seen := make(map[PatientKey]bool); len(next) > 0 && err == nil; next = next[1:] {
 		p := next[0]
@@ -179,7 +180,7 @@ func (w *Rewind) hasLostVersions(part Removal) (bool, error) {
 	members, err := w.s.members(&part)
 	for _, m := range members {
 		if kept, err := w.n.version(m.in.Version); kept == nil || kept.limbo || err != nil {
-			return true, err
+			return err == nil, err
 		}
 	}
 	return false, err

@@ -208,25 +208,26 @@ func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
 		before, after, later acts // later ones follow the erasure
 		isRefused            bool
 	}{
-		"a chain of merges":                 {acts{away}, acts{merge(2, part, hers)}, acts{merge(3, hers, third)}, true},
-		"an undone merge":                   {acts{away}, acts{merge(2, part, hers)}, acts{undo(2)}, true},
-		"an undone chain":                   {acts{away}, acts{merge(2, part, third), merge(3, third, hers)}, acts{undo(3), undo(2)}, true},
-		"a shortened chain":                 {acts{away, merge(2, part, hers), merge(3, hers, third)}, acts{undo(3)}, nil, true},
-		"a moved study":                     {acts{away}, acts{move(2, hers)}, nil, true},
-		"an undone move":                    {acts{away}, acts{move(2, hers)}, acts{undo(2)}, true},
-		"stacked moves":                     {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
-		"rejected images":                   {acts{away, merge(2, part, hers), reject}, nil, nil, true},
-		"a whole study":                     {acts{merge(2, part, hers)}, nil, nil, true},
-		"one series":                        {acts{merge(2, part, hers)}, nil, nil, true},
-		"one series, new images":            {acts{merge(2, part, hers)}, acts{items(t, ct(1, 3, 1), ct(1, 3, 2))}, nil, true},
-		"one series, moved in":              {acts{toHer}, nil, nil, true},
-		"one series, moved in and rejected": {acts{toHer, Reject{Removal: Removal{Study: hersToo.studyUID()}, Reason: RejectedForSafety}}, nil, nil, true},
-		"misfiled under her long ago":       {acts{move(2, hers), move(3, third)}, nil, nil, false},
-		"a move since":                      {acts{merge(2, part, hers)}, acts{away}, nil, true},
-		"another person's study":            {nil, nil, nil, false},
-		"another person's merge":            {acts{away}, acts{merge(2, third, hers)}, nil, false},
-		"a merge undone before":             {acts{away, merge(2, part, hers), undo(2)}, nil, nil, false},
-		"she was wrongly merged":            {acts{away, merge(2, hers, part)}, acts{undo(2)}, nil, false},
+		"a chain of merges":                       {acts{away}, acts{merge(2, part, hers)}, acts{merge(3, hers, third)}, true},
+		"an undone merge":                         {acts{away}, acts{merge(2, part, hers)}, acts{undo(2)}, true},
+		"an undone chain":                         {acts{away}, acts{merge(2, part, third), merge(3, third, hers)}, acts{undo(3), undo(2)}, true},
+		"a shortened chain":                       {acts{away, merge(2, part, hers), merge(3, hers, third)}, acts{undo(3)}, nil, true},
+		"a moved study":                           {acts{away}, acts{move(2, hers)}, nil, true},
+		"an undone move":                          {acts{away}, acts{move(2, hers)}, acts{undo(2)}, true},
+		"stacked moves":                           {acts{away, move(2, hers), move(3, third)}, acts{undo(3)}, nil, true},
+		"rejected images":                         {acts{away, merge(2, part, hers), reject}, nil, nil, true},
+		"a whole study":                           {acts{merge(2, part, hers)}, nil, nil, true},
+		"one series":                              {acts{merge(2, part, hers)}, nil, nil, true},
+		"one series, new images":                  {acts{merge(2, part, hers)}, acts{items(t, ct(1, 3, 1), ct(1, 3, 2))}, nil, true},
+		"one series, moved in":                    {acts{toHer}, nil, nil, true},
+		"one series, moved in and rejected":       {acts{toHer, Reject{Removal: Removal{Study: hersToo.studyUID()}, Reason: RejectedForSafety}}, nil, nil, true},
+		"misfiled under her long ago":             {acts{move(2, hers), move(3, third)}, nil, nil, false},
+		"one series, her study moved, all erased": {acts{merge(2, part, hers)}, acts{move(3, third)}, nil, true},
+		"a move since":                            {acts{merge(2, part, hers)}, acts{away}, nil, true},
+		"another person's study":                  {nil, nil, nil, false},
+		"another person's merge":                  {acts{away}, acts{merge(2, third, hers)}, nil, false},
+		"a merge undone before":                   {acts{away, merge(2, part, hers), undo(2)}, nil, nil, false},
+		"she was wrongly merged":                  {acts{away, merge(2, hers, part)}, acts{undo(2)}, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWard(t, "6")
@@ -250,7 +251,12 @@ func TestARewindGivesNoDeletedImageBackAfterAnIncompleteErasure(t *testing.T) {
 			}
 			err := RewindTo(earlier, w.c, at(w.second+1), func(back *Rewind) error {
 				back.RequestsAbout = func(p PatientKey) [][16]byte { return map[PatientKey][][16]byte{r.Patient: {r.ID}}[p] }
-				_, err := back.Keep(ctxb, func(PatientKey) (time.Time, bool) { return time.Time{}, false })
+				_, err := back.Keep(ctxb, func(p PatientKey) (time.Time, bool) {
+					if strings.HasSuffix(name, "all erased") && (p.ID == hers.patient || p.ID == part.patient) {
+						return at(w.second), true
+					}
+					return time.Time{}, false
+				})
 				return err
 			})
 			_, advice, _ := strings.Cut(fmt.Sprint(err), "choose a time after ")
