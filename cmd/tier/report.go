@@ -68,6 +68,10 @@ func (r *report) endTest(e event, output string) {
 	switch e.Action {
 	case "pass":
 		r.passed++
+		// go test gives a crash to the test that has just passed, whichever goroutine caused it.
+		if strings.Contains(output, "\npanic: ") || strings.Contains(output, "\nfatal error: ") {
+			fmt.Fprint(r.w, output)
+		}
 	case "fail":
 		r.failed++
 		fmt.Fprint(r.w, output)

@@ -39,13 +39,16 @@ func TestReportShowsFailuresSkipsAndUnfinishedTests(t *testing.T) {
 		{"Action":"fail","Package":"p","Test":"TestB"}
 		{"Action":"output","Package":"p","Test":"TestC","Output":"needs root\n"}
 		{"Action":"skip","Package":"p","Test":"TestC"}
+		{"Action":"output","Package":"p","Test":"TestE","Output":"--- PASS: TestE (0.00s)\n"}
+		{"Action":"output","Package":"p","Test":"TestE","Output":"panic: in another goroutine\n"}
+		{"Action":"pass","Package":"p","Test":"TestE"}
 		{"Action":"output","Package":"p","Test":"TestD","Output":"panic: timed out\n"}
 		{"Action":"fail","Package":"p"}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.summarize()
-	for _, want := range []string{"got 1, want 2", "needs root", "panic: timed out", "1 passed, 1 failed, 1 skipped"} {
+	for _, want := range []string{"got 1, want 2", "needs root", "panic: timed out", "panic: in another goroutine", "2 passed, 1 failed, 1 skipped"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, out.String())
 		}
