@@ -119,6 +119,7 @@ func test(ctx context.Context, bug plant.Bug, pkg, pattern string, verbose bool)
 	args := []string{"test", "-count=1", "-tags", "planted", "-timeout", "4m", "-run", pattern,
 		"-ldflags", "-X osteon/erasure/plant.bug=" + string(bug), "./" + pkg}
 	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true") // a property test would leave its failure in testdata
 	out, err = cmd.CombinedOutput()
 	if verbose {
 		fmt.Printf("%s", out)
