@@ -26,7 +26,13 @@ func TestReadAtANodeThatIsBehindTheSeal(t *testing.T) {
 			var waits atomic.Int32
 			c := newCluster(t, []string{"a", "b", "c"}, func(cfg *dicomsvc.Config, e *erasure.Config) {
 				e.Journal = erasure.JournalLimits{SegmentBytes: 64 << 10, HotBytes: 1}
-				cfg.CatchUp = func(context.Context) error { waits.Add(1); reader.Load().catchUp(); return nil }
+				cfg.CatchUp = func(context.Context) error {
+					if m := reader.Load(); m != nil { // a background job may call before the reader is chosen
+						waits.Add(1)
+						m.catchUp()
+					}
+					return nil
+				}
 			})
 			const uid = "1.2.3.1.1"
 			b := object(t, "1.2.3", "1.2.3.1", uid, 100_000, "P1")

@@ -114,22 +114,23 @@ func (w *crashWorld) fsyncLife(ctx context.Context, part fsyncPart, k int) (coun
 	if err := allRun(ctx, w); err != nil {
 		return 0, err
 	}
-	victim := w.nodes[1]
-	failed := false
+	victim, syncs := w.nodes[1], 0
 	victim.Disk.Watch(func(op nodetest.Op, name string) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if op != nodetest.OpSync || !strings.Contains(name+"/", part.within) {
 			return nil
 		}
-		if count++; count != k {
+		if syncs++; syncs != k {
 			return nil
 		}
-		failed = true
 		return syscall.EIO
 	})
 	workErr := w.fsyncWork(ctx, victim, part.within == "/catalog/")
-	if !failed {
+	w.mu.Lock()
+	count = syncs
+	w.mu.Unlock()
+	if k < 1 || count < k {
 		victim.Disk.Watch(nil)
 		return count, workErr
 	}
