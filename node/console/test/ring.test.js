@@ -21,6 +21,8 @@ after(() => ring?.stop());
 const open = (t, path) => openConsole(t, ring.nodes[0].http, { user: "ada", path });
 const press = (within, name) => within.getByRole("button", { name, exact: true }).click();
 const rowOf = (page, text) => page.getByRole("row").filter({ hasText: text });
+// A row also shows a temporary folder, whose random name can contain that of a node.
+const diskOf = (page, node) => page.getByRole("row").filter({ has: page.getByText(node, { exact: true }) });
 
 async function confirm(page, verb, reason) {
   const dialog = page.getByRole("dialog");
@@ -137,7 +139,7 @@ test("a dead node is replaced with the page's command, and a node that is alone 
   await page.getByText("Node c1 does not answer").waitFor();
   await visit(page, "/disks");
   await page.getByText("The state of the disks of c1 is unknown").waitFor();
-  await rowOf(page, "b1").getByText("Main disk").waitFor();
+  await diskOf(page, "b1").getByText("Main disk").waitFor();
 
   await visit(page, "/nodes");
   await press(page, "Manage node c1");
@@ -162,8 +164,8 @@ test("a dead node is replaced with the page's command, and a node that is alone 
   await page.getByText("This node cannot reach enough other nodes to make changes").waitFor();
   await shot(page, "nodes-cut-off");
   await visit(page, "/disks");
-  await rowOf(page, "a1").getByText("Main disk").waitFor();
+  await diskOf(page, "a1").getByText("Main disk").waitFor();
   await visit(page, "/jobs");
-  await rowOf(page, "a1").getByText("No damage found").waitFor();
+  await diskOf(page, "a1").getByText("No damage found").waitFor();
   await shot(page, "jobs-cut-off");
 });
