@@ -111,12 +111,15 @@ func TestWorklistOfARIS(t *testing.T) {
 	}
 
 	must(t, nil, "worklist", "fetch", s.title, "--every", "10s", "--dir", a.Dir)
-	today := time.Now().Format("20060102")
-	s.plan(func(entry, step *dicom.Dataset) {
-		entry.SetStrings(dicom.StudyInstanceUID, "2.25.78")
-		step.SetStrings(dicom.ScheduledProcedureStepStartDate, today)
-	})
+	var today string
 	r.eventually("what was planned since is at the other node", func() bool {
+		if day := time.Now().Format("20060102"); day != today { // again after midnight: only the current day is fetched
+			today = day
+			s.plan(func(entry, step *dicom.Dataset) {
+				entry.SetStrings(dicom.StudyInstanceUID, "2.25.78")
+				step.SetStrings(dicom.ScheduledProcedureStepStartDate, today)
+			})
+		}
 		must(t, &list, "worklist", "list", "--date", today, "--dir", b.Dir)
 		return len(list) == 1 && list[0].Study == "2.25.78"
 	})
