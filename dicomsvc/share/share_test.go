@@ -25,7 +25,8 @@ import (
 )
 
 const (
-	first, second, earlier = "2.25.1001", "2.25.1002", "2.25.1003"
+	// Tests look for these UIDs in answers, so they are too long to begin a random UID by chance.
+	first, second, earlier = "2.25.1000000000000001", "2.25.1000000000000002", "2.25.1000000000000003"
 	patient                = "MARKEDPATIENT"
 )
 
@@ -261,6 +262,7 @@ func TestADeidentifiedLinkShowsNothingOfThePatient(t *testing.T) {
 }
 
 func TestStoredLinksOpenAndAreRemoved(t *testing.T) {
+	const first = "2.25.1001" // the study of the golden link
 	inRing(t, 1, func(ring *nodetest.Ring, doors []*door) {
 		d := doors[0]
 		d.storeCT(first, patient)

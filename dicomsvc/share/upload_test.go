@@ -96,7 +96,7 @@ func TestUploadsKeepPeopleApart(t *testing.T) {
 			}
 		}
 		anna, bob := person("7", "Adler^Anna", "19700203"), person("7", "Brown^Bob", "19810405")
-		const annas = "2.25.70"
+		const annas = "2.25.7000000000000000"
 		h.api(200, "curator", "POST /import", string(h.image(annas, anna)))
 		u := h.newLink("{}")
 

@@ -55,7 +55,7 @@ func TestAnErasureLosesNoUploadedFile(t *testing.T) {
 }
 
 func eraseBesideUploads(h *hospital, person string) {
-	const annas = "2.25.70"
+	const annas = "2.25.7000000000000000"
 	approve, id := h.approvers(), [16]byte{3}
 	h.storeCT(first, patient)
 	anna := func(set *dicom.Dataset) { set.SetStrings(dicom.PatientID, "7") }
