@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -167,6 +168,29 @@ func TestTheWriterHoldsOneBatch(t *testing.T) {
 	if from.peak > uint64(w.Size())*3/4 {
 		t.Errorf("%d bytes were in use for %d of content", from.peak, w.Size())
 	}
+}
+
+func TestALargeFrameWaitsForRoomToBeDecoded(t *testing.T) {
+	l, s := Layout{RLE, 1700, 1700, 1, 2, false}, newSample(t)
+	frame := rleOf(scene(rand.New(rand.NewPCG(5, 6)), l, 60000, 0, 1), l, 3)
+	s.header("header")
+	s.add(frame, func(r io.Reader) error { return s.Encoded(r, int64(len(frame)), "", l, []Extent{{0, len(frame)}}) })
+	pack := packOf(s.finish())
+	synctest.Test(t, func(t *testing.T) {
+		cache, done := new(Cache), make(chan error, 1)
+		release, err := cache.reserve(t.Context(), FrameBytesMax)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { done <- cache.CopyRange(t.Context(), pack, io.Discard, 1000, 1) }()
+		if synctest.Wait(); len(done) > 0 {
+			t.Errorf("a frame of %d bytes did not wait", len(frame))
+		}
+		release()
+		if err := <-done; err != nil || !cache.decoding.TryAcquire(FrameBytesMax) {
+			t.Errorf("the read failed, or kept its room: %v", err)
+		}
+	})
 }
 
 func FuzzPack(f *testing.F) {
