@@ -44,13 +44,16 @@ func surviveDense(err *error) {
 // size of the new pack so far.
 func (t *attempt) pace(ctx context.Context, written func() int64) func(n int) error {
 	s := t.sealer
+	if t.yield == nil {
+		return func(n int) error { return s.pace.Wait(ctx, int64(n)) }
+	}
 	cell, _ := erasure.Cells()
 	stripe, since := int64(0), s.cfg.Now()
 	return func(n int) error {
 		if now := written() / int64(cell*t.plan.Geometry.K); now > stripe {
 			stripe, since = now, s.cfg.Now()
 		}
-		if err := s.pace.Wait(ctx, int64(n)); err != nil || t.yield == nil || s.cfg.Now().Sub(since) > denseStripeMax {
+		if err := s.pace.Wait(ctx, int64(n)); err != nil || s.cfg.Now().Sub(since) > denseStripeMax {
 			return err
 		}
 		return t.yield(ctx)

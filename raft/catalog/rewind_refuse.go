@@ -167,8 +167,11 @@ func (w *Rewind) checkMovedOut(stored string) error {
 			continue
 		}
 		at, err1 := w.ownerErased(home)
+		if err = err1; at.IsZero() || err != nil {
+			continue
+		}
 		lost, err2 := w.hasLostVersions(Removal{Study: stored, Series: series.uid})
-		if err = firstError(err1, err2); lost && !at.IsZero() {
+		if err = err2; lost {
 			w.refuse(whyDeleted, at)
 		}
 	}
