@@ -29,8 +29,12 @@ type rehearsal struct {
 }
 
 func newRehearsal(t testing.TB) rehearsal {
-	r := rehearsal{startRing(t, 3, 1, "--survive", "site"), map[string]string{"RECOVERY-KEY": filepath.Join(t.TempDir(), "recovery.key")}}
-	must(t, nil, "key", "escrow", "--save-recovery-key", r.words["RECOVERY-KEY"], "--dir", r.nodes[0].Dir)
+	return rehearseOn(startRing(t, 3, 1, "--survive", "site"))
+}
+
+func rehearseOn(ring *testRing) rehearsal {
+	r := rehearsal{ring, map[string]string{"RECOVERY-KEY": filepath.Join(ring.t.TempDir(), "recovery.key")}}
+	must(r.t, nil, "key", "escrow", "--save-recovery-key", r.words["RECOVERY-KEY"], "--dir", r.nodes[0].Dir)
 	return r
 }
 

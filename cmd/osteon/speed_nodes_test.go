@@ -17,7 +17,7 @@ import (
 type slicesOf func(sender, number int) instance
 
 // realSlices repeats the real CT series under new UIDs, as one study for each speedStudy slices.
-func realSlices(b *testing.B) slicesOf {
+func realSlices(b testing.TB) slicesOf {
 	var series [][]instance
 	for _, path := range corpus.RealCT(b) {
 		in, err := fileInstance(path)
@@ -45,7 +45,7 @@ func realSlices(b *testing.B) slicesOf {
 }
 
 // send stores count instances over one association, and returns the time spent in the stores.
-func (source slicesOf) send(b *testing.B, n *testNode, sender, count int) (took time.Duration) {
+func (source slicesOf) send(b testing.TB, n *testNode, sender, count int) (took time.Duration) {
 	client, err := connect(b.Context(), n, contextFor(source(sender, 0)))
 	if err != nil {
 		b.Error(err)

@@ -41,6 +41,9 @@ type adoption struct {
 	pack *erasure.SealedPack
 	// instances are in the order of their arrival, because the first one decides the study's patient.
 	instances []erasure.ManifestInstance
+	// checksAll has every version read before it leaves its pack. Those of a dense pack always are,
+	// because its encode may have ended before checkDense.
+	checksAll bool
 }
 
 func (s *Sealer) openFound(ctx context.Context, f Found) (a *adoption, err error) {
@@ -98,7 +101,11 @@ func (s *Sealer) Adopt(ctx context.Context, f Found) (taken bool, err error) {
 			return false, fmt.Errorf("list the instances of pack %s: %w", f.Pack.ID, err)
 		}
 	}
-	c, err := a.command(ctx)
+	replaces, err := a.replaced(ctx)
+	if err != nil {
+		return false, err
+	}
+	c, err := a.command(ctx, replaces)
 	switch {
 	case err != nil || len(c.Seal.Entries) == 0:
 		return false, err
@@ -110,6 +117,45 @@ func (s *Sealer) Adopt(ctx context.Context, f Found) (taken bool, err error) {
 		}
 	}
 	return err == nil, err
+}
+
+// ErrOtherVersions means that two packs share only some of their versions.
+var ErrOtherVersions = errors.New("the earlier pack has other images")
+
+// Reinstate puts an earlier pack in the place of its lost successor, during a restore. It checks each
+// instance against its SHA-256. It returns false if the two share no version. Errors:
+// ErrOtherVersions, and those of reading.
+func (s *Sealer) Reinstate(ctx context.Context, earlier *catalog.Pack, lost place.PackID) (taken bool, _ error) {
+	versions, err := s.versionsOf(ctx, lost)
+	if err != nil {
+		return false, err
+	}
+	a, err := s.openFound(ctx, Found{Pack: *earlier})
+	if err != nil {
+		return false, err
+	}
+	defer a.pack.Close()
+	wanted, has := len(versions), a.versions()
+	switch lacking := len(slices.DeleteFunc(versions, func(v catalog.VersionID) bool { return has[v] })); {
+	case lacking == wanted:
+		return false, nil
+	case lacking > 0 || len(has) > wanted: // no later reseal would know of its deleted images
+		return false, ErrOtherVersions
+	}
+	a.checksAll = true
+	c, err := a.command(ctx, []place.PackID{lost})
+	if c.FirstSealed = earlier.SealedAt; err == nil {
+		err = s.cfg.Ring.Propose(ctx, c)
+	}
+	return err == nil, err
+}
+
+func (a *adoption) versions() map[catalog.VersionID]bool {
+	has := map[catalog.VersionID]bool{}
+	for _, m := range a.instances {
+		has[m.Version] = true
+	}
+	return has
 }
 
 func entryOf(m erasure.ManifestInstance) catalog.SealEntry {
@@ -186,7 +232,7 @@ func (a *adoption) describe(ctx context.Context, l catalog.Located) (item catalo
 }
 
 // command returns the seal of the versions that need this pack.
-func (a *adoption) command(ctx context.Context) (c catalog.AdoptPack, err error) {
+func (a *adoption) command(ctx context.Context, replaces []place.PackID) (c catalog.AdoptPack, err error) {
 	p, section := &a.Pack, a.pack.Section()
 	c.Begin = catalog.SealBegin{
 		Encode: p.Encode, Pack: p.ID, Study: p.Study, Sealer: a.cfg.Ring.Self(), Geometry: p.Geometry, Placement: p.Placement,
@@ -196,9 +242,7 @@ func (a *adoption) command(ctx context.Context) (c catalog.AdoptPack, err error)
 		Encode: p.Encode, StreamBytes: p.StreamBytes, PlainBytes: section.ManifestOffset + section.ManifestBytes, Roots: p.Roots,
 		ManifestOffset: section.ManifestOffset, ManifestSize: section.ManifestBytes,
 	}
-	if c.Replaces, err = a.replaced(ctx); err != nil {
-		return c, err
-	}
+	c.Replaces = replaces
 	for _, m := range a.instances {
 		switch l, err := a.cfg.Catalog.Find(ctx, m.Version); {
 		case status.IsNotFound(err):
@@ -206,7 +250,7 @@ func (a *adoption) command(ctx context.Context) (c catalog.AdoptPack, err error)
 			return c, err
 		case l.State == catalog.VersionJournalled || slices.Contains(c.Replaces, l.Pack):
 			c.Begin.Versions, c.Seal.Entries = append(c.Begin.Versions, m.Version), append(c.Seal.Entries, entryOf(m))
-			if l.Entry = entryOf(m); l.State == catalog.VersionSealed && m.Offset >= dense.Base { // its encode may have ended before checkDense
+			if l.Entry = entryOf(m); l.State == catalog.VersionSealed && (a.checksAll || m.Offset >= dense.Base) {
 				if _, err := retrieve.InPack(ctx, a.pack, l).WriteStored(io.Discard); err != nil {
 					return c, fmt.Errorf("version %s: %w", m.Version, err)
 				}
@@ -224,10 +268,7 @@ func (a *adoption) command(ctx context.Context) (c catalog.AdoptPack, err error)
 func (a *adoption) replaced(ctx context.Context) (ids []place.PackID, err error) {
 	lineage, err1 := PackLineage(ctx, a.cfg.Store, &a.Pack)
 	packs, err2 := a.cfg.Catalog.StudyPacks(ctx, a.Pack.Study)
-	has := map[catalog.VersionID]bool{}
-	for _, m := range a.instances {
-		has[m.Version] = true
-	}
+	has := a.versions()
 	for _, old := range packs {
 		if !slices.ContainsFunc(lineage, func(l erasure.Link) bool { return l.From == old.Encode }) {
 			continue

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -214,12 +213,7 @@ func TestTheDenseJobWaitsForAnOffRingCopyThatIsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newDenseRing(t, 450, 1, withCopy)
 		a := s.node("a1")
-		a.Disk.Watch(func(_ Op, name string) error {
-			if strings.HasPrefix(name, "/shards/") {
-				return syscall.ENOSPC
-			}
-			return nil
-		})
+		s.stopCopying()
 		study := s.sealImages()[0].study
 		time.Sleep(6 * time.Minute)
 		s.ring.must(s.setDense(time.Second))

@@ -1,9 +1,11 @@
 package catalog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"time"
 
 	"osteon/erasure/place"
 )
@@ -17,7 +19,8 @@ const (
 
 	numberAdoptPack commandNumber = 65
 
-	adoptVersion = 1
+	adoptVersion      = 1
+	adoptAgainVersion = 2
 )
 
 func (s *state) restoring() (bool, error) {
@@ -44,6 +47,9 @@ type AdoptPack struct {
 	Seal  Seal
 	// Replaces lists packs that were resealed into this one. What it lacks of them had been deleted.
 	Replaces []place.PackID
+	// FirstSealed is set for a pack that the ring had replaced, and whose successor is lost. Replaces
+	// then names that successor. Only a restore may do that, because no node removes shards meanwhile.
+	FirstSealed time.Time
 }
 
 func (AdoptPack) number() commandNumber { return numberAdoptPack }
@@ -60,26 +66,41 @@ func (c AdoptPack) check() error {
 	return firstError(c.Begin.check(), c.Seal.check())
 }
 
-// append writes: version u8 | SealBegin | Seal | packs
+// append writes: version u8 | SealBegin | Seal | packs | FirstSealed, in version 2
 func (c AdoptPack) append(b []byte, w *blobWriter) []byte {
-	return appendPacks(c.Seal.append(c.Begin.append(append(b, adoptVersion), w), w), c.Replaces)
+	body := func(version byte) []byte {
+		return appendPacks(c.Seal.append(c.Begin.append(append(b, version), w), w), c.Replaces)
+	}
+	if c.FirstSealed.IsZero() {
+		return body(adoptVersion)
+	}
+	return appendTime(body(adoptAgainVersion), c.FirstSealed)
 }
 
 func decodeAdoptPack(d *decoder) (Command, error) {
-	if v := d.byte(); v != adoptVersion && !d.bad {
+	v := d.byte()
+	if v != adoptVersion && v != adoptAgainVersion && !d.bad {
 		return nil, fmt.Errorf("%w: adoption version %d", ErrUnknownCommand, v)
 	}
-	return AdoptPack{decodeSealBegin(d), decodeSeal(d), decodePacks(d)}, nil
+	c := AdoptPack{Begin: decodeSealBegin(d), Seal: decodeSeal(d), Replaces: decodePacks(d)}
+	if v == adoptAgainVersion {
+		c.FirstSealed = d.time()
+	}
+	return c, nil
 }
 
 func (c AdoptPack) applyTo(s *state) (Result, error) {
 	known, err1 := s.encodeRow(c.Seal.Encode)
 	pack, _, err2 := s.packByID(c.Begin.Pack)
 	stale, err3 := s.staleKey(c.Seal.WrappedKey)
-	switch err := firstError(err1, err2, err3); {
+	restoring, err4 := s.restoring()
+	isAgain := !c.FirstSealed.IsZero()
+	switch err := firstError(err1, err2, err3, err4); {
 	case err != nil || known != nil && known.State == EncodeSealed:
 		return Result{}, err
-	case pack != nil || known != nil && known.State == EncodeSuperseded:
+	case isAgain && !restoring:
+		return refuse(CodeRaced, "the restore has ended"), nil
+	case pack != nil || known != nil && known.State == EncodeSuperseded && !isAgain:
 		return refuse(CodeRaced, "the pack was sealed before"), nil
 	case stale.Code != CodeOK:
 		return stale, nil
@@ -95,7 +116,36 @@ func (c AdoptPack) applyTo(s *state) (Result, error) {
 	if err := firstError(err1, err2); err != nil {
 		return Result{}, err
 	}
-	return Result{}, s.finishSeal(row, &c.Seal, versions)
+	if err := s.finishSeal(row, &c.Seal, versions); err != nil || !isAgain {
+		return Result{}, err
+	}
+	return Result{}, s.backdatePack(c.Begin.Pack, c.FirstSealed)
+}
+
+// backdatePack gives an adopted pack the time of its first seal. That time tells whether a key rotation
+// came after the pack.
+func (s *state) backdatePack(id place.PackID, sealed time.Time) error {
+	pack, key, err := s.packByID(id)
+	if pack != nil {
+		pack.SealedAt = sealed
+		s.set(key, pack.encode())
+	}
+	return err
+}
+
+// PackRows returns a RowFunc that passes on the packs among the rows of a backup.
+func PackRows(take func(*Pack)) RowFunc {
+	prefix := keyOf(tablePack)
+	return func(key, value []byte) error {
+		if value == nil || !bytes.HasPrefix(key, prefix) {
+			return nil
+		}
+		row, err := decodePackRow(bytes.Clone(value))
+		if err == nil {
+			take(&row.Pack)
+		}
+		return err
+	}
 }
 
 // take removes the pack's versions from where the catalog has them now.

@@ -13,17 +13,43 @@ import (
 
 func adoptionOf(n byte, list []AddItem, replaces ...place.PackID) AdoptPack {
 	begin, seal := sealOf(n, list)
-	return AdoptPack{begin, seal, replaces}
+	return AdoptPack{Begin: begin, Seal: seal, Replaces: replaces}
 }
 
 func TestGoldenAdoptPack(t *testing.T) {
-	want := adoptionOf(2, items(t, ct(1, 1, 1)).Items, place.PackID{1})
-	entry, err := Encode(Batch{Time: at(3), Commands: []Command{want}})
-	succeeds(t, err)
-	golden(t, "batch-adopt-1.golden", bodyOf(t, entry))
-	if got, err := decodeBatch(entry); err != nil || !reflect.DeepEqual(got.Commands[0], want) {
-		t.Errorf("got %+v, %v", got, err)
+	for file, sealed := range map[string]time.Time{"batch-adopt-1.golden": {}, "batch-adopt-2.golden": at(1)} {
+		want := adoptionOf(2, items(t, ct(1, 1, 1)).Items, place.PackID{1})
+		want.FirstSealed = sealed
+		entry, err := Encode(Batch{Time: at(3), Commands: []Command{want}})
+		succeeds(t, err)
+		golden(t, file, bodyOf(t, entry))
+		if got, err := decodeBatch(entry); err != nil || !reflect.DeepEqual(got.Commands[0], want) {
+			t.Errorf("got %+v, %v", got, err)
+		}
 	}
+}
+
+func TestOnlyARestoreBringsAReplacedPackBack(t *testing.T) {
+	w, add := newWard(t, "6"), items(t, ct(1, 1, 1))
+	next := adoptionOf(2, add.Items)
+	old := adoptionOf(1, add.Items, next.Begin.Pack)
+	w.do(add, old.Begin, old.Seal, Reseal{next.Begin, []place.PackID{old.Begin.Pack}}, next.Seal)
+	again := old
+	again.FirstSealed = at(1)
+	results := apply(t, w.c, at(9), again, PutSetting{Key: SettingRestoring, Value: []byte{1}}, old, again, again)
+	for i, want := range []error{ErrRaced, nil, ErrRaced, nil, nil} {
+		if err := results[i].Err(); !errors.Is(err, want) {
+			t.Errorf("command %d: got %v, want %v", i, err, want)
+		}
+	}
+	packs, err := w.c.StudyPacks(ctxb, old.Begin.Study)
+	if err != nil || len(packs) != 1 || packs[0].ID != old.Begin.Pack || !packs[0].SealedAt.Equal(at(1)) {
+		t.Errorf("got the packs %+v, %v", packs, err)
+	}
+	if open, err := w.c.Encodes(ctxb); err != nil || len(open) != 1 || open[0].Encode != next.Seal.Encode {
+		t.Errorf("the nodes would remove the shards of %+v, %v", open, err)
+	}
+	checkCounts(t, w.c, "after the adoption")
 }
 
 // Pack 1 has the instances 0 and 1. Instance 2 is unsealed, and 3 is unknown. Pack 2 is adopted.

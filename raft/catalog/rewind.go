@@ -234,7 +234,8 @@ func (w *Rewind) Tags(r WorkRecord) ([]string, error) {
 func (w *Rewind) Keep(ctx context.Context, erased ErasedIDs) (Rewound, error) {
 	w.erasedID, w.ongoing = erased, map[[16]byte]time.Time{}
 	for _, step := range []func(context.Context) error{
-		w.keepRing, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes, w.noteOwners, w.checkMoves, w.separateErased,
+		w.keepRing, w.keepCopyState, w.keepPacks, w.keepNumbers, w.keepRequests, w.keepErasureNotes,
+		w.noteOwners, w.checkMoves, w.separateErased,
 		w.compareStudies, func(context.Context) error { return w.refusal }, w.keepTombstones,
 		w.keepDeleted, w.keepBlanks, w.keepSafeguards, w.keepDense, w.keepCopies, w.hideNewCopies,
 	} {

@@ -90,10 +90,5 @@ func (w *Rewind) adopt(p *packRow, members []member, replaces []place.PackID) er
 	if result, err := w.s.apply(c); result.Code != CodeOK || err != nil {
 		return err
 	}
-	adopted, key, err := w.s.packByID(p.ID)
-	if adopted != nil {
-		adopted.SealedAt = p.SealedAt // it tells whether a key rotation came after the pack
-		w.s.set(key, adopted.encode())
-	}
-	return err
+	return w.s.backdatePack(p.ID, p.SealedAt)
 }

@@ -2,7 +2,10 @@ package catalog
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"osteon/erasure/place"
 )
 
 // This file holds the steps of a Rewind that concern the machines and the outside world.
@@ -16,7 +19,7 @@ const (
 // keepRing takes the machines and their keys, and what modalities have reported or asked for.
 func (w *Rewind) keepRing(ctx context.Context) error {
 	prefixes := [][]byte{
-		keyText(tableSetting, SettingEdition), appendKeyPrefix(keyOf(tableSetting), SettingOfCopy),
+		keyText(tableSetting, SettingEdition),
 		append(keyOf(tableEnvelope), byte(WorkPerformed)), keyTaggedOf(WorkPerformed),
 		append(keyOf(tableErrand), errandAnswered), append(keyOf(tableErrand), errandAnsweredNumber),
 	}
@@ -100,6 +103,27 @@ func (w *Rewind) keepSafeguards(ctx context.Context) error {
 		return nil
 	}
 	return firstError(w.diff(ctx, keyOf(tableHold), keep), w.diff(ctx, keyText(tableSafeguard, safeguardFrozen), keep))
+}
+
+// keepCopyState takes what the ring knows of its off-ring copies. A pack that a restore has reinstated
+// since stays listed as given up, so that the next restore finds it too.
+func (w *Rewind) keepCopyState(ctx context.Context) error {
+	reinstated := map[string][]byte{}
+	err := w.diff(ctx, appendKeyPrefix(keyOf(tableSetting), settingLeft), func(key, old, last []byte) error {
+		if last != nil || len(old) <= len(place.EncodeID{}) {
+			return nil
+		}
+		e, err := w.n.encodeRow(place.EncodeID(old[1:]))
+		if e != nil && e.State == EncodeSealed {
+			reinstated[string(key)] = slices.Clone(old)
+		}
+		return err
+	})
+	err = firstError(err, w.mirror(ctx, appendKeyPrefix(keyOf(tableSetting), SettingOfCopy)))
+	for key, row := range reinstated {
+		w.s.set([]byte(key), row)
+	}
+	return err
 }
 
 // keepCopies protects the packs that are live again, and lets the shards of erased ones go.

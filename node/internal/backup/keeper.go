@@ -200,6 +200,28 @@ func (k *Keeper) CopyWritten(ctx context.Context) (time.Time, error) {
 	return p.At, err
 }
 
+// CopyRows passes on every row that the off-ring copy's backup has had since a time, and some older
+// ones. A row's later values come later. After a damaged step it goes on with the next generation.
+func (k *Keeper) CopyRows(ctx context.Context, since time.Time, take catalog.RowFunc) (damage error) {
+	found, err := choose(ctx, []*bucket.Bucket{k.cfg.Copy}, "", time.Time{})
+	if err != nil {
+		return err
+	}
+	found = slices.DeleteFunc(found, func(g *generation) bool { return g.ring != ringTag(k.cfg.Vault.Ring()) })
+	if first := slices.IndexFunc(found, func(g *generation) bool { return g.steps[0].at.Before(since) }); first >= 0 {
+		found = found[:first+1]
+	}
+	for _, g := range slices.Backward(found) {
+		for _, s := range g.steps {
+			if err := g.read(ctx, k.cfg.Vault, s, func(c content) error { return c.rows(take) }); err != nil {
+				damage = cmp.Or[error](damage, &DamageError{File: g.stepName(s), Err: err})
+				break
+			}
+		}
+	}
+	return damage
+}
+
 // Written returns when the node's own backup was last current, or the zero time.
 func (k *Keeper) Written() time.Time {
 	if at := k.local.written.Load(); at != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/place"
@@ -11,13 +12,20 @@ import (
 	"osteon/raft/catalog"
 )
 
-// count finds the studies that the nodes which are back cannot give. It reads no image.
+// recentSeal is the age up to which a pack may well have missed the off-ring copy. Each count looks
+// for these, so that an admin learns of them at the start of a long restore.
+const recentSeal = 30 * time.Minute
+
+// count finds the studies that the nodes which are back cannot give. It reads only the images that
+// reinstate takes in.
 func (v *survey) count(ctx context.Context, r *Report) error {
 	lost := map[string]bool{}
+	var missing []lostPack
+	lose := func(p *catalog.Pack) { missing = append(missing, lostPack{p.ID, p.Study, p.SealedAt}) }
 	for last, more := (place.PackID{}), true; more; {
 		packs, err := v.cat.PacksAfter(ctx, last, page/4)
 		if err == nil {
-			err = v.countPacks(ctx, packs, r, lost)
+			err = v.countPacks(ctx, packs, r, lose)
 		}
 		if err != nil {
 			return err
@@ -25,6 +33,9 @@ func (v *survey) count(ctx context.Context, r *Report) error {
 		if more = len(packs) > 0; more {
 			last = packs[len(packs)-1].ID
 		}
+	}
+	if err := v.reinstate(ctx, missing, r, lost); err != nil {
+		return err
 	}
 	due, err := v.cat.Unsealed(ctx)
 	for i := 0; i < len(due) && err == nil; i++ {
@@ -40,7 +51,7 @@ func (v *survey) count(ctx context.Context, r *Report) error {
 	return err
 }
 
-func (v *survey) countPacks(ctx context.Context, packs []*catalog.Pack, r *Report, lost map[string]bool) error {
+func (v *survey) countPacks(ctx context.Context, packs []*catalog.Pack, r *Report, lose func(*catalog.Pack)) error {
 	asked, have := map[place.NodeID][]shard.Name{}, map[place.EncodeID]int{}
 	for _, p := range packs {
 		for i, slot := range p.Placement {
@@ -65,15 +76,15 @@ func (v *survey) countPacks(ctx context.Context, packs []*catalog.Pack, r *Repor
 			continue
 		}
 		if !v.hasCopy() {
-			lost[p.Study] = true
-		} else if r.OnlyInCopy >= page { // a later count looks at those that have not come back
-			r.OnlyInCopy++
+			lose(p)
+		} else if r.OnlyInCopy >= page && v.state.Backup.Sub(p.SealedAt).Abs() > recentSeal {
+			r.OnlyInCopy++ // a later count looks at those that have not come back
 		} else if copied, err := v.cfg.Copier.HasPack(ctx, p); err != nil {
 			return err
 		} else if copied {
 			r.OnlyInCopy++
 		} else {
-			lost[p.Study] = true
+			lose(p)
 		}
 	}
 	return nil

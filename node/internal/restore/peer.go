@@ -192,6 +192,10 @@ func (r roll) back(id place.NodeID) bool {
 	return slices.ContainsFunc(r, func(p presence) bool { return p.ID == id && p.back() })
 }
 
+func (r roll) backOrRemoved(id place.NodeID) bool {
+	return !slices.ContainsFunc(r, func(p presence) bool { return p.ID == id && !p.back() })
+}
+
 func (r roll) names(back bool) []string {
 	names := []string{}
 	for _, p := range r {

@@ -31,6 +31,8 @@ type survey struct {
 	strays map[place.EncodeID][]stray
 	// settled holds the encodes that were adopted, or are not needed.
 	settled map[place.EncodeID]bool
+	// earlier holds the rows of the replaced packs that were looked up, and nil if the backup has none.
+	earlier map[place.EncodeID]*catalog.Pack
 	rest    time.Time // until which nothing is counted again
 }
 
@@ -50,7 +52,7 @@ func (s *Service) step(ctx context.Context) error {
 	state, err := setting.Restoring.Get(s.cat)
 	v := &s.survey
 	if err != nil || !s.m.Ring().IsLeader() || !state.Began.Equal(v.state.Began) {
-		*v = survey{Service: s, state: state}
+		*v = survey{Service: s, state: state, earlier: map[place.EncodeID]*catalog.Pack{}}
 		s.last.Store(nil)
 	}
 	if status.IsNotFound(err) || !s.m.CaughtUp() {

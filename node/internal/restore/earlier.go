@@ -1,0 +1,140 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"osteon/dicomsvc/retrieve"
+	"osteon/dicomsvc/seal"
+	"osteon/erasure/place"
+	"osteon/node/internal/backup"
+	"osteon/raft/catalog"
+)
+
+// This file brings back the earlier pack of a study whose rewritten pack is lost. A new pack takes
+// minutes to reach the off-ring copy, so the dense job leaves some of these in every total loss.
+
+// beforeSeal covers the difference between ring time and the clock of the node that wrote the backup.
+const beforeSeal = time.Minute
+
+// errAbsent means that absent nodes keep an earlier pack from being copied back. They may also bring
+// its successor, so the survey does not give that up yet.
+var errAbsent = errors.New("too few of its nodes are back")
+
+// A lostPack is neither on the nodes that are back nor in the off-ring copy.
+type lostPack struct {
+	id     place.PackID
+	study  string
+	sealed time.Time
+}
+
+// reinstate replaces lost packs by their earlier forms, and adds the studies of the others to lost.
+func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, lost map[string]bool) error {
+	given, err := v.givenUp(ctx, packs)
+	if err != nil {
+		return err
+	}
+	unread := v.findEarlier(ctx, packs, given)
+	var failures []error
+	var unfit []time.Time
+	for _, p := range packs {
+		taken, err := v.reinstateOne(ctx, p, given[p.study], unread)
+		switch {
+		case taken || errors.Is(err, errAbsent):
+			r.OnlyInCopy++
+		case errors.Is(err, seal.ErrOtherVersions):
+			unfit = append(unfit, p.sealed)
+		case err != nil:
+			failures = append(failures, err)
+		}
+		if !taken {
+			lost[p.study] = true
+		}
+	}
+	if len(failures) > 0 {
+		r.problem("Lost packs whose earlier form may be in the off-ring copy, but cannot be read: %d. "+
+			"The restore keeps trying; check the copy with osteon copy. The first: %v.", len(failures), failures[0])
+	}
+	if len(unfit) > 0 {
+		r.problem("Lost packs that the off-ring copy has only from before a deletion or a merge of packs: %d. "+
+			"To get them, stop all nodes, and begin again with osteon restore --in-place --at %s. "+
+			"That undoes the corrections and deletions after that time.",
+			len(unfit), backup.Stamp(slices.MinFunc(unfit, time.Time.Compare).Add(-beforeSeal).Truncate(time.Second)))
+	}
+	return ctx.Err()
+}
+
+// givenUp returns the encodes that the copy may still have of these packs' studies, by study.
+func (v *survey) givenUp(ctx context.Context, packs []lostPack) (map[string][]place.EncodeID, error) {
+	if len(packs) == 0 || !v.hasCopy() {
+		return nil, nil
+	}
+	studies, given := map[[32]byte]string{}, map[string][]place.EncodeID{}
+	for _, p := range packs {
+		studies[v.cat.UIDHash(p.study)] = p.study
+	}
+	left, err := v.cat.LeftInCopies(ctx)
+	for _, l := range left {
+		if study, ok := studies[l.Study]; ok && !l.Erased {
+			given[study] = append(given[study], l.Encode)
+		}
+	}
+	return given, err
+}
+
+// findEarlier fills v.earlier from the backup. Only a pack's row has its key, if it predates edition 6.
+func (v *survey) findEarlier(ctx context.Context, packs []lostPack, given map[string][]place.EncodeID) error {
+	wanted, since := map[place.EncodeID]bool{}, v.state.Backup
+	for _, p := range packs {
+		for _, encode := range given[p.study] {
+			if _, known := v.earlier[encode]; known {
+				continue
+			}
+			if wanted[encode] = true; p.sealed.Before(since) {
+				since = p.sealed
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	err := v.cfg.Backups.CopyRows(ctx, since.Add(-beforeSeal), catalog.PackRows(func(p *catalog.Pack) {
+		if wanted[p.Encode] {
+			v.earlier[p.Encode] = p
+		}
+	}))
+	for encode := range wanted {
+		if _, found := v.earlier[encode]; !found && err == nil {
+			v.earlier[encode] = nil
+		}
+	}
+	return err
+}
+
+// reinstateOne tries each encode in the place of a lost pack. unread is the error of findEarlier.
+func (v *survey) reinstateOne(ctx context.Context, p lostPack, encodes []place.EncodeID, unread error) (taken bool, failure error) {
+	for _, encode := range encodes {
+		earlier, known := v.earlier[encode]
+		if !known {
+			failure = cmp.Or(failure, unread)
+		}
+		if earlier == nil {
+			continue
+		}
+		has, err := v.cfg.Copier.HasPack(ctx, earlier)
+		if has && !retrieve.ShardsOf(earlier).Decodable(v.nodes.backOrRemoved) {
+			err = errAbsent
+		} else if has {
+			taken, err = v.cfg.Sealer.Reinstate(ctx, earlier, p.id)
+		}
+		if taken {
+			v.env.Log.Info("lost pack replaced by its earlier form from the off-ring copy", "pack", p.id, "earlier", earlier.ID)
+			return true, nil
+		}
+		failure = errors.Join(failure, err)
+	}
+	return false, failure
+}
