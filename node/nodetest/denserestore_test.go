@@ -96,8 +96,11 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 				s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 				r := s.restoreReport()
 				advice := regexp.MustCompile(`--at (\S+Z)`).FindStringSubmatch(strings.Join(r.Problems, " "))
-				if (advice != nil) != (name == "deleted image") || len(r.Problems) != 2 || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
+				if (advice != nil) != (name == "deleted image") || !strings.HasPrefix(r.Problems[0], "Lost packs") || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
 					t.Fatalf("got %+v", r)
+				}
+				if name == "damaged copy" {
+					s.wantError(s.finishRestore(true), "only the off-ring copy has")
 				}
 				if flip(); name == "deleted image" {
 					s.restoreFromTheCopy(node.RestoreRequest{Identity: key, At: sure(time.Parse(time.RFC3339, advice[1]))})

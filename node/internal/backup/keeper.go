@@ -204,10 +204,12 @@ func (k *Keeper) CopyWritten(ctx context.Context) (time.Time, error) {
 // ones. A row's later values come later. After a damaged step it goes on with the next generation.
 func (k *Keeper) CopyRows(ctx context.Context, since time.Time, take catalog.RowFunc) (damage error) {
 	found, err := choose(ctx, []*bucket.Bucket{k.cfg.Copy}, "", time.Time{})
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrNone) {
 		return err
 	}
-	found = slices.DeleteFunc(found, func(g *generation) bool { return g.ring != ringTag(k.cfg.Vault.Ring()) })
+	found = slices.DeleteFunc(found, func(g *generation) bool { // those whose keys this ring lacks
+		return g.ring != ringTag(k.cfg.Vault.Ring()) || g.keyEpoch < k.cfg.Vault.Epochs().Oldest
+	})
 	if first := slices.IndexFunc(found, func(g *generation) bool { return g.steps[0].at.Before(since) }); first >= 0 {
 		found = found[:first+1]
 	}

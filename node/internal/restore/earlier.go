@@ -47,7 +47,8 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 			r.OnlyInCopy++
 		case errors.Is(err, seal.ErrOtherVersions):
 			unfit = append(unfit, p.sealed)
-		case err != nil:
+		case err != nil: // it may pass, so not even --force gives up the pack
+			r.OnlyInCopy++
 			failures = append(failures, err)
 		}
 		if !taken {
@@ -60,7 +61,7 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 	}
 	if len(unfit) > 0 {
 		r.problem("Lost packs that the off-ring copy has only from before a deletion or a merge of packs: %d. "+
-			"To get them, stop all nodes, and begin again with osteon restore --in-place --at %s. "+
+			"If no node with their shards returns, stop all nodes, and begin again with osteon restore --in-place --at %s. "+
 			"That undoes the corrections and deletions after that time.",
 			len(unfit), backup.Stamp(slices.MinFunc(unfit, time.Time.Compare).Add(-beforeSeal).Truncate(time.Second)))
 	}
