@@ -254,6 +254,17 @@ func TestF13F14RotInEveryShard(t *testing.T) {
 		m.archive.Scrubber().ScrubNow()
 	}
 	s.mended("another subset was damaged at each node")
+
+	// Reads and repairs also report the damage that they meet. Only the scrubber meets this.
+	for _, a := range all {
+		if a.name.Index == a.slots-1 {
+			s.rot(a, shardHead+100)
+		}
+	}
+	for _, m := range s.nodes {
+		m.archive.Scrubber().ScrubNow()
+	}
+	s.mended("the last shard of each pack was damaged, and nobody read it")
 }
 
 // forge changes a byte of a shard and gives it the checksums that go with it, as somebody can who knows the format.
