@@ -70,8 +70,11 @@ func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
 
 // anyFits reports whether one of the versions has the size of p's shards.
 func anyFits(all []bucket.Version, p *catalog.Pack) bool {
-	shape := shard.Shape{Geometry: p.Geometry, CellBytes: p.CellBytes, BlockBytes: p.BlockBytes, StreamBytes: p.StreamBytes}
-	return slices.ContainsFunc(all, func(v bucket.Version) bool { return v.Size == shape.FileBytes() })
+	return slices.ContainsFunc(all, func(v bucket.Version) bool { return v.Size == shardBytes(p) })
+}
+
+func shardBytes(p *catalog.Pack) int64 {
+	return shard.Shape{Geometry: p.Geometry, CellBytes: p.CellBytes, BlockBytes: p.BlockBytes, StreamBytes: p.StreamBytes}.FileBytes()
 }
 
 // mounted fails if the ring has begun a copy in this place, and the place lacks its marker.

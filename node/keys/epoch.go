@@ -30,6 +30,7 @@ import (
 //  2. when all have it, it rewrites its databases, so that nothing of what was erased is left in them, and uses it from then on;
 //  3. the leader closes the older epochs and has the keys of all packs wrapped anew;
 //  4. each node writes all that it keeps anew, looks that no file needs an older KEK, and destroys these and its root key.
+//     It first waits for the backup in the off-ring copy (leavecopy.go).
 //
 // A node that was away does the same when it returns. Each step follows from what catalog and vault say, so an end of the process costs a repetition.
 
@@ -68,7 +69,7 @@ func (k *Keeper) keysLoop(ctx context.Context) {
 			continue
 		}
 		for again := true; again; {
-			err := k.report(ctx, "destroy old keys", k.keysStep(ctx, &work))
+			err := k.report(ctx, destroying, k.keysStep(ctx, &work))
 			err = errors.Join(err, k.report(ctx, "rotate keys", k.rotationStep(ctx, &work)))
 			again = err == nil && k.hurries(ctx)
 		}
@@ -452,6 +453,9 @@ func (k *Keeper) leaveEpochs(ctx context.Context, last catalog.KeyEpoch, work *r
 			return fmt.Errorf("%d files still need an older key, such as %s", len(old), old[0])
 		}
 		return nil
+	}
+	if left, err := k.leaveCopy(ctx, last.Number); !left {
+		return err
 	}
 	if frozen, err := k.frozen(ctx); frozen || err != nil {
 		return err

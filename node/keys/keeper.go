@@ -67,6 +67,9 @@ type Backups interface {
 	Extend(ctx context.Context) error
 	// Purge makes the catalog forget which rows changed up to a ring time.
 	Purge(ctx context.Context, until time.Time) error
+	// LeaveCopy waits until the backup in the off-ring copy needs no key from before an epoch.
+	// It tells report why a long wait goes on.
+	LeaveCopy(ctx context.Context, before uint32, report func(error)) error
 	// Leave replaces the node's generations by one that needs no key from before an epoch.
 	Leave(ctx context.Context, before uint32) error
 	// CopyOpensBefore reports whether the off-ring copy still has such keys.

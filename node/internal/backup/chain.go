@@ -34,6 +34,7 @@ type chain struct {
 	spent        bool
 	damaged      string    // the name of a generation that must not be continued
 	listed       time.Time // zero if the place has to be listed
+	listedFloor  uint32    // the result of floor at that time
 	relocked     time.Time
 	relockedUpTo string // the last file of a pass that has failed
 	recipients   []string
@@ -74,8 +75,8 @@ func (c *chain) advance(ctx context.Context) error {
 		}
 	}
 	var untidy error
-	if c.cfg.Now().Sub(c.listed).Abs() >= tidyEvery || !slices.Equal(recipients, c.recipients) {
-		c.recipients = recipients
+	if c.cfg.Now().Sub(c.listed).Abs() >= tidyEvery || !slices.Equal(recipients, c.recipients) || c.listedFloor != c.floor() {
+		c.recipients, c.listedFloor = recipients, c.floor()
 		if untidy = c.tidy(ctx); c.listed.IsZero() { // an outage must not cost a whole upload
 			return untidy
 		}
@@ -176,21 +177,49 @@ func (c *chain) content(ctx context.Context, f *catalog.Frozen, before Head) (ne
 	return next, err
 }
 
-// begin writes a new generation. That can take hours, so the present one goes on meanwhile.
+// A start is the state with which a generation begins. The catalog keeps its trail until it is closed.
+type start struct {
+	*catalog.Frozen
+	at       time.Time
+	keyEpoch uint32
+	close    func()
+}
+
+func (k *Keeper) takeStart(keyEpoch uint32) (start, error) {
+	k.beginning.Add(1)
+	f, err := k.cfg.Catalog.Freeze()
+	if err != nil {
+		k.beginning.Add(-1)
+		return start{}, err
+	}
+	return start{f, k.cfg.Now(), keyEpoch, func() {
+		_ = f.Close() // only read
+		k.beginning.Add(-1)
+	}}, nil
+}
+
+// begin writes a new generation of the present state.
 func (c *chain) begin(ctx context.Context) error {
 	if c == c.local {
 		if err := c.cfg.Room(); err != nil {
 			return err
 		}
 	}
-	c.beginning.Add(1)
-	defer c.beginning.Add(-1)
-	f, err := c.cfg.Catalog.Freeze()
+	keyEpoch := c.floor()
+	if c.now != nil { // the off-ring copy gives up old keys before the node does
+		keyEpoch = max(keyEpoch, c.now.keyEpoch)
+	}
+	from, err := c.takeStart(keyEpoch)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	g := newGeneration(c.in, c.cfg.Vault.Ring(), c.cfg.RingEpoch, c.floor(), c.cfg.Now())
+	defer from.close()
+	return c.beginAt(ctx, from)
+}
+
+// beginAt writes a new generation. That can take hours, so the present one goes on meanwhile.
+func (c *chain) beginAt(ctx context.Context, from start) error {
+	f, g := from.Frozen, newGeneration(c.in, c.cfg.Vault.Ring(), c.cfg.RingEpoch, from.keyEpoch, from.at)
 	first, err := c.content(ctx, f, Head{})
 	first.rows = func(take catalog.RowFunc) error { return f.Rows(ctx, take) }
 	if c.listed = (time.Time{}); err == nil { // so the next listing removes a failed attempt

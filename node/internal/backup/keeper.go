@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +46,7 @@ type Config struct {
 	Copy    *bucket.Bucket
 	Tends   func(context.Context) (bool, error)
 	LockFor time.Duration
+	Shards  Rewritten
 
 	Now func() time.Time
 	Log *slog.Logger
@@ -61,6 +62,9 @@ type Keeper struct {
 	beginning atomic.Int32
 	// trials counts the calls of Try.
 	trials atomic.Int32
+	// leavingCopy is held over LeaveCopy. earlierOnly holds the studies for which that waits.
+	leavingCopy sync.Mutex
+	earlierOnly []string
 }
 
 // Folder returns a node's directory as a place for Open.
@@ -160,37 +164,6 @@ func (k *Keeper) Purge(ctx context.Context, until time.Time) error {
 	return k.cfg.Catalog.TrimTrail(func(_ uint64, at time.Time) bool { return !at.After(until) })
 }
 
-// Leave replaces the node's generations by one that needs no key from before an epoch. Nothing in the
-// catalog may need such a key any more. The off-ring copy follows by itself.
-func (k *Keeper) Leave(ctx context.Context, before uint32) error {
-	k.leaving.Store(before)
-	return k.local.with(ctx, func() error {
-		k.local.listed = time.Time{}
-		if err := k.local.advance(ctx); err != nil {
-			return fmt.Errorf("replace the backup: %w", err)
-		}
-		if left, err := k.local.opensBefore(ctx, before); left || err != nil {
-			return cmp.Or(err, errors.New("the folder backup has a generation of a later ring epoch with old keys; move it away"))
-		}
-		return nil
-	})
-}
-
-func (c *chain) opensBefore(ctx context.Context, epoch uint32) (bool, error) {
-	all, err := c.own(ctx)
-	return slices.ContainsFunc(all, func(g *generation) bool { return g.keyEpoch < epoch && len(g.keys) > 0 }), err
-}
-
-// CopyOpensBefore reports whether the off-ring copy may still have keys from before an epoch.
-func (k *Keeper) CopyOpensBefore(ctx context.Context, epoch uint32) (bool, error) {
-	if k.copy == nil { // other nodes may keep one
-		places, err := setting.CopyPlace.All(ctx, k.cfg.Catalog)
-		recipients, _ := setting.Escrow.Get(k.cfg.Catalog)
-		return len(places) > 0 && len(recipients) > 0 && k.cfg.Catalog.Reached(catalog.EditionBackup), err
-	}
-	return k.copy.opensBefore(ctx, epoch)
-}
-
 // CopyWritten returns when a ring of an earlier epoch last wrote to the off-ring copy.
 func (k *Keeper) CopyWritten(ctx context.Context) (time.Time, error) {
 	if k.cfg.Copy == nil {
@@ -200,28 +173,9 @@ func (k *Keeper) CopyWritten(ctx context.Context) (time.Time, error) {
 	return p.At, err
 }
 
-// CopyRows passes on every row that the off-ring copy's backup has had since a time, and some older
-// ones. A row's later values come later. After a damaged step it goes on with the next generation.
-func (k *Keeper) CopyRows(ctx context.Context, since time.Time, take catalog.RowFunc) (damage error) {
-	found, err := choose(ctx, []*bucket.Bucket{k.cfg.Copy}, "", time.Time{})
-	if err != nil && !errors.Is(err, ErrNone) {
-		return err
-	}
-	found = slices.DeleteFunc(found, func(g *generation) bool { // those whose keys this ring lacks
-		return g.ring != ringTag(k.cfg.Vault.Ring()) || g.keyEpoch < k.cfg.Vault.Epochs().Oldest
-	})
-	if first := slices.IndexFunc(found, func(g *generation) bool { return g.steps[0].at.Before(since) }); first >= 0 {
-		found = found[:first+1]
-	}
-	for _, g := range slices.Backward(found) {
-		for _, s := range g.steps {
-			if err := g.read(ctx, k.cfg.Vault, s, func(c content) error { return c.rows(take) }); err != nil {
-				damage = cmp.Or[error](damage, &DamageError{File: g.stepName(s), Err: err})
-				break
-			}
-		}
-	}
-	return damage
+// CopyRows is Backup.Rows for the off-ring copy.
+func (k *Keeper) CopyRows(ctx context.Context, since time.Time, take catalog.RowFunc) error {
+	return rowsIn(ctx, k.cfg.Copy, k.cfg.Vault, since, take)
 }
 
 // Written returns when the node's own backup was last current, or the zero time.

@@ -211,6 +211,34 @@ func (b *Backup) Load(ctx context.Context, dir string, audit io.Writer) (_ *cata
 	return cat, last, nil
 }
 
+// Rows passes on every row that the backup's place has had since a time, and some older ones. A row's
+// later values come later. After a damaged step it goes on with the next generation.
+func (b *Backup) Rows(ctx context.Context, since time.Time, take catalog.RowFunc) error {
+	return rowsIn(ctx, b.of.in, b.Vault, since, take)
+}
+
+func rowsIn(ctx context.Context, in *bucket.Bucket, v *vault.Vault, since time.Time, take catalog.RowFunc) (damage error) {
+	found, err := choose(ctx, []*bucket.Bucket{in}, "", time.Time{})
+	if err != nil && !errors.Is(err, ErrNone) {
+		return err
+	}
+	found = slices.DeleteFunc(found, func(g *generation) bool { // those whose keys v lacks
+		return g.ring != ringTag(v.Ring()) || g.keyEpoch < v.Epochs().Oldest
+	})
+	if first := slices.IndexFunc(found, func(g *generation) bool { return g.steps[0].at.Before(since) }); first >= 0 {
+		found = found[:first+1]
+	}
+	for _, g := range slices.Backward(found) {
+		for _, s := range g.steps {
+			if err := g.read(ctx, v, s, func(c content) error { return c.rows(take) }); err != nil {
+				damage = cmp.Or[error](damage, &DamageError{File: g.stepName(s), Err: err})
+				break
+			}
+		}
+	}
+	return damage
+}
+
 // A Point is a state of a ring. Of two points, the later one has the higher epoch, or else index.
 type Point struct {
 	Epoch uint64    `json:"epoch"`
