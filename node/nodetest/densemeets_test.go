@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -206,6 +207,32 @@ func TestReturnToATimeBeforeAPackWasDense(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The old pack has the only copy of an image that the restore brings back.
+func TestReturnToATimeBeforeADeletionWaitsForAnUnreadableCopy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 460, 1, withCopy)
+		a := s.node("a1")
+		key, objects := a.BeginBackups(), s.sealImages()
+		s.awaitCopied(1)
+		time.Sleep(30 * time.Second)
+		good, old := node.RestoreRequest{Identity: key, At: time.Now()}, s.filesIn("a1", "/shards")[0]
+		time.Sleep(time.Second)
+		s.deleteImages(objects[0])
+		s.awaitDense(objects[0].study)
+		time.Sleep(time.Minute)
+		a.Ransack("shards", "backup")
+		fs := a.Disk.Mount()
+		s.ring.must(errors.Join(fs.Rename("/ring", "/ring.away"), fs.Rename(old, "/shard.away")))
+
+		a.RestoreInPlace(good)
+		s.wantError(s.finishRestore(true), "copy is not in")
+		s.ring.must(errors.Join(fs.Rename("/ring.away", "/ring"), fs.Rename("/shard.away", old)))
+		s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+		s.wantAllReadable(objects)
+	})
 }
 
 func TestTheDenseJobWaitsForAnOffRingCopyThatIsBehind(t *testing.T) {

@@ -96,7 +96,7 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 				s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 				r := s.restoreReport()
 				advice := regexp.MustCompile(`--at (\S+Z)`).FindStringSubmatch(strings.Join(r.Problems, " "))
-				if (advice != nil) != (name == "deleted image") || !strings.HasPrefix(r.Problems[0], "Lost packs") || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
+				if (advice != nil) != (name == "deleted image") || !strings.HasPrefix(r.Problems[0], "Studies that the off-ring copy") || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
 					t.Fatalf("got %+v", r)
 				}
 				if name == "damaged copy" {
@@ -110,6 +110,55 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 				}
 				s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
 				s.wantAllReadable(objects[1:])
+			})
+		})
+	}
+}
+
+// The share vanishes before or after the survey has searched it for newer packs.
+func TestForceDoesNotEndARestoreWhoseSurveyFailed(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"search", "count"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newDenseRing(t, 458, 1, withCopy)
+				a := s.node("a1")
+				key, kept := a.BeginBackups(), s.sealOne(3901)
+				s.awaitCopied(1)
+				time.Sleep(time.Minute)
+				if name == "search" {
+					a.Ransack("shards", "backup")
+				} else {
+					a.Ransack("backup")
+				}
+				a.Disk.Watch(func(_ Op, name string) error { // so that no shard is copied back yet
+					if strings.HasPrefix(name, "/osteon/shards/") && strings.Contains(name, ".shard") {
+						return syscall.ENOSPC
+					}
+					return nil
+				})
+				mount := func(from, to string) {
+					for _, name := range []string{"/ring", "/shards"} {
+						s.ring.must(a.Disk.Mount().Rename(name+from, name+to))
+					}
+				}
+				if name == "search" {
+					mount("", ".away")
+				}
+				a.RestoreInPlace(node.RestoreRequest{Identity: key})
+				if name == "count" {
+					if r := s.restoreReport(); r.OnlyInCopy != 1 {
+						t.Fatalf("got %+v", r)
+					}
+					mount("", ".away")
+					time.Sleep(time.Second)
+				}
+				s.wantError(s.finishRestore(true), "copy is not in")
+				mount(".away", "")
+				a.Disk.Watch(nil)
+				s.ring.Await("the restore ends", func() bool { return s.finishRestore(false) == nil })
+				s.wantReadable("a1", kept)
 			})
 		})
 	}

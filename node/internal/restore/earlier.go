@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"osteon/dicomsvc/retrieve"
@@ -37,33 +36,37 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 	if err != nil {
 		return err
 	}
-	unread := v.findEarlier(ctx, packs, given)
-	var failures []error
-	var unfit []time.Time
+	unsearched := v.findEarlier(ctx, packs, given)
+	var failure error
+	var firstUnfit time.Time
+	unread, unfit := map[string]bool{}, map[string]bool{}
 	for _, p := range packs {
-		taken, err := v.reinstateOne(ctx, p, given[p.study], unread)
+		taken, err := v.reinstateOne(ctx, p, given[p.study], unsearched)
 		switch {
 		case taken || errors.Is(err, errAbsent):
 			r.OnlyInCopy++
 		case errors.Is(err, seal.ErrOtherVersions):
-			unfit = append(unfit, p.sealed)
+			if len(unfit) == 0 || p.sealed.Before(firstUnfit) {
+				firstUnfit = p.sealed
+			}
+			unfit[p.study] = true
 		case err != nil: // it may pass, so not even --force gives up the pack
 			r.OnlyInCopy++
-			failures = append(failures, err)
+			unread[p.study], failure = true, cmp.Or(failure, err)
 		}
 		if !taken {
 			lost[p.study] = true
 		}
 	}
-	if len(failures) > 0 {
-		r.problem("Lost packs whose earlier form may be in the off-ring copy, but cannot be read: %d. "+
-			"The restore keeps trying; check the copy with osteon copy. The first: %v.", len(failures), failures[0])
+	if len(unread) > 0 {
+		r.problem("Studies that the off-ring copy may have in an earlier form: %d. That form cannot be read now, and the restore keeps trying. "+
+			"Check the copy with osteon copy. The first failure: %v.", len(unread), failure)
 	}
 	if len(unfit) > 0 {
-		r.problem("Lost packs that the off-ring copy has only from before a deletion or a merge of packs: %d. "+
-			"If no node with their shards returns, stop all nodes, and begin again with osteon restore --in-place --at %s. "+
+		r.problem("Studies that the off-ring copy has only as they were before images were deleted or packs were joined: %d. "+
+			"First bring back the absent nodes, which may have them. Otherwise stop all nodes, and begin again with osteon restore --in-place --at %s. "+
 			"That undoes the corrections and deletions after that time.",
-			len(unfit), backup.Stamp(slices.MinFunc(unfit, time.Time.Compare).Add(-beforeSeal).Truncate(time.Second)))
+			len(unfit), backup.Stamp(firstUnfit.Add(-beforeSeal).Truncate(time.Second)))
 	}
 	return ctx.Err()
 }

@@ -101,6 +101,9 @@ type Report struct {
 	// Unreadable counts the studies that cannot be read whole. Lost names the first thousand.
 	Unreadable int      `json:"unreadable"`
 	Lost       []string `json:"lost"`
+	// Failure says why the survey could not look everywhere, so that the figures may be too low. It is
+	// among the Problems too, but no admin can accept it.
+	Failure string `json:"failure,omitempty"`
 	// Problems keep the restore from ending, unless an admin accepts them.
 	Problems []string `json:"problems"`
 }
@@ -144,7 +147,8 @@ func (s *Service) report(ctx context.Context) (r Report, err error) {
 	}
 }
 
-// Finish ends a restore, and returns its last report. force accepts that report's problems.
+// Finish ends a restore, and returns its last report. force accepts that report's problems, unless
+// waiting could still save a study.
 func (s *Service) Finish(ctx context.Context, by catalog.Principal, force bool) (Report, error) {
 	r, err := s.Status(ctx)
 	switch {
@@ -152,6 +156,9 @@ func (s *Service) Finish(ctx context.Context, by catalog.Principal, force bool) 
 		return r, err
 	case r.Counted.IsZero():
 		return r, fmt.Errorf("%w: the survey of the disks is still running; follow it with osteon restore status", status.ErrConflict)
+	case r.Failure != "":
+		return r, fmt.Errorf("%w: %s Ending the restore now could give up sound studies. Remove the cause, and repeat the command. "+
+			"Stop a node that cannot be surveyed. If the off-ring copy is gone for good, restart the nodes without copy.to", status.ErrConflict, r.Failure)
 	case r.OnlyInCopy > 0:
 		return r, fmt.Errorf("%w: only the off-ring copy has %d packs, and they would become unreadable; follow their return with osteon copy; "+
 			"to give them up, restart the nodes without copy.to", status.ErrConflict, r.OnlyInCopy)

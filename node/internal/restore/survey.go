@@ -48,6 +48,12 @@ func (r *Report) problem(format string, args ...any) {
 	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
 }
 
+// fail records a problem that --force does not accept.
+func (r *Report) fail(format string, args ...any) {
+	r.problem(format, args...)
+	r.Failure = r.Problems[len(r.Problems)-1]
+}
+
 func (s *Service) step(ctx context.Context) error {
 	state, err := setting.Restoring.Get(s.cat)
 	v := &s.survey
@@ -73,7 +79,7 @@ func (s *Service) step(ctx context.Context) error {
 		err = v.count(ctx, &r)
 	}
 	if err != nil {
-		r.problem("The survey of the disks has failed: %v.", err)
+		r.fail("The survey of the disks has failed: %v.", err)
 	}
 	s.last.Store(&findings{r, v.nodes.String(), len(r.Problems) == 0 && s.env.Now().Sub(began) > reportWait/2})
 	v.rest = began.Add(surveyShare * s.env.Now().Sub(began))
@@ -113,7 +119,7 @@ func (v *survey) gather(ctx context.Context, r *Report) error {
 	}
 	for h, err := range v.cfg.Copier.Unrecorded(ctx) {
 		if err != nil {
-			r.problem("The off-ring copy cannot be searched for newer packs: %v.", err)
+			r.fail("The off-ring copy cannot be searched for newer packs: %v.", err)
 			return nil
 		}
 		v.strays[h.Encode] = append(v.strays[h.Encode], stray{Header: h})
