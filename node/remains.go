@@ -14,6 +14,7 @@ import (
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/node/config"
+	"osteon/node/internal/backup"
 	"osteon/node/keys"
 	"osteon/node/member"
 	"osteon/raft/catalog"
@@ -27,6 +28,7 @@ type Remains struct{ *opened }
 // opened is behind a pointer, so that Remains stays comparable.
 type opened struct {
 	member    *member.Member // nil for the remains in a backup
+	backup    *backup.Backup // nil for the remains of a node
 	made      time.Time      // of that backup
 	env       config.Env
 	dir       string

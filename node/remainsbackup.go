@@ -15,12 +15,15 @@ import (
 
 	"osteon/dicomsvc/audit/replica"
 	"osteon/dicomsvc/rescue"
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure/bucket"
 	"osteon/erasure/journal"
 	"osteon/erasure/place"
 	"osteon/node/config"
 	"osteon/node/internal/backup"
 	"osteon/node/member"
+	"osteon/raft/catalog"
+	"osteon/raft/vault"
 )
 
 // OpenBackupRemains opens the newest continuous backup in the directories and off-ring copies with the
@@ -70,7 +73,7 @@ func OpenBackupRemains(ctx context.Context, env config.Env, identity, scratch st
 const scratchAudit = "audit"
 
 func loadRemains(ctx context.Context, env config.Env, b *backup.Backup, scratch string) (_ *Remains, err error) {
-	r := &Remains{&opened{env: env, dir: scratch, vault: b.Vault, ringEpoch: b.RingEpoch(), made: b.At()}}
+	r := &Remains{&opened{env: env, dir: scratch, vault: b.Vault, ringEpoch: b.RingEpoch(), made: b.At(), backup: b}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, r.Close())
@@ -124,6 +127,9 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 	if newest != nil {
 		cfg.Catalog, cfg.Vault = newest.cat.Reader, newest.vault
 	}
+	if i := slices.IndexFunc(all, func(r *Remains) bool { return r.backup != nil }); i >= 0 {
+		cfg.EarlierKeys = all[i].earlierKeys
+	}
 	cfg.Sites = map[place.NodeID]place.SiteID{}
 	for _, dir := range cfg.Shards {
 		if id, err := member.LoadIdentity(cfg.FS, dir); err == nil {
@@ -142,6 +148,20 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 			}
 		}
 	}
+}
+
+// earlierKeys is rescue.Config.EarlierKeys for the remains in a backup.
+func (r *Remains) earlierKeys(ctx context.Context, since time.Time, wanted map[place.EncodeID]bool) (map[place.EncodeID]vault.Key, error) {
+	keys := map[place.EncodeID]vault.Key{}
+	err := r.backup.Rows(ctx, since, catalog.PackRows(func(p *catalog.Pack) {
+		if !wanted[p.Encode] {
+			return
+		}
+		if key, err := retrieve.PackKey(r.vault, r.vault.Ring(), p); err == nil { // else its key epoch has ended
+			keys[p.Encode] = key
+		}
+	}))
+	return keys, err
 }
 
 // openJournalIn sees that one of the remains has the journal of a directory. It returns an error unless

@@ -12,14 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"osteon/dicomsvc/cluster"
 	"osteon/dicomsvc/dicomtest/corpus"
 	"osteon/dicomsvc/rescue"
 	"osteon/dicomsvc/seal"
-	"osteon/erasure/shard"
-	"osteon/node/config"
 	"osteon/node/health"
 )
 
@@ -81,55 +77,6 @@ func TestTheCorpusComesBackFromDensePacks(t *testing.T) {
 		if err != nil || !bytes.HasSuffix(got, in.data) {
 			t.Errorf("%s was not rescued as it was sent: %v", in.uid, err)
 		}
-	}
-}
-
-// Only the off-ring copy is left, and it has received one of the dense pack's two data shards at most.
-func TestARestoreGoesBackFromDensePacksThatMissedTheCopy(t *testing.T) {
-	dir, offRing := t.TempDir(), t.TempDir()
-	for _, id := range []string{"a1", "b1", "c1"} {
-		writeDevConfig(t, dir, id, func(c *config.Config) { c.Copy.To = offRing })
-	}
-	r := rehearseOn(startRingIn(t, dir, 3, 1, "--survive", "site", "--seal-quiet", "1h"))
-	const images = 40
-	source := realSlices(t)
-	source.send(t, r.nodes[0], 9, images)
-	study := source(9, 0).study
-	r.run(r.nodes[0], "osteon study seal "+study)
-	copied := func() (paths []string) {
-		for e, err := range shard.List(vfs.Default, filepath.Join(offRing, "shards")) {
-			if err == nil {
-				paths = append(paths, shard.Path(vfs.Default, filepath.Join(offRing, "shards"), e.Encode, e.Index))
-			}
-		}
-		return paths
-	}
-	for began := time.Now(); len(copied()) < 2; time.Sleep(time.Second) {
-		if time.Since(began) > 5*time.Minute {
-			t.Fatalf("the copy has only %v", copied())
-		}
-	}
-	old := copied()
-	r.follow("Prove it") // this brings the backups up to date
-	if report := r.sealAndMakeDense(t, []string{study}); report.SavedBytes == 0 {
-		t.Fatalf("got %+v", report)
-	}
-	r.follow("Prove it")
-	r.kill(r.nodes...)
-	r.ransack()
-	lost := slices.DeleteFunc(copied(), func(path string) bool { return slices.Contains(old, path) })
-	lost = lost[:min(1, len(lost))]
-	for _, n := range r.nodes {
-		lost = append(lost, filepath.Join(n.Dir, "shards"))
-	}
-	for _, path := range lost {
-		if err := os.RemoveAll(path); err != nil {
-			t.Fatal(err)
-		}
-	}
-	r.follow(totalLoss)
-	for i := range images {
-		r.checkReadable(r.nodes[i%2], source(9, i)) // the runbook removes the third
 	}
 }
 

@@ -323,6 +323,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{r.AuditUnread, "copies of the audit log could not be read in full; the warnings above say why"},
 		{r.There, "instances were already in the output"},
 		{r.Resealed, "packs had been resealed, and were read from the packs that replaced them"},
+		{r.Earlier, "packs were missing, and were read from the packs that they had replaced"},
 		{r.NewerPacks, "packs were sealed after the backup was written"},
 		{r.Journalled, "instances came from journals, because no pack supplied them"},
 		{r.Unread, "instances are in journals but were not rescued"},

@@ -9,17 +9,20 @@ import (
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
+	"osteon/raft/vault"
 )
 
-// newer rescues the packs outside the table whose keys follow from Config.Vault. Its error ends the rescue.
+// newer rescues the packs outside the table whose keys follow from Config.Vault, or are among
+// Config.EarlierKeys. Its error ends the rescue.
 func (r *run) newer(ctx context.Context, outside []successor) error {
 	if r.cfg.Vault == nil || r.cfg.Catalog == nil {
 		return nil
 	}
 	var packs []*listed
 	replaced, ancestors := map[place.EncodeID]bool{}, map[*listed][]*listed{}
+	earlier := r.earlierKeys(ctx, outside)
 	for _, s := range outside {
-		if p := (&listed{PackEntry: s.PackEntry}); r.derive(ctx, p) {
+		if p := (&listed{PackEntry: s.PackEntry}); r.derive(ctx, p, earlier) {
 			for _, link := range s.lineage {
 				replaced[link.From] = true // it may hold what was deleted after the backup
 			}
@@ -31,7 +34,7 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 	taken := map[[32]byte]bool{} // two attempts may have sealed the same instances
 	for _, p := range packs {
 		want := selection{done: r.supplied(ctx, ancestors[p]), newer: taken}
-		before := r.report.Instances
+		before := r.report.UnsealedRescued
 		got, err := r.read(ctx, p.PackEntry, want)
 		if err != nil {
 			return err
@@ -39,7 +42,7 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 		if got.fault != nil {
 			r.lose(p, got)
 		}
-		if r.report.Instances > before || got.fault != nil {
+		if r.report.UnsealedRescued > before || got.fault != nil {
 			r.report.Packs++
 			r.report.NewerPacks++
 		}
@@ -48,8 +51,12 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 }
 
 // derive looks for the key of a pack.
-func (r *run) derive(ctx context.Context, p *listed) (found bool) {
-	for _, p.Key = range r.cfg.Vault.DerivedKeys(retrieve.PackKeyAAD(r.table.Head.Ring, p.Pack, p.Encode)) {
+func (r *run) derive(ctx context.Context, p *listed, earlier map[place.EncodeID]vault.Key) (found bool) {
+	keys := r.cfg.Vault.DerivedKeys(retrieve.PackKeyAAD(r.table.Head.Ring, p.Pack, p.Encode))
+	if key, ok := earlier[p.Encode]; ok {
+		keys = slices.Insert(keys, 0, key)
+	}
+	for _, p.Key = range keys {
 		if m, err := r.manifest(ctx, p.PackEntry); err == nil {
 			p.Versions = len(m.Instances)
 			return true

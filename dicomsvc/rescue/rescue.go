@@ -67,6 +67,9 @@ type Config struct {
 	// lacks. With Vault, the packs that were sealed after the table are rescued too.
 	Catalog *catalog.Reader
 	Vault   *vault.Vault
+	// EarlierKeys returns the keys of those wanted packs that a backup has listed since a time. It may be
+	// nil. With an error it may still return some. With Vault, they make up for lost packs.
+	EarlierKeys func(ctx context.Context, since time.Time, wanted map[place.EncodeID]bool) (map[place.EncodeID]vault.Key, error)
 	// Sites are those of the nodes whose directories tell them; may be nil.
 	Sites map[place.NodeID]place.SiteID
 	// Progress is told after each pack; may be nil.
@@ -104,6 +107,8 @@ type Report struct {
 	Bytes     int64 `json:"bytes"`
 	// Resealed are those of Packs that were read from the packs that have replaced them.
 	Resealed int `json:"resealed_packs"`
+	// Earlier are those of Packs that were read from the packs that they had replaced.
+	Earlier int `json:"earlier_packs,omitempty"`
 	// NewerPacks are those of Packs that were sealed after the table was written.
 	NewerPacks int `json:"newer_packs,omitempty"`
 	// Journalled are those of Instances that came from journals.
@@ -548,7 +553,7 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 		}
 		if wanted && err == nil && want.newer != nil {
 			want.newer[in.Version] = true
-			r.countUnsealed(in)
+			r.countOutside(ctx, in)
 		}
 		var failed *writeError
 		if errors.As(err, &failed) || ctx.Err() != nil {
@@ -629,21 +634,22 @@ func (r *run) journals(ctx context.Context) error {
 		if r.lost[in.Pack] == nil {
 			r.countUnsealed(&in.ManifestInstance)
 		}
-		r.makeUp(in)
+		r.makeUp(in.Pack, in.PackLeft)
 		r.report.Journalled++
 		r.count(done, &in.ManifestInstance)
 	}
 	return unlisted
 }
 
-// makeUp takes an instance that a journal has supplied off the loss of its pack.
-func (r *run) makeUp(in *Journalled) {
-	p := r.lost[in.Pack]
+// makeUp takes an instance that a journal or an earlier pack has supplied off the loss of its pack.
+// packLeft is as in Journalled.
+func (r *run) makeUp(pack place.PackID, packLeft func() (int, error)) {
+	p := r.lost[pack]
 	if p == nil || p.lost == nil {
 		return
 	}
-	if !p.counted && len(p.read) == 0 && in.PackLeft != nil { // the table counts deleted instances too
-		if left, err := in.PackLeft(); err == nil {
+	if !p.counted && len(p.read) == 0 && packLeft != nil { // the table counts deleted instances too
+		if left, err := packLeft(); err == nil {
 			p.lost.Lost = min(p.lost.Lost, left)
 		}
 	}
