@@ -13,7 +13,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -221,43 +220,6 @@ func TestOldKeysLeaveBothBackups(t *testing.T) {
 	}
 	s.want(time.Time{}, s.live())
 }
-
-// A node that does not tend the copy must not take an unmounted share for a copy without old keys.
-func TestOtherNodesWaitForTheBackupInTheCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t)
-		s.cfg.Shards = noneRewritten{}
-		s.do(setting.CopyPlace.Key("place").Put("marker"))
-		s.tick(every)
-		s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
-		cfg := s.cfg
-		cfg.Tends = func(context.Context) (bool, error) { return false, nil }
-		other := New(cfg)
-		must(0, s.cfg.FS.MkdirAll("/unmounted", 0o700))
-		cfg.Copy = Folder(s.cfg.FS, "/unmounted")
-		for _, k := range []*Keeper{other, New(cfg)} {
-			if err := k.LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
-				t.Errorf("got %v, want a wait", err)
-			}
-		}
-
-		s.now = s.now.Add(time.Second)
-		must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
-		must(0, other.LeaveCopy(t.Context(), 2, func(error) {}))
-		if s.tick(every); !must(s.CopyOpensBefore(t.Context(), 2)) {
-			t.Error("the copy has lost the old keys before the node gave them up")
-		}
-		must(0, s.Leave(t.Context(), 2))
-		if s.tick(every); must(s.CopyOpensBefore(t.Context(), 2)) {
-			t.Error("the copy keeps the old keys")
-		}
-		s.want(time.Time{}, s.live())
-	})
-}
-
-type noneRewritten struct{ Rewritten }
-
-func (noneRewritten) EarlierOnly(context.Context) ([]string, error) { return nil, nil }
 
 func TestGoldenBackup(t *testing.T) {
 	if *update {

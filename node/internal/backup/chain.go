@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,7 @@ type chain struct {
 	damaged      string    // the name of a generation that must not be continued
 	listed       time.Time // zero if the place has to be listed
 	listedFloor  uint32    // the result of floor at that time
+	keyEpoch     uint32    // the highest with which a generation of this ring epoch begins
 	relocked     time.Time
 	relockedUpTo string // the last file of a pass that has failed
 	recipients   []string
@@ -125,6 +127,9 @@ func (c *chain) extendTo(ctx context.Context, f *catalog.Frozen) error {
 	if c.now == nil {
 		return nil
 	}
+	if err := c.checkKeys(); err != nil {
+		return err
+	}
 	now, before := c.cfg.Now(), c.head
 	c.extended = now
 	next, err := c.content(ctx, f, before)
@@ -152,6 +157,14 @@ func (c *chain) extendTo(ctx context.Context, f *catalog.Frozen) error {
 		c.written.Store(&now)
 	}
 	return err
+}
+
+// checkKeys fails on a node that was away during a change of keys. A restore could not open its steps.
+func (c *chain) checkKeys() error {
+	if using := c.cfg.Vault.Epoch(); using < c.keyEpoch {
+		return fmt.Errorf("the backup waits until this node has gone from key epoch %d to %d; see the job \"destroy old keys\"", using, c.keyEpoch)
+	}
+	return nil
 }
 
 // abandon ends the present generation, because it cannot be continued.
@@ -182,7 +195,7 @@ type start struct {
 	*catalog.Frozen
 	at       time.Time
 	keyEpoch uint32
-	close    func()
+	close    func() // may be called again
 }
 
 func (k *Keeper) takeStart(keyEpoch uint32) (start, error) {
@@ -192,10 +205,10 @@ func (k *Keeper) takeStart(keyEpoch uint32) (start, error) {
 		k.beginning.Add(-1)
 		return start{}, err
 	}
-	return start{f, k.cfg.Now(), keyEpoch, func() {
+	return start{f, k.cfg.Now(), keyEpoch, sync.OnceFunc(func() {
 		_ = f.Close() // only read
 		k.beginning.Add(-1)
-	}}, nil
+	})}, nil
 }
 
 // begin writes a new generation of the present state.
@@ -205,11 +218,7 @@ func (c *chain) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	keyEpoch := c.floor()
-	if c.now != nil { // the off-ring copy gives up old keys before the node does
-		keyEpoch = max(keyEpoch, c.now.keyEpoch)
-	}
-	from, err := c.takeStart(keyEpoch)
+	from, err := c.takeStart(max(c.floor(), c.keyEpoch)) // the off-ring copy gives up old keys before the node does
 	if err != nil {
 		return err
 	}
@@ -219,6 +228,9 @@ func (c *chain) begin(ctx context.Context) error {
 
 // beginAt writes a new generation. That can take hours, so the present one goes on meanwhile.
 func (c *chain) beginAt(ctx context.Context, from start) error {
+	if err := c.checkKeys(); err != nil {
+		return err
+	}
 	f, g := from.Frozen, newGeneration(c.in, c.cfg.Vault.Ring(), c.cfg.RingEpoch, from.keyEpoch, from.at)
 	first, err := c.content(ctx, f, Head{})
 	first.rows = func(take catalog.RowFunc) error { return f.Rows(ctx, take) }
@@ -232,6 +244,7 @@ func (c *chain) beginAt(ctx context.Context, from start) error {
 	}
 	if err == nil {
 		c.use(g, first.Head)
+		c.keyEpoch = max(c.keyEpoch, g.keyEpoch)
 	}
 	return err
 }

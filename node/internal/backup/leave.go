@@ -26,7 +26,7 @@ const (
 	leaveShare = 10
 	// leaveQuiet is the usual time that a pack needs to reach the copy. A longer wait is reported.
 	leaveQuiet = 3 * time.Minute
-	// leavePatience bounds the wait of one call of LeaveCopy, because it holds a state of the catalog.
+	// leavePatience bounds a wait without progress, because it holds a state of the catalog.
 	leavePatience = 15 * time.Minute
 )
 
@@ -49,20 +49,26 @@ func (k *Keeper) LeaveCopy(ctx context.Context, before uint32, report func(error
 	}
 	recipients, err1 := k.Recipients()
 	places, err2 := setting.CopyPlace.All(ctx, k.cfg.Catalog)
-	if err := errors.Join(err1, err2); len(recipients) == 0 || len(places) == 0 || err != nil {
+	if err := errors.Join(err1, err2); len(recipients) == 0 || err != nil {
 		return err
 	}
 	if !k.leavingCopy.TryLock() {
 		return fmt.Errorf("%w until the off-ring copy answers; see osteon copy", errCopyLags)
 	}
 	defer k.leavingCopy.Unlock()
+	if len(places) == 0 { // the copy was never begun, or osteon copy --anew is about to take it up again
+		if old, _ := k.copy.opensBefore(ctx, before); !old {
+			return nil
+		}
+	}
 	err := k.await(ctx, report, func() error {
 		if left, err := k.copyHasLeft(ctx, before); left || err != nil {
 			return err
 		}
 		tends, err := k.cfg.Tends(ctx)
 		if !tends {
-			return cmp.Or(err, fmt.Errorf("%w until another node has replaced the backup in the off-ring copy; see osteon doctor --all", errCopyLags))
+			return cmp.Or(err, fmt.Errorf("%w until this node sees a backup without them in the off-ring copy. "+
+				"One node writes it; see osteon doctor --all. Check with osteon copy that every node reaches the copy", errCopyLags))
 		}
 		return k.beginWithout(ctx, before, report)
 	})
@@ -72,23 +78,26 @@ func (k *Keeper) LeaveCopy(ctx context.Context, before uint32, report func(error
 	return err
 }
 
-// await repeats look while the copy lags, for leavePatience at most.
+// await repeats look while the copy lags. It gives up if k.earlierOnly has not shrunk for leavePatience.
 func (k *Keeper) await(ctx context.Context, report func(error), look func() error) error {
-	for waited := time.Duration(0); ; {
-		began := k.cfg.Now()
+	for waited, stalled := time.Duration(0), time.Duration(0); ; {
+		began, studies := k.cfg.Now(), len(k.earlierOnly)
 		err := look()
 		took := k.cfg.Now().Sub(began).Abs()
-		if waited += took; !errors.Is(err, errCopyLags) || waited >= leavePatience {
+		if waited, stalled = waited+took, stalled+took; len(k.earlierOnly) < studies {
+			stalled = 0
+		}
+		if !errors.Is(err, errCopyLags) || stalled >= leavePatience {
 			return err
 		}
 		if waited >= leaveQuiet {
 			report(err)
 		}
-		pause := max(leaveLook, min(leaveShare*took, leavePatience-waited))
+		pause := max(leaveLook, min(leaveShare*took, leavePatience-stalled))
 		if err := load.Pause(ctx, pause); err != nil {
 			return err
 		}
-		waited += pause
+		waited, stalled = waited+pause, stalled+pause
 	}
 }
 
@@ -100,8 +109,8 @@ func (k *Keeper) copyHasLeft(ctx context.Context, before uint32) (bool, error) {
 }
 
 // beginWithout begins the copy's first generation without the old keys. It takes the state first, and
-// then waits for the packs that were rewritten by then. A pack that is rewritten later has its row in
-// that state, so the jobs that rewrite packs need not pause.
+// then waits for the packs that were rewritten by then. A pack that is replaced later has its row in
+// that state, or else a key that follows from the new epoch. So no job needs to pause.
 func (k *Keeper) beginWithout(ctx context.Context, before uint32, report func(error)) error {
 	if err := k.checkRewritten(ctx); err != nil { // a new listing can take hours
 		return err
@@ -111,6 +120,8 @@ func (k *Keeper) beginWithout(ctx context.Context, before uint32, report func(er
 		return err
 	}
 	defer from.close()
+	keep := context.AfterFunc(ctx, from.close) // a share can hang, and Purge waits for from
+	defer keep()
 	if k.earlierOnly, err = k.cfg.Shards.EarlierOnly(ctx); err != nil {
 		return err
 	}
@@ -126,6 +137,9 @@ func (k *Keeper) beginWithout(ctx context.Context, before uint32, report func(er
 		guard, err := k.cfg.Catalog.Safeguard(ctx)
 		if !guard.Frozen.IsZero() || err != nil {
 			return err
+		}
+		if !keep() {
+			return ctx.Err()
 		}
 		if err := c.beginAt(ctx, from); err != nil {
 			return err

@@ -27,7 +27,11 @@ func (c *chain) tidy(ctx context.Context) error {
 		return err
 	}
 	var newest *generation
+	c.keyEpoch = 0
 	for _, g := range all {
+		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch {
+			c.keyEpoch = max(c.keyEpoch, g.keyEpoch)
+		}
 		if len(g.steps) > 0 && (newest == nil || c.now == nil || newest.name != c.now.name) {
 			newest = g
 		}

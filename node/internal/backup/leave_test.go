@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"osteon/raft/setting"
+)
+
+// A node that does not tend the copy must not take an unmounted share for a copy without old keys.
+func TestOtherNodesWaitForTheBackupInTheCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.cfg.Shards = noneRewritten{}
+		s.do(setting.CopyPlace.Key("place").Put("marker"))
+		s.tick(every)
+		s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
+		cfg := s.cfg
+		cfg.Tends = func(context.Context) (bool, error) { return false, nil }
+		other := New(cfg)
+		must(0, s.cfg.FS.MkdirAll("/unmounted", 0o700))
+		cfg.Copy = Folder(s.cfg.FS, "/unmounted")
+		for _, k := range []*Keeper{other, New(cfg)} {
+			if err := k.LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
+				t.Errorf("got %v, want a wait", err)
+			}
+		}
+
+		s.now = s.now.Add(time.Second)
+		must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
+		must(0, other.LeaveCopy(t.Context(), 2, func(error) {}))
+		if s.tick(every); !must(s.CopyOpensBefore(t.Context(), 2)) {
+			t.Error("the copy has lost the old keys before the node gave them up")
+		}
+		must(0, s.Leave(t.Context(), 2))
+		if s.tick(every); must(s.CopyOpensBefore(t.Context(), 2)) {
+			t.Error("the copy keeps the old keys")
+		}
+		s.want(time.Time{}, s.live())
+	})
+}
+
+// The node was down while the others changed their keys, and tends the copy as soon as it is back.
+func TestANodeWithOldKeysDoesNotSpoilTheBackupInTheCopy(t *testing.T) {
+	s := newSite(t)
+	s.cfg.Shards = noneRewritten{}
+	s.do(setting.CopyPlace.Key("place").Put("marker"))
+	s.tick(every)
+	s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
+	s.now = s.now.Add(time.Second)
+	must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
+
+	s.cfg.Vault.Use(1)
+	s.Keeper, s.now = New(s.cfg), s.now.Add(every)
+	s.do(setting.RingName.Put("later"))
+	if err := s.Jobs()[1].Step(t.Context()); err == nil {
+		t.Error("the node does not say that it cannot write the backup yet")
+	}
+	s.cfg.Vault.Use(2)
+	s.tick(every)
+	s.want(time.Time{}, s.live())
+}
+
+// hanging is a share that does not answer until the channel is closed.
+type hanging struct {
+	Rewritten
+	until chan struct{}
+}
+
+func (h hanging) EarlierOnly(context.Context) ([]string, error) { <-h.until; return nil, nil }
+
+func TestAShareThatHangsDoesNotHoldUpTheNextKeyEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, share := newSite(t), hanging{until: make(chan struct{})}
+		s.cfg.Shards = share
+		s.do(setting.CopyPlace.Key("place").Put("marker"))
+		s.tick(every)
+		s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
+		ctx, stop := context.WithCancel(t.Context())
+		left := make(chan error)
+		go func() { left <- s.LeaveCopy(ctx, 2, func(error) {}) }()
+		synctest.Wait()
+		stop()
+		synctest.Wait()
+		if err := s.Purge(t.Context(), s.now); err != nil {
+			t.Error(err)
+		}
+		if close(share.until); <-left == nil {
+			t.Error("the stopped call lets the old keys go")
+		}
+	})
+}
+
+// The copy is an hour behind a job that goes on rewriting packs, so a new attempt would not end sooner.
+func TestTheWaitGoesOnWhileTheCopyCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := newSite(t), time.Now()
+		err := s.await(t.Context(), func(error) {}, func() error {
+			if s.earlierOnly = make([]string, max(0, 60-int(time.Since(began).Minutes()))); len(s.earlierOnly) > 0 {
+				return errCopyLags
+			}
+			return nil
+		})
+		if err != nil {
+			t.Errorf("gave up after %s: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestTheOldKeysStayWhileTheRingTakesUpItsCopyAnew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.tick(every)
+		s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
+		s.cfg.Tends = func(context.Context) (bool, error) { return false, nil } // the catalog names no place
+		if err := s.LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
+			t.Errorf("got %v, want a wait", err)
+		}
+	})
+}
+
+type noneRewritten struct{ Rewritten }
+
+func (noneRewritten) EarlierOnly(context.Context) ([]string, error) { return nil, nil }
