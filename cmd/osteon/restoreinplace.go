@@ -83,7 +83,7 @@ func (restoreStatusCmd) Run(ctx context.Context, g *Globals, client *admin.Clien
 }
 
 type restoreFinishCmd struct {
-	Force bool `help:"End the restore although osteon restore status lists problems."`
+	Force bool `help:"End the restore although osteon restore status lists problems. It still waits for a failed survey, and for packs that only the off-ring copy has."`
 }
 
 func (c restoreFinishCmd) Run(ctx context.Context, g *Globals, client *admin.Client) error {

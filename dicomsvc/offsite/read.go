@@ -68,6 +68,23 @@ func (c *Copier) HasPack(ctx context.Context, p *catalog.Pack) (bool, error) {
 	return true, nil
 }
 
+// ShardHeader returns the header of an encode's first shard, and false if the copy has none. It fails
+// if the copy cannot be reached or is not mounted.
+func (c *Copier) ShardHeader(ctx context.Context, encode place.EncodeID) (h shard.Header, found bool, err error) {
+	if c.policy.To == nil {
+		return h, false, nil
+	}
+	name := shard.Name{Encode: encode}
+	all, err := c.policy.To.Versions(ctx, objectName(name))
+	if err != nil {
+		return h, false, err
+	}
+	if len(all) == 0 {
+		return h, false, c.mounted(ctx)
+	}
+	return c.identify(ctx, name, all)
+}
+
 // anyFits reports whether one of the versions has the size of p's shards.
 func anyFits(all []bucket.Version, p *catalog.Pack) bool {
 	return slices.ContainsFunc(all, func(v bucket.Version) bool { return v.Size == shardBytes(p) })

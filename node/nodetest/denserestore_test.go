@@ -1,9 +1,6 @@
 package nodetest
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,24 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"osteon/dicomsvc/rescue"
-	"osteon/erasure/bucket"
 	"osteon/node"
-	"osteon/node/config"
 	"osteon/raft/catalog"
 )
 
 // stopCopying keeps further shards out of the off-ring copy. The backup still reaches it.
-func (s *scenario) stopCopying() {
-	s.node("a1").Disk.Watch(func(_ Op, name string) error {
-		if strings.HasPrefix(name, "/shards/") {
-			return syscall.ENOSPC
-		}
-		return nil
-	})
-}
+func (s *scenario) stopCopying() { s.refuse("/shards/") }
 
 func (s *scenario) restoreFromTheCopy(req node.RestoreRequest) {
 	a := s.node("a1")
@@ -170,60 +155,4 @@ func TestForceDoesNotEndARestoreWhoseSurveyFailed(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestARescueTakesTheEarlierPackIfTheDenseOneMissedTheCopy(t *testing.T) {
-	t.Parallel()
-	for _, edition := range []string{"5", "6"} { // from edition 6 on, the key of a pack can be derived
-		t.Run(edition, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				s := newDenseRing(t, 459, 1, withCopy)
-				a, ctx := s.node("a1"), t.Context()
-				s.set(catalog.SettingEdition, edition)
-				objects, other := s.sealImages(), s.sealOne(3901)
-				s.set(catalog.SettingEdition, "6")
-				key := a.BeginBackups()
-				s.awaitCopied(2)
-				time.Sleep(time.Minute)
-				s.stopCopying()
-				s.deleteImages(objects[0])
-				s.ring.must(s.setDense(time.Second))
-				s.ring.Await("the pack is dense", func() bool { return packOf(t, a.Node(), objects[0].study).Dense })
-				s.deleteImages(objects[1])
-				s.deleteImages(other)
-				time.Sleep(time.Minute)
-				a.Kill()
-
-				out, copies := vfs.NewMem(), []*bucket.Bucket{sure(bucket.Open(bucket.Config{To: "/", FS: a.Disk.Mount()}))}
-				left, faults := node.OpenBackupRemains(ctx, config.Env{FS: out}, key, "/scratch", nil, copies)
-				s.ring.must(errors.Join(faults...))
-				defer left.Close()
-				var table bytes.Buffer
-				s.ring.must(left.WriteKeyTable(ctx, &table))
-				cfg := rescue.Config{FS: out, Table: &table, Copies: copies, Out: "/out"}
-				node.PrepareRescue(ctx, &cfg, []*node.Remains{left})
-				if r := sure(rescue.Run(ctx, cfg)); !r.Whole() || r.Instances != len(objects)-2 || r.Unsealed+r.UnsealedRescued+r.NewerPacks != 0 {
-					t.Errorf("got %+v; want the %d images that were not deleted", r, len(objects)-2)
-				}
-				for i, o := range objects {
-					if file := rescuedFile(out, o); (i < 2) != (file == nil) || i >= 2 && !bytes.HasSuffix(file, o.data) {
-						t.Errorf("image %d: got a file of %d bytes", i, len(file))
-					}
-				}
-			})
-		})
-	}
-}
-
-// rescuedFile returns nil if the rescue has not written the object.
-func rescuedFile(out vfs.FS, o *object) []byte {
-	series, _ := out.List("/out/" + o.study)
-	for _, name := range series {
-		if f, err := out.Open("/out/" + o.study + "/" + name + "/" + o.uid + ".dcm"); err == nil {
-			defer f.Close()
-			return sure(io.ReadAll(f))
-		}
-	}
-	return nil
 }

@@ -23,6 +23,9 @@ import "time"
 // Dir is the folder of the backup, beside shards/.
 const Dir = "backup"
 
+// ClockMargin covers the difference between ring time and the clock of the node that wrote a backup.
+const ClockMargin = time.Minute
+
 const (
 	// every is the time between two steps.
 	every = 20 * time.Second

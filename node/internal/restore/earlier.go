@@ -8,6 +8,7 @@ import (
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
+	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/node/internal/backup"
 	"osteon/raft/catalog"
@@ -15,9 +16,6 @@ import (
 
 // This file brings back the earlier pack of a study whose rewritten pack is lost. A new pack takes
 // minutes to reach the off-ring copy, so the dense job leaves some of these in every total loss.
-
-// beforeSeal covers the difference between ring time and the clock of the node that wrote the backup.
-const beforeSeal = time.Minute
 
 // errAbsent means that absent nodes keep an earlier pack from being copied back. They may also bring
 // its successor, so the survey does not give that up yet.
@@ -60,13 +58,14 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 	}
 	if len(unread) > 0 {
 		r.problem("Studies that the off-ring copy may have in an earlier form: %d. That form cannot be read now, and the restore keeps trying. "+
-			"Check the copy with osteon copy. The first failure: %v.", len(unread), failure)
+			"Check the copy with osteon copy. If these files stay damaged, wait until all other packs are back, "+
+			"and restart the nodes without copy.to to give them up. The first failure: %v.", len(unread), failure)
 	}
 	if len(unfit) > 0 {
 		r.problem("Studies that the off-ring copy has only as they were before images were deleted or packs were joined: %d. "+
 			"First bring back the absent nodes, which may have them. Otherwise stop all nodes, and begin again with osteon restore --in-place --at %s. "+
 			"That undoes the corrections and deletions after that time.",
-			len(unfit), backup.Stamp(firstUnfit.Add(-beforeSeal).Truncate(time.Second)))
+			len(unfit), backup.Stamp(firstUnfit.Add(-backup.ClockMargin).Truncate(time.Second)))
 	}
 	return ctx.Err()
 }
@@ -105,21 +104,56 @@ func (v *survey) findEarlier(ctx context.Context, packs []lostPack, given map[st
 	if len(wanted) == 0 {
 		return nil
 	}
-	err := v.cfg.Backups.CopyRows(ctx, since.Add(-beforeSeal), catalog.PackRows(func(p *catalog.Pack) {
+	err := v.cfg.Backups.CopyRows(ctx, since.Add(-backup.ClockMargin), catalog.PackRows(func(p *catalog.Pack) {
 		if wanted[p.Encode] {
 			v.earlier[p.Encode] = p
 		}
 	}))
+	var unread error
 	for encode := range wanted {
-		if _, found := v.earlier[encode]; !found && err == nil {
-			v.earlier[encode] = nil
+		if _, found := v.earlier[encode]; found {
+			continue
+		}
+		p, failed := v.describe(ctx, encode)
+		if unread = cmp.Or(unread, failed); failed == nil && (p != nil || err == nil) {
+			v.earlier[encode] = p
 		}
 	}
-	return err
+	return cmp.Or(unread, err)
+}
+
+// describe returns a pack in the copy that was sealed and replaced between two steps of the backup. It
+// returns nil if the copy lacks the pack, or if its key cannot be derived.
+func (v *survey) describe(ctx context.Context, encode place.EncodeID) (*catalog.Pack, error) {
+	h, found, err := v.cfg.Copier.ShardHeader(ctx, encode)
+	if !found {
+		return nil, err
+	}
+	shards := make([]stray, h.Geometry.K)
+	for i := range shards {
+		shards[i].Header = h
+		shards[i].Index = i
+	}
+	p, err := v.assemble(shards)
+	if err != nil {
+		return nil, err
+	}
+	if has, err := v.cfg.Copier.HasPack(ctx, &p); !has {
+		return nil, err
+	}
+	switch p.SealedAt, err = v.cfg.Sealer.FirstArrival(ctx, seal.Found{Pack: p}); {
+	case errors.Is(err, erasure.ErrPackCorrupt):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return &p, nil
 }
 
 // reinstateOne tries each encode in the place of a lost pack. unread is the error of findEarlier.
+// It returns seal.ErrOtherVersions only if no other encode may still fit.
 func (v *survey) reinstateOne(ctx context.Context, p lostPack, encodes []place.EncodeID, unread error) (taken bool, failure error) {
+	var unfit error
 	for _, encode := range encodes {
 		earlier, known := v.earlier[encode]
 		if !known {
@@ -138,7 +172,11 @@ func (v *survey) reinstateOne(ctx context.Context, p lostPack, encodes []place.E
 			v.env.Log.Info("lost pack replaced by its earlier form from the off-ring copy", "pack", p.id, "earlier", earlier.ID)
 			return true, nil
 		}
-		failure = errors.Join(failure, err)
+		if errors.Is(err, seal.ErrOtherVersions) {
+			unfit = err
+		} else {
+			failure = errors.Join(failure, err)
+		}
 	}
-	return false, failure
+	return false, cmp.Or(failure, unfit)
 }

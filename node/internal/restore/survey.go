@@ -12,6 +12,7 @@ import (
 	"osteon/dicomsvc/retrieve"
 	"osteon/dicomsvc/seal"
 	"osteon/dicomsvc/status"
+	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 	"osteon/node/internal/backup"
@@ -31,7 +32,7 @@ type survey struct {
 	strays map[place.EncodeID][]stray
 	// settled holds the encodes that were adopted, or are not needed.
 	settled map[place.EncodeID]bool
-	// earlier holds the rows of the replaced packs that were looked up, and nil if the backup has none.
+	// earlier holds the rows of the replaced packs that were looked up, and nil if none can be had.
 	earlier map[place.EncodeID]*catalog.Pack
 	rest    time.Time // until which nothing is counted again
 }
@@ -143,6 +144,12 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 			delete(v.strays, encode)
 		}
 	}
+	keep := func(encode place.EncodeID, err error) { // from --force, if a later read of the copy may succeed
+		inCopy := slices.ContainsFunc(v.strays[encode], func(s stray) bool { return s.Slot.Node.IsZero() })
+		if errors.Is(err, errCopyUnread) || inCopy && err != nil && !errors.Is(err, erasure.ErrPackCorrupt) {
+			r.OnlyInCopy++
+		}
+	}
 	for encode, shards := range v.strays {
 		switch e, err := v.cat.Encode(ctx, encode); {
 		case v.settled[encode] && (status.IsNotFound(err) || err == nil && e.State == catalog.EncodeBegun):
@@ -151,6 +158,7 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 			c := candidate{Found: seal.Found{Keeps: v.undoesDeletion}}
 			if c.Pack, err = v.assemble(shards); err == nil {
 				c.arrival, err = v.cfg.Sealer.FirstArrival(ctx, c.Found)
+				keep(encode, err)
 			}
 			if failure = cmp.Or(failure, err); err == nil {
 				candidates = append(candidates, c)
@@ -166,12 +174,11 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 		_, err := v.cfg.Sealer.Adopt(ctx, c.Found)
 		if done(c.Pack.Encode, err); err == nil {
 			v.settled[c.Pack.Encode] = true
-		} else if errors.Is(err, errCopyUnread) { // not even --force may then give up the newer pack
-			r.OnlyInCopy++
 		}
+		keep(c.Pack.Encode, err)
 	}
 	if failure != nil {
-		r.problem("Packs on the disks that the catalog lacks, and that cannot be taken in: %d. They may hold images from after the backup. The first: %v.", len(v.strays), failure)
+		r.problem("Packs on the disks or in the off-ring copy that the catalog lacks, and that cannot be taken in: %d. They may hold images from after the backup. The first: %v.", len(v.strays), failure)
 	}
 }
 
