@@ -151,9 +151,34 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 }
 
 // earlierKeys is rescue.Config.EarlierKeys for the remains in a backup.
-func (r *Remains) earlierKeys(ctx context.Context, since time.Time, wanted map[place.EncodeID]bool) (map[place.EncodeID]vault.Key, error) {
+func (r *Remains) earlierKeys(ctx context.Context, lost []place.PackID) (map[place.EncodeID]vault.Key, error) {
+	sealed := map[[32]byte]time.Time{} // by study, of its oldest lost pack
+	for _, id := range lost {
+		p, err := r.cat.Pack(ctx, id)
+		if errors.Is(err, catalog.ErrNotFound) { // the key table is newer than the backup
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if study := r.cat.UIDHash(p.Study); sealed[study].IsZero() || p.SealedAt.Before(sealed[study]) {
+			sealed[study] = p.SealedAt
+		}
+	}
+	left, err := r.cat.LeftInCopies(ctx)
+	wanted, since := map[place.EncodeID]bool{}, r.made
+	for _, l := range left {
+		if at, ok := sealed[l.Study]; ok && !l.Erased {
+			if wanted[l.Encode] = true; at.Before(since) {
+				since = at
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		return nil, err
+	}
+	r.env.Log.Warn("packs are missing; searching the backup for the keys of their earlier forms", "packs", len(lost))
 	keys := map[place.EncodeID]vault.Key{}
-	err := r.backup.Rows(ctx, since, catalog.PackRows(func(p *catalog.Pack) {
+	err = r.backup.Rows(ctx, since.Add(-backup.ClockMargin), catalog.PackRows(func(p *catalog.Pack) {
 		if !wanted[p.Encode] {
 			return
 		}

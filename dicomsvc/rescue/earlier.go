@@ -2,40 +2,99 @@ package rescue
 
 import (
 	"context"
-	"time"
+	"math"
+	"slices"
 
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
 
 // A rewritten pack takes minutes to reach the off-ring copy. So the copy may lack a pack of the table,
 // and have its instances in the pack that it replaced.
 
-// beforeSeal covers the difference between ring time and the clock of the node that wrote the backup.
-const beforeSeal = time.Minute
-
-// earlierKeys returns the keys that the backup has had for packs outside the table, if a pack is lost.
+// earlierKeys returns the keys that may open earlier forms of the lost packs.
 func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.EncodeID]vault.Key {
-	since, anyLost := r.table.Head.Made, false
+	var lost []place.PackID
 	for id, p := range r.lost {
-		anyLost = anyLost || isLost(p)
-		if row, err := r.cfg.Catalog.Pack(ctx, id); err == nil && isLost(p) && row.SealedAt.Before(since) {
-			since = row.SealedAt
+		if isLost(p) {
+			lost = append(lost, id)
 		}
 	}
-	if !anyLost || len(outside) == 0 || r.cfg.EarlierKeys == nil {
+	if len(lost) == 0 || len(outside) == 0 || r.cfg.EarlierKeys == nil {
 		return nil
 	}
-	wanted := map[place.EncodeID]bool{}
-	for _, s := range outside {
-		wanted[s.Encode] = true
-	}
-	keys, err := r.cfg.EarlierKeys(ctx, since.Add(-beforeSeal), wanted)
+	keys, err := r.cfg.EarlierKeys(ctx, lost)
 	if err != nil {
 		r.cfg.Log.Warn("older states of the backup not read in full; they may open earlier forms of the lost packs", "err", err)
 	}
 	return keys
+}
+
+// holdBack moves to r.heldBack the packs of each study whose first pack is missing, and returns the
+// others. The first instance that a ring receives decides the study's patient, and a pack outside the
+// table may have it. The packs come from sortByArrival.
+func (r *run) holdBack(ctx context.Context, packs []*listed) []*listed {
+	if r.cfg.Catalog == nil {
+		return packs
+	}
+	later := map[place.PackID]bool{}
+	for _, p := range packs {
+		if p.arrival != math.MaxInt64 {
+			continue
+		}
+		for _, id := range r.laterPacks(ctx, p.Pack) {
+			later[id] = true
+		}
+	}
+	return slices.DeleteFunc(packs, func(p *listed) bool {
+		held := later[p.Pack] && p.arrival != math.MaxInt64
+		if held {
+			r.heldBack, r.opened[p.Pack] = append(r.heldBack, p), true
+		}
+		return held
+	})
+}
+
+// laterPacks returns the other packs of a study, if this one has its first instance.
+func (r *run) laterPacks(ctx context.Context, id place.PackID) (others []place.PackID) {
+	row, err := r.cfg.Catalog.Pack(ctx, id)
+	if err != nil {
+		return nil // the catalog is older than the table
+	}
+	var first catalog.Located
+	for l, err := range r.cfg.Catalog.Versions(ctx, row.Study, "") {
+		if err != nil {
+			r.cfg.Log.Warn("order of arrival not read from the catalog", "pack", id, "err", err)
+			return nil
+		}
+		if first.Instance.ReceivedAt.IsZero() || l.Instance.ReceivedAt.Before(first.Instance.ReceivedAt) {
+			first = l
+		}
+		if l.Pack != id && !slices.Contains(others, l.Pack) {
+			others = append(others, l.Pack)
+		}
+	}
+	if first.Pack != id {
+		return nil
+	}
+	return others
+}
+
+// isLostAlready reports whether each instance that a pack outside the table has failed to give belongs
+// to a lost pack of the table, which counts it.
+func (r *run) isLostAlready(ctx context.Context, from *reading) bool {
+	if from == nil {
+		return false
+	}
+	for version := range from.failed {
+		l, err := r.cfg.Catalog.Find(ctx, version)
+		if p := r.lost[l.Pack]; err != nil || p == nil || !isLost(p) {
+			return false
+		}
+	}
+	return true
 }
 
 // countOutside notes a rescued instance from a pack outside the table.

@@ -39,10 +39,11 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 		if err != nil {
 			return err
 		}
-		if got.fault != nil {
+		lost := got.fault != nil && !r.isLostAlready(ctx, got.reading)
+		if lost {
 			r.lose(p, got)
 		}
-		if r.report.UnsealedRescued > before || got.fault != nil {
+		if r.report.UnsealedRescued > before || lost {
 			r.report.Packs++
 			r.report.NewerPacks++
 		}
@@ -55,6 +56,10 @@ func (r *run) derive(ctx context.Context, p *listed, earlier map[place.EncodeID]
 	keys := r.cfg.Vault.DerivedKeys(retrieve.PackKeyAAD(r.table.Head.Ring, p.Pack, p.Encode))
 	if key, ok := earlier[p.Encode]; ok {
 		keys = slices.Insert(keys, 0, key)
+	} else if row, err := r.cfg.Catalog.Pack(ctx, p.Pack); err == nil { // the table is newer than the catalog
+		if key, err := retrieve.PackKey(r.cfg.Vault, r.table.Head.Ring, row); err == nil {
+			keys = slices.Insert(keys, 0, key)
+		}
 	}
 	for _, p.Key = range keys {
 		if m, err := r.manifest(ctx, p.PackEntry); err == nil {

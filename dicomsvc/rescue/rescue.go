@@ -67,9 +67,9 @@ type Config struct {
 	// lacks. With Vault, the packs that were sealed after the table are rescued too.
 	Catalog *catalog.Reader
 	Vault   *vault.Vault
-	// EarlierKeys returns the keys of those wanted packs that a backup has listed since a time. It may be
-	// nil. With an error it may still return some. With Vault, they make up for lost packs.
-	EarlierKeys func(ctx context.Context, since time.Time, wanted map[place.EncodeID]bool) (map[place.EncodeID]vault.Key, error)
+	// EarlierKeys returns the keys of the packs that the lost ones may have replaced. With an error it may
+	// still return some. It may be nil, and is used only with Vault.
+	EarlierKeys func(ctx context.Context, lost []place.PackID) (map[place.EncodeID]vault.Key, error)
 	// Sites are those of the nodes whose directories tell them; may be nil.
 	Sites map[place.NodeID]place.SiteID
 	// Progress is told after each pack; may be nil.
@@ -212,6 +212,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := r.resealed(ctx); err != nil {
 		return r.report, err
 	}
+	if err := r.each(ctx, r.heldBack); err != nil {
+		return r.report, err
+	}
 	if err := r.journals(ctx); err != nil {
 		return r.report, err
 	}
@@ -255,7 +258,9 @@ type run struct {
 
 	listed map[place.EncodeID]*listed
 	lost   map[place.PackID]*listed // those that their own shards did not give whole
-	opened map[place.PackID]bool    // those whose instances were read
+	opened map[place.PackID]bool    // those whose instances were read, or are in heldBack
+	// heldBack are read last, because earlier instances of their studies are in packs outside the table.
+	heldBack []*listed
 }
 
 // findShards looks where the shards are.
@@ -342,8 +347,17 @@ func (r *run) packs(ctx context.Context) error {
 	}
 	if r.cfg.Store != nil && r.cfg.Original {
 		r.sortByArrival(ctx, all)
+		all = r.holdBack(ctx, all)
 	}
-	for _, p := range all {
+	if err := r.each(ctx, all); err != nil || errors.Is(unread, io.EOF) {
+		return err
+	}
+	return unread
+}
+
+// each gives back packs of the table. Its error ends the rescue.
+func (r *run) each(ctx context.Context, packs []*listed) error {
+	for _, p := range packs {
 		if err := r.pack(ctx, p); err != nil {
 			return err
 		}
@@ -351,10 +365,7 @@ func (r *run) packs(ctx context.Context) error {
 			r.cfg.Progress(r.report)
 		}
 	}
-	if errors.Is(unread, io.EOF) {
-		return nil
-	}
-	return unread
+	return nil
 }
 
 // pack gives back the instances of one pack. Its error ends the rescue.
