@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"osteon/raft/setting"
 )
 
@@ -61,6 +63,17 @@ func TestANodeWithOldKeysDoesNotSpoilTheBackupInTheCopy(t *testing.T) {
 	}
 	s.cfg.Vault.Use(2)
 	s.tick(every)
+	s.want(time.Time{}, s.live())
+}
+
+// All machines of the ring were rolled back to before a change of keys, and the copy was not.
+func TestABackupWithKeysThatTheRingNeverHadDoesNotStopItsOwn(t *testing.T) {
+	later, s := newSite(t), newSite(t)
+	later.cfg.Vault.Use(must(later.cfg.Vault.Draw(1)))
+	must(0, later.Leave(t.Context(), 2))
+	later.tick(every)
+	must(vfs.Clone(later.cfg.FS, s.cfg.FS, "/copy/backup", "/copy/backup"))
+	s.tick(time.Hour)
 	s.want(time.Time{}, s.live())
 }
 

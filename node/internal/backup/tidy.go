@@ -29,7 +29,7 @@ func (c *chain) tidy(ctx context.Context) error {
 	var newest *generation
 	c.keyEpoch = 0
 	for _, g := range all {
-		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch {
+		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch && g.keyEpoch <= c.cfg.Vault.Epochs().Newest { // else the ring was rolled back
 			c.keyEpoch = max(c.keyEpoch, g.keyEpoch)
 		}
 		if len(g.steps) > 0 && (newest == nil || c.now == nil || newest.name != c.now.name) {

@@ -145,8 +145,7 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 		}
 	}
 	keep := func(encode place.EncodeID, err error) { // from --force, if a later read of the copy may succeed
-		inCopy := slices.ContainsFunc(v.strays[encode], func(s stray) bool { return s.Slot.Node.IsZero() })
-		if errors.Is(err, errCopyUnread) || inCopy && err != nil && !errors.Is(err, erasure.ErrPackCorrupt) {
+		if errors.Is(err, errCopyUnread) || err != nil && wholeInCopy(v.strays[encode]) && !errors.Is(err, erasure.ErrPackCorrupt) {
 			r.OnlyInCopy++
 		}
 	}
@@ -180,6 +179,17 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 	if failure != nil {
 		r.problem("Packs on the disks or in the off-ring copy that the catalog lacks, and that cannot be taken in: %d. They may hold images from after the backup. The first: %v.", len(v.strays), failure)
 	}
+}
+
+// wholeInCopy reports whether the off-ring copy has all data shards among the strays of an encode.
+func wholeInCopy(shards []stray) bool {
+	have := map[int]bool{}
+	for _, s := range shards {
+		if s.Slot.Node.IsZero() && s.Index < s.Geometry.K {
+			have[s.Index] = true
+		}
+	}
+	return len(have) > 0 && len(have) >= shards[0].Geometry.K
 }
 
 var errCopyUnread = errors.New("the off-ring copy may have its deleted images, but cannot be read")
