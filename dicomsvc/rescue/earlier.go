@@ -2,9 +2,11 @@ package rescue
 
 import (
 	"context"
+	"maps"
 	"math"
 	"slices"
 
+	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
@@ -22,10 +24,22 @@ func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.En
 			lost = append(lost, id)
 		}
 	}
-	if len(lost) == 0 || len(outside) == 0 || r.cfg.EarlierKeys == nil {
+	if len(lost) == 0 || len(outside) == 0 {
 		return nil
 	}
-	keys, err := r.cfg.EarlierKeys(ctx, lost)
+	keys := map[place.EncodeID]vault.Key{}
+	for _, s := range outside {
+		if row, err := r.cfg.Catalog.Pack(ctx, s.Pack); err == nil { // the table is newer than the catalog
+			if key, err := retrieve.PackKey(r.cfg.Vault, r.table.Head.Ring, row); err == nil {
+				keys[row.Encode] = key
+			}
+		}
+	}
+	if r.cfg.EarlierKeys == nil {
+		return keys
+	}
+	older, err := r.cfg.EarlierKeys(ctx, lost)
+	maps.Copy(keys, older)
 	if err != nil {
 		r.cfg.Log.Warn("older states of the backup not read in full; they may open earlier forms of the lost packs", "err", err)
 	}

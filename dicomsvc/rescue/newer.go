@@ -56,10 +56,6 @@ func (r *run) derive(ctx context.Context, p *listed, earlier map[place.EncodeID]
 	keys := r.cfg.Vault.DerivedKeys(retrieve.PackKeyAAD(r.table.Head.Ring, p.Pack, p.Encode))
 	if key, ok := earlier[p.Encode]; ok {
 		keys = slices.Insert(keys, 0, key)
-	} else if row, err := r.cfg.Catalog.Pack(ctx, p.Pack); err == nil { // the table is newer than the catalog
-		if key, err := retrieve.PackKey(r.cfg.Vault, r.table.Head.Ring, row); err == nil {
-			keys = slices.Insert(keys, 0, key)
-		}
 	}
 	for _, p.Key = range keys {
 		if m, err := r.manifest(ctx, p.PackEntry); err == nil {

@@ -212,9 +212,6 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := r.resealed(ctx); err != nil {
 		return r.report, err
 	}
-	if err := r.each(ctx, r.heldBack); err != nil {
-		return r.report, err
-	}
 	if err := r.journals(ctx); err != nil {
 		return r.report, err
 	}
@@ -371,7 +368,7 @@ func (r *run) each(ctx context.Context, packs []*listed) error {
 // pack gives back the instances of one pack. Its error ends the rescue.
 func (r *run) pack(ctx context.Context, p *listed) error {
 	r.report.Packs++
-	got, err := r.read(ctx, p.PackEntry, selection{packs: map[place.PackID]bool{p.Pack: true}, filed: p.filed})
+	got, err := r.read(ctx, p.PackEntry, selection{packs: map[place.PackID]bool{p.Pack: true}, done: r.supplied(ctx, []*listed{p}), filed: p.filed})
 	if got.reading != nil {
 		p.read = append(p.read, got.reading)
 	}

@@ -47,10 +47,10 @@ type successor struct {
 	ancestors []*listed
 }
 
-// resealed rescues the lost packs from their successors, and then the newer packs. Its error ends the
-// rescue.
+// resealed rescues the lost packs from their successors, then the newer packs, and then those that were
+// held back. Its error ends the rescue.
 func (r *run) resealed(ctx context.Context) error {
-	if len(r.lost) == 0 && r.cfg.Vault == nil {
+	if len(r.lost)+len(r.heldBack) == 0 && r.cfg.Vault == nil {
 		return nil
 	}
 	found, err := r.successors(ctx)
@@ -61,8 +61,22 @@ func (r *run) resealed(ctx context.Context) error {
 	slices.SortFunc(found, func(a, b successor) int {
 		return cmp.Or(cmp.Compare(len(b.lineage), len(a.lineage)), bytes.Compare(a.Encode[:], b.Encode[:]))
 	})
+	if err := r.fromSuccessors(ctx, found, isLost); err != nil {
+		return err
+	}
+	if err := r.newer(ctx, found); err != nil {
+		return err
+	}
+	if err := r.each(ctx, r.heldBack); err != nil {
+		return err
+	}
+	return r.fromSuccessors(ctx, found, func(p *listed) bool { return isLost(p) && slices.Contains(r.heldBack, p) })
+}
+
+// fromSuccessors reads the successors of the wanted packs.
+func (r *run) fromSuccessors(ctx context.Context, found []successor, wanted func(*listed) bool) error {
 	for _, s := range found {
-		if s.Closed() || !slices.ContainsFunc(s.ancestors, isLost) {
+		if s.Closed() || !slices.ContainsFunc(s.ancestors, wanted) {
 			continue
 		}
 		if err := r.successor(ctx, s); err != nil {
@@ -72,7 +86,7 @@ func (r *run) resealed(ctx context.Context) error {
 			r.cfg.Progress(r.report)
 		}
 	}
-	return r.newer(ctx, found)
+	return nil
 }
 
 func isLost(p *listed) bool { return p.lost != nil }

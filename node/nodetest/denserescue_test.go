@@ -29,9 +29,11 @@ func (s *scenario) rescueFromTheCopy(key string, cfg rescue.Config) (*rescue.Rep
 	left, faults := node.OpenBackupRemains(ctx, config.Env{FS: out}, key, "/scratch", nil, cfg.Copies)
 	s.ring.must(errors.Join(faults...))
 	defer left.Close()
-	var table bytes.Buffer
-	s.ring.must(left.WriteKeyTable(ctx, &table))
-	cfg.FS, cfg.Table, cfg.Out = out, &table, "/out"
+	if cfg.FS, cfg.Out = out, "/out"; cfg.Table == nil {
+		var table bytes.Buffer
+		s.ring.must(left.WriteKeyTable(ctx, &table))
+		cfg.Table = &table
+	}
 	node.PrepareRescue(ctx, &cfg, []*node.Remains{left})
 	return sure(rescue.Run(ctx, cfg)), out
 }
@@ -118,6 +120,29 @@ func TestARescueSendsTheEarlierPackBeforeTheLaterImagesOfItsStudy(t *testing.T) 
 		}})
 		if !r.Whole() || r.Earlier != 1 || len(order) != len(m.objects)+1 || order[len(order)-1] != later.uid {
 			t.Errorf("got %+v, and the order %v; want %s last", r, order, later.uid)
+		}
+	})
+}
+
+// keys.age already names the dense pack, and the folder backup still has the earlier one.
+func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 467, 1, withCopy)
+		s.set(catalog.SettingEdition, "5")
+		objects := s.sealImages()
+		s.set(catalog.SettingEdition, "6")
+		key := s.node("a1").BeginBackups()
+		s.awaitCopied(1)
+		time.Sleep(time.Minute)
+		s.refuse("/backup/", "/shards/")
+		s.awaitDense(objects[0].study)
+
+		_, out := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(s.backup())})
+		for i, o := range objects {
+			if !bytes.HasSuffix(rescuedFile(out, o), o.data) {
+				t.Errorf("image %d was not rescued", i)
+			}
 		}
 	})
 }
