@@ -121,7 +121,7 @@ func TestOldKeysOutlastTheWayFromDensePacksToTheCopy(t *testing.T) {
 		}
 		return places
 	}
-	m.run(m.nodes[0], "osteon erase finish")
+	m.run(m.nodes[0], "osteon key rotate --reason test")
 	m.await("a node says why it waits", func() bool {
 		if places := withOldKeys(); places != 4 {
 			t.Fatalf("only %d of 4 backups still have the old keys", places)
