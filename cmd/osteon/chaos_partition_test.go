@@ -314,6 +314,7 @@ func threeWaySplit(r *fault) {
 		r.until(at, "node "+n.ID+" knows that there is no quorum", func() bool { return n.metrics()["osteon_node_ready"] == "0" })
 	}
 	before := r.commits()
+	_, elected := r.watch.elections() // a majority may have elected a leader before the last cut
 	var wait sync.WaitGroup
 	for _, n := range r.nodes {
 		wait.Go(func() { r.islandServes(n, held[n]) }) // ends with its requests
@@ -324,8 +325,8 @@ func threeWaySplit(r *fault) {
 	if after := r.commits(); !slices.Equal(before, after) {
 		r.t.Errorf("commit indexes %v became %v without a quorum", before, after)
 	}
-	if _, leaders := r.watch.elections(); leaders != 0 {
-		r.t.Errorf("%d leaders without a quorum", leaders)
+	if _, leaders := r.watch.elections(); leaders != elected {
+		r.t.Errorf("%d leaders without a quorum", leaders-elected)
 	}
 	r.heal()
 }
