@@ -196,7 +196,7 @@ video: # have FFmpeg play repacked videos
 
 .PHONY: dense
 dense: # read the corpus back from dense packs, and measure their sizes
-	$(GO) test -tags full,long -count=1 -v -timeout 30m -run 'FromDensePacks|DenseSizes' ./cmd/osteon
+	$(GO) test -tags full,long -count=1 -v -timeout 60m -run 'FromDensePacks|DenseSizes' ./cmd/osteon
 
 .PHONY: corpus-pages
 corpus-pages: deps build # open every object of CORPUS in the study page, in headless Chromium
