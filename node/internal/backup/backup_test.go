@@ -180,7 +180,7 @@ func TestDamageIsNeverPassedOver(t *testing.T) {
 		path, sound := "/node/"+f.Name, must(g.file(t.Context(), f.Name))
 		flipped := bytes.Clone(sound)
 		flipped[len(flipped)-1] ^= 1
-		for _, bad := range [][]byte{flipped, sound[:len(sound)-1], {}, must(g.file(t.Context(), g.files[(i+1)%3].Name))} {
+		for _, bad := range [][]byte{flipped, bytes.Clone(sound[:len(sound)-1]), {}, must(g.file(t.Context(), g.files[(i+1)%3].Name))} {
 			must(0, statefile.Write(s.cfg.FS, path, bad))
 			if _, err := restored(t.Context(), g.in, s.key, time.Time{}); !errors.As(err, new(*DamageError)) {
 				t.Errorf("%s with %d bytes: %v", f.Name, len(bad), err)
