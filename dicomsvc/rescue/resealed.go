@@ -4,14 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"iter"
-	"path"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"osteon/erasure"
-	"osteon/erasure/bucket"
 	"osteon/erasure/place"
 	"osteon/erasure/shard"
 )
@@ -228,72 +223,4 @@ func (r *run) trace(ctx context.Context, h shard.Header) (s successor, ok bool) 
 		s.Key = [32]byte(key)
 	}
 	return s, true
-}
-
-// dirShelf returns the shelf of a shards directory.
-func dirShelf(fs vfs.FS, dir string) shelf {
-	return shelf{
-		name: dir,
-		open: func(e PackEntry, i int) (*shard.Reader, error) { return shard.Open(fs, dir, e.Pack, e.Encode, i) },
-		names: func(yield func(shard.Name, error) bool) {
-			for first := range 256 {
-				names, err := shard.Names(fs, dir, byte(first))
-				if err != nil {
-					yield(shard.Name{}, err)
-					return
-				}
-				for _, name := range names {
-					if !yield(name, nil) {
-						return
-					}
-				}
-			}
-		},
-		header: func(name shard.Name) (shard.Header, error) {
-			f, err := fs.Open(shard.Path(fs, dir, name.Encode, name.Index))
-			if err != nil {
-				return shard.Header{}, err
-			}
-			defer f.Close()
-			info, err := f.Stat()
-			if err != nil {
-				return shard.Header{}, err
-			}
-			return shard.Identify(f, info.Size(), name)
-		},
-	}
-}
-
-// copyShelf returns the shelf of an off-ring copy.
-func copyShelf(ctx context.Context, from *bucket.Bucket) shelf {
-	return shelf{
-		name:  from.String(),
-		open:  func(e PackEntry, i int) (*shard.Reader, error) { return openCopied(ctx, from, e, i) },
-		names: copiedNames(ctx, from),
-		header: func(name shard.Name) (shard.Header, error) {
-			f, err := from.OpenOriginal(ctx, shard.Path(vfs.Default, "shards", name.Encode, name.Index), func(f bucket.File) error {
-				_, err := shard.Identify(f, f.Size(), name)
-				return err
-			})
-			if err != nil {
-				return shard.Header{}, err
-			}
-			defer f.Close()
-			return shard.Identify(f, f.Size(), name)
-		},
-	}
-}
-
-func copiedNames(ctx context.Context, from *bucket.Bucket) iter.Seq2[shard.Name, error] {
-	return func(yield func(shard.Name, error) bool) {
-		for versions, err := range from.ListVersions(ctx, "shards/") {
-			if err != nil {
-				yield(shard.Name{}, err)
-				return
-			}
-			if name, ok := shard.NameOf(path.Base(versions[0].Name)); ok && !yield(name, nil) {
-				return
-			}
-		}
-	}
 }

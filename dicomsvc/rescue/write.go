@@ -2,12 +2,20 @@ package rescue
 
 import (
 	"bufio"
+	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"osteon/dicomsvc/dicom"
+	"osteon/dicomsvc/dul"
+	"osteon/erasure"
+	"osteon/erasure/plant"
 )
 
 // writeError is a failure to write, which ends a rescue: the next file would not fare better.
@@ -62,4 +70,80 @@ func (r *run) write(name string, fill func(io.Writer) error) error {
 		return &writeError{name, err}
 	}
 	return nil
+}
+
+// outcome is what became of an instance: its file was there already, and it leaves otherwise than it was received.
+type outcome struct{ there, corrected bool }
+
+// file writes a Part 10 file with the data set of from as it leaves, unless it is there.
+func (r *run) file(ctx context.Context, at origin, in *erasure.ManifestInstance, from erasure.Object) (outcome, error) {
+	out, err := r.leaving(ctx, at.study, in, from)
+	if err != nil {
+		return outcome{}, err
+	}
+	if r.cfg.Store != nil {
+		return outcome{corrected: out.corrected}, r.give(ctx, at, in, out)
+	}
+	meta := dicom.AppendMeta(nil, in.SOPClassUID, out.uid, in.TransferSyntaxUID, dul.ImplementationClassUID, dul.ImplementationVersion, "")
+	fs := r.cfg.FS
+	base := fs.PathJoin(FileName(out.study), FileName(out.series), FileName(out.uid))
+	name := base + ".dcm"
+	decided, other := r.table.amended.names[out.uid]
+	further := other && decided != in.Version || exists(fs, fs.PathJoin(r.cfg.Out, name)) && !r.holds(name, int64(len(meta)), out)
+	if further {
+		name = fmt.Sprintf("%s-%x.dcm", base, out.digest[:8])
+	}
+	if r.holds(name, int64(len(meta)), out) {
+		return outcome{true, out.corrected}, nil
+	}
+	if further {
+		r.report.Further++
+	}
+	return outcome{corrected: out.corrected}, r.write(name, func(w io.Writer) error {
+		if _, err := w.Write(meta); err != nil {
+			return &writeError{name, err}
+		}
+		return out.compared(w, name)
+	})
+}
+
+// compared writes the data set and fails when it is not the one that it should be.
+func (l *leaving) compared(w io.Writer, name string) error {
+	to := &digesting{w: w, name: name, sum: sha256.New()}
+	if err := l.copy(to); err != nil {
+		return err
+	}
+	if [32]byte(to.sum.Sum(nil)) != l.digest && !plant.Is(plant.RescuedDigestNotCompared) {
+		return errDigest
+	}
+	return nil
+}
+
+// holds reports whether the file is there and has the data set behind skip bytes.
+func (r *run) holds(name string, skip int64, out leaving) bool {
+	f, err := r.cfg.FS.Open(r.cfg.FS.PathJoin(r.cfg.Out, name))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || info.Size() != skip+out.size {
+		return false
+	}
+	sum := sha256.New()
+	_, err = io.Copy(sum, io.NewSectionReader(f, skip, out.size))
+	return err == nil && [32]byte(sum.Sum(nil)) == out.digest
+}
+
+func exists(fs vfs.FS, path string) bool {
+	_, err := fs.Stat(path)
+	return err == nil
+}
+
+// FileName returns the UID as a name for a file. What is no UID, which could lead out of the directory, becomes its hash.
+func FileName(uid string) string {
+	if uid != "" && len(uid) <= 64 && uid[0] != '.' && strings.Trim(uid, "0123456789.") == "" {
+		return uid
+	}
+	return fmt.Sprintf("no-uid-%x", sha256.Sum256([]byte(uid)))[:32]
 }

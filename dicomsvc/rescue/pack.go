@@ -1,0 +1,168 @@
+package rescue
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"osteon/erasure"
+	"osteon/erasure/place"
+)
+
+// This file selects and reads the instances of packs.
+
+// packs gives back the packs of the table, as far as that can be read. Its error ends the rescue.
+func (r *run) packs(ctx context.Context) error {
+	var all []*listed
+	e, unread := r.table.Next()
+	for ; unread == nil; e, unread = r.table.Next() {
+		r.listed[e.Encode] = &listed{PackEntry: e, filed: r.table.filed}
+		all = append(all, r.listed[e.Encode])
+	}
+	if r.cfg.Store != nil && r.cfg.Original {
+		r.sortByArrival(ctx, all)
+		all = r.holdBack(ctx, all)
+	}
+	if err := r.each(ctx, all); err != nil || errors.Is(unread, io.EOF) {
+		return err
+	}
+	return unread
+}
+
+// each gives back packs of the table. Its error ends the rescue.
+func (r *run) each(ctx context.Context, packs []*listed) error {
+	for _, p := range packs {
+		if err := r.pack(ctx, p); err != nil {
+			return err
+		}
+		if r.cfg.Progress != nil {
+			r.cfg.Progress(r.report)
+		}
+	}
+	return nil
+}
+
+// pack gives back the instances of one pack. Its error ends the rescue.
+func (r *run) pack(ctx context.Context, p *listed) error {
+	r.report.Packs++
+	got, err := r.read(ctx, p.PackEntry, selection{packs: map[place.PackID]bool{p.Pack: true}, done: r.supplied(ctx, []*listed{p}), filed: p.filed})
+	if got.reading != nil {
+		p.read = append(p.read, got.reading)
+	}
+	if err == nil && got.fault != nil {
+		r.lose(p, got)
+	}
+	return err
+}
+
+// A selection says which instances of a pack to rescue.
+type selection struct {
+	packs map[place.PackID]bool // the packs of the table that it stands for
+	done  map[[32]byte]bool     // versions that other packs have supplied
+	filed filing
+	newer map[[32]byte]bool // only for a pack with a derived key: the versions that such packs have supplied
+}
+
+// wants reports whether an instance of a pack is selected and not deleted.
+func (r *run) wants(ctx context.Context, pack place.PackID, study string, in *erasure.ManifestInstance, want selection) (bool, error) {
+	switch {
+	case want.done[in.Version] || want.newer[in.Version]:
+		return false, nil
+	case want.newer != nil:
+		return r.isNew(ctx, pack, study, in)
+	case r.deleted(in.Version, want.packs):
+		r.report.Deleted++
+		return false, nil
+	}
+	return true, nil
+}
+
+// deleted reports whether a version was deleted, and not stored again in one of packs.
+func (r *run) deleted(version [32]byte, packs map[place.PackID]bool) bool {
+	lives, gone := r.table.Gone[version]
+	return gone && !packs[lives]
+}
+
+// A result is what reading one pack gave.
+type result struct {
+	shards  int      // found
+	done    int      // versions that were rescued or had been deleted
+	reading *reading // nil if the manifest was not read
+	fault   error    // why the pack is not whole
+}
+
+// read rescues the selected instances of a pack. Its error ends the rescue.
+func (r *run) read(ctx context.Context, e PackEntry, want selection) (result, error) {
+	set := r.openShards(e)
+	defer set.close()
+	got := result{shards: len(set.found)}
+	got.fault = r.instances(ctx, e, set, want, &got)
+	r.used += set.files
+	r.report.DamagedShards += int(set.damaged.Load())
+	var failed *writeError
+	if errors.As(got.fault, &failed) || ctx.Err() != nil {
+		return got, errors.Join(got.fault, ctx.Err())
+	}
+	return got, nil
+}
+
+// instances writes the living versions of the pack and notes in got how far it came.
+func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want selection, got *result) error {
+	if e.Closed() {
+		return errClosed
+	}
+	p, err := r.openPack(ctx, e, set)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	m, err := p.Manifest(ctx, 0)
+	if err != nil {
+		return err
+	}
+	got.reading, r.opened[e.Pack] = &reading{PackEntry: e}, true
+	at := origin{m.StudyInstanceUID, want.filed, r.table.Head.Strays || want.newer != nil}
+	if r.cfg.Store != nil { // the first arrival decides the study's patient
+		slices.SortStableFunc(m.Instances, byArrival)
+	}
+	var bad error
+	for i := range m.Instances {
+		in := &m.Instances[i]
+		wanted, err := r.wants(ctx, e.Pack, at.study, in, want)
+		if wanted {
+			err = r.instance(ctx, p, at, in)
+		}
+		if wanted && err == nil && want.newer != nil {
+			want.newer[in.Version] = true
+			r.countOutside(ctx, in)
+		}
+		var failed *writeError
+		if errors.As(err, &failed) || ctx.Err() != nil {
+			return err
+		}
+		if err != nil {
+			if bad == nil {
+				got.reading.failed = map[[32]byte]bool{}
+			}
+			bad, got.reading.failed[in.Version] = errors.Join(bad, err), true
+			continue
+		}
+		got.done++
+	}
+	return bad
+}
+
+var (
+	errDigest = errors.New("the SHA-256 digest differs from that of the received instance")
+	errClosed = errors.New("the backup lacks this pack's key, because the node could not decrypt it; try an older backup")
+)
+
+// instance writes one instance of a pack, unless it is there.
+func (r *run) instance(ctx context.Context, p *erasure.PackReader, at origin, in *erasure.ManifestInstance) error {
+	done, err := r.file(ctx, at, in, erasure.NewDataSet(packed{p, in}, in.Size, in.Digest))
+	if err == nil {
+		r.count(done, in)
+	}
+	return err
+}
