@@ -67,8 +67,8 @@ func (k *Keeper) LeaveCopy(ctx context.Context, before uint32, report func(error
 		}
 		tends, err := k.cfg.Tends(ctx)
 		if !tends {
-			return cmp.Or(err, fmt.Errorf("%w until this node sees a backup without them in the off-ring copy. "+
-				"One node writes it; see osteon doctor --all. Check with osteon copy that every node reaches the copy", errCopyLags))
+			return cmp.Or(err, fmt.Errorf("%w until the off-ring copy has a backup under the new keys. "+
+				"Another node writes that backup; see osteon doctor --all. Check with osteon copy that every node reaches the copy", errCopyLags))
 		}
 		return k.beginWithout(ctx, before, report)
 	})
@@ -103,9 +103,15 @@ func (k *Keeper) await(ctx context.Context, report func(error), look func() erro
 
 func (k *Keeper) copyHasLeft(ctx context.Context, before uint32) (bool, error) {
 	all, err := k.copy.own(ctx)
-	return slices.ContainsFunc(all, func(g *generation) bool {
-		return g.ringEpoch == k.cfg.RingEpoch && g.keyEpoch >= before && len(g.keys) > 0 && len(g.steps) > 0
-	}), err
+	for _, g := range all {
+		if g.ringEpoch != k.cfg.RingEpoch || g.keyEpoch < before || len(g.keys) == 0 || len(g.steps) == 0 {
+			continue
+		}
+		if undone, err := k.copy.undone(ctx, g); !undone || err != nil {
+			return err == nil, err
+		}
+	}
+	return false, err
 }
 
 // beginWithout begins the copy's first generation without the old keys. It takes the state first, and

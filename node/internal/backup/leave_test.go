@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	crand "crypto/rand"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"osteon/raft/catalog"
 	"osteon/raft/setting"
+	"osteon/raft/vault"
 )
 
 // A node that does not tend the copy must not take an unmounted share for a copy without old keys.
@@ -45,25 +48,40 @@ func TestOtherNodesWaitForTheBackupInTheCopy(t *testing.T) {
 	})
 }
 
+// beginEpoch changes the keys as a ring does. It returns the node's vault as it was before.
+func (s *site) beginEpoch() (before *vault.Vault) {
+	before = must(vault.OfBundle(s.cfg.Vault.Bundle(), s.cfg.FS, crand.Reader))
+	number := must(s.cfg.Vault.Draw(1))
+	check, _ := s.cfg.Vault.EpochCheck(number)
+	s.do(catalog.PutKeyEpoch{Number: number, Check: check})
+	s.cfg.Vault.Use(number)
+	s.now = s.now.Add(time.Second)
+	return before
+}
+
 // The node was down while the others changed their keys, and tends the copy as soon as it is back.
 func TestANodeWithOldKeysDoesNotSpoilTheBackupInTheCopy(t *testing.T) {
-	s := newSite(t)
-	s.cfg.Shards = noneRewritten{}
-	s.do(setting.CopyPlace.Key("place").Put("marker"))
-	s.tick(every)
-	s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
-	s.now = s.now.Add(time.Second)
-	must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
+	for _, hasNewKey := range []bool{false, true} {
+		s := newSite(t)
+		s.cfg.Shards = noneRewritten{}
+		s.do(setting.CopyPlace.Key("place").Put("marker"))
+		s.tick(every)
+		returned := s.cfg
+		if before := s.beginEpoch(); !hasNewKey {
+			returned.Vault = before
+		}
+		must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
 
-	s.cfg.Vault.Use(1)
-	s.Keeper, s.now = New(s.cfg), s.now.Add(every)
-	s.do(setting.RingName.Put("later"))
-	if err := s.Jobs()[1].Step(t.Context()); err == nil {
-		t.Error("the node does not say that it cannot write the backup yet")
+		returned.Vault.Use(1)
+		s.now = s.now.Add(every)
+		s.do(setting.RingName.Put("later"))
+		if err := New(returned).Jobs()[1].Step(t.Context()); err == nil {
+			t.Errorf("has the new key: %v; the node does not say that it cannot write the backup yet", hasNewKey)
+		}
+		s.cfg.Vault.Use(2)
+		s.tick(every)
+		s.want(time.Time{}, s.live())
 	}
-	s.cfg.Vault.Use(2)
-	s.tick(every)
-	s.want(time.Time{}, s.live())
 }
 
 // All machines of the ring were rolled back to before a change of keys, and the copy was not.
@@ -75,6 +93,35 @@ func TestABackupWithKeysThatTheRingNeverHadDoesNotStopItsOwn(t *testing.T) {
 	must(vfs.Clone(later.cfg.FS, s.cfg.FS, "/copy/backup", "/copy/backup"))
 	s.tick(time.Hour)
 	s.want(time.Time{}, s.live())
+}
+
+// The new epoch has the number of the one that the rollback has undone, and another key.
+func TestAChangeOfKeysAfterARollbackWaitsForTheCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		later, s := newSite(t), newSite(t)
+		later.beginEpoch()
+		must(0, later.Leave(t.Context(), 2))
+		later.tick(every)
+		must(vfs.Clone(later.cfg.FS, s.cfg.FS, "/copy/backup", "/copy/backup"))
+		s.cfg.Shards = noneRewritten{}
+		s.do(setting.CopyPlace.Key("place").Put("marker"))
+		s.tick(time.Hour)
+		s.beginEpoch()
+		if s.tick(tidyEvery); s.copy.keyEpoch != 1 {
+			t.Errorf("the next generation would begin at key epoch %d, without keys that packs still need", s.copy.keyEpoch)
+		}
+
+		cfg := s.cfg
+		cfg.Tends = func(context.Context) (bool, error) { return false, nil }
+		if err := New(cfg).LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
+			t.Errorf("got %v, want a wait", err)
+		}
+		must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
+		must(0, New(cfg).LeaveCopy(t.Context(), 2, func(error) {}))
+		must(0, s.Leave(t.Context(), 2))
+		s.tick(every)
+		s.want(time.Time{}, s.live())
+	})
 }
 
 // hanging is a share that does not answer until the channel is closed.

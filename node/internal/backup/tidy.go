@@ -10,6 +10,7 @@ import (
 	"osteon/erasure/bucket"
 	"osteon/node/statefile"
 	"osteon/raft/catalog"
+	"osteon/raft/vault"
 )
 
 // This file decides which generation goes on, and which are removed.
@@ -29,8 +30,12 @@ func (c *chain) tidy(ctx context.Context) error {
 	var newest *generation
 	c.keyEpoch = 0
 	for _, g := range all {
-		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch && g.keyEpoch <= c.cfg.Vault.Epochs().Newest { // else the ring was rolled back
-			c.keyEpoch = max(c.keyEpoch, g.keyEpoch)
+		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch && g.keyEpoch > c.keyEpoch {
+			if undone, err := c.undone(ctx, g); err != nil {
+				return err
+			} else if !undone {
+				c.keyEpoch = g.keyEpoch
+			}
 		}
 		if len(g.steps) > 0 && (newest == nil || c.now == nil || newest.name != c.now.name) {
 			newest = g
@@ -56,6 +61,23 @@ func (c *chain) tidy(ctx context.Context) error {
 		c.listed = c.listed.Add(-tidyEvery)
 	}
 	return err
+}
+
+// undone reports whether a generation with steps begins at a key epoch that a rollback of the whole ring
+// has undone. The ring may have given that number to another key since.
+func (c *chain) undone(ctx context.Context, g *generation) (bool, error) {
+	if g.keyEpoch <= c.cfg.Vault.Epochs().Oldest {
+		return false, nil
+	}
+	if _, has := c.cfg.Vault.EpochCheck(g.keyEpoch); !has { // this node may have been away
+		last, err := c.cfg.Catalog.KeyEpoch(ctx)
+		return g.keyEpoch > last.Number, err
+	}
+	err := g.read(ctx, c.cfg.Vault, g.steps[0], func(content) error { return nil })
+	if errors.Is(err, errOutage) {
+		return false, err
+	}
+	return errors.Is(err, vault.ErrTampered), ctx.Err()
 }
 
 // resume continues a generation if it can, which another node or process may have written.
