@@ -145,7 +145,7 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 		}
 	}
 	keep := func(encode place.EncodeID, err error) { // from --force, if a later read of the copy may succeed
-		if errors.Is(err, errCopyUnread) || err != nil && wholeInCopy(v.strays[encode]) && !errors.Is(err, erasure.ErrPackCorrupt) {
+		if errors.Is(err, errCopyUnread) || err != nil && v.nodes.decodesWithCopy(v.strays[encode]) && !errors.Is(err, erasure.ErrPackCorrupt) {
 			r.OnlyInCopy++
 		}
 	}
@@ -181,15 +181,16 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 	}
 }
 
-// wholeInCopy reports whether the off-ring copy has all data shards among the strays of an encode.
-func wholeInCopy(shards []stray) bool {
-	have := map[int]bool{}
+// decodesWithCopy reports whether the off-ring copy has strays of an encode, and these can be
+// decoded with those of the nodes that are back.
+func (r roll) decodesWithCopy(shards []stray) bool {
+	have, inCopy := map[int]bool{}, false
 	for _, s := range shards {
-		if s.Slot.Node.IsZero() && s.Index < s.Geometry.K {
+		if inCopy = inCopy || s.Slot.Node.IsZero(); s.Slot.Node.IsZero() || r.back(s.Slot.Node) {
 			have[s.Index] = true
 		}
 	}
-	return len(have) > 0 && len(have) >= shards[0].Geometry.K
+	return inCopy && len(have) >= shards[0].Geometry.K
 }
 
 var errCopyUnread = errors.New("the off-ring copy may have its deleted images, but cannot be read")
