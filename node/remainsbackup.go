@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -152,7 +153,7 @@ func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 
 // earlierKeys is rescue.Config.EarlierKeys for the remains in a backup.
 func (r *Remains) earlierKeys(ctx context.Context, lost []place.PackID) (map[place.EncodeID]vault.Key, error) {
-	sealed := map[[32]byte]time.Time{} // by study, of its oldest lost pack
+	sealed := map[string]time.Time{} // by study, of its oldest lost pack
 	for _, id := range lost {
 		p, err := r.cat.Pack(ctx, id)
 		if errors.Is(err, catalog.ErrNotFound) { // the key table is newer than the backup
@@ -160,17 +161,18 @@ func (r *Remains) earlierKeys(ctx context.Context, lost []place.PackID) (map[pla
 		} else if err != nil {
 			return nil, err
 		}
-		if study := r.cat.UIDHash(p.Study); sealed[study].IsZero() || p.SealedAt.Before(sealed[study]) {
-			sealed[study] = p.SealedAt
+		if sealed[p.Study].IsZero() || p.SealedAt.Before(sealed[p.Study]) {
+			sealed[p.Study] = p.SealedAt
 		}
 	}
-	left, err := r.cat.LeftInCopies(ctx)
+	given, err := backup.GivenUp(ctx, r.cat, slices.Collect(maps.Keys(sealed)))
 	wanted, since := map[place.EncodeID]bool{}, r.made
-	for _, l := range left {
-		if at, ok := sealed[l.Study]; ok && !l.Erased {
-			if wanted[l.Encode] = true; at.Before(since) {
-				since = at
-			}
+	for study, encodes := range given {
+		for _, encode := range encodes {
+			wanted[encode] = true
+		}
+		if sealed[study].Before(since) {
+			since = sealed[study]
 		}
 	}
 	if len(wanted) == 0 {

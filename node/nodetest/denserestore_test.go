@@ -89,7 +89,7 @@ func TestARestoreSaysWhyItCannotTakeTheEarlierPack(t *testing.T) {
 				s.restoreFromTheCopy(node.RestoreRequest{Identity: key})
 				r := s.restoreReport()
 				advice := regexp.MustCompile(`--at (\S+Z)`).FindStringSubmatch(strings.Join(r.Problems, " "))
-				if (advice != nil) != (name == "deleted image") || !strings.HasPrefix(r.Problems[0], "Studies that the off-ring copy") || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
+				if (advice != nil) != (name == "deleted image") || !strings.HasPrefix(r.Problems[0], "Studies whose rewritten pack is lost") || r.Unreadable != 1 || packOf(t, a.Node(), dense.Study).ID != dense.ID {
 					t.Fatalf("got %+v", r)
 				}
 				if name == "damaged copy" {

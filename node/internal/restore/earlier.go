@@ -57,13 +57,13 @@ func (v *survey) reinstate(ctx context.Context, packs []lostPack, r *Report, los
 		}
 	}
 	if len(unread) > 0 {
-		r.problem("Studies that the off-ring copy may have in an earlier form: %d. That form cannot be read now, and the restore keeps trying. "+
-			"Check the copy with osteon copy. If these files stay damaged, wait until all other packs are back, "+
-			"and restart the nodes without copy.to to give them up. The first failure: %v.", len(unread), failure)
+		r.problem("Studies whose rewritten pack is lost: %d. The off-ring copy may have their earlier packs, but these cannot be read now. "+
+			"The restore keeps trying; check the copy with osteon copy. If the files stay damaged, wait until all other packs are back. "+
+			"Then restart the nodes without copy.to, which gives up these studies. The first failure: %v.", len(unread), failure)
 	}
 	if len(unfit) > 0 {
-		r.problem("Studies that the off-ring copy has only as they were before images were deleted or packs were joined: %d. "+
-			"First bring back the absent nodes, which may have them. Otherwise stop all nodes, and begin again with osteon restore --in-place --at %s. "+
+		r.problem("Studies whose rewritten pack is lost, and whose earlier packs do not fit: %d. The rewrite left out deleted images or joined packs. "+
+			"First bring back the absent nodes, which may have the lost packs. Otherwise stop all nodes, and begin again with osteon restore --in-place --at %s. "+
 			"That undoes the corrections and deletions after that time.",
 			len(unfit), backup.Stamp(firstUnfit.Add(-backup.ClockMargin).Truncate(time.Second)))
 	}
@@ -75,17 +75,11 @@ func (v *survey) givenUp(ctx context.Context, packs []lostPack) (map[string][]pl
 	if len(packs) == 0 || !v.hasCopy() {
 		return nil, nil
 	}
-	studies, given := map[[32]byte]string{}, map[string][]place.EncodeID{}
+	var studies []string
 	for _, p := range packs {
-		studies[v.cat.UIDHash(p.study)] = p.study
+		studies = append(studies, p.study)
 	}
-	left, err := v.cat.LeftInCopies(ctx)
-	for _, l := range left {
-		if study, ok := studies[l.Study]; ok && !l.Erased {
-			given[study] = append(given[study], l.Encode)
-		}
-	}
-	return given, err
+	return backup.GivenUp(ctx, v.cat, studies)
 }
 
 // findEarlier fills v.earlier from the backup. Only a pack's row has its key, if it predates edition 6.
