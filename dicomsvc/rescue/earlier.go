@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -48,52 +49,80 @@ func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.En
 
 // holdBack moves to r.heldBack the packs of each study whose first pack is missing, and returns the
 // others. The first instance that a ring receives decides the study's patient, and a pack outside the
-// table may have it. The packs come from sortByArrival.
-func (r *run) holdBack(ctx context.Context, packs []*listed) []*listed {
+// table may have it. The packs and the studies come from sortByArrival.
+func (r *run) holdBack(ctx context.Context, packs []*listed, studies map[string]*int64) []*listed {
 	if r.cfg.Catalog == nil {
 		return packs
 	}
-	later := map[place.PackID]bool{}
+	missing, failure := r.missingRows(ctx, packs)
+	waiting := map[*int64]bool{}
+	for _, row := range missing {
+		if study := studies[row.Study]; study != nil && !waiting[study] {
+			first, err := r.firstPack(ctx, row.Study)
+			waiting[study], failure = first == row.ID, cmp.Or(failure, err)
+		}
+	}
+	if failure != nil {
+		r.cfg.Log.Warn("order of arrival not read from the catalog", "err", failure)
+	}
+	return slices.DeleteFunc(packs, func(p *listed) bool {
+		if waiting[p.studyArrival] {
+			r.heldBack, r.opened[p.Pack] = append(r.heldBack, p), true
+		}
+		return waiting[p.studyArrival]
+	})
+}
+
+// missingRows returns the packs in which the catalog has the instances of the table's missing packs.
+func (r *run) missingRows(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
+	var unknown []*listed
 	for _, p := range packs {
 		if p.arrival != math.MaxInt64 {
 			continue
 		}
-		for _, id := range r.laterPacks(ctx, p.Pack) {
-			later[id] = true
+		if row, err := r.cfg.Catalog.Pack(ctx, p.Pack); err == nil {
+			rows = append(rows, row)
+		} else if r.gap.has(p) {
+			unknown = append(unknown, p)
 		}
 	}
-	return slices.DeleteFunc(packs, func(p *listed) bool {
-		held := later[p.Pack] && p.arrival != math.MaxInt64
-		if held {
-			r.heldBack, r.opened[p.Pack] = append(r.heldBack, p), true
-		}
-		return held
-	})
+	earlier, err := r.forerunners(ctx, unknown)
+	return append(rows, earlier...), err
 }
 
-// laterPacks returns the other packs of a study, if this one has its first instance.
-func (r *run) laterPacks(ctx context.Context, id place.PackID) (others []place.PackID) {
-	row, err := r.cfg.Catalog.Pack(ctx, id)
-	if err != nil {
-		return nil // the catalog is older than the table
-	}
+// firstPack returns the pack that has the first instance of a study.
+func (r *run) firstPack(ctx context.Context, study string) (place.PackID, error) {
 	var first catalog.Located
-	for l, err := range r.cfg.Catalog.Versions(ctx, row.Study, "") {
+	for l, err := range r.cfg.Catalog.Versions(ctx, study, "") {
 		if err != nil {
-			r.cfg.Log.Warn("order of arrival not read from the catalog", "pack", id, "err", err)
-			return nil
+			return place.PackID{}, err
 		}
 		if first.Instance.ReceivedAt.IsZero() || l.Instance.ReceivedAt.Before(first.Instance.ReceivedAt) {
 			first = l
 		}
-		if l.Pack != id && !slices.Contains(others, l.Pack) {
-			others = append(others, l.Pack)
-		}
 	}
-	if first.Pack != id {
+	return first.Pack, nil
+}
+
+// rowOf returns the pack in which the catalog has a version, or nil.
+func (r *run) rowOf(ctx context.Context, version [32]byte) *catalog.Pack {
+	l, err := r.cfg.Catalog.Find(ctx, version)
+	if err != nil || l.Pack.IsZero() {
 		return nil
 	}
-	return others
+	row, _ := r.cfg.Catalog.Pack(ctx, l.Pack) // nil with an error
+	return row
+}
+
+// leftIn returns how many instances of a pack are not deleted.
+func (r *run) leftIn(ctx context.Context, row *catalog.Pack) (int, error) {
+	packs, err := r.cfg.Catalog.StudyPacks(ctx, row.Study)
+	for _, p := range packs {
+		if p.ID == row.ID {
+			return p.Instances - p.Dead.Versions, nil
+		}
+	}
+	return row.Instances, err
 }
 
 // isLostAlready reports whether each instance that a pack outside the table has failed to give belongs
@@ -103,8 +132,11 @@ func (r *run) isLostAlready(ctx context.Context, from *reading) bool {
 		return false
 	}
 	for version := range from.failed {
-		l, err := r.cfg.Catalog.Find(ctx, version)
-		if p := r.lost[l.Pack]; err != nil || p == nil || !isLost(p) {
+		row := r.rowOf(ctx, version)
+		if row == nil {
+			return false
+		}
+		if p := cmp.Or(r.lost[row.ID], r.heir(ctx, version, row)); p == nil || !isLost(p) {
 			return false
 		}
 	}
@@ -113,25 +145,22 @@ func (r *run) isLostAlready(ctx context.Context, from *reading) bool {
 
 // countOutside notes a rescued instance from a pack outside the table.
 func (r *run) countOutside(ctx context.Context, in *erasure.ManifestInstance) {
-	l, err := r.cfg.Catalog.Find(ctx, in.Version)
-	p := r.lost[l.Pack]
-	if err != nil || p == nil {
+	var p *listed
+	var left func() (int, error)
+	switch row := r.rowOf(ctx, in.Version); {
+	case row == nil:
+	case r.lost[row.ID] == nil:
+		p = r.heir(ctx, in.Version, row)
+	case isLost(r.lost[row.ID]) && len(r.lost[row.ID].read) == 0:
+		p, left = r.lost[row.ID], func() (int, error) { return r.leftIn(ctx, row) }
+	default: // a successor may have supplied it too
+		return
+	}
+	if p == nil {
 		r.countUnsealed(in)
 		return
 	}
-	if !isLost(p) || len(p.read) > 0 { // a successor may have supplied it too
-		return
-	}
-	r.makeUp(l.Pack, func() (int, error) {
-		packs, err := r.cfg.Catalog.StudyPacks(ctx, l.Instance.StudyInstanceUID)
-		for _, row := range packs {
-			if row.ID == l.Pack {
-				return row.Instances - row.Dead.Versions, nil
-			}
-		}
-		return p.Versions, err
-	})
-	if !isLost(p) {
+	if r.makeUp(p.Pack, left); !isLost(p) {
 		r.report.Earlier++
 	}
 }

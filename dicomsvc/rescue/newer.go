@@ -12,8 +12,8 @@ import (
 	"osteon/raft/vault"
 )
 
-// newer rescues the packs outside the table whose keys follow from Config.Vault, or are among
-// Config.EarlierKeys. Its error ends the rescue.
+// newer rescues the packs outside the table whose keys follow from Config.Vault, or come from
+// earlierKeys. Its error ends the rescue.
 func (r *run) newer(ctx context.Context, outside []successor) error {
 	if r.cfg.Vault == nil || r.cfg.Catalog == nil {
 		return nil
@@ -30,8 +30,11 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 		}
 	}
 	packs = slices.DeleteFunc(packs, func(p *listed) bool { return replaced[p.Encode] || r.opened[p.Pack] })
+	if len(packs) == 0 {
+		return ctx.Err()
+	}
 	r.sortByArrival(ctx, packs)
-	taken := map[[32]byte]bool{} // two attempts may have sealed the same instances
+	taken := r.suppliedByGap(ctx) // and two attempts may have sealed the same instances
 	for _, p := range packs {
 		want := selection{done: r.supplied(ctx, ancestors[p]), newer: taken}
 		before := r.report.UnsealedRescued
@@ -71,13 +74,19 @@ func (r *run) derive(ctx context.Context, p *listed, earlier map[place.EncodeID]
 func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *erasure.ManifestInstance) (bool, error) {
 	cat := r.cfg.Catalog
 	deleted, err := cat.DeletedAt(ctx, in.Version)
-	if _, gone := r.table.Gone[in.Version]; err != nil || gone && deleted.IsZero() || !deleted.IsZero() && !in.Provenance.At.After(deleted) {
+	lives, gone := r.table.Gone[in.Version]
+	if err != nil || gone && deleted.IsZero() || !deleted.IsZero() && !in.Provenance.At.After(deleted) {
 		return false, err
 	}
 	l, err := cat.Find(ctx, in.Version)
 	if errors.Is(err, catalog.ErrNotFound) {
 		erased, err := cat.Erased(ctx, study, in.SeriesInstanceUID, in.SOPInstanceUID)
 		return !erased && err == nil, err
+	}
+	if gone && lives.IsZero() {
+		if row := r.rowOf(ctx, in.Version); row != nil && r.mayHaveHeir(row) { // deleted once more since
+			return false, nil
+		}
 	}
 	return err == nil && l.State != catalog.VersionLimbo && (l.Pack == pack || !r.opened[l.Pack]), err
 }

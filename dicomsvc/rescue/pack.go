@@ -20,9 +20,10 @@ func (r *run) packs(ctx context.Context) error {
 		r.listed[e.Encode] = &listed{PackEntry: e, filed: r.table.filed}
 		all = append(all, r.listed[e.Encode])
 	}
+	r.findGap(ctx, all)
 	if r.cfg.Store != nil && r.cfg.Original {
-		r.sortByArrival(ctx, all)
-		all = r.holdBack(ctx, all)
+		studies := r.sortByArrival(ctx, all)
+		all = r.holdBack(ctx, all, studies)
 	}
 	if err := r.each(ctx, all); err != nil || errors.Is(unread, io.EOF) {
 		return err

@@ -145,4 +145,7 @@ type run struct {
 	opened map[place.PackID]bool    // those whose instances were read, or are in heldBack
 	// heldBack are read last, because earlier instances of their studies are in packs outside the table.
 	heldBack []*listed
+	gap      gap
+	// unsure is set once it is no longer known which instances a pack has supplied.
+	unsure bool
 }

@@ -21,7 +21,7 @@ type listed struct {
 	PackEntry
 	lost    *LostPack  // nil once all its instances are rescued
 	read    []*reading // the packs that supplied its instances: itself, or successors
-	counted bool       // a journal's node was asked how many instances are left in it
+	counted bool       // a journal or an earlier pack has supplied one of its instances
 	filed   filing
 	// arrival and studyArrival are those of its first instance and of its study's, in Unix ms.
 	arrival      int64
@@ -148,6 +148,7 @@ func (r *run) supplied(ctx context.Context, packs []*listed) map[[32]byte]bool {
 				return nil
 			})
 			if err != nil {
+				r.unsure = true
 				r.cfg.Log.Warn("manifest not read again; some instances may be counted twice", "pack", from.Pack, "err", err)
 			}
 		}

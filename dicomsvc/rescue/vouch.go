@@ -105,13 +105,14 @@ func (r *run) countGiven(g *Given) {
 func byArrival(a, b erasure.ManifestInstance) int { return a.Provenance.At.Compare(b.Provenance.At) }
 
 // sortByArrival puts the packs of each study together, and the oldest first. A reseal changes their
-// numbers, and the first arrival decides a study's patient and a patient's name.
-func (r *run) sortByArrival(ctx context.Context, packs []*listed) {
+// numbers, and the first arrival decides a study's patient and a patient's name. It returns the
+// studyArrival of each study.
+func (r *run) sortByArrival(ctx context.Context, packs []*listed) map[string]*int64 {
 	studies := map[string]*int64{}
 	for _, p := range packs {
 		p.arrival, p.studyArrival = math.MaxInt64, &p.arrival
 		if ctx.Err() != nil {
-			return
+			return nil
 		}
 		m, err := r.manifest(ctx, p.PackEntry)
 		if err != nil || len(m.Instances) == 0 {
@@ -125,6 +126,7 @@ func (r *run) sortByArrival(ctx context.Context, packs []*listed) {
 	slices.SortStableFunc(packs, func(a, b *listed) int {
 		return cmp.Or(cmp.Compare(*a.studyArrival, *b.studyArrival), cmp.Compare(a.arrival, b.arrival))
 	})
+	return studies
 }
 
 func (r *run) manifest(ctx context.Context, e PackEntry) (m *erasure.Manifest, err error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,11 +86,31 @@ func TestARescueTakesTheEarlierPackIfTheDenseOneMissedTheCopy(t *testing.T) {
 	}
 }
 
+// withEitherTable runs a test on a ring whose dense pack has missed the off-ring copy. table returns the
+// key table for the rescue: that of the backup, or a newer one.
+func withEitherTable(t *testing.T, seed uint64, test func(t *testing.T, m missedCopy, refuse func(string), table func() io.Reader)) {
+	t.Run("the backup's table", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			m := newMissedCopy(t, seed)
+			test(t, m, func(path string) { m.refuse(path) }, func() io.Reader { return nil })
+		})
+	})
+	t.Run("a newer table", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			m := newStaleBackup(t, seed, "5")
+			m.awaitDense(m.objects[0].study)
+			m.ring.must(m.setDense(0))
+			test(t, m, func(path string) { m.refuse("/backup/", path) }, func() io.Reader { return bytes.NewReader(m.backup()) })
+		})
+	})
+}
+
 func TestARescueCountsAnImageThatBothPacksLackOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		m := newMissedCopy(t, 465)
-		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Store: func(_ context.Context, in *rescue.Given) error {
+	withEitherTable(t, 465, func(t *testing.T, m missedCopy, _ func(string), table func() io.Reader) {
+		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Table: table(), Store: func(_ context.Context, in *rescue.Given) error {
 			if in.SOPInstanceUID == m.objects[3].uid {
 				return rescue.ErrRefused
 			}
@@ -104,17 +125,14 @@ func TestARescueCountsAnImageThatBothPacksLackOnce(t *testing.T) {
 // The first image that a ring receives decides the patient of its study.
 func TestARescueSendsTheEarlierPackBeforeTheLaterImagesOfItsStudy(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		m := newMissedCopy(t, 466)
-		a, old := m.node("a1"), m.filesIn("a1", "/shards")
-		dense := packOf(t, a.Node(), m.objects[0].study)
-		later := m.storeImage(a, dicomtest.Images()[0], 99)
-		m.ring.must(a.Node().Archive().Sealer().SealNow(t.Context(), later.study))
-		m.refuse(shard.Path(vfs.Default, "/shards", dense.Encode, 0))
-		m.awaitCopied(len(old) + 1)
+	withEitherTable(t, 466, func(t *testing.T, m missedCopy, refuse func(string), table func() io.Reader) {
+		dense := packOf(t, m.node("a1").Node(), m.objects[0].study)
+		later := m.sealLater()
+		refuse(shard.Path(vfs.Default, "/shards", dense.Encode, 0))
+		m.awaitCopied(2)
 
 		var order []string
-		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Original: true, Store: func(_ context.Context, in *rescue.Given) error {
+		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Table: table(), Original: true, Store: func(_ context.Context, in *rescue.Given) error {
 			order = append(order, in.SOPInstanceUID)
 			return nil
 		}})
@@ -124,25 +142,136 @@ func TestARescueSendsTheEarlierPackBeforeTheLaterImagesOfItsStudy(t *testing.T) 
 	})
 }
 
+// newStaleBackup returns a ring whose folder backup in the off-ring copy stays as it is.
+func newStaleBackup(t *testing.T, seed uint64, edition string) missedCopy {
+	s := newDenseRing(t, seed, 1, withCopy)
+	s.set(catalog.SettingEdition, edition)
+	objects := s.sealImages()
+	s.set(catalog.SettingEdition, "6")
+	key := s.node("a1").BeginBackups()
+	s.awaitCopied(1)
+	time.Sleep(time.Minute)
+	s.refuse("/backup/", "/shards/")
+	return missedCopy{s, key, objects}
+}
+
+// sealLater adds a pack with one image to the study.
+func (m missedCopy) sealLater() *object {
+	a := m.node("a1")
+	later := m.storeImage(a, dicomtest.Images()[0], 99)
+	m.ring.must(a.Node().Archive().Sealer().SealNow(m.Context(), later.study))
+	return later
+}
+
 // keys.age already names the dense pack, and the folder backup still has the earlier one.
 func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing.T) {
 	t.Parallel()
+	copyDense := func(m missedCopy) string {
+		old := m.filesIn("a1", "/shards")
+		m.refuse("/backup/")
+		m.awaitCopied(2)
+		return m.newInCopy(old)
+	}
+	deleteFirst := func(m missedCopy) { m.deleteImages(m.objects[0]) }
+	for name, c := range map[string]struct {
+		edition                string
+		before, after          func(missedCopy) // the rewrite
+		deleted, earlier, lost int
+		why                    string
+	}{
+		"dense pack missing":       {edition: "5", earlier: 1},
+		"dense pack copied":        {edition: "6", after: func(m missedCopy) { copyDense(m) }},
+		"dense pack damaged":       {edition: "6", after: func(m missedCopy) { m.damage(copyDense(m)) }, earlier: 1},
+		"another study missing":    {edition: "6", after: func(m missedCopy) { m.sealOne(3901) }, earlier: 1, lost: 1},
+		"a later image missing":    {edition: "6", after: func(m missedCopy) { m.sealLater() }, earlier: 1, lost: 1},
+		"deleted before a rewrite": {edition: "5", before: deleteFirst, deleted: 1, earlier: 1},
+		// Nothing tells this image from one that the rewrite has taken from another missing pack.
+		"deleted after a rewrite": {edition: "5", after: deleteFirst, deleted: 1, lost: 1, why: "may include deleted"},
+		"deleted, and a later image missing": {
+			edition: "6", before: deleteFirst, after: func(m missedCopy) { m.sealLater() }, deleted: 1, earlier: 1, lost: 1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				m := newStaleBackup(t, 467, c.edition)
+				if c.before != nil {
+					c.before(m)
+				}
+				dense := m.awaitDense(m.objects[0].study)
+				m.ring.must(m.setDense(0))
+				if c.after != nil {
+					c.after(m)
+				}
+
+				r, out := m.rescueFromTheCopy(m.key, rescue.Config{Table: bytes.NewReader(m.backup())})
+				if r.LostPacks != c.lost || r.LostInstances != c.lost || r.Earlier != c.earlier ||
+					r.Instances != len(m.objects)-c.deleted || r.There+r.Unsealed+r.UnsealedRescued+r.NewerPacks != 0 {
+					t.Fatalf("got %+v", r)
+				}
+				for _, lost := range r.Lost {
+					if (lost.Pack == dense.ID) != (c.why != "") || !strings.Contains(lost.Why, c.why) {
+						t.Errorf("got %+v; the dense pack is %s", lost, dense.ID)
+					}
+				}
+				for i, o := range m.objects {
+					if file := rescuedFile(out, o); (i < c.deleted) != (file == nil) || file != nil && !bytes.HasSuffix(file, o.data) {
+						t.Errorf("image %d: got a file of %d bytes", i, len(file))
+					}
+				}
+			})
+		})
+	}
+}
+
+// The backup knows that the image was deleted and sent again. Only the table knows of its second deletion.
+func TestARescueLeavesOutAnImageThatWasDeletedAgainAfterTheBackup(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newDenseRing(t, 467, 1, withCopy)
-		s.set(catalog.SettingEdition, "5")
+		s := newDenseRing(t, 468, 1, withCopy)
+		a := s.node("a1")
+		key := a.BeginBackups()
+		s.deleteImages(s.storeImage(a, dicomtest.Images()[0], 0))
+		time.Sleep(time.Second)
 		objects := s.sealImages()
-		s.set(catalog.SettingEdition, "6")
-		key := s.node("a1").BeginBackups()
 		s.awaitCopied(1)
 		time.Sleep(time.Minute)
 		s.refuse("/backup/", "/shards/")
+		s.deleteImages(objects[0])
 		s.awaitDense(objects[0].study)
 
-		_, out := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(s.backup())})
-		for i, o := range objects {
-			if !bytes.HasSuffix(rescuedFile(out, o), o.data) {
-				t.Errorf("image %d was not rescued", i)
-			}
+		r, out := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(s.backup())})
+		if !r.Whole() || r.Instances != len(objects)-1 || rescuedFile(out, objects[0]) != nil {
+			t.Errorf("got %+v", r)
+		}
+	})
+}
+
+// The copy lacks the study's first pack. It has the later ones, and the pack that joined them all.
+func TestARescueSendsTheImagesOfAJoinedPackOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 469, 1, withCopy)
+		a := s.node("a1")
+		key, study := a.BeginBackups(), s.sealPieces(1, 1).study
+		s.awaitCopied(1)
+		first := s.filesIn("a1", "/shards")[0]
+		time.Sleep(time.Second)
+		s.sealPieces(2, 4)
+		s.awaitCopied(4)
+		time.Sleep(time.Minute)
+		s.refuse("/backup/")
+		s.ring.Await("the packs are joined", func() bool { n, _ := a.Node().Archive().Sealer().Reseal(t.Context(), study); return n > 0 })
+		s.awaitCopied(5)
+		s.ring.must(a.Disk.Mount().Rename(first, "/shard.away"))
+
+		var order []string
+		r, _ := s.rescueFromTheCopy(key, rescue.Config{Original: true, Store: func(_ context.Context, in *rescue.Given) error {
+			order = append(order, strings.TrimPrefix(in.SOPInstanceUID, study))
+			return nil
+		}})
+		if !r.Whole() || r.Resealed != 1 || r.Instances != 4 || len(order) != 4 || order[0] != ".1" {
+			t.Errorf("got %+v, and the order %v", r, order)
 		}
 	})
 }
