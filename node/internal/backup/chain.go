@@ -36,7 +36,8 @@ type chain struct {
 	damaged      string    // the name of a generation that must not be continued
 	listed       time.Time // zero if the place has to be listed
 	listedFloor  uint32    // the result of floor at that time
-	keyEpoch     uint32    // the highest with which a generation of this ring epoch begins
+	listedNewest uint32    // the vault's newest key epoch at that time
+	keyEpoch     uint32    // the highest with which a generation of this ring epoch begins; see counts
 	relocked     time.Time
 	relockedUpTo string // the last file of a pass that has failed
 	recipients   []string
@@ -77,8 +78,9 @@ func (c *chain) advance(ctx context.Context) error {
 		}
 	}
 	var untidy error
-	if c.cfg.Now().Sub(c.listed).Abs() >= tidyEvery || !slices.Equal(recipients, c.recipients) || c.listedFloor != c.floor() {
-		c.recipients, c.listedFloor = recipients, c.floor()
+	newest := c.cfg.Vault.Epochs().Newest
+	if c.cfg.Now().Sub(c.listed).Abs() >= tidyEvery || !slices.Equal(recipients, c.recipients) || c.listedFloor != c.floor() || c.listedNewest != newest {
+		c.recipients, c.listedFloor, c.listedNewest = recipients, c.floor(), newest
 		if untidy = c.tidy(ctx); c.listed.IsZero() { // an outage must not cost a whole upload
 			return untidy
 		}
@@ -255,11 +257,21 @@ func (g *generation) keyed(i int) time.Time {
 	return at
 }
 
+// dueKeys returns the present keys of a generation, or nil if it has them for the present
+// recipients.
+func (c *chain) dueKeys(g *generation) (bundle []byte, tag string) {
+	bundle = c.cfg.Vault.BundleFrom(g.keyEpoch)
+	tag = fmt.Sprintf("%.8x", c.cfg.Vault.MAC("osteon backup keys", bundle, []byte(strings.Join(c.recipients, " "))))
+	if len(c.recipients) == 0 || len(g.keys) > 0 && keysName.FindStringSubmatch(g.keys[len(g.keys)-1])[1] == tag {
+		return nil, ""
+	}
+	return bundle, tag
+}
+
 // putKeys gives a generation the present keys for the present recipients, unless it has them.
 func (c *chain) putKeys(ctx context.Context, g *generation) error {
-	bundle := c.cfg.Vault.BundleFrom(g.keyEpoch)
-	tag := fmt.Sprintf("%.8x", c.cfg.Vault.MAC("osteon backup keys", bundle, []byte(strings.Join(c.recipients, " "))))
-	if bundle == nil || len(c.recipients) == 0 || len(g.keys) > 0 && keysName.FindStringSubmatch(g.keys[len(g.keys)-1])[1] == tag {
+	bundle, tag := c.dueKeys(g)
+	if bundle == nil {
 		return nil
 	}
 	var file bytes.Buffer

@@ -107,7 +107,7 @@ func (k *Keeper) copyHasLeft(ctx context.Context, before uint32) (bool, error) {
 		if g.ringEpoch != k.cfg.RingEpoch || g.keyEpoch < before || len(g.keys) == 0 || len(g.steps) == 0 {
 			continue
 		}
-		if undone, err := k.copy.undone(ctx, g); !undone || err != nil {
+		if counts, err := k.copy.counts(ctx, g); counts || err != nil {
 			return err == nil, err
 		}
 	}

@@ -95,33 +95,63 @@ func TestABackupWithKeysThatTheRingNeverHadDoesNotStopItsOwn(t *testing.T) {
 	s.want(time.Time{}, s.live())
 }
 
+// rolledBack returns a ring, and its future that a rollback has undone. Both have the same off-ring
+// copy.
+func rolledBack(t *testing.T) (s, later *site, undone *generation) {
+	later, s = newSite(t), newSite(t)
+	later.beginEpoch()
+	must(0, later.Leave(t.Context(), 2))
+	later.tick(every)
+	must(vfs.Clone(later.cfg.FS, s.cfg.FS, "/copy/backup", "/copy/backup"))
+	undone = must(list(t.Context(), s.copy.in))[0]
+	s.cfg.Shards = noneRewritten{}
+	s.do(setting.CopyPlace.Key("place").Put("marker"))
+	s.tick(time.Hour)
+	return s, later, undone
+}
+
 // The new epoch has the number of the one that the rollback has undone, and another key.
 func TestAChangeOfKeysAfterARollbackWaitsForTheCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		later, s := newSite(t), newSite(t)
-		later.beginEpoch()
-		must(0, later.Leave(t.Context(), 2))
-		later.tick(every)
-		must(vfs.Clone(later.cfg.FS, s.cfg.FS, "/copy/backup", "/copy/backup"))
-		s.cfg.Shards = noneRewritten{}
-		s.do(setting.CopyPlace.Key("place").Put("marker"))
-		s.tick(time.Hour)
-		s.beginEpoch()
-		if s.tick(tidyEvery); s.copy.keyEpoch != 1 {
-			t.Errorf("the next generation would begin at key epoch %d, without keys that packs still need", s.copy.keyEpoch)
-		}
+	for _, damaged := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s, later, undone := rolledBack(t)
+			if damaged {
+				must(0, must(s.cfg.FS.Create("/copy/"+undone.partName(undone.steps[0], 1), vfs.WriteCategoryUnspecified)).Close())
+			}
+			s.beginEpoch()
+			if s.tick(tidyEvery); s.copy.keyEpoch != 1 {
+				t.Errorf("the next generation would begin at key epoch %d, without keys that packs still need", s.copy.keyEpoch)
+			}
 
-		cfg := s.cfg
-		cfg.Tends = func(context.Context) (bool, error) { return false, nil }
-		if err := New(cfg).LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
-			t.Errorf("got %v, want a wait", err)
-		}
-		must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
-		must(0, New(cfg).LeaveCopy(t.Context(), 2, func(error) {}))
-		must(0, s.Leave(t.Context(), 2))
-		s.tick(every)
-		s.want(time.Time{}, s.live())
-	})
+			cfg := s.cfg
+			cfg.Tends = func(context.Context) (bool, error) { return false, nil }
+			if err := New(cfg).LeaveCopy(t.Context(), 2, func(error) {}); !errors.Is(err, errCopyLags) {
+				t.Errorf("damaged: %v; got %v, want a wait", damaged, err)
+			}
+			must(0, s.LeaveCopy(t.Context(), 2, func(error) {}))
+			must(0, New(cfg).LeaveCopy(t.Context(), 2, func(error) {}))
+			must(0, s.Leave(t.Context(), 2))
+			s.tick(every)
+			s.want(time.Time{}, s.live())
+			if got, err := restored(t.Context(), s.copy.in, later.key, later.now); !damaged && got != later.live() {
+				t.Errorf("the undone state gives %q, %v", got, err)
+			}
+		})
+	}
+}
+
+// Without the new key, the node cannot tell the undone generation from one of its own ring.
+func TestANodeLooksAtTheCopyAgainWhenItGetsAKey(t *testing.T) {
+	s, _, _ := rolledBack(t)
+	s.do(catalog.PutKeyEpoch{Number: 2})
+	s.now = s.now.Add(tidyEvery)
+	if err := s.Jobs()[1].Step(t.Context()); err == nil {
+		t.Fatal("the node does not wait for the key")
+	}
+	s.cfg.Vault.Use(must(s.cfg.Vault.Draw(1)))
+	if s.tick(every); s.copy.keyEpoch != 1 {
+		t.Errorf("the next generation would begin at key epoch %d", s.copy.keyEpoch)
+	}
 }
 
 // hanging is a share that does not answer until the channel is closed.

@@ -31,9 +31,9 @@ func (c *chain) tidy(ctx context.Context) error {
 	c.keyEpoch = 0
 	for _, g := range all {
 		if len(g.steps) > 0 && g.ringEpoch == c.cfg.RingEpoch && g.keyEpoch > c.keyEpoch {
-			if undone, err := c.undone(ctx, g); err != nil {
+			if counts, err := c.counts(ctx, g); err != nil {
 				return err
-			} else if !undone {
+			} else if counts {
 				c.keyEpoch = g.keyEpoch
 			}
 		}
@@ -63,21 +63,26 @@ func (c *chain) tidy(ctx context.Context) error {
 	return err
 }
 
-// undone reports whether a generation with steps begins at a key epoch that a rollback of the whole ring
-// has undone. The ring may have given that number to another key since.
-func (c *chain) undone(ctx context.Context, g *generation) (bool, error) {
+// counts reports whether a generation with steps begins at a key epoch of this ring. A rollback of
+// all machines may have undone that epoch, and the ring may have given its number to another key
+// since.
+func (c *chain) counts(ctx context.Context, g *generation) (bool, error) {
 	if g.keyEpoch <= c.cfg.Vault.Epochs().Oldest {
-		return false, nil
+		return true, nil
 	}
 	if _, has := c.cfg.Vault.EpochCheck(g.keyEpoch); !has { // this node may have been away
 		last, err := c.cfg.Catalog.KeyEpoch(ctx)
-		return g.keyEpoch > last.Number, err
+		return g.keyEpoch <= last.Number, err
 	}
-	err := g.read(ctx, c.cfg.Vault, g.steps[0], func(content) error { return nil })
-	if errors.Is(err, errOutage) {
-		return false, err
+	for _, s := range []step{g.last(), g.steps[0]} { // one of them may be damaged
+		switch err := g.read(ctx, c.cfg.Vault, s, func(content) error { return nil }); {
+		case err == nil:
+			return true, nil
+		case errors.Is(err, errOutage):
+			return false, err
+		}
 	}
-	return errors.Is(err, vault.ErrTampered), ctx.Err()
+	return false, ctx.Err()
 }
 
 // resume continues a generation if it can, which another node or process may have written.
@@ -143,6 +148,12 @@ func (c *chain) prune(ctx context.Context, g, newest *generation, age time.Durat
 	if !unfinished && (!succeeded || g.keyEpoch >= c.floor() && age < kept) {
 		if g.ringEpoch != c.cfg.RingEpoch { // its key epochs may be others of the same numbers
 			return nil
+		}
+		if bundle, _ := c.dueKeys(g); bundle != nil && len(g.steps) > 0 {
+			_, err := g.index(ctx, c.cfg.Vault)
+			if errors.Is(err, vault.ErrTampered) || errors.Is(err, vault.ErrUnknownEpoch) { // this node's keys would not open it
+				return nil
+			}
 		}
 		err := c.putKeys(ctx, g)
 		for i := len(g.keys) - 1; i > 0 && err == nil; i-- {
