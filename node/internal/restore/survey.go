@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -181,16 +182,23 @@ func (v *survey) takeIn(ctx context.Context, r *Report) {
 	}
 }
 
-// decodesWithCopy reports whether the off-ring copy has strays of an encode, and these can be
-// decoded with those of the nodes that are back.
+// decodesWithCopy reports whether the off-ring copy has enough strays of an encode, or those that
+// the nodes which are back lack.
 func (r roll) decodesWithCopy(shards []stray) bool {
-	have, inCopy := map[int]bool{}, false
+	if len(shards) == 0 {
+		return false
+	}
+	inCopy, onNodes := map[int]bool{}, map[int]bool{}
 	for _, s := range shards {
-		if inCopy = inCopy || s.Slot.Node.IsZero(); s.Slot.Node.IsZero() || r.back(s.Slot.Node) {
-			have[s.Index] = true
+		if s.Slot.Node.IsZero() {
+			inCopy[s.Index] = true
+		} else if r.back(s.Slot.Node) {
+			onNodes[s.Index] = true
 		}
 	}
-	return inCopy && len(have) >= shards[0].Geometry.K
+	k, both := shards[0].Geometry.K, maps.Clone(onNodes)
+	maps.Copy(both, inCopy)
+	return len(inCopy) >= k || len(onNodes) < k && len(both) >= k
 }
 
 var errCopyUnread = errors.New("the off-ring copy may have its deleted images, but cannot be read")

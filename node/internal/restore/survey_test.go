@@ -23,6 +23,7 @@ func TestForceWaitsForAPackThatAWorkingCopyWouldComplete(t *testing.T) {
 		"a node has the rest":        {[]stray{at(inCopy, 0), at(back, 2)}, true},
 		"that node has left again":   {[]stray{at(inCopy, 0), at(gone, 2)}, false},
 		"the node has the same part": {[]stray{at(inCopy, 0), at(back, 0)}, false},
+		"the nodes have enough":      {[]stray{at(inCopy, 0), at(back, 1), at(back, 2)}, false},
 		"nothing in the copy":        {[]stray{at(back, 0), at(back, 1)}, false},
 		"no shards":                  {nil, false},
 	} {
