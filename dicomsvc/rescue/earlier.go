@@ -47,33 +47,45 @@ func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.En
 	return keys
 }
 
-// holdBack moves to r.heldBack the packs of each study whose first pack is missing, and returns the
-// others. The first instance that a ring receives decides the study's patient, and a pack outside the
-// table may have it. The packs and the studies come from sortByArrival.
+// holdBack moves to r.heldBack the packs of each study whose first instance is missing, and returns
+// the others. The first instance that a ring receives decides the study's patient, and a pack
+// outside the table may have it. The packs and the studies come from sortByArrival.
 func (r *run) holdBack(ctx context.Context, packs []*listed, studies map[string]*int64) []*listed {
 	if r.cfg.Catalog == nil {
 		return packs
 	}
 	missing, failure := r.missingRows(ctx, packs)
-	waiting := map[*int64]bool{}
+	waiting := map[*int64]string{}
 	for _, row := range missing {
-		if study := studies[row.Study]; study != nil && !waiting[study] {
-			first, err := r.firstPack(ctx, row.Study)
-			waiting[study], failure = first == row.ID, cmp.Or(failure, err)
+		if study := studies[row.Study]; study != nil && waiting[study] == "" {
+			first, err := r.firstArrival(ctx, row.Study)
+			if failure = cmp.Or(failure, err); first < *study {
+				waiting[study] = row.Study
+			}
 		}
 	}
 	if failure != nil {
 		r.cfg.Log.Warn("order of arrival not read from the catalog", "err", failure)
 	}
 	return slices.DeleteFunc(packs, func(p *listed) bool {
-		if waiting[p.studyArrival] {
-			r.heldBack, r.opened[p.Pack] = append(r.heldBack, p), true
+		study, held := waiting[p.studyArrival]
+		if held {
+			r.heldBack, r.heldOf[study], r.opened[p.Pack] = append(r.heldBack, p), append(r.heldOf[study], p), true
 		}
-		return waiting[p.studyArrival]
+		return held
 	})
 }
 
-// missingRows returns the packs in which the catalog has the instances of the table's missing packs.
+// promised returns the held-back packs of a study as if they had been read whole.
+func (r *run) promised(study string) (packs []*listed) {
+	for _, p := range r.heldOf[study] {
+		packs = append(packs, &listed{read: []*reading{{PackEntry: p.PackEntry}}})
+	}
+	return packs
+}
+
+// missingRows returns the packs in which the catalog has the instances of the table's missing
+// packs.
 func (r *run) missingRows(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
 	var unknown []*listed
 	for _, p := range packs {
@@ -86,22 +98,20 @@ func (r *run) missingRows(ctx context.Context, packs []*listed) (rows []*catalog
 			unknown = append(unknown, p)
 		}
 	}
-	earlier, err := r.forerunners(ctx, unknown)
+	earlier, err := r.replacedBy(ctx, unknown)
 	return append(rows, earlier...), err
 }
 
-// firstPack returns the pack that has the first instance of a study.
-func (r *run) firstPack(ctx context.Context, study string) (place.PackID, error) {
-	var first catalog.Located
+// firstArrival returns when the catalog's first instance of a study arrived, in Unix ms.
+func (r *run) firstArrival(ctx context.Context, study string) (int64, error) {
+	first := int64(math.MaxInt64)
 	for l, err := range r.cfg.Catalog.Versions(ctx, study, "") {
 		if err != nil {
-			return place.PackID{}, err
+			return first, err
 		}
-		if first.Instance.ReceivedAt.IsZero() || l.Instance.ReceivedAt.Before(first.Instance.ReceivedAt) {
-			first = l
-		}
+		first = min(first, l.Instance.ReceivedAt.UnixMilli())
 	}
-	return first.Pack, nil
+	return first, nil
 }
 
 // rowOf returns the pack in which the catalog has a version, or nil.
@@ -136,7 +146,7 @@ func (r *run) isLostAlready(ctx context.Context, from *reading) bool {
 		if row == nil {
 			return false
 		}
-		if p := cmp.Or(r.lost[row.ID], r.heir(ctx, version, row)); p == nil || !isLost(p) {
+		if p := cmp.Or(r.lost[row.ID], r.lostOwner(ctx, version, row)); p == nil || !isLost(p) {
 			return false
 		}
 	}
@@ -150,7 +160,7 @@ func (r *run) countOutside(ctx context.Context, in *erasure.ManifestInstance) {
 	switch row := r.rowOf(ctx, in.Version); {
 	case row == nil:
 	case r.lost[row.ID] == nil:
-		p = r.heir(ctx, in.Version, row)
+		p = r.lostOwner(ctx, in.Version, row)
 	case isLost(r.lost[row.ID]) && len(r.lost[row.ID].read) == 0:
 		p, left = r.lost[row.ID], func() (int, error) { return r.leftIn(ctx, row) }
 	default: // a successor may have supplied it too

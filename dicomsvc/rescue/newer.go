@@ -12,31 +12,39 @@ import (
 	"osteon/raft/vault"
 )
 
-// newer rescues the packs outside the table whose keys follow from Config.Vault, or come from
-// earlierKeys. Its error ends the rescue.
-func (r *run) newer(ctx context.Context, outside []successor) error {
+// An outsider is a pack outside the table whose key was found.
+type outsider struct {
+	listed
+	study     string
+	ancestors []*listed
+}
+
+// newer rescues the wanted packs outside the table whose keys follow from Config.Vault, or come
+// from earlierKeys. Its error ends the rescue.
+func (r *run) newer(ctx context.Context, outside []successor, wanted func(*outsider) bool) error {
 	if r.cfg.Vault == nil || r.cfg.Catalog == nil {
 		return nil
 	}
 	var packs []*listed
-	replaced, ancestors := map[place.EncodeID]bool{}, map[*listed][]*listed{}
+	replaced, found := map[place.EncodeID]bool{}, map[*listed]*outsider{}
 	earlier := r.earlierKeys(ctx, outside)
 	for _, s := range outside {
-		if p := (&listed{PackEntry: s.PackEntry}); r.derive(ctx, p, earlier) {
+		if p := (&outsider{listed: listed{PackEntry: s.PackEntry}, ancestors: s.ancestors}); r.derive(ctx, p, earlier) {
 			for _, link := range s.lineage {
 				replaced[link.From] = true // it may hold what was deleted after the backup
 			}
-			packs, ancestors[p] = append(packs, p), s.ancestors
+			packs, found[&p.listed] = append(packs, &p.listed), p
 		}
 	}
 	packs = slices.DeleteFunc(packs, func(p *listed) bool { return replaced[p.Encode] || r.opened[p.Pack] })
-	if len(packs) == 0 {
-		return ctx.Err()
-	}
 	r.sortByArrival(ctx, packs)
-	taken := r.suppliedByGap(ctx) // and two attempts may have sealed the same instances
+	r.gap.noteLost()
 	for _, p := range packs {
-		want := selection{done: r.supplied(ctx, ancestors[p]), newer: taken}
+		o := found[p]
+		if !wanted(o) {
+			continue
+		}
+		want := selection{done: r.supplied(ctx, slices.Concat(o.ancestors, r.gap.byStudy[o.study], r.promised(o.study))), newer: r.taken}
 		before := r.report.UnsealedRescued
 		got, err := r.read(ctx, p.PackEntry, want)
 		if err != nil {
@@ -55,14 +63,14 @@ func (r *run) newer(ctx context.Context, outside []successor) error {
 }
 
 // derive looks for the key of a pack.
-func (r *run) derive(ctx context.Context, p *listed, earlier map[place.EncodeID]vault.Key) (found bool) {
+func (r *run) derive(ctx context.Context, p *outsider, earlier map[place.EncodeID]vault.Key) (found bool) {
 	keys := r.cfg.Vault.DerivedKeys(retrieve.PackKeyAAD(r.table.Head.Ring, p.Pack, p.Encode))
 	if key, ok := earlier[p.Encode]; ok {
 		keys = slices.Insert(keys, 0, key)
 	}
 	for _, p.Key = range keys {
 		if m, err := r.manifest(ctx, p.PackEntry); err == nil {
-			p.Versions = len(m.Instances)
+			p.Versions, p.study = len(m.Instances), m.StudyInstanceUID
 			return true
 		}
 	}
@@ -84,8 +92,8 @@ func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *er
 		return !erased && err == nil, err
 	}
 	if gone && lives.IsZero() {
-		if row := r.rowOf(ctx, in.Version); row != nil && r.mayHaveHeir(row) { // deleted once more since
-			return false, nil
+		if row := r.rowOf(ctx, in.Version); row != nil && r.leftInGap(row) { // deleted again after the catalog's state
+			return in.Provenance.At.After(r.report.Made), nil
 		}
 	}
 	return err == nil && l.State != catalog.VersionLimbo && (l.Pack == pack || !r.opened[l.Pack]), err

@@ -50,6 +50,7 @@ func (r *run) pack(ctx context.Context, p *listed) error {
 	got, err := r.read(ctx, p.PackEntry, selection{packs: map[place.PackID]bool{p.Pack: true}, done: r.supplied(ctx, []*listed{p}), filed: p.filed})
 	if got.reading != nil {
 		p.read = append(p.read, got.reading)
+		r.gap.noteStudy(p, got.study)
 	}
 	if err == nil && got.fault != nil {
 		r.lose(p, got)
@@ -90,6 +91,7 @@ type result struct {
 	shards  int      // found
 	done    int      // versions that were rescued or had been deleted
 	reading *reading // nil if the manifest was not read
+	study   string   // from the manifest
 	fault   error    // why the pack is not whole
 }
 
@@ -122,7 +124,7 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 	if err != nil {
 		return err
 	}
-	got.reading, r.opened[e.Pack] = &reading{PackEntry: e}, true
+	got.reading, got.study, r.opened[e.Pack] = &reading{PackEntry: e}, m.StudyInstanceUID, true
 	at := origin{m.StudyInstanceUID, want.filed, r.table.Head.Strays || want.newer != nil}
 	if r.cfg.Store != nil { // the first arrival decides the study's patient
 		slices.SortStableFunc(m.Instances, byArrival)

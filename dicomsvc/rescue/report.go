@@ -146,7 +146,7 @@ func (r *run) reportLost() {
 	slices.SortFunc(lost, func(a, b *listed) int { return cmp.Compare(a.Number, b.Number) })
 	for _, p := range lost {
 		if r.gap.has(p) && len(p.read) == 0 && (p.counted || r.report.NewerPacks > 0) {
-			p.lost.Why = whyText("the folder backup is too old to list this pack, so the count may include deleted or rescued instances: " + p.lost.Why)
+			p.lost.Why = whyText("only the key table lists this pack, so the count may include deleted or rescued instances: " + p.lost.Why)
 		}
 		r.report.LostPacks++
 		r.report.LostInstances += p.lost.Lost

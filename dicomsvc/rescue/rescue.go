@@ -74,6 +74,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &run{
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
+		heldOf: map[string][]*listed{}, taken: map[[32]byte]bool{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
@@ -143,9 +144,14 @@ type run struct {
 	listed map[place.EncodeID]*listed
 	lost   map[place.PackID]*listed // those that their own shards did not give whole
 	opened map[place.PackID]bool    // those whose instances were read, or are in heldBack
-	// heldBack are read last, because earlier instances of their studies are in packs outside the table.
+	// heldBack are read late, because earlier instances of their studies are in packs outside the
+	// table.
 	heldBack []*listed
-	gap      gap
+	heldOf   map[string][]*listed // the same by study, until they are read
+	// taken holds the versions that packs outside the table have supplied. Two attempts may have
+	// sealed them.
+	taken map[[32]byte]bool
+	gap   gap
 	// unsure is set once it is no longer known which instances a pack has supplied.
 	unsure bool
 }

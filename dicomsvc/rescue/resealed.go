@@ -42,8 +42,8 @@ type successor struct {
 	ancestors []*listed
 }
 
-// resealed rescues the lost packs from their successors, then the newer packs, and then those that were
-// held back. Its error ends the rescue.
+// resealed rescues the lost packs from their successors, then those that were held back, and then
+// the newer packs. Its error ends the rescue.
 func (r *run) resealed(ctx context.Context) error {
 	if len(r.lost)+len(r.heldBack) == 0 && r.cfg.Vault == nil {
 		return nil
@@ -59,10 +59,25 @@ func (r *run) resealed(ctx context.Context) error {
 	if err := r.fromSuccessors(ctx, found, isLost); err != nil {
 		return err
 	}
-	if err := r.newer(ctx, found); err != nil {
-		return err
+	if len(r.heldBack) > 0 {
+		if err := r.releaseHeldBack(ctx, found); err != nil {
+			return err
+		}
 	}
-	if err := r.each(ctx, r.heldBack); err != nil {
+	return r.newer(ctx, found, func(*outsider) bool { return true })
+}
+
+// releaseHeldBack rescues the packs that were held back, after the packs outside the table that
+// precede them.
+func (r *run) releaseHeldBack(ctx context.Context, found []successor) error {
+	err := r.newer(ctx, found, func(p *outsider) bool {
+		held := r.heldOf[p.study]
+		return len(held) > 0 && p.arrival < held[0].arrival
+	})
+	if r.heldOf = nil; err == nil {
+		err = r.each(ctx, r.heldBack)
+	}
+	if err != nil {
 		return err
 	}
 	return r.fromSuccessors(ctx, found, func(p *listed) bool { return isLost(p) && slices.Contains(r.heldBack, p) })
@@ -103,6 +118,7 @@ func (r *run) successor(ctx context.Context, s successor) error {
 	for _, p := range s.ancestors {
 		if got.reading != nil {
 			p.read = append(p.read, got.reading)
+			r.gap.noteStudy(p, got.study)
 		}
 		switch {
 		case p.lost == nil:

@@ -4,22 +4,44 @@ import (
 	"context"
 	"slices"
 
+	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
 
-// The key table may be newer than the catalog. If a pack was rewritten in between, the catalog has only
-// the earlier pack and the table only its successor, and nothing links the two.
+// The key table may be newer than the catalog. If a pack was rewritten in between, the catalog has
+// only the earlier pack and the table only its successor, and nothing links the two.
 //
-// Counting still works. An instance that the catalog has in a pack, and that the table does not list as
-// deleted, is in some pack of the table. If no pack that was read has it, a lost one does.
+// Counting still works. An instance that the catalog has in a pack, and that the table does not
+// list as deleted, is in some pack of the table. If no pack that was read has it, a lost one does.
 
 // A gap holds the packs of the table that were sealed after the state of the catalog.
 type gap struct {
-	packs  []*listed
-	byName map[uint32][]*listed // by filing.name
+	packs   []*listed
+	byStudy map[string][]*listed // those whose manifests, or those of their successors, were read
+	lost    map[uint32][]*listed // by filing.name
+	// lastRow and lastOwner are the last result of lostOwner that holds for a whole pack.
+	lastRow   place.PackID
+	lastOwner *listed
 }
 
 func (g *gap) has(p *listed) bool { return len(g.packs) > 0 && p.Number >= g.packs[0].Number }
+
+// noteStudy records that a pack of the table has supplied instances of a study.
+func (g *gap) noteStudy(p *listed, study string) {
+	if g.has(p) {
+		g.byStudy[study] = append(g.byStudy[study], p)
+	}
+}
+
+// noteLost fills g.lost.
+func (g *gap) noteLost() {
+	g.lost, g.lastOwner = map[uint32][]*listed{}, nil
+	for _, p := range g.packs {
+		if isLost(p) {
+			g.lost[p.filed.name] = append(g.lost[p.filed.name], p)
+		}
+	}
+}
 
 // findGap fills r.gap from all packs, in the order of the table.
 func (r *run) findGap(ctx context.Context, packs []*listed) {
@@ -31,38 +53,33 @@ func (r *run) findGap(ctx context.Context, packs []*listed) {
 		r.cfg.Log.Warn("number of the last pack not read from the catalog; rescued instances may be counted as lost", "err", err)
 		return
 	}
-	r.gap.byName = map[uint32][]*listed{}
+	r.gap.byStudy = map[string][]*listed{}
 	for _, p := range packs {
 		if p.Number > last {
 			r.gap.packs = append(r.gap.packs, p)
-			r.gap.byName[p.filed.name] = append(r.gap.byName[p.filed.name], p)
 		}
 	}
 }
 
-// suppliedByGap returns the versions that the packs of the gap have supplied, or will once they are no
-// longer held back.
-func (r *run) suppliedByGap(ctx context.Context) map[[32]byte]bool {
-	packs := slices.Clone(r.gap.packs)
-	for _, p := range r.heldBack {
-		if r.gap.has(p) {
-			packs = append(packs, &listed{read: []*reading{{PackEntry: p.PackEntry}}})
-		}
-	}
-	return r.supplied(ctx, packs)
-}
-
-// mayHaveHeir reports whether a pack of the catalog left the ring before the table was written.
-func (r *run) mayHaveHeir(row *catalog.Pack) bool {
+// leftInGap reports whether there is a gap, and a pack of the catalog left the ring during it.
+func (r *run) leftInGap(row *catalog.Pack) bool {
 	return len(r.gap.packs) > 0 && r.listed[row.Encode] == nil && !row.SealedAt.After(r.report.Made)
 }
 
-// heir returns the lost pack of the gap that has taken over a version from a pack of the catalog, or nil.
-// Among the unread packs of one patient name it takes the closest in size. A wrong choice leaves the
-// sum of the lost instances right.
-func (r *run) heir(ctx context.Context, version [32]byte, row *catalog.Pack) (best *listed) {
-	if !r.mayHaveHeir(row) || r.unsure {
+// lostOwner returns the lost pack of the gap that has taken over a version from a pack of the
+// catalog, or nil. If no manifest tells, it takes the pack with the same patient name that is
+// closest in size. A wrong choice leaves the sum of the lost instances right.
+func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack) (best *listed) {
+	if lives, gone := r.table.Gone[version]; gone && lives.IsZero() || !r.leftInGap(row) || r.unsure {
 		return nil
+	}
+	for _, p := range r.gap.byStudy[row.Study] {
+		if isLost(p) && slices.ContainsFunc(p.read, func(from *reading) bool { return from.failed[version] }) {
+			return p
+		}
+	}
+	if p := r.gap.lastOwner; p != nil && r.gap.lastRow == row.ID && isLost(p) {
+		return p
 	}
 	name, err := nameSum(ctx, r.cfg.Catalog, row.Study)
 	if err != nil {
@@ -70,20 +87,17 @@ func (r *run) heir(ctx context.Context, version [32]byte, row *catalog.Pack) (be
 	}
 	size, _ := r.leftIn(ctx, row) // with an error, it counts the deleted instances too
 	distance := func(p *listed) int { return max(p.Versions-size, size-p.Versions) }
-	for _, p := range r.gap.byName[name] {
-		switch {
-		case !isLost(p):
-		case slices.ContainsFunc(p.read, func(from *reading) bool { return from.failed[version] }):
-			return p
-		case len(p.read) == 0 && (best == nil || distance(p) < distance(best)):
+	for _, p := range r.gap.lost[name] {
+		if isLost(p) && len(p.read) == 0 && (best == nil || distance(p) < distance(best)) {
 			best = p
 		}
 	}
+	r.gap.lastRow, r.gap.lastOwner = row.ID, best
 	return best
 }
 
-// forerunners returns the packs of the catalog that these packs of the gap may have replaced.
-func (r *run) forerunners(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
+// replacedBy returns the packs of the catalog that these packs of the gap may have replaced.
+func (r *run) replacedBy(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
 	if len(packs) == 0 {
 		return nil, nil
 	}
@@ -95,7 +109,7 @@ func (r *run) forerunners(ctx context.Context, packs []*listed) (rows []*catalog
 		if err != nil {
 			return rows, err
 		}
-		if !r.mayHaveHeir(row) {
+		if !r.leftInGap(row) {
 			continue
 		}
 		if name, err := nameSum(ctx, r.cfg.Catalog, row.Study); err != nil || names[name] {

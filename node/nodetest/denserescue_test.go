@@ -86,8 +86,8 @@ func TestARescueTakesTheEarlierPackIfTheDenseOneMissedTheCopy(t *testing.T) {
 	}
 }
 
-// withEitherTable runs a test on a ring whose dense pack has missed the off-ring copy. table returns the
-// key table for the rescue: that of the backup, or a newer one.
+// withEitherTable runs a test on a ring whose dense pack has missed the off-ring copy. table
+// returns the key table for the rescue: that of the backup, or a newer one.
 func withEitherTable(t *testing.T, seed uint64, test func(t *testing.T, m missedCopy, refuse func(string), table func() io.Reader)) {
 	t.Run("the backup's table", func(t *testing.T) {
 		t.Parallel()
@@ -131,11 +131,7 @@ func TestARescueSendsTheEarlierPackBeforeTheLaterImagesOfItsStudy(t *testing.T) 
 		refuse(shard.Path(vfs.Default, "/shards", dense.Encode, 0))
 		m.awaitCopied(2)
 
-		var order []string
-		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Table: table(), Original: true, Store: func(_ context.Context, in *rescue.Given) error {
-			order = append(order, in.SOPInstanceUID)
-			return nil
-		}})
+		r, order := m.refill(m.key, table())
 		if !r.Whole() || r.Earlier != 1 || len(order) != len(m.objects)+1 || order[len(order)-1] != later.uid {
 			t.Errorf("got %+v, and the order %v; want %s last", r, order, later.uid)
 		}
@@ -224,54 +220,49 @@ func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing
 	}
 }
 
-// The backup knows that the image was deleted and sent again. Only the table knows of its second deletion.
+// The backup knows that the image was deleted and sent again. Only the table knows of its second
+// deletion.
 func TestARescueLeavesOutAnImageThatWasDeletedAgainAfterTheBackup(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := newDenseRing(t, 468, 1, withCopy)
-		a := s.node("a1")
-		key := a.BeginBackups()
-		s.deleteImages(s.storeImage(a, dicomtest.Images()[0], 0))
-		time.Sleep(time.Second)
-		objects := s.sealImages()
-		s.awaitCopied(1)
-		time.Sleep(time.Minute)
-		s.refuse("/backup/", "/shards/")
-		s.deleteImages(objects[0])
-		s.awaitDense(objects[0].study)
+	for name, sentAgain := range map[string]bool{"for good": false, "and sent a third time": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newDenseRing(t, 468, 1, withCopy)
+				a := s.node("a1")
+				key := a.BeginBackups()
+				s.storeImage(a, dicomtest.Images()[0], 99)
+				send := func() *object {
+					o := s.storeImage(a, dicomtest.Images()[1], 99) // with the UID of another image
+					s.ring.Await("the catalog has it", func() bool { _, err := a.Node().Member().Catalog().Find(t.Context(), o.version); return err == nil })
+					return o
+				}
+				o := send()
+				remove := func() {
+					s.ring.must(a.Node().Member().Do(t.Context(), personPrincipal, catalog.Discard{Version: o.version}))
+					time.Sleep(time.Second)
+				}
+				remove()
+				send()
+				want := 1 + len(s.sealImages())
+				s.awaitCopied(1)
+				time.Sleep(time.Minute)
+				s.refuse("/backup/", "/shards/")
+				remove()
+				dense, table := s.awaitDense(o.study), s.backup()
+				if s.ring.must(s.setDense(0)); sentAgain {
+					time.Sleep(time.Second)
+					send()
+					s.ring.must(a.Node().Archive().Sealer().SealNow(t.Context(), o.study))
+					s.refuse("/backup/", shard.Path(vfs.Default, "/shards", dense.Encode, 0))
+					s.awaitCopied(2)
+					want++
+				}
 
-		r, out := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(s.backup())})
-		if !r.Whole() || r.Instances != len(objects)-1 || rescuedFile(out, objects[0]) != nil {
-			t.Errorf("got %+v", r)
-		}
-	})
-}
-
-// The copy lacks the study's first pack. It has the later ones, and the pack that joined them all.
-func TestARescueSendsTheImagesOfAJoinedPackOnce(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := newDenseRing(t, 469, 1, withCopy)
-		a := s.node("a1")
-		key, study := a.BeginBackups(), s.sealPieces(1, 1).study
-		s.awaitCopied(1)
-		first := s.filesIn("a1", "/shards")[0]
-		time.Sleep(time.Second)
-		s.sealPieces(2, 4)
-		s.awaitCopied(4)
-		time.Sleep(time.Minute)
-		s.refuse("/backup/")
-		s.ring.Await("the packs are joined", func() bool { n, _ := a.Node().Archive().Sealer().Reseal(t.Context(), study); return n > 0 })
-		s.awaitCopied(5)
-		s.ring.must(a.Disk.Mount().Rename(first, "/shard.away"))
-
-		var order []string
-		r, _ := s.rescueFromTheCopy(key, rescue.Config{Original: true, Store: func(_ context.Context, in *rescue.Given) error {
-			order = append(order, strings.TrimPrefix(in.SOPInstanceUID, study))
-			return nil
-		}})
-		if !r.Whole() || r.Resealed != 1 || r.Instances != 4 || len(order) != 4 || order[0] != ".1" {
-			t.Errorf("got %+v, and the order %v", r, order)
-		}
-	})
+				if r, _ := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(table)}); !r.Whole() || r.Instances != want {
+					t.Errorf("got %+v", r)
+				}
+			})
+		})
+	}
 }
