@@ -42,8 +42,8 @@ type successor struct {
 	ancestors []*listed
 }
 
-// resealed rescues the lost packs from their successors, then those that were held back, and then
-// the newer packs. Its error ends the rescue.
+// resealed rescues the lost packs from their successors. It then releases the held-back packs, and
+// reads the remaining packs outside the table. Its error ends the rescue.
 func (r *run) resealed(ctx context.Context) error {
 	if len(r.lost)+len(r.heldBack) == 0 && r.cfg.Vault == nil {
 		return nil

@@ -257,8 +257,7 @@ func (g *generation) keyed(i int) time.Time {
 	return at
 }
 
-// dueKeys returns the present keys of a generation, or nil if it has them for the present
-// recipients.
+// dueKeys returns the keys that putKeys would write, or nil.
 func (c *chain) dueKeys(g *generation) (bundle []byte, tag string) {
 	bundle = c.cfg.Vault.BundleFrom(g.keyEpoch)
 	tag = fmt.Sprintf("%.8x", c.cfg.Vault.MAC("osteon backup keys", bundle, []byte(strings.Join(c.recipients, " "))))

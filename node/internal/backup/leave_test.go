@@ -115,8 +115,10 @@ func TestAChangeOfKeysAfterARollbackWaitsForTheCopy(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s, later, undone := rolledBack(t)
-			if damaged {
-				must(0, must(s.cfg.FS.Create("/copy/"+undone.partName(undone.steps[0], 1), vfs.WriteCategoryUnspecified)).Close())
+			part := "/copy/" + undone.partName(undone.last(), 1)
+			if damaged { // until the keys have changed
+				must(0, s.cfg.FS.Rename(part, "/sound"))
+				must(0, must(s.cfg.FS.Create(part, vfs.WriteCategoryUnspecified)).Close())
 			}
 			s.beginEpoch()
 			if s.tick(tidyEvery); s.copy.keyEpoch != 1 {
@@ -133,7 +135,10 @@ func TestAChangeOfKeysAfterARollbackWaitsForTheCopy(t *testing.T) {
 			must(0, s.Leave(t.Context(), 2))
 			s.tick(every)
 			s.want(time.Time{}, s.live())
-			if got, err := restored(t.Context(), s.copy.in, later.key, later.now); !damaged && got != later.live() {
+			if damaged {
+				must(0, s.cfg.FS.Rename("/sound", part))
+			}
+			if got, err := restored(t.Context(), s.copy.in, later.key, later.now); got != later.live() {
 				t.Errorf("the undone state gives %q, %v", got, err)
 			}
 		})

@@ -74,12 +74,20 @@ func (c *chain) counts(ctx context.Context, g *generation) (bool, error) {
 		last, err := c.cfg.Catalog.KeyEpoch(ctx)
 		return g.keyEpoch <= last.Number, err
 	}
-	for _, s := range []step{g.last(), g.steps[0]} { // one of them may be damaged
+	return c.opens(ctx, g)
+}
+
+// opens reports whether this node's keys open a generation with steps. Its error is one that may
+// pass.
+func (c *chain) opens(ctx context.Context, g *generation) (bool, error) {
+	for _, s := range []step{g.last(), g.steps[0]} { // the last one may be damaged
 		switch err := g.read(ctx, c.cfg.Vault, s, func(content) error { return nil }); {
 		case err == nil:
 			return true, nil
 		case errors.Is(err, errOutage):
 			return false, err
+		case errors.Is(err, vault.ErrUnknownEpoch) || errors.Is(err, vault.ErrTampered):
+			return false, nil
 		}
 	}
 	return false, ctx.Err()
@@ -150,9 +158,8 @@ func (c *chain) prune(ctx context.Context, g, newest *generation, age time.Durat
 			return nil
 		}
 		if bundle, _ := c.dueKeys(g); bundle != nil && len(g.steps) > 0 {
-			_, err := g.index(ctx, c.cfg.Vault)
-			if errors.Is(err, vault.ErrTampered) || errors.Is(err, vault.ErrUnknownEpoch) { // this node's keys would not open it
-				return nil
+			if opens, err := c.opens(ctx, g); !opens { // so these keys must not replace its own
+				return err
 			}
 		}
 		err := c.putKeys(ctx, g)
