@@ -4,6 +4,8 @@ import (
 	"context"
 	crand "crypto/rand"
 	"errors"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -142,6 +144,30 @@ func TestAChangeOfKeysAfterARollbackWaitsForTheCopy(t *testing.T) {
 				t.Errorf("the undone state gives %q, %v", got, err)
 			}
 		})
+	}
+}
+
+// The node lacks the key of the later steps, and cannot read the last one for a while.
+func TestANodeLeavesTheKeysOfAGenerationThatItCannotOpen(t *testing.T) {
+	s := newSite(t)
+	s.tick(every)
+	without := s.cfg
+	without.Vault = s.beginEpoch()
+	for _, name := range []string{"one", "two"} {
+		s.do(setting.RingName.Put(name))
+		s.tick(every)
+	}
+	g, at, want := must(list(t.Context(), s.copy.in))[0], s.now, s.live()
+	part := "/copy/" + g.partName(g.last(), 1)
+	must(0, s.cfg.FS.Rename(part, "/sound"))
+	must(0, must(s.cfg.FS.Create(part, vfs.WriteCategoryUnspecified)).Close())
+	var log strings.Builder
+	without.Log, s.now = slog.New(slog.NewTextHandler(&log, nil)), s.now.Add(every)
+	must(0, New(without).Jobs()[1].Step(t.Context()))
+
+	must(0, s.cfg.FS.Rename("/sound", part))
+	if got, err := restored(t.Context(), s.copy.in, s.key, at); got != want || !strings.Contains(log.String(), "keeps its keys") {
+		t.Errorf("got %q, %v; want %q and a warning in %q", got, err, want, &log)
 	}
 }
 

@@ -80,7 +80,7 @@ func (c *chain) counts(ctx context.Context, g *generation) (bool, error) {
 // opens reports whether this node's keys open a generation with steps. Its error is one that may
 // pass.
 func (c *chain) opens(ctx context.Context, g *generation) (bool, error) {
-	for _, s := range []step{g.last(), g.steps[0]} { // the last one may be damaged
+	for _, s := range slices.Backward(g.steps[max(0, len(g.steps)-2):]) { // the last one may be damaged
 		switch err := g.read(ctx, c.cfg.Vault, s, func(content) error { return nil }); {
 		case err == nil:
 			return true, nil
@@ -159,6 +159,7 @@ func (c *chain) prune(ctx context.Context, g, newest *generation, age time.Durat
 		}
 		if bundle, _ := c.dueKeys(g); bundle != nil && len(g.steps) > 0 {
 			if opens, err := c.opens(ctx, g); !opens { // so these keys must not replace its own
+				c.cfg.Log.Warn("backup generation cannot be opened, so it keeps its keys and recipients until it expires", "generation", g.name, "in", c.in.String())
 				return err
 			}
 		}
