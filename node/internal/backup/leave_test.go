@@ -171,6 +171,22 @@ func TestANodeLeavesTheKeysOfAGenerationThatItCannotOpen(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedReadDoesNotWarnThatAGenerationKeepsItsKeys(t *testing.T) {
+	s := newSite(t)
+	s.tick(every)
+	g := must(list(t.Context(), s.copy.in))[0]
+	must(0, s.cfg.FS.Remove("/copy/"+g.partName(g.last(), 1)))
+	s.beginEpoch()
+	var log strings.Builder
+	s.copy.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	g.keys = nil // so that new ones are due
+	if err := s.copy.prune(ctx, g, g, 0); !errors.Is(err, context.Canceled) || log.Len() > 0 {
+		t.Errorf("got %v, and the log %q", err, &log)
+	}
+}
+
 // Without the new key, the node cannot tell the undone generation from one of its own ring.
 func TestANodeLooksAtTheCopyAgainWhenItGetsAKey(t *testing.T) {
 	s, _, _ := rolledBack(t)

@@ -158,9 +158,11 @@ func (c *chain) prune(ctx context.Context, g, newest *generation, age time.Durat
 			return nil
 		}
 		if bundle, _ := c.dueKeys(g); bundle != nil && len(g.steps) > 0 {
-			if opens, err := c.opens(ctx, g); !opens { // so these keys must not replace its own
-				c.cfg.Log.Warn("backup generation cannot be opened, so it keeps its keys and recipients until it expires", "generation", g.name, "in", c.in.String())
+			if opens, err := c.opens(ctx, g); err != nil {
 				return err
+			} else if !opens { // so these keys must not replace its own
+				c.cfg.Log.Warn("backup generation cannot be opened, so it keeps its keys and recipients until it expires", "generation", g.name, "in", c.in.String())
+				return nil
 			}
 		}
 		err := c.putKeys(ctx, g)
