@@ -139,11 +139,13 @@ func (r *Remains) journalled(ctx context.Context, j *journal.Journal, key journa
 	out.Version, out.SOPInstanceUID, out.SOPClassUID, out.SeriesInstanceUID = in.Version, in.SOPInstanceUID, in.SOPClassUID, in.SeriesInstanceUID
 	out.TransferSyntaxUID, out.Digest, out.Size = in.TransferSyntaxUID, in.Digest, in.Size
 	out.PixelOffset, out.PatientName = in.PixelOffset, catalog.TraitsOf(in.PatientAttributes).Name
-	first := in
-	if err == nil { // the journal may have a later arrival of the same bytes
-		first = &known.Instance
+	arrival := func(of *catalog.Instance) erasure.Provenance {
+		return erasure.Provenance{CallingAE: of.CallingAE, Node: of.ReceivedBy, At: of.ReceivedAt, Issuer: of.PatientKey.Issuer}
 	}
-	out.Provenance = erasure.Provenance{CallingAE: first.CallingAE, Node: first.ReceivedBy, At: first.ReceivedAt, Issuer: first.PatientKey.Issuer}
+	out.Arrival, out.Provenance = arrival(in), arrival(in)
+	if err == nil { // the journal may have a later arrival of the same bytes
+		out.Provenance = arrival(&known.Instance)
+	}
 	out.PackLeft = func() (int, error) { return leftIn(ctx, r.cat, known.Pack) }
 	out.Open = func() (erasure.Object, error) {
 		o, err := j.OpenObject(key)

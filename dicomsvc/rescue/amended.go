@@ -25,9 +25,14 @@ type amendments struct {
 
 // Stray records how an instance leaves that names another patient than its study. Call it between
 // Amended and Pack. Without TableHead.Strays, a applies to the instance's whole series, so that a
-// rescue renames none of it.
+// rescue renames none of it. a.Change is nil if the instance leaves as it was received.
 func (t *TableWriter) Stray(version [32]byte, a catalog.Amended) error {
-	if !t.strays {
+	switch {
+	case a.Change == nil && t.strays:
+		return t.body(recordStray, version[:])
+	case a.Change == nil:
+		return nil
+	case !t.strays:
 		return t.Amended(a) // the later record of a series wins
 	}
 	return t.body(recordStray, appendAmended(version[:], &a))
@@ -125,7 +130,7 @@ func (m amendments) add(b []byte) error {
 func (m amendments) addStray(b []byte) error {
 	var version [32]byte
 	a, ok := decodeAmended(b[copy(version[:], b):])
-	if !ok || a.Change == nil {
+	if len(b) != len(version) && (!ok || a.Change == nil) {
 		return fmt.Errorf("%w: the correction of a stray instance cannot be read", ErrTable)
 	}
 	m.strays[version] = a
@@ -135,7 +140,7 @@ func (m amendments) addStray(b []byte) error {
 // of returns how an instance leaves, false when it leaves as it was received.
 func (m amendments) of(study string, in *erasure.ManifestInstance) (shownIn, uid string, change *catalog.Amendment, ok bool) {
 	shownIn, uid = study, in.SOPInstanceUID
-	if a, there := m.strays[in.Version]; there {
+	if a := m.strays[in.Version]; a.Change != nil {
 		shownIn, change = a.ShownIn, a.Change
 	} else if a, there := m.series[[2]string{study, in.SeriesInstanceUID}]; there {
 		shownIn, change = a.ShownIn, a.Change

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math"
-	"slices"
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
@@ -18,13 +16,7 @@ import (
 // and have its instances in the pack that it replaced.
 
 // earlierKeys returns the keys that may open earlier forms of the lost packs.
-func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.EncodeID]vault.Key {
-	var lost []place.PackID
-	for id, p := range r.lost {
-		if isLost(p) {
-			lost = append(lost, id)
-		}
-	}
+func (r *run) earlierKeys(ctx context.Context, outside []successor, lost []place.PackID) map[place.EncodeID]vault.Key {
 	if len(lost) == 0 || len(outside) == 0 {
 		return nil
 	}
@@ -47,80 +39,16 @@ func (r *run) earlierKeys(ctx context.Context, outside []successor) map[place.En
 	return keys
 }
 
-// holdBack moves to r.heldBack the packs of each study whose first instance is missing, and returns
-// the others. The first instance that a ring receives decides the study's patient, and a pack
-// outside the table may have it. The packs and the studies come from sortByArrival.
-func (r *run) holdBack(ctx context.Context, packs []*listed, studies map[string]*int64) []*listed {
-	if r.cfg.Catalog == nil {
-		return packs
-	}
-	missing, failure := r.missingRows(ctx, packs)
-	waiting := map[*int64]string{}
-	for _, row := range missing {
-		if study := studies[row.Study]; study != nil && waiting[study] == "" {
-			first, err := r.firstArrival(ctx, row.Study)
-			if failure = cmp.Or(failure, err); first < *study {
-				waiting[study] = row.Study
-			}
-		}
-	}
-	if failure != nil {
-		r.cfg.Log.Warn("order of arrival not read from the catalog", "err", failure)
-	}
-	return slices.DeleteFunc(packs, func(p *listed) bool {
-		study, held := waiting[p.studyArrival]
-		if held {
-			r.heldBack, r.heldOf[study], r.opened[p.Pack] = append(r.heldBack, p), append(r.heldOf[study], p), true
-		}
-		return held
-	})
-}
-
-// promised returns the held-back packs of a study as if they had been read whole.
-func (r *run) promised(study string) (packs []*listed) {
-	for _, p := range r.heldOf[study] {
-		packs = append(packs, &listed{read: []*reading{{PackEntry: p.PackEntry}}})
-	}
-	return packs
-}
-
-// missingRows returns the packs in which the catalog has the instances of the table's missing
-// packs.
-func (r *run) missingRows(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
-	var unknown []*listed
-	for _, p := range packs {
-		if p.arrival != math.MaxInt64 {
-			continue
-		}
-		if row, err := r.cfg.Catalog.Pack(ctx, p.Pack); err == nil {
-			rows = append(rows, row)
-		} else if r.gap.has(p) {
-			unknown = append(unknown, p)
-		}
-	}
-	earlier, err := r.replacedBy(ctx, unknown)
-	return append(rows, earlier...), err
-}
-
-// firstArrival returns when the catalog's first instance of a study arrived, in Unix ms.
-func (r *run) firstArrival(ctx context.Context, study string) (int64, error) {
-	first := int64(math.MaxInt64)
-	for l, err := range r.cfg.Catalog.Versions(ctx, study, "") {
-		if err != nil {
-			return first, err
-		}
-		first = min(first, l.Instance.ReceivedAt.UnixMilli())
-	}
-	return first, nil
-}
-
-// rowOf returns the pack in which the catalog has a version, or nil.
+// rowOf returns the pack in which the catalog has a version that is not deleted, or nil.
 func (r *run) rowOf(ctx context.Context, version [32]byte) *catalog.Pack {
-	l, err := r.cfg.Catalog.Find(ctx, version)
-	if err != nil || l.Pack.IsZero() {
+	if r.cfg.Catalog == nil {
 		return nil
 	}
-	row, _ := r.cfg.Catalog.Pack(ctx, l.Pack) // nil with an error
+	rec, err := r.recordOf(ctx, version)
+	if err != nil || rec.located == nil || rec.located.Pack.IsZero() {
+		return nil
+	}
+	row, _ := r.cfg.Catalog.Pack(ctx, rec.located.Pack) // nil with an error
 	return row
 }
 

@@ -23,6 +23,7 @@ import (
 // The record without versions gives the issuer of all other instances.
 type filing struct {
 	name   uint32 // see voucher.NameSum
+	dead   uint32 // versions that are deleted; they have a record of their own
 	issuer string
 	others map[[32]byte]string
 }
@@ -35,6 +36,15 @@ const filedAtOnce = 1 << 14
 func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.NumberedPack, hasIssuers bool) error {
 	if !t.strays {
 		return nil
+	}
+	if t.dead == nil {
+		var err error
+		if t.dead, err = catalog.DeadVersions(ctx, r); err != nil {
+			return err
+		}
+	}
+	if err := t.deadIn(p.Number); err != nil {
+		return err
 	}
 	name, err := t.names.of(ctx, r, p.Number)
 	if err != nil || hasIssuers {
@@ -50,6 +60,14 @@ func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.N
 		}
 	}
 	return t.filed(name, versions)
+}
+
+// deadIn records how many versions of a pack are deleted.
+func (t *TableWriter) deadIn(pack uint32) error {
+	if t.dead[pack] == 0 {
+		return nil
+	}
+	return t.body(recordDead, binary.LittleEndian.AppendUint32(nil, uint32(t.dead[pack])))
 }
 
 // assigned leaves out an issuer that is so long that only the object itself can have named it.
@@ -127,7 +145,13 @@ func (t *TableWriter) filed(name uint32, versions map[string][][]byte) (err erro
 
 // filings reads the records before a pack into t.filed.
 func (t *Table) filings() error {
-	for t.filed = (filing{}); t.next == recordFiled && t.Head.Strays; {
+	t.filed = filing{}
+	if b, err := t.optional(recordDead, 4); err != nil {
+		return err
+	} else if b != nil {
+		t.filed.dead = binary.LittleEndian.Uint32(b)
+	}
+	for t.next == recordFiled && t.Head.Strays {
 		b, err := t.readBody()
 		if err = cmp.Or(err, t.kind()); err != nil {
 			return err

@@ -47,6 +47,9 @@ const (
 
 // give has Config.Store take an instance.
 func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance, out leaving) error {
+	if err := r.mayLead(at.study, in); err != nil {
+		return err
+	}
 	arrival := r.vouch(ctx, at, in, out)
 	for try := 0; ; try++ {
 		g := &Given{SOPClassUID: in.SOPClassUID, SOPInstanceUID: out.uid, TransferSyntaxUID: in.TransferSyntaxUID, out: out, key: r.table.MACKey, voucher: arrival}
@@ -54,6 +57,7 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		switch {
 		case err == nil:
 			r.countGiven(g)
+			delete(r.moved, at.study)
 			return nil
 		case errors.Is(err, ErrRefused):
 			return err

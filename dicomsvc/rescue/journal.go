@@ -3,7 +3,6 @@ package rescue
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -20,6 +19,9 @@ type Journalled struct {
 	Study string
 	// PatientName is the name as the ring decoded it.
 	PatientName string
+	// Arrival is that of this copy, and may be zero. Provenance is that of the first copy that the
+	// journal's node knew.
+	Arrival erasure.Provenance
 	// Pack has it as well; zero while it is not sealed.
 	Pack place.PackID
 	// Again tells that the journal's node knew of its deletion, and that it was received again after that.
@@ -35,42 +37,41 @@ type Journalled struct {
 func (r *run) journals(ctx context.Context) error {
 	unread := map[[32]byte]bool{}
 	defer func() { r.report.Unread = len(unread) }()
-	var left []*Journalled
-	unlisted := r.eachJournalled(ctx, func(in *Journalled) error {
-		if !r.given[in.Version] {
-			left = append(left, in)
-		}
-		return nil
-	})
-	slices.SortStableFunc(left, func(a, b *Journalled) int { return byArrival(a.ManifestInstance, b.ManifestInstance) })
+	left, unlisted := r.leftInJournals(ctx, r.given)
 	for _, in := range left {
-		if r.given[in.Version] {
-			continue // by another journal
-		}
-		if lives, gone := r.table.Gone[in.Version]; gone && lives.IsZero() && !in.Again {
-			continue // deleted while the journal's node was down
-		}
-		done, err := r.journalled(ctx, in)
-		var failed *writeError
-		if errors.As(err, &failed) || ctx.Err() != nil {
+		err := r.journalled(ctx, in)
+		if endsRescue(ctx, err) {
 			return cmp.Or(err, ctx.Err())
 		}
-		if err != nil {
-			r.cfg.Log.Error("journalled instance could not be rescued from this directory", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
-			if p := r.lost[in.Pack]; p == nil || p.lost == nil { // else it is among LostInstances
-				unread[in.Version] = true
-			}
+		if err == nil {
+			delete(unread, in.Version)
 			continue
 		}
-		delete(unread, in.Version)
-		if r.lost[in.Pack] == nil {
-			r.countUnsealed(&in.ManifestInstance)
+		r.cfg.Log.Error("journalled instance could not be rescued from this directory", "version", fmt.Sprintf("%x", in.Version[:8]), "err", err)
+		if p := r.lost[in.Pack]; p == nil || p.lost == nil { // else it is among LostInstances
+			unread[in.Version] = true
 		}
-		r.makeUp(in.Pack, in.PackLeft)
-		r.report.Journalled++
-		r.count(done, &in.ManifestInstance)
 	}
 	return unlisted
+}
+
+// leftInJournals returns the instances that are neither deleted nor in skip, by rank. With an error
+// it may still return some.
+func (r *run) leftInJournals(ctx context.Context, skip map[[32]byte]bool) (left []*Journalled, err error) {
+	err = r.eachJournalled(ctx, func(in *Journalled) error {
+		if skip[in.Version] {
+			return nil
+		}
+		in, err := r.living(ctx, in)
+		if in != nil {
+			left = append(left, in)
+		}
+		return err
+	})
+	slices.SortStableFunc(left, func(a, b *Journalled) int {
+		return cmp.Or(cmp.Compare(r.rank(&a.ManifestInstance), r.rank(&b.ManifestInstance)), a.Provenance.At.Compare(b.Provenance.At))
+	})
+	return left, err
 }
 
 func (r *run) eachJournalled(ctx context.Context, f func(*Journalled) error) error {
@@ -91,11 +92,30 @@ func (r *run) eachJournalled(ctx context.Context, f func(*Journalled) error) err
 	return nil
 }
 
-func (r *run) journalled(ctx context.Context, in *Journalled) (outcome, error) {
+// journalled rescues an instance, unless another source has given it.
+func (r *run) journalled(ctx context.Context, in *Journalled) error {
+	if r.given[in.Version] {
+		return nil
+	}
 	from, err := in.Open()
 	if err != nil {
-		return outcome{}, err
+		return err
 	}
 	defer from.Close()
-	return r.file(ctx, origin{in.Study, filing{name: voucher.NameSum(in.PatientName)}, true}, &in.ManifestInstance, from)
+	done, err := r.file(ctx, origin{in.Study, filing{name: voucher.NameSum(in.PatientName)}, true}, &in.ManifestInstance, from)
+	if err != nil {
+		return err
+	}
+	if row := r.rowOf(ctx, in.Version); row != nil && r.lost[row.ID] != nil { // the journal's node may know less
+		r.makeUp(row.ID, func() (int, error) { return r.leftIn(ctx, row) })
+	} else if r.lost[in.Pack] != nil {
+		r.makeUp(in.Pack, in.PackLeft)
+	} else if p := r.lostOwner(ctx, in.Version, row); p != nil {
+		r.makeUp(p.Pack, nil)
+	} else {
+		r.countUnsealed(&in.ManifestInstance)
+	}
+	r.report.Journalled++
+	r.count(done, &in.ManifestInstance)
+	return nil
 }

@@ -1,14 +1,13 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"osteon/dicomsvc/retrieve"
 	"osteon/erasure"
 	"osteon/erasure/place"
-	"osteon/raft/catalog"
 	"osteon/raft/vault"
 )
 
@@ -16,50 +15,67 @@ import (
 type outsider struct {
 	listed
 	study     string
+	arrival   int64 // of its first instance, in Unix ms
 	ancestors []*listed
 }
 
-// newer rescues the wanted packs outside the table whose keys follow from Config.Vault, or come
-// from earlierKeys. Its error ends the rescue.
-func (r *run) newer(ctx context.Context, outside []successor, wanted func(*outsider) bool) error {
-	if r.cfg.Vault == nil || r.cfg.Catalog == nil {
-		return nil
-	}
-	var packs []*listed
-	replaced, found := map[place.EncodeID]bool{}, map[*listed]*outsider{}
-	earlier := r.earlierKeys(ctx, outside)
-	for _, s := range outside {
-		if p := (&outsider{listed: listed{PackEntry: s.PackEntry}, ancestors: s.ancestors}); r.derive(ctx, p, earlier) {
-			for _, link := range s.lineage {
-				replaced[link.From] = true // it may hold what was deleted after the backup
-			}
-			packs, found[&p.listed] = append(packs, &p.listed), p
-		}
-	}
-	packs = slices.DeleteFunc(packs, func(p *listed) bool { return replaced[p.Encode] || r.opened[p.Pack] })
-	r.sortByArrival(ctx, packs)
-	r.gap.noteLost()
-	for _, p := range packs {
-		o := found[p]
-		if !wanted(o) {
-			continue
-		}
-		want := selection{done: r.supplied(ctx, slices.Concat(o.ancestors, r.gap.byStudy[o.study], r.promised(o.study))), newer: r.taken}
-		before := r.report.UnsealedRescued
-		got, err := r.read(ctx, p.PackEntry, want)
-		if err != nil {
+// newer rescues what the remaining packs outside the table add. Its error ends the rescue.
+func (r *run) newer(ctx context.Context) error {
+	for _, o := range r.outsiders(ctx, r.stillLost()) {
+		if err := r.outsider(ctx, o); err != nil {
 			return err
-		}
-		lost := got.fault != nil && !r.isLostAlready(ctx, got.reading)
-		if lost {
-			r.lose(p, got)
-		}
-		if r.report.UnsealedRescued > before || lost {
-			r.report.Packs++
-			r.report.NewerPacks++
 		}
 	}
 	return ctx.Err()
+}
+
+// outsiders returns the unread packs outside the table whose keys follow from Config.Vault, or come
+// from earlierKeys. The oldest is first. A second call searches only if further packs are lost.
+func (r *run) outsiders(ctx context.Context, lost []*listed) []*outsider {
+	if r.cfg.Vault == nil || r.cfg.Catalog == nil {
+		return nil
+	}
+	r.gap.noteLost(lost)
+	out := &r.outside
+	if out.keyed == nil || slices.ContainsFunc(lost, func(p *listed) bool { return !p.sought }) {
+		var ids []place.PackID
+		for _, p := range lost {
+			ids, p.sought = append(ids, p.Pack), true
+		}
+		earlier, replaced := r.earlierKeys(ctx, out.packs, ids), map[place.EncodeID]bool{}
+		out.keyed = []*outsider{}
+		for _, s := range out.packs {
+			if o := (&outsider{listed: listed{PackEntry: s.PackEntry}, ancestors: s.ancestors}); r.derive(ctx, o, earlier) {
+				for _, link := range s.lineage {
+					replaced[link.From] = true // it may hold what was deleted after the backup
+				}
+				out.keyed = append(out.keyed, o)
+			}
+		}
+		out.keyed = slices.DeleteFunc(out.keyed, func(o *outsider) bool { return replaced[o.Encode] })
+		slices.SortStableFunc(out.keyed, func(a, b *outsider) int { return cmp.Compare(a.arrival, b.arrival) })
+	}
+	out.keyed = slices.DeleteFunc(out.keyed, func(o *outsider) bool { return r.opened[o.Pack] || r.lost[o.Pack] == &o.listed })
+	return out.keyed
+}
+
+// outsider rescues the instances of o that no other pack has supplied or promised.
+func (r *run) outsider(ctx context.Context, o *outsider, promised ...*listed) error {
+	want := selection{done: r.supplied(ctx, slices.Concat(o.ancestors, r.gap.byStudy[o.study], promised)), outside: true}
+	before := r.report.UnsealedRescued
+	got, err := r.read(ctx, o.PackEntry, want)
+	if err != nil {
+		return err
+	}
+	lost := got.fault != nil && !r.isLostAlready(ctx, got.reading)
+	if lost {
+		r.lose(&o.listed, got)
+	}
+	if r.report.UnsealedRescued > before || lost {
+		r.report.Packs++
+		r.report.NewerPacks++
+	}
+	return nil
 }
 
 // derive looks for the key of a pack.
@@ -70,33 +86,11 @@ func (r *run) derive(ctx context.Context, p *outsider, earlier map[place.EncodeI
 	}
 	for _, p.Key = range keys {
 		if m, err := r.manifest(ctx, p.PackEntry); err == nil {
-			p.Versions, p.study = len(m.Instances), m.StudyInstanceUID
+			p.Versions, p.study, p.arrival = len(m.Instances), m.StudyInstanceUID, arrivalOf(m)
 			return true
 		}
 	}
 	return false
-}
-
-// isNew reports whether an instance of a pack outside the table is neither deleted nor in a pack that
-// was read. Such a pack may also be one that the ring had given up.
-func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *erasure.ManifestInstance) (bool, error) {
-	cat := r.cfg.Catalog
-	deleted, err := cat.DeletedAt(ctx, in.Version)
-	lives, gone := r.table.Gone[in.Version]
-	if err != nil || gone && deleted.IsZero() || !deleted.IsZero() && !in.Provenance.At.After(deleted) {
-		return false, err
-	}
-	l, err := cat.Find(ctx, in.Version)
-	if errors.Is(err, catalog.ErrNotFound) {
-		erased, err := cat.Erased(ctx, study, in.SeriesInstanceUID, in.SOPInstanceUID)
-		return !erased && err == nil, err
-	}
-	if gone && lives.IsZero() {
-		if row := r.rowOf(ctx, in.Version); row != nil && r.leftInGap(row) { // deleted again after the catalog's state
-			return in.Provenance.At.After(r.report.Made), nil
-		}
-	}
-	return err == nil && l.State != catalog.VersionLimbo && (l.Pack == pack || !r.opened[l.Pack]), err
 }
 
 // countUnsealed notes a rescued instance that no pack of the table has.

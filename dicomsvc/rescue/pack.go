@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -21,27 +22,18 @@ func (r *run) packs(ctx context.Context) error {
 		all = append(all, r.listed[e.Encode])
 	}
 	r.findGap(ctx, all)
-	if r.cfg.Store != nil && r.cfg.Original {
-		studies := r.sortByArrival(ctx, all)
-		all = r.holdBack(ctx, all, studies)
+	if errors.Is(unread, io.EOF) {
+		unread = nil
 	}
-	if err := r.each(ctx, all); err != nil || errors.Is(unread, io.EOF) {
-		return err
+	if r.refills() {
+		return cmp.Or(r.refill(ctx, all, unread == nil), unread)
 	}
-	return unread
-}
-
-// each gives back packs of the table. Its error ends the rescue.
-func (r *run) each(ctx context.Context, packs []*listed) error {
-	for _, p := range packs {
+	for _, p := range all {
 		if err := r.pack(ctx, p); err != nil {
 			return err
 		}
-		if r.cfg.Progress != nil {
-			r.cfg.Progress(r.report)
-		}
 	}
-	return nil
+	return unread
 }
 
 // pack gives back the instances of one pack. Its error ends the rescue.
@@ -52,38 +44,38 @@ func (r *run) pack(ctx context.Context, p *listed) error {
 		p.read = append(p.read, got.reading)
 		r.gap.noteStudy(p, got.study)
 	}
-	if err == nil && got.fault != nil {
+	if err != nil {
+		return err
+	}
+	if got.fault != nil {
 		r.lose(p, got)
 	}
-	return err
+	r.progress()
+	return nil
 }
 
 // A selection says which instances of a pack to rescue.
 type selection struct {
-	packs map[place.PackID]bool // the packs of the table that it stands for
-	done  map[[32]byte]bool     // versions that other packs have supplied
-	filed filing
-	newer map[[32]byte]bool // only for a pack with a derived key: the versions that such packs have supplied
+	packs   map[place.PackID]bool // the packs of the table that it stands for
+	done    map[[32]byte]bool     // versions that other packs have supplied
+	filed   filing
+	outside bool // it is read as an outsider
 }
 
 // wants reports whether an instance of a pack is selected and not deleted.
 func (r *run) wants(ctx context.Context, pack place.PackID, study string, in *erasure.ManifestInstance, want selection) (bool, error) {
 	switch {
-	case want.done[in.Version] || want.newer[in.Version]:
+	case want.done[in.Version]:
 		return false, nil
-	case want.newer != nil:
-		return r.isNew(ctx, pack, study, in)
-	case r.deleted(in.Version, want.packs):
+	case !want.outside && r.deleted(in.Version, want.packs):
 		r.report.Deleted++
 		return false, nil
+	case r.taken[in.Version] || r.given[in.Version]:
+		return false, nil
+	case want.outside:
+		return r.isNew(ctx, pack, study, in)
 	}
 	return true, nil
-}
-
-// deleted reports whether a version was deleted, and not stored again in one of packs.
-func (r *run) deleted(version [32]byte, packs map[place.PackID]bool) bool {
-	lives, gone := r.table.Gone[version]
-	return gone && !packs[lives]
 }
 
 // A result is what reading one pack gave.
@@ -100,34 +92,47 @@ func (r *run) read(ctx context.Context, e PackEntry, want selection) (result, er
 	set := r.openShards(e)
 	defer set.close()
 	got := result{shards: len(set.found)}
+	deleted := r.report.Deleted
 	got.fault = r.instances(ctx, e, set, want, &got)
-	r.used += set.files
-	r.report.DamagedShards += int(set.damaged.Load())
-	var failed *writeError
-	if errors.As(got.fault, &failed) || ctx.Err() != nil {
+	if r.outside.counted[e.Encode] { // a refill tries a successor again
+		r.report.Deleted = deleted
+	} else {
+		r.countShards(e.Encode, set)
+	}
+	if endsRescue(ctx, got.fault) {
 		return got, errors.Join(got.fault, ctx.Err())
 	}
 	return got, nil
 }
 
-// instances writes the living versions of the pack and notes in got how far it came.
-func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want selection, got *result) error {
+// openManifest opens a pack and reads its manifest. The caller closes the pack.
+func (r *run) openManifest(ctx context.Context, e PackEntry, set *shardSet) (*erasure.PackReader, *erasure.Manifest, error) {
 	if e.Closed() {
-		return errClosed
+		return nil, nil, errClosed
 	}
 	p, err := r.openPack(ctx, e, set)
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := p.Manifest(ctx, 0)
+	if err != nil {
+		p.Close()
+		return nil, nil, err
+	}
+	return p, m, nil
+}
+
+// instances writes the living versions of the pack and notes in got how far it came.
+func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want selection, got *result) error {
+	p, m, err := r.openManifest(ctx, e, set)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
-	m, err := p.Manifest(ctx, 0)
-	if err != nil {
-		return err
-	}
 	got.reading, got.study, r.opened[e.Pack] = &reading{PackEntry: e}, m.StudyInstanceUID, true
-	at := origin{m.StudyInstanceUID, want.filed, r.table.Head.Strays || want.newer != nil}
+	at := origin{m.StudyInstanceUID, want.filed, r.table.Head.Strays || want.outside}
 	if r.cfg.Store != nil { // the first arrival decides the study's patient
-		slices.SortStableFunc(m.Instances, byArrival)
+		slices.SortStableFunc(m.Instances, func(a, b erasure.ManifestInstance) int { return cmp.Compare(r.rank(&a), r.rank(&b)) })
 	}
 	var bad error
 	for i := range m.Instances {
@@ -136,12 +141,11 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 		if wanted {
 			err = r.instance(ctx, p, at, in)
 		}
-		if wanted && err == nil && want.newer != nil {
-			want.newer[in.Version] = true
+		if wanted && err == nil && want.outside {
+			r.taken[in.Version] = true
 			r.countOutside(ctx, in)
 		}
-		var failed *writeError
-		if errors.As(err, &failed) || ctx.Err() != nil {
+		if endsRescue(ctx, err) {
 			return err
 		}
 		if err != nil {

@@ -110,7 +110,24 @@ func (r *run) count(done outcome, in *erasure.ManifestInstance) {
 	r.report.Bytes += in.Size
 }
 
+func (r *run) progress() {
+	if r.cfg.Progress != nil {
+		r.cfg.Progress(r.report)
+	}
+}
+
+func (r *run) countShards(encode place.EncodeID, set *shardSet) {
+	r.used += set.files
+	r.report.DamagedShards += int(set.damaged.Load())
+	if r.listed[encode] == nil {
+		r.outside.counted[encode] = true
+	}
+}
+
 func (r *run) lose(p *listed, got result) {
+	if got.reading == nil {
+		got.done = int(p.filed.dead)
+	}
 	p.lost = &LostPack{Pack: p.Pack, Shards: got.shards, Needed: p.Geometry.K, Lost: max(0, p.Versions-got.done), Why: whyText(got.fault.Error())}
 	r.lost[p.Pack] = p
 }
@@ -124,7 +141,7 @@ func (r *run) makeUp(pack place.PackID, packLeft func() (int, error)) {
 	if p == nil || p.lost == nil {
 		return
 	}
-	if !p.counted && len(p.read) == 0 && packLeft != nil { // the table counts deleted instances too
+	if !p.counted && len(p.read) == 0 && packLeft != nil { // the table may lack a deletion
 		if left, err := packLeft(); err == nil {
 			p.lost.Lost = min(p.lost.Lost, left)
 		}
@@ -135,18 +152,22 @@ func (r *run) makeUp(pack place.PackID, packLeft func() (int, error)) {
 	}
 }
 
-// reportLost reports the packs that neither successors nor journals have made up for.
-func (r *run) reportLost() {
-	var lost []*listed
+// stillLost returns the packs that nothing has made up for so far, in the order of the table.
+func (r *run) stillLost() (lost []*listed) {
 	for _, p := range r.lost {
 		if p.lost != nil {
 			lost = append(lost, p)
 		}
 	}
 	slices.SortFunc(lost, func(a, b *listed) int { return cmp.Compare(a.Number, b.Number) })
-	for _, p := range lost {
-		if r.gap.has(p) && len(p.read) == 0 && (p.counted || r.report.NewerPacks > 0) {
-			p.lost.Why = whyText("only the key table lists this pack, so the count may include deleted or rescued instances: " + p.lost.Why)
+	return lost
+}
+
+// reportLost reports the packs that neither successors nor journals have made up for.
+func (r *run) reportLost() {
+	for _, p := range r.stillLost() {
+		if r.gap.has(p) && len(p.read) == 0 && (p.counted || r.report.UnsealedRescued > 0) {
+			p.lost.Why = whyText("no catalog lists this pack's instances, so rescue cannot confirm that other sources had them all: " + p.lost.Why)
 		}
 		r.report.LostPacks++
 		r.report.LostInstances += p.lost.Lost

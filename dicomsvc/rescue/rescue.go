@@ -47,7 +47,7 @@ type Config struct {
 	Store func(ctx context.Context, in *Given) error
 	// Original writes what was received, without corrections.
 	Original bool
-	// Journals yields what is left of nodes' journals, where these can be opened; may be nil. Run goes through it twice.
+	// Journals yields what is left of nodes' journals, where these can be opened; may be nil. Run goes through it several times.
 	Journals iter.Seq2[*Journalled, error]
 	// Unopened names the other journals, for the report.
 	Unopened []UnopenedJournal
@@ -74,13 +74,18 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &run{
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
-		heldOf: map[string][]*listed{}, taken: map[[32]byte]bool{},
+		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, moved: map[string]bool{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
 		return r.report, err
 	}
 	r.table, table.Decided = table, r.decided
+	for _, a := range table.amended.series {
+		if a.ShownIn != a.StudyInstanceUID {
+			r.moved[a.StudyInstanceUID] = true
+		}
+	}
 	r.report.Ring, r.report.Applied, r.report.Made, r.report.Unsealed = table.Head.Ring, table.Head.Applied, table.Head.Made, table.Head.Unsealed
 	if err := r.findShards(ctx); err != nil {
 		return r.report, err
@@ -115,7 +120,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return r.report, err
 }
 
-// decided notes which studies are held.
+// decided notes which studies are held or moved, and which UIDs are erased.
 func (r *run) decided(entry []byte) error {
 	batch, err := catalog.DecodeNote(entry)
 	if err != nil {
@@ -123,8 +128,19 @@ func (r *run) decided(entry []byte) error {
 		return nil
 	}
 	for _, c := range batch.Commands {
-		if h, ok := c.(catalog.Hold); ok && len(r.report.Held) < lostMax {
-			r.report.Held = append(r.report.Held, h.Target)
+		switch c := c.(type) {
+		case catalog.Hold:
+			if len(r.report.Held) < lostMax {
+				r.report.Held = append(r.report.Held, c.Target)
+			}
+		case catalog.Tombstone:
+			if r.cfg.Catalog != nil {
+				r.tombstones[c.UIDHash] = true
+			}
+		case catalog.CarryCorrection:
+			if c.Record.Kind == catalog.MoveStudy {
+				r.moved[c.Record.Study] = true
+			}
 		}
 	}
 	return nil
@@ -141,13 +157,14 @@ type run struct {
 
 	given map[[32]byte]bool // the versions in journals: whether they were given back, from wherever
 
-	listed map[place.EncodeID]*listed
-	lost   map[place.PackID]*listed // those that their own shards did not give whole
-	opened map[place.PackID]bool    // those whose instances were read, or are in heldBack
-	// heldBack are read late, because earlier instances of their studies are in packs outside the
-	// table.
-	heldBack []*listed
-	heldOf   map[string][]*listed // the same by study, until they are read
+	listed  map[place.EncodeID]*listed
+	lost    map[place.PackID]*listed // those that their own shards did not give whole
+	opened  map[place.PackID]bool    // those whose instances were read, or are in the plan
+	outside outside
+	// tombstones are those of the table.
+	tombstones map[[32]byte]bool
+	// moved holds the studies that were moved, whole or in part, until one of their instances is sent.
+	moved map[string]bool
 	// taken holds the versions that packs outside the table have supplied. Two attempts may have
 	// sealed them.
 	taken map[[32]byte]bool

@@ -75,7 +75,8 @@ type version struct {
 	// altered: what was received had another SHA-256.
 	altered bool
 	// stored is the container that holds data; nil: data is stored plain.
-	stored []byte
+	stored  []byte
+	arrived time.Time
 }
 
 func newVersion(uid string, seed uint64, size int) version {
@@ -132,6 +133,7 @@ func (b *bones) seal(study string, versions ...version) PackEntry {
 			if _, err := m.Add(erasure.ManifestInstance{
 				Version: v.id, SOPInstanceUID: v.uid, SOPClassUID: ctClass, SeriesInstanceUID: study + ".1", TransferSyntaxUID: syntax,
 				Digest: digest, Offset: at, Size: int64(len(v.data)), PixelOffset: int64(len(v.data)), Stored: int64(len(v.stored)),
+				Provenance: erasure.Provenance{At: v.arrived},
 			}, nil); err != nil {
 				return err
 			}
@@ -514,7 +516,7 @@ func TestLockedTableOpensForItsRecipientsOnly(t *testing.T) {
 
 // FuzzTable: a table is refused, or is what the writer makes of what was read.
 func FuzzTable(f *testing.F) {
-	for _, name := range []string{"table-1.golden", "table-2.golden", "table-3.golden", "table-3-filed.golden"} {
+	for _, name := range []string{"table-1.golden", "table-2.golden", "table-3.golden", "table-3-filed.golden", "table-3-deleted.golden"} {
 		golden, err := os.ReadFile(filepath.Join("testdata", name))
 		if err != nil {
 			f.Fatal(err)
@@ -533,7 +535,7 @@ func FuzzTable(f *testing.F) {
 		var decided [][]byte
 		table.Decided = func(entry []byte) error { decided = append(decided, entry); return nil }
 		for {
-			filed := table.next == recordFiled // the same filing has many encodings
+			filed := table.next == recordFiled || table.next == recordDead // the same filing has many encodings
 			e, err := table.Next()
 			if errors.Is(err, io.EOF) {
 				break
@@ -550,7 +552,11 @@ func FuzzTable(f *testing.F) {
 		w, err := NewTableWriter(&out, table.Head)
 		err = errors.Join(err, w.MACKey(*table.MACKey))
 		for version, pack := range table.Gone {
-			err = errors.Join(err, w.Gone(version, pack))
+			if at, exact := table.deletedAt(version); exact {
+				err = errors.Join(err, w.Deleted(catalog.Deletion{Version: version, At: at, Pack: pack}))
+			} else {
+				err = errors.Join(err, w.Gone(version, pack))
+			}
 		}
 		for _, of := range []iter.Seq[catalog.Amended]{maps.Values(table.amended.series), maps.Values(table.amended.served)} {
 			for a := range of {

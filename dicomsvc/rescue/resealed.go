@@ -22,10 +22,8 @@ type listed struct {
 	lost    *LostPack  // nil once all its instances are rescued
 	read    []*reading // the packs that supplied its instances: itself, or successors
 	counted bool       // a journal or an earlier pack has supplied one of its instances
+	sought  bool       // the keys of its earlier forms were searched for
 	filed   filing
-	// arrival and studyArrival are those of its first instance and of its study's, in Unix ms.
-	arrival      int64
-	studyArrival *int64
 }
 
 // A reading is a pack whose manifest was read, with the versions that it failed to supply.
@@ -35,6 +33,14 @@ type reading struct {
 	stands map[place.PackID]bool // for a successor, the packs of the table that it stands for
 }
 
+// standsFor returns the packs of the table whose instances the pack has.
+func (from *reading) standsFor() map[place.PackID]bool {
+	if from.stands == nil {
+		return map[place.PackID]bool{from.Pack: true}
+	}
+	return from.stands
+}
+
 // A successor is a pack outside the table. It has a key if it descends from a pack of the table.
 type successor struct {
 	PackEntry
@@ -42,70 +48,60 @@ type successor struct {
 	ancestors []*listed
 }
 
-// resealed rescues the lost packs from their successors. It then releases the held-back packs, and
-// reads the remaining packs outside the table. Its error ends the rescue.
-func (r *run) resealed(ctx context.Context) error {
-	if len(r.lost)+len(r.heldBack) == 0 && r.cfg.Vault == nil {
+func (s *successor) standsFor() map[place.PackID]bool {
+	packs := map[place.PackID]bool{}
+	for _, p := range s.ancestors {
+		packs[p.Pack] = true
+	}
+	return packs
+}
+
+// outside is what a rescue knows about the packs that the table does not list.
+type outside struct {
+	searched bool
+	packs    []successor
+	keyed    []*outsider             // see outsiders
+	counted  map[place.EncodeID]bool // those whose shards are in the report
+}
+
+// findOutside fills r.outside.packs, as soon as they can be of use.
+func (r *run) findOutside(ctx context.Context) error {
+	if r.outside.searched || len(r.lost) == 0 && r.cfg.Vault == nil {
 		return nil
 	}
 	found, err := r.successors(ctx)
-	if err != nil {
-		return err
-	}
 	// The longest lineage is the latest, so it lacks the instances that were deleted in between.
 	slices.SortFunc(found, func(a, b successor) int {
 		return cmp.Or(cmp.Compare(len(b.lineage), len(a.lineage)), bytes.Compare(a.Encode[:], b.Encode[:]))
 	})
-	if err := r.fromSuccessors(ctx, found, isLost); err != nil {
-		return err
-	}
-	if len(r.heldBack) > 0 {
-		if err := r.releaseHeldBack(ctx, found); err != nil {
-			return err
-		}
-	}
-	return r.newer(ctx, found, func(*outsider) bool { return true })
+	r.outside = outside{searched: true, packs: found, counted: map[place.EncodeID]bool{}}
+	return err
 }
 
-// releaseHeldBack rescues the packs that were held back, after the packs outside the table that
-// precede them.
-func (r *run) releaseHeldBack(ctx context.Context, found []successor) error {
-	err := r.newer(ctx, found, func(p *outsider) bool {
-		held := r.heldOf[p.study]
-		return len(held) > 0 && p.arrival < held[0].arrival
-	})
-	if r.heldOf = nil; err == nil {
-		err = r.each(ctx, r.heldBack)
-	}
-	if err != nil {
+// resealed rescues the lost packs from their successors, and then reads the remaining packs outside
+// the table. Its error ends the rescue.
+func (r *run) resealed(ctx context.Context) error {
+	if err := r.findOutside(ctx); err != nil {
 		return err
 	}
-	return r.fromSuccessors(ctx, found, func(p *listed) bool { return isLost(p) && slices.Contains(r.heldBack, p) })
-}
-
-// fromSuccessors reads the successors of the wanted packs.
-func (r *run) fromSuccessors(ctx context.Context, found []successor, wanted func(*listed) bool) error {
-	for _, s := range found {
-		if s.Closed() || !slices.ContainsFunc(s.ancestors, wanted) {
+	for _, s := range r.outside.packs {
+		if s.Closed() || !slices.ContainsFunc(s.ancestors, isLost) {
 			continue
 		}
 		if err := r.successor(ctx, s); err != nil {
 			return err
 		}
-		if r.cfg.Progress != nil {
-			r.cfg.Progress(r.report)
-		}
 	}
-	return nil
+	return r.newer(ctx)
 }
 
 func isLost(p *listed) bool { return p.lost != nil }
 
 // successor rescues the instances of s that no other pack has supplied.
 func (r *run) successor(ctx context.Context, s successor) error {
-	want := selection{packs: map[place.PackID]bool{}, done: r.supplied(ctx, s.ancestors)}
+	want := selection{packs: s.standsFor(), done: r.supplied(ctx, s.ancestors)}
 	for _, p := range s.ancestors {
-		want.packs[p.Pack], want.filed.name = true, p.filed.name
+		want.filed.name = p.filed.name
 	}
 	got, err := r.read(ctx, s.PackEntry, want)
 	if err != nil {
@@ -133,6 +129,7 @@ func (r *run) successor(ctx context.Context, s successor) error {
 			}
 		}
 	}
+	r.progress()
 	return nil
 }
 
@@ -147,10 +144,7 @@ func (r *run) supplied(ctx context.Context, packs []*listed) map[[32]byte]bool {
 				continue
 			}
 			seen[from] = true
-			stands := from.stands
-			if stands == nil {
-				stands = map[place.PackID]bool{from.Pack: true}
-			}
+			stands := from.standsFor()
 			err := r.inspect(ctx, from.PackEntry, func(pack *erasure.PackReader) error {
 				m, err := pack.Manifest(ctx, 0)
 				if err != nil {
@@ -182,6 +176,14 @@ func (r *run) inspect(ctx context.Context, e PackEntry, look func(*erasure.PackR
 	}
 	defer p.Close()
 	return look(p)
+}
+
+func (r *run) manifest(ctx context.Context, e PackEntry) (m *erasure.Manifest, err error) {
+	err = r.inspect(ctx, e, func(p *erasure.PackReader) error {
+		m, err = p.Manifest(ctx, 0)
+		return err
+	})
+	return m, err
 }
 
 // successors finds the packs outside the table that can be read.

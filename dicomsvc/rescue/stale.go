@@ -34,10 +34,10 @@ func (g *gap) noteStudy(p *listed, study string) {
 }
 
 // noteLost fills g.lost.
-func (g *gap) noteLost() {
+func (g *gap) noteLost(lost []*listed) {
 	g.lost, g.lastOwner = map[uint32][]*listed{}, nil
-	for _, p := range g.packs {
-		if isLost(p) {
+	for _, p := range lost {
+		if g.has(p) {
 			g.lost[p.filed.name] = append(g.lost[p.filed.name], p)
 		}
 	}
@@ -70,7 +70,7 @@ func (r *run) leftInGap(row *catalog.Pack) bool {
 // catalog, or nil. If no manifest tells, it takes the pack with the same patient name that is
 // closest in size. A wrong choice leaves the sum of the lost instances right.
 func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack) (best *listed) {
-	if lives, gone := r.table.Gone[version]; gone && lives.IsZero() || !r.leftInGap(row) || r.unsure {
+	if lives, gone := r.table.Gone[version]; row == nil || gone && lives.IsZero() || !r.leftInGap(row) || r.unsure {
 		return nil
 	}
 	for _, p := range r.gap.byStudy[row.Study] {
@@ -94,27 +94,4 @@ func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack
 	}
 	r.gap.lastRow, r.gap.lastOwner = row.ID, best
 	return best
-}
-
-// replacedBy returns the packs of the catalog that these packs of the gap may have replaced.
-func (r *run) replacedBy(ctx context.Context, packs []*listed) (rows []*catalog.Pack, _ error) {
-	if len(packs) == 0 {
-		return nil, nil
-	}
-	names := map[uint32]bool{}
-	for _, p := range packs {
-		names[p.filed.name] = true
-	}
-	for row, err := range r.cfg.Catalog.AllPacks(ctx) {
-		if err != nil {
-			return rows, err
-		}
-		if !r.leftInGap(row) {
-			continue
-		}
-		if name, err := nameSum(ctx, r.cfg.Catalog, row.Study); err != nil || names[name] {
-			rows = append(rows, row)
-		}
-	}
-	return rows, nil
 }

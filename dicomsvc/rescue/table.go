@@ -21,19 +21,23 @@ import (
 //	then records in this order, packs by rising number:
 //	  'm' key 32                                   the ring's MAC key
 //	  'd' version 32 | pack 16                     a deleted version; the only pack in which it lives again, zero for none
+//	  't' length u32 | i64, Unix ns                when the version of the 'd' before it was last deleted
 //	  'a' length u32 | amended                     how a series or a version leaves, see appendAmended
-//	  's' length u32 | version 32 | amended        how an instance of another patient than its study's leaves
+//	  's' length u32 | version 32 | amended        an instance of another patient than its study's; amended only if it is corrected
+//	  'x' length u32 | u32                         how many versions of the pack that follows are deleted, if any
 //	  'i' length u32 | filing                      the issuers in the pack that follows, see filing
 //	  'p' number u32 | pack 16 | encode 16 | key 32 | K u8 | M u8 | versions u32; the key is zero where it did not open
 //	  'c' length u32 | log entry                   decisions, as catalog.DecodeNote reads them
 //	  'e' CRC32C u32 of all before                 the end
 //
-// Version 2 has no 's' and no 'i'. Version 1 also lacks 'm', 'a' and 'c'.
+// Version 2 has no 't', 's', 'x' and 'i'. Version 1 also lacks 'm', 'a' and 'c'.
 const (
 	tableMagic   = "OSTKEYT\x02"
 	tableHead    = len(tableMagic) + 16 + 3*8
 	recordMAC    = 'm'
 	recordGone   = 'd'
+	recordTime   = 't'
+	recordDead   = 'x'
 	recordAmend  = 'a'
 	recordStray  = 's'
 	recordFiled  = 'i'
@@ -88,6 +92,7 @@ type TableWriter struct {
 	buf    []byte
 	strays bool
 	names  nameSums
+	dead   map[uint32]int // see catalog.DeadVersions
 }
 
 // NewTableWriter begins a table on w, which it does not close.
@@ -171,6 +176,7 @@ type Table struct {
 	// Decided, when set before the first Next, is given the log entries of decisions behind the packs. Its error ends Next.
 	Decided func(entry []byte) error
 
+	goneAt  map[[16]byte]int64 // Unix ns, by the first half of the version
 	amended amendments
 	filed   filing // of the pack that Next returned last
 
@@ -187,7 +193,7 @@ func NewBackupReader(r io.Reader) io.Reader { return bufio.NewReaderSize(r, tabl
 
 // OpenTable reads the beginning of a table up to the first pack. Errors: [ErrTable], [ErrTableVersion], r's.
 func OpenTable(r io.Reader) (*Table, error) {
-	t := &Table{Gone: map[[32]byte]place.PackID{}, amended: newAmendments(), r: bufio.NewReaderSize(r, tableBufSize), sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
+	t := &Table{Gone: map[[32]byte]place.PackID{}, goneAt: map[[16]byte]int64{}, amended: newAmendments(), r: bufio.NewReaderSize(r, tableBufSize), sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
 	var head [tableHead]byte
 	if err := t.read(head[:]); err != nil {
 		return nil, err
@@ -237,6 +243,9 @@ func (t *Table) gone() error {
 		}
 		t.Gone[version] = place.PackID(gone[32:])
 		if err := t.kind(); err != nil {
+			return err
+		}
+		if err := t.deletionTime(version); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"slices"
 
 	"osteon/dicomsvc/dul"
@@ -100,39 +99,4 @@ func (r *run) countGiven(g *Given) {
 	if g.apart && len(r.report.KeptApart) < lostMax && !slices.Contains(r.report.KeptApart, g.out.study) {
 		r.report.KeptApart = append(r.report.KeptApart, g.out.study)
 	}
-}
-
-func byArrival(a, b erasure.ManifestInstance) int { return a.Provenance.At.Compare(b.Provenance.At) }
-
-// sortByArrival puts the packs of each study together, and the oldest first. A reseal changes their
-// numbers, and the first arrival decides a study's patient and a patient's name. It returns the
-// studyArrival of each study.
-func (r *run) sortByArrival(ctx context.Context, packs []*listed) map[string]*int64 {
-	studies := map[string]*int64{}
-	for _, p := range packs {
-		p.arrival, p.studyArrival = math.MaxInt64, &p.arrival
-		if ctx.Err() != nil {
-			return nil
-		}
-		m, err := r.manifest(ctx, p.PackEntry)
-		if err != nil || len(m.Instances) == 0 {
-			continue // it is reported when it is read
-		}
-		p.arrival = slices.MinFunc(m.Instances, byArrival).Provenance.At.UnixMilli()
-		first := p.arrival
-		p.studyArrival = cmp.Or(studies[m.StudyInstanceUID], &first)
-		studies[m.StudyInstanceUID], *p.studyArrival = p.studyArrival, min(*p.studyArrival, first)
-	}
-	slices.SortStableFunc(packs, func(a, b *listed) int {
-		return cmp.Or(cmp.Compare(*a.studyArrival, *b.studyArrival), cmp.Compare(a.arrival, b.arrival))
-	})
-	return studies
-}
-
-func (r *run) manifest(ctx context.Context, e PackEntry) (m *erasure.Manifest, err error) {
-	err = r.inspect(ctx, e, func(p *erasure.PackReader) error {
-		m, err = p.Manifest(ctx, 0)
-		return err
-	})
-	return m, err
 }

@@ -27,6 +27,11 @@ type writeError struct {
 func (e *writeError) Error() string { return fmt.Sprintf("write %s: %v", e.name, e.err) }
 func (e *writeError) Unwrap() error { return e.err }
 
+// endsRescue reports whether the rescue cannot go on after an attempt with this result.
+func endsRescue(ctx context.Context, err error) bool {
+	return errors.As(err, new(*writeError)) || ctx.Err() != nil
+}
+
 // digesting hashes what it passes on and tells errors of writing from others.
 type digesting struct {
 	w    io.Writer

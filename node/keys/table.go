@@ -54,7 +54,7 @@ func WriteTableOf(ctx context.Context, cat *catalog.Catalog, v *vault.Vault, mad
 	}
 	for d, err := range now.DeletedVersions(ctx) {
 		if err == nil {
-			err = t.Gone(d.Version, d.Pack)
+			err = t.Deleted(d)
 		}
 		if err != nil {
 			return err
@@ -119,23 +119,25 @@ func writeSites(ctx context.Context, now *catalog.Reader, t *rescue.TableWriter)
 
 // writeStrays keeps a rescue from giving the patient of a corrected study to an instance of another
 // patient. Quality control asks about each such instance.
-func writeStrays(ctx context.Context, now *catalog.Reader, t *rescue.TableWriter) (written int, _ error) {
+func writeStrays(ctx context.Context, now *catalog.Reader, t *rescue.TableWriter) (corrected int, _ error) {
 	for item, err := range now.QC(ctx) {
 		var in catalog.Shown
 		if err == nil && item.Kind == catalog.QCPatient {
 			in, err = now.Shown(ctx, item.Version)
 		}
-		if err == nil && in.Whose.Stray && in.Amendment != nil {
-			written++
+		if err == nil && in.Whose.Stray {
+			if in.Amendment != nil {
+				corrected++
+			}
 			err = t.Stray(item.Version, catalog.Amended{
 				StudyInstanceUID: in.Instance.StudyInstanceUID, SeriesInstanceUID: in.Instance.SeriesInstanceUID, ShownIn: in.StudyInstanceUID, Change: in.Amendment,
 			})
 		}
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
-			return written, err
+			return corrected, err
 		}
 	}
-	return written, nil
+	return corrected, nil
 }
 
 // A KeyTableCheck compares a key table with the ring's current packs.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,11 +20,15 @@ import (
 	"osteon/raft/catalog"
 )
 
-// rescueFromTheCopy ends a1, and completes cfg as osteon rescue --identity does.
+// rescueFromTheCopy ends a1, and completes cfg as osteon rescue --identity does. Of the directories
+// in cfg.Shards, only the journals are left.
 func (s *scenario) rescueFromTheCopy(key string, cfg rescue.Config) (*rescue.Report, vfs.FS) {
 	a, ctx, out := s.node("a1"), s.Context(), vfs.NewMem()
 	time.Sleep(time.Minute) // for the backup
 	a.Kill()
+	for _, dir := range cfg.Shards {
+		sure(vfs.Clone(a.Disk.Mount(), out, dir+"/journal", dir+"/journal"))
+	}
 	cfg.Copies = []*bucket.Bucket{sure(bucket.Open(bucket.Config{To: "/", FS: a.Disk.Mount()}))}
 	left, faults := node.OpenBackupRemains(ctx, config.Env{FS: out}, key, "/scratch", nil, cfg.Copies)
 	s.ring.must(errors.Join(faults...))
@@ -173,7 +176,6 @@ func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing
 		edition                string
 		before, after          func(missedCopy) // the rewrite
 		deleted, earlier, lost int
-		why                    string
 	}{
 		"dense pack missing":       {edition: "5", earlier: 1},
 		"dense pack copied":        {edition: "6", after: func(m missedCopy) { copyDense(m) }},
@@ -181,8 +183,7 @@ func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing
 		"another study missing":    {edition: "6", after: func(m missedCopy) { m.sealOne(3901) }, earlier: 1, lost: 1},
 		"a later image missing":    {edition: "6", after: func(m missedCopy) { m.sealLater() }, earlier: 1, lost: 1},
 		"deleted before a rewrite": {edition: "5", before: deleteFirst, deleted: 1, earlier: 1},
-		// Nothing tells this image from one that the rewrite has taken from another missing pack.
-		"deleted after a rewrite": {edition: "5", after: deleteFirst, deleted: 1, lost: 1, why: "may include deleted"},
+		"deleted after a rewrite":  {edition: "5", after: deleteFirst, deleted: 1, earlier: 1},
 		"deleted, and a later image missing": {
 			edition: "6", before: deleteFirst, after: func(m missedCopy) { m.sealLater() }, deleted: 1, earlier: 1, lost: 1,
 		},
@@ -206,7 +207,7 @@ func TestARescueWithATableThatIsNewerThanTheBackupTakesTheEarlierPack(t *testing
 					t.Fatalf("got %+v", r)
 				}
 				for _, lost := range r.Lost {
-					if (lost.Pack == dense.ID) != (c.why != "") || !strings.Contains(lost.Why, c.why) {
+					if lost.Pack == dense.ID {
 						t.Errorf("got %+v; the dense pack is %s", lost, dense.ID)
 					}
 				}
@@ -261,6 +262,58 @@ func TestARescueLeavesOutAnImageThatWasDeletedAgainAfterTheBackup(t *testing.T) 
 
 				if r, _ := s.rescueFromTheCopy(key, rescue.Config{Table: bytes.NewReader(table)}); !r.Whole() || r.Instances != want {
 					t.Errorf("got %+v", r)
+				}
+			})
+		})
+	}
+}
+
+// The backup has the image, and only the table knows that it was discarded or erased. An erased
+// image goes to limbo when it comes again.
+func TestARescueJudgesAnImageThatWasSentAgainAfterTheBackup(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ erased, beforeTable, journal bool }{
+		"after the table":            {},
+		"before the table":           {beforeTable: true},
+		"only in the journal":        {journal: true},
+		"erased, and in the journal": {erased: true, journal: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newDenseRing(t, 474, 1, withCopy)
+				a := s.node("a1")
+				key := a.BeginBackups()
+				send := func(image int) *object {
+					time.Sleep(time.Second)
+					defer time.Sleep(time.Second)
+					return s.storeImage(a, dicomtest.Images()[image], 99)
+				}
+				send(0)
+				o := send(1) // with the same UID
+				want := len(s.sealImages())
+				s.awaitCopied(1)
+				time.Sleep(time.Minute)
+				s.refuse("/backup/")
+				if c.erased {
+					s.deleteImages(o)
+				} else {
+					s.ring.must(a.Node().Member().Do(t.Context(), personPrincipal, catalog.Discard{Version: o.version}))
+					want += 2
+				}
+				cfg := rescue.Config{Table: bytes.NewReader(s.backup())}
+				if send(1); c.beforeTable {
+					cfg.Table = bytes.NewReader(s.backup())
+				}
+				if c.journal {
+					cfg.Shards = []string{a.Config().Dir}
+				} else {
+					s.ring.must(a.Node().Archive().Sealer().SealNow(t.Context(), o.study))
+					s.awaitCopied(2)
+				}
+
+				if r, _ := s.rescueFromTheCopy(key, cfg); !r.Whole() || r.Instances != want || r.Unsealed != r.UnsealedRescued {
+					t.Errorf("got %+v; want %d instances", r, want)
 				}
 			})
 		})

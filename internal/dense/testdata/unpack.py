@@ -74,7 +74,7 @@ def find_key(table: bytes, lineage: bytes, ring: bytes, encode: bytes) -> bytes:
     check(r.take(7) == b"OSTKEYT" and 1 <= r.uint(1) <= 3, "not a key table, version 1 to 3")
     check(r.take(40)[:16] == ring, "key table of another ring")
     while (letter := r.take(1)) != b"e":
-        check(letter in b"pdmasic", "unknown record in the key table")
+        check(letter in b"pdmasictx", "unknown record in the key table")
         record = r.take({b"p": 74, b"d": 48, b"m": 32}.get(letter) or r.uint(4))
         if letter == b"p" and any(record[36:68]):
             keys[record[20:36]] = record[36:68]

@@ -5,16 +5,19 @@ import (
 	"context"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"osteon/dicomsvc/curate"
+	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/rescue"
+	"osteon/raft/catalog"
 )
 
-// A rescue that refills a ring holds back a study's packs while it looks for the study's first
-// image.
+// A rescue that refills a ring sends each study's first image first, wherever that image is.
 
 // refill returns the SOP Instance UIDs in the order in which the rescue sends them.
 func (s *scenario) refill(key string, table io.Reader) (r *rescue.Report, order []string) {
@@ -57,7 +60,7 @@ func TestARescueSendsTheImagesOfAJoinedPackOnce(t *testing.T) {
 }
 
 // The study's first pack is lost. The copy has the second one, both as it was and dense.
-func TestARescueSendsEachImageOfAHeldBackPackOnce(t *testing.T) {
+func TestARescueSendsEachImageOfALaterPackOnce(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"older table", "newer table and a damaged dense pack"} {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +98,7 @@ func TestARescueSendsEachImageOfAHeldBackPackOnce(t *testing.T) {
 
 // The first pack is there in its dense form, the second is lost, and the third is newer than the
 // table.
-func TestARescueDoesNotHoldBackThePackWithTheFirstImage(t *testing.T) {
+func TestARescueSendsANewerPackAfterThePackWithTheFirstImage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newStaleBackup(t, 471, "6")
@@ -144,4 +147,58 @@ func TestAnEarlierPackDoesNotMakeUpForAnotherOneOfItsStudy(t *testing.T) {
 			t.Errorf("got %+v, and the order %v", r, order)
 		}
 	})
+}
+
+// A study has an image of A, one of B and another one of A. It was moved to C. A restored ring
+// would move B's image to C if that image came first.
+func TestARescueDoesNotBeginAStudyWithAnotherPatientsImage(t *testing.T) {
+	t.Parallel()
+	const study = "2.25.7"
+	for name, c := range map[string]struct {
+		moved   bool
+		deleted []int
+		want    []string
+		lost    int
+	}{
+		"first image deleted":         {false, []int{0}, []string{study + ".3", study + ".2"}, 0},
+		"moved, first image deleted":  {true, []int{0}, []string{study + ".3", study + ".2"}, 0},
+		"only the other image":        {false, []int{0, 2}, []string{study + ".2"}, 0},
+		"moved, only the other image": {true, []int{0, 2}, nil, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newDenseRing(t, 473, 1, withCopy)
+				key, n, ctx := s.node("a1").BeginBackups(), s.node("a1").Node(), t.Context()
+				var images []*object
+				for i, patient := range []string{"A", "B", "A"} {
+					o := &object{study: study, uid: study + "." + "123"[i:i+1]}
+					o.data = sure(dicom.ItemWith(
+						dicom.SOPClassUID, objectClass, dicom.SOPInstanceUID, o.uid, dicom.PatientID, patient,
+						dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, study+".9",
+					).Encode(nil, objectSyntax))
+					sure(putObject(ctx, n, o))
+					images = append(images, o)
+					time.Sleep(time.Second)
+				}
+				s.ring.must(n.Archive().Sealer().SealNow(ctx, study))
+				s.sealOne(3901)
+				s.awaitCopied(2)
+				if c.moved {
+					to := sure(n.Catalog().ServedAs(ctx, "2.25.3901.1")).Instance.PatientKey
+					move := catalog.Correction{Kind: catalog.MoveStudy, Study: study, To: to, Why: "test"}
+					sure(n.Archive().Correct(ctx, n.Archive().Ring().AsSystem(), curate.Decision{Correction: move}))
+				}
+				for _, i := range c.deleted {
+					s.deleteImages(images[i])
+				}
+
+				r, order := s.refill(key, nil)
+				order = slices.DeleteFunc(order, func(uid string) bool { return !strings.HasPrefix(uid, study) })
+				if !slices.Equal(order, c.want) || r.LostInstances != c.lost {
+					t.Errorf("got %+v, and the order %v; want %v", r, order, c.want)
+				}
+			})
+		})
+	}
 }
