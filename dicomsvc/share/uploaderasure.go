@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"osteon/dicomsvc/importer"
 	rec "osteon/dicomsvc/internal/record"
@@ -68,19 +69,62 @@ func (s *Uploads) compared(ctx context.Context, u *upload) (*upload, error) {
 }
 
 // afterErasure returns a check that calls judge if the record of any erasure has changed since judge
-// last passed. The check is safe for concurrent use if judge never passes.
+// last passed. The check is safe for concurrent use if judge is.
 func (s *Uploads) afterErasure(ctx context.Context, judge func() error) (check func() error, err error) {
-	known, err := catalog.ErasureStamp(ctx, s.cfg.Catalog.Reader)
+	var known atomic.Value
+	first, err := catalog.ErasureStamp(ctx, s.cfg.Catalog.Reader)
+	known.Store(first)
 	return func() error {
 		stamp, err := catalog.ErasureStamp(ctx, s.cfg.Catalog.Reader)
-		if err != nil || stamp == known {
+		if err != nil || stamp == known.Load() {
 			return err
 		}
 		if err = judge(); err == nil {
-			known = stamp
+			known.Store(stamp)
 		}
 		return err
 	}, err
+}
+
+// An erasureProgress says how far an erasure has come. Its record also changes when nothing is
+// erased: with an approval, a node's report of its time, or new keys.
+type erasureProgress struct {
+	request             [16]byte
+	studies, instances  int
+	isDone, isForgotten bool
+}
+
+func (s *Uploads) erasures(ctx context.Context) (list []erasureProgress, err error) {
+	requests, err := s.cfg.Catalog.Requests(ctx)
+	for _, r := range requests {
+		if r.Kind == catalog.EraseStudies {
+			list = append(list, erasureProgress{
+				request: r.ID, studies: len(r.Erased), instances: r.Instances,
+				isDone: r.State == catalog.RequestDone, isForgotten: r.Forgotten,
+			})
+		}
+	}
+	return list, err
+}
+
+// guardImport returns a check that fails once an erasure is requested or goes on. Any erasure
+// counts, because it may also be that of the chosen patient. The check is safe for concurrent use.
+func (s *Uploads) guardImport(ctx context.Context) (check func() error, err error) {
+	var before []erasureProgress
+	var isOvertaken atomic.Bool // spares each remaining file a scan of the requests
+	check, err = s.afterErasure(ctx, func() error {
+		if !isOvertaken.Load() {
+			if now, err := s.erasures(ctx); err != nil || slices.Equal(now, before) {
+				return err
+			}
+			isOvertaken.Store(true)
+		}
+		return errOvertaken
+	})
+	if err == nil {
+		before, err = s.erasures(ctx) // after the stamp, so that every later change is judged
+	}
+	return check, err
 }
 
 // guardDownload refuses an upload that may hold erased files. check fails once that becomes so.

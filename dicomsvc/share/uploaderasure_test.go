@@ -207,3 +207,30 @@ func TestNoImportHasErasedFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyANewOrAdvancingErasureStopsAnImport(t *testing.T) {
+	besideErasure(t, func(h *hospital, u uploader, erase func()) {
+		n, studies := h.machine.Node(), 0
+		during := func(what string, wantStop bool, event func()) {
+			parts := map[string][]byte{} // inner archives are imported one by one
+			for i := range 5 {
+				studies++
+				parts[fmt.Sprint(i, ".zip")] = h.zip(map[string][]byte{"IM": h.image(fmt.Sprint("2.25.8", studies))})
+			}
+			request := strings.Replace(acceptance(u.send(h.zip(parts))), " ", " /api/v1", 1)
+			_, got := h.call("a1"+httpPort, h.tokens["curator"], request, "{}", event)
+			stored := strings.Count(got, `"stored"`)
+			if strings.Contains(got, "review the upload again") != wantStop || (stored < len(parts)) != wantStop {
+				h.Errorf("%s: %d of %d files are stored: %s", what, stored, len(parts), got)
+			}
+		}
+		during("a node reports its time", false, func() {
+			h.must(n.Member().Do(h.Context(), sender, catalog.ReportNode{Node: n.Archive().Ring().Self(), At: time.Now()}))
+		})
+		erase()
+		during("the keys change after an erasure", false, func() { h.must(n.Keys().BeginEpoch(h.Context(), sender)) })
+		during("an erasure is requested", true, func() {
+			h.api(200, "admin", "POST /requests", fmt.Sprintf(`{"id":"%032x","kind":"erase","studies":[%q],"why":"test"}`, 4, second))
+		})
+	})
+}

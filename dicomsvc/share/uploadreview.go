@@ -189,8 +189,7 @@ func (s *Uploads) Download(ctx context.Context, p catalog.Principal, id string,
 func (s *Uploads) Accept(ctx context.Context, p catalog.Principal, id string, to importer.Address,
 	a Acceptance, report func(importer.Result)) error {
 	return s.curate(ctx, p, "accept upload", id, func(call *access.Call, u *upload) error {
-		// Any erasure stops the import, because it may also be that of the chosen patient.
-		check, err := s.afterErasure(ctx, func() error { return errOvertaken })
+		check, err := s.guardImport(ctx)
 		if err != nil {
 			return err
 		}
