@@ -147,7 +147,8 @@ func TestHospitalLife(t *testing.T) {
 					if testing.Verbose() {
 						t.Log(o.log.String())
 					}
-					t.Fatalf("%s: %s\n%s\nmake life FIRST=%d SEEDS=1", o.rule, o.detail, strings.Join(o.story, "\n"), seed)
+					// The rule follows the story, so that the tail of a log has it.
+					t.Fatalf("%s\n%s: %s\nmake life FIRST=%d SEEDS=1", strings.Join(o.story, "\n"), o.rule, o.detail, seed)
 				}
 				mu.Lock()
 				defer mu.Unlock()
