@@ -39,10 +39,15 @@ func (c curatedNode) must(_ any, err error) {
 // store stores a study with two series. who is "ID ISSUER NAME BIRTHDATE".
 func (c curatedNode) store(study int, who string) {
 	c.Helper()
+	c.storeOn("20200102", study, who)
+}
+
+func (c curatedNode) storeOn(date string, study int, who string) {
+	c.Helper()
 	uid, f := fmt.Sprint("2.25.", study), strings.Fields(who)
 	for _, series := range []string{uid + ".1", uid + ".2"} {
 		data, err := dicom.ItemWith(dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.7", dicom.SOPInstanceUID, series+".1",
-			dicom.StudyInstanceUID, uid, dicom.SeriesInstanceUID, series, dicom.StudyDate, "20200102", dicom.PatientID, f[0],
+			dicom.StudyInstanceUID, uid, dicom.SeriesInstanceUID, series, dicom.StudyDate, date, dicom.PatientID, f[0],
 			dicom.IssuerOfPatientID, f[1], dicom.PatientName, f[2], dicom.PatientBirthDate, f[3]).Encode(nil, dicom.ExplicitVRLittleEndian)
 		c.must(nil, err)
 		c.must(c.n.Archive().Put(c.Context(), ingest.PutRequest{TransferSyntaxUID: dicom.ExplicitVRLittleEndian, Body: bytes.NewReader(data)}))

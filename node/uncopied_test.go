@@ -20,17 +20,27 @@ import (
 
 // migrating returns a node that has listed another node's studies, and copies none by itself.
 // The studies have the numbers from 1 on.
+//
+// Each study has its own date, so a few queries prove the list complete. Avoid a round number of
+// patients, such as five: it looks like a limit of the source, and ruling that out takes hundreds.
 func migrating(t *testing.T, patients ...string) curatedNode {
 	t.Parallel()
 	old := newCuratedNode(t)
 	for i, who := range patients {
-		old.store(i+1, who)
+		old.storeOn(fmt.Sprint(20200101+i), i+1, who)
 	}
 	c := newCuratedNode(t, config.AE{Title: "OSTEON", Address: old.n.servers.DIMSEAddress(), Issuer: "N"})
 	hour := time.Now().Hour()
 	hours := fmt.Sprintf("%02d:00-%02d:01", (hour+12)%24, (hour+12)%24)
 	jobs := c.n.transfer.Migrations()
 	c.must(jobs.Start(t.Context(), c.n.socketCaller(), migrate.Request{Source: "OSTEON", Hours: &hours}))
+	defer func() {
+		if t.Failed() {
+			status, err1 := jobs.Summary(t.Context())
+			n, err2 := jobs.Ledger().Count(t.Context(), "OSTEON")
+			t.Logf("the job is %+v (error %v), and the ledger counts %+v (error %v)", status, err1, n, err2)
+		}
+	}()
 	await(t, "the source is listed", func() bool {
 		n, err := jobs.Ledger().Count(t.Context(), "OSTEON")
 		_, listing := jobs.AllUncopied(t.Context(), catalog.PatientKey{ID: "G"})
@@ -53,7 +63,8 @@ func (c curatedNode) wantFound(query, want string, header ...string) {
 }
 
 func TestUncopiedStudiesFollowCorrections(t *testing.T) {
-	c := migrating(t, "G N ROE^ANN 19500203", "G S SUD^SAM 19600304", "G N OTHER^OTTO 19700405", "T N HILL^HEIDI 19510607", "W N WRONG^WILL 19800506")
+	c := migrating(t, "G N ROE^ANN 19500203", "G S SUD^SAM 19600304", "G N OTHER^OTTO 19700405",
+		"T N HILL^HEIDI 19510607", "W N WRONG^WILL 19800506", "E E EAST^EVE 19900708")
 	c.store(8, "G N ROE^ANN 19500203")
 	c.store(9, "H N HILL^HEIDI 19510607")
 	unmerge := c.correct(admin.CorrectionRequest{Kind: "patient merge", Patient: "G^^^N", To: "H^^^N"})
