@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -137,7 +138,11 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", term.ErrPartly, r.Unread)
 	}
 	if !r.Whole() {
-		return fmt.Errorf("%w: %d packs with %d instances were not rescued; see report.json, and add more directories to --shards if you have any", term.ErrPartly, r.LostPacks, r.LostInstances)
+		verdict := "were not rescued"
+		if slices.ContainsFunc(r.Lost, func(l rescue.LostPack) bool { return l.Unconfirmed }) {
+			verdict = "are not confirmed as rescued"
+		}
+		return fmt.Errorf("%w: %d packs with %d instances %s; report.json says why; if shards are missing, add more directories to --shards", term.ErrPartly, r.LostPacks, r.LostInstances, verdict)
 	}
 	return nil
 }
@@ -351,6 +356,14 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		fmt.Fprintf(w, "not read    the journal in %s, which may hold unsealed instances: %s\n", term.Escape(j.Dir), term.Escape(j.Why))
 	}
 	for _, l := range r.Lost {
-		fmt.Fprintf(w, "lost        pack %s, %d instances: %d of %d shards found: %s\n", l.Pack, l.Lost, l.Shards, l.Needed, term.Escape(l.Why))
+		label, pack := "lost", l.Pack.String()
+		if l.Unconfirmed {
+			label = "unconfirmed"
+		}
+		if l.Study != "" {
+			pack += " of study " + term.Escape(l.Study)
+		}
+		shards := fmt.Sprintf("%d of %d shards found: ", l.Shards, l.Needed)
+		fmt.Fprintf(w, "%-11s pack %s, %d instances: %s%s\n", label, pack, l.Lost, shards, term.Escape(strings.TrimPrefix(l.Why, shards)))
 	}
 }

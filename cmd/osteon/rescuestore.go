@@ -113,6 +113,7 @@ func (s *storing) store(ctx context.Context, in *rescue.Given) error {
 	case r.Status>>8 == 0xA7: // out of resources
 		return fmt.Errorf("%s answered status %04XH %s", s.aet, r.Status, r.ErrorComment)
 	}
+	in.Answered(r.ErrorComment)
 	return fmt.Errorf("%w: %s answered status %04XH %s", rescue.ErrRefused, s.aet, r.Status, r.ErrorComment)
 }
 

@@ -77,11 +77,31 @@ func (s *Service) beginsStudy(ctx context.Context, in *catalog.Instance) bool {
 	return err != nil
 }
 
+// refuseIfMoved keeps another patient's instance from beginning a study that was moved, whole or in
+// part. The catalog would apply to that patient a move that was meant for the study's own.
+func (s *Service) refuseIfMoved(ctx context.Context, in *catalog.Instance) error {
+	corrections, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, in.StudyInstanceUID)
+	if err != nil {
+		return fmt.Errorf("%w: look the study's corrections up: %w", status.ErrResources, err)
+	}
+	for _, c := range corrections {
+		if !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries) {
+			return fmt.Errorf("%w: %w", status.ErrConflict, voucher.ErrStrayFirst)
+		}
+	}
+	return nil
+}
+
 // redeem gives in the arrival that v describes. named is the issuer that the object itself names. If no
 // issuer is recorded and the sender's would join two patients, in is kept apart under a placeholder.
 func (s *Service) redeem(ctx context.Context, req PutRequest, v *voucher.Voucher, named string, in *catalog.Instance) (apart bool, _ error) {
 	if !bytes.Equal(v.Digest, in.Digest[:]) {
 		return false, fmt.Errorf("%w: the voucher is for another object", status.ErrDenied)
+	}
+	if v.Stray && s.beginsStudy(ctx, in) {
+		if err := s.refuseIfMoved(ctx, in); err != nil {
+			return false, err
+		}
 	}
 	in.ReceivedAt, in.ReceivedBy, in.CallingAE, in.PatientKey.Issuer = v.At, v.Node, v.CallingAE, cmp.Or(named, v.Issuer)
 	if !v.IssuerUnknown || named != "" {

@@ -17,11 +17,12 @@ func TestGoldenTableWithDeletions(t *testing.T) {
 	const golden = "testdata/table-3-deleted.golden"
 	d, stray := catalog.Deletion{Version: [32]byte{1}, At: time.Unix(1_790_000_000, 123)}, [32]byte{2}
 	var written bytes.Buffer
-	w, err := NewTableWriter(&written, TableHead{Strays: true})
+	w, err := NewTableWriter(&written, TableHead{Strays: true, Made: d.At})
 	w.dead = map[uint32]int{1: 3}
 	err = errors.Join(err, w.MACKey(vault.Key{}), w.Deleted(d), w.Stray(stray, catalog.Amended{}))
 	for n := uint32(1); n <= 2; n++ {
-		err = errors.Join(err, w.deadIn(n), w.Pack(PackEntry{Number: n, Geometry: place.Geometry{K: 2, M: 1}}))
+		row := &catalog.NumberedPack{Number: n, Pack: catalog.Pack{Study: "1.2"}}
+		err = errors.Join(err, w.state(row), w.Pack(PackEntry{Number: n, Geometry: place.Geometry{K: 2, M: 1}}))
 	}
 	if err = errors.Join(err, w.Close()); *update {
 		err = errors.Join(err, os.WriteFile(golden, written.Bytes(), 0o644))
@@ -40,7 +41,7 @@ func TestGoldenTableWithDeletions(t *testing.T) {
 		t.Errorf("got the strays %v", table.amended.strays)
 	}
 	for _, want := range []uint32{3, 0} {
-		if _, err := table.Next(); err != nil || table.filed.dead != want {
+		if _, err := table.Next(); err != nil || table.filed.dead != want || (table.filed.study == studyTag("1.2")) != (want > 0) {
 			t.Errorf("got %+v, %v; want %d deleted versions", table.filed, err, want)
 		}
 	}

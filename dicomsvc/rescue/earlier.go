@@ -64,25 +64,28 @@ func (r *run) leftIn(ctx context.Context, row *catalog.Pack) (int, error) {
 }
 
 // isLostAlready reports whether each instance that a pack outside the table has failed to give belongs
-// to a lost pack of the table, which counts it.
-func (r *run) isLostAlready(ctx context.Context, from *reading) bool {
-	if from == nil {
+// to a lost pack of the table, which counts it. That pack takes over the reason.
+func (r *run) isLostAlready(ctx context.Context, got result) bool {
+	if got.reading == nil {
 		return false
 	}
-	for version := range from.failed {
+	why := whyText("read from pack " + got.reading.Pack.String() + " instead: " + got.fault.Error())
+	for version := range got.reading.failed {
 		row := r.rowOf(ctx, version)
 		if row == nil {
 			return false
 		}
-		if p := cmp.Or(r.lost[row.ID], r.lostOwner(ctx, version, row)); p == nil || !isLost(p) {
+		p := cmp.Or(r.lost[row.ID], r.lostOwner(ctx, version, row))
+		if p == nil || !isLost(p) {
 			return false
 		}
+		p.lost.Study, p.lost.Why = got.study, why
 	}
 	return true
 }
 
 // countOutside notes a rescued instance from a pack outside the table.
-func (r *run) countOutside(ctx context.Context, in *erasure.ManifestInstance) {
+func (r *run) countOutside(ctx context.Context, study string, in *erasure.ManifestInstance) {
 	var p *listed
 	var left func() (int, error)
 	switch row := r.rowOf(ctx, in.Version); {
@@ -95,7 +98,7 @@ func (r *run) countOutside(ctx context.Context, in *erasure.ManifestInstance) {
 		return
 	}
 	if p == nil {
-		r.countUnsealed(in)
+		r.countUnsealed(study, in)
 		return
 	}
 	if r.makeUp(p.Pack, left); !isLost(p) {

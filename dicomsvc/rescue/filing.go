@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"osteon/dicomsvc/internal/voucher"
 	"osteon/erasure"
@@ -23,9 +25,11 @@ import (
 // The record without versions gives the issuer of all other instances.
 type filing struct {
 	name   uint32 // see voucher.NameSum
-	dead   uint32 // versions that are deleted; they have a record of their own
 	issuer string
 	others map[[32]byte]string
+	// These two have a record of their own.
+	dead  uint32 // versions that are deleted
+	study uint64 // see studyTag
 }
 
 // filedAtOnce keeps a record below bodyMax.
@@ -43,7 +47,7 @@ func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.N
 			return err
 		}
 	}
-	if err := t.deadIn(p.Number); err != nil {
+	if err := t.state(p); err != nil {
 		return err
 	}
 	name, err := t.names.of(ctx, r, p.Number)
@@ -62,12 +66,23 @@ func (t *TableWriter) Filed(ctx context.Context, r *catalog.Reader, p *catalog.N
 	return t.filed(name, versions)
 }
 
-// deadIn records how many versions of a pack are deleted.
-func (t *TableWriter) deadIn(pack uint32) error {
-	if t.dead[pack] == 0 {
+// taggedFor is how long a table names the study of a new pack. A rescue needs that only for packs that
+// are newer than its catalog.
+const taggedFor = 30 * 24 * time.Hour
+
+// studyTag returns a short hash of a Study Instance UID. It is never zero.
+func studyTag(uid string) uint64 {
+	sum := sha256.Sum256([]byte(uid))
+	return binary.LittleEndian.Uint64(sum[:]) | 1
+}
+
+// state records the study and the number of deleted versions, if the pack is new or has any.
+func (t *TableWriter) state(p *catalog.NumberedPack) error {
+	if t.dead[p.Number] == 0 && t.made.Sub(p.SealedAt) > taggedFor {
 		return nil
 	}
-	return t.body(recordDead, binary.LittleEndian.AppendUint32(nil, uint32(t.dead[pack])))
+	b := binary.LittleEndian.AppendUint32(nil, uint32(t.dead[p.Number]))
+	return t.body(recordState, binary.LittleEndian.AppendUint64(b, studyTag(p.Study)))
 }
 
 // assigned leaves out an issuer that is so long that only the object itself can have named it.
@@ -146,10 +161,10 @@ func (t *TableWriter) filed(name uint32, versions map[string][][]byte) (err erro
 // filings reads the records before a pack into t.filed.
 func (t *Table) filings() error {
 	t.filed = filing{}
-	if b, err := t.optional(recordDead, 4); err != nil {
+	if b, err := t.optional(recordState, 12); err != nil {
 		return err
 	} else if b != nil {
-		t.filed.dead = binary.LittleEndian.Uint32(b)
+		t.filed.dead, t.filed.study = binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:])
 	}
 	for t.next == recordFiled && t.Head.Strays {
 		b, err := t.readBody()

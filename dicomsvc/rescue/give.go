@@ -14,6 +14,9 @@ import (
 // ErrRefused: whoever is given an instance does not take it, now or later.
 var ErrRefused = errors.New("refused by the receiver")
 
+var errStrayFirst = errors.New("only another patient's instance is left of this study, and the study's move would rename it; " +
+	"find the move with osteon qc history, undo it with osteon study undo, and repeat the rescue")
+
 // Given is an instance that a rescue gives to Config.Store.
 type Given struct {
 	SOPClassUID, SOPInstanceUID, TransferSyntaxUID string
@@ -21,9 +24,10 @@ type Given struct {
 	out leaving
 	bad error // what was wrong with the data set
 
-	key            *vault.Key // nil if the table has none
-	voucher        *voucher.Voucher
-	vouched, apart bool
+	key     *vault.Key // nil if the table has none
+	voucher *voucher.Voucher
+	vouched bool
+	comment string // of the peer
 }
 
 // WriteTo writes the data set. It fails at its end when that is not what was received: whoever takes it must not keep it then.
@@ -47,9 +51,6 @@ const (
 
 // give has Config.Store take an instance.
 func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance, out leaving) error {
-	if err := r.mayLead(at.study, in); err != nil {
-		return err
-	}
 	arrival := r.vouch(ctx, at, in, out)
 	for try := 0; ; try++ {
 		g := &Given{SOPClassUID: in.SOPClassUID, SOPInstanceUID: out.uid, TransferSyntaxUID: in.TransferSyntaxUID, out: out, key: r.table.MACKey, voucher: arrival}
@@ -57,8 +58,9 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		switch {
 		case err == nil:
 			r.countGiven(g)
-			delete(r.moved, at.study)
 			return nil
+		case g.comment == voucher.ErrStrayFirst.Error():
+			return errStrayFirst
 		case errors.Is(err, ErrRefused):
 			return err
 		case g.bad != nil:

@@ -113,7 +113,7 @@ func (r *run) journalled(ctx context.Context, in *Journalled) error {
 	} else if p := r.lostOwner(ctx, in.Version, row); p != nil {
 		r.makeUp(p.Pack, nil)
 	} else {
-		r.countUnsealed(&in.ManifestInstance)
+		r.countUnsealed(in.Study, &in.ManifestInstance)
 	}
 	r.report.Journalled++
 	r.count(done, &in.ManifestInstance)

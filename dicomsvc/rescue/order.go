@@ -9,6 +9,7 @@ import (
 
 	"osteon/erasure"
 	"osteon/erasure/place"
+	"osteon/raft/catalog"
 )
 
 // A refill sends the original instances to a restored ring. There, a study's first instance decides
@@ -48,7 +49,7 @@ const (
 
 // rank returns the place of an instance among those of its study.
 func (r *run) rank(in *erasure.ManifestInstance) int64 {
-	if _, stray := r.table.amended.strays[in.Version]; stray {
+	if r.strays[in.Version] {
 		return rankStray
 	}
 	return in.Provenance.At.UnixMilli()
@@ -209,14 +210,25 @@ func arrivalOf(m *erasure.Manifest) int64 {
 	return first
 }
 
-var errStrayFirst = errors.New("not sent: the instance names another patient than its study, the study was moved, " +
-	"and none of the study's own instances was sent; rescue it as a file, without --store, and give it to its patient")
-
-// mayLead returns an error if a restored ring would take an instance for the first of its study, and
-// would then apply to it a move that was meant for another patient.
-func (r *run) mayLead(study string, in *erasure.ManifestInstance) error {
-	if r.refills() && r.moved[study] && r.rank(in) == rankStray {
-		return errStrayFirst
+// findStrays fills r.strays from the table and the catalog.
+func (r *run) findStrays(ctx context.Context) {
+	for version := range r.table.amended.strays {
+		r.strays[version] = true
 	}
-	return nil
+	if r.cfg.Catalog == nil {
+		return
+	}
+	for item, err := range r.cfg.Catalog.QC(ctx) {
+		var in catalog.Shown
+		if err == nil && item.Kind == catalog.QCPatient {
+			in, err = r.cfg.Catalog.Shown(ctx, item.Version)
+		}
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			r.cfg.Log.Warn("questions about patients not read from the catalog", "err", err)
+			return
+		}
+		if in.Whose.Stray {
+			r.strays[item.Version] = true
+		}
+	}
 }

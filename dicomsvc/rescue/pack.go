@@ -143,7 +143,7 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 		}
 		if wanted && err == nil && want.outside {
 			r.taken[in.Version] = true
-			r.countOutside(ctx, in)
+			r.countOutside(ctx, at.study, in)
 		}
 		if endsRescue(ctx, err) {
 			return err

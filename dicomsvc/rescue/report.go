@@ -2,6 +2,7 @@ package rescue
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -86,6 +87,10 @@ type LostPack struct {
 	Needed int          `json:"needed"`
 	Lost   int          `json:"instances"`
 	Why    string       `json:"why"`
+	// Study is the Study Instance UID, if a manifest or the catalog tells it.
+	Study string `json:"study,omitempty"`
+	// Unconfirmed says that other sources may have supplied the instances.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // Whole reports whether everything that the table has keys for, and all that the journals listed, was given back.
@@ -128,7 +133,7 @@ func (r *run) lose(p *listed, got result) {
 	if got.reading == nil {
 		got.done = int(p.filed.dead)
 	}
-	p.lost = &LostPack{Pack: p.Pack, Shards: got.shards, Needed: p.Geometry.K, Lost: max(0, p.Versions-got.done), Why: whyText(got.fault.Error())}
+	p.lost = &LostPack{Pack: p.Pack, Study: got.study, Shards: got.shards, Needed: p.Geometry.K, Lost: max(0, p.Versions-got.done), Why: whyText(got.fault.Error())}
 	r.lost[p.Pack] = p
 }
 
@@ -164,10 +169,15 @@ func (r *run) stillLost() (lost []*listed) {
 }
 
 // reportLost reports the packs that neither successors nor journals have made up for.
-func (r *run) reportLost() {
+func (r *run) reportLost(ctx context.Context) {
 	for _, p := range r.stillLost() {
-		if r.gap.has(p) && len(p.read) == 0 && (p.counted || r.report.UnsealedRescued > 0) {
-			p.lost.Why = whyText("no catalog lists this pack's instances, so rescue cannot confirm that other sources had them all: " + p.lost.Why)
+		if p.lost.Unconfirmed = r.gap.unconfirmed(p); p.lost.Unconfirmed {
+			p.lost.Why = whyText(p.lost.Why + "; other sources may have supplied its instances, but the catalog is too old to confirm that")
+		}
+		if p.lost.Study == "" && r.cfg.Catalog != nil {
+			if row, err := r.cfg.Catalog.Pack(ctx, p.Pack); err == nil {
+				p.lost.Study = row.Study
+			}
 		}
 		r.report.LostPacks++
 		r.report.LostInstances += p.lost.Lost

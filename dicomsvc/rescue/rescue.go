@@ -74,17 +74,15 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r := &run{
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
-		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, moved: map[string]bool{},
+		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
 		return r.report, err
 	}
 	r.table, table.Decided = table, r.decided
-	for _, a := range table.amended.series {
-		if a.ShownIn != a.StudyInstanceUID {
-			r.moved[a.StudyInstanceUID] = true
-		}
+	if cfg.Store != nil {
+		r.findStrays(ctx)
 	}
 	r.report.Ring, r.report.Applied, r.report.Made, r.report.Unsealed = table.Head.Ring, table.Head.Applied, table.Head.Made, table.Head.Unsealed
 	if err := r.findShards(ctx); err != nil {
@@ -108,7 +106,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := r.journals(ctx); err != nil {
 		return r.report, err
 	}
-	r.reportLost()
+	r.reportLost(ctx)
 	r.report.UnknownShards = max(0, r.files-r.used)
 	text, err := json.MarshalIndent(r.report, "", "  ")
 	if err == nil {
@@ -120,7 +118,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return r.report, err
 }
 
-// decided notes which studies are held or moved, and which UIDs are erased.
+// decided notes which studies are held, and which UIDs are erased.
 func (r *run) decided(entry []byte) error {
 	batch, err := catalog.DecodeNote(entry)
 	if err != nil {
@@ -136,10 +134,6 @@ func (r *run) decided(entry []byte) error {
 		case catalog.Tombstone:
 			if r.cfg.Catalog != nil {
 				r.tombstones[c.UIDHash] = true
-			}
-		case catalog.CarryCorrection:
-			if c.Record.Kind == catalog.MoveStudy {
-				r.moved[c.Record.Study] = true
 			}
 		}
 	}
@@ -163,8 +157,8 @@ type run struct {
 	outside outside
 	// tombstones are those of the table.
 	tombstones map[[32]byte]bool
-	// moved holds the studies that were moved, whole or in part, until one of their instances is sent.
-	moved map[string]bool
+	// strays are the versions that name another patient than their study.
+	strays map[[32]byte]bool
 	// taken holds the versions that packs outside the table have supplied. Two attempts may have
 	// sealed them.
 	taken map[[32]byte]bool

@@ -535,7 +535,7 @@ func FuzzTable(f *testing.F) {
 		var decided [][]byte
 		table.Decided = func(entry []byte) error { decided = append(decided, entry); return nil }
 		for {
-			filed := table.next == recordFiled || table.next == recordDead // the same filing has many encodings
+			filed := table.next == recordFiled || table.next == recordState // the same filing has many encodings
 			e, err := table.Next()
 			if errors.Is(err, io.EOF) {
 				break

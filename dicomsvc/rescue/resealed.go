@@ -124,7 +124,7 @@ func (r *run) successor(ctx context.Context, s successor) error {
 		default:
 			p.lost.Why = whyText("resealed as pack " + s.Pack.String() + ": " + got.fault.Error())
 			if got.reading != nil { // the manifest does not say which ancestor an instance came from
-				p.lost.Lost = min(p.lost.Lost, missing)
+				p.lost.Study, p.lost.Lost = got.study, min(p.lost.Lost, missing)
 				missing -= p.lost.Lost
 			}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // The key table may be newer than the catalog. If a pack was rewritten in between, the catalog has
-// only the earlier pack and the table only its successor, and nothing links the two.
+// only the earlier pack and the table only its successor. The studyTag links the two.
 //
 // Counting still works. An instance that the catalog has in a pack, and that the table does not
 // list as deleted, is in some pack of the table. If no pack that was read has it, a lost one does.
@@ -18,7 +18,9 @@ import (
 type gap struct {
 	packs   []*listed
 	byStudy map[string][]*listed // those whose manifests, or those of their successors, were read
-	lost    map[uint32][]*listed // by filing.name
+	lost    map[uint64][]*listed // by studyTag
+	// unplaced holds the studyTag of each rescued instance that may belong to a lost pack.
+	unplaced map[uint64]bool
 	// lastRow and lastOwner are the last result of lostOwner that holds for a whole pack.
 	lastRow   place.PackID
 	lastOwner *listed
@@ -35,10 +37,10 @@ func (g *gap) noteStudy(p *listed, study string) {
 
 // noteLost fills g.lost.
 func (g *gap) noteLost(lost []*listed) {
-	g.lost, g.lastOwner = map[uint32][]*listed{}, nil
+	g.lost, g.lastOwner = map[uint64][]*listed{}, nil
 	for _, p := range lost {
 		if g.has(p) {
-			g.lost[p.filed.name] = append(g.lost[p.filed.name], p)
+			g.lost[p.filed.study] = append(g.lost[p.filed.study], p)
 		}
 	}
 }
@@ -53,7 +55,7 @@ func (r *run) findGap(ctx context.Context, packs []*listed) {
 		r.cfg.Log.Warn("number of the last pack not read from the catalog; rescued instances may be counted as lost", "err", err)
 		return
 	}
-	r.gap.byStudy = map[string][]*listed{}
+	r.gap.byStudy, r.gap.unplaced = map[string][]*listed{}, map[uint64]bool{}
 	for _, p := range packs {
 		if p.Number > last {
 			r.gap.packs = append(r.gap.packs, p)
@@ -67,8 +69,8 @@ func (r *run) leftInGap(row *catalog.Pack) bool {
 }
 
 // lostOwner returns the lost pack of the gap that has taken over a version from a pack of the
-// catalog, or nil. If no manifest tells, it takes the pack with the same patient name that is
-// closest in size. A wrong choice leaves the sum of the lost instances right.
+// catalog, or nil. If no manifest tells, it takes the pack of the same study that is closest in
+// size. A wrong choice leaves the number of the study's lost instances right.
 func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack) (best *listed) {
 	if lives, gone := r.table.Gone[version]; row == nil || gone && lives.IsZero() || !r.leftInGap(row) || r.unsure {
 		return nil
@@ -81,17 +83,18 @@ func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack
 	if p := r.gap.lastOwner; p != nil && r.gap.lastRow == row.ID && isLost(p) {
 		return p
 	}
-	name, err := nameSum(ctx, r.cfg.Catalog, row.Study)
-	if err != nil {
-		return nil
-	}
 	size, _ := r.leftIn(ctx, row) // with an error, it counts the deleted instances too
 	distance := func(p *listed) int { return max(p.Versions-size, size-p.Versions) }
-	for _, p := range r.gap.lost[name] {
+	for _, p := range r.gap.lost[studyTag(row.Study)] {
 		if isLost(p) && len(p.read) == 0 && (best == nil || distance(p) < distance(best)) {
 			best = p
 		}
 	}
 	r.gap.lastRow, r.gap.lastOwner = row.ID, best
 	return best
+}
+
+// unconfirmed reports whether the missing instances of a lost pack may have come from other sources.
+func (g *gap) unconfirmed(p *listed) bool {
+	return g.has(p) && (g.unplaced[p.filed.study] || p.filed.study == 0 && len(g.unplaced) > 0)
 }

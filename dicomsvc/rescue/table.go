@@ -24,7 +24,7 @@ import (
 //	  't' length u32 | i64, Unix ns                when the version of the 'd' before it was last deleted
 //	  'a' length u32 | amended                     how a series or a version leaves, see appendAmended
 //	  's' length u32 | version 32 | amended        an instance of another patient than its study's; amended only if it is corrected
-//	  'x' length u32 | u32                         how many versions of the pack that follows are deleted, if any
+//	  'x' length u32 | deleted u32 | study u64     of the pack that follows: its deleted versions, and its studyTag
 //	  'i' length u32 | filing                      the issuers in the pack that follows, see filing
 //	  'p' number u32 | pack 16 | encode 16 | key 32 | K u8 | M u8 | versions u32; the key is zero where it did not open
 //	  'c' length u32 | log entry                   decisions, as catalog.DecodeNote reads them
@@ -37,7 +37,7 @@ const (
 	recordMAC    = 'm'
 	recordGone   = 'd'
 	recordTime   = 't'
-	recordDead   = 'x'
+	recordState  = 'x'
 	recordAmend  = 'a'
 	recordStray  = 's'
 	recordFiled  = 'i'
@@ -91,13 +91,14 @@ type TableWriter struct {
 	sum    hash.Hash32
 	buf    []byte
 	strays bool
+	made   time.Time
 	names  nameSums
 	dead   map[uint32]int // see catalog.DeadVersions
 }
 
 // NewTableWriter begins a table on w, which it does not close.
 func NewTableWriter(w io.Writer, head TableHead) (*TableWriter, error) {
-	t := &TableWriter{sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
+	t := &TableWriter{made: head.Made, sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
 	t.w = bufio.NewWriterSize(io.MultiWriter(w, t.sum), tableBufSize)
 	t.buf = append(append(t.buf, tableMagic...), head.Ring[:]...)
 	if t.strays = head.Strays; t.strays {

@@ -38,7 +38,7 @@ func (g *Given) For(peer dul.UserInfo) io.WriterTo {
 }
 
 // Answered notes the Error Comment of the peer's response for the report.
-func (g *Given) Answered(comment string) { g.apart = comment == voucher.KeptApart }
+func (g *Given) Answered(comment string) { g.comment = comment }
 
 type vouchedFor struct{ g *Given }
 
@@ -67,7 +67,7 @@ func (r *run) vouch(ctx context.Context, at origin, in *erasure.ManifestInstance
 	from := in.Provenance
 	v := &voucher.Voucher{
 		Digest: out.digest[:], CallingAE: from.CallingAE, Node: from.Node, At: from.At.UTC(),
-		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name,
+		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name, Stray: r.strays[in.Version],
 	}
 	if cat := r.cfg.Catalog; cat != nil {
 		l, err := cat.Find(ctx, in.Version)
@@ -96,7 +96,7 @@ func (r *run) countGiven(g *Given) {
 	case g.voucher.IssuerUnknown:
 		r.report.IssuerUnknown++
 	}
-	if g.apart && len(r.report.KeptApart) < lostMax && !slices.Contains(r.report.KeptApart, g.out.study) {
+	if g.comment == voucher.KeptApart && len(r.report.KeptApart) < lostMax && !slices.Contains(r.report.KeptApart, g.out.study) {
 		r.report.KeptApart = append(r.report.KeptApart, g.out.study)
 	}
 }

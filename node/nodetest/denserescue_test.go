@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,7 +120,8 @@ func TestARescueCountsAnImageThatBothPacksLackOnce(t *testing.T) {
 			}
 			return nil
 		}})
-		if r.LostPacks != 1 || r.LostInstances != 1 || r.Instances != len(m.objects)-1 || r.NewerPacks != 0 {
+		if r.LostPacks != 1 || r.LostInstances != 1 || r.Instances != len(m.objects)-1 || r.NewerPacks != 0 ||
+			!strings.Contains(r.Lost[0].Why, rescue.ErrRefused.Error()) || r.Lost[0].Study != m.objects[0].study {
 			t.Errorf("got %+v", r)
 		}
 	})

@@ -5,16 +5,12 @@ import (
 	"context"
 	"io"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"osteon/dicomsvc/curate"
-	"osteon/dicomsvc/dicom"
 	"osteon/dicomsvc/dicomtest"
 	"osteon/dicomsvc/rescue"
-	"osteon/raft/catalog"
 )
 
 // A rescue that refills a ring sends each study's first image first, wherever that image is.
@@ -149,56 +145,46 @@ func TestAnEarlierPackDoesNotMakeUpForAnotherOneOfItsStudy(t *testing.T) {
 	})
 }
 
-// A study has an image of A, one of B and another one of A. It was moved to C. A restored ring
-// would move B's image to C if that image came first.
-func TestARescueDoesNotBeginAStudyWithAnotherPatientsImage(t *testing.T) {
+// Two packs of one size have missed the copy. The copy has the earlier form of one of them.
+func TestARescueWithAnOlderCatalogNamesThePackThatIsLost(t *testing.T) {
 	t.Parallel()
-	const study = "2.25.7"
-	for name, c := range map[string]struct {
-		moved   bool
-		deleted []int
-		want    []string
-		lost    int
-	}{
-		"first image deleted":         {false, []int{0}, []string{study + ".3", study + ".2"}, 0},
-		"moved, first image deleted":  {true, []int{0}, []string{study + ".3", study + ".2"}, 0},
-		"only the other image":        {false, []int{0, 2}, []string{study + ".2"}, 0},
-		"moved, only the other image": {true, []int{0, 2}, nil, 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				s := newDenseRing(t, 473, 1, withCopy)
-				key, n, ctx := s.node("a1").BeginBackups(), s.node("a1").Node(), t.Context()
-				var images []*object
-				for i, patient := range []string{"A", "B", "A"} {
-					o := &object{study: study, uid: study + "." + "123"[i:i+1]}
-					o.data = sure(dicom.ItemWith(
-						dicom.SOPClassUID, objectClass, dicom.SOPInstanceUID, o.uid, dicom.PatientID, patient,
-						dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, study+".9",
-					).Encode(nil, objectSyntax))
-					sure(putObject(ctx, n, o))
-					images = append(images, o)
-					time.Sleep(time.Second)
-				}
-				s.ring.must(n.Archive().Sealer().SealNow(ctx, study))
-				s.sealOne(3901)
-				s.awaitCopied(2)
-				if c.moved {
-					to := sure(n.Catalog().ServedAs(ctx, "2.25.3901.1")).Instance.PatientKey
-					move := catalog.Correction{Kind: catalog.MoveStudy, Study: study, To: to, Why: "test"}
-					sure(n.Archive().Correct(ctx, n.Archive().Ring().AsSystem(), curate.Decision{Correction: move}))
-				}
-				for _, i := range c.deleted {
-					s.deleteImages(images[i])
-				}
+	synctest.Test(t, func(t *testing.T) {
+		m := newStaleBackup(t, 473, "6")
+		a := m.node("a1").Node()
+		var other *object
+		for i := range m.objects {
+			other = marked(t, 3901, i+1, "OTHER")
+			sure(putObject(t.Context(), a, other))
+		}
+		m.ring.must(a.Archive().Sealer().SealNow(t.Context(), other.study))
+		m.awaitDense(m.objects[0].study)
+		m.ring.must(m.setDense(0))
+		time.Sleep(time.Minute)
+		want := packOf(t, a, other.study).ID
 
-				r, order := s.refill(key, nil)
-				order = slices.DeleteFunc(order, func(uid string) bool { return !strings.HasPrefix(uid, study) })
-				if !slices.Equal(order, c.want) || r.LostInstances != c.lost {
-					t.Errorf("got %+v, and the order %v; want %v", r, order, c.want)
-				}
-			})
-		})
-	}
+		r, _ := m.rescueFromTheCopy(m.key, rescue.Config{Table: bytes.NewReader(m.backup())})
+		if len(r.Lost) != 1 || r.Lost[0].Pack != want || r.Lost[0].Unconfirmed || r.Instances != len(m.objects) {
+			t.Errorf("got %+v; want the loss of %s", r, want)
+		}
+	})
+}
+
+// The backup has never heard of the study, so nothing lists the instances of its dense pack.
+func TestARescueSaysThatItCannotConfirmAPack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newDenseRing(t, 475, 1, withCopy)
+		key := s.node("a1").BeginBackups()
+		time.Sleep(2 * time.Minute)
+		s.refuse("/backup/")
+		objects := s.sealImages()
+		s.awaitCopied(1)
+		s.refuse("/backup/", "/shards/")
+		s.awaitDense(objects[0].study)
+
+		r, order := s.refill(key, bytes.NewReader(s.backup()))
+		if len(r.Lost) != 1 || !r.Lost[0].Unconfirmed || len(order) != len(objects) {
+			t.Errorf("got %+v", r)
+		}
+	})
 }

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Two studies of A have an image of B, and were moved to C. The first loses its first image, and the
+// second all images of A. A new ring must not take B for the patient whom the move has replaced.
+func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	key, older, newer := filepath.Join(dir, "key"), filepath.Join(dir, "older"), filepath.Join(dir, "newer")
+	old := startLoneRing(t, dir, "old", "a", "init", "--save-recovery-key", key)
+	old.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
+	for _, study := range []string{"2.25.1", "2.25.2"} {
+		old.put(study+".1", "CT", "", "A", "ALPHA^ANNA")
+		old.put(study+".2", "CT", "", "B", "BETA^BORIS")
+		old.put(study+".3", "CT", "", "A", "ALPHA^ANNA")
+		old.run("study", "move", study, "--patient", "C", "--reason", "test")
+	}
+	old.seal(1, 2, 3)
+	escrow, err := old.Keys().Escrow()
+	old.check(err)
+	old.run("backup", older, "--to", escrow.Recipients[0])
+	for _, uid := range []string{"2.25.1.1", "2.25.2.1", "2.25.2.3"} {
+		old.run("study", "delete", uid[:len(uid)-2], "--instance", uid, "--force", "--reason", "test")
+	}
+	old.run("backup", newer, "--to", escrow.Recipients[0])
+	old.ransack("shards")
+
+	next := startLoneRing(t, dir, "next", "a", "restore", newer, "--identity", key)
+	refill := []string{
+		"rescue", "--shards", old.at.Dir, "--identity", key, "--original", "--store", "OSTEON@" + next.at.DIMSE,
+		"--out", t.TempDir(), "--keys",
+	}
+	for _, backup := range []string{older, newer} {
+		got := osteon(t, append(refill, backup)...)
+		if got.code != 5 || !strings.Contains(got.out, "of study 2.25.2,") || !strings.Contains(got.out, "osteon study undo") {
+			t.Fatalf("with %s: got %+v", backup, got)
+		}
+	}
+	next.run("study", "undo", "2", "--reason", "test")
+	must(t, nil, append(refill, newer)...)
+	for uid, want := range map[string]string{"2.25.1.2": "B", "2.25.1.3": "C", "2.25.2.2": "B"} {
+		if got := next.shown(uid).Whose.Patient.ID; got != want {
+			t.Errorf("%s belongs to %s, want %s", uid, got, want)
+		}
+	}
+}
