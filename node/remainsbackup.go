@@ -126,7 +126,7 @@ func (r *Remains) OlderThan(table rescue.TableHead) bool {
 func PrepareRescue(ctx context.Context, cfg *rescue.Config, all []*Remains) {
 	newest := NewestRemains(all)
 	if newest != nil {
-		cfg.Catalog, cfg.Vault = newest.cat.Reader, newest.vault
+		cfg.Catalog, cfg.Vault, cfg.CatalogOlder = newest.cat.Reader, newest.vault, newest.OlderThan
 	}
 	if i := slices.IndexFunc(all, func(r *Remains) bool { return r.backup != nil }); i >= 0 {
 		cfg.EarlierKeys = all[i].earlierKeys

@@ -338,6 +338,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
 		{r.Further, "instances are additional versions of a UID that already has a file"},
 		{r.Deleted, "instances were skipped because they had been deleted"},
+		{r.DeletedSince, "of the rescued instances were deleted after this backup was written; to leave them out, rescue with a newer backup"},
 		{r.DamagedShards, "shards were damaged; other shards were used instead"},
 		{max(0, r.Unsealed-r.UnsealedRescued), "instances are missing: they were not sealed when the keys were written, and no readable journal has them"},
 		{r.UnknownShards, "shard files have no key: they were sealed after the backup was written, or were no longer in use"},

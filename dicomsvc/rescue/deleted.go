@@ -13,9 +13,10 @@ import (
 	"osteon/raft/catalog"
 )
 
-// This file decides whether a copy of an instance was deleted. The table or the catalog may be the
-// newer one, so a deletion counts if either knows it. A version lives again if it arrived after its
-// last deletion, and no tombstone covers it.
+// This file decides whether a copy of an instance was deleted. The table alone decides about its own
+// packs and their successors. For other packs and for journals, a deletion counts if the table or
+// the catalog knows it. A version lives again if it arrived after its last deletion, and did not
+// stay in limbo.
 
 // Deleted is Gone for a deletion of the catalog. With TableHead.Strays, it also records the time.
 func (t *TableWriter) Deleted(d catalog.Deletion) error {
@@ -100,16 +101,25 @@ func (r *run) recordOf(ctx context.Context, version [32]byte) (rec record, err e
 	return rec, nil
 }
 
-// erased reports whether a version that the catalog lacks would be in limbo.
-func (r *run) erased(ctx context.Context, study string, in *erasure.ManifestInstance) (bool, error) {
-	if !r.table.Gone[in.Version].IsZero() { // a person has let it in again
-		return false, nil
-	}
+// entombed reports whether the table and the catalog have a tombstone that covers an instance. A
+// person can lift a tombstone, so one in the catalog does not count if a newer table lacks it.
+func (r *run) entombed(ctx context.Context, study string, in *erasure.ManifestInstance) (table, cat bool, err error) {
 	uids := []string{study, in.SeriesInstanceUID, in.SOPInstanceUID}
-	if slices.ContainsFunc(uids, func(uid string) bool { return r.tombstones[catalog.TombstoneOf(r.cfg.Catalog, uid)] }) {
-		return true, nil
+	table = slices.ContainsFunc(uids, func(uid string) bool { return r.tombstones[catalog.TombstoneOf(r.cfg.Catalog, uid)] })
+	cat, err = r.cfg.Catalog.Erased(ctx, uids...)
+	return table, cat && (table || !r.tableNewer), err
+}
+
+// noteDeletedSince counts a rescued instance whose deletion only the catalog knows.
+func (r *run) noteDeletedSince(ctx context.Context, in *erasure.ManifestInstance) {
+	if r.cfg.Catalog == nil || r.tableNewer {
+		return
 	}
-	return r.cfg.Catalog.Erased(ctx, uids...)
+	if at, err := r.cfg.Catalog.DeletedAt(ctx, in.Version); err != nil {
+		r.cfg.Log.Warn("later deletions not read from the catalog", "err", err)
+	} else if !at.IsZero() && !in.Provenance.At.After(at) {
+		r.report.DeletedSince++
+	}
 }
 
 // isNew reports whether an instance of a pack outside the table is neither deleted nor in a pack that
@@ -122,8 +132,9 @@ func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *er
 	if l := rec.located; l != nil {
 		return l.State != catalog.VersionLimbo && (l.Pack == pack || !r.opened[l.Pack]), nil
 	}
-	erased, err := r.erased(ctx, study, in)
-	return !erased && err == nil, err
+	// No pack has an instance from limbo. If one arrived under a tombstone, a person has let it in.
+	inTable, inCatalog, err := r.entombed(ctx, study, in)
+	return err == nil && (!inCatalog || inTable && in.Provenance.At.After(r.report.Made)), err
 }
 
 // living returns a journal's instance with its present arrival and pack, or nil if it is deleted.
@@ -153,7 +164,8 @@ func (r *run) living(ctx context.Context, in *Journalled) (*Journalled, error) {
 	if at, _ := r.table.deletedAt(in.Version); !now.Provenance.At.After(rec.deleted) && (lives.IsZero() || rec.deleted.After(at)) {
 		return nil, nil
 	}
-	if erased, err := r.erased(ctx, in.Study, &in.ManifestInstance); erased || err != nil {
+	inTable, inCatalog, err := r.entombed(ctx, in.Study, &in.ManifestInstance)
+	if err != nil || inCatalog || inTable && r.tableNewer && lives.IsZero() {
 		return nil, err
 	}
 	return &now, nil

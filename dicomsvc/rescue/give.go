@@ -14,8 +14,8 @@ import (
 // ErrRefused: whoever is given an instance does not take it, now or later.
 var ErrRefused = errors.New("refused by the receiver")
 
-var errStrayFirst = errors.New("only another patient's instance is left of this study, and the study's move would rename it; " +
-	"find the move with osteon qc history, undo it with osteon study undo, and repeat the rescue")
+var errStrayFirst = errors.New("the study's move would rename another patient's instance, because the ring had none of the study's own; " +
+	"repeat the rescue, and if this stays, first undo the move (osteon qc history, osteon study undo)")
 
 // Given is an instance that a rescue gives to Config.Store.
 type Given struct {

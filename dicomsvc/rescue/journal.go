@@ -69,7 +69,10 @@ func (r *run) leftInJournals(ctx context.Context, skip map[[32]byte]bool) (left 
 		return err
 	})
 	slices.SortStableFunc(left, func(a, b *Journalled) int {
-		return cmp.Or(cmp.Compare(r.rank(&a.ManifestInstance), r.rank(&b.ManifestInstance)), a.Provenance.At.Compare(b.Provenance.At))
+		return cmp.Or(
+			cmp.Compare(r.rank(a.Study, &a.ManifestInstance), r.rank(b.Study, &b.ManifestInstance)),
+			a.Provenance.At.Compare(b.Provenance.At),
+		)
 	})
 	return left, err
 }

@@ -41,18 +41,24 @@ type step struct {
 }
 
 const (
-	// rankStray puts another patient's instance behind those of its study's patient.
-	rankStray = math.MaxInt64 - 1
+	// These are added to the time of arrival. An instance that was moved to another study may be
+	// another patient's, and a stray one is.
+	rankMovedOut = 1 << 61
+	rankStray    = 1 << 62
 	// rankNone is the rank of a step that sends nothing.
 	rankNone = math.MaxInt64
 )
 
 // rank returns the place of an instance among those of its study.
-func (r *run) rank(in *erasure.ManifestInstance) int64 {
-	if r.strays[in.Version] {
-		return rankStray
+func (r *run) rank(study string, in *erasure.ManifestInstance) int64 {
+	arrival := in.Provenance.At.UnixMilli()
+	switch series, amended := r.table.amended.series[[2]string{study, in.SeriesInstanceUID}]; {
+	case r.strays[in.Version]:
+		return rankStray + arrival
+	case amended && series.ShownIn != study || r.movedOut[in.Version]:
+		return rankMovedOut + arrival
 	}
-	return in.Provenance.At.UnixMilli()
+	return arrival
 }
 
 // refill sends the packs of the table. If the table is whole, it also sends what the other sources
@@ -130,7 +136,7 @@ func (r *run) rankPack(pl *plan, m *erasure.Manifest, wanted func(*erasure.Manif
 	rank := int64(rankNone)
 	for i := range m.Instances {
 		if in := &m.Instances[i]; wanted(in) {
-			rank = min(rank, r.rank(in))
+			rank = min(rank, r.rank(m.StudyInstanceUID, in))
 			if _, journalled := r.given[in.Version]; journalled {
 				pl.covered[in.Version] = true
 			}
@@ -192,7 +198,7 @@ func (r *run) planJournals(ctx context.Context, pl *plan) {
 	// journals meets the same error, and returns it after the packs have been sent.
 	left, _ := r.leftInJournals(ctx, pl.covered)
 	for _, in := range left {
-		pl.add(in.Study, in.Provenance.At.UnixMilli(), step{rank: r.rank(&in.ManifestInstance), send: func() error {
+		pl.add(in.Study, in.Provenance.At.UnixMilli(), step{rank: r.rank(in.Study, &in.ManifestInstance), send: func() error {
 			if err := r.journalled(ctx, in); endsRescue(ctx, err) {
 				return cmp.Or(err, ctx.Err())
 			}

@@ -132,7 +132,9 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 	got.reading, got.study, r.opened[e.Pack] = &reading{PackEntry: e}, m.StudyInstanceUID, true
 	at := origin{m.StudyInstanceUID, want.filed, r.table.Head.Strays || want.outside}
 	if r.cfg.Store != nil { // the first arrival decides the study's patient
-		slices.SortStableFunc(m.Instances, func(a, b erasure.ManifestInstance) int { return cmp.Compare(r.rank(&a), r.rank(&b)) })
+		slices.SortStableFunc(m.Instances, func(a, b erasure.ManifestInstance) int {
+			return cmp.Compare(r.rank(at.study, &a), r.rank(at.study, &b))
+		})
 	}
 	var bad error
 	for i := range m.Instances {
@@ -152,6 +154,9 @@ func (r *run) instances(ctx context.Context, e PackEntry, set *shardSet, want se
 			if bad == nil {
 				got.reading.failed = map[[32]byte]bool{}
 			}
+			if errors.Is(err, errStrayFirst) { // the report keeps only the start of the text
+				bad, err = err, bad
+			}
 			bad, got.reading.failed[in.Version] = errors.Join(bad, err), true
 			continue
 		}
@@ -170,6 +175,7 @@ func (r *run) instance(ctx context.Context, p *erasure.PackReader, at origin, in
 	done, err := r.file(ctx, at, in, erasure.NewDataSet(packed{p, in}, in.Size, in.Digest))
 	if err == nil {
 		r.count(done, in)
+		r.noteDeletedSince(ctx, in)
 	}
 	return err
 }

@@ -36,6 +36,8 @@ type Report struct {
 	Further int `json:"further_versions"`
 	// Deleted are versions left out because they had been deleted.
 	Deleted int `json:"deleted"`
+	// DeletedSince are those of Instances that a newer catalog lists as deleted after the table was written.
+	DeletedSince int `json:"deleted_since,omitempty"`
 
 	// Corrected are those of Instances that leave otherwise than they were received.
 	Corrected int `json:"corrected"`

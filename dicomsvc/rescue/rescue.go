@@ -55,6 +55,8 @@ type Config struct {
 	// lacks. With Vault, the packs that were sealed after the table are rescued too.
 	Catalog *catalog.Reader
 	Vault   *vault.Vault
+	// CatalogOlder reports whether a table knows more than Catalog. Nil means that none does.
+	CatalogOlder func(TableHead) bool
 	// EarlierKeys returns the keys of the packs that the lost ones may have replaced. With an error it may
 	// still return some. It may be nil, and is used only with Vault.
 	EarlierKeys func(ctx context.Context, lost []place.PackID) (map[place.EncodeID]vault.Key, error)
@@ -75,12 +77,14 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
 		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{},
+		movedOut: map[[32]byte]bool{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
 		return r.report, err
 	}
 	r.table, table.Decided = table, r.decided
+	r.tableNewer = cfg.CatalogOlder != nil && cfg.CatalogOlder(table.Head)
 	if cfg.Store != nil {
 		r.findStrays(ctx)
 	}
@@ -118,7 +122,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return r.report, err
 }
 
-// decided notes which studies are held, and which UIDs are erased.
+// decided notes which studies are held, which images are moved, and which UIDs are erased.
 func (r *run) decided(entry []byte) error {
 	batch, err := catalog.DecodeNote(entry)
 	if err != nil {
@@ -130,6 +134,10 @@ func (r *run) decided(entry []byte) error {
 		case catalog.Hold:
 			if len(r.report.Held) < lostMax {
 				r.report.Held = append(r.report.Held, c.Target)
+			}
+		case catalog.CarryCorrection:
+			if c.Record.Image {
+				r.movedOut[c.Record.Version] = true
 			}
 		case catalog.Tombstone:
 			if r.cfg.Catalog != nil {
@@ -151,14 +159,17 @@ type run struct {
 
 	given map[[32]byte]bool // the versions in journals: whether they were given back, from wherever
 
-	listed  map[place.EncodeID]*listed
-	lost    map[place.PackID]*listed // those that their own shards did not give whole
-	opened  map[place.PackID]bool    // those whose instances were read, or are in the plan
-	outside outside
+	listed     map[place.EncodeID]*listed
+	lost       map[place.PackID]*listed // those that their own shards did not give whole
+	opened     map[place.PackID]bool    // those whose instances were read, or are in the plan
+	outside    outside
+	tableNewer bool // than the catalog
 	// tombstones are those of the table.
 	tombstones map[[32]byte]bool
 	// strays are the versions that name another patient than their study.
 	strays map[[32]byte]bool
+	// movedOut are the versions that were moved singly to another study.
+	movedOut map[[32]byte]bool
 	// taken holds the versions that packs outside the table have supplied. Two attempts may have
 	// sealed them.
 	taken map[[32]byte]bool

@@ -157,7 +157,8 @@ func TestARescueWithAnOlderCatalogNamesThePackThatIsLost(t *testing.T) {
 			sure(putObject(t.Context(), a, other))
 		}
 		m.ring.must(a.Archive().Sealer().SealNow(t.Context(), other.study))
-		m.awaitDense(m.objects[0].study)
+		m.ring.must(m.setDense(time.Second))
+		m.ring.Await("the pack is dense", func() bool { return packOf(t, a, m.objects[0].study).Dense })
 		m.ring.must(m.setDense(0))
 		time.Sleep(time.Minute)
 		want := packOf(t, a, other.study).ID
