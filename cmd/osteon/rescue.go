@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -138,13 +137,27 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 		return fmt.Errorf("%w: %d instances in journals were not rescued; the warnings above say why; keep the disks and run the same command again", term.ErrPartly, r.Unread)
 	}
 	if !r.Whole() {
-		verdict := "were not rescued"
-		if slices.ContainsFunc(r.Lost, func(l rescue.LostPack) bool { return l.Unconfirmed }) {
-			verdict = "are not confirmed as rescued"
-		}
-		return fmt.Errorf("%w: %d packs with %d instances %s; report.json says why; if shards are missing, add more directories to --shards", term.ErrPartly, r.LostPacks, r.LostInstances, verdict)
+		return fmt.Errorf("%w: %s; report.json says why; if shards are missing, add more directories to --shards", term.ErrPartly, lossOf(r))
 	}
 	return nil
+}
+
+// lossOf counts the lost packs apart from the unconfirmed ones.
+func lossOf(r *rescue.Report) string {
+	var packs, instances int
+	for _, l := range r.Lost {
+		if l.Unconfirmed {
+			packs, instances = packs+1, instances+l.Lost
+		}
+	}
+	var parts []string
+	if packs < r.LostPacks {
+		parts = append(parts, fmt.Sprintf("%d packs with %d instances were not rescued", r.LostPacks-packs, r.LostInstances-instances))
+	}
+	if packs > 0 {
+		parts = append(parts, fmt.Sprintf("%d packs with %d instances are not confirmed as rescued", packs, instances))
+	}
+	return strings.Join(parts, ", and ")
 }
 
 // warnOfLag names the large automatic backups that are the only source of the rescue.
@@ -338,6 +351,7 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 		{len(r.KeptApart), "studies got an issuer UNKNOWN-..., because another patient has their ID; report.json lists them, and osteon patient merge corrects them"},
 		{r.Further, "instances are additional versions of a UID that already has a file"},
 		{r.Deleted, "instances were skipped because they had been deleted"},
+		{r.UnderDeletedUIDs, "instances in newer packs were skipped because the backup lists their UIDs as deleted; if they were readmitted, rescue with a newer backup"},
 		{r.DeletedSince, "of the rescued instances were deleted after this backup was written; to leave them out, rescue with a newer backup"},
 		{r.DamagedShards, "shards were damaged; other shards were used instead"},
 		{max(0, r.Unsealed-r.UnsealedRescued), "instances are missing: they were not sealed when the keys were written, and no readable journal has them"},
@@ -355,6 +369,9 @@ func printRescue(w io.Writer, r *rescue.Report, dir string) {
 	}
 	for _, j := range r.Unopened {
 		fmt.Fprintf(w, "not read    the journal in %s, which may hold unsealed instances: %s\n", term.Escape(j.Dir), term.Escape(j.Why))
+	}
+	for _, study := range r.StraysRefused {
+		fmt.Fprintf(w, "refused     study %s: its move would rename another patient's instance\n", term.Escape(study))
 	}
 	for _, l := range r.Lost {
 		label, pack := "lost", l.Pack.String()

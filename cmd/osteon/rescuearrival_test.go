@@ -86,9 +86,14 @@ func (r *loneRing) decide(commands ...catalog.Command) {
 // put stores an object without issuer and character set. Its study is uid without the last number.
 func (r *loneRing) put(uid, ae, issuer, id, name string) {
 	r.t.Helper()
+	r.putIn(uid[:strings.LastIndex(uid, ".")]+".0", uid, ae, issuer, id, name)
+}
+
+func (r *loneRing) putIn(series, uid, ae, issuer, id, name string) {
+	r.t.Helper()
 	study := uid[:strings.LastIndex(uid, ".")]
 	d := dicom.ItemWith(dicom.SOPClassUID, "1.2.840.10008.5.1.4.1.1.7", dicom.SOPInstanceUID, uid,
-		dicom.PatientID, id, dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, study+".0")
+		dicom.PatientID, id, dicom.StudyInstanceUID, study, dicom.SeriesInstanceUID, series)
 	d.Set(dicom.Element{Tag: dicom.PatientName, VR: dicom.PN, Value: []byte(name)})
 	data, err1 := d.Encode(nil, dicom.ExplicitVRLittleEndian)
 	_, err2 := r.Archive().Put(r.t.Context(), ingest.PutRequest{

@@ -4,6 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"osteon/dicomsvc/rescue"
+	"osteon/raft/catalog"
 )
 
 // Two studies of A have an image of B, and were moved to C. The first loses its first image, and the
@@ -47,5 +50,50 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 		if got := next.shown(uid).Whose.Patient.ID; got != want {
 			t.Errorf("%s belongs to %s, want %s", uid, got, want)
 		}
+	}
+}
+
+// A's study has two series of B. One was moved to B, the study was moved to C, and A's image was
+// deleted. So B's moved series begins the study in the new ring.
+func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	key, backup := filepath.Join(dir, "key"), filepath.Join(dir, "backup")
+	old := startLoneRing(t, dir, "old", "a", "init", "--save-recovery-key", key)
+	old.put("2.25.1.1", "CT", "", "A", "ALPHA^ANNA")
+	old.put("2.25.1.2", "CT", "", "B", "BETA^BORIS")
+	old.putIn("2.25.1.9", "2.25.1.3", "CT", "", "B", "BETA^BORIS")
+	old.put("2.25.2.1", "CT", "", "B", "BETA^BORIS")
+	old.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
+	old.seal(1, 2, 3)
+	old.decide(catalog.Correct{Correction: catalog.Correction{
+		ID: [16]byte{1}, Kind: catalog.MoveSeries, Study: "2.25.1", Series: "2.25.1.9", ToUID: "2.25.2", Why: "test",
+	}})
+	old.run("study", "move", "2.25.1", "--patient", "C", "--reason", "test")
+	old.run("study", "delete", "2.25.1", "--instance", "2.25.1.1", "--force", "--reason", "test")
+	escrow, err := old.Keys().Escrow()
+	old.check(err)
+	old.run("backup", backup, "--to", escrow.Recipients[0])
+	old.ransack("shards")
+
+	next := startLoneRing(t, dir, "next", "a", "restore", backup, "--identity", key)
+	refill := []string{
+		"rescue", "--shards", old.at.Dir, "--identity", key, "--original", "--store", "OSTEON@" + next.at.DIMSE,
+		"--out", t.TempDir(), "--keys", backup,
+	}
+	if got := osteon(t, refill...); got.code != 5 || !strings.Contains(got.out, "refused     study 2.25.1:") {
+		t.Fatalf("got %+v", got)
+	}
+	next.run("study", "undo", "2", "--reason", "test")
+	must(t, nil, refill...)
+	if got := next.shown("2.25.1.2").Whose.Patient.ID; got != "B" {
+		t.Errorf("B's image belongs to %s", got)
+	}
+}
+
+func TestACertainLossIsNotCalledUnconfirmed(t *testing.T) {
+	r := &rescue.Report{LostPacks: 2, LostInstances: 7, Lost: []rescue.LostPack{{Lost: 3}, {Lost: 4, Unconfirmed: true}}}
+	if got := lossOf(r); !strings.Contains(got, "3 instances were not rescued") || !strings.Contains(got, "4 instances are not confirmed") {
+		t.Errorf("got %q", got)
 	}
 }

@@ -77,15 +77,25 @@ func (s *Service) beginsStudy(ctx context.Context, in *catalog.Instance) bool {
 	return err != nil
 }
 
-// refuseIfMoved keeps another patient's instance from beginning a study that was moved, whole or in
-// part. The catalog would apply to that patient a move that was meant for the study's own.
+// refuseIfMoved refuses a stray instance if its patient begins, or has begun, a study that was moved.
+// The catalog would apply to that patient a move that was meant for the study's own.
 func (s *Service) refuseIfMoved(ctx context.Context, in *catalog.Instance) error {
-	corrections, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, in.StudyInstanceUID)
+	study, _, err := s.cfg.Catalog.StudyAsStored(ctx, in.StudyInstanceUID)
+	begun := err == nil
+	if begun && (!catalog.SameID(study.PatientKey, in.PatientKey) ||
+		catalog.TraitsOf(study.PatientAttributes) != catalog.TraitsOf(in.PatientAttributes)) {
+		return nil
+	}
+	var corrections []*catalog.CorrectionRecord
+	if begun || status.IsNotFound(err) {
+		corrections, err = catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, in.StudyInstanceUID)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: look the study's corrections up: %w", status.ErrResources, err)
 	}
 	for _, c := range corrections {
-		if !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries) {
+		// A series that was moved into the study would take the stray's patient too.
+		if !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries && !begun) {
 			return fmt.Errorf("%w: %w", status.ErrConflict, voucher.ErrStrayFirst)
 		}
 	}
@@ -98,12 +108,12 @@ func (s *Service) redeem(ctx context.Context, req PutRequest, v *voucher.Voucher
 	if !bytes.Equal(v.Digest, in.Digest[:]) {
 		return false, fmt.Errorf("%w: the voucher is for another object", status.ErrDenied)
 	}
-	if v.Stray && s.beginsStudy(ctx, in) {
+	in.ReceivedAt, in.ReceivedBy, in.CallingAE, in.PatientKey.Issuer = v.At, v.Node, v.CallingAE, cmp.Or(named, v.Issuer)
+	if v.Stray {
 		if err := s.refuseIfMoved(ctx, in); err != nil {
 			return false, err
 		}
 	}
-	in.ReceivedAt, in.ReceivedBy, in.CallingAE, in.PatientKey.Issuer = v.At, v.Node, v.CallingAE, cmp.Or(named, v.Issuer)
 	if !v.IssuerUnknown || named != "" {
 		return false, nil
 	}

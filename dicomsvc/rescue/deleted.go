@@ -129,12 +129,19 @@ func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *er
 	if err != nil || !rec.deleted.IsZero() && !in.Provenance.At.After(rec.deleted) {
 		return false, err
 	}
+	// No pack has an instance from limbo. If one was there, or arrived under a tombstone, a person
+	// has let it in.
 	if l := rec.located; l != nil {
-		return l.State != catalog.VersionLimbo && (l.Pack == pack || !r.opened[l.Pack]), nil
+		return l.Pack == pack || !r.opened[l.Pack], nil
 	}
-	// No pack has an instance from limbo. If one arrived under a tombstone, a person has let it in.
 	inTable, inCatalog, err := r.entombed(ctx, study, in)
-	return err == nil && (!inCatalog || inTable && in.Provenance.At.After(r.report.Made)), err
+	covered := inCatalog || inTable && r.tableNewer
+	if err != nil || !covered || inTable && in.Provenance.At.After(r.report.Made) {
+		return err == nil, err
+	}
+	r.underTombstone[in.Version] = true
+	r.report.UnderDeletedUIDs = len(r.underTombstone)
+	return false, nil
 }
 
 // living returns a journal's instance with its present arrival and pack, or nil if it is deleted.

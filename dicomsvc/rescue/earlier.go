@@ -88,7 +88,8 @@ func (r *run) isLostAlready(ctx context.Context, got result) bool {
 func (r *run) countOutside(ctx context.Context, study string, in *erasure.ManifestInstance) {
 	var p *listed
 	var left func() (int, error)
-	switch row := r.rowOf(ctx, in.Version); {
+	row := r.rowOf(ctx, in.Version)
+	switch {
 	case row == nil:
 	case r.lost[row.ID] == nil:
 		p = r.lostOwner(ctx, in.Version, row)
@@ -98,7 +99,7 @@ func (r *run) countOutside(ctx context.Context, study string, in *erasure.Manife
 		return
 	}
 	if p == nil {
-		r.countUnsealed(study, in)
+		r.countUnplaced(study, in, row)
 		return
 	}
 	if r.makeUp(p.Pack, left); !isLost(p) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"osteon/dicomsvc/internal/voucher"
@@ -60,6 +61,9 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 			r.countGiven(g)
 			return nil
 		case g.comment == voucher.ErrStrayFirst.Error():
+			if list := &r.report.StraysRefused; len(*list) < lostMax && !slices.Contains(*list, at.study) {
+				*list = append(*list, at.study)
+			}
 			return errStrayFirst
 		case errors.Is(err, ErrRefused):
 			return err

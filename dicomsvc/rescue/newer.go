@@ -94,12 +94,10 @@ func (r *run) derive(ctx context.Context, p *outsider, earlier map[place.EncodeI
 }
 
 // countUnsealed notes a rescued instance that no pack of the table has.
-func (r *run) countUnsealed(study string, in *erasure.ManifestInstance) {
+func (r *run) countUnsealed(in *erasure.ManifestInstance) {
 	r.report.UnsealedRescued++
 	if in.Provenance.At.After(r.report.Made) {
 		r.report.Unsealed++
-	} else if len(r.gap.packs) > 0 {
-		r.gap.unplaced[studyTag(study)] = true
 	}
 	r.report.Unsealed = max(r.report.Unsealed, r.report.UnsealedRescued)
 }

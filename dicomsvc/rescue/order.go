@@ -221,7 +221,7 @@ func (r *run) findStrays(ctx context.Context) {
 	for version := range r.table.amended.strays {
 		r.strays[version] = true
 	}
-	if r.cfg.Catalog == nil {
+	if r.cfg.Catalog == nil || r.tableNewer && r.table.Head.Strays {
 		return
 	}
 	for item, err := range r.cfg.Catalog.QC(ctx) {

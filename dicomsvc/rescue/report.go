@@ -36,6 +36,8 @@ type Report struct {
 	Further int `json:"further_versions"`
 	// Deleted are versions left out because they had been deleted.
 	Deleted int `json:"deleted"`
+	// UnderDeletedUIDs are versions of packs outside the table that were left out only for a tombstone.
+	UnderDeletedUIDs int `json:"under_deleted_uids,omitempty"`
 	// DeletedSince are those of Instances that a newer catalog lists as deleted after the table was written.
 	DeletedSince int `json:"deleted_since,omitempty"`
 
@@ -50,6 +52,8 @@ type Report struct {
 	// KeptApart are the first lostMax studies that the ring therefore kept from a patient with the same ID.
 	IssuerUnknown int      `json:"issuer_unknown,omitempty"`
 	KeptApart     []string `json:"kept_apart,omitempty"`
+	// StraysRefused are the first lostMax moved studies of which the ring has refused another patient's instance.
+	StraysRefused []string `json:"strays_refused,omitempty"`
 
 	// AuditEntries counts the rescued entries of the audit log, and AuditUnread its copies that were
 	// not read in full. The caller of Run rescues the audit log and sets them.
@@ -173,7 +177,7 @@ func (r *run) stillLost() (lost []*listed) {
 // reportLost reports the packs that neither successors nor journals have made up for.
 func (r *run) reportLost(ctx context.Context) {
 	for _, p := range r.stillLost() {
-		if p.lost.Unconfirmed = r.gap.unconfirmed(p); p.lost.Unconfirmed {
+		if p.lost.Unconfirmed = r.unconfirmed(p); p.lost.Unconfirmed {
 			p.lost.Why = whyText(p.lost.Why + "; other sources may have supplied its instances, but the catalog is too old to confirm that")
 		}
 		if p.lost.Study == "" && r.cfg.Catalog != nil {

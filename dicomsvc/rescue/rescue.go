@@ -77,7 +77,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		cfg: cfg, report: &Report{Lost: []LostPack{}, Unopened: cfg.Unopened}, given: map[[32]byte]bool{},
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
 		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{},
-		movedOut: map[[32]byte]bool{},
+		movedOut: map[[32]byte]bool{}, underTombstone: map[[32]byte]bool{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
@@ -164,8 +164,8 @@ type run struct {
 	opened     map[place.PackID]bool    // those whose instances were read, or are in the plan
 	outside    outside
 	tableNewer bool // than the catalog
-	// tombstones are those of the table.
-	tombstones map[[32]byte]bool
+	// tombstones are those of the table, and underTombstone the versions of Report.UnderDeletedUIDs.
+	tombstones, underTombstone map[[32]byte]bool
 	// strays are the versions that name another patient than their study.
 	strays map[[32]byte]bool
 	// movedOut are the versions that were moved singly to another study.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"osteon/erasure"
 	"osteon/erasure/place"
 	"osteon/raft/catalog"
 )
@@ -95,6 +96,26 @@ func (r *run) lostOwner(ctx context.Context, version [32]byte, row *catalog.Pack
 }
 
 // unconfirmed reports whether the missing instances of a lost pack may have come from other sources.
-func (g *gap) unconfirmed(p *listed) bool {
-	return g.has(p) && (g.unplaced[p.filed.study] || p.filed.study == 0 && len(g.unplaced) > 0)
+func (r *run) unconfirmed(p *listed) bool {
+	if g := &r.gap; !g.has(p) || !g.unplaced[p.filed.study] && (p.filed.study != 0 || len(g.unplaced) == 0) {
+		return false
+	}
+	for _, from := range p.read {
+		for version := range from.failed {
+			if !r.taken[version] && !r.given[version] {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// countUnplaced notes a rescued instance that no lost pack is known to have. row may be nil.
+func (r *run) countUnplaced(study string, in *erasure.ManifestInstance, row *catalog.Pack) {
+	if len(r.gap.packs) > 0 && !in.Provenance.At.After(r.report.Made) {
+		r.gap.unplaced[studyTag(study)] = true
+	}
+	if row == nil || !r.leftInGap(row) { // else it was sealed
+		r.countUnsealed(in)
+	}
 }

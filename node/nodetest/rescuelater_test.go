@@ -43,11 +43,13 @@ func (s *curatedStudy) seal() {
 func (s *curatedStudy) keepTable() { s.table = bytes.NewReader(s.backup()) }
 
 // eraseAndReadmit keeps a table that has the study's tombstone. Image 2 then leaves limbo.
-func (s *curatedStudy) eraseAndReadmit() {
+// inLimbo runs before that.
+func (s *curatedStudy) eraseAndReadmit(inLimbo func()) {
 	n := s.node("a1").Node()
 	s.ring.must(n.Archive().Delete(s.Context(), personPrincipal, curate.Removal{Study: curatedUID}, "test", true))
 	s.keepTable()
 	s.put(2, "A")
+	inLimbo()
 	s.ring.must(n.Member().Do(s.Context(), personPrincipal, catalog.Readmit{Removal: catalog.Removal{Study: curatedUID}}))
 	time.Sleep(5 * time.Minute)
 	s.seal()
@@ -81,14 +83,22 @@ func TestARefillFollowsWhatCuratorsDid(t *testing.T) {
 			s.seal()
 		}},
 		"readmitted after the table": {want: "2 3", story: func(s *curatedStudy, _ *object) {
-			s.eraseAndReadmit()
+			s.eraseAndReadmit(func() {})
 			s.refuse("/backup/")
 			s.put(3, "A")
 			s.seal()
 		}},
 		"readmitted after table and catalog": {want: "2", story: func(s *curatedStudy, _ *object) {
 			s.refuse("/backup/")
-			s.eraseAndReadmit()
+			s.eraseAndReadmit(func() {})
+		}},
+		"in limbo in the catalog": {want: "2 3", story: func(s *curatedStudy, _ *object) {
+			s.eraseAndReadmit(func() {
+				time.Sleep(2 * time.Minute)
+				s.refuse("/backup/")
+			})
+			s.put(3, "A")
+			s.seal()
 		}},
 		"deleted after the table": {want: "1 2 3", deletedSince: 1, story: func(s *curatedStudy, _ *object) {
 			second := s.put(2, "A")

@@ -40,8 +40,8 @@ const (
 // ErrInvalid means that a voucher is damaged, or was not made with the key.
 var ErrInvalid = errors.New("the voucher is not from a backup of this ring")
 
-// ErrStrayFirst refuses a stray instance of a moved study that the ring does not have yet. Its text
-// is the Error Comment.
+// ErrStrayFirst refuses a stray instance of a moved study whose own instances the ring lacks. Its
+// text is the Error Comment.
 var ErrStrayFirst = errors.New("another patient's instance cannot begin a moved study")
 
 // A Voucher is what a ring learned when an instance arrived.
