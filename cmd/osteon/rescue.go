@@ -144,12 +144,7 @@ func (c rescueCmd) Run(ctx context.Context, g *Globals) error {
 
 // lossOf counts the lost packs apart from the unconfirmed ones.
 func lossOf(r *rescue.Report) string {
-	var packs, instances int
-	for _, l := range r.Lost {
-		if l.Unconfirmed {
-			packs, instances = packs+1, instances+l.Lost
-		}
-	}
+	packs, instances := r.UnconfirmedPacks, r.UnconfirmedInstances
 	var parts []string
 	if packs < r.LostPacks {
 		parts = append(parts, fmt.Sprintf("%d packs with %d instances were not rescued", r.LostPacks-packs, r.LostInstances-instances))

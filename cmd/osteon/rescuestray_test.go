@@ -54,7 +54,7 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 }
 
 // A's study has two series of B. One was moved to B, the study was moved to C, and A's image was
-// deleted. So B's moved series begins the study in the new ring.
+// deleted. So B's moved series would begin the study in the new ring.
 func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -62,7 +62,7 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 	old := startLoneRing(t, dir, "old", "a", "init", "--save-recovery-key", key)
 	old.put("2.25.1.1", "CT", "", "A", "ALPHA^ANNA")
 	old.put("2.25.1.2", "CT", "", "B", "BETA^BORIS")
-	old.putIn("2.25.1.9", "2.25.1.3", "CT", "", "B", "BETA^BORIS")
+	old.putIn("2.25.1.9", "2.25.1.3", "CT", "", "B", "BETA^BORIS^K")
 	old.put("2.25.2.1", "CT", "", "B", "BETA^BORIS")
 	old.put("2.25.3.1", "CT", "", "C", "GAMMA^CARL")
 	old.seal(1, 2, 3)
@@ -92,7 +92,7 @@ func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 }
 
 func TestACertainLossIsNotCalledUnconfirmed(t *testing.T) {
-	r := &rescue.Report{LostPacks: 2, LostInstances: 7, Lost: []rescue.LostPack{{Lost: 3}, {Lost: 4, Unconfirmed: true}}}
+	r := &rescue.Report{LostPacks: 2, LostInstances: 7, UnconfirmedPacks: 1, UnconfirmedInstances: 4}
 	if got := lossOf(r); !strings.Contains(got, "3 instances were not rescued") || !strings.Contains(got, "4 instances are not confirmed") {
 		t.Errorf("got %q", got)
 	}

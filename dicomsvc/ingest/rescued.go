@@ -77,25 +77,16 @@ func (s *Service) beginsStudy(ctx context.Context, in *catalog.Instance) bool {
 	return err != nil
 }
 
-// refuseIfMoved refuses a stray instance if its patient begins, or has begun, a study that was moved.
-// The catalog would apply to that patient a move that was meant for the study's own.
-func (s *Service) refuseIfMoved(ctx context.Context, in *catalog.Instance) error {
-	study, _, err := s.cfg.Catalog.StudyAsStored(ctx, in.StudyInstanceUID)
-	begun := err == nil
-	if begun && (!catalog.SameID(study.PatientKey, in.PatientKey) ||
-		catalog.TraitsOf(study.PatientAttributes) != catalog.TraitsOf(in.PatientAttributes)) {
-		return nil
-	}
-	var corrections []*catalog.CorrectionRecord
-	if begun || status.IsNotFound(err) {
-		corrections, err = catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, in.StudyInstanceUID)
-	}
+// refuseIfMoved keeps another patient's instance from beginning a study that was moved. The catalog
+// would apply to that patient a move that was meant for the study's own. For a stray instance, the
+// moves of series out of the study and into it count too.
+func (s *Service) refuseIfMoved(ctx context.Context, study string, stray bool) error {
+	corrections, err := catalog.CorrectionsNaming(ctx, s.cfg.Catalog.Reader, catalog.PatientKey{}, study)
 	if err != nil {
 		return fmt.Errorf("%w: look the study's corrections up: %w", status.ErrResources, err)
 	}
 	for _, c := range corrections {
-		// A series that was moved into the study would take the stray's patient too.
-		if !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries && !begun) {
+		if !c.Undone() && (c.Kind == catalog.MoveStudy || c.Kind == catalog.MoveSeries && stray) {
 			return fmt.Errorf("%w: %w", status.ErrConflict, voucher.ErrStrayFirst)
 		}
 	}
@@ -109,8 +100,8 @@ func (s *Service) redeem(ctx context.Context, req PutRequest, v *voucher.Voucher
 		return false, fmt.Errorf("%w: the voucher is for another object", status.ErrDenied)
 	}
 	in.ReceivedAt, in.ReceivedBy, in.CallingAE, in.PatientKey.Issuer = v.At, v.Node, v.CallingAE, cmp.Or(named, v.Issuer)
-	if v.Stray {
-		if err := s.refuseIfMoved(ctx, in); err != nil {
+	if (v.Stray || v.MovedOut) && s.beginsStudy(ctx, in) {
+		if err := s.refuseIfMoved(ctx, in.StudyInstanceUID, v.Stray); err != nil {
 			return false, err
 		}
 	}

@@ -131,7 +131,7 @@ func (r *run) isNew(ctx context.Context, pack place.PackID, study string, in *er
 	}
 	// No pack has an instance from limbo. If one was there, or arrived under a tombstone, a person
 	// has let it in.
-	if l := rec.located; l != nil {
+	if l := rec.located; l != nil && (l.State != catalog.VersionLimbo || !r.tableNewer) {
 		return l.Pack == pack || !r.opened[l.Pack], nil
 	}
 	inTable, inCatalog, err := r.entombed(ctx, study, in)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 	"time"
 
 	"osteon/dicomsvc/internal/voucher"
@@ -59,11 +58,10 @@ func (r *run) give(ctx context.Context, at origin, in *erasure.ManifestInstance,
 		switch {
 		case err == nil:
 			r.countGiven(g)
+			delete(r.refused, in.Version)
 			return nil
 		case g.comment == voucher.ErrStrayFirst.Error():
-			if list := &r.report.StraysRefused; len(*list) < lostMax && !slices.Contains(*list, at.study) {
-				*list = append(*list, at.study)
-			}
+			r.refused[in.Version] = at.study
 			return errStrayFirst
 		case errors.Is(err, ErrRefused):
 			return err

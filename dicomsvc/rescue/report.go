@@ -3,6 +3,7 @@ package rescue
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -66,6 +67,9 @@ type Report struct {
 	LostPacks     int        `json:"lost_packs"`
 	LostInstances int        `json:"lost_instances"`
 	Lost          []LostPack `json:"lost"` // the first lostMax
+	// These two count the part of that loss which other sources may have made up for.
+	UnconfirmedPacks     int `json:"unconfirmed_packs,omitempty"`
+	UnconfirmedInstances int `json:"unconfirmed_instances,omitempty"`
 	// Unread are instances that journals have, and that neither these nor a pack gave; those of lost packs are not counted again.
 	Unread int `json:"unread_in_journals"`
 	// Unsealed is how many instances were in no pack as of Applied, with those that are known to have come
@@ -176,8 +180,12 @@ func (r *run) stillLost() (lost []*listed) {
 
 // reportLost reports the packs that neither successors nor journals have made up for.
 func (r *run) reportLost(ctx context.Context) {
+	refused := slices.Compact(slices.Sorted(maps.Values(r.refused)))
+	r.report.StraysRefused = refused[:min(len(refused), lostMax)]
 	for _, p := range r.stillLost() {
 		if p.lost.Unconfirmed = r.unconfirmed(p); p.lost.Unconfirmed {
+			r.report.UnconfirmedPacks++
+			r.report.UnconfirmedInstances += p.lost.Lost
 			p.lost.Why = whyText(p.lost.Why + "; other sources may have supplied its instances, but the catalog is too old to confirm that")
 		}
 		if p.lost.Study == "" && r.cfg.Catalog != nil {
