@@ -54,7 +54,7 @@ func TestARefillDoesNotMoveAnotherPatientsImage(t *testing.T) {
 }
 
 // A's study has two series of B. One was moved to B, the study was moved to C, and A's image was
-// deleted. So B's moved series would begin the study in the new ring.
+// deleted. So B's moved series begins the study in the new ring.
 func TestAMovedSeriesDoesNotLetAStrayIntoAMovedStudy(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

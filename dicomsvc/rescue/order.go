@@ -52,26 +52,13 @@ const (
 // rank returns the place of an instance among those of its study.
 func (r *run) rank(study string, in *erasure.ManifestInstance) int64 {
 	arrival := in.Provenance.At.UnixMilli()
-	switch {
+	switch series, amended := r.table.amended.series[[2]string{study, in.SeriesInstanceUID}]; {
 	case r.strays[in.Version]:
 		return rankStray + arrival
-	case r.isMovedOut(study, in):
+	case amended && series.ShownIn != study || r.movedOut[in.Version]:
 		return rankMovedOut + arrival
 	}
 	return arrival
-}
-
-func (r *run) isMovedOut(study string, in *erasure.ManifestInstance) bool {
-	series, amended := r.table.amended.series[[2]string{study, in.SeriesInstanceUID}]
-	return amended && series.ShownIn != study || r.movedOut[in.Version]
-}
-
-// planned returns the rank of an instance that the refill will send, and fills r.mixed.
-func (r *run) planned(study string, in *erasure.ManifestInstance) int64 {
-	if r.strays[in.Version] {
-		r.mixed[study] = true
-	}
-	return r.rank(study, in)
 }
 
 // refill sends the packs of the table. If the table is whole, it also sends what the other sources
@@ -149,7 +136,7 @@ func (r *run) rankPack(pl *plan, m *erasure.Manifest, wanted func(*erasure.Manif
 	rank := int64(rankNone)
 	for i := range m.Instances {
 		if in := &m.Instances[i]; wanted(in) {
-			rank = min(rank, r.planned(m.StudyInstanceUID, in))
+			rank = min(rank, r.rank(m.StudyInstanceUID, in))
 			if _, journalled := r.given[in.Version]; journalled {
 				pl.covered[in.Version] = true
 			}
@@ -211,7 +198,7 @@ func (r *run) planJournals(ctx context.Context, pl *plan) {
 	// journals meets the same error, and returns it after the packs have been sent.
 	left, _ := r.leftInJournals(ctx, pl.covered)
 	for _, in := range left {
-		pl.add(in.Study, in.Provenance.At.UnixMilli(), step{rank: r.planned(in.Study, &in.ManifestInstance), send: func() error {
+		pl.add(in.Study, in.Provenance.At.UnixMilli(), step{rank: r.rank(in.Study, &in.ManifestInstance), send: func() error {
 			if err := r.journalled(ctx, in); endsRescue(ctx, err) {
 				return cmp.Or(err, ctx.Err())
 			}

@@ -78,7 +78,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		listed: map[place.EncodeID]*listed{}, lost: map[place.PackID]*listed{}, opened: map[place.PackID]bool{},
 		taken: map[[32]byte]bool{}, tombstones: map[[32]byte]bool{}, strays: map[[32]byte]bool{},
 		movedOut: map[[32]byte]bool{}, underTombstone: map[[32]byte]bool{},
-		mixed: map[string]bool{}, refused: map[[32]byte]string{},
+		refused: map[[32]byte]string{},
 	}
 	table, err := OpenTable(cfg.Table)
 	if err != nil {
@@ -169,7 +169,6 @@ type run struct {
 	tombstones, underTombstone map[[32]byte]bool
 	// strays are the versions that name another patient than their study.
 	strays  map[[32]byte]bool
-	mixed   map[string]bool     // the studies of the planned strays
 	refused map[[32]byte]string // the study of each version that has failed with errStrayFirst
 	// movedOut are the versions that were moved singly to another study.
 	movedOut map[[32]byte]bool

@@ -67,8 +67,7 @@ func (r *run) vouch(ctx context.Context, at origin, in *erasure.ManifestInstance
 	from := in.Provenance
 	v := &voucher.Voucher{
 		Digest: out.digest[:], CallingAE: from.CallingAE, Node: from.Node, At: from.At.UTC(),
-		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name,
-		Stray: r.strays[in.Version], MovedOut: r.mixed[at.study] && r.isMovedOut(at.study, in),
+		Issuer: cmp.Or(from.Issuer, at.issuerOf(in.Version)), Name: at.name, Stray: r.strays[in.Version],
 	}
 	if cat := r.cfg.Catalog; cat != nil {
 		l, err := cat.Find(ctx, in.Version)

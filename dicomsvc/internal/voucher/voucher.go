@@ -59,9 +59,6 @@ type Voucher struct {
 	Name uint32 `json:"name,omitempty"`
 	// Stray is set if the instance names another patient than its study.
 	Stray bool `json:"stray,omitempty"`
-	// MovedOut is set if the instance was moved out of a study that has stray ones. It may name their
-	// patient.
-	MovedOut bool `json:"moved_out,omitempty"`
 }
 
 // NameSum returns a checksum of a decoded name, or 0 if the name is ASCII. No ring records in which
