@@ -121,6 +121,7 @@ func (w *crashWorld) counted(n *nodetest.Node) int {
 	n.Disk.Watch(nil)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.points.at = 0 // a change that is under way must not strike any more
 	return w.points.n
 }
 

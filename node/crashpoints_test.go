@@ -146,12 +146,13 @@ func (w *crashWorld) live(ctx context.Context, s crashScenario, at int) (points 
 	cancel()
 	w.working.Store(false)
 	points = w.counted(victim)
-	if !w.isStruck() {
+	if at == 0 || points < at {
 		if err != nil {
 			return points, false, fmt.Errorf("nobody died, yet: %w", err)
 		}
 		return points, false, w.recoverAndCheck(ctx, reviveAll)
 	}
+	<-w.struck // the work may have met a dead node while the strike was still under way
 	if w.rng.IntN(2) == 0 {
 		time.Sleep(time.Duration(w.rng.IntN(15_000)) * time.Millisecond)
 	}
