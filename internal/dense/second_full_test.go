@@ -29,3 +29,15 @@ func TestTheSecondDecoderReadsShardFiles(t *testing.T) {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
+
+// These tables lack the pack. The decoder says so only after it has read each record and the checksum.
+func TestTheSecondDecoderReadsKeyTablesOfVersion3(t *testing.T) {
+	const script = `import sys, unpack; table = open(sys.argv[1], "rb").read(); unpack.find_key(table, b"", table[8:24], b"none")`
+	for _, name := range []string{"table-3.golden", "table-3-deleted.golden"} {
+		cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", "-B", "-c", script, "../../../dicomsvc/rescue/testdata/"+name)
+		cmd.Dir = "testdata"
+		if got, _ := cmd.CombinedOutput(); !bytes.Contains(got, []byte("does not lead to the pack's key")) {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+}
